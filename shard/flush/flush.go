@@ -218,7 +218,7 @@ func (f *Flusher) due(now time.Time) (from, to uint64, ok bool) {
 	}
 	most := f.rowsDue(p.Devices, from)
 	full := rows >= uint64(most)
-	if p.Decided >= decidedMax || !full && now.Sub(f.since) < f.node.cfg.Interval {
+	if p.Decided >= decidedMax || !full && now.Before(f.deadline(p.Devices)) {
 		return 0, 0, false
 	}
 	return from, f.machine.Cut(from, to, most, (*machine.Block).AllRows), true

@@ -1,7 +1,9 @@
 package flush
 
 import (
+	"math"
 	"math/rand/v2"
+	"time"
 )
 
 const (
@@ -26,4 +28,17 @@ func (f *Flusher) rowsDue(devices int, from uint64) int {
 	}
 	more := uint64(RowsOfFile(devices) - rowsDefault)
 	return rowsDefault + int(more-rand.New(rand.NewPCG(uint64(f.id), from)).Uint64N(more/2+1))
+}
+
+// deadline is when the rows that wait are due however few they are: an interval after the first of them came, at the
+// latest. A large shard has a moment of its own in each interval, because the shards of a node all get their first rows
+// together, and would flush together ever after.
+func (f *Flusher) deadline(devices int) time.Time {
+	interval := f.node.cfg.Interval
+	if RowsOfFile(devices) == rowsDefault {
+		return f.since.Add(interval)
+	}
+	_, part := math.Modf(float64(f.id) * math.Phi) // multiples of the golden ratio lie evenly, however many there are
+	phase := time.Duration(part * float64(interval))
+	return f.since.Add(-phase).Truncate(interval).Add(phase + interval)
 }

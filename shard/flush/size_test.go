@@ -2,6 +2,7 @@ package flush
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,5 +45,27 @@ func TestLargeShardsFlushAtDifferentSizesAndSmallOnesAtTheDefault(t *testing.T) 
 	}
 	if len(sizes) < 5 {
 		t.Errorf("24 shards flush at only %d sizes", len(sizes))
+	}
+}
+
+func TestLargeShardsFlushOneAfterTheOtherOncePerInterval(t *testing.T) {
+	const shards, interval = 24, time.Minute
+	n, first := New(quiet(), nil, Config{Interval: interval, AtOnce: 1}, nil, nil), time.Unix(1_800_000_007, 0)
+	var waits []time.Duration
+	for id := range telemetry.ShardID(shards) {
+		f := n.Flusher(id, nil, nil)
+		f.since = first
+		small, large := f.deadline(4000), f.deadline(40_000)
+		f.since = large.Add(200 * time.Millisecond)
+		if next := f.deadline(40_000); small.Sub(first) != interval || next.Sub(large) != interval {
+			t.Errorf("shard %d waits %v when small, and %v between two flushes when large, want %v", id, small.Sub(first), next.Sub(large), interval)
+		}
+		waits = append(waits, large.Sub(first))
+	}
+	slices.Sort(waits)
+	for i, wait := range waits {
+		if wait <= 0 || wait > interval || i > 0 && wait-waits[i-1] < interval/shards/3 {
+			t.Fatalf("the first flushes come after %v, want them apart and within %v", waits, interval)
+		}
 	}
 }
