@@ -24,26 +24,34 @@ import (
 const (
 	sliceMin = 250 * time.Microsecond // about as long as an fsync
 	rest     = time.Millisecond       // the shortest that an idle Go program sleeps
-	// A slice is twice as long after each doubling. From restless on it would be longer than the scheduler's.
-	doubling = 2 * time.Second
-	restless = 6 * doubling
+	// A slice doubles so often until the work is late. Then it would be longer than the scheduler's.
+	doublings = 6
+	soon      = 12 * time.Second // when work is late, unless it says otherwise
 )
 
 // Work is one piece of work, for one goroutine at a time. A nil Work never yields.
 type Work struct {
 	began, resumed time.Time
+	within         time.Duration
 }
 
 // New is work that is due from now on.
-func New() *Work {
+func New() *Work { return newWithin(soon) }
+
+func newWithin(d time.Duration) *Work {
 	now := time.Now()
-	return &Work{began: now, resumed: now}
+	return &Work{began: now, resumed: now, within: d}
 }
 
 type key struct{}
 
 // Begin marks what is done with the returned context as one piece of work.
-func Begin(ctx context.Context) context.Context { return context.WithValue(ctx, key{}, New()) }
+func Begin(ctx context.Context) context.Context { return BeginWithin(ctx, soon) }
+
+// BeginWithin is Begin for work that has so much time before it stops yielding.
+func BeginWithin(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, key{}, newWithin(d))
+}
 
 // Of is the work of a context; nil if somebody waits for it.
 func Of(ctx context.Context) *Work {
@@ -57,7 +65,7 @@ func (w *Work) Yield() {
 		return
 	}
 	now := time.Now()
-	if age := now.Sub(w.began); age < restless && now.Sub(w.resumed) >= sliceMin<<(age/doubling) {
+	if age := now.Sub(w.began); age < w.within && now.Sub(w.resumed) >= sliceMin<<(doublings*age/w.within) {
 		time.Sleep(rest)
 		w.resumed = time.Now()
 	}

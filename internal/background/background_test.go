@@ -20,24 +20,26 @@ func share(w *Work) float64 {
 }
 
 func TestWorkTakesMoreOfACoreTheLongerItIsDue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := Of(Begin(t.Context()))
-		last := share(w)
-		if last > 0.21 {
-			t.Errorf("new work takes %.2f of a core, want a fifth", last)
-		}
-		for range restless / doubling {
-			time.Sleep(doubling - time.Second)
-			now := share(w)
-			if now <= last {
-				t.Errorf("after %v it takes %.2f, before %.2f", time.Since(w.began), now, last)
+	for _, within := range []time.Duration{soon, 6 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			w := Of(BeginWithin(t.Context(), within))
+			last := share(w)
+			if last > 0.21 {
+				t.Errorf("new work takes %.2f of a core, want a fifth", last)
 			}
-			last = now
-		}
-		if last != 1 {
-			t.Errorf("old work takes %.2f of a core, want all", last)
-		}
-	})
+			for range doublings {
+				time.Sleep(within/doublings - time.Second)
+				now := share(w)
+				if now <= last {
+					t.Errorf("after %v of %v it takes %.2f, before %.2f", time.Since(w.began), within, now, last)
+				}
+				last = now
+			}
+			if last != 1 {
+				t.Errorf("after %v it takes %.2f of a core, want all", within, last)
+			}
+		})
+	}
 }
 
 func TestWorkThatSomebodyWaitsForNeverRests(t *testing.T) {

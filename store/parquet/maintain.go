@@ -12,6 +12,9 @@ import (
 const (
 	// maintainEvery is the pause of the background work when nothing is left to do.
 	maintainEvery = 5 * time.Second
+	// maintainWithin is how long compaction may go on without a pause before it stops yielding. All shards have their
+	// eighth file within the same flush interval, and there is time for them until the next eight have come.
+	maintainWithin = 6 * time.Minute
 	// scrubAfter is how old the rows of a file are before it is looked at: younger
 	// ones are about to be read by compaction, which checks as much.
 	scrubAfter = time.Hour
@@ -28,7 +31,7 @@ func (s *Store) Maintain(ctx context.Context, failed func(error)) {
 		s.scrub(ctx)
 	}()
 	defer func() { <-scrubbed }()
-	for work := background.Begin(ctx); ctx.Err() == nil; {
+	for work := background.BeginWithin(ctx, maintainWithin); ctx.Err() == nil; {
 		more := false
 		for _, shard := range s.Shards() {
 			did, err := s.maintain(work, shard)
@@ -44,7 +47,7 @@ func (s *Store) Maintain(ctx context.Context, failed func(error)) {
 			}
 		}
 		if !more && sleep(ctx, maintainEvery) {
-			work = background.Begin(ctx)
+			work = background.BeginWithin(ctx, maintainWithin)
 		}
 	}
 }
