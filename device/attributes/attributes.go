@@ -55,10 +55,16 @@ func New(devices *device.Registry) *State {
 
 // Of lists the attributes of a device.
 func (s *State) Of(dev uint32) []telemetry.Attribute {
-	l := s.lists.Peek(dev)
-	out := make([]telemetry.Attribute, len(l.of))
-	for i, a := range l.of {
-		out[i] = telemetry.Attribute{Key: s.devices.Name(a.key), Value: a.value}
+	return s.Append(make([]telemetry.Attribute, 0, s.Len(dev)), dev)
+}
+
+// Len counts the attributes of a device.
+func (s *State) Len(dev uint32) int { return len(s.lists.Peek(dev).of) }
+
+// Append appends the attributes of a device to out.
+func (s *State) Append(out []telemetry.Attribute, dev uint32) []telemetry.Attribute {
+	for _, a := range s.lists.Peek(dev).of {
+		out = append(out, telemetry.Attribute{Key: s.devices.Name(a.key), Value: a.value})
 	}
 	return out
 }

@@ -13,10 +13,6 @@ import (
 	"runtime/metrics"
 )
 
-// scanned is how many times what the collector has to look through may be allocated between two of its runs, if that is
-// more than the bound.
-const scanned = 2
-
 // percentMax is Go's default.
 const percentMax = 100
 
@@ -27,8 +23,8 @@ type cycle struct {
 	samples [2]metrics.Sample
 }
 
-// Bound lets the process allocate most bytes between two runs of the collector, or less while its heap is small. Whoever
-// sets GOGC decides that alone. It is called once.
+// Bound lets the process allocate most bytes between two runs of the collector: less while its heap is small, and as much
+// as the collector has to look through if that is more. Whoever sets GOGC decides that alone. It is called once.
 func Bound(most uint64) {
 	if os.Getenv("GOGC") != "" {
 		return
@@ -43,7 +39,7 @@ func (c *cycle) ran() {
 	metrics.Read(c.samples[:])
 	live, scan := c.samples[0].Value.Uint64(), c.samples[1].Value.Uint64()
 	percent := percentMax
-	if room := max(c.most, scanned*scan); room < live {
+	if room := max(c.most, scan); room < live {
 		percent = max(1, int(percentMax*room/live))
 	}
 	if off := percent - c.percent; off > c.percent/16 || -off > c.percent/16 { // setting it stops the program for a moment

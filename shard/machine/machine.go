@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/sluice-iot/sluice/anomaly"
@@ -257,10 +258,15 @@ func (m *Machine) applyFlushed(lane telemetry.Lane, to uint64, gap telemetry.Gap
 
 // updates describes devices for the store, sorted.
 func (m *Machine) updates(devices []uint32) []telemetry.DeviceUpdate {
-	out := make([]telemetry.DeviceUpdate, 0, len(devices))
+	n := 0
 	for _, i := range devices {
-		d := m.devices.Devices.Peek(i)
-		out = append(out, telemetry.DeviceUpdate{Device: d.ID, FirstSeen: d.FirstSeen, LastSeen: d.LastSeen, Attributes: m.attributes.Of(i)})
+		n += m.attributes.Len(i)
+	}
+	out, all := make([]telemetry.DeviceUpdate, 0, len(devices)), make([]telemetry.Attribute, 0, n)
+	for _, i := range devices {
+		d, from := m.devices.Devices.Peek(i), len(all)
+		all = m.attributes.Append(all, i)
+		out = append(out, telemetry.DeviceUpdate{Device: d.ID, FirstSeen: d.FirstSeen, LastSeen: d.LastSeen, Attributes: slices.Clip(all[from:])})
 	}
 	sortUpdates(out)
 	return out
