@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
@@ -17,7 +19,11 @@ type detailed interface{ details() map[string]string }
 // recorded serves a request. If its route needs an operator or an administrator and changes something, that is in the
 // audit log before it happens, and its outcome after.
 func (s *Server) recorded(w http.ResponseWriter, r *http.Request, pattern string, next http.Handler) {
-	op := s.acts[pattern]
+	s.record(w, r, pattern, s.acts[pattern], next)
+}
+
+// record serves a request as an act of the audit log, unless op is nil.
+func (s *Server) record(w http.ResponseWriter, r *http.Request, pattern string, op *huma.Operation, next http.Handler) {
 	if op == nil || s.backend.Audit == nil {
 		next.ServeHTTP(w, r)
 		return

@@ -20,6 +20,9 @@ type Topics interface {
 	// safe. It does not read the body. open reports whether that may be somebody who is no device. An error that is no
 	// *TopicError says that the outcome is not known.
 	PublishAs(ctx context.Context, r *http.Request, open func() bool, topic string, payload []byte, qos byte, retain bool) error
+	// AdmitAs tells who sends the request, or refuses with a *TopicError unless that client may publish on one topic and
+	// receive on the other.
+	AdmitAs(ctx context.Context, r *http.Request, open func() bool, publish, receive string) (auth.Client, error)
 }
 
 // TopicError is why a message is refused.

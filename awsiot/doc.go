@@ -9,6 +9,7 @@
 //		return r.Accept(jobs.Get(ctx, r.Value("thing"), r.Value("job")))
 //	})
 //	service.Announce("$aws/things/{thing}/jobs/notify") // may be subscribed, as ordinary topics
+//	service.OnSubscribe("$aws/things/{thing}/jobs/notify", sendWhatWaits)
 //
 // # Invariants
 //
@@ -20,5 +21,5 @@
 //
 // Whether a client may use a topic at all is decided before, by package auth/policy as for any other topic.
 //
-// Handle and Announce are called before clients connect, everything else from any goroutine.
+// Handle, Announce and OnSubscribe are called before clients connect, everything else from any goroutine.
 package awsiot

@@ -21,6 +21,7 @@ type Service struct {
 	requests []route
 	events   []pattern
 	quiet    []pattern // nothing comes there
+	hooks    []hook
 	unserved unserved
 }
 

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -142,6 +143,10 @@ type Config struct {
 
 	// Reserved serves topics that begin with $; nil: there are none but the broker's own.
 	Reserved Reserved
+
+	// Subscribed is called when a client has got a subscription that is not shared, and before its next packet is read:
+	// to send what has waited for that. After an error the connection ends. nil: nothing waits.
+	Subscribed func(ctx context.Context, s *Subscription) error
 
 	// Events are told to whoever has subscribed to them; nil: none.
 	Events Events

@@ -199,6 +199,7 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 	if stopping || b.draining.Load() {
 		c.fail(packets.ErrServerShuttingDown)
 	}
+	unqueued := unqueued(c.resumed.Subs)
 	present := b.enter(c)
 	if err := c.send(c.appendWelcome(nil, present)); err != nil {
 		b.log.Debug("connection ended before its CONNACK", "client", c.client, "err", err)
@@ -207,6 +208,9 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 	c.unlockGate()
 	c.expire()
 	c.session.begin(b, c)
+	if !c.subscribed(unqueued, true) {
+		c.fail(packets.ErrServerUnavailable)
+	}
 	c.run()
 }
 

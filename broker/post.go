@@ -9,6 +9,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -35,36 +36,11 @@ func (p posted) ConnectionState() tls.ConnectionState { return *p.state }
 // or has reached its subscribers. A *Refusal says that nothing of it is. open reports whether somebody may
 // publish who has not proven to be anybody: a port for HTTP may be closed to those while one for MQTT is not.
 func (b *Broker) Post(ctx context.Context, who Credentials, open func() bool, topic string, payload []byte, qos byte, retain bool) error {
-	if b.draining.Load() {
-		return &Refusal{Code: packets.ErrServerShuttingDown.Code, Reason: "the node is shutting down: use another one"}
+	c, err := b.poster(ctx, who, open)
+	if err != nil {
+		return err
 	}
-	var nc net.Conn = &posted{remote: who.Remote, state: who.TLS}
-	if who.TLS == nil {
-		nc = &struct{ net.Conn }{nc} // without a state
-	}
-	c := newConn(b, nc)
-	c.version, c.user, c.assigned, c.problemInfo = 5, who.Username, true, true
-	if b.cfg.Authenticator != nil {
-		who.Conn, who.Assigned, who.Final = nc, true, true
-		identity, err := b.cfg.Authenticator.Authenticate(ctx, who)
-		switch {
-		case errors.Is(err, ErrBadCredentials) && who.Username == "" && len(who.Password) == 0 && (who.TLS == nil || len(who.TLS.PeerCertificates) == 0):
-			return &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
-		case errors.Is(err, ErrBadCredentials), errors.Is(err, ErrBanned):
-			return &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: "the certificate, token or password is of no device"}
-		case err != nil:
-			return &Refusal{Code: packets.ErrServerUnavailable.Code, Reason: err.Error()}
-		}
-		c.identity = identity
-	}
-	if c.identity.Name == "" && c.identity.Key == 0 && !open() {
-		return &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
-	}
-	c.client = c.identity.Name
-	defer func() { c.rights.Close() }()
-	if code := c.authorize(ctx); code != packets.CodeSuccess {
-		return refusal(code)
-	}
+	defer c.rights.Close()
 	now := time.Now()
 	p := &publish{conn: c, at: now, bytes: int64(len(payload)) + publishOverhead}
 	p.Publish = telemetry.Publish{Client: c.client, Topic: topic, Payload: payload, Received: clock.Micros(now), QoS: qos}
@@ -94,6 +70,55 @@ func (b *Broker) Post(ctx context.Context, who Credentials, open func() bool, to
 		}
 	}
 	return b.spread(ctx, p.message())
+}
+
+// poster logs in who speaks HTTP. The caller closes the rights.
+func (b *Broker) poster(ctx context.Context, who Credentials, open func() bool) (*conn, error) {
+	if b.draining.Load() {
+		return nil, &Refusal{Code: packets.ErrServerShuttingDown.Code, Reason: "the node is shutting down: use another one"}
+	}
+	var nc net.Conn = &posted{remote: who.Remote, state: who.TLS}
+	if who.TLS == nil {
+		nc = &struct{ net.Conn }{nc} // without a state
+	}
+	c := newConn(b, nc)
+	c.version, c.user, c.assigned, c.problemInfo = 5, who.Username, true, true
+	if b.cfg.Authenticator != nil {
+		who.Conn, who.Assigned, who.Final = nc, true, true
+		identity, err := b.cfg.Authenticator.Authenticate(ctx, who)
+		switch {
+		case errors.Is(err, ErrBadCredentials) && who.Username == "" && len(who.Password) == 0 && (who.TLS == nil || len(who.TLS.PeerCertificates) == 0):
+			return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
+		case errors.Is(err, ErrBadCredentials), errors.Is(err, ErrBanned):
+			return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: "the certificate, token or password is of no device"}
+		case err != nil:
+			return nil, &Refusal{Code: packets.ErrServerUnavailable.Code, Reason: err.Error()}
+		}
+		c.identity = identity
+	}
+	if c.identity.Name == "" && c.identity.Key == 0 && !open() {
+		return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
+	}
+	c.client = c.identity.Name
+	if code := c.authorize(ctx); code != packets.CodeSuccess {
+		c.rights.Close()
+		return nil, refusal(code)
+	}
+	return c, nil
+}
+
+// Admit logs in a device that speaks HTTP, as Post does, and refuses it unless it could ask the same over MQTT: publish on one
+// topic, and receive the answer on another.
+func (b *Broker) Admit(ctx context.Context, who Credentials, open func() bool, publish, receive string) (auth.Client, error) {
+	c, err := b.poster(ctx, who, open)
+	if err != nil {
+		return auth.Client{}, err
+	}
+	defer c.rights.Close()
+	if !c.rights.Allow(auth.Publish, publish) || !c.rights.Allow(auth.Receive, receive) {
+		return auth.Client{}, &Refusal{Code: codeNoPublish.Code, Reason: "no policy lets this client publish on " + publish + " and receive " + receive}
+	}
+	return c.who(), nil
 }
 
 func refusal(code packets.Code) error { return &Refusal{Code: code.Code, Reason: code.Reason} }

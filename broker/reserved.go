@@ -51,6 +51,9 @@ func (c *conn) certificate() *x509.Certificate {
 	return nil
 }
 
+// Packet is the packet id of the publish, 0 with QoS 0, and whether the client says that it has sent it before.
+func (r *Request) Packet() (id uint16, again bool) { return r.publish.PacketID, r.publish.Dup }
+
 // Hears reports whether the client can get an answer. Over HTTP it cannot.
 func (r *Request) Hears() bool { return r.publish.conn.session != nil }
 

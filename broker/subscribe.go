@@ -55,6 +55,9 @@ func (c *conn) handleSubscribe(pk *packets.Packet) verdict {
 	c.tell(Subscribed, filters)
 	c.session.feedRetained(c.b, c)
 	c.awaitRetained()
+	if !c.subscribed(filters, false) {
+		return c.reject(packets.ErrServerUnavailable)
+	}
 	return handled
 }
 

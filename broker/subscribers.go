@@ -75,7 +75,7 @@ func (x *subscribers) match(m *session.Message) []*subscriber {
 	defer x.mu.RUnlock()
 	var out []*subscriber
 	x.index.Match(m.Topic, func(v *subscriber) {
-		if !v.sub.NoLocal || v.s.id != m.Origin {
+		if m.For(v.s.id, v.sub.NoLocal) {
 			out = append(out, v)
 		}
 	})

@@ -78,6 +78,12 @@ func (l *lateSessions) Effects(id telemetry.ShardID, e session.Effects) {
 	}
 }
 
+func (l *lateSessions) Notices(id telemetry.ShardID, list []session.Notice) {
+	if h := l.hub.Load(); h != nil {
+		h.Notices(id, list)
+	}
+}
+
 func (l *lateSessions) Hints(id telemetry.ShardID, hints []session.Hint) {
 	if h := l.hub.Load(); h != nil {
 		h.Hints(id, hints)

@@ -480,7 +480,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	cfg.ClusterID = n.identity.ClusterID() // serving begins after the cluster is joined
 	n.mapper.Send = n.tellDevice
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies}, n.aws
-	cfg.Events = awsiot.Presence{}
+	cfg.Events, cfg.Subscribed = awsiot.Presence{}, n.aws.Subscribed
 	var in broker.Ingest = n.intake
 	if n.cfg.MQTT.CommitTarget > 0 {
 		in = ingest.Paced{Intake: n.intake}

@@ -30,6 +30,7 @@ type Hub struct {
 	once    once
 	lines   lines
 	pauses  pauses
+	notices notices
 
 	mu      sync.Mutex
 	peers   map[string]*peer
@@ -185,6 +186,7 @@ func (h *Hub) run() {
 			h.renewOwn(now)
 			h.routeWaiting(now)
 			h.lookAfterFollowed(now)
+			h.lookAfterNotices()
 			if h.onBeat != nil {
 				h.onBeat(now)
 			}

@@ -117,6 +117,8 @@ func (h *Hub) Lead(id telemetry.ShardID, term uint64, filters []session.FilterCh
 	h.leadMu.Lock()
 	defer h.leadMu.Unlock()
 	h.led[id] = term
+	h.notices.of(id).lead(true)
+	h.notices.stirred.Store(true) // what its predecessor has left goes with the next beat
 	changes := h.changes(id, filters)
 	h.routes.apply(source, h.board.open(source, term, changes), true, changes)
 	h.giveUpLocked(id, term, givenUp)
@@ -138,6 +140,7 @@ func (h *Hub) Lost(id telemetry.ShardID) {
 	h.leadMu.Lock()
 	defer h.leadMu.Unlock()
 	delete(h.led, id)
+	h.notices.of(id).lead(false)
 	h.board.close(shardSource(id))
 }
 

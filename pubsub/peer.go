@@ -20,9 +20,10 @@ type peer struct {
 	ctx  context.Context // ends when the peer leaves the cluster or the hub closes
 	stop context.CancelFunc
 
-	synced atomic.Bool // its announcements have been here completely
-	away   atomic.Bool // not reachable for longer than awayAfter
-	seq    uint64      // of the last frame sent; owned by send
+	synced atomic.Bool   // its announcements have been here completely
+	away   atomic.Bool   // not reachable for longer than awayAfter
+	epoch  atomic.Uint64 // of its process, as its last pull said
+	seq    uint64        // of the last frame sent; owned by send
 
 	mu     sync.Mutex
 	outbox precedence.Queue[piece]
@@ -111,12 +112,17 @@ func (h *Hub) AcceptPull(from string, body []byte, reply func([]byte, error)) {
 		return
 	}
 	h.board.take(p)
+	if to := h.peer(from); to != nil && to.epoch.Swap(p.epoch) != p.epoch {
+		h.tellDelivered(h.notices.all(), to) // it has just started
+	}
 }
 
 // The kinds of pieces of a forwarded frame.
 const (
-	pieceMessage = 1 // for whoever has subscribed
-	pieceQueued  = 2 // what is queued for one client
+	pieceMessage   = 1 // for whoever has subscribed
+	pieceQueued    = 2 // what is queued for one client
+	pieceNotice    = 3 // of a shard, for whoever has subscribed
+	pieceDelivered = 4 // up to which number the notices of shards have arrived everywhere
 )
 
 // forward queues m for the clients of the peer; print is the fingerprint of a publish
@@ -347,6 +353,10 @@ func (h *Hub) deliverPiece(r *wire.Reader) error {
 				h.client().Queued(ref, &items[i], last)
 			}
 		}
+	case pieceNotice:
+		h.acceptNotice(r)
+	case pieceDelivered:
+		h.acceptDelivered(r)
 	default:
 		return fmt.Errorf("piece of kind %d is not known: upgrade this node", kind)
 	}

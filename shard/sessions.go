@@ -22,6 +22,8 @@ type Sessions interface {
 	Lost(id telemetry.ShardID)
 	// Effects is what entries of a shard that is led here have brought about.
 	Effects(id telemetry.ShardID, e session.Effects)
+	// Notices is what entries have to tell clients, in order. It comes from every replica, whether it leads or not.
+	Notices(id telemetry.ShardID, list []session.Notice)
 	// Hints repeats, every hintEvery, how far the queues of connected clients go.
 	Hints(id telemetry.ShardID, hints []session.Hint)
 	// Wills are due; each is offered again until it is reported as sent.
@@ -42,11 +44,22 @@ type nobody struct{}
 func (nobody) Lead(telemetry.ShardID, uint64, []session.FilterChange, []session.GivenUp) {}
 func (nobody) Lost(telemetry.ShardID)                                                    {}
 func (nobody) Effects(telemetry.ShardID, session.Effects)                                {}
+func (nobody) Notices(telemetry.ShardID, []session.Notice)                               {}
 func (nobody) Hints(telemetry.ShardID, []session.Hint)                                   {}
 func (nobody) Wills(telemetry.ShardID, []session.Will)                                   {}
 func (nobody) Gone(session.Owner, time.Time) bool                                        { return false }
 func (nobody) Unreachable(telemetry.ShardID) bool                                        { return false }
 func (nobody) Settled(context.Context, telemetry.ShardID) error                          { return nil }
+
+// notify hands notices on, but for those of entries that were applied here before the last stop.
+func (s *Shard) notify(list []session.Notice) {
+	for len(list) > 0 && list[0].Index() <= s.replayTo {
+		list = list[1:]
+	}
+	if len(list) > 0 {
+		s.sessions.Notices(s.id, list)
+	}
+}
 
 // hintEvery is how often a leader repeats what clients may have missed.
 const hintEvery = 2 * time.Second

@@ -202,6 +202,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	}
 	s.fsm.applied = func(term uint64, events []anomalies.Event, effects session.Effects) {
 		s.flush.Wake()
+		defer s.notify(effects.Notices) // behind what the entries have queued
 		r := running.Load()
 		if r == nil || len(events) == 0 && effects.Empty() || r.State() != raft.Leader {
 			s.relay.live(0, events)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
@@ -33,6 +34,7 @@ type MQTT struct {
 	// Topics publishes without MQTT. It is implemented by *broker.Broker.
 	Topics interface {
 		Post(ctx context.Context, who broker.Credentials, open func() bool, topic string, payload []byte, qos byte, retain bool) error
+		Admit(ctx context.Context, who broker.Credentials, open func() bool, publish, receive string) (auth.Client, error)
 	}
 	// Hub changes what the shards keep. It is implemented by *pubsub.Hub.
 	Hub interface {

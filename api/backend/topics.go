@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/broker"
 )
 
@@ -16,8 +17,25 @@ import (
 func (b *Backend) PublishAs(ctx context.Context, r *http.Request, open func() bool, topic string, payload []byte, qos byte, retain bool) error {
 	m := b.MQTT()
 	if m == nil {
-		return &api.TopicError{Status: http.StatusServiceUnavailable, Reason: "this node does not serve yet: try again, or another one"}
+		return errNoBroker
 	}
+	return topicError(m.Topics.Post(ctx, shown(r), open, topic, payload, qos, retain))
+}
+
+// AdmitAs implements api.Topics.
+func (b *Backend) AdmitAs(ctx context.Context, r *http.Request, open func() bool, publish, receive string) (auth.Client, error) {
+	m := b.MQTT()
+	if m == nil {
+		return auth.Client{}, errNoBroker
+	}
+	who, err := m.Topics.Admit(ctx, shown(r), open, publish, receive)
+	return who, topicError(err)
+}
+
+var errNoBroker = &api.TopicError{Status: http.StatusServiceUnavailable, Reason: "this node does not serve yet: try again, or another one"}
+
+// shown is what the sender of a request would log in with over MQTT.
+func shown(r *http.Request) broker.Credentials {
 	who := broker.Credentials{Remote: &net.TCPAddr{}, TLS: r.TLS}
 	if a, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		who.Remote = net.TCPAddrFromAddrPort(a)
@@ -27,7 +45,10 @@ func (b *Backend) PublishAs(ctx context.Context, r *http.Request, open func() bo
 	} else if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "bearer") {
 		who.Password = []byte(strings.TrimSpace(token))
 	}
-	err := m.Topics.Post(ctx, who, open, topic, payload, qos, retain)
+	return who
+}
+
+func topicError(err error) error {
 	if refused := (*broker.Refusal)(nil); errors.As(err, &refused) {
 		status, ok := topicStatus[refused.Code]
 		if !ok {

@@ -53,6 +53,8 @@ func (st *State) op(b []byte) (Status, []byte) {
 		return st.whole(r, func() (Status, []byte) { return st.prove(&c, proof) })
 	case opMessage:
 		return st.message(r)
+	case opNotice:
+		return st.notice(r)
 	case opGone:
 		node, epoch := r.String(), r.Uint()
 		return st.whole(r, func() (Status, []byte) { st.gone(node, epoch); return StatusOK, nil })

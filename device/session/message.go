@@ -21,11 +21,18 @@ type Message struct {
 	// Unwanted is true once a publish is done and nobody has subscribed to its topic, on any
 	// node. Tell says that the publisher can be told. Neither travels.
 	Unwanted, Tell bool
+	// To is the one client that a notice is for, "" for all subscribers. It travels with the notice, and into no queue.
+	To string
 }
 
 // Expired reports whether the message may no longer be delivered at now, in
 // microseconds.
 func (m *Message) Expired(now int64) bool { return m.Expires != 0 && now >= m.Expires }
+
+// For reports whether a subscription of a client gets the message, given that its filter matches.
+func (m *Message) For(client string, noLocal bool) bool {
+	return (!noLocal || client != m.Origin) && (m.To == "" || m.To == client)
+}
 
 // Bytes is what the message counts for in every bound.
 func (m *Message) Bytes() int {

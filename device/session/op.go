@@ -26,6 +26,7 @@ const (
 	opTick       opKind = 13 // nothing but the time
 	opDelivered  opKind = 14 // QoS 2: a publish of the client has gone to its subscribers
 	opProve      opKind = 15 // opConnect, behind a proof of who the client is
+	opNotice     opKind = 16 // a notice of a shard for the durable sessions of this one
 )
 
 // Status is the outcome of one operation.

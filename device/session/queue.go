@@ -40,7 +40,7 @@ func (st *State) fanOut(m *Message, groups []string) {
 	bySession := map[*state]*Item{}
 	var order []*state
 	st.index.Match(m.Topic, func(v *sub) {
-		if v.NoLocal && v.s.client == m.Origin {
+		if !m.For(v.s.client, v.NoLocal) {
 			return
 		}
 		it := bySession[v.s]
@@ -64,6 +64,11 @@ func (st *State) fanOut(m *Message, groups []string) {
 			st.enqueue(s, *it)
 		}
 	}
+	st.toGroups(m, groups)
+}
+
+// toGroups queues m for one member of each of the shared groups.
+func (st *State) toGroups(m *Message, groups []string) {
 	for _, f := range groups {
 		if v := st.next(f); v != nil {
 			it := Item{Message: m}

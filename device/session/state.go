@@ -44,6 +44,7 @@ type State struct {
 	givenUp map[string]GivenUp // by node, until a later process of it has a session
 	backlog map[*state]struct{}
 	effects Effects
+	noticed uint64 // number of the last notice
 	views   []*View
 }
 
@@ -166,7 +167,8 @@ type Effects struct {
 	GivenUp    []GivenUp
 	Dropped    []Dropped
 	Gone       []Gone
-	Wills      bool // some became due
+	Wills      bool     // some became due
+	Notices    []Notice // which every replica keeps until they are delivered: Empty does not look at them
 }
 
 // Dropped is a message that had no room in a session's queue.

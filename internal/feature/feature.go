@@ -17,7 +17,8 @@ const (
 	Audit       = 5 // one of them has the audit log
 	Deletions   = 5 // devices leave their shards, and their data the stores
 	Packed      = 6 // detectors and windows of repeats drop the digits that decide nothing
+	Management  = 7 // shadows, commands, jobs and firmware, and the notices by which devices hear of them
 
 	// Latest is the highest that this program knows.
-	Latest = Packed
+	Latest = Management
 )

@@ -55,6 +55,9 @@ func newState(cfg *Config) *state {
 	return s
 }
 
+// notify is the device.Notify of the components.
+func (s *state) notify(at device.At, n device.Notice) { s.sessions.Notify(at, n) }
+
 // component is one of them, with the name of its part of a snapshot and the latest version that can be read.
 type component struct {
 	kind    device.Kind
