@@ -46,6 +46,9 @@ type DeviceState struct {
 	partners
 }
 
+// Open reports whether the alert of the device is open.
+func (s *DeviceState) Open() bool { return s.any }
+
 // DeviceVerdict is what a message is worth.
 type DeviceVerdict struct {
 	// Score and Severity are as in Verdict, for the message as a whole: the most

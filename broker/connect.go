@@ -109,6 +109,9 @@ func (b *Broker) admit(ctx context.Context, c *conn, pk *packets.Packet, fault p
 // codeUnproven refuses a client whose id is that of a device which it has not proven to be.
 var codeUnproven = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "the credentials are not those of this client id"}
 
+// codeBarred refuses a device that an operator has taken out of service.
+var codeBarred = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "the device is suspended or retired"}
+
 // elsewhere is the answer of a node that has no place: to use another server, where
 // there is one.
 func (b *Broker) elsewhere() packets.Code {

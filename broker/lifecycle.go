@@ -124,6 +124,8 @@ func (b *Broker) connectCode(c *conn, err error) packets.Code {
 	switch {
 	case errors.Is(err, session.ErrUnproven):
 		return codeUnproven
+	case errors.Is(err, session.ErrBarred):
+		return codeBarred
 	case errors.Is(err, session.ErrIdentity):
 		return packets.ErrNotAuthorized
 	case errors.Is(err, session.ErrFull):

@@ -46,6 +46,14 @@ type Series struct {
 	Value                float64
 }
 
+// PeriodMicros is the length of the periods in which a series is sampled for its trend: about four and a half minutes.
+const PeriodMicros = 1 << periodShift
+
+const periodShift = 28
+
+// Period is the number of the one that a time lies in.
+func Period(time int64) int64 { return time >> periodShift }
+
 // scoreSteps is the number of steps from 0 to 1 that the detectors' scores come in.
 const scoreSteps = 1024
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Set is all documents of the cluster, compiled. It does not change.
@@ -146,13 +147,7 @@ func (s *Subject) values(name string) []string {
 			text = s.Address.String()
 		}
 	default:
-		var out []string
-		for item := range strings.SplitSeq(s.Fleet[name], ",") {
-			if item = strings.TrimSpace(item); item != "" {
-				out = append(out, item)
-			}
-		}
-		return out
+		return slices.Collect(telemetry.Items(s.Fleet[name]))
 	}
 	if text == "" {
 		return nil

@@ -483,3 +483,9 @@ func (c *Cluster) Everything() api.Backend {
 	b.Provisioning, b.Entry, b.Topics = struct{ api.Provisioning }{}, struct{ entry }{}, struct{ api.Topics }{}
 	return b
 }
+
+// State implements filter.Device.
+func (s subject) State() string { return "active" }
+
+// Measure implements filter.Device.
+func (s subject) Measure(filter.Measure, int64) (float64, bool) { return 0, false }

@@ -19,10 +19,22 @@ import (
 type watch struct {
 	alert  uint64 // sequence number of its open anomaly, 0 when there is none
 	silent uint64 // the same of missing data
-	gap    int64  // largest recent time between two messages, us of receipt, decaying
-	heard  uint32 // messages that gap rests on, saturating
+	rhythm int64  // gap<<heardBits | heard: a field for each would take 8 bytes more
 	until  int64  // end of the maintenance, us of receipt; anomalies before it are not raised
 }
+
+const (
+	heardBits = 6
+	gapMost   = 1<<(63-heardBits) - 1 // us: 4,500 years
+)
+
+// gap is the largest recent time between two messages, us of receipt, decaying.
+func (w *watch) gap() int64 { return w.rhythm >> heardBits }
+
+// heard is the number of messages that gap rests on, saturating.
+func (w *watch) heard() int64 { return w.rhythm & (1<<heardBits - 1) }
+
+func (w *watch) learn(gap, heard int64) { w.rhythm = min(gap, gapMost)<<heardBits | heard }
 
 const (
 	silentHeard  = 32         // messages before the reporting rate is believed
@@ -42,20 +54,19 @@ func (w *watch) hear(lastSeen, received int64) {
 	if lastSeen == 0 || gap < 0 {
 		return
 	}
-	if w.heard >= silentHeard {
-		gap = min(gap, gapClip*w.gap)
+	if w.heard() >= silentHeard {
+		gap = min(gap, gapClip*w.gap())
 	}
-	w.gap = max(gap, w.gap-w.gap/gapDecay)
-	w.heard = min(w.heard+1, silentHeard)
+	w.learn(max(gap, w.gap()-w.gap()/gapDecay), min(w.heard()+1, silentHeard))
 }
 
 // silentAt is when the device counts as silent, 0 for never. since is when the leader began to
 // listen; the time before does not count.
 func (w *watch) silentAt(lastSeen, since int64) int64 {
-	if w.heard < silentHeard || w.silent != 0 {
+	if w.heard() < silentHeard || w.silent != 0 {
 		return 0
 	}
-	return max(lastSeen, since) + max(silentFactor*w.gap, silentLeast)
+	return max(lastSeen, since) + max(silentFactor*w.gap(), silentLeast)
 }
 
 // Heard ends a silence and learns the reporting rate from a message, but not from a late one: an
@@ -86,7 +97,7 @@ func (s *State) applySilence(at device.At, since int64) {
 	for dev := range s.devices.Devices.Len() {
 		d, w := s.devices.Devices.Peek(dev), s.watches.Peek(dev)
 		due := w.silentAt(d.LastSeen, since)
-		if due == 0 || now < due || now < w.until {
+		if due == 0 || now < due || now < w.until || s.Muted(d.ID) {
 			continue
 		}
 		if opened++; opened > silentMax {
@@ -95,7 +106,7 @@ func (s *State) applySilence(at device.At, since int64) {
 		limit := float64(due-max(d.LastSeen, since)) / 1e6
 		seq := s.alerts.open(telemetry.Anomaly{
 			ID: fmt.Sprintf("%d-%d-s%d", s.shard, at.Index, dev), Device: d.ID, Opened: now, Severity: silentGrade, Cause: anomaly.CauseMissing.String(),
-			Value: float64(now-d.LastSeen) / 1e6, Expected: float64(w.gap) / 1e6, High: limit,
+			Value: float64(now-d.LastSeen) / 1e6, Expected: float64(w.gap()) / 1e6, High: limit,
 		})
 		s.watches.At(dev).silent = seq
 		s.changed(at, s.alerts.at(seq), anomaly.Opened)
@@ -107,7 +118,7 @@ func (s *State) applySilence(at device.At, since int64) {
 func (s *State) silentDue(now, since int64) bool {
 	for dev := range s.devices.Devices.Len() {
 		d, w := s.devices.Devices.Peek(dev), s.watches.Peek(dev)
-		if at := w.silentAt(d.LastSeen, since); at != 0 && now >= at && now >= w.until {
+		if at := w.silentAt(d.LastSeen, since); at != 0 && now >= at && now >= w.until && !s.Muted(d.ID) {
 			return true
 		}
 	}
@@ -170,7 +181,7 @@ func (s *State) verdict(at device.At, pos int, dev uint32, e *block.Entry) {
 	a := s.alerts.at(w.alert)
 	switch v.Alert {
 	case anomaly.Opened:
-		if e.Received < w.until || s.counted(at, pos, dev, e, &v) {
+		if e.Received < w.until || s.Muted(s.devices.Devices.Peek(dev).ID) || s.counted(at, pos, dev, e, &v) {
 			return
 		}
 		w.alert = s.alerts.open(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-%d", s.shard, at.Index, pos), Device: s.devices.Devices.Peek(dev).ID, Opened: e.Time})
@@ -272,12 +283,15 @@ func (w *watch) forget(seq uint64) {
 	}
 	if w.silent == seq {
 		w.silent = 0
-		w.gap *= 2 // silences of this length are usual here
+		w.learn(2*w.gap(), w.heard()) // silences of this length are usual here
 	}
 }
 
 // excuse tells the detectors: that of the sensor named, or of the device.
 func (s *State) excuse(dev uint32, a *telemetry.Anomaly) {
+	if strings.HasPrefix(a.Cause, RulePrefix) {
+		return // no detector has raised it
+	}
 	cause := anomaly.CauseOf(a.Cause)
 	s.joints.At(dev).Excuse(cause)
 	for n := range s.devices.EachSeries(dev) {
@@ -290,18 +304,18 @@ func (s *State) excuse(dev uint32, a *telemetry.Anomaly) {
 func (w *watch) append(b []byte) []byte {
 	b = wire.AppendUint(b, w.alert)
 	b = wire.AppendUint(b, w.silent)
-	b = wire.AppendInt(b, w.gap)
-	b = wire.AppendUint(b, uint64(w.heard))
+	b = wire.AppendInt(b, w.gap())
+	b = wire.AppendUint(b, uint64(w.heard()))
 	return wire.AppendInt(b, w.until)
 }
 
 func (w *watch) decode(r *wire.Reader) error {
-	w.alert, w.silent, w.gap = r.Uint(), r.Uint(), r.Int()
-	heard := r.Uint()
+	w.alert, w.silent = r.Uint(), r.Uint()
+	gap, heard := r.Int(), r.Uint()
 	w.until = r.Int()
-	if r.Err() != nil || heard > silentHeard || w.gap < 0 {
+	if r.Err() != nil || heard > silentHeard || gap < 0 {
 		return fmt.Errorf("watch: %w", wire.ErrShort)
 	}
-	w.heard = uint32(heard)
+	w.learn(gap, int64(heard))
 	return nil
 }

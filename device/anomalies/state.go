@@ -24,6 +24,9 @@ const (
 
 // State has the detectors of a shard's devices and what they have found.
 type State struct {
+	// Muted says whether a device is out of service, and raises nothing.
+	Muted func(id string) bool
+
 	shard      telemetry.ShardID
 	devices    *device.Registry
 	attributes *attributes.State
@@ -49,6 +52,7 @@ type State struct {
 // New returns the component before the first reading; detector has the default target.
 func New(shard telemetry.ShardID, detector *anomaly.Detector, devices *device.Registry, attributes *attributes.State) *State {
 	s := &State{shard: shard, devices: devices, attributes: attributes, usual: detector, detector: detector.Unrounded(), alerts: newAlerts()}
+	s.Muted = func(string) bool { return false }
 	s.series.unrounded = new(device.Column[anomaly.State])
 	devices.PerDevice(&s.watches)
 	devices.PerDevice(&s.joints)
@@ -78,12 +82,7 @@ func (s *State) Tick(at device.At, since int64) {
 // Forget implements device.Forgetter. What is open ends, because nothing could end it any more.
 func (s *State) Forget(at device.At, id string, data bool) {
 	if dev, ok := s.devices.Find(id); ok {
-		for _, seq := range [...]uint64{s.watches.Peek(dev).alert, s.watches.Peek(dev).silent} {
-			if a := s.alerts.at(seq); a != nil && a.Closed == 0 {
-				a.Closed = max(at.Now, a.Opened)
-				s.changed(at, a, anomaly.Closed)
-			}
-		}
+		s.Mute(at, dev)
 	}
 	if data {
 		s.alerts.forget(id)
@@ -108,8 +107,8 @@ func (s *State) PutBack(_ device.At, _, latest int64) {
 // series.
 func (s *State) PutBackDevice(dev uint32, now int64, series []uint32) {
 	w := s.watches.At(dev)
-	if w.gap > now-s.devices.Devices.Peek(dev).FirstSeen { // the jump itself: its rate is learned anew
-		w.gap, w.heard = 0, 0
+	if w.gap() > now-s.devices.Devices.Peek(dev).FirstSeen { // the jump itself: its rate is learned anew
+		w.learn(0, 0)
 	}
 	s.joints.At(dev).PutBack(now)
 	for _, n := range series {

@@ -28,6 +28,9 @@ type Attributes struct {
 
 // State has the attributes of a shard's devices.
 type State struct {
+	// Sample gets the first value that a device reports of an attribute in each period of its time, before that is the present one.
+	Sample func(at device.At, dev, key uint32, time int64, value string)
+
 	devices *device.Registry
 	lists   device.Column[list] // by device
 	block   dictionary
@@ -48,7 +51,7 @@ type attribute struct {
 
 // New returns the component before the first attribute.
 func New(devices *device.Registry) *State {
-	s := &State{devices: devices}
+	s := &State{devices: devices, Sample: func(device.At, uint32, uint32, int64, string) {}}
 	devices.PerDevice(&s.lists)
 	return s
 }
@@ -77,6 +80,18 @@ func (s *State) Value(dev uint32, key string) (string, bool) {
 		return "", false
 	}
 	return of[i].value, true
+}
+
+// Each calls visit for the attributes of a device: the number of the name, the value, and the time for which that is known.
+func (s *State) Each(dev uint32, visit func(key uint32, value string, time int64)) {
+	for _, a := range s.lists.Peek(dev).of {
+		visit(a.key, a.value, a.time)
+	}
+}
+
+// Reported says whether some attribute of a device has come with a message.
+func (s *State) Reported(dev uint32) bool {
+	return slices.ContainsFunc(s.lists.Peek(dev).of, func(a attribute) bool { return a.time > 0 })
 }
 
 // Prefetch asks for the memory of what is kept of a device, PrefetchList for that of its attributes.

@@ -67,6 +67,9 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 		if old != nil && (!now && old.time > time || old.value == value && old.time == time) {
 			continue
 		}
+		if old == nil || device.Period(time) > device.Period(old.time) {
+			s.Sample(at, dev, key, time, value)
+		}
 		if shared { // a view keeps its list as it is
 			l.of, shared = slices.Clone(l.of), false
 			old = l.find(i, key)

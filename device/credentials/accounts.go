@@ -25,6 +25,9 @@ type Accounts struct {
 	ended func(at device.At, id string) // the device was deleted
 	// Left is called when a deleted device has no connection any more. It may have said something until then.
 	Left func(id string)
+	// Barred says whether a device may not log in, whatever it shows. Disabled is called when its account is. Both may be nil.
+	Barred   func(id string) bool
+	Disabled func(at device.At, id string)
 }
 
 // New returns the component before the first account. ended is called when a device is deleted.

@@ -158,6 +158,8 @@ func (s *Accounts) change(at device.At, c *Change) Result {
 		s.follow(at, &a, c, had)
 		if c.Do == Delete {
 			s.ended(at, c.Device)
+		} else if c.Do == Disable && s.Disabled != nil {
+			s.Disabled(at, c.Device)
 		}
 	}
 	return res

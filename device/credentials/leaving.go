@@ -28,7 +28,7 @@ func (s *Accounts) follow(at device.At, a *Account, c *Change, had []Credential)
 	case Use:
 		return
 	case Add, Learn, Issue, Renew, Enroll, Enable:
-		if a.State != Enabled { // it still may not log in
+		if a.State != Enabled || s.Barred != nil && s.Barred(a.Device) { // it still may not log in
 			return
 		}
 		s.stay(func(x *Leaving) bool {
@@ -46,7 +46,11 @@ func (s *Accounts) follow(at device.At, a *Account, c *Change, had []Credential)
 			}
 		}
 	}
-	s.leaving = append(s.leaving, Leaving{a.Device, key, at.Index, at.Now})
+	s.leave(Leaving{a.Device, key, at.Index, at.Now})
+}
+
+func (s *Accounts) leave(x Leaving) {
+	s.leaving = append(s.leaving, x)
 	if n := len(s.leaving) - leavingMax; n > 0 {
 		s.leaving = slices.Delete(s.leaving, 0, n)
 	}

@@ -93,6 +93,9 @@ func (a *Account) judge(p *Proof, now int64) Verdict {
 
 // Judge is the verdict on a client that claims to be a device of this shard. now is in microseconds.
 func (s *Accounts) Judge(device string, p *Proof, now int64) Verdict {
+	if s.Barred != nil && s.Barred(device) {
+		return Refused
+	}
 	a, ok := s.account(device)
 	if !ok {
 		if p.Vouched {
@@ -112,6 +115,8 @@ func (s *Accounts) Admit(client string, proof []byte, now int64) (ok, own bool) 
 	switch {
 	case r.Err() != nil:
 		return false, false
+	case s.Barred != nil && s.Barred(client):
+		return true, false // the session refuses it, and says why
 	case !p.nothing():
 		verdict := s.Judge(client, &p, now)
 		if verdict == First {

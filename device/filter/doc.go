@@ -1,9 +1,10 @@
 // Package filter is the expression language that selects devices: by id, by when
-// they were seen, by their attributes and by their open anomalies.
+// they were seen, by their attributes, groups, state and health, and by their open anomalies.
 //
 //	attributes.model = "x1" and not (attributes.site in ("hall 1", "hall 2"))
 //	last_seen < -1h or anomaly
 //	id like "pump-*" and attributes.firmware >= 1.2 and severity > 50
+//	group = "lamps" and state = "active" and battery_days < 30
 //
 // # Grammar
 //
@@ -15,9 +16,11 @@
 //	           | field comparison value                       = != < <= > >=
 //	           | text "like" string                           * stands for any characters
 //	           | field "in" "(" value { "," value } ")"
-//	field      = text | "first_seen" | "last_seen" | "severity"
+//	field      = text | "first_seen" | "last_seen" | "severity" | "state" | measure
+//	measure    = "rate" | "battery" | "battery_trend" | "battery_days" | "signal" | "signal_trend"
 //	text       = "id" | attribute
 //	attribute  = "attributes." name                           name: letters, digits, _ - . or a string
+//	           | "fleet." name | "group"                     attributes.fleet.NAME, attributes.fleet.group
 //	value      = string | number | time
 //	string     = '"' { character | '\"' | '\\' } '"'
 //	time       = string with RFC 3339 | duration as -15m, -1h, -7d: before now
@@ -25,7 +28,9 @@
 // Words are lower case. An attribute is text; compared with a number (without
 // quotes) it is read as one, and one that is no number, or absent, fulfils no
 // condition but != : a device without the attribute differs from every value.
-// severity is that of the worst open anomaly, 0 to 100, and 0 without one.
+// severity is that of the worst open anomaly, 0 to 100, and 0 without one. A measure
+// that is not known is like an absent attribute. An attribute that begins with fleet. is a
+// list, as it is to policies: a condition holds if it does for one item, and != if no item is equal.
 //
 // # Promises
 //

@@ -1,10 +1,13 @@
 package filter
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Bounds of an expression: it is evaluated for every device of every shard.
@@ -17,13 +20,18 @@ const (
 // Device is what an expression asks about one device.
 type Device interface {
 	ID() string
-	Seen() (first, last int64)            // receive times, microseconds
-	Attribute(key string) (string, bool)  // false: it has none
-	Worst() (severity float64, open bool) // of its open anomalies
+	Seen() (first, last int64)                    // receive times, microseconds
+	Attribute(key string) (string, bool)          // false: it has none
+	Worst() (severity float64, open bool)         // of its open anomalies
+	State() string                                // one of States
+	Measure(m Measure, now int64) (float64, bool) // false: it is not known
 }
 
 // Expression selects devices.
-type Expression struct{ root node }
+type Expression struct {
+	root node
+	uses
+}
 
 // Matches reports whether a device is selected.
 func (e *Expression) Matches(d Device) bool { return e.root.matches(d) }
@@ -58,8 +66,11 @@ type (
 
 // field is what is compared: a text or a number.
 type field struct {
-	kind fieldKind
-	key  string // of an attribute
+	kind    fieldKind
+	key     string // of an attribute
+	list    bool   // the attribute is an operator's, of which each item counts
+	measure Measure
+	now     int64 // microseconds, for a measure
 }
 
 type fieldKind int
@@ -70,6 +81,8 @@ const (
 	fieldFirstSeen
 	fieldLastSeen
 	fieldSeverity
+	fieldState
+	fieldMeasure
 )
 
 // value is a literal: a text, or a number (times are numbers of microseconds).
@@ -109,7 +122,31 @@ func (n *comparison) matches(d Device) bool {
 }
 
 func (n *comparison) one(d Device, v *value) bool {
-	c, ok := n.of.compare(d, v)
+	if !n.of.list {
+		return n.holds(n.of.compare(d, v))
+	}
+	text, ok := n.of.text(d)
+	switch {
+	case !ok:
+		return n.holds(0, false)
+	case n.op == "!=": // no item is equal
+		return !someItem(text, func(item string) bool { c, ok := compareText(item, v); return ok && c == 0 })
+	}
+	return someItem(text, func(item string) bool { return n.holds(compareText(item, v)) })
+}
+
+// someItem reports whether something holds for an operator's attribute as a whole, or for one of its items.
+func someItem(text string, holds func(string) bool) bool {
+	for item := range telemetry.Items(text) {
+		if holds(item) {
+			return true
+		}
+	}
+	return holds(text)
+}
+
+// holds judges the order of a field and a value.
+func (n *comparison) holds(c int, ok bool) bool {
 	if !ok {
 		return n.op == "!="
 	}
@@ -141,40 +178,48 @@ func (f *field) compare(d Device, v *value) (int, bool) {
 		}
 	case fieldSeverity:
 		have, _ = d.Worst()
+	case fieldMeasure:
+		var ok bool
+		if have, ok = d.Measure(f.measure, f.now); !ok {
+			return 0, false
+		}
 	default:
 		text, ok := f.text(d)
 		if !ok {
 			return 0, false
 		}
-		if !v.numeric {
-			return strings.Compare(text, v.text), true
-		}
-		var err error
-		if have, err = strconv.ParseFloat(text, 64); err != nil || have != have {
-			return 0, false
-		}
+		return compareText(text, v)
 	}
-	switch {
-	case have < v.number:
-		return -1, true
-	case have > v.number:
-		return 1, true
+	return cmp.Compare(have, v.number), true
+}
+
+func compareText(text string, v *value) (int, bool) {
+	if !v.numeric {
+		return strings.Compare(text, v.text), true
 	}
-	return 0, true
+	have, err := strconv.ParseFloat(text, 64)
+	return cmp.Compare(have, v.number), err == nil && have == have
 }
 
 func (f *field) text(d Device) (string, bool) {
-	if f.kind == fieldID {
+	switch f.kind {
+	case fieldID:
 		return d.ID(), true
+	case fieldState:
+		return d.State(), true
 	}
 	return d.Attribute(f.key)
 }
 
 func (n *like) matches(d Device) bool {
 	s, ok := n.of.text(d)
-	if !ok {
-		return false
+	if ok && n.of.list {
+		return someItem(s, n.fits)
 	}
+	return ok && n.fits(s)
+}
+
+func (n *like) fits(s string) bool {
 	first, last := n.pieces[0], n.pieces[len(n.pieces)-1]
 	if len(n.pieces) == 1 {
 		return s == first

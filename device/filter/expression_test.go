@@ -1,7 +1,9 @@
 package filter
 
 import (
+	"cmp"
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -23,9 +25,15 @@ func (d *device) Seen() (first, last int64) {
 func (d *device) Attribute(key string) (string, bool) { v, ok := d.attributes[key]; return v, ok }
 func (d *device) Worst() (float64, bool)              { return d.severity, d.severity > 0 }
 
+func (d *device) State() string { return cmp.Or(d.attributes["its state"], "active") }
+func (d *device) Measure(m Measure, _ int64) (float64, bool) {
+	x, err := strconv.ParseFloat(d.attributes["its "+m.String()], 64)
+	return x, err == nil
+}
+
 var devices = []*device{
-	{"pump-1", 100 * time.Hour, time.Minute, map[string]string{"model": "x1", "firmware": "1.10", "site": "hall 1"}, 0},
-	{"pump-2", 50 * time.Hour, 2 * time.Hour, map[string]string{"model": "x2", "firmware": "1.9", "a b": `say "hi"`}, 70},
+	{"pump-1", 100 * time.Hour, time.Minute, map[string]string{"model": "x1", "firmware": "1.10", "site": "hall 1", "fleet.group": "pumps, north", "fleet.floors": "2,11", "its battery": "15", "its battery_trend": "-2"}, 0},
+	{"pump-2", 50 * time.Hour, 2 * time.Hour, map[string]string{"model": "x2", "firmware": "1.9", "a b": `say "hi"`, "fleet.group": "pumps", "group": "north", "its state": "retired", "its battery": "80", "its rate": "6"}, 70},
 	{"valve-1", time.Hour, time.Second, nil, 20},
 }
 
@@ -58,6 +66,22 @@ func TestExpressionsSelect(t *testing.T) {
 		`severity = 0`:                                 "pump-1",
 		`anomaly and severity < 50 or id="pump-1"`:     "pump-1 valve-1",
 		`anomaly and (severity < 50 or id = "pump-1")`: "valve-1",
+		`group = "north"`:                              "pump-1",
+		`group = "pumps" and group = "north"`:          "pump-1",
+		`group = "pump"`:                               "",
+		`group != "north"`:                             "pump-2 valve-1",
+		`group in ("south", "pumps")`:                  "pump-1 pump-2",
+		`group like "n*h"`:                             "pump-1",
+		`not exists group`:                             "valve-1",
+		`fleet.group = "north"`:                        "pump-1",
+		`attributes.fleet.group = "north"`:             "pump-1",
+		`attributes.fleet.group = "pumps, north"`:      "pump-1",
+		`fleet.floors > 10`:                            "pump-1",
+		`state = "retired"`:                            "pump-2",
+		`state in ("made", "active")`:                  "pump-1 valve-1",
+		`battery < 20`:                                 "pump-1",
+		`not battery < 20`:                             "pump-2 valve-1",
+		`battery_trend < -1 or rate <= 6`:              "pump-1 pump-2",
 		`not not anomaly`:                              "pump-2 valve-1",
 	} {
 		e, err := Parse(text, now)

@@ -3,9 +3,12 @@ package filter
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Parse reads an expression. now is what times before now refer to; whoever
@@ -23,7 +26,7 @@ func Parse(text string, now time.Time) (*Expression, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Expression{root: root}, nil
+	return &Expression{root: root, uses: p.uses}, nil
 }
 
 type parser struct {
@@ -31,6 +34,7 @@ type parser struct {
 	token      token
 	now        time.Time
 	conditions int
+	uses       uses
 }
 
 func (p *parser) advance() { p.token = p.next() }
@@ -115,6 +119,7 @@ func (p *parser) factor(depth int) (node, error) {
 func (p *parser) condition() (node, error) {
 	switch {
 	case p.word("anomaly"):
+		p.uses.anomalies = true
 		return anomalous{}, nil
 	case p.word("exists"):
 		f, err := p.field()
@@ -142,7 +147,7 @@ func (p *parser) condition() (node, error) {
 	return &comparison{of: f, op: op, values: []value{v}}, err
 }
 
-const fieldNames = `a field (id, first_seen, last_seen, severity, anomaly, attributes.NAME)`
+const fieldNames = `a field (id, first_seen, last_seen, severity, anomaly, attributes.NAME, fleet.NAME, group, state, rate, battery, battery_trend, battery_days, signal, signal_trend)`
 
 func (p *parser) field() (field, error) {
 	if p.token.kind != tokenWord {
@@ -160,10 +165,23 @@ func (p *parser) field() (field, error) {
 		return field{kind: fieldLastSeen}, nil
 	case "severity":
 		p.advance()
+		p.uses.anomalies = true
 		return field{kind: fieldSeverity}, nil
+	case "state":
+		p.advance()
+		p.uses.state = true
+		return field{kind: fieldState}, nil
+	case "group":
+		p.advance()
+		return field{kind: fieldAttribute, key: telemetry.FleetGroup, list: true}, nil
 	default:
+		if m := slices.Index(measureNames, w); m >= 0 {
+			p.advance()
+			p.uses.measures = append(p.uses.measures, Measure(m))
+			return field{kind: fieldMeasure, measure: Measure(m), now: p.now.UnixMicro()}, nil
+		}
 		key, ok := strings.CutPrefix(w, "attributes.")
-		if !ok {
+		if !ok && (!strings.HasPrefix(w, telemetry.FleetPrefix) || w == telemetry.FleetPrefix) {
 			return field{}, p.expected(fieldNames)
 		}
 		p.advance()
@@ -174,7 +192,7 @@ func (p *parser) field() (field, error) {
 		if key == "" {
 			return field{}, p.expected("the name of an attribute behind attributes.")
 		}
-		return field{kind: fieldAttribute, key: key}, nil
+		return field{kind: fieldAttribute, key: key, list: strings.HasPrefix(key, telemetry.FleetPrefix)}, nil
 	}
 }
 
@@ -234,19 +252,22 @@ func (p *parser) value(f field) (value, error) {
 		return value{number: float64(p.now.Add(-d).UnixMicro()), numeric: true}, nil
 	case seen:
 		return value{}, p.expected(`a time in quotes, or -1h for an hour before now,`)
-	case t.kind == tokenString && f.kind != fieldSeverity:
+	case f.kind == fieldState && t.kind == tokenString:
+		p.advance()
+		return value{text: t.text}, checkState(t)
+	case t.kind == tokenString && f.kind != fieldSeverity && f.kind != fieldMeasure:
 		p.advance()
 		return value{text: t.text}, nil
-	case t.kind == tokenWord && f.kind != fieldID:
+	case t.kind == tokenWord && f.kind != fieldID && f.kind != fieldState:
 		if n, err := strconv.ParseFloat(t.text, 64); err == nil && !math.IsNaN(n) && !math.IsInf(n, 0) {
 			p.advance()
 			return value{number: n, numeric: true}, nil
 		}
 	}
 	switch f.kind {
-	case fieldSeverity:
+	case fieldSeverity, fieldMeasure:
 		return value{}, p.expected("a number")
-	case fieldID:
+	case fieldID, fieldState:
 		return value{}, p.expected("a text in quotes")
 	default:
 		return value{}, p.expected("a text in quotes or a number")

@@ -283,7 +283,7 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 		}
 		if n := s.scratch.series[i]; n == device.None {
 			k.Quality |= telemetry.QualityWarmup
-		} else if s.score(n, e.Time, s.scratch.numbers[int(e.Readings.From)+i], k) {
+		} else if s.score(&at, n, e.Time, s.scratch.numbers[int(e.Readings.From)+i], k) {
 			latest, series = k, n
 		}
 	}
@@ -299,13 +299,16 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 
 // score scores a reading of a series into its mark and moves the latest value. It reports whether the reading is the
 // first one of its series in the message.
-func (s *State) score(n uint32, time int64, x float64, k *Mark) bool {
+func (s *State) score(at *device.At, n uint32, time int64, x float64, k *Mark) bool {
 	v, first := s.anomalies.Add(n, time, x)
 	k.Score = v.Score
 	if v.Warmup {
 		k.Quality |= telemetry.QualityWarmup
 	}
 	if r := s.devices.Series.At(n); !r.Known || time >= r.Time {
+		if !r.Known || device.Period(time) != device.Period(r.Time) {
+			s.Sample(*at, n, time, x)
+		}
 		r.Known, r.Time, r.Value, r.Quality = true, time, x, k.Quality
 		r.SetScore(v.Score)
 	}

@@ -48,6 +48,8 @@ type State struct {
 	Counts Counts // whoever flushes adds to it
 	// Barred says whether a device that the shard does not know may not come in.
 	Barred func(id string) bool
+	// Sample gets the first reading of a series in each period of its device's time, before that is the latest one.
+	Sample func(at device.At, series uint32, time int64, x float64)
 
 	shard      telemetry.ShardID
 	history    bool // note changes of attributes
@@ -71,6 +73,7 @@ type State struct {
 func New(shard telemetry.ShardID, history bool, devices *device.Registry, attributes *attributes.State, anomalies *anomalies.State, quarantine *quarantine.State) *State {
 	s := &State{shard: shard, history: history, devices: devices, attributes: attributes, anomalies: anomalies, quarantine: quarantine, origins: origins{}, Barred: func(string) bool { return false }}
 	s.changed = func(n uint32) { s.scratch.changes = append(s.scratch.changes, Change(n)) }
+	s.Sample = func(device.At, uint32, int64, float64) {}
 	devices.PerDevice(&s.windows)
 	return s
 }

@@ -61,9 +61,9 @@ func (c *Component) Restore(_ uint64, r device.Reader) error { return r.Section(
 
 // Read reads the section that a view has written.
 func (c *Component) Read(in *wire.Reader) (err error) {
-	admit := c.Admit
+	admit, barred := c.Admit, c.Barred
 	if c.State, err = Decode(in); err == nil {
-		c.Admit = admit
+		c.Admit, c.Barred = admit, barred
 	}
 	return err
 }

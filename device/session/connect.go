@@ -20,6 +20,9 @@ func (st *State) prove(c *Connect, proof []byte) (Status, []byte) {
 // client asked for a clean start or its session ends with its connection. Who has proven that the id is its own has the
 // session whoever had it before: nobody was asked for a proof then.
 func (st *State) connect(c *Connect, own bool) (Status, []byte) {
+	if st.Barred != nil && (st.Barred(c.Client) || st.Barred(c.Identity)) {
+		return StatusBarred, nil
+	}
 	s := st.sessions[c.Client]
 	var out Connected
 	if s != nil {

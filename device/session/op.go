@@ -40,6 +40,7 @@ const (
 	StatusFull     Status = 3 // a bound of the shard is reached
 	StatusInvalid  Status = 4 // the operation cannot be understood
 	StatusUnproven Status = 5 // the client id is not that of who has proven what the client has
+	StatusBarred   Status = 6 // the client is a device that is suspended or retired
 )
 
 // ErrFenced and the others are the outcomes as errors.
@@ -49,6 +50,7 @@ var (
 	ErrFull     = errors.New("the shard has no room for it")
 	ErrInvalid  = errors.New("operation not understood")
 	ErrUnproven = errors.New("the client has not proven that the client id is its own")
+	ErrBarred   = errors.New("the device is suspended or retired")
 )
 
 // Err is nil for StatusOK.
@@ -66,6 +68,8 @@ func (s Status) Err() error {
 		return ErrInvalid
 	case StatusUnproven:
 		return ErrUnproven
+	case StatusBarred:
+		return ErrBarred
 	}
 	return fmt.Errorf("outcome %d of a session operation is not known: upgrade this node", s)
 }

@@ -23,6 +23,8 @@ type State struct {
 	// Admit says whether a client may have an id, given its proof, and whether the proof is for that very id. now is in
 	// microseconds.
 	Admit func(client string, proof []byte, now int64) (ok, own bool)
+	// Barred says whether a device may not connect, whatever it proves. nil: all may.
+	Barred func(device string) bool
 
 	now      int64
 	sessions map[string]*state

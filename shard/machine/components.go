@@ -6,9 +6,12 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -26,6 +29,9 @@ type state struct {
 	readings    *readings.State
 	sessions    *session.Component
 	credentials *credentials.Accounts
+	lifecycle   *lifecycle.State
+	health      *health.State
+	fleet       *targets.Fleet
 
 	components []component
 	pending    pending
@@ -39,6 +45,7 @@ func newState(cfg *Config) *state {
 	s.readings = readings.New(cfg.Shard, cfg.History, s.devices, s.attributes, s.anomalies, s.quarantine)
 	s.credentials = credentials.New(func(at device.At, id string) { s.forget(at, id, false) })
 	s.sessions.Admit, s.readings.Barred, s.credentials.Left = s.credentials.Admit, s.credentials.Deleted, s.sessions.Clear
+	s.newFleet()
 	s.pending.retain = cfg.Retain
 	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
 	// devices by their numbers come behind them.
@@ -51,6 +58,8 @@ func newState(cfg *Config) *state {
 		{session.Kind, "sessions", 1, s.sessions},
 		{credentials.Kind, "credentials", 1, s.credentials},
 		{chain.Kind, "audit", 1, chain.New()},
+		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
+		{health.Kind, "health", 1, s.health},
 	}
 	return s
 }

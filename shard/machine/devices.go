@@ -26,6 +26,7 @@ type Device struct {
 	Open       []telemetry.Anomaly // open anomalies
 	// MaintenanceUntil is the end of the latest maintenance, in receive time; 0 for none.
 	MaintenanceUntil int64
+	Life             *Life `json:",omitempty"` // nil with TellLatest, and from earlier versions
 }
 
 // Latest is the latest reading of a sensor by event time.
@@ -46,6 +47,8 @@ type DeviceQuery struct {
 	Where string // see package device/filter; "" is all
 	Now   int64  // microseconds, what times before now in Where refer to
 	Tell  Tell
+	// Registered asks for those, too, that have nothing but credentials. A Where that looks at the state does so as well.
+	Registered bool `json:",omitempty"`
 	// Deleted asks for those that were deleted with their data: the response is a list of [telemetry.Deletion].
 	Deleted bool `json:",omitempty"`
 }
@@ -80,8 +83,11 @@ func (d devices) Restore(version uint64, r device.Reader) error {
 	return d.devices.Restore(version, r)
 }
 
-// Query implements device.Component: the request is a [DeviceQuery] as JSON, the response a list of devices.
+// Query implements device.Component: the request is a [DeviceQuery] as JSON, the response a list of devices. fleet.go has the others.
 func (d devices) Query(lock sync.Locker, request []byte) ([]byte, error) {
+	if len(request) > 0 && request[0] != '{' {
+		return d.queryFleet(lock, request)
+	}
 	var q DeviceQuery
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, fmt.Errorf("decode question for devices: %w", err)
@@ -104,8 +110,10 @@ const devicesAtOnce = 256
 
 func (d devices) list(lock sync.Locker, q *DeviceQuery, where *filter.Expression) (out []Device) {
 	ids, limit := q.IDs, len(q.IDs)
+	registered := q.Registered || where != nil && where.UsesState()
+	x := &subject{s: d.state}
 	if len(ids) == 0 {
-		ids, limit = d.behind(lock, q.After), q.Limit
+		ids, limit = d.behind(lock, q.After, registered), q.Limit
 	}
 	for part := range slices.Chunk(ids, devicesAtOnce) {
 		lock.Lock()
@@ -113,8 +121,8 @@ func (d devices) list(lock sync.Locker, q *DeviceQuery, where *filter.Expression
 			if len(out) >= limit {
 				break
 			}
-			if dev, ok := d.devices.Find(id); ok && (where == nil || where.Matches(subject{d.state, dev})) {
-				out = append(out, d.describe(dev, q.Tell))
+			if x.find(id) && (registered || x.dev != device.None) && (where == nil || where.Matches(x)) {
+				out = append(out, d.describe(x, q))
 			}
 		}
 		lock.Unlock()
@@ -126,7 +134,7 @@ func (d devices) list(lock sync.Locker, q *DeviceQuery, where *filter.Expression
 }
 
 // behind lists the ids behind one in ascending order.
-func (d devices) behind(lock sync.Locker, after string) []string {
+func (d devices) behind(lock sync.Locker, after string, registered bool) []string {
 	lock.Lock()
 	ids := make([]string, 0, d.devices.Devices.Len())
 	for i := range d.devices.Devices.Len() {
@@ -135,13 +143,28 @@ func (d devices) behind(lock sync.Locker, after string) []string {
 		}
 	}
 	lock.Unlock()
+	for row, more := uint32(0), registered; more; row += devicesAtOnce {
+		lock.Lock()
+		more = d.credentials.Scan(row, devicesAtOnce, func(id string) {
+			if id > after {
+				ids = append(ids, id)
+			}
+		})
+		lock.Unlock()
+	}
 	slices.Sort(ids)
-	return ids
+	return slices.Compact(ids)
 }
 
-func (d devices) describe(dev uint32, tell Tell) Device {
-	seen := d.devices.Devices.Peek(dev)
-	out := Device{ID: seen.ID, FirstSeen: seen.FirstSeen, LastSeen: seen.LastSeen}
+func (d devices) describe(x *subject, q *DeviceQuery) Device {
+	dev, tell, out := x.dev, q.Tell, Device{ID: x.id}
+	if tell != TellLatest {
+		out.Life = x.life(q.Now)
+	}
+	if dev == device.None {
+		return out
+	}
+	out.FirstSeen, out.LastSeen = x.Seen()
 	if tell != TellLatest {
 		out.Attributes = d.attributes.Of(dev)
 	}
@@ -155,33 +178,7 @@ func (d devices) describe(dev uint32, tell Tell) Device {
 	}
 	slices.SortFunc(out.Latest, func(a, b Latest) int { return strings.Compare(a.Sensor, b.Sensor) })
 	if tell == TellAll {
-		out.Open, out.MaintenanceUntil = d.anomalies.Open(dev), d.anomalies.MaintenanceUntil(dev)
+		out.Open, out.MaintenanceUntil = x.open(), d.anomalies.MaintenanceUntil(dev)
 	}
 	return out
-}
-
-// subject is a device as expressions see it.
-type subject struct {
-	s   *state
-	dev uint32
-}
-
-// ID implements filter.Device.
-func (x subject) ID() string { return x.s.devices.Devices.Peek(x.dev).ID }
-
-// Seen implements filter.Device.
-func (x subject) Seen() (first, last int64) {
-	d := x.s.devices.Devices.Peek(x.dev)
-	return d.FirstSeen, d.LastSeen
-}
-
-// Attribute implements filter.Device.
-func (x subject) Attribute(key string) (string, bool) { return x.s.attributes.Value(x.dev, key) }
-
-// Worst implements filter.Device.
-func (x subject) Worst() (severity float64, open bool) {
-	for _, a := range x.s.anomalies.Open(x.dev) {
-		severity, open = max(severity, a.Severity), true
-	}
-	return severity, open
 }

@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
@@ -63,7 +65,7 @@ func (r *Router) Device(ctx context.Context, id string) (machine.Device, error) 
 	if err != nil {
 		return machine.Device{}, err
 	}
-	request, err := json.Marshal(machine.DeviceQuery{IDs: []string{id}, Tell: machine.TellAll})
+	request, err := json.Marshal(machine.DeviceQuery{IDs: []string{id}, Tell: machine.TellAll, Now: clock.Micros(time.Now())})
 	if err != nil {
 		return machine.Device{}, err
 	}
