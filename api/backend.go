@@ -41,6 +41,8 @@ type Backend struct {
 	// Provisioning and Entry are for devices without credentials; nil: as Credentials.
 	Provisioning Provisioning
 	Entry        Entry
+
+	Firmware Firmware // nil: there is none
 }
 
 // Ingestor takes messages into the log.

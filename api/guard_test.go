@@ -25,15 +25,18 @@ import (
 
 // needed is who may use which route. A new route has its line here.
 var needed = map[auth.Role]string{
-	auth.Anybody:   `GET /healthz, GET /readyz, GET /openapi.json, GET /ping, GET /health, POST /api/v1/provision, POST /api/v1/provision/certificates, POST /topics/{topic}`,
+	auth.Anybody: `GET /healthz, GET /readyz, GET /openapi.json, GET /ping, GET /health, POST /api/v1/provision, POST /api/v1/provision/certificates, POST /topics/{topic},
+		GET /firmware/files/{model}/{version}/{file}`,
 	auth.Telemetry: `POST /api/v1/telemetry, POST /api/v1/write, POST /write, POST /api/v2/write, GET /query, POST /query`,
 	auth.Viewer: `GET /metrics, GET /api/v1/status, GET /api/v1/ledger, GET /api/v1/log, GET /api/v1/mappings, GET /api/v1/mappings/{name},
 		GET /api/v1/devices, GET /api/v1/devices/{id}, GET /api/v1/devices/{id}/attributes, GET /api/v1/devices/{id}/readings, GET /api/v1/readings, GET /api/v1/latest, GET /api/v1/authority,
+		GET /api/v1/firmware/keys, GET /api/v1/firmware/artefacts, GET /api/v1/firmware/artefacts/{model}/{version}, GET /api/v1/firmware/artefacts/{model}/{version}/file,
 		GET /api/v1/anomalies, GET /api/v1/anomalies/stream, GET /api/v1/anomalies/settings, GET /api/v1/quarantine, GET /api/v1/deadletters, GET /api/v1/deadletters/{id},
 		GET /api/v1/clients, GET /api/v1/clients/{id}, GET /api/v1/retained, GET /api/v1/provisioning-templates, GET /api/v1/provisioning-templates/{name},
 		GET /api/v1/device-logins, GET /api/v1/device-logins/refusals, GET /api/v1/device-authorities, POST /api/v1/device-authorities/identify, GET /api/v1/policies, GET /api/v1/policies/{name}, GET /api/v1/refusals, GET /api/v1/explain`,
 	auth.Operator: `PUT /api/v1/log, PUT /api/v1/mappings/{name}, DELETE /api/v1/mappings/{name}, PUT /api/v1/devices/{id}/attributes,
 		PUT /api/v1/devices/{id}/maintenance, DELETE /api/v1/devices/{id}/maintenance, PUT /api/v1/anomalies/target, POST /api/v1/anomalies/{id}/normal,
+		PUT /api/v1/firmware/artefacts/{model}/{version}, DELETE /api/v1/firmware/artefacts/{model}/{version},
 		PUT /api/v1/anomalies/ranges/{sensor}, DELETE /api/v1/anomalies/ranges/{sensor}, POST /api/v1/quarantine/{id}/replay, DELETE /api/v1/quarantine/{id},
 		POST /api/v1/deadletters/{id}/replay, DELETE /api/v1/deadletters/{id}, POST /api/v1/clients/{id}/disconnect, DELETE /api/v1/clients/{id}, DELETE /api/v1/retained,
 		POST /api/v1/credentials, GET /api/v1/credentials, GET /api/v1/devices/{id}/credentials, DELETE /api/v1/devices/{id}/credentials/{credential},
@@ -41,6 +44,7 @@ var needed = map[auth.Role]string{
 		GET /api/v1/claims, POST /api/v1/claims, DELETE /api/v1/claims/{name},
 		POST /api/v1/nodes/{id}/drain, DELETE /api/v1/nodes/{id}/drain`,
 	auth.Admin: `POST /api/v1/nodes/{id}/evict, PUT /api/v1/cluster/replicas, POST /api/v1/cluster/init, POST /api/v1/shards/{id}/accept-loss,
+		POST /api/v1/firmware/keys, DELETE /api/v1/firmware/keys/{name},
 		POST /api/v1/device-authorities, DELETE /api/v1/device-authorities/{name}, PUT /api/v1/provisioning-templates/{name}, DELETE /api/v1/provisioning-templates/{name},
 		GET /api/v1/tokens, POST /api/v1/tokens, DELETE /api/v1/tokens/{name}, PUT /api/v1/device-logins, GET /api/v1/audit, GET /api/v1/audit/check, GET /api/v1/audit/limits, PUT /api/v1/audit/limits, POST /api/v1/authority, POST /api/v1/authority/replacement, POST /api/v1/invitations, PUT /api/v1/policies/{name}, DELETE /api/v1/policies/{name}`,
 }

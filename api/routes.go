@@ -281,6 +281,7 @@ func (s *Server) plainRoutes(mux *http.ServeMux) {
 	s.policyRoutes(mux)
 	s.auditRoutes(mux)
 	s.deviceAuthorityRoutes(mux)
+	s.firmwareRoutes(mux)
 	s.watchRoutes(mux)
 	s.streamRoutes(mux)
 }

@@ -20,7 +20,7 @@ type Handler func(ctx context.Context, r *Request) error
 type Service struct {
 	requests []route
 	events   []pattern
-	quiet    []pattern // nothing comes there
+	quiet    []pattern // nothing comes there, or only answers
 	hooks    []hook
 	unserved unserved
 }
@@ -48,6 +48,9 @@ func (s *Service) Handle(topics string, h Handler) {
 
 // Announce makes topics known on which messages come that are no answers.
 func (s *Service) Announce(topics string) { s.events = append(s.events, parse(topics)) }
+
+// Answers makes topics known on which a handler answers with Send, because they are not those of Accept and Reject.
+func (s *Service) Answers(topics string) { s.quiet = append(s.quiet, parse(topics)) }
 
 // Request is what a device asks.
 type Request struct {

@@ -120,6 +120,19 @@ archive:                           # Copies of the embedded store's files in an 
   hold_max: 720h                   # How long rows stay beyond store.retention while the archive lacks them; 0: not at all
   hold_max_mib: 0                  # How much of them stays on a node; 0: while a tenth of the file system is free
 
+firmware:                          # Where firmware is kept, and how devices get it
+  url: ""                          # Where devices reach the HTTP port of the cluster, https://HOST[:PORT]; empty: http.advertise of the node that makes the link
+  poll: 5m                         # How long clients of hawkBit wait between two questions for an update
+  bucket:                          # An S3-compatible bucket for what is uploaded from now on, the same on all nodes
+    endpoint: ""                   # An S3-compatible object store, https://HOST[:PORT]; http:// only inside your network; empty: every node keeps a copy
+    name: ""                       # Name of the bucket, which must exist; empty: none
+    region: ""                     # Region of the bucket; empty: the store is asked
+    prefix: ""                     # Prefix of all keys; CLUSTER/firmware/SHA256 follows; empty: none
+    access_key: ""                 # Needs the rights to put, get and delete objects; empty: that of the environment
+    secret_key: ""                 # Belongs to the access key; better set as SLUICE_FIRMWARE_BUCKET_SECRET_KEY; empty: that of the environment
+    headers: []                    # List of NAME: VALUE that the bucket wants with its objects, as archive.headers; empty: none
+    addressing: auto               # Where the bucket's name goes, as archive.addressing
+
 flush:                             # When rows go to the store
   interval: 0s                     # How long a row waits for its flush; 0: 1m embedded, 1s with a database
   rows_max: 0                      # A shard with this many rows flushes at once; 0: 100000; embedded, up to 24 for each device of the shard and 1000000

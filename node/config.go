@@ -39,6 +39,8 @@ type Config struct {
 	Store StoreConfig `yaml:"store"`
 	// Copies of the embedded store's files in an S3-compatible bucket.
 	Archive ArchiveConfig `yaml:"archive"`
+	// Where firmware is kept, and how devices get it.
+	Firmware FirmwareConfig `yaml:"firmware"`
 	// When rows go to the store.
 	Flush FlushConfig `yaml:"flush"`
 	// The log that every message is written to first.
@@ -65,6 +67,8 @@ func defaultConfig() Config {
 		WAL:     WALConfig{SegmentMiB: 64, TrailingEntries: 8192, ScrubMiBPerSecond: wal.DefaultScrubPerSec >> 20, ScrubEvery: wal.DefaultScrubEvery},
 		Alerts:  AlertsConfig{Webhook: WebhookConfig{Timeout: 10 * time.Second}},
 		Log:     LogConfig{Level: "info", Format: obs.Text},
+
+		Firmware: defaultFirmware(),
 	}
 }
 
@@ -144,6 +148,7 @@ func (c *Config) Validate() error {
 	rest.validateShared(problem)
 	rest.validateStore(problem)
 	rest.Archive.validate(problem)
+	rest.Firmware.validate(problem)
 	rest.WAL.validate(problem)
 	if err := rest.Alerts.Webhook.validate(); err != nil {
 		problem("alerts.webhook", "%v", err)

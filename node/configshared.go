@@ -14,6 +14,9 @@ func (c *Config) shared() map[string]string {
 		"mqtt.tls.client_auth": string(c.MQTT.TLS.ClientAuth), "mqtt.tls.identity": string(c.MQTT.TLS.Identity),
 		"alerts.webhook.url": shown.Alerts.Webhook.URL, "alerts.webhook.severity_min": fmt.Sprint(c.Alerts.Webhook.SeverityMin),
 	}
+	if b := &shown.Firmware.Bucket; b.Endpoint != "" {
+		out["firmware.bucket.endpoint"], out["firmware.bucket.name"], out["firmware.bucket.prefix"] = b.Endpoint, b.Name, b.Prefix
+	}
 	a := c.HTTP.Auth
 	out["http.auth.anonymous"], out["http.auth.certificates"] = string(a.Anonymous), strings.Join(a.Certificates, ",")
 	out["http.auth.jwt.issuer"], out["http.auth.jwt.roles"] = a.JWT.Issuer, strings.Join(a.JWT.Roles, ",")

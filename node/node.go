@@ -109,6 +109,7 @@ type node struct {
 	refusals     health.Refusals // of and by other nodes
 	certificates tlsfiles.Watch
 	authority    certifier // issues certificates
+	updates      updates   // of firmware
 
 	serving  atomic.Bool // the broker takes publishes
 	draining atomic.Bool
@@ -307,6 +308,9 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.policies = policy.New(n.logger, n.router)
 	n.policies.Refused = n.packetRefused
 	n.openProvision()
+	if err := n.openFirmware(); err != nil {
+		return n.host.Close, err
+	}
 	n.intake = ingest.NewIntake(n.admission.Refusal)
 	ctx, cancel := context.WithCancel(ctx)
 	n.detector.Subscribe(func(e detector.Event) {
@@ -345,6 +349,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts := n.backend.API()
 	parts.Events, parts.Gatherer, parts.Audit = n.hub, n.registry, n.audit
+	parts.Firmware = n.updates.library
 	guard, err := n.openGuard(ctx)
 	if err != nil {
 		return nil, err
@@ -444,6 +449,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { inherited.Inherit(ctx, n.logger, n.meta.IsLeader) })
 	following.Go(func() { rebalance.NewMover(n.logger, n.meta, n.present, n.health).Run(ctx) })
 	following.Go(func() { n.keepStore(ctx) })
+	following.Go(func() { n.runFirmware(ctx) })
 	following.Go(func() { n.expeller().Run(ctx) })
 	following.Go(func() { n.shareTickets(ctx) })
 	following.Go(func() { n.login.Run(ctx) })

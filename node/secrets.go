@@ -20,6 +20,9 @@ func (c *Config) HideSecrets() {
 	if c.Archive.SecretKey != "" {
 		c.Archive.SecretKey = Hidden
 	}
+	if c.Firmware.Bucket.SecretKey != "" {
+		c.Firmware.Bucket.SecretKey = Hidden
+	}
 	if c.WAL.Encryption.Key != "" {
 		c.WAL.Encryption.Key = Hidden
 	}
@@ -32,6 +35,7 @@ func (c *Config) HideSecrets() {
 	c.Alerts.Webhook.URL = hidePath(c.Alerts.Webhook.URL)
 	c.MQTT.Auth.Webhook.URL = hidePath(c.MQTT.Auth.Webhook.URL)
 	c.Archive.Endpoint = hidePath(c.Archive.Endpoint)
+	c.Firmware.Bucket.Endpoint = hidePath(c.Firmware.Bucket.Endpoint)
 }
 
 // hidePath leaves the host of a URL. Chat services give out URLs whose path is the secret.

@@ -23,7 +23,7 @@ func (n *node) openSettings() {
 	if n.tokens, err = token.Open(n.cfg.Node.Data); err != nil {
 		n.logger.Warn("only tokens of the cluster count at this node", "err", err)
 	}
-	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, append(n.provisioningSettings(),
+	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, append(append(n.provisioningSettings(), n.firmwareSettings()...),
 		settings.Kind{Name: meta.Mappings, Max: 64, BytesMax: meta.DocumentBytesMax, Check: mapping.CheckOne, Use: n.mapper.Set},
 		settings.Kind{Name: policy.Kind, Max: policy.DocumentsMax, BytesMax: policy.TextBytesMax, Check: policy.Check, Use: func(texts map[string]string) error { return n.policies.Use(texts) }},
 		settings.Kind{Name: devices.Settings, Max: 1, BytesMax: 64, Check: devices.Check, Use: n.useLogins},

@@ -45,6 +45,8 @@ type cli struct {
 	Clients  clientsCmd  `cmd:"" help:"List and show MQTT clients, disconnect them, end their sessions."`
 	Retained retainedCmd `cmd:"" help:"List or delete retained MQTT messages."`
 
+	Firmware firmwareCmd `cmd:"" help:"Store signed firmware, and roll it out while the telemetry is watched."`
+
 	Deadletter deadletterCmd `cmd:"" help:"List, replay or drop rows that the database refused."`
 
 	Import   importCmd   `cmd:"" role:"viewer" help:"Send a CSV or NDJSON file to the cluster."`

@@ -37,6 +37,8 @@ var asked = map[string]string{
 	"aws import":      "-", // it needs lists of AWS, then does what device import, attributes set and policy put do
 	"quarantine list": "", "quarantine replay": "1", "quarantine drop": "1",
 	"template list": "", "template get": "t", "template put": "t FILE", "template remove": "t",
+	"firmware key add": "FILE", "firmware key list": "", "firmware key remove": "k", "firmware upload": "m 1 FILE --signature AA==",
+	"firmware list": "", "firmware show": "m 1", "firmware download": "m 1 FILE", "firmware delete": "m 1",
 	"claim create": "t", "claim list": "", "claim revoke": "c",
 	"ca list": "", "ca add": "FILE --name f --device {serial}", "ca revoked": "f FILE", "ca remove": "f", "ca test": "FILE", "clients refusals": "",
 	"clients list": "", "clients show": "c", "clients disconnect": "c", "retained list": "", "retained delete": "a --confirm",

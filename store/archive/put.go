@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5" //nolint:gosec // a checksum that the S3 API asks for, not a signature
 	"crypto/sha256"
@@ -60,7 +61,7 @@ func (s *S3) core() minio.Core { return minio.Core{Client: s.client} }
 // begins an upload in parts. The body is signed as a whole: not every store takes one
 // that is signed in pieces.
 func (s *S3) options(sha bool, sum []byte) minio.PutObjectOptions {
-	o := minio.PutObjectOptions{ContentType: contentType, DisableContentSha256: true}
+	o := minio.PutObjectOptions{ContentType: cmp.Or(s.mediaType, contentType), DisableContentSha256: true}
 	if sha && sum != nil {
 		o.UserMetadata = map[string]string{checksumHeader: base64.StdEncoding.EncodeToString(sum)}
 	} else if sha {

@@ -27,6 +27,8 @@ type S3Config struct {
 	// Addressing is where the bucket's name goes: virtual (host name), path, or auto,
 	// which is virtual for the large providers and path for everybody else.
 	Addressing string
+	// MediaType is that of the objects; empty: Parquet.
+	MediaType string
 }
 
 var lookups = map[string]minio.BucketLookupType{
@@ -60,6 +62,8 @@ type S3 struct {
 	idle   func() // closes idle connections
 	bucket string
 	sha256 atomic.Bool // the store wants x-amz-checksum-sha256 instead of Content-MD5
+
+	mediaType string
 }
 
 // NewS3 talks to nobody yet.
@@ -75,7 +79,7 @@ func NewS3(cfg S3Config) (*S3, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make S3 transport: %w", err)
 	}
-	s := &S3{idle: transport.CloseIdleConnections, bucket: cfg.Bucket}
+	s := &S3{idle: transport.CloseIdleConnections, bucket: cfg.Bucket, mediaType: cfg.MediaType}
 	keys := credentials.NewStaticV4(cfg.AccessKey, cfg.SecretKey, "")
 	if cfg.AccessKey == "" {
 		others := transport.Clone()

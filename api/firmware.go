@@ -1,0 +1,199 @@
+package api
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/blob"
+)
+
+// Firmware has the artefacts and the keys that sign them. It is implemented by *firmware.Library, which has the contracts.
+type Firmware interface {
+	Keys(ctx context.Context) []firmware.Key
+	AddKey(ctx context.Context, k firmware.Key) (firmware.Key, error)
+	RemoveKey(ctx context.Context, name string) error
+	List(ctx context.Context) []*firmware.Artefact
+	Holders(ctx context.Context) map[string][]string
+	Find(ctx context.Context, name string) (*firmware.Artefact, error)
+	Known(name string) *firmware.Artefact
+	Upload(ctx context.Context, a firmware.Artefact, body io.Reader) (*firmware.Artefact, error)
+	Delete(ctx context.Context, name string) error
+	Open(ctx context.Context, a *firmware.Artefact) *blob.Reader
+	Link(base string, a *firmware.Artefact, now time.Time) string
+	CheckLink(a *firmware.Artefact, token string, now time.Time) error
+}
+
+type (
+	// FirmwareKey is the public half of a key that signs firmware.
+	FirmwareKey firmware.Key
+	// FirmwareKeyList answers GET /api/v1/firmware/keys.
+	FirmwareKeyList struct {
+		Keys []FirmwareKey `json:"keys" nullable:"false"`
+	}
+	// FirmwareArtefact is one as it is shown.
+	FirmwareArtefact struct {
+		firmware.Artefact
+		Nodes []string `json:"nodes" nullable:"false" doc:"that answer and have a copy"`
+		URL   string   `json:"url,omitempty" doc:"link as devices get it, for a day; not in lists"`
+	}
+	// FirmwareList answers GET /api/v1/firmware/artefacts.
+	FirmwareList struct {
+		Artefacts []FirmwareArtefact `json:"artefacts" nullable:"false"`
+	}
+)
+
+func (k *FirmwareKey) details() map[string]string {
+	out := map[string]string{"name": k.Name}
+	if key, err := firmware.ParsePublicKey([]byte(k.PEM)); err == nil { // and no private one, sent by mistake
+		out["public_key"] = base64.StdEncoding.EncodeToString(key)
+	}
+	return out
+}
+
+const (
+	firmwarePath = "/api/v1/firmware"
+	artefactPath = firmwarePath + "/artefacts/{model}/{version}"
+	octets       = "application/octet-stream"
+)
+
+// firmwareError gives an error of package firmware its status.
+func firmwareError(err error) error {
+	switch {
+	case errors.Is(err, firmware.ErrConflict):
+		return newProblem(http.StatusConflict, "%v", err)
+	case errors.Is(err, firmware.ErrLink):
+		return newProblem(http.StatusForbidden, "%v", err)
+	}
+	return err
+}
+
+func artefactParams(more ...*huma.Param) []*huma.Param {
+	return append([]*huma.Param{pathParam("model", "of the devices"), pathParam("version", "as devices report it")}, more...)
+}
+
+func (p *params) artefact() string { return p.path("model") + "/" + p.path("version") }
+
+func (s *Server) firmwareRoutes(mux *http.ServeMux) {
+	f := s.backend.Firmware
+	if f == nil {
+		return
+	}
+	s.firmwareKeyRoutes(f)
+	s.downloadRoutes(mux)
+	register(s, auth.Viewer, huma.Operation{OperationID: "firmware", Method: http.MethodGet, Path: firmwarePath + "/artefacts", Summary: "Firmware that the cluster has", DefaultStatus: http.StatusOK},
+		func(ctx context.Context, _ *params) (FirmwareList, error) {
+			out, holders := FirmwareList{[]FirmwareArtefact{}}, f.Holders(ctx)
+			for _, a := range f.List(ctx) {
+				out.Artefacts = append(out.Artefacts, FirmwareArtefact{Artefact: *a, Nodes: notNil(holders[a.SHA256])})
+			}
+			return out, nil
+		})
+	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-artefact", Method: http.MethodGet, Path: artefactPath, Summary: "One version of firmware, with a link to it", Parameters: artefactParams(), DefaultStatus: http.StatusOK},
+		func(ctx context.Context, p *params) (FirmwareArtefact, error) {
+			a, err := f.Find(ctx, p.artefact())
+			if err != nil {
+				return FirmwareArtefact{}, err
+			}
+			return s.showArtefact(ctx, a), nil
+		})
+	s.plain(mux, auth.Operator, huma.Operation{
+		OperationID: "upload-firmware", Method: http.MethodPut, Path: artefactPath, Summary: "Store signed firmware",
+		Description: "What is signed is five lines, each with a line feed: sluice-firmware-1, model, version, size, sha256.",
+		Parameters: artefactParams(
+			queryParam("sha256", "of the body, in lower-case hexadecimal digits", stringSchema()),
+			queryParam("signature", "ed25519 in base64, by a key that is trusted", stringSchema()),
+			queryParam("size", "bytes of the body, if there is no Content-Length", &huma.Schema{Type: huma.TypeInteger}),
+			queryParam("file", "name that devices get with it; swupdate wants one that ends with .swu", stringSchema()),
+			queryParam("stream", "name of its stream over MQTT", stringSchema()),
+			queryParam("document", "job document of its rollouts, with ${url}, ${stream}, ${size} and the like", stringSchema())),
+		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{octets: {}}},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[FirmwareArtefact](s, "It survives the loss of a zone")},
+	}, s.uploadFirmware)
+	s.act(auth.Operator, huma.Operation{OperationID: "delete-firmware", Method: http.MethodDelete, Path: artefactPath, Summary: "Delete firmware that no rollout needs", Parameters: artefactParams()},
+		func(ctx context.Context, p *params) error { return firmwareError(f.Delete(ctx, p.artefact())) })
+}
+
+func (s *Server) firmwareKeyRoutes(f Firmware) {
+	const path = firmwarePath + "/keys"
+	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-keys", Method: http.MethodGet, Path: path, Summary: "Keys whose firmware is accepted", DefaultStatus: http.StatusOK},
+		func(ctx context.Context, _ *params) (FirmwareKeyList, error) {
+			out := FirmwareKeyList{[]FirmwareKey{}}
+			for _, k := range f.Keys(ctx) {
+				out.Keys = append(out.Keys, FirmwareKey(k))
+			}
+			return out, nil
+		})
+	receive(s, auth.Admin, huma.Operation{OperationID: "add-firmware-key", Method: http.MethodPost, Path: path, Summary: "Accept firmware that a key has signed", DefaultStatus: http.StatusOK},
+		func(ctx context.Context, in *FirmwareKey) (FirmwareKey, error) {
+			k, err := f.AddKey(ctx, firmware.Key(*in))
+			return FirmwareKey(k), firmwareError(err)
+		})
+	s.act(auth.Admin, huma.Operation{
+		OperationID: "remove-firmware-key", Method: http.MethodDelete, Path: path + "/{name}", Summary: "End the trust in a key: devices no longer get what it has signed",
+		Parameters: []*huma.Param{pathParam("name", "key")},
+	}, func(ctx context.Context, p *params) error { return f.RemoveKey(ctx, p.path("name")) })
+}
+
+func (s *Server) showArtefact(ctx context.Context, a *firmware.Artefact) FirmwareArtefact {
+	f := s.backend.Firmware
+	out := FirmwareArtefact{Artefact: *a, Nodes: notNil(f.Holders(ctx)[a.SHA256])}
+	if a.Trusted() == nil {
+		out.URL = f.Link("", a, time.Now())
+	}
+	return out
+}
+
+func (s *Server) uploadFirmware(w http.ResponseWriter, r *http.Request, p *params) error {
+	a := firmware.Artefact{File: p.query.Get("file"), Stream: p.query.Get("stream"), Document: p.query.Get("document")}
+	a.Manifest = firmware.Manifest{Model: p.path("model"), Version: p.path("version"), Size: r.ContentLength, SHA256: p.query.Get("sha256")}
+	var err error
+	if size := p.query.Get("size"); size != "" || a.Size < 0 {
+		if a.Size, err = strconv.ParseInt(size, 10, 64); err != nil {
+			p.problem("size %q is no number of bytes: give it, or a Content-Length", size)
+		}
+	}
+	signature := []byte(p.query.Get("signature"))
+	for i, c := range signature {
+		if c == ' ' { // a + that was not escaped
+			signature[i] = '+'
+		}
+	}
+	if a.Signature, err = base64.StdEncoding.DecodeString(string(signature)); err != nil {
+		p.problem("signature is not base64: %v", err)
+	}
+	if err := p.err(); err != nil {
+		return err
+	}
+	body := &watchedReader{Reader: r.Body}
+	stored, err := s.backend.Firmware.Upload(r.Context(), a, body)
+	if body.err != nil {
+		return invalid("the body broke off (%v): send it again", body.err)
+	} else if err != nil {
+		return firmwareError(err)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	return marshalBody(w, s.showArtefact(r.Context(), stored))
+}
+
+// watchedReader remembers an error of the sender, to tell it from one of the node.
+type watchedReader struct {
+	io.Reader
+	err error
+}
+
+func (r *watchedReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		r.err = err
+	}
+	return n, err
+}

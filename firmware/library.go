@@ -1,0 +1,244 @@
+package firmware
+
+import (
+	"cmp"
+	"context"
+	"crypto/md5"
+	"crypto/sha1"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/firmware/blob"
+)
+
+// Config says how links are made.
+type Config struct {
+	URL    string // at which devices reach the cluster's HTTP port; "": they reach each node by itself
+	OwnURL string // of this node
+	// Secrets are the same on all nodes. The first one signs links, and any is accepted.
+	Secrets []string
+}
+
+// Documents are the settings of the cluster. They are implemented by *settings.Settings.
+type Documents interface {
+	// Texts has every change that was acknowledged before, if the cluster has a quorum.
+	Texts(ctx context.Context, kind string) map[string]string
+	// Change replaces a document with what edit makes of it, and returns when that is committed.
+	Change(ctx context.Context, kind, name string, edit func(old string) (string, error)) error
+}
+
+// Library has the artefacts of the cluster, on one node.
+type Library struct {
+	cfg       Config
+	documents Documents
+	files     *blob.Store
+	// Needed says who needs an artefact, "" for nobody. It is set before the library is used.
+	Needed func(ctx context.Context, name string) string
+
+	mu         sync.Mutex // of those who replace inForce
+	inForce    atomic.Pointer[catalog]
+	unresolved atomic.Pointer[unresolved]
+}
+
+// NewLibrary makes one that has nothing until UseKeys and UseArtefacts are called.
+func NewLibrary(cfg Config, documents Documents, files *blob.Store) *Library {
+	l := &Library{cfg: cfg, documents: documents, files: files, Needed: func(context.Context, string) string { return "" }}
+	l.inForce.Store(&catalog{})
+	return l
+}
+
+func (l *Library) catalog() *catalog { return l.inForce.Load() }
+
+// UseKeys is the settings.Kind.Use of [KeysKind].
+func (l *Library) UseKeys(texts map[string]string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c, err := readCatalog(texts, l.catalog().artefactTexts)
+	l.inForce.Store(c)
+	return err
+}
+
+// UseArtefacts is the settings.Kind.Use of [ArtefactsKind].
+func (l *Library) UseArtefacts(texts map[string]string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c, err := readCatalog(l.catalog().keyTexts, texts)
+	l.inForce.Store(c)
+	wanted := make([]blob.Ref, len(c.artefacts))
+	for i, a := range c.artefacts {
+		wanted[i] = a.ref()
+	}
+	l.files.Want(wanted)
+	return err
+}
+
+func (a *Artefact) ref() blob.Ref { return blob.Ref{SHA256: a.SHA256, Size: a.Size, Bucket: a.Bucket} }
+
+// latest is the catalog with everything that was acknowledged before, of which this node may not have heard yet.
+func (l *Library) latest(ctx context.Context) *catalog {
+	keys, artefacts := l.documents.Texts(ctx, KeysKind), l.documents.Texts(ctx, ArtefactsKind)
+	if c := l.catalog(); maps.Equal(keys, c.keyTexts) && maps.Equal(artefacts, c.artefactTexts) {
+		return c
+	}
+	c, _ := readCatalog(keys, artefacts) // the settings tell of what cannot be read
+	return c
+}
+
+// Keys lists those that are trusted, by name.
+func (l *Library) Keys(ctx context.Context) []Key { return l.latest(ctx).keys }
+
+// AddKey trusts a key. One that has the name already is not replaced: all that it has signed would lose its trust.
+func (l *Library) AddKey(ctx context.Context, k Key) (Key, error) {
+	key, err := ParsePublicKey([]byte(k.PEM))
+	if err != nil {
+		return k, err
+	}
+	k.PEM, k.Fingerprint = string(encodePublic(key)), fingerprint(key)
+	return k, l.documents.Change(ctx, KeysKind, k.Name, func(old string) (string, error) {
+		if old != "" && old != k.PEM {
+			return "", Errorf(ErrConflict, "another key has the name %s: choose another name, or remove that one first", k.Name)
+		}
+		return k.PEM, nil
+	})
+}
+
+// RemoveKey ends the trust in a key. What it has signed is no longer rolled out or given to devices.
+func (l *Library) RemoveKey(ctx context.Context, name string) error {
+	return l.documents.Change(ctx, KeysKind, name, func(old string) (string, error) {
+		if old == "" {
+			return "", Errorf(device.ErrNotFound, "there is no key %s: sluice firmware key list shows them", name)
+		}
+		return "", nil
+	})
+}
+
+// List returns all artefacts by model and version. Nobody changes them.
+func (l *Library) List(ctx context.Context) []*Artefact { return l.latest(ctx).artefacts }
+
+// Find returns an artefact by its name, trusted or not. Only one that this node does not know costs a question to another.
+func (l *Library) Find(ctx context.Context, name string) (*Artefact, error) {
+	a := l.catalog().byName[name]
+	if a == nil {
+		a = l.latest(ctx).byName[name]
+	}
+	if a == nil {
+		return nil, Errorf(device.ErrNotFound, "there is no firmware %s: sluice firmware list shows what there is", name)
+	}
+	return a, nil
+}
+
+// Known is Find for requests of anybody: it asks no other node, and returns nil for none.
+func (l *Library) Known(name string) *Artefact { return l.catalog().byName[name] }
+
+// Trusted says why devices do not get an artefact, nil if they do.
+func (a *Artefact) Trusted() error {
+	if a.Key == "" {
+		return Errorf(ErrConflict, "the key that has signed firmware %s is no longer trusted: upload it again with another one", a.Name())
+	}
+	return nil
+}
+
+// Stream returns the trusted artefact of a stream, nil for none.
+func (l *Library) Stream(name string) *Artefact {
+	if a := l.catalog().byStream[name]; a != nil && a.Key != "" {
+		return a
+	}
+	return nil
+}
+
+// Open reads an artefact until ctx ends.
+func (l *Library) Open(ctx context.Context, a *Artefact) *blob.Reader {
+	return l.files.Open(ctx, a.ref())
+}
+
+// Holders names the nodes that have a copy, for the SHA-256 of each artefact.
+func (l *Library) Holders(ctx context.Context) map[string][]string { return l.files.Holders(ctx) }
+
+// Upload adds an artefact of which the manifest, the signature and perhaps file, stream and document are given. The
+// signature is checked before body is read. On return the artefact survives the loss of a zone. The same file may be
+// uploaded again, with another signature for example; another one never gets the same model and version.
+func (l *Library) Upload(ctx context.Context, a Artefact, body io.Reader) (*Artefact, error) {
+	if err := a.Check(); err != nil {
+		return nil, err
+	}
+	a.File, a.Stream = cmp.Or(a.File, "firmware.bin"), cmp.Or(a.Stream, "fw-"+a.SHA256[:16])
+	if err := a.check(); err != nil {
+		return nil, err
+	}
+	c := l.latest(ctx)
+	if a.Key = c.signer(&a); a.Key == "" {
+		return nil, invalid("none of the %d keys that the cluster trusts has signed this model, version, size and SHA-256: sluice firmware key add makes one trusted", len(c.keys))
+	}
+	if err := a.replaces(c.artefactTexts[a.Name()]); err != nil {
+		return nil, err
+	}
+	if c.byName[a.Name()] == nil && len(c.artefacts) >= ArtefactsMax {
+		return nil, Errorf(ErrConflict, "there are %d artefacts, which is the most: sluice firmware delete removes one", ArtefactsMax)
+	}
+	sum1, sum5 := sha1.New(), md5.New()
+	ref, err := l.files.Put(ctx, a.ref(), io.TeeReader(body, io.MultiWriter(sum1, sum5)))
+	if errors.Is(err, blob.ErrMismatch) {
+		return nil, invalid("%v: send the file that was signed", err)
+	} else if err != nil {
+		return nil, fmt.Errorf("store firmware %s: %w", a.Name(), err)
+	}
+	a.SHA1, a.MD5 = hex.EncodeToString(sum1.Sum(nil)), hex.EncodeToString(sum5.Sum(nil))
+	a.Bucket, a.Uploaded = ref.Bucket, time.Now().UTC().Truncate(time.Second)
+	return &a, l.documents.Change(ctx, ArtefactsKind, a.Name(), func(old string) (string, error) {
+		text, err := json.Marshal(a)
+		return string(text), errors.Join(err, a.replaces(old))
+	})
+}
+
+// replaces says why an artefact cannot take the place of a description.
+func (a *Artefact) replaces(old string) error {
+	var was Artefact
+	if json.Unmarshal([]byte(old), &was) == nil && was.Manifest != a.Manifest {
+		return Errorf(ErrConflict, "firmware %s is another file already (SHA-256 %s), which devices may have: give this one a new version", a.Name(), was.SHA256)
+	}
+	return nil
+}
+
+// Delete removes an artefact that nobody needs. Its copies follow.
+func (l *Library) Delete(ctx context.Context, name string) error {
+	if who := l.Needed(ctx, name); who != "" {
+		return Errorf(ErrConflict, "firmware %s is needed by %s", name, who)
+	}
+	var gone Artefact
+	err := l.documents.Change(ctx, ArtefactsKind, name, func(old string) (string, error) {
+		if old == "" {
+			return "", Errorf(device.ErrNotFound, "there is no firmware %s: sluice firmware list shows what there is", name)
+		}
+		_ = json.Unmarshal([]byte(old), &gone) // what cannot be read is removed all the same
+		return "", nil
+	})
+	if err != nil || !gone.Bucket {
+		return err
+	}
+	for _, a := range l.List(ctx) {
+		if a.SHA256 == gone.SHA256 && a.Bucket {
+			return nil
+		}
+	}
+	if err := l.files.RemoveObject(ctx, gone.ref()); err != nil {
+		return Errorf(ErrConflict, "firmware %s is deleted, but its object %s stays in the bucket: %v", name, gone.SHA256, err)
+	}
+	return nil
+}
+
+// Troubles are for the operator.
+func (l *Library) Troubles(now time.Time) []string {
+	out := l.files.Troubles(now)
+	if u := l.unresolved.Load(); u != nil && now.Sub(u.at) < time.Hour {
+		out = append(out, fmt.Sprintf("devices get a job document in which %s is no link: exactly one trusted artefact has to match it (sluice firmware list)", u.placeholder))
+	}
+	return out
+}

@@ -1,0 +1,120 @@
+package firmware
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/url"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// LinkLife is how long a link can be used to begin or resume a download: a slow device needs hours for a large file.
+	LinkLife = 24 * time.Hour
+	// FilesPath is where links lead; MODEL/VERSION/FILE?token= follows.
+	FilesPath = "/firmware/files/"
+
+	ownPlaceholder = "${sluice:firmware-url:"
+)
+
+// ErrLink is wrapped where a link is not one of the cluster, or too old.
+var ErrLink = errors.New("link is not valid")
+
+// Link is the address at which whoever has it gets an artefact, from any node. base is scheme and host, unless the
+// configuration has them; "" is this node.
+func (l *Library) Link(base string, a *Artefact, now time.Time) string {
+	until := strconv.FormatInt(now.Add(LinkLife).Unix(), 10)
+	return fmt.Sprintf("%s%s%s/%s/%s?token=%s.%s", l.Base(base), FilesPath, url.PathEscape(a.Model), url.PathEscape(a.Version), a.File, until, seal(l.cfg.Secrets[0], a, until))
+}
+
+// Base is the address at which devices reach the cluster, given the one that a device has used, if any.
+func (l *Library) Base(used string) string {
+	switch {
+	case l.cfg.URL != "":
+		return strings.TrimSuffix(l.cfg.URL, "/")
+	case used != "":
+		return used
+	}
+	return l.cfg.OwnURL
+}
+
+func seal(secret string, a *Artefact, until string) string {
+	mac := hmac.New(sha256.New, []byte(secret))
+	fmt.Fprintf(mac, "sluice firmware link\n%s\n%s", until, a.Statement())
+	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:16])
+}
+
+// CheckLink says why the token of a link does not open an artefact. The error wraps ErrLink.
+func (l *Library) CheckLink(a *Artefact, token string, now time.Time) error {
+	until, shown, _ := strings.Cut(token, ".")
+	for _, secret := range l.cfg.Secrets {
+		if secret == "" || !hmac.Equal([]byte(shown), []byte(seal(secret, a, until))) {
+			continue
+		}
+		if seconds, _ := strconv.ParseInt(until, 10, 64); now.Unix() > seconds {
+			return Errorf(ErrLink, "the link has expired at %s: ask for the job again, whose document has a new one", time.Unix(seconds, 0).UTC().Format(time.RFC3339))
+		}
+		return nil
+	}
+	return Errorf(ErrLink, "the link is none that this cluster has made: use the one in the job's document, as it is")
+}
+
+var placeholder = regexp.MustCompile(`\$\{(sluice:firmware-url|aws:iot:s3-presigned-url(?:-v2)?):([^}"]+)\}`)
+
+// Expand replaces the placeholders of a job document with links that begin now:
+//
+//	${sluice:firmware-url:MODEL/VERSION}
+//	${aws:iot:s3-presigned-url:https://HOST/BUCKET/KEY}
+//
+// The second is for the artefact whose file name is the end of KEY; of several, the one whose model and version are in KEY.
+// A placeholder that names none stays, and is among the Troubles.
+func (l *Library) Expand(document []byte, now time.Time) []byte {
+	return placeholder.ReplaceAllFunc(document, func(whole []byte) []byte {
+		parts, c := placeholder.FindSubmatch(whole), l.catalog()
+		name := strings.ReplaceAll(string(parts[2]), `\/`, "/")
+		a := c.byName[name]
+		if parts[1][0] == 'a' {
+			a = c.byKey(name)
+		}
+		if a == nil || a.Key == "" {
+			l.unresolved.Store(&unresolved{string(whole), now})
+			return whole
+		}
+		return []byte(l.Link("", a, now))
+	})
+}
+
+type unresolved struct {
+	placeholder string
+	at          time.Time
+}
+
+// byKey finds the artefact that stands for an object of S3, nil unless there is exactly one.
+func (c *catalog) byKey(address string) *Artefact {
+	address, _, _ = strings.Cut(address, "?")
+	var named, versioned, exact []*Artefact
+	for _, a := range c.artefacts {
+		if a.File != path.Base(address) {
+			continue
+		}
+		named = append(named, a)
+		if strings.Contains(address, a.Version) {
+			versioned = append(versioned, a)
+			if strings.Contains(address, a.Model) {
+				exact = append(exact, a)
+			}
+		}
+	}
+	for _, found := range [][]*Artefact{named, versioned, exact} {
+		if len(found) == 1 {
+			return found[0]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package stream
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/sluice-iot/sluice/awsiot"
+	"github.com/sluice-iot/sluice/firmware"
+)
+
+const (
+	prefix  = "$aws/things/{thing}/streams/{stream}/"
+	version = 1 // artefacts never change
+	fileID  = 0
+)
+
+type description struct {
+	Token   string `json:"c,omitempty"`
+	Version int    `json:"s"`
+	Text    string `json:"d"`
+	Files   []file `json:"r"`
+}
+
+type file struct {
+	ID    int   `json:"f"`
+	Bytes int64 `json:"z"`
+}
+
+type block struct {
+	Token   string `json:"c,omitempty"`
+	File    int    `json:"f"`
+	Bytes   int    `json:"l"`
+	Number  int64  `json:"i"`
+	Payload []byte `json:"p"`
+}
+
+// Serve makes the artefacts of a library streams.
+func Serve(aws *awsiot.Service, library *firmware.Library) {
+	for _, answer := range []string{"description", "data", "rejected"} {
+		aws.Answers(prefix + answer + "/{format}")
+	}
+	for _, operation := range []string{"describe", "get"} {
+		aws.Handle(prefix+operation+"/{format}", func(ctx context.Context, r *awsiot.Request) error {
+			base := fmt.Sprintf("$aws/things/%s/streams/%s/", r.Value("thing"), r.Value("stream"))
+			return answer(ctx, library, r.Value("stream"), operation, r.Value("format"), r.Payload, func(topic string, payload []byte) { r.Send(base+topic, payload) })
+		})
+	}
+}
+
+// answer sends the messages that answer a request, on topics below that of the stream.
+func answer(ctx context.Context, library *firmware.Library, stream, operation, formatName string, payload []byte, send func(topic string, payload []byte)) (err error) {
+	f, known := formats[formatName]
+	say := func(topic string, message any) {
+		var b []byte
+		if b, err = f.marshal(message); err == nil {
+			send(topic+"/"+formatName, b)
+		}
+	}
+	if !known {
+		f = formats["json"]
+		say("rejected", reject("InvalidTopic", "the topic ends with json or cbor"))
+		return err
+	}
+	q, no := parse(f, payload)
+	switch a := library.Stream(stream); {
+	case no != nil:
+	case a == nil:
+		no = reject("ResourceNotFound", "there is no stream %s, or its firmware is no longer trusted", stream)
+	case operation == "describe":
+		say("description", description{q.token, version, a.Name(), []file{{fileID, a.Size}}})
+	default:
+		no = sendBlocks(ctx, library, a, &q, say)
+	}
+	if no != nil {
+		no.Token = q.token
+		say("rejected", no)
+	}
+	return err
+}
+
+func sendBlocks(ctx context.Context, library *firmware.Library, a *firmware.Artefact, q *request, say func(string, any)) *rejection {
+	list, no := q.blocks(a.Size)
+	if no != nil {
+		return no
+	}
+	r := library.Open(ctx, a)
+	defer r.Close()
+	buf := make([]byte, q.size)
+	for _, i := range list {
+		b := buf[:min(q.size, a.Size-i*q.size)]
+		if _, err := r.ReadAt(b, i*q.size); err != nil {
+			return reject("InternalError", "the file cannot be read now: ask again") // why is among the alarms of the node
+		}
+		say("data", block{q.token, fileID, len(b), i, b})
+	}
+	return nil
+}

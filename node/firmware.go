@@ -1,0 +1,115 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/stream"
+	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/store/archive"
+)
+
+// updates is what gives devices their firmware.
+type updates struct {
+	files   *blob.Store
+	bucket  *archive.S3 // nil: there is none
+	library *firmware.Library
+}
+
+// firmwareSettings are used once the API is served.
+func (n *node) firmwareSettings() []settings.Kind {
+	u := &n.updates
+	return []settings.Kind{
+		{Name: firmware.KeysKind, Max: firmware.KeysMax, BytesMax: 1 << 10, Check: firmware.CheckKey, Use: func(texts map[string]string) error { return u.library.UseKeys(texts) }},
+		{Name: firmware.ArtefactsKind, Max: firmware.ArtefactsMax, BytesMax: firmware.ArtefactBytesMax, Check: firmware.CheckArtefact, Use: func(texts map[string]string) error { return u.library.UseArtefacts(texts) }},
+	}
+}
+
+// openFirmware talks to nobody yet.
+func (n *node) openFirmware() (err error) {
+	c, u := &n.cfg.Firmware, &n.updates
+	var bucket blob.Bucket
+	if c.Bucket.Endpoint != "" {
+		if u.bucket, err = archive.NewS3(*c.Bucket.s3()); err != nil {
+			return fmt.Errorf("firmware.bucket: %w", err)
+		}
+		bucket = u.bucket
+	}
+	var disk vfs.FS = vfs.OS{}
+	if n.sys.disk != nil {
+		disk = n.sys.disk
+	}
+	folder, peers := (&ArchiveConfig{Prefix: c.Bucket.Prefix}).Folder(), blob.Cluster{RPC: n.nodes, List: n.firmwareNodes}
+	u.files, err = blob.New(n.logger, blob.Config{
+		Dir: n.sys.dir(n.cfg.Node.Data, "firmware"), Room: n.firmwareRoom, Prefix: func() string { return folder + n.identity.ClusterID() + "/firmware/" },
+	}, disk, peers, bucket)
+	if err != nil {
+		return err
+	}
+	peers.Serve(u.files)
+	own := "http://" + n.cfg.HTTP.Advertise
+	if n.cfg.HTTP.TLS.Cert != "" {
+		own = "https://" + n.cfg.HTTP.Advertise
+	}
+	u.library = firmware.NewLibrary(firmware.Config{URL: c.URL, OwnURL: own, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret}}, firmwareDocuments{n.settings, n}, u.files)
+	stream.Serve(n.aws, u.library)
+	n.alarms.AddOwn(func() []string { return u.library.Troubles(time.Now()) })
+	return nil
+}
+
+// runFirmware keeps the copies of this node until ctx ends.
+func (n *node) runFirmware(ctx context.Context) {
+	n.updates.files.Run(ctx)
+	if b := n.updates.bucket; b != nil {
+		b.Close()
+	}
+}
+
+func (n *node) firmwareNodes() (out []blob.Node) {
+	for _, m := range n.meta.State().Nodes {
+		self := m.Peer() == n.identity.Peer()
+		out = append(out, blob.Node{Name: string(m.ID), Peer: m.Peer(), Zone: string(m.Zone), Self: self, Reachable: self || n.alive(m.Peer())})
+	}
+	slices.SortFunc(out, func(a, b blob.Node) int { return cmp.Compare(a.Name, b.Name) })
+	return out
+}
+
+// firmwareFreePercent of the disk are left by firmware: telemetry is refused at 10.
+const firmwareFreePercent = 11
+
+func (n *node) firmwareRoom(size int64) error {
+	free, all := backlog.Free(n.cfg.Node.Data), backlog.Size(n.cfg.Node.Data)
+	if n.sys.disk != nil || free < 0 || free-size >= all/100*firmwareFreePercent {
+		return nil
+	}
+	return firmware.Errorf(firmware.ErrConflict, "node %s has %d MiB free, and %d MiB more would leave less than %d %% of its disk, which telemetry needs: delete firmware, or make room",
+		n.identity.Node(), free>>20, (size+1<<20-1)>>20, firmwareFreePercent)
+}
+
+// firmwareDocuments are the settings, which take nothing of firmware while a node would not serve it.
+type firmwareDocuments struct {
+	*settings.Settings
+	n *node
+}
+
+// Change implements firmware.Documents.
+func (d firmwareDocuments) Change(ctx context.Context, kind, name string, edit func(string) (string, error)) error {
+	if st := d.n.meta.State(); st.Initialized() && st.Feature < feature.Management {
+		return firmware.Errorf(firmware.ErrConflict, "some node runs a version that knows no firmware: upgrade all nodes first")
+	}
+	err := d.Settings.Change(ctx, kind, name, edit)
+	if errors.As(err, new(*settings.InvalidError)) {
+		return firmware.Errorf(device.ErrInvalid, "%v", err)
+	}
+	return err
+}
