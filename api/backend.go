@@ -38,6 +38,8 @@ type Backend struct {
 	Topics      Topics              // nil: there is no broker
 	Gatherer    prometheus.Gatherer // what /metrics shows; nil is prometheus.DefaultGatherer
 
+	Fleet Fleet // nil: devices have no groups, states and health
+
 	// Provisioning and Entry are for devices without credentials; nil: as Credentials.
 	Provisioning Provisioning
 	Entry        Entry

@@ -214,6 +214,8 @@ type Device struct {
 	Anomalies  []Anomaly         `json:"anomalies,omitempty" doc:"the open ones"`
 	// MaintenanceUntil is absent when none is under way.
 	MaintenanceUntil *Time `json:"maintenance_until,omitempty" doc:"anomalies before it are not raised"`
+	// Health is absent in answers of earlier versions.
+	Health *Health `json:"health,omitempty"`
 }
 
 // Quarantined is one message that could not be taken as telemetry.

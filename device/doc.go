@@ -8,7 +8,10 @@
 //   - credentials: what devices log in with
 //   - quarantine: messages that are no telemetry
 //   - session: the sessions of MQTT clients, their queues, retained messages and wills
+//   - lifecycle: which devices are suspended or retired
+//   - health: trends of batteries and signals, and the anomalies of operators' rules
 //   - filter: the expressions that select devices
+//   - targets: the devices that a command or a job is for
 //
 // Package shard/machine hosts the components on every replica.
 //

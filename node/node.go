@@ -39,6 +39,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/cluster/rebalance"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	devicehealth "github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/ingest"
 	"github.com/sluice-iot/sluice/ingest/admission"
 	"github.com/sluice-iot/sluice/internal/clock"
@@ -106,6 +107,7 @@ type node struct {
 	provision    *provision.Service // lets devices in
 	expiring     expiring
 	detection    atomic.Pointer[detection.Settings]
+	healthRules  atomic.Pointer[devicehealth.Rules]
 	refusals     health.Refusals // of and by other nodes
 	certificates tlsfiles.Watch
 	authority    certifier // issues certificates
@@ -298,7 +300,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Draining: n.peerDraining, Ask: n.peers.Call, Evicted: func(peer string) bool { return n.meta.State().Evicted[peer] },
 		CorruptRows: n.corruptRows,
 		OnDamage:    n.onCorruptSnapshot,
-		Feature:     func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load,
+		Feature:     func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load, HealthRules: n.healthRules.Load,
 		BadDisk: n.strained, Complete: n.complete, Drop: n.drop, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions,
 	})
 	if err != nil {

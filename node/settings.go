@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/shard/detection"
 )
@@ -29,6 +30,7 @@ func (n *node) openSettings() {
 		settings.Kind{Name: devices.Settings, Max: 1, BytesMax: 64, Check: devices.Check, Use: n.useLogins},
 		settings.Kind{Name: trust.Kind, Max: trust.Max, BytesMax: meta.DocumentBytesMax, Check: trust.Check, Use: func(texts map[string]string) error { return n.login.UseAuthorities(texts, n.broker.Load()) }},
 		settings.Kind{Name: detection.Kind, Max: 1, BytesMax: meta.DocumentBytesMax, Check: detection.Check, Use: n.useDetection},
+		settings.Kind{Name: health.Settings, Max: health.RulesMax, BytesMax: health.RuleBytesMax, Check: health.CheckRule, Use: n.useHealthRules},
 		settings.Kind{Name: token.Kind, Max: token.Max, BytesMax: token.BytesMax, Check: token.Check, Use: n.tokens.Set},
 		n.authorityKind(), invitationsKind(),
 	)...)
@@ -62,5 +64,12 @@ func (n *node) useDetection(texts map[string]string) error {
 	if err == nil {
 		n.detection.Store(s)
 	}
+	return err
+}
+
+// useHealthRules does the same with the rules about the health of devices.
+func (n *node) useHealthRules(texts map[string]string) error {
+	rules, err := health.ParseRules(texts)
+	n.healthRules.Store(&rules)
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/tick"
@@ -138,6 +139,8 @@ type Deps struct {
 	Feature func() uint32
 	// Settings are those of the detectors for all shards; nil while they are not known. It must not block.
 	Settings func() *detection.Settings
+	// HealthRules are those of the cluster; nil before it has had any. It must not block.
+	HealthRules func() *health.Rules
 	// Settled is called when a moving shard has the voters it should have, and again
 	// until the table says so, too. It may block.
 	Settled func(context.Context, Replica)
@@ -301,6 +304,7 @@ func (h *Host) open(r Replica) error {
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard),
 		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, flushes: h.flushes, pressure: &h.pressure, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
+		rules: h.deps.HealthRules,
 	})
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/background"
 	"github.com/sluice-iot/sluice/internal/clock"
@@ -101,6 +102,7 @@ type Shard struct {
 	onLead   func(*Shard)  // after winning an election; must not block
 	feature  func() uint32 // of the cluster; nil: 0
 	settings settings
+	health   healthWatch
 
 	ctx  context.Context // ends when the shard closes; the lifetime of its goroutines
 	stop context.CancelFunc
@@ -170,6 +172,7 @@ type replicaDeps struct {
 	sessions Sessions
 	feature  func() uint32
 	settings func() *detection.Settings
+	rules    func() *health.Rules
 }
 
 func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaDeps) (*Shard, error) {
@@ -183,7 +186,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		waiting:   make(chan inFlight, proposalsMax),
 		embedded:  deps.stores.Local != nil, retain: cfg.retain.withDefaults(), pressure: deps.pressure,
 		confirms: deps.confirms, parts: deps.parts,
-		onLead: deps.onLead, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings},
+		onLead: deps.onLead, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings}, health: healthWatch{rules: deps.rules},
 	}
 	var running atomic.Pointer[raftgroup.Replica] // raft applies entries before Open returns
 	s.fsm = &fsm{logs: deps.log}
@@ -295,6 +298,7 @@ func (s *Shard) leaderTick(ctx context.Context, now time.Time) {
 	s.useSettings(ctx)
 	s.flush.Lead(ctx, now)
 	s.tellTime(ctx, now)
+	s.watchHealth(ctx, now)
 	s.relayOutbox(ctx, now)
 	s.sessionTick(ctx, now)
 }

@@ -117,6 +117,7 @@ func New(logger *slog.Logger, cfg Config, deps Deps) *Backend {
 func (b *Backend) API() api.Backend {
 	out := api.Backend{Ingest: b.Ingest, Topics: b, Cluster: b, Reader: b, Attributes: b, Credentials: b, Logins: b, Quarantine: b, Losses: b, Clients: b, Retained: b, Logs: b, Watch: b, Mappings: b, Policies: b, Tokens: b, AuditLog: b}
 	out.Authority = b
+	out.Fleet = b
 	if b.Provision != nil {
 		out.Provisioning, out.Entry = b, b.Provision
 	}

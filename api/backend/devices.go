@@ -52,7 +52,7 @@ func (b *Backend) Device(ctx context.Context, id string) (api.Device, error) {
 }
 
 func describeDevice(d *machine.Device) api.Device {
-	out := api.Device{ID: d.ID, FirstSeen: api.Time(d.FirstSeen), LastSeen: api.Time(d.LastSeen)}
+	out := api.Device{ID: d.ID, FirstSeen: api.Time(d.FirstSeen), LastSeen: api.Time(d.LastSeen), Health: describeHealth(d)}
 	if len(d.Attributes) > 0 {
 		out.Attributes = texts(d.Attributes)
 	}

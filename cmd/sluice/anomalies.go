@@ -19,6 +19,7 @@ type anomaliesCmd struct {
 	Normal      normalCmd        `cmd:"" role:"operator" help:"Say that an anomaly was normal: it closes, and its pattern counts less for that device."`
 	Target      targetCmd        `cmd:"" role:"operator" help:"Show or set how many false alarms a device may raise in 30 days."`
 	Range       rangeCmd         `cmd:"" role:"operator" help:"Show or set what sensors can measure: values outside are anomalies."`
+	Rule        healthRuleCmd    `cmd:"" help:"Raise anomalies about last seen, reporting rate, battery and signal."`
 }
 
 type anomaliesListCmd struct {

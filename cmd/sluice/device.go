@@ -18,6 +18,11 @@ type deviceCmd struct {
 	Show       deviceShowCmd       `cmd:"" role:"viewer" help:"Show one device: attributes, latest readings, open anomalies."`
 	Latest     deviceLatestCmd     `cmd:"" role:"viewer" help:"Print the latest readings of many devices."`
 	Attributes deviceAttributesCmd `cmd:"" help:"Read and change the attributes of a device."`
+	Health     deviceHealthCmd     `cmd:"" role:"viewer" help:"Show state, groups, reporting rate, battery and signal of devices, with their trends."`
+
+	Suspend  suspendCmd  `cmd:"" role:"operator" help:"Take devices out of service for a while: no logins, no anomalies; commands and jobs wait."`
+	Retire   retireCmd   `cmd:"" role:"operator" help:"Take devices out of service for good: no logins, anomalies, commands or jobs; readings stay."`
+	Activate activateCmd `cmd:"" role:"operator" help:"Put suspended, disabled or retired devices back into service."`
 
 	Register    registerCmd          `cmd:"" role:"operator" help:"Give a device a credential: a certificate, a token or a password."`
 	Import      deviceImportCmd      `cmd:"" role:"operator" help:"Register the devices of a CSV file."`
@@ -41,6 +46,9 @@ func (c *deviceListCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		t := newTable(os.Stdout, "DEVICE", "FIRST SEEN", "LAST SEEN", ">ATTRIBUTES")
 		return printTable(t, c.JSON, c.Limit, cl.Devices(ctx, c.Where), func(d *api.Device) []string {
+			if d.FirstSeen == 0 { // it has nothing but credentials
+				return []string{d.ID, "never", "never", "0"}
+			}
 			return []string{d.ID, d.FirstSeen.String(), d.LastSeen.String(), strconv.Itoa(len(d.Attributes))}
 		})
 	})
@@ -67,6 +75,9 @@ func (c *deviceShowCmd) Run(ctx context.Context) error {
 
 func printDevice(w io.Writer, d *api.Device) error {
 	fmt.Fprintf(w, "%s  first seen %s, last seen %s\n", d.ID, d.FirstSeen, d.LastSeen)
+	if d.Health != nil {
+		printHealth(w, d.Health)
+	}
 	if len(d.Attributes) > 0 {
 		fmt.Fprintln(w)
 		t := newTable(w, "ATTRIBUTE", "VALUE")

@@ -31,9 +31,10 @@ type cli struct {
 	Status     statusCmd     `cmd:"" role:"viewer" help:"Show nodes, shards and the ledger of the cluster."`
 	Nodes      nodesCmd      `cmd:"" help:"List the nodes, or evict one for ever."`
 	Shards     shardsCmd     `cmd:"" help:"List the shards, or accept the loss of rows that a database has lost."`
-	Device     deviceCmd     `cmd:"" help:"List and show devices and their latest readings, read and set their attributes."`
+	Device     deviceCmd     `cmd:"" help:"List and show devices, their latest readings and health; set their attributes, credentials and states."`
+	Group      groupCmd      `cmd:"" help:"List groups of devices, put devices into them and take them out."`
 	Query      queryCmd      `cmd:"" role:"viewer" help:"Print readings of a device, or figures over buckets of time."`
-	Anomalies  anomaliesCmd  `cmd:"" help:"List or follow anomalies; maintenance, feedback, target, physical ranges."`
+	Anomalies  anomaliesCmd  `cmd:"" help:"List or follow anomalies; maintenance, feedback, target, physical ranges, health rules."`
 	Mapping    mappingCmd    `cmd:"" help:"Make telemetry of messages in other forms: rules, ready mappings, a dry run."`
 	Quarantine quarantineCmd `cmd:"" help:"List, replay or drop messages that are no telemetry."`
 

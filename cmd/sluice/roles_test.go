@@ -29,6 +29,8 @@ var asked = map[string]string{
 	"device list": "", "device show": "d", "device latest": "", "device attributes get": "d", "device attributes set": "d a=b",
 	"device register": "d --token", "device credentials": "d", "device revoke": "d c", "device disable": "d", "device enable": "d", "device delete": "d", "device deleted": "",
 	"device logins": "learn",
+	"device health": "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
+	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule remove": "r",
 	"device import": "-", // it needs a CSV file, then does what register does
 	"query":         "d", "anomalies list": "", "anomalies maintenance": "d --clear", "anomalies normal": "1", "anomalies target": "2", "anomalies range": "t --clear",
 	"mapping list": "", "mapping show": "m", "mapping set": "--ready zigbee2mqtt", "mapping remove": "m",

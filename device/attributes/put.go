@@ -34,6 +34,8 @@ type Put struct {
 	Match      Tags // If-Match
 	NoneMatch  Tags // If-None-Match
 	Attributes []telemetry.Attribute
+
+	groupsWere *string // of a put that Regroup has made
 }
 
 // Status says what became of a put.
@@ -71,16 +73,20 @@ const (
 	putMatchAny
 	putNoneMatch
 	putNoneMatchAny
-	putConditions = putMatch | putMatchAny | putNoneMatch | putNoneMatchAny
+	putGroups
+	putConditions = putMatch | putMatchAny | putNoneMatch | putNoneMatchAny | putGroups
 )
 
 // Request is the put as a request, to be proposed once.
 func (p *Put) Request() []byte {
 	b := device.Request(Kind, 0)
+	if p.groupsWere != nil {
+		b = device.Request(Kind, feature.Management)
+	}
 	b = wire.AppendInt(b, p.Received)
 	b = wire.AppendString(b, p.Device)
 	flags := byte(0)
-	for bit, on := range [...]bool{p.Match.Given, p.Match.Any, p.NoneMatch.Given, p.NoneMatch.Any} {
+	for bit, on := range [...]bool{p.Match.Given, p.Match.Any, p.NoneMatch.Given, p.NoneMatch.Any, p.groupsWere != nil} {
 		if on {
 			flags |= 1 << bit
 		}
@@ -96,6 +102,9 @@ func (p *Put) Request() []byte {
 	for _, a := range p.Attributes {
 		b = wire.AppendString(b, a.Key)
 		b = wire.AppendString(b, a.Value)
+	}
+	if p.groupsWere != nil {
+		b = wire.AppendString(b, *p.groupsWere)
 	}
 	return b
 }
@@ -114,6 +123,10 @@ func decodePut(body []byte) (*Put, error) {
 	for range r.Count(2) {
 		p.Attributes = append(p.Attributes, telemetry.Attribute{Key: r.String(), Value: r.String()})
 	}
+	if flags&putGroups != 0 {
+		were := r.String()
+		p.groupsWere = &were
+	}
 	if r.Err() == nil && flags&^putConditions != 0 {
 		return nil, fmt.Errorf("preconditions %#x are of a later version: upgrade this node", flags)
 	}
@@ -131,6 +144,9 @@ func (p *Put) Check() error {
 	if len(p.Match.Revisions) > tagsMax || len(p.NoneMatch.Revisions) > tagsMax {
 		return fmt.Errorf("a precondition has more than %d entity tags: compare with the one that was read", tagsMax)
 	}
+	if p.groupsWere != nil && slices.ContainsFunc(p.Attributes, func(a telemetry.Attribute) bool { return a.Key != telemetry.FleetGroup }) {
+		return fmt.Errorf("a change of groups has other attributes than %s", telemetry.FleetGroup)
+	}
 	slices.SortFunc(p.Attributes, func(a, b telemetry.Attribute) int { return strings.Compare(a.Key, b.Key) })
 	return telemetry.CheckAttributes(p.Attributes)
 }
@@ -146,11 +162,13 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 
 func (s *State) put(at device.At, p *Put) Result {
 	dev, exists := s.devices.Find(p.Device)
-	res := Result{Status: Stored}
+	res, groups := Result{Status: Stored}, ""
 	if exists {
+		groups, _ = s.Value(dev, telemetry.FleetGroup)
 		res.Revision = s.lists.Peek(dev).revision
 	}
-	if p.Match.Given && !p.Match.hold(exists, res.Revision) || p.NoneMatch.Given && p.NoneMatch.hold(exists, res.Revision) {
+	if p.Match.Given && !p.Match.hold(exists, res.Revision) || p.NoneMatch.Given && p.NoneMatch.hold(exists, res.Revision) ||
+		p.groupsWere != nil && *p.groupsWere != groups {
 		res.Status = Mismatch
 		return res
 	}
@@ -161,7 +179,11 @@ func (s *State) put(at device.At, p *Put) Result {
 	}
 	s.devices.Changed(at.Index, dev)
 	res.Revision = at.Index
-	s.replace(dev, at, p)
+	if p.groupsWere != nil {
+		s.regroup(dev, at, p)
+	} else {
+		s.replace(dev, at, p)
+	}
 	return res
 }
 

@@ -16,5 +16,5 @@
 // DESIGN.md has the reasons, FORMAT.md the bytes.
 //
 //	gauge, ok := s.Gauge(dev, health.Battery)
-//	request := watch.Look(lock, s, source, rules, now)
+//	request := watch.Look(lock, s, devices, rules, now, micros)
 package health

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -79,4 +81,12 @@ func (s *state) census(lock sync.Locker) Census {
 		lock.Unlock()
 	}
 	return c
+}
+
+// LookAtHealth lets a watch look at the devices, see health.Watch.Look.
+func (m *Machine) LookAtHealth(w *health.Watch, rules *health.Rules, now time.Time, micros int64) []byte {
+	m.mu.Lock()
+	s := m.state // a snapshot puts another one in its place
+	m.mu.Unlock()
+	return w.Look(&m.mu, s.health, &fleet{s: s}, rules, now, micros)
 }
