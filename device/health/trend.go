@@ -32,6 +32,7 @@ func (t *trend) add(periods, x float64) {
 	if t.weight == 0 || periods > pauseMost {
 		*t, periods = trend{}, 0
 	}
+	x = float64(float32(x)) // as the mean is: what rounding leaves of a constant would be a slope
 	fade := max(fadeAfter/(fadeAfter+periods), fadeMost)
 	old := float64(float64(t.weight) * fade)
 	weight, dt, dv := old+1, float64(t.age)+periods, x-float64(t.mean)
