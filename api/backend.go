@@ -44,6 +44,7 @@ type Backend struct {
 	Provisioning Provisioning
 	Entry        Entry
 
+	Jobs     Jobs     // nil: there are none
 	Firmware Firmware // nil: there is none
 }
 

@@ -26,6 +26,7 @@ import (
 // needed is who may use which route. A new route has its line here.
 var needed = map[auth.Role]string{
 	auth.Anybody: `GET /healthz, GET /readyz, GET /openapi.json, GET /ping, GET /health, POST /api/v1/provision, POST /api/v1/provision/certificates, POST /topics/{topic},
+		GET /things/{thing}/jobs, GET /things/{thing}/jobs/{job}, PUT /things/{thing}/jobs/{job}, POST /things/{thing}/jobs/{job},
 		GET /firmware/files/{model}/{version}/{file}`,
 	auth.Telemetry: `POST /api/v1/telemetry, POST /api/v1/write, POST /write, POST /api/v2/write, GET /query, POST /query`,
 	auth.Viewer: `GET /metrics, GET /api/v1/status, GET /api/v1/ledger, GET /api/v1/log, GET /api/v1/mappings, GET /api/v1/mappings/{name},
@@ -33,6 +34,7 @@ var needed = map[auth.Role]string{
 		GET /api/v1/firmware/keys, GET /api/v1/firmware/artefacts, GET /api/v1/firmware/artefacts/{model}/{version}, GET /api/v1/firmware/artefacts/{model}/{version}/file,
 		GET /api/v1/anomalies, GET /api/v1/anomalies/stream, GET /api/v1/anomalies/settings, GET /api/v1/quarantine, GET /api/v1/deadletters, GET /api/v1/deadletters/{id},
 		GET /api/v1/groups, GET /api/v1/health, GET /api/v1/devices/{id}/health, GET /api/v1/health-rules,
+		GET /api/v1/jobs, GET /api/v1/jobs/{job}, GET /api/v1/jobs/{job}/executions, GET /api/v1/devices/{id}/jobs,
 		GET /api/v1/clients, GET /api/v1/clients/{id}, GET /api/v1/retained, GET /api/v1/provisioning-templates, GET /api/v1/provisioning-templates/{name},
 		GET /api/v1/device-logins, GET /api/v1/device-logins/refusals, GET /api/v1/device-authorities, POST /api/v1/device-authorities/identify, GET /api/v1/policies, GET /api/v1/policies/{name}, GET /api/v1/refusals, GET /api/v1/explain`,
 	auth.Operator: `PUT /api/v1/log, PUT /api/v1/mappings/{name}, DELETE /api/v1/mappings/{name}, PUT /api/v1/devices/{id}/attributes,
@@ -44,6 +46,8 @@ var needed = map[auth.Role]string{
 		POST /api/v1/devices/{id}/enable, POST /api/v1/devices/{id}/disable, DELETE /api/v1/devices/{id}, GET /api/v1/deletions, PUT /api/v1/device-authorities/{name}/revocations,
 		POST /api/v1/groups/{name}/add, POST /api/v1/groups/{name}/remove, PUT /api/v1/devices/{id}/state, POST /api/v1/device-states,
 		PUT /api/v1/health-rules/{name}, DELETE /api/v1/health-rules/{name},
+		POST /api/v1/jobs, DELETE /api/v1/jobs/{job}, POST /api/v1/jobs/{job}/pause, POST /api/v1/jobs/{job}/resume, POST /api/v1/jobs/{job}/advance,
+		POST /api/v1/jobs/{job}/rate, POST /api/v1/jobs/{job}/cancel, POST /api/v1/jobs/{job}/executions/{id}/cancel,
 		GET /api/v1/claims, POST /api/v1/claims, DELETE /api/v1/claims/{name},
 		POST /api/v1/nodes/{id}/drain, DELETE /api/v1/nodes/{id}/drain`,
 	auth.Admin: `POST /api/v1/nodes/{id}/evict, PUT /api/v1/cluster/replicas, POST /api/v1/cluster/init, POST /api/v1/shards/{id}/accept-loss,

@@ -75,6 +75,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.retainedRoutes()
 	s.credentialRoutes()
 	s.loginRoutes()
+	s.jobRoutes(mux)
 	s.fleetRoutes()
 	s.provisioningRoutes(mux)
 	s.provisionRoutes(mux)

@@ -23,6 +23,8 @@ type Service struct {
 	quiet    []pattern // nothing comes there, or only answers
 	hooks    []hook
 	unserved unserved
+
+	finishers []finisher
 }
 
 type route struct {

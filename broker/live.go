@@ -41,6 +41,7 @@ type live struct {
 	moved    time.Duration // when the client last acknowledged a message, counted from the start of the broker
 
 	slowed map[string]struct{} // who publishes to the client and is slowed down; nil: nobody
+	later  *behindAnswer       // while a request is served that asks for it
 
 	have      uint64 // durable: number of the last message taken from the shard
 	last      uint64 // of the newest there
@@ -62,6 +63,9 @@ func (s *live) deliver(b *Broker, m *session.Message, sub *session.Subscription,
 		return 0
 	}
 	if o.qos == 0 {
+		if s.later.takes(o) {
+			return 0
+		}
 		return s.pass(b, o, now)
 	}
 	if s.unsent.Len()+len(s.sent) >= b.cfg.QueueMax || !b.pool.lend(&s.borrowed, s.bytes+len(m.Payload)-b.cfg.QueueBytesMax) {
@@ -135,7 +139,7 @@ const spanMax = 30_000
 // advance sends what the client's window allows. s.mu is held.
 func (s *live) advance(b *Broker, now time.Time) {
 	c := s.conn
-	for c != nil && s.unsent.Len() > 0 && len(s.sent) < int(c.sendWindow) && len(s.flight) < spanMax {
+	for c != nil && s.unsent.Len() > 0 && len(s.sent) < int(c.sendWindow) && len(s.flight) < spanMax && !s.held() {
 		o := s.unsent.Pop()
 		if why := s.undeliverable(b, o, now); why != "" {
 			s.less(b, o)

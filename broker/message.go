@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"strings"
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
@@ -82,6 +83,10 @@ func (c *conn) publishLocked(o *outgoing, now time.Time) (bool, string) {
 	if o.qos == 0 && !o.stored && !c.b.pool.lend(&c.borrowed, c.unwrittenLocked()+len(o.m.Payload)-c.b.cfg.OutBytesMax) {
 		return false, "slow"
 	}
+	payload := o.m.Payload
+	if strings.HasPrefix(o.m.Topic, "$") {
+		payload = c.b.finished(o.m)
+	}
 	start := len(c.out)
 	topic, alias := o.m.Topic, uint16(0)
 	fresh := false
@@ -90,7 +95,7 @@ func (c *conn) publishLocked(o *outgoing, now time.Time) (bool, string) {
 	}
 	var scratch [128]byte
 	var props []byte
-	size := 2 + len(topic) + len(o.m.Payload)
+	size := 2 + len(topic) + len(payload)
 	if o.qos > 0 {
 		size += 2
 	}
@@ -112,18 +117,18 @@ func (c *conn) publishLocked(o *outgoing, now time.Time) (bool, string) {
 	if c.version == 5 {
 		c.out = append(appendVarint(c.out, len(props)), props...)
 	}
-	if c.packetMax > 0 && len(c.out)-start+len(o.m.Payload) > int(c.packetMax) {
+	if c.packetMax > 0 && len(c.out)-start+len(payload) > int(c.packetMax) {
 		c.out = c.out[:start]
 		if fresh {
 			delete(c.outAliases, o.m.Topic)
 		}
 		return false, "too_large"
 	}
-	if len(o.m.Payload) < sharedBytesMin {
-		c.out = append(c.out, o.m.Payload...)
+	if len(payload) < sharedBytesMin {
+		c.out = append(c.out, payload...)
 	} else {
-		c.shared = append(c.shared, insert{len(c.out), o.m.Payload})
-		c.sharedBytes += len(o.m.Payload)
+		c.shared = append(c.shared, insert{len(c.out), payload})
+		c.sharedBytes += len(payload)
 	}
 	c.kickLocked()
 	return true, ""

@@ -30,6 +30,20 @@ type Reserved interface {
 	Serve(ctx context.Context, r *Request) error
 }
 
+// Finisher is a Reserved some of whose messages are completed whenever a client gets them, such as with a link that expires.
+type Finisher interface {
+	// Finish returns the payload to send, which may be the given one. It does not block.
+	Finish(topic string, payload []byte) []byte
+}
+
+// finished is a message on a reserved topic as a client gets it now.
+func (b *Broker) finished(m *session.Message) []byte {
+	if f, ok := b.cfg.Reserved.(Finisher); ok {
+		return f.Finish(m.Topic, m.Payload)
+	}
+	return m.Payload
+}
+
 // Request is a publish that asks for something. It may be read until Serve returns.
 type Request struct {
 	Client   auth.Client

@@ -10,6 +10,7 @@
 //   - session: the sessions of MQTT clients, their queues, retained messages and wills
 //   - lifecycle: which devices are suspended or retired
 //   - health: trends of batteries and signals, and the anomalies of operators' rules
+//   - jobs: what devices have to do, and how it has ended
 //   - filter: the expressions that select devices
 //   - targets: the devices that a command or a job is for
 //

@@ -47,6 +47,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/internal/tickets"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/jobs"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/pubsub"
 	"github.com/sluice-iot/sluice/shard"
@@ -105,6 +106,7 @@ type node struct {
 	policies     *policy.Authorizer // by the policies
 	aws          *awsiot.Service    // of devices built for AWS IoT Core
 	provision    *provision.Service // lets devices in
+	jobs         *jobs.Service      // has devices do things
 	expiring     expiring
 	detection    atomic.Pointer[detection.Settings]
 	healthRules  atomic.Pointer[devicehealth.Rules]
@@ -300,6 +302,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Draining: n.peerDraining, Ask: n.peers.Call, Evicted: func(peer string) bool { return n.meta.State().Evicted[peer] },
 		CorruptRows: n.corruptRows,
 		OnDamage:    n.onCorruptSnapshot,
+		Leading:     n.leading,
 		Feature:     func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load, HealthRules: n.healthRules.Load,
 		BadDisk: n.strained, Complete: n.complete, Drop: n.drop, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions,
 	})
@@ -310,6 +313,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.policies = policy.New(n.logger, n.router)
 	n.policies.Refused = n.packetRefused
 	n.openProvision()
+	n.openJobs()
 	if err := n.openFirmware(); err != nil {
 		return n.host.Close, err
 	}
@@ -325,6 +329,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	var watch sync.WaitGroup // over what uses the host
 	watch.Go(func() { n.alerts.Run(ctx) })
 	watch.Go(func() { n.host.Run(ctx, n.router) })
+	watch.Go(func() { n.jobs.Run(ctx) })
 	watch.Go(func() { n.audit.Run(ctx, n.sendAudit) })
 	n.peers.serveShards(ctx, n.host)
 	n.login.Shards, n.login.Changed = n.router, n.credentialChanged
@@ -357,6 +362,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	parts.Guard = guard
+	parts.Jobs = n.jobs
 	srv, err := api.New(n.logger, n.registry, api.Config{Node: n.identity.Node(), Version: n.version}, parts)
 	if err != nil {
 		return nil, err

@@ -134,6 +134,8 @@ type Deps struct {
 	// OnDamage is told of every corrupt snapshot of a replica here, once; nil is
 	// nobody. It must not block.
 	OnDamage func(error)
+	// Leading is called in every tick of the leader of a shard, and does not block; it may be nil.
+	Leading func(telemetry.ShardID)
 	// Feature is the feature level that every node of the cluster has reached; nil is 0.
 	// It must not block.
 	Feature func() uint32
@@ -303,7 +305,7 @@ func (h *Host) open(r Replica) error {
 	hs.place.Store(&r)
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard),
-		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, flushes: h.flushes, pressure: &h.pressure, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
+		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
 		rules: h.deps.HealthRules,
 	})
 	if err != nil {

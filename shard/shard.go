@@ -99,8 +99,9 @@ type Shard struct {
 	ledSince  time.Time // when
 	hinted    time.Time // when the hints were last repeated
 
-	onLead   func(*Shard)  // after winning an election; must not block
-	feature  func() uint32 // of the cluster; nil: 0
+	onLead   func(*Shard)            // after winning an election; must not block
+	leading  func(telemetry.ShardID) // see Deps
+	feature  func() uint32           // of the cluster; nil: 0
 	settings settings
 	health   healthWatch
 
@@ -170,6 +171,7 @@ type replicaDeps struct {
 	spec     raftgroup.Spec // what the host knows of it
 
 	sessions Sessions
+	leading  func(telemetry.ShardID)
 	feature  func() uint32
 	settings func() *detection.Settings
 	rules    func() *health.Rules
@@ -186,7 +188,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		waiting:   make(chan inFlight, proposalsMax),
 		embedded:  deps.stores.Local != nil, retain: cfg.retain.withDefaults(), pressure: deps.pressure,
 		confirms: deps.confirms, parts: deps.parts,
-		onLead: deps.onLead, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings}, health: healthWatch{rules: deps.rules},
+		onLead: deps.onLead, leading: deps.leading, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings}, health: healthWatch{rules: deps.rules},
 	}
 	var running atomic.Pointer[raftgroup.Replica] // raft applies entries before Open returns
 	s.fsm = &fsm{logs: deps.log}
@@ -301,6 +303,9 @@ func (s *Shard) leaderTick(ctx context.Context, now time.Time) {
 	s.watchHealth(ctx, now)
 	s.relayOutbox(ctx, now)
 	s.sessionTick(ctx, now)
+	if s.leading != nil {
+		s.leading(s.id)
+	}
 }
 
 // silenceCheck is how often a leader looks for silent devices. None counts as silent

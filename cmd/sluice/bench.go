@@ -29,6 +29,7 @@ type benchCmd struct {
 	Hold        benchHoldCmd        `cmd:"" help:"Hold idle clients with durable sessions until standard input ends."`
 	Elections   benchElectionsCmd   `cmd:"" help:"Elections while every core is kept busy: there should be none."`
 	Idle        benchIdleCmd        `cmd:"" help:"CPU of a cluster that nobody talks to."`
+	Jobs        benchJobsCmd        `cmd:"" help:"A job for 100,000 simulated devices: time until all have done it, CPU and memory."`
 	Anomalies   benchAnomaliesCmd   `cmd:"" help:"Recall, delay and false alarms of the detector on generated telemetry with faults."`
 	NAB         benchNABCmd         `cmd:"" name:"nab" help:"Score the detector on the Numenta Anomaly Benchmark, beside the published table."`
 	Plan        benchPlanCmd        `cmd:"" help:"Nodes, cores, memory, disk, network and cost drivers of a cluster for a fleet."`

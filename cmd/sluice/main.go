@@ -46,6 +46,7 @@ type cli struct {
 	Clients  clientsCmd  `cmd:"" help:"List and show MQTT clients, disconnect them, end their sessions."`
 	Retained retainedCmd `cmd:"" help:"List or delete retained MQTT messages."`
 
+	Job      jobCmd      `cmd:"" help:"Have many devices do something: make a job, follow, pause, resume or cancel it."`
 	Firmware firmwareCmd `cmd:"" help:"Store signed firmware, and roll it out while the telemetry is watched."`
 
 	Deadletter deadletterCmd `cmd:"" help:"List, replay or drop rows that the database refused."`

@@ -48,6 +48,8 @@ var asked = map[string]string{
 	"import": "FILE --state none", "simulate": "--duration 1ms", "log level": "debug", "cluster init": "", "cluster replicas": "3", "drain": "n1",
 	"token create": "ci --role viewer", "token list": "", "token revoke": "ci",
 	"cluster invite": "n3", "cert authority show": "", "cert authority create": "", "cert authority replace": "begin",
+	"job create": "j --device d --document {}", "job list": "", "job show": "j", "job executions": "j", "job pause": "j", "job resume": "j",
+	"job advance": "j --to 1", "job rate": "j 1", "job cancel": "j", "job delete": "j",
 	"archive restore": "-", // it needs an archive, then asks what import asks
 }
 

@@ -53,6 +53,7 @@ func (st *State) connect(c *Connect, own bool) (Status, []byte) {
 		st.sessions[c.Client] = s
 	} else {
 		out.Present = true
+		st.dropOutdated(s)
 	}
 	st.disown(s)
 	st.serial++

@@ -70,6 +70,9 @@ func (q *Queue[T]) Pop() T {
 	return first.v
 }
 
+// Peek is what Pop would return; the queue must not be empty.
+func (q *Queue[T]) Peek() T { return (*q.next())[0].v }
+
 // next is the class whose turn it is.
 func (q *Queue[T]) next() *[]item[T] {
 	if len(q.urgent) == 0 || len(q.bulk) > 0 && q.row == urgentInARow {

@@ -7,11 +7,13 @@ import (
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -32,6 +34,7 @@ type state struct {
 	lifecycle   *lifecycle.State
 	health      *health.State
 	fleet       *targets.Fleet
+	jobs        *jobs.State
 
 	components []component
 	pending    pending
@@ -46,6 +49,7 @@ func newState(cfg *Config) *state {
 	s.credentials = credentials.New(func(at device.At, id string) { s.forget(at, id, false) })
 	s.sessions.Admit, s.readings.Barred, s.credentials.Left = s.credentials.Admit, s.credentials.Deleted, s.sessions.Clear
 	s.newFleet()
+	s.jobs = jobs.New(s.fleet, s.notify)
 	s.pending.retain = cfg.Retain
 	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
 	// devices by their numbers come behind them.
@@ -58,6 +62,8 @@ func newState(cfg *Config) *state {
 		{session.Kind, "sessions", 1, s.sessions},
 		{credentials.Kind, "credentials", 1, s.credentials},
 		{chain.Kind, "audit", 1, chain.New()},
+		{jobs.Kind, "jobs", 1, s.jobs},
+		{catalog.Kind, "job catalog", 1, catalog.New(s.notify)},
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
 	}

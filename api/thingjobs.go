@@ -1,0 +1,108 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/sluice-iot/sluice/auth"
+	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/jobs"
+)
+
+// thingJobRoutes are those on which a device asks about its jobs.
+func (s *Server) thingJobRoutes(mux *http.ServeMux) {
+	if s.backend.Topics == nil {
+		return
+	}
+	object := map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: huma.TypeObject}}}
+	add := func(op executions.Op, role auth.Role, call string, about huma.Operation) {
+		about.Parameters = append([]*huma.Param{pathParam("thing", "device")}, about.Parameters...)
+		about.Responses = map[string]*huma.Response{"200": {Description: "As over MQTT, but jobDocument is a text with JSON in it", Content: object}}
+		if about.Method != http.MethodGet {
+			about.RequestBody = &huma.RequestBody{Description: "As over MQTT", Content: object}
+		}
+		s.forThings(mux, about, thingRoute{
+			role: role,
+			topic: func(p *params) string {
+				if op == executions.Describe || op == executions.Update {
+					return "$aws/things/" + p.path("thing") + "/jobs/" + p.path("job") + "/" + call
+				}
+				return "$aws/things/" + p.path("thing") + "/jobs/" + call
+			},
+			handle: func(w http.ResponseWriter, r *http.Request, p *params, _ string) error {
+				return s.thingJobs(w, r, p, op)
+			},
+		})
+	}
+	job := pathParam("job", "id of the job")
+	add(executions.Pending, auth.Viewer, "get", huma.Operation{OperationID: "thing-jobs", Method: http.MethodGet, Path: "/things/{thing}/jobs", Summary: "The jobs that a device has to do"})
+	add(executions.StartNext, auth.Operator, "start-next", huma.Operation{
+		OperationID: "start-thing-job", Method: http.MethodPut, Path: "/things/{thing}/jobs/{job}", Summary: "Begin the next job of a device", Parameters: []*huma.Param{pathParam("job", "$next")},
+	})
+	add(executions.Describe, auth.Viewer, "get", huma.Operation{
+		OperationID: "thing-job", Method: http.MethodGet, Path: "/things/{thing}/jobs/{job}", Summary: "One job of a device; $next is the next one",
+		Parameters: []*huma.Param{job, queryParam("executionNumber", "of the attempt", &huma.Schema{Type: huma.TypeInteger}), queryParam("includeJobDocument", "true unless it is given", &huma.Schema{Type: huma.TypeBoolean})},
+	})
+	add(executions.Update, auth.Operator, "update", huma.Operation{
+		OperationID: "update-thing-job", Method: http.MethodPost, Path: "/things/{thing}/jobs/{job}", Summary: "Say how a job goes on a device", Parameters: []*huma.Param{job},
+	})
+}
+
+// jobRefusals are the status and the name of each refusal over HTTPS.
+var jobRefusals = map[string]struct {
+	status    int
+	exception string
+}{
+	executions.InvalidJSON:            {http.StatusBadRequest, "InvalidRequestException"},
+	executions.InvalidRequest:         {http.StatusBadRequest, "InvalidRequestException"},
+	executions.ResourceNotFound:       {http.StatusNotFound, "ResourceNotFoundException"},
+	executions.InvalidStateTransition: {http.StatusConflict, "InvalidStateTransitionException"},
+	executions.VersionMismatch:        {http.StatusConflict, "InvalidStateTransitionException"},
+}
+
+func (s *Server) thingJobs(w http.ResponseWriter, r *http.Request, p *params, op executions.Op) (err error) {
+	call := &jobs.Call{Op: op, Device: p.path("thing")}
+	if op != executions.Pending {
+		call.Job = p.path("job")
+	}
+	if r.Method == http.MethodGet {
+		call.Payload, err = json.Marshal(map[string]string{"executionNumber": p.query.Get("executionNumber"), "includeJobDocument": p.query.Get("includeJobDocument")})
+	} else if call.Payload, err = io.ReadAll(io.LimitReader(r.Body, jobs.PayloadBytesMax+1)); err != nil {
+		err = s.bodyError(err, 0)
+	}
+	if err != nil {
+		return err
+	}
+	if op == executions.StartNext && call.Job != executions.Next {
+		return invalid("PUT begins the next job, at /things/THING/jobs/$next: POST says how a job with an id goes")
+	}
+	reply, err := s.backend.Jobs.Answer(r.Context(), call)
+	if err != nil {
+		return err
+	}
+	if reply.JobDocument = asText(reply.JobDocument); reply.Execution != nil {
+		reply.Execution.JobDocument = asText(reply.Execution.JobDocument)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if refusal, ok := jobRefusals[reply.Code]; ok {
+		infoOf(r.Context()).cause = reply.Message
+		w.Header().Set("X-Amzn-Errortype", refusal.exception)
+		w.WriteHeader(refusal.status)
+	}
+	_ = marshalBody(w, reply) // the client is gone if this fails
+	return nil
+}
+
+// asText is a document as the SDKs of AWS read it over HTTPS.
+func asText(document json.RawMessage) json.RawMessage {
+	if document == nil {
+		return nil
+	}
+	var b bytes.Buffer
+	_ = marshalBody(&b, string(document)) // a text into memory
+	return b.Bytes()
+}

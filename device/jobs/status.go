@@ -1,0 +1,134 @@
+package jobs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Status is how far an execution is. The numbers are in snapshots.
+type Status byte
+
+// Devices know neither Waiting, which they do not see, nor Held and Confirming, which are Queued and Succeeded to them.
+const (
+	Waiting    Status = iota + 1 // for its turn in the rollout
+	Held                         // was queued; the job is paused, or its window is closed
+	Queued                       // the device may begin
+	InProgress                   // it has
+	Confirming                   // it says that it has succeeded, and does not show it yet
+	Succeeded
+	Failed
+	Rejected
+	TimedOut
+	Canceled
+	Removed // the device is no target any more
+)
+
+var statusNames = []string{"", "WAITING", "HELD", "QUEUED", "IN_PROGRESS", "CONFIRMING", "SUCCEEDED", "FAILED", "REJECTED", "TIMED_OUT", "CANCELED", "REMOVED"}
+
+func (s Status) String() string {
+	if s > Removed {
+		return fmt.Sprintf("status %d", byte(s))
+	}
+	return statusNames[s]
+}
+
+// ParseStatus reads the name of a status; "" is the zero value.
+func ParseStatus(name string) (Status, error) {
+	i := slices.Index(statusNames, name)
+	if i < 0 {
+		return 0, fmt.Errorf("status %.40q is not known: use one of %s", name, strings.Join(statusNames[1:], ", "))
+	}
+	return Status(i), nil
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (s Status) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *Status) UnmarshalText(name []byte) (err error) {
+	*s, err = ParseStatus(string(name))
+	return err
+}
+
+// Ended reports whether nothing follows.
+func (s Status) Ended() bool { return s >= Succeeded }
+
+// pending reports whether the execution is in the queue of its device.
+func (s Status) pending() bool { return s == Queued || s == InProgress }
+
+// ForDevice is the status as a device knows it.
+func (s Status) ForDevice() Status {
+	switch s {
+	case Held:
+		return Queued
+	case Confirming:
+		return Succeeded
+	}
+	return s
+}
+
+// Counts are the devices of a job by the status of their latest attempt.
+type Counts struct {
+	Waiting    int `json:"waiting" doc:"for their turn in the rollout"`
+	Held       int `json:"held" doc:"were queued, and are hidden while the job is paused or its window is closed"`
+	Queued     int `json:"queued"`
+	InProgress int `json:"in_progress"`
+	Confirming int `json:"confirming" doc:"have said SUCCEEDED, and do not report the attribute that confirms it yet"`
+	Succeeded  int `json:"succeeded"`
+	Failed     int `json:"failed"`
+	Rejected   int `json:"rejected"`
+	TimedOut   int `json:"timed_out"`
+	Canceled   int `json:"canceled"`
+	Removed    int `json:"removed"`
+}
+
+// Of is the number of those with a status.
+func (c *Counts) Of(s Status) *int {
+	return [...]*int{&c.Waiting, &c.Held, &c.Queued, &c.InProgress, &c.Confirming, &c.Succeeded, &c.Failed, &c.Rejected, &c.TimedOut, &c.Canceled, &c.Removed}[s-1]
+}
+
+// Add adds those of another shard.
+func (c *Counts) Add(other *Counts) {
+	for s := Waiting; s <= Removed; s++ {
+		*c.Of(s) += *other.Of(s)
+	}
+}
+
+// Open are those that have not ended.
+func (c Counts) Open() int { return c.Waiting + c.Held + c.Queued + c.InProgress + c.Confirming }
+
+// Executed are those that their device has brought to an end, or has let time out.
+func (c Counts) Executed() int { return c.Succeeded + c.Failed + c.Rejected + c.TimedOut }
+
+// Total are all.
+func (c Counts) Total() int { return c.Open() + c.Executed() + c.Canceled + c.Removed }
+
+// cause is why an execution has ended, unless its device has said so. The numbers are in snapshots.
+type cause byte
+
+const (
+	byTimer cause = iota + 1
+	byStepTimer
+	bySilence
+	byNoConfirmation
+	byJob
+	byOperator
+	byLeaving
+	byRetirement
+	byAttribute
+	byHavingIt
+)
+
+var causeTexts = [...]string{
+	byTimer:          "the timer of the job ran out",
+	byStepTimer:      "the step timer that the device had set ran out",
+	bySilence:        "the device said nothing about it for 24 hours",
+	byNoConfirmation: "the device said SUCCEEDED, and did not report the attribute that confirms it",
+	byJob:            "the job was canceled, or its time was over",
+	byOperator:       "an operator canceled it for this device",
+	byLeaving:        "the device is no target any more",
+	byRetirement:     "the device was retired",
+	byAttribute:      "the device reports the attribute that confirms it",
+	byHavingIt:       "the device had the attribute that confirms it already, and was not told",
+}

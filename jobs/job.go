@@ -1,0 +1,247 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/jobs/catalog"
+)
+
+// The statuses of a job: those of AWS IoT Core, and Paused.
+const (
+	Scheduled  = "SCHEDULED"
+	InProgress = "IN_PROGRESS"
+	Paused     = "PAUSED"
+	Completed  = "COMPLETED"
+	Canceled   = "CANCELED"
+	Deleting   = "DELETION_IN_PROGRESS"
+)
+
+// Progress are the devices of a job by the status of their executions.
+type Progress struct{ executions.Counts }
+
+// Job is a job, and how far it is.
+type Job struct {
+	Spec
+	Named         int       `json:"named,omitempty" doc:"how many ids are among the targets; lists leave them out, and so does a job with more than 1000"`
+	Status        string    `json:"status" enum:"SCHEDULED,IN_PROGRESS,PAUSED,COMPLETED,CANCELED,DELETION_IN_PROGRESS"`
+	Reason        string    `json:"reason,omitempty" doc:"why it is paused, or has been ended"`
+	Stage         int       `json:"stage" doc:"from 0; with as many as there are stages, all devices get it"`
+	StageOver     bool      `json:"stage_over,omitempty" doc:"all devices of the stage have got it, and are done"`
+	StageReleased bool      `json:"stage_released,omitempty" doc:"all devices of the stage have got it"`
+	CreatedAt     time.Time `json:"created_at"`
+	EndedAt       time.Time `json:"ended_at,omitzero" required:"false" doc:"when the last execution ended; a canceled job may have some in progress"`
+	Progress      Progress  `json:"progress"`
+	Holds         []string  `json:"holds,omitempty" doc:"what it waits for, in words; lists have only what holds the rollout"`
+}
+
+func (r *record) status(now time.Time) string {
+	switch {
+	case r.Stop == executions.Delete:
+		return Deleting
+	case r.Stop >= executions.CancelQueued:
+		return Canceled
+	case r.Ended != 0:
+		return Completed
+	case r.Paused:
+		return Paused
+	case now.Before(r.Spec.Schedule.Start):
+		return Scheduled
+	}
+	return InProgress
+}
+
+func (s *Service) describe(r *record, ts tallies) Job {
+	sum, now := ts.sum(len(s.shardsOf(r))), s.now()
+	j := Job{
+		Spec: r.Spec, Named: r.Named, Status: r.status(now), Reason: r.Reason, Stage: r.Stage, CreatedAt: time.UnixMicro(r.Created).UTC(),
+		Progress: Progress{sum.Counts},
+	}
+	j.StageReleased = sum.Resolved && (sum.Free == 0 || sum.Released >= r.limit(&sum))
+	j.StageOver = j.StageReleased && sum.Counts.Open() == sum.Free
+	if r.Ended != 0 {
+		j.EndedAt = time.UnixMicro(r.Ended).UTC()
+	} else if r.Stop < executions.CancelQueued {
+		j.Holds = r.holds(now, &sum)
+	}
+	return j
+}
+
+// holds says why devices do not get a job.
+func (r *record) holds(now time.Time, sum *executions.Tally) (out []string) {
+	if sum.Full {
+		out = append(out, "a shard has no room for more executions, so devices are missing: delete jobs that have ended")
+	} else if !sum.Resolved {
+		out = append(out, "its devices are being looked for")
+	}
+	waiting := devices(sum.Counts.Waiting + sum.Counts.Held)
+	switch next, rate := r.Spec.Schedule.next(now), r.Spec.Rate.now(sum.Released, sum.Counts.Succeeded); {
+	case r.Paused:
+		out = append(out, waiting+" until the job is resumed")
+	case next.IsZero():
+		out = append(out, waiting+" for a window, and none will open any more: cancel the job")
+	case now.Before(r.Spec.Schedule.Start) && len(r.Spec.Schedule.Windows) == 0:
+		out = append(out, waiting+" for the start at "+stamp(next))
+	case !next.Equal(now):
+		out = append(out, waiting+" for the next window at "+stamp(next))
+	case sum.Free > 0 && sum.Released >= r.limit(sum):
+		out = append(out, fmt.Sprintf("%s until the job is advanced from stage %d of %d", waiting, r.Stage+1, len(r.Spec.Stages)))
+	case sum.Free > 0 && rate > 0:
+		left := time.Duration(min(float64(sum.Free)/rate*60, 1e9)) * time.Second
+		out = append(out, fmt.Sprintf("%s for the rate of %.0f a minute, at which the last one has its turn in %s", waiting, math.Floor(rate), left))
+	case sum.Counts.Total() == 0 && sum.Resolved && r.Spec.Continuous:
+		out = append(out, "no device is among its targets yet")
+	}
+	return out
+}
+
+func devices(n int) string {
+	if n == 1 {
+		return "1 device waits"
+	}
+	return fmt.Sprintf("%d devices wait", n)
+}
+
+// shownMax ids are in what Get returns.
+const shownMax = 1000
+
+// Get returns a job with its document, and says what it waits for.
+func (s *Service) Get(ctx context.Context, id string) (Job, error) {
+	r, err := s.read(ctx, id)
+	if err != nil {
+		return Job{}, err
+	}
+	all, err := s.tallies(ctx, r)
+	if err != nil {
+		return Job{}, err
+	}
+	b, err := s.bulk(ctx, r)
+	if err != nil {
+		return Job{}, err
+	}
+	j := s.describe(r, all[r.number])
+	if j.Document = b.Document; len(b.IDs) <= shownMax {
+		j.Targets.IDs = b.IDs
+	}
+	if p := &j.Progress; p.Queued+p.InProgress+p.Confirming == 0 {
+		return j, nil
+	}
+	waits, err := askAll[executions.Wait](ctx, s, executions.Waits(r.number), r)
+	j.Holds = append(j.Holds, explain(slices.Concat(slices.Collect(maps.Values(waits))...))...)
+	return j, err
+}
+
+// explainedMax reasons are named, those with most devices first.
+const explainedMax = 10
+
+// explain puts into words what the shards say that executions wait for.
+func explain(waits []executions.Wait) (out []string) {
+	merged := map[string]*executions.Wait{}
+	for i := range waits {
+		w := &waits[i]
+		if merged[w.Why+w.Job] == nil {
+			merged[w.Why+w.Job] = &executions.Wait{Why: w.Why, Job: w.Job}
+		}
+		merged[w.Why+w.Job].Add(w.Devices, &w.Oldest)
+	}
+	all := slices.SortedFunc(maps.Values(merged), func(a, b *executions.Wait) int {
+		return cmp.Or(cmp.Compare(b.Devices, a.Devices), strings.Compare(a.Why+a.Job, b.Why+b.Job))
+	})
+	for _, w := range all[:min(len(all), explainedMax)] {
+		out = append(out, sentence(w))
+	}
+	if len(all) > explainedMax {
+		out = append(out, fmt.Sprintf("and %d more reasons: the list of executions names what each is behind", len(all)-explainedMax))
+	}
+	return out
+}
+
+func sentence(w *executions.Wait) string {
+	e := &w.Oldest
+	at := func(us int64) string { return stamp(time.UnixMicro(us).UTC()) }
+	timer := ""
+	if e.TimesOutAt != 0 {
+		timer = ", times out at " + at(e.TimesOutAt)
+	} else if e.Status != executions.Queued {
+		timer = ", without a timer"
+	}
+	switch w.Why {
+	case executions.WaitBehind:
+		return fmt.Sprintf("%d queued behind job %s; longest on %s, where that is %s since %s%s", w.Devices, w.Job, e.Device, e.Status, at(cmp.Or(e.StartedAt, e.QueuedAt)), timer)
+	case executions.WaitUnknown:
+		return fmt.Sprintf("%d queued for devices that have no telemetry, attributes or credentials here, such as %s: is the id right?", w.Devices, e.Device)
+	case executions.WaitUntaken:
+		return fmt.Sprintf("%d queued and next, but not begun: the device is away or does not ask; longest %s, since %s", w.Devices, e.Device, at(e.QueuedAt))
+	case executions.WaitUnconfirmed:
+		return fmt.Sprintf("%d said SUCCEEDED, and do not report the attribute that confirms it; longest %s, since %s%s", w.Devices, e.Device, at(e.UpdatedAt), timer)
+	}
+	return fmt.Sprintf("%d in progress; silent longest %s, since %s%s", w.Devices, e.Device, at(e.UpdatedAt), timer)
+}
+
+// List returns the jobs behind an id, in the order of ids, without their documents and the ids among their targets.
+func (s *Service) List(ctx context.Context, after string, limit int) ([]Job, error) {
+	records, err := s.records(ctx, &catalog.Selection{After: after, Limit: limit})
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.tallies(ctx, records...)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]Job, len(records))
+	for i, r := range records {
+		out[i] = s.describe(r, all[r.number])
+	}
+	return out, nil
+}
+
+// Selection is some executions of a job.
+type Selection struct {
+	Status executions.Status // 0 is any
+	After  string            // id of a device
+	Limit  int
+}
+
+// Executions lists those of a job, in the order of device ids.
+func (s *Service) Executions(ctx context.Context, id string, q Selection) ([]executions.Execution, error) {
+	r, err := s.read(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	// Devices are spread evenly, so a shard seldom has more than twice its share of a page. One that has as many as it was asked for
+	// may have more: what follows its last one is asked for again.
+	var out []executions.Execution
+	share := executions.Selection{Number: r.number, Status: q.Status, After: q.After, Limit: min(q.Limit, 2*q.Limit/len(s.shardsOf(r))+16)}
+	for more := true; more && len(out) < q.Limit; {
+		lists, err := askAll[executions.Execution](ctx, s, share.Question(), r)
+		if err != nil {
+			return nil, err
+		}
+		more = false
+		for _, list := range lists {
+			if n := len(list); n == share.Limit && (!more || list[n-1].Device < share.After) {
+				more, share.After = true, list[n-1].Device
+			}
+			out = append(out, list...)
+		}
+		out = slices.DeleteFunc(out, func(e executions.Execution) bool { return more && e.Device > share.After })
+	}
+	slices.SortFunc(out, func(a, b executions.Execution) int { return strings.Compare(a.Device, b.Device) })
+	return out[:max(0, min(q.Limit, len(out)))], nil
+}
+
+// OfDevice lists the executions of a device, the oldest job first.
+func (s *Service) OfDevice(ctx context.Context, id string) ([]executions.Execution, error) {
+	shard, err := s.shardOf(id)
+	if err != nil {
+		return nil, err
+	}
+	return decode[[]executions.Execution](s.shards.Query(ctx, shard, executions.Kind, executions.OfDevice(id)))
+}

@@ -1,0 +1,288 @@
+package jobs
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/sluice-iot/sluice/device"
+	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/jobs/catalog"
+	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// What does not go with the state of a job. All are an ErrConflict.
+var (
+	ErrConflict = errors.New("conflicts with the state of the job")
+	ErrExists   = error(&conflict{"another job has this id"})
+	ErrEnded    = error(&conflict{"the job has ended"})
+)
+
+type conflict struct{ text string }
+
+func (c *conflict) Error() string { return c.text }
+
+// Is makes errors.Is(err, ErrConflict) true.
+func (c *conflict) Is(target error) bool { return target == ErrConflict }
+
+// Shards reaches the components of shards. It is implemented by *route.Router.
+type Shards interface {
+	// Call proposes a request, perhaps several times, until it is applied.
+	Call(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error)
+	// Query and QueryAll give answers that are not stale. QueryAll may answer for more shards than it is asked for; none is all.
+	Query(ctx context.Context, id telemetry.ShardID, kind device.Kind, request []byte) ([]byte, error)
+	QueryAll(ctx context.Context, kind device.Kind, request []byte, some ...telemetry.ShardID) (map[telemetry.ShardID][]byte, error)
+}
+
+// Service is the jobs of the cluster, as one node serves them.
+type Service struct {
+	// Expand replaces placeholders in a document whenever a device gets it. It may be nil, is set before the service is used, and does
+	// not block.
+	Expand func(device string, document []byte) []byte
+
+	logger *slog.Logger
+	shards Shards
+	count  func() uint32 // of shards; 0 before the cluster exists
+	now    func() time.Time
+	wake   chan struct{}
+}
+
+// New returns a service, which rolls nothing out before Run and Lead.
+func New(logger *slog.Logger, shards Shards, count func() uint32, now func() time.Time) *Service {
+	return &Service{logger: logger, shards: shards, count: count, now: now, wake: make(chan struct{}, 1)}
+}
+
+func (s *Service) shardOf(id string) (telemetry.ShardID, error) {
+	n := s.count()
+	if n == 0 {
+		return 0, fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
+	}
+	return telemetry.ShardOf(id, n), nil
+}
+
+// Create makes a job, or finds it if there is one of the same spec. When it returns, the devices have it whose turn it is: so jobs
+// that are created one after another are queued in that order.
+func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
+	if err := spec.Check(); err != nil {
+		return Job{}, err
+	}
+	r, p, err := s.newRecord(&spec)
+	if err != nil {
+		return Job{}, err
+	}
+	have, err := s.read(ctx, spec.ID)
+	if errors.Is(err, device.ErrNotFound) {
+		have, err = s.insert(ctx, r, p)
+	}
+	switch {
+	case err != nil:
+		return Job{}, err
+	case have.Sum != r.Sum || have.Stop == executions.Delete:
+		return Job{}, fmt.Errorf("job %s: %w: choose another one, or delete that job", spec.ID, ErrExists)
+	}
+	if err := s.hurry(ctx, spec.ID); err != nil {
+		return Job{}, fmt.Errorf("job %s is recorded, and goes on by itself when its shards are back: %w", spec.ID, err)
+	}
+	return s.Get(ctx, spec.ID)
+}
+
+func (s *Service) newRecord(spec *Spec) (*record, *catalog.Put, error) {
+	whole, err := marshal(spec)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", device.ErrInvalid, err)
+	}
+	sum, now := sha256.Sum256(whole), s.now()
+	r := &record{state: state{Spec: *spec, Sum: hex.EncodeToString(sum[:16]), Named: len(spec.Targets.IDs), Created: now.UnixMicro()}}
+	r.Spec.Document, r.Spec.Targets.IDs, r.Closed = nil, nil, !spec.Schedule.next(now).Equal(now)
+	if r.Spec.Targets.Empty() {
+		for _, id := range spec.Targets.IDs {
+			shard, err := s.shardOf(id)
+			if err != nil {
+				return nil, nil, err
+			}
+			if at, ok := slices.BinarySearch(r.Shards, shard); !ok {
+				r.Shards = slices.Insert(r.Shards, at, shard)
+			}
+		}
+	}
+	p := new(catalog.Put)
+	p.Bulk, err = marshal(bulk{spec.Targets.IDs, spec.Document})
+	return r, p, err
+}
+
+// insert checks what depends on the time and on other jobs, and returns the record that has the id afterwards.
+func (s *Service) insert(ctx context.Context, r *record, p *catalog.Put) (*record, error) {
+	var wrong problems
+	schedule := &r.Spec.Schedule
+	first := schedule.next(s.now())
+	wrong.unless(!first.IsZero(), "no window of the job will ever open")
+	wrong.unless(schedule.End.IsZero() || first.Before(schedule.End), "the job ends at %s, before any device could get it", stamp(schedule.End))
+	if after := r.Spec.After; after != nil {
+		other, err := s.read(ctx, after.Job)
+		if err != nil && !errors.Is(err, device.ErrNotFound) {
+			return nil, err
+		}
+		if wrong.unless(err == nil, "there is no job %.80s to take the devices from", after.Job); err == nil {
+			r.Shards = other.Shards
+		}
+	}
+	if err := wrong.err(); err != nil {
+		return nil, err
+	}
+	out, err := s.write(ctx, r, p)
+	if err != nil {
+		return nil, err
+	}
+	if out.Full {
+		return nil, &conflict{fmt.Sprintf("the cluster keeps %d jobs and %d MiB of them, and has no room for this one: delete some that have ended", catalog.RecordsMax, catalog.BytesMax>>20)}
+	}
+	return recordOf(&out.Record)
+}
+
+// hurry takes the next step of a job here and now, which the leader would take a moment later.
+func (s *Service) hurry(ctx context.Context, id string) error {
+	for {
+		r, err := s.read(ctx, id)
+		if err != nil {
+			return err
+		}
+		tallies, err := s.tallies(ctx, r)
+		if err != nil {
+			return err
+		}
+		if done, err := s.step(ctx, r, tallies[r.number]); done || err != nil {
+			return err
+		}
+	}
+}
+
+// change edits the record of a job, and returns when its shards follow. edit may be called several times.
+func (s *Service) change(ctx context.Context, id string, edit func(*record) error) error {
+	for {
+		r, err := s.read(ctx, id)
+		if err != nil {
+			return err
+		}
+		was := r.status(s.now())
+		if err := edit(r); err != nil {
+			return fmt.Errorf("job %s: %w", id, err)
+		}
+		if len(r.Reason) > textBytesMax {
+			return fmt.Errorf("the reason has %d bytes, the limit is %d: %w", len(r.Reason), textBytesMax, device.ErrInvalid)
+		}
+		done, err := s.replace(ctx, r, was)
+		if err != nil {
+			return err
+		}
+		if !done {
+			continue
+		}
+		if err := s.tell(ctx, r, tallies{}); err != nil {
+			return fmt.Errorf("the change of job %s is recorded, and reaches the remaining devices when their shard is back: %w", id, err)
+		}
+		_ = s.hurry(ctx, id) // what was asked for is done; what follows from it, the leader does as well
+		return nil
+	}
+}
+
+// running is nil if a job can be paused, resumed or sped up.
+func (r *record) running() error {
+	if r.Ended != 0 || r.Stop >= executions.CancelQueued {
+		return ErrEnded
+	}
+	return nil
+}
+
+// Pause stops a rollout, and hides from devices what is queued. What is in progress goes on.
+func (s *Service) Pause(ctx context.Context, id, reason string) error {
+	return s.change(ctx, id, func(r *record) error {
+		r.Paused, r.Reason = true, reason
+		return r.running()
+	})
+}
+
+// Resume ends a pause.
+func (s *Service) Resume(ctx context.Context, id string) error {
+	return s.change(ctx, id, func(r *record) error {
+		r.Paused, r.Reason = false, ""
+		return r.running()
+	})
+}
+
+// Advance lets a rollout go on to a stage, counted from 0; behind the last one are all devices. It never goes back.
+func (s *Service) Advance(ctx context.Context, id string, to int) error {
+	return s.change(ctx, id, func(r *record) error {
+		if to < 0 || to > len(r.Spec.Stages) {
+			return fmt.Errorf("it has %d stages before all devices get it, and no stage %d: %w", len(r.Spec.Stages), to, device.ErrInvalid)
+		}
+		r.Stage = max(r.Stage, to)
+		return r.running()
+	})
+}
+
+// SetRate replaces the rate of a rollout.
+func (s *Service) SetRate(ctx context.Context, id string, rate Rate) error {
+	var p problems
+	if rate.check(&p); len(p) > 0 {
+		return p.err()
+	}
+	return s.change(ctx, id, func(r *record) error {
+		r.Spec.Rate = rate
+		return r.running()
+	})
+}
+
+// Cancel ends the executions that have not begun, and with force those in progress too.
+func (s *Service) Cancel(ctx context.Context, id, reason string, force bool) error {
+	return s.change(ctx, id, func(r *record) error {
+		if r.Stop < executions.CancelQueued {
+			if r.Ended != 0 {
+				return ErrEnded
+			}
+			r.Stop, r.Reason = executions.CancelQueued, reason
+		}
+		if force {
+			r.Stop = max(r.Stop, executions.CancelAll)
+		}
+		return nil
+	})
+}
+
+// Delete removes a job with its executions; one that has not ended only with force.
+func (s *Service) Delete(ctx context.Context, id string, force bool) error {
+	return s.change(ctx, id, func(r *record) error {
+		if r.Ended == 0 && r.Stop != executions.Delete && !force {
+			return &conflict{"it has not ended, or devices are still at it: cancel it and wait, or delete it with force"}
+		}
+		r.Stop = executions.Delete
+		return nil
+	})
+}
+
+// CancelExecution ends the execution on one device; one in progress only with force.
+func (s *Service) CancelExecution(ctx context.Context, id, device string, force bool) error {
+	shard, err := s.shardOf(device)
+	if err != nil {
+		return err
+	}
+	c := executions.Cancellation{Job: id, Device: device, Force: force}
+	e, err := decode[executions.Execution](s.shards.Call(ctx, shard, c.Request()))
+	switch {
+	case err != nil:
+		return err
+	case e.Status == executions.Canceled:
+		_ = s.hurry(ctx, id) // it may have been the last one; the leader sees that as well
+		return nil
+	case e.Status.Ended():
+		return &conflict{fmt.Sprintf("job %s is %s on %s already", id, e.Status, device)}
+	}
+	return &conflict{fmt.Sprintf("job %s is %s on %s: cancel it with force", id, e.Status, device)}
+}
+
+func stamp(t time.Time) string { return t.Format(time.RFC3339) }
