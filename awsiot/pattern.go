@@ -56,3 +56,6 @@ func (p pattern) meets(filter, last string) bool {
 	}
 	return filter == "#" // a/# is for a, too
 }
+
+// Meets reports whether a filter can match a topic of a pattern.
+func Meets(topics, filter string) bool { return parse(topics).meets(filter, "") }

@@ -148,6 +148,9 @@ type Config struct {
 	// to send what has waited for that. After an error the connection ends. nil: nothing waits.
 	Subscribed func(ctx context.Context, s *Subscription) error
 
+	// Mailboxes has the messages that connections fetch; nil: there are none.
+	Mailboxes Mailboxes
+
 	// Events are told to whoever has subscribed to them; nil: none.
 	Events Events
 }

@@ -27,6 +27,7 @@
 //     publish); read and waiting <= WaitBytesMax + one packet per connection;
 //   - Ingest and the socket are never called with a lock held, and a result is taken
 //     without waiting for anybody;
+//   - a message of a [Mailbox] is in no session's queue, and has exactly one receipt;
 //   - what happens to one client id here happens under its gate, one thing at a time;
 //   - a publish is answered when subscribers have it or it is safe for them; telemetry does not
 //     wait for the shards of subscribers that are out of reach.

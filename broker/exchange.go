@@ -29,7 +29,7 @@ func (s *live) settle(b *Broker, o *outgoing) {
 		s.moved = b.elapsed()
 	}
 	o.done = true
-	if s.durable {
+	if o.receipt(Acknowledged, ""); s.durable && o.letter == nil {
 		b.cluster.Ack(s.ref, o.seq)
 	}
 	n := 0

@@ -19,6 +19,10 @@ func (s *live) subscribe(b *Broker, sub session.Subscription) (fresh, ok bool, a
 		return false, false, nil
 	}
 	v := &subscriber{s, sub}
+	if bell, _ := b.bell(sub.Filter); bell != "" {
+		ok, announced = s.listen(b, bell, v, old)
+		return old == nil, ok, announced
+	}
 	s.subs.Put(v)
 	if s.elsewhere(b, sub.Filter) {
 		return old == nil, true, nil
@@ -52,7 +56,9 @@ func (s *live) unsubscribe(b *Broker, filter string) bool {
 }
 
 func (s *live) forget(b *Broker, v *subscriber) {
-	if !s.elsewhere(b, v.sub.Filter) {
+	if bell, _ := b.bell(v.sub.Filter); bell != "" {
+		s.unlisten(b, bell, v)
+	} else if !s.elsewhere(b, v.sub.Filter) {
 		b.subs.remove(v)
 		b.cluster.Unsubscribe(v.sub.Filter)
 	}

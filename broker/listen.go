@@ -211,6 +211,7 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 	if !c.subscribed(unqueued, true) {
 		c.fail(packets.ErrServerUnavailable)
 	}
+	c.session.openMailboxes()
 	c.run()
 }
 

@@ -48,8 +48,9 @@ type live struct {
 	again     uint64 // up to here messages may have been sent by an earlier connection
 	wire      uint64 // of the last message written
 	fetching  bool
-	doubts    bool            // there may be more than last says
-	feed      *feed           // of retained messages, while some are owed
+	doubts    bool  // there may be more than last says
+	feed      *feed // of retained messages, while some are owed
+	mailboxes []*Mailbox
 	receiving map[uint16]bool // QoS 2 publishes of the client that its shard has numbered
 }
 
@@ -90,7 +91,7 @@ func (s *live) deliver(b *Broker, m *session.Message, sub *session.Subscription,
 func (s *live) add(b *Broker, o *outgoing, now time.Time) {
 	o.at = now.Sub(b.started)
 	s.bytes += len(o.m.Payload)
-	s.unsent.Put(o, 0, !s.durable && o.m.Urgent())
+	s.unsent.Put(o, 0, !s.durable && (o.letter != nil || o.m.Urgent()))
 }
 
 // less takes off what does not wait any more.
@@ -117,6 +118,9 @@ func (s *live) write(b *Broker, c *conn, o *outgoing, now time.Time) (sent bool,
 		behind = c.behindLocked(now.Sub(b.started))
 	}
 	c.mu.Unlock()
+	if o.letter != nil {
+		s.wrote(o, sent, why)
+	}
 	switch {
 	case sent:
 		b.metrics.delivered.Inc()
@@ -144,7 +148,7 @@ func (s *live) advance(b *Broker, now time.Time) {
 		if why := s.undeliverable(b, o, now); why != "" {
 			s.less(b, o)
 			b.metrics.dropped.WithLabelValues(why).Inc()
-			if s.durable {
+			if o.receipt(NotWritten, ""); s.durable && o.letter == nil {
 				b.cluster.Ack(s.ref, o.seq)
 			}
 			continue
@@ -163,8 +167,14 @@ func (s *live) launch(b *Broker, c *conn, o *outgoing, now time.Time) {
 		s.write(b, c, o, now)
 		return
 	}
-	if !s.durable {
+	switch {
+	case !s.durable:
 		o.id = s.freeID()
+	case o.letter != nil:
+		o.id = s.letterID()
+	case s.sent[o.id] != nil: // a letter has had this id for half of all there are
+		c.fail(codeUnacknowledged)
+		return
 	}
 	if s.sent == nil {
 		s.sent = map[uint16]*outgoing{}
@@ -219,6 +229,7 @@ func (s *live) end(b *Broker) uint64 {
 	for _, v := range s.subs {
 		s.forget(b, v)
 	}
+	s.returnLetters()
 	s.gone, s.conn = true, nil
 	s.subs, s.flight, s.sent, s.bytes = nil, nil, nil, 0
 	b.pool.back(&s.borrowed, 0)

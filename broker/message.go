@@ -63,6 +63,7 @@ func appendProperties(dst []byte, m *session.Message, ids []uint32, alias uint16
 type outgoing struct {
 	m        *session.Message
 	ids      []uint32 // subscription identifiers
+	letter   *letter  // nil unless it comes from a mailbox
 	seq      uint64   // in the queue of a durable session
 	id       uint16   // packet id, 0 while queued
 	qos      byte

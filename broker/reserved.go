@@ -216,12 +216,16 @@ func (b *Broker) answers(filter string) bool {
 		return false
 	}
 	_, answers := b.cfg.Reserved.Filter(filter)
-	return answers
+	bell, _ := b.bell(filter)
+	return answers && bell == ""
 }
 
 // unknown reports whether a filter is about reserved topics that do not exist.
 func (b *Broker) unknown(filter string) bool {
 	if !strings.HasPrefix(filter, "$") || strings.HasPrefix(filter, sysPrefix) {
+		return false
+	}
+	if bell, _ := b.bell(filter); bell != "" {
 		return false
 	}
 	if b.cfg.Reserved == nil {

@@ -102,7 +102,7 @@ func (b *Broker) Deliver(m *session.Message, groups []string) {
 // deliver gives m to the session of the subscriptions, which all match.
 func (b *Broker) deliver(m *session.Message, list []*subscriber, now time.Time) {
 	s := list[0].s
-	if !s.rights.Allow(auth.Receive, m.Topic) {
+	if list[0].rings() || !s.rights.Allow(auth.Receive, m.Topic) {
 		return
 	}
 	sub, ids := merge(list)

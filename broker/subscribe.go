@@ -53,6 +53,7 @@ func (c *conn) handleSubscribe(pk *packets.Packet) verdict {
 		c.sendRetained(&granted[i])
 	}
 	c.tell(Subscribed, filters)
+	c.session.openMailboxes()
 	c.session.feedRetained(c.b, c)
 	c.awaitRetained()
 	if !c.subscribed(filters, false) {
@@ -119,7 +120,10 @@ func (c *conn) subscribe(sub session.Subscription) (packets.Code, grant) {
 		}
 		filter = inner
 	}
+	bell, valid := c.b.bell(filter)
 	switch {
+	case !valid, bell != "" && filter != sub.Filter: // who listens to a mailbox shares it anyway
+		return packets.ErrTopicFilterInvalid, grant{}
 	case !validFilter(filter), c.b.unknown(filter), filter != sub.Filter && c.b.answers(filter): // a group asks nothing
 		return packets.ErrTopicFilterInvalid, grant{}
 	case !c.rights.Allow(auth.Subscribe, filter):
