@@ -6,6 +6,7 @@
 //   - attributes: what a device says of itself, and operators of it
 //   - anomalies: detectors, alerts, maintenance
 //   - credentials: what devices log in with
+//   - commands: what devices are told to do, and what came of it
 //   - quarantine: messages that are no telemetry
 //   - session: the sessions of MQTT clients, their queues, retained messages and wills
 //   - lifecycle: which devices are suspended or retired

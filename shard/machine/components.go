@@ -5,6 +5,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/jobs"
@@ -64,6 +65,7 @@ func newState(cfg *Config) *state {
 		{chain.Kind, "audit", 1, chain.New()},
 		{jobs.Kind, "jobs", 1, s.jobs},
 		{catalog.Kind, "job catalog", 1, catalog.New(s.notify)},
+		{commands.Kind, "commands", 1, commands.New(recipients{s}, s.notify)},
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
 	}
