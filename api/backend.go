@@ -30,6 +30,7 @@ type Backend struct {
 	Authority   Authority           // nil: as Tokens
 	Clients     Clients             // nil: there is no broker
 	Retained    Retained            // the same
+	Commands    Commands            // nil: there are none
 	Mappings    Mappings            // nil: there are no rules
 	Policies    Policies            // nil: there is no broker
 	Logs        Logs                // nil: the level of the log stays as it is

@@ -73,6 +73,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.authorityRoutes()
 	s.clientRoutes()
 	s.retainedRoutes()
+	s.commandRoutes()
 	s.credentialRoutes()
 	s.loginRoutes()
 	s.jobRoutes(mux)

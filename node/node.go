@@ -39,6 +39,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/cluster/rebalance"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/commands"
 	devicehealth "github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/ingest"
 	"github.com/sluice-iot/sluice/ingest/admission"
@@ -103,6 +104,7 @@ type node struct {
 	tokens       *token.Tokens      // of people and programs, among them
 	login        *devices.Login     // who an MQTT client is
 	mapper       *mapping.Mapper    // by the mappings among them
+	commands     *commands.Service  // to devices
 	policies     *policy.Authorizer // by the policies
 	aws          *awsiot.Service    // of devices built for AWS IoT Core
 	provision    *provision.Service // lets devices in
@@ -312,6 +314,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.router = route.New(n.identity.Peer(), n.host, n.peers, n.meta)
 	n.policies = policy.New(n.logger, n.router)
 	n.policies.Refused = n.packetRefused
+	n.openCommands()
 	n.openProvision()
 	n.openJobs()
 	if err := n.openFirmware(); err != nil {
@@ -357,6 +360,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts := n.backend.API()
 	parts.Events, parts.Gatherer, parts.Audit = n.hub, n.registry, n.audit
 	parts.Firmware = n.updates.library
+	parts.Commands = n.commands
 	guard, err := n.openGuard(ctx)
 	if err != nil {
 		return nil, err
@@ -493,6 +497,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	}
 	cfg.ClusterID = n.identity.ClusterID() // serving begins after the cluster is joined
 	n.mapper.Send = n.tellDevice
+	cfg.Mailboxes = n.commands
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies}, n.aws
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, n.aws.Subscribed
 	var in broker.Ingest = n.intake

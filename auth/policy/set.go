@@ -23,6 +23,7 @@ type Set struct {
 var own = []*rule{
 	{document: "its own", actions: words["connect"], who: []condition{{name: "identity", values: []string{"*"}}}, clients: []string{"${identity}"}},
 	{document: "its own", actions: words["publish"] | words["retain"] | words["subscribe"], topics: []string{"devices/${device}/#", "$aws/things/${device}/#"}},
+	{document: "its own", actions: words["publish"] | words["subscribe"], topics: []string{"$aws/commands/things/${device}/#", "$aws/commands/clients/${device}/#"}},
 	// Whose telemetry it is there, is judged besides.
 	{document: "its own", actions: words["publish"], who: []condition{{name: "device", values: []string{"*"}}}, topics: []string{"$aws/rules/#"}},
 	// To renew its certificate. Answers go to nobody but who has asked.

@@ -482,6 +482,7 @@ func (c *Cluster) Everything() api.Backend {
 	b.Policies, b.Credentials, b.Logins, b.Mappings, b.Logs, b.Tokens = struct{ policies }{}, struct{ devices }{}, struct{ logins }{}, struct{ mappings }{}, struct{ api.Logs }{}, struct{ tokens }{}
 	b.Jobs = struct{ api.Jobs }{}
 	b.Firmware = struct{ api.Firmware }{}
+	b.Commands = struct{ api.Commands }{}
 	b.Authority, b.AuditLog = struct{ authority }{}, struct{ api.AuditLog }{}
 	b.Provisioning, b.Entry, b.Topics = struct{ api.Provisioning }{}, struct{ entry }{}, struct{ api.Topics }{}
 	return b

@@ -1,0 +1,338 @@
+package api
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/device/commands"
+	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/clock"
+)
+
+// Commands are the commands to the devices of the whole cluster. It is implemented by *commands.Service of the package at the
+// top of the tree. After an error the outcome is not known, and every call may be repeated.
+type Commands interface {
+	// Send returns the command of the id that the device has afterwards, nil if it has none.
+	Send(ctx context.Context, spec *commands.Spec, timeout time.Duration, device string) (commands.Outcome, *commands.Command, error)
+	// SendAll returns the devices that the set selects, and the outcome of each.
+	SendAll(ctx context.Context, spec *commands.Spec, timeout time.Duration, set targets.Set) ([]string, []commands.Outcome, error)
+	List(ctx context.Context, q commands.Selection) ([]*commands.Command, error)
+	Count(ctx context.Context, id string) (commands.Counts, error)
+	// Cancel returns the command as it is afterwards, nil if there is none.
+	Cancel(ctx context.Context, device, id string, force bool) (*commands.Command, error)
+	CancelAll(ctx context.Context, id string, force bool) error
+}
+
+// Limits of the routes of commands.
+const (
+	CommandsLimitMax = 10_000
+	// CommandWaitMax is how long one request waits for a result; proxies end a request that is silent for a minute.
+	CommandWaitMax = 50 * time.Second
+
+	commandBodyBytesMax = 6*commands.PayloadBytesMax + controlBodyBytesMax // a text of which every byte is escaped
+	fleetBodyBytesMax   = commandBodyBytesMax + 132*targets.IDsMax
+	refusalsNamed       = 100
+
+	// A request that waits asks the shards after a quarter of the time that it has waited, within these bounds.
+	pollMin, pollMax = 2 * time.Millisecond, 250 * time.Millisecond
+
+	cursorCommand = 14
+)
+
+func (s *Server) commandRoutes() {
+	if s.backend.Commands == nil {
+		return
+	}
+	const one, all = "/api/v1/devices/{id}/commands", "/api/v1/commands"
+	device, command := pathParam("id", "device"), pathParam("command", "id of the command")
+	wait := queryParam("wait", "answer when it has ended, or after so long: 10s; 50s at most", stringSchema())
+	force := queryParam("force", "also what has been sent: it is not sent again, but the device may carry it out", &huma.Schema{Type: huma.TypeBoolean})
+	key := &huma.Param{Name: "Idempotency-Key", In: "header", Description: "makes the id of a command that has none", Schema: stringSchema()}
+	listing := append(pageParams(CommandsLimitMax), queryParam("status", "only these, with commas between them; open is all that have not ended", stringSchema()))
+
+	sending(s, huma.Operation{
+		OperationID: "send-command", Method: http.MethodPost, Path: one, Summary: "Send a command to a device; it waits while the device is away",
+		Description: "201 for a new command, 200 if the device has it already.", Parameters: []*huma.Param{device, wait, key}, MaxBodyBytes: commandBodyBytesMax,
+	}, s.sendCommand)
+	sending(s, huma.Operation{
+		OperationID: "send-fleet-command", Method: http.MethodPost, Path: all, Summary: "Send a command to the devices that ids, groups or an expression select now",
+		Description: "Sent again with its id, it reaches only devices that do not have it. 200 if there is none.", Parameters: []*huma.Param{wait, key}, MaxBodyBytes: fleetBodyBytesMax,
+	}, s.sendFleetCommand)
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "device-commands", Method: http.MethodGet, Path: one, Summary: "The commands of a device, as they were sent",
+		Parameters: append(slices.Clone(listing), device), DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (CommandList, error) {
+		return s.listCommands(ctx, p, commands.Selection{Device: p.pathDevice()})
+	})
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "commands", Method: http.MethodGet, Path: all, Summary: "Commands by device; status=waiting is what waits for devices that are away",
+		Parameters: append(slices.Clone(listing), deviceParam(), queryParam("command", "only those with this id", stringSchema())), DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (CommandList, error) {
+		q := commands.Selection{Device: p.device()}
+		if id := p.query.Get("command"); id != "" {
+			q.ID = p.commandID(id)
+		}
+		return s.listCommands(ctx, p, q)
+	})
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "command", Method: http.MethodGet, Path: one + "/{command}", Summary: "One command with its status and result",
+		Parameters: []*huma.Param{device, command, wait}, DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (Command, error) {
+		dev, id, wait := p.pathDevice(), p.commandID(p.path("command")), p.commandWait()
+		if err := p.err(); err != nil {
+			return Command{}, err
+		}
+		return s.awaitCommand(ctx, dev, id, wait)
+	})
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "fleet-command", Method: http.MethodGet, Path: all + "/{command}", Summary: "How far the devices have come with a command",
+		Parameters: []*huma.Param{command, wait}, DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (FleetCommand, error) {
+		id, wait := p.commandID(p.path("command")), p.commandWait()
+		if err := p.err(); err != nil {
+			return FleetCommand{}, err
+		}
+		return s.knownFleetCommand(ctx, id, wait)
+	})
+	register(s, auth.Operator, huma.Operation{
+		OperationID: "cancel-command", Method: http.MethodPost, Path: one + "/{command}/cancel", Summary: "Take back a command that waits; 409 if it has been sent",
+		Parameters: []*huma.Param{device, command, force}, DefaultStatus: http.StatusOK,
+	}, s.cancelCommand)
+	register(s, auth.Operator, huma.Operation{
+		OperationID: "cancel-fleet-command", Method: http.MethodPost, Path: all + "/{command}/cancel", Summary: "Take a command back from all devices for which it waits",
+		Parameters: []*huma.Param{command, force}, DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (FleetCommand, error) {
+		id, force := p.commandID(p.path("command")), p.boolean("force")
+		if err := p.err(); err != nil {
+			return FleetCommand{}, err
+		}
+		if err := s.backend.Commands.CancelAll(ctx, id, force != nil && *force); err != nil {
+			return FleetCommand{}, err
+		}
+		return s.knownFleetCommand(ctx, id, 0)
+	})
+}
+
+// commandInput is a request with parameters and a body.
+type commandInput[B any] struct {
+	params
+	Body B
+}
+
+// sending adds a route that makes commands, or finds that they are there.
+func sending[In, Out any](s *Server, op huma.Operation, handle func(context.Context, *params, *In) (out Out, created bool, err error)) {
+	op.DefaultStatus = http.StatusCreated
+	huma.Register(s.huma, s.operation(auth.Operator, op), func(ctx context.Context, in *commandInput[In]) (*output[Out], error) {
+		body, created, err := handle(ctx, &in.params, &in.Body)
+		switch {
+		case err != nil:
+			return nil, s.problem(ctx, err)
+		case created:
+			return &output[Out]{Status: http.StatusCreated, Body: body}, nil
+		}
+		return &output[Out]{Status: http.StatusOK, Body: body}, nil
+	})
+}
+
+func (p *params) commandID(id string) string {
+	if !commands.ValidName(id) {
+		p.problem("%.80q is no id of a command: use %s", id, commands.NameRule)
+	}
+	return id
+}
+
+func (p *params) commandWait() time.Duration {
+	text := p.query.Get("wait")
+	if text == "" {
+		return 0
+	}
+	wait, err := clock.ParseDuration(text)
+	if err != nil || wait < 0 || wait > CommandWaitMax {
+		p.problem("wait %q is no time from 0s to %v: use one, and ask again if the command is still open", text, CommandWaitMax)
+	}
+	return wait
+}
+
+// refusedCommand says why a device has not got a command.
+func refusedCommand(o commands.Outcome, device, id string) *Problem {
+	switch o {
+	case commands.Different:
+		return newProblem(http.StatusConflict, "device %s has another command with the id %s: use a new id, or send the same again", device, id)
+	case commands.QueueFull:
+		return newProblem(http.StatusConflict, "device %s has %d commands that have not ended: cancel some, or wait for their deadlines", device, commands.OpenMax)
+	case commands.Retired:
+		return newProblem(http.StatusConflict, "device %s is retired", device)
+	}
+	p := newProblem(http.StatusInsufficientStorage, "the shard of device %s has %d MiB of commands that are open or have ended in the last %.0f minutes: cancel some, or send later",
+		device, commands.BytesMax>>20, commands.KeepMin.Minutes())
+	p.retryAfter = time.Minute
+	return p
+}
+
+// uncertain adds to an error what makes it harmless to try again.
+func uncertain(err error, id string) error {
+	if p, _ := problemOf(err); p.Status != http.StatusServiceUnavailable {
+		return err
+	}
+	return &UnavailableError{Reason: fmt.Sprintf("command %s may have been made; sent again with this id, it is carried out once", id), Err: err}
+}
+
+func (s *Server) sendCommand(ctx context.Context, p *params, r *CommandRequest) (out Command, created bool, _ error) {
+	dev, wait := p.pathDevice(), p.commandWait()
+	spec, timeout := r.spec(p)
+	if err := p.err(); err != nil {
+		return out, false, err
+	}
+	infoOf(ctx).entry.Detail(commandDetails(spec, timeout))
+	outcome, c, err := s.backend.Commands.Send(ctx, spec, timeout, dev)
+	switch {
+	case err != nil:
+		return out, false, uncertain(err, spec.ID)
+	case outcome.Refused():
+		return out, false, refusedCommand(outcome, dev, spec.ID)
+	}
+	out = describeCommand(c)
+	if wait > 0 && !c.Status.Ended() {
+		if later, err := s.awaitCommand(ctx, dev, spec.ID, wait); err == nil { // otherwise it has been sent all the same
+			out = later
+		}
+	}
+	out.UnknownDevice = outcome == commands.Unknown && out.Status == commands.Waiting.String()
+	return out, outcome != commands.Repeated, nil
+}
+
+func (s *Server) sendFleetCommand(ctx context.Context, p *params, r *FleetCommandRequest) (out SentFleetCommand, created bool, _ error) {
+	wait := p.commandWait()
+	spec, timeout := r.spec(p)
+	if err := r.Targets.Check(); err != nil {
+		p.problem("targets: %s", withoutKind(err, ErrInvalid))
+	}
+	if err := p.err(); err != nil {
+		return out, false, err
+	}
+	details := commandDetails(spec, timeout)
+	details["targets"] = r.Targets.String()
+	infoOf(ctx).entry.Detail(details)
+	devices, outcomes, err := s.backend.Commands.SendAll(ctx, spec, timeout, r.Targets)
+	switch {
+	case err != nil:
+		return out, false, uncertain(err, spec.ID)
+	case len(devices) == 0:
+		return out, false, newProblem(http.StatusNotFound, "no device is selected by %s, and nothing was sent", r.Targets)
+	}
+	out.add(spec.ID, devices, outcomes)
+	if out.Refused == len(devices) {
+		return out, false, refusedCommand(outcomes[0], devices[0], spec.ID)
+	}
+	if out.FleetCommand, err = s.awaitFleetCommand(ctx, spec.ID, wait); err != nil {
+		return out, false, uncertain(err, spec.ID)
+	}
+	return out, out.Created > 0, nil
+}
+
+// poll calls look until that is done or fails, the time is over, or the node stops.
+func (s *Server) poll(ctx context.Context, wait time.Duration, look func() (done bool, err error)) error {
+	for began := time.Now(); ; {
+		done, err := look()
+		waited := time.Since(began)
+		if done || err != nil || waited >= wait || s.isClosing() {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(max(waited/4, pollMin), pollMax, wait-waited)):
+		}
+	}
+}
+
+func noCommand(device, id string) error {
+	return newProblem(http.StatusNotFound, "device %s has no command %s; one that has ended is kept for %.0f days", device, id, commands.KeepFor.Hours()/24)
+}
+
+func (s *Server) awaitCommand(ctx context.Context, device, id string, wait time.Duration) (out Command, err error) {
+	err = s.poll(ctx, wait, func() (bool, error) {
+		list, err := s.backend.Commands.List(ctx, commands.Selection{Device: device, ID: id, Limit: 1})
+		switch {
+		case err != nil:
+			return false, err
+		case len(list) == 0:
+			return false, noCommand(device, id)
+		}
+		out = describeCommand(list[0])
+		return out.Ended, nil
+	})
+	return out, err
+}
+
+func (s *Server) awaitFleetCommand(ctx context.Context, id string, wait time.Duration) (out FleetCommand, err error) {
+	err = s.poll(ctx, wait, func() (bool, error) {
+		counts, err := s.backend.Commands.Count(ctx, id)
+		out = describeFleetCommand(id, &counts)
+		return out.Open == 0, err
+	})
+	return out, err
+}
+
+func (s *Server) knownFleetCommand(ctx context.Context, id string, wait time.Duration) (FleetCommand, error) {
+	out, err := s.awaitFleetCommand(ctx, id, wait)
+	if err == nil && out.Devices == 0 {
+		err = newProblem(http.StatusNotFound, "no device has a command %s; one that has ended is kept for %.0f days", id, commands.KeepFor.Hours()/24)
+	}
+	return out, err
+}
+
+func (s *Server) cancelCommand(ctx context.Context, p *params) (Command, error) {
+	dev, id, force := p.pathDevice(), p.commandID(p.path("command")), p.boolean("force")
+	if err := p.err(); err != nil {
+		return Command{}, err
+	}
+	c, err := s.backend.Commands.Cancel(ctx, dev, id, force != nil && *force)
+	switch {
+	case err != nil:
+		return Command{}, err
+	case c == nil:
+		return Command{}, noCommand(dev, id)
+	case c.Status == commands.Canceled:
+		return describeCommand(c), nil
+	case c.Status.Ended():
+		return Command{}, newProblem(http.StatusConflict, "command %s has ended as %s: there is nothing to take back", id, c.Status)
+	}
+	return Command{}, newProblem(http.StatusConflict, "command %s is %s and cannot be taken back: force ends it here, but the device may carry it out", id, c.Status)
+}
+
+func (s *Server) listCommands(ctx context.Context, p *params, q commands.Selection) (list CommandList, _ error) {
+	for name := range strings.FieldsFuncSeq(p.query.Get("status"), func(c rune) bool { return c == ',' }) {
+		if status, ok := commands.ParseStatus(name); ok {
+			q.Statuses |= 1 << status
+		} else if q.Statuses |= commands.Open; !strings.EqualFold(name, "open") {
+			p.problem("status %q is not known: use open, waiting, sent, delivered, in_progress, succeeded, failed, rejected, timed_out or canceled", name)
+		}
+	}
+	scope := q.Device + " " + q.ID
+	if text := p.query.Get("cursor"); text != "" {
+		if b, err := openCursor(cursorCommand, scope, text); err != nil || len(b) < 8 {
+			p.problem("%v", errCursor(text))
+		} else {
+			q.AfterSeq, q.AfterDevice = binary.LittleEndian.Uint64(b), string(b[8:])
+		}
+	}
+	limit := p.limit(CommandsLimitMax)
+	q.Limit = limit + 1
+	found, next, err := listed(ctx, s, p, limit, q, s.backend.Commands.List, func(c **commands.Command) string {
+		return sealCursor(cursorCommand, scope, append(binary.LittleEndian.AppendUint64(nil, (*c).Seq), (*c).Device...))
+	})
+	list.Commands, list.Next = make([]Command, len(found)), next
+	for i, c := range found {
+		list.Commands[i] = describeCommand(c)
+	}
+	return list, err
+}

@@ -1,0 +1,219 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/commands"
+	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+func TestReportsAreReadAsDevicesWriteThem(t *testing.T) {
+	packed, _ := cbor.Marshal(map[string]any{"status": "FAILED", "result": map[string]any{"dump": map[string]any{"bin": []byte{1, 255}}}})
+	for payload, want := range map[string]string{
+		`{"status":"SUCCEEDED","statusReason":{"reasonCode":"DONE","reasonDescription":"<ok>"},"result":{"door":{"S":"open"}}}`: `SUCCEEDED DONE <ok> {"door":"open"}`,
+		`{"deviceId":"d","status":"SUCCEEDED","result":{"a":{"b":false,"s":null},"c":{"bin":[1,-1]},"d":{"BIN":"AQ=="}}}`:       `SUCCEEDED   {"a":false,"c":{"BIN":"Af8="},"d":{"BIN":"AQ=="}}`,
+		`{"status":"in_progress","statusReason":"half","result":{"n":12345678901234567890,"s":{"S":1}}}` + "\x00":               `IN_PROGRESS  half {"n":12345678901234567890,"s":{"S":1}}`,
+		`{"status":"FAILED","statusReason":{"reasonCode":404},"result":[1]}`:                                                    `FAILED 404  [1]`,
+		`{"status":"FAILED","statusReason":{"reasonCode":"` + strings.Repeat("ä", 40) + `"}}`:                                   `FAILED ` + strings.Repeat("ä", 30) + `...  `,
+		string(packed):             `FAILED   {"dump":{"BIN":"Af8="}}`,
+		``:                         "InvalidRequest the report has no status",
+		`{"status":"CANCELED"}`:    `InvalidRequest a device cannot report the status "CANCELED"`,
+		`{"status":1}`:             `InvalidRequest a device cannot report the status "1"`,
+		`SUCCEEDED`:                "InvalidJson",
+		`{"status":"FAILED"} more`: "InvalidJson",
+		`{"status":"FAILED","result":"` + strings.Repeat("x", commands.ResultBytesMax) + `"}`: "InvalidRequest the result has 131074 bytes, and may have 131072",
+	} {
+		r, refusal := decodeReport([]byte(payload), payload == string(packed))
+		if got := strings.Join([]string{r.Status.String(), r.Code, r.Reason, string(r.Result)}, " "); refusal.Code == "" && got != want {
+			t.Errorf("%.200s is read as %q, want %q", payload, got, want)
+		} else if got := refusal.Code + " " + refusal.Message; refusal.Code != "" && !strings.HasPrefix(got, want) {
+			t.Errorf("%.200s is refused with %q, want %q", payload, got, want)
+		}
+		rng := rand.New(rand.NewPCG(1, uint64(len(payload))))
+		for i := 0; i < 200 && len(payload) > 0 && len(payload) < 1000; i++ {
+			b := []byte(payload)
+			b[rng.IntN(len(b))] = byte(rng.Uint32())
+			if r, refusal := decodeReport(b, payload == string(packed)); refusal.Code == "" && !r.Status.Reportable() {
+				t.Errorf("%q is taken as %s", b, r.Status)
+			}
+		}
+	}
+}
+
+func TestAFilterForCommandsNamesItsDevice(t *testing.T) {
+	for filter, want := range map[string]string{
+		"$aws/commands/things/d/executions/+/request/#": "d", "$aws/commands/clients/d/executions/+/request": "d", "$aws/commands/+/d/#": "d",
+		"$aws/commands/things/d/executions/x/request/+":           "d",
+		"$aws/commands/things/d/executions/+/response/accepted/+": "", "$aws/#": "", "$aws/things/d/#": "", "$aws/commands/things/d/executions/+/request/xml": "",
+		"$aws/commands/#": "invalid", "$aws/commands/things/+/executions/+/request/#": "invalid", "$aws/commands/cars/d/#": "invalid", "$aws/commands/things/a b/#": "invalid",
+	} {
+		bell, valid := new(Service).Bell(filter)
+		if got := map[bool]string{true: strings.TrimPrefix(bell, commands.BellPrefix), false: "invalid"}[valid]; got != want {
+			t.Errorf("%s: %q, want %q", filter, got, want)
+		}
+	}
+}
+
+// world is one shard, whose responses can get lost, and the connections of device d.
+type world struct {
+	Shards
+	*Service
+	mu      sync.Mutex
+	state   *commands.State
+	index   uint64
+	lose    int // so many of the next responses
+	entries int
+	boxes   []*box
+}
+
+func newWorld() *world {
+	w := &world{}
+	w.state = commands.New(w, func(_ device.At, n device.Notice) {
+		for _, b := range w.boxes {
+			b.change(func() { b.news.Rung = b.news.Rung || n.Topic == commands.BellPrefix+"d" })
+		}
+	})
+	w.Service = New(slog.New(slog.DiscardHandler), nil, w, func() (uint32, uint32) { return 1, feature.Management })
+	return w
+}
+
+func (*world) Known(string) bool   { return true }
+func (*world) Retired(string) bool { return false }
+
+func (w *world) Call(_ context.Context, _ telemetry.ShardID, request []byte) ([]byte, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.index++
+	response, err := w.state.Apply(device.At{Index: w.index, Now: time.Now().UnixMicro()}, request[3:])
+	if w.entries++; w.lose > 0 {
+		w.lose--
+		return nil, errors.New("the leader has died")
+	}
+	return response, err
+}
+
+func (w *world) Query(_ context.Context, _ telemetry.ShardID, _ device.Kind, question []byte) ([]byte, error) {
+	return w.state.Query(&w.mu, question)
+}
+
+func (w *world) give(t *testing.T, ids ...string) {
+	for _, id := range ids {
+		if _, _, err := w.Send(t.Context(), &commands.Spec{ID: id, Payload: []byte(id)}, time.Hour, "d"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	synctest.Wait()
+}
+
+// box is a connection; one that is mute acknowledges nothing.
+type box struct {
+	mu   sync.Mutex
+	mute bool
+	news broker.News
+	got  []string
+	wake chan struct{}
+}
+
+func (w *world) listen(ctx context.Context, mute bool) *box {
+	b := &box{mute: mute, news: broker.News{Subscribed: true}, wake: make(chan struct{}, 1)}
+	w.mu.Lock()
+	w.boxes = append(w.boxes, b)
+	holder := uint64(10 + len(w.boxes))
+	w.mu.Unlock()
+	go w.fetch(ctx, b, "d", holder)
+	synctest.Wait()
+	return b
+}
+
+func (b *box) change(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f()
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (b *box) News() broker.News {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	news := b.news
+	b.news, news.Filters = broker.News{}, []string{"$aws/commands/things/d/#"}
+	return news
+}
+
+func (b *box) Changed() <-chan struct{} { return b.wake }
+func (*box) Rest() bool                 { return false }
+
+func (b *box) Send(m *session.Message, tag uint64, again bool) {
+	b.change(func() {
+		if b.got = append(b.got, string(m.Payload)+map[bool]string{true: " again"}[again]); !b.mute {
+			b.news.Receipts = append(b.news.Receipts, broker.Receipt{Tag: tag})
+		}
+	})
+}
+
+func (b *box) has(t *testing.T, after time.Duration, want ...string) {
+	t.Helper()
+	time.Sleep(after)
+	synctest.Wait()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !slices.Equal(b.got, want) {
+		t.Fatalf("the connection has %q, want %q", b.got, want)
+	}
+}
+
+func TestLostResponsesOfTheShardNeitherLoseNorRepeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		idle, stop := context.WithCancel(t.Context())
+		if w.listen(idle, false); w.entries != 0 {
+			t.Errorf("a subscription that finds nothing costs %d entries", w.entries)
+		}
+		stop()
+		synctest.Wait()
+		var ids []string
+		for i := range 3 * commands.Window {
+			ids = append(ids, strings.Repeat("a", i+1))
+		}
+		w.give(t, ids...)
+		w.lose = 5
+		w.listen(t.Context(), false).has(t, time.Minute, ids...)
+	})
+}
+
+func TestADeviceHasTimeToReportBeforeItGetsACommandAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		node, kill := context.WithCancel(t.Context())
+		first := w.listen(node, true)
+		w.give(t, "done", "lost")
+		first.has(t, time.Minute, "done", "lost")
+		kill()
+		synctest.Wait()
+		w.give(t, "next")
+		second := w.listen(t.Context(), false)
+		second.has(t, DoubtWait/2)
+		if refusal, err := w.record(t.Context(), "d", "done", []byte(`{"status":"SUCCEEDED"}`), false); err != nil || refusal.Code != "" {
+			t.Fatal(refusal, err)
+		}
+		second.has(t, DoubtWait/2, "lost again", "next")
+	})
+}

@@ -1,0 +1,218 @@
+package commands
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/awsiot"
+	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/device/commands"
+	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+const (
+	// DoubtWait is how long a device has to report on a command that was sent on an earlier connection and not acknowledged,
+	// before it gets it again. Its client repeats an unacknowledged report as soon as it is connected.
+	DoubtWait = 3 * time.Second
+
+	retryMin, retryMax = 100 * time.Millisecond, 3 * time.Second // pauses between attempts while a shard has no leader
+	// settleMax is how long the receipts of a connection that has ended are offered to such a shard.
+	settleMax = 5 * time.Minute
+)
+
+const execution = commands.Prefix + "{kind}/{device}/executions/{id}/"
+
+// Bell implements broker.Mailboxes. A filter has to name its device: who listens takes the commands, and somebody who only
+// wants to watch would take them from all.
+func (*Service) Bell(filter string) (bell string, valid bool) {
+	rest, ok := strings.CutPrefix(filter, commands.Prefix)
+	if !ok || !awsiot.Meets(execution+"request", filter) && !awsiot.Meets(execution+"request/json", filter) && !awsiot.Meets(execution+"request/cbor", filter) {
+		return "", true
+	}
+	kind, rest, _ := strings.Cut(rest, "/")
+	dev, _, _ := strings.Cut(rest, "/")
+	if kind != "+" && !slices.Contains(commands.Kinds[:], kind) || !telemetry.ValidDeviceID(dev) {
+		return "", false
+	}
+	return commands.BellPrefix + dev, true
+}
+
+// mailbox is a *broker.Mailbox.
+type mailbox interface {
+	News() broker.News
+	Changed() <-chan struct{}
+	Send(m *session.Message, tag uint64, again bool)
+	Rest() bool
+}
+
+// Fetch implements broker.Mailboxes.
+func (s *Service) Fetch(ctx context.Context, m *broker.Mailbox) {
+	if m.Token == 0 {
+		m.Token = rand.Uint64() | 1<<63
+	}
+	s.fetch(ctx, m, strings.TrimPrefix(m.Bell(), commands.BellPrefix), m.Token)
+}
+
+// fetcher brings the commands of one device to one connection.
+type fetcher struct {
+	*Service
+	box mailbox
+
+	take    commands.Take   // the next request, as far as it is known
+	look    bool            // the client has subscribed, and something may wait
+	more    bool            // something does
+	sending map[uint64]bool // by number: true while there is no receipt, false for what the connection cannot send
+	flight  int             // how many of them are true
+
+	doubt    commands.Doubt
+	insistAt time.Time
+	failing  time.Time // since when the shard has not answered; zero: it does
+	retryAt  time.Time
+}
+
+func (s *Service) fetch(ctx context.Context, box mailbox, dev string, holder uint64) {
+	f := &fetcher{Service: s, box: box, take: commands.Take{Device: dev, Holder: holder}, sending: map[uint64]bool{}}
+	for ctx.Err() == nil {
+		f.hear(box.News())
+		now, until := time.Now(), time.Time{}
+		if f.doubt != (commands.Doubt{}) && !now.Before(f.insistAt) {
+			f.take.Insist, f.doubt, f.more = f.doubt, commands.Doubt{}, true
+		}
+		switch busy := f.look || f.more || len(f.take.Settled) > 0; {
+		case busy && now.Before(f.retryAt):
+			until = f.retryAt
+		case busy:
+			f.note(f.step(ctx))
+			continue
+		case f.doubt != (commands.Doubt{}):
+			until = f.insistAt
+		case f.flight == 0 && box.Rest():
+			return
+		}
+		f.wait(ctx, until)
+	}
+}
+
+// wait returns when there is news, or at a time unless that is zero.
+func (f *fetcher) wait(ctx context.Context, until time.Time) {
+	var due <-chan time.Time
+	if !until.IsZero() {
+		due = time.After(time.Until(until))
+	}
+	select {
+	case <-ctx.Done():
+	case <-f.box.Changed():
+	case <-due:
+	}
+}
+
+var fates = [...]commands.Fate{broker.Acknowledged: commands.Acknowledged, broker.Written: commands.Written, broker.NotWritten: commands.NotWritten}
+
+func (f *fetcher) hear(news broker.News) {
+	for _, r := range news.Receipts {
+		f.metrics.deliveries[r.Fate].Inc()
+		f.flight--
+		if delete(f.sending, r.Tag); r.Fate == broker.NotWritten {
+			f.sending[r.Tag] = false // until the bell rings for it again
+		}
+		if r.Fate != broker.Unacknowledged {
+			f.take.Settled = append(f.take.Settled, commands.Settled{Seq: r.Tag, Fate: fates[r.Fate], Reason: r.Reason})
+		}
+	}
+	if news.Subscribed {
+		maps.DeleteFunc(f.sending, func(_ uint64, flying bool) bool { return !flying })
+	}
+	f.look, f.more = f.look || news.Subscribed, f.more || news.Rung
+	if f.take.Filters = news.Filters; len(news.Filters) == 0 {
+		f.look, f.more, f.doubt = false, false, commands.Doubt{}
+	}
+}
+
+// step asks the shard once. Most subscriptions find nothing, and a question costs no entry of the log.
+func (f *fetcher) step(ctx context.Context) error {
+	if !f.more && len(f.take.Settled) == 0 {
+		answers, err := f.ask(ctx, f.take.Device, commands.Takeable(f.take.Device))
+		if err != nil && !errors.Is(err, errTooEarly) { // then there are no commands yet
+			return err
+		}
+		for _, answer := range answers {
+			f.more = len(answer) > 0
+		}
+		f.look = false
+		return nil
+	}
+	f.take.Skip, f.take.Room = slices.Collect(maps.Keys(f.sending)), commands.Window-f.flight
+	response, err := f.callHome(ctx, f.take.Device, f.take.Request())
+	if err != nil {
+		return err
+	}
+	taken, err := commands.ReadTaken(response)
+	if err != nil {
+		return err
+	}
+	f.look, f.more, f.take.Settled = false, false, nil // each receipt of what is sent now asks for more
+	if taken.Doubt != f.doubt {
+		f.doubt, f.insistAt = taken.Doubt, time.Now().Add(DoubtWait)
+	}
+	for _, c := range taken.Commands {
+		f.sending[c.Seq] = true
+		f.flight++
+		if c.Attempts > 1 {
+			f.metrics.again.Inc()
+		}
+		m := message(c, c.Under(f.take.Filters))
+		m.Expires = clock.Micros(time.Now()) + c.Deadline - taken.Now // the clock of this node may be wrong
+		f.box.Send(m, c.Seq, c.Attempts > 1)
+	}
+	return nil
+}
+
+// note decides when the next step may be taken.
+func (f *fetcher) note(err error) {
+	now := time.Now()
+	if err == nil {
+		f.failing = time.Time{}
+		return
+	}
+	if f.failing.IsZero() {
+		f.failing = now
+		f.logger.Debug("commands not fetched", "device", f.take.Device, "err", err)
+	}
+	since := now.Sub(f.failing)
+	pause := min(max(since, retryMin), retryMax)
+	f.retryAt = now.Add(pause/2 + rand.N(pause/2))
+	if len(f.take.Filters) == 0 && since > settleMax {
+		f.take.Settled = nil // the commands stay in doubt
+	}
+}
+
+// message is a command as a client gets it. With MQTT 5 it tells where to answer.
+func message(c *commands.Command, kind string) *session.Message {
+	format := "json"
+	if c.Format() == "cbor" {
+		format = "cbor"
+	}
+	props := appendText([]byte{packets.PropResponseTopic}, commands.Prefix+kind+"/"+c.Device+"/executions/"+c.ID+"/response/"+format)
+	props = appendText(append(props, packets.PropCorrelationData), c.ID)
+	if c.ContentType != "" {
+		props = appendText(append(props, packets.PropContentType), c.ContentType)
+	}
+	if c.Name != "" {
+		props = appendText(appendText(append(props, packets.PropUser), "name"), c.Name)
+	}
+	return &session.Message{Topic: c.Topic(kind), Payload: c.Payload, QoS: 1, Props: props}
+}
+
+func appendText(b []byte, s string) []byte {
+	return append(binary.BigEndian.AppendUint16(b, uint16(len(s))), s...)
+}

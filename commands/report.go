@@ -1,0 +1,91 @@
+package commands
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/sluice-iot/sluice/awsiot"
+	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/device/commands"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// Serve takes the reports of devices, and makes the topics of answers and events known.
+func (s *Service) Serve(aws *awsiot.Service) {
+	for _, kind := range commands.Kinds {
+		response := commands.Prefix + kind + "/{device}/executions/{id}/response"
+		for _, format := range []string{"", "/json", "/cbor"} {
+			aws.Handle(response+format, func(ctx context.Context, r *awsiot.Request) error { return s.report(ctx, r, format) })
+			aws.Answers(response + "/accepted" + format)
+			aws.Answers(response + "/rejected" + format)
+		}
+	}
+	aws.Announce(commands.EventPrefix + "{name}/{status}")
+}
+
+// answer is the message on .../accepted and .../rejected.
+type answer struct {
+	ID      string `json:"executionId"`
+	Code    string `json:"error,omitempty"`
+	Message string `json:"errorMessage,omitempty"`
+}
+
+// Reason codes of MQTT 5 for a report that is refused.
+const (
+	codeRefused   = 0x83
+	codeMalformed = 0x99
+)
+
+func (s *Service) report(ctx context.Context, r *awsiot.Request, format string) error {
+	refusal, err := s.record(ctx, r.Value("device"), r.Value("id"), r.Payload, format == "/cbor")
+	if err != nil {
+		return err
+	}
+	encode, verdict, counter := json.Marshal, "/accepted", s.metrics.accepted
+	if format == "/cbor" {
+		encode = cbor.Marshal
+	}
+	if refusal.Code != "" {
+		verdict, counter = "/rejected", s.metrics.rejected
+	}
+	counter.Inc()
+	payload, err := encode(answer{r.Value("id"), refusal.Code, refusal.Message})
+	if err != nil {
+		return fmt.Errorf("answer on %s: %w", r.Topic, err)
+	}
+	r.Send(r.Topic[:len(r.Topic)-len(format)]+verdict+format, payload)
+	if refusal.Code == "" || r.Hears() {
+		return nil
+	}
+	code := byte(codeRefused) // over HTTP nothing else tells it
+	if slices.Contains([]string{invalidJSON, invalidRequest}, refusal.Code) {
+		code = codeMalformed
+	}
+	return &broker.Refusal{Code: code, Reason: refusal.Code + ": " + refusal.Message}
+}
+
+func (s *Service) record(ctx context.Context, dev, id string, payload []byte, isCBOR bool) (commands.Refusal, error) {
+	notFound := commands.Refusal{Code: "ResourceNotFound", Message: fmt.Sprintf("device %.128s has no command %.64s", dev, id)}
+	if !telemetry.ValidDeviceID(dev) || !commands.ValidName(id) {
+		return notFound, nil
+	}
+	report, refusal := decodeReport(payload, isCBOR)
+	if refusal.Code != "" {
+		s.logger.Debug("report on a command refused", "device", dev, "err", refusal.Message)
+		return refusal, nil
+	}
+	report.Device, report.ID = dev, id
+	if _, err := s.count(); errors.Is(err, errTooEarly) {
+		return notFound, nil
+	}
+	response, err := s.callHome(ctx, dev, report.Request())
+	if err != nil {
+		return commands.Refusal{}, err
+	}
+	return commands.ReadReported(response)
+}
