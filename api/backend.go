@@ -18,6 +18,7 @@ type Backend struct {
 	Cluster     Cluster
 	Reader      Reader
 	Attributes  Attributes
+	Shadows     Shadows     // nil: there are none
 	Logins      Logins      // nil: as Credentials
 	Credentials Credentials // nil: devices have none
 	Quarantine  Quarantine

@@ -26,10 +26,12 @@ import (
 // needed is who may use which route. A new route has its line here.
 var needed = map[auth.Role]string{
 	auth.Anybody: `GET /healthz, GET /readyz, GET /openapi.json, GET /ping, GET /health, POST /api/v1/provision, POST /api/v1/provision/certificates, POST /topics/{topic},
+		GET /things/{thing}/shadow, POST /things/{thing}/shadow, DELETE /things/{thing}/shadow, GET /api/things/shadow/ListNamedShadowsForThing/{thing},
 		GET /things/{thing}/jobs, GET /things/{thing}/jobs/{job}, PUT /things/{thing}/jobs/{job}, POST /things/{thing}/jobs/{job},
 		GET /firmware/files/{model}/{version}/{file}`,
 	auth.Telemetry: `POST /api/v1/telemetry, POST /api/v1/write, POST /write, POST /api/v2/write, GET /query, POST /query`,
 	auth.Viewer: `GET /metrics, GET /api/v1/status, GET /api/v1/ledger, GET /api/v1/log, GET /api/v1/mappings, GET /api/v1/mappings/{name},
+		GET /api/v1/devices/{id}/shadow, GET /api/v1/devices/{id}/shadows, GET /api/v1/devices/{id}/shadows/{name},
 		GET /api/v1/devices, GET /api/v1/devices/{id}, GET /api/v1/devices/{id}/attributes, GET /api/v1/devices/{id}/readings, GET /api/v1/readings, GET /api/v1/latest, GET /api/v1/authority,
 		GET /api/v1/firmware/keys, GET /api/v1/firmware/artefacts, GET /api/v1/firmware/artefacts/{model}/{version}, GET /api/v1/firmware/artefacts/{model}/{version}/file,
 		GET /api/v1/anomalies, GET /api/v1/anomalies/stream, GET /api/v1/anomalies/settings, GET /api/v1/quarantine, GET /api/v1/deadletters, GET /api/v1/deadletters/{id},
@@ -39,6 +41,8 @@ var needed = map[auth.Role]string{
 		GET /api/v1/clients, GET /api/v1/clients/{id}, GET /api/v1/retained, GET /api/v1/provisioning-templates, GET /api/v1/provisioning-templates/{name},
 		GET /api/v1/device-logins, GET /api/v1/device-logins/refusals, GET /api/v1/device-authorities, POST /api/v1/device-authorities/identify, GET /api/v1/policies, GET /api/v1/policies/{name}, GET /api/v1/refusals, GET /api/v1/explain`,
 	auth.Operator: `PUT /api/v1/log, PUT /api/v1/mappings/{name}, DELETE /api/v1/mappings/{name}, PUT /api/v1/devices/{id}/attributes,
+		POST /api/v1/devices/{id}/shadow, PATCH /api/v1/devices/{id}/shadow, DELETE /api/v1/devices/{id}/shadow,
+		POST /api/v1/devices/{id}/shadows/{name}, PATCH /api/v1/devices/{id}/shadows/{name}, DELETE /api/v1/devices/{id}/shadows/{name},
 		PUT /api/v1/devices/{id}/maintenance, DELETE /api/v1/devices/{id}/maintenance, PUT /api/v1/anomalies/target, POST /api/v1/anomalies/{id}/normal,
 		PUT /api/v1/firmware/artefacts/{model}/{version}, DELETE /api/v1/firmware/artefacts/{model}/{version},
 		PUT /api/v1/anomalies/ranges/{sensor}, DELETE /api/v1/anomalies/ranges/{sensor}, POST /api/v1/quarantine/{id}/replay, DELETE /api/v1/quarantine/{id},

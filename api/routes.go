@@ -279,6 +279,7 @@ func (s *Server) plainRoutes(mux *http.ServeMux) {
 	s.latestRoutes(mux)
 	s.devicesRoutes(mux)
 	s.attributeRoutes(mux)
+	s.shadowRoutes(mux)
 	s.topicRoutes(mux)
 	s.mappingRoutes(mux)
 	s.policyRoutes(mux)

@@ -72,6 +72,10 @@ mqtt:                              # Where devices connect, and what they may as
 devices:                           # What devices log in with
   certificate_overlap: 168h        # How long the old certificate of a device stays valid once it has used the new one; 0: it ends at once
 
+shadows:                           # What devices should be, and say that they are
+  size_kib_max: 64                 # Size of a shadow: desired and reported together, as JSON without white space
+  history: false                   # Whether numbers and Booleans in updates are stored as readings of the device as well
+
 http:                              # The API, with health checks and metrics
   listen: "0.0.0.0:8080"           # Address of the API; 0.0.0.0 is every interface
   advertise: "n0.example.net:8080" # The address that clients are told; empty: http.listen

@@ -12,6 +12,7 @@
 //   - lifecycle: which devices are suspended or retired
 //   - health: trends of batteries and signals, and the anomalies of operators' rules
 //   - jobs: what devices have to do, and how it has ended
+//   - shadow: what devices should be, and report that they are
 //   - filter: the expressions that select devices
 //   - targets: the devices that a command or a job is for
 //
@@ -22,6 +23,8 @@
 //   - a package here whose State implements [Component]; attributes is a small one to begin with
 //   - a line in newState (shard/machine/components.go)
 //   - its routes in package api, which reach it through shard/route: Call, Once and Query
+//
+// What an entry has to tell clients is a [Notice].
 //
 // What the feature keeps for each device is a [Column] that grows with the [Registry]. So it costs
 // nothing to look up, and a snapshot does not stop the shard.

@@ -54,6 +54,7 @@ subscribe #                             -           -     -        -       -    
 subscribe $SYS/#                        -           -     -        -       -         -      -       -     -        -       -       -       -
 receive   devices/SELF/commands         yes         yes   yes      yes     yes       -      -       -     -        -       -       yes     yes
 receive   devices/SELF/secret           -           -     -        -       -         -      -       -     -        -       -       -       -
+publish   $aws/things/SELF/shadow/get   yes         yes   yes      yes     yes       -      -       -     -        -       -       yes     yes
 publish   $aws/things/pump-1/shadow/get -           -     -        -       -         -      -       -     -        -       -       -       -
 subscribe $aws/things/pump-1/shadow/#   -           -     -        -       -         -      -       -     -        -       -       -       -
 `

@@ -31,6 +31,8 @@ type Config struct {
 	MQTT MQTTConfig `yaml:"mqtt"`
 	// What devices log in with.
 	Devices DevicesConfig `yaml:"devices"`
+	// What devices should be, and say that they are.
+	Shadows ShadowsConfig `yaml:"shadows"`
 	// The API, with health checks and metrics.
 	HTTP HTTPConfig `yaml:"http"`
 	// One port for all of that.
@@ -59,6 +61,7 @@ func defaultConfig() Config {
 		MQTT: MQTTConfig{Listen: "127.0.0.1:1883", WebSocket: WebSocketConfig{Path: "/mqtt"}, Limits: LimitsConfig{Connects: 5000}, Sessions: SessionsConfig{ExpiryMax: 7 * 24 * time.Hour, SubscriptionsMax: 10_000, QueueMessagesMax: 10_000, QueueMiBMax: 8}, PayloadKiBMax: 512,
 			Auth: defaultMQTTAuth(), TLS: MQTTTLSConfig{ClientAuth: tlsfiles.ClientAuthNone, Identity: broker.NameCommon}},
 		Devices: DevicesConfig{CertificateOverlap: 7 * 24 * time.Hour},
+		Shadows: ShadowsConfig{SizeKiBMax: 64},
 		HTTP:    HTTPConfig{Listen: "127.0.0.1:8080", TLS: HTTPTLSConfig{ClientAuth: tlsfiles.ClientAuthNone}, Auth: defaultHTTPAuth()},
 		Store: StoreConfig{Connections: 4, Chunk: 7 * 24 * time.Hour, CompressAfter: 7 * 24 * time.Hour, AggregateRefresh: time.Minute,
 			CompactMiBPerSecond: 32, ScrubMiBPerSecond: 1, ScrubEvery: 720 * time.Hour},

@@ -17,6 +17,7 @@ func (c *Config) shared() map[string]string {
 	if b := &shown.Firmware.Bucket; b.Endpoint != "" {
 		out["firmware.bucket.endpoint"], out["firmware.bucket.name"], out["firmware.bucket.prefix"] = b.Endpoint, b.Name, b.Prefix
 	}
+	out["shadows.size_kib_max"], out["shadows.history"] = fmt.Sprint(c.Shadows.SizeKiBMax), fmt.Sprint(c.Shadows.History)
 	a := c.HTTP.Auth
 	out["http.auth.anonymous"], out["http.auth.certificates"] = string(a.Anonymous), strings.Join(a.Certificates, ",")
 	out["http.auth.jwt.issuer"], out["http.auth.jwt.roles"] = a.JWT.Issuer, strings.Join(a.JWT.Roles, ",")

@@ -41,6 +41,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/commands"
 	devicehealth "github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/ingest"
 	"github.com/sluice-iot/sluice/ingest/admission"
 	"github.com/sluice-iot/sluice/internal/clock"
@@ -107,6 +108,7 @@ type node struct {
 	commands     *commands.Service  // to devices
 	policies     *policy.Authorizer // by the policies
 	aws          *awsiot.Service    // of devices built for AWS IoT Core
+	shadows      *shadow.Service
 	provision    *provision.Service // lets devices in
 	jobs         *jobs.Service      // has devices do things
 	expiring     expiring
@@ -336,6 +338,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	watch.Go(func() { n.audit.Run(ctx, n.sendAudit) })
 	n.peers.serveShards(ctx, n.host)
 	n.login.Shards, n.login.Changed = n.router, n.credentialChanged
+	n.openShadows()
 	n.addAlarms()
 	n.openBackend()
 	watch.Go(func() { n.admission.Run(ctx, n.host, n.otherSpaces) })
@@ -361,6 +364,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Events, parts.Gatherer, parts.Audit = n.hub, n.registry, n.audit
 	parts.Firmware = n.updates.library
 	parts.Commands = n.commands
+	parts.Shadows = n.shadows
 	guard, err := n.openGuard(ctx)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		lapsed: f.NewCounter(prometheus.CounterOpts{Namespace: "sluice", Subsystem: "pubsub", Name: "lapsed_messages_total",
 			Help: "Telemetry given to subscribers by what was known of a shard whose leader is out of reach."}),
 	}
-	obs.Begin(m.dropped, "outbox_full", "peer_away", "malformed", "shard_silent")
+	obs.Begin(m.dropped, "outbox_full", "peer_away", "malformed", "shard_silent", "notices_full")
 	return m
 }
 

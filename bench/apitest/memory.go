@@ -483,6 +483,7 @@ func (c *Cluster) Everything() api.Backend {
 	b.Jobs = struct{ api.Jobs }{}
 	b.Firmware = struct{ api.Firmware }{}
 	b.Commands = struct{ api.Commands }{}
+	b.Shadows = struct{ api.Shadows }{}
 	b.Authority, b.AuditLog = struct{ authority }{}, struct{ api.AuditLog }{}
 	b.Provisioning, b.Entry, b.Topics = struct{ api.Provisioning }{}, struct{ entry }{}, struct{ api.Topics }{}
 	return b

@@ -25,6 +25,7 @@ type inbound struct {
 	id      uint16
 	topic   string
 	payload string
+	dup     bool // of a PUBLISH
 	refused bool // of a SUBACK
 }
 
@@ -143,7 +144,7 @@ func parseInbound(first byte, body []byte) (p inbound, err error) {
 		if first&6 > 0 {
 			p.id, body = binary.BigEndian.Uint16(body), body[2:]
 		}
-		p.payload = string(body)
+		p.payload, p.dup = string(body), first&8 != 0
 	case len(body) >= 2:
 		p.id = binary.BigEndian.Uint16(body)
 		p.refused = p.kind == kindSuback && (len(body) < 3 || body[2] >= 0x80)

@@ -54,14 +54,22 @@ const (
 
 // registers drives and records.
 type registers struct {
-	began time.Time
-	done  sync.WaitGroup
-	mu    sync.Mutex
-	ops   []Operation
+	began   time.Time
+	perform performer
+	done    sync.WaitGroup
+	mu      sync.Mutex
+	ops     []Operation
 }
 
+// performer performs an operation and notes its answer. A read returns the tag that a swap is given.
+type performer func(ctx context.Context, cl *client.Client, op *Operation, tag string) string
+
 func startRegisters(ctx context.Context, nodes []*devcluster.Node, seed uint64) *registers {
-	r := &registers{began: time.Now()}
+	return startRegistersOf(ctx, nodes, seed, swapAttributes)
+}
+
+func startRegistersOf(ctx context.Context, nodes []*devcluster.Node, seed uint64, perform performer) *registers {
+	r := &registers{began: time.Now(), perform: perform}
 	for i := range registerClients {
 		rng := rand.New(rand.NewPCG(seed, uint64(100+i)))
 		r.done.Go(func() { r.run(ctx, nodes, i, rng) })
@@ -107,9 +115,13 @@ func (r *registers) run(ctx context.Context, nodes []*devcluster.Node, id int, r
 func (r *registers) do(ctx context.Context, cl *client.Client, op *Operation, etag string) string {
 	ctx, cancel := context.WithTimeout(ctx, registerMax)
 	defer cancel()
-	device := fmt.Sprintf("register-%d", op.Register)
 	op.Call = int64(time.Since(r.began))
 	defer func() { op.Return = int64(time.Since(r.began)) }()
+	return r.perform(ctx, cl, op, etag)
+}
+
+func swapAttributes(ctx context.Context, cl *client.Client, op *Operation, etag string) string {
+	device := fmt.Sprintf("register-%d", op.Register)
 	if op.Kind == OpRead {
 		values, tag, err := cl.Attributes(ctx, device)
 		if err != nil && !errors.Is(err, api.ErrNotFound) {

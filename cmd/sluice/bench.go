@@ -26,6 +26,7 @@ type benchCmd struct {
 	Gateway     benchGatewayCmd     `cmd:"" help:"Gap and time to the full rate of gateways when a leader of their shards is killed."`
 	Overload    benchOverloadCmd    `cmd:"" help:"Load a running cluster with telemetry as fast as it acknowledges, and print what became of it as JSON."`
 	Priority    benchPriorityCmd    `cmd:"" help:"Latency of commands to devices, beside bulk messages, under more telemetry than the cluster takes."`
+	Shadows     benchShadowsCmd     `cmd:"" help:"Time from the update of a shadow to accepted and to the delta; memory of a million shadows."`
 	Hold        benchHoldCmd        `cmd:"" help:"Hold idle clients with durable sessions until standard input ends."`
 	Elections   benchElectionsCmd   `cmd:"" help:"Elections while every core is kept busy: there should be none."`
 	Idle        benchIdleCmd        `cmd:"" help:"CPU of a cluster that nobody talks to."`

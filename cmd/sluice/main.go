@@ -34,6 +34,7 @@ type cli struct {
 	Device     deviceCmd     `cmd:"" help:"List and show devices, their latest readings and health; set their attributes, credentials and states."`
 	Group      groupCmd      `cmd:"" help:"List groups of devices, put devices into them and take them out."`
 	Command    commandCmd    `cmd:"" help:"Send commands to devices, see their results, take back what waits."`
+	Shadow     shadowCmd     `cmd:"" help:"Read, update and delete the shadows of a device: what it should be, and what it reports."`
 	Query      queryCmd      `cmd:"" role:"viewer" help:"Print readings of a device, or figures over buckets of time."`
 	Anomalies  anomaliesCmd  `cmd:"" help:"List or follow anomalies; maintenance, feedback, target, physical ranges, health rules."`
 	Mapping    mappingCmd    `cmd:"" help:"Make telemetry of messages in other forms: rules, ready mappings, a dry run."`

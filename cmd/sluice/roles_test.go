@@ -28,6 +28,7 @@ var asked = map[string]string{
 	"status": "", "nodes list": "", "nodes evict": "n1", "shards list": "", "shards accept-loss": "1",
 	"device list": "", "device show": "d", "device latest": "", "device attributes get": "d", "device attributes set": "d a=b",
 	"device register": "d --token", "device credentials": "d", "device revoke": "d c", "device disable": "d", "device enable": "d", "device delete": "d", "device deleted": "",
+	"shadow get": "d", "shadow update": "d --desired {}", "shadow delete": "d", "shadow list": "d",
 	"device logins": "learn",
 	"device health": "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
 	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule remove": "r",

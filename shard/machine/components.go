@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -32,6 +33,7 @@ type state struct {
 	readings    *readings.State
 	sessions    *session.Component
 	credentials *credentials.Accounts
+	shadows     *shadow.State
 	lifecycle   *lifecycle.State
 	health      *health.State
 	fleet       *targets.Fleet
@@ -51,6 +53,7 @@ func newState(cfg *Config) *state {
 	s.sessions.Admit, s.readings.Barred, s.credentials.Left = s.credentials.Admit, s.credentials.Deleted, s.sessions.Clear
 	s.newFleet()
 	s.jobs = jobs.New(s.fleet, s.notify)
+	s.shadows = shadow.New(cfg.Dir, s.notify)
 	s.pending.retain = cfg.Retain
 	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
 	// devices by their numbers come behind them.
@@ -66,6 +69,7 @@ func newState(cfg *Config) *state {
 		{jobs.Kind, "jobs", 1, s.jobs},
 		{catalog.Kind, "job catalog", 1, catalog.New(s.notify)},
 		{commands.Kind, "commands", 1, commands.New(recipients{s}, s.notify)},
+		{shadow.Kind, "shadows", 1, s.shadows},
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
 	}

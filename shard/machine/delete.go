@@ -60,6 +60,7 @@ func (d devices) Apply(at device.At, request []byte) ([]byte, error) {
 	out := wire.AppendUint(nil, uint64(len(ids)))
 	for _, id := range ids {
 		_, known := d.devices.Find(id)
+		known = known || d.shadows.Has(id)
 		node, epoch, session := d.sessions.Connection(id)
 		if data {
 			d.devices.Deleted.Put(d.deletion(at, id))

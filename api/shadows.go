@@ -1,0 +1,216 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/device/shadow"
+	"github.com/sluice-iot/sluice/internal/clock"
+)
+
+const (
+	// shadowBodyBytesMax has room for the largest shadow that can be set, indented and escaped.
+	shadowBodyBytesMax = 2 << 20
+	// shadowWait is how long a request looks for a leader, several times what an election takes.
+	shadowWait = 5 * time.Second
+	// Pages of names on the route of AWS.
+	namesPage    = 25
+	namesPageMax = 100
+)
+
+// Shadows are those of all devices. It is implemented by *shadow.Service, which says what the methods do.
+type Shadows interface {
+	Do(ctx context.Context, c *shadow.Call) (shadow.Answer, error)
+	Read(ctx context.Context, id shadow.ID, writers bool) (shadow.Answer, error)
+	Names(ctx context.Context, thing, after string, limit int) ([]string, error)
+}
+
+// ShadowList answers GET /api/v1/devices/{id}/shadows.
+type ShadowList struct {
+	Shadows []string `json:"shadows" nullable:"false" doc:"names, in order"`
+}
+
+// namedShadows is the same on the route of AWS.
+type namedShadows struct {
+	Results   []string `json:"results" nullable:"false"`
+	NextToken string   `json:"nextToken,omitempty"`
+	Timestamp int64    `json:"timestamp"`
+}
+
+func shadowContent(example string) map[string]*huma.MediaType {
+	return map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: huma.TypeObject, Description: example}}}
+}
+
+// shadowOperation describes what is the same for all ways to a shadow.
+func shadowOperation(op shadow.Operation, id, method, path string, parameters ...*huma.Param) huma.Operation {
+	header := func(name, doc string) *huma.Param {
+		return &huma.Param{Name: name, In: "header", Description: doc, Schema: stringSchema()}
+	}
+	out := huma.Operation{OperationID: id, Method: method, Path: path, Parameters: parameters, Responses: map[string]*huma.Response{"200": {
+		Description: "What MQTT has on " + op.String() + "/accepted", Content: shadowContent("A document of docs/shadows.md"),
+		Headers: map[string]*huma.Param{"ETag": {Description: "the version", Schema: stringSchema()}},
+	}}}
+	if op == shadow.Get {
+		out.Summary = "A shadow with its delta, never stale"
+		out.Parameters = append(out.Parameters, queryParam("writers", "true adds to the metadata who has written each field", &huma.Schema{Type: huma.TypeBoolean}))
+		return out
+	}
+	out.Summary = "Delete a shadow; its version goes on with the next one"
+	out.Parameters = append(out.Parameters, header("If-Match", `only at this version, as ETag has it; "0" if there is no shadow. 412 otherwise`),
+		header("Idempotency-Key", "makes a repeat harmless, which gets the first answer"))
+	if op == shadow.Update {
+		out.Summary = "Merge into desired and reported of a shadow, or make it"
+		out.Description = "null removes a field. With a version in the body it is a linearizable compare-and-set: 409 at any other one."
+		out.RequestBody = &huma.RequestBody{Required: true, Content: shadowContent(`{"state":{"desired":{"on":true}},"version":7}`)}
+	}
+	return out
+}
+
+func (s *Server) shadowRoutes(mux *http.ServeMux) {
+	if s.backend.Shadows == nil {
+		return
+	}
+	for _, route := range []struct {
+		op           shadow.Operation
+		name, method string
+		role         auth.Role
+	}{
+		{shadow.Get, "get", http.MethodGet, auth.Viewer}, {shadow.Update, "update", http.MethodPost, auth.Operator},
+		{shadow.Update, "patch", http.MethodPatch, auth.Operator}, {shadow.Delete, "delete", http.MethodDelete, auth.Operator},
+	} {
+		handle := func(w http.ResponseWriter, r *http.Request, p *params) error {
+			who := "anonymous"
+			if name := s.who(r).Name; name != "" {
+				who = "user " + name
+			}
+			return s.serveShadow(w, r, p, &shadow.Call{Operation: route.op, ID: shadow.ID{Thing: p.pathDevice(), Name: p.path("name")}, Writer: who})
+		}
+		s.plain(mux, route.role, shadowOperation(route.op, route.name+"-shadow", route.method, "/api/v1/devices/{id}/shadow", pathParam("id", "device")), handle)
+		s.plain(mux, route.role, shadowOperation(route.op, route.name+"-named-shadow", route.method, "/api/v1/devices/{id}/shadows/{name}",
+			pathParam("id", "device"), pathParam("name", "of the shadow")), handle)
+		if s.backend.Topics != nil && route.method != http.MethodPatch {
+			s.thingShadowRoute(mux, route.op, route.method, route.role)
+		}
+	}
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "shadows", Method: http.MethodGet, Path: "/api/v1/devices/{id}/shadows", Summary: "Names of the named shadows of a device",
+		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (list ShadowList, err error) {
+		ctx, cancel := context.WithTimeout(ctx, shadowWait)
+		defer cancel()
+		list.Shadows, err = s.backend.Shadows.Names(ctx, p.path("id"), "", shadow.NamedMax)
+		return list, shadowProblem(err, false)
+	})
+	if s.backend.Topics != nil {
+		s.forThings(mux, huma.Operation{
+			OperationID: "list-thing-shadows", Method: http.MethodGet, Path: "/api/things/shadow/ListNamedShadowsForThing/{thing}", Summary: "Names of the named shadows of a device",
+			Parameters: []*huma.Param{pathParam("thing", "device"), queryParam("nextToken", "of the page before", stringSchema()),
+				queryParam("pageSize", "1 to 100", &huma.Schema{Type: huma.TypeInteger, Default: namesPage})},
+			Responses: map[string]*huma.Response{"200": jsonResponse[namedShadows](s, "A page")},
+		}, thingRoute{auth.Viewer, func(p *params) string { return shadow.ID{Thing: p.path("thing")}.Topic() + "/get" }, s.listThingShadows})
+	}
+}
+
+func (s *Server) thingShadowRoute(mux *http.ServeMux, op shadow.Operation, method string, role auth.Role) {
+	id := func(p *params) shadow.ID { return shadow.ID{Thing: p.path("thing"), Name: p.query.Get("name")} }
+	s.forThings(mux, shadowOperation(op, op.String()+"-thing-shadow", method, "/things/{thing}/shadow",
+		pathParam("thing", "device"), queryParam("name", "of a named shadow", stringSchema())), thingRoute{
+		role: role, topic: func(p *params) string { return id(p).Topic() + "/" + op.String() },
+		handle: func(w http.ResponseWriter, r *http.Request, p *params, who string) error {
+			return s.serveShadow(w, r, p, &shadow.Call{Operation: op, ID: id(p), Writer: who})
+		},
+	})
+}
+
+func (s *Server) serveShadow(w http.ResponseWriter, r *http.Request, p *params, c *shadow.Call) error {
+	writers := p.boolean("writers")
+	if c.Operation != shadow.Get {
+		if err := s.readShadowCall(r, p, c); err != nil {
+			return err
+		}
+	}
+	err := p.err()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), shadowWait)
+	defer cancel()
+	var answer shadow.Answer
+	if c.Operation == shadow.Get {
+		answer, err = s.backend.Shadows.Read(ctx, c.ID, writers != nil && *writers)
+	} else {
+		answer, err = s.backend.Shadows.Do(ctx, c)
+	}
+	if err != nil {
+		return shadowProblem(err, c.Version != nil)
+	}
+	if c.Operation != shadow.Get {
+		infoOf(ctx).entry.Detail(map[string]string{"version": strconv.FormatUint(answer.Version, 10)})
+	}
+	h := w.Header()
+	h.Set("Content-Type", "application/json")
+	h.Set("Cache-Control", "no-cache")
+	h.Set("ETag", entityTag(answer.Version))
+	_, _ = w.Write(append(answer.Document, '\n')) // the client is gone if this fails
+	return nil
+}
+
+// readShadowCall takes headers and body of a request that changes a shadow.
+func (s *Server) readShadowCall(r *http.Request, p *params, c *shadow.Call) (err error) {
+	if tags := p.entityTags(r.Header, "If-Match", true); len(tags.Revisions) == 1 {
+		c.Version = &tags.Revisions[0]
+	} else if tags.Given {
+		p.problem(`If-Match of a shadow is one version, as ETag has it: "17"`)
+	}
+	if c.Key, err = idempotencyKey(r.Header); err != nil {
+		return err
+	}
+	if c.Payload, err = io.ReadAll(io.LimitReader(r.Body, shadowBodyBytesMax+1)); err != nil {
+		return s.bodyError(err, 0)
+	}
+	if len(c.Payload) > shadowBodyBytesMax {
+		return newProblem(http.StatusRequestEntityTooLarge, "The payload exceeds the maximum size allowed. Size is %d, max allowed for a request: %d",
+			max(r.ContentLength, int64(len(c.Payload))), shadowBodyBytesMax)
+	}
+	return nil
+}
+
+// shadowProblem keeps code and words of a rejection.
+func shadowProblem(err error, ifMatch bool) error {
+	rejected := (*shadow.Error)(nil)
+	switch {
+	case !errors.As(err, &rejected):
+		return err
+	case ifMatch && rejected.Code == http.StatusConflict:
+		return newProblem(http.StatusPreconditionFailed, "%s", rejected.Message)
+	}
+	return newProblem(rejected.Code, "%s", rejected.Message)
+}
+
+func (s *Server) listThingShadows(w http.ResponseWriter, r *http.Request, p *params, _ string) error {
+	size, err := strconv.Atoi(cmp.Or(p.query.Get("pageSize"), strconv.Itoa(namesPage)))
+	if err != nil || size < 1 || size > namesPageMax {
+		p.problem("pageSize is 1 to %d", namesPageMax)
+	}
+	if err := p.err(); err != nil {
+		return err
+	}
+	page := namedShadows{Timestamp: clock.Micros(time.Now()) / 1e6}
+	if page.Results, err = s.backend.Shadows.Names(r.Context(), p.path("thing"), p.query.Get("nextToken"), size+1); err != nil {
+		return shadowProblem(err, false)
+	}
+	if len(page.Results) > size {
+		page.Results, page.NextToken = page.Results[:size], page.Results[size-1]
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = marshalBody(w, page) // the client is gone if this fails
+	return nil
+}
