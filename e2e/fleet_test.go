@@ -151,7 +151,9 @@ func fleetGroups(m managed) {
 	m.says("2 devices would be added to north", "group", "add", "north", "--where", `id like "lamp-*"`)
 	m.says("added to north: 1 device", "group", "add", "north", "--where", `id = "lamp-2"`, "--confirm")
 	m.says("0 devices, and 1 as before", "group", "add", "north", "lamp-2")
-	m.says("!no name of a group", "group", "add", "a,b", "lamp-1")
+	if _, err := m.api.AddToGroup(m.Context(), "a,b", "lamp-1"); !errors.Is(err, api.ErrInvalid) {
+		m.Errorf("a name with a comma is answered with %v", err)
+	}
 	m.says("!1 device not known: nobody", "group", "remove", "north", "nobody")
 	m.says("!no device is in a group", "group", "show", "south")
 	m.says("lamp-2 made never", "group", "show", "north")

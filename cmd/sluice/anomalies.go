@@ -7,10 +7,12 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/device/anomalies"
 )
 
 type anomaliesCmd struct {
@@ -63,8 +65,11 @@ func anomalyRow(a *api.Anomaly) []string {
 	if a.Closed != nil {
 		closed = a.Closed.String()
 	}
-	return []string{a.Opened.String(), closed, a.DeviceID, a.Sensor, a.Cause, strconv.FormatFloat(float64(a.Severity), 'f', 0, 64),
-		brief(a.Value), brief(a.Expected), brief(a.Low) + " to " + brief(a.High)}
+	expected, band := brief(a.Expected), brief(a.Low)+" to "+brief(a.High)
+	if strings.HasPrefix(a.Cause, anomalies.RulePrefix) {
+		expected, band = "-", "-"
+	}
+	return []string{a.Opened.String(), closed, a.DeviceID, a.Sensor, a.Cause, strconv.FormatFloat(float64(a.Severity), 'f', 0, 64), brief(a.Value), expected, band}
 }
 
 // brief is a number for the eye.

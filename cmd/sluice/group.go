@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 type groupCmd struct {
@@ -111,7 +112,9 @@ func (s *someDevices) change(ctx context.Context, cl *client.Client, done string
 		}
 	}
 	sum, err := do(ids)
-	if err != nil {
+	if errors.Is(err, api.ErrInvalid) && len(ids) == 1 {
+		return err
+	} else if err != nil {
 		return fmt.Errorf("%w (at least %d of %d devices are done; a repeat is harmless)", err, sum.Changed+sum.Unchanged, len(ids))
 	}
 	fmt.Printf("%s: %s", done, devicesInWords(sum.Changed))
@@ -149,6 +152,9 @@ type groupAddCmd struct {
 
 // Run implements kong.
 func (c *groupAddCmd) Run(ctx context.Context) error {
+	if err := telemetry.CheckGroup(c.Name); err != nil {
+		return err
+	}
 	return c.with(func(cl *client.Client) error {
 		return c.change(ctx, cl, "added to "+printable(c.Name), func(ids []string) (api.FleetChange, error) { return cl.AddToGroup(ctx, c.Name, ids...) })
 	})

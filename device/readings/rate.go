@@ -4,6 +4,7 @@ const (
 	hourMicros = 3600 * 1_000_000
 	// rateAfter is how long a device has to be known for a rate: the window keeps times of receipt to about a second.
 	rateAfter = 10 * 1_000_000
+	clockSet  = 978_307_200 * 1_000_000 // 2001: a clock that has not been set counts from 1970, 1980 or 2000
 )
 
 // Rate is how many messages with readings an hour have come from a device lately: over its window of repeats, which has the last 64
@@ -23,6 +24,9 @@ func (s *State) Rate(dev uint32, now int64) (perHour float64, ok bool) {
 	}
 	if now-seen.FirstSeen < rateAfter {
 		return 0, false
+	}
+	if seen.LastSeen-oldest < rateAfter && at.time > clockSet { // all in one batch, which stands for the time in which it was measured
+		oldest = min(oldest, at.time)
 	}
 	span := seen.LastSeen - oldest
 	span = max(span, now-oldest-span/gaps, 1<<coarseShift)

@@ -123,6 +123,21 @@ func TestRateFollowsTheDeviceAndFallsInSilence(t *testing.T) {
 	}
 }
 
+func TestRateOfADeviceThatSendsBatchesIsThatOfItsReadings(t *testing.T) {
+	r := newFleetRig(t)
+	for at := epoch2026; at < epoch2026+5*hour; at += hour {
+		var ms []telemetry.Message
+		for i := range int64(120) {
+			ms = append(ms, message("d", at-(119-i)*30*second, 1))
+			ms[i].Received = at
+		}
+		r.block(ms...)
+		if got := *r.life("d", at+11*second).Rate; math.Abs(got-120) > 2 {
+			t.Errorf("the rate is %v, want 120", got)
+		}
+	}
+}
+
 func TestRuleIsOneAnomalyWhileALevelHovers(t *testing.T) {
 	r, at := newFleetRig(t), epoch2026
 	w, rules := &health.Watch{}, &health.Rules{{Name: "low", Where: "battery < 20", Severity: 70, ClearAfter: 60}}
