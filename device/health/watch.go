@@ -12,7 +12,7 @@ import (
 
 const (
 	lookEvery = 5 * time.Second
-	// lookEach is the pause between two looks for each device and rule, a thousand times what it takes: with 15,000 devices in the shard
+	// lookEach is the pause between two looks for each device and rule, some hundred times what it takes: with 15,000 devices in the shard
 	// and ten rules, 30 s.
 	lookEach = 200 * time.Microsecond
 	// judgedMax pairs of a device and a rule are judged while entries wait: about 100 us.
