@@ -39,6 +39,10 @@ func TestADeviceIsAnsweredAndToldAsByAWS(t *testing.T) {
 	w.hears("notify:QaQb")
 	w.says("b", "IN_PROGRESS", lamp)
 	w.hears("notify-next:b")
+	w.create(Spec{ID: "c"})
+	w.hears("notify:IbQaQc")
+	w.ok(w.Delete(t.Context(), "c", true))
+	w.hears("notify:IbQa")
 	w.says("b", "REJECTED", lamp)
 	w.hears("notify:Qa notify-next:a")
 	started := `{"timestamp":NOW,"execution":{"jobId":"a","queuedAt":NOW,"startedAt":NOW,"lastUpdatedAt":NOW,"versionNumber":2,"executionNumber":1,"thingName":"d-0000",` +

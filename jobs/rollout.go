@@ -16,6 +16,7 @@ import (
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/jobs/catalog"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -28,6 +29,9 @@ const (
 	restMax    = 10 * time.Second
 	// burst is for how long a rate that was not used is saved up. It covers the time between two rounds.
 	burst = time.Second
+	// sweepsMax shards at a time work through what takes more than one entry. All at once would leave a small node no time for
+	// telemetry, nor for its peers.
+	sweepsMax = 2
 )
 
 // Lead is called several times a second for each shard that this node leads, with a way to ask its catalog. It does not block.
@@ -92,7 +96,8 @@ func (s *Service) round(ctx context.Context, rounds, reviews *pace) error {
 	for _, r := range records {
 		through := r.Through
 		step, cancel := context.WithTimeout(ctx, roundMax)
-		if _, err := s.step(step, r, all[r.number]); err != nil {
+		// A large job that has used its time goes on in the next round.
+		if _, err := s.step(step, r, all[r.number]); err != nil && (step.Err() == nil || errors.Is(err, store.ErrUnavailable)) {
 			errs = append(errs, fmt.Errorf("job %s: %w", r.Spec.ID, err))
 		}
 		cancel()
@@ -202,8 +207,9 @@ func (s *Service) tell(ctx context.Context, r *record, ts tallies) error {
 
 func (s *Service) tellShard(ctx context.Context, r *record, shard telemetry.ShardID, content func() (*bulk, error)) (executions.Tally, error) {
 	p := executions.Plan{Number: r.number, Control: r.control(shard)}
+	call := s.shards.Call
 	for {
-		t, err := decode[executions.Tally](s.shards.Call(ctx, shard, p.Request()))
+		t, err := decode[executions.Tally](call(ctx, shard, p.Request()))
 		switch {
 		case err != nil:
 			return t, err
@@ -216,9 +222,19 @@ func (s *Service) tellShard(ctx context.Context, r *record, shard telemetry.Shar
 		case !t.Busy:
 			return t, nil
 		case t.Number != 0:
-			p.Define = nil
+			p.Define, call = nil, s.callInTurn
 		}
 	}
+}
+
+func (s *Service) callInTurn(ctx context.Context, shard telemetry.ShardID, request []byte) ([]byte, error) {
+	select {
+	case s.sweeps <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	defer func() { <-s.sweeps }()
+	return s.shards.Call(ctx, shard, request)
 }
 
 // step decides what a job does next, and has it done. done is false if somebody else has changed the record meanwhile.
@@ -347,7 +363,7 @@ func (s *Service) review(ctx context.Context, records []*record, reviews *pace) 
 			for _, whole := range list {
 				for ids := range slices.Chunk(whole.Devices, executions.ReviewMax) {
 					part := executions.Review{Number: whole.Number, Devices: ids}
-					if _, err := s.shards.Call(ctx, shard, part.Request()); err != nil {
+					if _, err := s.callInTurn(ctx, shard, part.Request()); err != nil {
 						return err
 					}
 				}

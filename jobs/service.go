@@ -51,11 +51,12 @@ type Service struct {
 	count  func() uint32 // of shards; 0 before the cluster exists
 	now    func() time.Time
 	wake   chan struct{}
+	sweeps chan struct{} // see sweepsMax
 }
 
 // New returns a service, which rolls nothing out before Run and Lead.
 func New(logger *slog.Logger, shards Shards, count func() uint32, now func() time.Time) *Service {
-	return &Service{logger: logger, shards: shards, count: count, now: now, wake: make(chan struct{}, 1)}
+	return &Service{logger: logger, shards: shards, count: count, now: now, wake: make(chan struct{}, 1), sweeps: make(chan struct{}, sweepsMax)}
 }
 
 func (s *Service) shardOf(id string) (telemetry.ShardID, error) {

@@ -27,6 +27,7 @@ import (
 
 const (
 	jobDevices  = 12
+	jobsInARow  = 15                     // without a pause, before a kill: the devices have a queue then
 	jobPause    = 200 * time.Millisecond // between two jobs
 	jobPatience = 3 * time.Second        // for an answer, before the device goes to another node
 	jobSettle   = 2 * time.Minute
@@ -185,9 +186,11 @@ func (r *Run) createJob(ctx context.Context, spec jobs.Spec) error {
 
 func killUnderJobs(ctx context.Context, r *Run) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*readyMax)
+	defer cancel()
+	lives, leave := context.WithCancel(ctx)
 	var working sync.WaitGroup
 	defer working.Wait()
-	defer cancel()
+	defer leave()
 	var addrs, ids, absent []string
 	for _, n := range r.nodes() {
 		addrs = append(addrs, n.MQTT)
@@ -196,7 +199,7 @@ func killUnderJobs(ctx context.Context, r *Run) error {
 	for i := range workers {
 		workers[i] = &worker{id: fmt.Sprintf("crane-%d", i), ready: make(chan struct{})}
 		ids = append(ids, workers[i].id)
-		working.Go(func() { workers[i].run(ctx, addrs, i) })
+		working.Go(func() { workers[i].run(lives, addrs, i) })
 		select {
 		case <-workers[i].ready:
 		case <-ctx.Done():
@@ -210,28 +213,40 @@ func killUnderJobs(ctx context.Context, r *Run) error {
 	if err := r.createJob(ctx, staged); err != nil {
 		return err
 	}
-	killed, made := make(chan error, 1), 0
-	working.Go(func() { killed <- r.killRollouts(ctx) })
+	killed, turns, made := make(chan error, 1), make(chan struct{}), 0
+	working.Go(func() { killed <- r.killRollouts(lives, turns) })
 	for ; len(killed) == 0; made++ {
 		if err := r.createJob(ctx, jobs.Spec{ID: jobID(made), Targets: targets.Set{IDs: ids}, Retries: jobs.Retries{Failed: 1}}); err != nil {
 			return err
 		}
-		sleep(ctx, jobPause)
+		select {
+		case turns <- struct{}{}:
+		case <-time.After(jobPause):
+		}
 	}
 	errs := []error{<-killed, r.judgeJobs(ctx, made, ids)}
-	cancel()
+	leave()
 	working.Wait()
 	for _, w := range workers {
-		errs = append(errs, w.judge(made))
+		l, _, err := dialLink(ctx, addrs[0], w.id, true) // its subscription goes with its session, see C12
+		if errs = append(errs, err, w.judge(made)); err == nil {
+			l.close()
+		}
 	}
 	r.note = fmt.Sprintf("%d jobs on %d devices once each and in order, a stage held at %d of %d", made, jobDevices, stagedHold, stagedOf)
 	return errors.Join(errs...)
 }
 
-// killRollouts kills the node that leads the shard with the records of jobs, twice.
-func (r *Run) killRollouts(ctx context.Context) error {
+// killRollouts kills the node that leads the shard with the records of jobs, twice, each time after some have been made in a row.
+func (r *Run) killRollouts(ctx context.Context, made <-chan struct{}) error {
 	for range 2 {
-		sleep(ctx, away)
+		for range jobsInARow {
+			select {
+			case <-made:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
 		st, err := r.status(ctx)
 		if err != nil {
 			return err

@@ -52,12 +52,6 @@ func marshal(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-func (s *State) tell(at device.At, topic string, message any) {
-	if b, err := marshal(message); err == nil { // documents and details have been checked
-		s.notify(at, device.Notice{Topic: topic, Payload: b})
-	}
-}
-
 // listedMax executions are in a notice, as with AWS IoT Core.
 const listedMax = 10
 
@@ -77,43 +71,75 @@ func (s *State) put(at device.At, old, e *execution) {
 }
 
 // tellQueue tells the device of an execution what it has to do now: the list if that has other members, and the next job if that is
-// another one than before.
+// another one than before. A rollout does that for every device on every replica, so it is written without reflection; ids need no escapes.
 func (s *State) tellQueue(at device.At, of *execution, before []*execution, members bool) {
-	prefix, suffix := "$aws/things/"+of.device+"/jobs/notify", ""
+	suffix := ""
 	if of.job.Namespace != "" {
 		suffix = "-namespace-" + of.job.Namespace
 	}
 	now := queue(s.queues, of.device, of.job.Namespace, listedMax)
 	if members {
-		lists := map[string][]Summary{}
-		for _, e := range now {
-			x := e.public()
-			lists[e.status.String()] = append(lists[e.status.String()], x.Summary())
+		s.notify(at, device.Notice{Topic: "$aws/things/" + of.device + "/jobs/notify" + suffix, Payload: listNotice(at.Now, now)})
+	}
+	if len(now) == 0 || len(before) == 0 || now[0].job != before[0].job || now[0].number != before[0].number {
+		s.notify(at, device.Notice{Topic: "$aws/things/" + of.device + "/jobs/notify-next" + suffix, Payload: nextNotice(at.Now, now)})
+	}
+}
+
+// summaryBytes is about what a Summary takes in JSON.
+const summaryBytes = 160
+
+func appendNumber(b []byte, before string, n int64) []byte {
+	return strconv.AppendInt(append(b, before...), n, 10)
+}
+
+// appendSummary writes a Summary without its closing brace.
+func (e *execution) appendSummary(b []byte) []byte {
+	b = appendNumber(append(append(b, `{"jobId":"`...), e.job.ID...), `","queuedAt":`, e.queued/1e6)
+	if e.started != 0 {
+		b = appendNumber(b, `,"startedAt":`, e.started/1e6)
+	}
+	b = appendNumber(appendNumber(b, `,"lastUpdatedAt":`, e.updated/1e6), `,"versionNumber":`, int64(e.version))
+	return appendNumber(b, `,"executionNumber":`, int64(e.number))
+}
+
+func listNotice(now int64, queue []*execution) []byte {
+	b := append(appendNumber(make([]byte, 0, 40+summaryBytes*len(queue)), `{"timestamp":`, now/1e6), `,"jobs":{`...)
+	for i, e := range queue {
+		if i > 0 {
+			b = append(b, ',')
 		}
-		s.tell(at, prefix+suffix, struct {
-			Timestamp int64                `json:"timestamp"`
-			Jobs      map[string][]Summary `json:"jobs"`
-		}{at.Now / 1e6, lists})
+		if i == 0 || queue[i-1].status != e.status {
+			b = append(append(append(b, '"'), e.status.String()...), `":[`...)
+		}
+		if b = append(e.appendSummary(b), '}'); i+1 == len(queue) || queue[i+1].status != e.status {
+			b = append(b, ']')
+		}
 	}
-	if len(now) > 0 && len(before) > 0 && now[0].job == before[0].job && now[0].number == before[0].number {
-		return
+	return append(b, "}}"...)
+}
+
+// nextNotice has a Description of the first of a queue, with the document as its last member.
+func nextNotice(now int64, queue []*execution) []byte {
+	if len(queue) == 0 {
+		return append(appendNumber(make([]byte, 0, 24), `{"timestamp":`, now/1e6), '}')
 	}
-	next := struct {
-		Timestamp int64        `json:"timestamp"`
-		Execution *Description `json:"execution,omitempty"`
-	}{Timestamp: at.Now / 1e6}
-	if len(now) > 0 {
-		x := now[0].public()
-		next.Execution = x.Describe(at.Now, []byte(now[0].job.Document))
-		next.Execution.ThingName = ""
+	e := queue[0]
+	b := appendNumber(make([]byte, 0, 64+summaryBytes+len(e.details)+len(e.job.Document)), `{"timestamp":`, now/1e6)
+	b = append(append(append(e.appendSummary(append(b, `,"execution":`...)), `,"status":"`...), e.status.String()...), '"')
+	if e.details != "" {
+		b = append(append(b, `,"statusDetails":`...), e.details...)
 	}
-	s.tell(at, prefix+"-next"+suffix, next)
+	if e.deadline != 0 {
+		b = appendNumber(b, `,"approximateSecondsBeforeTimedOut":`, max(0, e.deadline-now)/1e6)
+	}
+	return append(append(append(b, `,"jobDocument":`...), e.job.Document...), "}}"...)
 }
 
 // announce tells applications that an attempt has ended.
 func (s *State) announce(at device.At, e *execution) {
 	operation := strings.ToLower(e.status.String())
-	s.tell(at, "$aws/events/jobExecution/"+e.job.ID+"/"+operation, struct {
+	payload, _ := marshal(struct { // details have been checked
 		EventType     string          `json:"eventType"`
 		EventID       string          `json:"eventId"`
 		Timestamp     int64           `json:"timestamp"`
@@ -126,4 +152,5 @@ func (s *State) announce(at device.At, e *execution) {
 		"JOB_EXECUTION", strconv.FormatUint(e.job.number, 10) + "/" + e.device + "/" + strconv.Itoa(int(e.number)), at.Now / 1e6, operation,
 		e.job.ID, "arn:aws:iot:::thing/" + e.device, e.status, json.RawMessage(e.details),
 	})
+	s.notify(at, device.Notice{Topic: "$aws/events/jobExecution/" + e.job.ID + "/" + operation, Payload: payload})
 }

@@ -159,9 +159,12 @@ func (j *job) due() (from, to Status) {
 	return 0, 0
 }
 
+// noticeBytesMax of documents are in the notices of one entry.
+const noticeBytesMax = 512 << 10
+
 // sweep makes those changes.
 func (s *State) sweep(at device.At, j *job) {
-	for range changesMax {
+	for range min(changesMax, 1+noticeBytesMax/len(j.Document)) {
 		from, to := j.due()
 		if from == 0 {
 			return
