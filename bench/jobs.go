@@ -140,10 +140,7 @@ func (j *Jobs) measure(ctx context.Context, c *devcluster.Cluster, cl *client.Cl
 		if _, err := cl.CreateJob(working, spec); err != nil {
 			return err
 		}
-		j.Queued = time.Since(began)
-		err := completed(working, cl)
-		j.Completed, j.Load = time.Since(began), loadAverage()
-		return err
+		return j.follow(working, cl, began)
 	})
 	if err := all.Wait(); err != nil {
 		return err
@@ -153,14 +150,19 @@ func (j *Jobs) measure(ctx context.Context, c *devcluster.Cluster, cl *client.Cl
 	return err
 }
 
-func completed(ctx context.Context, cl *client.Client) error {
+// follow asks for the job until it is completed.
+func (j *Jobs) follow(ctx context.Context, cl *client.Client, began time.Time) error {
 	for {
 		for job, err := range cl.Jobs(ctx) {
+			if j.Queued == 0 && job.StageReleased && job.Progress.Waiting == 0 {
+				j.Queued = time.Since(began)
+			}
 			if err != nil || job.Status == jobs.Completed {
+				j.Completed, j.Load = time.Since(began), loadAverage()
 				return err
 			}
 		}
-		if err := pauseFor(ctx, 100*time.Millisecond); err != nil {
+		if err := pauseFor(ctx, 250*time.Millisecond); err != nil {
 			return fmt.Errorf("wait for the end of the job: %w", err)
 		}
 	}

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -67,8 +68,13 @@ func (s *Service) shardOf(id string) (telemetry.ShardID, error) {
 	return telemetry.ShardOf(id, n), nil
 }
 
+const (
+	orderedMax = 5000            // see Create
+	hurryMax   = 5 * time.Second // of one attempt to take a step for who asks; the leader goes on from there
+)
+
 // Create makes a job, or finds it if there is one of the same spec. When it returns, the devices have it whose turn it is: so jobs
-// that are created one after another are queued in that order.
+// that are created one after another are queued in that order. One for more than orderedMax devices it waits for only some seconds.
 func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
 	if err := spec.Check(); err != nil {
 		return Job{}, err
@@ -87,10 +93,17 @@ func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
 	case have.Sum != r.Sum || have.Stop == executions.Delete:
 		return Job{}, fmt.Errorf("job %s: %w: choose another one, or delete that job", spec.ID, ErrExists)
 	}
-	if err := s.hurry(ctx, spec.ID); err != nil {
-		return Job{}, fmt.Errorf("job %s is recorded, and goes on by itself when its shards are back: %w", spec.ID, err)
+	for {
+		began := time.Now()
+		slow := s.hurry(ctx, spec.ID)
+		j, err := s.Get(ctx, spec.ID)
+		if err == nil && (slow == nil || j.Progress.Total() > orderedMax) {
+			return j, nil
+		}
+		if err != nil || time.Since(began) < hurryMax {
+			return Job{}, fmt.Errorf("job %s is recorded, and goes on by itself: %w", spec.ID, cmp.Or(err, slow))
+		}
 	}
-	return s.Get(ctx, spec.ID)
 }
 
 func (s *Service) newRecord(spec *Spec) (*record, *catalog.Put, error) {
@@ -148,6 +161,8 @@ func (s *Service) insert(ctx context.Context, r *record, p *catalog.Put) (*recor
 
 // hurry takes the next step of a job here and now, which the leader would take a moment later.
 func (s *Service) hurry(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, hurryMax)
+	defer cancel()
 	for {
 		r, err := s.read(ctx, id)
 		if err != nil {
@@ -185,7 +200,7 @@ func (s *Service) change(ctx context.Context, id string, edit func(*record) erro
 			continue
 		}
 		if err := s.tell(ctx, r, tallies{}); err != nil {
-			return fmt.Errorf("the change of job %s is recorded, and reaches the remaining devices when their shard is back: %w", id, err)
+			return fmt.Errorf("the change of job %s is recorded, and reaches the remaining devices by itself: %w", id, err)
 		}
 		_ = s.hurry(ctx, id) // what was asked for is done; what follows from it, the leader does as well
 		return nil
