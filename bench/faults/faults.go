@@ -47,9 +47,9 @@ func All() []*Fault {
 		{ID: "F17c", Title: "connections to the database cut within COPY and commit", Database: true, Metric: "sluice_shard_flush_errors_total", Strike: cutDatabase},
 		{ID: "F18", Title: "hostile clients beside honest ones", Environ: fewSubscriptions, Metric: "sluice_broker_refused_total", Strike: abuse},
 		{ID: "F19", Title: "every client reconnects to another node at once, three times", Metric: redelivered, Strike: scatterAll},
+		{ID: "F20", Title: "kill -9 of the node that leads most while shadows are updated, three times", Metric: restarted, Strike: killUnderShadows},
 		{ID: "F21", Title: "kill -9 of the node that leads most, twice, under commands with results", Metric: restarted, Strike: killUnderCommands},
 		{ID: "F22", Title: "kill -9 of the node that rolls jobs out, twice, while devices work through them", Metric: restarted, Strike: killUnderJobs},
-		{ID: "F20", Title: "kill -9 of the node that leads most while shadows are updated, three times", Metric: restarted, Strike: killUnderShadows},
 	}
 }
 
