@@ -7,9 +7,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
@@ -24,6 +26,8 @@ type fsm struct {
 	started  atomic.Bool        // from now on Restore may get a leader's snapshot, see snapshotStore
 
 	index atomic.Uint64 // of the machine, for those who must not wait for its lock
+
+	single atomic.Int64 // entries since the last snapshot that are one request each: of shadows, commands, jobs
 
 	work atomic.Pointer[background.Work] // of the snapshot that is being taken, if nobody waits for it
 
@@ -43,6 +47,9 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	for _, l := range ls {
 		f.entries = append(f.entries, machine.Entry{Index: l.Index, Term: l.Term, Data: l.Data, Own: l.Type != raft.LogCommand})
+		if l.Type == raft.LogCommand && device.IsRequest(l.Data) && device.RequestLevel(l.Data) >= feature.Management {
+			f.single.Add(1)
+		}
 	}
 	out := make([]any, len(ls))
 	events, effects := f.machine.Apply(f.entries, out)
@@ -55,7 +62,10 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 }
 
 // Snapshot implements raft.FSM; the encoding is left to Persist.
-func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return &snapshot{f.machine.Snapshot(), f}, nil }
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	f.single.Store(0)
+	return &snapshot{f.machine.Snapshot(), f}, nil
+}
 
 type snapshot struct {
 	*machine.Snapshot // its Release implements raft.FSMSnapshot, which calls it once, after Persist
@@ -82,6 +92,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 		return err
 	}
 	f.index.Store(f.machine.Progress().Applied)
+	f.single.Store(0)
 	f.stateBytes.Store(size.State)
 	f.wholeBytes.Store(size.Whole)
 	return nil

@@ -362,7 +362,7 @@ func (s *Shard) useFeatures(ctx context.Context) {
 func (s *Shard) maybeSnapshot() {
 	since := s.log.BytesSince(s.snapIndex.Load())
 	least := s.pressure.room().bound(s.limits.SnapshotLogBytes, snapshotShare)
-	if !snapshotDue(since, least, s.snapshotCost()) && !s.worthItsRoom() {
+	if !snapshotDue(since, least, s.snapshotCost()) && !manyRequests(s.fsm.single.Load(), s.snapshotCost()) && !s.worthItsRoom() {
 		return
 	}
 	s.fsm.work.Store(background.New())
@@ -380,6 +380,16 @@ func (s *Shard) takeSnapshot() {
 // snapshotDue reports whether the log has grown enough since the last snapshot for
 // another one, which writes cost bytes.
 func snapshotDue(since, least, cost int64) bool { return since >= max(least, snapshotRatio*cost) }
+
+// Small entries cost more than their bytes: the log has some 100 bytes of memory for each, and a start applies each again.
+// By bytes alone, a million shadows would let 60 million updates gather.
+const (
+	requestsMin  = 1 << 15
+	requestBytes = 512 // of a snapshot, that one such entry is worth
+)
+
+// manyRequests reports whether so many of them call for a snapshot that writes cost bytes.
+func manyRequests(n, cost int64) bool { return n >= max(requestsMin, cost/requestBytes) }
 
 // snapshotCost estimates what the next snapshot will write: the state, and the blocks
 // that the store lacks. It is never more than the last one wrote. So while the store is
