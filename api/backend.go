@@ -48,6 +48,8 @@ type Backend struct {
 
 	Jobs     Jobs     // nil: there are none
 	Firmware Firmware // nil: there is none
+	Rollouts Rollouts // the same
+	HawkBit  HawkBit  // the same
 }
 
 // Ingestor takes messages into the log.

@@ -286,6 +286,8 @@ func (s *Server) plainRoutes(mux *http.ServeMux) {
 	s.auditRoutes(mux)
 	s.deviceAuthorityRoutes(mux)
 	s.firmwareRoutes(mux)
+	s.rolloutRoutes()
+	s.hawkBitRoutes(mux)
 	s.watchRoutes(mux)
 	s.streamRoutes(mux)
 }

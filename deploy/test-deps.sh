@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what the tests use beside Go: foreign MQTT clients, PostgreSQL, PgBouncer, xz, pandas,
+# Installs what the tests use beside Go: foreign MQTT clients, PostgreSQL, PgBouncer, SWUpdate, xz, pandas,
 # and the npm packages of the WebAssembly TimescaleDB, of MQTT.js, of the device SDKs of AWS and of DuckDB. What is
 # there already is left alone.
 set -euo pipefail
@@ -9,6 +9,9 @@ want=()
 command -v mosquitto_pub >/dev/null || want+=(mosquitto-clients)
 /usr/bin/python3 -c 'import paho.mqtt.client' 2>/dev/null || want+=(python3-paho-mqtt)
 command -v xz >/dev/null || want+=(xz-utils)
+command -v swupdate >/dev/null || want+=(swupdate)
+command -v cpio >/dev/null || want+=(cpio)
+command -v openssl >/dev/null || want+=(openssl)
 command -v curl >/dev/null || want+=(curl)
 command -v ip >/dev/null || want+=(iproute2)
 ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || want+=(postgresql)
@@ -21,6 +24,10 @@ if [ ${#want[@]} -gt 0 ]; then
 	command -v apt-get >/dev/null || { echo "install these and run again: ${want[*]}" >&2; exit 1; }
 	echo "installing ${want[*]}"
 	"${as[@]}" apt-get update -qq
+	if [[ " ${want[*]} " == *" swupdate "* ]] && [ -d /run/systemd/system ]; then
+		# Tests start their own. The service of the package would offer to update this machine.
+		"${as[@]}" systemctl mask swupdate.service swupdate.socket swupdate-progress.service swupdate-usb@.service
+	fi
 	DEBIAN_FRONTEND=noninteractive "${as[@]}" apt-get install -y -qq --no-install-recommends "${want[@]}" >/dev/null
 fi
 

@@ -12,6 +12,8 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/hawkbit"
+	"github.com/sluice-iot/sluice/firmware/rollout"
 	"github.com/sluice-iot/sluice/firmware/stream"
 	"github.com/sluice-iot/sluice/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/feature"
@@ -21,9 +23,11 @@ import (
 
 // updates is what gives devices their firmware.
 type updates struct {
-	files   *blob.Store
-	bucket  *archive.S3 // nil: there is none
-	library *firmware.Library
+	files    *blob.Store
+	bucket   *archive.S3 // nil: there is none
+	library  *firmware.Library
+	rollouts *rollout.Service
+	hawkBit  *hawkbit.Service
 }
 
 // firmwareSettings are used once the API is served.
@@ -32,6 +36,7 @@ func (n *node) firmwareSettings() []settings.Kind {
 	return []settings.Kind{
 		{Name: firmware.KeysKind, Max: firmware.KeysMax, BytesMax: 1 << 10, Check: firmware.CheckKey, Use: func(texts map[string]string) error { return u.library.UseKeys(texts) }},
 		{Name: firmware.ArtefactsKind, Max: firmware.ArtefactsMax, BytesMax: firmware.ArtefactBytesMax, Check: firmware.CheckArtefact, Use: func(texts map[string]string) error { return u.library.UseArtefacts(texts) }},
+		{Name: rollout.Kind, Max: rollout.RecordsMax, BytesMax: rollout.RecordBytesMax, Check: rollout.Check, Use: func(texts map[string]string) error { return u.rollouts.Use(texts) }},
 	}
 }
 
@@ -64,7 +69,25 @@ func (n *node) openFirmware() (err error) {
 	u.library = firmware.NewLibrary(firmware.Config{URL: c.URL, OwnURL: own, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret}}, firmwareDocuments{n.settings, n}, u.files)
 	stream.Serve(n.aws, u.library)
 	n.alarms.AddOwn(func() []string { return u.library.Troubles(time.Now()) })
+	n.openRollouts()
 	return nil
+}
+
+// openRollouts joins firmware and jobs.
+func (n *node) openRollouts() {
+	u, count := &n.updates, func() uint32 { return n.meta.State().Shards }
+	u.rollouts = rollout.New(n.logger, rollout.Deps{
+		Documents: firmwareDocuments{n.settings, n}, Library: u.library, Jobs: n.jobs, Shards: n.router, Count: count, Audit: n.audit.Record,
+		Now: func() time.Time { return n.sys.clock.Wall(time.Now()) },
+		Leader: func() (string, bool) {
+			leader, _ := n.meta.State().ByPeer(n.meta.Leader())
+			return string(leader.ID), n.meta.IsLeader()
+		},
+	})
+	u.hawkBit = &hawkbit.Service{Sleep: n.cfg.Firmware.Poll, Library: u.library, Shards: n.router, Count: count, Ask: n.jobs.Ask, Artefact: u.rollouts.Artefact}
+	u.library.Needed = u.rollouts.Needed
+	n.jobs.Expand = func(_ string, document []byte) []byte { return u.library.Expand(document, time.Now()) }
+	n.alarms.Add(func() []string { return u.rollouts.Troubles(time.Now()) })
 }
 
 // runFirmware keeps the copies of this node until ctx ends.

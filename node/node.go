@@ -362,9 +362,9 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts := n.backend.API()
 	parts.Events, parts.Gatherer, parts.Audit = n.hub, n.registry, n.audit
-	parts.Firmware = n.updates.library
 	parts.Commands = n.commands
 	parts.Shadows = n.shadows
+	parts.Firmware, parts.Rollouts, parts.HawkBit = n.updates.library, n.updates.rollouts, n.updates.hawkBit
 	guard, err := n.openGuard(ctx)
 	if err != nil {
 		return nil, err
@@ -466,6 +466,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { rebalance.NewMover(n.logger, n.meta, n.present, n.health).Run(ctx) })
 	following.Go(func() { n.keepStore(ctx) })
 	following.Go(func() { n.runFirmware(ctx) })
+	following.Go(func() { n.updates.rollouts.Run(ctx) })
 	following.Go(func() { n.expeller().Run(ctx) })
 	following.Go(func() { n.shareTickets(ctx) })
 	following.Go(func() { n.login.Run(ctx) })

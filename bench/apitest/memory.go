@@ -481,9 +481,9 @@ func (c *Cluster) Everything() api.Backend {
 	b.Database, b.Losses, b.Clients, b.Retained = struct{ api.Database }{}, struct{ api.Losses }{}, struct{ clients }{}, struct{ retained }{}
 	b.Policies, b.Credentials, b.Logins, b.Mappings, b.Logs, b.Tokens = struct{ policies }{}, struct{ devices }{}, struct{ logins }{}, struct{ mappings }{}, struct{ api.Logs }{}, struct{ tokens }{}
 	b.Jobs = struct{ api.Jobs }{}
-	b.Firmware = struct{ api.Firmware }{}
 	b.Commands = struct{ api.Commands }{}
 	b.Shadows = struct{ api.Shadows }{}
+	b.Firmware, b.Rollouts, b.HawkBit = struct{ api.Firmware }{}, struct{ api.Rollouts }{}, struct{ api.HawkBit }{}
 	b.Authority, b.AuditLog = struct{ authority }{}, struct{ api.AuditLog }{}
 	b.Provisioning, b.Entry, b.Topics = struct{ api.Provisioning }{}, struct{ entry }{}, struct{ api.Topics }{}
 	return b

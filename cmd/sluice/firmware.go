@@ -27,6 +27,7 @@ type firmwareCmd struct {
 	Show     firmwareShowCmd     `cmd:"" role:"viewer" help:"Show one version, with a link as devices get it."`
 	Download firmwareDownloadCmd `cmd:"" role:"viewer" help:"Fetch a version, and check its hash."`
 	Delete   firmwareDeleteCmd   `cmd:"" role:"operator" help:"Delete a version that no rollout needs."`
+	Rollout  rolloutCmd          `cmd:"" help:"Bring a version to devices in stages, watch their telemetry, take it back."`
 }
 
 // firmwareName is the arguments that name an artefact.

@@ -41,6 +41,8 @@ var asked = map[string]string{
 	"quarantine list": "", "quarantine replay": "1", "quarantine drop": "1",
 	"template list": "", "template get": "t", "template put": "t FILE", "template remove": "t",
 	"firmware key add": "FILE", "firmware key list": "", "firmware key remove": "k", "firmware upload": "m 1 FILE --signature AA==",
+	"firmware rollout start": "m 1", "firmware rollout list": "", "firmware rollout show": "r", "firmware rollout pause": "r", "firmware rollout resume": "r",
+	"firmware rollout advance": "r", "firmware rollout cancel": "r", "firmware rollout rollback": "r", "firmware rollout delete": "r",
 	"firmware list": "", "firmware show": "m 1", "firmware download": "m 1 FILE", "firmware delete": "m 1",
 	"claim create": "t", "claim list": "", "claim revoke": "c",
 	"ca list": "", "ca add": "FILE --name f --device {serial}", "ca revoked": "f FILE", "ca remove": "f", "ca test": "FILE", "clients refusals": "",

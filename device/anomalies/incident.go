@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -78,6 +79,10 @@ func (s *State) Heard(at device.At, dev uint32, lastSeen, received int64, late b
 	}
 	w := s.watches.At(dev)
 	if !late {
+		if at.Level >= feature.Management && w.gap() == 0 && lastSeen != 0 && received > lastSeen {
+			// All before came in one batch, and no multiple of its gaps would ever be more than 0.
+			w.learn(received-lastSeen, w.heard())
+		}
 		w.hear(lastSeen, received)
 	}
 	if w.silent == 0 {
@@ -174,6 +179,9 @@ func (s *State) Finish(at device.At, pos int, dev uint32, e *block.Entry) (score
 
 func (s *State) verdict(at device.At, pos int, dev uint32, e *block.Entry) {
 	v := s.detector.Finish(s.joints.At(dev), &s.row, e.Time)
+	if v.Open {
+		s.tellListener(dev, &v, e.Received)
+	}
 	if v.Alert == anomaly.None {
 		return
 	}

@@ -24,6 +24,8 @@ const (
 
 // State has the detectors of a shard's devices and what they have found.
 type State struct {
+	Listener Listener // may be nil
+
 	// Muted says whether a device is out of service, and raises nothing.
 	Muted func(id string) bool
 

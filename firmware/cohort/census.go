@@ -31,7 +31,7 @@ type Device struct {
 	Began   int64 // to install
 	Done    int64 // when it claimed success, or reported the version
 	Heard   int64 // its latest telemetry
-	Gap     int64 // its longest usual pause; 0: not known, so neither is silence
+	Gap     int64 // its longest usual pause; 0: it sends no readings, and is never silent
 	Anomaly int64 // the latest
 	Blind   bool  // its detectors give no scores, or not yet
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/firmware/hawkbit/actions"
+	"github.com/sluice-iot/sluice/firmware/watch"
 	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -55,6 +57,8 @@ func newState(cfg *Config) *state {
 	s.jobs = jobs.New(s.fleet, s.notify)
 	s.shadows = shadow.New(cfg.Dir, s.notify)
 	s.pending.retain = cfg.Retain
+	rollouts := watch.New(s.devices, s.fleet, s.jobs)
+	s.anomalies.Listener = rollouts
 	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
 	// devices by their numbers come behind them.
 	s.components = []component{
@@ -70,6 +74,8 @@ func newState(cfg *Config) *state {
 		{catalog.Kind, "job catalog", 1, catalog.New(s.notify)},
 		{commands.Kind, "commands", 1, commands.New(recipients{s}, s.notify)},
 		{shadow.Kind, "shadows", 1, s.shadows},
+		{watch.Kind, "rollouts", 1, rollouts},
+		{actions.Kind, "hawkbit", 1, actions.New()},
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
 	}

@@ -1,0 +1,342 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sluice-iot/sluice/audit"
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/watch"
+	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// Jobs are those of the cluster. They are implemented by *jobs.Service; every call may be repeated.
+type Jobs interface {
+	Create(ctx context.Context, spec jobs.Spec) (jobs.Job, error)
+	Get(ctx context.Context, id string) (jobs.Job, error)
+	Advance(ctx context.Context, id string, to int) error
+	Pause(ctx context.Context, id, reason string) error
+	Resume(ctx context.Context, id string) error
+	Cancel(ctx context.Context, id, reason string, force bool) error
+	Delete(ctx context.Context, id string, force bool) error
+}
+
+// Shards reaches their components. It is implemented by *route.Router.
+type Shards interface {
+	Call(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error)
+	Query(ctx context.Context, id telemetry.ShardID, kind device.Kind, request []byte) ([]byte, error)
+}
+
+// Deps are what a Service works with.
+type Deps struct {
+	Documents firmware.Documents
+	Library   *firmware.Library
+	Jobs      Jobs
+	Shards    Shards
+	Count     func() uint32                   // of shards
+	Leader    func() (name string, self bool) // the node that decides; "" while there is none
+	Now       func() time.Time                // by the clock that stamps telemetry
+	Audit     func(audit.Act, error)          // records what is decided without an operator
+}
+
+// Service is the rollouts of the cluster, as one node serves them.
+type Service struct {
+	Deps
+	logger  *slog.Logger
+	inForce atomic.Pointer[[]*Record]
+	wake    chan struct{}
+
+	mu      sync.Mutex
+	lookout map[string]*lookout // by id, of those that this node decides on
+}
+
+// New returns a service that decides nothing before Run.
+func New(logger *slog.Logger, deps Deps) *Service {
+	s := &Service{Deps: deps, logger: logger, wake: make(chan struct{}, 1), lookout: map[string]*lookout{}}
+	s.inForce.Store(new([]*Record))
+	return s
+}
+
+func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microsecond) }
+
+// Start begins a rollout, and returns when its first devices have the job.
+func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
+	if err := q.complete(); err != nil {
+		return Rollout{}, err
+	}
+	a, err := s.usable(ctx, q.name())
+	if err == nil && q.Fallback != "" {
+		_, err = s.usable(ctx, q.Model+"/"+q.Fallback)
+	}
+	if err != nil {
+		return Rollout{}, err
+	}
+	r := &Record{Plan: q.Plan, State: Running, Created: s.now()}
+	if r.StageBegan, r.Targets = r.Created, fmt.Sprintf("%.500s", q.Targets.String()); q.Targets.Empty() {
+		r.Targets = "all devices of the model"
+		model := strconv.Quote(q.Model)
+		q.Targets.Where = fmt.Sprintf("attributes.model = %[1]s or fleet.thing_type = %[1]s and not exists attributes.model", model)
+	}
+	if err := s.survey(ctx, r, &q.Targets); err != nil {
+		return Rollout{}, err
+	}
+	if err := s.admit(ctx, r, q.Beside); err != nil {
+		return Rollout{}, err
+	}
+	spec := r.job(r.ID, "firmware "+r.name(), a)
+	spec.Targets, spec.Rate.PerMinute = q.Targets, q.PerMinute
+	spec.Stages, _ = r.stages() // they were checked
+	if err := spec.Check(); err != nil {
+		return Rollout{}, err
+	}
+	err = s.Documents.Change(ctx, Kind, r.ID, func(old string) (string, error) {
+		text, err := json.Marshal(r)
+		if old != "" && old != string(text) {
+			return "", conflict("there is a rollout %s already", r.ID)
+		}
+		return string(text), err
+	})
+	if err != nil {
+		return Rollout{}, err
+	}
+	// If this node ends before the job is made, the leader cancels the record.
+	if err = s.tell(ctx, watch.Begin(r.ID, r.Ignore)); err == nil {
+		_, err = s.Jobs.Create(ctx, spec)
+	}
+	if errors.Is(err, device.ErrInvalid) || errors.Is(err, jobs.ErrConflict) {
+		return Rollout{}, errors.Join(err, s.forget(ctx, r.ID))
+	} else if err != nil {
+		return Rollout{}, fmt.Errorf("rollout %s may have begun, sluice firmware rollout show tells: %w", r.ID, err)
+	}
+	return s.Get(ctx, r.ID)
+}
+
+func (s *Service) usable(ctx context.Context, name string) (*firmware.Artefact, error) {
+	a, err := s.Library.Find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return a, a.Trusted()
+}
+
+// survey looks at the targets of a new rollout.
+func (s *Service) survey(ctx context.Context, r *Record, set *targets.Set) error {
+	if err := set.Check(); err != nil {
+		return err
+	}
+	found, err := s.ask(ctx, r, set, r.Created)
+	switch {
+	case err != nil:
+		return err
+	case found.Devices == 0:
+		return conflict("no device is among the targets (%s): sluice device list shows what devices report, and --device names any", r.Targets)
+	case found.Foreign > 0:
+		return conflict("%d of the %d targets are no %q (%s): select only those with attributes.model = %[3]q", found.Foreign, found.Devices, r.Model, found.Example)
+	case found.Running == found.Devices:
+		return conflict("all %d targets report %s = %q already", found.Devices, r.Attribute, r.Version)
+	}
+	r.From = found.From
+	return nil
+}
+
+// admit gives a new rollout its id, and makes room for it.
+func (s *Service) admit(ctx context.Context, r *Record, beside bool) (err error) {
+	records, running := s.records(ctx), 0
+	taken := func(id string) bool {
+		if slices.ContainsFunc(records, func(o *Record) bool { return o.ID == id }) {
+			return true
+		}
+		if _, err = s.Jobs.Get(ctx, id); errors.Is(err, device.ErrNotFound) {
+			err = nil
+			return false
+		}
+		return err == nil
+	}
+	if r.ID == "" {
+		r.ID = r.newID(taken)
+	} else if taken(r.ID) {
+		return conflict("there is a rollout or a job %s already: choose another id", r.ID)
+	}
+	if err != nil {
+		return err
+	}
+	var oldest *Record
+	for _, o := range records {
+		if !o.active() {
+			oldest = o
+		} else if running++; o.Model == r.Model && !beside {
+			return conflict("rollout %s of the same model is under way: cancel it or roll it back, or give --beside if this one is for other devices", o.ID)
+		}
+	}
+	if running >= runningMax {
+		return conflict("%d rollouts are under way, which is the most: cancel one, or wait", running)
+	}
+	for _, o := range records {
+		if o.State == Halted && o.name() == r.name() { // its way back would take in the devices of this one
+			if err := s.closeWays(ctx, o, "the version is rolled out again"); err != nil {
+				return err
+			}
+		}
+	}
+	if len(records) >= RecordsMax {
+		return s.Delete(ctx, oldest.ID)
+	}
+	return nil
+}
+
+// running returns the record of a rollout that is.
+func (s *Service) running(ctx context.Context, id string) (*Record, error) {
+	r, err := s.record(ctx, id)
+	if err == nil && r.State != Running {
+		err = conflict("rollout %s is %s", id, r.State)
+	}
+	return r, err
+}
+
+// Pause gives the firmware to no further device. Those that have it are still watched.
+func (s *Service) Pause(ctx context.Context, id string) error {
+	if _, err := s.running(ctx, id); err != nil {
+		return err
+	}
+	return s.Jobs.Pause(ctx, id, "its rollout is paused")
+}
+
+// Resume ends a pause.
+func (s *Service) Resume(ctx context.Context, id string) error {
+	if _, err := s.running(ctx, id); err != nil {
+		return err
+	}
+	return s.Jobs.Resume(ctx, id)
+}
+
+// Advance ends the present stage on the word of an operator.
+func (s *Service) Advance(ctx context.Context, id string) error {
+	return s.order(ctx, id, func(r *Record, report *watch.Report) { r.pass(report, s.now()) })
+}
+
+// Cancel gives the firmware to no further device, for good. Those that have it keep it.
+func (s *Service) Cancel(ctx context.Context, id string) error {
+	return s.order(ctx, id, func(r *Record, report *watch.Report) { r.end(Canceled, "canceled by an operator", report, s.now()) })
+}
+
+func (s *Service) order(ctx context.Context, id string, edit func(*Record, *watch.Report)) error {
+	r, err := s.running(ctx, id)
+	if err != nil {
+		return err
+	}
+	report := s.lastLook(ctx, r)
+	if r, err = s.decide(ctx, r, func(r *Record) { edit(r, report) }); err != nil {
+		return err
+	}
+	return s.carryOut(ctx, r)
+}
+
+// lastLookMax is how long the order of an operator waits for a census, which is only for the record.
+const lastLookMax = 2 * time.Second
+
+func (s *Service) lastLook(ctx context.Context, r *Record) *watch.Report {
+	if r.State != Running {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastLookMax)
+	defer cancel()
+	report, _ := s.ask(ctx, r, nil, s.now())
+	return report
+}
+
+// RollBack halts a rollout, also one that has ended, and takes its devices back. Again, it reaches those for which there
+// was no firmware before. fallback may be "".
+func (s *Service) RollBack(ctx context.Context, id, fallback string) error {
+	r, err := s.record(ctx, id)
+	if err != nil {
+		return err
+	}
+	if fallback == r.Version {
+		return invalid("the fallback is the version that is rolled back: name an earlier one")
+	} else if fallback != "" {
+		if _, err := s.usable(ctx, r.Model+"/"+fallback); err != nil {
+			return err
+		}
+	}
+	for _, later := range s.records(ctx) {
+		if later.Model == r.Model && later.Created.After(cmp.Or(r.Ended, s.now())) && later.State != Halted {
+			return conflict("rollout %s of the same model has begun since, and its devices would go back as well: roll that back first, or roll the old version out", later.ID)
+		}
+	}
+	report := s.lastLook(ctx, r)
+	r, err = s.change(ctx, id, func(r *Record) error {
+		if r.State != Halted && r.State != Halting {
+			r.Reason = "rolled back by an operator"
+		}
+		r.end(Halting, r.Reason, report, s.now())
+		r.NoBack, r.Fallback = false, cmp.Or(fallback, r.Fallback)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.carryOut(ctx, r)
+}
+
+// Delete removes a rollout that has ended, with its jobs.
+func (s *Service) Delete(ctx context.Context, id string) error {
+	r, err := s.record(ctx, id)
+	if err != nil {
+		return err
+	}
+	if r.active() {
+		return conflict("rollout %s is %s: cancel it or roll it back first", id, r.State)
+	}
+	for _, way := range append(r.Back, Way{Job: id}) {
+		if way.Job == "" {
+			continue
+		}
+		if err := s.Jobs.Delete(ctx, way.Job, true); err != nil && !errors.Is(err, device.ErrNotFound) {
+			return err
+		}
+	}
+	return s.forget(ctx, id)
+}
+
+func (s *Service) forget(ctx context.Context, id string) error {
+	if err := s.tell(ctx, watch.End(id)); err != nil {
+		return err
+	}
+	return s.Documents.Change(ctx, Kind, id, func(string) (string, error) { return "", nil })
+}
+
+// Needed says which rollout needs an artefact, "" for none.
+func (s *Service) Needed(ctx context.Context, name string) string {
+	open := func(job string) bool {
+		j, err := s.Jobs.Get(ctx, job)
+		return err == nil && j.Progress.Open() > 0 || err != nil && !errors.Is(err, device.ErrNotFound)
+	}
+	for _, r := range s.records(ctx) {
+		if r.name() == name && (r.active() || open(r.ID)) {
+			return fmt.Sprintf("rollout %s, which devices wait for: cancel or delete that first", r.ID)
+		}
+		back := r.active() && name == r.Model+"/"+r.Fallback
+		for version := range r.From {
+			back = back || r.active() && name == r.Model+"/"+version
+		}
+		for _, way := range r.Back {
+			back = back || name == r.Model+"/"+way.To && open(way.Job)
+		}
+		if back {
+			return fmt.Sprintf("rollout %s, as its way back: wait for its end, or delete that first", r.ID)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,140 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/firmware/cohort"
+	"github.com/sluice-iot/sluice/jobs"
+)
+
+// Rollout is one as it is now.
+type Rollout struct {
+	Record
+	Node     string        `json:"node,omitempty" doc:"that decides on it now"`
+	Devices  int           `json:"devices"`
+	Running  int           `json:"running" doc:"devices that report the version now"`
+	Progress jobs.Progress `json:"progress" doc:"of its job"`
+	Notes    []string      `json:"notes,omitempty" doc:"what its job waits for, and what the rollout cannot see or undo"`
+}
+
+// List returns all rollouts, the newest first. Of those that have ended for good and need nobody it has only the record.
+func (s *Service) List(ctx context.Context) ([]Rollout, error) {
+	var out []Rollout
+	for _, r := range s.records(ctx) {
+		one := Rollout{Record: *r}
+		var err error
+		if r.active() {
+			err = s.describe(ctx, &one)
+		} else if r.State == Halted {
+			err = s.describeWays(ctx, &one)
+		}
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, one)
+	}
+	return out, nil
+}
+
+// Get returns one, with a census of this moment if it runs.
+func (s *Service) Get(ctx context.Context, id string) (Rollout, error) {
+	r, err := s.record(ctx, id)
+	if err != nil {
+		return Rollout{}, err
+	}
+	out := Rollout{Record: *r}
+	err = s.describe(ctx, &out)
+	return out, err
+}
+
+func (s *Service) describe(ctx context.Context, out *Rollout) error {
+	job, err := s.Jobs.Get(ctx, out.ID)
+	if errors.Is(err, device.ErrNotFound) {
+		out.Notes = append(out.Notes, "it has no job")
+		return nil
+	} else if err != nil {
+		return err
+	}
+	report, err := s.ask(ctx, &out.Record, nil, s.now())
+	if err != nil {
+		return err
+	}
+	out.Devices, out.Running, out.Progress, out.Notes = report.Devices, report.Running, job.Progress, job.Holds
+	if out.State == Halted {
+		return s.describeWays(ctx, out)
+	} else if out.State != Running {
+		return nil
+	}
+	out.Node, _ = s.Leader()
+	v := s.judge(&out.Record, &job, report)
+	out.Census, out.Suspects, out.Reason = report.Census, report.Suspects, v.Reason
+	switch {
+	case job.Status == jobs.Paused:
+		out.State = Paused
+	case v.Outcome == cohort.Doubt:
+		out.State = Held
+	case v.Outcome == cohort.Pass && out.waitsForOperator():
+		out.State, out.Reason = Held, "the stage has passed, and waits for an operator"
+	}
+	if c := &out.Census; c.Fresh.Blind+c.Earlier.Blind > 0 {
+		out.Notes = append(out.Notes, fmt.Sprintf("%d updated devices cannot turn anomalous: they send no readings, or their detectors still warm up", c.Fresh.Blind+c.Earlier.Blind))
+	}
+	would := out.Record
+	s.findWays(&would, out.From)
+	for _, way := range would.Back {
+		if way.Job == "" && !out.NoBack {
+			out.Notes = append(out.Notes, way.missing())
+		}
+	}
+	return nil
+}
+
+func (w *Way) missing() string {
+	if w.From == "" {
+		return fmt.Sprintf("no way back for %d devices that had reported no version: name a fallback", w.Devices)
+	}
+	return fmt.Sprintf("no way back for %d devices that ran %q: upload that version, or name a fallback", w.Devices, w.From)
+}
+
+// describeWays tells how far the devices of a halted rollout are on their way back.
+func (s *Service) describeWays(ctx context.Context, out *Rollout) error {
+	states := map[string]bool{}
+	for i := range out.Back {
+		way := &out.Back[i]
+		if way.Job == "" {
+			states[Halted], out.Notes = true, append(out.Notes, way.missing()+"; then roll it back again")
+			continue
+		}
+		job, err := s.Jobs.Get(ctx, way.Job)
+		if errors.Is(err, device.ErrNotFound) {
+			states[Halted], out.Notes = true, append(out.Notes, "job "+way.Job+" is gone")
+			continue
+		} else if err != nil {
+			return err
+		}
+		p := &job.Progress
+		way.Devices, way.Done, way.Failed = p.Total(), p.Succeeded, p.Total()-p.Open()-p.Succeeded-p.Removed
+		switch {
+		case p.Open() > 0 || job.Status == jobs.InProgress && !job.StageReleased:
+			states[RollingBack], out.Notes = true, append(out.Notes, job.Holds...)
+		case way.Failed > 0:
+			states[Halted] = true
+		default:
+			states[RolledBack] = true
+		}
+	}
+	if states[RolledBack] && !states[RollingBack] && out.Running > 0 {
+		out.Notes = append(out.Notes, fmt.Sprintf("%d devices report version %s all the same: roll the old one out to them", out.Running, out.Version))
+	}
+	if states[RollingBack] {
+		out.State = RollingBack
+	} else if slices.Equal(slices.Collect(maps.Keys(states)), []string{RolledBack}) {
+		out.State = RolledBack
+	}
+	return nil
+}
