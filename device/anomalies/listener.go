@@ -24,8 +24,10 @@ func (s *State) tellListener(dev uint32, v *anomaly.DeviceVerdict, received int6
 		s.Listener.Anomalous(dev, "", received)
 	}
 	for i, n := range s.members {
-		if news && i == v.Top || s.row.Verdict(i).Score >= alertScore {
-			s.Listener.Anomalous(dev, s.devices.Name(s.devices.Series.Peek(n).Sensor), received)
+		// On a short history an alert opens below alertScore, so the band counts as well.
+		series, of := s.devices.Series.Peek(n), s.row.Verdict(i)
+		if news && i == v.Top || of.Score >= alertScore || !of.Warmup && of.Low < of.High && (series.Value < of.Low || series.Value > of.High) {
+			s.Listener.Anomalous(dev, s.devices.Name(series.Sensor), received)
 		}
 	}
 }

@@ -106,7 +106,7 @@ func compare(r *Rules, k, n, j, m int, what, others string) Verdict {
 		chance = min(chance, binomial(k, n, max(r.Tolerance, 1/float64(m+1))))
 	}
 	switch {
-	case chance < haltChance, k >= 2 && share >= nearlyAll && j == 0:
+	case chance < haltChance, j == 0 && (k >= 2 && share >= nearlyAll || k >= 3 && share > 0.5):
 		return Verdict{Outcome: Halt, Reason: reason}
 	case chance < doubtChance, share >= 0.5 && j == 0:
 		return Verdict{Outcome: Doubt, Reason: reason}

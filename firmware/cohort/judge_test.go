@@ -32,6 +32,7 @@ func TestVerdicts(t *testing.T) {
 		{"an outage hits both", settled(Cohort{Devices: 10, Silent: 10}, none, Cohort{Devices: 990, Silent: 985}), Doubt, "only 0 of 10"},
 		{"certain, but within the tolerance", settled(Cohort{Devices: 50_000, Anomalous: 1000}, none, Cohort{Devices: 50_000, Anomalous: 100}), Pass, ""},
 		{"both canaries of a small fleet", settled(Cohort{Devices: 2, Anomalous: 2}, none, Cohort{Devices: 4}), Halt, "2 of 2"},
+		{"three of four", settled(Cohort{Devices: 4, Anomalous: 3}, none, Cohort{Devices: 12}), Halt, "3 of 4"},
 		{"the only canary", settled(Cohort{Devices: 1, Anomalous: 1}, none, Cohort{Devices: 50}), Doubt, "1 of 1"},
 		{"a slow fault of an earlier stage", settled(Cohort{Devices: 500}, Cohort{Devices: 10, Silent: 6}, Cohort{Devices: 490}), Halt, "6 of 10 devices of earlier stages"},
 		{"the last stage", settled(Cohort{Devices: 900, Silent: 400}, Cohort{Devices: 100}, none), Halt, "that wait or were updated before"},
