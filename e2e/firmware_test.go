@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,8 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -35,8 +38,8 @@ type updating struct {
 	key     ed25519.PrivateKey
 }
 
-func TestFirmware(t *testing.T) {
-	c := start(t, func(o *devcluster.Options) { o.Shards, o.Environ = 6, []string{"SLUICE_FIRMWARE_POLL=1s"} })
+func startUpdating(t *testing.T, change func(*devcluster.Options)) *updating {
+	c := start(t, change)
 	name := filepath.Join(t.TempDir(), "release")
 	u := &updating{Cluster: c, first: c.Nodes()[0], keyFile: name + ".key"}
 	sluice(t, "firmware", "key", "new", name)
@@ -47,18 +50,53 @@ func TestFirmware(t *testing.T) {
 		_, _, code := try(t, "firmware", "key", "add", name+".pub", "--api", u.first.URL())
 		return code == 0
 	})
+	return u
+}
+
+func TestFirmware(t *testing.T) {
+	u := startUpdating(t, func(o *devcluster.Options) { o.Shards, o.Environ = 6, []string{"SLUICE_FIRMWARE_POLL=1s"} })
 	var all sync.WaitGroup
 	for name, test := range map[string]func(*testing.T){
 		"Downloads": u.downloads, "GoodFirmwareReachesAll": u.good, "Operator": u.operator,
-		"AnomalousCohortGoesBack": u.bad("hot", otafleet.Hot, "updated devices turned anomalous, against", "temperature anomalous"),
-		"SilentCohortGoesBack":    u.bad("mute", otafleet.Mute, "updated devices fell silent, against", "silent since", "--silence", "3s"),
-		"SuccessWithoutVersion":   u.bad("stuck", otafleet.Stuck, "updates have failed", "never reported the version", "--timeout", "4s"),
+		"AnomalousCohortGoesBack":   u.bad("hot", otafleet.Hot, "updated devices turned anomalous, against", "temperature anomalous"),
+		"SilentCohortGoesBack":      u.bad("mute", otafleet.Mute, "updated devices fell silent, against", "silent since", "--silence", "3s"),
+		"DevicesGoBackByThemselves": u.bad("undo", otafleet.Undo, "updates have failed", "suspect   undo-", "--timeout", "30s"),
+		"SuccessWithoutVersion":     u.bad("stuck", otafleet.Stuck, "updates have failed", "never reported the version", "--timeout", "4s"),
 	} {
 		all.Go(func() { t.Run(name, test) })
 	}
 	all.Wait()
 	t.Run("KillOfTheLeader", u.killed)
 	t.Run("SWUpdate", u.swupdate) // last: from then on devices have to log in
+}
+
+func TestFirmwareInABucket(t *testing.T) {
+	objects := s3mem.New()
+	objects.CreateBucket("fleet")
+	server := httptest.NewServer(gofakes3.New(objects).Server())
+	t.Cleanup(server.Close)
+	u := startUpdating(t, func(o *devcluster.Options) {
+		o.Nodes, o.Shards = 1, 2
+		for _, setting := range []string{"ENDPOINT=" + server.URL, "NAME=fleet", "REGION=here", "ACCESS_KEY=test", "SECRET_KEY=test"} {
+			o.Environ = append(o.Environ, "SLUICE_FIRMWARE_BUCKET_"+setting)
+		}
+	})
+	content := u.upload(t, "gate", "1", otafleet.Good, 700_001)
+	if err := u.first.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	os.RemoveAll(filepath.Join(u.first.Data, "firmware"))
+	if err := u.first.Start(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the node is back", func() bool { return ready(t, u.first) })
+	if status, got := fetchFirmware(t, u.artefact(t, "gate", "1").URL, "Range", "bytes=100-"); status != 206 || !bytes.Equal(got, content[100:]) {
+		t.Errorf("%d and %d bytes", status, len(got))
+	}
+	succeeds(t, u.first, "firmware", "delete", "gate", "1")
+	if left, err := objects.ListBucket("fleet", nil, gofakes3.ListBucketPage{}); err != nil || len(left.Contents) > 0 {
+		t.Errorf("after the deletion: %v, %v", left, err)
+	}
 }
 
 func (u *updating) upload(t *testing.T, model, version string, does otafleet.Behaviour, size int) []byte {
@@ -235,8 +273,12 @@ func (u *updating) bad(model string, does otafleet.Behaviour, reason, suspect st
 		t.Log("\n" + out)
 		wants(t, "rollout", out, reason, suspect, "stage     1 of 2", "of which 0 report the version")
 		got, _ := f.Installed()
-		history := map[bool]string{true: "[2]", false: "[2 1]"}[does == otafleet.Stuck]
-		if installs(t, f, map[string]int{history: got[history]}); got[history] < 2 || got[history] > 4 {
+		want := map[string]int{"[2 1]": got["[2 1]"]}
+		if does == otafleet.Stuck || does == otafleet.Undo { // who runs 1 again need not install it
+			want["[2]"] = got["[2]"]
+			maps.DeleteFunc(want, func(_ string, n int) bool { return n == 0 })
+		}
+		if installs(t, f, want); got["[2]"]+got["[2 1]"] < 2 || got["[2]"]+got["[2 1]"] > 4 {
 			t.Errorf("of 4 canaries, %v", got)
 		}
 		eventually(t, "the halt is in the audit log", func() bool {

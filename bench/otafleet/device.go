@@ -109,6 +109,9 @@ func (d *device) report(ctx context.Context) error {
 	if d.does == Mute && d.sent >= 3 {
 		return nil
 	}
+	if d.does == Undo && d.sent >= 16 {
+		d.version, d.does, d.sent = d.cfg.Version, Good, 0
+	}
 	var messages []string
 	now := time.Now()
 	for age := map[bool]int{false: history}[d.started]; age >= 0; age-- {

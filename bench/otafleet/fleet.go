@@ -26,6 +26,7 @@ const (
 	Hot   Behaviour = "hot"   // the temperature is 15 degrees higher
 	Mute  Behaviour = "mute"  // it sends three messages, and then only takes jobs
 	Stuck Behaviour = "stuck" // the boot loader goes on with the old one
+	Undo  Behaviour = "undo"  // after 16 messages a watchdog starts the first one again
 )
 
 // Image is a file of firmware with its signed description.
