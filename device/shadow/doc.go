@@ -6,7 +6,7 @@
 //
 // # What it owns
 //
-// A State has an index in memory, about 100 bytes a shadow, and the documents in files without a name, which a start makes
+// A State has an index in memory, about 120 bytes a shadow, and the documents in files without a name, which a start makes
 // anew from snapshot and log. They are read under the lock of the shard, from the page cache as a rule. There is no goroutine.
 //
 // # Invariants

@@ -17,7 +17,7 @@ const Kind device.Kind = 13
 const (
 	// NamedMax is how many named shadows a thing may have. Deleted ones make room.
 	NamedMax = 1000
-	// shadowsMax of a shard, deleted ones included, take 200 MB of memory.
+	// shadowsMax of a shard, deleted ones included, take 250 MB of memory.
 	shadowsMax = 1 << 21
 )
 
