@@ -35,8 +35,9 @@ type Jobs interface {
 }
 
 const (
-	// JobsLimitMax bounds a page of jobs, JobExecutionsLimitMax one of executions, which may have 10 KB of details each.
-	JobsLimitMax          = 10_000
+	// JobsLimitMax bounds a page of jobs.
+	JobsLimitMax = 10_000
+	// JobExecutionsLimitMax bounds one of executions, which may have 10 KB of details each.
 	JobExecutionsLimitMax = 10_000
 	// jobBytesMax bounds the file of a job: 100,000 ARNs fit.
 	jobBytesMax = 16 << 20

@@ -167,11 +167,10 @@ func TestFailuresAbortAJobAfterTheirRetries(t *testing.T) {
 
 func TestScheduleAndWindows(t *testing.T) {
 	w := newWorld(t, 10)
-	now := w.time()
 	for atEnd, want := range map[string]counts{
 		"STOP_ROLLOUT": {Queued: 4, InProgress: 1, Canceled: 5}, "CANCEL": {InProgress: 1, Canceled: 9}, "FORCE_CANCEL": {Canceled: 10},
 	} {
-		now = w.time()
+		now := w.time()
 		w.create(Spec{ID: atEnd, Stages: []Stage{{Devices: 5}}, Schedule: Schedule{Start: now.Add(time.Minute), End: now.Add(time.Hour), AtEnd: atEnd}})
 		w.is(atEnd, Scheduled, counts{Waiting: 10})
 		w.holds(atEnd, "10 devices wait for the start at")

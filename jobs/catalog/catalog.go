@@ -25,9 +25,10 @@ const (
 	Kind device.Kind = 16
 	// Home is hashed as the id of a device is, to find the shard.
 	Home = "$jobs"
-	// RecordsMax and BytesMax bound the catalog, which is in the memory of every replica.
+	// RecordsMax bounds the catalog, which is in the memory of every replica.
 	RecordsMax = 100_000
-	BytesMax   = 256 << 20
+	// BytesMax does as well.
+	BytesMax = 256 << 20
 )
 
 // Record is one job. It is never written to once the catalog has it.
