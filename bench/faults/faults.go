@@ -49,8 +49,8 @@ func All() []*Fault {
 		{ID: "F19", Title: "every client reconnects to another node at once, three times", Metric: redelivered, Strike: scatterAll},
 		{ID: "F20", Title: "kill -9 of the node that leads most while shadows are updated, three times", Metric: restarted, Strike: killUnderShadows},
 		{ID: "F21", Title: "kill -9 of the node that leads most, twice, under commands with results", Metric: restarted, Strike: killUnderCommands},
-		{ID: "F23", Title: "kill -9 of the node that judges a rollout, in each stage and before a halt", Metric: restarted, Strike: killDuringRollouts},
 		{ID: "F22", Title: "kill -9 of the node that rolls jobs out, twice, while devices work through them", Metric: restarted, Strike: killUnderJobs},
+		{ID: "F23", Title: "kill -9 of the node that judges a rollout, in each stage and before a halt", Metric: restarted, Strike: killDuringRollouts},
 	}
 }
 
