@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -78,6 +79,7 @@ type world struct {
 	index   uint64
 	lose    int // so many of the next responses
 	entries int
+	slow    time.Duration
 	boxes   []*box
 }
 
@@ -96,6 +98,7 @@ func (*world) Known(string) bool   { return true }
 func (*world) Retired(string) bool { return false }
 
 func (w *world) Call(_ context.Context, _ telemetry.ShardID, request []byte) ([]byte, error) {
+	time.Sleep(w.slow)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.index++
@@ -196,6 +199,33 @@ func TestLostResponsesOfTheShardNeitherLoseNorRepeat(t *testing.T) {
 		w.give(t, ids...)
 		w.lose = 5
 		w.listen(t.Context(), false).has(t, time.Minute, ids...)
+	})
+}
+
+func TestManyRequestsShareEntriesAndEachGetsItsResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		const devices = 300
+		large := &commands.Spec{ID: "a", Payload: make([]byte, 20_000)} // more than one response holds
+		for i := range devices {
+			if _, _, err := w.Send(t.Context(), large, time.Hour, fmt.Sprint("d", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.entries, w.slow = 0, time.Second
+		var all sync.WaitGroup
+		for i := range devices {
+			all.Go(func() {
+				take := commands.Take{Device: fmt.Sprint("d", i), Holder: 7, Filters: []string{"$aws/commands/#"}, Room: 1}
+				response, err := w.callBatched(t.Context(), take.Device, take.Request(), i%2)
+				if taken, _ := commands.ReadTaken(response); err != nil || len(taken.Commands) != 1 || taken.Commands[0].Device != take.Device {
+					t.Errorf("%s takes %d commands, %v", take.Device, len(taken.Commands), err)
+				}
+			})
+		}
+		if all.Wait(); w.entries > 10 {
+			t.Errorf("%d entries", w.entries)
+		}
 	})
 }
 

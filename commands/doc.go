@@ -2,7 +2,8 @@
 // for the connections that listen here, and takes the reports of devices on the topics of AWS IoT Core. What became of a
 // command is in the shard of its device, see package device/commands; docs/commands.md is the manual.
 //
-// A [Service] has no state and no goroutine of its own. The broker runs [Service.Fetch] for a connection while there is
+// A [Service] has no goroutine of its own, and no state but the requests that wait for their shards.
+// The broker runs [Service.Fetch] for a connection while there is
 // something to do for it.
 //
 // # Invariants

@@ -152,7 +152,11 @@ func (f *fetcher) step(ctx context.Context) error {
 		return nil
 	}
 	f.take.Skip, f.take.Room = slices.Collect(maps.Keys(f.sending)), commands.Window-f.flight
-	response, err := f.callHome(ctx, f.take.Device, f.take.Request())
+	class := ordinary
+	if len(f.take.Settled) > 0 {
+		class = urgent
+	}
+	response, err := f.callBatched(ctx, f.take.Device, f.take.Request(), class)
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (s *Service) record(ctx context.Context, dev, id string, payload []byte, is
 	if _, err := s.count(); errors.Is(err, errTooEarly) {
 		return notFound, nil
 	}
-	response, err := s.callHome(ctx, dev, report.Request())
+	response, err := s.callBatched(ctx, dev, report.Request(), urgent)
 	if err != nil {
 		return commands.Refusal{}, err
 	}

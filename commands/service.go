@@ -37,11 +37,14 @@ type Service struct {
 	metrics *metrics
 	shards  Shards
 	cluster Cluster
+
+	mu    sync.Mutex
+	lanes map[telemetry.ShardID]*lane
 }
 
 // New returns a service.
 func New(logger *slog.Logger, reg prometheus.Registerer, shards Shards, cluster Cluster) *Service {
-	return &Service{logger: logger, metrics: newMetrics(reg), shards: shards, cluster: cluster}
+	return &Service{logger: logger, metrics: newMetrics(reg), shards: shards, cluster: cluster, lanes: map[telemetry.ShardID]*lane{}}
 }
 
 // callMax is how long one request to a shard may take, with an election in between.

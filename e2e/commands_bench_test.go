@@ -44,7 +44,7 @@ func obey(b *testing.B, n *devcluster.Node, devices []string, got func()) {
 	}
 }
 
-// BenchmarkCommands measures one command at a time, and one to a fleet: go test -run x -bench Commands -benchtime 1x ./e2e
+// BenchmarkCommands measures one command at a time, and one to a fleet: go test -run x -bench '^BenchmarkCommands$' -benchtime 1x ./e2e
 func BenchmarkCommands(b *testing.B) {
 	c := start(b)
 	cl, err := c.Nodes()[0].Client()
@@ -63,7 +63,7 @@ func BenchmarkCommands(b *testing.B) {
 var blink = api.CommandRequest{Name: "blink"}
 
 func oneCommand(b *testing.B, c *devcluster.Cluster, cl *client.Client) {
-	const rounds = 1000
+	const rounds = 500
 	devices, arrived := make([]string, 100), make(chan time.Time, 1)
 	for i := range devices {
 		devices[i] = fmt.Sprint("one-", i)
@@ -104,7 +104,7 @@ func fleetCommand(b *testing.B, c *devcluster.Cluster, cl *client.Client, n int,
 	b.ReportMetric(time.Since(began).Seconds(), "sent-s")
 	want, f := "SUCCEEDED", sent.FleetCommand
 	if here {
-		f, err = cl.FleetCommand(b.Context(), sent.ID, 5*time.Minute)
+		f, err = cl.FleetCommand(b.Context(), sent.ID, time.Minute)
 	} else {
 		want = "CANCELED"
 		f, err = cl.CancelFleetCommand(b.Context(), sent.ID, false)

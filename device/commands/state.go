@@ -155,6 +155,7 @@ const (
 	opReport
 	opCancel
 	opCancelAll
+	opBatch
 )
 
 func request(op byte) []byte { return append(device.Request(Kind, feature.Management), op) }
@@ -173,6 +174,8 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		return s.cancel(at, r)
 	case opCancelAll:
 		return s.cancelAll(at, r)
+	case opBatch:
+		return s.batch(at, r)
 	default:
 		return nil, fmt.Errorf("operation %d on commands is not known: %w", op, device.ErrInvalid)
 	}

@@ -308,7 +308,9 @@ func TestAFleetSharesItsPayloadAndIsListedCountedAndCanceled(t *testing.T) {
 
 func randomRequest(s *shard, rng *rand.Rand) []byte {
 	dev, id := fmt.Sprint("d", rng.IntN(3)), fmt.Sprint(rng.IntN(20))
-	switch rng.IntN(6) {
+	switch rng.IntN(7) {
+	case 6:
+		return Batch([][]byte{randomRequest(s, rng), randomRequest(s, rng)})
 	case 0, 1:
 		return Send(&Spec{ID: id, Payload: make([]byte, rng.IntN(2)), AtMostOnce: id == "3"}, time.Duration(1+rng.IntN(600))*time.Second, []string{dev, "d0"})
 	case 2:
