@@ -93,8 +93,8 @@ func fleetCommand(b *testing.B, c *devcluster.Cluster, cl *client.Client, n int,
 	for i := range devices {
 		devices[i] = fmt.Sprintf("fleet%d-%d", n, i)
 	}
-	for i := 0; here && i < n; i += 100 {
-		obey(b, c.Nodes()[i/100%3], devices[i:i+100], func() {})
+	for i := 0; here && i < n; i += 10 {
+		obey(b, c.Nodes()[i/10%3], devices[i:i+10], func() {})
 	}
 	began := time.Now()
 	sent, err := cl.SendFleetCommand(b.Context(), api.FleetCommandRequest{CommandRequest: blink, Targets: targets.Set{IDs: devices}})
