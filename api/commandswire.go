@@ -124,7 +124,7 @@ type Command struct {
 	Result     json.RawMessage `json:"result,omitempty" doc:"any JSON"`
 
 	Truncated     bool `json:"truncated,omitempty" doc:"in a list: content or result have more than 1 KiB and are left out"`
-	UnknownDevice bool `json:"unknown_device,omitempty" doc:"in the answer to sending: nothing was ever heard of this device"`
+	UnknownDevice bool `json:"unknown_device,omitempty" doc:"in the answer to sending: the device has no telemetry, attributes, credentials or session of its name"`
 }
 
 func describeCommand(c *commands.Command) Command {
@@ -184,7 +184,7 @@ type SentFleetCommand struct {
 	FleetCommand
 	Created  int              `json:"created" doc:"devices that have got it by this request"`
 	Repeated int              `json:"repeated" doc:"devices that had it already"`
-	Unknown  int              `json:"unknown" doc:"of those created: devices of which nothing was ever heard"`
+	Unknown  int              `json:"unknown" doc:"of those created: devices without telemetry, attributes, credentials or a session of their name"`
 	Refused  int              `json:"refused" doc:"devices that do not have it"`
 	Refusals []CommandRefusal `json:"refusals,omitempty" doc:"the first 100 of those"`
 }

@@ -73,13 +73,14 @@ func (c *commandSendCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return c.unsure(err, r.ID)
 		}
-		if sent.UnknownDevice {
-			fmt.Fprintf(os.Stderr, "nothing was ever heard of device %s; the command waits for it all the same\n", device)
-		}
+		unknown := sent.UnknownDevice
 		if c.Wait > 0 && !sent.Ended {
 			if sent, err = cl.Command(ctx, device, r.ID, c.Wait); err != nil {
 				return fmt.Errorf("the command is sent, and sluice command show %s %s tells what became of it: %w", device, r.ID, err)
 			}
+		}
+		if unknown && sent.Sent == nil {
+			fmt.Fprintf(os.Stderr, "device %s has no telemetry, attributes, credentials or session of its name here: is the id right?\n", device)
 		}
 		return c.one(&sent)
 	})
@@ -148,7 +149,7 @@ func (c *commandSendCmd) sendFleet(ctx context.Context, cl *client.Client, r *ap
 		return c.unsure(err, r.ID)
 	}
 	if sent.Unknown > 0 {
-		fmt.Fprintf(os.Stderr, "nothing was ever heard of %d of the devices; the command waits for them all the same\n", sent.Unknown)
+		fmt.Fprintf(os.Stderr, "%d of the devices have no telemetry, attributes, credentials or session of their name here: are the ids right?\n", sent.Unknown)
 	}
 	if c.Wait > 0 {
 		if sent.FleetCommand, err = cl.FleetCommand(ctx, r.ID, c.Wait); err != nil {
