@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -17,18 +18,41 @@ import (
 	"github.com/sluice-iot/sluice/device/targets"
 )
 
+// dialGateway connects with a clean session.
+func dialGateway(b *testing.B, n *devcluster.Node) (*paho.Client, error) {
+	nc, err := net.Dial("tcp", n.MQTT)
+	if err != nil {
+		return nil, err
+	}
+	b.Cleanup(func() { _ = nc.Close() })
+	c := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(nc), PacketTimeout: time.Minute, OnClientError: func(error) {},
+		OnServerDisconnect: func(d *paho.Disconnect) { b.Logf("a gateway is disconnected with %#x", d.ReasonCode) }})
+	_, err = c.Connect(b.Context(), &paho.Connect{CleanStart: true, KeepAlive: 600})
+	return c, err
+}
+
+// reportSuccess repeats a report that is not acknowledged on another connection, as clients do.
+func reportSuccess(b *testing.B, n *devcluster.Node, c *paho.Client, topic string) {
+	for ctx := b.Context(); c != nil && ctx.Err() == nil; c, _ = dialGateway(b, n) { // the status tells what has failed
+		waiting, cancel := context.WithTimeout(ctx, 15*time.Second)
+		_, err := c.Publish(waiting, &paho.Publish{Topic: topic, QoS: 1, Payload: []byte(`{"status":"SUCCEEDED"}`)})
+		if cancel(); err == nil || ctx.Err() != nil {
+			return
+		}
+		b.Logf("a report is repeated: %v", err)
+	}
+}
+
 // obey connects a gateway whose devices report success at once; got is told of each command.
 func obey(b *testing.B, n *devcluster.Node, devices []string, got func()) {
-	nc, err := net.Dial("tcp", n.MQTT)
+	c, err := dialGateway(b, n)
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(func() { _ = nc.Close() })
-	c := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(nc), OnClientError: func(error) {}})
 	c.AddOnPublishReceived(func(p paho.PublishReceived) (bool, error) {
 		if topic := p.Packet.Properties.ResponseTopic; topic != "" {
 			got()
-			go c.Publish(b.Context(), &paho.Publish{Topic: topic, QoS: 1, Payload: []byte(`{"status":"SUCCEEDED"}`)}) //nolint:errcheck // the status tells
+			go reportSuccess(b, n, c, topic)
 		}
 		return true, nil
 	})
@@ -36,10 +60,7 @@ func obey(b *testing.B, n *devcluster.Node, devices []string, got func()) {
 	for _, id := range devices {
 		all.Subscriptions = append(all.Subscriptions, paho.SubscribeOptions{Topic: executionsOf(id) + "+/request/#", QoS: 1})
 	}
-	if _, err = c.Connect(b.Context(), &paho.Connect{ClientID: devices[0], CleanStart: true, KeepAlive: 600}); err == nil {
-		_, err = c.Subscribe(b.Context(), &all)
-	}
-	if err != nil {
+	if _, err = c.Subscribe(b.Context(), &all); err != nil {
 		b.Fatal(err)
 	}
 }
