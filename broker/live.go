@@ -24,18 +24,22 @@ type live struct {
 	*login
 	durable bool
 
+	// These are under mu, too. They stand here to share a word with durable.
+	gone     bool   // ended; nothing is queued any more
+	fenced   bool   // a later owner has the session
+	fetching bool   // durable: messages are being taken from the shard
+	doubts   bool   // durable: there may be more than last says
+	nextID   uint16 // of a session that is not durable
+
 	mu     sync.Mutex
 	subs   session.Filters[*subscriber]
 	conn   *conn                       // once it has its CONNACK: messages may be written
-	gone   bool                        // ended; nothing is queued any more
-	fenced bool                        // a later owner has the session
 	below  uint64                      // early: up to this epoch sessions of the client have a later owner
 	unsent precedence.Queue[*outgoing] // QoS 1 and 2 messages waiting for the window
 	flight []*outgoing                 // sent, in order; the first is not acknowledged
 	sent   map[uint16]*outgoing
-	bytes  int    // payload bytes in unsent and flight, but for
-	ahead  int    // those of retained messages, which wait in their shards
-	nextID uint16 // of a session that is not durable
+	bytes  int // payload bytes in unsent and flight, but for
+	ahead  int // those of retained messages, which wait in their shards
 
 	borrowed int           // of bytes, beyond the share of a session
 	moved    time.Duration // when the client last acknowledged a message, counted from the start of the broker
@@ -47,9 +51,7 @@ type live struct {
 	last      uint64 // of the newest there
 	again     uint64 // up to here messages may have been sent by an earlier connection
 	wire      uint64 // of the last message written
-	fetching  bool
-	doubts    bool  // there may be more than last says
-	feed      *feed // of retained messages, while some are owed
+	feed      *feed  // of retained messages, while some are owed
 	mailboxes []*Mailbox
 	receiving map[uint16]bool // QoS 2 publishes of the client that its shard has numbered
 }
