@@ -27,7 +27,7 @@ type Definition struct {
 }
 
 // After selects devices by what they did with another job: those that have begun it, or show its effect, unless it has failed
-// without any.
+// without any, or they have moved on to something else since.
 type After struct {
 	Job    string  `json:"job"`
 	Failed bool    `json:"failed,omitempty" doc:"those on which it has failed or timed out, in place of all that have begun it"`
@@ -174,6 +174,8 @@ func (s *State) sweep(at device.At, j *job) {
 		switch {
 		case to == Canceled:
 			s.put(at, e, e.moved(at.Now, to, byJob))
+		case s.obsolete(e):
+			s.remove(at, e, byLeaving)
 		case from != Waiting:
 			s.put(at, e, e.moved(at.Now, to, 0))
 		case j.confirms(s.fleet, e):
@@ -241,12 +243,54 @@ func (s *State) follows(a *After, e *execution) bool {
 	if c := e.job.Confirm; c != nil {
 		switch value, _ := s.fleet.Attribute(e.device, c.Attribute); {
 		case value == c.Value: // whatever it has said
-			return true
+			return !s.movedOn(e)
 		case value == e.before && (e.status == Failed || e.status == Rejected): // there is nothing to take back
 			return false
 		}
 	}
-	return e.started != 0 || e.status == Succeeded || e.earlier != nil && e.earlier.started != 0
+	return (e.started != 0 || e.status == Succeeded || e.earlier != nil && e.earlier.started != 0) && !s.movedOn(e)
+}
+
+// movedOn reports whether the device of an execution, which may be nil, has left its job behind: it is at work on a later one
+// that sets the confirming attribute, or it reports a third value, neither that of the job nor the one from before.
+func (s *State) movedOn(e *execution) bool {
+	if e == nil || e.job.Confirm == nil {
+		return false
+	}
+	c := e.job.Confirm
+	value, _ := s.fleet.Attribute(e.device, c.Attribute)
+	third := value != "" && value != c.Value && value != e.before
+	// If it has claimed success and never shown it, the third value may be what the job has really brought.
+	if unproven := e.claimed && e.status != Succeeded; third && !unproven {
+		return true
+	}
+	for _, j := range s.jobs {
+		if j.Confirm == nil || j.Confirm.Attribute != c.Attribute || j.Confirm.Value == c.Value || j.After != nil && j.After.Job == e.job.ID {
+			continue
+		}
+		if third && value == j.Confirm.Value {
+			return true
+		}
+		if later := s.find(j, e.device); later != nil && later.order > e.order && (later.status == InProgress || later.status == Confirming) {
+			return true
+		}
+	}
+	return false
+}
+
+// obsolete reports whether an execution is to undo a job that its device has left behind, so that it would undo something else.
+func (s *State) obsolete(e *execution) bool {
+	a := e.job.After
+	return a != nil && !a.Failed && !e.job.confirms(s.fleet, e) && s.movedOn(s.find(s.byID[a.Job], e.device))
+}
+
+// dropObsolete takes those out of the queue of a device, which may be faster than the next review.
+func (s *State) dropObsolete(at device.At, id, namespace string) {
+	for _, e := range queue(s.queues, id, namespace, changesMax) {
+		if s.obsolete(e) {
+			s.remove(at, e, byLeaving)
+		}
+	}
 }
 
 // enrol makes a device one of a job, unless it is.

@@ -175,6 +175,7 @@ func (s *State) change(at device.At, r *Request) Answer {
 	}
 	switch r.Op {
 	case StartNext:
+		s.dropObsolete(at, r.Device, r.Namespace)
 		first := queue(s.queues, r.Device, r.Namespace, 1)
 		if len(first) == 0 {
 			return Answer{}
@@ -266,6 +267,9 @@ func (s *State) move(at device.At, e *execution, r *Request, to Status) *executi
 		s.fail(at, e, next)
 	} else {
 		s.put(at, e, next)
+	}
+	if e.job.Confirm != nil && e.job.After == nil {
+		s.dropObsolete(at, e.device, e.job.Namespace)
 	}
 	return next
 }

@@ -58,9 +58,9 @@ func (s *State) joins(e *execution) bool {
 }
 
 // leaves reports whether a device is taken out of a job. What is in progress goes on: a job may well change what its own targets
-// select by, such as the version of the firmware.
+// select by, such as the version of the firmware. What is obsolete does not.
 func (s *State) leaves(m *targets.Matcher, e *execution) bool {
-	return m != nil && e.status < InProgress && !s.fleet.Selects(m, e.device)
+	return m != nil && e.status < InProgress && !s.fleet.Selects(m, e.device) || s.obsolete(e)
 }
 
 func (s *State) review(at device.At, r *Review) error {

@@ -68,7 +68,7 @@ func (s *State) fail(at device.At, old, e *execution) {
 		may = may || int(e.timeouts) < j.Retries.TimedOut
 		next.timeouts++
 	}
-	if !may || j.control.Stop != Running {
+	if !may || j.control.Stop != Running || s.obsolete(old) {
 		s.put(at, old, e)
 		return
 	}

@@ -118,7 +118,7 @@ func (s *Service) describeWays(ctx context.Context, out *Rollout) error {
 			return err
 		}
 		p := &job.Progress
-		way.Devices, way.Done, way.Failed = p.Total(), p.Succeeded, p.Total()-p.Open()-p.Succeeded-p.Removed
+		way.Devices, way.Done, way.Failed = p.Total()-p.Removed, p.Succeeded, p.Total()-p.Open()-p.Succeeded-p.Removed
 		switch {
 		case p.Open() > 0 || job.Status == jobs.InProgress && !job.StageReleased:
 			states[RollingBack], out.Notes = true, append(out.Notes, job.Holds...)
