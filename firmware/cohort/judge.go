@@ -53,6 +53,12 @@ func Judge(c *Census, r *Rules) Verdict {
 		if c.Control.Devices > 0 {
 			against(c.Fresh.plus(c.Earlier), c.Control, "updated devices", "that wait")
 		}
+		if c.Fresh.Devices >= controlMin { // a slow fault shows first in those that have had the firmware longest
+			against(c.Earlier, c.Control.plus(c.Fresh), "devices of earlier stages", "that wait or were updated later")
+			// Their anomalies count from the beginning of the stage and the others' from each update, so the weather may be all.
+			anomalous := &verdicts[len(verdicts)-2]
+			anomalous.Outcome = min(anomalous.Outcome, Doubt)
+		}
 	}
 	gravest := progress(c)
 	for _, v := range verdicts {

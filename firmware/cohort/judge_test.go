@@ -37,6 +37,8 @@ func TestVerdicts(t *testing.T) {
 		{"a slow fault of an earlier stage", settled(Cohort{Devices: 500}, Cohort{Devices: 10, Silent: 6}, Cohort{Devices: 490}), Halt, "6 of 10 devices of earlier stages"},
 		{"the last stage", settled(Cohort{Devices: 900, Silent: 400}, Cohort{Devices: 100}, none), Halt, "that wait or were updated before"},
 		{"the last stage in an outage", settled(Cohort{Devices: 900, Silent: 400}, Cohort{Devices: 100, Silent: 45}, none), Pass, ""},
+		{"the canaries die in the last stage", settled(Cohort{Devices: 900}, Cohort{Devices: 100, Silent: 10}, none), Halt, "10 of 100 devices of earlier stages fell silent"},
+		{"they turn anomalous in it", settled(Cohort{Devices: 900}, Cohort{Devices: 100, Anomalous: 30}, none), Doubt, "30 of 100 devices of earlier stages turned anomalous"},
 		{"all at once", settled(Cohort{Devices: 100, Anomalous: 30}, none, none), Halt, "none to compare"},
 		{"all but two at once", settled(Cohort{Devices: 100, Anomalous: 60}, none, Cohort{Devices: 2}), Halt, "60 of 100"},
 		{"blind devices hide nothing", settled(Cohort{Devices: 100, Blind: 96, Anomalous: 4}, none, Cohort{Devices: 900}), Halt, "4 of 4"},
