@@ -155,3 +155,23 @@ func TestPlaceholdersOfAWS(t *testing.T) {
 		t.Errorf("of two, got %s, troubles %q", got, c.Troubles(now))
 	}
 }
+
+func TestAKeyNamesAVersionAsAWhole(t *testing.T) {
+	c := newAlone(t)
+	for _, name := range []string{"lamp/1", "lamp/1.1", "lamp/2+b7", "pump/1", "pump/3"} {
+		model, version, _ := strings.Cut(name, "/")
+		c.upload(t, model, version, name)
+	}
+	for folder, want := range map[string]string{
+		"lamp/1.1": "lamp/1.1", "lamp/v1": "lamp/1", "pump_v1": "pump/1", "lamp-1.1": "lamp/1.1", "3": "pump/3", "2%2Bb7": "lamp/2+b7",
+		"lamp/1.10": "", "lamp/1.1-rc1": "", "lamp/11": "", "lamp": "", "lamp/3": "", "1": "", "lamp2/1": "",
+	} {
+		got := ""
+		if a := c.catalog().byKey("https://s3.us-east-1.example/fw-1/" + folder + "/firmware.bin"); a != nil {
+			got = a.Name()
+		}
+		if got != want {
+			t.Errorf("%s leads to %q, want %q", folder, got, want)
+		}
+	}
+}

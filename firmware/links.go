@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,7 +73,7 @@ var placeholder = regexp.MustCompile(`\$\{(sluice:firmware-url|aws:iot:s3-presig
 //	${sluice:firmware-url:MODEL/VERSION}
 //	${aws:iot:s3-presigned-url:https://HOST/BUCKET/KEY}
 //
-// The second is for the artefact whose file name is the end of KEY; of several, the one whose model and version are in KEY.
+// The second is for the artefact whose file name is the end of KEY; of several, the one whose model and version are folders of KEY.
 // A placeholder that names none stays, and is among the Troubles.
 func (l *Library) Expand(document []byte, now time.Time) []byte {
 	return placeholder.ReplaceAllFunc(document, func(whole []byte) []byte {
@@ -98,23 +99,35 @@ type unresolved struct {
 // byKey finds the artefact that stands for an object of S3, nil unless there is exactly one.
 func (c *catalog) byKey(address string) *Artefact {
 	address, _, _ = strings.Cut(address, "?")
-	var named, versioned, exact []*Artefact
+	if u, err := url.Parse(address); err == nil {
+		address = u.Path
+	}
+	folders := strings.Split(path.Dir(address), "/")
+	var named, ofModel []*Artefact
 	for _, a := range c.artefacts {
 		if a.File != path.Base(address) {
 			continue
 		}
 		named = append(named, a)
-		if strings.Contains(address, a.Version) {
-			versioned = append(versioned, a)
-			if strings.Contains(address, a.Model) {
-				exact = append(exact, a)
-			}
+		if slices.Contains(folders, a.Model) || a.versionIn(folders, a.Model+"-", a.Model+"_") {
+			ofModel = append(ofModel, a)
 		}
 	}
-	for _, found := range [][]*Artefact{named, versioned, exact} {
-		if len(found) == 1 {
-			return found[0]
+	if len(named) > 1 {
+		if len(ofModel) > 0 {
+			named = ofModel
 		}
+		named = slices.DeleteFunc(named, func(a *Artefact) bool { return !a.versionIn(folders, "", a.Model+"-", a.Model+"_") })
 	}
-	return nil
+	if len(named) != 1 {
+		return nil
+	}
+	return named[0]
+}
+
+// versionIn reports whether the whole name of a folder is one of the prefixes, perhaps a v, and the version.
+func (a *Artefact) versionIn(folders []string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool {
+		return slices.Contains(folders, prefix+a.Version) || slices.Contains(folders, prefix+"v"+a.Version)
+	})
 }
