@@ -125,8 +125,9 @@ func (s *State) Anomalous(dev uint32, sensor string, received int64) {
 }
 
 func (w *watch) ignores(sensor string) bool {
+	flat := func(s string) string { return strings.ReplaceAll(s, "/", "\x00") } // a * is to cover a / too
 	return slices.ContainsFunc(w.ignored, func(pattern string) bool {
-		ok, _ := path.Match(pattern, strings.ReplaceAll(strings.ToLower(sensor), "/", "?")) // a * is to cover a / too
+		ok, _ := path.Match(flat(pattern), flat(strings.ToLower(sensor)))
 		return ok
 	})
 }

@@ -79,3 +79,11 @@ func TestDamagedBytesAreRefusedOrUsable(t *testing.T) {
 		}
 	}
 }
+
+func TestASlashIsACharacterLikeAnyOther(t *testing.T) {
+	for pattern, want := range map[string]bool{"sys/load": true, "sys/*": true, "*/load": true, "s*d": true, "sys?load": true, "sys": false, "net/*": false} {
+		if got := (&watch{ignored: []string{pattern}}).ignores("sys/Load"); got != want {
+			t.Errorf("%s ignores sys/Load: %v", pattern, got)
+		}
+	}
+}
