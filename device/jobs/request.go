@@ -195,7 +195,7 @@ func (s *State) update(at device.At, r *Request) Answer {
 	if e == nil {
 		return refusal
 	}
-	if e.earlier != nil && e.started == 0 && r.repeats(e.earlier, false) {
+	if e.earlier != nil && (r.Nonce != 0 && r.Nonce == e.earlier.nonce || e.started == 0 && r.repeats(e.earlier, false)) {
 		return r.answer(e.earlier) // and the retry has not failed with it
 	}
 	switch {

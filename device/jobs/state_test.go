@@ -144,3 +144,22 @@ func TestDamagedRequestsAndSnapshotsChangeNothingOrAreRead(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailureThatIsProposedAgainSparesTheRetry(t *testing.T) {
+	s, p := empty(), plan(1)
+	apply[Tally](t, s, p.Request())
+	p.Control = Control{Revision: 2, Granted: 1}
+	apply[Tally](t, s, p.Request())
+	failed := Request{Op: Update, Device: "d-0000", Job: "a", Status: Failed, Nonce: 7, Key: 1}
+	apply[Answer](t, s, failed.Encode())
+	apply[Answer](t, s, (&Request{Op: StartNext, Device: "d-0000", Nonce: 8}).Encode())
+	apply[Answer](t, s, failed.Encode())
+	if e, _ := s.Execution("a", "d-0000"); e.Number != 2 || e.Status != InProgress {
+		t.Errorf("after the same proposal: %+v", e)
+	}
+	failed.Nonce = 9
+	apply[Answer](t, s, failed.Encode())
+	if e, _ := s.Execution("a", "d-0000"); e.Number != 3 {
+		t.Errorf("after another failure in the same words: %+v", e)
+	}
+}
