@@ -95,7 +95,10 @@ func (s *State) tally(j *job) Tally {
 func (s *State) follow(at device.At, p *Plan) (Tally, error) {
 	j, place := s.numbered(p.Number)
 	if j == nil {
-		if p.Define == nil || p.Stop == Delete || slices.Contains(s.gone, p.Number) {
+		if p.Stop == Delete {
+			s.bury(p.Number) // its definition may still be under way
+		}
+		if p.Define == nil || slices.Contains(s.gone, p.Number) {
 			return Tally{}, nil
 		}
 		if other := s.byID[p.Define.ID]; other != nil { // of a catalog that a recovery has lost
@@ -203,8 +206,15 @@ func (s *State) purge(at device.At, j *job) (gone bool) {
 	_, place := s.numbered(j.number)
 	s.jobs = slices.Delete(s.jobs, place, place+1)
 	delete(s.byID, j.ID)
-	s.gone = append(s.gone[max(0, len(s.gone)-goneMax+1):], j.number)
+	s.bury(j.number)
 	return true
+}
+
+// bury remembers that a job is deleted.
+func (s *State) bury(number uint64) {
+	if !slices.Contains(s.gone, number) {
+		s.gone = append(s.gone[max(0, len(s.gone)-goneMax+1):], number)
+	}
 }
 
 // walksMax parts of the fleet are looked at by one entry, about a millisecond, unless they bring many executions.

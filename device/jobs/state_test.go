@@ -163,3 +163,14 @@ func TestAFailureThatIsProposedAgainSparesTheRetry(t *testing.T) {
 		t.Errorf("after another failure in the same words: %+v", e)
 	}
 }
+
+func TestADefinitionBehindItsDeletionChangesNothing(t *testing.T) {
+	s, late, live := empty(), plan(1), plan(2)
+	apply[Tally](t, s, (&Plan{Number: late.Number, Control: Control{Revision: 2, Stop: Delete}}).Request())
+	live.Number++
+	apply[Tally](t, s, live.Request())
+	before := snapshot(t, s)
+	if apply[Tally](t, s, late.Request()); !bytes.Equal(before, snapshot(t, s)) {
+		t.Error("it has displaced the job that has its id now")
+	}
+}
