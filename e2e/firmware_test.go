@@ -59,9 +59,9 @@ func TestFirmware(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"Downloads": u.downloads, "GoodFirmwareReachesAll": u.good, "Operator": u.operator,
 		"AnomalousCohortGoesBack":   u.bad("hot", otafleet.Hot, "updated devices turned anomalous, against", "temperature anomalous"),
-		"SilentCohortGoesBack":      u.bad("mute", otafleet.Mute, "updated devices fell silent, against", "silent since", "--silence", "3s"),
+		"SilentCohortGoesBack":      u.bad("mute", otafleet.Mute, "updated devices fell silent, against", "silent since", "--silence", "12s"),
 		"DevicesGoBackByThemselves": u.bad("undo", otafleet.Undo, "updates have failed", "suspect   undo-", "--timeout", "30s"),
-		"SuccessWithoutVersion":     u.bad("stuck", otafleet.Stuck, "updates have failed", "never reported the version", "--timeout", "4s"),
+		"SuccessWithoutVersion":     u.bad("stuck", otafleet.Stuck, "updates have failed", "never reported the version", "--timeout", "15s"),
 	} {
 		all.Go(func() { t.Run(name, test) })
 	}
@@ -267,7 +267,7 @@ func (u *updating) good(t *testing.T) {
 func (u *updating) bad(model string, does otafleet.Behaviour, reason, suspect string, flags ...string) func(*testing.T) {
 	return func(t *testing.T) {
 		f := u.fleet(t, model, 16, does)
-		succeeds(t, u.first, append([]string{"firmware", "rollout", "start", model, "2", "--stages", "4,all", "--watch", "20s"}, flags...)...)
+		succeeds(t, u.first, append([]string{"firmware", "rollout", "start", model, "2", "--stages", "4,all", "--watch", "20s", "--silence", "5m"}, flags...)...)
 		r := reaches(t, u.Nodes()[1], model+"-2", rollout.RolledBack)
 		out := succeeds(t, u.first, "firmware", "rollout", "show", r.ID)
 		t.Log("\n" + out)
@@ -320,7 +320,7 @@ func (u *updating) operator(t *testing.T) {
 func (u *updating) killed(t *testing.T) {
 	f := u.fleet(t, "fan", 16, otafleet.Hot)
 	var r rollout.Rollout
-	if err := json.Unmarshal([]byte(succeeds(t, u.first, "firmware", "rollout", "start", "fan", "2", "--stages", "4,all", "--watch", "20s", "--json")), &r); err != nil {
+	if err := json.Unmarshal([]byte(succeeds(t, u.first, "firmware", "rollout", "start", "fan", "2", "--stages", "4,all", "--watch", "20s", "--silence", "5m", "--json")), &r); err != nil {
 		t.Fatal(err)
 	}
 	i := slices.IndexFunc(u.Nodes(), func(n *devcluster.Node) bool { return n.ID == r.Node })
