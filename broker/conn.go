@@ -40,6 +40,8 @@ type conn struct {
 	shortened   bool // expiry is less than the client asked for
 	hurried     bool // keepAlive is the server's, not what the client asked for
 
+	stalled bool // a request will not be acknowledged; owned by who serves the requests
+
 	// Owned by the reader. Instants are counted from the start of the broker.
 	gated     bool          // holds the client id's gate
 	goodbye   bool          // the client sent DISCONNECT 0x00: no will

@@ -26,7 +26,8 @@ type Reserved interface {
 	Filter(filter string) (known, answers bool)
 	// Serve does what a client asks, and may take its time until ctx ends. The client gets its acknowledgement
 	// afterwards; after a *Refusal a negative one, and after another error, which means that the outcome is not known,
-	// none, so that it asks again. The requests of a connection are served one after another.
+	// none, so that it asks again. The requests of a connection are served one after another, and after
+	// one that gets no acknowledgement only those of QoS 0.
 	Serve(ctx context.Context, r *Request) error
 }
 
@@ -194,9 +195,23 @@ func (b *Broker) request(p *publish) {
 	go func() {
 		defer b.running.Done()
 		for ; p != nil; p = b.requests.next(p.conn) {
-			p.published(b.serveRequest(p))
+			p.published(b.serveInOrder(p))
 		}
 	}()
+}
+
+// serveInOrder serves no request of QoS 1 or 2 behind one that is left without an acknowledgement. The client sends both
+// again, and the earlier one would then take effect last. One of QoS 0 does not come again, so it is served.
+func (b *Broker) serveInOrder(p *publish) error {
+	if p.QoS == 0 {
+		return b.serveRequest(p)
+	}
+	if p.conn.stalled {
+		return ErrOutcomeUnknown
+	}
+	err := b.serveRequest(p)
+	p.conn.stalled = err != nil && !errors.Is(err, session.ErrFull) // which is answered
+	return err
 }
 
 func (b *Broker) serveRequest(p *publish) error {

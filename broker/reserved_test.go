@@ -93,6 +93,26 @@ func TestARequestIsAnsweredToWhoHasAsked(t *testing.T) {
 	})
 }
 
+// TestNoRequestOvertakesOneThatWillBeSentAgain: else the repeat of the older one would have the last word.
+func TestNoRequestOvertakesOneThatWillBeSentAgain(t *testing.T) {
+	versions(t, func(t *testing.T, v byte) {
+		b := start(t, Config{Reserved: clerk{}}, newMemory())
+		c, _ := dial(t, b, v, "lamp", connectOptions{})
+		c.publish(pub{topic: "$aws/do/a", payload: "lost"}) // of QoS 0: it does not come again
+		c.publish(pub{topic: "$aws/do/a", payload: "first", qos: 1, id: 1})
+		if pk := c.read(); string(pk.Payload) != "lamp first" {
+			t.Fatalf("got %s", describe(pk))
+		}
+		c.expect(packets.Puback, 1)
+		c.publish(pub{topic: "$aws/do/a", payload: "lost", qos: 1, id: 2})
+		c.publish(pub{topic: "$aws/do/a", payload: "newer", qos: 1, id: 3})
+		c.publish(pub{topic: "$aws/do/a", payload: "last"})
+		if pk := c.read(); string(pk.Payload) != "lamp last" {
+			t.Errorf("served behind a request without an outcome: %q", pk.Payload)
+		}
+	})
+}
+
 // TestAnswersAreNobodyElsesSubscriptions: neither other nodes nor the shard of the session hear of them.
 func TestAnswersAreNobodyElsesSubscriptions(t *testing.T) {
 	k := clerk{make(chan struct{})}
