@@ -84,6 +84,12 @@ func (l *lateSessions) Notices(id telemetry.ShardID, list []session.Notice) {
 	}
 }
 
+func (l *lateSessions) NoticesEnded(id telemetry.ShardID, index uint64) {
+	if h := l.hub.Load(); h != nil {
+		h.NoticesEnded(id, index)
+	}
+}
+
 func (l *lateSessions) Hints(id telemetry.ShardID, hints []session.Hint) {
 	if h := l.hub.Load(); h != nil {
 		h.Hints(id, hints)

@@ -104,6 +104,19 @@ func (h *Hub) Notices(id telemetry.ShardID, list []session.Notice) {
 	}
 }
 
+// NoticesEnded implements shard.Sessions: what the leader does not have of those entries nobody will send, so it counts as
+// delivered, and the peers are told.
+func (h *Hub) NoticesEnded(id telemetry.ShardID, index uint64) {
+	b, number := h.notices.of(id), session.LastNotice(index)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.kept) > 0 {
+		number = min(number, b.kept[0].Number-1)
+	}
+	b.delivered = max(b.delivered, number)
+	h.notices.stirred.Store(true)
+}
+
 // sendNotices sends what is not sent yet, if this node leads the shard and knows who has subscribed.
 func (h *Hub) sendNotices(b *noticeBox) {
 	b.mu.Lock()
@@ -269,7 +282,7 @@ func (h *Hub) lookAfterNotices() {
 	}
 }
 
-// tellDelivered says how far the notices of shards have arrived. Of a shard that has never had any nothing is said, so
+// tellDelivered says how far the notices of shards have arrived. Below their feature level there is nothing to say, so
 // nodes of a release without notices hear nothing.
 func (h *Hub) tellDelivered(boxes []*noticeBox, peers ...*peer) {
 	var marks []byte

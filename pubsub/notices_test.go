@@ -60,6 +60,35 @@ func TestANodeThatStartsIsToldWhichNoticesAreOld(t *testing.T) {
 	eventually(t, "it keeps the two that are new", func() bool { return f.nodes[1].keptNotices() == 2 })
 }
 
+func TestAfterAStopOfAllNodesAReplicaThatCatchesUpKeepsNoOldNotices(t *testing.T) {
+	f := newFleet(t, 3)
+	leader, behind, added := f.nodes[0], f.nodes[1], f.nodes[2]
+	behind.applied(1, 12)
+	leader.hub.NoticesEnded(0, 10)
+	eventually(t, "it keeps the two that are new", func() bool { return behind.keptNotices() == 2 })
+	added.stop()
+	added.start(2)
+	added.applied(1, 11)
+	eventually(t, "one that comes later keeps the one that is new", func() bool { return added.keptNotices() == 1 })
+}
+
+func TestNoticesThatALeaderStillHasAreNotEnded(t *testing.T) {
+	f := newFleet(t, 3)
+	next, reader := f.nodes[1], f.nodes[2]
+	reader.subscribe("$aws/things/a/#")
+	next.applied(5, 8)
+	next.hub.NoticesEnded(0, 10)
+	eventually(t, "the reader's node is told", func() bool {
+		b := reader.hub.notices.of(0)
+		b.handing.Lock()
+		defer b.handing.Unlock()
+		return b.passed > 0
+	})
+	next.hub.notices.of(0).lead(true)
+	next.applied(11, 11)
+	eventually(t, "all arrive", func() bool { return slices.Equal(reader.received(), append(counted(5, 8), "11")) })
+}
+
 func TestAFollowerKeepsABoundedPartOfTheNotices(t *testing.T) {
 	n := newFleet(t, 2).nodes[1]
 	m := &session.Message{Topic: "a", Payload: make([]byte, 1<<20)}

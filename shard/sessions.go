@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -24,6 +25,9 @@ type Sessions interface {
 	Effects(id telemetry.ShardID, e session.Effects)
 	// Notices is what entries have to tell clients, in order. It comes from every replica, whether it leads or not.
 	Notices(id telemetry.ShardID, list []session.Notice)
+	// NoticesEnded says, once a term, that Notices brings nothing more of entries up to an index, not even those that it
+	// has left out because they were applied before the last stop or came in a snapshot.
+	NoticesEnded(id telemetry.ShardID, index uint64)
 	// Hints repeats, every hintEvery, how far the queues of connected clients go.
 	Hints(id telemetry.ShardID, hints []session.Hint)
 	// Wills are due; each is offered again until it is reported as sent.
@@ -45,6 +49,7 @@ func (nobody) Lead(telemetry.ShardID, uint64, []session.FilterChange, []session.
 func (nobody) Lost(telemetry.ShardID)                                                    {}
 func (nobody) Effects(telemetry.ShardID, session.Effects)                                {}
 func (nobody) Notices(telemetry.ShardID, []session.Notice)                               {}
+func (nobody) NoticesEnded(telemetry.ShardID, uint64)                                    {}
 func (nobody) Hints(telemetry.ShardID, []session.Hint)                                   {}
 func (nobody) Wills(telemetry.ShardID, []session.Will)                                   {}
 func (nobody) Gone(session.Owner, time.Time) bool                                        { return false }
@@ -61,12 +66,25 @@ func (s *Shard) notify(list []session.Notice) {
 	}
 }
 
+// endNotices tells, as the leader, which notices are of the past. After a stop of all nodes nobody else knows, and a replica
+// that catches up on the log would take them for new. Nodes below the feature level could not read it.
+func (s *Shard) endNotices(term uint64) {
+	if term == 0 || s.noticesEnded == term || s.feature == nil || s.feature() < feature.Management {
+		return
+	}
+	s.noticesEnded = term
+	if index := max(s.replayTo, s.snapIndex.Load()); index > 0 {
+		s.sessions.NoticesEnded(s.id, index)
+	}
+}
+
 // hintEvery is how often a leader repeats what clients may have missed.
 const hintEvery = 2 * time.Second
 
 // sessionTick looks after the sessions of a shard, as its leader.
 func (s *Shard) sessionTick(ctx context.Context, now time.Time) {
 	term := s.readable.Load()
+	s.endNotices(term)
 	var owners []session.Owner
 	var wills []session.Will
 	var hints []session.Hint

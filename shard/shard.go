@@ -70,7 +70,8 @@ type Shard struct {
 	flush   *flush.Flusher
 	rows    *query.Reader
 
-	replayTo uint64 // what was applied here before the last stop, as far as the log knows
+	replayTo     uint64 // what was applied here before the last stop, as far as the log knows
+	noticesEnded uint64 // the term in which the lead loop has told that
 
 	proposals chan proposal
 	waiting   chan inFlight

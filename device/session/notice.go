@@ -18,6 +18,9 @@ const noticeBits = 20
 // Index is that of the entry which has brought it about.
 func (n *Notice) Index() uint64 { return n.Number >> noticeBits }
 
+// LastNotice is the highest number that a notice of the entry at an index can have.
+func LastNotice(index uint64) uint64 { return (index+1)<<noticeBits - 1 }
+
 // Notify implements device.Notify: the durable sessions here have the notice at once, and it is among the effects.
 func (st *State) Notify(at device.At, n device.Notice) {
 	st.advance(at.Now)
