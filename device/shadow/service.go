@@ -212,7 +212,10 @@ func (s *Service) Remind(ctx context.Context, id ID, all bool, client string) er
 	if err != nil || !wire.NewReader(differs).Bool() {
 		return err
 	}
-	_, err = s.propose(ctx, &request{op: remind, id: id, all: all, writer: client})
+	o, err := s.propose(ctx, &request{op: remind, id: id, all: all, writer: client})
+	if err == nil && o.rejected != nil { // the client has been told, and would fare no better if it came again
+		s.count(remind, false, o.rejected)
+	}
 	return err
 }
 

@@ -295,6 +295,32 @@ func TestNamedShadowsAreListedRemindedBoundedAndForgotten(t *testing.T) {
 	}
 }
 
+func TestAReminderIsBoundedAndSaysWhereItStops(t *testing.T) {
+	text := strings.Repeat("x", 60_000)
+	for state, want := range map[string]int{
+		`{"desired":{"a":"` + text + `"}}`:                    remindSendMax / len(text),
+		`{"desired":{"a":1},"reported":{"b":"` + text + `"}}`: remindReadMax / len(text),
+	} {
+		r := newRig(t, "")
+		name := func(i int) ID { return ID{"lamp", fmt.Sprintf("n%02d", i)} }
+		for i := range 80 {
+			r.call(Call{Operation: Update, ID: name(i), Payload: []byte(`{"state":` + state + `}`)})
+		}
+		r.notices = nil
+		if err := r.Remind(t.Context(), lamp, true, "me"); err != nil || len(r.notices) != want+1 {
+			t.Fatalf("%d notices, want %d deltas and a rejection; %v", len(r.notices), want, err)
+		}
+		if n := r.notices[want]; n.Topic != name(want).Topic()+"/update/rejected" || n.To != "me" ||
+			!strings.Contains(string(n.Payload), fmt.Sprintf("the %d shadows from 'n%d' on", 80-want, want)) {
+			t.Errorf("the last one is %.200s on %s", n.Payload, n.Topic)
+		}
+		r.notices = nil
+		if err := r.Remind(t.Context(), name(79), false, "me"); err != nil || len(r.notices) != 1 || r.notices[0].Topic != name(79).Topic()+"/update/delta" {
+			t.Errorf("%d notices for one that is named, %v", len(r.notices), err)
+		}
+	}
+}
+
 func TestHistoryIsReadings(t *testing.T) {
 	r := newRig(t, "")
 	r.cfg.History = true

@@ -19,6 +19,8 @@ const (
 	NamedMax = 1000
 	// shadowsMax of a shard, deleted ones included, take 250 MB of memory.
 	shadowsMax = 1 << 21
+	// One reminder reads and sends no more than this, or one shadow: it holds the lock of the shard, and a replica keeps 8 MiB of notices.
+	remindReadMax, remindSendMax = 4 << 20, 2 << 20
 )
 
 // State is the shadows of one shard.
@@ -42,7 +44,7 @@ func (s *State) Apply(at device.At, body []byte) ([]byte, error) {
 	switch {
 	case o.rejected != nil:
 	case r.op == remind:
-		s.remind(at, r)
+		o.rejected = s.remind(at, r)
 	default:
 		d, err := s.load(r.id.key())
 		if err != nil {
@@ -170,12 +172,28 @@ func (s *State) differing(id ID, all bool) (out []ID) {
 	return out
 }
 
-func (s *State) remind(at device.At, r *request) {
-	for _, id := range s.differing(r.id, r.all) {
-		if d, err := s.load(id.key()); err == nil && d.delta() != nil {
-			s.notify(at, device.Notice{Topic: id.Topic() + "/update/delta", Payload: deltaMessage(d.delta(), d.version, at.Now, ""), To: r.writer})
+// remind sends deltas in the order of the names. Where it has to stop, it says so to the client and to its caller.
+func (s *State) remind(at device.At, r *request) *Error {
+	ids, read, sent := s.differing(r.id, r.all), 0, 0
+	for i, id := range ids {
+		d, err := s.load(id.key())
+		if err != nil {
+			continue
 		}
+		delta := d.delta()
+		if delta == nil {
+			continue
+		}
+		payload := deltaMessage(delta, d.version, at.Now, "")
+		if read, sent = read+d.state.size(), sent+len(payload); i > 0 && (read > remindReadMax || sent > remindSendMax) {
+			cut := &Error{http.StatusRequestEntityTooLarge,
+				fmt.Sprintf("Too many deltas for one subscription: get the %d shadows from '%s' on, or subscribe to them by name", len(ids)-i, id.Name)}
+			s.notify(at, device.Notice{Topic: id.Topic() + "/update/rejected", Payload: cut.message(at.Now, ""), To: r.writer})
+			return cut
+		}
+		s.notify(at, device.Notice{Topic: id.Topic() + "/update/delta", Payload: payload, To: r.writer})
 	}
+	return nil
 }
 
 // The questions; the numbers are part of the format between nodes.
