@@ -81,6 +81,7 @@ type world struct {
 	entries int
 	slow    time.Duration
 	boxes   []*box
+	asked   func() error // before a question is answered
 }
 
 func newWorld() *world {
@@ -111,6 +112,11 @@ func (w *world) Call(_ context.Context, _ telemetry.ShardID, request []byte) ([]
 }
 
 func (w *world) Query(_ context.Context, _ telemetry.ShardID, _ device.Kind, question []byte) ([]byte, error) {
+	if w.asked != nil {
+		if err := w.asked(); err != nil {
+			return nil, err
+		}
+	}
 	return w.state.Query(&w.mu, question)
 }
 
@@ -246,4 +252,39 @@ func TestADeviceHasTimeToReportBeforeItGetsACommandAgain(t *testing.T) {
 		}
 		second.has(t, DoubtWait/2, "lost again", "next")
 	})
+}
+
+func TestTimeWithoutALeaderIsNoTimeToReport(t *testing.T) {
+	const election = 10 * time.Second
+	for name, c := range map[string]struct {
+		asked func(left time.Duration) error
+		after time.Duration
+	}{
+		"questions fail":      {func(left time.Duration) error { return map[bool]error{true: errors.New("no leader")}[left > 0] }, DoubtWait},
+		"questions wait":      {func(left time.Duration) error { time.Sleep(left); return nil }, DoubtWait},
+		"questions stay slow": {func(time.Duration) error { time.Sleep(2 * probeSlow); return nil }, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld()
+				node, kill := context.WithCancel(t.Context())
+				w.listen(node, true)
+				w.give(t, "lost")
+				kill()
+				synctest.Wait()
+				begin := time.Now()
+				w.asked = func() error {
+					if since := time.Since(begin); since > 0 {
+						return c.asked(election - since)
+					}
+					return nil
+				}
+				second := w.listen(t.Context(), false)
+				if c.after == DoubtWait {
+					second.has(t, election+DoubtWait/2)
+				}
+				second.has(t, c.after, "lost again")
+			})
+		})
+	}
 }

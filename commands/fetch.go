@@ -24,6 +24,10 @@ const (
 	// DoubtWait is how long a device has to report on a command that was sent on an earlier connection and not acknowledged,
 	// before it gets it again. Its client repeats an unacknowledged report as soon as it is connected.
 	DoubtWait = 3 * time.Second
+	// Meanwhile the shard is asked every probeEvery whether it could take a report. An answer after probeSlow has probably waited
+	// for an election; more than slowProbesMax of them are load, which must not hold a command back for ever.
+	probeEvery, probeSlow = time.Second, 500 * time.Millisecond
+	slowProbesMax         = 3
 
 	retryMin, retryMax = 100 * time.Millisecond, 3 * time.Second // pauses between attempts while a shard has no leader
 	// settleMax is how long the receipts of a connection that has ended are offered to such a shard.
@@ -74,10 +78,12 @@ type fetcher struct {
 	sending map[uint64]bool // by number: true while there is no receipt, false for what the connection cannot send
 	flight  int             // how many of them are true
 
-	doubt    commands.Doubt
-	insistAt time.Time
-	failing  time.Time // since when the shard has not answered; zero: it does
-	retryAt  time.Time
+	doubt      commands.Doubt
+	insistAt   time.Time
+	probeAt    time.Time
+	slowProbes int       // in this doubt
+	failing    time.Time // since when the shard has not answered; zero: it does
+	retryAt    time.Time
 }
 
 func (s *Service) fetch(ctx context.Context, box mailbox, dev string, holder uint64) {
@@ -85,8 +91,9 @@ func (s *Service) fetch(ctx context.Context, box mailbox, dev string, holder uin
 	for ctx.Err() == nil {
 		f.hear(box.News())
 		now, until := time.Now(), time.Time{}
-		if f.doubt != (commands.Doubt{}) && !now.Before(f.insistAt) {
-			f.take.Insist, f.doubt, f.more = f.doubt, commands.Doubt{}, true
+		if f.doubt != (commands.Doubt{}) && !now.Before(f.probeAt) {
+			f.probe(ctx)
+			continue
 		}
 		switch busy := f.look || f.more || len(f.take.Settled) > 0; {
 		case busy && now.Before(f.retryAt):
@@ -95,12 +102,29 @@ func (s *Service) fetch(ctx context.Context, box mailbox, dev string, holder uin
 			f.note(f.step(ctx))
 			continue
 		case f.doubt != (commands.Doubt{}):
-			until = f.insistAt
+			until = f.probeAt
 		case f.flight == 0 && box.Rest():
 			return
 		}
 		f.wait(ctx, until)
 	}
+}
+
+// probe ends a doubt if the device has had its time, and gives it that time anew if its report could not have arrived.
+func (f *fetcher) probe(ctx context.Context) {
+	asked := time.Now()
+	_, err := f.ask(ctx, f.take.Device, commands.Takeable(f.take.Device))
+	now := time.Now()
+	switch {
+	case err != nil:
+		f.insistAt = now.Add(DoubtWait)
+	case now.Sub(asked) > probeSlow && f.slowProbes < slowProbesMax:
+		f.slowProbes++
+		f.insistAt = now.Add(DoubtWait)
+	case !now.Before(f.insistAt):
+		f.take.Insist, f.doubt, f.more = f.doubt, commands.Doubt{}, true
+	}
+	f.probeAt = now.Add(min(probeEvery, f.insistAt.Sub(now)))
 }
 
 // wait returns when there is news, or at a time unless that is zero.
@@ -166,7 +190,8 @@ func (f *fetcher) step(ctx context.Context) error {
 	}
 	f.look, f.more, f.take.Settled = false, false, nil // each receipt of what is sent now asks for more
 	if taken.Doubt != f.doubt {
-		f.doubt, f.insistAt = taken.Doubt, time.Now().Add(DoubtWait)
+		now := time.Now()
+		f.doubt, f.insistAt, f.probeAt, f.slowProbes = taken.Doubt, now.Add(DoubtWait), now.Add(probeEvery), 0
 	}
 	for _, c := range taken.Commands {
 		f.sending[c.Seq] = true
