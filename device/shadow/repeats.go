@@ -1,6 +1,7 @@
 package shadow
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -13,6 +14,8 @@ const (
 	// tokenFor is how long a request with the token and the payload of an earlier one is a repeat although it does not say
 	// so. Longer, and programs with one token for all their requests would lose some.
 	tokenFor = 60 * second
+	// uniqueMin is the length from which a token is taken to be made for one request, as a UUID is.
+	uniqueMin = 32
 	// A shadow remembers its latest appliedMin requests for appliedFor, and up to appliedMax for tokenFor.
 	appliedMin = 16
 	appliedMax = 256
@@ -32,7 +35,7 @@ type trust byte
 const (
 	never  trust = iota // its name is a packet id, which is soon used again
 	latest              // if nothing has happened since: its sender counts tokens from 0 after every start
-	recent              // within tokenFor, unless its token is known to be used for other requests as well
+	recent              // within tokenFor, unless its token is known to be used for other requests as well, or is short and no longer fulfilled
 	always              // it says that it is one
 )
 
@@ -79,14 +82,34 @@ func counted(token, client string) bool {
 }
 
 // repeated finds the request of which one is a repeat.
-func (d *document) repeated(id identity, now int64) (applied, bool) {
+func (d *document) repeated(r *request, now int64) (applied, bool) {
+	id := r.identity
 	i := slices.IndexFunc(d.applied, func(a applied) bool { return a.key == id.key })
 	if i < 0 || d.applied[i].sum != id.sum {
 		return applied{}, false
 	}
 	a := d.applied[i]
-	young := now-a.at < tokenFor && !a.reused
-	return a, id.trust == always || id.trust == recent && young || id.trust == latest && young && a.version == d.version
+	switch young := now-a.at < tokenFor && !a.reused; id.trust {
+	case recent:
+		return a, young && (len(r.token) >= uniqueMin+len(`""`) || d.fulfils(r))
+	case latest:
+		return a, young && a.version == d.version && d.fulfils(r) // a deletion keeps the version
+	default:
+		return a, id.trust == always
+	}
+}
+
+// fulfils reports whether no write is lost if a request is not applied.
+func (d *document) fulfils(r *request) bool {
+	switch {
+	case r.op == Delete && d.deleted:
+		return true
+	case d.deleted:
+		return false
+	case r.conditional && r.version != d.version: // it would be rejected
+		return true
+	}
+	return r.op == Update && bytes.Equal(d.state.appendJSON(nil, nil, asState), d.patched(r.patch, &stamp{}).appendJSON(nil, nil, asState))
 }
 
 // remember notes the request that has made the document what it is.

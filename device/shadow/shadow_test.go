@@ -222,12 +222,15 @@ func TestARepeatIsAppliedOnceAndANewRequestAlways(t *testing.T) {
 		}
 		return fmt.Appendf(nil, `{"state":{"desired":{"on":%d}}%s}`, on, token)
 	}
+	long := strings.Repeat("a", uniqueMin)
 	later := Call{} // lets time pass
 	for name, c := range map[string]struct {
 		calls   []Call
 		version uint64
 	}{
-		"token":                        {[]Call{{Payload: set(1, "a")}, {Payload: set(0, "b")}, {Payload: set(1, "a")}}, 2},
+		"long token":                   {[]Call{{Payload: set(1, long)}, {Payload: set(0, "b")}, {Payload: set(1, long)}}, 2},
+		"short token, overwritten":     {[]Call{{Payload: set(1, long[1:])}, {Payload: set(0, "b")}, {Payload: set(1, long[1:])}}, 3},
+		"short token, still fulfilled": {[]Call{{Payload: set(1, "a")}, {Payload: []byte(`{"state":{"reported":{"on":1}}}`)}, {Payload: set(1, "a")}}, 2},
 		"token, much later":            {[]Call{{Payload: set(1, "a")}, later, {Payload: set(1, "a")}}, 2},
 		"token, much later, with DUP":  {[]Call{{Payload: set(1, "a")}, later, {Payload: set(1, "a"), Again: true}}, 1},
 		"one token for all":            {[]Call{{Payload: set(1, "a")}, {Payload: set(0, "a")}, {Payload: set(1, "a")}, {Payload: set(0, "b")}, {Payload: set(1, "a")}}, 5},
@@ -252,11 +255,28 @@ func TestARepeatIsAppliedOnceAndANewRequestAlways(t *testing.T) {
 	r := newRig(t, "")
 	const swap = `{"state":{"reported":{"a":1}},"version":0,"clientToken":"t"}`
 	first, _, _ := strings.Cut(r.ask(Update, swap), "\n")
-	deleted := r.ask(Delete, `{"clientToken":"d"}`)
+	remove := `{"clientToken":"` + long + `"}`
+	deleted := r.ask(Delete, remove)
 	r.at.Now += 5 * second
 	r.ask(Update, `{"state":{}}`)
-	if a, b := r.ask(Update, swap), r.ask(Delete, `{"clientToken":"d"}`); a != first || b != deleted {
+	if a, b := r.ask(Update, swap), r.ask(Delete, remove); a != first || b != deleted {
 		t.Errorf("repeats are answered with\n%s\n%s\nthe first ones with\n%s\n%s", a, b, first, deleted)
+	}
+}
+
+func TestAScriptWithFixedTokensMakesAndDeletesAShadowAgain(t *testing.T) {
+	for _, token := range []string{"t1", "c-0"} {
+		r := newRig(t, "")
+		for round := range uint64(3) {
+			r.call(Call{Operation: Update, ID: lamp, Client: "c", Payload: []byte(`{"state":{"desired":{"on":true}},"clientToken":"` + token + `"}`)})
+			if state, version := r.read(lamp); version != round+1 {
+				t.Errorf("token %s, after update %d: %s at version %d", token, round+1, state, version)
+			}
+			r.ask(Delete, `{"clientToken":"d"}`)
+			if state, version := r.read(lamp); version != 0 {
+				t.Errorf("token %s, after deletion %d: %s", token, round+1, state)
+			}
+		}
 	}
 }
 

@@ -75,7 +75,7 @@ func (s *State) publish(at device.At, r *request, end string, payload []byte) {
 }
 
 func (s *State) apply(at device.At, r *request, d *document) outcome {
-	if first, ok := d.repeated(r.identity, at.Now); ok {
+	if first, ok := d.repeated(r, at.Now); ok {
 		o := outcome{version: first.version, at: first.at, repeat: true}
 		s.publish(at, r, "/accepted", r.accepted(o))
 		return o
