@@ -12,5 +12,6 @@ type Notice struct {
 
 // Notify is how a component sends notices, from Apply, Tick or Forget, and never before it returns an error. Subscribers on all
 // nodes get those of a shard in the order of the calls, whatever their topics, and once, also if the leader dies.
-// Durable sessions have them queued. An entry may bring about a million at most.
+// Durable sessions have them queued: those of the shard by the entry itself. Everybody else may miss the last ones if all
+// replicas stop at once, or the leader restarts and leads again. An entry may bring about a million at most.
 type Notify func(at At, n Notice)
