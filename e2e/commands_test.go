@@ -157,7 +157,7 @@ func (x *commanded) fleet(t *testing.T) {
 	gateway := dialMQTT(t, x.nodes[1], mqttOptions{id: "gateway", clean: true, brief: true})
 	gateway.AddOnPublishReceived(func(p paho.PublishReceived) (bool, error) {
 		if topic := p.Packet.Properties.ResponseTopic; topic != "" {
-			go gateway.Publish(t.Context(), &paho.Publish{Topic: topic, QoS: 1, Payload: []byte(`{"status":"SUCCEEDED"}`)}) //nolint:errcheck // the status tells
+			go gateway.Publish(t.Context(), &paho.Publish{Topic: topic, QoS: 1, Payload: []byte(`{"status":"SUCCEEDED"}`)}) // the status tells
 		}
 		return true, nil
 	})
