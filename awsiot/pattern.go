@@ -2,17 +2,25 @@ package awsiot
 
 import "strings"
 
-// pattern is topics that differ in some levels, which have names in braces.
+// pattern is topics that differ in some levels, which have names in braces. What all of them begin with may stand before the name.
 type pattern []string
 
 func parse(topics string) pattern { return strings.Split(topics, "/") }
 
-func named(level string) bool { return strings.HasPrefix(level, "{") }
+func named(level string) bool { return strings.HasSuffix(level, "}") }
+
+// fits reports whether a level is one that a level of a pattern stands for.
+func fits(level, want string) bool {
+	if begin, _, ok := strings.Cut(want, "{"); ok {
+		return strings.HasPrefix(level, begin)
+	}
+	return level == want
+}
 
 func (p pattern) matches(topic string) bool {
 	for i, want := range p {
 		level, rest, more := strings.Cut(topic, "/")
-		if level != want && (!named(want) || level == "") || more != (i+1 < len(p)) {
+		if level == "" || !fits(level, want) || more != (i+1 < len(p)) {
 			return false
 		}
 		topic = rest
@@ -24,8 +32,8 @@ func (p pattern) matches(topic string) bool {
 func (p pattern) value(topic, name string) string {
 	for _, want := range p {
 		level, rest, _ := strings.Cut(topic, "/")
-		if named(want) && want[1:len(want)-1] == name {
-			return level
+		if begin, end, ok := strings.Cut(want, "{"); ok && end[:len(end)-1] == name {
+			return strings.TrimPrefix(level, begin)
 		}
 		topic = rest
 	}
@@ -47,7 +55,7 @@ func (p pattern) meets(filter, last string) bool {
 		switch {
 		case level == "#":
 			return true
-		case level != want && level != "+" && !named(want):
+		case level != "+" && !fits(level, want):
 			return false
 		case !more:
 			return i+1 == n

@@ -32,7 +32,10 @@ func (s *Service) Serve(aws *awsiot.Service) {
 	}
 	aws.Handle(topics+"{job}", s.invalidTopic)
 	aws.Handle(topics+"{job}/{call}", s.invalidTopic)
-	aws.Announce(topics + "{notice}") // notify and notify-next, of any namespace
+	for _, level := range []string{"notify", "notify-next"} {
+		aws.Announce(topics + level)
+		aws.Announce(topics + level + "-namespace-{name}")
+	}
 	aws.Announce("$aws/events/job/{job}/{operation}")
 	aws.Announce("$aws/events/jobExecution/{job}/{operation}")
 	aws.OnDelivery(topics+"{notice}", s.expandNotice)
