@@ -555,8 +555,9 @@ func TestWhatNoStandbyHasStaysInTheLog(t *testing.T) {
 		waits += cancelWaits()
 		return rows() > int64(3*before) && waits >= 5
 	})
-	if l = c.leader(0); l == nil || l.status(0).PendingMessages == 0 {
-		t.Error("nobody leads, or the log takes for stored what only the primary has")
+	eventually(t, "somebody leads", func() bool { l = c.leader(0); return l != nil }) // it may be handed back to who was killed
+	if l.status(0).PendingMessages == 0 {
+		t.Error("the log takes for stored what only the primary has")
 	}
 	p.check(c.nodes[0])
 	if err := s.Kill(); err != nil {

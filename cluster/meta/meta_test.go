@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/placement"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -214,18 +215,19 @@ func TestFullRestartContinuesAndElectsWithoutWaitingForTimers(t *testing.T) {
 }
 
 func TestMinorityCommitsNothing(t *testing.T) {
+	const level = feature.Latest + 1 // which the nodes do not reach by themselves
 	ns := newWire().nodes(t, 3)
 	initialised(t, ns, 3)
 	ns[1].stop()
 	ns[2].stop()
-	if err := ns[0].Propose(within(t, 1500*time.Millisecond), meta.SetFeature{Level: 7}); err == nil {
+	if err := ns[0].Propose(within(t, 1500*time.Millisecond), meta.SetFeature{Level: level}); err == nil {
 		t.Fatal("a single node of three committed")
 	}
-	if ns[0].State().Feature == 7 {
+	if ns[0].State().Feature == level {
 		t.Fatal("a single node of three applied")
 	}
 	ns[1].start()
-	if err := ns[0].Propose(within(t, 10*time.Second), meta.SetFeature{Level: 7}); err != nil {
+	if err := ns[0].Propose(within(t, 10*time.Second), meta.SetFeature{Level: level}); err != nil {
 		t.Fatalf("two of three: %v", err)
 	}
 }

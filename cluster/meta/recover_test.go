@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -20,10 +21,10 @@ func TestGroupGoesOnWithOneOfFiveVotersAndTakesAnotherOneBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	one.stop()
-	if err := ns[3].Propose(within(t, 10*time.Second), meta.SetFeature{Level: 7}); err != nil {
+	if err := ns[3].Propose(within(t, 10*time.Second), meta.SetFeature{Level: feature.Latest + 1}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the other one has it", func() bool { return other.State().Feature == 7 })
+	eventually(t, "the other one has it", func() bool { return other.State().Feature == feature.Latest+1 })
 	if err := other.Snapshot(within(t, 10*time.Second)); err != nil {
 		t.Fatal(err)
 	}
