@@ -12,10 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/bom"
 )
 
 // createJob is the request of that name to AWS IoT Core.
@@ -62,18 +60,10 @@ type createJob struct {
 	PresignedURLConfig, Tags, DestinationPackageVersions json.RawMessage // mean nothing here
 }
 
-// Text is a file in UTF-8, whatever an editor or PowerShell has made of it.
-func Text(file []byte) []byte {
-	if text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), file); err == nil {
-		return text
-	}
-	return file
-}
-
 // Parse reads a job in JSON: a [Spec], or what CreateJob of AWS IoT Core takes. A document that is not nil is used in place of
 // that of the file. The notes name what has no meaning here. The job is not checked.
 func Parse(file, document []byte) (s Spec, notes []string, err error) {
-	file = Text(file)
+	file = bom.UTF8(file)
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(file, &members); err != nil {
 		return s, nil, unreadable(file, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/bom"
 )
 
 type commandCmd struct {
@@ -112,9 +113,9 @@ func (c *commandSendCmd) content(args []string) (out api.CommandContent, err err
 		return out, errors.New("the command is empty: give it a payload, --file or --name")
 	}
 	// As text, even if it is JSON: so the device gets these very bytes. Broken JSON is refused, not taken for text.
-	start := strings.TrimSpace(string(payload))
-	if out.ContentType = c.ContentType; c.ContentType == "" && (json.Valid(payload) || strings.HasPrefix(start, "{") || strings.HasPrefix(start, "[")) {
-		out.ContentType = "application/json"
+	out.ContentType = c.ContentType
+	if text := bom.UTF8(payload); c.ContentType == "application/json" || c.ContentType == "" && meantAsJSON(text) {
+		out.ContentType, payload = "application/json", text
 	}
 	if utf8.Valid(payload) {
 		out.Text = string(payload)
@@ -122,6 +123,11 @@ func (c *commandSendCmd) content(args []string) (out api.CommandContent, err err
 		out.Binary = payload
 	}
 	return out, nil
+}
+
+func meantAsJSON(text []byte) bool {
+	start := strings.TrimSpace(string(text))
+	return json.Valid(text) || strings.HasPrefix(start, "{") || strings.HasPrefix(start, "[")
 }
 
 func readPayload(file string) ([]byte, error) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/bom"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/jobs"
 )
@@ -82,7 +83,7 @@ func (c *jobCreateCmd) read() (spec jobs.Spec, err error) {
 		if spec.Document, err = readAll(strings.TrimPrefix(c.Document, "file://")); err != nil {
 			return spec, fmt.Errorf("--document is a JSON object or a file: %w", err)
 		}
-		spec.Document = jobs.Text(spec.Document)
+		spec.Document = bom.UTF8(spec.Document)
 	}
 	if c.File == "" {
 		return spec, nil
@@ -109,7 +110,7 @@ func (c *jobCreateCmd) targets(spec *jobs.Spec) error {
 		return nil
 	}
 	list, err := readAll(c.DevicesFrom)
-	t.IDs = append(t.IDs, strings.Fields(string(jobs.Text(list)))...)
+	t.IDs = append(t.IDs, strings.Fields(string(bom.UTF8(list)))...)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/bom"
 )
 
 type shadowCmd struct {
@@ -78,7 +79,8 @@ func (c *shadowUpdateCmd) request() ([]byte, error) {
 	case parts == (c.Request != ""):
 		return nil, errors.New(`give either --desired '{"on":true}' and --reported, or a whole request`)
 	case c.Request == "-":
-		return io.ReadAll(io.LimitReader(os.Stdin, shadowInputMax))
+		file, err := io.ReadAll(io.LimitReader(os.Stdin, shadowInputMax))
+		return bom.UTF8(file), err
 	case !parts:
 		return []byte(c.Request), nil
 	}

@@ -72,6 +72,7 @@ func (id ID) notFound() *Error {
 // parse reads the payload of a request. The token is taken first, so that a rejection has it. Unknown members are ignored:
 // every SDK adds some.
 func (r *request) parse(payload []byte) *Error {
+	payload = bytes.TrimPrefix(payload, []byte("\ufeff"))       // of a file saved on Windows
 	payload = bytes.TrimSpace(bytes.TrimRight(payload, "\x00")) // firmware in C sends the end of its string along
 	if !utf8.Valid(payload) {
 		return &Error{http.StatusUnsupportedMediaType, "Unsupported documented encoding; supported encoding is UTF-8"}

@@ -511,3 +511,12 @@ func BenchmarkMemoryOfShadow(b *testing.B) {
 	b.ReportMetric((heap()-before)/float64(b.N), "B/shadow")
 	b.ReportMetric(float64(r.state.records.total)/float64(b.N), "disk-B/shadow")
 }
+
+func TestAByteOrderMarkIsIgnored(t *testing.T) {
+	const update = `{"state":{"desired":{"on":true}}}`
+	want := newRig(t, "").call(Call{Operation: Update, ID: lamp, Payload: []byte(update)})
+	got := newRig(t, "").call(Call{Operation: Update, ID: lamp, Payload: []byte("\ufeff" + update + "\r\n")})
+	if got != want || !strings.Contains(got, "accepted") {
+		t.Errorf("with the mark:\n%s\nwithout:\n%s", got, want)
+	}
+}
