@@ -94,7 +94,7 @@ func (r *record) holds(now time.Time, sum *executions.Tally) (out []string) {
 	case sum.Free > 0 && sum.Released >= r.limit(sum):
 		out = append(out, fmt.Sprintf("%s until the job is advanced from stage %d of %d", waiting, r.Stage+1, len(r.Spec.Stages)))
 	case sum.Free > 0 && rate > 0:
-		left := time.Duration(min(float64(sum.Free)/rate*60, 1e9)) * time.Second
+		left := time.Duration(min(max(float64(sum.Free)/rate*60, 1), 1e9)) * time.Second
 		out = append(out, fmt.Sprintf("%s for the rate of %.0f a minute, at which the last one has its turn in %s", waiting, math.Floor(rate), left))
 	case sum.Counts.Total() == 0 && sum.Resolved && r.Spec.Continuous:
 		out = append(out, "no device is among its targets yet")

@@ -134,7 +134,7 @@ func devicesInWords(n int) string {
 	if n == 1 {
 		return "1 device"
 	}
-	return strconv.Itoa(n) + " devices"
+	return count(n) + " devices"
 }
 
 func firstNames(ids []string) string {

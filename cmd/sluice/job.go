@@ -181,7 +181,7 @@ func printJob(w io.Writer, j *jobs.Job) error {
 	line("job", j.ID)
 	line("status", strings.TrimSuffix(j.Status+": "+j.Reason, ": "))
 	full := barWidth * (p.Total() - p.Open()) / max(1, p.Total())
-	line("progress", fmt.Sprintf("[%s%s] %s of %s devices", strings.Repeat("#", full), strings.Repeat("-", barWidth-full), endedShare(p), count(p.Total())))
+	line("progress", fmt.Sprintf("[%s%s] %s of %s", strings.Repeat("#", full), strings.Repeat("-", barWidth-full), endedShare(p), devicesInWords(p.Total())))
 	line("executions", countsText(p))
 	for _, hold := range j.Holds {
 		line("waits", hold)
