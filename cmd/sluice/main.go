@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/collector"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/tick"
 	"github.com/sluice-iot/sluice/node"
 )
 
@@ -187,6 +188,7 @@ func (c *nodeCmd) Run(ctx context.Context) error {
 	if services := node.ServicesIn(os.Environ()); len(services) > 0 {
 		slog.New(log).Info("variables of Kubernetes Services are no settings", "services", strings.Join(services, ","))
 	}
+	tick.Slacken()
 	collector.Bound(garbageMax)
 	go collector.Release(ctx)
 	return node.Run(ctx, log, version, cfg)
