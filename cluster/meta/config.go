@@ -22,11 +22,11 @@ type Config struct {
 	// ClusterID is the cluster the data directory has adopted, "" until then.
 	// When the group turns out to be another one, WaitReady says so.
 	ClusterID string
-	// ElectionTimeout is raft's heartbeat and election timeout. Default 1.5 s.
+	// ElectionTimeout is raft's heartbeat and election timeout. Default 2 s.
 	// Shorter ones cause elections when the CPU is busy; a fast fail-over comes
 	// from LeaderDown.
 	ElectionTimeout time.Duration
-	// CommitTimeout is how often an idle leader tells the others what is
+	// CommitTimeout is how soon after its last entry a leader tells the others what is
 	// committed, and so how late their State may be. Default 100 ms.
 	CommitTimeout time.Duration
 	// SnapshotInterval is how often the log is looked at. Default 1 min.
@@ -53,7 +53,7 @@ type Config struct {
 func DefaultConfig(peer string) Config {
 	return Config{
 		Peer:              peer,
-		ElectionTimeout:   1500 * time.Millisecond,
+		ElectionTimeout:   2 * time.Second,
 		CommitTimeout:     100 * time.Millisecond,
 		SnapshotInterval:  time.Minute,
 		SnapshotThreshold: 256,
@@ -133,7 +133,7 @@ func (d Deps) validate() error {
 
 func (c Config) raft() *raft.Config {
 	rc := raft.DefaultConfig()
-	rc.LeaderLeaseTimeout = c.ElectionTimeout * 2 / 3 // a cut-off leader steps down before others elect
+	rc.LeaderLeaseTimeout = c.ElectionTimeout * 3 / 4 // a cut-off leader steps down before others elect
 	rc.CommitTimeout = c.CommitTimeout
 	rc.SnapshotInterval = c.SnapshotInterval
 	rc.SnapshotThreshold = c.SnapshotThreshold

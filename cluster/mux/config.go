@@ -42,7 +42,7 @@ type Config struct {
 	Vitals func() Vitals
 
 	// PingInterval is the time between pings, default 500 ms. Raft deadlines
-	// are checked as often.
+	// are checked as often, and heartbeats go with them: see Transport.KeepAlive.
 	PingInterval time.Duration
 	// QuietAfter without a byte from a peer makes the event Quiet, default 800 ms: a
 	// ping has had no answer. At least one ping interval.

@@ -19,9 +19,8 @@ const (
 	servedCallsMax = pendingCallsMax
 	// gatherRequests is how often heartbeats and appends without entries leave on a
 	// connection that is idle otherwise, gatherAnswers the same for the answers to both:
-	// hundreds of groups send each a few of them per second, and a write and two wake-ups
-	// for every one is most of what an idle node spends. Raft waits eight times as long
-	// for a heartbeat. Whatever else is sent takes them along at once.
+	// there are hundreds of groups, and each write costs two wake-ups. Whatever else is sent,
+	// a ping as a rule, takes them along at once.
 	gatherRequests = 250 * time.Millisecond
 	gatherAnswers  = 50 * time.Millisecond
 	// controlPendingBytes is what may wait in the control queue: pings, votes

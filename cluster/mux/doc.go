@@ -26,6 +26,8 @@
 //     raft appends before bulk. Neither raft nor bulk can starve the other.
 //   - A reader never waits for a group, a handler, or another connection. Each
 //     queue has a bound; beyond it the sender gets [ErrBusy].
+//   - The heartbeats of a leader end with its leadership, also where the mux sends them
+//     ([Transport.KeepAlive]), and raft hears of a follower only what that has answered.
 //   - No application byte is interpreted before the handshake is complete.
 //
 // Failure. A connection that resets ends at once ([Down]). One that goes silent,

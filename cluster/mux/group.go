@@ -70,6 +70,11 @@ type Transport struct {
 	installs installs
 	led      atomic.Uint64 // see LeaderTerm
 
+	kept      atomic.Pointer[raft.Raft]   // see KeepAlive
+	awake     atomic.Int32                // see StayAwake
+	logEnd    atomic.Uint64               // see Appending
+	pipelines atomic.Pointer[[]*pipeline] // whose heartbeats the mux sends; replaced under mu
+
 	mu      sync.Mutex
 	pending fifo[inflight] // in the order raft takes them
 	beats   []beat
@@ -173,9 +178,18 @@ func (t *Transport) abstains() error {
 	return nil
 }
 
-// Interrupt ends the waiting of appends for peers without a connection, now and
+// Interrupt ends the waiting of requests that are parked, or whose peers have no connection, now and
 // later. Call it before raft's Shutdown, which waits for them.
 func (t *Transport) Interrupt() { t.hurried.Do(func() { close(t.hurry) }) }
+
+func (t *Transport) interrupted() bool {
+	select {
+	case <-t.hurry:
+		return true
+	default:
+		return false
+	}
+}
 
 // Close takes the group off the mux; peers are told that it does not run here.
 func (t *Transport) Close() error {
@@ -288,6 +302,10 @@ func (t *Transport) admit(request any) error {
 func (t *Transport) deliver(c *conn, h header, request raft.WithRPCHeader) status {
 	a, isAppend := request.(*raft.AppendEntriesRequest)
 	isBeat := isAppend && heartbeat(a) && t.handler.Load() != nil
+	if isBeat && t.follows(a.Term) { // here, so that the answer leaves with that to the ping
+		t.beat(&beat{c, h, request})
+		return statusOK
+	}
 	t.mu.Lock()
 	s := statusOK
 	switch {

@@ -28,6 +28,14 @@ type pipeline struct {
 	out    chan raft.AppendFuture
 	broken chan struct{}
 	once   sync.Once
+
+	// See keepalive.go.
+	term      uint64 // in which it was opened; 0: raft sends its heartbeats itself
+	told      uint64 // commit index of raft's last append
+	heartbeat atomic.Pointer[raft.AppendEntriesRequest]
+	repeat    atomic.Pointer[raft.AppendEntriesRequest]
+	beating   chan struct{} // the slot of a heartbeat
+	stirred   chan struct{}
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -43,32 +51,50 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	return &pipeline{t: t, c: c, to: to, slots: make(chan struct{}, t.m.cfg.MaxInflight),
-		out: make(chan raft.AppendFuture, t.m.cfg.MaxInflight), broken: make(chan struct{})}, nil
+	p := &pipeline{t: t, c: c, to: to, slots: make(chan struct{}, t.m.cfg.MaxInflight),
+		out: make(chan raft.AppendFuture, t.m.cfg.MaxInflight+1), broken: make(chan struct{}),
+		term: t.leadingTerm(), beating: make(chan struct{}, 1), stirred: make(chan struct{}, 1)}
+	t.keep(p, p.term != 0)
+	return p, nil
 }
 
 // AppendEntries implements raft.AppendPipeline. It waits while MaxInflight
-// appends are under way.
+// appends are under way. An append that was parked has no future, which raft does not look at.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if p.parkRepeat(args) {
+		return nil, nil
+	}
 	select {
 	case p.slots <- struct{}{}:
 	case <-p.broken:
 		return nil, raft.ErrPipelineShutdown
 	}
-	if err := p.t.fit(args); err != nil {
-		<-p.slots
+	f := &appendFuture{args: args, resp: resp, slots: p.slots}
+	if err := p.send(f); err != nil {
 		return nil, err
 	}
-	f := &appendFuture{p: p, start: time.Now(), args: args, resp: resp, done: make(chan struct{})}
+	return f, nil
+}
+
+// send sends the request of a future that has its slot.
+func (p *pipeline) send(f *appendFuture) error {
+	if err := p.t.fit(f.args); err != nil {
+		<-f.slots
+		return err
+	}
+	f.p, f.start, f.done = p, time.Now(), make(chan struct{})
 	f.call.view, f.call.complete = true, f.complete
 	f.call.deadline = p.t.m.now() + int64(p.t.m.cfg.RPCTimeout)
-	frame := p.t.encode(p.to, args)
-	frame.patient = idle(args)
-	if err := p.c.request(header{kind: kindAppend, group: p.t.group}, frame, &f.call, true); err != nil {
-		<-p.slots
-		return nil, fmt.Errorf("pipeline of group %d: %w", p.t.group, err)
+	frame, kind := p.t.encode(p.to, f.args), kindAppend
+	frame.patient = idle(f.args)
+	if heartbeat(f.args) {
+		kind = kindHeartbeat
 	}
-	return f, nil
+	if err := p.c.request(header{kind: kind, group: p.t.group}, frame, &f.call, !f.unasked); err != nil {
+		<-f.slots
+		return fmt.Errorf("pipeline of group %d: %w", p.t.group, err)
+	}
+	return nil
 }
 
 // Consumer implements raft.AppendPipeline.
@@ -76,20 +102,25 @@ func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.out }
 
 // Close implements raft.AppendPipeline: answers to come go nowhere.
 func (p *pipeline) Close() error {
-	p.once.Do(func() { close(p.broken) })
+	p.once.Do(func() {
+		p.t.keep(p, false)
+		close(p.broken)
+	})
 	return nil
 }
 
 // appendFuture is one append of a pipeline.
 type appendFuture struct {
-	call  call
-	p     *pipeline
-	start time.Time
-	args  *raft.AppendEntriesRequest
-	resp  *raft.AppendEntriesResponse
-	err   error
-	done  chan struct{}
-	free  atomic.Bool // the slot was freed
+	call    call
+	p       *pipeline
+	start   time.Time
+	args    *raft.AppendEntriesRequest
+	resp    *raft.AppendEntriesResponse
+	err     error
+	done    chan struct{}
+	slots   chan struct{} // of which it has one
+	free    atomic.Bool   // the slot was freed
+	unasked bool          // the mux has sent it, not raft
 }
 
 // complete runs on the reader. Raft looks at Success, not at the error, so a
@@ -104,6 +135,9 @@ func (f *appendFuture) complete(body []byte, err error) {
 	if !f.resp.Success {
 		_ = f.p.Close()
 	}
+	if err != nil && f.unasked {
+		return // raft takes any future for a word of the follower
+	}
 	f.err = err
 	close(f.done)
 	select {
@@ -116,7 +150,7 @@ func (f *appendFuture) complete(body []byte, err error) {
 // taken frees the slot.
 func (f *appendFuture) taken() {
 	if !f.free.Swap(true) {
-		<-f.p.slots
+		<-f.slots
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 var errSilent = errors.New("peer is silent")
 
-// looksPerPing is how often silence is judged between two pings: a peer is
+// looksPerPing is how often silence is judged between two pings, once an answer is overdue: a peer is
 // announced a twentieth of a second after SilentAfter, not at the next ping.
 const looksPerPing = 10
 
@@ -19,34 +19,41 @@ const looksPerPing = 10
 // peers are excused: a busy machine is always late by a little.
 const lateParts = 5
 
-// pulse pings every peer, judges silence, and expires raft calls.
+// pulse pings every peer, sends heartbeats, judges silence, and expires raft calls.
 func (m *Mux) pulse() {
-	every := m.cfg.PingInterval / looksPerPing
-	ticker := tick.New(every)
+	ticker := tick.New(m.cfg.PingInterval / looksPerPing)
 	defer ticker.Stop()
-	last := m.now()
-	for looks := 1; ; looks++ {
+	ping := m.now() + int64(tick.Until(m.cfg.PingInterval))
+	for round := 0; ; {
 		select {
 		case <-m.done:
 			return
 		case <-ticker.Next():
 		}
-		now := m.now()
-		late := now - last - int64(every)
-		last = now
+		now, late := m.now(), ticker.Late()
+		pings := now >= ping
+		if pings {
+			round, ping = round+1, now+int64(tick.Until(m.cfg.PingInterval))
+			m.keepAlive(round)
+		}
+		spare := time.Duration(ping - now) // until there is something to do
 		for _, c := range m.connections() {
-			if late > int64(m.cfg.PingInterval/lateParts) {
-				c.excuse(late, now)
+			if late > m.cfg.PingInterval/lateParts {
+				c.excuse(int64(late), now)
 			}
 			m.judge(c, now)
-			if looks%looksPerPing != 0 {
+			if pings {
+				c.expire(now)
+			}
+			if !c.dialed {
 				continue
 			}
-			c.expire(now)
-			if c.dialed {
+			spare = min(spare, m.cfg.QuietAfter-time.Duration(now-c.heard.Load()))
+			if pings {
 				c.ping(now)
 			}
 		}
+		ticker.Rest(spare)
 	}
 }
 

@@ -60,6 +60,10 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return err
 	}
 	if heartbeat(args) {
+		if !t.parkHeartbeat(target, args) {
+			*resp = raft.AppendEntriesResponse{}
+			return nil // the leadership is over; an error would only be logged
+		}
 		return t.call(id, target, kindHeartbeat, args, resp)
 	}
 	try := func() error {
@@ -210,7 +214,7 @@ func (t *Transport) call(id raft.ServerID, target raft.ServerAddress, kind Kind,
 	s := t.m.syncCall()
 	s.response, s.deadline = response, t.m.now()+int64(t.m.cfg.RPCTimeout)
 	f := t.encode(to, request)
-	f.patient = idle(request)
+	f.patient = idle(request) && !t.interrupted()
 	if err = c.request(header{kind: kind, group: t.group}, f, &s.call, kind == kindAppend); err == nil {
 		err = <-s.done
 	}

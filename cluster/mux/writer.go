@@ -2,6 +2,7 @@ package mux
 
 import (
 	"net"
+	"runtime"
 	"time"
 )
 
@@ -61,9 +62,17 @@ func (c *conn) next(batch []*frame) ([]*frame, bool) {
 			bulk = bulkRoundIdle
 		}
 		if batch = c.queues[classBulk].pop(batch, bulk); len(batch) > 0 {
+			if c.gathering { // they leave with these
+				c.gathering = false
+				c.gather.Stop()
+			}
 			return batch, true
 		}
 		c.work.Wait()
+		// Go runs whom it has woken next. But what has made one group send, a sync or a read, has made others ready too.
+		c.mu.Unlock()
+		runtime.Gosched()
+		c.mu.Lock()
 	}
 }
 

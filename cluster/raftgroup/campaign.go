@@ -93,16 +93,19 @@ func (r *Replica) reachesQuorum() bool {
 	return false
 }
 
-// elect campaigns for the groups of which nobody knows a leader.
-func (rt *Runtime) elect(ctx context.Context, now time.Time) {
+// elect campaigns for the groups of which nobody knows a leader. It reports whether all have one.
+func (rt *Runtime) elect(ctx context.Context, now time.Time) (led bool) {
 	var lost []*Replica
-	for _, r := range rt.all() {
+	all := rt.all()
+	led = len(all) > 0
+	for _, r := range all {
+		led = led && r.Leader() != ""
 		if r.candidate(now) {
 			lost = append(lost, r)
 		}
 	}
 	if len(lost) == 0 {
-		return
+		return led
 	}
 	known := rt.leaders(ctx, lost)
 	for _, r := range lost {
@@ -113,6 +116,7 @@ func (rt *Runtime) elect(ctx context.Context, now time.Time) {
 			r.mu.Unlock()
 		}
 	}
+	return false
 }
 
 // candidate reports whether it is this replica's turn to campaign, if the others know no leader.

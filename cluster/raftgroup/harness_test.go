@@ -49,7 +49,7 @@ type testCluster struct {
 type testNode struct {
 	c    *testCluster
 	peer string
-	log  *raft.InmemStore
+	log  *counted
 	dir  string
 
 	mux       *mux.Mux
@@ -74,7 +74,7 @@ func inBubble(t *testing.T, nodes int, f func(*testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &testCluster{t: t, net: simnet.New(nil)}
 		for i := range nodes {
-			c.nodes = append(c.nodes, &testNode{c: c, peer: fmt.Sprintf("n%d.0000000%d", i, i+1), log: raft.NewInmemStore(), dir: t.TempDir()})
+			c.nodes = append(c.nodes, &testNode{c: c, peer: fmt.Sprintf("n%d.0000000%d", i, i+1), log: &counted{InmemStore: raft.NewInmemStore()}, dir: t.TempDir()})
 		}
 		for _, n := range c.nodes {
 			n.start()

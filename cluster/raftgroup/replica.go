@@ -132,8 +132,11 @@ func (r *Replica) start() (err error) {
 			return fmt.Errorf("bootstrap: %w", err)
 		}
 	}
-	if r.Raft, err = raft.NewRaft(&rc, s.FSM, s.Log, s.Log, s.Snapshots, r.trans); err != nil {
+	if r.Raft, err = raft.NewRaft(&rc, s.FSM, &watchedLog{s.Log, r}, s.Log, s.Snapshots, r.trans); err != nil {
 		return fmt.Errorf("start raft: %w", err)
+	}
+	if k, ok := r.trans.(keeper); ok {
+		k.KeepAlive(r.Raft, rc.LeaderLeaseTimeout)
 	}
 	r.election = election{term: r.CurrentTerm()}
 	r.opened.Store(true)

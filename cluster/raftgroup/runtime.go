@@ -22,7 +22,7 @@ type Config struct {
 	// the CPU is busy; what makes a fail-over fast is PeerDown.
 	ElectionTimeout time.Duration
 	// Patience is how long no leader is known before the other replicas are asked. A leader
-	// that is alive is heard of within a tenth of ElectionTimeout. 0 asks at once.
+	// that has just won is heard of within a tenth of ElectionTimeout. 0 asks at once.
 	Patience time.Duration
 	// GateMax is how long a group may be without a leader before a corrupt replica takes part
 	// in elections all the same (default 10 s).
@@ -86,6 +86,7 @@ type Runtime struct {
 	cfg     Config
 	deps    Deps
 	badDisk atomic.Bool // set by leaveDisk
+	written atomic.Bool // some log was, since leaveDisk has looked
 
 	mu       sync.RWMutex
 	replicas map[uint32]*Replica
@@ -119,7 +120,7 @@ func New(logger *slog.Logger, cfg Config, deps Deps) *Runtime {
 
 const (
 	campaignEvery = 50 * time.Millisecond
-	diskEvery     = 50 * time.Millisecond // half of what makes a sync slow
+	diskEvery     = 50 * time.Millisecond // half of what makes a sync slow; while nothing is written, tick.AtRest
 	gateEvery     = 250 * time.Millisecond
 )
 
@@ -127,14 +128,19 @@ const (
 func (rt *Runtime) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { Every(ctx, campaignEvery, func(now time.Time) { rt.elect(ctx, now) }) })
-	loops.Go(func() { Every(ctx, diskEvery, func(time.Time) { rt.leaveDisk() }) }) // a transfer may wait for seconds
+	loops.Go(func() { watch(ctx, campaignEvery, func(now time.Time) bool { return rt.elect(ctx, now) }) })
+	loops.Go(func() { watch(ctx, diskEvery, func(time.Time) bool { return rt.leaveDisk() }) }) // a transfer may wait for seconds
 	loops.Go(func() { Every(ctx, gateEvery, func(time.Time) { rt.leaveCorrupt() }) })
 	loops.Go(func() { rt.cfg.Scrub.repeat(ctx, rt.scrub) })
 }
 
 // Every calls f at intervals until ctx ends.
 func Every(ctx context.Context, d time.Duration, f func(time.Time)) {
+	watch(ctx, d, func(now time.Time) bool { f(now); return false })
+}
+
+// watch is Every that rests while f finds all calm.
+func watch(ctx context.Context, d time.Duration, f func(time.Time) (calm bool)) {
 	ticker := tick.New(d)
 	defer ticker.Stop()
 	for {
@@ -142,7 +148,9 @@ func Every(ctx context.Context, d time.Duration, f func(time.Time)) {
 		case <-ctx.Done():
 			return
 		case now := <-ticker.Next():
-			f(now)
+			if f(now) {
+				ticker.Rest(tick.AtRest)
+			}
 		}
 	}
 }

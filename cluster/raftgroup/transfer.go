@@ -38,6 +38,9 @@ func (r *Replica) server(peer string) (raft.Server, error) {
 
 // TransferTo gives the leadership to a peer. It does nothing where the replica does not lead.
 func (r *Replica) TransferTo(ctx context.Context, peer string) error {
+	if k, ok := r.trans.(keeper); ok {
+		defer k.StayAwake()()
+	}
 	if r.State() != raft.Leader {
 		return nil
 	}
@@ -89,10 +92,10 @@ func (r *Replica) Near(peer string) bool {
 }
 
 // leaveDisk gives leaderships away while the disk of the log is slow or full. Peers hear of it from
-// Respond and hand nothing here meanwhile.
-func (rt *Runtime) leaveDisk() {
+// Respond and hand nothing here meanwhile. A disk that is well and not written to is calm.
+func (rt *Runtime) leaveDisk() (calm bool) {
 	if rt.deps.BadDisk == nil {
-		return
+		return true
 	}
 	if bad := rt.deps.BadDisk(); bad != rt.badDisk.Load() {
 		rt.badDisk.Store(bad)
@@ -100,7 +103,9 @@ func (rt *Runtime) leaveDisk() {
 	}
 	if rt.badDisk.Load() {
 		rt.relieve(func(*Replica) bool { return true })
+		return false
 	}
+	return !rt.written.Swap(false)
 }
 
 // BadDisk reports whether the node should lead nothing because of its disk.
