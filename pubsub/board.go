@@ -230,16 +230,20 @@ func (b *board) wakeLocked() {
 }
 
 // expire answers the pulls whose time is over: an answer without news renews the
-// peer's lease.
-func (b *board) expire(now time.Time) {
+// peer's lease. It returns how long the others can wait.
+func (b *board) expire(now time.Time) (next time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	next = pullHold
 	for peer, p := range b.parked {
 		if !now.Before(p.until) {
 			delete(b.parked, peer)
 			b.answerLocked(p)
+		} else {
+			next = min(next, p.until.Sub(now))
 		}
 	}
+	return next
 }
 
 func (b *board) answerLocked(p *pull) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/tick"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -50,8 +51,14 @@ const (
 	// pullTimeout ends a pull that nobody answers, pullRetry is the pause after it.
 	pullTimeout = 2 * time.Second
 	pullRetry   = 100 * time.Millisecond
-	// beat is how often waiting pulls and publishes are looked at.
+	// beat is how often waiting pulls and publishes are looked at. The first one after a rest may wait for tick.AtRest.
 	beat = 50 * time.Millisecond
+	// restAfter is how long nothing has waited for a beat before they become rarer.
+	restAfter = time.Second
+	// ownLease is how long a node relies on what a shard says that it leads itself: some beats more than a rest.
+	ownLease = tick.AtRest + 3*beat
+	// adoptEvery is how often new peers are looked for.
+	adoptEvery = 700 * time.Millisecond
 	// newsBytesMax bounds one answer to a pull; the rest follows in the next.
 	newsBytesMax = 256 << 10
 	// tombstonesMin is how many forgotten filters a source keeps at least.

@@ -177,17 +177,19 @@ func (h *Hub) Close() error {
 func (h *Hub) run() {
 	ticker := tick.New(beat)
 	defer ticker.Stop()
-	last := time.Now()
-	for n := 0; ; n++ {
+	adopted, busy := time.Time{}, time.Now()
+	for {
 		select {
 		case <-h.ctx.Done():
 			return
 		case now := <-ticker.Next():
-			if now.Sub(last) > pauseMax {
+			if ticker.Late() > pauseMax {
 				h.routes.excuse()
 			}
-			last = now
-			h.board.expire(now)
+			if !h.calm(now) {
+				busy = now
+			}
+			held := h.board.expire(now)
 			h.renewOwn(now)
 			h.routeWaiting(now)
 			h.lookAfterFollowed(now)
@@ -195,11 +197,25 @@ func (h *Hub) run() {
 			if h.onBeat != nil {
 				h.onBeat(now)
 			}
-			if n%16 == 0 {
+			if now.Sub(adopted) >= adoptEvery {
+				adopted = now
 				h.adopt()
+			}
+			if now.Sub(busy) > restAfter {
+				ticker.Rest(held)
 			}
 		}
 	}
+}
+
+// calm reports whether nothing waits for a beat.
+func (h *Hub) calm(now time.Time) bool {
+	h.followMu.Lock()
+	followed := len(h.followed)
+	h.followMu.Unlock()
+	h.waitMu.Lock()
+	defer h.waitMu.Unlock()
+	return followed+len(h.waiting) == 0 && h.isFresh(now) && !h.notices.stirred.Load() && h.onBeat == nil
 }
 
 // adopt begins with peers that are new and forgets those that are no more.

@@ -29,7 +29,7 @@ const (
 	lostAfter = 2 * pullHold
 	// pauseMax is how late the hub's beat may be. Beyond it, this process stood still, and
 	// what it has missed says nothing.
-	pauseMax = pullHold
+	pauseMax = pullHold - beat
 	// unreachableMax is how long a peer's word counts without another one.
 	unreachableMax = 2*pullHold + 100*time.Millisecond
 	// unreachableLook is how often a CONNECT that waits looks whether its shard is unreachable.

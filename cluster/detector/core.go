@@ -42,8 +42,9 @@ type Event struct {
 // core is the detector without a clock. Times passed in never go back.
 type core struct {
 	cfg   Config
-	beat  time.Time // last tick
-	deaf  time.Time // until then signals wait; zero: they do not
+	beat  time.Time     // last tick
+	rest  time.Duration // until the next one, if that is more than Config.Tick
+	deaf  time.Time     // until then signals wait; zero: they do not
 	peers map[string]*peer
 }
 
@@ -76,7 +77,7 @@ func (c *core) tick(now time.Time) (paused bool, events []Event) {
 }
 
 // late reports whether this process has stood still: the next tick is overdue.
-func (c *core) late(now time.Time) bool { return now.Sub(c.beat) > c.cfg.Tick+c.cfg.Slack }
+func (c *core) late(now time.Time) bool { return now.Sub(c.beat) > max(c.cfg.Tick, c.rest)+c.cfg.Slack }
 
 // void takes back the silence that was our own, and opens the time in which peers
 // may show that they are there.

@@ -24,7 +24,7 @@ type Config struct {
 	// Window is how far apart two signals may be to count as one failure. Default
 	// 5 s: longer than gossip needs to suspect a silent peer.
 	Window time.Duration
-	// Tick is how often the loop proves that this process runs. Default 50 ms.
+	// Tick is how often the loop proves that this process runs, within a Window after a signal. Default 50 ms.
 	Tick time.Duration
 	// Slack is how late a tick may be before we were paused, and how long signals
 	// wait afterwards. Default 250 ms: more than a busy machine delays a
@@ -150,21 +150,30 @@ func (d *Detector) Close() error {
 func (d *Detector) loop(ctx context.Context) {
 	ticker := tick.New(d.cfg.Tick)
 	defer ticker.Stop()
+	signalled := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.Next():
-			d.tick(time.Now())
+			var rest time.Duration
+			if time.Since(signalled) > d.cfg.Window {
+				rest = tick.AtRest
+			}
+			d.tick(time.Now(), rest)
+			ticker.Rest(rest)
 		case o := <-d.queue:
+			signalled = time.Now()
+			ticker.Rest(0)
 			d.judge(o)
 		}
 	}
 }
 
-func (d *Detector) tick(now time.Time) {
+func (d *Detector) tick(now time.Time, rest time.Duration) {
 	d.mu.Lock()
 	paused, events := d.core.tick(now)
+	d.core.rest = rest
 	subs := slices.Clone(d.subs)
 	d.mu.Unlock()
 	if paused {

@@ -36,9 +36,9 @@ type Config struct {
 	// Self is what this node says of itself. State is ignored, Node is taken
 	// from Peer.
 	Self Member
-	// ProbeInterval is how often a member is probed. Default 250 ms. Suspicion of
-	// a silent member takes three to four of them, its death in a cluster of
-	// three about ten.
+	// ProbeInterval is how often a member is probed. Default 500 ms. Suspicion of
+	// a silent member takes three to four of them unless Probe asks sooner, its death in a
+	// cluster of three about eight.
 	ProbeInterval time.Duration
 	// ProbeTimeout is how long a ping may take: the 99th percentile of the
 	// network's round trip under load, at most ProbeInterval. Default 150 ms.
@@ -55,7 +55,7 @@ type Transport = memberlist.Transport
 
 func (c Config) withDefaults() Config {
 	if c.ProbeInterval == 0 {
-		c.ProbeInterval = 250 * time.Millisecond
+		c.ProbeInterval = 500 * time.Millisecond
 	}
 	if c.ProbeTimeout == 0 {
 		c.ProbeTimeout = 150 * time.Millisecond
@@ -153,12 +153,12 @@ func (c Config) memberlist(logger *slog.Logger) (*memberlist.Config, error) {
 	mc.Keyring = ring
 	mc.GossipVerifyIncoming, mc.GossipVerifyOutgoing = true, true
 	mc.ProbeInterval, mc.ProbeTimeout = c.ProbeInterval, c.ProbeTimeout
-	// Dead after 4 x max(1, log10(n+1)) intervals without a word: 1 s in a small
+	// Dead after 4 x max(1, log10(n+1)) intervals without a word: 2 s in a small
 	// cluster, so that a node which restarts elsewhere is soon accepted.
 	mc.SuspicionMult, mc.SuspicionMaxTimeoutMult = 4, 3
 	mc.AwarenessMaxMultiplier = 4
 	mc.IndirectChecks = 3
-	mc.GossipInterval, mc.GossipNodes = 100*time.Millisecond, 3
+	mc.GossipInterval, mc.GossipNodes = c.ProbeInterval/2, 3
 	mc.GossipToTheDeadTime = time.Minute
 	mc.PushPullInterval = 10 * time.Second
 	mc.TCPTimeout = 2 * time.Second

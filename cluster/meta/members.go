@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/tick"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -40,7 +41,7 @@ func (m *Meta) keepMembers(ctx context.Context) {
 	defer timer.Stop()
 	for {
 		changed := m.Watch()
-		next := m.cfg.ReconcileInterval
+		next := tick.Until(m.cfg.ReconcileInterval)
 		if m.IsLeader() {
 			complete, err := m.reconcile(ctx, &w)
 			if complete && err == nil {

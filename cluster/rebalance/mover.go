@@ -80,16 +80,17 @@ func (m *Mover) Run(ctx context.Context) {
 		} else if err := m.act(ctx, began); err != nil && ctx.Err() == nil {
 			m.logger.Warn("shards not moved, trying again", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(max(movesAgain, time.Since(began))):
-		}
+		rested := time.Now().Add(max(movesAgain, time.Since(began)))
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 		case <-ticker.Next():
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Until(rested)):
 		}
 	}
 }
