@@ -18,7 +18,7 @@ const (
 // handlePacket is the one entry for every packet that a client sends after its
 // CONNECT. It validates, because the decoder does not, and runs on the goroutine that
 // reads the connection. It may block only where back-pressure is meant: on a PUBLISH
-// beyond the connection's allowance.
+// beyond the connection's allowance. No closure may keep pk: every packet would be allocated then.
 func (c *conn) handlePacket(pk *packets.Packet) verdict {
 	switch pk.FixedHeader.Type {
 	case packets.Publish:
@@ -37,7 +37,7 @@ func (c *conn) handlePacket(pk *packets.Packet) verdict {
 		c.session.acked(c.b, pk.PacketID, packets.Pubcomp)
 		return handled
 	case packets.Pubrel:
-		return c.handlePubrel(pk)
+		return c.handlePubrel(pk.PacketID)
 	case packets.Subscribe:
 		return c.handleSubscribe(pk)
 	case packets.Unsubscribe:
@@ -69,21 +69,21 @@ func (c *conn) handleDisconnect(pk *packets.Packet) verdict {
 }
 
 // handlePubrel ends a QoS 2 exchange of the client. It waits for no other answer.
-func (c *conn) handlePubrel(pk *packets.Packet) verdict {
-	if pk.PacketID == 0 {
+func (c *conn) handlePubrel(id uint16) verdict {
+	if id == 0 {
 		return c.reject(packets.ErrProtocolViolationNoPacketID)
 	}
-	if c.session.received(pk.PacketID) { // not before the shard has forgotten it: the id may come again
-		c.b.cluster.Forget(c.ref, pk.PacketID, func(err error) {
+	if c.session.received(id) { // not before the shard has forgotten it: the id may come again
+		c.b.cluster.Forget(c.ref, id, func(err error) {
 			if err != nil { // the client releases it again when it is back
 				c.fail(packets.ErrServerBusy)
 				return
 			}
-			c.complete(pk.PacketID, true)
+			c.complete(id, true)
 		})
 		return handled
 	}
-	c.complete(pk.PacketID, false)
+	c.complete(id, false)
 	return handled
 }
 

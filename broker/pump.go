@@ -96,7 +96,11 @@ func (c *conn) write(out []byte, shared []insert, dead bool) {
 	if !dead {
 		c.b.metrics.writes.Inc()
 		c.b.traffic.wrote(out, shared)
-		err = c.writeAll(out, shared)
+		if len(shared) == 0 && len(out) <= portionBytes {
+			_, err = c.Conn.Write(out) // this fits the stack that a goroutine begins with
+		} else {
+			err = c.writeAll(out, shared)
+		}
 	}
 	c.mu.Lock()
 	c.writing, c.wrote, c.inWrite = false, c.b.elapsed()-c.writes, 0
@@ -133,10 +137,6 @@ const portionBytes = 256 << 10
 
 // writeAll writes out with the inserts in their places, portion by portion.
 func (c *conn) writeAll(out []byte, inserts []insert) error {
-	if len(inserts) == 0 && len(out) <= portionBytes {
-		_, err := c.Conn.Write(out)
-		return err
-	}
 	vector := make(net.Buffers, 0, 2*len(inserts)+1)
 	from := 0
 	for _, in := range inserts {
