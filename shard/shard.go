@@ -50,7 +50,7 @@ const proposalsMax = 256
 // failure detector, not these, makes fail-over fast.
 const (
 	electionTimeout  = 2 * time.Second
-	patience         = 400 * time.Millisecond // twice what a leader that is alive takes to be heard of
+	patience         = 400 * time.Millisecond // twice what a leader that has just won takes to be heard of
 	leaderLease      = electionTimeout        // the longest that raft takes: proposals and reads ask a quorum anyway
 	commitTimeout    = time.Second            // how late, up to twice that, a follower hears of the last commit of a burst
 	trailingLogs     = 8192                   // a hint; the log itself keeps what is not stored
@@ -228,7 +228,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		s.flush.Wake() // a snapshot may bring ranges that are decided already
 	}
 	s.fsm.applied = func(term uint64, events []anomalies.Event, effects session.Effects) {
-		s.flush.Wake()
+		s.flush.Applied()
 		defer s.notify(effects.Notices) // behind what the entries have queued
 		r := running.Load()
 		if r == nil || len(events) == 0 && effects.Empty() || r.State() != raft.Leader {

@@ -193,8 +193,17 @@ type writtenRange struct {
 	digest [16]byte
 }
 
-// Wake tells that something may be due: entries were applied, or a snapshot was
-// restored. It does not block.
+// Applied tells that entries were applied. Most are blocks, which give the flusher of a local store nothing to do. It does not block.
+func (f *Flusher) Applied() {
+	f.mu.Lock()
+	searching := f.search.to > 0 && !f.search.done
+	f.mu.Unlock()
+	if f.node.shared != nil || searching || f.machine.Progress().Decided > 0 {
+		f.Wake()
+	}
+}
+
+// Wake tells that something may be due. It does not block.
 func (f *Flusher) Wake() {
 	if f.node.shared != nil {
 		for i := range f.lanes {
