@@ -118,8 +118,11 @@ bench-failover: build ## 50 kills of a leader's node: time until publishes are a
 bench: build ## measure acknowledged messages per second, latency, CPU and log bytes per message
 	$(SLUICE) bench ingest
 
-bench-rivals: build bin/nats-server bin/mosquitto ## the same loads on Sluice, mosquitto and nats-server; the report is bin/compare.html (ARGS='--rounds 1')
+bench-rivals: build bin/nats-server bin/mosquitto bin/floor ## the same loads on Sluice, mosquitto and nats-server; the report is bin/compare.html (ARGS='--rounds 1')
 	$(SLUICE) bench compare --html bin/compare.html $(ARGS)
+
+bin/floor: FORCE
+	$(QUIET)$(GO) build -o $@ ./bench/floor/cmd/floor
 
 bin/nats-server:
 	GOBIN="$(CURDIR)/bin" $(GO) install github.com/nats-io/nats-server/v2@v2.15.3

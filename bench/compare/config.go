@@ -17,7 +17,7 @@ import (
 
 // Config of a comparison; its fields are the flags of sluice bench compare.
 type Config struct {
-	Systems  []string      `default:"sluice,mosquitto,nats,nats-fsync" enum:"sluice,mosquitto,nats,nats-fsync" help:"What is started here; nats-fsync syncs before it acknowledges."`
+	Systems  []string      `default:"sluice,mosquitto,nats,nats-fsync" enum:"sluice,mosquitto,nats,nats-fsync,floor" help:"What is started here; nats-fsync syncs before it acknowledges, and floor does nothing else."`
 	Loads    []string      `default:"idle,500,2000,10000,50x16,4000,2000-after" help:"Nothing; messages per second; 50 connections with 16 in flight each; 4,000 in flight; 2,000 per second right after that."`
 	Duration time.Duration `default:"8s" help:"Of each load."`
 	Rounds   int           `default:"3" help:"How often each system is started and measured; figures are medians."`
@@ -28,6 +28,7 @@ type Config struct {
 	Binaries   []string `name:"binary" sep:"none" placeholder:"[NAME=]PATH" help:"Another sluice executable to measure beside this one; may be repeated."`
 	Mosquitto  string   `default:"mosquitto" placeholder:"PATH" help:"The program; a bare name is looked for beside sluice, on PATH and in /usr/sbin."`
 	NATSServer string   `name:"nats-server" default:"nats-server" placeholder:"PATH" help:"Likewise."`
+	Floor      string   `default:"floor" placeholder:"PATH" help:"Likewise."`
 
 	Targets      []string          `name:"target" sep:"none" placeholder:"NAME=HOST:PORT,..." help:"A running broker, EMQX for example, with the addresses of its nodes; may be repeated."`
 	Username     map[string]string `mapsep:"none" placeholder:"NAME=USER" help:"To log in to a target."`
@@ -75,6 +76,9 @@ func (c *Config) plan() (p plan, err error) {
 		if slices.Contains(c.Systems, name) {
 			add(nats(name, c.NATSServer, name == "nats-fsync"))
 		}
+	}
+	if slices.Contains(c.Systems, "floor") {
+		add(floorSystem(c.Floor))
 	}
 	for _, t := range c.Targets {
 		add(c.target(t))
