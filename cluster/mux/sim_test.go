@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/sluice-iot/sluice/internal/tick"
 )
 
 // simNet is a network of pipes inside a synctest bubble: time is simulated, and
@@ -410,13 +412,13 @@ func TestHeartbeatsOfManyGroupsShareWrites(t *testing.T) {
 			synctest.Wait()
 			return all
 		}
-		synctest.Wait() // writers that are under way take along what they find
+		time.Sleep(tick.Until(a.cfg.PingInterval) + time.Millisecond) // a ping would take some along
 		before, start := beats(a)+beats(b), time.Now()
 		heartbeats().Wait()
 		if d := time.Since(start); d > gatherRequests+gatherAnswers {
 			t.Errorf("heartbeats took %v", d)
 		}
-		if w := beats(a) + beats(b) - before; w > 4 { // two, and a ping may fall between
+		if w := beats(a) + beats(b) - before; w > 2 {
 			t.Errorf("%d heartbeats and their answers took %v writes", groups, w)
 		}
 		start = time.Now()
