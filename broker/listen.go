@@ -262,7 +262,6 @@ func (b *Broker) handshake(ctx context.Context, c *conn, e *Endpoint, place *ent
 	}
 	c.probe()
 	c.seen = b.elapsed()
-	c.woken = c.seen // it has more to say, as a rule: its subscriptions
 	if err := c.Conn.SetDeadline(time.Time{}); err != nil {
 		return packets.CodeSuccess, fmt.Errorf("clear connect deadline: %w", err)
 	}
