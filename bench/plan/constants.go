@@ -35,7 +35,7 @@ var (
 	cpuFleetFactor  = measured(3.4, "times", "CPU per message among a million devices, of that among 50, without blocks and compaction", "sluice bench million --interval 40s")
 	cpuApply        = measured(2.2, "us", "CPU to apply a message in a shard with 100,000 devices", "go test -run x -bench ApplyFleet ./shard/machine")
 	cpuCompaction   = measured(242, "ns", "CPU of a compaction per reading", "go test -run x -cpu 1 -bench Compact ./store/parquet")
-	cpuIdle         = measured(0.18, "cores", "CPU of all nodes with 256 idle shards", "sluice bench idle")
+	cpuIdle         = measured(0.16, "cores", "CPU of all nodes with 256 idle shards", "sluice bench idle")
 	cpuConnect      = measured(267, "us", "CPU of all nodes per CONNECT, durable session", "sluice bench connections --all")
 	cpuTLSHandshake = measured(2150, "us", "CPU per TLS 1.3 handshake with a client's certificate", "go test -run x -bench TLSConnect -benchtime 300x ./broker")
 )
