@@ -20,10 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// A future that raft drops when it shuts down never answers, and nothing can end the goroutine that waits for it.
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/sluice-iot/sluice/cluster/raftgroup.(*Replica).Await.func1"))
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func testLogger() *slog.Logger {
 	if os.Getenv("SLUICE_TEST_LOG") != "" {

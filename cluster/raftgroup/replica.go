@@ -83,7 +83,8 @@ type Replica struct {
 	caughtUp atomic.Uint64 // term in which everything earlier leaders acknowledged is applied here
 	elected  atomic.Uint64 // term of the last election that it has won
 	refusing atomic.Pointer[refusal]
-	replaced atomic.Bool // the owner has been told to open it again
+	awaited  atomic.Int32 // futures of Await without an answer
+	replaced atomic.Bool  // the owner has been told to open it again
 
 	ctx   context.Context // ends when the replica begins to close
 	stop  context.CancelFunc
@@ -177,11 +178,17 @@ func (r *Replica) Interrupt() {
 	}
 }
 
+// drainMax is how long raft gets to take awaited futures out of its queues. One that it drops keeps a goroutine for ever.
+const drainMax = 100 * time.Millisecond
+
 // Close stops raft. It forgets the futures in its queues; whoever waits for one should use Await.
 func (r *Replica) Close() error {
 	r.Interrupt()
 	r.verifier.close()
 	r.end.Do(func() { close(r.ended) })
+	for end := time.Now().Add(drainMax); r.awaited.Load() > 0 && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
 	if err := r.Shutdown().Error(); err != nil {
 		return fmt.Errorf("stop raft of %s: %w", r.spec.Name, err)
 	}
@@ -193,7 +200,11 @@ func (r *Replica) Close() error {
 // those never answer. While raft runs, it answers all.
 func (r *Replica) Await(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
+	r.awaited.Add(1)
+	go func() {
+		defer r.awaited.Add(-1)
+		done <- f.Error()
+	}()
 	select {
 	case err := <-done:
 		return err
