@@ -79,7 +79,7 @@ func fails(t *testing.T, n *devcluster.Node, want string, args ...string) {
 
 func TestCommandsOfReadersAndOperators(t *testing.T) {
 	t.Parallel()
-	c := start(t, allShards)
+	c := start(t)
 	a, b, third := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
 	file := filepath.Join(t.TempDir(), "m.ndjson")
 	lines := `{"device_id":"pump-7","timestamp":"2026-01-23T15:24:46.123456Z","sensors":{"temperature":21.52,"door":true},"metadata":{"firmware_version":"1.2.3"}}

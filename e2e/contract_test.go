@@ -177,7 +177,7 @@ func balanced(t *testing.T, n *devcluster.Node) (st api.Status) {
 
 func TestStatusShowsZonesRolesAndBalancedLeaders(t *testing.T) {
 	t.Parallel()
-	st := balanced(t, start(t, allShards).Nodes()[2])
+	st := balanced(t, start(t).Nodes()[2])
 	if !st.ZoneSafe || len(st.Nodes) != 3 || len(st.Shards) != 24 || len(st.Alarms) != 0 {
 		t.Errorf("status: zone safe %v, %d nodes, %d shards, alarms %q", st.ZoneSafe, len(st.Nodes), len(st.Shards), st.Alarms)
 	}

@@ -17,7 +17,7 @@ import (
 // copies, and then the first node dies with its disk.
 func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 	t.Parallel()
-	c := start(t, allShards, func(o *devcluster.Options) { o.Nodes, o.Zones = 1, []string{"a"} })
+	c := start(t, func(o *devcluster.Options) { o.Nodes, o.Zones = 1, []string{"a"} })
 	first := c.Nodes()[0]
 	early := `{"device_id":"early","timestamp":"2026-01-23T15:24:46.123456","sensors":{"t":1}}`
 	if counts := post(t, first, early); counts.Applied != 1 {
@@ -63,7 +63,7 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 // TestCommandsSayWhatIsMissingWithoutAQuorum, and soon: they took minutes.
 func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 	t.Parallel()
-	c := start(t, allShards)
+	c := start(t)
 	last := c.Nodes()[0]
 	post(t, last, `{"device_id":"d1","timestamp":1800000000,"sensors":{"t":1}}`)
 	for _, n := range c.Nodes()[1:] {

@@ -46,7 +46,7 @@ func start(t testing.TB, change ...func(*devcluster.Options)) *devcluster.Cluste
 	}
 	opt := devcluster.Options{
 		Binary: binary, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, MQTTPort: port, HTTPPort: port + 3,
-		Shards: 6, FlushInterval: 2 * time.Second,
+		Shards: 24, FlushInterval: 2 * time.Second,
 	}
 	for _, f := range change {
 		f(&opt)
@@ -73,9 +73,6 @@ func start(t testing.TB, change ...func(*devcluster.Options)) *devcluster.Cluste
 	}
 	return c
 }
-
-// allShards is as many as a local cluster has. Each writes files on three nodes with every flush, so most tests have fewer.
-func allShards(o *devcluster.Options) { o.Shards = 24 }
 
 // showShards shows the shards of a failed test as a running node sees them.
 func showShards(t testing.TB, c *devcluster.Cluster) {
