@@ -10,7 +10,8 @@
 // noisier one.
 //
 // The folders below hold what else only measurements and tests need: report, results as
-// text and HTML; compare, other brokers under the same loads; million, a large fleet; devcluster,
+// text and HTML; compare, other brokers under the same loads; floor, the least that a durable
+// acknowledgement costs; million, a large fleet; devcluster,
 // the local cluster, and simulate, the simulated devices, which `sluice dev` shows
 // too; faults, the fault table; sim and simnet, shards and a network in simulated
 // time; synth and nab, series that detectors are judged by; plan, the size of a
