@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -73,6 +74,17 @@ func TestShardsAreSplitAndMergedAndNothingElseChanges(t *testing.T) {
 	}
 }
 
+// summable rounds the values to binary fractions. Their sums are exact, so an average has the same digits
+// whichever part of its readings is flushed and in whatever order a database reads them.
+func (p *press) summable() *press {
+	for i, row := range p.rows[:pressLimit] {
+		for k, v := range row {
+			p.rows[i][k] = math.Round(v*1024) / 1024
+		}
+	}
+	return p
+}
+
 func firstDifference(got, want string) string {
 	i := 0
 	for i < min(len(got), len(want)) && got[i] == want[i] {
@@ -116,7 +128,7 @@ func newWorks(t *testing.T, c *devcluster.Cluster) *works {
 	}
 	for i := 0; len(p.presses) < 2; i++ { // of different shards, which move every time
 		if id := fmt.Sprintf("press-%d", i); telemetry.ShardOf(id, 3) == 2 && int(telemetry.ShardOf(id, 2)) == len(p.presses) {
-			p.presses = append(p.presses, newPress(id))
+			p.presses = append(p.presses, newPress(id).summable())
 		}
 	}
 	succeeds(t, p.via, "anomalies", "range", "amps", "--min=0", "--max=100")
