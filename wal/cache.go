@@ -1,5 +1,11 @@
 package wal
 
+import "time"
+
+// cacheFor is how long an entry stays in the cache at most. Followers that keep up have it long before, and one that does
+// not is served from the kernel's cache.
+const cacheFor = time.Second
+
 // cache holds the records of a group's latest entries: a contiguous range that
 // ends at the group's last entry. Guarded by the group's lock.
 type cache struct {
@@ -39,6 +45,9 @@ func (c *cache) trim(first, last uint64) {
 	for len(c.recs) > 0 && c.first < first {
 		c.evict()
 	}
+	if len(c.recs) == 0 {
+		c.reset()
+	}
 }
 
 // evict drops the oldest record.
@@ -53,6 +62,7 @@ func (c *cache) evict() {
 type cacheKey struct {
 	g     *Group
 	index uint64
+	at    time.Duration // since the writer began
 }
 
 // ring is a growing queue of cache keys, used by the writer alone.
@@ -86,13 +96,29 @@ func (r *ring) compact() {
 	r.head, r.n = 0, copy(r.buf, keep)
 }
 
-func (r *ring) pop() (cacheKey, bool) {
-	if r.n == 0 {
-		return cacheKey{}, false
-	}
+// pop takes the oldest key of a ring that is not empty.
+func (r *ring) pop() cacheKey {
 	k := r.buf[r.head]
 	r.buf[r.head] = cacheKey{}
 	r.head = (r.head + 1) % len(r.buf)
-	r.n--
-	return k, true
+	if r.n--; r.n == 0 && len(r.buf) > ringKeysMin {
+		*r = ring{}
+	}
+	return k
+}
+
+// evict drops what has been cached for long enough, and keeps the caches of all groups together within their bound.
+func (l *Log) evict() {
+	w := &l.w
+	old := time.Since(w.began) - cacheFor
+	for w.cached.n > 0 && (w.memory > l.cfg.CacheBytes || w.cached.buf[w.cached.head].at <= old) {
+		k := w.cached.pop()
+		k.g.mu.Lock()
+		before := k.g.cache.bytes
+		if k.g.cache.get(k.index) != nil {
+			k.g.cache.trim(k.index+1, k.g.state.last)
+		}
+		w.memory += k.g.cache.bytes - before
+		k.g.mu.Unlock()
+	}
 }

@@ -42,7 +42,8 @@ type Config struct {
 	SegmentBytes int64
 
 	// CacheBytes bounds the memory for the latest entries of all groups, which
-	// replication reads without touching the disk. 32 MiB by default.
+	// replication reads without touching the disk. 32 MiB by default; none stays
+	// there for much longer than a second.
 	CacheBytes int64
 
 	// IndexBytes is about how much memory says where old entries are, all groups

@@ -45,6 +45,7 @@ type writer struct {
 	crowd    int           // distinct groups in the last two commits
 	before   int           // groups in the last one
 	patience time.Duration // what is left of Config.Linger while waiting is in vain
+	began    time.Time
 	cached   ring
 	memory   int64  // bytes in the caches of all groups
 	sealed   []byte // the last commit as it is on disk, when it is encrypted; memory for the next
@@ -100,6 +101,7 @@ func (p *plan) add(it item) {
 // run is the writer goroutine.
 func (l *Log) run() {
 	defer close(l.written)
+	l.w.began = time.Now()
 	idle := time.NewTimer(markerDelay)
 	defer idle.Stop()
 	for {
@@ -111,6 +113,9 @@ func (l *Log) run() {
 				idle.Reset(farMarkerDelay)
 			} else {
 				l.mark(markedFar)
+				if l.evict(); l.w.cached.n > 0 {
+					idle.Reset(cacheFor)
+				}
 			}
 			continue
 		}
@@ -337,6 +342,7 @@ func (l *Log) publish(buf []byte, off int64) error {
 	w := &l.w
 	over := w.head.overhead()
 	moves := len(w.plan.items) > 0 && w.plan.items[0].rec.typ == typeRelocated // they come first
+	now := time.Now()
 	var at, stored int
 	defer func() { l.metrics.entries.Add(float64(stored)) }()
 	for i := range w.plan.items {
@@ -355,7 +361,7 @@ func (l *Log) publish(buf []byte, off int64) error {
 				raw = slices.Clone(raw)
 			}
 			g.cache.add(r.index, raw)
-			w.cached.push(cacheKey{g, r.index})
+			w.cached.push(cacheKey{g, r.index, now.Sub(w.began)})
 			stored++
 		}
 		w.memory += g.cache.bytes - before
@@ -372,22 +378,4 @@ func (l *Log) publish(buf []byte, off int64) error {
 	}
 	l.evict()
 	return nil
-}
-
-// evict keeps the caches of all groups together within their bound.
-func (l *Log) evict() {
-	w := &l.w
-	for w.memory > l.cfg.CacheBytes {
-		k, ok := w.cached.pop()
-		if !ok {
-			return
-		}
-		k.g.mu.Lock()
-		before := k.g.cache.bytes
-		if k.g.cache.get(k.index) != nil {
-			k.g.cache.trim(k.index+1, k.g.state.last)
-		}
-		w.memory += k.g.cache.bytes - before
-		k.g.mu.Unlock()
-	}
 }
