@@ -209,14 +209,13 @@ func (c *conn) mayLeave(topic string, payload []byte, retain bool) bool {
 	if !c.mayPublish(topic, retain) {
 		return false
 	}
+	kind := telemetry.ParseTopic(topic).Kind
+	mapped := kind == telemetry.TopicOther && c.b.cfg.Authorizer != nil && c.b.cfg.Mapper != nil
+	if kind != telemetry.TopicGateway && !mapped {
+		return true
+	}
 	p := telemetry.Publish{Client: c.client, Topic: topic, Payload: bytes.Clone(payload), May: c.mayWrite}
-	switch telemetry.ParseTopic(topic).Kind {
-	case telemetry.TopicGateway:
-	case telemetry.TopicOther:
-		if c.b.cfg.Authorizer == nil || c.b.cfg.Mapper == nil || !c.b.cfg.Mapper.Map(&p, c.user) {
-			return true
-		}
-	default:
+	if mapped && !c.b.cfg.Mapper.Map(&p, c.user) {
 		return true
 	}
 	_, err := p.Messages(telemetry.NewScanner(), nil)

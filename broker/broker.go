@@ -59,6 +59,7 @@ type Broker struct {
 	turns                       *turns
 	identities, alarms, devices *limiters
 	halfOpen                    halfOpen
+	keepAlives                  keepAlives
 	handshakes                  *handshakes
 	traffic                     traffic
 	load                        averages

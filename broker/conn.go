@@ -22,7 +22,7 @@ import (
 // never held across I/O or a call out.
 type conn struct {
 	net.Conn
-	*login
+	login
 	b *Broker
 
 	// Set by CONNECT, constant afterwards; expiry may be changed by DISCONNECT.
@@ -57,11 +57,12 @@ type conn struct {
 	will      *session.Message
 	willDelay time.Duration
 
-	ref     session.Ref        // of the session in its shard; while early, under the gate
-	resumed *session.Connected // what there was of it, until the session is established
-	session *live              // set when the session is established
-	place   *list.Element      // in the queues for in-flight bytes, whose lock guards it
-	socket  socket             // nil: the connection keeps its goroutine while it waits
+	ref      session.Ref        // of the session in its shard; while early, under the gate
+	resumed  *session.Connected // what there was of it, until the session is established
+	session  *live              // set when the session is established
+	place    *list.Element      // in the queues for in-flight bytes, whose lock guards it
+	duePlace int32              // among keepAlives, from 1, whose lock guards it
+	socket   socket             // nil: the connection keeps its goroutine while it waits
 
 	mu          sync.Mutex
 	changed     sync.Cond // room in the wait list, an empty FIFO, the end of the connection
@@ -79,6 +80,7 @@ type conn struct {
 	told        bool // a DISCONNECT is among the bytes written
 	owed        bool // retained messages that there is room for are on their way here
 	looks       bool // a timer looks for room
+	watched     bool // by keepAlives
 	fifo        publishList
 	unrouted    *publish // the first in it that is not on its way to subscribers
 	waiting     publishList
@@ -89,7 +91,6 @@ type conn struct {
 	qos2        map[uint16]bool // ids of inbound QoS 2 publishes: false being committed, true answered with PUBREC
 	received    int             // the true ones: exchanges that wait for PUBREL
 	timer       *time.Timer
-	alive       *time.Timer // watches the keep-alive of a parked connection
 	cause       packets.Code
 	out, spare  []byte
 	shared      []insert // payloads that many subscribers wait for, in their places in out
@@ -105,7 +106,7 @@ type conn struct {
 }
 
 func newConn(b *Broker, nc net.Conn) *conn {
-	c := &conn{Conn: nc, b: b, login: &login{rights: everything{}}}
+	c := &conn{Conn: nc, b: b, login: login{rights: everything{}}}
 	c.changed.L = &c.mu
 	return c
 }

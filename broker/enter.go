@@ -75,7 +75,7 @@ func (c *conn) resume(got *session.Connected) {
 func (b *Broker) enter(c *conn) (present bool) {
 	got := c.resumed
 	c.resumed = nil
-	s := &live{ref: c.ref, id: c.client, login: c.login, durable: c.durable(),
+	s := &live{ref: c.ref, id: c.client, login: &c.login, durable: c.durable(),
 		have: got.First - 1, last: got.Last, again: got.Sent}
 	c.session = s
 	if old := b.sessions.get(c.client); old != nil {

@@ -254,11 +254,10 @@ func (c *conn) finish() {
 	c.over = true
 	c.mu.Unlock()
 	c.b.budget.leave(c)
+	c.unwatch()
 	c.mu.Lock()
-	for _, t := range []*time.Timer{c.timer, c.alive} {
-		if t != nil {
-			t.Stop()
-		}
+	if c.timer != nil {
+		c.timer.Stop()
 	}
 	c.out, c.spare, c.shared, c.aliases, c.outAliases, c.qos2 = nil, nil, nil, nil, nil, nil
 	c.b.pool.back(&c.borrowed, 0)

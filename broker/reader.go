@@ -294,7 +294,7 @@ func (c *conn) overdue(now time.Duration) bool {
 }
 
 // setDeadline bounds the next read. A connection that can park may wait for IdleAfter,
-// up to twice of it; then the timer of park watches the keep-alive. Another one may
+// up to twice of it; then keepAlives watches the keep-alive. Another one may
 // wait for the keep-alive, up to a sixteenth longer. So the deadline is never early and
 // a busy connection rarely pays for moving it.
 func (c *conn) setDeadline(now time.Duration) error {
@@ -346,14 +346,7 @@ func (c *conn) park(rest []byte) error {
 	if c.closing {
 		return errEnding
 	}
-	if c.keepAlive > 0 {
-		d := max(0, c.seen+c.patience()-c.b.elapsed())
-		if c.alive == nil {
-			c.alive = time.AfterFunc(d, c.onSilence)
-		} else {
-			c.alive.Reset(d)
-		}
-	}
+	c.watchLocked()
 	c.parked = true
 	if !c.pumping {
 		c.out, c.spare = nil, nil // nothing waits to be written: a pump would run
@@ -376,14 +369,5 @@ func (c *conn) wakeLocked() {
 	if c.parked {
 		c.parked = false
 		go c.run()
-	}
-}
-
-// onSilence ends a parked connection whose client has said nothing for too long.
-func (c *conn) onSilence() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.parked && c.overdue(c.b.elapsed()) {
-		c.failLocked(packets.ErrKeepAliveTimeout)
 	}
 }

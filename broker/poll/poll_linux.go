@@ -61,21 +61,38 @@ func (p *Poller) Socket(nc *net.TCPConn, ready func()) (*Socket, error) {
 	return &Socket{poller: p, raw: raw, ready: ready}, nil
 }
 
-// TryRead reads what is there, ErrWouldBlock when nothing is, io.EOF at the end. The
-// connection's read deadline applies: one that is over is an error.
-func (s *Socket) TryRead(b []byte) (int, error) {
-	var n int
-	var err error
-	if rerr := s.raw.Read(func(fd uintptr) bool {
+// read is one attempt to read. A closure and its variables would be allocated each time.
+type read struct {
+	try func(fd uintptr) bool
+	b   []byte
+	n   int
+	err error
+}
+
+var reads = sync.Pool{New: func() any {
+	r := new(read)
+	r.try = func(fd uintptr) bool {
 		for {
-			if n, err = unix.Read(int(fd), b); err != unix.EINTR {
+			if r.n, r.err = unix.Read(int(fd), r.b); r.err != unix.EINTR {
 				return true
 			}
 		}
-	}); rerr != nil {
-		return 0, rerr
 	}
+	return r
+}}
+
+// TryRead reads what is there, ErrWouldBlock when nothing is, io.EOF at the end. The
+// connection's read deadline applies: one that is over is an error.
+func (s *Socket) TryRead(b []byte) (int, error) {
+	r := reads.Get().(*read)
+	r.b = b
+	rerr := s.raw.Read(r.try)
+	n, err := r.n, r.err
+	r.b = nil
+	reads.Put(r)
 	switch {
+	case rerr != nil:
+		return 0, rerr
 	case err == unix.EAGAIN:
 		return 0, ErrWouldBlock
 	case err != nil:
