@@ -274,10 +274,13 @@ func BenchmarkGetLog(b *testing.B) {
 			}
 			b.SetBytes(2048)
 			b.ReportAllocs()
-			i := uint64(0)
+			i, among := uint64(0), uint64(1000)
+			if cache > 1 {
+				among = 1 // only the last one stays there
+			}
 			for b.Loop() {
 				var e raft.Log
-				if err := g.GetLog(i%1000+1, &e); err != nil {
+				if err := g.GetLog(1001-among+i%among, &e); err != nil {
 					b.Fatal(err)
 				}
 				i++

@@ -1,10 +1,18 @@
 package wal
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
-// cacheFor is how long an entry stays in the cache at most. Followers that keep up have it long before, and one that does
-// not is served from the kernel's cache.
-const cacheFor = time.Second
+const (
+	// cacheFor is how long an entry stays in the cache, up to twice that. Followers that keep up have it long before, and one
+	// that does not is served from the kernel's cache.
+	cacheFor = time.Second
+	// The last entry of a group stays until the next one leaves, if it has lastBytesMax at most: a leader reads it before
+	// each append, and a follower applies it when it hears of the commit, which in a quiet group takes a while.
+	lastBytesMax = 16 << 10
+)
 
 // cache holds the records of a group's latest entries: a contiguous range that
 // ends at the group's last entry. Guarded by the group's lock.
@@ -112,11 +120,14 @@ func (l *Log) evict() {
 	w := &l.w
 	old := time.Since(w.began) - cacheFor
 	for w.cached.n > 0 && (w.memory > l.cfg.CacheBytes || w.cached.buf[w.cached.head].at <= old) {
-		k := w.cached.pop()
+		k, full := w.cached.pop(), w.memory > l.cfg.CacheBytes
 		k.g.mu.Lock()
 		before := k.g.cache.bytes
-		if k.g.cache.get(k.index) != nil {
+		if raw := k.g.cache.get(k.index); raw != nil {
 			k.g.cache.trim(k.index+1, k.g.state.last)
+			if !full && k.index == k.g.state.last && len(raw) <= lastBytesMax {
+				k.g.cache.add(k.index, slices.Clone(raw)) // without the rest of its commit
+			}
 		}
 		w.memory += k.g.cache.bytes - before
 		k.g.mu.Unlock()

@@ -24,9 +24,14 @@ func TestEntriesLeaveTheCacheWithTheirAge(t *testing.T) {
 			t.Errorf("a busy log has %d entries from %d on in its cache, want the last four", n, first)
 		}
 		time.Sleep(2 * cacheFor)
-		if _, n := cached(); n != 0 {
-			t.Errorf("an idle log has %d entries in its cache", n)
+		if first, n := cached(); first != 10 || n != 1 {
+			t.Errorf("an idle log has %d entries from %d on in its cache, want the last one", n, first)
 		}
 		wantEntries(t, g, 1, 10, 1, 100)
+		mustStore(t, g, entries(1, 11, 11, 1, lastBytesMax))
+		time.Sleep(2 * cacheFor)
+		if first, n := cached(); n != 0 {
+			t.Errorf("behind a large entry it has %d from %d on, want none", n, first)
+		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -106,6 +107,10 @@ func churn(t *testing.T, l *Log, id uint32, acked *atomic.Uint64) {
 // TestCacheKeepsNoRelocatedEntriesInMemory: a small entry shares each commit with a MiB of
 // old ones that move.
 func TestCacheKeepsNoRelocatedEntriesInMemory(t *testing.T) {
+	synctest.Test(t, cacheKeepsNoRelocatedEntries) // no time passes, so nothing leaves the cache for its age
+}
+
+func cacheKeepsNoRelocatedEntries(t *testing.T) {
 	const rounds, old = 48, 16
 	l := mustOpen(t, Config{Dir: t.TempDir(), SegmentBytes: 8 << 20, CacheBytes: 1 << 20, ScrubBytesPerSecond: -1})
 	g := l.Group(1)

@@ -42,8 +42,8 @@ type Config struct {
 	SegmentBytes int64
 
 	// CacheBytes bounds the memory for the latest entries of all groups, which
-	// replication reads without touching the disk. 32 MiB by default; none stays
-	// there for much longer than a second.
+	// replication reads without touching the disk. 32 MiB by default. They leave
+	// after a second or two, but for the last one of each group.
 	CacheBytes int64
 
 	// IndexBytes is about how much memory says where old entries are, all groups

@@ -108,12 +108,13 @@ func (l *Log) run() {
 		select {
 		case <-l.wake:
 		case <-idle.C:
+			l.evict()
 			if l.w.marked == unproven {
 				l.mark(markedNear)
 				idle.Reset(farMarkerDelay)
 			} else {
 				l.mark(markedFar)
-				if l.evict(); l.w.cached.n > 0 {
+				if l.w.cached.n > 0 {
 					idle.Reset(cacheFor)
 				}
 			}
