@@ -34,6 +34,7 @@ type State struct {
 	devices *device.Registry
 	lists   device.Column[list] // by device
 	block   dictionary
+	values  interned
 	changed []uint32 // by the put that was just applied, see TakePut
 	stored  bool
 }
@@ -210,7 +211,7 @@ func (s *State) ReadDevice(in *wire.Reader, dev uint32, revision uint64, timed b
 	l := s.lists.At(dev)
 	l.revision = revision
 	for range in.Count(2) {
-		a := attribute{key: uint32(in.Uint()), value: in.String()}
+		a := attribute{key: uint32(in.Uint()), value: s.values.of(in.String())}
 		if timed {
 			a.time = in.Int()
 		}

@@ -2,7 +2,6 @@ package attributes
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/feature"
@@ -79,7 +78,7 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 			continue
 		}
 		if s.block.values[a.Value] == "" {
-			s.block.values[a.Value] = strings.Clone(value)
+			s.block.values[a.Value] = s.values.of(value)
 		}
 		if l.set(at.Serial(), key, s.devices.Names(), s.block.values[a.Value], time) {
 			changed(e.Attributes.From + uint32(i))

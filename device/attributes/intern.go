@@ -1,0 +1,26 @@
+package attributes
+
+import (
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// interned lets devices share the memory of a short value: a fleet has few versions, models and strengths of signal. A copy
+// for each device would be a third of the objects that the garbage collector looks at, and a wait for memory whenever it is read.
+// A value stays here until another one needs its place.
+type interned [256]string
+
+const internBytesMax = 64
+
+// of returns a string that is equal to value and does not share its memory.
+func (t *interned) of(value string) string {
+	if len(value) > internBytesMax {
+		return strings.Clone(value)
+	}
+	kept := &t[xxhash.Sum64String(value)%uint64(len(t))]
+	if *kept != value {
+		*kept = strings.Clone(value)
+	}
+	return *kept
+}
