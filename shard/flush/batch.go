@@ -27,7 +27,8 @@ func (f *Flusher) batch(work *background.Work, from, to uint64, blocks []*machin
 		rows += want.rows(p)
 	}
 	// In one piece: growing it from block to block took as long as all the rest.
-	g := gatherer{devices: newDictionary(), sensors: newDictionary(), memory: &f.node.memory, rows: f.node.memory.take(rows)}
+	devices := min(rows, f.machine.Progress().Devices)
+	g := gatherer{devices: newDictionary(devices), sensors: newDictionary(0), memory: &f.node.memory, rows: f.node.memory.take(rows)}
 	var change func(telemetry.Lane, telemetry.Change)
 	deleted, index := uint64(0), uint64(0)
 	if f.node.shared != nil {

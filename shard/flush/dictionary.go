@@ -2,8 +2,11 @@ package flush
 
 import (
 	"hash/maphash"
+	"math/bits"
 	"slices"
 	"strings"
+
+	"github.com/sluice-iot/sluice/internal/strsort"
 )
 
 // dictionary numbers the strings of many blocks in order of appearance and ranks them at the end.
@@ -25,8 +28,10 @@ const (
 	numberBits = 1<<32 - 1
 )
 
-func newDictionary() dictionary {
-	return dictionary{seed: maphash.MakeSeed(), slots: make([]uint64, slotsMin)}
+// newDictionary has room for so many names, and grows with more.
+func newDictionary(names int) dictionary {
+	slots := max(slotsMin, 1<<bits.Len(uint(2*names)))
+	return dictionary{seed: maphash.MakeSeed(), slots: make([]uint64, slots), names: make([]string, 0, names)}
 }
 
 // next begins another block.
@@ -88,11 +93,10 @@ func (d *dictionary) grow() {
 
 // sort returns the names in order and fills rank.
 func (d *dictionary) sort() []string {
-	sorted := slices.Clone(d.names)
-	slices.Sort(sorted)
+	sorted, order := strsort.Sorted(len(d.names), func(n uint32) string { return d.names[n] })
 	d.rank = make([]uint32, len(sorted))
-	for r, s := range sorted {
-		d.rank[d.number(s)] = uint32(r)
+	for r, n := range order {
+		d.rank[n] = uint32(r)
 	}
 	return sorted
 }

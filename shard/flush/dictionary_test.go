@@ -11,7 +11,7 @@ import (
 func TestDictionaryKeepsNumbersAndNamesWhileItGrows(t *testing.T) {
 	const names = 5000
 	name := func(i int) string { return strings.Repeat("x", i%130) + fmt.Sprint(i*7919%names) }
-	d := newDictionary()
+	d := newDictionary(0)
 	var block []byte // is used again, like that of a block
 	for i := range 2 * names {
 		block = append(block[:0], name(i%names)...)

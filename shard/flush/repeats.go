@@ -139,7 +139,7 @@ func (f *Flusher) findHere(ctx context.Context, from, to uint64, repeat func(*te
 // the place of the time of receipt.
 func (f *Flusher) doubtful(from, to uint64, blocks []*machine.Block) (*telemetry.Batch, error) {
 	devices := map[string]bool{}
-	g := gatherer{devices: newDictionary(), sensors: newDictionary(), memory: &f.node.memory}
+	g := gatherer{devices: newDictionary(0), sensors: newDictionary(0), memory: &f.node.memory}
 	for _, p := range blocks {
 		if !p.Again() {
 			continue

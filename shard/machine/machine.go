@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/strsort"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -269,6 +270,9 @@ func (m *Machine) applyFlushed(lane telemetry.Lane, to uint64, gap telemetry.Gap
 	return nil
 }
 
+// updatesAhead is how many devices before its turn the memory of its attributes is asked for.
+const updatesAhead = 8
+
 // updates describes devices for the store, sorted.
 func (m *Machine) updates(devices []uint32) []telemetry.DeviceUpdate {
 	n := 0
@@ -276,12 +280,16 @@ func (m *Machine) updates(devices []uint32) []telemetry.DeviceUpdate {
 		n += m.attributes.Len(i)
 	}
 	out, all := make([]telemetry.DeviceUpdate, 0, len(devices)), make([]telemetry.Attribute, 0, n)
-	for _, i := range devices {
+	ids, order := strsort.Sorted(len(devices), func(k uint32) string { return m.devices.Devices.Peek(devices[k]).ID })
+	for at, k := range order {
+		if at+updatesAhead < len(order) {
+			m.attributes.PrefetchList(devices[order[at+updatesAhead]])
+		}
+		i := devices[k]
 		d, from := m.devices.Devices.Peek(i), len(all)
 		all = m.attributes.Append(all, i)
-		out = append(out, telemetry.DeviceUpdate{Device: d.ID, FirstSeen: d.FirstSeen, LastSeen: d.LastSeen, Attributes: slices.Clip(all[from:])})
+		out = append(out, telemetry.DeviceUpdate{Device: ids[at], FirstSeen: d.FirstSeen, LastSeen: d.LastSeen, Attributes: slices.Clip(all[from:])})
 	}
-	sortUpdates(out)
 	return out
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/readings"
@@ -366,10 +365,6 @@ func decodePendingBlock(r *wire.Reader) *Block {
 		}
 	}
 	return p
-}
-
-func sortUpdates(u []telemetry.DeviceUpdate) {
-	slices.SortFunc(u, func(a, b telemetry.DeviceUpdate) int { return strings.Compare(a.Device, b.Device) })
 }
 
 func appendUpdates(b []byte, us []telemetry.DeviceUpdate) []byte {
