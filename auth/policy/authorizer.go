@@ -228,7 +228,7 @@ func (a *Authorizer) refresh(ctx context.Context, all bool) {
 // Allow decides, and remembers what it refuses or would refuse.
 func (r *Rights) Allow(action auth.Action, name string) bool {
 	set := r.authorizer.set.Load()
-	if len(set.rules) == 0 && !set.strict && r.alone == nil {
+	if r.unbound(set) {
 		return true
 	}
 	v := r.view.Load()
@@ -281,5 +281,8 @@ func (r *Rights) note(n *noted) {
 
 // Writes reports whether the client may publish telemetry of a device.
 func (r *Rights) Writes(device string) bool {
-	return r.Allow(auth.Publish, "devices/"+device+"/telemetry")
+	return r.unbound(r.authorizer.set.Load()) || r.Allow(auth.Publish, "devices/"+device+"/telemetry")
 }
+
+// unbound reports whether there is no rule, so that everything is allowed.
+func (r *Rights) unbound(set *Set) bool { return len(set.rules) == 0 && !set.strict && r.alone == nil }

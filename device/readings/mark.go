@@ -3,6 +3,7 @@ package readings
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -55,6 +56,7 @@ func (k Mark) Attribute() uint32 { return math.Float32bits(k.Score) }
 
 // AppendMarks encodes marks.
 func AppendMarks(b []byte, marks []Mark) []byte {
+	b = slices.Grow(b, len(marks)*MarkBytes)
 	for _, k := range marks {
 		flags := k.flags
 		if k.Lane == telemetry.LaneLate {

@@ -82,6 +82,11 @@ func (m *fileMerger) close() {
 // run writes the merged file and returns its segment.
 func (m *fileMerger) run(ctx context.Context) (Segment, error) {
 	m.enc.begin(encoderKeepBytes)
+	var rows uint64
+	for i := range m.inputs {
+		rows += uint64(m.inputs[i].Rows)
+	}
+	m.group.rows = make([]telemetry.Row, 0, min(rows, groupRows))
 	m.group.reset()
 	for _, c := range m.heads {
 		if err := m.enter(ctx, c); err != nil {

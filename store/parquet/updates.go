@@ -2,6 +2,7 @@ package parquet
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -27,7 +28,7 @@ func appendUpdates(b []byte, updates []telemetry.DeviceUpdate) (_ []byte, err er
 			err = failed
 		}
 	}
-	b = append(b, '[')
+	b = append(slices.Grow(b, plainUpdatesBytes(updates)), '[')
 	for i := range updates {
 		u := &updates[i]
 		if i > 0 {
@@ -48,6 +49,17 @@ func appendUpdates(b []byte, updates []telemetry.DeviceUpdate) (_ []byte, err er
 		b = append(b, "]}"...)
 	}
 	return append(b, ']'), err
+}
+
+// plainUpdatesBytes is the length of updates without escapes, with times of this era.
+func plainUpdatesBytes(updates []telemetry.DeviceUpdate) (n int) {
+	for i := range updates {
+		n += len(`{"device_id":"","first_seen":,"last_seen":,"attributes":[]},`) + 2*16 + len(updates[i].Device)
+		for _, a := range updates[i].Attributes {
+			n += len(`["",""],`) + len(a.Key) + len(a.Value)
+		}
+	}
+	return n
 }
 
 // plainBytes are those that encoding/json writes as they are, wherever they stand.
