@@ -97,7 +97,7 @@ func TestPackedBlocksComeBackAsTheyWere(t *testing.T) {
 			}
 		}
 		p.pack()
-		books := spill{dir: dir, shared: true}
+		books := spill{dir: dir}
 		defer books.close()
 		toDisk(rt, &p, &books)
 		if p.newest() > 0 && p.newest() != want[len(want)-1].index {
@@ -146,7 +146,7 @@ func TestPackedBlocksComeBackAsTheyWere(t *testing.T) {
 // shard that gets a million blocks of a message each.
 func TestAWaitingBlockTakesFewBytes(t *testing.T) {
 	const blocks = 100_000
-	p, f, books := pending{blocksMax: shardBlocks}, &spillFile{}, spill{dir: t.TempDir(), shared: true}
+	p, f, books := pending{blocksMax: shardBlocks}, &spillFile{}, spill{dir: t.TempDir()}
 	defer books.close()
 	for i := range uint64(blocks) {
 		b := &Block{index: i + 1, term: 3, data: make([]byte, 100), marks: make([]readings.Mark, 4), messages: [telemetry.Lanes]uint32{1}, rows: [telemetry.Lanes]uint32{4}}

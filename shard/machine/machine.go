@@ -63,7 +63,7 @@ type Log interface {
 func New(cfg Config) *Machine {
 	return &Machine{
 		cfg: cfg, state: newState(&cfg),
-		marksMax: marksMax, spiller: spiller{marks: spill{dir: cfg.Dir}, books: spill{dir: cfg.Dir, shared: true}},
+		marksMax: marksMax, spiller: spiller{marks: spill{dir: cfg.Dir}, books: spill{dir: cfg.Dir}},
 	}
 }
 

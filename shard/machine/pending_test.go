@@ -5,11 +5,16 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
 // heavy is a message whose block takes about n bytes.
@@ -158,5 +163,53 @@ func TestSpilledBlocksAreReadAsTheyWere(t *testing.T) {
 	}
 	if !bytes.Equal(r.snapshotBytes(), snap) {
 		t.Error("where the marks lie shows in the next snapshot")
+	}
+}
+
+// A snapshot of a large shard yields for minutes, a backup waits for its network and a query for its store. Meanwhile the
+// blocks that they have listed are flushed.
+func TestWhoHasListedBlocksReadsThemAfterTheyAreStored(t *testing.T) {
+	log := entries{}
+	r := &rig{tb: t, Machine: New(Config{Shard: 3, Detector: testDetector(), Log: log, Dir: t.TempDir()}), seq: map[string]uint64{}, log: log}
+	defer r.Close()
+	r.Bound(Memory{DataBytes: 1 << 20, Blocks: 1000, Marks: 4})
+	for i := range 50 {
+		r.block(message("d1", epoch2026+int64(i)*second, float64(i), 2))
+	}
+	if err := r.Spill(); err != nil {
+		t.Fatal(err)
+	}
+	var closed atomic.Bool // os.File closes itself then
+	runtime.AddCleanup(r.spiller.marks.files[0], func(*struct{}) { closed.Store(true) }, nil)
+	func() {
+		want, snapshot, listed := r.snapshotBytes(), r.Snapshot(), r.Unflushed().Blocks
+		defer snapshot.Release()
+		last := r.Progress().Applied
+		if err := r.pending.decide(0, last); err != nil {
+			t.Fatal(err)
+		}
+		r.Stored(last)
+		if err := r.Spill(); err != nil || r.SpilledBytes() > 0 {
+			t.Fatalf("%d bytes are kept on disk: %v", r.SpilledBytes(), err)
+		}
+		runtime.GC()
+		var got bytes.Buffer
+		if _, err := snapshot.Write(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
+			t.Errorf("snapshot of %d bytes, want the same %d as before the flush: %v", got.Len(), len(want), err)
+		}
+		rows := 0
+		for p := range listed.All() {
+			if err := r.Readings(p, new(block.Block), func(*block.Entry, *block.Reading, readings.Mark) { rows++ }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if rows != 100 {
+			t.Errorf("%d readings, want 100", rows)
+		}
+	}()
+	for end := time.Now().Add(time.Minute); !closed.Load(); time.Sleep(time.Millisecond) {
+		if runtime.GC(); time.Now().After(end) {
+			t.Fatal("the file is kept after its last reader has gone")
+		}
 	}
 }

@@ -3,6 +3,7 @@ package machine
 import (
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/device/readings"
@@ -21,9 +22,8 @@ const spillBytesMax = 16 << 20
 // with the process, and a restart computes the marks again from the log. It
 // belongs to one goroutine; readers of the files need no lock.
 type spill struct {
-	dir    string
-	shared bool // readers may have a file when nothing is needed of it any more: it is closed when they have all gone
-	files  []*spillFile
+	dir   string
+	files []*spillFile
 }
 
 type spillFile struct {
@@ -59,26 +59,19 @@ func (s *spill) append(index uint64, data []byte) (f *spillFile, offset int64, e
 	return f, offset, nil
 }
 
-// release closes the files of which nothing is needed behind an index.
+// release lets go of the files of which nothing is needed behind an index. A snapshot, a backup or a query may have listed
+// their blocks before, and read them minutes later, so closing them is left to the garbage collector.
 func (s *spill) release(kept uint64) {
 	for len(s.files) > 0 && s.files[0].last <= kept && s.files[0].last > 0 {
-		s.done(s.files[0])
-		s.files = s.files[1:]
+		s.files = slices.Delete(s.files, 0, 1)
 	}
 }
 
 func (s *spill) close() {
 	for _, f := range s.files {
-		s.done(f)
-	}
-	s.files = nil
-}
-
-// done closes a file, or leaves that to the garbage collector.
-func (s *spill) done(f *spillFile) {
-	if !s.shared {
 		_ = f.Close() // it has no name: nothing is left of it
 	}
+	s.files = nil
 }
 
 // bytes is what the files take on disk.
@@ -158,7 +151,7 @@ func (m *Machine) SpilledBytes() int64 { return m.spiller.bytes.Load() }
 // blocks any more.
 func (m *Machine) Close() {
 	m.spiller.marks.close()
-	m.spiller.books.close()
+	m.spiller.books.files = nil // a list of blocks has no way to fail
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.parking != nil {
