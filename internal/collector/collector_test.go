@@ -47,7 +47,9 @@ func TestMemoryIsReleasedOnceAfterABurstAndNeverDuringSteadyWork(t *testing.T) {
 		{"burst beside steady work", 100, []uint64{10, 200, 10, 10, 10, 10, 10, 10}, []int{3}},
 		{"steady work", 100, []uint64{90, 60, 120, 30, 80, 90, 40, 100}, nil},
 		{"a pause", 100, []uint64{90, 0, 90, 0, 90}, nil},
-		{"small beside the state", 4000, []uint64{0, 200, 0, 0, 0}, nil},
+		{"small beside the state", 4000, append([]uint64{0, 200}, make([]uint64, 60)...), nil},
+		{"flushes of a large fleet", 3000, slices.Repeat([]uint64{200, 10, 10, 10, 10, 150, 10, 10, 10, 10, 10, 10}, 20), nil},
+		{"replay of a large fleet", 3000, append([]uint64{900, 900}, slices.Repeat([]uint64{10, 10, 60}, 20)...), []int{26}},
 	} {
 		var b burst
 		var got []int

@@ -12,7 +12,10 @@ import (
 
 const (
 	lookEvery = time.Second
-	calmLooks = 2 // in a row, after which a burst is over
+	// A burst is over after calmLooks in a row, and one more for each calmBytes that the process holds. The work of a large
+	// fleet comes in bursts seconds apart, and each release costs it seconds of CPU.
+	calmLooks = 2
+	calmBytes = 128 << 20
 	// A second is calm with less than this part of what was allocated in the busiest one.
 	calmShare = 8
 	// Two runs of the collector are worth it for a burst that has allocated so much, and for that part of the process.
@@ -36,7 +39,7 @@ func (b *burst) over(allocated, held uint64) bool {
 	if b.calm++; rate*calmShare >= b.peak {
 		b.calm = 0
 	}
-	if b.calm < calmLooks || allocated-b.began < max(worthBytes, held/worthShare) {
+	if b.calm < calmLooks+int(held/calmBytes) || allocated-b.began < max(worthBytes, held/worthShare) {
 		return false
 	}
 	*b = burst{allocated: allocated, began: allocated}
