@@ -27,6 +27,9 @@ type packed struct {
 const (
 	frameMessages = 64 // in a frame: over a longer time fields wander, and take more bits
 	slackShare    = 16 // of the bytes is kept free for what comes next
+	// A window of fewer than fillingMessages will outgrow any slack, so it gets more: with little it moves at every other message.
+	fillingMessages = 32
+	fillingShare    = 3
 )
 
 // message is one that the window holds.
@@ -89,7 +92,11 @@ func (p *packed) room(c *codec, n int, shared bool) (moved bool) {
 	size := f.length + len(p.bytes) - int(p.oldest)
 	to := p.bytes[:0]
 	if gone := len(p.bytes) - size; shared || gone < n || gone < size/(2*slackShare) || 4*cap(p.bytes) > 5*(size+n) {
-		to = slices.Grow([]byte(nil), size+n+size/slackShare)
+		slack := size / slackShare
+		if p.messages < fillingMessages {
+			slack = size / fillingShare
+		}
+		to = slices.Grow([]byte(nil), size+n+slack)
 	}
 	to = append(to, p.bytes[p.frame:int(p.frame)+f.length]...)
 	binary.LittleEndian.PutUint64(to[5:], uint64(f.base+f.unit*f.step*int64(p.number)))

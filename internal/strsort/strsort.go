@@ -11,17 +11,21 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Sorted returns the strings with the numbers 0 to n-1 in ascending order, and their numbers. They are copies that lie next
 // to each other in that order, so that whoever goes through them does not wait for memory. One of them keeps all in memory.
 func Sorted(n int, name func(uint32) string) (sorted []string, order []uint32) {
-	keys, size := make([]key, n), 0
+	memory := memories.Get().(*[]key)
+	defer memories.Put(memory)
+	*memory = slices.Grow((*memory)[:0], 2*n)
+	keys, spare, size := (*memory)[:n], (*memory)[n:2*n], 0
 	for i := range keys {
 		keys[i].number = uint32(i)
 		size += len(name(uint32(i)))
 	}
-	sort(keys, name, -1)
+	sort(keys, spare, name, -1)
 	var text strings.Builder
 	text.Grow(size)
 	sorted, order = make([]string, n), make([]uint32, n)
@@ -38,11 +42,13 @@ type key struct {
 	number uint32
 }
 
+var memories = sync.Pool{New: func() any { return new([]key) }}
+
 // few strings are compared as they are.
 const few = 8
 
 // sort sorts by the bytes behind the common prefix, and then those that are alike there. before is where it has looked last.
-func sort(keys []key, name func(uint32) string, before int) {
+func sort(keys, spare []key, name func(uint32) string, before int) {
 	from := before
 	if len(keys) > few {
 		from = common(keys, name)
@@ -56,14 +62,14 @@ func sort(keys []key, name func(uint32) string, before int) {
 		copy(b[:], name(keys[i].number)[from:])
 		keys[i].bytes = binary.BigEndian.Uint64(b[:])
 	}
-	byBytes(keys)
+	byBytes(keys, spare)
 	for len(keys) > 0 {
 		n := 1
 		for n < len(keys) && keys[n].bytes == keys[0].bytes {
 			n++
 		}
 		if n > 1 {
-			sort(keys[:n], name, from)
+			sort(keys[:n], spare, name, from)
 		}
 		keys = keys[n:]
 	}
@@ -73,12 +79,12 @@ func sort(keys []key, name func(uint32) string, before int) {
 const radixFrom = 128
 
 // byBytes is a radix sort that begins with the least significant byte.
-func byBytes(keys []key) {
+func byBytes(keys, spare []key) {
 	if len(keys) < radixFrom {
 		slices.SortFunc(keys, func(a, b key) int { return cmp.Compare(a.bytes, b.bytes) })
 		return
 	}
-	from, to := keys, make([]key, len(keys))
+	from, to := keys, spare[:len(keys)]
 	for shift := 0; shift < 64; shift += 8 { // an even number of times, so they end where they began
 		var next [256]int
 		for _, k := range from {
