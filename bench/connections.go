@@ -275,7 +275,7 @@ type condition struct {
 	cpu                                 float64 // ms per second
 }
 
-// idleAfter is when what the clients caused is over.
+// idleAfter is when what the clients caused is over. A node that holds more than 384 MiB gives its memory back later.
 const idleAfter = 5 * time.Second
 
 // look waits until the clients are idle, watches the nodes' CPU time, and has each

@@ -241,7 +241,7 @@ func (p *pending) decide(from, to uint64) error {
 // stored drops what the local store holds durably.
 func (p *pending) stored(to uint64) {
 	for len(p.decided) > 0 && p.decided[0].To <= to {
-		p.decided = p.decided[1:]
+		p.decided = slices.Delete(p.decided, 0, 1) // or its array would keep the updates of all devices
 	}
 	p.settled(to)
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -212,4 +213,17 @@ func TestWhoHasListedBlocksReadsThemAfterTheyAreStored(t *testing.T) {
 			t.Fatal("the file is kept after its last reader has gone")
 		}
 	}
+}
+
+func TestAStoredDecisionLeavesMemory(t *testing.T) {
+	var p pending
+	if err := p.decide(0, 1); err != nil {
+		t.Fatal(err)
+	}
+	decision := weak.Make(p.decided[0])
+	p.stored(1)
+	if runtime.GC(); decision.Value() != nil {
+		t.Error("it is kept, with an update for each device")
+	}
+	runtime.KeepAlive(&p)
 }
