@@ -84,7 +84,7 @@ func (m *fileMerger) run(ctx context.Context) (Segment, error) {
 	m.enc.begin(encoderKeepBytes)
 	var rows uint64
 	for i := range m.inputs {
-		rows += uint64(m.inputs[i].Rows)
+		rows += m.inputs[i].Rows
 	}
 	m.group.rows = make([]telemetry.Row, 0, min(rows, groupRows))
 	m.group.reset()
