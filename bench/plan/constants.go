@@ -48,7 +48,7 @@ var (
 	memoryWindowReading = measured(1.68, "B", "each further reading in the dedup window", byTest)
 	memoryConnection    = measured(2820, "B", "memory of a connection", byConnections)
 	memoryTLSConnection = measured(9240, "B", "memory of a TLS connection", byConnections)
-	memorySession       = measured(860, "B", "memory of its session, per replica", "sluice bench connections --all")
+	memorySession       = measured(650, "B", "memory of its session, per replica", "sluice bench connections --clients 6000")
 )
 
 // Disk and network.
