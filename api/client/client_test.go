@@ -382,7 +382,12 @@ func TestUploadResumesWhereItBroke(t *testing.T) {
 	}
 	close(failed)
 	cfg.Skip = settled
-	total, err = impatient.Upload(t.Context(), strings.NewReader(lines(60)), cfg)
+	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		total, err = impatient.Upload(t.Context(), strings.NewReader(lines(60)), cfg)
+		if !errors.Is(err, api.ErrConflict) || time.Now().After(end) { // the node may still work on what the upload before has left
+			break
+		}
+	}
 	if err != nil || settled != 60 || total.Received != 40 {
 		t.Errorf("settled %d, %+v, %v", settled, total, err)
 	}
