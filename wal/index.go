@@ -38,6 +38,19 @@ func (c *chunk) all() *[chunkEntries]location {
 	return c.locs
 }
 
+// bytesFrom sums the sizes from the n-th location on.
+func (c *chunk) bytesFrom(n uint64) (sum int64) {
+	if c.packed != nil {
+		return c.packed.bytesFrom(n)
+	}
+	if c.locs != nil {
+		for _, loc := range c.locs[n:] {
+			sum += int64(loc.size)
+		}
+	}
+	return sum
+}
+
 // index maps a contiguous range of entry indexes to locations. It grows and
 // shrinks at both ends in constant time per entry. What waits for a database that
 // is away has entries by the million: chunks are packed once they are old, and
@@ -67,25 +80,29 @@ func (x *index) place(i uint64) (s *slab, k, at uint64) {
 // anything.
 func (x *index) find(i uint64, got fetched) (loc location, miss coldChunk, ok bool) {
 	s, k, at := x.place(i)
-	if s.shelved != nil {
-		miss = coldChunk{s.shelved, int(k)}
-		p := got.packed
-		if got.coldChunk != miss {
-			p = x.warm.get(miss)
-		}
-		if p == nil {
-			return location{}, miss, false
-		}
-		return p.get(at), miss, true
-	}
-	c := s.chunks[k]
+	c, miss, ok := x.chunkAt(s, k, got)
 	switch {
-	case c == nil:
-		return location{}, miss, true
-	case c.locs == nil:
-		return c.packed.get(at), miss, true
+	case c.locs != nil:
+		loc = c.locs[at]
+	case c.packed != nil:
+		loc = c.packed.get(at)
 	}
-	return c.locs[at], miss, true
+	return loc, miss, ok
+}
+
+// chunkAt is find for all locations of a chunk, to be read only. One of holes has neither kind of them.
+func (x *index) chunkAt(s *slab, k uint64, got fetched) (c chunk, miss coldChunk, ok bool) {
+	if s.shelved == nil {
+		if s.chunks[k] != nil {
+			c = *s.chunks[k]
+		}
+		return c, miss, true
+	}
+	miss, c.packed = coldChunk{s.shelved, int(k)}, got.packed
+	if got.coldChunk != miss {
+		c.packed = x.warm.get(miss)
+	}
+	return c, miss, c.packed != nil
 }
 
 // get is find for the writer, who brings into memory what is on the shelf.
@@ -221,15 +238,11 @@ func (x *index) bytesFrom(from uint64, got fetched) (sum int64, miss coldChunk, 
 	from = max(from, x.first)
 	s, k, at := x.place(from)
 	if at > 0 {
-		// In the chunk of from, what is behind the last is 0.
-		end := from - at + chunkEntries
-		for i := from; i < min(end, x.last+1); i++ {
-			loc, miss, ok := x.find(i, got)
-			if !ok {
-				return 0, miss, false
-			}
-			sum += int64(loc.size)
+		c, miss, ok := x.chunkAt(s, k, got)
+		if !ok {
+			return 0, miss, false
 		}
+		sum = c.bytesFrom(at) // what is behind the last is 0
 		k++
 	}
 	for ; k < slabChunks; k++ {

@@ -77,6 +77,18 @@ func (p *packed) get(n uint64) (loc location) {
 	return loc
 }
 
+// bytesFrom sums the sizes from the n-th location on.
+func (p *packed) bytesFrom(n uint64) (sum int64) {
+	var loc location // a size does not depend on the location before it
+	b := p.bytes[p.starts[n/packedEntries].at:]
+	for i := n - n%packedEntries; i < chunkEntries; i++ {
+		if loc, b = nextLocation(b, loc); i >= n {
+			sum += int64(loc.size)
+		}
+	}
+	return sum
+}
+
 func (p *packed) unpack() *[chunkEntries]location {
 	locs := &[chunkEntries]location{}
 	var loc location
