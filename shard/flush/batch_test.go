@@ -59,7 +59,10 @@ func TestBatchIsCanonicalAndReadsBackFromTheStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.Messages, b.Updates, b.Anomalies = d.Messages, d.Updates, d.Anomalies
+		b.Messages, b.Anomalies = d.Messages, d.Anomalies
+		if b.Updates, err = d.Updates(); err != nil {
+			t.Fatal(err)
+		}
 		if _, err := files.Write(t.Context(), b); err != nil {
 			t.Fatalf("range (%d, %d]: %v", d.From, d.To, err)
 		}

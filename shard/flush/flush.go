@@ -336,9 +336,12 @@ func (f *Flusher) writeLocal(ctx context.Context, d *machine.Decision, blocks ma
 		}
 		b, err := f.batch(background.Of(ctx), d.From, d.To, slices.Collect(blocks.All()), bothLanes, d.Known)
 		if err == nil {
-			b.Messages, b.Updates, b.Anomalies = d.Messages, d.Updates, d.Anomalies
-			digest, err = f.node.local.Write(ctx, b)
 			defer f.node.memory.give(b.Rows)
+			b.Messages, b.Anomalies = d.Messages, d.Anomalies
+			b.Updates, err = d.Updates()
+		}
+		if err == nil {
+			digest, err = f.node.local.Write(ctx, b)
 		}
 		<-f.node.any
 		if err != nil {

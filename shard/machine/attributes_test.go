@@ -162,7 +162,7 @@ func TestPutIsFlushedWithItsDeviceThoughNoMessageCame(t *testing.T) {
 	if err := r.entry(FlushEntry{From: 0, To: r.pending.last()}.Encode()); err != nil || r.pending.watermarks.To[0] != 1 {
 		t.Fatalf("flush: %v, watermark %d", err, r.pending.watermarks.To[0])
 	}
-	u := r.pending.decided[0].Updates
+	u := r.decidedUpdates(0)
 	if len(u) != 1 || u[0].Device != "d1" || !slices.Equal(u[0].Attributes, []telemetry.Attribute{{Key: "k0", Value: "a"}}) {
 		t.Fatalf("updates %+v, want d1 with its attribute", u)
 	}

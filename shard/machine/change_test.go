@@ -34,8 +34,7 @@ func TestDatabaseTakesOverWhatFilesHadToWrite(t *testing.T) {
 				t.Errorf("%d ranges wait for files, durable is %d of %d", len(p.decided), p.durable, p.watermarks.Low())
 			}
 			var again pending
-			head := p.head()
-			if err := again.decode(wire.NewReader(head.append(nil))); err != nil {
+			if err := again.decode(wire.NewReader(headOf(t, p.head()))); err != nil {
 				t.Errorf("read the snapshot: %v", err)
 			}
 		})

@@ -72,9 +72,8 @@ func TestReportsOfAGapAddUp(t *testing.T) {
 				}
 			},
 			"restart": func(rt *rapid.T) {
-				head := p.head()
 				q := pending{retain: true}
-				if err := q.decode(wire.NewReader(head.append(nil))); err != nil {
+				if err := q.decode(wire.NewReader(headOf(rt, p.head()))); err != nil {
 					rt.Fatal(err)
 				}
 				for b := range p.between(p.durable, 1<<62).All() {

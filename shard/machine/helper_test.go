@@ -108,6 +108,26 @@ func (r *rig) blockAs(origin string, epoch, seq uint64, ms ...telemetry.Message)
 	return res
 }
 
+// decidedUpdates are those of the i-th range that waits for the store.
+func (r *rig) decidedUpdates(i int) []telemetry.DeviceUpdate {
+	r.tb.Helper()
+	list, err := r.pending.decided[i].Updates()
+	if err != nil {
+		r.tb.Fatal(err)
+	}
+	return list
+}
+
+// headOf is what a snapshot has of p beside its blocks.
+func headOf(tb tester, p pending) []byte {
+	tb.Helper()
+	b, err := p.append(nil)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return b
+}
+
 // digest is the fingerprint of the state.
 func (m *Machine) digest() uint64 {
 	_, digest := m.Digest()

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/sluice-iot/sluice/anomaly"
@@ -12,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/strsort"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -63,7 +61,7 @@ type Log interface {
 func New(cfg Config) *Machine {
 	return &Machine{
 		cfg: cfg, state: newState(&cfg),
-		marksMax: marksMax, spiller: spiller{marks: spill{dir: cfg.Dir}, books: spill{dir: cfg.Dir}},
+		marksMax: marksMax, spiller: spiller{marks: spill{dir: cfg.Dir}, books: spill{dir: cfg.Dir}, updates: spill{dir: cfg.Dir}},
 	}
 }
 
@@ -244,7 +242,7 @@ func (m *Machine) applyFlush(e FlushEntry) error {
 		return err
 	}
 	d := m.pending.decided[len(m.pending.decided)-1]
-	d.Updates, d.Anomalies = m.updates(m.devices.Changes()), m.anomalies.Changes()
+	d.updates, d.Anomalies = m.updatesOf(m.devices.Changes()), m.anomalies.Changes()
 	m.flushed(e.To)
 	d.CompareTo, d.Compare, d.Known = e.PreviousTo, e.Previous, e.Known
 	m.readings.Counts.Repeats += e.Known.Len()
@@ -268,29 +266,6 @@ func (m *Machine) applyFlushed(lane telemetry.Lane, to uint64, gap telemetry.Gap
 		m.flushed(to)
 	}
 	return nil
-}
-
-// updatesAhead is how many devices before its turn the memory of its attributes is asked for.
-const updatesAhead = 8
-
-// updates describes devices for the store, sorted.
-func (m *Machine) updates(devices []uint32) []telemetry.DeviceUpdate {
-	n := 0
-	for _, i := range devices {
-		n += m.attributes.Len(i)
-	}
-	out, all := make([]telemetry.DeviceUpdate, 0, len(devices)), make([]telemetry.Attribute, 0, n)
-	ids, order := strsort.Sorted(len(devices), func(k uint32) string { return m.devices.Devices.Peek(devices[k]).ID })
-	for at, k := range order {
-		if at+updatesAhead < len(order) {
-			m.attributes.PrefetchList(devices[order[at+updatesAhead]])
-		}
-		i := devices[k]
-		d, from := m.devices.Devices.Peek(i), len(all)
-		all = m.attributes.Append(all, i)
-		out = append(out, telemetry.DeviceUpdate{Device: ids[at], FirstSeen: d.FirstSeen, LastSeen: d.LastSeen, Attributes: slices.Clip(all[from:])})
-	}
-	return out
 }
 
 // flushed forgets the changes that a flush up to an index has stored.

@@ -270,12 +270,12 @@ func TestFlushTakesDeviceChangesAlongOnce(t *testing.T) {
 	r.block(m)
 	r.block(message("d2", epoch2026, 1))
 	r.entry(FlushEntry{From: 0, To: 1}.Encode())
-	first := r.pending.decided[0].Updates
+	first := r.decidedUpdates(0)
 	if len(first) != 2 || first[0].Device != "d1" || !slices.Equal(first[0].Attributes, m.Attributes) {
 		t.Fatalf("first flush has updates %+v, want d1 and d2 in their present state", first)
 	}
 	r.entry(FlushEntry{From: 1, To: 2}.Encode())
-	if second := r.pending.decided[1].Updates; len(second) != 1 || second[0].Device != "d2" {
+	if second := r.decidedUpdates(1); len(second) != 1 || second[0].Device != "d2" {
 		t.Fatalf("second flush has updates %+v, want d2, which changed behind the first", second)
 	}
 	if n := len(r.devices.Changes()); n != 0 {

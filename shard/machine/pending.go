@@ -84,12 +84,15 @@ func (p *Block) allMessages() uint64 {
 type Decision struct {
 	From, To  uint64
 	Messages  uint64
-	Updates   []telemetry.DeviceUpdate
 	Anomalies []telemetry.Anomaly
 	CompareTo uint64 // the leader's last written range ends here ...
 	Compare   [16]byte
 	Known     RowNumbers // that the store has already: they are not written
+	updates   updates
 }
+
+// Updates lists the devices that have changed, sorted, as they were at the decision. It may wait for a disk.
+func (d *Decision) Updates() ([]telemetry.DeviceUpdate, error) { return d.updates.list() }
 
 // pending is the part of the log between what is stored and what is applied.
 //
@@ -297,7 +300,7 @@ func (p *pending) head() pending {
 }
 
 // append writes everything but the blocks, which the snapshot streams.
-func (p *pending) append(b []byte) []byte {
+func (p *pending) append(b []byte) (_ []byte, err error) {
 	b = wire.AppendUint(b, p.durable)
 	for _, w := range p.watermarks.To {
 		b = wire.AppendUint(b, w)
@@ -307,12 +310,14 @@ func (p *pending) append(b []byte) []byte {
 	for _, d := range p.decided {
 		b = wire.AppendUint(b, d.To)
 		b = wire.AppendUint(b, d.Messages)
-		b = appendUpdates(b, d.Updates)
+		if b, err = d.updates.append(b); err != nil {
+			return nil, err
+		}
 		b = anomalies.AppendList(b, d.Anomalies)
 		b = wire.AppendUint(b, d.CompareTo)
 		b = append(b, d.Compare[:]...)
 	}
-	return b
+	return b, nil
 }
 
 func (p *pending) decode(r *wire.Reader) error {
@@ -322,7 +327,7 @@ func (p *pending) decode(r *wire.Reader) error {
 	p.kept = p.durable
 	from, live, gap := p.durable, p.watermarks.To[telemetry.LaneLive], p.watermarks.Gap
 	for range r.Count(21) {
-		d := &Decision{From: from, To: r.Uint(), Messages: r.Uint(), Updates: decodeUpdates(r), Anomalies: anomalies.ReadList(r), CompareTo: r.Uint()}
+		d := &Decision{From: from, To: r.Uint(), Messages: r.Uint(), updates: readUpdates(r), Anomalies: anomalies.ReadList(r), CompareTo: r.Uint()}
 		copy(d.Compare[:], r.Bytes(len(d.Compare)))
 		if d.To <= from {
 			return fmt.Errorf("decided flush ends at %d, the one before it at %d", d.To, from)
@@ -365,31 +370,4 @@ func decodePendingBlock(r *wire.Reader) *Block {
 		}
 	}
 	return p
-}
-
-func appendUpdates(b []byte, us []telemetry.DeviceUpdate) []byte {
-	b = wire.AppendUint(b, uint64(len(us)))
-	for i := range us {
-		b = wire.AppendString(b, us[i].Device)
-		b = wire.AppendInt(b, us[i].FirstSeen)
-		b = wire.AppendInt(b, us[i].LastSeen)
-		b = wire.AppendUint(b, uint64(len(us[i].Attributes)))
-		for _, a := range us[i].Attributes {
-			b = wire.AppendString(b, a.Key)
-			b = wire.AppendString(b, a.Value)
-		}
-	}
-	return b
-}
-
-func decodeUpdates(r *wire.Reader) []telemetry.DeviceUpdate {
-	var us []telemetry.DeviceUpdate
-	for range r.Count(4) {
-		u := telemetry.DeviceUpdate{Device: r.String(), FirstSeen: r.Int(), LastSeen: r.Int()}
-		for range r.Count(2) {
-			u.Attributes = append(u.Attributes, telemetry.Attribute{Key: r.String(), Value: r.String()})
-		}
-		us = append(us, u)
-	}
-	return us
 }

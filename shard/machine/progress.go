@@ -123,22 +123,24 @@ func (m *Machine) Trim(to uint64) {
 // in their present state.
 func (m *Machine) Changes() ([]telemetry.DeviceUpdate, []telemetry.Anomaly) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.updates(m.devices.Changes()), m.anomalies.Changes()
+	u, list := m.updatesOf(m.devices.Changes()), m.anomalies.Changes()
+	m.mu.Unlock()
+	return sortedUpdates(u.data), list
 }
 
 // Everything lists all devices and listed anomalies as Changes would: for a database
 // that has lost some.
 func (m *Machine) Everything() ([]telemetry.DeviceUpdate, []telemetry.Anomaly) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	all := make([]uint32, 0, m.devices.Devices.Len())
 	for i := range m.devices.Devices.Len() {
 		if m.devices.Devices.Peek(i).ID != "" {
 			all = append(all, i)
 		}
 	}
-	return m.updates(all), m.anomalies.All()
+	u, list := m.updatesOf(all), m.anomalies.All()
+	m.mu.Unlock()
+	return sortedUpdates(u.data), list
 }
 
 // Unflushed are the blocks that the store may lack at a moment.

@@ -92,13 +92,16 @@ func (s *Snapshot) writeSections(w io.Writer, behindState func() error) error {
 	if err := s.state.write(out); err != nil {
 		return err
 	}
-	if err := out.Section(s.pending.append(nil)); err != nil {
+	buf, err := s.pending.append(nil)
+	if err != nil {
+		return err
+	}
+	if err := out.Section(buf); err != nil {
 		return err
 	}
 	if err := behindState(); err != nil {
 		return err
 	}
-	var buf []byte
 	repeats := known{decided: s.pending.decided}
 	for b := range s.blocks.All() {
 		data, err := s.machine.blockData(b)

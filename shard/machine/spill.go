@@ -85,14 +85,15 @@ func (s *spill) bytes() (n int64) {
 // spiller has the files for what does not fit into memory. It belongs to the goroutine that
 // calls Spill.
 type spiller struct {
-	marks spill
-	books spill        // runs of blocks
-	bytes atomic.Int64 // of both and of the parking, for others
+	marks   spill
+	books   spill        // runs of blocks
+	updates spill        // of decided ranges
+	bytes   atomic.Int64 // of all these and of the parking, for others
 }
 
 // Spill keeps the memory for waiting blocks within Bound. It moves the oldest marks to disk,
 // packs the bookkeeping of their blocks, and moves that to disk as well if there is much of
-// it. What cannot be written stays in memory. One goroutine calls it now and then.
+// it, as it does the updates of decided ranges. What cannot be written stays in memory. One goroutine calls it now and then.
 func (m *Machine) Spill() error {
 	m.mu.Lock()
 	over := m.pending.marks - m.marksMax
@@ -140,8 +141,10 @@ func (m *Machine) Spill() error {
 		m.pending.lighten(r, light)
 		m.mu.Unlock()
 	}
-	s.bytes.Store(s.marks.bytes() + s.books.bytes() + parked)
-	return nil
+	s.updates.release(kept)
+	err := m.spillUpdates()
+	s.bytes.Store(s.marks.bytes() + s.books.bytes() + s.updates.bytes() + parked)
+	return err
 }
 
 // SpilledBytes is the size of these files.
@@ -151,6 +154,7 @@ func (m *Machine) SpilledBytes() int64 { return m.spiller.bytes.Load() }
 // blocks any more.
 func (m *Machine) Close() {
 	m.spiller.marks.close()
+	m.spiller.updates.close()
 	m.spiller.books.files = nil // a list of blocks has no way to fail
 	m.mu.Lock()
 	defer m.mu.Unlock()
