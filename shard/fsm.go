@@ -20,6 +20,7 @@ import (
 type fsm struct {
 	machine *machine.Machine
 	logs    raft.CommitTrackingLogStore
+	turns   turns
 	// applied comes after every batch, with the term of its first entry.
 	applied  func(term uint64, events []anomalies.Event, effects session.Effects)
 	restored func(index uint64) // after every restore, before anybody sees the state
@@ -52,7 +53,9 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 		}
 	}
 	out := make([]any, len(ls))
+	done := f.turns.take(len(ls))
 	events, effects := f.machine.Apply(f.entries, out)
+	done()
 	clear(f.entries) // the machine alone decides how long data is kept
 	f.entries = f.entries[:0]
 	_ = f.logs.StageCommitIndex(ls[len(ls)-1].Index) // goes with the next entry, which reports errors

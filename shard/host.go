@@ -166,6 +166,7 @@ type Host struct {
 	flushes  *flush.Node
 	follower *erase.Follower // nil: the store has no rows
 	pressure pressure
+	turns    turns
 	groups   *raftgroup.Runtime
 
 	mu       sync.RWMutex
@@ -204,7 +205,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	h := &Host{
 		logger: logger, metrics: newMetrics(reg), cfg: cfg, deps: deps,
 		flushes: flush.New(logger, reg, cfg.Flush, deps.Stores.Local, deps.Stores.Shared),
-		shards:  map[telemetry.ShardID]*hosted{}, ctx: ctx, stop: cancel,
+		shards:  map[telemetry.ShardID]*hosted{}, turns: newTurns(), ctx: ctx, stop: cancel,
 		builds: map[telemetry.ShardID]time.Time{}, brokens: map[telemetry.ShardID]*broken{}, gone: map[replicaOf]uint32{},
 	}
 	h.follower = h.newFollower()
@@ -314,7 +315,7 @@ func (h *Host) open(r Replica) error {
 	hs.place.Store(&r)
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard),
-		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
+		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
 		rules: h.deps.HealthRules, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace,
 	})
 	if err != nil {

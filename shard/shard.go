@@ -176,6 +176,7 @@ type replicaDeps struct {
 	onLead   func(*Shard)
 	flushes  *flush.Node
 	pressure *pressure
+	turns    turns
 	groups   *raftgroup.Runtime
 	spec     raftgroup.Spec // what the host knows of it
 
@@ -205,7 +206,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		onLead: deps.onLead, leading: deps.leading, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings}, health: healthWatch{rules: deps.rules},
 	}
 	var running atomic.Pointer[raftgroup.Replica] // raft applies entries before Open returns
-	s.fsm = &fsm{logs: deps.log}
+	s.fsm = &fsm{logs: deps.log, turns: deps.turns}
 	observer, err := s.observer(&running)
 	if err != nil {
 		return nil, err
