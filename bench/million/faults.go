@@ -18,6 +18,7 @@ type Recovery struct {
 	Connected float64 `json:"connected_s"` // all clients
 	RateBack  float64 `json:"rate_back_s"`
 	CaughtUp  float64 `json:"caught_up_s"` // what became due meanwhile is acknowledged too
+	Stored    float64 `json:"stored_s"`    // every node that runs has in its files what it would have without the fault
 	Latency
 	Disconnects int64 `json:"disconnects"`
 	Resent      int64 `json:"messages_sent_again"`
@@ -81,7 +82,7 @@ func (r *run) faults(ctx context.Context, res *Result) error {
 	return nil
 }
 
-// recover strikes, and waits until the nodes are ready and the fleet has caught up.
+// recover strikes, and waits until the nodes are ready, and the fleet and their stores have caught up.
 func (r *run) recover(ctx context.Context, f fault) (Recovery, error) {
 	at := r.enter(f.name).at
 	disconnects, resent := r.fleet.disconnects.Load(), r.fleet.resent.Load()
@@ -94,12 +95,13 @@ func (r *run) recover(ctx context.Context, f fault) (Recovery, error) {
 	if err == nil {
 		ready := time.Since(r.fleet.start)
 		rec.Ready = (ready - at).Seconds()
-		err = r.await(ctx, f.name+": the fleet catches up", func() bool {
+		err = r.await(ctx, f.name+": the fleet and the stores catch up", func() bool {
 			s := r.since(ready)
-			return len(s) >= calmSamples && !slices.ContainsFunc(s[len(s)-calmSamples:], r.fleet.behind)
+			last := s[max(0, len(s)-calmSamples):]
+			return len(last) == calmSamples && !slices.ContainsFunc(last, r.fleet.behind) && !slices.ContainsFunc(last, r.cfg.storeBehind)
 		})
 	}
-	rec.read(r.since(struck), r.fleet.shape)
+	rec.read(r.since(struck), r.cfg)
 	rec.Latency = r.fleet.latency.take(r.fleet.latency.phase)
 	rec.Disconnects, rec.Resent = r.fleet.disconnects.Load()-disconnects, r.fleet.resent.Load()-resent
 	return rec, err
@@ -120,9 +122,18 @@ func (s shape) behind(at Second) bool {
 	return at.Lateness > latenessMax.Seconds() || at.Connected < s.connections()
 }
 
+// flushInterval is the default of flush.interval.
+const flushInterval = time.Minute
+
+// storeBehind reports whether more than two flushes of every shard wait, or a node does not say.
+func (c *Config) storeBehind(at Second) bool {
+	return at.Backlog < 0 || float64(at.Backlog) > 2*min(c.sawtooth(), c.shape().rate()*flushInterval.Seconds())
+}
+
 // read finds the times in the samples since the fault. The rate is back with the first of calmSamples in a row that
 // have it, behind the last as many that had less than half of it; the other times are those from which on it stays so.
-func (rec *Recovery) read(series []Second, s shape) {
+func (rec *Recovery) read(series []Second, cfg *Config) {
+	s := cfg.shape()
 	staysFrom := func(bad func(Second) bool) float64 {
 		from := -1.0
 		for i := len(series) - 1; i >= 0 && !bad(series[i]); i-- {
@@ -131,7 +142,7 @@ func (rec *Recovery) read(series []Second, s shape) {
 		return from
 	}
 	rec.Connected = staysFrom(func(at Second) bool { return at.Connected < s.connections() })
-	rec.CaughtUp = staysFrom(s.behind)
+	rec.CaughtUp, rec.Stored = staysFrom(s.behind), staysFrom(cfg.storeBehind)
 	rec.RateBack = rec.CaughtUp
 	back := -1.0
 	for i := 0; i+calmSamples <= len(series); i++ {

@@ -76,10 +76,11 @@ func (r *Result) addRecoveries(out *report.Report) {
 		}
 		return fmt.Sprintf("%.1f", s)
 	}
-	t := out.Table("Faults", "fault", ">nodes ready", ">all connected", ">rate back", ">caught up", ">p99 ms", ">sent again", "what happens")
-	t.Note = "Seconds since the fault, from samples a second apart. Caught up: what became due meanwhile is acknowledged as well."
+	t := out.Table("Faults", "fault", ">nodes ready", ">all connected", ">rate back", ">caught up", ">stored", ">p99 ms", ">sent again", "what happens")
+	t.Note = "Seconds since the fault, from samples a second apart. Caught up: what became due meanwhile is acknowledged as well. " +
+		"Stored: no node lacks more than two flushes of every shard in its files."
 	for _, f := range r.Recoveries {
-		t.Row(f.Fault, seconds(f.Ready), seconds(f.Connected), seconds(f.RateBack), seconds(f.CaughtUp), f.P99, f.Resent, f.What)
+		t.Row(f.Fault, seconds(f.Ready), seconds(f.Connected), seconds(f.RateBack), seconds(f.CaughtUp), seconds(f.Stored), f.P99, f.Resent, f.What)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench"
@@ -93,7 +94,8 @@ func TestAStoppedRunStillHasAReport(t *testing.T) {
 }
 
 func TestRecoveryTellsTheRateFromCatchingUp(t *testing.T) {
-	s := shape{devices: 2, direct: 2, gatewayDevices: 1}
+	s := &Config{Devices: 2, Direct: 2, GatewayDevices: 1, Interval: 20 * time.Millisecond}
+	s.Shards = 1
 	var series []Second
 	for i, x := range []struct {
 		acked, late float64
@@ -113,5 +115,22 @@ func TestRecoveryTellsTheRateFromCatchingUp(t *testing.T) {
 	}
 	if rec.read(series[:2], s); rec.Connected != -1 || rec.RateBack != -1 || rec.CaughtUp != -1 {
 		t.Errorf("got %+v, want never", rec)
+	}
+}
+
+// The two other nodes acknowledge everything, however far the third one lags.
+func TestRecoveryTellsTheStoresFromTheFleet(t *testing.T) {
+	c := &Config{Devices: 1_000_000, GatewayDevices: 1_000_000, Interval: 40 * time.Second}
+	c.Shards = 24
+	var series []Second
+	for i, backlog := range []int64{900_000, 10_000_000, 2_900_000, -1, 3_100_000, 2_900_000, 900_000} {
+		series = append(series, Second{At: float64(1 + i), Connected: 1, Backlog: backlog})
+	}
+	var rec Recovery
+	if rec.read(series, c); rec.CaughtUp != 1 || rec.Stored != 6 {
+		t.Errorf("got %+v, want the fleet after 1 s and the stores after 6", rec)
+	}
+	if rec.read(series[:4], c); rec.Stored != -1 {
+		t.Errorf("got %+v, although a node has not answered", rec)
 	}
 }

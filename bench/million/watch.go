@@ -20,7 +20,7 @@ type Second struct {
 	Latency
 	Lateness  float64 `json:"lateness_s"` // age of the oldest message that is due and not acknowledged
 	Connected int     `json:"connected"`
-	Backlog   int64   `json:"unflushed_messages"` // acknowledged, and not in the files of every node that answers; -1: none does
+	Backlog   int64   `json:"unflushed_messages"` // acknowledged, and not in the files of every node that runs; -1: one does not answer
 	Memory    int64   `json:"resident_bytes"`     // of all nodes
 	Disk      int64   `json:"disk_bytes"`         // of all nodes
 }
@@ -28,7 +28,8 @@ type Second struct {
 const (
 	sampleEvery   = time.Second
 	guardEvery    = 250 * time.Millisecond
-	progressEvery = 5 // samples
+	progressEvery = 5   // samples
+	polls         = 200 // of a long steady phase: each costs the nodes 20 ms
 	answerMax     = 5 * time.Second
 	rowsMetric    = "sluice_parquet_rows"
 )
@@ -88,9 +89,9 @@ func (r *run) since(at time.Duration) []Second {
 
 // poll keeps what is slow to ask for up to date, until ctx ends.
 func (r *run) poll(ctx context.Context) {
-	for sleep(ctx, sampleEvery) == nil {
+	for sleep(ctx, max(sampleEvery, r.cfg.Duration/polls)) == nil {
 		backlog := int64(-1)
-		if rows, _ := r.stored(ctx); len(rows) > 0 { // a node may be down
+		if rows, _ := r.stored(ctx); len(rows) > 0 && len(rows) >= r.running() { // the one that is silent is the one that lags
 			backlog = max(0, r.fleet.count().acked-slices.Min(rows)/int64(len(sensors)))
 		}
 		r.backlog.Store(backlog)
@@ -100,6 +101,16 @@ func (r *run) poll(ctx context.Context) {
 		}
 		r.disk.Store(disk)
 	}
+}
+
+// running counts the nodes that do.
+func (r *run) running() (n int) {
+	for _, node := range r.cluster.Nodes() {
+		if node.Running() {
+			n++
+		}
+	}
+	return n
 }
 
 // stored is how many rows are in the files of each node that answers.
