@@ -242,7 +242,7 @@ func (m *Machine) applyFlush(e FlushEntry) error {
 		return err
 	}
 	d := m.pending.decided[len(m.pending.decided)-1]
-	d.updates, d.Anomalies = m.updatesOf(m.devices.Changes()), m.anomalies.Changes()
+	d.updates.list, d.Anomalies = m.updatesOf(m.devices.Changes()), m.anomalies.Changes()
 	m.flushed(e.To)
 	d.CompareTo, d.Compare, d.Known = e.PreviousTo, e.Previous, e.Known
 	m.readings.Counts.Repeats += e.Known.Len()

@@ -1,6 +1,10 @@
 package machine
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/sluice-iot/sluice/device/readings"
+)
 
 // parkAbove is how many bytes of pending blocks and their marks a restore keeps
 // in memory. A snapshot that was taken while the store was away for an hour has
@@ -31,7 +35,7 @@ func (k *parking) put(b *Block) error {
 		return nil
 	}
 	var err error
-	if b.spilled, b.offset, err = k.write(b, b.marks); err != nil {
+	if b.spilled, b.offset, err = k.append(b.index, readings.AppendMarks(nil, b.marks)); err != nil {
 		return err
 	}
 	b.marked, b.marks = len(b.marks), nil

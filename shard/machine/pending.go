@@ -92,7 +92,7 @@ type Decision struct {
 }
 
 // Updates lists the devices that have changed, sorted, as they were at the decision. It may wait for a disk.
-func (d *Decision) Updates() ([]telemetry.DeviceUpdate, error) { return d.updates.list() }
+func (d *Decision) Updates() ([]telemetry.DeviceUpdate, error) { return d.updates.sorted() }
 
 // pending is the part of the log between what is stored and what is applied.
 //
@@ -300,7 +300,7 @@ func (p *pending) head() pending {
 }
 
 // append writes everything but the blocks, which the snapshot streams.
-func (p *pending) append(b []byte) (_ []byte, err error) {
+func (p *pending) append(b []byte) ([]byte, error) {
 	b = wire.AppendUint(b, p.durable)
 	for _, w := range p.watermarks.To {
 		b = wire.AppendUint(b, w)
@@ -310,9 +310,11 @@ func (p *pending) append(b []byte) (_ []byte, err error) {
 	for _, d := range p.decided {
 		b = wire.AppendUint(b, d.To)
 		b = wire.AppendUint(b, d.Messages)
-		if b, err = d.updates.append(b); err != nil {
+		list, err := d.Updates()
+		if err != nil {
 			return nil, err
 		}
+		b = appendUpdates(b, list)
 		b = anomalies.AppendList(b, d.Anomalies)
 		b = wire.AppendUint(b, d.CompareTo)
 		b = append(b, d.Compare[:]...)
@@ -327,7 +329,7 @@ func (p *pending) decode(r *wire.Reader) error {
 	p.kept = p.durable
 	from, live, gap := p.durable, p.watermarks.To[telemetry.LaneLive], p.watermarks.Gap
 	for range r.Count(21) {
-		d := &Decision{From: from, To: r.Uint(), Messages: r.Uint(), updates: readUpdates(r), Anomalies: anomalies.ReadList(r), CompareTo: r.Uint()}
+		d := &Decision{From: from, To: r.Uint(), Messages: r.Uint(), updates: updates{list: decodeUpdates(r)}, Anomalies: anomalies.ReadList(r), CompareTo: r.Uint()}
 		copy(d.Compare[:], r.Bytes(len(d.Compare)))
 		if d.To <= from {
 			return fmt.Errorf("decided flush ends at %d, the one before it at %d", d.To, from)

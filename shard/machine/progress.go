@@ -125,7 +125,7 @@ func (m *Machine) Changes() ([]telemetry.DeviceUpdate, []telemetry.Anomaly) {
 	m.mu.Lock()
 	u, list := m.updatesOf(m.devices.Changes()), m.anomalies.Changes()
 	m.mu.Unlock()
-	return sortedUpdates(u.data), list
+	return byDevice(u), list
 }
 
 // Everything lists all devices and listed anomalies as Changes would: for a database
@@ -140,7 +140,7 @@ func (m *Machine) Everything() ([]telemetry.DeviceUpdate, []telemetry.Anomaly) {
 	}
 	u, list := m.updatesOf(all), m.anomalies.All()
 	m.mu.Unlock()
-	return sortedUpdates(u.data), list
+	return byDevice(u), list
 }
 
 // Unflushed are the blocks that the store may lack at a moment.

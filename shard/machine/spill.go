@@ -32,11 +32,6 @@ type spillFile struct {
 	last uint64 // index of the last block in it
 }
 
-// write appends the marks of a block.
-func (s *spill) write(b *Block, marks []readings.Mark) (f *spillFile, offset int64, err error) {
-	return s.append(b.index, readings.AppendMarks(nil, marks))
-}
-
 // append appends what belongs to the block at an index; indexes ascend.
 func (s *spill) append(index uint64, data []byte) (f *spillFile, offset int64, err error) {
 	if n := len(s.files); n == 0 || s.files[n-1].size >= spillBytesMax {
@@ -112,16 +107,8 @@ func (m *Machine) Spill() error {
 	m.mu.Unlock()
 	s := &m.spiller
 	s.marks.release(kept)
-	for _, b := range blocks {
-		if len(b.marks) == 0 {
-			m.spilledOne(b, nil, 0)
-			continue
-		}
-		file, offset, err := s.marks.write(b, b.marks) // marks are written by apply only before it adds the block
-		if err != nil {
-			return err
-		}
-		m.spilledOne(b, file, offset)
+	if err := m.spillMarks(blocks); err != nil {
+		return err
 	}
 	m.mu.Lock()
 	m.pending.pack()
@@ -145,6 +132,34 @@ func (m *Machine) Spill() error {
 	err := m.spillUpdates()
 	s.bytes.Store(s.marks.bytes() + s.books.bytes() + s.updates.bytes() + parked)
 	return err
+}
+
+// spillAtOnce is how many bytes of marks make a write worth it.
+const spillAtOnce = 256 << 10
+
+// spillMarks moves the marks of blocks to disk, those of many in one write. Apply writes marks only before it adds their block.
+func (m *Machine) spillMarks(blocks []*Block) (err error) {
+	var data []byte
+	for len(blocks) > 0 {
+		n := 0
+		for data = data[:0]; n < len(blocks) && len(data) < spillAtOnce; n++ {
+			data = readings.AppendMarks(data, blocks[n].marks)
+		}
+		var file *spillFile
+		var offset int64
+		if len(data) > 0 {
+			if file, offset, err = m.spiller.marks.append(blocks[n-1].index, data); err != nil {
+				return err
+			}
+		}
+		for _, b := range blocks[:n] {
+			size := int64(len(b.marks) * readings.MarkBytes)
+			m.spilledOne(b, file, offset)
+			offset += size
+		}
+		blocks = blocks[n:]
+	}
+	return nil
 }
 
 // SpilledBytes is the size of these files.
@@ -174,7 +189,7 @@ func (m *Machine) spilledOne(b *Block, file *spillFile, offset int64) {
 	}
 	p.spilled++
 	p.marks -= len(b.marks)
-	if file != nil {
+	if len(b.marks) > 0 {
 		b.marks, b.spilled, b.offset = nil, file, offset
 	}
 }

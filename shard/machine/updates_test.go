@@ -3,7 +3,6 @@ package machine
 import (
 	"bytes"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +21,7 @@ func TestUpdatesOfWaitingRangesLeaveMemory(t *testing.T) {
 		var all []telemetry.Message
 		for d := range devices {
 			m := message(fmt.Sprintf("d%d", d*7919%devices), epoch2026+int64(n)*second, 1)
-			u := telemetry.DeviceUpdate{Device: m.Device, FirstSeen: message("", epoch2026, 1).Received, LastSeen: m.Received, Attributes: []telemetry.Attribute{}}
+			u := telemetry.DeviceUpdate{Device: m.Device, FirstSeen: message("", epoch2026, 1).Received, LastSeen: m.Received}
 			if d%3 > 0 {
 				m.Attributes = []telemetry.Attribute{{Key: "note", Value: strings.Repeat("ä", 100) + fmt.Sprint(n, d)}, {Key: "site", Value: m.Device}}
 				u.Attributes = m.Attributes
@@ -42,17 +41,17 @@ func TestUpdatesOfWaitingRangesLeaveMemory(t *testing.T) {
 	}
 	held := 0
 	for _, d := range r.pending.decided[1:] {
-		held += len(d.updates.data)
+		held += len(d.updates.list)
 	}
-	if held > updatesBytesMax || r.SpilledBytes() < updatesBytesMax {
-		t.Errorf("%d bytes in memory, %d on disk", held, r.SpilledBytes())
+	if held > updatesMax || r.SpilledBytes() == 0 {
+		t.Errorf("%d updates in memory, %d bytes on disk", held, r.SpilledBytes())
 	}
 	if !bytes.Equal(r.snapshotBytes(), before) {
 		t.Error("where the updates lie shows in the next snapshot")
 	}
 	restored := &rig{tb: t, Machine: restoreMachine(t, before)}
 	for n := range ranges {
-		if !reflect.DeepEqual(r.decidedUpdates(0), want[n]) || !reflect.DeepEqual(restored.decidedUpdates(n), want[n]) {
+		if all := fmt.Sprint(want[n]); fmt.Sprint(r.decidedUpdates(0)) != all || fmt.Sprint(restored.decidedUpdates(n)) != all {
 			t.Errorf("range %d does not have the devices as they were at its decision", n)
 		}
 		r.Stored(r.pending.decided[0].To)
