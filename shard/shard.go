@@ -324,13 +324,17 @@ func (s *Shard) lead(ctx context.Context) {
 			}
 		case now := <-ticker.Next():
 			s.moveFloor(now)
-			if err := s.machine.Spill(); err != nil {
-				s.logger.Warn("marks of unflushed readings stay in memory", "err", err)
-			}
+			s.spill()
 			if s.raft.State() == raft.Leader {
 				s.leaderTick(ctx, now)
 			}
 		}
+	}
+}
+
+func (s *Shard) spill() {
+	if err := s.machine.Spill(); err != nil {
+		s.logger.Warn("what waits for the store stays in memory", "err", err)
 	}
 }
 
@@ -380,14 +384,21 @@ func (s *Shard) tellTime(ctx context.Context, now time.Time) {
 }
 
 // barrier makes sure, once per leadership, that everything earlier leaders
-// acknowledged has been applied here.
+// acknowledged has been applied here. After a start that may take minutes.
 func (s *Shard) barrier() bool {
-	term := s.raft.CurrentTerm()
-	if s.raft.CatchUp(context.WithoutCancel(s.ctx)) != nil {
-		return false // leadership lost or no quorum: the next tick asks again
+	term, done := s.raft.CurrentTerm(), make(chan error, 1)
+	go func() { done <- s.raft.CatchUp(context.WithoutCancel(s.ctx)) }()
+	for {
+		select {
+		case <-time.After(leaderTick):
+			s.spill()
+		case err := <-done:
+			if err == nil {
+				s.readable.Store(term)
+			}
+			return err == nil // else the leadership is lost or has no quorum: the next tick asks again
+		}
 	}
-	s.readable.Store(term)
-	return true
 }
 
 // useFeatures tells the replicas from where in the log on they may rely on a new feature level.
