@@ -75,7 +75,7 @@ func (w *chunkWriter) timestamps() error {
 		for _, t := range v {
 			least, most = min(least, t), max(most, t)
 		}
-		enc, err := w.packTimes(v)
+		enc, err := w.packTimes(v, rows[len(rows)-1].Device-rows[0].Device+1)
 		if err != nil {
 			return err
 		}

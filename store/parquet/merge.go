@@ -374,10 +374,11 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 // extras copies the device updates and anomalies of a file's parts, and compares
 // the digests, for which they are the last that was missing.
 func (m *fileMerger) extras(ctx context.Context, c *cursor) error {
+	dec := m.heads[0].dec // the rows are through, and only one buffer grows to megabytes
 	for i := range c.table.parts {
 		p := &m.parts[c.first+i]
 		var b telemetry.Batch
-		if err := c.dec.extraOf(c.file, p, &b); err != nil {
+		if err := dec.extraOf(c.file, p, &b); err != nil {
 			return m.fault(ctx, c, err)
 		}
 		if have := m.digests[c.first+i].end(p.Messages, b.Updates, b.Anomalies); have != p.Digest {

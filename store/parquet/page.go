@@ -19,13 +19,23 @@ const (
 	wayStrong // plain, compressed at the slower level
 )
 
-// packTimes fills plain and packed in the way that did best when all were tried
+// Of a page with sampleDevices or more, the ways are tried on one of sampleParts: that has dozens of them.
+const (
+	sampleDevices = 256
+	sampleParts   = 8
+)
+
+// packTimes fills plain and packed with the times of so many devices, in the way that did best when all were tried
 // last.
-func (w *chunkWriter) packTimes(v []int64) (format.Encoding, error) {
+func (w *chunkWriter) packTimes(v []int64, devices uint32) (format.Encoding, error) {
 	c := &w.choice[w.col]
 	if c.left == 0 {
 		c.left = choicePages
-		if err := w.chooseWay(c, v); err != nil {
+		sample := v
+		if devices >= sampleDevices && len(v) >= pageRows {
+			sample = v[:len(v)/sampleParts]
+		}
+		if err := w.chooseWay(c, sample); err != nil {
 			return 0, err
 		}
 	}
