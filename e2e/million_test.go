@@ -53,7 +53,7 @@ func TestBenchMillionAccountsForEveryMessageThroughItsFaults(t *testing.T) {
 		t.Fatalf("recoveries: %+v", res.Recoveries)
 	}
 	for i, dropped := range []int64{1, 0, 0, 1} { // on a busy machine some may be between two nodes
-		if r := res.Recoveries[i]; r.Disconnects < dropped || r.CaughtUp < 0 {
+		if r := res.Recoveries[i]; r.Disconnects < dropped || r.CaughtUp < 0 || r.Stored < 0 {
 			t.Errorf("%+v, want %d disconnects or more, and that it catches up", r, dropped)
 		}
 	}

@@ -18,7 +18,7 @@ type Recovery struct {
 	Connected float64 `json:"connected_s"` // all clients
 	RateBack  float64 `json:"rate_back_s"`
 	CaughtUp  float64 `json:"caught_up_s"` // what became due meanwhile is acknowledged too
-	Stored    float64 `json:"stored_s"`    // every node that runs has in its files what it would have without the fault
+	Stored    float64 `json:"stored_s"`    // no node that runs lags with its files, see storeBehind
 	Latency
 	Disconnects int64 `json:"disconnects"`
 	Resent      int64 `json:"messages_sent_again"`
@@ -93,6 +93,7 @@ func (r *run) recover(ctx context.Context, f fault) (Recovery, error) {
 		err = r.ready(ctx)
 	}
 	if err == nil {
+		r.doubt()
 		ready := time.Since(r.fleet.start)
 		rec.Ready = (ready - at).Seconds()
 		err = r.await(ctx, f.name+": the fleet and the stores catch up", func() bool {
@@ -125,9 +126,9 @@ func (s shape) behind(at Second) bool {
 // flushInterval is the default of flush.interval.
 const flushInterval = time.Minute
 
-// storeBehind reports whether more than two flushes of every shard wait, or a node does not say.
+// storeBehind reports whether more waits than one and a half flushes of every shard, or a node does not say.
 func (c *Config) storeBehind(at Second) bool {
-	return at.Backlog < 0 || float64(at.Backlog) > 2*min(c.sawtooth(), c.shape().rate()*flushInterval.Seconds())
+	return at.Backlog < 0 || float64(at.Backlog) > 1.5*min(c.sawtooth(), c.shape().rate()*flushInterval.Seconds())
 }
 
 // read finds the times in the samples since the fault. The rate is back with the first of calmSamples in a row that

@@ -78,7 +78,7 @@ func (r *Result) addRecoveries(out *report.Report) {
 	}
 	t := out.Table("Faults", "fault", ">nodes ready", ">all connected", ">rate back", ">caught up", ">stored", ">p99 ms", ">sent again", "what happens")
 	t.Note = "Seconds since the fault, from samples a second apart. Caught up: what became due meanwhile is acknowledged as well. " +
-		"Stored: no node lacks more than two flushes of every shard in its files."
+		"Stored: no node lacks more than one and a half flushes of every shard in its files."
 	for _, f := range r.Recoveries {
 		t.Row(f.Fault, seconds(f.Ready), seconds(f.Connected), seconds(f.RateBack), seconds(f.CaughtUp), seconds(f.Stored), f.P99, f.Resent, f.What)
 	}

@@ -76,9 +76,10 @@ type run struct {
 
 	backlog, memory, peak, disk atomic.Int64
 
-	mu     sync.Mutex
-	phase  string
-	series []Second
+	mu      sync.Mutex
+	phase   string
+	series  []Second
+	doubted time.Duration // see doubt
 }
 
 // dir is where the cluster is kept; "" for one that is temporary.

@@ -82,7 +82,7 @@ func (c *Config) sawtooth() float64 {
 
 // checkBacklog passes if the unflushed messages grow by no more than the height of their sawtooth.
 func checkBacklog(steady []Second, sawtooth float64) report.Check {
-	c := report.Check{Name: "No queue grows before the store", Detail: "no node answered in the steady phase"}
+	c := report.Check{Name: "No queue grows before the store", Detail: "for a third of the steady phase, some node never answered"}
 	if first, last := thirds(steady, func(s Second) float64 { return float64(s.Backlog) }); len(first) > 0 && len(last) > 0 {
 		c.Passed = mean(last)-mean(first) <= sawtooth
 		c.Detail = fmt.Sprintf("%.0f messages were unflushed on average in the first third of the steady phase and %.0f in the last; they may grow by %.0f, one flush of every shard", mean(first), mean(last), sawtooth)

@@ -89,18 +89,34 @@ func (r *run) since(at time.Duration) []Second {
 
 // poll keeps what is slow to ask for up to date, until ctx ends.
 func (r *run) poll(ctx context.Context) {
-	for sleep(ctx, max(sampleEvery, r.cfg.Duration/polls)) == nil {
-		backlog := int64(-1)
+	for pause := sampleEvery; sleep(ctx, pause) == nil; {
+		began, backlog := r.fleet.count().at, int64(-1)
 		if rows, _ := r.stored(ctx); len(rows) > 0 && len(rows) >= r.running() { // the one that is silent is the one that lags
 			backlog = max(0, r.fleet.count().acked-slices.Min(rows)/int64(len(sensors)))
 		}
-		r.backlog.Store(backlog)
+		r.mu.Lock()
+		if pause = sampleEvery; r.phase == phaseSteady {
+			pause = min(max(pause, r.cfg.Duration/polls), answerMax)
+		}
+		if began >= r.doubted {
+			r.backlog.Store(backlog)
+		}
+		r.mu.Unlock()
 		var disk int64
 		for _, n := range r.cluster.Nodes() {
 			disk += diskUsage(n.Data)
 		}
 		r.disk.Store(disk)
 	}
+}
+
+// doubt makes the backlog unknown until a poll has begun from now on.
+func (r *run) doubt() {
+	now := r.fleet.count().at
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.doubted = now
+	r.backlog.Store(-1)
 }
 
 // running counts the nodes that do.
