@@ -53,7 +53,7 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 		}
 	}
 	out := make([]any, len(ls))
-	done := f.turns.take(len(ls))
+	done := f.turns.take(ls)
 	events, effects := f.machine.Apply(f.entries, out)
 	done()
 	clear(f.entries) // the machine alone decides how long data is kept
