@@ -360,7 +360,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	if n.stores.files != nil {
 		n.serveSegments()
 		watch.Go(func() { n.stores.files.Run(ctx, segmentPeers{n}, n.host, !n.identity.Joined()) })
-		watch.Go(func() { n.stores.files.Maintain(ctx, n.storeFailed) })
+		watch.Go(func() { n.stores.files.Maintain(ctx, n.host.Busy, n.storeFailed) })
 	}
 	if copies != nil {
 		watch.Go(func() { copies(ctx) })

@@ -11,8 +11,8 @@
 //
 // Per replica: a raft instance with its transport, the state machine, snapshots under
 // HostConfig.Dir, and four goroutines beside raft's own (propose, answer, lead, and
-// the flusher's). Per Host: one goroutine that takes snapshots, and the groups' runtime
-// (cluster/raftgroup). Log, store and sockets belong to others and are
+// the flusher's). Per Host: one goroutine that takes snapshots, the turns for large batches, and the groups'
+// runtime (cluster/raftgroup). Log, store and sockets belong to others and are
 // passed in as Deps.
 //
 // # Invariants

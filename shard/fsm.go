@@ -18,9 +18,10 @@ import (
 
 // fsm is the machine as hashicorp/raft sees it, and raft's log as the machine does.
 type fsm struct {
-	machine *machine.Machine
-	logs    raft.CommitTrackingLogStore
-	turns   turns
+	machine  *machine.Machine
+	logs     raft.CommitTrackingLogStore
+	turns    *turns
+	replayTo uint64 // see Shard
 	// applied comes after every batch, with the term of its first entry.
 	applied  func(term uint64, events []anomalies.Event, effects session.Effects)
 	restored func(index uint64) // after every restore, before anybody sees the state
@@ -53,7 +54,7 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 		}
 	}
 	out := make([]any, len(ls))
-	done := f.turns.take(ls)
+	done := f.turns.take(ls, f.replayTo)
 	events, effects := f.machine.Apply(f.entries, out)
 	done()
 	clear(f.entries) // the machine alone decides how long data is kept

@@ -166,7 +166,7 @@ type Host struct {
 	flushes  *flush.Node
 	follower *erase.Follower // nil: the store has no rows
 	pressure pressure
-	turns    turns
+	turns    *turns
 	groups   *raftgroup.Runtime
 
 	mu       sync.RWMutex
@@ -205,7 +205,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	h := &Host{
 		logger: logger, metrics: newMetrics(reg), cfg: cfg, deps: deps,
 		flushes: flush.New(logger, reg, cfg.Flush, deps.Stores.Local, deps.Stores.Shared),
-		shards:  map[telemetry.ShardID]*hosted{}, turns: newTurns(), ctx: ctx, stop: cancel,
+		shards:  map[telemetry.ShardID]*hosted{}, turns: newTurns(runtime.GOMAXPROCS(0)), ctx: ctx, stop: cancel,
 		builds: map[telemetry.ShardID]time.Time{}, brokens: map[telemetry.ShardID]*broken{}, gone: map[replicaOf]uint32{},
 	}
 	h.follower = h.newFollower()
@@ -437,7 +437,7 @@ func (h *Host) keepSnapshots(ctx context.Context) {
 			all := h.all()
 			for _, s := range all {
 				s.machine.Bound(machine.Share(len(all)))
-				s.maybeSnapshot()
+				s.maybeSnapshot(h.Busy())
 			}
 		}
 	}

@@ -176,7 +176,7 @@ type replicaDeps struct {
 	onLead   func(*Shard)
 	flushes  *flush.Node
 	pressure *pressure
-	turns    turns
+	turns    *turns
 	groups   *raftgroup.Runtime
 	spec     raftgroup.Spec // what the host knows of it
 
@@ -254,6 +254,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	if s.replayTo, err = s.log.GetCommitIndex(); err != nil {
 		return nil, fmt.Errorf("read how much of the log of shard %d was applied: %w", cfg.id, err)
 	}
+	s.fsm.replayTo = s.replayTo
 	spec := deps.spec
 	spec.Incarnation, spec.Bootstrap, spec.Logger = cfg.incarnation, cfg.bootstrap, logger
 	spec.Raft, spec.FSM, spec.Log, spec.Applied = raftConfig(s.limits), s.fsm, s.log, s.fsm.index.Load
@@ -391,7 +392,9 @@ func (s *Shard) barrier() bool {
 	for {
 		select {
 		case <-time.After(leaderTick):
-			s.spill()
+			if s.ctx.Err() == nil { // close may not wait for the end of this
+				s.spill()
+			}
 		case err := <-done:
 			if err == nil {
 				s.readable.Store(term)
@@ -419,13 +422,15 @@ func (s *Shard) useFeatures(ctx context.Context) {
 }
 
 // maybeSnapshot takes a snapshot when the log has outgrown the last one. The
-// Host calls it for one shard after the other.
-func (s *Shard) maybeSnapshot() {
+// Host calls it for one shard after the other. A busy node takes only those that the disk needs.
+func (s *Shard) maybeSnapshot(busy bool) {
 	since := s.log.BytesSince(s.snapIndex.Load())
 	least := s.pressure.room().bound(s.limits.SnapshotLogBytes, snapshotShare)
 	switch {
 	case s.worthItsRoom():
 		s.fsm.work.Store(background.New())
+	case busy:
+		return
 	case snapshotDue(since, least, s.snapshotCost()) || manyRequests(s.fsm.single.Load(), s.snapshotCost()):
 		s.fsm.work.Store(background.Within(snapshotWithin))
 	default:

@@ -1,32 +1,56 @@
 package shard
 
 import (
-	"runtime"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 )
 
-// turns lets only as many replicas of a node apply a large batch at a time as it has cores. Go gives each goroutine that
-// computes 10 ms in turn. Behind two dozen of them, every ping and every sync would wait for a good part of a second: the
-// node would count as gone or its disk as slow, and elections would add to its load. The zero value lets all pass.
-type turns chan struct{}
+// turns lets only a few replicas of a node apply a large batch at a time. Go gives each goroutine that computes 10 ms in
+// turn. Behind two dozen of them, every ping and every sync would wait for a good part of a second: the node would count
+// as gone or its disk as slow, and elections would add to its load. Nil lets all pass.
+//
+// Replicas that catch up have turns of their own. A publish of a gateway needs every shard, and until the last one is there,
+// all others are busy with what is sent again and again.
+type turns struct {
+	current, behind chan struct{}
+	replays         atomic.Int32 // replicas that have or await a turn for the log that they have started with
+}
 
-func newTurns() turns { return make(turns, runtime.GOMAXPROCS(0)) }
+func newTurns(cores int) *turns {
+	return &turns{current: make(chan struct{}, cores), behind: make(chan struct{}, cores)}
+}
 
 // turnBytes of blocks are some fifty messages, which take a few hundred microseconds.
 const turnBytes = 1 << 10
 
-// take waits for a turn if the batch is large.
-func (t turns) take(batch []*raft.Log) (done func()) {
+// take waits for a turn if the batch is large. The replica had applied up to replayTo before it was started.
+func (t *turns) take(batch []*raft.Log, replayTo uint64) (done func()) {
 	size := 0
 	for _, l := range batch {
 		size += len(l.Data)
 	}
-	if t == nil || size < turnBytes && len(batch) < raftgroup.AppendEntriesMax {
+	full := len(batch) >= raftgroup.AppendEntriesMax // raft makes none longer, so more is waiting
+	if t == nil || !full && size < turnBytes {
 		return func() {}
 	}
-	t <- struct{}{}
-	return func() { <-t }
+	kind, replays := t.current, int32(0)
+	if full {
+		kind = t.behind
+	}
+	if batch[0].Index <= replayTo {
+		replays = 1
+	}
+	t.replays.Add(replays)
+	kind <- struct{}{}
+	return func() {
+		<-kind
+		t.replays.Add(-replays)
+	}
 }
+
+// Busy reports whether the node is at work on the logs that it has started with. Clients may be waiting for that, so what
+// can be put off should be. A replica that only waits for its quorum does not count.
+func (h *Host) Busy() bool { return h.turns.replays.Load() > 0 }

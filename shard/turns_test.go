@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -15,7 +16,7 @@ import (
 
 func TestOnlyLargeBatchesWaitForATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node := make(turns, 1)
+		node := newTurns(1)
 		apply := func(entries, padding int) *fsm {
 			f := &fsm{logs: raft.NewInmemCommitTrackingStore(), turns: node, applied: func(uint64, []anomalies.Event, session.Effects) {}}
 			f.machine = machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Log: f})
@@ -27,15 +28,37 @@ func TestOnlyLargeBatchesWaitForATurn(t *testing.T) {
 			synctest.Wait()
 			return f
 		}
-		node <- struct{}{}
-		long, heavy, small := apply(raftgroup.AppendEntriesMax, 0), apply(1, turnBytes), apply(3, 0)
+		node.current <- struct{}{}
+		node.behind <- struct{}{}
+		long, heavy, small := apply(raftgroup.AppendEntriesMax, turnBytes), apply(1, turnBytes), apply(3, 0)
 		if a, b, c := long.index.Load(), heavy.index.Load(), small.index.Load(); a != 0 || b != 0 || c != 3 {
-			t.Errorf("while the turn is taken, large batches are at %d and %d, and the small one at %d of 3", a, b, c)
+			t.Errorf("while all turns are taken, large batches are at %d and %d, and the small one at %d of 3", a, b, c)
 		}
-		<-node
+		<-node.behind
 		synctest.Wait()
-		if a, b := long.index.Load(), heavy.index.Load(); a != raftgroup.AppendEntriesMax || b != 1 || len(node) > 0 {
-			t.Errorf("afterwards they are at %d and %d, and %d turns are taken", a, b, len(node))
+		if a, b := long.index.Load(), heavy.index.Load(); a != raftgroup.AppendEntriesMax || b != 0 {
+			t.Errorf("with a turn for those that catch up, that replica is at %d and the current one at %d", a, b)
+		}
+		<-node.current
+		synctest.Wait()
+		if b, taken := heavy.index.Load(), len(node.current)+len(node.behind); b != 1 || taken > 0 {
+			t.Errorf("in the end the current one is at %d, and %d turns are taken", b, taken)
 		}
 	})
+}
+
+func TestANodeIsBusyOnlyWhileItAppliesTheLogThatItStartedWith(t *testing.T) {
+	h := &Host{turns: newTurns(2)}
+	batch := slices.Repeat([]*raft.Log{{Index: 100}}, raftgroup.AppendEntriesMax)
+	defer h.turns.take(batch, 99)()
+	if h.Busy() {
+		t.Error("busy with new entries: it would never take a snapshot under load")
+	}
+	done := h.turns.take(batch, 1000)
+	if !h.Busy() {
+		t.Error("not busy during a replay")
+	}
+	if done(); h.Busy() {
+		t.Error("busy afterwards")
+	}
 }

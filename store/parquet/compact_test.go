@@ -402,6 +402,17 @@ func TestDamagedInputIsSetAsideAndNotMerged(t *testing.T) {
 	}
 }
 
+func TestABusyNodePutsCompactionOff(t *testing.T) {
+	s := newStore(t)
+	flushes(t, s, 1, compactFilesMin)
+	for _, busy := range []bool{true, false} {
+		did, err := s.maintain(t.Context(), 1, func() bool { return busy })
+		if merged := len(s.Segments(1)) == 1; err != nil || did == busy || merged == busy {
+			t.Errorf("busy %v: %d files, %v, %v", busy, len(s.Segments(1)), did, err)
+		}
+	}
+}
+
 func TestScrubFindsColdDamage(t *testing.T) {
 	s := newStore(t)
 	s.scrubPace = newPace(1 << 30)
@@ -416,7 +427,7 @@ func TestScrubFindsColdDamage(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.Maintain(ctx, func(err error) { t.Errorf("maintenance failed: %v", err) })
+		s.Maintain(ctx, func() bool { return false }, func(err error) { t.Errorf("maintenance failed: %v", err) })
 	}()
 	deadline := time.Now().Add(time.Minute)
 	for !slices.Equal(s.Missing(1, 3), []Range{bad.Range()}) {

@@ -22,9 +22,9 @@ const (
 
 // Maintain expires, compacts and removes files in the background until ctx ends
 // or the store is closed, one shard after the other, and searches cold files for
-// damage, slowly. Nothing waits for it. failed gets an error that matches ErrSync,
+// damage, slowly. Nothing waits for it. No merge begins while busy says so. failed gets an error that matches ErrSync,
 // after which the process should exit.
-func (s *Store) Maintain(ctx context.Context, failed func(error)) {
+func (s *Store) Maintain(ctx context.Context, busy func() bool, failed func(error)) {
 	scrubbed := make(chan struct{})
 	go func() {
 		defer close(scrubbed)
@@ -34,7 +34,7 @@ func (s *Store) Maintain(ctx context.Context, failed func(error)) {
 	for work := background.BeginWithin(ctx, maintainWithin); ctx.Err() == nil; {
 		more := false
 		for _, shard := range s.Shards() {
-			did, err := s.maintain(work, shard)
+			did, err := s.maintain(work, shard, busy)
 			more = more || did
 			switch {
 			case errors.Is(err, ErrClosed) || ctx.Err() != nil:
@@ -53,12 +53,15 @@ func (s *Store) Maintain(ctx context.Context, failed func(error)) {
 }
 
 // maintain does what is due in one shard and reports whether it did anything.
-func (s *Store) maintain(ctx context.Context, shard telemetry.ShardID) (bool, error) {
+func (s *Store) maintain(ctx context.Context, shard telemetry.ShardID, busy func() bool) (bool, error) {
 	expired, err := s.Expire(ctx, shard, s.now())
 	if err != nil {
 		return false, err
 	}
-	compacted, err := s.Compact(ctx, shard)
+	compacted := false
+	if !busy() {
+		compacted, err = s.Compact(ctx, shard)
+	}
 	return expired || compacted, errors.Join(err, s.reap(ctx))
 }
 

@@ -374,7 +374,7 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 // extras copies the device updates and anomalies of a file's parts, and compares
 // the digests, for which they are the last that was missing.
 func (m *fileMerger) extras(ctx context.Context, c *cursor) error {
-	dec := m.heads[0].dec // the rows are through, and only one buffer grows to megabytes
+	dec := m.heads[0].dec // the rows are through, and each decoder that unpacks these grows by megabytes
 	for i := range c.table.parts {
 		p := &m.parts[c.first+i]
 		var b telemetry.Batch
