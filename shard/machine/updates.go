@@ -64,7 +64,12 @@ func (u updates) sorted() ([]telemetry.DeviceUpdate, error) {
 	if _, err := u.file.ReadAt(data, u.at); err != nil {
 		return nil, fmt.Errorf("read the changed devices: %w", err)
 	}
-	return byDevice(decodeUpdates(wire.NewReader(data))), nil
+	r := wire.NewReader(data)
+	list := decodeUpdates(r)
+	if r.Err() != nil {
+		return nil, fmt.Errorf("decode the changed devices: %w", r.Err())
+	}
+	return byDevice(list), nil
 }
 
 func appendUpdates(b []byte, us []telemetry.DeviceUpdate) []byte {
