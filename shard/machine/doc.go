@@ -5,7 +5,7 @@
 //
 // # What it owns
 //
-// The components, the memory of requests that must have one effect, and the blocks that wait for the
+// The components, the memory of requests that must have one effect, and the blocks and changed devices that wait for the
 // store. Only a bounded part of those is in memory. The rest is read again from the log (Log) or from
 // files without a name, which end with the process. There is no goroutine.
 //
