@@ -102,6 +102,9 @@ func (p *pipeline) parkRepeat(args *raft.AppendEntriesRequest) bool {
 	if len(args.Entries) > 0 || told != args.PrevLogEntry || told != args.LeaderCommitIndex || !p.leads() || p.t.awake.Load() > 0 {
 		return false
 	}
+	if p.removed() {
+		return false // raft waits for this append to end the replication
+	}
 	p.repeat.Store(args)
 	defer p.repeat.Store(nil)
 	for p.leads() && p.t.logEnd.Load() <= told && p.t.awake.Load() == 0 {
@@ -125,6 +128,12 @@ func (p *pipeline) park(wake <-chan struct{}) bool {
 }
 
 func (p *pipeline) leads() bool { return p.term != 0 && p.t.leadingTerm() == p.term }
+
+// removed reports whether the follower has left the group. Raft knows that before the entry that says so is committed.
+func (p *pipeline) removed() bool {
+	members := p.t.kept.Load().GetConfiguration().Configuration().Servers
+	return !slices.ContainsFunc(members, func(s raft.Server) bool { return s.ID == p.follower })
+}
 
 func (p *pipeline) stir() {
 	select {

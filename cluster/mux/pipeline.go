@@ -30,6 +30,7 @@ type pipeline struct {
 	once   sync.Once
 
 	// See keepalive.go.
+	follower  raft.ServerID
 	term      uint64 // in which it was opened; 0: raft sends its heartbeats itself
 	told      uint64 // commit index of raft's last append
 	heartbeat atomic.Pointer[raft.AppendEntriesRequest]
@@ -53,7 +54,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	}
 	p := &pipeline{t: t, c: c, to: to, slots: make(chan struct{}, t.m.cfg.MaxInflight),
 		out: make(chan raft.AppendFuture, t.m.cfg.MaxInflight+1), broken: make(chan struct{}),
-		term: t.leadingTerm(), beating: make(chan struct{}, 1), stirred: make(chan struct{}, 1)}
+		follower: id, term: t.leadingTerm(), beating: make(chan struct{}, 1), stirred: make(chan struct{}, 1)}
 	t.keep(p, p.term != 0)
 	return p, nil
 }
