@@ -17,6 +17,58 @@ type Run struct {
 	Began   time.Time `json:"began"`
 	Seconds float64   `json:"seconds"`
 	Machine Machine   `json:"machine"`
+	// Stolen is the part of the machine's CPU time that its hypervisor gave to others during the run ("steal time").
+	Stolen float64 `json:"cpu_stolen"`
+
+	ticks cpuTicks // at the beginning
+}
+
+// Begin describes a run that begins now.
+func Begin(command, version string, seed uint64) Run {
+	return Run{Command: command, Seed: seed, Version: version, Began: time.Now().UTC(), Machine: ThisMachine(), ticks: parseTicks(procField("stat", "cpu "))}
+}
+
+// End adds what is known afterwards.
+func (r *Run) End() {
+	r.Seconds = time.Since(r.Began).Seconds()
+	r.Stolen = parseTicks(procField("stat", "cpu ")).stolenSince(r.ticks)
+}
+
+// stolenMax is less than equal runs differ by.
+const stolenMax = 0.03
+
+// Doubts are the reasons why times and rates may be worse than on a quiet machine.
+func (r Run) Doubts() (out []string) {
+	if r.Seconds < 1 { // it has only calculated
+		return nil
+	}
+	if r.Machine.Load > float64(r.Machine.Cores) {
+		out = append(out, "The machine was busy when this run began: measured times and rates may be worse than on a quiet one.")
+	}
+	if r.Stolen > stolenMax {
+		out = append(out, fmt.Sprintf("Other virtual machines got %.0f %% of this one's CPU time during the run: measured times and rates are worse than on a quiet one.", 100*r.Stolen))
+	}
+	return out
+}
+
+// cpuTicks is the time of all cores since the machine started.
+type cpuTicks struct{ all, stolen float64 }
+
+// parseTicks reads the line "cpu" of /proc/stat. Its eighth number is steal; those behind it are parts of the first two.
+func parseTicks(line string) (t cpuTicks) {
+	fields := strings.Fields(line)
+	if len(fields) < 8 {
+		return t
+	}
+	for _, f := range fields[:8] {
+		t.stolen, _ = strconv.ParseFloat(f, 64) // the kernel writes numbers
+		t.all += t.stolen
+	}
+	return t
+}
+
+func (t cpuTicks) stolenSince(before cpuTicks) float64 {
+	return (t.stolen - before.stolen) / max(1, t.all-before.all)
 }
 
 // Machine is where a run took place. What the system does not tell is zero.
@@ -49,9 +101,6 @@ func procField(file, name string) string {
 	}
 	return ""
 }
-
-// Busy reports whether others wanted more than the cores that there are.
-func (m Machine) Busy() bool { return m.Load > float64(m.Cores) }
 
 func (m Machine) String() string {
 	s := fmt.Sprintf("%d cores", m.Cores)

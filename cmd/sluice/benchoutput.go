@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/sluice-iot/sluice/bench/report"
 )
@@ -37,12 +36,15 @@ func runScenario[C any, T benchResult](ctx context.Context, f benchFlags, cfg C,
 	if c, ok := any(&cfg).(interface{ SetSeed(uint64) }); ok {
 		c.SetSeed(f.Seed)
 	}
-	about := report.Run{Command: commandLine(os.Args[1:]), Seed: f.Seed, Version: version, Began: time.Now().UTC(), Machine: report.ThisMachine()}
+	about := report.Begin(commandLine(os.Args[1:]), version, f.Seed)
 	found, err := run(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	about.Seconds = time.Since(about.Began).Seconds()
+	about.End()
+	for _, doubt := range about.Doubts() {
+		fmt.Fprintln(os.Stderr, doubt)
+	}
 	r := found.Report()
 	r.Run = about
 	return errors.Join(f.print(os.Stdout, found, r), f.writeHTML(r), r.Checks.Err())
