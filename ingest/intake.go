@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -47,6 +48,12 @@ func (i *Intake) Refused() uint64 {
 		total += pl.Refused()
 	}
 	return total
+}
+
+// Behind reports whether this node's publishers have waited long for their commits lately.
+func (i *Intake) Behind() bool {
+	pl := i.pipeline.Load()
+	return pl != nil && pl.pace.behind(time.Now())
 }
 
 // Drain waits until what was taken has its outcome. The pipeline must be open.

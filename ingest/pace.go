@@ -33,7 +33,8 @@ type pace struct {
 
 	mu       sync.Mutex
 	began    time.Time // of the present step
-	messages int64     // of the blocks answered since
+	judged   time.Time // end of the last one that was not discarded
+	messages int64     // of the blocks answered since it began
 	waited   float64   // seconds, over all of these
 	blocks   int
 	least    time.Duration    // that a block took in this step
@@ -92,6 +93,7 @@ func (p *pace) answered(now time.Time, messages int, took time.Duration) {
 	if now.Sub(p.began) >= paceEvery && p.blocks >= paceBlocksMin {
 		took := p.waited / float64(p.messages)
 		p.took.Store(int64(took * float64(time.Second)))
+		p.judged = now
 		if p.target > 0 {
 			p.boundLocked(now, took)
 		}
@@ -131,6 +133,18 @@ func (p *pace) targetLocked() float64 {
 		base = b
 	}
 	return max(p.target, baseFactor*base).Seconds()
+}
+
+const (
+	behindFrom = 500 * time.Millisecond // several times a commit on two saturated cores that keep up
+	behindFor  = 5 * time.Second        // a node that is far behind has seconds without an answer
+)
+
+// behind reports whether commits have taken long lately.
+func (p *pace) behind(now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Duration(p.took.Load()) > behindFrom && now.Sub(p.judged) < behindFor
 }
 
 // stallAfter is how long a shard may be silent, with blocks under way, before it counts

@@ -177,3 +177,25 @@ func TestAStalledShardDoesNotUseUpTheAllowance(t *testing.T) {
 		t.Errorf("%d bytes are still held when nothing is in flight", got)
 	}
 }
+
+func TestANodeIsBehindWhileItsCommitsTakeLong(t *testing.T) {
+	p, now := newPace(0, 24), time.Unix(1e9, 0)
+	commit := func(took time.Duration) {
+		for range 100 {
+			now = now.Add(10 * time.Millisecond)
+			p.answered(now, 10, took)
+		}
+	}
+	if commit(behindFrom / 2); p.behind(now) {
+		t.Error("behind although it keeps up")
+	}
+	if commit(2 * behindFrom); !p.behind(now) {
+		t.Error("not behind")
+	}
+	if p.behind(now.Add(behindFor)) {
+		t.Error("still behind when its clients have left")
+	}
+	if commit(behindFrom / 2); p.behind(now) {
+		t.Error("behind after it has caught up")
+	}
+}

@@ -318,6 +318,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		CorruptRows: n.corruptRows,
 		OnDamage:    n.onCorruptSnapshot,
 		Leading:     n.leading,
+		Behind:      func() bool { return n.intake.Behind() },
 		Paused:      n.paused, Others: earlierShards{n}, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load, HealthRules: n.healthRules.Load,
 		BadDisk: n.strained, Complete: n.complete, Drop: n.drop, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions, Trace: n.trace,
@@ -360,7 +361,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	if n.stores.files != nil {
 		n.serveSegments()
 		watch.Go(func() { n.stores.files.Run(ctx, segmentPeers{n}, n.host, !n.identity.Joined()) })
-		watch.Go(func() { n.stores.files.Maintain(ctx, n.host.Busy, n.storeFailed) })
+		watch.Go(func() { n.stores.files.Maintain(ctx, n.host.Load, n.storeFailed) })
 	}
 	if copies != nil {
 		watch.Go(func() { copies(ctx) })

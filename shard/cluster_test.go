@@ -82,6 +82,7 @@ type testNode struct {
 	using       sync.RWMutex        // who is not to be killed meanwhile
 	transport   raftgroup.Transport // of its host; nil: the node
 	slowDisk    atomic.Bool         // of its log
+	behind      atomic.Bool         // its clients wait long
 	fullLog     atomic.Bool         // it takes no entries
 	corruptRows atomic.Bool         // of every shard
 	settings    atomic.Pointer[detection.Settings]
@@ -289,6 +290,7 @@ func (n *testNode) start() {
 		Log: func(group uint32) Log { return gatedLog{n.log.Group(group), n.gate, &n.fullLog} }, Transport: trans, Ask: n.Call,
 		Stores: stores, Detector: testDetector(), Emit: func([]anomalies.Event) {}, Relay: func([]anomalies.Part) {}, Sessions: n.c.sessions,
 		BadDisk:     n.slowDisk.Load,
+		Behind:      n.behind.Load,
 		Feature:     n.c.feature.Load,
 		CorruptRows: func(telemetry.ShardID) bool { return n.corruptRows.Load() },
 		Settings:    n.settings.Load,

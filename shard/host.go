@@ -121,6 +121,8 @@ type Deps struct {
 	// BadDisk reports whether the disk of the log is slow lately, or full; the node
 	// leads no shard then if another can. nil: not known. It must not block.
 	BadDisk func() bool
+	// Behind reports whether the node's clients wait long for their acknowledgements; nil: never. It must not block.
+	Behind func() bool
 	// Evicted reports whether a peer was replaced or removed for ever, so that no
 	// group waits for it; nil is nobody. It must not block.
 	Evicted func(peer string) bool
@@ -437,7 +439,7 @@ func (h *Host) keepSnapshots(ctx context.Context) {
 			all := h.all()
 			for _, s := range all {
 				s.machine.Bound(machine.Share(len(all)))
-				s.maybeSnapshot(h.Busy())
+				s.maybeSnapshot(h.Load())
 			}
 		}
 	}

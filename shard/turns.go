@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/background"
 )
 
 // turns lets only a few replicas of a node apply a large batch at a time. Go gives each goroutine that computes 10 ms in
@@ -51,6 +52,14 @@ func (t *turns) take(batch []*raft.Log, replayTo uint64) (done func()) {
 	}
 }
 
-// Busy reports whether the node is at work on the logs that it has started with. Clients may be waiting for that, so what
-// can be put off should be. A replica that only waits for its quorum does not count.
-func (h *Host) Busy() bool { return h.turns.replays.Load() > 0 }
+// Load says whether clients wait for the node, so that what can be put off should be. A replica that only waits for its quorum
+// is not replaying.
+func (h *Host) Load() background.Load {
+	switch {
+	case h.turns.replays.Load() > 0:
+		return background.Replaying
+	case h.deps.Behind != nil && h.deps.Behind():
+		return background.Behind
+	}
+	return background.Calm
+}

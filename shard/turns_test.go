@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/background"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 
@@ -47,18 +48,43 @@ func TestOnlyLargeBatchesWaitForATurn(t *testing.T) {
 	})
 }
 
-func TestANodeIsBusyOnlyWhileItAppliesTheLogThatItStartedWith(t *testing.T) {
+func TestANodeReplaysOnlyTheLogThatItStartedWith(t *testing.T) {
 	h := &Host{turns: newTurns(2)}
 	batch := slices.Repeat([]*raft.Log{{Index: 100}}, raftgroup.AppendEntriesMax)
 	defer h.turns.take(batch, 99)()
-	if h.Busy() {
+	if h.Load() != background.Calm {
 		t.Error("busy with new entries: it would never take a snapshot under load")
 	}
 	done := h.turns.take(batch, 1000)
-	if !h.Busy() {
+	if h.Load() != background.Replaying {
 		t.Error("not busy during a replay")
 	}
-	if done(); h.Busy() {
+	if done(); h.Load() != background.Calm {
 		t.Error("busy afterwards")
 	}
+}
+
+func TestANodeThatIsBehindLetsTwiceAsMuchLogGatherBeforeASnapshot(t *testing.T) {
+	t.Parallel()
+	c := makeTestCluster(t, 3, 1)
+	calm, behind := c.nodes[1], c.nodes[2]
+	behind.behind.Store(true)
+	c.start()
+	replica := func(n *testNode) *Shard {
+		s, _ := n.host.Shard(0)
+		return s
+	}
+	p, s := c.publisher(0), replica(behind)
+	growTo := func(bytes int64) {
+		for s.snapIndex.Load() == 0 && s.log.BytesSince(0) < bytes {
+			p.publish(1)
+		}
+	}
+	growTo(s.limits.SnapshotLogBytes * 3 / 2)
+	eventually(t, "the calm node has a snapshot", func() bool { return replica(calm).snapIndex.Load() > 0 })
+	if s.maybeSnapshot(behind.host.Load()); s.snapIndex.Load() > 0 {
+		t.Fatal("the node that is behind has one, too")
+	}
+	growTo(s.limits.SnapshotLogBytes * 2)
+	eventually(t, "it takes one all the same", func() bool { return s.snapIndex.Load() > 0 })
 }

@@ -16,6 +16,7 @@ import (
 
 	pq "github.com/parquet-go/parquet-go"
 
+	"github.com/sluice-iot/sluice/internal/background"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -402,13 +403,23 @@ func TestDamagedInputIsSetAsideAndNotMerged(t *testing.T) {
 	}
 }
 
-func TestABusyNodePutsCompactionOff(t *testing.T) {
-	s := newStore(t)
-	flushes(t, s, 1, compactFilesMin)
-	for _, busy := range []bool{true, false} {
-		did, err := s.maintain(t.Context(), 1, func() bool { return busy })
-		if merged := len(s.Segments(1)) == 1; err != nil || did == busy || merged == busy {
-			t.Errorf("busy %v: %d files, %v, %v", busy, len(s.Segments(1)), did, err)
+func TestCompactionBeginsAsTheLoadAllows(t *testing.T) {
+	for _, c := range []struct {
+		load  background.Load
+		files int
+		want  bool
+	}{
+		{background.Calm, compactFilesMin, true},
+		{background.Behind, 1, false},
+		{background.Behind, 2*compactFilesMin - 1, false},
+		{background.Behind, 2 * compactFilesMin, true},
+		{background.Replaying, 2 * compactFilesMin, false},
+	} {
+		s := newStore(t)
+		flushes(t, s, 1, c.files)
+		did, err := s.maintain(t.Context(), 1, c.load)
+		if merged := len(s.Segments(1)) < c.files; err != nil || did != c.want || merged != c.want {
+			t.Errorf("%+v: %d files, %v, %v", c, len(s.Segments(1)), did, err)
 		}
 	}
 }
@@ -427,7 +438,7 @@ func TestScrubFindsColdDamage(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.Maintain(ctx, func() bool { return false }, func(err error) { t.Errorf("maintenance failed: %v", err) })
+		s.Maintain(ctx, func() background.Load { return background.Calm }, func(err error) { t.Errorf("maintenance failed: %v", err) })
 	}()
 	deadline := time.Now().Add(time.Minute)
 	for !slices.Equal(s.Missing(1, 3), []Range{bad.Range()}) {

@@ -3,6 +3,7 @@ package parquet
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/background"
@@ -22,9 +23,9 @@ const (
 
 // Maintain expires, compacts and removes files in the background until ctx ends
 // or the store is closed, one shard after the other, and searches cold files for
-// damage, slowly. Nothing waits for it. No merge begins while busy says so. failed gets an error that matches ErrSync,
+// damage, slowly. Nothing waits for it. Merges begin as the load allows. failed gets an error that matches ErrSync,
 // after which the process should exit.
-func (s *Store) Maintain(ctx context.Context, busy func() bool, failed func(error)) {
+func (s *Store) Maintain(ctx context.Context, load func() background.Load, failed func(error)) {
 	scrubbed := make(chan struct{})
 	go func() {
 		defer close(scrubbed)
@@ -34,7 +35,7 @@ func (s *Store) Maintain(ctx context.Context, busy func() bool, failed func(erro
 	for work := background.BeginWithin(ctx, maintainWithin); ctx.Err() == nil; {
 		more := false
 		for _, shard := range s.Shards() {
-			did, err := s.maintain(work, shard, busy)
+			did, err := s.maintain(work, shard, load())
 			more = more || did
 			switch {
 			case errors.Is(err, ErrClosed) || ctx.Err() != nil:
@@ -53,16 +54,30 @@ func (s *Store) Maintain(ctx context.Context, busy func() bool, failed func(erro
 }
 
 // maintain does what is due in one shard and reports whether it did anything.
-func (s *Store) maintain(ctx context.Context, shard telemetry.ShardID, busy func() bool) (bool, error) {
+func (s *Store) maintain(ctx context.Context, shard telemetry.ShardID, load background.Load) (bool, error) {
 	expired, err := s.Expire(ctx, shard, s.now())
 	if err != nil {
 		return false, err
 	}
 	compacted := false
-	if !busy() {
+	if s.mayCompact(shard, load) {
 		compacted, err = s.Compact(ctx, shard)
 	}
 	return expired || compacted, errors.Join(err, s.reap(ctx))
+}
+
+// mayCompact lets the next merge of a node that is behind wait until more flushes have come after its first file.
+func (s *Store) mayCompact(shard telemetry.ShardID, load background.Load) bool {
+	if load != background.Behind {
+		return load == background.Calm
+	}
+	list := s.index.segments(shard)
+	inputs := s.plan(list)
+	if len(inputs) == 0 {
+		return false
+	}
+	first := slices.IndexFunc(list, func(seg Segment) bool { return seg.From == inputs[0].From })
+	return len(list)-first >= load.Patience()*compactFilesMin
 }
 
 func sleep(ctx context.Context, d time.Duration) bool {
