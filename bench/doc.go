@@ -16,7 +16,7 @@
 // too; faults, the fault table; sim and simnet, shards and a network in simulated
 // time; synth and nab, series that detectors are judged by; plan, the size of a
 // cluster for a fleet; guard, which stages have become slower; rivals; and for the
-// tests of other packages apitest, blocktest, brokertest, pgtest and tlstest.
+// tests of other packages apitest, blocktest, brokertest, gossiptest, pgtest and tlstest.
 //
 //	res, err := bench.Run(ctx, bench.Load{Addrs: addrs, Connections: 50, Window: 16, Duration: 10 * time.Second})
 //	fmt.Println(res.Rate(), res.Latency.ValueAtQuantile(99))

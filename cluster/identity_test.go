@@ -9,8 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
+	"github.com/sluice-iot/sluice/bench/gossiptest"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -21,7 +20,7 @@ func TestMain(m *testing.M) {
 		holdDirectory(dir)
 		return
 	}
-	goleak.VerifyTestMain(m)
+	gossiptest.VerifyTestMain(m)
 }
 
 // holdDirectory is the second process of the lock test: it opens the directory,

@@ -204,8 +204,8 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	return nil
 }
 
-// Close stops all goroutines and closes the sockets. Without Leave the others
-// find out by themselves.
+// Close stops all goroutines and closes the sockets; a probe that memberlist has under
+// way ends at its timeout. Without Leave the others find out by themselves.
 func (g *Gossip) Close() error {
 	g.life.Lock()
 	defer g.life.Unlock()
