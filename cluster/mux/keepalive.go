@@ -83,9 +83,9 @@ func (t *Transport) keep(p *pipeline, alive bool) {
 }
 
 // parkHeartbeat waits for the end of the follower's pipeline, if it has one. It reports whether the heartbeat is still wanted.
-func (t *Transport) parkHeartbeat(target raft.ServerAddress, args *raft.AppendEntriesRequest) (wanted bool) {
+func (t *Transport) parkHeartbeat(follower raft.ServerID, args *raft.AppendEntriesRequest) (wanted bool) {
 	for _, p := range t.keptAlive() {
-		if p.c.peer != string(target) || p.term != args.Term || !p.heartbeat.CompareAndSwap(nil, args) {
+		if p.follower != follower || p.term != args.Term || !p.heartbeat.CompareAndSwap(nil, args) {
 			continue
 		}
 		defer p.heartbeat.Store(nil)

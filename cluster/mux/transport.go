@@ -60,7 +60,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return err
 	}
 	if heartbeat(args) {
-		if !t.parkHeartbeat(target, args) {
+		if !t.parkHeartbeat(id, args) {
 			*resp = raft.AppendEntriesResponse{}
 			return nil // the leadership is over; an error would only be logged
 		}
