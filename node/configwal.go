@@ -17,7 +17,8 @@ type WALConfig struct {
 	// quarter of a shard's even share.
 	MaxMiB int `yaml:"max_mib" range:"8 to 1073741824" zero:"what the file system has"`
 	// How much log a shard writes before its next snapshot, in KiB. Ten times the size of that snapshot if
-	// that is more. Less means shorter restarts and more writing; values below the default are for tests.
+	// that is more; twice as much while acknowledgements are late. Less means shorter restarts and more writing;
+	// values below the default are for tests.
 	SnapshotKiB int `yaml:"snapshot_kib" range:"16 to 16777216" zero:"16384, with a database 65536"`
 	// Entries of a shard kept behind a snapshot. A replica that is further behind gets the snapshot instead.
 	TrailingEntries uint64 `yaml:"trailing_entries" range:"1 to 1048576"`

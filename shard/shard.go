@@ -424,15 +424,14 @@ func (s *Shard) useFeatures(ctx context.Context) {
 // maybeSnapshot takes a snapshot when the log has outgrown the last one. The
 // Host calls it for one shard after the other. One that the disk needs is taken under any load.
 func (s *Shard) maybeSnapshot(load background.Load) {
-	patience := int64(load.Patience())
-	since, requests := s.log.BytesSince(s.snapIndex.Load())/patience, s.fsm.single.Load()/patience
-	least := s.pressure.room().bound(s.limits.SnapshotLogBytes, snapshotShare)
+	since, patience := s.log.BytesSince(s.snapIndex.Load()), int64(load.Patience())
+	least := s.pressure.room().bound(patience*s.limits.SnapshotLogBytes, snapshotShare)
 	switch {
 	case s.worthItsRoom():
 		s.fsm.work.Store(background.New())
 	case load == background.Replaying:
 		return
-	case snapshotDue(since, least, s.snapshotCost()) || manyRequests(requests, s.snapshotCost()):
+	case snapshotDue(since, least, patience*s.snapshotCost()) || manyRequests(s.fsm.single.Load()/patience, s.snapshotCost()):
 		s.fsm.work.Store(background.Within(snapshotWithin))
 	default:
 		return

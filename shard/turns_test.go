@@ -78,6 +78,8 @@ func TestANodeThatIsBehindLetsTwiceAsMuchLogGatherBeforeASnapshot(t *testing.T) 
 	growTo := func(bytes int64) {
 		for s.snapIndex.Load() == 0 && s.log.BytesSince(0) < bytes {
 			p.publish(1)
+			// Otherwise it might be sent the leader's snapshot.
+			eventually(t, "it has the block", func() bool { return s.raft.LastIndex() >= replica(c.awaitLeader(0)).raft.LastIndex() })
 		}
 	}
 	growTo(s.limits.SnapshotLogBytes * 3 / 2)

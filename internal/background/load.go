@@ -7,8 +7,8 @@ type Load int
 const (
 	// Calm is a node that keeps up, however busy.
 	Calm Load = iota
-	// Behind is one whose clients wait long for their acknowledgements. Work begins when twice as much has piled up, so a
-	// node that never catches up still does it.
+	// Behind is one whose clients wait long for their acknowledgements. Work begins when twice as much has piled up, which
+	// bounds what a node leaves undone that never catches up.
 	Behind
 	// Replaying is one that is at work on the logs that it has started with. That ends, and nothing begins before.
 	Replaying
