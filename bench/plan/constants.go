@@ -9,7 +9,8 @@ type Constant struct {
 }
 
 // Constants are all that a plan knows about this version from measurements. Unless a name says otherwise, a message has
-// four sensors and comes every 10 s, and a cluster has three nodes. Times are those of the machine in docs/benchmarks.md.
+// four sensors and comes every 10 s, and a cluster has three nodes. Times are medians on the slower machine of
+// docs/benchmarks.md, a Xeon at 2 GHz.
 var Constants []Constant
 
 func measured(value float64, unit, name, command string) float64 {
@@ -26,29 +27,29 @@ const (
 
 // CPU.
 var (
-	cpuSmallBlocks  = measured(30.6, "us", "CPU of all nodes per message, 50 x 16", byIngest)
-	smallBlock      = measured(21, "messages", "a block, 50 x 16", byIngest)
-	cpuLargeBlocks  = measured(17.4, "us", "CPU of all nodes per message, 4,000 in flight", byIngest)
-	largeBlock      = measured(105, "messages", "a block, 4,000 in flight", byIngest)
-	cpuOrigin       = measured(2.9, "us", "of that CPU: broker, parse, gather and encode", byIngest)
-	gatherBusy      = measured(18, "ms", "from block to block of a node and shard, 50 x 16", byIngest)
-	cpuFleetFactor  = measured(3.4, "times", "CPU per message among a million devices, of that among 50, without blocks and compaction", "sluice bench million --interval 40s")
-	cpuApply        = measured(2.2, "us", "CPU to apply a message in a shard with 100,000 devices", "go test -run x -bench ApplyFleet ./shard/machine")
-	cpuCompaction   = measured(242, "ns", "CPU of a compaction per reading", "go test -run x -cpu 1 -bench Compact ./store/parquet")
-	cpuIdle         = measured(0.16, "cores", "CPU of all nodes with 256 idle shards", "sluice bench idle")
-	cpuConnect      = measured(267, "us", "CPU of all nodes per CONNECT, durable session", "sluice bench connections --all")
-	cpuTLSHandshake = measured(2150, "us", "CPU per TLS 1.3 handshake with a client's certificate", "go test -run x -bench TLSConnect -benchtime 300x ./broker")
+	cpuSmallBlocks  = measured(56.1, "us", "CPU of all nodes per message, 50 x 16, with the flush of the next load", byIngest)
+	smallBlock      = measured(21.7, "messages", "a block, 50 x 16", byIngest)
+	cpuLargeBlocks  = measured(35.3, "us", "CPU of all nodes per message, 4,000 in flight", byIngest)
+	largeBlock      = measured(118, "messages", "a block, 4,000 in flight", byIngest)
+	cpuOrigin       = measured(6.8, "us", "of that CPU: broker, parse, gather and encode", byIngest)
+	gatherBusy      = measured(32, "ms", "from block to block of a node and shard, 50 x 16", byIngest)
+	cpuFleetFactor  = measured(1.45, "times", "CPU per message among a million devices, of that among 50, without blocks and compaction", "sluice bench million --interval 40s")
+	cpuApply        = measured(6.2, "us", "CPU to apply a message in a shard with 100,000 devices", "go test -run x -bench ApplyFleet ./shard/machine")
+	cpuCompaction   = measured(518, "ns", "CPU of a compaction per reading, 60 of a series in a file", "go test -run x -cpu 1 -bench Compact ./store/parquet")
+	cpuIdle         = measured(0.18, "cores", "CPU of all nodes with 256 idle shards", "sluice bench idle")
+	cpuConnect      = measured(365, "us", "CPU of all nodes per CONNECT, durable session", "sluice bench connections --all")
+	cpuTLSHandshake = measured(1870, "us", "CPU per TLS 1.3 handshake with a client's certificate", "go test -run x -bench TLSConnect -benchtime 300x ./broker")
 )
 
 // Memory.
 var (
-	memoryNode          = measured(205, "MiB", "resident memory of a busy node with 1,000 devices", "sluice bench fleet --devices 1000")
+	memoryNode          = measured(144, "MiB", "resident memory of a busy node with 1,000 devices", "sluice bench fleet --devices 1000")
 	memoryDevice        = measured(2600, "B", "memory of a device, per replica: two attributes, times in us", byTest)
 	memorySensor        = measured(393, "B", "each further sensor", byTest)
 	memoryWindowReading = measured(1.68, "B", "each further reading in the dedup window", byTest)
-	memoryConnection    = measured(2820, "B", "memory of a connection", byConnections)
-	memoryTLSConnection = measured(9240, "B", "memory of a TLS connection", byConnections)
-	memorySession       = measured(650, "B", "memory of its session, per replica", "sluice bench connections --clients 6000")
+	memoryConnection    = measured(3110, "B", "memory of a connection", byConnections)
+	memoryTLSConnection = measured(8630, "B", "memory of a TLS connection", byConnections)
+	memorySession       = measured(660, "B", "memory of its session, per replica", "sluice bench connections --clients 6000")
 )
 
 // Disk and network.
