@@ -42,9 +42,6 @@ func runScenario[C any, T benchResult](ctx context.Context, f benchFlags, cfg C,
 		return err
 	}
 	about.End()
-	for _, doubt := range about.Doubts() {
-		fmt.Fprintln(os.Stderr, doubt)
-	}
 	r := found.Report()
 	r.Run = about
 	return errors.Join(f.print(os.Stdout, found, r), f.writeHTML(r), r.Checks.Err())
@@ -82,6 +79,9 @@ func (f benchFlags) print(w io.Writer, found any, r *report.Report) error {
 	}
 	if f.JSON {
 		return printResultJSON(w, found, r)
+	}
+	for _, doubt := range r.Run.Doubts() {
+		fmt.Fprintln(os.Stderr, doubt)
 	}
 	return r.WriteText(w)
 }
