@@ -12,6 +12,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pq "github.com/parquet-go/parquet-go"
@@ -449,6 +450,28 @@ func TestScrubFindsColdDamage(t *testing.T) {
 	}
 	cancel()
 	<-done
+}
+
+func TestScrubWaitsForTheReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		flushes(t, s, 1, 1)
+		s.now = func() time.Time { return time.UnixMicro(t0).Add(2 * scrubAfter) }
+		path := s.Path(s.Segments(1)[0])
+		data, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		flip(t, path, data, len(data)/2)
+		for _, load := range []background.Load{background.Replaying, background.Behind} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			s.scrub(ctx, func() background.Load { return load })
+			cancel()
+			if found := len(s.Missing(1, 1)) > 0; found != (load == background.Behind) {
+				t.Errorf("damage found under load %d: %v", load, found)
+			}
+		}
+	})
 }
 
 // TestReadsSeeEveryRowWhileFilesAreCompacted runs queries, exports and flushes

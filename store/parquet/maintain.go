@@ -23,13 +23,13 @@ const (
 
 // Maintain expires, compacts and removes files in the background until ctx ends
 // or the store is closed, one shard after the other, and searches cold files for
-// damage, slowly. Nothing waits for it. Merges begin as the load allows. failed gets an error that matches ErrSync,
+// damage, slowly. Nothing waits for it. Merges and that search begin as the load allows. failed gets an error that matches ErrSync,
 // after which the process should exit.
 func (s *Store) Maintain(ctx context.Context, load func() background.Load, failed func(error)) {
 	scrubbed := make(chan struct{})
 	go func() {
 		defer close(scrubbed)
-		s.scrub(ctx)
+		s.scrub(ctx, load)
 	}()
 	defer func() { <-scrubbed }()
 	for work := background.BeginWithin(ctx, maintainWithin); ctx.Err() == nil; {
@@ -91,7 +91,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // scrub reads one file after the other whole. What is damaged is set aside, so
 // that it is fetched from a peer while there is one that has it.
-func (s *Store) scrub(ctx context.Context) {
+func (s *Store) scrub(ctx context.Context, load func() background.Load) {
 	clean := map[fileKey]time.Time{}
 	young := min(scrubAfter, s.cfg.ScrubEvery)
 	for ctx.Err() == nil {
@@ -106,6 +106,11 @@ func (s *Store) scrub(ctx context.Context) {
 				}
 				if s.now().UnixMicro()-seg.MaxReceived < young.Microseconds() {
 					continue
+				}
+				for load() == background.Replaying {
+					if !sleep(ctx, maintainEvery) {
+						return
+					}
 				}
 				worked = true
 				ok, err := s.scrubOne(ctx, seg)
