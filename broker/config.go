@@ -91,6 +91,10 @@ type Config struct {
 	// does not block.
 	Full func() bool
 
+	// Replayed is when the node was last at work on the logs that it has started with; nil: never. No commit deadline begins
+	// before. It does not block.
+	Replayed func() time.Time
+
 	// SessionExpiryMax bounds how long a session outlives its connection; a 3.1.1
 	// client without clean session gets exactly this. Default 24 h.
 	SessionExpiryMax time.Duration

@@ -30,11 +30,3 @@ func (c *conn) lookAgain() {
 		c.kickLocked()
 	}
 }
-
-// sinceLocked is when the commit deadline of p began: the time without room does not count.
-func (c *conn) sinceLocked(p *publish) time.Time {
-	if held := c.b.started.Add(c.held); p.at.Before(held) {
-		return held
-	}
-	return p.at
-}

@@ -5,6 +5,9 @@ import "time"
 // The commit deadline is for a shard that does not answer. On a node that merely has more to commit than it can within
 // the deadline, it would close every connection just before its turn: all is committed, nothing is acknowledged, all is
 // sent again, and the node never gets out of that. So it waits while publishes that have waited long do get committed.
+//
+// It also waits while the node replays its logs. After a power failure no other node is further, and what a fleet sends
+// again every few seconds would take most of the CPU from the replay.
 
 // overloadDeadlines bounds that wait, in commit deadlines.
 const overloadDeadlines = 6
@@ -24,4 +27,30 @@ func (b *Broker) overloaded() (time.Time, bool) {
 	since := time.Duration(b.lateCommit.Load())
 	at := b.started.Add(since)
 	return at, since > 0 && time.Since(at) < b.cfg.CommitDeadline
+}
+
+// sinceLocked is when the commit deadline of p began: the time without room, or of a replay, does not count. A client
+// that has gone waits for no replay, because no limit counts its connection.
+func (c *conn) sinceLocked(p *publish) time.Time {
+	since := later(p.at, c.b.started.Add(c.held))
+	if c.b.cfg.Replayed != nil && !c.tail && !p.unanswerable() {
+		since = later(since, c.b.cfg.Replayed())
+	}
+	return since
+}
+
+// unanswerable reports whether only the end of its connection gets p, and those behind it, any further.
+func (p *publish) unanswerable() bool {
+	if p.state != publishRouted {
+		return false
+	}
+	what, _, _ := p.outcome()
+	return what == answerNever
+}
+
+func later(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return b
+	}
+	return a
 }

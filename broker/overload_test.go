@@ -1,10 +1,14 @@
 package broker
 
 import (
+	"cmp"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestTheDeadlineWaitsWhileLatePublishesAreCommitted(t *testing.T) {
@@ -31,4 +35,42 @@ func TestTheDeadlineWaitsWhileLatePublishesAreCommitted(t *testing.T) {
 		t.Errorf("closed %v after another publish was committed late, want %v", d, deadline)
 	}
 	second.apply()
+}
+
+func TestTheDeadlineBeginsWhenTheReplayIsOver(t *testing.T) {
+	m := newMemory()
+	const deadline = 300 * time.Millisecond
+	var over atomic.Pointer[time.Time]
+	b := start(t, Config{CommitDeadline: deadline, Replayed: func() time.Time { return *cmp.Or(over.Load(), new(time.Now())) }}, m)
+	patient, _ := dial(t, b, 5, "c1", connectOptions{})
+	stuck, _ := dial(t, b, 5, "c2", connectOptions{})
+	patient.publish(pub{topic: topic1, qos: 1, id: 1})
+	first := m.next(t)
+	stuck.publish(pub{topic: topic1, qos: 1, id: 1})
+	second := m.next(t)
+	defer second.apply()
+	time.Sleep((overloadDeadlines + 1) * deadline)
+	first.apply()
+	patient.expect(packets.Puback, 1)
+
+	over.Store(new(time.Now()))
+	stuck.closed(0x89)
+	if d := time.Since(*over.Load()); d < deadline {
+		t.Errorf("closed %v after the replay, want %v", d, deadline)
+	}
+}
+
+func TestOnlyWhatCanBeAnsweredWaitsForTheReplay(t *testing.T) {
+	m := newMemory()
+	b := start(t, Config{CommitDeadline: 300 * time.Millisecond, Replayed: time.Now}, m)
+	gone, _ := dial(t, b, 5, "c1", connectOptions{})
+	gone.publish(pub{topic: topic1, qos: 1, id: 1})
+	defer m.next(t).apply()
+	gone.send(packet(packets.Disconnect<<4, nil))
+	eventually(t, "the connection of a client that has gone is let go", func() bool { return len(b.all()) == 0 })
+
+	unknown, _ := dial(t, b, 5, "c2", connectOptions{})
+	unknown.publish(pub{topic: topic1, qos: 1, id: 1})
+	m.next(t).decide(telemetry.Result{Unknown: 1})
+	unknown.closed(0x89)
 }

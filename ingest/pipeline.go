@@ -41,6 +41,8 @@ type Config struct {
 	Target time.Duration
 	// Trace hears of every block and of every refusal; it may be nil.
 	Trace *trace.Recorder
+	// Replayed is that of the broker, whose clients wait during a replay: nothing is given up then. It may be nil.
+	Replayed func() time.Time
 }
 
 // Validate returns every problem of the configuration.

@@ -356,6 +356,26 @@ func outage(t *testing.T, perSecond int) {
 	}
 }
 
+func TestNothingIsGivenUpDuringAReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		over := time.Now().Add(5 * time.Minute)
+		p := open(t, newNetwork(1, func() fate { return notLeader }), func(c *Config) {
+			c.Shards, c.Replayed = 1, func() time.Time { return slices.MinFunc([]time.Time{time.Now(), over}, time.Time.Compare) }
+		})
+		defer p.Close()
+		l := newLedger()
+		publish(p, "d1", 0, l.done(0))
+		time.Sleep(time.Until(over) + patience - expireEvery)
+		if p.Open() != 1 {
+			t.Error("given up while its client still waits")
+		}
+		time.Sleep(3 * expireEvery)
+		if p.Open() != 0 || l.results[0].Unknown != 1 {
+			t.Errorf("%+v when the shard stays away after the replay, want it given up", l.results[0])
+		}
+	})
+}
+
 func TestDrainWaitsForTheLastReportAndRefusesWhatComesAfter(t *testing.T) {
 	var leaderless atomic.Bool
 	leaderless.Store(true)

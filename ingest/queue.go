@@ -367,7 +367,8 @@ func (q *queue) expire() {
 		return
 	}
 	now := time.Now()
-	silent := now.Sub(q.heard) >= patience // else it is only slow
+	replayed := q.pipeline.cfg.Replayed
+	silent := now.Sub(q.heard) >= patience && (replayed == nil || now.Sub(replayed()) >= patience) // else it is only slow
 	var given []waiter
 	var blocks [][]byte // that they are in
 	old := 0

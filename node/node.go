@@ -498,7 +498,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.login.Run(ctx) })
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
 		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: 2 * time.Millisecond,
-		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace,
+		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Replayed,
 	}, n.router)
 	if err != nil {
 		return stop, err
@@ -517,7 +517,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	cfg.OthersServe, cfg.Full = n.othersServe, func() bool { return n.admission.Refusal() != "" }
-	cfg.Version, cfg.Stored = n.version, n.host.SessionCounts
+	cfg.Version, cfg.Stored, cfg.Replayed = n.version, n.host.SessionCounts, n.host.Replayed
 	n.askClients(&cfg)
 	cfg.Refused, cfg.Trace = n.clientRefused, n.trace
 	if n.shared != nil {

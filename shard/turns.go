@@ -2,6 +2,7 @@ package shard
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -17,7 +18,8 @@ import (
 // all others are busy with what is sent again and again.
 type turns struct {
 	current, behind chan struct{}
-	replays         atomic.Int32 // replicas that have or await a turn for the log that they have started with
+	replays         atomic.Int32              // replicas that have or await a turn for the log that they have started with
+	replayed        atomic.Pointer[time.Time] // when the last such turn ended
 }
 
 func newTurns(cores int) *turns {
@@ -37,19 +39,33 @@ func (t *turns) take(batch []*raft.Log, replayTo uint64) (done func()) {
 	if t == nil || !full && size < turnBytes {
 		return func() {}
 	}
-	kind, replays := t.current, int32(0)
+	kind, replay := t.current, batch[0].Index <= replayTo
 	if full {
 		kind = t.behind
 	}
-	if batch[0].Index <= replayTo {
-		replays = 1
+	if replay {
+		t.replays.Add(1)
 	}
-	t.replays.Add(replays)
 	kind <- struct{}{}
 	return func() {
 		<-kind
-		t.replays.Add(-replays)
+		if replay {
+			t.replayed.Store(new(time.Now()))
+			t.replays.Add(-1)
+		}
 	}
+}
+
+// Replayed is when a replica here was last at work on the log that it has started with: now, while one is, and the zero time
+// if none was.
+func (h *Host) Replayed() time.Time {
+	if h.turns.replays.Load() > 0 {
+		return time.Now()
+	}
+	if at := h.turns.replayed.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
 }
 
 // Load says whether clients wait for the node, so that what can be put off should be. A replica that only waits for its quorum

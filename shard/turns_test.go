@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -62,6 +63,26 @@ func TestANodeReplaysOnlyTheLogThatItStartedWith(t *testing.T) {
 	if done(); h.Load() != background.Calm {
 		t.Error("busy afterwards")
 	}
+}
+
+func TestANodeKnowsWhenItLastReplayed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &Host{turns: newTurns(1)}
+		batch := slices.Repeat([]*raft.Log{{Index: 100}}, raftgroup.AppendEntriesMax)
+		if h.turns.take(batch, 99)(); !h.Replayed().IsZero() {
+			t.Error("new entries count as a replay: no publish would ever reach its deadline")
+		}
+		done := h.turns.take(batch, 1000)
+		time.Sleep(time.Minute)
+		if ago := time.Since(h.Replayed()); ago != 0 {
+			t.Errorf("%v ago, in the middle of a batch", ago)
+		}
+		done()
+		time.Sleep(time.Minute)
+		if ago := time.Since(h.Replayed()); ago != time.Minute {
+			t.Errorf("%v ago, a minute after the last batch", ago)
+		}
+	})
 }
 
 func TestANodeThatIsBehindLetsTwiceAsMuchLogGatherBeforeASnapshot(t *testing.T) {
