@@ -1,6 +1,9 @@
 package broker
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // The commit deadline is for a shard that does not answer. On a node that merely has more to commit than it can within
 // the deadline, it would close every connection just before its turn: all is committed, nothing is acknowledged, all is
@@ -32,11 +35,11 @@ func (b *Broker) overloaded() (time.Time, bool) {
 // sinceLocked is when the commit deadline of p began: the time without room, or of a replay, does not count. A client
 // that has gone waits for no replay, because no limit counts its connection.
 func (c *conn) sinceLocked(p *publish) time.Time {
-	since := later(p.at, c.b.started.Add(c.held))
+	var replayed time.Time
 	if c.b.cfg.Replayed != nil && !c.tail && !p.unanswerable() {
-		since = later(since, c.b.cfg.Replayed())
+		replayed = c.b.cfg.Replayed()
 	}
-	return since
+	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.held), replayed}, time.Time.Compare)
 }
 
 // unanswerable reports whether only the end of its connection gets p, and those behind it, any further.
@@ -46,11 +49,4 @@ func (p *publish) unanswerable() bool {
 	}
 	what, _, _ := p.outcome()
 	return what == answerNever
-}
-
-func later(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return b
-	}
-	return a
 }
