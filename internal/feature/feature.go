@@ -21,9 +21,10 @@ const (
 	Packed      = 6 // detectors and windows of repeats drop the digits that decide nothing
 	Management  = 7 // shadows, commands, jobs and firmware, and the notices by which devices hear of them
 	Operations  = 8 // decisions by compare-and-set, and shards that are split or merged
+	Lineage     = 9 // logs, stores and backups identify their history, which is compared on contact
 
 	// Latest is the highest that this program knows.
-	Latest = Operations
+	Latest = Lineage
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -39,6 +40,7 @@ var brings = map[uint32]string{
 	Packed:     "detectors in half the memory",
 	Management: "shadows, commands, jobs, firmware and groups",
 	Operations: "splitting and merging shards, pausing moves, search of devices, findings of other programs",
+	Lineage:    "detection of rolled-back disks and diverged databases",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
