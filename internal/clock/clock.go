@@ -14,6 +14,8 @@ const Env = "CLOCK_FILE"
 type Clock struct {
 	off  atomic.Int64
 	held atomic.Pointer[anchor] // nil: the machine's clock counts, whatever it shows
+
+	unconfirmed atomic.Pointer[unconfirmed] // nil once a majority has agreed, and in a process that is no node
 }
 
 // anchor is a time that a Follower has settled on.

@@ -17,6 +17,10 @@
 // A Follower is a pure function of what it is given, and whoever steps it owns it. Without one a
 // Clock is the machine's.
 //
+// Credentials are issued by Now, and checked against Agreed. The two differ from Wall only between a start and
+// the first agreement. In that time they rely on a checkpoint of the last agreed time (File): Now is never
+// earlier, and Agreed fails if the machine's clock is earlier or was wrong then.
+//
 // It is also a seam for tests. A Clock belongs to one node and can be wrong, so simulated nodes
 // can disagree about the time; nil is that of the process. In builds with the tag mutations, and
 // nowhere else, the machine's clock is off by a number of milliseconds. The environment variable

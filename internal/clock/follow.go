@@ -44,6 +44,7 @@ type State struct {
 	Wrong  bool          // it is off by more than Bound or Unset, and not read
 	Unset  bool          // it shows a time long past, as without a battery
 	Sure   bool          // every node tells its clock, and the majority agrees
+	Quorum bool          // a majority of the members, which are several, agrees
 	Split  bool          // clocks differ by more than Bound, and no majority agrees on a time
 	Moved  time.Duration // by how much this step has moved the time, 0 unless by more than Bound
 }
@@ -119,7 +120,7 @@ func (f *Follower) votes(now time.Time, others []Reading) (out []int64) {
 // middle is the time between the clocks of the lower and of the upper half that is next to
 // held.
 func (f *Follower) middle(shown, held int64, members int, votes []int64) int64 {
-	f.state.Split, f.state.Sure = false, false
+	f.state.Split, f.state.Sure, f.state.Quorum = false, false, false
 	if len(votes) == 0 && f.guess && shown >= unset {
 		f.guess = false // the first clock that knows the time
 		held = shown
@@ -141,7 +142,8 @@ func (f *Follower) middle(shown, held int64, members int, votes []int64) int64 {
 			agree++
 		}
 	}
-	f.state.Sure = 2*agree > members && len(all) == members
+	f.state.Quorum = 2*agree > members
+	f.state.Sure = f.state.Quorum && len(all) == members
 	f.state.Split = 2*agree <= len(all)
 	next := min(max(held, low-slack.Microseconds()), high+slack.Microseconds())
 	f.judge(shown, next)
@@ -157,7 +159,7 @@ func (f *Follower) middle(shown, held int64, members int, votes []int64) int64 {
 
 // alone is the time of a node that can ask nobody.
 func (f *Follower) alone(now time.Time, shown, held int64) int64 {
-	f.state.Split = false
+	f.state.Split, f.state.Quorum = false, false
 	f.judge(shown, held)
 	f.state.Sure = !f.state.Wrong
 	switch {

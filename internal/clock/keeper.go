@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,11 +30,15 @@ type Others func() (clocks []Reading, waiting bool, members int)
 
 // Keeper keeps a node at the time that the cluster agrees on.
 type Keeper struct {
-	logger   *slog.Logger
+	logger *slog.Logger
+	offset prometheus.Gauge
+	state  atomic.Pointer[State]
+	path   string // of the checkpoint; "": none is kept
+
+	mu       sync.Mutex // Start and Run may overlap
 	follower *Follower
 	sleep    *Sleep
-	offset   prometheus.Gauge
-	state    atomic.Pointer[State]
+	joined   bool // the node knows the members, so a cluster of one is not just an unconnected node
 }
 
 // Keep returns a Keeper of c; nil is the clock of the process. The files in dir tell when the node
@@ -43,6 +48,14 @@ func Keep(logger *slog.Logger, reg prometheus.Registerer, c *Clock, dir string) 
 		Name: "sluice_node_clock_offset_seconds",
 		Help: "By how much the machine's clock is ahead of the time that the nodes agree on, or of another node's clock if they do not. Beyond 2 s it is not used.",
 	})}
+}
+
+// Resume reads the checkpoint at path, which Run keeps up to date. From now until the first agreement, Now and Agreed
+// rely on it. It is called before Start and Run.
+func (k *Keeper) Resume(path string) {
+	k.path = path
+	cp := readCheckpoint(path)
+	k.follower.clock.unconfirmed.Store(&unconfirmed{floor: anchor{at: time.Now(), micros: cp.Time}, wasWrong: cp.Wrong})
 }
 
 // lastWritten is when a file of a directory was written last, the zero time if there is none.
@@ -57,7 +70,7 @@ func lastWritten(dir string) (last time.Time) {
 }
 
 // Start settles on a time before the node stamps anything, if a majority of the nodes, and all that
-// are connected, say soon what their clocks show.
+// are connected, say soon what their clocks show. The node has joined its cluster by then.
 func (k *Keeper) Start(ctx context.Context, others Others) {
 	for end := time.Now().Add(startMax); time.Now().Before(end); {
 		if clocks, waiting, members := others(); !waiting && 2*(len(clocks)+1) > members {
@@ -69,32 +82,59 @@ func (k *Keeper) Start(ctx context.Context, others Others) {
 		case <-time.After(startLook):
 		}
 	}
-	k.step(time.Now(), others)
+	k.mu.Lock()
+	k.joined = true
+	k.mu.Unlock()
+	k.step(others)
 }
 
 // Run compares the clocks until ctx ends.
 func (k *Keeper) Run(ctx context.Context, others Others) {
 	ticker := tick.New(keepEvery)
 	defer ticker.Stop()
+	var saved checkpoint
 	for {
 		select {
 		case <-ctx.Done():
+			k.save(&saved, 0)
 			return
 		case <-ticker.Next():
-			k.step(time.Now(), others)
+			k.step(others)
+			k.save(&saved, checkpointEvery)
 		}
 	}
 }
 
+// save writes a checkpoint of a confirmed time, unless the last one is younger than age and still true.
+func (k *Keeper) save(last *checkpoint, age time.Duration) {
+	c, s := k.follower.clock, k.state.Load()
+	if k.path == "" || s == nil || c.unconfirmed.Load() != nil {
+		return
+	}
+	cp := checkpoint{Time: c.Micros(time.Now()), Wrong: s.Wrong}
+	if cp.Wrong == last.Wrong && near(cp.Time, last.Time, age) {
+		return
+	}
+	*last = cp
+	if err := cp.write(k.path); err != nil {
+		k.logger.Debug("the agreed time is not saved", "err", err) // a full or failing disk has its own alarm
+	}
+}
+
 // step settles on the time, and says when the machine's clock begins and ends to be wrong.
-func (k *Keeper) step(now time.Time, others Others) {
+func (k *Keeper) step(others Others) {
+	clocks, _, members := others()
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	before := State{}
 	if s := k.state.Load(); s != nil {
 		before = *s
 	}
-	clocks, _, members := others()
-	s := k.follower.Step(now, k.sleep.Since(), members, clocks)
+	s := k.follower.Step(time.Now(), k.sleep.Since(), members, clocks)
 	k.state.Store(&s)
+	if s.Quorum || k.joined && members <= 1 {
+		k.follower.clock.unconfirmed.Store(nil)
+	}
 	k.offset.Set(s.Offset.Seconds())
 	switch {
 	case s.Wrong && !before.Wrong:
