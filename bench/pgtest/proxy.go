@@ -74,3 +74,6 @@ func take(left *atomic.Int64, n int64) int64 {
 		}
 	}
 }
+
+// Cut resets all connections.
+func (p *Proxy) Cut() { p.relay.Cut() }
