@@ -344,6 +344,7 @@ func (s *Shard) leaderTick(ctx context.Context, now time.Time) {
 		return
 	}
 	s.useFeatures(ctx)
+	s.useTimeline(ctx)
 	s.useLayout(ctx)
 	s.useSettings(ctx)
 	s.flush.Lead(ctx, now)

@@ -41,6 +41,7 @@ type state struct {
 	fleet       *targets.Fleet
 	jobs        *jobs.State
 	handover    *handover
+	timelines   *timelines
 
 	components []component
 	pending    pending
@@ -49,7 +50,7 @@ type state struct {
 
 func newState(cfg *Config) *state {
 	s := &state{shard: cfg.Shard, devices: device.NewRegistry(), quarantine: &quarantine.State{}, sessions: &session.Component{State: session.New()}}
-	s.handover = &handover{}
+	s.handover, s.timelines = &handover{}, &timelines{}
 	s.attributes = attributes.New(s.devices)
 	s.anomalies = anomalies.New(cfg.Shard, cfg.Detector, s.devices, s.attributes)
 	s.readings = readings.New(cfg.Shard, cfg.History, s.devices, s.attributes, s.anomalies, s.quarantine)
@@ -81,6 +82,7 @@ func newState(cfg *Config) *state {
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
 		{Handover, "handover", 1, s.handover},
+		{timelinesKind, "timelines", 1, s.timelines},
 	}
 	return s
 }

@@ -17,11 +17,12 @@ type EntryKind byte
 
 // The kinds of entries; the numbers are part of the log format.
 const (
-	EntryBlock   EntryKind = 0  // telemetry, as the connected node encoded it
-	EntryTime    EntryKind = 1  // the leader's clock, proposed when a component waits for it
-	EntryFlush   EntryKind = 2  // embedded store: every replica writes the named range
-	EntryFlushed EntryKind = 3  // shared database: the range is committed there
-	EntryFeature EntryKind = 10 // what every node understands by now
+	EntryBlock    EntryKind = 0  // telemetry, as the connected node encoded it
+	EntryTime     EntryKind = 1  // the leader's clock, proposed when a component waits for it
+	EntryFlush    EntryKind = 2  // embedded store: every replica writes the named range
+	EntryFlushed  EntryKind = 3  // shared database: the range is committed there
+	EntryFeature  EntryKind = 10 // what every node understands by now
+	EntryTimeline EntryKind = 11 // a leader begins its timeline, see package lineage
 )
 
 const (

@@ -82,7 +82,7 @@ func (m *Machine) Apply(entries []Entry, answers []any) ([]anomalies.Event, sess
 	for i := range entries {
 		e := &entries[i]
 		if e.Own {
-			m.index, m.term = e.Index, e.Term
+			m.advance(e.Index, e.Term)
 			continue
 		}
 		answers[i] = m.apply(e.Index, e.Term, e.Data)
@@ -97,7 +97,7 @@ func (s *state) at() device.At {
 
 // apply applies one entry. mu is held by the caller.
 func (m *Machine) apply(index, term uint64, data []byte) any {
-	m.index, m.term = index, term
+	m.advance(index, term)
 	kind := Kind(data)
 	if m.handover.isSealed() && !passesSeal(kind) {
 		return ErrSealed
@@ -134,6 +134,8 @@ func (m *Machine) apply(index, term uint64, data []byte) any {
 		}
 	case EntryFeature:
 		err = m.applyFeature(r)
+	case EntryTimeline:
+		err = m.applyTimeline(r)
 	default:
 		return &KindError{Kind: kind}
 	}

@@ -1,0 +1,101 @@
+package lineage
+
+import (
+	"testing"
+
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+func marks(live, late uint64, gap ...uint64) (w telemetry.Watermarks) {
+	w.To[telemetry.LaneLive], w.To[telemetry.LaneLate] = live, late
+	if len(gap) == 2 {
+		w.Gap = telemetry.Gap{From: gap[0], To: gap[1]}
+	}
+	return w
+}
+
+func TestReconcile(t *testing.T) {
+	root := lead(nil, 1, 2, 3, 20) // as a disk snapshot or a backup has it
+	old := lead(lead(nil, 1, 2, 3, 30), 7, 3, 32, 60)
+	rolledBack, continued := lead(root, 8, 3, 22, 100), lead(old, 9, 4, 62, 70)
+	owned := func(h History, w telemetry.Watermarks) Record { return Record{Owner: Branch{h, w}} }
+	type result struct {
+		stored                        telemetry.Watermarks
+		diverged, foreign, loss, twin bool
+	}
+	for name, c := range map[string]struct {
+		log    Log
+		own    Record
+		others map[string]Record
+		want   result
+	}{
+		"new cluster, empty database": {log: Log{History: root}},
+		"next leader":                 {log: Log{History: continued}, own: owned(old, marks(55, 40)), want: result{stored: marks(55, 40)}},
+		"database failed over":        {log: Log{History: continued, Flushed: marks(55, 40)}, own: owned(root, marks(10, 0)), want: result{stored: marks(10, 0)}},
+		"upgrade":                     {log: Log{History: root, Inherited: 3}, own: owned(nil, marks(2, 0)), want: result{stored: marks(2, 0)}},
+		"disks rolled back": {
+			log: Log{History: rolledBack, Flushed: marks(15, 0)}, own: owned(old, marks(55, 40)),
+			want: result{stored: marks(20, 20), diverged: true, foreign: true, loss: true},
+		},
+		"disks rolled back, nothing flushed since": {
+			log: Log{History: rolledBack, Flushed: marks(15, 0)}, own: owned(old, marks(15, 0)),
+			want: result{stored: marks(15, 0), diverged: true, foreign: true, loss: true},
+		},
+		"fork inside a gap": {
+			log: Log{History: rolledBack, Flushed: marks(5, 0)}, own: owned(old, marks(55, 0, 10, 50)),
+			want: result{stored: marks(10, 0), diverged: true, foreign: true, loss: true},
+		},
+		"fork after a gap": {
+			log: Log{History: rolledBack, Flushed: marks(5, 0)}, own: owned(old, marks(55, 0, 10, 15)),
+			want: result{stored: marks(20, 0, 10, 15), diverged: true, foreign: true, loss: true},
+		},
+		"database restored from the abandoned history": {
+			log: Log{History: rolledBack, Flushed: marks(90, 0)}, own: owned(old, marks(55, 0)),
+			want: result{stored: marks(20, 0), diverged: true, foreign: true, loss: true},
+		},
+		"disks rolled forward again": {
+			log: Log{History: continued, Flushed: marks(55, 0)}, own: Record{Owner: Branch{rolledBack, marks(90, 0)}, Abandoned: []Branch{{old, marks(58, 0)}}},
+			want: result{stored: marks(58, 0), diverged: true, foreign: true, loss: true},
+		},
+		"a copy of the cluster took over": {
+			log: Log{History: old, Flushed: marks(55, 0)}, own: Record{Owner: Branch{rolledBack, marks(90, 0)}, Abandoned: []Branch{{old, marks(58, 0)}}},
+			want: result{stored: marks(58, 0), diverged: true, foreign: true, loss: true, twin: true},
+		},
+		"cluster recover": {
+			log: Log{History: rolledBack, Flushed: marks(15, 0)}, own: Record{Owner: Branch{old, marks(55, 0)}, Recovered: true},
+			want: result{stored: marks(20, 0), diverged: true, foreign: true},
+		},
+		"rolled back without timelines": {
+			log: Log{Inherited: 20, Flushed: marks(15, 0)}, own: owned(nil, marks(55, 0)),
+			want: result{stored: marks(15, 0), diverged: true, foreign: true, loss: true},
+		},
+		"shard created again by a resize": {
+			log: Log{History: lead(nil, 5, 2, 3, 4)}, own: owned(old, marks(55, 0)),
+			want: result{diverged: true, foreign: true},
+		},
+		"restore onto a database that is ahead": {
+			log: Log{History: rolledBack, Inherited: 22, Flushed: marks(15, 0)}, own: owned(nil, marks(15, 0)), others: map[string]Record{"a": owned(old, marks(55, 0))},
+			want: result{stored: marks(20, 0), foreign: true},
+		},
+		"database failed over to before the restore": {
+			log: Log{History: rolledBack, Inherited: 22, Flushed: marks(90, 0)}, others: map[string]Record{"a": owned(root, marks(12, 0))},
+			want: result{stored: marks(12, 0), foreign: true},
+		},
+		"new cluster on an old database": {
+			log: Log{History: lead(nil, 5, 2, 3, 4)}, others: map[string]Record{"a": owned(old, marks(55, 0))},
+			want: result{foreign: true},
+		},
+	} {
+		p := Reconcile(c.log, c.own, c.others)
+		loss := p.Record.Loss
+		if got := (result{p.Record.Owner.Stored, p.Diverged, p.Foreign, loss != nil, loss != nil && loss.Concurrent}); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+		if len(c.log.History) == 0 {
+			continue
+		}
+		if again := Reconcile(c.log, p.Record, c.others); again.Foreign || again.Record.Owner.Stored != c.want.stored || again.Record.Loss != loss {
+			t.Errorf("%s: a second comparison changes the record: %+v", name, again)
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package machine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lineage"
+	"github.com/sluice-iot/sluice/internal/wire"
+)
+
+// timelinesKind is the number of the component that holds the history of the log. It takes no requests.
+const timelinesKind device.Kind = 25
+
+// TimelineEntry begins the timeline of the leader that proposes it. nonce is random; now is the leader's clock in microseconds.
+func TimelineEntry(nonce uint64, now int64) []byte {
+	return wire.AppendInt(wire.AppendUint(appendControl(nil, EntryTimeline), nonce), now)
+}
+
+func (m *Machine) applyTimeline(r *wire.Reader) error {
+	nonce, now := r.Uint(), r.Int()
+	if r.Err() != nil {
+		return fmt.Errorf("decode timeline: %w", r.Err())
+	}
+	m.timelines.history = m.timelines.history.Begin(nonce, m.term, m.index, now)
+	return nil
+}
+
+// advance makes an entry the last one applied.
+func (s *state) advance(index, term uint64) {
+	s.index, s.term = index, term
+	s.timelines.history.Extend(term, index)
+}
+
+// History returns a copy of the latest timelines of the log. It is empty below feature level 9.
+func (m *Machine) History() lineage.History {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.timelines.history)
+}
+
+// Timeline returns the latest timeline, or zero if there is none.
+func (m *Machine) Timeline() lineage.Timeline {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.timelines.history.Latest()
+}
+
+// timelines is a component for the sake of its part of a snapshot.
+type timelines struct{ history lineage.History }
+
+var errNoRequests = errors.New("the history of the log takes no requests")
+
+// Apply implements device.Component.
+func (t *timelines) Apply(device.At, []byte) ([]byte, error) { return nil, errNoRequests }
+
+// Query implements device.Component.
+func (t *timelines) Query(sync.Locker, []byte) ([]byte, error) { return nil, errNoRequests }
+
+// Due implements device.Component.
+func (t *timelines) Due(int64, int64) bool { return false }
+
+// Tick implements device.Component.
+func (t *timelines) Tick(device.At, int64) {}
+
+// Take implements device.Taker: the history stays with its log.
+func (t *timelines) Take(from device.Component, m *device.Move) {
+	if m.Own {
+		t.history = slices.Clone(from.(*timelines).history)
+	}
+}
+
+// Empty implements device.Sparse.
+func (t *timelines) Empty() bool { return len(t.history) == 0 }
+
+// View implements device.Component.
+func (t *timelines) View(sync.Locker, uint32) (device.View, uint64) {
+	return timelinesView(t.history.Append(nil)), 1
+}
+
+// Restore implements device.Component.
+func (t *timelines) Restore(_ uint64, r device.Reader) error {
+	return r.Section("timelines", func(in *wire.Reader) error {
+		t.history = lineage.Read(in)
+		return nil
+	})
+}
+
+type timelinesView []byte
+
+// Write implements device.View.
+func (v timelinesView) Write(w device.Writer) error { return w.Section(v) }
+
+// Release implements device.View.
+func (timelinesView) Release() {}

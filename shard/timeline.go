@@ -1,0 +1,47 @@
+package shard
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lineage"
+	"github.com/sluice-iot/sluice/shard/machine"
+)
+
+// timeline returns the timeline of this replica's leadership in a term, and begins it if necessary. It is zero below the
+// feature level that has timelines.
+func (s *Shard) timeline(ctx context.Context, term uint64) (lineage.Timeline, error) {
+	t := s.machine.Timeline()
+	if t.Term == term || t.ID == 0 && (s.feature == nil || s.feature() < feature.Lineage) {
+		return t, nil
+	}
+	if _, err := s.Call(ctx, machine.TimelineEntry(rand.Uint64(), s.clock.Micros(time.Now()))); err != nil {
+		return t, fmt.Errorf("begin timeline: %w", err)
+	}
+	if t = s.machine.Timeline(); t.Term != term {
+		return t, s.notLeader()
+	}
+	return t, nil
+}
+
+// History returns the history of the log, including the timeline of this leader. It fails on other replicas.
+func (s *Shard) History(ctx context.Context) (lineage.History, error) {
+	term := s.Leading()
+	if term == 0 {
+		return nil, s.notLeader()
+	}
+	if _, err := s.timeline(ctx, term); err != nil {
+		return nil, err
+	}
+	return s.machine.History(), nil
+}
+
+// useTimeline begins the timeline of a new leader.
+func (s *Shard) useTimeline(ctx context.Context) {
+	if _, err := s.timeline(ctx, s.Leading()); err != nil { // the next tick retries
+		s.logger.Debug("timeline not begun", "err", err)
+	}
+}
