@@ -1,0 +1,74 @@
+package model
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/api/client"
+)
+
+// check pauses the load and compares the cluster with the model. For linearizable kinds the first successful answer of the API
+// counts, even if it is given during a repair. The other views must become correct once everything is flushed.
+func (r *run) check(ctx context.Context, _ int) error {
+	if err := r.pauseLoad(); err != nil {
+		return err
+	}
+	if err := r.startDatabase(ctx, 0); err != nil {
+		return err
+	}
+	var first []view
+	for _, k := range kindsOf(r.plan.Postgres) {
+		if !k.linearizable {
+			continue
+		}
+		err := r.callAttended(ctx, func(ctx context.Context, cl *client.Client) error {
+			v := view{k.name, "first answer of the API", observed{}}
+			err := k.api(r, ctx, cl, v.items)
+			if err == nil {
+				first = append(first, v)
+			}
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("read %s: %w", k.name, err)
+		}
+	}
+	return r.callAttended(ctx, func(ctx context.Context, cl *client.Client) error {
+		ledger, err := cl.Ledger(ctx)
+		if err != nil {
+			return err
+		}
+		if ledger.Totals.Pending > 0 {
+			return fmt.Errorf("%d messages are not flushed", ledger.Totals.Pending)
+		}
+		views, err := r.views(ctx, cl)
+		if err != nil {
+			return err
+		}
+		if diffs := r.model.compare(append(views, first...)); len(diffs) > 0 {
+			return Differences(diffs)
+		}
+		return nil
+	})
+}
+
+// views reads every kind through the API and, with a database, through SQL.
+func (r *run) views(ctx context.Context, cl *client.Client) (views []view, err error) {
+	for _, k := range kindsOf(r.plan.Postgres) {
+		if k.sql != nil && r.plan.Postgres {
+			v := view{k.name, "SQL", observed{}}
+			if err := r.sql(ctx, func(conn *pgx.Conn) error { return k.sql(ctx, conn, v.items) }); err != nil {
+				return nil, fmt.Errorf("read %s: %w", k.name, err)
+			}
+			views = append(views, v)
+		}
+		v := view{k.name, "API", observed{}}
+		if err := k.api(r, ctx, cl, v.items); err != nil {
+			return nil, fmt.Errorf("read %s: %w", k.name, err)
+		}
+		views = append(views, v)
+	}
+	return views, nil
+}

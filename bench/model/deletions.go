@@ -1,0 +1,39 @@
+package model
+
+import (
+	"context"
+	"strings"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/client"
+)
+
+// deletionKind is the record of a deletion, which outlives the device.
+const deletionKind = "deletion"
+
+// deleteDevice deletes a device with its data and registers it again. It does not wait until the rows are erased.
+func (r *run) deleteDevice(ctx context.Context, i int) error {
+	// The model needs to know which writes precede the deletion.
+	if err := r.pauseLoad(); err != nil {
+		return err
+	}
+	device := devices[i]
+	err := r.set(ctx, key{kind: deletionKind, name: device}, present, func(ctx context.Context, cl *client.Client) error {
+		return cl.DeleteDeviceData(ctx, device)
+	})
+	if err != nil {
+		return err
+	}
+	r.model.deleteDevice(device)
+	return r.register(ctx, device)
+}
+
+func (r *run) readDeletions(ctx context.Context, cl *client.Client, into observed) error {
+	return each(cl.Deletions(ctx, ""), func(d api.Deletion) {
+		value := present
+		if len(d.Left) > 0 {
+			value = "rows left in " + strings.Join(d.Left, ", ")
+		}
+		into.add(key{kind: deletionKind, name: d.Device}, value)
+	})
+}

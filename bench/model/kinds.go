@@ -1,0 +1,60 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/client"
+)
+
+// kind is one kind of state that the model follows.
+type kind struct {
+	name string
+	// write makes one change and records it in the model; nil if only actions change the kind.
+	write func(w *writer, ctx context.Context) error
+	// api adds all items of the kind that the API shows.
+	api func(r *run, ctx context.Context, cl *client.Client, into observed) error
+	// sql does the same for the database; nil if the kind has no table. Items with a table have the value present.
+	sql          func(ctx context.Context, conn *pgx.Conn, into observed) error
+	linearizable bool // every successful answer of the API includes all acknowledged writes
+	needsSQL     bool // the embedded store does not have the kind
+}
+
+var kinds = []kind{
+	{name: readingKind, write: (*writer).writeReadings, api: (*run).readReadings, sql: selectReadings, linearizable: true},
+	{name: letterKind, write: (*writer).writeLetter, api: (*run).readLetters, sql: selectLetters, needsSQL: true},
+	{name: anomalyKind, write: (*writer).writeAnomaly, api: (*run).readAnomalies, sql: selectAnomalies},
+	{name: credentialKind, write: (*writer).writeCredential, api: (*run).readCredentials, linearizable: true},
+	{name: shadowKind, write: (*writer).writeShadow, api: (*run).readShadows, linearizable: true},
+	{name: retainedKind, write: (*writer).writeRetained, api: (*run).readRetained, linearizable: true},
+	{name: jobKind, write: (*writer).writeJob, api: (*run).readJobs},
+	{name: deletionKind, api: (*run).readDeletions},
+}
+
+// kindsOf returns the kinds that a store has.
+func kindsOf(postgres bool) []kind {
+	return slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool { return k.needsSQL && !postgres })
+}
+
+// hasTable reports whether a database stores the kind of a key.
+func hasTable(k key) bool {
+	return slices.ContainsFunc(kinds, func(x kind) bool { return x.name == k.kind && x.sql != nil })
+}
+
+// each calls do for the elements of a list. A list that is not found is empty.
+func each[T any](list iter.Seq2[T, error], do func(T)) error {
+	for x, err := range list {
+		if errors.Is(err, api.ErrNotFound) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		do(x)
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/publisher"
+)
+
+// Pauses between two writes of a kind. They grow during a step, so that a slow machine does not get more work.
+const (
+	pauseMin = 100 * time.Millisecond
+	pauseMax = 5 * time.Second
+)
+
+// load writes in the background, with one goroutine for each kind.
+type load struct {
+	publisher *publisher.Publisher
+	writers   []*writer
+	pause     chan struct{}      // closed to end the writers after their current write
+	abort     context.CancelFunc // ends them at once
+	wg        sync.WaitGroup
+}
+
+// writer is the argument of a kind's write function.
+type writer struct {
+	*run
+	publisher *publisher.Publisher
+	rng       *rand.Rand
+	wake      chan struct{} // asks for a write now
+	written   chan struct{} // answers wake
+	done      chan struct{} // closed when the writer has ended
+	err       error         // set before done is closed
+}
+
+// device returns a random device.
+func (w *writer) device() string { return devices[w.rng.IntN(len(devices))] }
+
+// unique returns a number that no other write has.
+func (r *run) unique() int64 { return r.sequence.Add(1) }
+
+// set repeats an idempotent request until it is acknowledged, and records it in the model.
+func (r *run) set(ctx context.Context, k key, value string, do request) error {
+	r.model.begin(k, value)
+	if err := r.call(ctx, do); err != nil {
+		return fmt.Errorf("write %v: %w", k, err)
+	}
+	r.model.acknowledge(k, value)
+	return nil
+}
+
+func (r *run) newPublisher() (*publisher.Publisher, error) {
+	var brokers []string
+	for range r.members() {
+		brokers = append(brokers, r.anyNode().MQTT)
+	}
+	for _, n := range r.members() { // including those that are down
+		brokers = append(brokers, n.MQTT)
+	}
+	return publisher.New(slog.New(slog.DiscardHandler), publisher.Config{
+		Brokers: brokers, ClientID: fmt.Sprint("gateway-", r.unique()), BufferBytes: 64 << 10,
+	})
+}
+
+func (r *run) startLoad(ctx context.Context) error {
+	p, err := r.newPublisher()
+	if err != nil {
+		return err
+	}
+	l := &load{publisher: p, pause: make(chan struct{})}
+	ctx, l.abort = context.WithCancel(ctx)
+	for i, k := range kindsOf(r.plan.Postgres) {
+		if k.write == nil {
+			continue
+		}
+		w := &writer{
+			run: r, publisher: p, rng: rand.New(rand.NewPCG(r.plan.Seed, uint64(len(r.plan.Steps)<<8+i))),
+			wake: make(chan struct{}, 1), written: make(chan struct{}, 1), done: make(chan struct{}),
+		}
+		l.writers = append(l.writers, w)
+		l.wg.Go(func() {
+			defer close(w.done)
+			w.err = w.loop(ctx, l.pause, k.write)
+		})
+	}
+	r.load = l
+	return nil
+}
+
+func (w *writer) loop(ctx context.Context, stop <-chan struct{}, write func(*writer, context.Context) error) error {
+	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+		woken := false
+		select {
+		case <-stop:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-w.wake:
+			woken, pause = true, pauseMin/2
+		case <-time.After(pause):
+		}
+		if err := write(w, ctx); err != nil {
+			return err
+		}
+		if woken {
+			w.written <- struct{}{}
+		}
+	}
+}
+
+// work starts the load if it is paused, and waits until a new write of every kind is acknowledged.
+func (r *run) work(ctx context.Context) error {
+	if r.load == nil {
+		if err := r.startLoad(ctx); err != nil {
+			return err
+		}
+	}
+	for _, w := range r.load.writers {
+		w.wake <- struct{}{}
+	}
+	for _, w := range r.load.writers {
+		select {
+		case <-w.written:
+		case <-w.done:
+			return w.err
+		}
+	}
+	return nil
+}
+
+// pauseLoad ends the load once all its writes are acknowledged.
+func (r *run) pauseLoad() (err error) {
+	if r.load == nil {
+		return nil
+	}
+	close(r.load.pause)
+	r.load.wg.Wait()
+	for _, w := range r.load.writers {
+		err = errors.Join(err, w.err)
+	}
+	r.abortLoad()
+	return err
+}
+
+// abortLoad ends the load at once. The outcome of its last writes stays unknown.
+func (r *run) abortLoad() {
+	if r.load != nil {
+		r.load.abort()
+		r.load.wg.Wait()
+		_ = r.load.publisher.Close() // the nodes may be gone
+		r.load = nil
+	}
+}

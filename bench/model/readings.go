@@ -1,0 +1,155 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/publisher"
+)
+
+const readingKind = "reading"
+
+// readingKey has the identity of a reading as its name: time in microseconds, sensor and value.
+func readingKey(kind, device string, micros int64, sensor string, value float64) key {
+	return key{kind, device, fmt.Sprintf("%016d %s %s", micros, sensor, strconv.FormatFloat(value, 'g', -1, 64))}
+}
+
+// message is readings of one device at one time.
+type message []key
+
+func (m message) payload() []byte {
+	var b []byte
+	for _, k := range m {
+		f := strings.Fields(k.name)
+		if b == nil {
+			b = fmt.Appendf(b, `{"timestamp":%s,"sensors":{`, strings.TrimLeft(f[0], "0"))
+		}
+		b = fmt.Appendf(b, "%q:%s,", f[1], f[2])
+	}
+	return append(b[:len(b)-1], "}}"...)
+}
+
+// newMessage returns a message with one new reading.
+func (r *run) newMessage(kind, device, sensor string) message {
+	return message{readingKey(kind, device, time.Now().UnixMicro(), sensor, float64(r.unique()))}
+}
+
+// publish sends messages with QoS 1 and waits for their PUBACKs. With record set, the model expects their readings.
+func (r *run) publish(ctx context.Context, p *publisher.Publisher, messages []message, record bool) error {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout+time.Duration(len(messages))*time.Millisecond)
+	defer cancel()
+	results := make(chan publisher.Result, len(messages))
+	for _, m := range messages {
+		var keys []key
+		if record {
+			keys = m
+		}
+		for _, k := range keys {
+			r.model.begin(k, present)
+		}
+		err := p.Publish(ctx, "devices/"+m[0].device+"/telemetry", m.payload(), func(res publisher.Result) {
+			for _, k := range keys {
+				if res.OK() {
+					r.model.acknowledge(k, present)
+				}
+			}
+			results <- res
+		})
+		if err != nil {
+			return fmt.Errorf("publish: %w", errors.Join(err, p.Err()))
+		}
+	}
+	for range messages {
+		select {
+		case res := <-results:
+			if !res.OK() {
+				return fmt.Errorf("publish failed: %+v", res)
+			}
+		case <-ctx.Done():
+			return fmt.Errorf("wait for PUBACK: %w", errors.Join(ctx.Err(), p.Err()))
+		}
+	}
+	return nil
+}
+
+// writeReadings publishes a message of every device, and the next part of the recordings.
+func (w *writer) writeReadings(ctx context.Context) error {
+	messages := w.nextRecorded()
+	for _, d := range devices {
+		messages = append(messages, w.newMessage(readingKind, d, "v"))
+	}
+	return w.publish(ctx, w.publisher, messages, true)
+}
+
+// resend lets every device send its buffer again: stored readings stay single, lost ones return, deleted ones do not.
+func (r *run) resend(ctx context.Context, _ int) error {
+	p, err := r.newPublisher()
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	kept, gone := r.model.resendable(readingKind)
+	if err := r.publish(ctx, p, messagesOf(gone), false); err != nil {
+		return err
+	}
+	return r.publish(ctx, p, messagesOf(kept), true)
+}
+
+// messagesOf groups sorted readings by device and time.
+func messagesOf(readings []key) (messages []message) {
+	position := map[[2]string]int{}
+	for _, k := range readings {
+		micros, _, _ := strings.Cut(k.name, " ")
+		i, ok := position[[2]string{k.device, micros}]
+		if !ok || sensorOf(messages[i][len(messages[i])-1]) == sensorOf(k) { // two values at one time need two messages
+			i = len(messages)
+			position[[2]string{k.device, micros}] = i
+			messages = append(messages, nil)
+		}
+		messages[i] = append(messages[i], k)
+	}
+	return messages
+}
+
+func sensorOf(reading key) string { return strings.Fields(reading.name)[1] }
+
+func (r *run) readReadings(ctx context.Context, cl *client.Client, into observed) error {
+	for _, d := range r.allDevices() {
+		err := each(cl.Readings(ctx, client.ReadingsQuery{Device: d}), func(x api.Reading) {
+			if x.Sensor != refusedSensor {
+				into.add(readingKey(readingKind, d, int64(x.Time), x.Sensor, float64(x.Value)), present)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func selectReadings(ctx context.Context, conn *pgx.Conn, into observed) error {
+	return selectRows(ctx, conn, readingKind, "sensor <> $1", into)
+}
+
+// selectRows adds the rows of telemetry that meet a condition, in which $1 is refusedSensor.
+func selectRows(ctx context.Context, conn *pgx.Conn, kind, condition string, into observed) error {
+	var (
+		device, sensor string
+		at             time.Time
+		value          float64
+	)
+	rows, _ := conn.Query(ctx, "select device_id, time, sensor, value from telemetry where "+condition, refusedSensor) // ForEachRow returns the error
+	_, err := pgx.ForEachRow(rows, []any{&device, &at, &sensor, &value}, func() error {
+		into.add(readingKey(kind, device, at.UnixMicro(), sensor, value), present)
+		return nil
+	})
+	return err
+}

@@ -1,0 +1,165 @@
+package model
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/pgtest"
+)
+
+// Config is the environment of a run.
+type Config struct {
+	Binary   string // the sluice executable under test
+	Previous string // that of the previous release, for plans that start with it
+	Dir      string // an empty directory for data, backups and logs
+	// Database is the URL of an empty database. By default the run starts a server, and only then can it stop or replace it.
+	Database string
+	// Recordings replace the generated readings.
+	Recordings []Recording
+	// Timeout bounds every wait for a condition; 0 is two minutes.
+	Timeout time.Duration
+	Logger  *slog.Logger // gets one record per step; nil is none
+}
+
+// Result describes a run, whether it has failed or not.
+type Result struct {
+	Plan    Plan           // with the steps that were begun, and none left to draw
+	Present map[string]int // items at the end, by kind
+	Lost    map[string]int // acknowledged items whose loss was permitted, by kind
+	Alarms  []string       // that reported a loss
+}
+
+// ErrImpossible means that a step of an explicit plan is not valid in its position.
+var ErrImpossible = errors.New("step is not possible here")
+
+// run is the state of one test. Only the goroutine of Run modifies it; the load uses the model, sequence and members.
+type run struct {
+	cfg      Config
+	plan     Plan
+	model    *model
+	load     *load // nil while it is paused
+	sequence atomic.Int64
+	replayed int // parts of the recordings that the load has taken
+
+	cluster  *devcluster.Cluster
+	mu       sync.Mutex
+	nodes    []*devcluster.Node // the members, under mu
+	asked    atomic.Uint32      // rotates requests over the members
+	previous bool               // the nodes run the previous release
+	upgraded bool               // the feature level is that of the binary under test
+	shards   int
+
+	server         *pgtest.Server // nil unless the run owns one
+	databaseURL    string
+	databaseDown   bool
+	databaseCopied bool
+	logsTruncated  bool // some replica has begun from a copy, so a refill may be incomplete
+
+	backups  []backup
+	series   *series
+	snapshot *snapshot
+	alarms   []string
+}
+
+// Run performs a plan and ends with a comparison. A failed comparison is an error of type Differences.
+func Run(ctx context.Context, cfg Config, plan Plan) (Result, error) {
+	cfg.Timeout = cmp.Or(cfg.Timeout, 2*time.Minute)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	r := &run{cfg: cfg, plan: plan, model: newModel(), shards: plan.Shards, previous: plan.Previous, upgraded: !plan.Previous}
+	r.plan.Steps, r.plan.Draw = nil, 0
+	err := r.perform(ctx, plan)
+	err = errors.Join(err, r.close())
+	res := Result{Plan: r.plan, Present: map[string]int{}, Lost: r.model.lost, Alarms: r.alarms}
+	for k, v := range r.model.now {
+		if !v.permitAbsence() {
+			res.Present[k.kind]++
+		}
+	}
+	return res, err
+}
+
+func (r *run) perform(ctx context.Context, plan Plan) error {
+	if err := r.start(ctx); err != nil {
+		return fmt.Errorf("start: %w", err)
+	}
+	drawer := newDrawer(plan.Seed)
+	for i := range len(plan.Steps) + plan.Draw {
+		var step Step
+		if i < len(plan.Steps) {
+			step = plan.Steps[i]
+		} else {
+			step = drawer.next(r)
+		}
+		r.plan.Steps = append(r.plan.Steps, step)
+		if err := r.step(ctx, step); err != nil {
+			return fmt.Errorf("step %d (%v): %w", i+1, step, err)
+		}
+	}
+	if err := r.step(ctx, Step{Action: "check"}); err != nil {
+		return fmt.Errorf("final check: %w", err)
+	}
+	return nil
+}
+
+// step waits for new writes of every kind, and performs an action while the load continues.
+func (r *run) step(ctx context.Context, s Step) error {
+	a := actionNamed(s.Action)
+	if !slices.Contains(a.args(r), s.Arg) {
+		return fmt.Errorf("%w: valid arguments are %v", ErrImpossible, a.args(r))
+	}
+	began := time.Now()
+	if err := r.work(ctx); err != nil {
+		return fmt.Errorf("load before the step: %w", err)
+	}
+	worked := time.Now()
+	err := a.do(r, ctx, s.Arg)
+	r.cfg.Logger.Info("step", "action", s, "load", worked.Sub(began).Round(time.Millisecond), "dur", time.Since(worked).Round(time.Millisecond))
+	return err
+}
+
+func (r *run) close() error {
+	r.abortLoad()
+	r.stopSeries()
+	var err error
+	if r.cluster != nil {
+		err = kill(r.cluster.Nodes()...)
+	}
+	if r.server != nil {
+		err = errors.Join(err, r.server.Close())
+	}
+	return err
+}
+
+// permanent marks an error that a retry cannot resolve.
+type permanent struct{ error }
+
+func (p permanent) Unwrap() error { return p.error }
+
+// retry calls try until it succeeds, and returns its last error after the timeout.
+func (r *run) retry(ctx context.Context, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
+	defer cancel()
+	var last error
+	for pause := 25 * time.Millisecond; ; pause = min(pause*3/2, time.Second) {
+		err := try(ctx)
+		if err == nil || errors.As(err, new(permanent)) {
+			return err
+		}
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("timeout: %w", last)
+		case <-time.After(pause):
+		}
+	}
+}

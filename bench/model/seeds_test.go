@@ -1,0 +1,129 @@
+package model
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sluice-iot/sluice/bench/pgtest"
+)
+
+var buildDir string
+
+func TestMain(m *testing.M) {
+	var err error
+	if buildDir, err = os.MkdirTemp("", "sluice-model-build-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	defer os.RemoveAll(buildDir)
+	m.Run()
+}
+
+// binary returns MODEL_BINARY, or builds the working tree.
+var binary = sync.OnceValues(func() (string, error) {
+	if path := os.Getenv("MODEL_BINARY"); path != "" {
+		return path, nil
+	}
+	path := filepath.Join(buildDir, "sluice")
+	if out, err := exec.Command("go", "build", "-o", path, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build sluice: %w\n%s", err, out)
+	}
+	return path, nil
+})
+
+// previousRelease returns MODEL_PREVIOUS, or builds the previous release from the history.
+var previousRelease = sync.OnceValues(func() (string, error) {
+	if path := os.Getenv("MODEL_PREVIOUS"); path != "" {
+		return path, nil
+	}
+	out, err := exec.Command("../release.sh", "--quick").Output()
+	return strings.TrimSpace(string(out)), err
+})
+
+func configure(t *testing.T, plan Plan) Config {
+	t.Helper()
+	cfg := Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	var err error
+	if _, err := pgtest.Find(); err != nil && plan.Postgres {
+		t.Skip(err)
+	}
+	if cfg.Binary, err = binary(); err != nil {
+		t.Fatal(err)
+	}
+	if plan.Previous {
+		var exit *exec.ExitError
+		if cfg.Previous, err = previousRelease(); errors.As(err, &exit) && exit.ExitCode() == 3 {
+			t.Skipf("%s", exit.Stderr)
+		} else if err != nil {
+			t.Fatalf("build the previous release: %v", err)
+		}
+	}
+	if cfg.Timeout, err = time.ParseDuration(cmp.Or(os.Getenv("MODEL_TIMEOUT"), "0")); err != nil {
+		t.Fatalf("MODEL_TIMEOUT: %v", err)
+	}
+	return cfg
+}
+
+// runPlan runs a plan and keeps its directory if it fails.
+func runPlan(t *testing.T, cfg Config, plan Plan) Result {
+	t.Helper()
+	var err error
+	if cfg.Dir, err = os.MkdirTemp("", "sluice-model-"); err != nil {
+		t.Fatal(err)
+	}
+	res, err := Run(t.Context(), cfg, plan)
+	if err != nil {
+		t.Fatalf("seed %d: %v\nrepeat: make model PLAN='%v'\nlogs and data: %s", plan.Seed, err, res.Plan, cfg.Dir)
+	}
+	t.Logf("%v\npresent %v, permitted losses %v", res.Plan, res.Present, res.Lost)
+	if err := os.RemoveAll(cfg.Dir); err != nil {
+		t.Error(err)
+	}
+	return res
+}
+
+func number(t *testing.T, variable string, fallback uint64) uint64 {
+	t.Helper()
+	n, err := strconv.ParseUint(cmp.Or(os.Getenv(variable), fmt.Sprint(fallback)), 10, 63)
+	if err != nil {
+		t.Fatalf("%s: %v", variable, err)
+	}
+	return n
+}
+
+// TestSeeds runs the plans in MODEL_PLAN, which semicolons separate, or MODEL_SEEDS seeds from MODEL_SEED on.
+func TestSeeds(t *testing.T) {
+	var plans []Plan
+	switch {
+	case os.Getenv("MODEL_PLAN") != "":
+		for text := range strings.SplitSeq(os.Getenv("MODEL_PLAN"), ";") {
+			plan, err := ParsePlan(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			plans = append(plans, plan)
+		}
+	case os.Getenv("MODEL_SEED")+os.Getenv("MODEL_SEEDS") != "":
+		for i := range number(t, "MODEL_SEEDS", 1) {
+			plans = append(plans, Draw(number(t, "MODEL_SEED", 1)+i))
+		}
+	default:
+		t.Skip("run make model")
+	}
+	for _, plan := range plans {
+		t.Run(fmt.Sprint(plan.Seed), func(t *testing.T) {
+			t.Parallel()
+			runPlan(t, configure(t, plan), plan)
+		})
+	}
+}
