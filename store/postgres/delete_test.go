@@ -193,3 +193,19 @@ func TestDeletionDoesNotCompareTheLogsOfShards(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionRemovesFindings(t *testing.T) {
+	url := server(t).Database(t)
+	db, now := open(t, config(url)), time.Now().UnixMicro()
+	b := fleet(5, 0, 200, 3, 1, now)
+	for id, opened := range map[string]int64{"iforest:aa": now - 1e6, "5-sigma:bb": now - 1e6, "iforest:cc": now + 1e6} {
+		b.Anomalies = append(b.Anomalies, telemetry.Anomaly{ID: id, Device: gone, Opened: opened})
+	}
+	write(t, db, b)
+	if err := db.Delete(t.Context(), 5, []telemetry.Deletion{{Device: gone, Index: 150, At: now}}, 150); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := fmt.Sprint(ask[string](t, url, "select id from anomalies")), "[iforest:cc]"; got != want {
+		t.Errorf("anomalies after the deletion: %s, want %s", got, want)
+	}
+}
