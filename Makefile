@@ -86,6 +86,15 @@ FORCE:
 sim: ## whole nodes, and shards alone, in simulated time under faults: about two minutes (SIM_SEEDS=8 of each, SIM_SEED=7 for one)
 	SIM_SEEDS=$${SIM_SEEDS:-8} $(GO) test -count 1 -timeout 60m -v -run 'SurviveWhatever|LoseNothingWhatever|DisksThatLie' ./node ./bench/sim
 
+.PHONY: model replay
+model: ## random sequences of operator actions, compared with a model (SEEDS=300 SEED=1 PARALLEL=4, or PLAN='postgres backup restore'; BINARY=FILE)
+	MODEL_SEED=$(SEED) MODEL_SEEDS=$(or $(SEEDS),$(if $(SEED),1,300)) MODEL_PLAN='$(PLAN)' MODEL_BINARY=$(abspath $(BINARY)) \
+		$(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./bench/model
+
+replay: ## recordings of SLUICE_DATA over MQTT through a resize, a restore and a disk rollback (DATABASE=postgres://... of a TimescaleDB server)
+	@MODEL_DATABASE='$(or $(DATABASE),$(error name a server: DATABASE=postgres://...))' MODEL_BINARY=$(abspath $(BINARY)) \
+		$(GO) test -count 1 -timeout 0 -v -run TestReplay ./bench/model
+
 .PHONY: elasticity-drill
 elasticity-drill: ## five times the load, three nodes become 15 and leave again, nothing refused (NODES=9 DEVICES=100)
 	SLUICE_DRILL_NODES=$(or $(NODES),15) SLUICE_DRILL_DEVICES=$(or $(DEVICES),60) $(GO) test -count 1 -timeout 60m -v -run ElasticityDrill ./e2e

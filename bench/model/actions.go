@@ -28,6 +28,7 @@ const shardsMax = 4
 var actions = []action{
 	{"check", 2, true, func(*run) []int { return once(true) }, (*run).check},
 	{"resend", 3, true, func(*run) []int { return once(true) }, (*run).resend},
+	{"feed", 0, true, func(*run) []int { return upTo(recordingParts+1, true) }, (*run).feed},
 	{"delete", 3, false, func(*run) []int { return upTo(len(devices), true) }, (*run).deleteDevice},
 	{"revoke", 1, false, func(*run) []int { return upTo(len(devices), true) }, (*run).revoke},
 	{"replay-letters", 1, false, func(r *run) []int { return once(r.plan.Postgres && !r.databaseDown) }, (*run).replayLetters},

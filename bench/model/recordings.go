@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -55,19 +56,30 @@ func parseRow(device string, header, row []string) (m message, err error) {
 	return m, nil
 }
 
-// recordingParts is the number of writes that publish the recordings: enough to last through a plan of ten steps.
-const recordingParts = 100
+// recordingParts is the number of writes that publish the recordings.
+const recordingParts = 200
+
+// feed waits for so many writes of the load, or until the recordings are published.
+func (r *run) feed(ctx context.Context, writes int) error {
+	for ; writes > 0 && r.replayed.Load() < recordingParts; writes-- {
+		if err := r.work(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // nextRecorded returns the next part of all recordings. Only one goroutine at a time calls it.
 func (r *run) nextRecorded() (messages []message) {
-	if r.replayed == recordingParts {
+	part := int(r.replayed.Load())
+	if part == recordingParts {
 		return nil
 	}
 	for _, rec := range r.cfg.Recordings {
 		n := len(rec.messages)
-		messages = append(messages, rec.messages[n*r.replayed/recordingParts:n*(r.replayed+1)/recordingParts]...)
+		messages = append(messages, rec.messages[n*part/recordingParts:n*(part+1)/recordingParts]...)
 	}
-	r.replayed++
+	r.replayed.Add(1)
 	return messages
 }
 

@@ -47,7 +47,7 @@ type run struct {
 	model    *model
 	load     *load // nil while it is paused
 	sequence atomic.Int64
-	replayed int // parts of the recordings that the load has taken
+	replayed atomic.Int64 // parts of the recordings that the load has taken
 
 	cluster  *devcluster.Cluster
 	mu       sync.Mutex
