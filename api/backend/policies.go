@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -22,8 +23,10 @@ var refusals = noderpc.Method[string, []policy.Refusal]{Name: "refusals", Bulk: 
 func (b *Backend) Policies(ctx context.Context) ([]api.Policy, error) {
 	texts := b.Documents.Texts(ctx, policy.Kind)
 	out := make([]api.Policy, 0, len(texts))
+	_, allDry := policy.Open(texts)
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		rules, dry := policy.Describe(texts[name])
+		dry = dry && (allDry || !policy.Auto(texts[name]))
 		out = append(out, api.Policy{Name: name, Rules: rules, DryRun: dry, Text: texts[name]})
 	}
 	return out, nil
@@ -33,6 +36,9 @@ func (b *Backend) Policies(ctx context.Context) ([]api.Policy, error) {
 func (b *Backend) PutPolicy(ctx context.Context, name, text string) error {
 	if !telemetry.ValidDeviceID(name) {
 		return fmt.Errorf("policy %q: a name has letters, digits and . _ : @ = ~ -: %w", name, api.ErrInvalid)
+	}
+	if err := feature.Require(b.Meta.State().Feature, feature.AutoDryRun, "dry_run: auto"); err != nil && policy.Auto(text) {
+		return kindError{err, api.ErrInvalid}
 	}
 	return b.changePolicy(ctx, name, func(string) (string, error) { return text, nil })
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
+// ImportPrefix begins the names of the policies that the import of an AWS account stores.
+const ImportPrefix = "aws-"
+
 // FromAWS translates a policy of AWS IoT Core, or what `aws iot get-policy` prints, into a document. The error has a
 // line for each part without a translation. With leaveOut, parts of allow statements are left out instead, and told.
 func FromAWS(data []byte, dryRun, leaveOut bool) (text string, left []string, err error) {

@@ -24,6 +24,7 @@ const rulesMax = 1000 // of one document: each is looked at when a client connec
 
 type document struct {
 	dry   bool // decides nothing, and tells what it would refuse
+	auto  bool // dry only until another document is in force
 	rules []*rule
 }
 
@@ -100,9 +101,13 @@ func parse(name, text string) (d document, err error) {
 	p := &reader{}
 	p.keys(bodies[0], map[string]func(ast.Node){
 		"dry_run": func(n ast.Node) {
+			if s, ok := n.(*ast.StringNode); ok && s.Value == "auto" {
+				d.dry, d.auto = true, true
+				return
+			}
 			b, ok := n.(*ast.BoolNode)
 			if !ok {
-				p.wrong(n, "dry_run is true or false")
+				p.wrong(n, "dry_run is true or false, or auto")
 				return
 			}
 			d.dry = b.Value

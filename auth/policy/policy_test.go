@@ -270,3 +270,18 @@ func TestOwnTopicsOfAWS(t *testing.T) {
 		t.Errorf("somebody who is no device: %+v", x)
 	}
 }
+
+func TestAutoDryRunIsInForceWithAnyOtherDocument(t *testing.T) {
+	const imported = "dry_run: auto\nrules:\n  - {allow: publish, topics: a/#}\n  - {deny: publish, topics: a/b}"
+	for other, want := range map[string][3]bool{"dry_run: true": {true, true, true}, "dry_run: auto": {true, true, true}, "rules: []": {true, false, false}} {
+		s, err := Compile(map[string]string{"imported": imported, "other": other})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, topic := range []string{"a/a", "a/b", "c"} {
+			if x := s.Explain(&Subject{}, auth.Publish, topic); x.Allowed != want[i] {
+				t.Errorf("beside %q, %s: %+v, want allowed %v", other, topic, x, want[i])
+			}
+		}
+	}
+}

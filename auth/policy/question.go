@@ -24,6 +24,12 @@ func Describe(text string) (rules int, dry bool) {
 	return len(d.rules), d.dry
 }
 
+// Auto reports whether a document has dry_run: auto, and so is in force whenever another one is.
+func Auto(text string) bool {
+	d, _ := parse("", text) // Check reports the mistakes
+	return d.auto
+}
+
 // Open says how far clients are free: there is no document (none), or none that is in force (dry).
 func Open(texts map[string]string) (none, dry bool) {
 	for _, text := range texts {

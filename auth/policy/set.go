@@ -53,6 +53,7 @@ func (w Without) set() *Set {
 // Compile makes a set of documents by their names. What is wrong with some does not keep the others out.
 func Compile(texts map[string]string) (*Set, error) {
 	s, errs := &Set{}, []error(nil)
+	var auto []*rule
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		d, err := parse(name, texts[name])
 		s.strict = s.strict || !d.dry // also if it cannot be read: it may be the one that closes the cluster
@@ -61,6 +62,12 @@ func Compile(texts map[string]string) (*Set, error) {
 			continue
 		}
 		s.rules = append(s.rules, d.rules...)
+		if d.auto {
+			auto = append(auto, d.rules...)
+		}
+	}
+	for _, r := range auto {
+		r.dry = !s.strict
 	}
 	if len(texts) > 0 {
 		s.rules = append(s.rules, own...)

@@ -19,12 +19,18 @@ type Plan struct {
 }
 
 // Plan translates the lists. Unless they are to be enforced, policies only note what they would refuse.
+// A policy that all things have is for all devices of the cluster.
 func (inv *Inventory) Plan(enforce bool) Plan {
+	return inv.ScopedPlan(enforce, func(string) bool { return true })
+}
+
+// ScopedPlan is Plan with each policy limited to the things that have it, unless all have it and forAll is true for its name.
+func (inv *Inventory) ScopedPlan(enforce bool, forAll func(policy string) bool) Plan {
 	devices := inv.devices()
 	p := Plan{Policies: map[string]string{}}
 	for _, g := range inv.grouped(devices) {
-		name := "aws-" + strings.ReplaceAll(g.name, ",", "-") // nobody else's, and one of a list
-		who, some := map[string]string{"device": "*"}, len(g.users) < len(devices)
+		name := policy.ImportPrefix + strings.ReplaceAll(g.name, ",", "-") // nobody else's, and one of a list
+		who, some := map[string]string{"device": "*"}, len(g.users) < len(devices) || !forAll(name)
 		if some {
 			who = map[string]string{telemetry.FleetPolicy: name}
 		}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,10 +36,11 @@ func (awsScriptCmd) Run() error {
 
 type awsImportCmd struct {
 	apiFlag
-	Dir     string `arg:"" help:"Directory with the lists, or one file."`
-	DryRun  bool   `help:"Read the lists and show the report; ask no cluster and change nothing."`
-	Enforce bool   `help:"Put the policies in force; otherwise they refuse nothing, and note what they would."`
-	Report  string `placeholder:"FILE" help:"Write everything that the cluster does not take over to this file, one a line."`
+	Dir       string `arg:"" help:"Directory with the lists, or one file."`
+	DryRun    bool   `help:"Read the lists and show the report; ask no cluster and change nothing."`
+	Enforce   bool   `help:"Put the policies in force; otherwise they only note what they would refuse, until the cluster enforces any policy."`
+	Overwrite bool   `help:"Discard changes made in the cluster to imported policies and attributes."`
+	Report    string `placeholder:"FILE" help:"Write everything that the cluster does not take over to this file, one a line."`
 }
 
 // Help is shown with --help.
@@ -49,7 +51,7 @@ func (awsImportCmd) Help() string {
   sh export.sh aws-fleet
 
 No account is contacted by the import. It may be repeated, and goes on after an interruption. What was revoked,
-disabled or deleted in the cluster stays so.
+disabled, deleted, edited or put in force in the cluster stays so.
 
   sluice aws import aws-fleet --dry-run
   sluice aws import aws-fleet`
@@ -61,20 +63,23 @@ func (c *awsImportCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("nothing is imported: %w", err)
 	}
-	im := &awsImport{plan: inv.Plan(c.Enforce), bar: newBar(os.Stderr)}
-	certificates := 0
-	for i := range im.plan.Devices {
-		certificates += len(im.plan.Devices[i].Certificates)
-	}
-	fmt.Printf("%d devices, %d certificates, %d policies\n", len(im.plan.Devices), certificates, len(im.plan.Policies))
-	if !c.DryRun {
-		err = c.with(func(cl *client.Client) error { return im.run(ctx, cl) })
+	im := &awsImport{enforce: c.Enforce, overwrite: c.Overwrite, mode: inventory.Auto, bar: newBar(os.Stderr)}
+	if c.DryRun {
+		im.translate(inv)
+	} else {
+		err = c.with(func(cl *client.Client) error { return im.run(ctx, cl, inv) })
 		im.bar.clear()
 		fmt.Printf("%d certificates registered, %d were there, %d revoked; attributes of %d devices set\n",
 			im.registered.Load(), im.present, im.revoked, im.described.Load())
 	}
 	err = errors.Join(err, im.report(os.Stdout, c.Report))
-	if err == nil && len(im.plan.Policies) > 0 && !c.Enforce {
+	switch {
+	case err != nil || len(im.plan.Policies) == 0 || c.Enforce:
+	case c.DryRun:
+		fmt.Println("\nThe policies will be in force with --enforce, or if the cluster enforces any policy.")
+	case im.mode == inventory.Enforced:
+		fmt.Println("\nThe policies are in force, because the cluster already refuses what no policy allows. See sluice policy refusals")
+	default:
 		fmt.Println("\nThe policies refuse nothing yet. Once the devices are here, see what they would: sluice policy refusals\nTo put them in force: the same import with --enforce")
 	}
 	return err
@@ -82,6 +87,14 @@ func (c *awsImportCmd) Run(ctx context.Context) error {
 
 // awsImport brings a plan into a cluster.
 type awsImport struct {
+	enforce, overwrite bool
+
+	mode     inventory.Mode    // of the policies
+	stored   map[string]string // the cluster's policies before the import
+	accounts map[string]*api.DeviceCredentials
+	repeated bool // the cluster has had an import before
+
+	notes      sync.Mutex // guards plan.Notes
 	plan       inventory.Plan
 	bar        *bar
 	present    int
@@ -91,19 +104,32 @@ type awsImport struct {
 }
 
 func (im *awsImport) note(what, name string) {
+	im.notes.Lock()
+	defer im.notes.Unlock()
 	im.plan.Notes = append(im.plan.Notes, inventory.Note{What: what, Name: name})
 }
 
-func (im *awsImport) run(ctx context.Context, cl *client.Client) error {
-	for _, name := range slices.Sorted(maps.Keys(im.plan.Policies)) { // first: nobody connects without the rules that are for him
-		if err := cl.PutPolicy(ctx, name, []byte(im.plan.Policies[name])); errors.Is(err, api.ErrInvalid) {
-			im.note("policies that are not imported", fmt.Sprintf("%s: %v", name, err))
-		} else if err != nil {
-			return fmt.Errorf("policy %s: %w", name, err)
-		}
+// translate makes the plan. A policy that an earlier import has stored for all devices stays so.
+func (im *awsImport) translate(inv *inventory.Inventory) {
+	im.plan = inv.ScopedPlan(true, func(name string) bool { return inventory.ForAllDevices(im.stored[name]) })
+	certificates := 0
+	for i := range im.plan.Devices {
+		certificates += len(im.plan.Devices[i].Certificates)
 	}
-	if err := im.describe(ctx, cl); err != nil {
-		return err
+	fmt.Printf("%d devices, %d certificates, %d policies\n", len(im.plan.Devices), certificates, len(im.plan.Policies))
+}
+
+// run has this order so that a policy exists before a device names it, devices name a policy before it is limited to them,
+// and no device logs in before its rules are there.
+func (im *awsImport) run(ctx context.Context, cl *client.Client, inv *inventory.Inventory) error {
+	if err := im.readPolicies(ctx, cl); err != nil {
+		return fmt.Errorf("read the policies of the cluster: %w", err)
+	}
+	im.translate(inv)
+	for _, step := range []func(context.Context, *client.Client) error{im.readAccounts, im.createPolicies, im.describe, im.updatePolicies} {
+		if err := step(ctx, cl); err != nil {
+			return err
+		}
 	}
 	missing, err := im.compare(ctx, cl)
 	if err != nil {
@@ -112,18 +138,52 @@ func (im *awsImport) run(ctx context.Context, cl *client.Client) error {
 	return im.register(ctx, cl, missing)
 }
 
-// compare finds the credentials that the cluster has not got, and takes away those that may not log in any more.
-func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []api.Registration, err error) {
-	there := map[string]*api.DeviceCredentials{}
+// awsNote marks imported certificates, and those that renew them.
+const awsNote = "AWS IoT Core"
+
+func (im *awsImport) readAccounts(ctx context.Context, cl *client.Client) error {
+	im.accounts = map[string]*api.DeviceCredentials{}
 	for d, err := range cl.AllCredentials(ctx, time.Time{}) {
 		if err != nil {
-			return nil, fmt.Errorf("read the credentials of the cluster: %w", err)
+			return fmt.Errorf("read the credentials of the cluster: %w", err)
 		}
-		there[d.Device] = &d
+		im.accounts[d.Device] = &d
+		im.repeated = im.repeated || slices.ContainsFunc(d.Credentials, func(c api.Credential) bool { return c.Note == awsNote })
 	}
+	for name := range im.plan.Policies {
+		im.repeated = im.repeated || im.stored[name] != ""
+	}
+	return nil
+}
+
+// asImported reports whether a credential is a certificate of an import that the device has not replaced.
+func asImported(c api.Credential) bool { return c.Note == awsNote && c.Expires == nil }
+
+// superseded reports whether a device has only credentials of this cluster: it has renewed its certificate, or was deleted
+// and registered again. Its account may have forgotten the old certificate, which must not come back.
+func (im *awsImport) superseded(known *api.DeviceCredentials) bool {
+	return im.repeated && !im.overwrite && known != nil && len(known.Credentials) > 0 && !slices.ContainsFunc(known.Credentials, asImported)
+}
+
+// noteUnlisted reports valid certificates of an earlier import that the lists no longer have for the device. The lists may be
+// partial, so they are not revoked.
+func (im *awsImport) noteUnlisted(d *inventory.Device, known *api.DeviceCredentials) {
+	if known == nil {
+		return
+	}
+	for _, c := range known.Credentials {
+		if asImported(c) && !c.Revoked && !slices.Contains(d.Certificates, c.Name) && !slices.Contains(d.Closed, c.Name) {
+			im.note("certificates that the lists no longer have, and that still log in: sluice device revoke", c.Name+" of "+d.Name)
+		}
+	}
+}
+
+// compare finds the credentials that the cluster has not got, and takes away those that may not log in any more.
+func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []api.Registration, err error) {
 	for i := range im.plan.Devices {
 		d := &im.plan.Devices[i]
-		known := there[d.Name]
+		known := im.accounts[d.Name]
+		im.noteUnlisted(d, known)
 		find := func(id string) *api.Credential {
 			if known != nil {
 				for i := range known.Credentials {
@@ -146,8 +206,10 @@ func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []
 			switch c := find(id); {
 			case known != nil && known.State == "deleted":
 				im.note("devices that were deleted here, and stay so", d.Name)
+			case c == nil && im.superseded(known):
+				im.note("certificates of devices that have other credentials here, left out without --overwrite", id+" of "+d.Name)
 			case c == nil:
-				missing = append(missing, api.Registration{Device: d.Name, Fingerprint: id, Note: "AWS IoT Core"})
+				missing = append(missing, api.Registration{Device: d.Name, Fingerprint: id, Note: awsNote})
 			case c.Revoked:
 				im.note("certificates that were revoked here, and stay so", id+" of "+d.Name)
 			default:
@@ -202,9 +264,11 @@ func (im *awsImport) describe(ctx context.Context, cl *client.Client) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(awsPutsAtOnce)
 	for i := range im.plan.Devices {
-		if d := &im.plan.Devices[i]; len(d.Attributes) > 0 && ctx.Err() == nil {
+		d := &im.plan.Devices[i]
+		known := im.accounts[d.Name]
+		if deleted := known != nil && known.State == "deleted"; !deleted && (len(d.Attributes) > 0 || known != nil) && ctx.Err() == nil {
 			g.Go(func() error {
-				changed, err := merge(ctx, cl, d.Name, d.Attributes)
+				changed, err := im.merge(ctx, cl, d)
 				if changed {
 					im.described.Add(1)
 				}
@@ -222,9 +286,10 @@ func (im *awsImport) describe(ctx context.Context, cl *client.Client) error {
 }
 
 // merge sets attributes of a device, and reports whether that was necessary.
-func merge(ctx context.Context, cl *client.Client, device string, want map[string]string) (changed bool, err error) {
+func (im *awsImport) merge(ctx context.Context, cl *client.Client, d *inventory.Device) (changed bool, err error) {
+	how := inventory.AttributeMerge{Overwrite: im.overwrite, Remove: len(im.plan.Policies) > 0 && len(d.Certificates) > 0}
 	for range setAttemptsMax {
-		have, etag, err := cl.Attributes(ctx, device)
+		have, etag, err := cl.Attributes(ctx, d.Name)
 		when := client.Precondition{IfMatch: etag}
 		if errors.Is(err, api.ErrNotFound) {
 			when, err = client.Precondition{IfNoneMatch: "*"}, nil
@@ -232,13 +297,14 @@ func merge(ctx context.Context, cl *client.Client, device string, want map[strin
 		if err != nil {
 			return false, err
 		}
-		all := map[string]string{}
-		maps.Copy(all, have)
-		maps.Copy(all, want)
+		all, conflicts := how.Apply(have, d.Attributes)
+		for _, key := range conflicts {
+			im.note("attributes that have changed both at AWS and here, and keep their value without --overwrite", key+" of "+d.Name)
+		}
 		if maps.Equal(all, have) {
 			return false, nil
 		}
-		if _, _, err = cl.PutAttributes(ctx, device, all, when); !errors.Is(err, api.ErrPrecondition) {
+		if _, _, err = cl.PutAttributes(ctx, d.Name, all, when); !errors.Is(err, api.ErrPrecondition) {
 			return err == nil, err
 		}
 	}

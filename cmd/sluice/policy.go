@@ -98,6 +98,16 @@ func putPolicy(ctx context.Context, cl *client.Client, name string, text []byte)
 		return err
 	}
 	rules, dry := policy.Describe(string(text))
+	if dry {
+		list, err := cl.Policies(ctx)
+		if err != nil {
+			return fmt.Errorf("policy %s is stored; list the policies: %w", name, err)
+		}
+		dry = slices.ContainsFunc(list, func(p api.Policy) bool { return p.Name == name && p.DryRun })
+		if !slices.ContainsFunc(list, func(p api.Policy) bool { return !p.DryRun }) {
+			fmt.Println("no policy is in force: every client that connects may publish and subscribe on all topics")
+		}
+	}
 	fmt.Printf("policy %s: %d rules, %s on all nodes\n", name, rules, policyState(dry))
 	return nil
 }
@@ -273,5 +283,16 @@ func (c *policyImportCmd) Run(ctx context.Context) error {
 	if name == "-" {
 		return errors.New("standard input has no name: give one with --name")
 	}
-	return c.with(func(cl *client.Client) error { return putPolicy(ctx, cl, name, []byte(text)) })
+	return c.with(func(cl *client.Client) error {
+		if c.DryRun {
+			list, err := cl.Policies(ctx)
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(list, func(p api.Policy) bool { return p.Name == name && !p.DryRun }) {
+				return fmt.Errorf("policy %s is in force, and --dry-run would end that: try the new rules beside it with another --name", name)
+			}
+		}
+		return putPolicy(ctx, cl, name, []byte(text))
+	})
 }
