@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 const (
@@ -133,7 +134,41 @@ func (s *Service) renew(ctx context.Context, who Caller, request []byte) (out Is
 		Shown: own.shown(), Expires: own.expires, Note: a.Credentials[i].Note, Replaces: a.Credentials[i].Number, Overlap: int64(s.cfg.Overlap / time.Second),
 	}})
 	s.note(who, "renew-certificate", who.Device, own, err)
+	if err != nil {
+		return Issued{}, err
+	}
+	key, err := s.renewalKey(who.Device)
+	out.Token = sealToken(key, own, clock.Now())
 	return out, err
+}
+
+// renewalKey signs the ownership tokens of one device, which are of no use to a claim or to another device.
+func (s *Service) renewalKey(id string) ([]byte, error) {
+	return s.Authority.Derive("certificate ownership token v1 of device " + id)
+}
+
+// confirm answers RegisterThing for a device that has renewed its certificate. It changes nothing: the certificate has been
+// registered since it was issued, and the attributes are the operator's. Without a template there is no configuration.
+func (s *Service) confirm(ctx context.Context, who Caller, template string, own certificate, parameters map[string]string) (Registered, error) {
+	a, err := s.registry.Account(ctx, who.Device)
+	if err != nil && !errors.Is(err, device.ErrNotFound) {
+		return Registered{}, err
+	}
+	has := slices.ContainsFunc(a.Credentials, func(c credentials.Credential) bool { return c.Shown == own.shown() && !c.Revoked })
+	if a.State != credentials.Enabled || !has {
+		return Registered{}, denied("the certificate %s is not a valid credential of %s: request another one with the device's own certificate", own.id, who.Device)
+	}
+	if template == "" {
+		return Registered{map[string]string{}, who.Device}, nil
+	}
+	d, err := s.device(ctx, who, template, own, parameters)
+	if err != nil {
+		return Registered{}, err
+	}
+	if d.ID != who.Device {
+		return Registered{}, denied("a device can register itself alone: %s is not %s", who.Device, d.ID)
+	}
+	return Registered{d.Configuration, d.ID}, nil
 }
 
 func (c certificate) shown() credentials.Shown {

@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -17,9 +18,11 @@ import (
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/auth/devices"
+	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -147,6 +150,8 @@ type Caller struct {
 	Life time.Duration
 }
 
+func (c Caller) isDevice() bool { return c.Device != "" && c.Claim == "" }
+
 // Showing is a device that has logged in with a certificate.
 func Showing(device string, c *x509.Certificate) Caller {
 	life := c.NotAfter.Sub(c.NotBefore)
@@ -187,7 +192,7 @@ type Registered struct {
 // Create issues a certificate: for the key of a certificate signing request, or, without one, for a new key. Who has
 // a claim registers it afterwards. A device has it at once, in the place of the one that it has shown.
 func (s *Service) Create(ctx context.Context, who Caller, request []byte) (Issued, error) {
-	if who.Device != "" && who.Claim == "" {
+	if who.isDevice() {
 		return s.renew(ctx, who, request)
 	}
 	c, err := s.claim(who)
@@ -237,34 +242,45 @@ func (s *Service) limit(c *Claim) *rate.Limiter {
 // Register makes a device of a certificate that Create has issued, as a template says. The same again has the same
 // answer.
 func (s *Service) Register(ctx context.Context, who Caller, template, token string, parameters map[string]string) (Registered, error) {
-	key, err := s.tokenKey()
+	own, err := s.owned(who, token)
 	if err != nil {
 		return Registered{}, err
 	}
-	own, err := openToken(key, token, time.Now())
-	if err != nil {
-		return Registered{}, refuse(http.StatusBadRequest, "InvalidCertificateOwnershipToken", "%v", err)
+	if who.isDevice() {
+		return s.confirm(ctx, who, template, own, parameters)
 	}
-	var c *Claim
-	if who.Device == "" || who.Claim != "" {
-		if c, err = s.claim(who); err != nil {
-			return Registered{}, err
-		}
-		if template != c.Template {
-			return Registered{}, denied("the claim %s is for the template %s, not for %q", c.ID, c.Template, template)
-		}
+	c, err := s.claim(who)
+	if err != nil {
+		return Registered{}, err
+	}
+	if template != c.Template {
+		return Registered{}, denied("the claim %s is for the template %s, not for %q", c.ID, c.Template, template)
 	}
 	d, err := s.device(ctx, who, template, own, parameters)
 	if err != nil {
 		return Registered{}, err
 	}
-	if c == nil && d.ID != who.Device {
-		return Registered{}, denied("a device can register itself alone: %s is not %s", who.Device, d.ID)
+	return Registered{d.Configuration, d.ID}, s.enroll(ctx, who, c, &d, own)
+}
+
+// owned is the certificate that an ownership token stands for. A device may show a token of its renewal, or repeat the
+// request of its claim.
+func (s *Service) owned(who Caller, token string) (certificate, error) {
+	key, err := s.tokenKey()
+	if err != nil {
+		return certificate{}, err
 	}
-	if c != nil { // a device has had its certificate since it was issued, and its attributes are the operator's
-		err = s.enroll(ctx, who, c, &d, own)
+	own, err := openToken(key, token, clock.Now())
+	if errors.Is(err, errToken) && who.isDevice() {
+		if key, err = s.renewalKey(who.Device); err != nil {
+			return own, err
+		}
+		own, err = openToken(key, token, clock.Now())
 	}
-	return Registered{d.Configuration, d.ID}, err
+	if err != nil {
+		return own, refuse(http.StatusBadRequest, "InvalidCertificateOwnershipToken", "%v", err)
+	}
+	return own, nil
 }
 
 // Provision does both at once: a device with a certificate for the key of a request, or for a new key.
@@ -314,8 +330,13 @@ func (s *Service) device(ctx context.Context, who Caller, template string, own c
 	if d, err = t.Device(parameters); err != nil {
 		return d, invalid(err)
 	}
-	for _, name := range d.Policies {
-		if !s.Policy(name) {
+	for i, name := range d.Policies {
+		switch imported := policy.ImportPrefix + name; {
+		case s.Policy(name):
+		case s.Policy(imported):
+			d.Policies[i] = imported
+			d.Attributes[telemetry.FleetPolicy] = strings.Join(d.Policies, ",")
+		default:
 			return d, invalid(fmt.Errorf("the template %s wants the policy %q, which does not exist: sluice policy put makes it", template, name))
 		}
 	}

@@ -325,8 +325,8 @@ func TestADeviceRenewsItsCertificate(t *testing.T) {
 		t.Errorf("the old one does not end after the overlap: %+v, %v", a, err)
 	}
 	got, err := v.Register(t.Context(), who, "lamps", next.Token, map[string]string{"SerialNumber": "7"})
-	if code(err) != "InvalidCertificateOwnershipToken" {
-		t.Errorf("%+v, %v", got, err)
+	if err != nil || got.Device != "lamp-7" || got.Configuration["url"] == "" {
+		t.Errorf("RegisterThing after a renewal: %+v, %v", got, err)
 	}
 	v.Revoked = func(chain []*x509.Certificate) string {
 		return map[bool]string{true: "factory"}[len(chain) == 2 && chain[0].Equal(fresh)]
