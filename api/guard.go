@@ -1,8 +1,10 @@
 package api
 
 import (
+	"errors"
 	"maps"
 	"net/http"
+	"sync"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
@@ -27,8 +29,7 @@ func (s *Server) refusal(r *http.Request) *httpauth.Refusal {
 
 // refuse answers in the form that the clients of a route read.
 func (s *Server) refuse(w http.ResponseWriter, pattern string, refusal *httpauth.Refusal) {
-	p := newProblem(refusal.Status, "%s", refusal.Text)
-	p.retryAfter = refusal.RetryAfter
+	p := refusalProblem(refusal)
 	if p.Status == http.StatusUnauthorized {
 		challenge := `Bearer realm="sluice"`
 		if refusal.Shown {
@@ -42,4 +43,55 @@ func (s *Server) refuse(w http.ResponseWriter, pattern string, refusal *httpauth
 		return
 	}
 	writeProblem(w, p)
+}
+
+// strictGuard is a Guard that can judge a credential even if the API is open. It is implemented by *httpauth.Guard.
+type strictGuard interface {
+	Require(r *http.Request, need auth.Role) *httpauth.Refusal
+}
+
+// roleCheck decides about a request on a route for devices, if its sender turns out to be no device.
+type roleCheck struct {
+	s       *Server
+	r       *http.Request
+	need    auth.Role
+	refusal func() *httpauth.Refusal // asks the Guard once, since a bad token is throttled each time
+}
+
+func (s *Server) checkRole(r *http.Request, need auth.Role) roleCheck {
+	return roleCheck{s, r, need, sync.OnceValue(func() *httpauth.Refusal {
+		if s.backend.Guard == nil {
+			return nil
+		}
+		return s.backend.Guard.Allow(r, need)
+	})}
+}
+
+func (c roleCheck) open() bool { return c.refusal() == nil }
+
+// explain replaces the refusal of a device with the Guard's if the sender has shown the credential of a person or program,
+// and records it in the audit log.
+func (c roleCheck) explain(err error) error {
+	var refused *TopicError
+	if !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized && refused.Status != http.StatusForbidden {
+		return err
+	}
+	if who := c.s.who(c.r); (who.Name == "" || who.Role == auth.None) && !httpauth.HasClusterCredential(c.r) {
+		return err
+	}
+	refusal := c.refusal()
+	if g, ok := c.s.backend.Guard.(strictGuard); ok && refusal == nil {
+		refusal = g.Require(c.r, c.need)
+	}
+	if refusal == nil {
+		return err
+	}
+	c.s.noteRefusal(c.r, infoOf(c.r.Context()).route, refusal)
+	return refusalProblem(refusal)
+}
+
+func refusalProblem(refusal *httpauth.Refusal) *Problem {
+	p := newProblem(refusal.Status, "%s", refusal.Text)
+	p.retryAfter = refusal.RetryAfter
+	return p
 }

@@ -91,13 +91,9 @@ func (s *Server) hawkBitRoutes(mux *http.ServeMux) {
 			return nil, err
 		}
 		return nil, h.Describe(ctx, c.Caller, &d, func(payload []byte) error {
-			return s.backend.Topics.PublishAs(ctx, c.r, s.openToDevices(c.r), "devices/"+c.Device+"/telemetry", payload, 1, false)
+			return s.backend.Topics.PublishAs(ctx, c.r, s.checkRole(c.r, auth.Operator).open, "devices/"+c.Device+"/telemetry", payload, 1, false)
 		})
 	})
-}
-
-func (s *Server) openToDevices(r *http.Request) func() bool {
-	return func() bool { return s.backend.Guard == nil || s.backend.Guard.Allow(r, auth.Telemetry) == nil }
 }
 
 // controller lets a client in that may update the device's jobs over MQTT, and answers it.
@@ -123,8 +119,9 @@ func (s *Server) controller(w http.ResponseWriter, r *http.Request, p *params, h
 	}
 	topic := "$aws/things/" + c.Device + "/jobs/start-next"
 	var answer any
-	_, err := s.backend.Topics.AdmitAs(ctx, c.r, s.openToDevices(c.r), topic, topic+"/accepted")
-	if err == nil {
+	operator := s.checkRole(c.r, auth.Operator)
+	_, err := s.backend.Topics.AdmitAs(ctx, c.r, operator.open, topic, topic+"/accepted")
+	if err = operator.explain(err); err == nil {
 		answer, err = handle(ctx, c)
 	}
 	if refused := (*TopicError)(nil); errors.As(err, &refused) {

@@ -53,8 +53,9 @@ func (s *Server) thingCaller(r *http.Request, role auth.Role, topic string) (who
 	if p := s.who(r); p.Name != "" && p.Role.May(role) {
 		return "user " + p.Name, true, nil
 	}
-	open := func() bool { return s.backend.Guard == nil || s.backend.Guard.Allow(r, role) == nil }
-	c, err := s.backend.Topics.AdmitAs(r.Context(), r, open, topic, topic+"/accepted")
+	check := s.checkRole(r, role)
+	c, err := s.backend.Topics.AdmitAs(r.Context(), r, check.open, topic, topic+"/accepted")
+	err = check.explain(err)
 	if c.Identity == "" {
 		return "anonymous", true, err
 	}
@@ -67,6 +68,7 @@ var thingErrors = map[int]string{
 	http.StatusUnauthorized:          "UnauthorizedException",
 	http.StatusForbidden:             "ForbiddenException",
 	http.StatusNotFound:              "ResourceNotFoundException",
+	http.StatusMethodNotAllowed:      "MethodNotAllowedException",
 	http.StatusConflict:              "ConflictException",
 	http.StatusRequestEntityTooLarge: "RequestEntityTooLargeException",
 	http.StatusUnsupportedMediaType:  "UnsupportedDocumentEncodingException",
@@ -87,6 +89,9 @@ func (s *Server) failThing(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	p := s.problem(r.Context(), err)
 	maps.Copy(w.Header(), p.GetHeaders())
+	if (p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests) && w.Header().Get("Retry-After") == "" {
+		w.Header().Set("Retry-After", "1")
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Amzn-Errortype", cmp.Or(thingErrors[p.Status], "InternalFailureException"))
 	w.WriteHeader(p.Status)

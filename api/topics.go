@@ -3,15 +3,16 @@ package api
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Topics publishes for devices that speak HTTP and not MQTT.
@@ -23,6 +24,24 @@ type Topics interface {
 	// AdmitAs tells who sends the request, or refuses with a *TopicError unless that client may publish on one topic and
 	// receive on the other.
 	AdmitAs(ctx context.Context, r *http.Request, open func() bool, publish, receive string) (auth.Client, error)
+}
+
+// Publisher is a Topics that also publishes for users with a role, and with the properties of MQTT 5.
+type Publisher interface {
+	// PublishMessage has the contract of PublishAs.
+	PublishMessage(ctx context.Context, r *http.Request, m *TopicMessage) error
+}
+
+// TopicMessage is a message for an MQTT topic, with the rights of a sender that is no device.
+type TopicMessage struct {
+	Topic      string
+	Payload    []byte
+	QoS        byte
+	Retain     bool
+	Properties packets.Properties
+
+	User                string      // authenticated by the Guard; "": the request may be a device's
+	MaySend, MayPublish func() bool // telemetry, and other messages
 }
 
 // TopicError is why a message is refused.
@@ -46,53 +65,80 @@ func (s *Server) topicRoutes(mux *http.ServeMux) {
 	if s.backend.Topics == nil {
 		return
 	}
-	s.plain(mux, auth.Anybody, huma.Operation{
-		OperationID: "publish-topic", Method: http.MethodPost, Path: "/topics/{topic}", Summary: "Publish on an MQTT topic, as a device",
-		Description: "For devices, as AWS IoT Core has it: they show what they log in with over MQTT, a certificate in TLS or a token or password in Authorization, and may do the same.",
-		Parameters: []*huma.Param{
+	op := huma.Operation{
+		OperationID: "publish-topic", Method: http.MethodPost, Path: "/topics/{topic}", Summary: "Publish on an MQTT topic",
+		Description: "Publish of AWS IoT Core. A device authenticates as over MQTT, with a certificate in TLS or a token or password in Authorization, and has the same rights. " +
+			"The role operator may publish on any topic, the role telemetry only telemetry.",
+		Parameters: append([]*huma.Param{
 			pathParam("topic", "the topic, with %2F for each slash"),
 			queryParam("qos", "0 or 1: either way the answer comes when the message is safe", &huma.Schema{Type: huma.TypeInteger, Default: 0}),
 			queryParam("retain", "true for a retained message", &huma.Schema{Type: huma.TypeBoolean}),
-		},
+		}, propertyParams()...),
 		RequestBody: &huma.RequestBody{Description: "The payload, as it is", Content: map[string]*huma.MediaType{"application/octet-stream": {}}},
 		Responses:   map[string]*huma.Response{"200": jsonResponse[topicAnswer](s, "The message is safe")},
-	}, s.postTopic)
+	}
+	s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
+		who := s.who(r)
+		var act *huma.Operation
+		if who.Name != "" && who.Role.May(auth.Operator) && telemetry.ParseTopic(p.path("topic")).Kind == telemetry.TopicOther {
+			act = &op
+		}
+		s.record(w, r, op.Method+" "+op.Path, act, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if err := s.postTopic(r, p, who); err != nil {
+				s.failThing(w, r, err)
+				return
+			}
+			w.Header().Set("Content-Type", "application/json")
+			_ = marshalBody(w, topicAnswer{"OK", rand.Text()}) // the client is gone if this fails
+		}))
+		return nil
+	})
 }
 
-func (s *Server) postTopic(w http.ResponseWriter, r *http.Request, p *params) error {
-	answer := func(status int, message string) error {
-		w.Header().Set("Content-Type", "application/json")
-		if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
-			w.Header().Set("Retry-After", "1")
-		}
-		w.WriteHeader(status)
-		_ = json.NewEncoder(w).Encode(topicAnswer{message, rand.Text()}) // the client is gone if this fails
-		return nil
+func (s *Server) postTopic(r *http.Request, p *params, who auth.Principal) error {
+	m, err := s.readTopicMessage(r, p)
+	if err != nil {
+		return err
 	}
-	qos := byte(0)
+	operator := s.checkRole(r, auth.Operator)
+	m.MayPublish = operator.open
+	m.MaySend = func() bool { return who.Role.May(auth.Telemetry) || operator.open() }
+	if who.Name != "" && who.Role.May(auth.Telemetry) {
+		m.User = who.Name
+		m.MayPublish = func() bool { return who.Role.May(auth.Operator) }
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), topicWait)
+	defer cancel()
+	if publisher, ok := s.backend.Topics.(Publisher); ok {
+		err = publisher.PublishMessage(ctx, r, m)
+	} else {
+		err = s.backend.Topics.PublishAs(ctx, r, m.MayPublish, m.Topic, m.Payload, m.QoS, m.Retain)
+	}
+	if err != nil && !errors.As(err, new(*TopicError)) {
+		return newProblem(http.StatusServiceUnavailable, "%v", err)
+	}
+	return operator.explain(err)
+}
+
+func (s *Server) readTopicMessage(r *http.Request, p *params) (m *TopicMessage, err error) {
+	m = &TopicMessage{Topic: p.path("topic"), Retain: p.query.Get("retain") == "true"}
 	switch p.query.Get("qos") {
 	case "", "0":
 	case "1":
-		qos = 1
+		m.QoS = 1
 	default:
-		return answer(http.StatusBadRequest, "qos is 0 or 1")
+		return nil, invalid("qos is 0 or 1")
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, int64(s.cfg.MessageBytesMax)+1))
+	if m.Properties, err = readProperties(r.Header, p.query); err != nil {
+		return nil, err
+	}
+	m.Payload, err = io.ReadAll(io.LimitReader(r.Body, int64(s.cfg.MessageBytesMax)+1))
 	switch {
 	case err != nil:
-		return answer(http.StatusBadRequest, "the payload was cut off")
-	case len(body) > s.cfg.MessageBytesMax:
-		s.tooLong(p.path("topic"), body, r.Header.Get("Traceparent"))
-		return answer(http.StatusRequestEntityTooLarge, "the payload is too long")
+		return nil, invalid("the payload was cut off")
+	case len(m.Payload) > s.cfg.MessageBytesMax:
+		s.tooLong(m.Topic, m.Payload, r.Header.Get("Traceparent"))
+		return nil, newProblem(http.StatusRequestEntityTooLarge, "the payload is too long")
 	}
-	open := func() bool { return s.backend.Guard == nil || s.backend.Guard.Allow(r, auth.Telemetry) == nil }
-	ctx, cancel := context.WithTimeout(r.Context(), topicWait)
-	defer cancel()
-	err = s.backend.Topics.PublishAs(ctx, r, open, p.path("topic"), body, qos, p.query.Get("retain") == "true")
-	if refused := (*TopicError)(nil); errors.As(err, &refused) {
-		return answer(refused.Status, refused.Reason)
-	} else if err != nil {
-		return answer(http.StatusServiceUnavailable, err.Error())
-	}
-	return answer(http.StatusOK, "OK")
+	return m, nil
 }

@@ -4,8 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"math"
 	"net"
+	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
@@ -19,7 +23,7 @@ import (
 var ErrOutcomeUnknown = errors.New("it is not certain that the message is stored: send it again")
 
 // nothingShown has the usual surprise: a port that browsers use, too, asks those for no certificate.
-const nothingShown = "show what the device logs in with, or a token with the role telemetry. A certificate arrives only without ALPN (curl --no-alpn) or with x-amzn-http-ca"
+const nothingShown = "a device needs its MQTT credential; a program needs a token with the role operator (viewer to read), as Authorization: Bearer or, for boto3 and the aws tool, as the key from sluice token create --aws. A certificate arrives only without ALPN (curl --no-alpn) or with x-amzn-http-ca"
 
 // posted stands for the connection of somebody who publishes without MQTT.
 type posted struct {
@@ -37,19 +41,64 @@ func (p posted) ConnectionState() tls.ConnectionState { return *p.state }
 // publish who has not proven to be anybody: a port for HTTP may be closed to those while one for MQTT is not.
 // Of what, it uses topic, payload, QoS and trace parent.
 func (b *Broker) Post(ctx context.Context, who Credentials, open func() bool, what *telemetry.Publish, retain bool) error {
-	c, err := b.poster(ctx, who, open)
+	return b.PostFrom(ctx, &Sender{Credentials: who, MaySend: open, MayPublish: open}, what, &PostOptions{Retain: retain})
+}
+
+// Sender is the origin of a message that arrives without MQTT: a device, a user with a role, or an anonymous client.
+type Sender struct {
+	Credentials
+	// User is the name of a person or program that the caller has authenticated. Device logins and policies do not apply to it.
+	User string
+	// MaySend and MayPublish report whether a sender that is no device may send telemetry, and other messages.
+	MaySend, MayPublish func() bool
+}
+
+// PostOptions are the parts of a PUBLISH beside topic, payload and QoS.
+type PostOptions struct {
+	Retain     bool
+	Properties packets.Properties // only those that reach subscribers are used
+}
+
+// ErrNotTelemetry refuses a message of a sender that may send only telemetry.
+var ErrNotTelemetry error = &Refusal{Code: packets.ErrNotAuthorized.Code, Reason: "the message is not telemetry: publishing it needs the role operator"}
+
+// check applies the rules for the strings of a PUBLISH, which subscribers would otherwise get as a malformed packet.
+func (o *PostOptions) check(topic string) error {
+	p := &o.Properties
+	texts := []string{topic, p.ContentType, p.ResponseTopic}
+	for _, u := range p.User {
+		texts = append(texts, u.Key, u.Val)
+	}
+	invalid := func(s string) bool {
+		return len(s) > math.MaxUint16 || !utf8.ValidString(s) || strings.ContainsRune(s, 0)
+	}
+	if slices.ContainsFunc(texts, invalid) || len(p.CorrelationData) > math.MaxUint16 || strings.ContainsAny(p.ResponseTopic, "+#") {
+		return &Refusal{Code: packets.ErrMalformedPacket.Code, Reason: "topic and properties must be UTF-8 without NUL and shorter than 64 KiB, and the response topic must have no wildcard"}
+	}
+	return nil
+}
+
+// PostFrom is Post for any sender, with the properties of MQTT 5.
+func (b *Broker) PostFrom(ctx context.Context, from *Sender, what *telemetry.Publish, opt *PostOptions) error {
+	c, err := b.sender(ctx, from)
 	if err != nil {
 		return err
 	}
 	defer c.rights.Close()
+	if err := opt.check(what.Topic); err != nil {
+		return err
+	}
 	now := time.Now()
 	p := &publish{conn: c, at: now, bytes: int64(len(what.Payload)) + publishOverhead}
 	p.Publish = telemetry.Publish{Client: c.client, Topic: what.Topic, Payload: what.Payload, Received: clock.Micros(now), QoS: what.QoS, TraceParent: what.TraceParent}
-	if retain {
+	if opt.Retain || carries(&opt.Properties) {
 		p.special = p.message()
-		p.special.Retain = true
+		p.special.Retain, p.special.Expires, p.special.Props = opt.Retain, expiryOf(&opt.Properties, now), propsOf(&opt.Properties)
 	}
-	if c.classify(p); p.refusal.Code == 0 {
+	if c.classify(p); p.plain && c.anonymous() && !from.MayPublish() {
+		return ErrNotTelemetry
+	}
+	if p.refusal.Code == 0 {
 		c.throttle(p)
 	}
 	switch {
@@ -74,17 +123,25 @@ func (b *Broker) Post(ctx context.Context, who Credentials, open func() bool, wh
 	return b.spread(ctx, p.message())
 }
 
-// poster logs in who speaks HTTP. The caller closes the rights.
-func (b *Broker) poster(ctx context.Context, who Credentials, open func() bool) (*conn, error) {
+// anonymous reports whether c has not proven to be a device.
+func (c *conn) anonymous() bool { return c.identity.Name == "" && c.identity.Key == 0 }
+
+// sender logs in the origin of a posted message. The caller closes the rights.
+func (b *Broker) sender(ctx context.Context, from *Sender) (*conn, error) {
 	if b.draining.Load() {
 		return nil, &Refusal{Code: packets.ErrServerShuttingDown.Code, Reason: "the node is shutting down: use another one"}
 	}
+	who := from.Credentials
 	var nc net.Conn = &posted{remote: who.Remote, state: who.TLS}
 	if who.TLS == nil {
 		nc = &struct{ net.Conn }{nc} // without a state
 	}
 	c := newConn(b, nc)
 	c.version, c.user, c.assigned, c.problemInfo = 5, who.Username, true, true
+	if from.User != "" {
+		c.client, c.rights = "user/"+from.User, everything{} // the slash keeps it apart from device ids
+		return c, nil
+	}
 	if b.cfg.Authenticator != nil {
 		who.Conn, who.Assigned, who.Final = nc, true, true
 		identity, err := b.cfg.Authenticator.Authenticate(ctx, who)
@@ -98,7 +155,7 @@ func (b *Broker) poster(ctx context.Context, who Credentials, open func() bool) 
 		}
 		c.identity = identity
 	}
-	if c.identity.Name == "" && c.identity.Key == 0 && !open() {
+	if c.anonymous() && !from.MaySend() {
 		return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
 	}
 	c.client = c.identity.Name
@@ -112,7 +169,7 @@ func (b *Broker) poster(ctx context.Context, who Credentials, open func() bool) 
 // Admit logs in a device that speaks HTTP, as Post does, and refuses it unless it could ask the same over MQTT: publish on one
 // topic, and receive the answer on another.
 func (b *Broker) Admit(ctx context.Context, who Credentials, open func() bool, publish, receive string) (auth.Client, error) {
-	c, err := b.poster(ctx, who, open)
+	c, err := b.sender(ctx, &Sender{Credentials: who, MaySend: open})
 	if err != nil {
 		return auth.Client{}, err
 	}

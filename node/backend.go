@@ -33,7 +33,7 @@ func (n *node) openBackend() {
 		Recorder: n.trace, Unanswered: n.intake.Unanswered,
 		Ingest: n.intake, Documents: n.settings, Policies: n.policies, Login: n.login, Authority: n.authority, Provision: n.provision, Admits: n.admits, Replay: n.mapper.Replay, Log: n.sys.said, MQTT: func() *backend.MQTT {
 			if b := n.broker.Load(); b != nil { // it comes last: whoever sees it sees the hub
-				return &backend.MQTT{Broker: b, Topics: b, Hub: n.pubsub}
+				return &backend.MQTT{Broker: b, Topics: b, Publisher: b, Hub: n.pubsub}
 			}
 			return nil
 		},

@@ -37,6 +37,10 @@ type MQTT struct {
 		Post(ctx context.Context, who broker.Credentials, open func() bool, what *telemetry.Publish, retain bool) error
 		Admit(ctx context.Context, who broker.Credentials, open func() bool, publish, receive string) (auth.Client, error)
 	}
+	// Publisher does so for users too, and with properties. It is implemented by *broker.Broker, and may be nil.
+	Publisher interface {
+		PostFrom(ctx context.Context, from *broker.Sender, what *telemetry.Publish, opt *broker.PostOptions) error
+	}
 	// Hub changes what the shards keep. It is implemented by *pubsub.Hub.
 	Hub interface {
 		End(ctx context.Context, client, identity string) error

@@ -10,29 +10,48 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // PublishAs implements api.Topics.
 func (b *Backend) PublishAs(ctx context.Context, r *http.Request, open func() bool, topic string, payload []byte, qos byte, retain bool) error {
+	return b.PublishMessage(ctx, r, &api.TopicMessage{Topic: topic, Payload: payload, QoS: qos, Retain: retain, MaySend: open, MayPublish: open})
+}
+
+// PublishMessage implements api.Publisher.
+func (b *Backend) PublishMessage(ctx context.Context, r *http.Request, msg *api.TopicMessage) error {
 	m := b.MQTT()
-	if m == nil {
+	switch {
+	case m == nil:
 		return errNoBroker
+	case msg.User == "" && httpauth.HasClusterCredential(r) && !msg.MaySend():
+		return errNoDevice
 	}
-	what := &telemetry.Publish{Topic: topic, Payload: payload, QoS: qos, TraceParent: r.Header.Get("Traceparent")}
-	return topicError(m.Topics.Post(ctx, shown(r), open, what, retain))
+	what := &telemetry.Publish{Topic: msg.Topic, Payload: msg.Payload, QoS: msg.QoS, TraceParent: r.Header.Get("Traceparent")}
+	if m.Publisher == nil {
+		return topicError(m.Topics.Post(ctx, shown(r), msg.MayPublish, what, msg.Retain))
+	}
+	from := &broker.Sender{Credentials: shown(r), User: msg.User, MaySend: msg.MaySend, MayPublish: msg.MayPublish}
+	return topicError(m.Publisher.PostFrom(ctx, from, what, &broker.PostOptions{Retain: msg.Retain, Properties: msg.Properties}))
 }
 
 // AdmitAs implements api.Topics.
 func (b *Backend) AdmitAs(ctx context.Context, r *http.Request, open func() bool, publish, receive string) (auth.Client, error) {
 	m := b.MQTT()
-	if m == nil {
+	switch {
+	case m == nil:
 		return auth.Client{}, errNoBroker
+	case httpauth.HasClusterCredential(r) && !open():
+		return auth.Client{}, errNoDevice
 	}
 	who, err := m.Topics.Admit(ctx, shown(r), open, publish, receive)
 	return who, topicError(err)
 }
+
+// errNoDevice spares a token the device login, which would count it as a failed attempt.
+var errNoDevice = &api.TopicError{Status: http.StatusUnauthorized, Reason: "a token of the cluster is not a device credential"}
 
 var errNoBroker = &api.TopicError{Status: http.StatusServiceUnavailable, Reason: "this node does not serve yet: try again, or another one"}
 

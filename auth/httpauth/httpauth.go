@@ -155,3 +155,13 @@ func credential(r *http.Request) string {
 	}
 	return ""
 }
+
+// HasClusterCredential reports whether a request shows a token of the cluster, valid or not.
+func HasClusterCredential(r *http.Request) bool { return token.Is(credential(r)) }
+
+// Require is Allow without the role of anonymous requests.
+func (g *Guard) Require(r *http.Request, need auth.Role) *Refusal {
+	closed := *g
+	closed.cfg.Anonymous = auth.None
+	return closed.Allow(r, need)
+}
