@@ -27,7 +27,7 @@ const shardsMax = 4
 // actions lists everything that a plan can contain. Actions that need an earlier one have higher weights.
 var actions = []action{
 	{"check", 2, true, func(*run) []int { return once(true) }, (*run).check},
-	{"resend", 3, true, func(*run) []int { return once(true) }, (*run).resend},
+	{"resend", 2, true, func(*run) []int { return once(true) }, (*run).resend},
 	{"feed", 0, true, func(*run) []int { return upTo(recordingParts+1, true) }, (*run).feed},
 	{"delete", 3, false, func(*run) []int { return upTo(len(devices), true) }, (*run).deleteDevice},
 	{"revoke", 1, false, func(*run) []int { return upTo(len(devices), true) }, (*run).revoke},
@@ -49,7 +49,7 @@ var actions = []action{
 	{"lose-region", 6, false, func(r *run) []int { return once(r.upgraded && r.databaseCopied) }, (*run).loseRegion},
 
 	{"snapshot", 3, false, func(*run) []int { return upTo(2, true) }, (*run).takeSnapshot},
-	{"rollback-all", 5, false, func(r *run) []int { return once(r.upgraded && r.snapshot != nil) }, (*run).rollBackAll},
+	{"rollback-all", 5, false, func(r *run) []int { return upTo(2, r.upgraded && r.snapshot != nil) }, (*run).rollBackAll},
 	{"rollback-one", 3, false, (*run).nodesInSnapshot, (*run).rollBackOne},
 	{"recover", 3, false, func(r *run) []int { return upTo(3, r.upgraded && !r.databaseDown && r.hasOriginalNodes(3)) }, (*run).recoverFrom},
 	{"clone", 1, false, func(r *run) []int { return upTo(len(r.members()), r.upgraded && r.plan.Nodes > 1) }, (*run).clone},

@@ -12,14 +12,16 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 )
 
-// Anomalies are posted as findings, which are stored like those of the detectors but do not depend on statistics.
+// Anomalies are posted as findings, which are stored like those of the detectors but do not depend on statistics. The
+// API lists the anomalies in the state of the shards and never reads the table, so the two are separate kinds.
 const (
-	anomalyKind   = "anomaly"
-	anomalySource = "model"
+	anomalyRowKind = "anomaly row"
+	anomalyKind    = "anomaly"
+	anomalySource  = "model"
 )
 
-func anomalyKey(device string, opened int64) key {
-	return key{anomalyKind, device, strconv.FormatInt(opened, 10)}
+func anomalyKey(kind, device string, opened int64) key {
+	return key{kind, device, strconv.FormatInt(opened, 10)}
 }
 
 func (w *writer) writeAnomaly(ctx context.Context) error {
@@ -30,7 +32,11 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 	}
 	at := api.Time(time.Now().UnixMicro())
 	finding := api.Finding{Source: anomalySource, DeviceID: device, Opened: &at, Closed: &at, Severity: new(60.0)}
-	return w.set(ctx, anomalyKey(device, int64(at)), present, func(ctx context.Context, cl *client.Client) error {
+	keys := []key{anomalyKey(anomalyKind, device, int64(at))}
+	if w.plan.Postgres {
+		keys = append(keys, anomalyKey(anomalyRowKind, device, int64(at)))
+	}
+	return w.setAll(ctx, keys, present, func(ctx context.Context, cl *client.Client) error {
 		res, err := cl.PostFindings(ctx, finding)
 		if err == nil && res[0].Reason != "" {
 			err = fmt.Errorf("finding is %s: %s", res[0].Outcome, res[0].Reason)
@@ -41,7 +47,7 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 
 func (r *run) readAnomalies(ctx context.Context, cl *client.Client, into observed) error {
 	return each(cl.Anomalies(ctx, client.ListQuery{Source: anomalySource}), func(a api.Anomaly) {
-		into.add(anomalyKey(a.DeviceID, int64(a.Opened)), present)
+		into.add(anomalyKey(anomalyKind, a.DeviceID, int64(a.Opened)), present)
 	})
 }
 
@@ -52,7 +58,7 @@ func selectAnomalies(ctx context.Context, conn *pgx.Conn, into observed) error {
 	)
 	rows, _ := conn.Query(ctx, "select device_id, opened from anomalies where found_by = $1", anomalySource) // ForEachRow returns the error
 	_, err := pgx.ForEachRow(rows, []any{&device, &opened}, func() error {
-		into.add(anomalyKey(device, opened.UnixMicro()), present)
+		into.add(anomalyKey(anomalyRowKind, device, opened.UnixMicro()), present)
 		return nil
 	})
 	return err

@@ -126,6 +126,13 @@ func (r *run) stopSeries() {
 
 // restore destroys all nodes and restores a backup into empty ones: the latest, or with argument 1 the one before.
 func (r *run) restore(ctx context.Context, age int) error {
+	if err := r.runAhead(ctx); err != nil {
+		return err
+	}
+	return r.restoreNow(ctx, age)
+}
+
+func (r *run) restoreNow(ctx context.Context, age int) error {
 	if err := errors.Join(r.crash(), wipe(r.members()...)); err != nil {
 		return err
 	}
@@ -186,5 +193,5 @@ func (r *run) loseRegion(ctx context.Context, _ int) error {
 	if err := r.failOver(ctx, 0); err != nil {
 		return err
 	}
-	return r.restore(ctx, 0)
+	return r.restoreNow(ctx, 0)
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
@@ -35,14 +36,7 @@ func (r *run) check(ctx context.Context, _ int) error {
 			return fmt.Errorf("read %s: %w", k.name, err)
 		}
 	}
-	return r.callAttended(ctx, func(ctx context.Context, cl *client.Client) error {
-		ledger, err := cl.Ledger(ctx)
-		if err != nil {
-			return err
-		}
-		if ledger.Totals.Pending > 0 {
-			return fmt.Errorf("%d messages are not flushed", ledger.Totals.Pending)
-		}
+	compare := func(ctx context.Context, cl *client.Client) error {
 		views, err := r.views(ctx, cl)
 		if err != nil {
 			return err
@@ -51,7 +45,21 @@ func (r *run) check(ctx context.Context, _ int) error {
 			return Differences(diffs)
 		}
 		return nil
+	}
+	err := r.callAttended(ctx, func(ctx context.Context, cl *client.Client) error {
+		ledger, err := cl.Ledger(ctx)
+		if err != nil {
+			return err
+		}
+		if ledger.Totals.Pending > 0 {
+			return fmt.Errorf("%d messages are not flushed", ledger.Totals.Pending)
+		}
+		return compare(ctx, cl)
 	})
+	if err != nil && !errors.As(err, new(Differences)) {
+		err = errors.Join(err, ask(ctx, r.anyNode(), compare)) // shows the effect of a stalled flush
+	}
+	return err
 }
 
 // views reads every kind through the API and, with a database, through SQL.
@@ -63,6 +71,9 @@ func (r *run) views(ctx context.Context, cl *client.Client) (views []view, err e
 				return nil, fmt.Errorf("read %s: %w", k.name, err)
 			}
 			views = append(views, v)
+		}
+		if k.api == nil {
+			continue
 		}
 		v := view{k.name, "API", observed{}}
 		if err := k.api(r, ctx, cl, v.items); err != nil {

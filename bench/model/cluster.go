@@ -179,7 +179,7 @@ func (r *run) waitStatus(ctx context.Context, condition func(context.Context, *a
 				return err
 			}
 			if err := condition(ctx, &st); err != nil {
-				return fmt.Errorf("%w; alarms: %q", err, st.Alarms)
+				return fmt.Errorf("%w\nalarms: %q", err, st.Alarms)
 			}
 			return nil
 		})

@@ -1,12 +1,14 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 )
 
@@ -78,6 +80,28 @@ func (r *run) finalRows(ctx context.Context) (rows observed, err error) {
 		return nil, err
 	}
 	return r.storedRows(ctx)
+}
+
+// waitFlushed waits until the database has as many messages as are acknowledged now, while the load continues.
+func (r *run) waitFlushed(ctx context.Context) error {
+	if !r.plan.Postgres || r.databaseDown {
+		return nil
+	}
+	var target uint64
+	return r.call(ctx, func(ctx context.Context, cl *client.Client) error {
+		st, err := cl.Status(ctx)
+		if err == nil {
+			err = r.respond(ctx, cl, &st)
+		}
+		if err != nil {
+			return err
+		}
+		ledger, err := cl.Ledger(ctx)
+		if target = cmp.Or(target, ledger.Totals.Applied); err == nil && ledger.Totals.Flushed < target {
+			err = fmt.Errorf("%d of %d messages are flushed; alarms: %q", ledger.Totals.Flushed, target, st.Alarms)
+		}
+		return err
+	})
 }
 
 func (r *run) stopDatabase(context.Context, int) error {

@@ -97,6 +97,16 @@ func (r *run) restart(ctx context.Context, nodes ...*devcluster.Node) error {
 	return r.waitStable(ctx)
 }
 
+// runAhead lets the database get ahead of every existing copy, and leaves newer writes unflushed.
+func (r *run) runAhead(ctx context.Context) error {
+	for _, do := range []func(context.Context) error{r.work, r.waitFlushed, r.work} {
+		if err := do(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // crash kills all members under load, and ends the load.
 func (r *run) crash() error {
 	err := kill(r.members()...)
@@ -112,13 +122,19 @@ func (r *run) rewind(ctx context.Context, to *checkpoint) (detectable bool, err 
 		return false, err
 	}
 	r.logsTruncated = true
+	r.halfOffline.Store(true)
 	lost, ahead := r.model.rewind(to, rows)
 	r.cfg.Logger.Info("rewind", "lost", lost, "database_ahead", ahead)
 	return lost > 0 && ahead, nil
 }
 
-// rollBackAll returns all disks to the snapshot. The database stays as it is.
-func (r *run) rollBackAll(ctx context.Context, _ int) error {
+// rollBackAll returns all disks to the snapshot. The database stays as it is: ahead, unless the argument is 1.
+func (r *run) rollBackAll(ctx context.Context, immediately int) error {
+	if immediately == 0 {
+		if err := r.runAhead(ctx); err != nil {
+			return err
+		}
+	}
 	s := r.snapshot
 	if err := errors.Join(r.crash(), wipe(r.members()...)); err != nil {
 		return err
@@ -176,10 +192,8 @@ func (r *run) recoverFrom(ctx context.Context, i int) error {
 	if err != nil {
 		return err
 	}
-	for range 2 { // the database gets the first writes during the second ones
-		if err := r.work(ctx); err != nil {
-			return err
-		}
+	if err := r.runAhead(ctx); err != nil {
+		return err
 	}
 	if err := errors.Join(r.crash(), wipe(others...)); err != nil {
 		return err

@@ -15,9 +15,9 @@ import (
 // kind is one kind of state that the model follows.
 type kind struct {
 	name string
-	// write makes one change and records it in the model; nil if only actions change the kind.
+	// write makes one change and records it in the model; nil if actions or other kinds do that.
 	write func(w *writer, ctx context.Context) error
-	// api adds all items of the kind that the API shows.
+	// api adds all items of the kind that the API shows; nil if only SQL shows them.
 	api func(r *run, ctx context.Context, cl *client.Client, into observed) error
 	// sql does the same for the database; nil if the kind has no table. Items with a table have the value present.
 	sql          func(ctx context.Context, conn *pgx.Conn, into observed) error
@@ -28,7 +28,8 @@ type kind struct {
 var kinds = []kind{
 	{name: readingKind, write: (*writer).writeReadings, api: (*run).readReadings, sql: selectReadings, linearizable: true},
 	{name: letterKind, write: (*writer).writeLetter, api: (*run).readLetters, sql: selectLetters, needsSQL: true},
-	{name: anomalyKind, write: (*writer).writeAnomaly, api: (*run).readAnomalies, sql: selectAnomalies},
+	{name: anomalyKind, write: (*writer).writeAnomaly, api: (*run).readAnomalies},
+	{name: anomalyRowKind, sql: selectAnomalies, needsSQL: true},
 	{name: credentialKind, write: (*writer).writeCredential, api: (*run).readCredentials, linearizable: true},
 	{name: shadowKind, write: (*writer).writeShadow, api: (*run).readShadows, linearizable: true},
 	{name: retainedKind, write: (*writer).writeRetained, api: (*run).readRetained, linearizable: true},

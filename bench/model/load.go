@@ -38,19 +38,40 @@ type writer struct {
 	err       error         // set before done is closed
 }
 
-// device returns a random device.
-func (w *writer) device() string { return devices[w.rng.IntN(len(devices))] }
+// online returns the devices that write. After the loss of a cluster, half of them stay offline until the next resend, so that
+// the cluster knows their latest data only from the database.
+func (r *run) online() []string {
+	if r.halfOffline.Load() {
+		return devices[:len(devices)/2]
+	}
+	return devices
+}
+
+// device returns a random device that is online.
+func (w *writer) device() string {
+	online := w.online()
+	return online[w.rng.IntN(len(online))]
+}
 
 // unique returns a number that no other write has.
 func (r *run) unique() int64 { return r.sequence.Add(1) }
 
 // set repeats an idempotent request until it is acknowledged, and records it in the model.
 func (r *run) set(ctx context.Context, k key, value string, do request) error {
-	r.model.begin(k, value)
-	if err := r.call(ctx, do); err != nil {
-		return fmt.Errorf("write %v: %w", k, err)
+	return r.setAll(ctx, []key{k}, value, do)
+}
+
+// setAll is set for a request that changes several keys.
+func (r *run) setAll(ctx context.Context, keys []key, value string, do request) error {
+	for _, k := range keys {
+		r.model.begin(k, value)
 	}
-	r.model.acknowledge(k, value)
+	if err := r.call(ctx, do); err != nil {
+		return fmt.Errorf("write %v: %w", keys[0], err)
+	}
+	for _, k := range keys {
+		r.model.acknowledge(k, value)
+	}
 	return nil
 }
 

@@ -99,6 +99,7 @@ func ParsePlan(text string) (Plan, error) {
 type drawer struct {
 	rng      *rand.Rand
 	disabled map[string]bool
+	last     string // is not drawn again at once
 }
 
 func newDrawer(seed uint64) *drawer {
@@ -112,13 +113,14 @@ func newDrawer(seed uint64) *drawer {
 func (d *drawer) next(r *run) Step {
 	var urn []*action
 	for i := range actions {
-		if a := &actions[i]; !d.disabled[a.name] && len(a.args(r)) > 0 {
+		if a := &actions[i]; !d.disabled[a.name] && a.name != d.last && len(a.args(r)) > 0 {
 			for range a.weight {
 				urn = append(urn, a)
 			}
 		}
 	}
 	a := urn[d.rng.IntN(len(urn))]
+	d.last = a.name
 	args := a.args(r)
 	return Step{a.name, args[d.rng.IntN(len(args))]}
 }

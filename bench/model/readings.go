@@ -80,10 +80,10 @@ func (r *run) publish(ctx context.Context, p *publisher.Publisher, messages []me
 	return nil
 }
 
-// writeReadings publishes a message of every device, and the next part of the recordings.
+// writeReadings publishes a message of every device that is online, and the next part of the recordings.
 func (w *writer) writeReadings(ctx context.Context) error {
 	messages := w.nextRecorded()
-	for _, d := range devices {
+	for _, d := range w.online() {
 		messages = append(messages, w.newMessage(readingKind, d, "v"))
 	}
 	return w.publish(ctx, w.publisher, messages, true)
@@ -96,6 +96,7 @@ func (r *run) resend(ctx context.Context, _ int) error {
 		return err
 	}
 	defer p.Close()
+	r.halfOffline.Store(false)
 	kept, gone := r.model.resendable(readingKind)
 	if err := r.publish(ctx, p, messagesOf(gone), false); err != nil {
 		return err

@@ -40,14 +40,15 @@ type Result struct {
 // ErrImpossible means that a step of an explicit plan is not valid in its position.
 var ErrImpossible = errors.New("step is not possible here")
 
-// run is the state of one test. Only the goroutine of Run modifies it; the load uses the model, sequence and members.
+// run is the state of one test. Only the goroutine of Run modifies it; the load uses the model, the members and the atomic fields.
 type run struct {
-	cfg      Config
-	plan     Plan
-	model    *model
-	load     *load // nil while it is paused
-	sequence atomic.Int64
-	replayed atomic.Int64 // parts of the recordings that the load has taken
+	cfg         Config
+	plan        Plan
+	model       *model
+	load        *load // nil while it is paused
+	sequence    atomic.Int64
+	halfOffline atomic.Bool  // see online
+	replayed    atomic.Int64 // parts of the recordings that the load has taken
 
 	cluster  *devcluster.Cluster
 	mu       sync.Mutex
