@@ -58,6 +58,8 @@ type Backend struct {
 	Rollouts Rollouts // the same
 	HawkBit  HawkBit  // the same
 
+	Downloads Downloads // nil: links that are bound to a device are refused
+
 	Backups Backups // nil: there are none
 	Traces  Traces  // the same
 

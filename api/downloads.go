@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/hex"
 	"io"
@@ -12,7 +13,14 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
+
+// Downloads decides which firmware a device may download. It is implemented by *firmware.Library, which has the contracts.
+type Downloads interface {
+	Authorize(ctx context.Context, device string, a *firmware.Artefact) error
+	Module(id string) *firmware.Artefact
+}
 
 const (
 	// downloadsShare of the connections may be downloads: slow devices must not keep operators and telemetry out.
@@ -39,18 +47,47 @@ func (s *Server) downloadRoutes(mux *http.ServeMux) {
 		OperationID: "firmware-link", Method: http.MethodGet, Path: firmware.FilesPath + "{model}/{version}/{file}", Summary: "The same for a device, by the link in its job",
 		Parameters: artefactParams(pathParam("file", "any name"), queryParam("token", "of the link", stringSchema())), Responses: responses(),
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
-		a := f.Known(p.artefact())
-		if a == nil { // who has no link is not told which versions there are
-			a = &firmware.Artefact{}
+		return s.downloadLink(w, r, f.Known(p.artefact()), p.query.Get("token"), slots)
+	})
+	s.plain(mux, auth.Anybody, huma.Operation{
+		OperationID: "hawkbit-download", Method: http.MethodGet, Path: "/{tenant}/controller/v1/{id}/softwaremodules/{module}/artifacts/{file}", Summary: "hawkBit: the file of a deployment",
+		Parameters: []*huma.Param{
+			pathParam("tenant", "any"), pathParam("id", "device"), pathParam("module", "as the deployment names it"), pathParam("file", "any name"), queryParam("token", "of the link", stringSchema()),
+		}, Responses: responses(),
+	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
+		var a *firmware.Artefact
+		if d := s.backend.Downloads; d != nil {
+			a = d.Module(p.path("module"))
 		}
-		if err := f.CheckLink(a, p.query.Get("token"), time.Now()); err != nil {
+		return s.downloadLink(w, r, a, p.query.Get("token")+"."+p.path("id"), slots)
+	})
+}
+
+// downloadLink serves an artefact, which may be nil, to the holder of a link.
+func (s *Server) downloadLink(w http.ResponseWriter, r *http.Request, a *firmware.Artefact, token string, slots *semaphore.Weighted) error {
+	if a == nil { // who has no link is not told which versions there are
+		a = &firmware.Artefact{}
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), topicWait)
+	defer cancel()
+	now, err := clock.Agreed(ctx)
+	if err != nil {
+		return &UnavailableError{Reason: err.Error(), RetryAfter: downloadAgain}
+	}
+	if err := s.backend.Firmware.CheckLink(a, token, now); err != nil {
+		return firmwareError(err)
+	}
+	if err := a.Trusted(); err != nil {
+		return newProblem(http.StatusGone, "%v", err)
+	}
+	if id := firmware.LinkDevice(token); id != "" {
+		if s.backend.Downloads == nil {
+			return firmwareError(firmware.ErrNotAssigned)
+		} else if err := s.backend.Downloads.Authorize(ctx, id, a); err != nil {
 			return firmwareError(err)
 		}
-		if err := a.Trusted(); err != nil {
-			return newProblem(http.StatusGone, "%v", err)
-		}
-		return s.download(w, r, a, slots)
-	})
+	}
+	return s.download(w, r, a, slots)
 }
 
 func (s *Server) download(w http.ResponseWriter, r *http.Request, a *firmware.Artefact, slots *semaphore.Weighted) error {

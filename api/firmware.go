@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // Firmware has the artefacts and the keys that sign them. It is implemented by *firmware.Library, which has the contracts.
@@ -43,7 +44,7 @@ type (
 	FirmwareArtefact struct {
 		firmware.Artefact
 		Nodes []string `json:"nodes" nullable:"false" doc:"that answer and have a copy"`
-		URL   string   `json:"url,omitempty" doc:"link as devices get it, for a day; not in lists"`
+		URL   string   `json:"url,omitempty" doc:"link that anybody can use for a day; not in lists"`
 	}
 	// FirmwareList answers GET /api/v1/firmware/artefacts.
 	FirmwareList struct {
@@ -70,7 +71,7 @@ func firmwareError(err error) error {
 	switch {
 	case errors.Is(err, firmware.ErrConflict):
 		return newProblem(http.StatusConflict, "%v", err)
-	case errors.Is(err, firmware.ErrLink):
+	case errors.Is(err, firmware.ErrLink), errors.Is(err, firmware.ErrNotAssigned):
 		return newProblem(http.StatusForbidden, "%v", err)
 	}
 	return err
@@ -147,7 +148,7 @@ func (s *Server) showArtefact(ctx context.Context, a *firmware.Artefact) Firmwar
 	f := s.backend.Firmware
 	out := FirmwareArtefact{Artefact: *a, Nodes: notNil(f.Holders(ctx)[a.SHA256])}
 	if a.Trusted() == nil {
-		out.URL = f.Link("", a, time.Now())
+		out.URL = f.Link("", a, clock.Now())
 	}
 	return out
 }

@@ -104,6 +104,7 @@ func (s *Server) controller(w http.ResponseWriter, r *http.Request, p *params, h
 		return p.err()
 	}
 	c.Origin, c.Path = "http://"+r.Host, "/"+url.PathEscape(p.path("tenant"))+"/controller/v1/"+c.Device
+	c.Embedded = r.UserAgent() == ""
 	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" {
 		c.Origin = "https://" + r.Host
 	}

@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/sluice-iot/sluice/device"
 )
@@ -42,6 +45,10 @@ func (m Manifest) Sign(key ed25519.PrivateKey) []byte { return ed25519.Sign(key,
 
 // Name is MODEL/VERSION, which no two artefacts share.
 func (m Manifest) Name() string { return m.Model + "/" + m.Version }
+
+// ModuleID is the number of an artefact in hawkBit's download path. It has 48 bits of a hash of the name: among
+// ArtefactsMax, two are equal with a probability of 2e-9, and clients check the hash of the file.
+func (m Manifest) ModuleID() string { return strconv.FormatUint(xxhash.Sum64String(m.Name())>>16, 10) }
 
 // Artefact is one file of firmware.
 type Artefact struct {

@@ -26,11 +26,12 @@ type catalog struct {
 	artefacts []*Artefact         // by name
 	byName    map[string]*Artefact
 	byStream  map[string]*Artefact
+	byModule  map[string]*Artefact
 }
 
 // readCatalog leaves out what it cannot read. An artefact that no trusted key has signed has no Key.
 func readCatalog(keys, artefacts map[string]string) (*catalog, error) {
-	c := &catalog{keyTexts: keys, artefactTexts: artefacts, byName: map[string]*Artefact{}, byStream: map[string]*Artefact{}}
+	c := &catalog{keyTexts: keys, artefactTexts: artefacts, byName: map[string]*Artefact{}, byStream: map[string]*Artefact{}, byModule: map[string]*Artefact{}}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(keys)) {
 		key, err := ParsePublicKey([]byte(keys[name]))
@@ -47,7 +48,7 @@ func readCatalog(keys, artefacts map[string]string) (*catalog, error) {
 			continue
 		}
 		a.Key = c.signer(a)
-		c.artefacts, c.byName[name] = append(c.artefacts, a), a
+		c.artefacts, c.byName[name], c.byModule[a.ModuleID()] = append(c.artefacts, a), a, a
 		if same := c.byStream[a.Stream]; same == nil || same.Key == "" {
 			c.byStream[a.Stream] = a
 		}

@@ -14,6 +14,7 @@
 //   - A model and a version name one file until it is deleted.
 //   - An artefact is listed only after its bytes survive the loss of a zone.
 //   - A device gets only what a key has signed that is trusted now.
+//   - A device that has logged in gets only the firmware of its own jobs ([Library.Authorize]).
 //
 // The package does not look into a file: whether it boots is for a rollout to find out. A [Library] may be used from any
 // goroutine, and starts none. DESIGN.md has the reasons, FORMAT.md the bytes.

@@ -25,6 +25,8 @@ type Config struct {
 	OwnURL string // of this node
 	// Secrets are the same on all nodes. The first one signs links, and any is accepted.
 	Secrets []string
+	// DeviceLinks reports whether all nodes accept links that are bound to a device; nil: they do.
+	DeviceLinks func() bool
 }
 
 // Documents are the settings of the cluster. They are implemented by *settings.Settings.
@@ -42,6 +44,10 @@ type Library struct {
 	files     *blob.Store
 	// Needed says who needs an artefact, "" for nobody. It is set before the library is used.
 	Needed func(ctx context.Context, name string) string
+	// Fleet decides which device gets an artefact. It is set before the library is used; nil: no device does.
+	Fleet Fleet
+
+	grants grantCache
 
 	mu         sync.Mutex // of those who replace inForce
 	inForce    atomic.Pointer[catalog]
@@ -137,6 +143,9 @@ func (l *Library) Find(ctx context.Context, name string) (*Artefact, error) {
 
 // Known is Find for requests of anybody: it asks no other node, and returns nil for none.
 func (l *Library) Known(name string) *Artefact { return l.catalog().byName[name] }
+
+// Module is Known for the id of a hawkBit software module, see [Manifest.ModuleID].
+func (l *Library) Module(id string) *Artefact { return l.catalog().byModule[id] }
 
 // Trusted says why devices do not get an artefact, nil if they do.
 func (a *Artefact) Trusted() error {

@@ -30,8 +30,42 @@ var ErrLink = errors.New("link is not valid")
 // Link is the address at which whoever has it gets an artefact, from any node. base is scheme and host, unless the
 // configuration has them; "" is this node.
 func (l *Library) Link(base string, a *Artefact, now time.Time) string {
+	return l.DeviceLink(base, "", a, now)
+}
+
+// DeviceLink is a Link that works only while [Library.Authorize] allows the device the artefact. Until all nodes
+// accept such links it is a plain Link.
+func (l *Library) DeviceLink(base, device string, a *Artefact, now time.Time) string {
+	if !l.BindsLinks() {
+		device = ""
+	}
+	token := l.Token(device, a, now)
+	if device != "" {
+		token += "." + device
+	}
+	return l.Base(base) + a.folder() + a.File + "?token=" + token
+}
+
+// BindsLinks reports whether all nodes accept links that are bound to a device.
+func (l *Library) BindsLinks() bool { return l.cfg.DeviceLinks == nil || l.cfg.DeviceLinks() }
+
+// Token is the token of a link without the device at its end, for a path that names the device already.
+func (l *Library) Token(device string, a *Artefact, now time.Time) string {
 	until := strconv.FormatInt(now.Add(LinkLife).Unix(), 10)
-	return fmt.Sprintf("%s%s%s/%s/%s?token=%s.%s", l.Base(base), FilesPath, url.PathEscape(a.Model), url.PathEscape(a.Version), a.File, until, seal(l.cfg.Secrets[0], a, until))
+	return until + "." + seal(l.cfg.Secrets[0], a, until, device)
+}
+
+// LinkDevice is the device to which the token of a link is bound, "" for none.
+func LinkDevice(token string) string {
+	if parts := strings.SplitN(token, ".", 3); len(parts) == 3 {
+		return parts[2]
+	}
+	return ""
+}
+
+// folder is the path of a link up to the file name.
+func (a *Artefact) folder() string {
+	return FilesPath + url.PathEscape(a.Model) + "/" + url.PathEscape(a.Version) + "/"
 }
 
 // Base is the address at which devices reach the cluster, given the one that a device has used, if any.
@@ -45,17 +79,19 @@ func (l *Library) Base(used string) string {
 	return l.cfg.OwnURL
 }
 
-func seal(secret string, a *Artefact, until string) string {
+func seal(secret string, a *Artefact, until, device string) string {
 	mac := hmac.New(sha256.New, []byte(secret))
-	fmt.Fprintf(mac, "sluice firmware link\n%s\n%s", until, a.Statement())
+	fmt.Fprintf(mac, "sluice firmware link\n%s\n%s%s", until, a.Statement(), device)
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:16])
 }
 
-// CheckLink says why the token of a link does not open an artefact. The error wraps ErrLink.
+// CheckLink says why the token of a link does not open an artefact. The error wraps ErrLink. For a
+// token with a [LinkDevice], the caller also calls [Library.Authorize].
 func (l *Library) CheckLink(a *Artefact, token string, now time.Time) error {
-	until, shown, _ := strings.Cut(token, ".")
+	until, rest, _ := strings.Cut(token, ".")
+	shown, device, _ := strings.Cut(rest, ".")
 	for _, secret := range l.cfg.Secrets {
-		if secret == "" || !hmac.Equal([]byte(shown), []byte(seal(secret, a, until))) {
+		if secret == "" || !hmac.Equal([]byte(shown), []byte(seal(secret, a, until, device))) {
 			continue
 		}
 		if seconds, _ := strconv.ParseInt(until, 10, 64); now.Unix() > seconds {
@@ -76,6 +112,11 @@ var placeholder = regexp.MustCompile(`\$\{(sluice:firmware-url|aws:iot:s3-presig
 // The second is for the artefact whose file name is the end of KEY; of several, the one whose model and version are folders of KEY.
 // A placeholder that names none stays, and is among the Troubles.
 func (l *Library) Expand(document []byte, now time.Time) []byte {
+	return l.ExpandFor("", document, now)
+}
+
+// ExpandFor is Expand with links that are bound to a device.
+func (l *Library) ExpandFor(device string, document []byte, now time.Time) []byte {
 	return placeholder.ReplaceAllFunc(document, func(whole []byte) []byte {
 		parts, c := placeholder.FindSubmatch(whole), l.catalog()
 		name := strings.ReplaceAll(string(parts[2]), `\/`, "/")
@@ -87,7 +128,7 @@ func (l *Library) Expand(document []byte, now time.Time) []byte {
 			l.unresolved.Store(&unresolved{string(whole), now})
 			return whole
 		}
-		return []byte(l.Link("", a, now))
+		return []byte(l.DeviceLink("", device, a, now))
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/firmware/rollout"
 	"github.com/sluice-iot/sluice/firmware/stream"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/store/bucket"
@@ -68,9 +69,12 @@ func (n *node) openFirmware() (err error) {
 	if n.cfg.HTTP.TLS.Cert != "" {
 		own = "https://" + n.cfg.HTTP.Advertise
 	}
-	u.library = firmware.NewLibrary(firmware.Config{URL: c.URL, OwnURL: own, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret}}, firmwareDocuments{n.settings, n}, u.files)
+	u.library = firmware.NewLibrary(firmware.Config{
+		URL: c.URL, OwnURL: own, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
+		DeviceLinks: func() bool { return n.meta.State().Feature >= feature.DeviceLinks },
+	}, firmwareDocuments{n.settings, n}, u.files)
 	stream.Serve(n.aws, u.library)
-	n.alarms.AddOwn(func() []string { return u.library.Troubles(time.Now()) })
+	n.alarms.AddOwn(func() []string { return u.library.Troubles(clock.Now()) })
 	n.openRollouts()
 	return nil
 }
@@ -87,8 +91,8 @@ func (n *node) openRollouts() {
 		},
 	})
 	u.hawkBit = &hawkbit.Service{Sleep: n.cfg.Firmware.Poll, Library: u.library, Shards: n.router, Count: count, Ask: n.jobs.Ask, Artefact: u.rollouts.Artefact}
-	u.library.Needed = u.rollouts.Needed
-	n.jobs.Expand = func(_ string, document []byte) []byte { return u.library.Expand(document, time.Now()) }
+	u.library.Needed, u.library.Fleet = u.rollouts.Needed, firmwareFleet{n}
+	n.jobs.Expand = func(id string, document []byte) []byte { return u.library.ExpandFor(id, document, clock.Now()) }
 	n.alarms.Add(func() []string { return u.rollouts.Troubles(time.Now()) })
 }
 

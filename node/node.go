@@ -382,6 +382,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Probes = &probes{node: n}
 	parts.Shadows, parts.Backups = n.shadows, n.backups
 	parts.Firmware, parts.Rollouts, parts.HawkBit = n.updates.library, n.updates.rollouts, n.updates.hawkBit
+	parts.Downloads = n.updates.library
 	guard, err := n.openGuard(ctx)
 	if err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ type firmwareCmd struct {
 	Sign     firmwareSignCmd     `cmd:"" help:"Print the signature of a file, on a machine that has the key and no cluster."`
 	Upload   firmwareUploadCmd   `cmd:"" role:"operator" help:"Sign a file and store it as a version of a model."`
 	List     firmwareListCmd     `cmd:"" role:"viewer" help:"List the firmware, and the nodes that have it."`
-	Show     firmwareShowCmd     `cmd:"" role:"viewer" help:"Show one version, with a link as devices get it."`
+	Show     firmwareShowCmd     `cmd:"" role:"viewer" help:"Show one version, with a download link."`
 	Download firmwareDownloadCmd `cmd:"" role:"viewer" help:"Fetch a version, and check its hash."`
 	Delete   firmwareDeleteCmd   `cmd:"" role:"operator" help:"Delete a version that no rollout needs."`
 	Rollout  rolloutCmd          `cmd:"" help:"Bring a version to devices in stages, watch their telemetry, take it back."`

@@ -8,5 +8,5 @@
 // A client reports the outcome of an update after its restart, to whichever action it is offered then. So it is offered no
 // other one before it has closed its own, or acknowledged that it is canceled: package actions remembers which that is.
 //
-// A [Service] keeps nothing itself, and may be used from any goroutine.
+// A [Service] keeps only a count of recent attribute reports, and may be used from any goroutine.
 package hawkbit

@@ -28,7 +28,7 @@ type Shards interface {
 	Query(ctx context.Context, id telemetry.ShardID, kind device.Kind, request []byte) ([]byte, error)
 }
 
-// Service answers clients. All of its fields are needed.
+// Service answers clients. All of its exported fields are needed.
 type Service struct {
 	Sleep    time.Duration // between two polls, less than a day
 	Library  *firmware.Library
@@ -36,6 +36,8 @@ type Service struct {
 	Count    func() uint32                                                        // of shards
 	Ask      func(context.Context, executions.Request) (executions.Answer, error) // the jobs of a device
 	Artefact func(job string) *firmware.Artefact                                  // that a job installs, nil for none
+
+	repeats repeats
 }
 
 // Caller is a client, and how it has reached the node.
@@ -43,6 +45,8 @@ type Caller struct {
 	Device string
 	Origin string // scheme and host
 	Path   string // of its controller, escaped
+	// Embedded says that the client sends no User-Agent, like Zephyr's, whose JSON parser in older versions fails on unknown objects.
+	Embedded bool
 }
 
 // actionID is a positive 32-bit number, as clients store it. It has to differ only from the others of one device.
@@ -113,10 +117,17 @@ func (s *Service) Poll(ctx context.Context, c Caller) (out Base, err error) {
 	case x.next != nil:
 		link("deploymentBase", "/"+actionID(x.next.Job, x.next.Number))
 	}
-	if !x.Described { // never for good: SWUpdate installs nothing while it is asked for its attributes
+	ask := !x.Described
+	if ask {
+		s.repeats.reset(c.Device)
+	}
+	if !ask && len(out.Links) == 0 { // never beside an action: SWUpdate and Zephyr install nothing while they are asked
+		ask, err = s.awaitsVersion(ctx, c.Device)
+	}
+	if ask {
 		link("configData", "")
 	}
-	return out, nil
+	return out, err
 }
 
 func noAction(c Caller, action string) error {
@@ -146,10 +157,8 @@ func (s *Service) Deployment(ctx context.Context, c Caller, action string) (out 
 			return out, err
 		}
 	}
-	link := Link{s.Library.Link(c.Origin, a, time.Now())}
-	file := ChunkArtifact{Filename: a.File, Size: a.Size, Hashes: map[string]string{"sha1": a.SHA1, "md5": a.MD5, "sha256": a.SHA256}, Links: map[string]Link{"download": link, "download-http": link}}
 	out.ID, out.Deployment.Download, out.Deployment.Update = action, "forced", "forced"
-	out.Deployment.Chunks = []Chunk{{Part: "os", Version: a.Version, Name: a.Model, Artifacts: []ChunkArtifact{file}}}
+	out.Deployment.Chunks = []Chunk{s.chunk(c, a)}
 	return out, nil
 }
 
@@ -254,5 +263,6 @@ func (s *Service) Describe(ctx context.Context, c Caller, d *ConfigData, publish
 		}
 	}
 	_, err = s.Shards.Call(ctx, shard, actions.Described(c.Device))
+	s.repeats.add(c.Device, time.Now())
 	return err
 }

@@ -189,15 +189,21 @@ func (r *Record) pass(report *watch.Report, now time.Time) {
 
 // Artefact is the one that a job of a rollout installs, nil for any other job.
 func (s *Service) Artefact(job string) *firmware.Artefact {
+	a, _ := s.Installs(job)
+	return a
+}
+
+// Installs is Artefact with the attribute in which devices report their version.
+func (s *Service) Installs(job string) (a *firmware.Artefact, attribute string) {
 	for _, r := range s.known() {
 		if r.ID == job {
-			return s.Library.Known(r.name())
+			return s.Library.Known(r.name()), r.Attribute
 		}
 		for _, way := range r.Back {
 			if way.Job == job {
-				return s.Library.Known(r.Model + "/" + way.To)
+				return s.Library.Known(r.Model + "/" + way.To), r.Attribute
 			}
 		}
 	}
-	return nil
+	return nil, ""
 }

@@ -2,10 +2,12 @@ package stream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/sluice-iot/sluice/awsiot"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
@@ -42,13 +44,29 @@ func Serve(aws *awsiot.Service, library *firmware.Library) {
 	for _, operation := range []string{"describe", "get"} {
 		aws.Handle(prefix+operation+"/{format}", func(ctx context.Context, r *awsiot.Request) error {
 			base := fmt.Sprintf("$aws/things/%s/streams/%s/", r.Value("thing"), r.Value("stream"))
-			return answer(ctx, library, r.Value("stream"), operation, r.Value("format"), r.Payload, func(topic string, payload []byte) { r.Send(base+topic, payload) })
+			return answer(ctx, library, func() (*firmware.Artefact, *rejection) { return find(ctx, library, r) }, operation, r.Value("format"), r.Payload, func(topic string, payload []byte) { r.Send(base+topic, payload) })
 		})
 	}
 }
 
+// find returns the artefact of a stream if the thing in the topic may have it. The broker has checked that the client may
+// act for that thing. A stream of another device looks like one that does not exist.
+func find(ctx context.Context, library *firmware.Library, r *awsiot.Request) (*firmware.Artefact, *rejection) {
+	thing, stream := r.Value("thing"), r.Value("stream")
+	if a := library.Stream(stream); a != nil && telemetry.ValidDeviceID(thing) {
+		c := &r.Client
+		err := library.AuthorizeStream(ctx, thing, a, c.Identity == "" && c.Claim == "" && c.Policies == nil)
+		if err == nil {
+			return a, nil
+		} else if !errors.Is(err, firmware.ErrNotAssigned) {
+			return nil, reject("InternalError", "%v: ask again", err)
+		}
+	}
+	return nil, reject("ResourceNotFound", "there is no stream %s, its firmware is no longer trusted, or no current job of this thing names it", stream)
+}
+
 // answer sends the messages that answer a request, on topics below that of the stream.
-func answer(ctx context.Context, library *firmware.Library, stream, operation, formatName string, payload []byte, send func(topic string, payload []byte)) (err error) {
+func answer(ctx context.Context, library *firmware.Library, lookup func() (*firmware.Artefact, *rejection), operation, formatName string, payload []byte, send func(topic string, payload []byte)) (err error) {
 	f, known := formats[formatName]
 	say := func(topic string, message any) {
 		var b []byte
@@ -62,10 +80,12 @@ func answer(ctx context.Context, library *firmware.Library, stream, operation, f
 		return err
 	}
 	q, no := parse(f, payload)
-	switch a := library.Stream(stream); {
+	var a *firmware.Artefact
+	if no == nil {
+		a, no = lookup()
+	}
+	switch {
 	case no != nil:
-	case a == nil:
-		no = reject("ResourceNotFound", "there is no stream %s, or its firmware is no longer trusted", stream)
 	case operation == "describe":
 		say("description", description{q.token, version, a.Name(), []file{{fileID, a.Size}}})
 	default:

@@ -23,8 +23,9 @@ const (
 	Operations  = 8 // decisions by compare-and-set, and shards that are split or merged
 	Lineage     = 9 // logs, stores and backups identify their history, which is compared on contact
 
-	AutoDryRun = 9 // policies with dry_run: auto
-	AccessKeys = 9 // tokens with a sealed secret for AWS Signature Version 4
+	AutoDryRun  = 9 // policies with dry_run: auto
+	AccessKeys  = 9 // tokens with a sealed secret for AWS Signature Version 4
+	DeviceLinks = 9 // firmware links are bound to one device
 
 	// Latest is the highest that this program knows.
 	Latest = Lineage
