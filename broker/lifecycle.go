@@ -46,7 +46,14 @@ func (b *Broker) Will(w session.Will, done func(error)) {
 	if topic.Kind == telemetry.TopicDevice {
 		pub.Device = topic.ID
 	}
-	foreign := bad == "" && topic.Kind == telemetry.TopicOther && b.cfg.Mapper != nil && b.cfg.Mapper.Map(pub, "")
+	foreign := false
+	if bad == "" && topic.Kind == telemetry.TopicOther {
+		var err error
+		if foreign, err = b.mapWill(pub); err != nil {
+			done(errors.Join(errNotDurable, err))
+			return
+		}
+	}
 	if bad == "" && !foreign && (topic.Kind == telemetry.TopicOther || m.Retain && len(m.Payload) == 0) {
 		b.cluster.Publish(m, session.Key{}, done)
 		return

@@ -14,6 +14,19 @@ type Mapper interface {
 	Map(p *telemetry.Publish, user string) bool
 }
 
+// WillMapper is a Mapper that needs the cluster's state for a last will.
+type WillMapper interface {
+	// MapWill is Map for a will that is due. It may block; after an error the will is sent again.
+	MapWill(p *telemetry.Publish) (bool, error)
+}
+
+func (b *Broker) mapWill(p *telemetry.Publish) (bool, error) {
+	if m, ok := b.cfg.Mapper.(WillMapper); ok {
+		return m.MapWill(p)
+	}
+	return b.cfg.Mapper != nil && b.cfg.Mapper.Map(p, ""), nil
+}
+
 // mapped asks the Mapper about p. Subscribers get p as it came.
 func (c *conn) mapped(p *publish) bool {
 	if c.b.cfg.Mapper == nil {

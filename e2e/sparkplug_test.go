@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
 // TestEdgeNodeIsBornAgain sends what an edge node sent, but its births only when it is asked for them.
@@ -65,5 +67,38 @@ func TestEdgeNodeIsBornAgain(t *testing.T) {
 	}
 	if v := values["Offset"]; len(v) != 2 || v[0] != -5 || v[1] != -6 {
 		t.Errorf("Offset is %v, want -5 of the birth and -6: %v", v, values)
+	}
+}
+
+// A will is published by the leader of the client's shard. One client id connects to each of two nodes, so at least one
+// of its wills comes from a node that has not seen the births.
+func TestDevicesOfADeadEdgeNodeGoOffline(t *testing.T) {
+	t.Parallel()
+	nodes := start(t, func(o *devcluster.Options) { o.Shards = 2 }).Nodes()
+	succeeds(t, nodes[0], "mapping", "set", "--ready", "sparkplug")
+	online := func(id, want string) func() bool {
+		return func() bool {
+			d, err := clientOf(t, nodes[2]).Device(t.Context(), id)
+			return err == nil && d.Attributes["online"] == want
+		}
+	}
+	birth := func(c *mqttClient, topic, id string, payload []byte) {
+		eventually(t, id+" is online", func() bool {
+			c.Publish(t.Context(), &paho.Publish{Topic: topic, QoS: 1, Payload: payload})
+			return online(id, "true")()
+		})
+	}
+	birth(dialMQTT(t, nodes[2], mqttOptions{id: "neighbor", clean: true}), "spBv1.0/g/DBIRTH/e2/press", "g:e2:press", []byte("\x18\x01"))
+	for i, n := range nodes[:2] {
+		bdSeq := append([]byte("\x12\x09\x0a\x05bdSeq\x58"), byte(i))
+		edge := dialMQTT(t, n, mqttOptions{id: "edge", clean: true, brief: true, will: &paho.WillMessage{Topic: "spBv1.0/g/NDEATH/e", QoS: 1, Payload: bdSeq}})
+		birth(edge, "spBv1.0/g/NBIRTH/e", "g:e", bdSeq)
+		birth(edge, "spBv1.0/g/DBIRTH/e/press", "g:e:press", []byte("\x18\x01"))
+		edge.conn.Close()
+		eventually(t, "the edge node is offline", online("g:e", "false"))
+		eventually(t, "its device is offline", online("g:e:press", "false"))
+	}
+	if !online("g:e2:press", "true")() {
+		t.Error("the device of another edge node went offline")
 	}
 }

@@ -15,11 +15,12 @@ func senmlDecoder(read func(out *telemetry.Builder, device string, pack []byte, 
 // sparkplugDecoder remembers the births of edge nodes, and asks for them.
 func sparkplugDecoder(m *Mapper) Decoder {
 	host := sparkplug.NewHost(m.Send)
+	host.Connected = m.Connected
 	return DecoderFunc(func(m *Message, out *telemetry.Builder) error {
 		client := m.Client
 		if m.Replay {
 			client = ""
 		}
-		return host.Decode(&sparkplug.Message{Client: client, Topic: m.Topic, Payload: m.Payload, Device: m.Device, Received: m.Received}, out)
+		return host.Decode(&sparkplug.Message{Client: client, Topic: m.Topic, Payload: m.Payload, Device: m.Device, Received: m.Received, Online: m.online}, out)
 	})
 }

@@ -49,6 +49,8 @@ type Message struct {
 	// Device is what the rule gives as the device, for a Decoder whose payload names none; "" if it gives
 	// none. It is a valid id.
 	Device string
+
+	online []string // see sparkplug.Message.Online
 }
 
 // Kinds lists what a rule can name as its payload.

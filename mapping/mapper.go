@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/telemetry/sparkplug"
 )
 
 // Mapper reads publishes by rules.
@@ -20,6 +21,10 @@ type Mapper struct {
 	// Send publishes what a Decoder has to say to a device, without blocking. It is set before the first Map;
 	// without it nothing is said.
 	Send func(topic string, payload []byte)
+	// Connected reports whether a client is connected to this node, without blocking. Online lists the devices whose id has a
+	// prefix and whose attribute online is true. Both are set like Send, and may be nil.
+	Connected func(client string) bool
+	Online    func(prefix string) ([]string, error)
 
 	rules    atomic.Pointer[index] // nil: there are none
 	contexts sync.Pool
@@ -119,6 +124,21 @@ func (m *Mapper) Set(texts map[string]string) error {
 // subscribers alone, as without rules. user is the name that the client connected with.
 func (m *Mapper) Map(p *telemetry.Publish, user string) bool {
 	return m.publish(p, &Message{Topic: p.Topic, Payload: p.Payload, Client: p.Client, User: user, Received: p.Received})
+}
+
+// MapWill is Map for a last will that is due. It may wait for the cluster; after an error the caller retries.
+func (m *Mapper) MapWill(p *telemetry.Publish) (bool, error) {
+	msg := &Message{Topic: p.Topic, Payload: p.Payload, Client: p.Client, Received: p.Received}
+	prefix, death := sparkplug.DeathPrefix(p.Topic)
+	if x := m.rules.Load(); death && x != nil && m.Online != nil && telemetry.ValidDeviceID(prefix) {
+		if r := x.find(p.Topic, true); r != nil && !r.ignore && r.kind == "sparkplug" {
+			var err error
+			if msg.online, err = m.Online(prefix); err != nil {
+				return false, fmt.Errorf("list the devices of edge node %s: %w", prefix, err)
+			}
+		}
+	}
+	return m.publish(p, msg), nil
 }
 
 // Replay is Map for a payload out of the quarantine, where Device is all that is known of its connection.

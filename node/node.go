@@ -529,7 +529,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 		cfg.Endpoints = append(cfg.Endpoints, e)
 	}
 	cfg.ClusterID = n.identity.ClusterID() // serving begins after the cluster is joined
-	n.mapper.Send = n.tellDevice
+	n.mapper.Send, n.mapper.Connected, n.mapper.Online = n.tellDevice, n.hasClient, n.onlineDevices
 	cfg.Mailboxes = n.commands
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies}, gatedReserved{n.aws, &n.resizing.requests}
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, gatedReserved{n.aws, &n.resizing.requests}.Subscribed

@@ -3,6 +3,7 @@ package sparkplug
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -23,6 +24,7 @@ type edge struct {
 
 // device is what was said at the birth of a device.
 type device struct {
+	id      string // under which it is stored
 	aliases map[uint64]definition
 	types   map[string]uint32 // of integers that are not plain numbers
 	online  int64             // when that was last stored, us
@@ -126,6 +128,9 @@ func (h *Host) birth(m *Message, a *address, p *payload) (online string, err err
 	if h.tidy(m.Received); h.bytes+d.bytes > bytesMax {
 		d = &device{full: true}
 	}
+	if d.id = m.Device; d.id == "" {
+		d.id = a.id()
+	}
 	if e.devices == nil {
 		e.devices = map[string]*device{}
 	}
@@ -156,6 +161,9 @@ func (e *edge) reread(_ *Message, a *address, p *payload) (online string, err er
 }
 
 func (h *Host) death(m *Message, a *address, p *payload) (online string, err error) {
+	if m.Received == 0 {
+		return "false", nil
+	}
 	if a.device != "" {
 		e := h.find(m, a)
 		if !h.follows(e, p) {
@@ -166,13 +174,39 @@ func (h *Host) death(m *Message, a *address, p *payload) (online string, err err
 	}
 	e := h.edges[edgeKey{a.group, a.edge}]
 	if e == nil {
+		a.offline = slices.Clone(m.Online)
 		return "false", nil
 	}
 	if session, ok := sessionOf(p); ok && e.born && session != e.session {
 		return "", nil // of an earlier connection, whose end was noticed late
 	}
+	a.offline = slices.Clone(m.Online)
+	for _, d := range e.devices {
+		a.offline = append(a.offline, d.id)
+	}
 	h.forget(e)
 	return "false", nil
+}
+
+// dropStale ends the session of an edge node whose client has left this node. Its will may have been published by another
+// node, and its bdSeq must not make the death of a later connection look like that of an earlier one.
+func (h *Host) dropStale(a *address) {
+	h.mu.Lock()
+	e := h.edges[edgeKey{a.group, a.edge}]
+	if e == nil || !e.born || h.Connected == nil {
+		h.mu.Unlock()
+		return
+	}
+	client, heard := e.client, e.heard
+	h.mu.Unlock()
+	if h.Connected(client) {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if e.heard == heard {
+		e.born = false
+	}
 }
 
 // sessionOf is the number that births and deaths of one connection have in common.

@@ -2,6 +2,7 @@ package sparkplug
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -14,11 +15,18 @@ type Message struct {
 	Topic    string
 	Payload  []byte
 	Device   string // for which it is stored, instead of the id made of the topic; "" is that one
-	Received int64  // microseconds since the epoch
+	Received int64  // microseconds since the epoch; 0 for a will that is only checked at CONNECT, which changes nothing
+	// Online lists, for an NDEATH, the ids below its [DeathPrefix] that the cluster has stored as online. A will is often
+	// published by another node than the one that saw the births.
+	Online []string
 }
 
 // Host turns messages of edge nodes into ours.
 type Host struct {
+	// Connected reports whether a client is connected to this node now. It is set before the first Decode, and does not
+	// block; nil: every client is.
+	Connected func(client string) bool
+
 	send func(topic string, payload []byte)
 
 	mu     sync.Mutex
@@ -62,6 +70,9 @@ func (h *Host) Decode(m *Message, out *telemetry.Builder) error {
 	if err != nil {
 		return fmt.Errorf("no Sparkplug B payload: %w", err)
 	}
+	if a.kind == "NDEATH" && m.Received != 0 {
+		h.dropStale(&a)
+	}
 	h.mu.Lock()
 	if e := h.edges[edgeKey{a.group, a.edge}]; m.Client == "" && e != nil && e.client != "" {
 		take = e.reread
@@ -75,7 +86,23 @@ func (h *Host) Decode(m *Message, out *telemetry.Builder) error {
 		return err
 	}
 	write(out, id, &p, online, strings.HasSuffix(a.kind, "BIRTH"))
+	writeOffline(out, id, a.offline)
 	return nil
+}
+
+// offlineMax bounds the devices that one NDEATH sets offline, so that the longest ids fit into a payload.
+const offlineMax = 10_000
+
+// writeOffline sets the devices of an edge node offline, each once.
+func writeOffline(out *telemetry.Builder, edge string, ids []string) {
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	for _, id := range ids[:min(len(ids), offlineMax)] {
+		if id != edge {
+			out.Begin(id, telemetry.NoTime)
+			out.Attribute("online", "false")
+		}
+	}
 }
 
 // takes returns what a type of message does to the memory of the Host, under its lock. It gives the metrics

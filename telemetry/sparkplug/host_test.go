@@ -263,3 +263,40 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestDeathOfAnEdgeNodeSetsItsDevicesOffline(t *testing.T) {
+	bdSeq := func(n byte) []byte { return append([]byte("\x12\x09\x0a\x05bdSeq\x58"), n) }
+	offline := func(ids ...string) string {
+		for i, id := range ids {
+			ids[i] = `{"device_id":"` + id + `","sensors":{},"metadata":{"online":"false"}}`
+		}
+		return "[" + strings.Join(ids, ",") + "]"
+	}
+	h, connected := NewHost(nil), true
+	h.Connected = func(string) bool { return connected }
+	decode := func(topic string, seq byte, at int64, online ...string) string {
+		var b telemetry.Builder
+		if err := h.Decode(&Message{Client: "c", Topic: "spBv1.0/g/" + topic, Payload: bdSeq(seq), Received: at, Online: online}, &b); err != nil {
+			t.Fatal(err)
+		}
+		return string(b.Payload())
+	}
+	born := func() {
+		for _, topic := range []string{"NBIRTH/e", "DBIRTH/e/b", "DBIRTH/e/a", "DBIRTH/e/gone", "DDEATH/e/gone", "DBIRTH/other/a"} {
+			decode(topic, 7, received)
+		}
+	}
+	check := func(when, got, want string) {
+		if got != want {
+			t.Errorf("%s: got %s, want %s", when, got, want)
+		}
+	}
+	check("on a node that saw no birth", decode("NDEATH/e", 7, received, "g:e:x"), offline("g:e", "g:e:x"))
+	born()
+	check("will of an earlier connection", decode("NDEATH/e", 6, received, "g:e:a"), "")
+	check("will that is checked at CONNECT", decode("NDEATH/e", 7, 0), offline("g:e"))
+	check("will", decode("NDEATH/e", 7, received, "g:e:a", "g:e:x"), offline("g:e", "g:e:a", "g:e:b", "g:e:x"))
+	born()
+	connected = false
+	check("will of a later connection to another node", decode("NDEATH/e", 9, received), offline("g:e", "g:e:a", "g:e:b"))
+}

@@ -12,7 +12,8 @@ const namespace = "spBv1.0/"
 type address struct {
 	group, kind, edge, device string
 
-	again bool // the edge node is to be born again
+	again   bool     // the edge node is to be born again
+	offline []string // ids of the devices that die with it
 }
 
 func parseTopic(topic string) (a address, ok bool) {
@@ -26,6 +27,15 @@ func parseTopic(topic string) (a address, ok bool) {
 		a.device = parts[3]
 	}
 	return a, strings.HasPrefix(a.kind, "D") == (len(parts) == 4)
+}
+
+// DeathPrefix returns, for the topic of an NDEATH, the prefix of the ids of the edge node's devices.
+func DeathPrefix(topic string) (prefix string, ok bool) {
+	a, ok := parseTopic(topic)
+	if !ok || a.kind != "NDEATH" {
+		return "", false
+	}
+	return a.id() + ":", true
 }
 
 // id is the device that the address stands for with us. The names of devices are unique within their edge
