@@ -134,6 +134,34 @@ func TestInfluxWriteNamesBadLines(t *testing.T) {
 	}
 }
 
+func TestInfluxClientsOfVersions2And3(t *testing.T) {
+	n := start(t, api.Config{})
+	for i, c := range [][2]string{
+		{"/api/v2/write?org=o&bucket=b&precision=s&consistency=one", "1766577000"},
+		{"/api/v3/write_lp?org=&db=b&precision=millisecond&no_sync=true", "1766577000000"},
+		{"/api/v3/write_lp?db=b&precision=nanosecond&accept_partial=false", "1766577000000000000"},
+		{"/api/v3/write_lp?db=b", "1766577000"},
+		{"/api/v3/write_lp?db=b", "1766577000000"},
+		{"/api/v3/write_lp?db=b&precision=auto", "1766577000000000"},
+		{"/api/v3/write_lp?db=b", "1766577000000000000"},
+	} {
+		id := string(rune('a' + i))
+		r := n.do("POST", c[0], strings.NewReader("m,host="+id+" v=1 "+c[1]))
+		if got := n.get("/api/v1/devices/" + id + "/readings").body; r.status != 204 || !strings.Contains(got, "2025-12-24T11:50:00") {
+			t.Errorf("%s with time %s: %d %s, stored %s", c[0], c[1], r.status, r.body, got)
+		}
+	}
+	for _, c := range []struct {
+		partial, want string
+		stored        bool
+	}{{"false", "parsing failed for write_lp endpoint", false}, {"true", "partial write of line protocol occurred", true}} {
+		r := n.do("POST", "/api/v3/write_lp?db=mixed&accept_partial="+c.partial, strings.NewReader("m v=1 1766577000\nm v=\n"))
+		if stored := n.latest("mixed", "m.v") == 1; r.status != 400 || !strings.HasPrefix(r.body, `{"error":"`+c.want) || !strings.Contains(r.body, `"line_number":2`) || stored != c.stored {
+			t.Errorf("accept_partial=%s: %d %s, the valid line is stored: %v", c.partial, r.status, r.body, stored)
+		}
+	}
+}
+
 func TestInfluxSettingsOfARequest(t *testing.T) {
 	n := start(t, api.Config{})
 	const point = "m,room=kitchen,site=a v=1"

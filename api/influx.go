@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"strings"
@@ -76,7 +77,8 @@ func (s *Server) influxRoutes(mux *http.ServeMux) {
 		})
 	}
 	write("influx-write", "/write", "Publish points as to InfluxDB 1", "db", influxAnswer1, texts("rp", "consistency", "u", "p"))
-	write("influx-write-2", "/api/v2/write", "Publish points as to InfluxDB 2", "bucket", influxAnswer2, texts("org", "orgID"))
+	write("influx-write-2", "/api/v2/write", "Publish points as to InfluxDB 2", "bucket", influxAnswer2, texts("org", "orgID", "consistency"))
+	s.influx3Route(mux, texts("org", "no_sync"))
 
 	empty := func(id, path, summary string, status int, body func() any, query ...*huma.Param) {
 		s.plain(mux, auth.Anybody, huma.Operation{
@@ -109,7 +111,11 @@ func (s *Server) influxRoutes(mux *http.ServeMux) {
 
 // postInflux answers all by itself, because its clients read no problems.
 func (s *Server) postInflux(w http.ResponseWriter, r *http.Request, p *params, database string, answer influxAnswer) {
-	counts, reader, err := s.publishInflux(r, p, database)
+	counts, reader, err := s.publishPoints(r, p, database, p.query.Get("precision"), nil)
+	s.answerInflux(w, r, counts, reader, err, answer)
+}
+
+func (s *Server) answerInflux(w http.ResponseWriter, r *http.Request, counts Counts, reader *influx.Reader, err error, answer influxAnswer) {
 	status, message := http.StatusNoContent, ""
 	if verdict := verdict(&counts); err != nil || verdict == http.StatusServiceUnavailable || verdict == http.StatusTooManyRequests {
 		problem := retryable(s.problem(r.Context(), s.answer(r.Context(), w, counts, err)))
@@ -133,8 +139,12 @@ func (s *Server) postInflux(w http.ResponseWriter, r *http.Request, p *params, d
 	writeInflux(w, status, answer(status, message))
 }
 
-func (s *Server) publishInflux(r *http.Request, p *params, database string) (Counts, *influx.Reader, error) {
-	precision, err := influx.ParsePrecision(p.query.Get("precision"))
+// influxCheck reads a body before anything of it is published, and returns it again. parse makes a reader of its points.
+type influxCheck func(body io.Reader, parse func(io.Reader) *influx.Reader) (io.Reader, error)
+
+// publishPoints publishes the body of a request; check may be nil.
+func (s *Server) publishPoints(r *http.Request, p *params, database, unit string, check influxCheck) (Counts, *influx.Reader, error) {
+	precision, err := influx.ParsePrecision(unit)
 	if err != nil {
 		p.problem("%v", err)
 	}
@@ -155,7 +165,16 @@ func (s *Server) publishInflux(r *http.Request, p *params, database string) (Cou
 	}
 	body := &cappedReader{r: raw, left: s.cfg.BodyBytesMax}
 	defer func() { s.metrics.received.Add(float64(body.n)) }()
-	reader := influx.NewReader(body, seriesRule(r, p, database, influxDeviceTags), precision)
+	parse := func(from io.Reader) *influx.Reader {
+		return influx.NewReader(from, seriesRule(r, p, database, influxDeviceTags), precision)
+	}
+	var points io.Reader = body
+	if check != nil {
+		if points, err = check(body, parse); err != nil {
+			return Counts{}, nil, err
+		}
+	}
+	reader := parse(points)
 	counts, err := s.publish(r.Context(), payloads(reader.Next), key)
 	return counts, reader, err
 }

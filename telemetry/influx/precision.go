@@ -12,10 +12,14 @@ type Precision time.Duration
 // Nanosecond is the unit where none is named.
 const Nanosecond = Precision(time.Nanosecond)
 
+// Auto infers the unit of each time from its magnitude, as InfluxDB 3 does by default.
+const Auto = Precision(-1)
+
 var precisions = map[string]time.Duration{
 	"": time.Nanosecond, "ns": time.Nanosecond, "n": time.Nanosecond,
 	"us": time.Microsecond, "u": time.Microsecond, "µ": time.Microsecond, "µs": time.Microsecond,
 	"ms": time.Millisecond, "s": time.Second, "m": time.Minute, "h": time.Hour,
+	"nanosecond": time.Nanosecond, "microsecond": time.Microsecond, "millisecond": time.Millisecond, "second": time.Second, "auto": time.Duration(Auto),
 }
 
 // ParsePrecision reads a unit as clients of all versions of InfluxDB spell it.
@@ -36,6 +40,12 @@ const (
 
 // micros turns the time of a point into microseconds since the epoch.
 func (p Precision) micros(t int64) (int64, error) {
+	if p == Auto {
+		p = Precision(time.Second)
+		for limit := int64(5e9); p > Nanosecond && t >= limit; limit *= 1000 {
+			p /= 1000
+		}
+	}
 	us, ok := in(time.Duration(p), t)
 	if !ok || us < 0 || us >= year2263 {
 		return 0, fmt.Errorf("time %d in units of %v is not between 1970 and 2262: check precision", t, time.Duration(p))
