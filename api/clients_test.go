@@ -326,6 +326,27 @@ func TestRemoteWriteBothVersions(t *testing.T) {
 	}
 }
 
+func TestRemoteWriteCountsExactlyWhatIsWritten(t *testing.T) {
+	n := start(t, api.Config{})
+	good := series{labels: []string{"__name__", "up", "instance", "a"}, at: 1_766_577_000_000, value: 1}
+	nameless, early := series{labels: []string{"instance", "a"}, at: good.at}, series{labels: good.labels, at: -1}
+	twice := series{labels: []string{"__name__", "up", "job", "a", "job", "b"}, at: good.at}
+	for name, c := range map[string]struct {
+		list []series // the first one also has a histogram
+		want string   // samples, histograms
+	}{
+		"two without a name": {[]series{nameless, nameless, good}, "1 0"},
+		"time before 1970":   {[]series{early, good}, "1 0"},
+		"repeated label":     {[]series{good, twice, twice}, "1 1"},
+		"nothing acceptable": {[]series{nameless}, "0 0"},
+	} {
+		r := n.remoteWrite(remoteWriteV2(c.list...), "Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
+		if got := r.header.Get("X-Prometheus-Remote-Write-Samples-Written") + " " + r.header.Get("X-Prometheus-Remote-Write-Histograms-Written"); r.status != 400 || got != c.want {
+			t.Errorf("%s: %d, written %s, want 400 and %s", name, r.status, got, c.want)
+		}
+	}
+}
+
 func TestRemoteWriteRefusesOtherBodies(t *testing.T) {
 	n := start(t, api.Config{})
 	wantProblem(t, n.remoteWrite(nil, "Content-Type", "application/json"), 415, "application/x-protobuf")

@@ -74,9 +74,9 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	if v := verdict(&counts); err != nil || v == http.StatusServiceUnavailable || v == http.StatusTooManyRequests {
 		return retryable(s.problem(r.Context(), s.answer(r.Context(), w, counts, err)))
 	}
-	written(w.Header(), &reader.Stats, malformed == nil)
+	written(w.Header(), reader.Accepted, counts.Quarantined+counts.Refused)
 	if malformed != nil {
-		return invalid("%v; what came before it is stored", malformed)
+		return invalid("%v; the Written headers count the samples before it that are stored", malformed)
 	}
 	if reader.Stats.Rejected+counts.Quarantined+counts.Refused > 0 {
 		return invalid("%s", rejectedSeries(reader, &counts))
@@ -148,11 +148,10 @@ func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), er
 }
 
 // written tells senders of version 2 what was taken; those of version 1 do not look.
-func written(h http.Header, stats *remotewrite.Stats, complete bool) {
-	samples, histograms := stats.Samples-stats.Rejected, stats.Histograms
-	if !complete {
-		samples, histograms = 0, 0
-	}
+// A message that the cluster has not stored counts as one sample, or else as one histogram.
+func written(h http.Header, accepted remotewrite.Accepted, notStored int) {
+	samples := max(0, accepted.Samples-notStored)
+	histograms := max(0, accepted.Histograms-max(0, notStored-accepted.Samples))
 	h.Set("X-Prometheus-Remote-Write-Samples-Written", strconv.Itoa(samples))
 	h.Set("X-Prometheus-Remote-Write-Histograms-Written", strconv.Itoa(histograms))
 	h.Set("X-Prometheus-Remote-Write-Exemplars-Written", "0")

@@ -43,6 +43,10 @@ type Stats struct {
 	Rejected   int // samples and histograms that are not acceptable
 }
 
+// Accepted counts the acceptable samples and histograms of the payloads that Next has returned, or of the whole request
+// once it has returned io.EOF. Stale markers and values that are not finite count: they were handled as specified.
+type Accepted struct{ Samples, Histograms int }
+
 // Rejection says why a series, or a sample of it, is not acceptable.
 type Rejection struct {
 	Series int // from 1
@@ -51,9 +55,11 @@ type Rejection struct {
 
 // Reader reads one request, by one goroutine.
 type Reader struct {
-	Stats Stats
+	Stats    Stats
+	Accepted Accepted
 
-	rest     []byte // of the request
+	pending  Accepted // Accepted with the payload at hand
+	rest     []byte   // of the request
 	version  Version
 	symbols  [][]byte
 	namer    *series.Namer
@@ -112,6 +118,7 @@ func (r *Reader) Next(dst []byte) (payload []byte, number int, err error) {
 			number = r.number
 		}
 	}
+	r.Accepted = r.pending
 	if r.builder.Count() == 0 {
 		return dst, r.number, io.EOF
 	}
@@ -306,7 +313,10 @@ func (r *Reader) sample(b []byte) error {
 		r.Stats.NotFinite++
 	case r.begin(at):
 		r.builder.Reading(r.namer.Sensor(nil), telemetry.FloatValue(number))
+	default:
+		return nil
 	}
+	r.pending.Samples++
 	return nil
 }
 
@@ -332,11 +342,13 @@ func (r *Reader) histogram(b []byte) error {
 	r.Stats.Histograms++
 	if math.Float64bits(sum) == staleMarker {
 		r.Stats.Stale++
+		r.pending.Histograms++
 		return nil
 	}
 	if !r.begin(at) {
 		return nil
 	}
+	r.pending.Histograms++
 	r.name("_count")
 	r.builder.Reading(r.namer.Sensor(nil), telemetry.FloatValue(count))
 	r.name("_sum")
