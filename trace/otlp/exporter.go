@@ -46,7 +46,8 @@ type Exporter struct {
 	// Owned by Run.
 	unflushed []unflushed
 	batch     []*tracepb.Span
-	down      bool // a request of this round has failed
+	down      bool      // a request of this round has failed
+	notBefore time.Time // the end of the collector's latest Retry-After
 }
 
 // New returns an Exporter for a valid configuration. It sends nothing before Run.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,9 +18,11 @@ import (
 )
 
 const (
-	requestMax     = 5 * time.Second
-	retryAfter     = 500 * time.Millisecond // once: a collector that restarts for longer loses spans, not the node its memory
-	answerBytesMax = 4 << 10
+	requestMax      = 5 * time.Second
+	retryAfter      = 500 * time.Millisecond // once: a collector that restarts for longer loses spans, not the node its memory
+	throttleWaitMax = time.Minute            // spans wait this long for the end of a Retry-After; with a longer one they are lost
+	throttleMax     = time.Hour              // bounds the effect of a wrong Retry-After
+	answerBytesMax  = 4 << 10
 )
 
 // Config of an Exporter.
@@ -57,13 +60,12 @@ func (e *Exporter) post(ctx context.Context) (lost int, err error) {
 	if err != nil {
 		return len(e.batch), fmt.Errorf("encode spans: %w", err)
 	}
+	if !e.wait(ctx, 0) {
+		return len(e.batch), fmt.Errorf("the collector has asked for no requests until %s", e.notBefore.UTC().Format(time.RFC3339))
+	}
 	answer, again, err := e.attempt(ctx, body)
-	if again {
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryAfter):
-			answer, _, err = e.attempt(ctx, body)
-		}
+	if again && e.wait(ctx, retryAfter) {
+		answer, _, err = e.attempt(ctx, body)
 	}
 	if err != nil {
 		return len(e.batch), err
@@ -73,6 +75,30 @@ func (e *Exporter) post(ctx context.Context) (lost int, err error) {
 		return int(min(n, uint64(len(e.batch)))), fmt.Errorf("the collector rejects some: %q", field(partial, 2))
 	}
 	return 0, nil
+}
+
+// wait waits for the end of a Retry-After, and for at least a pause. It reports whether a request may follow.
+func (e *Exporter) wait(ctx context.Context, pause time.Duration) bool {
+	if pause = max(pause, time.Until(e.notBefore)); pause == 0 || pause > throttleWaitMax {
+		return pause == 0
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(pause):
+		return true
+	}
+}
+
+// parseRetryAfter reads seconds or a date; anything else is no delay.
+func parseRetryAfter(text string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil {
+		return min(time.Duration(seconds)*time.Second, throttleMax)
+	}
+	if date, err := http.ParseTime(text); err == nil {
+		return min(max(date.Sub(now), 0), throttleMax)
+	}
+	return 0
 }
 
 // attempt sends once. again says that OTLP allows another attempt.
@@ -96,7 +122,8 @@ func (e *Exporter) attempt(ctx context.Context, body []byte) (answer []byte, aga
 	defer func() { _ = res.Body.Close() }() // only read
 	switch res.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		again = true
+		now := time.Now()
+		again, e.notBefore = true, now.Add(parseRetryAfter(res.Header.Get("Retry-After"), now))
 	}
 	if res.StatusCode/100 != 2 {
 		return nil, again, fmt.Errorf("%s answers %d %s", req.URL.Host, res.StatusCode, http.StatusText(res.StatusCode))
