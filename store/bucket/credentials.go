@@ -66,18 +66,26 @@ func (f *finder) RetrieveWithCredContext(cc *credentials.CredContext) (credentia
 }
 
 func (f *finder) find(cc *credentials.CredContext) (credentials.Value, error) {
-	switch v, err := (&credentials.EnvAWS{}).RetrieveWithCredContext(cc); {
-	case err != nil || (v.AccessKeyID == "") != (v.SecretAccessKey == ""):
-		return v, cmp.Or(err, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set"))
-	case v.AccessKeyID != "":
-		return v, nil
+	profile := os.Getenv("AWS_PROFILE")
+	name := cmp.Or(profile, "default")
+	all, loadErr := loadProfiles()
+	if profile != "" && all[name]["credential_source"] == "Environment" { // the variables are the source of its role
+		return f.assume(cc, all, []string{name})
 	}
-	role := &credentials.IAM{Region: cmp.Or(f.region, os.Getenv("AWS_DEFAULT_REGION"))}
+	if v, err := fromEnvironment(cc); err != nil || v.AccessKeyID != "" {
+		return v, err
+	}
 	if file := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"); file != "" {
+		role := f.iam()
 		role.Endpoint = os.Getenv("AWS_ENDPOINT_URL_STS")
 		return from("the role for the web identity in "+file, role, cc)
 	}
-	profile := os.Getenv("AWS_PROFILE")
+	if loadErr != nil { // it may name a role, so the machine's must not take its place
+		return credentials.Value{}, loadErr
+	}
+	if all[name]["role_arn"] != "" {
+		return f.assume(cc, all, []string{name})
+	}
 	v, err := (&credentials.FileAWSCredentials{}).RetrieveWithCredContext(cc)
 	switch {
 	case err == nil && v.AccessKeyID != "":
@@ -87,17 +95,46 @@ func (f *finder) find(cc *credentials.CredContext) (credentials.Value, error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist) && os.Getenv("AWS_SHARED_CREDENTIALS_FILE") != "":
 		return v, fmt.Errorf("shared credentials file: %w", err)
 	}
-	if uri := cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI")); uri != "" {
-		return from("the container's credentials at "+uri, role, cc)
+	if containerURI() != "" {
+		return f.fromContainer(cc)
 	}
-	if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		return v, errors.New("there are none: set its access_key and secret_key, or give this process a role or the AWS_* variables")
-	}
-	role.Endpoint = strings.TrimSuffix(os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "/")
 	place := "no keys are configured, and the machine's role"
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		place = fmt.Sprintf("no keys are configured (shared credentials file: %v), and the machine's role", err)
 	}
+	return f.fromMachine(cc, place)
+}
+
+// fromEnvironment returns no keys and no error if the variables are not set.
+func fromEnvironment(cc *credentials.CredContext) (credentials.Value, error) {
+	v, err := (&credentials.EnvAWS{}).RetrieveWithCredContext(cc)
+	if err != nil || (v.AccessKeyID == "") != (v.SecretAccessKey == "") {
+		return v, cmp.Or(err, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set"))
+	}
+	return v, nil
+}
+
+func (f *finder) iam() *credentials.IAM {
+	return &credentials.IAM{Region: cmp.Or(f.region, os.Getenv("AWS_DEFAULT_REGION"))}
+}
+
+func containerURI() string {
+	return cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
+}
+
+func (f *finder) fromContainer(cc *credentials.CredContext) (credentials.Value, error) {
+	if containerURI() == "" { // the library would ask for the machine's role
+		return credentials.Value{}, errors.New("neither AWS_CONTAINER_CREDENTIALS_RELATIVE_URI nor AWS_CONTAINER_CREDENTIALS_FULL_URI is set")
+	}
+	return from("the container's credentials at "+containerURI(), f.iam(), cc)
+}
+
+func (f *finder) fromMachine(cc *credentials.CredContext, place string) (credentials.Value, error) {
+	if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
+		return credentials.Value{}, errors.New("there are none: set its access_key and secret_key, or give this process a role or the AWS_* variables")
+	}
+	role := f.iam()
+	role.Endpoint = strings.TrimSuffix(os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "/")
 	return from(place, role, cc)
 }
 
