@@ -104,6 +104,10 @@ type Config struct {
 	// client cannot be told and keeps its own. 0, the default, leaves it to the clients.
 	KeepAliveMax time.Duration
 
+	// TCPKeepAlive is the idle time after which a client with a longer keep-alive gets a TCP probe, so that
+	// a load balancer does not forget the connection. 0, the default, sends none.
+	TCPKeepAlive time.Duration
+
 	// SubscriptionsMax bounds the subscriptions of one client (0x97, 3.1.1: 0x80).
 	// Default 1000.
 	SubscriptionsMax int

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"crypto/tls"
@@ -272,19 +273,28 @@ func (b *Broker) handshake(ctx context.Context, c *conn, e *Endpoint, place *ent
 // most middleboxes forget an idle connection.
 var probes = net.KeepAliveConfig{Enable: true, Idle: 4 * time.Minute, Interval: 30 * time.Second, Count: 4}
 
-// probe lets the kernel look after a client that has no keep-alive. Every other one says itself that it is
-// there: a probe every 15 s, as is usual, would wake the radio of a device that has asked to be left alone, and cost the
-// node work that grows with the connections.
+// probesMax is Linux's limit of unanswered probes. With it, a sleeping device is ended by its MQTT keep-alive, not by TCP.
+const probesMax = 127
+
+// probe lets the kernel look after a client that has no keep-alive, or one longer than Config.TCPKeepAlive. Every other one
+// says itself that it is there: a probe every 15 s, as is usual, would wake the radio of a device that has asked to be
+// left alone, and cost the node work that grows with the connections.
 func (c *conn) probe() {
-	if c.keepAlive > 0 {
+	config, idle := probes, c.b.cfg.TCPKeepAlive
+	switch {
+	case c.keepAlive == 0:
+		config.Idle = min(config.Idle, cmp.Or(idle, config.Idle))
+	case idle == 0 || c.keepAlive <= idle:
 		return
+	default:
+		config = net.KeepAliveConfig{Enable: true, Idle: idle, Interval: max(idle, 3*c.keepAlive/2/probesMax), Count: probesMax}
 	}
 	nc, ok := c.Conn.(*net.TCPConn)
 	if p := lowest(c.Conn); p != nil {
 		nc, ok = p.TCPConn, true
 	}
 	if ok {
-		_ = nc.SetKeepAliveConfig(probes) // fails for a connection that has ended
+		_ = nc.SetKeepAliveConfig(config) // fails for a connection that has ended
 	}
 }
 

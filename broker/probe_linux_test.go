@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -32,6 +33,32 @@ func TestOnlyClientsWithoutKeepAliveAreProbed(t *testing.T) {
 	}
 	if len(want) > 0 {
 		t.Errorf("not connected: %v", want)
+	}
+}
+
+func TestLongKeepAliveIsProbedBeforeALoadBalancerForgetsIt(t *testing.T) {
+	b := start(t, Config{TCPKeepAlive: 5 * time.Minute}, newMemory())
+	dial(t, b, 4, "short", connectOptions{keepAlive: 300})
+	dial(t, b, 4, "long", connectOptions{keepAlive: 1200})
+	if len(b.all()) != 2 {
+		t.Fatalf("%d connections", len(b.all()))
+	}
+	for _, c := range b.all() {
+		nc, ok := c.Conn.(*net.TCPConn)
+		if !ok {
+			nc = lowest(c.Conn).TCPConn
+		}
+		if got := keepAliveOf(t, nc); got != (c.client == "long") {
+			t.Errorf("client %q: probed %v", c.client, got)
+		} else if got {
+			raw, _ := nc.SyscallConn()
+			raw.Control(func(fd uintptr) {
+				option := func(name int) int { n, _ := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, name); return n }
+				if idle, interval, count := option(unix.TCP_KEEPIDLE), option(unix.TCP_KEEPINTVL), option(unix.TCP_KEEPCNT); idle != 300 || interval >= 350 || idle+interval*count < 1800 {
+					t.Errorf("a probe after %d s, then %d every %d s: want gaps below 350 s, and no end before the MQTT keep-alive's", idle, count, interval)
+				}
+			})
+		}
 	}
 }
 

@@ -67,6 +67,7 @@ mqtt:                              # Where devices connect, and what they may as
     queue_mib_max: 8               # The same in MiB; at least one payload
   payload_kib_max: 512             # Largest payload of a publish
   keep_alive_max: 0s               # Longest keep-alive of an MQTT 5 client, in whole seconds; 0: no limit
+  tcp_keep_alive: 5m               # Idle time after which a client with a longer MQTT keep-alive gets a TCP probe; 0: none
   commit_target: 0s                # How long a commit of telemetry should take when the node is overloaded; 0: none
 
 devices:                           # What devices log in with

@@ -36,6 +36,9 @@ type MQTTConfig struct {
 	// is told this value (Server Keep Alive) and disconnected after one and a half times that. 3.1.1
 	// clients cannot be told and keep their own.
 	KeepAliveMax time.Duration `yaml:"keep_alive_max" range:"1s to 65535s" zero:"no limit"`
+	// Idle time after which a client with a longer MQTT keep-alive gets a TCP probe. It keeps the connection
+	// through load balancers and firewalls: those of AWS forget one after 350 s. A probe wakes the device's radio.
+	TCPKeepAlive time.Duration `yaml:"tcp_keep_alive" range:"10s to 2h" zero:"none"`
 	// How long a commit of telemetry should take when the node is overloaded. Excess telemetry waits in
 	// the broker and its sockets, so commands and alarms pass it. The effective target is at least twice
 	// the shortest commit. 100ms costs a saturated node about a seventh of its throughput and makes

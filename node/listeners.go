@@ -41,7 +41,7 @@ const packetHeadBytes = 512 << 10 // topic and properties beside the payload
 func (c *MQTTConfig) broker(logger *slog.Logger) (broker.Config, error) {
 	payload := c.PayloadKiBMax << 10
 	cfg := broker.Config{
-		KeepAliveMax: c.KeepAliveMax, PayloadBytesMax: payload, PacketBytesMax: uint32(payload + packetHeadBytes),
+		KeepAliveMax: c.KeepAliveMax, TCPKeepAlive: c.TCPKeepAlive, PayloadBytesMax: payload, PacketBytesMax: uint32(payload + packetHeadBytes),
 		SessionExpiryMax: c.Sessions.ExpiryMax, SubscriptionsMax: c.Sessions.SubscriptionsMax, QueueMax: c.Sessions.QueueMessagesMax, QueueBytesMax: c.Sessions.QueueMiBMax << 20,
 		Limits: broker.Limits{Connects: c.Limits.Connects, Identity: c.Limits.ClientPublishes, Device: c.Limits.DevicePublishes},
 	}

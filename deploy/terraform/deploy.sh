@@ -159,6 +159,16 @@ await_cluster() {
 	fail "stopped after $WAIT s, and no other node is touched: $why. The commands above show how the nodes booted. Correct the cause and deploy again; REPLACE=NODE gives a node a new instance"
 }
 
+# set_idle_timeouts: the interfaces of Nitro v6 instances forget an idle connection after 350 s. They get the timeout of the
+# listeners in balancer.tf, for which aws_instance has no argument.
+set_idle_timeouts() {
+	local interface
+	for interface in $(output '.nodes.value[].interface // empty'); do
+		aws ec2 modify-network-interface-attribute --network-interface-id "$interface" --connection-tracking-specification TcpEstablishedTimeout=1800 >/dev/null ||
+			say "the idle timeout of $interface is not set: keep mqtt.tcp_keep_alive below 350 s"
+	done
+}
+
 # replace NODE
 replace() {
 	await_cluster "$1"
@@ -168,6 +178,7 @@ replace() {
 	say "replacing the instance of $1"
 	tf apply "$work/plan" | sed -n '/^aws_.* complete/p'
 	tf output -json >"$work/outputs.json"
+	set_idle_timeouts
 	await_cluster
 }
 
@@ -216,6 +227,7 @@ apply() {
 	[ -z "$leaving" ] || remove $leaving
 	tf apply "$work/plan"
 	tf output -json >"$work/outputs.json"
+	set_idle_timeouts
 	turn=$(in_turn)
 	for node in $turn; do replace "$node"; done
 	if [ "$(rendered initialize)" = false ]; then

@@ -7,9 +7,10 @@ output "nodes" {
   description = "The nodes. One is stale when its instance was made with another release, image or configuration."
   value = {
     for id, node in local.nodes : id => merge(node, {
-      instance = aws_instance.node[id].id
-      volume   = aws_ebs_volume.data[id].id
-      stale    = try(aws_instance.node[id].tags["Revision"], "") != local.revisions[id]
+      instance  = aws_instance.node[id].id
+      interface = aws_instance.node[id].primary_network_interface_id
+      volume    = aws_ebs_volume.data[id].id
+      stale     = try(aws_instance.node[id].tags["Revision"], "") != local.revisions[id]
     })
   }
 }

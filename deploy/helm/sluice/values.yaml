@@ -49,6 +49,7 @@ devicesService:              # for devices outside: MQTT alone
   type: LoadBalancer
   externalTrafficPolicy: Local
   loadBalancerClass: ""
+  idleTimeoutSeconds: 1800   # of an NLB of the AWS Load Balancer Controller, as an annotation for each port; 0: none
   annotations: {}
 
 networkPolicy:               # the ports between nodes are for these pods alone

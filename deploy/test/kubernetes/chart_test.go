@@ -45,6 +45,19 @@ func TestChartRefusesBadValuesByName(t *testing.T) {
 	}
 }
 
+func TestChartRaisesTheIdleTimeoutOfAnNLB(t *testing.T) {
+	const key = "service.beta.kubernetes.io/aws-load-balancer-listener-attributes.TCP-"
+	out, err := render(everything)
+	for _, want := range []string{key + "1883: tcp.idle_timeout.seconds=1800", key + "8883: tcp.idle_timeout.seconds=1800", key + "443: tcp.idle_timeout.seconds=1800", "a: b"} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("no annotation %s: %v", want, err)
+		}
+	}
+	if out, err := render("devicesService: {enabled: true, annotations: {" + key + "1883: own}}"); err != nil || !strings.Contains(out, key+"1883: own") {
+		t.Errorf("an annotation of the user is replaced: %v", err)
+	}
+}
+
 // TestChartRendersTheSameTwice, as Argo CD needs it, and for any number of replicas the same pods.
 func TestChartRendersTheSameTwice(t *testing.T) {
 	first, err := render("")
