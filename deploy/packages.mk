@@ -2,7 +2,7 @@
 
 DIST  ?= bin/dist
 ARCH  ?= $(shell $(GO) env GOHOSTARCH)
-IMAGE ?= ghcr.io/sluice-iot/sluice:$(subst +,_,$(VERSION))
+IMAGE ?= localhost/sluice:$(subst +,_,$(VERSION))
 
 release = DIST='$(DIST)' ARCH='$(ARCH)' IMAGE='$(IMAGE)' VERSION='$(VERSION)' REVISION='$(REVISION)' deploy/packages/release.sh
 

@@ -1,7 +1,7 @@
 # docs/operations/kubernetes.md is the manual. values.schema.json refuses keys that are not here.
 
 image:
-  repository: ghcr.io/sluice-iot/sluice
+  repository: ""             # required: no image is published, so push that of make image to your registry
   tag: ""                    # required, or digest: make image prints it
   digest: ""                 # sha256:..., counts before the tag
   pullPolicy: IfNotPresent

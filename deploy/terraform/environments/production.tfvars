@@ -9,5 +9,5 @@ client_cidrs = ["0.0.0.0/0"] # all ports want TLS and credentials
 instance_type = "m7i.xlarge"
 volume        = { gib = 200 }
 database      = { instance_class = "db.m7g.xlarge", gib = 400, gib_max = 4000 }
-backup        = { region = "eu-central-1" }
+backup        = { region = "eu-central-1" } # billed per GB: NAT gateway and transfer between regions
 settings      = { "store.retention" = "365d" }

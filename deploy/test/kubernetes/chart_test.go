@@ -15,7 +15,7 @@ import (
 )
 
 func render(values string) (string, error) {
-	return try("image: {tag: v1}\n"+values, "helm", "template", "sluice", chart, "--values", "-")
+	return try("image: {repository: localhost/sluice, tag: v1}\n"+values, "helm", "template", "sluice", chart, "--values", "-")
 }
 
 func TestChartPassesLint(t *testing.T) {
@@ -42,6 +42,21 @@ func TestChartRefusesBadValuesByName(t *testing.T) {
 	}
 	if _, err := try("", "helm", "template", "sluice", chart); err == nil || !strings.Contains(err.Error(), "image.tag is empty") {
 		t.Errorf("without a tag: %v", err)
+	}
+	if _, err := try("", "helm", "template", "sluice", chart, "--set", "image.tag=v1"); err == nil || !strings.Contains(err.Error(), "image.repository is empty") {
+		t.Errorf("without a repository: %v", err)
+	}
+}
+
+func TestChartRendersWithTheCommandOfTheREADME(t *testing.T) {
+	readme, err := os.ReadFile("../../../README.md")
+	must(t, err)
+	command := regexp.MustCompile("`helm install sluice deploy/helm/sluice([^`]*)`").FindSubmatch(readme)
+	if command == nil {
+		t.Fatal("the README has no helm install")
+	}
+	if out := run(t, "", append([]string{"helm", "template", "sluice", chart}, strings.Fields(string(command[1]))...)...); !strings.Contains(out, "REGISTRY/sluice:VERSION") {
+		t.Errorf("the image is not that of the command:\n%s", out)
 	}
 }
 

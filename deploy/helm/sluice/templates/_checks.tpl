@@ -5,6 +5,9 @@
 {{- if not (or .Values.image.tag .Values.image.digest) -}}
   {{- fail "image.tag is empty: name the version to run, or set image.digest" -}}
 {{- end -}}
+{{- if not .Values.image.repository -}}
+  {{- fail "image.repository is empty: push the image of make image to your registry, and name it there" -}}
+{{- end -}}
 {{- if or (gt (len $name) 47) (not (regexMatch "^[a-z][a-z0-9-]*$" $name)) -}}
   {{- fail (printf "%s cannot name a Service and a Job: give the release a name of at most 40 letters, digits and dashes that begins with a letter" $name) -}}
 {{- end -}}
