@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/internal/vfs"
@@ -89,14 +91,16 @@ type cluster struct {
 	files  *parquet.Store
 	shards []*replica
 	now    int64
+	marks  bool // it identifies its history
 }
 
 type replica struct {
 	*machine.Machine
-	log   []transfer.Entry // entry 1 first
-	first uint64           // of those that the log still has
-	term  uint64
-	away  bool
+	log       []transfer.Entry // entry 1 first
+	first     uint64           // of those that the log still has
+	term      uint64
+	away      bool
+	failAfter uint64 // reading the log after this entry or a later one fails; 0: never
 }
 
 func newCluster(t *testing.T, id string) *cluster {
@@ -113,8 +117,10 @@ func newCluster(t *testing.T, id string) *cluster {
 	return c
 }
 
+func testDetector() *anomaly.Detector { return anomaly.New(anomaly.DefaultParams()) }
+
 func newMachine(id telemetry.ShardID) *machine.Machine {
-	return machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams())})
+	return machine.New(machine.Config{Shard: id, Detector: testDetector()})
 }
 
 func (r *replica) apply(data []byte) {
@@ -144,23 +150,31 @@ func (c *cluster) recover(id telemetry.ShardID, lost int) {
 }
 
 func (c *cluster) BackupDescription(context.Context, uint64) (transfer.Description, error) {
-	return transfer.Description{Cluster: c.Cluster, Settings: transfer.Settings{"policies": {"p": fmt.Sprint(c.SettingsVersion)}}}, nil
+	return transfer.Description{Cluster: c.Cluster, Settings: transfer.Settings{"policies": {"p": fmt.Sprint(c.SettingsVersion), "sum": fmt.Sprint(c.SettingsSum)}}}, nil
 }
 
 func (c *cluster) BackupLog(_ context.Context, q transfer.LogRequest) (transfer.Log, error) {
 	r := c.shards[q.Shard]
-	if r.away {
+	if r.away || r.failAfter > 0 && q.After >= r.failAfter {
 		return transfer.Log{}, errors.New("it has no leader")
 	}
 	l := transfer.Log{Index: q.After, Term: q.Term}
-	l.End, l.Digest = r.Digest()
+	l.End, l.Digest, l.Checksums = r.Checksums()
 	if l.Gone = q.After > l.End || q.After < r.first || r.log[q.After-1].Term != q.Term; l.Gone {
 		return l, nil
 	}
 	for _, e := range r.log[q.After:min(l.End, q.After+2)] {
 		l.Index, l.Term, l.Entries = e.Index, e.Term, transfer.AppendEntry(l.Entries, e)
 	}
+	l.Known, l.Mark = c.mark(q.Shard, q.After), c.mark(q.Shard, l.Index)
 	return l, nil
+}
+
+func (c *cluster) mark(id telemetry.ShardID, index uint64) *transfer.Mark {
+	if !c.marks {
+		return nil
+	}
+	return &transfer.Mark{Entries: 1, Sum: xxhash.Sum64(c.shards[id].log[index-1].Data)}
 }
 
 func stream(write func(*transfer.Writer) error) (io.ReadCloser, error) {
@@ -175,6 +189,7 @@ func (c *cluster) BackupSnapshot(_ context.Context, of transfer.Source) (io.Read
 	view := c.shards[of.Shard].Snapshot()
 	defer view.Release()
 	head := transfer.Snapshot{Position: transfer.Position{Index: view.Progress().Applied, Term: view.Progress().Term}, Segments: c.files.Segments(of.Shard)}
+	head.Mark, head.Watermarks = c.mark(of.Shard, head.Index), view.Progress().Watermarks
 	if n := len(head.Segments); n > 0 {
 		head.Durable = head.Segments[n-1].To
 	}

@@ -121,7 +121,13 @@ func (r *Repository) tidyLogs(ctx context.Context, m *Manifest) error {
 // spool has the logs of a backup in a file without a name.
 type spool struct {
 	file   *os.File
-	pieces [][]extent // by shard, in the order in which they were written
+	pieces [][]spooled // by shard, in the order in which they were written
+}
+
+// spooled is a piece, with the indexes of the entries that count.
+type spooled struct {
+	extent
+	first, last uint64
 }
 
 type extent struct {
@@ -141,14 +147,19 @@ func tempFile() (*os.File, error) {
 }
 
 func (r *Repository) spoolLogs(ctx context.Context, m *Manifest) (_ *spool, err error) {
-	s, at := &spool{pieces: make([][]extent, len(m.Shards))}, int64(0)
+	s, at := &spool{pieces: make([][]spooled, len(m.Shards))}, int64(0)
 	if s.file, err = tempFile(); err != nil {
 		return nil, err
 	}
 	for _, l := range m.Logs {
 		err := eachPiece(r.readBlob(ctx, l.Blob), m, func(p piece) error {
-			s.pieces[p.shard], at = append(s.pieces[p.shard], extent{at, len(p.entries)}), at+int64(len(p.entries))
-			_, err := s.file.Write(p.entries)
+			first, _, err := transfer.CutEntry(p.entries)
+			if err != nil {
+				return err
+			}
+			s.add(p.shard, spooled{extent{at, len(p.entries)}, first.Index, p.last})
+			at += int64(len(p.entries))
+			_, err = s.file.Write(p.entries)
 			return err
 		})
 		if err != nil {
@@ -157,6 +168,19 @@ func (r *Repository) spoolLogs(ctx context.Context, m *Manifest) (_ *spool, err 
 		}
 	}
 	return s, nil
+}
+
+// add replaces all entries from the first one of a piece on. They were read by a pass that failed, and the shard may have been rolled
+// back since.
+func (s *spool) add(id telemetry.ShardID, p spooled) {
+	list := s.pieces[id]
+	for len(list) > 0 && list[len(list)-1].first >= p.first {
+		list = list[:len(list)-1]
+	}
+	if n := len(list); n > 0 {
+		list[n-1].last = min(list[n-1].last, p.first-1)
+	}
+	s.pieces[id] = append(list, p)
 }
 
 func (s *spool) close() { _ = s.file.Close() } // it has no name: nothing is left of it
@@ -170,8 +194,8 @@ func (s *spool) read(e extent) ([]byte, error) {
 // each gives the entries of a shard behind after and up to last, each once, with the place of their data.
 func (s *spool) each(id telemetry.ShardID, after, last uint64, give func(*transfer.Entry, extent) error) error {
 	for _, place := range s.pieces[id] {
-		rest, err := s.read(place)
-		for err == nil && len(rest) > 0 && after < last {
+		rest, err := s.read(place.extent)
+		for err == nil && len(rest) > 0 && after < min(last, place.last) {
 			var e transfer.Entry
 			if e, rest, err = transfer.CutEntry(rest); err == nil && e.Index == after+1 {
 				after++

@@ -38,6 +38,8 @@ type Shard struct {
 	Time  time.Time `json:"time"`  // see Manifest
 	Index uint64    `json:"index"` // of its last entry
 	Term  uint64    `json:"term"`
+	// Mark identifies the history up to that entry; nil if the nodes are of a release without marks.
+	Mark *transfer.Mark `json:"mark,omitempty"`
 	// Bases are snapshots, oldest first, and the log goes on from each. Only a cluster with a database has several.
 	Bases    []Base `json:"bases"`
 	LogBytes int64  `json:"log_bytes,omitempty"` // behind the last one
@@ -48,6 +50,8 @@ type Shard struct {
 	DigestIndex uint64 `json:"digest_index,omitempty"`
 	Digest      uint64 `json:"digest,omitempty"`
 	Deleted     uint64 `json:"deleted,omitempty"` // see transfer.Log
+	// Checksums are those of the components of the state that has the digest.
+	Checksums map[string]uint32 `json:"checksums,omitempty"`
 }
 
 func (s *Shard) latest() *Base { return &s.Bases[len(s.Bases)-1] }
@@ -55,10 +59,11 @@ func (s *Shard) latest() *Base { return &s.Bases[len(s.Bases)-1] }
 // Base is a snapshot of a shard.
 type Base struct {
 	transfer.Position
-	Time     time.Time `json:"time"`
-	Round    uint64    `json:"round"`
-	Deleted  uint64    `json:"deleted,omitempty"` // see transfer.Log
-	Snapshot Blob      `json:"snapshot"`
+	Time     time.Time      `json:"time"`
+	Round    uint64         `json:"round"`
+	Deleted  uint64         `json:"deleted,omitempty"` // see transfer.Log
+	Snapshot Blob           `json:"snapshot"`
+	Mark     *transfer.Mark `json:"mark,omitempty"` // of its last entry
 }
 
 // File is one of the embedded store.

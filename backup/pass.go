@@ -34,6 +34,8 @@ type pass struct {
 	newest  ID // of the repository
 	m       *Manifest
 	logs    logsWriter
+	// diverged is set, by shard, where the log does not continue the history of the draft.
+	diverged []bool
 }
 
 func (p *pass) source(id telemetry.ShardID) transfer.Source {
@@ -42,13 +44,16 @@ func (p *pass) source(id telemetry.ShardID) transfer.Source {
 
 // pass returns the draft as the cluster is now. n counts the passes of a backup from 1.
 func (w *Writer) pass(ctx context.Context, cluster Source, d *transfer.Description, began time.Time, n int) (*Manifest, error) {
+	if len(w.draft.Shards) > int(d.Groups) { // rolled back to before a split: the logs have pieces of shards that are gone
+		w.forgetLogs()
+	}
 	m := &Manifest{Cluster: d.Cluster, Key: w.repo.fingerprint(), Round: w.draft.Round + 1, Contents: w.draft.Contents, Shards: make([]Shard, d.Groups), Logs: slices.Clone(w.draft.Logs)}
 	copy(m.Shards, w.draft.Shards)
 	m.Time = began.UTC()
 	if err := w.copyContents(ctx, cluster, d, m); err != nil {
 		return nil, err
 	}
-	p := &pass{repo: w.repo, cluster: cluster, newest: w.newest, m: m, logs: logsWriter{out: w.repo.newBlob(ctx)}}
+	p := &pass{repo: w.repo, cluster: cluster, newest: w.newest, m: m, logs: logsWriter{out: w.repo.newBlob(ctx)}, diverged: make([]bool, len(m.Shards))}
 	renew, errs := w.renewals(m, n), make([]error, len(m.Shards))
 	var all errgroup.Group
 	var done atomic.Int64
@@ -70,6 +75,11 @@ func (w *Writer) pass(ctx context.Context, cluster Source, d *transfer.Descripti
 		})
 	}
 	_ = all.Wait() // the errors are in errs
+	for i, diverged := range p.diverged {
+		if id := telemetry.ShardID(i); diverged && !slices.Contains(w.diverged, id) {
+			w.diverged = append(w.diverged, id)
+		}
+	}
 	logs, err := p.logs.out.end()
 	if err != nil {
 		return nil, err
@@ -85,6 +95,16 @@ func (w *Writer) pass(ctx context.Context, cluster Source, d *transfer.Descripti
 	return m, w.repo.tidyLogs(ctx, m)
 }
 
+// forgetLogs makes every shard begin with a new snapshot. Files are still shared.
+func (w *Writer) forgetLogs() {
+	draft := *w.draft
+	draft.Logs, draft.Shards = nil, nil
+	for _, s := range w.draft.Shards {
+		draft.Shards = append(draft.Shards, Shard{Files: s.Files, FileBytes: s.FileBytes})
+	}
+	w.draft = &draft
+}
+
 // salvageMax is how long blobs that are in no backup are built on. Pruning takes them after a week.
 const salvageMax = 24 * time.Hour
 
@@ -97,7 +117,7 @@ func (w *Writer) salvage(m *Manifest, errs []error) {
 		return
 	}
 	for i, err := range errs {
-		if err != nil && !m.Cluster.Equal(w.draft.Cluster.Layout) {
+		if err != nil && !m.Cluster.Continues(w.draft.Cluster.Layout) {
 			m.Shards[i].Bases = nil // it has other devices now
 		}
 	}
@@ -110,7 +130,7 @@ func (w *Writer) judge(ctx context.Context, m *Manifest, errs []error) error {
 	for i, err := range errs {
 		if s := &m.Shards[i]; err != nil {
 			err, w.failed[i] = fmt.Errorf("shard %d: %w", i, err), time.Now()
-			if len(s.Bases) == 0 || !m.Cluster.Equal(w.draft.Cluster.Layout) || errors.As(err, new(*DamageError)) {
+			if len(s.Bases) == 0 || !m.Cluster.Continues(w.draft.Cluster.Layout) || errors.As(err, new(*DamageError)) {
 				return err
 			}
 			if failed++; first == nil {
@@ -168,7 +188,15 @@ func (p *pass) shard(ctx context.Context, id telemetry.ShardID, s *Shard, renew,
 			return err
 		}
 	}
+	unmarked := s.Mark == nil
 	gone, err := p.follow(ctx, id, s, digest)
+	if err == nil && !gone && unmarked && s.Mark != nil && s.latest().Round != p.m.Round {
+		// The parent is of a release without marks, so it may be of another history.
+		if err = p.snapshot(ctx, id, s); err != nil {
+			return err
+		}
+		gone, err = p.follow(ctx, id, s, digest)
+	}
 	if gone && s.latest().Round != p.m.Round {
 		if err = p.snapshot(ctx, id, s); err != nil {
 			return err
@@ -185,7 +213,7 @@ func (p *pass) shard(ctx context.Context, id telemetry.ShardID, s *Shard, renew,
 func (s *Shard) beginAtLatest() {
 	base := *s.latest()
 	s.Bases, s.Time, s.Index, s.Term, s.LogBytes = []Base{base}, base.Time, base.Index, base.Term, 0
-	s.DigestIndex, s.Digest = 0, 0
+	s.Mark, s.DigestIndex, s.Digest, s.Checksums = base.Mark, 0, 0, nil
 }
 
 // snapshot adds a base, and the files that it counts on.
@@ -204,7 +232,7 @@ func (p *pass) snapshot(ctx context.Context, id telemetry.ShardID, s *Shard) err
 	if _, _, err := compareFiles(nil, head.Segments, head.Durable); err != nil && !p.m.Cluster.Database {
 		return err // before anything is written in vain
 	}
-	base.Position, base.Deleted = head.Position, head.Deleted
+	base.Position, base.Deleted, base.Mark = head.Position, head.Deleted, head.Mark
 	if base.Snapshot, err = p.repo.putBlob(ctx, in); err != nil {
 		return err
 	}
@@ -226,16 +254,20 @@ func (p *pass) follow(ctx context.Context, id telemetry.ShardID, s *Shard, diges
 	for first := true; first || s.Index < q.Until; first = false {
 		q.After, q.Term = s.Index, s.Term
 		got, err := p.cluster.BackupLog(ctx, q)
-		if err != nil || got.Gone {
-			return got.Gone, err
+		if err != nil {
+			return false, err
+		}
+		if same, diverged := s.Mark.Compare(got.Known); got.Gone || !same {
+			p.diverged[id] = p.diverged[id] || diverged || got.Diverged
+			return true, nil
 		}
 		if err := p.logs.add(piece{id, p.m.Round, got.Index, got.Entries}); err != nil {
 			return false, err
 		}
 		if first && digest {
-			s.DigestIndex, s.Digest = got.End, got.Digest
+			s.DigestIndex, s.Digest, s.Checksums = got.End, got.Digest, got.Checksums
 		}
-		q.Until, s.Index, s.Term, s.Deleted = got.End, got.Index, got.Term, got.Deleted
+		q.Until, s.Index, s.Term, s.Mark, s.Deleted = got.End, got.Index, got.Term, got.Mark, got.Deleted
 		s.LogBytes += int64(len(got.Entries))
 	}
 	s.Time = began

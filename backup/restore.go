@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -37,6 +38,8 @@ type RestoreOptions struct {
 	WithoutAuthority bool
 	// DatabaseBehind goes on although the database lacks rows that the backup does not have either.
 	DatabaseBehind bool
+	// AllowMisplaced goes on although a shard has devices that hash to another one. Their state is unreachable then.
+	AllowMisplaced bool
 	DryRun         bool // change nothing
 	// Progress is told what is being done, and how many shards have it, from any goroutine; it may be nil.
 	Progress func(step string, done, all int)
@@ -60,7 +63,8 @@ type restore struct {
 	logs   *spool
 	stored []telemetry.Watermarks // nil without a database
 
-	compared atomic.Int64
+	compared  atomic.Int64
+	misplaced []string // by shard: a note, or ""
 }
 
 // Restore makes empty nodes the cluster of a backup, and returns when it is ready. After an error it may be called again, and
@@ -84,7 +88,7 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 	if err != nil {
 		return out, err
 	}
-	x := &restore{RestoreOptions: opt, repo: r, m: m, target: target, stored: plan.Stored}
+	x := &restore{RestoreOptions: opt, repo: r, m: m, target: target, stored: plan.Stored, misplaced: make([]string, len(m.Shards))}
 	out = Restored{Cluster: plan.Cluster, Nodes: plan.Nodes, Before: plan.Done}
 	if !plan.Done {
 		if out.Notes, err = x.notes(); err != nil || opt.DryRun {
@@ -94,6 +98,7 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 			return out, err
 		}
 		out.Compared = int(x.compared.Load())
+		out.Notes = append(out.Notes, slices.DeleteFunc(x.misplaced, func(note string) bool { return note == "" })...)
 	}
 	for step := "starting"; !opt.DryRun; {
 		opt.Progress(step, 0, 0)
@@ -229,17 +234,21 @@ func (x *restore) shard(ctx context.Context, id telemetry.ShardID, filesUpTo uin
 // state is that of a shard, with all rows that the store lacks and the backup has.
 func (x *restore) state(ctx context.Context, id telemetry.ShardID) (state *replay, seed transfer.Seed, err error) {
 	base, whole := x.baseFor(id)
-	if state, err = x.repo.replay(ctx, x.m, x.logs, id, base, false); err != nil {
+	var stored *telemetry.Watermarks
+	if x.stored != nil {
+		stored = &x.stored[id]
+	}
+	if state, err = x.repo.checkedState(ctx, x.m, x.logs, id, base, stored); err != nil {
+		return nil, seed, err
+	}
+	if err = state.prepare(x.m, stored); x.AllowMisplaced && errors.As(err, new(*machine.MisplacedError)) {
+		x.misplaced[id] = fmt.Sprintf("shard %d: %v", id, err)
+	} else if err != nil {
+		state.Close()
 		return nil, seed, err
 	}
 	if state.compared {
 		x.compared.Add(1)
-	}
-	if x.stored != nil && !covers(x.stored[id], state.Progress().Watermarks) {
-		state.Close()
-		if state, err = x.repo.replay(ctx, x.m, x.logs, id, base, true); err != nil {
-			return nil, seed, err
-		}
 	}
 	at := state.Progress()
 	seed = transfer.Seed{Position: transfer.Position{Index: at.Applied, Term: at.Term, Durable: at.Durable}, Stored: at.Watermarks}

@@ -125,15 +125,23 @@ func (r *Repository) verifyFiles(ctx context.Context, s *Shard, store *parquet.S
 	return errors.Join(errs...)
 }
 
+// verifyState builds the state that a restore would, from each snapshot. With a database it does so for one that has nothing after
+// the snapshot.
 func (r *Repository) verifyState(ctx context.Context, m *Manifest, logs *spool, id telemetry.ShardID, out *VerifiedShard) error {
 	for i := range m.Shards[id].Bases {
-		state, err := r.replay(ctx, m, logs, id, &m.Shards[id].Bases[i], false)
+		base, stored := &m.Shards[id].Bases[i], (*telemetry.Watermarks)(nil)
+		if m.Cluster.Database {
+			stored = &base.Watermarks
+		}
+		state, err := r.checkedState(ctx, m, logs, id, base, stored)
 		if err != nil {
 			return err
 		}
-		index, digest := state.Digest()
-		out.Index, out.Digest, out.Compared, out.Applied = index, fmt.Sprintf("%016x", digest), out.Compared || state.compared, state.Counts().Applied
-		state.Close()
+		out.Index, out.Digest, out.Compared, out.Applied = state.index, fmt.Sprintf("%016x", state.digest), out.Compared || state.compared, state.counts.Applied
+		err = state.prepare(m, stored)
+		if state.Close(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

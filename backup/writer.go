@@ -14,7 +14,9 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Source is a cluster that is backed up. It is implemented by *client.Client; api.Backups has the contracts.
@@ -48,7 +50,8 @@ type Writer struct {
 	sealed bool      // see Made
 	// failed is when shards could not be read last. Their logs are followed for a while before a snapshot is tried again.
 	failed   map[int]time.Time
-	salvaged time.Time // since when passes have failed
+	salvaged time.Time           // since when passes have failed
+	diverged []telemetry.ShardID // see Made
 }
 
 // NewWriter talks to nobody yet.
@@ -62,6 +65,8 @@ type Made struct {
 	Parent ID // "" if it shares nothing
 	// Sealed says that it has keys of an authority which open only with the secret of the cluster.
 	Sealed bool
+	// Diverged lists the shards whose logs do not continue those of the parent, after a rollback or a recovery. They have new snapshots.
+	Diverged []telemetry.ShardID
 }
 
 // ErrForeign is wrapped where a repository is not for a cluster.
@@ -69,7 +74,7 @@ var ErrForeign = errors.New("the repository has the backups of another cluster")
 
 // Backup makes one. Shards that cannot be read stay as they were in the backup before, and Manifest.Lacks names them.
 func (w *Writer) Backup(ctx context.Context, cluster Source) (Made, error) {
-	made, err := w.backup(ctx, cluster)
+	made, err := w.backup(ctx, timeoutSource{cluster})
 	if errors.As(err, new(*DamageError)) && !w.opt.Full { // of a blob that it would have shared
 		w.draft, w.opt.Full = nil, true
 		return Made{}, fmt.Errorf("%w: the next backup has to be a full one (--full)", err)
@@ -81,31 +86,14 @@ const (
 	// cutMax is how far apart the shards of a backup should have been read, and passesMax how often that is tried.
 	cutMax    = 2 * time.Second
 	passesMax = 3
+	// cutsMax is how often a backup begins: a resize changes the layout when it is accepted, when it pauses and when it switches.
+	cutsMax = 4
 )
 
 func (w *Writer) backup(ctx context.Context, cluster Source) (Made, error) {
-	var m *Manifest
-	for n := 1; ; n++ {
-		began := time.Now()
-		d, err := cluster.BackupDescription(ctx, w.knownSettings())
-		if err == nil && (w.draft == nil || w.draft.Cluster.ID != d.ID) {
-			if err = w.start(ctx, &d.Cluster); err == nil {
-				d, err = cluster.BackupDescription(ctx, w.knownSettings())
-			}
-		}
-		if err != nil {
-			return Made{}, err
-		}
-		if m, err = w.pass(ctx, cluster, &d, began, n); err != nil {
-			return Made{}, err
-		}
-		if w.draft = m; !w.again(m, n) {
-			break
-		}
-	}
-	now, err := cluster.BackupDescription(ctx, m.Cluster.SettingsVersion)
-	if err == nil && !now.Equal(m.Cluster.Layout) {
-		err = errors.New("the number of shards has changed meanwhile: try again")
+	m, err := w.cut(ctx, cluster)
+	for try := 1; errors.Is(err, errResized) && try < cutsMax; try++ {
+		m, err = w.cut(ctx, cluster)
 	}
 	if err == nil {
 		err = w.commit(ctx, m)
@@ -113,9 +101,56 @@ func (w *Writer) backup(ctx context.Context, cluster Source) (Made, error) {
 	if err != nil {
 		return Made{}, err
 	}
-	made := Made{m, w.parent, w.sealed}
-	w.parent, w.newest, w.opt.Full = m.ID, m.ID, false
+	made := Made{Manifest: m, Parent: w.parent, Sealed: w.sealed, Diverged: w.diverged}
+	w.parent, w.newest, w.opt.Full, w.diverged = m.ID, m.ID, false, nil
 	return made, nil
+}
+
+var errResized = errors.New("the number of shards has changed meanwhile: try again")
+
+// cut reads all shards. It returns errResized unless they were all read under one layout.
+func (w *Writer) cut(ctx context.Context, cluster Source) (m *Manifest, err error) {
+	for n := 1; ; n++ {
+		began := time.Now()
+		d, err := w.describe(ctx, cluster)
+		if err != nil {
+			return nil, err
+		}
+		if m, err = w.pass(ctx, cluster, &d, began, n); err != nil {
+			return nil, err
+		}
+		if w.draft = m; !w.again(m, n) {
+			break
+		}
+	}
+	now, err := cluster.BackupDescription(ctx, m.Cluster.SettingsVersion)
+	if err != nil {
+		return nil, err
+	}
+	// Below the level, the release before must be able to restore the backup, so no shard may have been sealed meanwhile.
+	if !now.Equal(m.Cluster.Layout) || m.Cluster.Feature < feature.ResizeBackups && now.ResizeAttempt != m.Cluster.ResizeAttempt {
+		return nil, errResized
+	}
+	return m, nil
+}
+
+// describe asks for the cluster, with its settings unless the draft has them.
+func (w *Writer) describe(ctx context.Context, cluster Source) (transfer.Description, error) {
+	d, err := cluster.BackupDescription(ctx, w.knownSettings())
+	switch {
+	case err != nil:
+		return d, err
+	case w.draft == nil || w.draft.Cluster.ID != d.ID:
+		if err := w.start(ctx, &d.Cluster); err != nil {
+			return d, err
+		}
+	case d.SettingsVersion == w.knownSettings() && d.SettingsSum != w.draft.Cluster.SettingsSum: // of another history
+		draft := *w.draft
+		draft.Cluster.SettingsVersion, w.draft = 0, &draft
+	default:
+		return d, nil
+	}
+	return cluster.BackupDescription(ctx, w.knownSettings())
 }
 
 // again reports whether the shards are read once more. A backup that is not of a series always has a second pass: the first one

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/api"
@@ -47,11 +48,17 @@ func (s *Service) Describe(ctx context.Context, known uint64) (d transfer.Descri
 	if r := recordOf(st); r != nil {
 		d.RestoredFrom = r.Backup
 	}
+	if z := st.Resize; z != nil {
+		d.ResizeAttempt = z.Attempt
+	}
 	settings := transfer.Settings{}
 	for k, docs := range st.Settings {
 		if !slices.Contains(ofTheNodes, k) {
 			settings[k] = docs.Texts
 			d.SettingsVersion += docs.Version
+			for name, text := range docs.Texts { // a sum, because maps have no order
+				d.SettingsSum += xxhash.Sum64String(k + "\x00" + name + "\x00" + text)
+			}
 		}
 	}
 	if d.SettingsVersion != known {
@@ -167,12 +174,13 @@ func (s *Service) logHere(_ context.Context, q transfer.LogRequest) (a logAnswer
 	a.Leads, a.Log = true, transfer.Log{Index: q.After, Term: q.Term, End: q.Until, Deleted: s.deleted(q.Source, o)}
 	if q.Until == 0 {
 		if a.End = p.Applied; q.Digest {
-			a.End, a.Digest = o.Machine.Digest()
+			a.End, a.Digest, a.Checksums = o.Machine.Checksums()
 		}
 	} else if q.Until > p.Applied {
 		return a, fmt.Errorf("entry %d is not applied", q.Until)
 	}
 	if a.Gone = q.After > a.End; a.Gone {
+		a.Diverged = true
 		return a, nil
 	}
 	var l raft.Log
@@ -180,6 +188,7 @@ func (s *Service) logHere(_ context.Context, q transfer.LogRequest) (a logAnswer
 		err = o.Log.GetLog(q.After, &l)
 	}
 	a.Gone = q.After > 0 && l.Term != q.Term // the cluster was recovered without that entry
+	a.Diverged = a.Gone && err == nil
 	for err == nil && !a.Gone && a.Index < a.End && len(a.Entries) < logBytesMax {
 		if err = o.Log.GetLog(a.Index+1, &l); err == nil {
 			a.Index, a.Term, a.Entries = l.Index, l.Term, transfer.AppendEntry(a.Entries, entryOf(&l))
@@ -187,6 +196,12 @@ func (s *Service) logHere(_ context.Context, q transfer.LogRequest) (a logAnswer
 	}
 	if errors.Is(err, raft.ErrLogNotFound) {
 		a.Gone, a.Entries, err = true, nil, nil
+	}
+	if err == nil && !a.Gone {
+		a.Known = markAt(o, q.After)
+		if a.Mark = a.Known; a.Index > q.After {
+			a.Mark = markAt(o, a.Index)
+		}
 	}
 	return a, err
 }
@@ -247,6 +262,7 @@ func (s *Service) sendSnapshot(of transfer.Source, w *transfer.Writer) error {
 	defer view.Release()
 	at := view.Progress()
 	head.Position = transfer.Position{Index: at.Applied, Term: at.Term, Durable: at.Durable, Watermarks: at.Watermarks}
+	head.Mark = markAt(o, at.Applied)
 	if s.Files != nil {
 		head.Segments = s.Files.Segments(of.Shard)
 	}

@@ -21,6 +21,10 @@ type Cluster struct {
 	RestoredFrom string `json:"restored_from,omitempty"`
 	// SettingsVersion rises with every change of the settings.
 	SettingsVersion uint64 `json:"settings_version"`
+	// SettingsSum is their checksum: a cluster that was rolled back gives the same version to other settings.
+	SettingsSum uint64 `json:"settings_sum,omitempty"`
+	// ResizeAttempt is that of the resize under way; 0 without one.
+	ResizeAttempt uint64 `json:"resize_attempt,omitempty"`
 }
 
 // Layout is how devices are spread over shards.
@@ -34,6 +38,11 @@ type Layout struct {
 // Equal reports whether every device is in the same shard in both.
 func (l Layout) Equal(o Layout) bool {
 	return l.Shards == o.Shards && l.Groups == o.Groups && l.Resizes == o.Resizes && slices.Equal(l.Earlier, o.Earlier)
+}
+
+// Continues reports whether every device has stayed in its shard since an earlier layout. A resize may have begun since.
+func (l Layout) Continues(earlier Layout) bool {
+	return l.Shards == earlier.Shards && slices.Equal(l.Earlier, earlier.Earlier) && (l.Resizes == earlier.Resizes || l.Resizes == earlier.Resizes+1)
 }
 
 // Settings are the texts of the cluster's settings, by kind and name.
@@ -70,6 +79,13 @@ type Log struct {
 	Term    uint64 `json:"term"`
 	End     uint64 `json:"end"` // Index of the last piece
 	Digest  uint64 `json:"digest,omitempty"`
+	// Checksums are those of the components of the state that has the digest.
+	Checksums map[string]uint32 `json:"checksums,omitempty"`
+	// Diverged says why it is gone: the shard has another entry in the place of the known one, or none yet.
+	Diverged bool `json:"diverged,omitempty"`
+	// Known is the mark of the known entry, and Mark that of the entry Index.
+	Known *Mark `json:"known,omitempty"`
+	Mark  *Mark `json:"mark,omitempty"`
 	// Deleted is the latest entry that has deleted a device of which a new snapshot would have nothing, nor its files.
 	Deleted uint64 `json:"deleted,omitempty"`
 }
@@ -86,6 +102,7 @@ type Position struct {
 // Snapshot is the head of the one item that a cluster sends for a snapshot.
 type Snapshot struct {
 	Position
+	Mark     *Mark             `json:"mark,omitempty"`     // of its last entry
 	Deleted  uint64            `json:"deleted,omitempty"`  // see Log
 	Segments []parquet.Segment `json:"segments,omitempty"` // of the embedded store, up to Durable at least
 }

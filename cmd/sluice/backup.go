@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/backup"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -205,12 +206,13 @@ type backupRestoreCmd struct {
 	SecretFile       string             `xor:"authority" placeholder:"FILE" help:"File with cluster.secret of the old cluster, if that had an authority and these nodes have another secret."`
 	WithoutAuthority bool               `xor:"authority" help:"That secret is lost: certificates that the old cluster has issued count no more."`
 	DatabaseBehind   bool               `help:"Go on although the database lacks rows that the backup does not have either."`
+	AllowMisplaced   bool               `help:"Go on although a shard has devices that belong to another one; their state is unreachable afterwards."`
 	DryRun           bool               `help:"Only find out whether these nodes can take the backup."`
 	JSON             bool               `name:"json" help:"Print JSON."`
 }
 
 func (c *backupRestoreCmd) Run(ctx context.Context) error {
-	opt := backup.RestoreOptions{Replicas: c.Replicas, Nodes: c.Nodes, WithoutAuthority: c.WithoutAuthority, DatabaseBehind: c.DatabaseBehind, DryRun: c.DryRun}
+	opt := backup.RestoreOptions{Replicas: c.Replicas, Nodes: c.Nodes, WithoutAuthority: c.WithoutAuthority, DatabaseBehind: c.DatabaseBehind, AllowMisplaced: c.AllowMisplaced, DryRun: c.DryRun}
 	if c.SecretFile != "" {
 		b, err := os.ReadFile(c.SecretFile)
 		if err != nil {
@@ -238,6 +240,8 @@ func (c *backupRestoreCmd) Run(ctx context.Context) error {
 			done, err := repo.Restore(ctx, m, cl, opt)
 			if errors.As(err, new(*backup.DamageError)) {
 				return fmt.Errorf("%w: sluice backup verify finds an earlier backup that is whole, and --backup restores it into the same nodes", err)
+			} else if errors.As(err, new(*machine.MisplacedError)) {
+				return fmt.Errorf("%w: choose another backup with --backup, or go on without their state with --allow-misplaced", err)
 			} else if err != nil {
 				return err
 			}

@@ -87,6 +87,19 @@ func backupNotes(made *backup.Made) (notes []string) {
 	return notes
 }
 
+// divergedNote reports the shards that did not continue the backup before.
+func divergedNote(made *backup.Made) string {
+	return fmt.Sprintf("%d of %d shards were rolled back or recovered since the backup before, and begin with a new snapshot; earlier backups may have data that this one lacks",
+		len(made.Diverged), len(made.Shards))
+}
+
+// rotateAPI moves the first address to the end. A node may accept connections and still be cut off from its cluster.
+func (c *backupCreateCmd) rotateAPI() {
+	if first, rest, ok := strings.Cut(c.API, ","); ok {
+		c.API = rest + "," + first
+	}
+}
+
 func (c *backupCreateCmd) once(ctx context.Context, repo *backup.Repository) error {
 	p := startProgress(c.JSON, "backing up")
 	defer p.stop()
@@ -100,6 +113,9 @@ func (c *backupCreateCmd) once(ctx context.Context, repo *backup.Repository) err
 		p.printf("backup %s has all up to %s: %s, of which %s were written and read back\n", line.ID, backupTime(line.Time), size(max(line.Bytes, line.Written)), size(line.Written))
 		for _, note := range backupNotes(&made) {
 			p.printf("  note: %s\n", note)
+		}
+		if len(made.Diverged) > 0 {
+			p.printf("  note: %s\n", divergedNote(&made))
 		}
 	}
 	if len(line.Lacks) > 0 {
@@ -170,6 +186,9 @@ func (c *backupCreateCmd) series(ctx context.Context, repo *backup.Repository) e
 				}
 				pruning.Go(func() { c.prune(ctx, logger, repo, m) })
 			}
+			if len(made.Diverged) > 0 {
+				logger.Warn(divergedNote(&made), "backup", line.ID)
+			}
 			if len(line.Lacks) > 0 {
 				err = errors.New("it lacks " + strings.Join(line.Lacks, "; "))
 			} else {
@@ -180,6 +199,7 @@ func (c *backupCreateCmd) series(ctx context.Context, repo *backup.Repository) e
 		if failing = err != nil; failing {
 			m.failures.Inc()
 			pause = min(pause, backupRetryMax)
+			c.rotateAPI()
 		}
 		if tell && failing {
 			logger.Error("backup is not complete, trying again", "err", withAdvice(err))

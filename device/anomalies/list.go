@@ -99,6 +99,18 @@ func (s *State) ChangedAt(index uint64) bool { return s.newest == index }
 // All lists all anomalies as Changes would: for a database that has lost some.
 func (s *State) All() []telemetry.Anomaly { return s.findings.merged(s.alerts.all(), true) }
 
+// MarkUnflushed notes the anomalies that All lists as changed at an index.
+func (s *State) MarkUnflushed(index uint64) {
+	for i := range s.alerts.list {
+		if a := &s.alerts.list[i]; a.Wave != a.ID {
+			a.changed = index
+		}
+	}
+	for _, a := range s.findings.list {
+		a.changed = index
+	}
+}
+
 // Flushed forgets the changes up to an index.
 func (s *State) Flushed(to uint64) {
 	s.alerts.settle(to)

@@ -192,7 +192,7 @@ func (m *Machine) seal(z Resize) error {
 	if h.sealed == z {
 		return nil
 	}
-	if rows := p.rows[telemetry.LaneLive] + p.rows[telemetry.LaneLate] + p.gapRows; rows > 0 {
+	if rows := p.rows[telemetry.LaneLive] + p.rows[telemetry.LaneLate] + p.gapRows; rows > 0 && !m.sealPending {
 		return fmt.Errorf("%d rows of shard %d are not in the store: %w", rows, m.shard, device.ErrInvalid)
 	}
 	m.raise(feature.Operations)
@@ -257,7 +257,9 @@ func (m *Machine) switchOver(z Resize, earlier []uint32) error {
 	*fresh.handover = h
 	fresh.once.forgotten = old.index // what was routed before comes too late
 	fresh.pending, fresh.parking = old.pending, old.parking
-	fresh.pending.add(&Block{index: old.index, term: old.term}) // for the changes that have come
+	if fresh.pending.newest() < old.index { // always, except in EndResize
+		fresh.pending.add(&Block{index: old.index, term: old.term}) // for the changes that have come
+	}
 	m.state = fresh
 	return nil
 }

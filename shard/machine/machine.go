@@ -27,6 +27,8 @@ type Machine struct {
 
 	marksMax int // in memory, of all pending blocks
 	spiller  spiller
+
+	sealPending bool // see ApplyUnflushed
 }
 
 // Config is what a machine is given.

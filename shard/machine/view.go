@@ -19,6 +19,7 @@ import (
 type view struct {
 	head  []byte
 	parts []device.View // in the order of the components
+	names []string      // of the parts
 	index uint64
 }
 
@@ -36,7 +37,7 @@ func (s *state) view(lock sync.Locker) *view {
 	for _, c := range written {
 		part, version := c.View(lock, s.level)
 		b = wire.AppendUint(wire.AppendString(b, c.name), version)
-		v.parts = append(v.parts, part)
+		v.parts, v.names = append(v.parts, part), append(v.names, c.name)
 	}
 	v.head = b
 	return v
