@@ -26,8 +26,6 @@ const (
 	AutoDryRun  = 9 // policies with dry_run: auto
 	AccessKeys  = 9 // tokens with a sealed secret for AWS Signature Version 4
 	DeviceLinks = 9 // firmware links are bound to one device
-	AutoDryRun  = 9 // policies with dry_run: auto
-	AccessKeys  = 9 // tokens with a sealed secret for AWS Signature Version 4
 	// ResizeBackups: a backup may have shards that are sealed for a resize, which its restore ends.
 	ResizeBackups = 9
 
