@@ -61,6 +61,36 @@ func (n *node) offerAuthority(ctx context.Context) {
 	}
 }
 
+// successorInterval spaces the requests for the cluster's authority.
+const successorInterval = 2 * time.Second
+
+// followAuthority fetches the cluster's authority from peers whose certificates this node does not trust, until it has joined.
+// From then on the meta group delivers it.
+func (n *node) followAuthority(ctx context.Context) {
+	c, own := n.cfg.Cluster, n.cfg.ownCredentials()
+	for said := ""; c.TLS.CA == own.CA() && n.joined.Load() == nil; {
+		for _, peer := range n.refusals.Untrusted() {
+			addr, err := n.gossip.Resolve(peer)
+			if err != nil {
+				continue
+			}
+			if err = nodecert.FetchSuccessor(ctx, addr, own, n.authority, c.Secret, c.OtherSecret); err == nil {
+				n.logger.Info("fetched the present authority of the cluster", "peer", peer)
+				break
+			}
+			if ctx.Err() == nil && err.Error() != said {
+				said = err.Error()
+				n.logger.Warn("fetch the present authority of the cluster", "peer", peer, "err", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(successorInterval):
+		}
+	}
+}
+
 // gossipAddress is where others reach the membership of a node.
 var gossipAddress = noderpc.Method[struct{}, string]{Name: "gossip address"}
 

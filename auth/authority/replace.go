@@ -61,3 +61,8 @@ func (a *Authority) Succeed(former *Authority) (next *Authority, added bool) {
 	next = &Authority{nodes: join(a.nodes, former.nodes), devices: join(a.devices, former.devices)}
 	return next, added
 }
+
+// Succeeds reports whether the certificate that signs the nodes of another authority is a former one of a, and still trusted.
+func (a *Authority) Succeeds(other *Authority) bool {
+	return slices.ContainsFunc(a.nodes, func(i issuer) bool { return i.former && i.cert.Equal(other.nodes[0].cert) })
+}

@@ -16,6 +16,9 @@
 // answers must have a certificate of that authority. Then one request and one answer follow, in JSON. The cluster notes
 // which key a token was used with before it answers, so the same machine may ask again and no other one can.
 //
+// A node whose authority has been succeeded, by a restore or a replacement, asks on the same port for the present one, see
+// [FetchSuccessor]. That works while the cluster still trusts the former authority.
+//
 // All files are replaced as a whole, those with secrets with mode 0600. The package owns no goroutine but those of
 // [Renewer.Run].
 package nodecert

@@ -36,6 +36,8 @@ type joinRequest struct {
 	Secret  string           `json:"secret"`
 	Request []byte           `json:"request"` // certificate signing request
 	Hosts   []string         `json:"hosts"`
+	// Successor asks for the authority instead of a certificate, see FetchSuccessor.
+	Successor bool `json:"successor,omitempty"`
 }
 
 type joinAnswer struct {
@@ -45,6 +47,7 @@ type joinAnswer struct {
 	CA          []byte    `json:"ca"`
 	Authority   string    `json:"authority"`
 	Cluster     Cluster   `json:"cluster"`
+	Proof       []byte    `json:"proof,omitempty"` // of Authority, for a request for the successor
 }
 
 // Host lets new nodes in. All fields are needed.
@@ -120,7 +123,7 @@ func (h *Host) answer(nc net.Conn) error {
 	if err != nil {
 		return err
 	}
-	conn := tls.Server(nc, &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}})
+	conn := tls.Server(nc, &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequestClientCert})
 	var req joinRequest
 	if err := json.NewDecoder(io.LimitReader(conn, requestBytes)).Decode(&req); err != nil {
 		return fmt.Errorf("read what it wants: %w", err)
@@ -128,7 +131,12 @@ func (h *Host) answer(nc net.Conn) error {
 	_ = nc.SetDeadline(time.Now().Add(answerMax))
 	ctx, cancel := context.WithTimeout(context.Background(), answerMax)
 	defer cancel()
-	out, err := h.admit(ctx, a, &req, nc.RemoteAddr())
+	var out joinAnswer
+	if session := conn.ConnectionState(); req.Successor {
+		out, err = h.successor(ctx, a, &session)
+	} else {
+		out, err = h.admit(ctx, a, &req, nc.RemoteAddr())
+	}
 	if err != nil {
 		out = joinAnswer{Refused: obs.OneLine(err.Error())}
 	}

@@ -106,30 +106,37 @@ const answerBytesMax = 1 << 20
 
 // ask sends the request to one node, if it has a certificate of the authority that the token names.
 func (t *Token) ask(ctx context.Context, address string, req *joinRequest) (answer joinAnswer, err error) {
+	// The clock of a new machine may be wrong, and the certificate that is shown was made for this connection.
+	answer, _, err = exchange(ctx, address, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyPeerCertificate: t.verify}, req)
+	return answer, err
+}
+
+// exchange sends one request to the [Host] at an address, and reads its answer.
+func exchange(ctx context.Context, address string, conf *tls.Config, req *joinRequest) (answer joinAnswer, session *tls.ConnectionState, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerMax)
 	defer cancel()
 	nc, err := (&net.Dialer{Timeout: greetMax}).DialContext(ctx, "tcp", address)
 	if err != nil {
-		return answer, err
+		return answer, nil, err
 	}
 	defer func() { _ = nc.Close() }() // everything is read
 	defer context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })()
 	if _, err := io.WriteString(nc, knock); err != nil {
-		return answer, err
+		return answer, nil, err
 	}
-	// The clock of a new machine may be wrong, and the certificate that is shown was made for this connection.
-	conn := tls.Client(nc, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyPeerCertificate: t.verify})
+	conn := tls.Client(nc, conf)
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		if errors.Is(err, io.EOF) || errors.As(err, new(*net.OpError)) {
 			err = fmt.Errorf("%w: it may run an earlier version, or not be a node", err)
 		}
-		return answer, err
+		return answer, nil, err
 	}
 	if err := json.NewDecoder(io.LimitReader(conn, answerBytesMax)).Decode(&answer); err != nil {
-		return answer, fmt.Errorf("read the answer: %w", err)
+		return answer, nil, fmt.Errorf("read the answer: %w", err)
 	}
 	answer.Refused = obs.OneLine(answer.Refused)
-	return answer, nil
+	state := conn.ConnectionState()
+	return answer, &state, nil
 }
 
 // verify finds the authority by its fingerprint among the certificates that the other end shows.

@@ -27,6 +27,27 @@ type refusal struct {
 	why   string
 }
 
+// remedy completes the alarm about a certificate.
+func (r refusal) remedy() string {
+	if !strings.Contains(r.why, "certificate") {
+		return ""
+	}
+	return ". If a node has credentials that the cluster no longer trusts, stop it, run `sluice nodes evict` and `sluice cluster invite` for it, " +
+		"and start it with --join, an empty data directory and no cluster.credentials"
+}
+
+// Untrusted lists the peers whose certificates are of an authority that this node does not know.
+func (r *Refusals) Untrusted() (peers []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for peer, why := range r.by {
+		if strings.Contains(why.why, "signed by unknown authority") { // x509.UnknownAuthorityError; a refusal carries only text
+			peers = append(peers, peer)
+		}
+	}
+	return peers
+}
+
 // Observe hears what the mux says of a peer.
 func (r *Refusals) Observe(e mux.Event, now time.Time) {
 	r.mu.Lock()
@@ -63,7 +84,7 @@ func (r *Refusals) Alarms(members []gossip.Member, now time.Time) (out []string)
 		if i < 0 || members[i].State == gossip.Dead { // replaced, or gone
 			delete(r.by, peer)
 		} else if now.Sub(why.since) > refusalLasts {
-			out = append(out, fmt.Sprintf("no connection to node %s: %s", members[i].Node, why.why))
+			out = append(out, fmt.Sprintf("no connection to node %s: %s%s", members[i].Node, why.why, why.remedy()))
 		}
 	}
 	slices.Sort(out)

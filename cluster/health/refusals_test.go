@@ -1,7 +1,10 @@
 package health
 
 import (
+	"crypto/x509"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,5 +33,22 @@ func TestRefusalThatLastsIsAnAlarm(t *testing.T) {
 	r.Observe(refused, at(0))
 	if got := r.Alarms([]gossip.Member{{Peer: "n1.00000002", Node: "n1"}}, at(time.Hour)); len(got) != 0 {
 		t.Errorf("of an incarnation that is gone: %q", got)
+	}
+}
+
+func TestCertificateAlarmNamesEvictAndInvite(t *testing.T) {
+	var r Refusals
+	start := time.Now()
+	alive := []gossip.Member{{Peer: "n1.00000001", Node: "n1"}, {Peer: "n2.00000001", Node: "n2"}}
+	r.Observe(mux.Event{Peer: alive[0].Peer, Kind: mux.Refused, Err: x509.UnknownAuthorityError{}}, start)
+	r.Observe(mux.Event{Peer: alive[1].Peer, Kind: mux.Refused, Err: errors.New("remote error: tls: bad certificate")}, start)
+	got := r.Alarms(alive, start.Add(time.Minute))
+	if len(got) != 2 || slices.ContainsFunc(got, func(text string) bool {
+		return !strings.Contains(text, "sluice nodes evict") || !strings.Contains(text, "sluice cluster invite")
+	}) {
+		t.Errorf("alarms %q, want two with the remedy", got)
+	}
+	if got := r.Untrusted(); !slices.Equal(got, []string{alive[0].Peer}) {
+		t.Errorf("untrusted peers %q, want n1 alone", got)
 	}
 }
