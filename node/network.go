@@ -44,7 +44,7 @@ func (c *ClusterConfig) mux(logger *slog.Logger) (cfg mux.Config, err error) {
 	return cfg, nil
 }
 
-func (n *node) openNetwork(context.Context) (func() error, error) {
+func (n *node) openNetwork(ctx context.Context) (func() error, error) {
 	if err := n.openAdmission(); err != nil {
 		return nil, err
 	}
@@ -60,7 +60,10 @@ func (n *node) openNetwork(context.Context) (func() error, error) {
 			return nil, inUse("cluster.listen", err)
 		}
 	}
-	cfg.Stranger = n.openDoor().Serve
+	if err := n.openFence(); err != nil {
+		return nil, err
+	}
+	cfg.Stranger, cfg.Admit = n.openDoor().Serve, n.admit
 	n.mux, err = mux.New(n.logger, n.registry, cfg, &n.resolver)
 	if err != nil {
 		return nil, inUse("cluster.listen", err)
@@ -81,7 +84,10 @@ func (n *node) openNetwork(context.Context) (func() error, error) {
 	}
 	n.mux.Subscribe(n.observeMux)
 	n.gossip.Subscribe(n.observeGossip)
+	n.running.Go(func() { n.followAuthority(ctx) })
+	stopFence := n.runFence(ctx)
 	return func() error {
+		stopFence()
 		err := n.mux.Close() // waits for the handlers, which use everything above it
 		n.peers.running.Wait()
 		return errors.Join(err, n.nodes.Close(), n.detector.Close(), n.gossip.Close())

@@ -78,6 +78,7 @@ type node struct {
 	admission *admission.Control            // whether there is room for telemetry
 	stores    stores                        // where rows go
 	clocks    *clock.Keeper                 // this machine's and those of the other nodes
+	fence     fence                         // keeps clones and old copies out of the raft groups
 	mux       *mux.Mux                      // between nodes
 	peers     *peers                        // the mux behind the interfaces of the other packages
 	nodes     *noderpc.Nodes                // the same, for requests to nodes
@@ -426,6 +427,9 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 // joinAndIngest makes this node a member and opens its way into the log.
 func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	n.logger.Info("waiting for the cluster", "peer", n.identity.Peer())
+	if err := n.awaitAdmission(ctx); err != nil {
+		return nil, err
+	}
 	s := n.self()
 	self := meta.Node{ID: s.Node, Incarnation: n.identity.Incarnation(), Zone: s.Zone, Mux: s.Mux, MQTT: s.MQTT, HTTP: s.HTTP}
 	if err := n.join(ctx, self); err != nil { // waits for the cluster to exist
@@ -457,7 +461,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	n.routeJoined()
-	epoch, err := n.meta.NextEpoch(ctx)
+	epoch, err := n.meta.NextEpochAt(ctx, n.sys.clock.Wall(time.Now()))
 	if err != nil {
 		return nil, fmt.Errorf("number this start: %w", err)
 	}

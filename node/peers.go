@@ -19,6 +19,7 @@ const (
 	streamSegments = mux.KindApplication + 2 // store segments a replica lacks
 	frameMeta      = mux.KindUrgent + 0      // a request to the meta group
 	frameAnomaly   = mux.KindUrgent + 1      // anomaly events, one way
+	frameMark      = mux.KindUrgent + 9      // the position of the sender's log, one way
 )
 
 // asksMax bounds the questions a node answers at once for its peers; each may

@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/recovery"
+	"github.com/sluice-iot/sluice/internal/fencing"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -79,6 +80,9 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 		return nil, err
 	}
 	out, err = s.Recover(ctx, r)
+	if err == nil { // the operator has chosen these directories, whatever their age
+		err = fencing.Reset(n.log.Group(meta.Group))
+	}
 	record(err)
 	return out, err
 }
@@ -105,5 +109,6 @@ func (n *node) shutOut() error {
 	if err == nil && m.Alone(n.identity.Peer()) {
 		n.mux.SetEvicted(m.State.Evicted)
 	}
+	n.fence.stopped = m
 	return err
 }

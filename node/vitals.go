@@ -53,7 +53,8 @@ func (n *node) openAdmission() (err error) {
 }
 
 // strained reports whether the disk of the log is slow, or has no room: whoever leads needs
-// it for every entry. Nor should a node lead that cannot use the cluster's store.
+// it for every entry. Nor should a node lead that cannot use the cluster's store, or that
+// has just resumed from an older copy of its data directory.
 func (n *node) strained() bool {
-	return n.log.Slow() || n.log.Full() || !n.sys.store.Usable(n.stores.kind)
+	return n.log.Slow() || n.log.Full() || n.fence.Outdated() || !n.sys.store.Usable(n.stores.kind)
 }

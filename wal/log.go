@@ -40,7 +40,8 @@ type Log struct {
 	failed chan struct{}
 	down   atomic.Bool // err is set or closed; spares readers the lock
 
-	latency *latency
+	latency  *latency
+	position atomic.Uint64 // see Position
 
 	gmu    sync.RWMutex
 	groups map[uint32]*Group
@@ -138,6 +139,10 @@ func (l *Log) sortedGroups() []*Group {
 	}
 	return out
 }
+
+// Position is the number of the latest synced group commit with entries, or of the last commit that Open found.
+// It never decreases, also not across a crash, unless the files are replaced by an older copy.
+func (l *Log) Position() uint64 { return l.position.Load() }
 
 // Failed is closed after a write or sync error. The process must exit then, because
 // what is on the disk is not known until the log is opened again.

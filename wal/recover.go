@@ -351,6 +351,7 @@ func (l *Log) create() error {
 func (l *Log) resume(p *replay) error {
 	head := p.segs[p.used-1]
 	l.w.head, l.w.off, l.w.commit = head, p.tail.off, p.tail.commit
+	l.position.Store(p.tail.commit)
 	l.metrics.segments.Set(float64(len(l.segs)))
 	if t := p.torn; t != nil {
 		l.logger.Warn("cut the unfinished end of the log", "segment", t.Segment, "offset", t.Offset, "bytes", t.Bytes, "commit", t.Commit)

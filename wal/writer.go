@@ -285,6 +285,9 @@ func (l *Log) commitPlan() error {
 	}
 	l.metrics.commitRequests.Observe(float64(len(p.done)))
 	l.w.marked = unproven
+	if slices.ContainsFunc(p.items, func(it item) bool { return it.log != nil }) {
+		l.position.Store(l.w.commit)
+	}
 	return l.publish(buf, start)
 }
 

@@ -278,7 +278,7 @@ func applyNextEpoch(s *State, c nextEpoch) (*State, result) {
 		return s, refuse(codeUnknownNode, "peer %s", c.Peer)
 	}
 	next := s.clone()
-	next.Epochs[n.ID]++
+	next.Epochs[n.ID] = max(s.Epochs[n.ID]+1, c.Min)
 	next.Version++
 	return next, result{Epoch: next.Epochs[n.ID]}
 }

@@ -134,6 +134,7 @@ type SetStore struct {
 // out two, of which the caller gets one: still unique and increasing.
 type nextEpoch struct {
 	Peer string `json:"peer"`
+	Min  uint64 `json:"min,omitempty"` // lower bound of the epoch; from feature.EpochFloor on
 }
 
 func (initCluster) kind() kind  { return kindInit }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/feature"
 )
 
 const (
@@ -34,7 +35,21 @@ func (m *Meta) Propose(ctx context.Context, c Command) error {
 // NextEpoch hands out the next origin epoch of this node: greater than every one
 // before, over restarts and incarnations, and never handed out twice.
 func (m *Meta) NextEpoch(ctx context.Context) (uint64, error) {
-	r, err := m.propose(ctx, nextEpoch{Peer: m.cfg.Peer})
+	return m.nextEpoch(ctx, 0)
+}
+
+// NextEpochAt is NextEpoch with the seconds since 1970 as a lower bound. The counter is part of the meta group's log,
+// and goes back with it when disks are rolled back; the time does not. A wrong clock does no harm: the counter
+// still increases.
+func (m *Meta) NextEpochAt(ctx context.Context, now time.Time) (uint64, error) {
+	if m.State().Feature < feature.EpochFloor {
+		return m.nextEpoch(ctx, 0)
+	}
+	return m.nextEpoch(ctx, uint64(max(now.Unix(), 0)))
+}
+
+func (m *Meta) nextEpoch(ctx context.Context, floor uint64) (uint64, error) {
+	r, err := m.propose(ctx, nextEpoch{Peer: m.cfg.Peer, Min: floor})
 	if err != nil {
 		return 0, fmt.Errorf("draw origin epoch: %w", err)
 	}

@@ -83,6 +83,7 @@ func (m *Mux) welcomed(nc net.Conn) {
 		return
 	}
 	c := newConn(m, nc, nil, h.dialer, h.cluster)
+	c.process = h.process
 	registered := m.register(c)
 	release()
 	if registered {

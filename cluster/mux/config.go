@@ -38,6 +38,10 @@ type Config struct {
 	// that is not of a node, when it is done with it. It may be nil.
 	Stranger func(net.Conn) bool
 
+	// Admit decides at the end of every handshake whether the connection may be used, and may exchange messages with
+	// the peer's Admit for that. It returns a number that identifies the peer's process. nil admits every peer.
+	Admit func(*Contact) (process uint64, err error)
+
 	// Vitals is what every answer to a ping says of this node; nil: nothing. It must not block.
 	Vitals func() Vitals
 

@@ -50,10 +50,12 @@ type conn struct {
 	peerBytes   []byte // peer, shared by every decoded message
 	incarnation uint32 // of peer
 	cluster     string // what peer said in the handshake
+	process     uint64 // from Config.Admit
 	owner       *peer  // of a connection we dialed, else nil
 	dialed      bool
 
 	heard  atomic.Int64 // Mux.now of the last byte read
+	echoed atomic.Int64 // Mux.now at which the latest answered ping was sent
 	rtt    atomic.Int64 // smoothed round trip, ns; 0 before the first
 	vitals atomic.Pointer[Heard]
 	quiet  atomic.Bool  // Quiet was announced

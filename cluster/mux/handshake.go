@@ -3,7 +3,6 @@ package mux
 import (
 	"context"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/binary"
@@ -53,6 +52,7 @@ type hello struct {
 	target  string
 	cluster string
 	nonce   [nonceBytes]byte
+	process uint64 // from Config.Admit; not part of the message
 }
 
 func (h *hello) encode() []byte {
@@ -132,18 +132,20 @@ func writeMessage(w io.Writer, b []byte) error {
 	return err
 }
 
-func readMessage(r io.Reader) ([]byte, error) {
+func readMessage(r io.Reader) ([]byte, error) { return readBounded(r, handshakeBytesMax) }
+
+func readBounded(r io.Reader, bytesMax int) ([]byte, error) {
 	var length [2]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {
 		return nil, err
 	}
 	n := int(binary.LittleEndian.Uint16(length[:]))
-	if n == tlsHandshake {
+	if n == tlsHandshake && bytesMax == handshakeBytesMax {
 		passRecord(r)
 		return nil, errCallerEncrypts
 	}
-	if n == 0 || n > handshakeBytesMax {
-		return nil, fmt.Errorf("handshake message of %d bytes, at most %d", n, handshakeBytesMax)
+	if n == 0 || n > bytesMax {
+		return nil, fmt.Errorf("handshake message of %d bytes, at most %d", n, bytesMax)
 	}
 	b := make([]byte, n)
 	_, err := io.ReadFull(r, b)
@@ -173,41 +175,51 @@ func readReply(r io.Reader, peer string) ([]byte, error) {
 // yet and may talk to any.
 func clustersDiffer(a, b string) bool { return a != "" && b != "" && a != b }
 
-// greet runs the dialer's half on nc and returns the cluster id of target.
-func (m *Mux) greet(nc net.Conn, target string, why purpose) (cluster string, err error) {
-	h := hello{purpose: why, dialer: m.cfg.Self, target: target, cluster: m.clusterID()}
-	_, _ = rand.Read(h.nonce[:])
+// remote is the other end of a connection, as the handshake has identified it.
+type remote struct {
+	cluster string
+	process uint64 // from Config.Admit
+}
+
+// greet runs the dialer's half on nc.
+func (m *Mux) greet(nc net.Conn, target string, why purpose) (r remote, err error) {
+	h := hello{purpose: why, dialer: m.cfg.Self, target: target, cluster: m.clusterID(), nonce: m.newNonce()}
 	first := h.encode()
 	if err := writeMessage(nc, first); err != nil {
-		return "", fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("greet %s: %w", target, err)
 	}
 	second, err := readReply(nc, target)
 	if err != nil {
 		if refused := (*RefusedError)(nil); errors.As(err, &refused) {
 			refused.Evicted = false // whoever says so has proven nothing yet
 		}
-		return "", fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("greet %s: %w", target, err)
 	}
 	c, signed, proof, err := decodeChallenge(second)
 	if err != nil {
-		return "", fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("greet %s: %w", target, err)
 	}
 	binding, err := channelBinding(nc)
 	if err != nil {
-		return "", fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("greet %s: %w", target, err)
 	}
 	secret := m.cfg.behind(proof, "acceptor", first, signed, binding)
 	if reason := m.judgeChallenge(&c, target, secret); reason != "" {
 		_ = writeMessage(nc, refusal(reason))
-		return "", &RefusedError{Peer: target, Reason: reason}
+		return r, &RefusedError{Peer: target, Reason: reason}
 	}
-	if err := writeMessage(nc, append([]byte{verdictOK}, prove(secret, "dialer", first, second, binding)...)); err != nil {
-		return "", fmt.Errorf("greet %s: %w", target, err)
+	r.cluster = c.cluster
+	r.process, err = m.admit(&Contact{Peer: target, Dialed: true, nc: nc}, c.nonce, func() error {
+		if err := writeMessage(nc, append([]byte{verdictOK}, prove(secret, "dialer", first, second, binding)...)); err != nil {
+			return err
+		}
+		_, err := readReply(nc, target)
+		return err
+	})
+	if err != nil {
+		return r, fmt.Errorf("greet %s: %w", target, err)
 	}
-	if _, err := readReply(nc, target); err != nil {
-		return "", fmt.Errorf("greet %s: %w", target, err)
-	}
-	return c.cluster, nil
+	return r, nil
 }
 
 func (m *Mux) judgeChallenge(c *challenge, target string, secret []byte) (reason string) {
@@ -242,8 +254,7 @@ func (m *Mux) welcome(nc net.Conn) (hello, error) {
 		_ = writeMessage(nc, refusal(reason))
 		return h, &RefusedError{Peer: h.dialer, Reason: reason}
 	}
-	c := challenge{acceptor: m.cfg.Self, cluster: m.clusterID()}
-	_, _ = rand.Read(c.nonce[:])
+	c := challenge{acceptor: m.cfg.Self, cluster: m.clusterID(), nonce: m.newNonce()}
 	binding, err := channelBinding(nc)
 	if err != nil {
 		return h, fmt.Errorf("welcome %s: %w", h.dialer, err)
@@ -267,7 +278,8 @@ func (m *Mux) welcome(nc net.Conn) (hello, error) {
 		_ = writeMessage(nc, append([]byte{verdictEvicted}, reason...))
 		return h, &RefusedError{Peer: h.dialer, Reason: reason}
 	}
-	if err := writeMessage(nc, []byte{verdictOK}); err != nil {
+	h.process, err = m.admit(&Contact{Peer: h.dialer, nc: nc}, h.nonce, func() error { return writeMessage(nc, []byte{verdictOK}) })
+	if err != nil {
 		return h, fmt.Errorf("welcome %s: %w", h.dialer, err)
 	}
 	return h, nil
@@ -311,14 +323,14 @@ func channelBinding(nc net.Conn) ([]byte, error) {
 }
 
 // connect dials target at addr and completes the handshake. ctx bounds both.
-func (m *Mux) connect(ctx context.Context, addr, target string, why purpose) (nc net.Conn, cluster string, err error) {
+func (m *Mux) connect(ctx context.Context, addr, target string, why purpose) (nc net.Conn, r remote, err error) {
 	nc, err = m.cfg.Dial(ctx, addr)
 	if err != nil {
-		return nil, "", fmt.Errorf("dial %s at %s: %w", target, addr, err)
+		return nil, r, fmt.Errorf("dial %s at %s: %w", target, addr, err)
 	}
 	release, ok := m.adopt(nc)
 	if !ok {
-		return nil, "", fmt.Errorf("dial %s: %w", target, ErrClosed)
+		return nil, r, fmt.Errorf("dial %s: %w", target, ErrClosed)
 	}
 	defer release()
 	raw := nc
@@ -327,17 +339,17 @@ func (m *Mux) connect(ctx context.Context, addr, target string, why purpose) (nc
 		nc, err = m.clientTLS(ctx, nc, target)
 	}
 	if err == nil {
-		cluster, err = m.greet(nc, target, why)
+		r, err = m.greet(nc, target, why)
 	}
 	if !stop() && err == nil {
 		err = fmt.Errorf("greet %s: %w", target, context.Cause(ctx))
 	}
 	if err != nil {
 		_ = raw.Close()
-		return nil, "", err
+		return nil, r, err
 	}
 	_ = nc.SetDeadline(time.Time{})
-	return nc, cluster, nil
+	return nc, r, nil
 }
 
 func (m *Mux) clientTLS(ctx context.Context, nc net.Conn, target string) (net.Conn, error) {

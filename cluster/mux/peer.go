@@ -202,11 +202,13 @@ func (p *peer) attempt() (*conn, error) {
 	if p.m.closed() {
 		return nil, ErrClosed // Close may have looked for cancel before it was there
 	}
-	nc, cluster, err := p.m.connect(ctx, addr, p.id, purposeFrames)
+	nc, r, err := p.m.connect(ctx, addr, p.id, purposeFrames)
 	if err != nil {
 		return nil, err
 	}
-	return newConn(p.m, nc, p, p.id, cluster), nil
+	c := newConn(p.m, nc, p, p.id, r.cluster)
+	c.process = r.process
+	return c, nil
 }
 
 // failed ends an attempt; again: the next one should follow at once.

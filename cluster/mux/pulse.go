@@ -165,7 +165,9 @@ func (c *conn) pong(body []byte) error {
 	if len(body) != vitalsBytes {
 		return fmt.Errorf("ping of %d bytes: %w", len(body), errSpoke)
 	}
-	took := max(c.m.now()-int64(binary.LittleEndian.Uint64(body)), 1)
+	sent := int64(binary.LittleEndian.Uint64(body))
+	c.echoed.Store(sent)
+	took := max(c.m.now()-sent, 1)
 	c.hear(Vitals{int64(binary.LittleEndian.Uint64(body[pingBytes:])), binary.LittleEndian.Uint64(body[pingBytes+8:])}, time.Duration(took))
 	rtt := took
 	if old := c.rtt.Load(); old != 0 {

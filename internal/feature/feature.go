@@ -22,6 +22,7 @@ const (
 	Management  = 7 // shadows, commands, jobs and firmware, and the notices by which devices hear of them
 	Operations  = 8 // decisions by compare-and-set, and shards that are split or merged
 	Lineage     = 9 // logs, stores and backups identify their history, which is compared on contact
+	EpochFloor  = 9 // the origin epoch of a start is at least its time in seconds
 
 	AutoDryRun  = 9 // policies with dry_run: auto
 	AccessKeys  = 9 // tokens with a sealed secret for AWS Signature Version 4
