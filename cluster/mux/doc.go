@@ -15,7 +15,7 @@
 // an empty log while its node continues. So requests of raft name the incarnation of
 // the replica as well, and reach only that one ([Mux.GroupAs]). Cluster ids are
 // compared when both ends have one ([Mux.SetClusterID]); a node that has not joined
-// yet has none.
+// yet has none. [Config.Admit] lets the owner tell two processes with one peer id apart.
 //
 // Invariants:
 //
