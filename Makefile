@@ -87,8 +87,8 @@ sim: ## whole nodes, and shards alone, in simulated time under faults: about two
 	SIM_SEEDS=$${SIM_SEEDS:-8} $(GO) test -count 1 -timeout 60m -v -run 'SurviveWhatever|LoseNothingWhatever|DisksThatLie' ./node ./bench/sim
 
 .PHONY: model replay
-model: ## random sequences of operator actions, compared with a model (SEEDS=300 SEED=1 PARALLEL=4, or PLAN='postgres backup restore'; BINARY=FILE)
-	MODEL_SEED=$(SEED) MODEL_SEEDS=$(or $(SEEDS),$(if $(SEED),1,300)) MODEL_PLAN='$(PLAN)' MODEL_BINARY=$(abspath $(BINARY)) \
+model: ## random sequences of operator actions, compared with a model (SEEDS=300 SEED=1 PARALLEL=4, or PLAN='postgres backup restore'; BINARY=FILE, REDUCE=1)
+	MODEL_SEED=$(SEED) MODEL_SEEDS=$(or $(SEEDS),$(if $(SEED),1,300)) MODEL_PLAN='$(PLAN)' MODEL_REDUCE=$(REDUCE) MODEL_BINARY=$(abspath $(BINARY)) \
 		$(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./bench/model
 
 replay: ## recordings of SLUICE_DATA over MQTT through a resize, a restore and a disk rollback (DATABASE=postgres://... of a TimescaleDB server)

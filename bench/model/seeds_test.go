@@ -2,22 +2,30 @@ package model
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/pgtest"
 )
 
-var buildDir string
+var (
+	buildDir string
+	// interrupted ends the runs at Ctrl-C, which does not reach the nodes and the database.
+	interrupted context.Context
+)
 
 func TestMain(m *testing.M) {
 	var err error
@@ -26,6 +34,9 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	defer os.RemoveAll(buildDir)
+	var stop context.CancelFunc
+	interrupted, stop = signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	m.Run()
 }
 
@@ -52,6 +63,9 @@ var previousRelease = sync.OnceValues(func() (string, error) {
 
 func configure(t *testing.T, plan Plan) Config {
 	t.Helper()
+	if interrupted.Err() != nil {
+		t.Fatal("interrupted")
+	}
 	cfg := Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	var err error
 	if _, err := pgtest.Find(); err != nil && plan.Postgres {
@@ -81,15 +95,36 @@ func runPlan(t *testing.T, cfg Config, plan Plan) Result {
 	if cfg.Dir, err = os.MkdirTemp("", "sluice-model-"); err != nil {
 		t.Fatal(err)
 	}
-	res, err := Run(t.Context(), cfg, plan)
+	res, err := Run(interrupted, cfg, plan)
 	if err != nil {
-		t.Fatalf("seed %d: %v\nrepeat: make model PLAN='%v'\nlogs and data: %s", plan.Seed, err, res.Plan, cfg.Dir)
+		t.Errorf("seed %d: %v\nrepeat: make model PLAN='%v'\nlogs and data: %s", plan.Seed, err, res.Plan, cfg.Dir)
+		if os.Getenv("MODEL_REDUCE") != "" {
+			cfg.Logger = nil
+			t.Logf("reduced: make model PLAN='%v'", reduce(res.Plan, func(p Plan) bool {
+				cfg.Dir = t.TempDir()
+				_, err := Run(interrupted, cfg, p)
+				return err != nil && !errors.Is(err, ErrImpossible) && interrupted.Err() == nil
+			}))
+		}
+		t.FailNow()
 	}
 	t.Logf("%v\npresent %v, permitted losses %v", res.Plan, res.Present, res.Lost)
 	if err := os.RemoveAll(cfg.Dir); err != nil {
 		t.Error(err)
 	}
 	return res
+}
+
+// reduce removes steps from a failing plan, one at a time from the last, as long as it still fails.
+func reduce(plan Plan, fails func(Plan) bool) Plan {
+	for i := len(plan.Steps) - 1; i >= 0; i-- {
+		shorter := plan
+		shorter.Steps = slices.Delete(slices.Clone(plan.Steps), i, i+1)
+		if fails(shorter) {
+			plan = shorter
+		}
+	}
+	return plan
 }
 
 func number(t *testing.T, variable string, fallback uint64) uint64 {
