@@ -14,7 +14,7 @@ func (n *node) addAlarms() {
 	n.alarms.Add(n.waitsForCluster, n.fence.Alarms, n.sys.found.lossAlarms)
 	n.alarms.AddOwn(
 		n.admission.Alarms, one(n.clocks.Alarm), n.unconnected,
-		n.certificates.Alarms, n.settings.Troubles, n.alertTroubles, n.damagedReplicas, n.host.KeptRows,
+		n.certificates.Alarms, n.settings.Troubles, n.alertTroubles, n.damagedReplicas, n.host.KeptRows, n.host.Diverged,
 	)
 	n.alarms.Add(n.gossip.Twins, n.segmentTroubles)
 	n.alarms.AddOwn(func() []string { return n.aws.Troubles(time.Now()) })

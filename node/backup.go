@@ -1,13 +1,9 @@
 package node
 
 import (
-	"context"
 	"path/filepath"
 
 	"github.com/sluice-iot/sluice/backup/host"
-	"github.com/sluice-iot/sluice/shard"
-	"github.com/sluice-iot/sluice/store/postgres"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // openBackups lets this node take part in backups and restores.
@@ -29,23 +25,3 @@ func (n *node) openBackups() {
 
 // origin is what digests of passwords are salted with.
 func (n *node) origin() string { return host.Origin(n.meta.State()) }
-
-// shardStores are the stores as the shards write them.
-func (n *node) shardStores() shard.Stores {
-	if n.stores.database == nil {
-		return n.stores.Stores
-	}
-	return shard.Stores{Shared: inheritedDatabase{n.stores.database, n}}
-}
-
-// inheritedDatabase may have rows of the cluster that this one was restored from.
-type inheritedDatabase struct {
-	*postgres.DB
-	n *node
-}
-
-// Write implements shard.SharedStore.
-func (d inheritedDatabase) Write(ctx context.Context, b *telemetry.Batch) error {
-	d.n.backups.Doubt(b)
-	return d.DB.Write(ctx, b)
-}

@@ -314,7 +314,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Scrub: n.cfg.WAL.scrub(),
 	}, shard.Deps{
 		Log:       func(group uint32) shard.Log { return n.log.Group(group) },
-		Transport: n.peers, Stores: n.shardStores(), Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, Confirms: n.alerts.Confirms(),
+		Transport: n.peers, Stores: n.stores.Stores, Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, Confirms: n.alerts.Confirms(),
 		Draining: n.peerDraining, Ask: n.peers.Call, Evicted: func(peer string) bool { return n.meta.State().Evicted[peer] },
 		CorruptRows: n.corruptRows,
 		OnDamage:    n.onCorruptSnapshot,
@@ -322,7 +322,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Behind:      func() bool { return n.intake.Behind() },
 		Paused:      n.paused, Others: earlierShards{n}, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load, HealthRules: n.healthRules.Load,
-		BadDisk: n.strained, Complete: n.complete, Drop: n.drop, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions, Trace: n.trace,
+		BadDisk: n.strained, Complete: n.complete, Drop: n.drop, KeepRows: n.keepRows, StoredUpTo: n.storedUpTo, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions, Trace: n.trace,
 	})
 	if err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 		return nil, err
 	}
 	if n.stores.database != nil {
-		s.Database = n.stores.database
+		s.Database, s.ExpectDivergence = n.stores.database, n.stores.database.ExpectDivergence
 	} else {
 		s.Files = n.stores.files
 	}

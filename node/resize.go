@@ -84,6 +84,10 @@ func (e earlierShards) Buckets(ctx context.Context, id telemetry.ShardID, q stor
 	return route.Earlier{Router: e.n.router}.Buckets(ctx, id, q)
 }
 
+func (e earlierShards) Flushed(ctx context.Context, id telemetry.ShardID) (telemetry.Watermarks, error) {
+	return route.Earlier{Router: e.n.router}.Flushed(ctx, id)
+}
+
 // Groups implements pubsub.Shards.
 func (s shardSessions) Groups() uint32 { return s.dir.Groups() }
 

@@ -37,6 +37,10 @@ func (h *Host) Propose(id telemetry.ShardID, request []byte, done func(response 
 		go done(nil, &rpc.NotLeaderError{Shard: id})
 		return
 	}
+	if why := s.overtaken.Load(); why != nil {
+		go done(nil, fmt.Errorf("%s: %w", *why, rpc.ErrBusy))
+		return
+	}
 	if device.IsRequest(request) {
 		var err error
 		if request, err = s.stamp(request); err != nil {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -23,7 +24,7 @@ import (
 // broken is a replica that is not started because of damage.
 type broken struct {
 	place       Replica
-	err         *raftgroup.CorruptError
+	err         error // a *raftgroup.CorruptError or a *DivergedError
 	incarnation uint32
 }
 
@@ -35,7 +36,7 @@ func (h *Host) countDamage(err error) {
 	}
 }
 
-func (h *Host) reportDamage(logger *slog.Logger, damage *raftgroup.CorruptError, text string) {
+func (h *Host) reportDamage(logger *slog.Logger, damage error, text string) {
 	logger.Error(text, "err", damage)
 	h.countDamage(damage)
 }
@@ -53,7 +54,7 @@ func (h *Host) checkSnapshots(id telemetry.ShardID, dir string, log raft.LogStor
 }
 
 // keepBroken remembers a replica that must not be started.
-func (h *Host) keepBroken(r Replica, err *raftgroup.CorruptError) error {
+func (h *Host) keepBroken(r Replica, err error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if b := h.brokens[r.Shard]; b != nil {
@@ -65,6 +66,10 @@ func (h *Host) keepBroken(r Replica, err *raftgroup.CorruptError) error {
 		return fmt.Errorf("read incarnation of shard %d: %w", r.Shard, ierr)
 	}
 	h.brokens[r.Shard] = &broken{place: r, err: err, incarnation: incarnation}
+	if errors.As(err, new(*DivergedError)) {
+		h.logger.Error("replica has diverged: it neither votes nor leads until it has been rebuilt from its peers", "shard", r.Shard)
+		return nil
+	}
 	h.reportDamage(h.logger.With("shard", r.Shard), err, "replica is damaged: it neither votes nor leads until it has been rebuilt from its peers")
 	return nil
 }
@@ -112,11 +117,20 @@ func (h *Host) reopenBroken(id telemetry.ShardID) {
 }
 
 // setAside keeps the damaged snapshots under another name, empties the log, and
-// makes the replica its next incarnation.
+// makes the replica its next incarnation. The rows of a diverged replica go with its snapshots.
 func (h *Host) setAside(id telemetry.ShardID) error {
-	log := h.deps.Log(rpc.GroupOf(id))
-	aside := fmt.Sprintf("%s.damaged-%d", filepath.Base(h.dir(id)), h.cfg.Clock.Micros(time.Now()))
-	if err := h.beginRetirement(id, log, retirement{Aside: aside}); err != nil {
+	log, suffix := h.deps.Log(rpc.GroupOf(id)), ".damaged-"
+	diverged := errors.As(h.checkDiverged(id), new(*DivergedError))
+	if diverged {
+		suffix = divergedSuffix
+	}
+	if diverged && h.deps.KeepRows != nil {
+		if err := h.deps.KeepRows(id, filepath.Join(h.dir(id), keptRowsDir)); err != nil {
+			return fmt.Errorf("keep the rows of shard %d: %w", id, err)
+		}
+	}
+	aside := fmt.Sprintf("%s%s%d", filepath.Base(h.dir(id)), suffix, h.cfg.Clock.Micros(time.Now()))
+	if err := h.beginRetirement(id, log, retirement{Aside: aside, Rows: diverged}); err != nil {
 		return err
 	}
 	return h.finishRetirement(id, log)

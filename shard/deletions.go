@@ -24,8 +24,12 @@ func (e erasing) Stored() uint64 {
 	return e.Progress().Durable
 }
 
-// Writes implements erase.Shard. Two leaders at a time do no harm.
-func (e erasing) Writes() bool { return e.shard.embedded || e.shard.Leading() > 0 }
+// Writes implements erase.Shard. Two leaders at a time do no harm. Before a claim, the database's record of followed deletions
+// may be that of another history.
+func (e erasing) Writes() bool {
+	s, term := e.shard, e.shard.Leading()
+	return s.embedded || term > 0 && (s.claims.store == nil || s.claimed(term) != nil)
+}
 
 // Erased implements erase.Shard.
 func (e erasing) Erased(upTo uint64) { e.shard.rows.Followed.Store(upTo) }

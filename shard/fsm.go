@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/background"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lineage"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
@@ -23,9 +24,11 @@ type fsm struct {
 	turns    *turns
 	replayTo uint64 // see Shard
 	// applied comes after every batch, with the term of its first entry.
-	applied  func(term uint64, events []anomalies.Event, effects session.Effects)
-	restored func(index uint64) // after every restore, before anybody sees the state
-	started  atomic.Bool        // from now on Restore may get a leader's snapshot, see snapshotStore
+	applied   func(term uint64, events []anomalies.Event, effects session.Effects)
+	restored  func(index uint64)             // after every restore, before anybody sees the state
+	began     func()                         // after a batch that has begun a timeline; may be nil
+	replacing func(applied lineage.Position) // before every restore; may be nil
+	started   atomic.Bool                    // from now on Restore may get a leader's snapshot, see snapshotStore
 
 	index atomic.Uint64 // of the machine, for those who must not wait for its lock
 
@@ -47,7 +50,9 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // for a batch of entries. Raft itself stores the commit index only if it is to restore
 // from it, see raftConfig.
 func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
+	timeline := false
 	for _, l := range ls {
+		timeline = timeline || l.Type == raft.LogCommand && machine.Kind(l.Data) == machine.EntryTimeline
 		f.entries = append(f.entries, machine.Entry{Index: l.Index, Term: l.Term, Data: l.Data, Own: l.Type != raft.LogCommand})
 		if l.Type == raft.LogCommand && device.IsRequest(l.Data) && device.RequestLevel(l.Data) >= feature.Management {
 			f.single.Add(1)
@@ -61,6 +66,9 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	f.entries = f.entries[:0]
 	_ = f.logs.StageCommitIndex(ls[len(ls)-1].Index) // goes with the next entry, which reports errors
 	f.index.Store(ls[len(ls)-1].Index)
+	if timeline && f.began != nil {
+		f.began()
+	}
 	f.applied(ls[0].Term, events, effects)
 	return out
 }
@@ -91,6 +99,9 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 // Restore implements raft.FSM.
 func (f *fsm) Restore(rc io.ReadCloser) error {
 	defer func() { _ = rc.Close() }() // read to its end; nothing depends on Close
+	if f.replacing != nil {
+		f.replacing(f.machine.History().Position())
+	}
 	size, err := f.machine.Restore(rc, f.restored)
 	if err != nil {
 		return err

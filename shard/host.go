@@ -131,6 +131,11 @@ type Deps struct {
 	Complete func(id telemetry.ShardID, upTo uint64) bool
 	// Drop removes the rows of a shard that has left this node; nil is nothing.
 	Drop func(telemetry.ShardID) error
+	// KeepRows copies the rows of a shard from the local store into a directory, before Drop removes those of a diverged
+	// replica; nil keeps nothing. It may be repeated.
+	KeepRows func(id telemetry.ShardID, dir string) error
+	// StoredUpTo is the last entry of which the local store has rows; nil is 0. It must not block.
+	StoredUpTo func(telemetry.ShardID) uint64
 	// CorruptRows reports whether rows of a shard in the local store were corrupt and
 	// are not back yet; meanwhile the replica takes part in no election and the shard
 	// is led elsewhere, if another replica can. nil: never. It must not block.
@@ -233,6 +238,7 @@ func (h *Host) Run(ctx context.Context, peers Peers) {
 	}
 	loops.Go(func() { raftgroup.Every(ctx, balanceEvery, func(time.Time) { h.balance(ctx) }) }) // a transfer may wait for seconds
 	loops.Go(func() { raftgroup.Every(ctx, membersEvery, func(time.Time) { h.tendMembers(ctx, peers) }) })
+	loops.Go(func() { raftgroup.Every(ctx, compareEvery, func(time.Time) { h.compareMembers(ctx, peers) }) })
 	loops.Go(func() { raftgroup.Every(ctx, goneEvery, func(time.Time) { h.reportGone(ctx, peers) }) })
 }
 
@@ -289,6 +295,9 @@ func (h *Host) openOrKeep(r Replica) error {
 	if errors.As(err, &damage) {
 		return h.keepBroken(r, damage)
 	}
+	if errors.As(err, new(*DivergedError)) {
+		return h.keepBroken(r, err)
+	}
 	return err
 }
 
@@ -299,6 +308,9 @@ func (h *Host) open(r Replica) error {
 	}
 	log := h.deps.Log(rpc.GroupOf(r.Shard))
 	if err := h.finishRetirement(r.Shard, log); err != nil {
+		return err
+	}
+	if err := h.checkDiverged(r.Shard); err != nil {
 		return err
 	}
 	if err := h.checkSnapshots(r.Shard, cfg.snapshots, log); err != nil {
@@ -318,7 +330,7 @@ func (h *Host) open(r Replica) error {
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard),
 		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
-		rules: h.deps.HealthRules, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace,
+		rules: h.deps.HealthRules, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {
 		return err

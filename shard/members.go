@@ -233,6 +233,7 @@ func (h *Host) member(id telemetry.ShardID, admit bool) rpc.Membership {
 	}
 	m := rpc.Membership{Incarnation: serverid.Incarnation(s.raft.Server), Last: s.raft.LastIndex(), Applied: s.raft.AppliedIndex(), Leader: s.raft.Leader()}
 	m.Complete = h.deps.Complete == nil || h.deps.Complete(id, s.machine.Progress().Durable)
+	m.Positions = s.positions.list(s.machine.History().Position())
 	m.Admitted = admit && h.admit(id)
 	return m
 }

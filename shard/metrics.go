@@ -23,7 +23,14 @@ type metrics struct {
 	damaged       prometheus.Counter
 	abstentions   prometheus.Counter
 	abstaining    obs.Gauges
+	divergences   *prometheus.CounterVec
 }
+
+// The label values of divergences.
+const (
+	divergedDatabase = "database"
+	divergedReplica  = "replica"
+)
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
@@ -46,7 +53,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		damaged:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_damaged_total", Help: "Snapshots of shards on this node that were found damaged."}),
 		abstentions:   f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_abstentions_total", Help: "Votes not given and not asked for because something of the replica is damaged and not repaired."}),
 		abstaining:    gauge("replicas_abstaining", "Replicas on this node that stay out of elections until they are repaired."),
+		divergences:   f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_shard_divergences_total", Help: "Times that a database or a replica had a different history than the log of a shard's leader."}, []string{"kind"}),
 	}
+	obs.Begin(m.divergences, divergedDatabase, divergedReplica)
 	obs.Begin(m.members, "add", "promote", "remove")
 	return m
 }

@@ -39,6 +39,8 @@ func (h *Host) respond(ctx context.Context, group uint32, method byte, body []by
 		return json.Marshal(out)
 	case rpc.Member:
 		return json.Marshal(h.member(rpc.ShardOfGroup(group), len(body) > 0 && body[0] == 1))
+	case rpc.Diverged:
+		return nil, h.stopDiverged(rpc.ShardOfGroup(group), uint32(wire.NewReader(body).Uint()))
 	case rpc.QueryAll:
 		return h.queryAll(body)
 	}
@@ -108,7 +110,10 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 		if err := s.Verify(); err != nil {
 			return nil, err
 		}
-		return nil, s.flush.AcceptLoss()
+		return nil, s.acceptLoss(ctx)
+	case rpc.Flushed:
+		err := s.Verify()
+		return rpc.AppendWatermarks(nil, s.machine.Progress().Watermarks), err
 	case rpc.Settled:
 		return nil, s.sessions.Settled(ctx, s.id)
 	case rpc.Flush:

@@ -92,6 +92,12 @@ type Shard struct {
 	silenceSeen time.Time
 	listenTerm  uint64
 
+	claims     claims
+	members    comparison
+	positions  positions
+	storedUpTo func(telemetry.ShardID) uint64 // see Deps
+	overtaken  atomic.Pointer[string]         // see checkStore
+
 	relay       relay
 	parts       func([]anomalies.Part)
 	confirms    bool          // somebody calls Host.Confirm
@@ -189,6 +195,8 @@ type replicaDeps struct {
 	others   query.Others
 	layout   func() (uint32, []uint32)
 	trace    *trace.Recorder
+
+	storedUpTo func(telemetry.ShardID) uint64
 }
 
 func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaDeps) (*Shard, error) {
@@ -218,7 +226,10 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.flush = deps.flushes.Flusher(cfg.id, s.machine, s)
 	s.rows = query.New(cfg.id, s.machine, deps.stores.Local, deps.stores.Shared)
 	s.rows.Others, s.flush.Earlier = deps.others, s.rows.KnownEarlier
-	s.layout = deps.layout
+	s.claims.store, _ = deps.stores.Shared.(Claimer)
+	s.claims.turn, s.flush.Claim = make(chan struct{}, 1), s.claim
+	s.layout, s.storedUpTo = deps.layout, deps.storedUpTo
+	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace
 	s.relay.emit, s.relay.outbox = deps.emit, func(upTo uint64) (events []anomalies.Event) {
 		s.machine.Anomalies(func(a *anomalies.State) { events = a.Unconfirmed(upTo) })
 		return events
@@ -255,6 +266,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		return nil, fmt.Errorf("read how much of the log of shard %d was applied: %w", cfg.id, err)
 	}
 	s.fsm.replayTo = s.replayTo
+	s.positions.load(s.log, s.replayTo)
 	spec := deps.spec
 	spec.Incarnation, spec.Bootstrap, spec.Logger = cfg.incarnation, cfg.bootstrap, logger
 	spec.Raft, spec.FSM, spec.Log, spec.Applied = raftConfig(s.limits), s.fsm, s.log, s.fsm.index.Load
@@ -398,6 +410,8 @@ func (s *Shard) barrier() bool {
 			}
 		case err := <-done:
 			if err == nil {
+				s.checkStore()
+				s.claims.inherited.Store(s.machine.Progress().Applied)
 				s.readable.Store(term)
 			}
 			return err == nil // else the leadership is lost or has no quorum: the next tick asks again

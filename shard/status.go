@@ -28,7 +28,7 @@ func (s *Shard) Status(digest bool) rpc.ReplicaStatus {
 		st.Applied, st.Digest = s.machine.Digest() // raft's index counts entries the machine never sees
 	}
 	st.BacklogBytes = s.log.BytesSince(st.Durable)
-	st.Lost = s.flush.Lost()
+	st.Lost = s.losses()
 	return st
 }
 
@@ -44,16 +44,10 @@ func (s *Shard) role() string {
 
 // Readings answers from store and unflushed rows as one; not stale, see Verify.
 func (s *Shard) Readings(ctx context.Context, q store.Query) ([]store.Point, error) {
-	if err := s.Verify(); err != nil {
-		return nil, err
-	}
-	return s.rows.Readings(ctx, q)
+	return read(ctx, s, func() ([]store.Point, error) { return s.rows.Readings(ctx, q) })
 }
 
 // Buckets is Readings in buckets.
 func (s *Shard) Buckets(ctx context.Context, q store.Aggregate) ([]store.Bucket, error) {
-	if err := s.Verify(); err != nil {
-		return nil, err
-	}
-	return s.rows.Buckets(ctx, q)
+	return read(ctx, s, func() ([]store.Bucket, error) { return s.rows.Buckets(ctx, q) })
 }

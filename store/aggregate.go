@@ -16,6 +16,8 @@ type Aggregate struct {
 	Limit      int     // > 0; buckets, not readings
 	After      *Bucket // resume behind this bucket; only Start and Sensor count
 	Since      int64   // see Query
+
+	Required *Required // see Query
 }
 
 // Bucket is what there is to say about the readings of one sensor in

@@ -13,6 +13,15 @@ import (
 // cannot be reached, a segment is still being fetched from a peer.
 var ErrUnavailable = errors.New("store unavailable")
 
+// ErrUnclaimed refuses a read or write of a shard whose watermarks refer to another history than that of its leader.
+var ErrUnclaimed = fmt.Errorf("the database has failed over or has another writer, and is being compared with the log: %w", ErrUnavailable)
+
+// ErrBehind refuses a query whose answer would lack rows.
+var ErrBehind = fmt.Errorf("the database has lost rows of that shard, and they are not refilled yet (see `sluice status`): %w", ErrUnavailable)
+
+// Required are the watermarks that other shards must have reached in a database for an answer to be complete.
+type Required map[telemetry.ShardID]telemetry.Watermarks
+
 // WatermarkError refuses a batch because the shard's watermark is not where the
 // batch begins: somebody else flushed meanwhile (or this very batch was
 // committed and its answer lost). Nothing was written.
@@ -40,6 +49,8 @@ type Query struct {
 	After  *Point // resume behind this point; only Time, Sensor and Value count
 	Desc   bool   // the latest first
 	Since  int64  // 0, or only what was received later counts, because the device was deleted then
+
+	Required *Required // nil: the device has never been in another shard
 }
 
 // Point is one stored reading.

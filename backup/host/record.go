@@ -101,6 +101,8 @@ const doubtAhead = 10 * time.Minute
 
 // Doubt marks the rows of a batch that a database may have from the old cluster, which has gone on behind its backup. The
 // database then leaves out those that it finds.
+//
+// Deprecated: the database does this itself once a shard is claimed, see postgres.DB.Claim.
 func (s *Service) Doubt(b *telemetry.Batch) {
 	r := s.restored.Load()
 	if r == nil {

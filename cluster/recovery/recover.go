@@ -54,6 +54,8 @@ type Node struct {
 
 	Files    Files    // nil with a database
 	Database Database // nil with the embedded store
+	// ExpectDivergence tells the database which shards are recovered, so that it raises no alarm for them; it may be nil.
+	ExpectDivergence func(context.Context, []telemetry.ShardID) error
 	// Archived lists the copies of files in the archive; nil without one.
 	Archived func(context.Context) ([]archive.Object, error)
 	// CheckStore compares the store above with the one that the cluster remembers.
@@ -177,6 +179,9 @@ func (s *stopped) carryOut(ctx context.Context, v *Survey, stored map[telemetry.
 	for _, sh := range s.shards {
 		heard = max(heard, sh.Replica.Term)
 	}
+	if err := s.announce(ctx, v); err != nil {
+		return err
+	}
 	if v.Meta.Plan == PlanAlone {
 		if err := s.meta.Recover(s.Identity.Peer(), s.survivors, heard, now); err != nil {
 			return err
@@ -201,6 +206,20 @@ func (s *stopped) carryOut(ctx context.Context, v *Survey, stored map[telemetry.
 		}
 	}
 	return nil
+}
+
+// announce tells the database which shards continue from a log that may lack stored entries.
+func (s *stopped) announce(ctx context.Context, v *Survey) error {
+	var shards []telemetry.ShardID
+	for i, sh := range s.shards {
+		if plan := v.Shards[i].Plan; plan == PlanAlone || plan == PlanTogether || plan == PlanEmpty {
+			shards = append(shards, sh.Shard)
+		}
+	}
+	if s.ExpectDivergence == nil || len(shards) == 0 {
+		return nil
+	}
+	return s.ExpectDivergence(ctx, shards)
 }
 
 // survives reports whether the directory of a peer is whole.

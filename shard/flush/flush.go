@@ -159,7 +159,10 @@ type Flusher struct {
 	// Earlier marks the rows of a batch that are in the files of other shards, which their devices have left. It is set before
 	// Run, and may be nil.
 	Earlier func(ctx context.Context, b *telemetry.Batch, known []bool) error
-	hurry   atomic.Uint64 // see Hurry
+	// Claim makes sure that the watermarks of a database refer to this log, for the leader of a term. It is set before Run, and
+	// may be nil.
+	Claim func(ctx context.Context, term uint64) error
+	hurry atomic.Uint64 // see Hurry
 
 	mu      sync.Mutex // a leaf but for the machine's
 	written []writtenRange

@@ -80,6 +80,9 @@ func (f *Flusher) flushLane(ctx context.Context, l *lane) error {
 			l.caughtUp = time.Time{}
 			return nil
 		}
+		if err := f.claim(ctx, term); err != nil {
+			return err
+		}
 		if refilling, err := f.refill(ctx, l, term); err != nil || refilling {
 			if err != nil {
 				return err
@@ -113,8 +116,12 @@ var errNoAnswer = errors.New("the database is still away")
 // With a long backlog a batch is 100,000 rows read from the log. While the database is away,
 // every shard would do that at every attempt for nothing.
 func (f *Flusher) answers(ctx context.Context, l *lane) error {
-	if l.retry == 0 || f.replica.Leading() == 0 {
+	term := f.replica.Leading()
+	if l.retry == 0 || term == 0 {
 		return nil
+	}
+	if err := f.claim(ctx, term); err != nil {
+		return err
 	}
 	if _, err := f.node.shared.Watermarks(ctx, f.id); err != nil {
 		return fmt.Errorf("%w: %w", errNoAnswer, err)
@@ -122,6 +129,29 @@ func (f *Flusher) answers(ctx context.Context, l *lane) error {
 	f.node.answered()
 	return nil
 }
+
+func (f *Flusher) claim(ctx context.Context, term uint64) error {
+	if f.Claim == nil {
+		return nil
+	}
+	if err := f.Claim(ctx, term); err != nil {
+		return fmt.Errorf("%w: %w", errNoAnswer, err)
+	}
+	return nil
+}
+
+// Recheck makes all lanes compare the watermarks of the database with the log at once. It does not block.
+func (f *Flusher) Recheck() {
+	f.mu.Lock()
+	for i := range f.lanes {
+		f.lanes[i].suspect = true
+	}
+	f.mu.Unlock()
+	f.Wake()
+}
+
+// errDeposed stops a batch that may contain entries of the next leader. The database would take them for part of this leader's timeline.
+var errDeposed = errors.New("another replica has become the leader")
 
 // Refilling reports whether one lane is being refilled. Then nothing new is flushed, and the log
 // keeps what it has, because the refill still needs it.
@@ -247,6 +277,9 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 	if err := complete(b); err != nil {
 		return 0, err
 	}
+	if f.machine.Progress().Term > b.Term {
+		return 0, errDeposed
+	}
 	if slices.ContainsFunc(b.Rows, func(r telemetry.Row) bool { return r.Again }) {
 		b.Rows = unique(b.Rows, func(*telemetry.Row) { repeats++ })
 	}
@@ -326,7 +359,7 @@ func (f *Flusher) look(ctx context.Context, l *lane, cause error) error {
 	}
 	last, readings := f.machine.Progress().Applied, l.readings()
 	if at := have.To[readings]; at > last {
-		return errors.Join(fmt.Errorf("the database holds the %s lane of shard %d up to %d, beyond its log's %d: it belongs to another cluster, point the configuration at an empty one", readings, f.id, at, last), cause)
+		return errors.Join(fmt.Errorf("the database holds the %s lane of shard %d up to %d, beyond its log's %d: a copy of this cluster writes to it, or this replica is no longer the leader", readings, f.id, at, last), cause)
 	}
 	if fallen := fallenTo(l, known, have); fallen.on {
 		if f.fallBack(l, fallen) {

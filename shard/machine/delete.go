@@ -87,6 +87,7 @@ func (d devices) deletion(at device.At, id string) telemetry.Deletion {
 	} else { // it may have been deleted without its data, just now
 		x.Received = min(max(at.Now, d.devices.Newest), at.Now+aheadMax)
 	}
+	x.Received = max(x.Received, d.timelineStart(at))
 	if old := d.devices.Deleted.Of(id); old != nil {
 		x.Received, x.Measured = max(x.Received, old.Received), max(x.Measured, old.Measured)
 	}

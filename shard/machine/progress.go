@@ -38,6 +38,13 @@ func (m *Machine) progress() Progress {
 	}
 }
 
+// Resizes identifies the latest attempt to change the number of shards that has ended here; 0 before any.
+func (m *Machine) Resizes() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.handover.ended
+}
+
 // Blocks are the blocks with from < index <= to that are still here.
 func (m *Machine) Blocks(from, to uint64) Blocks {
 	m.mu.Lock()

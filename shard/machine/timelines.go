@@ -34,6 +34,18 @@ func (s *state) advance(index, term uint64) {
 	s.timelines.history.Extend(term, index)
 }
 
+// timelineStart is a time of receipt that no row of another history in a database exceeds: such a history ended before the
+// current leader was elected. It is 0 without timelines.
+func (s *state) timelineStart(at device.At) int64 {
+	switch t := s.timelines.history.Latest(); {
+	case t.ID == 0:
+		return 0
+	case t.Term == s.term:
+		return min(t.Began, at.Now)
+	}
+	return at.Now
+}
+
 // History returns a copy of the latest timelines of the log. It is empty below feature level 9.
 func (m *Machine) History() lineage.History {
 	m.mu.Lock()

@@ -47,6 +47,8 @@ type Reader struct {
 	Followed atomic.Uint64
 	// Others is set before the first question.
 	Others Others
+
+	flushed flushed
 }
 
 // New returns a reader of what m and a store have; exactly one of the stores is not nil.
@@ -91,8 +93,13 @@ func (r *Reader) ask(ctx context.Context, q store.Query) (stored []store.Point, 
 func (r *Reader) Readings(ctx context.Context, q store.Query) ([]store.Point, error) {
 	gone, _ := r.deletion(q.Device) // a database that was restored may have the rows again
 	q.Since = gone.Received
+	var err error
+	if q.Required, err = r.required(ctx, q.Device); err != nil {
+		return nil, err
+	}
 	stored, have, lacks, err := r.ask(ctx, q)
 	if err != nil {
+		r.flushed.check(err)
 		return nil, fmt.Errorf("read stored rows of shard %d: %w", r.shard, err)
 	}
 	fresh, _, err := r.pending(lacks, have, q, gone.Index)
@@ -125,9 +132,21 @@ func (r *Reader) Buckets(ctx context.Context, q store.Aggregate) ([]store.Bucket
 		}
 		return r.withEarlierBuckets(ctx, q, buckets)
 	}
+	return r.sharedBuckets(ctx, q, points, gone)
+}
+
+// sharedBuckets answers from a database. points selects the same readings as q.
+func (r *Reader) sharedBuckets(ctx context.Context, q store.Aggregate, points store.Query, gone telemetry.Deletion) (_ []store.Bucket, err error) {
+	if q.Required, err = r.required(ctx, q.Device); err != nil {
+		return nil, err
+	}
 	for range sharedTries {
 		u := r.machine.Unflushed()
 		buckets, err := r.shared.Aggregate(ctx, r.shard, q, func(have telemetry.Watermarks) (store.Fresh, error) {
+			if q.Since != gone.Received && have.Low() < gone.Index { // it has failed over to a copy from before the deletion
+				q.Since = gone.Received
+				return store.Fresh{}, errAhead
+			}
 			blocks, ok := r.machine.Behind(u, have)
 			if !ok {
 				return store.Fresh{}, errAhead
@@ -139,6 +158,7 @@ func (r *Reader) Buckets(ctx context.Context, q store.Aggregate) ([]store.Bucket
 			continue
 		}
 		if err != nil {
+			r.flushed.check(err)
 			return nil, fmt.Errorf("aggregate stored rows of shard %d: %w", r.shard, err)
 		}
 		return buckets, nil

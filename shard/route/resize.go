@@ -153,3 +153,15 @@ func (e Earlier) Readings(ctx context.Context, id telemetry.ShardID, q store.Que
 func (e Earlier) Buckets(ctx context.Context, id telemetry.ShardID, q store.Aggregate) ([]store.Bucket, error) {
 	return e.buckets(Exempt(ctx), id, q)
 }
+
+// Flushed implements query.Flushes.
+func (e Earlier) Flushed(ctx context.Context, id telemetry.ShardID) (telemetry.Watermarks, error) {
+	b, err := e.ask(Exempt(ctx), id, 0, []byte{rpc.Flushed})
+	if errors.Is(err, rpc.ErrVersion) {
+		err = errors.ErrUnsupported
+	}
+	if err != nil {
+		return telemetry.Watermarks{}, err
+	}
+	return rpc.DecodeWatermarks(b)
+}

@@ -141,3 +141,17 @@ func DecodeBuckets(r *wire.Reader) []store.Bucket {
 	}
 	return out
 }
+
+// AppendWatermarks encodes the response to Flushed.
+func AppendWatermarks(b []byte, w telemetry.Watermarks) []byte {
+	for _, v := range []uint64{w.To[telemetry.LaneLive], w.To[telemetry.LaneLate], w.Gap.From, w.Gap.To} {
+		b = wire.AppendUint(b, v)
+	}
+	return b
+}
+
+// DecodeWatermarks reads the output of AppendWatermarks.
+func DecodeWatermarks(b []byte) (telemetry.Watermarks, error) {
+	r := wire.NewReader(b)
+	return telemetry.Watermarks{To: [telemetry.Lanes]uint64{r.Uint(), r.Uint()}, Gap: telemetry.Gap{From: r.Uint(), To: r.Uint()}}, r.Err()
+}

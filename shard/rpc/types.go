@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -14,6 +15,8 @@ type Membership struct {
 	Applied     uint64
 	Leader      string // peer id it knows as leader
 	Complete    bool   // the local store has, verified, all that it should have
+	// Positions are entries that it has committed; none below feature level 9.
+	Positions []lineage.Position `json:",omitempty"`
 }
 
 // ReplicaStatus is how one replica sees its shard.

@@ -32,7 +32,7 @@ func (db *DB) aggregate(ctx context.Context, shard telemetry.ShardID, q store.Ag
 	}
 	fresh := store.NewBucketer(q)
 	err = db.snapshot(ctx, func(ctx context.Context, c *conn, cluster string) error {
-		at, err := db.readWatermarks(ctx, c, cluster, shard)
+		at, err := db.requireWatermarks(ctx, c, cluster, shard, q.Required)
 		if err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ func (db *DB) aggregate(ctx context.Context, shard telemetry.ShardID, q store.Ag
 			return err
 		}
 		more, err := lacks(at)
-		if err == nil && more.Doubtful {
+		if err == nil && (more.Doubtful || db.mayBeForeign(more.Points)) {
 			more.Points, err = db.unstored(ctx, c, q.Device, more.Points)
 		}
 		for i := range more.Points {

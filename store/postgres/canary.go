@@ -43,7 +43,8 @@ const (
 		on conflict (cluster, namespace, shard, lane) do update set last_index = excluded.last_index, until = excluded.until, updated = now()`
 	lockWatermarks = `select from flush_watermarks where cluster = $1 and namespace = $2 order by shard, lane for update`
 	// A gap is closed when both of its ends are equal.
-	resetWatermarks = `update flush_watermarks set last_index = 0, until = case when lane = 2 then 0 end, updated = now() where cluster = $1 and namespace = $2`
+	resetWatermarks = `update flush_watermarks set last_index = 0, until = case when lane = 2 then 0 end, lineage = lineage - 'abandoned', updated = now()
+		where cluster = $1 and namespace = $2`
 )
 
 // watch looks after the canary now and then. It is the keeper's.

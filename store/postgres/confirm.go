@@ -67,7 +67,10 @@ func (db *DB) Confirm(ctx context.Context, shard telemetry.ShardID) (out telemet
 			return err
 		}
 		out = watermarksOf(at, shard)
-		return c.commit(ctx)
+		if err := c.commit(ctx); err != nil {
+			return err
+		}
+		return db.claims.check(shard, at)
 	})
 	if err != nil {
 		return out, fmt.Errorf("confirm watermarks of shard %d: %w", shard, explain(err))

@@ -51,6 +51,8 @@ type DB struct {
 	apache     bool // the edition of TimescaleDB that has neither them nor jobs
 	ranges     bool // TimescaleDB notes what a refresh is at, see selectRanges
 
+	claims     claims
+	foreign    atomic.Int64 // the note of laneForeign, as last read
 	partitions partitions
 	combiner   combiner
 	maintained time.Time // the keeper's: when it last looked after the partitions

@@ -30,10 +30,12 @@ type DeadLetter struct {
 	Reason   string
 	Content  json.RawMessage // see FORMAT.md
 
+	cluster string // under which it was written
 	message string // id of the message that it came in, "" for none
 }
 
-// LetterQuery selects dead letters of this cluster, newest first.
+// LetterQuery selects dead letters, newest first. Like readings, they belong to the database: those of a cluster that has used it
+// before, or of a history that was rolled back, are included.
 type LetterQuery struct {
 	Device   string // "" is every device
 	From, To int64  // of Created, microseconds, inclusive and exclusive
@@ -41,8 +43,8 @@ type LetterQuery struct {
 	Limit    int    // > 0
 }
 
-const selectLetters = `select id, created, shard, from_index, to_index, kind, device_id, sqlstate, reason, content, message_id
-	from dead_letters where cluster = $1 and namespace = $2 and `
+const selectLetters = `select id, created, shard, from_index, to_index, kind, device_id, sqlstate, reason, content, message_id, cluster
+	from dead_letters where namespace = $1 and `
 
 // DeadLetters lists what was refused. A message of more than inlineReadingsMax
 // readings is in the first of its letters here.
@@ -51,11 +53,11 @@ func (db *DB) DeadLetters(ctx context.Context, q LetterQuery) ([]DeadLetter, err
 	if before <= 0 {
 		before = math.MaxInt64
 	}
-	whose := "$4 = ''"
+	whose := "$3 = ''"
 	if q.Device != "" { // a statement of its own, or a generic plan would not use the index
-		whose = "device_id = $4"
+		whose = "device_id = $3"
 	}
-	letters, err := db.letters(ctx, selectLetters+whose+" and id < $3 and created >= $5 and created < $6 order by id desc limit $7",
+	letters, err := db.letters(ctx, selectLetters+whose+" and id < $2 and created >= $4 and created < $5 order by id desc limit $6",
 		before, q.Device, clamp(q.From), clamp(q.To), q.Limit)
 	if err != nil {
 		return nil, fmt.Errorf("list dead letters: %w", explain(err))
@@ -65,7 +67,7 @@ func (db *DB) DeadLetters(ctx context.Context, q LetterQuery) ([]DeadLetter, err
 
 // DeadLetter is one of them, with the whole message that it came in.
 func (db *DB) DeadLetter(ctx context.Context, id int64) (DeadLetter, error) {
-	letters, err := db.letters(ctx, selectLetters+"id = $3", id)
+	letters, err := db.letters(ctx, selectLetters+"id = $2", id)
 	if err == nil && len(letters) == 0 {
 		err = ErrNoLetter
 	}
@@ -75,23 +77,23 @@ func (db *DB) DeadLetter(ctx context.Context, id int64) (DeadLetter, error) {
 	return letters[0], nil
 }
 
-// letters runs a query, whose arguments follow cluster and namespace.
+// letters runs a query, whose arguments follow the namespace.
 func (db *DB) letters(ctx context.Context, sql string, args ...any) (letters []DeadLetter, err error) {
-	err = db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, cluster string) error {
-		rows, err := c.Query(ctx, sql, append([]any{cluster, int64(db.cfg.Namespace)}, args...)...)
+	err = db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, _ string) error {
+		rows, err := c.Query(ctx, sql, append([]any{int64(db.cfg.Namespace)}, args...)...)
 		if err != nil {
 			return err
 		}
 		letters, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (l DeadLetter, err error) {
 			var shard, from, to int64
-			err = r.Scan(&l.ID, &l.Created, &shard, &from, &to, &l.Kind, &l.Device, &l.SQLState, &l.Reason, &l.Content, &l.message)
+			err = r.Scan(&l.ID, &l.Created, &shard, &from, &to, &l.Kind, &l.Device, &l.SQLState, &l.Reason, &l.Content, &l.message, &l.cluster)
 			l.Shard, l.From, l.To = telemetry.ShardID(shard), uint64(from), uint64(to)
 			return l, err
 		})
 		if err != nil {
 			return err
 		}
-		return db.attach(ctx, c, cluster, letters)
+		return db.attach(ctx, c, letters)
 	})
 	return letters, err
 }
@@ -109,12 +111,12 @@ func (e *RefusedError) Error() string {
 // refused again.
 func (db *DB) ReplayDeadLetter(ctx context.Context, id int64) error {
 	var refused *pgconn.PgError
-	err := db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, cluster string) error {
+	err := db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, _ string) error {
 		return pgx.BeginTxFunc(ctx, c.Conn, c.transaction(pgx.TxOptions{}), func(tx pgx.Tx) error {
-			var kind string
+			var cluster, kind string
 			var content []byte
-			err := tx.QueryRow(ctx, "select kind, content from dead_letters where cluster = $1 and namespace = $2 and id = $3 for update",
-				cluster, int64(db.cfg.Namespace), id).Scan(&kind, &content)
+			err := tx.QueryRow(ctx, "select cluster, kind, content from dead_letters where namespace = $1 and id = $2 for update",
+				int64(db.cfg.Namespace), id).Scan(&cluster, &kind, &content)
 			if errors.Is(err, pgx.ErrNoRows) {
 				return ErrNoLetter
 			}
@@ -141,7 +143,7 @@ func (db *DB) ReplayDeadLetter(ctx context.Context, id int64) error {
 			if err != nil {
 				return err
 			}
-			_, err = removeLetter(ctx, tx, cluster, int64(db.cfg.Namespace), id)
+			_, err = removeLetter(ctx, tx, int64(db.cfg.Namespace), id)
 			return err
 		})
 	})
@@ -219,7 +221,10 @@ func replay(kind, cluster string, b []byte) (sql string, args []any, err error) 
 	}
 	value := math.Float64frombits(bits)
 	if kind == kindReading {
-		return "insert into telemetry (time, device_id, sensor, value, score, received, quality) values ($1, $2, $3, $4, $5, $6, $7)",
+		// The device may have sent it again, and it was stored then or has a second letter.
+		return `insert into telemetry (time, device_id, sensor, value, score, received, quality)
+			select $1::timestamptz, $2::text, $3::text, $4::float8, $5::real, $6::timestamptz, $7::smallint
+			where not exists (select from telemetry where device_id = $2 and time = $1 and sensor = $3 and float8send(value) = float8send($4))`,
 			[]any{clamp(r.Time), r.Device, r.Sensor, value, r.Score, clamp(r.Received), r.Quality}, nil
 	}
 	var closed *time.Time
@@ -235,9 +240,9 @@ func replay(kind, cluster string, b []byte) (sql string, args []any, err error) 
 
 // DropDeadLetter removes a letter and the row with it.
 func (db *DB) DropDeadLetter(ctx context.Context, id int64) error {
-	err := db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, cluster string) error {
+	err := db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, _ string) error {
 		return pgx.BeginTxFunc(ctx, c.Conn, c.transaction(pgx.TxOptions{}), func(tx pgx.Tx) error {
-			there, err := removeLetter(ctx, tx, cluster, int64(db.cfg.Namespace), id)
+			there, err := removeLetter(ctx, tx, int64(db.cfg.Namespace), id)
 			if err == nil && !there {
 				err = ErrNoLetter
 			}

@@ -108,39 +108,40 @@ func (w *writer) keepMessages(ctx context.Context) error {
 const inlineReadingsMax = 64
 
 // attach adds the messages to the contents of a list of letters.
-func (db *DB) attach(ctx context.Context, c *conn, cluster string, letters []DeadLetter) error {
-	var ids []string
+func (db *DB) attach(ctx context.Context, c *conn, letters []DeadLetter) error {
+	var clusters, ids []string
 	for i := range letters {
 		if id := letters[i].message; id != "" {
-			ids = append(ids, id)
+			clusters, ids = append(clusters, letters[i].cluster), append(ids, id)
 		}
 	}
 	if len(ids) == 0 {
 		return nil
 	}
-	rows, err := c.Query(ctx, `select id, key, received, readings, nulls, content from dead_messages
-		where cluster = $1 and namespace = $2 and id = any($3::text[])`, cluster, int64(db.cfg.Namespace), ids)
+	rows, err := c.Query(ctx, `select cluster, id, key, received, readings, nulls, content from dead_messages
+		where namespace = $2 and (cluster, id) in (select * from unnest($1::text[], $3::text[]))`, clusters, int64(db.cfg.Namespace), ids)
 	if err != nil {
 		return err
 	}
-	found := map[string]*refusedMessage{}
+	found := map[[2]string]*refusedMessage{}
 	_, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (struct{}, error) {
 		m := &refusedMessage{}
+		var cluster string
 		var at time.Time
-		err := r.Scan(&m.id, &m.key, &at, &m.readings, &m.nulls, &m.content)
+		err := r.Scan(&cluster, &m.id, &m.key, &at, &m.readings, &m.nulls, &m.content)
 		m.received = at.UnixMicro()
-		found[m.id] = m
+		found[[2]string{cluster, m.id}] = m
 		return struct{}{}, err
 	})
 	if err != nil {
 		return err
 	}
-	shown := map[string]bool{}
+	shown := map[*refusedMessage]bool{}
 	for i := range letters {
 		l := &letters[i]
-		if m := found[l.message]; m != nil {
-			l.Content = m.into(l.Content, m.readings <= inlineReadingsMax || !shown[m.id])
-			shown[m.id] = true
+		if m := found[[2]string{l.cluster, l.message}]; m != nil {
+			l.Content = m.into(l.Content, m.readings <= inlineReadingsMax || !shown[m])
+			shown[m] = true
 		}
 	}
 	return nil
@@ -164,14 +165,14 @@ func (m *refusedMessage) into(content []byte, whole bool) []byte {
 
 // removeLetter removes a letter, and its message with the last letter of it, and
 // reports whether it was there.
-func removeLetter(ctx context.Context, tx pgx.Tx, cluster string, namespace, id int64) (bool, error) {
+func removeLetter(ctx context.Context, tx pgx.Tx, namespace, id int64) (bool, error) {
 	// Whoever takes the last two letters at the same time takes turns here.
-	if _, err := tx.Exec(ctx, `select from dead_messages where cluster = $1 and namespace = $2
-		and id = (select message_id from dead_letters where cluster = $1 and namespace = $2 and id = $3) for update`, cluster, namespace, id); err != nil {
+	if _, err := tx.Exec(ctx, `select from dead_messages where namespace = $1
+		and (cluster, id) = (select cluster, message_id from dead_letters where namespace = $1 and id = $2) for update`, namespace, id); err != nil {
 		return false, err
 	}
-	var message string
-	err := tx.QueryRow(ctx, "delete from dead_letters where cluster = $1 and namespace = $2 and id = $3 returning message_id", cluster, namespace, id).Scan(&message)
+	var cluster, message string
+	err := tx.QueryRow(ctx, "delete from dead_letters where namespace = $1 and id = $2 returning cluster, message_id", namespace, id).Scan(&cluster, &message)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, nil
 	}

@@ -43,6 +43,7 @@ const (
 //
 // Indexes of different shards cannot be compared. Positions go on from shard to shard, and $6 is that of the deletion. An anomaly
 // from an earlier shard may be written again by the present one, which therefore deletes those that were opened until $7.
+// Rows of another history (a cluster before its restore, a log before its rollback) have indexes of their own, and go by time.
 // So it does with findings, whose ids have a colon and no index.
 var deleteRest = []struct {
 	sql  string
@@ -50,11 +51,12 @@ var deleteRest = []struct {
 }{
 	{`delete from devices where device_id = $1 and last_seen <= $2`, []int{1, 5}},
 	{`update devices set first_seen = coalesce((select min(received) from telemetry where device_id = $1), last_seen) where device_id = $1 and first_seen <= $2`, []int{1, 5}},
-	{`delete from device_changes where device_id = $1 and position < $2`, []int{1, 6}},
-	{`delete from anomalies where device_id = $1 and cluster = $2 and case when id like '%:%' then opened <= $5
-		when split_part(id, '-', 1)::bigint = $3 then split_part(id, '-', 2)::bigint < $4 else opened <= $5 end`, []int{1, 4, 3, 2, 7}},
-	{`delete from dead_letters where device_id = $1 and cluster = $2 and shard = $3 and to_index <= $4`, []int{1, 4, 3, 2}},
-	{`delete from dead_messages where device_id = $1 and cluster = $2 and received <= $3`, []int{1, 4, 5}},
+	{`delete from device_changes where device_id = $1 and (position < $2 or $2 is not null and (not exists (select from devices where device_id = $1)
+		or changed <= $3 and changed < coalesce((select min(time) from telemetry where device_id = $1), 'infinity')))`, []int{1, 6, 5}},
+	{`delete from anomalies where device_id = $1 and coalesce(case when cluster = $2 then ` + entryOfAnomaly + ` < $4 end, opened <= $5)`, []int{1, 4, 3, 2, 7}},
+	{`delete from dead_letters where device_id = $1 and case when cluster = $2 then shard = $3 and to_index <= $4
+		else coalesce(timestamptz 'epoch' + (content ->> 'received_us')::bigint * interval '1 microsecond', created) <= $5 end`, []int{1, 4, 3, 2, 5}},
+	{`delete from dead_messages where device_id = $1 and received <= $2`, []int{1, 5}},
 }
 
 // Followed implements erase.Store.

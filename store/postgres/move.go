@@ -18,11 +18,12 @@ func (w *writer) expect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.foreign = int64(at[laneOf{0, laneForeign}].index)
 	w.requests = slices.DeleteFunc(w.requests, func(r *request) bool {
-		if follows(r.batch, at) {
+		if follows(r.batch, at) && w.db.claims.check(r.batch.Shard, at) == nil {
 			return false
 		}
-		r.done <- elsewhere(r.batch, at)
+		r.done <- w.elsewhere(r.batch, at)
 		return true
 	})
 	return nil
@@ -42,7 +43,10 @@ func follows(b *telemetry.Batch, at map[laneOf]position) bool {
 	return true
 }
 
-func elsewhere(b *telemetry.Batch, at map[laneOf]position) error {
+func (w *writer) elsewhere(b *telemetry.Batch, at map[laneOf]position) error {
+	if err := w.db.claims.check(b.Shard, at); err != nil {
+		return err
+	}
 	p := at[laneOf{b.Shard, b.Lane}]
 	return &store.WatermarkError{Shard: b.Shard, Lane: b.Lane, Want: b.From, Have: p.index, WantTerm: b.Term, HaveTerm: p.term}
 }
@@ -61,6 +65,8 @@ const (
 		set last_index = excluded.last_index, until = excluded.until, term = excluded.term, updated = now()
 		where w.last_index = w.until and w.term <= excluded.term`
 	drainGap = moveWatermark + " and until = $8"
+	// The lock keeps another history from claiming the shard before the commit.
+	holdClaim = `select from flush_watermarks where cluster = $1 and namespace = $2 and shard = $3 and lane = 5 and until = $4 for share`
 )
 
 // queue adds the compare-and-sets of a batch and returns how many there are.
@@ -94,6 +100,10 @@ func (w *writer) move(ctx context.Context) error {
 	steps := make([]int, len(w.requests))
 	for i, r := range w.requests {
 		steps[i] = w.queue(&all, r.batch)
+		if timeline := w.db.claims.of(r.batch.Shard).timeline; timeline != 0 {
+			all.Queue(holdClaim, w.cluster, int64(r.batch.Namespace), int64(r.batch.Shard), int64(timeline))
+			steps[i]++
+		}
 	}
 	lost := map[*request]bool{}
 	res := w.conn.SendBatch(ctx, &all)
@@ -118,7 +128,7 @@ func (w *writer) move(ctx context.Context) error {
 	}
 	w.requests = slices.DeleteFunc(w.requests, func(r *request) bool {
 		if lost[r] {
-			r.done <- elsewhere(r.batch, at)
+			r.done <- w.elsewhere(r.batch, at)
 		}
 		return lost[r]
 	})

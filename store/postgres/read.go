@@ -31,7 +31,7 @@ func (db *DB) Read(ctx context.Context, shard telemetry.ShardID, q store.Query) 
 
 func (db *DB) read(ctx context.Context, shard telemetry.ShardID, q store.Query) (points []store.Point, at telemetry.Watermarks, err error) {
 	err = db.snapshot(ctx, func(ctx context.Context, c *conn, cluster string) (err error) {
-		if at, err = db.readWatermarks(ctx, c, cluster, shard); err != nil {
+		if at, err = db.requireWatermarks(ctx, c, cluster, shard, q.Required); err != nil {
 			return err
 		}
 		points, err = selectPoints(ctx, c, q)

@@ -23,16 +23,18 @@ const refillPart = 10_000
 // second is the shard.
 const lockStored = 0x736c7563 // "sluc"
 
-// limit 1 makes the server use the index for each change.
-const selectStoredChanges = `select r.i - 1 from unnest($1::text[], $2::text[], $3::timestamptz[], $4::bigint[]) with ordinality as r(device_id, attribute, changed, position, i),
-		lateral (select from device_changes c where c.device_id = r.device_id and c.changed = r.changed
-			and c.attribute = r.attribute and c.position = r.position limit 1) there`
+// limit 1 makes the server use the index for each change. Another history, up to $6, has stored the same change at another position.
+const selectStoredChanges = `select r.i - 1 from unnest($1::text[], $2::text[], $3::timestamptz[], $4::bigint[], $5::text[])
+		with ordinality as r(device_id, attribute, changed, position, value, i),
+		lateral (select from device_changes c where c.device_id = r.device_id and c.changed = r.changed and c.attribute = r.attribute
+			and (c.position = r.position or r.changed <= $6 and coalesce(c.value, '') = r.value) limit 1) there`
 
 // leaveOut takes out of the batches what is there.
 func (w *writer) leaveOut(ctx context.Context) error {
 	for _, r := range w.requests {
 		all := r.batch.Refill || r.batch.Lane == telemetry.LaneBacklog
-		if !all && !slices.ContainsFunc(r.batch.Rows, mayBeThere) {
+		w.markForeign(r.batch.Rows)
+		if !all && !slices.ContainsFunc(r.batch.Rows, mayBeThere) && !w.checksChanges(r.batch) {
 			continue
 		}
 		// Two lanes of a shard must not both find a reading missing. The lock ends with the transaction.
@@ -49,6 +51,19 @@ func (w *writer) leaveOut(ctx context.Context) error {
 		r.batch = b
 	}
 	return nil
+}
+
+// markForeign marks the rows that another history may have stored.
+func (w *writer) markForeign(rows []telemetry.Row) {
+	for i := 0; w.foreign > 0 && i < len(rows); i++ {
+		r := &rows[i]
+		r.Again = r.Again || r.Time <= w.foreign || r.Quality&telemetry.QualityFuture != 0
+	}
+}
+
+// checksChanges reports whether the database may have some of a batch's changes of attributes.
+func (w *writer) checksChanges(b *telemetry.Batch) bool {
+	return b.Refill || w.foreign > 0 && slices.ContainsFunc(b.Changes, func(c telemetry.Change) bool { return c.Time <= w.foreign })
 }
 
 func mayBeThere(r telemetry.Row) bool { return r.Again }
@@ -69,10 +84,11 @@ func (w *writer) missing(ctx context.Context, b *telemetry.Batch, all bool) (*te
 			}
 		}
 	}
-	if b.Refill {
+	changes := w.checksChanges(b)
+	if changes {
 		rest.Changes = nil
 	}
-	for lo := 0; b.Refill && lo < len(b.Changes); lo += refillPart {
+	for lo := 0; changes && lo < len(b.Changes); lo += refillPart {
 		part := b.Changes[lo:min(lo+refillPart, len(b.Changes))]
 		there, err := w.storedChanges(ctx, part)
 		if err != nil {
@@ -97,14 +113,14 @@ func (w *writer) missing(ctx context.Context, b *telemetry.Batch, all bool) (*te
 }
 
 func (w *writer) storedChanges(ctx context.Context, changes []telemetry.Change) (map[int]bool, error) {
-	devices, attributes := make([]string, len(changes)), make([]string, len(changes))
+	devices, attributes, values := make([]string, len(changes)), make([]string, len(changes)), make([]string, len(changes))
 	times, positions := make([]time.Time, len(changes)), make([]int64, len(changes))
 	for i := range changes {
 		c := &changes[i]
-		devices[i], attributes[i] = asText(c.Device), asText(c.Attribute)
+		devices[i], attributes[i], values[i] = asText(c.Device), asText(c.Attribute), asText(c.Value)
 		times[i], positions[i] = time.UnixMicro(c.Time), int64(c.Position)
 	}
-	return w.db.numbers(ctx, w.conn, selectStoredChanges, devices, attributes, times, positions)
+	return w.db.numbers(ctx, w.conn, selectStoredChanges, devices, attributes, times, positions, values, time.UnixMicro(w.foreign-1))
 }
 
 // asText is "" for a text that no table can have, and no statement either.

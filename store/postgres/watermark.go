@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -30,7 +31,28 @@ func (db *DB) Watermarks(ctx context.Context, shard telemetry.ShardID) (out tele
 }
 
 func (db *DB) readWatermarks(ctx context.Context, c *conn, cluster string, shard telemetry.ShardID) (telemetry.Watermarks, error) {
-	at, err := db.positions(ctx, c, cluster, []int64{int64(shard)})
+	return db.requireWatermarks(ctx, c, cluster, shard, nil)
+}
+
+// requireWatermarks reads the watermarks of a claimed shard. It fails with store.ErrBehind unless other shards have reached theirs.
+func (db *DB) requireWatermarks(ctx context.Context, c *conn, cluster string, shard telemetry.ShardID, required *store.Required) (telemetry.Watermarks, error) {
+	if required == nil {
+		required = new(store.Required)
+	}
+	shards := []int64{int64(shard)}
+	for other := range *required {
+		shards = append(shards, int64(other))
+	}
+	at, err := db.positions(ctx, c, cluster, shards)
+	if err == nil {
+		err = db.claims.check(shard, at)
+	}
+	for other, want := range *required {
+		have := watermarksOf(at, other)
+		if both, ok := have.Union(want); err == nil && (!ok || both != have) {
+			err = fmt.Errorf("shard %d had this device before a resize: %w", other, store.ErrBehind)
+		}
+	}
 	return watermarksOf(at, shard), err
 }
 
@@ -45,10 +67,13 @@ func watermarksOf(at map[laneOf]position, shard telemetry.ShardID) (out telemetr
 	return out
 }
 
-// positions reads the watermarks of some shards.
+// The condition on the lane adds the note of laneForeign.
+const selectPositions = `select shard, lane, last_index, coalesce(until, 0), term from flush_watermarks
+	where cluster = $1 and namespace = $2 and (shard = any($3) or shard = 0 and lane = 6)`
+
+// positions reads the watermarks and notes of some shards.
 func (db *DB) positions(ctx context.Context, c *conn, cluster string, shards []int64) (map[laneOf]position, error) {
-	rows, err := c.Query(ctx, "select shard, lane, last_index, coalesce(until, 0), term from flush_watermarks where cluster = $1 and namespace = $2 and shard = any($3)",
-		cluster, int64(db.cfg.Namespace), shards)
+	rows, err := c.Query(ctx, selectPositions, cluster, int64(db.cfg.Namespace), shards)
 	if err != nil {
 		return nil, fmt.Errorf("read watermarks: %w", err)
 	}
@@ -56,6 +81,7 @@ func (db *DB) positions(ctx context.Context, c *conn, cluster string, shards []i
 	if err != nil {
 		return nil, fmt.Errorf("read watermarks: %w", err)
 	}
+	db.foreign.Store(int64(out[laneOf{0, laneForeign}].index))
 	return out, nil
 }
 

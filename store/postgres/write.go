@@ -132,7 +132,8 @@ type writer struct {
 	changes   []telemetry.Change
 	anomalies []telemetry.Anomaly
 	rows      int
-	careful   bool // find the rows that the database refuses: of one batch only
+	foreign   int64 // see laneForeign; 0: the database has no rows of another history
+	careful   bool  // find the rows that the database refuses: of one batch only
 	letters   []letter
 	messages  []refusedMessage // that letters refer to
 	room      *room            // of a hypertable; nil until a reading is far from the present

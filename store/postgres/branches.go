@@ -1,0 +1,52 @@
+package postgres
+
+import (
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/internal/lineage"
+)
+
+// Anomalies and dead messages are identified by a cluster and an entry of a shard's log. When histories fork, the rows up to the
+// fork belong to the log that continues, and the later ones must not collide with its new entries.
+
+// entryOfAnomaly is the log index in the id of an anomaly of shard $3, and null for other shards and for findings.
+const entryOfAnomaly = `substring(id from '^' || $3::bigint || '-([0-9]+)-[0-9]+$')::bigint`
+
+// Each statement takes the cluster that has the rows, the cluster that gets them, the shard and the fork.
+var (
+	// The log lacks these rows. They stay, under a name of their own, and nothing will close their anomalies any more.
+	abandonRows = []string{
+		`update anomalies set cluster = $2, closed = coalesce(closed, greatest(opened, now())) where cluster = $1 and ` + entryOfAnomaly + ` > $4`,
+		`with moved as (update dead_letters set cluster = $2 where cluster = $1 and shard = $3 and to_index > $4 returning namespace, message_id)
+			update dead_messages set cluster = $2 where cluster = $1 and (namespace, id) in (select namespace, message_id from moved)`,
+	}
+	// A restored cluster continues these anomalies. One that it has written already is the newer copy.
+	adoptRows = []string{
+		`delete from anomalies a where cluster = $1 and ` + adoptable + ` and exists (select from anomalies b where b.cluster = $2 and b.id = a.id)`,
+		`update anomalies set cluster = $2 where cluster = $1 and ` + adoptable,
+	}
+)
+
+// adoptable selects the anomalies up to the fork. Findings have no shard, and go with the first.
+const adoptable = `(` + entryOfAnomaly + ` <= $4 or found_by is not null and $3 = 0)`
+
+// queueBranches adds the statements that hand rows over between histories.
+func (t *claiming) queueBranches(all *pgx.Batch, plan *lineage.Plan) {
+	queue := func(statements []string, from, to string, fork uint64) {
+		for _, sql := range statements {
+			all.Queue(sql, from, to, int64(t.shard), int64(min(fork, 1<<63-1)))
+		}
+	}
+	if plan.Diverged {
+		queue(abandonRows, t.cluster, fmt.Sprintf("%s/%d", t.cluster, t.log.Now.UnixMicro()), plan.Fork)
+		// Deletions after the fork have the indexes of other entries.
+		all.Queue(`update flush_watermarks set last_index = least(last_index, $5) where cluster = $1 and namespace = $2 and shard = $3 and lane = $4`,
+			t.key(laneDeleted, int64(min(plan.Fork, 1<<63-1)))...)
+	}
+	for cluster, fork := range plan.Ancestors {
+		queue(adoptRows, cluster, t.cluster, fork)
+		queue(abandonRows[:1], cluster, cluster, fork)
+	}
+}
