@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -32,7 +33,7 @@ func (n *node) openArchive() (run func(context.Context), err error) {
 		}
 		return prefix + id + "/"
 	}
-	a, err := archive.New(n.logger, n.registry, archive.Config{Prefix: under, Leads: n.leads, Hold: n.stores.hold}, n.stores.files, objects)
+	a, err := archive.New(n.logger, n.registry, archive.Config{Prefix: under, Leads: n.leads, Applied: n.applied, Hold: n.stores.hold}, n.stores.files, objects)
 	if err != nil {
 		return nil, err
 	}
@@ -59,4 +60,12 @@ func openHold(logger *slog.Logger, reg prometheus.Registerer, cfg *Config) (*arc
 func (n *node) leads(id telemetry.ShardID) bool {
 	s, ok := n.host.Shard(id)
 	return ok && s.Verify() == nil
+}
+
+// applied is the last entry of a shard here. Without a replica it has no bound, so that nothing counts as beyond it.
+func (n *node) applied(id telemetry.ShardID) uint64 {
+	if s, ok := n.host.Shard(id); ok {
+		return s.Status(false).Applied
+	}
+	return math.MaxUint64
 }

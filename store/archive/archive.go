@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"math"
-	"strings"
 	"sync"
 	"time"
 
@@ -47,6 +46,8 @@ type Config struct {
 	Every  time.Duration // pause between rounds, default 5 min
 	// Leads reports whether this node leads a shard right now, by its quorum's word.
 	Leads func(shard telemetry.ShardID) bool
+	// Applied is the last entry of a shard led here. It may be nil; see history.go for its use.
+	Applied func(shard telemetry.ShardID) uint64
 	// Hold is told what the archive has; nil: nothing waits for it.
 	Hold *Hold
 }
@@ -62,9 +63,10 @@ type Archiver struct {
 	bucket  Bucket
 
 	// Of the goroutine that makes the rounds.
-	gone  map[telemetry.ShardID]uint64 // end of what was told to have expired unarchived
-	tried bool                         // the bucket was found to take objects
-	led   map[telemetry.ShardID]bool   // in the latest round
+	gone     map[telemetry.ShardID]uint64 // end of what was told to have expired unarchived
+	compared map[telemetry.ShardID]bool   // with the log, by this process
+	tried    bool                         // the bucket was found to take objects
+	led      map[telemetry.ShardID]bool   // in the latest round
 
 	mu      sync.Mutex
 	trouble Trouble
@@ -85,7 +87,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, files Files
 	if cfg.Every == 0 {
 		cfg.Every = everyDefault
 	}
-	return &Archiver{log: logger, metrics: newMetrics(reg), cfg: cfg, files: files, bucket: bucket, gone: map[telemetry.ShardID]uint64{}}, nil
+	return &Archiver{log: logger, metrics: newMetrics(reg), cfg: cfg, files: files, bucket: bucket, gone: map[telemetry.ShardID]uint64{}, compared: map[telemetry.ShardID]bool{}}, nil
 }
 
 // stepEvery is how often it is looked at what is held back, and at the disk.
@@ -161,7 +163,7 @@ func (a *Archiver) Round(ctx context.Context, now time.Time) error {
 			a.led[shard] = true
 			fail(a.shard(ctx, prefix, shard, now))
 		case a.cfg.Hold.wants(shard):
-			_, err := a.list(ctx, folder(prefix, shard), shard)
+			_, _, err := a.list(ctx, prefix, shard, false)
 			fail(err)
 		}
 	}
@@ -245,11 +247,10 @@ var errDeposed = errors.New("this node does not lead the shard any more")
 
 func (a *Archiver) shard(ctx context.Context, prefix string, shard telemetry.ShardID, now time.Time) error {
 	upTo := a.files.Settled(shard, now)
-	if upTo == 0 {
+	if upTo == 0 && (a.cfg.Applied == nil || a.compared[shard]) {
 		return nil
 	}
-	prefix = folder(prefix, shard)
-	have, err := a.list(ctx, prefix, shard)
+	prefix, have, err := a.list(ctx, prefix, shard, true)
 	if err != nil {
 		return err
 	}
@@ -274,22 +275,6 @@ func (a *Archiver) shard(ctx context.Context, prefix string, shard telemetry.Sha
 
 func folder(prefix string, shard telemetry.ShardID) string {
 	return prefix + parquet.FolderName(shard) + "/"
-}
-
-// list gives the ranges of a shard that the archive has.
-func (a *Archiver) list(ctx context.Context, prefix string, shard telemetry.ShardID) ([]parquet.Range, error) {
-	keys, err := a.bucket.List(ctx, prefix)
-	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", prefix, err)
-	}
-	var have []parquet.Range
-	for _, k := range keys {
-		if r, ok := parquet.ParseName(strings.TrimPrefix(k, prefix)); ok {
-			have = append(have, r)
-		}
-	}
-	a.cfg.Hold.learn(shard, have)
-	return have, nil
 }
 
 // expired tells once of a range whose rows have expired before they were copied.

@@ -1,0 +1,61 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// Objects are named by ranges of a log. If the disks of a cluster are rolled back, the same ranges get other rows, which would
+// count as archived. A leader whose log ends before its objects therefore leaves them as they are, and continues in the folder
+// CLUSTER-2, then CLUSTER-3, and so on.
+
+// continuedName is the object that ends a shard's folder.
+const continuedName = "continued"
+
+// list returns the current folder of a shard and the ranges in it. A leader first compares them with its log.
+func (a *Archiver) list(ctx context.Context, prefix string, shard telemetry.ShardID, leads bool) (string, []parquet.Range, error) {
+	for generation, dir := 1, folder(prefix, shard); ; generation++ {
+		keys, err := a.bucket.List(ctx, dir)
+		if err != nil {
+			return "", nil, fmt.Errorf("list %s: %w", dir, err)
+		}
+		var have []parquet.Range
+		for _, k := range keys {
+			if r, ok := parquet.ParseName(strings.TrimPrefix(k, dir)); ok {
+				have = append(have, r)
+			}
+		}
+		next := folder(fmt.Sprintf("%s-%d/", strings.TrimSuffix(prefix, "/"), generation+1), shard)
+		switch {
+		case slices.Contains(keys, dir+continuedName):
+		case leads && a.diverged(shard, have):
+			if err := a.bucket.Put(ctx, dir+continuedName, strings.NewReader(next), int64(len(next))); err != nil {
+				return "", nil, fmt.Errorf("put %s: %w", dir+continuedName, err)
+			}
+			a.log.Error("archive: it has rows that the log lacks, so the disks were rolled back; its objects are kept, and copies continue in another folder",
+				"shard", shard, "path", next)
+		default:
+			a.compared[shard] = a.compared[shard] || leads
+			a.cfg.Hold.learn(shard, have)
+			return dir, have, nil
+		}
+		dir = next
+	}
+}
+
+// diverged reports whether archived ranges reach beyond the log. Leadership is proved last: a successor may have archived more.
+func (a *Archiver) diverged(shard telemetry.ShardID, have []parquet.Range) bool {
+	if a.cfg.Applied == nil {
+		return false
+	}
+	beyond := func() bool {
+		applied := a.cfg.Applied(shard)
+		return slices.ContainsFunc(have, func(r parquet.Range) bool { return r.To > applied })
+	}
+	return beyond() && a.cfg.Leads(shard) && beyond()
+}
