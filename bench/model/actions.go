@@ -14,50 +14,59 @@ import (
 // action is something that an operator, a device or a failure does to the cluster.
 type action struct {
 	name   string
-	weight int  // relative frequency among the possible actions
-	always bool // no seed disables it
+	weight int // relative frequency among the possible actions
+	class  class
 	// args returns the valid arguments, or none if the action is impossible now. It must not depend on timing.
 	args func(r *run) []int
 	// do performs the action and leaves all members running.
 	do func(r *run, ctx context.Context, arg int) error
 }
 
+// class tells the drawer how to treat an action.
+type class int
+
+const (
+	optional class = iota // some seeds disable it
+	always
+	rewinds // optional, and returns to a checkpoint
+)
+
 const shardsMax = 4
 
 // actions lists everything that a plan can contain. Actions that need an earlier one have higher weights.
 var actions = []action{
-	{"check", 2, true, func(*run) []int { return once(true) }, (*run).check},
-	{"resend", 2, true, func(*run) []int { return once(true) }, (*run).resend},
-	{"feed", 0, true, func(*run) []int { return upTo(recordingParts+1, true) }, (*run).feed},
-	{"delete", 3, false, func(*run) []int { return upTo(len(devices), true) }, (*run).deleteDevice},
-	{"revoke", 1, false, func(*run) []int { return upTo(len(devices), true) }, (*run).revoke},
-	{"replay-letters", 1, false, func(r *run) []int { return once(r.plan.Postgres && !r.databaseDown) }, (*run).replayLetters},
+	{"check", 2, always, func(*run) []int { return once(true) }, (*run).check},
+	{"resend", 2, always, func(*run) []int { return once(true) }, (*run).resend},
+	{"feed", 0, always, func(*run) []int { return upTo(recordingParts+1, true) }, (*run).feed},
+	{"delete", 3, optional, func(*run) []int { return upTo(len(devices), true) }, (*run).deleteDevice},
+	{"revoke", 1, optional, func(*run) []int { return upTo(len(devices), true) }, (*run).revoke},
+	{"replay-letters", 1, optional, func(r *run) []int { return once(r.plan.Postgres && !r.databaseDown) }, (*run).replayLetters},
 
-	{"kill", 2, false, func(r *run) []int { return upTo(len(r.members()), true) }, (*run).killOne},
-	{"kill-all", 1, false, func(r *run) []int { return once(len(r.members()) > 1) }, (*run).killAll},
-	{"resize", 4, false, (*run).otherShardCounts, (*run).resize},
-	{"add-node", 1, false, func(r *run) []int {
+	{"kill", 2, optional, func(r *run) []int { return upTo(len(r.members()), true) }, (*run).killOne},
+	{"kill-all", 1, optional, func(r *run) []int { return once(len(r.members()) > 1) }, (*run).killAll},
+	{"resize", 4, optional, (*run).otherShardCounts, (*run).resize},
+	{"add-node", 1, optional, func(r *run) []int {
 		return once(len(r.members()) == r.plan.Nodes && r.upgraded && len(r.cluster.Nodes()) < 6)
 	}, (*run).addNode},
-	{"remove-node", 4, true, (*run).removableNodes, (*run).removeNode},
-	{"upgrade", 12, true, func(r *run) []int { return once(r.previous) }, (*run).upgrade},
-	{"finish-upgrade", 12, true, func(r *run) []int { return once(!r.previous && !r.upgraded) }, (*run).finishUpgrade},
+	{"remove-node", 4, always, (*run).removableNodes, (*run).removeNode},
+	{"upgrade", 12, always, func(r *run) []int { return once(r.previous) }, (*run).upgrade},
+	{"finish-upgrade", 12, always, func(r *run) []int { return once(!r.previous && !r.upgraded) }, (*run).finishUpgrade},
 
-	{"backup", 3, false, func(r *run) []int { return upTo(2, r.series == nil) }, (*run).createBackup},
-	{"series", 3, false, func(r *run) []int { return once(r.series == nil && !r.previous) }, (*run).startSeries},
-	{"restore", 4, false, func(r *run) []int { return upTo(min(2, len(r.backups)), r.upgraded && !r.databaseDown) }, (*run).restore},
-	{"lose-region", 6, false, func(r *run) []int { return once(r.upgraded && r.databaseCopied) }, (*run).loseRegion},
+	{"backup", 3, optional, func(r *run) []int { return upTo(2, r.series == nil) }, (*run).createBackup},
+	{"series", 3, optional, func(r *run) []int { return once(r.series == nil && !r.previous) }, (*run).startSeries},
+	{"restore", 4, rewinds, func(r *run) []int { return upTo(min(2, len(r.backups)), r.upgraded && !r.databaseDown) }, (*run).restore},
+	{"lose-region", 6, rewinds, func(r *run) []int { return once(r.upgraded && r.databaseCopied) }, (*run).loseRegion},
 
-	{"snapshot", 3, false, func(*run) []int { return upTo(2, true) }, (*run).takeSnapshot},
-	{"rollback-all", 5, false, func(r *run) []int { return upTo(2, r.upgraded && r.snapshot != nil) }, (*run).rollBackAll},
-	{"rollback-one", 3, false, (*run).nodesInSnapshot, (*run).rollBackOne},
-	{"recover", 3, false, func(r *run) []int { return upTo(3, r.upgraded && !r.databaseDown && r.hasOriginalNodes(3)) }, (*run).recoverFrom},
-	{"clone", 1, false, func(r *run) []int { return upTo(len(r.members()), r.upgraded && r.plan.Nodes > 1) }, (*run).clone},
+	{"snapshot", 3, optional, func(*run) []int { return upTo(2, true) }, (*run).takeSnapshot},
+	{"rollback-all", 5, rewinds, func(r *run) []int { return upTo(2, r.upgraded && r.snapshot != nil) }, (*run).rollBackAll},
+	{"rollback-one", 3, optional, (*run).nodesInSnapshot, (*run).rollBackOne},
+	{"recover", 3, rewinds, func(r *run) []int { return upTo(3, r.upgraded && !r.databaseDown && r.hasOriginalNodes(3)) }, (*run).recoverFrom},
+	{"clone", 1, optional, func(r *run) []int { return upTo(len(r.members()), r.upgraded && r.plan.Nodes > 1) }, (*run).clone},
 
-	{"db-stop", 1, false, func(r *run) []int { return once(r.server != nil && !r.databaseDown) }, (*run).stopDatabase},
-	{"db-start", 6, true, func(r *run) []int { return once(r.databaseDown) }, (*run).startDatabase},
-	{"db-copy", 4, false, func(r *run) []int { return once(r.server != nil && !r.databaseDown && !r.databaseCopied) }, (*run).copyDatabase},
-	{"db-failover", 3, false, func(r *run) []int { return once(r.databaseCopied) }, (*run).failOver},
+	{"db-stop", 1, optional, func(r *run) []int { return once(r.server != nil && !r.databaseDown) }, (*run).stopDatabase},
+	{"db-start", 6, always, func(r *run) []int { return once(r.databaseDown) }, (*run).startDatabase},
+	{"db-copy", 4, optional, func(r *run) []int { return once(r.server != nil && !r.databaseDown && !r.databaseCopied) }, (*run).copyDatabase},
+	{"db-failover", 3, optional, func(r *run) []int { return once(r.databaseCopied) }, (*run).failOver},
 }
 
 func actionNamed(name string) *action {

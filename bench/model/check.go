@@ -13,6 +13,7 @@ import (
 // check pauses the load and compares the cluster with the model. For linearizable kinds the first successful answer of the API
 // counts, even if it is given during a repair. The other views must become correct once everything is flushed.
 func (r *run) check(ctx context.Context, _ int) error {
+	r.unchecked = false
 	if err := r.pauseLoad(); err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func (r *run) rewind(ctx context.Context, to *checkpoint) (detectable bool, err 
 	if err != nil {
 		return false, err
 	}
-	r.logsTruncated = true
+	r.logsTruncated, r.unchecked = true, true
 	r.halfOffline.Store(true)
 	lost, ahead := r.model.rewind(to, rows)
 	r.cfg.Logger.Info("rewind", "lost", lost, "database_ahead", ahead)

@@ -97,20 +97,22 @@ func ParsePlan(text string) (Plan, error) {
 // drawer draws the steps of one run. It disables a random part of the actions, so that the others meet more often (swarm
 // testing: Groce et al., ISSTA 2012).
 type drawer struct {
-	rng      *rand.Rand
-	disabled map[string]bool
-	last     string // is not drawn again at once
+	rng, checks *rand.Rand
+	disabled    map[string]bool
+	last        string // is not drawn again at once
 }
 
 func newDrawer(seed uint64) *drawer {
-	d := &drawer{rng: rand.New(rand.NewPCG(seed, 1)), disabled: map[string]bool{}}
+	d := &drawer{rng: rand.New(rand.NewPCG(seed, 1)), checks: rand.New(rand.NewPCG(seed, 2)), disabled: map[string]bool{}}
 	for _, a := range actions {
-		d.disabled[a.name] = !a.always && d.rng.IntN(3) == 0
+		d.disabled[a.name] = a.class != always && d.rng.IntN(3) == 0
 	}
 	return d
 }
 
-func (d *drawer) next(r *run) Step {
+// next returns the next step. A return to a checkpoint can erase the evidence of a fault in the one before, so most of those
+// get a check first.
+func (d *drawer) next(r *run) []Step {
 	var urn []*action
 	for i := range actions {
 		if a := &actions[i]; !d.disabled[a.name] && a.name != d.last && len(a.args(r)) > 0 {
@@ -122,5 +124,9 @@ func (d *drawer) next(r *run) Step {
 	a := urn[d.rng.IntN(len(urn))]
 	d.last = a.name
 	args := a.args(r)
-	return Step{a.name, args[d.rng.IntN(len(args))]}
+	step := Step{a.name, args[d.rng.IntN(len(args))]}
+	if a.class == rewinds && r.unchecked && !r.databaseDown && d.checks.IntN(4) > 0 {
+		return []Step{{Action: "check"}, step}
+	}
+	return []Step{step}
 }

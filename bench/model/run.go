@@ -64,10 +64,11 @@ type run struct {
 	databaseCopied bool
 	logsTruncated  bool // some replica has begun from a copy, so a refill may be incomplete
 
-	backups  []backup
-	series   *series
-	snapshot *snapshot
-	alarms   []string
+	backups   []backup
+	series    *series
+	snapshot  *snapshot
+	alarms    []string
+	unchecked bool // no check has followed the last return to a checkpoint
 }
 
 // Run performs a plan and ends with a comparison. A failed comparison is an error of type Differences.
@@ -91,17 +92,16 @@ func (r *run) perform(ctx context.Context, plan Plan) error {
 	if err := r.start(ctx); err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
-	drawer := newDrawer(plan.Seed)
-	for i := range len(plan.Steps) + plan.Draw {
-		var step Step
-		if i < len(plan.Steps) {
-			step = plan.Steps[i]
-		} else {
-			step = drawer.next(r)
+	drawer, steps := newDrawer(plan.Seed), plan.Steps
+	for drawn := 0; drawn <= plan.Draw; drawn++ {
+		if drawn > 0 {
+			steps = drawer.next(r)
 		}
-		r.plan.Steps = append(r.plan.Steps, step)
-		if err := r.step(ctx, step); err != nil {
-			return fmt.Errorf("step %d (%v): %w", i+1, step, err)
+		for _, step := range steps {
+			r.plan.Steps = append(r.plan.Steps, step)
+			if err := r.step(ctx, step); err != nil {
+				return fmt.Errorf("step %d (%v): %w", len(r.plan.Steps), step, err)
+			}
 		}
 	}
 	if err := r.step(ctx, Step{Action: "check"}); err != nil {
