@@ -345,6 +345,14 @@ func TestRemoteWriteCountsExactlyWhatIsWritten(t *testing.T) {
 			t.Errorf("%s: %d, written %s, want 400 and %s", name, r.status, got, c.want)
 		}
 	}
+	n.cluster.Hook(apitest.Hooks{Publish: func(_ *telemetry.Publish, done func(telemetry.Result)) bool {
+		done(telemetry.Result{Quarantined: 1})
+		return true
+	}})
+	load := series{labels: []string{"__name__", "load", "instance", "a"}, at: good.at}
+	if r := n.remoteWrite(remoteWriteV1(good, load)); r.header.Get("X-Prometheus-Remote-Write-Samples-Written") != "0" {
+		t.Errorf("two samples in one quarantined message: %d %v", r.status, r.header)
+	}
 }
 
 func TestRemoteWriteRefusesOtherBodies(t *testing.T) {

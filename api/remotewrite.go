@@ -74,7 +74,7 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	if v := verdict(&counts); err != nil || v == http.StatusServiceUnavailable || v == http.StatusTooManyRequests {
 		return retryable(s.problem(r.Context(), s.answer(r.Context(), w, counts, err)))
 	}
-	written(w.Header(), reader.Accepted, counts.Quarantined+counts.Refused)
+	written(w.Header(), reader.Accepted, &counts)
 	if malformed != nil {
 		return invalid("%v; the Written headers count the samples before it that are stored", malformed)
 	}
@@ -148,8 +148,12 @@ func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), er
 }
 
 // written tells senders of version 2 what was taken; those of version 1 do not look.
-// A message that the cluster has not stored counts as one sample, or else as one histogram.
-func written(h http.Header, accepted remotewrite.Accepted, notStored int) {
+// The cluster reports messages, not samples: if it stores only some, each of the others counts as one sample or histogram.
+func written(h http.Header, accepted remotewrite.Accepted, c *Counts) {
+	notStored := c.Quarantined + c.Refused
+	if notStored > 0 && c.Applied+c.Duplicate == 0 {
+		accepted = remotewrite.Accepted{}
+	}
 	samples := max(0, accepted.Samples-notStored)
 	histograms := max(0, accepted.Histograms-max(0, notStored-accepted.Samples))
 	h.Set("X-Prometheus-Remote-Write-Samples-Written", strconv.Itoa(samples))
