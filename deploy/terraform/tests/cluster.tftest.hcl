@@ -34,6 +34,13 @@ run "new_cluster" {
   }
   assert {
     condition = alltrue(concat(
+      [for listener in aws_lb_listener.this : strcontains(file("deploy.sh"), "TcpEstablishedTimeout=${listener.tcp_idle_timeout_seconds} ")],
+      [for id, node in output.nodes : node.interface == aws_instance.node[id].primary_network_interface_id],
+    ))
+    error_message = "deploy.sh must give the interface of each node the idle timeout of the listeners."
+  }
+  assert {
+    condition = alltrue(concat(
       [for volume in aws_ebs_volume.data : volume.encrypted && volume.kms_key_id == aws_kms_key.this.arn],
       [for node in aws_instance.node : node.root_block_device[0].kms_key_id == aws_kms_key.this.arn],
       [for secret in aws_secretsmanager_secret.this : secret.kms_key_id == aws_kms_key.this.arn],
