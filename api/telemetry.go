@@ -83,6 +83,7 @@ func (s *Server) telemetryRoutes(mux *http.ServeMux) {
 		RequestBody: body("one message per line, an array of messages, one message, or a SenML pack", senml.TypeJSON, senml.TypeCBOR),
 		Responses:   map[string]*huma.Response{"200": jsonResponse[Counts](s, "All outcomes are durable")},
 	}, s.postTelemetry)
+	s.publishesRoute()
 	s.plain(mux, auth.Operator, huma.Operation{
 		OperationID: "replay", Method: http.MethodPost, Path: "/api/v1/quarantine/{id}/replay", Summary: "Publish a quarantined message again",
 		Parameters:  []*huma.Param{pathParam("id", "of the quarantined message")},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/publisher"
 )
 
 // Config says what to send, whereto and how.
@@ -19,7 +20,9 @@ type Config struct {
 	KeepRepeats bool
 
 	Brokers []string // host:port of nodes
-	Cluster string   // its id when known: a state file of another cluster is refused
+	// Relay, if not nil, carries the publishes in place of MQTT connections to Brokers.
+	Relay   publisher.Relay
+	Cluster string // its id when known: a state file of another cluster is refused
 
 	// State is the file with the position, "" for none: then an interrupted
 	// import begins again at the first line.

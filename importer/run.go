@@ -267,7 +267,7 @@ func (r *run) start(ctx context.Context) error {
 		at := i % len(r.cfg.Brokers)
 		p, err := publisher.New(r.im.logger, publisher.Config{
 			Brokers: append(append([]string{}, r.cfg.Brokers[at:]...), r.cfg.Brokers[:at]...), ClientID: fmt.Sprintf("%s-%d", r.state.Client, i),
-			Window: r.cfg.InFlight, FirstPacketID: r.state.PacketIDs[i], BufferBytes: 64 << 10,
+			Window: r.cfg.InFlight, FirstPacketID: r.state.PacketIDs[i], BufferBytes: 64 << 10, Relay: r.cfg.Relay,
 		})
 		if err != nil {
 			return err
@@ -283,7 +283,7 @@ func (r *run) start(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w before it began", ErrInterrupted)
 		}
-		return fmt.Errorf("no node can be reached within %v: %w: check --broker or --api, and that the cluster runs", r.cfg.StartTimeout, r.pubs[0].Err())
+		return fmt.Errorf("no node can be reached within %v: %w: check --broker or --api, and that the cluster runs; leave out --broker if it requires TLS or logins", r.cfg.StartTimeout, r.pubs[0].Err())
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -43,6 +44,19 @@ func (c *Client) PublishStream(ctx context.Context, r io.Reader, key string) (ap
 		header["Idempotency-Key"] = []string{key}
 	}
 	return counted(ask[api.Counts](ctx, c, &call{method: http.MethodPost, path: "/api/v1/telemetry", stream: r, header: header}))
+}
+
+// PublishBatch sends publishes by topic, and returns an acknowledgement for each. It is not repeated: after an error, the caller
+// sends the batch again with Dup set.
+func (c *Client) PublishBatch(ctx context.Context, b *api.PublishBatch) ([]api.PublishAck, error) {
+	body, err := json.Marshal(b)
+	if err != nil {
+		return nil, fmt.Errorf("encode publishes: %w", err)
+	}
+	answer, err := ask[api.PublishAcks](ctx, c, &call{
+		method: http.MethodPost, path: "/api/v1/telemetry/publishes", body: body, header: http.Header{"Content-Type": {"application/json"}}, once: true,
+	})
+	return answer.Acks, err
 }
 
 // counted takes the counts out of a problem.

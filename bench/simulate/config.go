@@ -5,13 +5,17 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/publisher"
+
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Config is the fleet.
 type Config struct {
 	Brokers []string // host:port of nodes; connection i begins at broker i modulo their number
-	Devices int      // 1 to devicesMax
+	// Relay, if not nil, carries the publishes in place of MQTT connections to Brokers.
+	Relay   publisher.Relay
+	Devices int // 1 to devicesMax
 	// Interval is the time between two messages of one device. Default 1 s. The
 	// devices' phases are spread evenly over it.
 	Interval time.Duration

@@ -88,7 +88,7 @@ func (s *Simulator) Run(ctx context.Context) error {
 	for i, c := range s.conns {
 		brokers := slices.Concat(s.cfg.Brokers[i%len(s.cfg.Brokers):], s.cfg.Brokers[:i%len(s.cfg.Brokers)])
 		pub, err := publisher.New(s.logger, publisher.Config{
-			Brokers: brokers, ClientID: fmt.Sprintf("%s%s-%d", s.cfg.Prefix, run, i), Window: max(s.cfg.Window, 2*len(c.devices)),
+			Brokers: brokers, Relay: s.cfg.Relay, ClientID: fmt.Sprintf("%s%s-%d", s.cfg.Prefix, run, i), Window: max(s.cfg.Window, 2*len(c.devices)),
 		})
 		if err != nil {
 			s.close()

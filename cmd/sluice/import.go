@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/datafile"
 	"github.com/sluice-iot/sluice/importer"
 	"github.com/sluice-iot/sluice/internal/obs"
@@ -21,7 +20,7 @@ import (
 type importCmd struct {
 	apiFlag `group:"Whereto:"`
 	inputFlags
-	Broker []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes; default: what --api says."`
+	Broker []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes, used without TLS and credentials; default: the nodes that --api names, or the API itself if they require either."`
 
 	DeviceID string   `group:"Mapping:" name:"device-id" placeholder:"ID" help:"The device of the whole file."`
 	Sensors  []string `group:"Mapping:" placeholder:"COLUMN" help:"Columns with values; default: all others that hold numbers."`
@@ -80,9 +79,11 @@ func (c *importCmd) Run(ctx context.Context) error {
 		}
 		return errors.Join(err, saved)
 	}
-	if cfg.Cluster, cfg.Brokers, err = c.target(ctx); err != nil {
+	to, err := c.publishTarget(ctx, c.Broker)
+	if err != nil {
 		return err
 	}
+	cfg.Cluster, cfg.Brokers, cfg.Relay = to.cluster, to.brokers, to.relay
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	im, err := importer.New(logger, cfg)
 	if err != nil {
@@ -125,23 +126,6 @@ func (c *importCmd) config() (importer.Config, error) {
 		cfg.State = c.File + ".sluice-import"
 	}
 	return cfg, cfg.Input.Validate()
-}
-
-// target finds the nodes.
-func (c *importCmd) target(ctx context.Context) (cluster string, brokers []string, err error) {
-	if len(c.Broker) > 0 {
-		return "", c.Broker, nil
-	}
-	err = c.with(func(cl *client.Client) error {
-		st, err := cl.Status(ctx)
-		if err != nil {
-			return err
-		}
-		cluster = st.ClusterID
-		brokers, err = brokersOf(&st)
-		return err
-	})
-	return cluster, brokers, err
 }
 
 // verdict decides the exit code of an import that reached the end.

@@ -15,12 +15,14 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
+	"github.com/sluice-iot/sluice/internal/tlsfiles"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/mapping/discovery"
 )
 
 type mappingDiscoverCmd struct {
 	Broker string        `default:"mqtt://127.0.0.1:1883" placeholder:"URL" help:"Where the devices have told Home Assistant about themselves: mqtt:// or mqtts://, with USER:PASSWORD@ if it wants them."`
+	CA     string        `name:"broker-ca" placeholder:"FILE" help:"CA certificates (PEM) for mqtts://, if the system does not trust the broker's certificate."`
 	Prefix string        `default:"homeassistant" help:"First levels of the discovery topics."`
 	Quiet  time.Duration `default:"2s" help:"All retained messages are there when none has come for so long."`
 }
@@ -59,7 +61,7 @@ func (c *mappingDiscoverCmd) retained(ctx context.Context) (map[string][]byte, e
 	if err != nil || u.Host == "" || u.Scheme != "mqtt" && u.Scheme != "mqtts" {
 		return nil, errors.New("want mqtt://HOST:1883 or mqtts://HOST:8883; in a password, % is written %25, # %23, / %2F and ? %3F")
 	}
-	conn, err := dialBroker(ctx, u)
+	conn, err := dialBroker(ctx, u, c.CA)
 	if err != nil {
 		return nil, err
 	}
@@ -118,9 +120,13 @@ func (c *mappingDiscoverCmd) retained(ctx context.Context) (map[string][]byte, e
 	}
 }
 
-func dialBroker(ctx context.Context, u *url.URL) (net.Conn, error) {
+func dialBroker(ctx context.Context, u *url.URL, ca string) (net.Conn, error) {
 	if u.Scheme == "mqtts" {
-		return (&tls.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "8883")))
+		conf, err := tlsfiles.Client(ca, "", "")
+		if err != nil {
+			return nil, err
+		}
+		return (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "8883")))
 	}
 	return (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "1883")))
 }

@@ -29,7 +29,7 @@ type archiveCmd struct {
 
 type archiveRestoreCmd struct {
 	apiFlag `group:"Whereto:"`
-	Broker  []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes; default: what --api says."`
+	Broker  []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes, used without TLS and credentials; default: the nodes that --api names, or the API itself if they require either."`
 
 	Dir     string   `group:"Wherefrom:" type:"existingdir" help:"A directory with folders of shards: a copy of the store of a node, or of several, or of an archive."`
 	Config  string   `group:"Wherefrom:" type:"existingfile" help:"Or the configuration of a node that names the archive, whose keys may also get objects."`
@@ -70,8 +70,7 @@ func (c *archiveRestoreCmd) Run(ctx context.Context) error {
 		return errors.New("no segments there: a folder per shard is expected, shard-007/NAME.parquet; name the folder above these")
 	}
 	r := &restore{cmd: c, src: src, logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
-	imp := importCmd{apiFlag: c.apiFlag, Broker: c.Broker}
-	if r.cluster, r.brokers, err = imp.target(ctx); err != nil {
+	if r.publishTarget, err = c.publishTarget(ctx, c.Broker); err != nil {
 		return err
 	}
 	if err := r.open(c.describe(prefix)); err != nil {
@@ -151,11 +150,10 @@ func onlyCluster(ctx context.Context, src archive.Source, prefix string) (string
 
 // restore is a run of the command.
 type restore struct {
-	cmd      *archiveRestoreCmd
-	logger   *slog.Logger
-	src      archive.Source
-	cluster  string
-	brokers  []string
+	cmd    *archiveRestoreCmd
+	logger *slog.Logger
+	src    archive.Source
+	publishTarget
 	position restorePosition
 }
 
@@ -282,7 +280,7 @@ func (r *restore) prepare(ctx context.Context, o *archive.Object, before []archi
 func (r *restore) publish(ctx context.Context, file string) (sum importer.Summary, err error) {
 	report := &lineReport{w: os.Stderr, what: "that are not stored as telemetry"}
 	im, err := importer.New(r.logger, importer.Config{
-		Input: datafile.Options{Path: file, Complete: true, Format: datafile.Format{Kind: datafile.KindMessages}}, State: file + ".state", Brokers: r.brokers, Cluster: r.cluster,
+		Input: datafile.Options{Path: file, Complete: true, Format: datafile.Format{Kind: datafile.KindMessages}}, State: file + ".state", Brokers: r.brokers, Relay: r.relay, Cluster: r.cluster,
 		InFlight: r.cmd.InFlight, Connections: r.cmd.Connections, Bad: report.bad,
 	})
 	if err != nil {

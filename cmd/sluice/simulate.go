@@ -10,13 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/simulate"
 )
 
 type simulateCmd struct {
 	apiFlag
-	Broker      []string      `placeholder:"HOST:PORT" help:"MQTT addresses of nodes; default: what --api says."`
+	Broker      []string      `placeholder:"HOST:PORT" help:"MQTT addresses of nodes, used without TLS and credentials; default: the nodes that --api names, or the API itself if they require either."`
 	Devices     int           `default:"100" help:"Number of devices."`
 	Interval    time.Duration `default:"1s" help:"Between two messages of a device."`
 	Duration    time.Duration `default:"0s" help:"Ends after this time; 0: with Ctrl-C."`
@@ -26,27 +25,25 @@ type simulateCmd struct {
 	Connections int           `default:"1000" help:"MQTT connections at most; more devices share them."`
 }
 
+// relayConnections bounds the concurrent requests of devices that publish over the API.
+const relayConnections = 8
+
 func (c *simulateCmd) Run(ctx context.Context) error {
 	if c.Duration < 0 || c.Faults < 0 {
 		return errors.New("duration and faults must not be negative")
 	}
 	cfg := simulate.Config{
-		Brokers: c.Broker, Devices: c.Devices, Interval: c.Interval, Seed: c.Seed, FaultEvery: c.Faults, Prefix: c.Prefix, ConnectionsMax: c.Connections,
+		Devices: c.Devices, Interval: c.Interval, Seed: c.Seed, FaultEvery: c.Faults, Prefix: c.Prefix, ConnectionsMax: c.Connections,
 	}
 	if c.Faults == 0 {
 		cfg.FaultEvery = -1
 	}
-	if len(cfg.Brokers) == 0 {
-		err := c.with(func(cl *client.Client) error {
-			st, err := cl.Status(ctx)
-			if err == nil {
-				cfg.Brokers, err = brokersOf(&st)
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
+	to, err := c.publishTarget(ctx, c.Broker)
+	if err != nil {
+		return err
+	}
+	if cfg.Brokers, cfg.Relay = to.brokers, to.relay; to.relay != nil && (c.Connections == 0 || c.Connections > relayConnections) {
+		cfg.ConnectionsMax = relayConnections
 	}
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	s, err := simulate.New(logger, cfg)

@@ -12,6 +12,8 @@ type Config struct {
 	// Brokers are MQTT addresses, host:port, of nodes of one cluster. The first
 	// is tried first, the others follow when it is gone.
 	Brokers []string
+	// Relay, if not nil, carries the publishes, and Brokers are not used.
+	Relay Relay
 	// ClientID must be unique in the cluster: a second client with the same id
 	// takes the connection over.
 	ClientID string
@@ -56,7 +58,7 @@ const (
 // Validate returns every problem of the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	if len(c.Brokers) == 0 {
+	if len(c.Brokers) == 0 && c.Relay == nil {
 		errs = append(errs, errors.New("brokers is empty: give at least one host:port"))
 	}
 	for _, b := range c.Brokers {

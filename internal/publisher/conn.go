@@ -230,13 +230,8 @@ func (p *Publisher) tick(l *link, now time.Time) (time.Time, error) {
 		}
 	}
 	p.mu.Lock()
-	for len(p.paused) > 0 && !p.paused[0].due.After(now) {
-		p.queue = append(p.queue, p.paused[0])
-		p.paused = p.paused[1:]
-		sooner(now)
-	}
-	if len(p.paused) > 0 {
-		sooner(p.paused[0].due)
+	if due := p.resume(now); !due.IsZero() {
+		sooner(due)
 	}
 	var oldest time.Time
 	if p.sent > 0 {
@@ -250,6 +245,17 @@ func (p *Publisher) tick(l *link, now time.Time) (time.Time, error) {
 		sooner(oldest.Add(p.cfg.AckTimeout))
 	}
 	return next, p.ping(l, now, sooner)
+}
+
+// resume queues the paused publishes that are due, and returns when to look again; zero for never. mu is held.
+func (p *Publisher) resume(now time.Time) (due time.Time) {
+	for len(p.paused) > 0 && !p.paused[0].due.After(now) {
+		p.queue, p.paused, due = append(p.queue, p.paused[0]), p.paused[1:], now
+	}
+	if due.IsZero() && len(p.paused) > 0 {
+		due = p.paused[0].due
+	}
+	return due
 }
 
 // ping keeps an idle connection alive and notices a dead one.

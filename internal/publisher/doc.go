@@ -21,6 +21,8 @@
 // when its oldest publish has no answer for Config.AckTimeout (a paused node
 // sends no reset); the next address of Config.Brokers follows.
 //
+// With a [Relay], batches take the place of the connection, under the same invariants.
+//
 // What it does not do: subscribe, resume sessions (nothing of ours is in them),
 // TLS, or keep anything on disk. It has no registry: its users are commands that
 // print Stats. Methods are safe for concurrent use.

@@ -104,7 +104,11 @@ func New(logger *slog.Logger, cfg Config) (*Publisher, error) {
 		slots: make(chan struct{}, cfg.Window), wake: make(chan struct{}, 1), ended: make(chan struct{}),
 		ids: map[uint16]*item{}, up: make(chan struct{}), lost: errors.New("not connected yet"),
 	}
-	go p.run(ctx)
+	if cfg.Relay != nil {
+		go p.runRelay(ctx)
+	} else {
+		go p.run(ctx)
+	}
 	return p, nil
 }
 
