@@ -3,6 +3,7 @@ package api
 import (
 	"bufio"
 	"context"
+	"errors"
 	"math"
 	"net/http"
 	"strconv"
@@ -59,7 +60,7 @@ func (s *Server) auditRoutes(mux *http.ServeMux) {
 		OperationID: "audit", Method: http.MethodGet, Path: path, Summary: "Who did what, from where and with what outcome",
 		Description: "A line of JSON for each record, as it was written, about in the order of time. Each names the SHA-256 of the line before it in its log.",
 		Parameters: append([]*huma.Param{
-			queryParam("after", "only what follows: the last record that is known of each log, as acts:812,devices:3,refusals:95", stringSchema()),
+			queryParam("after", "only what follows: the last record that is known of each log, as acts:812,devices:3,refusals:95. 409 if a log is shorter; after a restore it may have grown again, so compare chain.prev with the hash of that record", stringSchema()),
 			queryParam("log", "acts, devices or refusals", stringSchema()),
 			queryParam("who", "only what this one did", stringSchema()),
 			queryParam("action", "only this, evict for example", stringSchema()),
@@ -122,6 +123,9 @@ func (s *Server) getAudit(w http.ResponseWriter, r *http.Request, p *params) err
 	})
 	if err != nil && infoOf(r.Context()).res.status != 0 {
 		panic(http.ErrAbortHandler) // the client must not take a part for the whole
+	}
+	if errors.Is(err, audit.ErrAhead) {
+		return newProblem(http.StatusConflict, "%v: the cluster was restored, rolled back or recovered, or is another one; read that log from its beginning", err)
 	}
 	if err == nil {
 		_ = out.Flush() // the client is gone if this fails

@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -46,6 +47,9 @@ type Selection struct {
 	Who, Action string    // to the letter
 	From, To    time.Time // when the act began; From counts, To does not
 }
+
+// ErrAhead is wrapped for a position after the end of its log.
+var ErrAhead = errors.New("the position is ahead of the audit log")
 
 // readBytes is what one question to the shard brings, about.
 const readBytes = 1 << 20
@@ -111,6 +115,9 @@ func (r *reader) fill(ctx context.Context, ask func(context.Context, []byte) ([]
 	got, err := chain.ReadLines(b)
 	if err != nil {
 		return fmt.Errorf("read lines of the audit log: %w", err)
+	}
+	if r.after > got.Last {
+		return fmt.Errorf("%w: %s record %d, and the last one is %d", ErrAhead, r.log, r.after, got.Last)
 	}
 	if r.end == 0 {
 		r.end = got.Last

@@ -2,11 +2,8 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"iter"
 	"maps"
 	"os"
 	"slices"
@@ -33,17 +30,13 @@ type auditFlags struct {
 	Follow bool   `help:"Go on with what happens from now on."`
 }
 
-// follow passes lines to each, and then those that come, if that is wanted. rest is called whenever there are none for now.
-func (f *auditFlags) follow(ctx context.Context, s audit.Selection, each func(line []byte, r *audit.Record) error, rest func(audit.Position) error) error {
+// follow passes the lines after a cursor to each, and then those that come, if that is wanted. rest is called whenever there are none for now.
+func (f *auditFlags) follow(ctx context.Context, s audit.Selection, at *auditCursor, each func(line []byte, r *audit.Record) error, rest func() error) error {
 	s.Log = f.Log
-	s.After = maps.Clone(s.After)
-	if s.After == nil {
-		s.After = audit.Position{}
-	}
 	return f.with(func(cl *client.Client) error {
 		for said := false; ; {
-			err := f.read(cl.Audit(ctx, s), s.After, each)
-			if rerr := rest(s.After); rerr != nil {
+			err := f.read(ctx, cl, s, at, each)
+			if rerr := rest(); rerr != nil {
 				return rerr
 			}
 			if !f.Follow || errors.As(err, new(outputError)) || errors.Is(err, api.ErrInvalid) || ctx.Err() != nil {
@@ -65,19 +58,27 @@ func (f *auditFlags) follow(ctx context.Context, s audit.Selection, each func(li
 // outputError is about what is written, not about the cluster.
 type outputError struct{ error }
 
-func (f *auditFlags) read(lines iter.Seq2[[]byte, error], after audit.Position, each func([]byte, *audit.Record) error) error {
-	for line, err := range lines {
+func (f *auditFlags) read(ctx context.Context, cl *client.Client, s audit.Selection, at *auditCursor, each func([]byte, *audit.Record) error) error {
+	if err := at.check(ctx, cl, s.Log); err != nil {
+		return err
+	}
+	s.After = maps.Clone(at.after)
+	for line, err := range cl.Audit(ctx, s) {
 		if err != nil {
 			return err
 		}
-		var r audit.Record
-		if err := json.Unmarshal(line, &r); err != nil || r.Chain == nil {
-			return fmt.Errorf("the node answers with what is no record: %.100q", line)
+		r, err := decodeAuditRecord(line)
+		if err != nil {
+			return err
 		}
-		if err := each(line, &r); err != nil {
+		if !at.continuedBy(r) {
+			at.rewind(r.Chain.Log)
+			return f.read(ctx, cl, s, at, each)
+		}
+		if err := each(line, r); err != nil {
 			return outputError{err}
 		}
-		after[r.Chain.Log] = r.Chain.Seq
+		at.advance(line, r)
 	}
 	return nil
 }
@@ -96,9 +97,9 @@ func (c *auditListCmd) Run(ctx context.Context) error {
 		return err
 	}
 	item, end := listPrinter(os.Stdout, c.format(), "records", auditColumns)
-	err = c.follow(ctx, audit.Selection{From: since, Who: c.Who, Action: c.Action},
+	err = c.follow(ctx, audit.Selection{From: since, Who: c.Who, Action: c.Action}, newAuditCursor(),
 		func(_ []byte, r *audit.Record) error { return item(r) },
-		func(audit.Position) error {
+		func() error {
 			if c.Follow && c.format() == "table" {
 				return end()
 			}
@@ -148,7 +149,8 @@ func (auditExportCmd) Help() string {
   sluice audit export --follow --position /var/lib/audit.position | logger -t sluice-audit
 
 After an interruption it goes on by itself, or when it is started again. The last lines may come twice then, and
-sluice audit verify knows that.`
+sluice audit verify knows that. If the cluster was restored, rolled back or recovered, it says so and exports the
+affected logs again from their oldest record.`
 }
 
 func (c *auditExportCmd) Run(ctx context.Context) error {
@@ -160,38 +162,26 @@ func (c *auditExportCmd) Run(ctx context.Context) error {
 	if s.To, err = timeFlag("to", c.To, time.Now()); err != nil {
 		return err
 	}
+	at := newAuditCursor()
 	if c.Position != "" {
-		text, err := os.ReadFile(c.Position)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("read the position: %w", err)
-		}
-		if s.After, err = audit.ParsePosition(strings.TrimSpace(string(text))); err != nil {
-			return fmt.Errorf("%s: %w", c.Position, err)
+		if at, err = loadAuditCursor(c.Position); err != nil {
+			return err
 		}
 	}
-	written, last := s.After.String(), maps.Clone(s.After)
-	return c.follow(ctx, s, func(line []byte, r *audit.Record) error {
-		if before := last[r.Chain.Log]; before > 0 && r.Chain.Seq > before+1 {
+	written := at.encode()
+	return c.follow(ctx, s, at, func(line []byte, r *audit.Record) error {
+		if before := at.after[r.Chain.Log]; before > 0 && r.Chain.Seq > before+1 {
 			fmt.Fprintf(os.Stderr, "sluice: %s records %d to %d are not kept any more: export more often, or raise sluice audit limits\n", r.Chain.Log, before+1, r.Chain.Seq-1)
 		}
-		if last == nil {
-			last = audit.Position{}
-		}
-		last[r.Chain.Log] = r.Chain.Seq
 		_, err := os.Stdout.Write(append(line[:len(line):len(line)], '\n')) // in one piece: who reads a pipe sees whole lines
 		return err
-	}, func(p audit.Position) error {
-		if c.Position == "" || p.String() == written {
+	}, func() error {
+		now := at.encode()
+		if c.Position == "" || now == written {
 			return nil
 		}
-		if err := os.WriteFile(c.Position+".tmp", []byte(p.String()+"\n"), 0o600); err != nil {
-			return fmt.Errorf("write the position: %w", err)
-		}
-		if err := os.Rename(c.Position+".tmp", c.Position); err != nil {
-			return fmt.Errorf("write the position: %w", err)
-		}
-		written = p.String()
-		return nil
+		written = now
+		return at.save(c.Position)
 	})
 }
 
