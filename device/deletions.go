@@ -2,6 +2,7 @@ package device
 
 import (
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/sluice-iot/sluice/internal/wire"
@@ -14,6 +15,39 @@ type Deletions struct {
 	rows   Column[telemetry.Deletion]
 	index  map[string]uint32
 	latest uint64
+	recent int   // rows with fingerprints
+	expiry int64 // while there are some: none expires earlier
+}
+
+const (
+	day = 24 * 3600 * 1_000_000 // microseconds
+	// fingerprintsAge is how long a deletion keeps its fingerprints: they take memory, and allow guesses about deleted readings.
+	fingerprintsAge = 7 * day
+)
+
+// expiryOf is a whole day, so that Expire scans the rows once a day at most.
+func expiryOf(d *telemetry.Deletion) int64 { return (d.At+fingerprintsAge)/day*day + day }
+
+// Due reports whether Expire may have something to do.
+func (x *Deletions) Due(now int64) bool { return x.recent > 0 && now >= x.expiry }
+
+// Expire drops old fingerprints.
+func (x *Deletions) Expire(now int64) {
+	if !x.Due(now) {
+		return
+	}
+	x.expiry = math.MaxInt64
+	for i := range x.rows.Len() {
+		switch d := x.rows.Peek(i); {
+		case d.Recent == "":
+		case now < expiryOf(d):
+			x.expiry = min(x.expiry, expiryOf(d))
+		default:
+			d = x.rows.At(i)
+			d.Recent, d.Passed = "", 0
+			x.recent--
+		}
+	}
 }
 
 // Len is their number.
@@ -37,6 +71,14 @@ func (x *Deletions) Put(d telemetry.Deletion) {
 	if !ok {
 		i = x.rows.Add()
 		x.index[d.Device] = i
+	}
+	if ok && x.rows.Peek(i).Recent != "" {
+		x.recent--
+	}
+	if d.Recent != "" {
+		if x.recent++; x.recent == 1 || expiryOf(&d) < x.expiry {
+			x.expiry = expiryOf(&d)
+		}
 	}
 	*x.rows.At(i) = d
 	x.latest = max(x.latest, d.Index)
@@ -70,18 +112,21 @@ func (x *Deletions) Behind(index uint64) (out []telemetry.Deletion) {
 	return out
 }
 
-func writeDeletions(w Writer, newest int64, rows *ColumnView[telemetry.Deletion]) error {
+func writeDeletions(w Writer, version uint64, newest int64, rows *ColumnView[telemetry.Deletion]) error {
 	if err := w.Section(wire.AppendUint(wire.AppendInt(nil, newest), uint64(rows.Len()))); err != nil {
 		return err
 	}
 	return w.Records(rows.Len(), func(b []byte, i uint32) []byte {
 		d := rows.At(i)
 		b = wire.AppendInt(wire.AppendUint(wire.AppendString(b, d.Device), d.Index), d.At)
-		return wire.AppendInt(wire.AppendInt(b, d.Received), d.Measured)
+		if b = wire.AppendInt(wire.AppendInt(b, d.Received), d.Measured); version >= 3 {
+			b = wire.AppendInt(wire.AppendString(b, d.Recent), d.Passed)
+		}
+		return b
 	}, rows.Pass)
 }
 
-func (x *Deletions) restore(r Reader) (newest int64, err error) {
+func (x *Deletions) restore(version uint64, r Reader) (newest int64, err error) {
 	n := uint64(0)
 	if err := r.Section("number of deletions", func(in *wire.Reader) error { newest, n = in.Int(), in.Uint(); return nil }); err != nil {
 		return 0, err
@@ -90,7 +135,11 @@ func (x *Deletions) restore(r Reader) (newest int64, err error) {
 		return 0, fmt.Errorf("%d deletions: %w", n, wire.ErrShort)
 	}
 	return newest, r.Records("deletions", uint32(n), func(in *wire.Reader, _ uint32) error {
-		x.Put(telemetry.Deletion{Device: in.String(), Index: in.Uint(), At: in.Int(), Received: in.Int(), Measured: in.Int()})
+		d := telemetry.Deletion{Device: in.String(), Index: in.Uint(), At: in.Int(), Received: in.Int(), Measured: in.Int()}
+		if version >= 3 {
+			d.Recent, d.Passed = in.String(), in.Int()
+		}
+		x.Put(d)
 		return in.Err()
 	})
 }

@@ -100,7 +100,8 @@ func (g *Registry) Take(from *Registry, m *Move) {
 func (x *Deletions) take(d telemetry.Deletion) {
 	d.Index = 0
 	if own := x.Of(d.Device); own != nil {
-		d.Index, d.At, d.Received, d.Measured = own.Index, max(d.At, own.At), max(d.Received, own.Received), max(d.Measured, own.Measured)
+		d.Merge(own)
+		d.Index, d.At = own.Index, max(d.At, own.At)
 	}
 	x.Put(d)
 }

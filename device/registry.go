@@ -289,7 +289,11 @@ func (g *Registry) View() View {
 }
 
 // Version is that of what a View writes. The first one has no room for deletions, and is written before there is one.
+// The third is written while a deletion has fingerprints.
 func (g *Registry) Version() uint64 {
+	if g.Deleted.recent > 0 {
+		return 3
+	}
 	if g.removed || g.Deleted.Len() > 0 {
 		return 2
 	}
@@ -341,7 +345,7 @@ func (v *registryView) Write(w Writer) error {
 	if err != nil || v.version == 1 {
 		return err
 	}
-	return writeDeletions(w, v.newest, &v.deleted)
+	return writeDeletions(w, v.version, v.newest, &v.deleted)
 }
 
 // Restore reads what a view has written in a version into a new registry.
@@ -367,7 +371,7 @@ func (g *Registry) Restore(version uint64, r Reader) error {
 	}
 	g.removed = true
 	g.findFree()
-	newest, err := g.Deleted.restore(r)
+	newest, err := g.Deleted.restore(version, r)
 	g.Newest = max(g.Newest, newest)
 	return err
 }

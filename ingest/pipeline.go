@@ -348,7 +348,9 @@ func (t *publication) settle(o telemetry.Outcome) {
 	case telemetry.Duplicate:
 		t.result.Duplicate++
 	case telemetry.Quarantined:
-		t.result.Quarantined++
+		if t.result.Quarantined++; t.result.Reason == "" { // the scanner has found nothing, and a shard has no other reason
+			t.result.Reason = telemetry.ReasonDeleted
+		}
 	case telemetry.Refused:
 		t.result.Refused++
 	default:

@@ -55,6 +55,19 @@ func (q *State) Add(now int64, b *block.Block, e *block.Entry) {
 	q.expire(now)
 }
 
+// notesCompared is how many of the latest items Note looks at.
+const notesCompared = 256
+
+// Note records that a message was not stored, without its payload. A run of equal notes is one item, so that it displaces no others.
+func (q *State) Note(now int64, id string, received int64, reason string) {
+	if slices.ContainsFunc(q.items[max(0, len(q.items)-notesCompared):], func(m Message) bool { return m.Device == id && m.Reason == reason }) {
+		return
+	}
+	q.next++
+	q.push(Message{ID: q.next, Device: id, Received: received, Reason: reason})
+	q.expire(now)
+}
+
 func (q *State) push(item Message) {
 	q.items = append(q.items, item)
 	q.bytes += item.size()

@@ -148,8 +148,10 @@ func (s *State) applyMessage(at device.At, pos int, b *block.Block, p *Applied) 
 		return telemetry.Quarantined
 	}
 	if len(s.scratch.deleted) > 0 {
-		if d := s.scratch.deleted[e.Device]; d != nil && d.Repeats(e.Time, e.Received, e.NoTime) {
-			return s.repeated(e, p)
+		if d := s.scratch.deleted[e.Device]; d != nil {
+			if outcome, settled := s.afterDeletion(at, d, e, b, p); settled {
+				return outcome
+			}
 		}
 	}
 	dev := s.scratch.devices[e.Device]

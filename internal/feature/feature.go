@@ -29,6 +29,8 @@ const (
 	DeviceLinks = 9 // firmware links are bound to one device
 	// ResizeBackups: a backup may have shards that are sealed for a resize, which its restore ends.
 	ResizeBackups = 9
+	// Fingerprints: a deletion identifies the latest messages of its device, and other old ones go to quarantine.
+	Fingerprints = 9
 
 	// Latest is the highest that this program knows.
 	Latest = Lineage

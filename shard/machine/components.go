@@ -65,7 +65,7 @@ func newState(cfg *Config) *state {
 	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
 	// devices by their numbers come behind them.
 	s.components = []component{
-		{Devices, "devices", 2, devices{s}},
+		{Devices, "devices", 3, devices{s}},
 		{attributes.Kind, "attributes", 1, s.attributes},
 		{anomalies.Kind, "anomalies", anomalies.Version, s.anomalies},
 		{readings.Kind, "readings", 1, s.readings},

@@ -84,12 +84,15 @@ func (d devices) deletion(at device.At, id string) telemetry.Deletion {
 	x := telemetry.Deletion{Device: id, Index: at.Index, At: at.Now, Measured: at.Now}
 	if dev, ok := d.devices.Find(id); ok {
 		x.Received, x.Measured = min(d.devices.Devices.Peek(dev).LastSeen, at.Now+aheadMax), d.readings.Measured(dev)
+		if at.Level >= feature.Fingerprints {
+			d.readings.Fingerprint(dev, &x)
+		}
 	} else { // it may have been deleted without its data, just now
 		x.Received = min(max(at.Now, d.devices.Newest), at.Now+aheadMax)
 	}
 	x.Received = max(x.Received, d.timelineStart(at))
 	if old := d.devices.Deleted.Of(id); old != nil {
-		x.Received, x.Measured = max(x.Received, old.Received), max(x.Measured, old.Measured)
+		x.Merge(old)
 	}
 	return x
 }

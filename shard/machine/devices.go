@@ -70,10 +70,10 @@ const (
 type devices struct{ *state }
 
 // Due implements device.Component.
-func (d devices) Due(int64, int64) bool { return false }
+func (d devices) Due(now, _ int64) bool { return d.devices.Deleted.Due(now) }
 
 // Tick implements device.Component.
-func (d devices) Tick(device.At, int64) {}
+func (d devices) Tick(at device.At, _ int64) { d.devices.Deleted.Expire(at.Now) }
 
 // View implements device.Component.
 func (d devices) View(sync.Locker, uint32) (device.View, uint64) {
