@@ -14,6 +14,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -40,7 +41,7 @@ type Identity struct {
 
 // Terms hold for one connection.
 type Terms struct {
-	Until    time.Time // it ends then; zero is never
+	Until    time.Time // it ends then, by clock.Now; zero is never
 	Policies []string  // see auth.Client
 	Number   uint64    // the Authenticator's, to find the connection again
 	timer    *time.Timer
@@ -97,7 +98,7 @@ var codeOver = packets.Code{Code: 0xA0, Reason: "the credentials were good until
 // expire ends c when its terms say so.
 func (c *conn) expire() {
 	if t := c.identity.Terms; t != nil && !t.Until.IsZero() {
-		t.timer = time.AfterFunc(time.Until(t.Until), func() { c.fail(codeOver) })
+		t.timer = time.AfterFunc(t.Until.Sub(clock.Now()), func() { c.fail(codeOver) })
 	}
 }
 

@@ -39,7 +39,8 @@ mqtt:                              # Where devices connect, and what they may as
     jwt:                           # JSON Web Tokens, which devices give as their password, or as the user name
       keys: ""                     # Public keys as a JWK set: a file, or an https URL; empty: only devices with a public key of their own have JWT
       issuer: ""                   # The claim iss, to the letter; empty: any
-      audience: []                 # One of these must be in the claim aud; empty: any
+      audience: []                 # One of these must be in the claim that audience_claim names; empty: any
+      audience_claim: ""           # The claim that holds the audience; empty: aud
       algorithms: [RS256, ES256]   # Algorithms that may sign, all with a public key
       claim: sub                   # The claim that is the device id
       lifetime_max: 24h            # The longest time from iat, or from now, to exp
@@ -93,7 +94,8 @@ http:                              # The API, with health checks and metrics
     certificates: []               # Roles of client certificates by common name, as in alice=admin; empty: none
     jwt:                           # JSON Web Tokens of one issuer, an OpenID Connect provider for example
       issuer: ""                   # The claim iss, to the letter; empty: no JWT counts
-      audience: []                 # One of these must be in the claim aud; empty: none
+      audience: []                 # One of these must be in the claim that audience_claim names; empty: none
+      audience_claim: ""           # The claim that holds the audience; empty: aud
       keys: ""                     # Public keys of the issuer as a JWK set: a file, or an https URL (its jwks_uri); empty: none
       algorithms: [RS256, ES256]   # Algorithms that may sign, all with a public key
       claim: roles                 # The claim that decides about the role

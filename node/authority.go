@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 type certifier = *authority.Keeper
@@ -151,7 +152,7 @@ func (n *node) admits() error {
 			between.AddCert(c)
 		}
 	}
-	if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: trusted, Intermediates: between}); err != nil {
+	if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: trusted, Intermediates: between, CurrentTime: clock.Now()}); err != nil {
 		return fmt.Errorf("the certificate of cluster.tls (%s) is not of the cluster's authority, so a new node would not trust this one: use those in %s on all nodes, or make the new one's with your authority", t.Cert, n.cfg.ownCredentials())
 	}
 	return nil

@@ -31,8 +31,10 @@ type HTTPAuthConfig struct {
 type HTTPJWTConfig struct {
 	// The claim `iss`, to the letter.
 	Issuer string `yaml:"issuer" zero:"no JWT counts"`
-	// One of these must be in the claim `aud`.
+	// One of these must be in the claim that `audience_claim` names.
 	Audience []string `yaml:"audience" zero:"none"`
+	// The claim that holds the audience. Access tokens of Amazon Cognito have it in `client_id`.
+	AudienceClaim string `yaml:"audience_claim" zero:"aud"`
 	// Public keys of the issuer as a JWK set: a file, or an https URL (its `jwks_uri`). They are read again every five
 	// minutes, and when a token names a new one.
 	Keys string `yaml:"keys" zero:"none"`
@@ -49,7 +51,7 @@ func defaultHTTPAuth() HTTPAuthConfig {
 }
 
 func (c *HTTPJWTConfig) verifier() jwt.Config {
-	return jwt.Config{Issuer: c.Issuer, Audience: c.Audience, Keys: c.Keys, Algorithms: c.Algorithms}
+	return jwt.Config{Issuer: c.Issuer, Audience: c.Audience, AudienceClaim: c.AudienceClaim, Keys: c.Keys, Algorithms: c.Algorithms}
 }
 
 func (c *HTTPConfig) validateAuth(problem problems) {

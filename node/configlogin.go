@@ -26,8 +26,10 @@ type MQTTJWTConfig struct {
 	Keys string `yaml:"keys" zero:"only devices with a public key of their own have JWT"`
 	// The claim `iss`, to the letter. With keys from a URL, set this or `audience`: they may sign for others, too.
 	Issuer string `yaml:"issuer" zero:"any"`
-	// One of these must be in the claim `aud`.
+	// One of these must be in the claim that `audience_claim` names.
 	Audience []string `yaml:"audience" zero:"any"`
+	// The claim that holds the audience. Access tokens of Amazon Cognito have it in `client_id`.
+	AudienceClaim string `yaml:"audience_claim" zero:"aud"`
 	// Algorithms that may sign, all with a public key.
 	Algorithms []string `yaml:"algorithms"`
 	// The claim that is the device id. Dots lead into objects.
@@ -60,7 +62,7 @@ func defaultMQTTAuth() MQTTAuthConfig {
 }
 
 func (c *MQTTJWTConfig) verifier() jwt.Config {
-	return jwt.Config{Issuer: c.Issuer, Audience: c.Audience, Keys: c.Keys, Algorithms: c.Algorithms,
+	return jwt.Config{Issuer: c.Issuer, Audience: c.Audience, AudienceClaim: c.AudienceClaim, Keys: c.Keys, Algorithms: c.Algorithms,
 		Exclusive: !strings.Contains(c.Keys, "://") || c.Issuer != "" || len(c.Audience) > 0, SkewMax: c.ClockSkew, LifetimeMax: c.LifetimeMax}
 }
 

@@ -2,11 +2,11 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/auth/jwt"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // openGuard makes what decides who may use the API.
@@ -30,8 +30,8 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 		n.running.Go(func() { issuer.Run(ctx) })
 		n.alarms.AddOwn(issuer.Troubles)
 	}
-	n.alarms.Add(func() []string { return n.tokens.Troubles(time.Now()) }) // the same on all nodes
-	n.settings.Follow()                                                    // the tokens of before the start count at once
+	n.alarms.Add(func() []string { return n.tokens.Troubles(clock.Now()) }) // the same on all nodes
+	n.settings.Follow()                                                     // the tokens of before the start count at once
 	return httpauth.New(n.logger, httpauth.Config{
 		Anonymous: c.Anonymous, Certificates: certificates, Claim: c.JWT.Claim, Claims: claims,
 		Settled: func() bool { return n.joined.Load() != nil },

@@ -239,6 +239,7 @@ func (n *node) openData(ctx context.Context) (func() error, error) {
 		return nil, fmt.Errorf("create data directory: %w: choose a directory this user can write (node.data)", err)
 	}
 	n.clocks = clock.Keep(n.logger, n.registry, n.sys.clock, n.sys.dir(n.cfg.Node.Data, "wal")) // before the log, whose files tell when it was written last
+	n.clocks.Resume(filepath.Join(dir, clock.File))
 	var err error
 	if n.identity, err = cluster.LoadOrCreateIdentity(dir, n.cfg.Node.ID, n.cfg.Node.Zone); err != nil {
 		return nil, err
@@ -346,7 +347,8 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 			n.meta.LeaderDown(e.Peer)
 		}
 	})
-	var watch sync.WaitGroup // over what uses the host
+	var watch sync.WaitGroup                              // over what uses the host
+	watch.Go(func() { n.clocks.Run(ctx, n.otherClocks) }) // before the API, which checks expiry without a quorum, too
 	watch.Go(func() { n.alerts.Run(ctx) })
 	watch.Go(func() { n.host.Run(ctx, n.router) })
 	watch.Go(func() { n.jobs.Run(ctx) })
@@ -436,7 +438,6 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	n.clocks.Start(ctx, n.otherClocks) // before a replica here can lead, or a message is received
-	n.running.Go(func() { n.clocks.Run(ctx, n.otherClocks) })
 	id := n.meta.State().ClusterID
 	if err := n.identity.AdoptCluster(id); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 const (
@@ -20,7 +21,7 @@ var ticketKeys = noderpc.Method[[]byte, []byte]{Name: "tickets"}
 
 func (n *node) answerTickets() {
 	ticketKeys.Handle(n.nodes, func(_ context.Context, theirs []byte) ([]byte, error) {
-		if err := n.tickets.Learn(theirs, time.Now()); err != nil {
+		if err := n.tickets.Learn(theirs, clock.Now()); err != nil {
 			return nil, err
 		}
 		return n.tickets.Sealed()
@@ -31,7 +32,7 @@ func (n *node) answerTickets() {
 // whole handshake.
 func (n *node) shareTickets(ctx context.Context) {
 	for {
-		if err := n.tickets.Turn(time.Now()); err != nil {
+		if err := n.tickets.Turn(clock.Now()); err != nil {
 			n.logger.Warn("session tickets are of no use after the next start", "err", err)
 		}
 		pause := ticketsEvery
@@ -57,7 +58,7 @@ func (n *node) exchangeTickets(ctx context.Context) bool {
 	everybody := true
 	for _, a := range ticketKeys.AskAll(ctx, n.nodes, n.meta.Peers(), ours) {
 		if a.Err == nil {
-			a.Err = n.tickets.Learn(a.Value, time.Now())
+			a.Err = n.tickets.Learn(a.Value, clock.Now())
 		}
 		everybody = everybody && (a.Err == nil || errors.Is(a.Err, noderpc.ErrUnknown))
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/authority"
@@ -24,7 +23,7 @@ func (b *Backend) Authority(context.Context) (out api.AuthorityInfo, err error) 
 	}
 	describe := func(issuers []authority.Issuer) (out []api.Issuer) {
 		for _, i := range issuers {
-			out = append(out, api.Issuer{Name: i.Name, Expires: api.Time(clock.Micros(i.Expires)), Certificate: string(i.Certificate)})
+			out = append(out, api.Issuer{Name: i.Name, Expires: api.Time(i.Expires.UnixMicro()), Certificate: string(i.Certificate)})
 		}
 		return out
 	}
@@ -61,7 +60,7 @@ func newAuthority(req *api.AuthorityRequest) (*authority.Authority, error) {
 		}
 		return &authority.Own{Certificates: []byte(o.Certificate), Key: []byte(o.Key)}
 	}
-	a, err := authority.NewWith(time.Now(), own(req.Nodes), own(req.Devices))
+	a, err := authority.NewWith(clock.Now(), own(req.Nodes), own(req.Devices))
 	if err != nil {
 		return nil, kindError{err, api.ErrInvalid}
 	}
@@ -131,7 +130,7 @@ func (b *Backend) Invite(ctx context.Context, req api.InvitationRequest) (out ap
 	if len(addresses) == 0 {
 		return out, fmt.Errorf("no node of the cluster is known to be alive yet: try again in a few seconds: %w", api.ErrUnavailable)
 	}
-	secret, edit, err := nodecert.Invite(req.Node, life, time.Now())
+	secret, edit, err := nodecert.Invite(req.Node, life, clock.Now())
 	if err != nil {
 		return out, kindError{err, api.ErrInvalid}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 func (b *Backend) registry() *devices.Registry {
@@ -79,7 +80,7 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		return c, errors.New("give one of certificate, fingerprint, certificate_request, token, password and public_key")
 	case len(r.Note) > credentials.NoteBytesMax:
 		return c, fmt.Errorf("the note has %d bytes, at most %d", len(r.Note), credentials.NoteBytesMax)
-	case r.Expires != nil && c.Expires <= time.Now().Unix():
+	case r.Expires != nil && c.Expires <= clock.Now().Unix():
 		return c, fmt.Errorf("it has expired at %s", r.Expires)
 	}
 	switch {

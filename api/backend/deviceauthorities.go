@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -102,7 +102,7 @@ func (b *Backend) IdentifyCertificate(ctx context.Context, pem string) (out api.
 	if name := b.Login.Authorities.Revoked(chain); name != "" {
 		return api.CertificateOwner{Authority: name, Cause: "the authority has revoked the certificate"}, nil
 	}
-	claim, err := b.Login.Authorities.Identify(chain, time.Now())
+	claim, err := b.Login.Authorities.Identify(chain, clock.Now())
 	out = api.CertificateOwner{Device: claim.Device, Authority: claim.Authority, Template: claim.Template}
 	if err == nil && claim.Template != "" {
 		out.Device, err = b.provisioned(ctx, claim.Template, chain[0])

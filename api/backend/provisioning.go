@@ -53,7 +53,7 @@ func (b *Backend) PutTemplate(ctx context.Context, name, text string) error {
 
 // RemoveTemplate implements api.Provisioning.
 func (b *Backend) RemoveTemplate(ctx context.Context, name string) error {
-	now := time.Now()
+	now := clock.Now()
 	for id, text := range b.Documents.Texts(ctx, provision.ClaimsKind) {
 		if c, err := provision.ParseClaim(id, text); err == nil && c.Template == name && c.Over(now) == "" {
 			return fmt.Errorf("the claim %s is for the template %s: revoke it first: %w", id, name, api.ErrConflict)
@@ -125,7 +125,7 @@ func describeClaim(c *provision.Claim) api.Claim {
 	if c.Method == credentials.Certificate {
 		method = "certificate"
 	}
-	return api.Claim{Name: c.ID, Template: c.Template, Method: method, Created: api.Time(clock.Micros(c.Created)), Expires: api.Time(clock.Micros(c.Expires)),
+	return api.Claim{Name: c.ID, Template: c.Template, Method: method, Created: api.Time(c.Created.UnixMicro()), Expires: api.Time(c.Expires.UnixMicro()),
 		Devices: c.Devices, Rate: c.Rate, Again: c.Again, Note: c.Note}
 }
 
@@ -137,7 +137,7 @@ const (
 
 // CreateClaim implements api.Provisioning.
 func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out api.NewClaim, err error) {
-	c := provision.Claim{ID: cmp.Or(req.Name, strings.ToLower(rand.Text()[:8])), Template: req.Template, Created: time.Now().UTC().Truncate(time.Second),
+	c := provision.Claim{ID: cmp.Or(req.Name, strings.ToLower(rand.Text()[:8])), Template: req.Template, Created: clock.Now().UTC().Truncate(time.Second),
 		Devices: req.Devices, Rate: cmp.Or(req.Rate, provision.RateDefault), Again: req.Again, Note: req.Note}
 	if !telemetry.ValidDeviceID(c.ID) {
 		return out, fmt.Errorf("claim %q: a name has letters, digits and . _ : @ = ~ -: %w", c.ID, api.ErrInvalid)
@@ -228,7 +228,7 @@ func (b *Backend) makeRoom(ctx context.Context) error {
 	}
 	var ended []provision.Claim
 	for id, text := range texts {
-		if c, err := provision.ParseClaim(id, text); err == nil && c.Over(time.Now()) != "" {
+		if c, err := provision.ParseClaim(id, text); err == nil && c.Over(clock.Now()) != "" {
 			ended = append(ended, c)
 		}
 	}

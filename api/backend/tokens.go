@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/token"
@@ -28,7 +27,7 @@ func (b *Backend) Tokens(ctx context.Context) ([]api.Token, error) {
 }
 
 func described(name string, t *token.Token) api.Token {
-	return api.Token{Name: name, Role: t.Role, Created: api.Time(clock.Micros(t.Created)), Expires: api.Time(clock.Micros(t.Expires)), LastUsed: t.Used}
+	return api.Token{Name: name, Role: t.Role, Created: api.Time(t.Created.UnixMicro()), Expires: api.Time(t.Expires.UnixMicro()), LastUsed: t.Used}
 }
 
 // CreateToken implements api.Tokens.
@@ -40,7 +39,7 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 	if err != nil {
 		return out, fmt.Errorf("expires is %q: use 90d or 12h: %w", req.Expires, api.ErrInvalid)
 	}
-	secret, t, err := token.Make(req.Role, life, time.Now())
+	secret, t, err := token.Make(req.Role, life, clock.Now())
 	if err != nil {
 		return out, kindError{err, api.ErrInvalid}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // answer is what a handler returns. write fails before it has written anything, or not at all.
@@ -47,7 +48,7 @@ func (a seeOther) write(v *visit) error {
 	}
 	if a.notice != "" {
 		const charactersMax = 500 // fit into one cookie
-		v.console.cookies.set(v.out.w, v.r, noticeCookie, clip(charactersMax, a.notice), time.Now().Add(time.Minute))
+		v.console.cookies.set(v.out.w, v.r, noticeCookie, clip(charactersMax, a.notice), clock.Now().Add(time.Minute))
 	}
 	v.out.w.Header().Set("Location", a.to)
 	v.out.w.WriteHeader(http.StatusSeeOther)

@@ -226,7 +226,7 @@ func TestALoginThatHasEndedHidesNoOtherCredential(t *testing.T) {
 func TestACertificateTakesThePlaceOfALogin(t *testing.T) {
 	s := newSite(t, auth.None)
 	r := httptest.NewRequest(http.MethodGet, "https://sluice.example/quarantine", nil)
-	r.TLS.VerifiedChains = [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: "alice"}}}}
+	r.TLS.VerifiedChains = [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: "alice"}, NotAfter: time.Now().Add(time.Hour)}}}
 	w := httptest.NewRecorder()
 	s.handler.ServeHTTP(w, r)
 	reply{Response: &http.Response{StatusCode: w.Code, Request: r}, t: t, body: w.Body.String()}.has(http.StatusOK, "alice", `href="/audit"`, "!Log out")

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // What a cookie is for.
@@ -67,7 +69,7 @@ func (c cookies) set(w http.ResponseWriter, r *http.Request, purpose, text strin
 	value := base64.RawURLEncoding.EncodeToString(c[0].aead.Seal(nil, nil, plain, []byte(purpose)))
 	for part := 0; value != ""; part++ {
 		n := min(len(value), partBytes)
-		setCookie(w, r, c[0].name(purpose, part), value[:n], int(time.Until(end).Round(time.Second).Seconds()))
+		setCookie(w, r, c[0].name(purpose, part), value[:n], int(end.Sub(clock.Now()).Round(time.Second).Seconds()))
 		value = value[n:]
 	}
 }

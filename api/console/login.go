@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // loginLasts a working day, unless its token ends before.
@@ -90,7 +91,7 @@ func logIn(v *visit) (answer, error) {
 		}
 		return v.login(problemOf(err).Status, next, detail(err)), nil
 	}
-	v.console.cookies.set(v.out.w, v.r, loginCookie, token, time.Now().Add(loginLasts))
+	v.console.cookies.set(v.out.w, v.r, loginCookie, token, clock.Now().Add(loginLasts))
 	return seeOther{to: "/login?" + url.Values{"done": {"1"}, "next": {next}}.Encode()}, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 const (
@@ -64,7 +65,7 @@ func (c *Console) handler(p *page) http.Handler {
 func (c *Console) begin(w http.ResponseWriter, r *http.Request, p *page) *visit {
 	v := &visit{console: c, page: p, r: r, refresh: r.Header.Get(refreshHeader) != "", out: &output{w: w, compress: acceptsGzip(r)}}
 	v.who = c.api.Who(r)
-	if token, ok := c.cookies.get(r, loginCookie, time.Now()); ok {
+	if token, ok := c.cookies.get(r, loginCookie, clock.Now()); ok {
 		shown := r.Clone(r.Context())
 		shown.Header.Set("Authorization", "Bearer "+token)
 		if who := c.api.Who(shown); who.Name != "" || v.who.Name == "" { // a login that has ended hides no certificate, nor a proxy's word
@@ -73,7 +74,7 @@ func (c *Console) begin(w http.ResponseWriter, r *http.Request, p *page) *visit 
 	}
 	v.everybody = c.api.Who((&http.Request{URL: &url.URL{}}).WithContext(r.Context())).Role
 	if r.Method == http.MethodGet && !v.scripted() {
-		v.notice, _ = c.cookies.get(r, noticeCookie, time.Now())
+		v.notice, _ = c.cookies.get(r, noticeCookie, clock.Now())
 		c.cookies.remove(w, r, noticeCookie)
 	}
 	v.api, _ = client.New(client.Config{URL: inProcessURL, HTTP: v.http(), Retries: -1}) // the address is a good one

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -116,7 +117,7 @@ func (i *issuer) issue(key crypto.PublicKey, life time.Duration, template *x509.
 	if err := CheckKey(key); err != nil {
 		return nil, err
 	}
-	now := time.Now()
+	now := clock.Now()
 	end := now.Add(life)
 	if life <= 0 {
 		return nil, fmt.Errorf("a certificate cannot be valid for %v", life)

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -20,9 +21,13 @@ import (
 func (l *Login) certificate(ctx context.Context, c *broker.Credentials, w *claim) error {
 	w.chain = c.TLS.PeerCertificates
 	leaf := w.chain[0]
-	if time.Now().After(leaf.NotAfter) {
+	if clock.Now().After(leaf.NotAfter) {
 		said := "the certificate has expired at " + leaf.NotAfter.UTC().Format(time.RFC3339)
 		return refuse(said, said, "give the device a new one")
+	}
+	if clock.Now().Before(leaf.NotBefore) {
+		said := "the certificate is not valid before " + leaf.NotBefore.UTC().Format(time.RFC3339)
+		return refuse(said, said, "check the clock of its issuer")
 	}
 	if name := l.Authorities.Revoked(w.chain); name != "" {
 		return refuse("authority "+name+" has revoked the certificate", "", "give the device a new one")
@@ -67,7 +72,7 @@ func (l *Login) verify(shown []*x509.Certificate) [][]*x509.Certificate {
 	for _, x := range shown[1:] {
 		between.AddCert(x)
 	}
-	chains, _ := shown[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	chains, _ := shown[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: clock.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	return chains
 }
 
@@ -89,7 +94,7 @@ func (l *Login) unasked(ctx context.Context, c *broker.Credentials) (broker.Iden
 // enroll registers a device that comes with a certificate of an authority for the first time.
 func (l *Login) enroll(ctx context.Context, c *broker.Credentials, w *claim) (broker.Identity, error) {
 	leaf := w.chain[0]
-	of, err := l.Authorities.Identify(w.chain, time.Now())
+	of, err := l.Authorities.Identify(w.chain, clock.Now())
 	switch {
 	case errors.Is(err, trust.ErrStranger):
 		return broker.Identity{}, refuse(fmt.Sprintf("the certificate, issued by %.150q, is of no device that may log in", leaf.Issuer), "",
@@ -125,7 +130,7 @@ func invalid(err error) bool { return errors.Is(err, device.ErrInvalid) }
 // otherwise, or if it has no name to be learned by. An authority that knows the device names it.
 func (l *Login) learned(ctx context.Context, c *broker.Credentials, w *claim) (id broker.Identity, err error) {
 	if len(w.chain) > 0 {
-		if _, err := l.Authorities.Identify(w.chain, time.Now()); err == nil {
+		if _, err := l.Authorities.Identify(w.chain, clock.Now()); err == nil {
 			return l.enroll(ctx, c, w)
 		}
 	}

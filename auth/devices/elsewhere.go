@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -39,7 +40,7 @@ func keyOf(secret string) uint64 { return credentials.Digest(sha256.Sum256([]byt
 
 // token reads who a client is by a JWT: its issuer vouches for it, or the device has signed it.
 func (l *Login) token(ctx context.Context, c *broker.Credentials, w *claim, text string) error {
-	claims, err := l.cfg.Tokens.Verifier.Verify(ctx, text, time.Now())
+	claims, err := l.cfg.Tokens.Verifier.Verify(ctx, text, clock.Now())
 	if errors.Is(err, jwt.ErrUnknown) || errors.Is(err, jwt.ErrNoKeys) {
 		own, ownErr := l.signed(ctx, c, text)
 		if own != nil {
@@ -107,7 +108,7 @@ func (l *Login) signed(ctx context.Context, c *broker.Credentials, text string) 
 		if err != nil {
 			return nil, fmt.Errorf("public key of the device %s: %w", id, err)
 		}
-		switch claims, err := l.cfg.Tokens.Verifier.VerifyOwn(key, text, time.Now()); {
+		switch claims, err := l.cfg.Tokens.Verifier.VerifyOwn(key, text, clock.Now()); {
 		case err == nil:
 			return &ownToken{id, credentials.Shown{Method: x.Method, Digest: sha256.Sum256(x.Key)}, claims.Expiry()}, nil
 		case !errors.Is(err, jwt.ErrUnknown):
@@ -138,7 +139,7 @@ func (l *Login) function(ctx context.Context, c *broker.Credentials, ask *webhoo
 	case err != nil:
 		return broker.Identity{}, refuse(err.Error(), "", "ask whoever runs the function")
 	}
-	id := broker.Identity{Name: c.Client, Key: keyOf(c.Username + "\x00" + string(c.Password)), Proof: claimless(), Terms: &broker.Terms{Until: answer.Until}}
+	id := broker.Identity{Name: c.Client, Key: keyOf(c.Username + "\x00" + string(c.Password)), Proof: claimless(), Terms: &broker.Terms{Until: clock.Wall(answer.Until)}}
 	if answer.Policies == nil || c.Assigned {
 		id.Name = answer.Principal
 	}

@@ -122,6 +122,11 @@ func (l *Login) Authenticate(ctx context.Context, c broker.Credentials) (broker.
 
 func (l *Login) identify(ctx context.Context, c *broker.Credentials, suspect bool) (broker.Identity, error) {
 	mode, w := l.Mode(), claim{device: c.Client, trusted: true, suspect: suspect}
+	if mode != Off || c.TLS != nil && len(c.TLS.PeerCertificates) > 0 {
+		if _, err := clock.Agreed(ctx); err != nil {
+			return broker.Identity{}, refuse(err.Error(), "", "set the clock of this machine").as(broker.ErrUnavailable)
+		}
+	}
 	if mode == Off {
 		return l.unasked(ctx, c)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // Settings is the kind of the settings that have the mode, and the name of their only document.
@@ -52,7 +53,7 @@ func (l *Login) Run(ctx context.Context) {
 }
 
 // Troubles say what operators of the cluster have to do.
-func (l *Login) Troubles() []string { return l.Authorities.Troubles(time.Now()) }
+func (l *Login) Troubles() []string { return l.Authorities.Troubles(clock.Now()) }
 
 // OwnTroubles are those of this node.
 func (l *Login) OwnTroubles() (out []string) {

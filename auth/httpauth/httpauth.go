@@ -8,12 +8,13 @@
 package httpauth
 
 import (
-	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/jwt"
 	"github.com/sluice-iot/sluice/auth/slowdown"
 	"github.com/sluice-iot/sluice/auth/token"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // Config says who has which role.
@@ -61,7 +63,7 @@ func (g *Guard) Allow(r *http.Request, need auth.Role) *Refusal {
 		// Whatever is shown does not matter. That a token is in use does: somebody may want to know before they
 		// close the API.
 		if shown := credential(r); token.Is(shown) {
-			_, _ = g.tokens.Find(shown, time.Now())
+			_, _ = g.tokens.Find(shown, clock.Now())
 		}
 		return nil
 	}
@@ -72,6 +74,9 @@ func (g *Guard) Allow(r *http.Request, need auth.Role) *Refusal {
 	case errors.Is(err, token.ErrUnknown) && !g.cfg.Settled():
 		return &Refusal{Status: http.StatusServiceUnavailable, RetryAfter: 2 * time.Second,
 			Text: "this node is not part of the cluster yet, and may not know all tokens: try again, ask another node, or use the token in " + token.OwnFile + " of its data directory"}
+	case errors.Is(err, clock.ErrUnknown):
+		return &Refusal{Status: http.StatusServiceUnavailable, RetryAfter: 2 * time.Second,
+			Text: err.Error() + ": ask another node, or use the token in " + token.OwnFile + " of its data directory"}
 	case errors.Is(err, jwt.ErrNoKeys):
 		return &Refusal{Status: http.StatusServiceUnavailable, Text: err.Error(), RetryAfter: 10 * time.Second}
 	case err != nil:
@@ -98,18 +103,27 @@ func (g *Guard) Who(r *http.Request) auth.Principal {
 // identify tells who sends a request, the zero Principal for somebody who shows nothing.
 func (g *Guard) identify(r *http.Request) (auth.Principal, error) {
 	shown := credential(r)
-	_, given := g.tokens.Given(shown)
+	if shown == "" && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0) {
+		return auth.Principal{}, nil
+	}
+	if who, ok := g.tokens.Local(shown); ok {
+		who.Credential = "token"
+		return who, nil
+	}
+	now, err := clock.Agreed(r.Context())
 	switch {
+	case err != nil:
+		return auth.Principal{}, err
 	case shown == "":
-		return g.certificate(r.TLS), nil
-	case given || token.Is(shown) || g.issuer == nil:
-		who, err := g.tokens.Find(shown, time.Now())
+		return g.certificate(r.TLS.VerifiedChains, now)
+	case token.Is(shown) || g.issuer == nil:
+		who, err := g.tokens.Find(shown, now)
 		if err == nil {
 			who.Credential = "token"
 		}
 		return who, err
 	}
-	claims, err := g.issuer.Verify(r.Context(), shown, time.Now())
+	claims, err := g.issuer.Verify(r.Context(), shown, now)
 	if err != nil {
 		return auth.Principal{}, err
 	}
@@ -125,15 +139,18 @@ func (g *Guard) identify(r *http.Request) (auth.Principal, error) {
 	return who, nil
 }
 
-func (g *Guard) certificate(state *tls.ConnectionState) auth.Principal {
-	if state == nil || len(state.VerifiedChains) == 0 {
-		return auth.Principal{}
+// certificate checks the validity period again: a connection can outlive it, and the handshake may have come
+// before the node knew the time.
+func (g *Guard) certificate(chains [][]*x509.Certificate, now time.Time) (auth.Principal, error) {
+	name := chains[0][0].Subject.CommonName
+	invalid := func(c *x509.Certificate) bool { return now.Before(c.NotBefore) || now.After(c.NotAfter) }
+	if !slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return !slices.ContainsFunc(chain, invalid) }) {
+		return auth.Principal{}, fmt.Errorf("the certificate of %q or its issuer has expired, or is not valid yet", name)
 	}
-	name := state.VerifiedChains[0][0].Subject.CommonName
 	if role, ok := g.cfg.Certificates[name]; ok {
-		return auth.Principal{Name: name, Role: role, Credential: "certificate"}
+		return auth.Principal{Name: name, Role: role, Credential: "certificate"}, nil
 	}
-	return auth.Principal{Name: fmt.Sprintf("the certificate of %q", name), Role: auth.None, Credential: "certificate"}
+	return auth.Principal{Name: fmt.Sprintf("the certificate of %q", name), Role: auth.None, Credential: "certificate"}, nil
 }
 
 // credential is what a request shows: a bearer token, or a password, whoever the user. Clients of InfluxDB 2 call the

@@ -93,13 +93,26 @@ func TestCertificatesHaveRolesByName(t *testing.T) {
 	g, _ := guard(t, &bytes.Buffer{}, nil)
 	for name, want := range map[string]int{"bob": 200, "eve": 403, "": 403} {
 		r := request("/")
-		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: name}}}}}
+		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour)}}}}
 		if got := g.Allow(r, auth.Viewer); status(got) != want {
 			t.Errorf("%q: %+v, want %d", name, got, want)
 		}
 		r.TLS = &tls.ConnectionState{PeerCertificates: r.TLS.VerifiedChains[0]} // which nobody has verified
 		if got := g.Allow(r, auth.Viewer); status(got) != 401 {
 			t.Errorf("%q, not verified: %+v", name, got)
+		}
+	}
+}
+
+func TestCertificateThatExpiresAfterTheHandshakeIsRefused(t *testing.T) {
+	g, _ := guard(t, &bytes.Buffer{}, nil)
+	valid := &x509.Certificate{Subject: pkix.Name{CommonName: "bob"}, NotAfter: time.Now().Add(time.Hour)}
+	expired := &x509.Certificate{Subject: valid.Subject, NotAfter: time.Now().Add(-time.Second)}
+	for name, chain := range map[string][]*x509.Certificate{"leaf": {expired, valid}, "issuer": {valid, expired}} {
+		r := request("/")
+		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{chain}}
+		if got := g.Allow(r, auth.Viewer); status(got) != 401 {
+			t.Errorf("expired %s: %+v, want 401", name, got)
 		}
 	}
 }

@@ -10,7 +10,7 @@
 //
 //	v, err := jwt.New(logger, jwt.Config{Issuer: "https://id.example.net", Audience: []string{"sluice"}, Keys: "https://id.example.net/keys"})
 //	go v.Run(ctx)
-//	claims, err := v.Verify(ctx, text, time.Now())
+//	claims, err := v.Verify(ctx, text, clock.Now())
 package jwt
 
 import (
@@ -28,10 +28,12 @@ import (
 
 // Config says whose tokens count.
 type Config struct {
-	Issuer     string   // the claim iss, to the letter
-	Audience   []string // one of them must be in aud
-	Keys       string   // path or https URL of a JWK set; with Exclusive it may be "", for VerifyOwn alone
-	Algorithms []string // that may sign; see Algorithms
+	Issuer   string   // the claim iss, to the letter
+	Audience []string // one of them must be in aud
+	// AudienceClaim names the claim that is compared with Audience; "" is aud. Access tokens of Amazon Cognito have client_id.
+	AudienceClaim string
+	Keys          string   // path or https URL of a JWK set; with Exclusive it may be "", for VerifyOwn alone
+	Algorithms    []string // that may sign; see Algorithms
 	// Exclusive says that the keys sign for this purpose alone. Then an empty Issuer or Audience is not looked at.
 	Exclusive   bool
 	SkewMax     time.Duration // how far the issuer's clock may be from this one; 0 is a minute
@@ -111,6 +113,14 @@ func (c Claims) Texts(name string) (out []string) {
 	return out
 }
 
+// list is Texts without the splitting into words.
+func (c Claims) list(name string) []string {
+	if one, ok := c.value(name).(string); ok {
+		return []string{one}
+	}
+	return c.Texts(name)
+}
+
 // Is reports whether a text has the form of a signed token.
 func Is(text string) bool {
 	return strings.HasPrefix(text, "eyJ") && strings.Count(text, ".") == 2 // {" in base64
@@ -169,6 +179,9 @@ func (v *Verifier) Verify(ctx context.Context, text string, now time.Time) (Clai
 	}
 	if !signed || known.Issuer != v.cfg.Issuer && !(v.cfg.Exclusive && v.cfg.Issuer == "") {
 		return nil, ErrUnknown
+	}
+	if name := v.cfg.AudienceClaim; name != "" && name != "aud" {
+		known.Audience = all.list(name)
 	}
 	if err := v.inTime(known, v.cfg.Audience, now); err != nil {
 		return nil, err

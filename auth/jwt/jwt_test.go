@@ -137,6 +137,28 @@ func TestOnlyTokensOfTheIssuerForThisAudienceCount(t *testing.T) {
 	}
 }
 
+func TestAudienceClaimCanBeNamed(t *testing.T) {
+	i, keys := newIssuer(t, "k"), filepath.Join(t.TempDir(), "keys.json")
+	if err := os.WriteFile(keys, setOf(t, i), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	v := running(t, keys, nil)
+	v.cfg.AudienceClaim = "client_id"
+	access := map[string]any{"iss": "https://id", "exp": time.Now().Add(time.Hour).Unix(), "token_use": "access"}
+	for _, c := range []struct {
+		claim string
+		value any
+		ok    bool
+	}{
+		{"client_id", "sluice", true}, {"client_id", []string{"other", "sluice"}, true},
+		{"client_id", "other", false}, {"client_id", "other sluice", false}, {"client_id", 7, false}, {"aud", "sluice", false},
+	} {
+		if _, err := v.Verify(t.Context(), i.sign(with(access, c.claim, c.value)), time.Now()); (err == nil) != c.ok {
+			t.Errorf("%s = %v: %v, want it accepted: %v", c.claim, c.value, err, c.ok)
+		}
+	}
+}
+
 func TestKeysThatCannotBeReadLeaveTheLastOnesInForce(t *testing.T) {
 	first, second := newIssuer(t, "k1"), newIssuer(t, "k2")
 	var answer atomic.Pointer[http.HandlerFunc]

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -140,7 +141,7 @@ func (h *Host) answer(nc net.Conn) error {
 	if err != nil {
 		out = joinAnswer{Refused: obs.OneLine(err.Error())}
 	}
-	out.Time = time.Now()
+	out.Time = clock.Now()
 	return errors.Join(err, json.NewEncoder(conn).Encode(out), conn.CloseWrite())
 }
 
@@ -151,7 +152,7 @@ func (h *Host) admit(ctx context.Context, a *authority.Authority, req *joinReque
 		return out, err
 	}
 	err = h.Change(ctx, func(text string) (string, error) {
-		return redeem(text, req.Node, req.Secret, hash(r.RawSubjectPublicKeyInfo), address, time.Now())
+		return redeem(text, req.Node, req.Secret, hash(r.RawSubjectPublicKeyInfo), address, clock.Now())
 	})
 	if err != nil && !errors.Is(err, errUsedAlready) {
 		return out, err

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -49,7 +50,7 @@ func Open(logger *slog.Logger, cfg Config, dir Dir, keeper *authority.Keeper) *R
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		logger.Warn("the authority that this node remembers is of no use", "err", err)
 	}
-	r.check(time.Now())
+	r.check(clock.Now())
 	return r
 }
 
@@ -69,8 +70,8 @@ func (r *Renewer) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case now := <-tick.C:
-			r.check(now)
+		case <-tick.C:
+			r.check(clock.Now())
 		}
 	}
 }

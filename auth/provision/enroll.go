@@ -44,9 +44,9 @@ func (s *Service) enroll(ctx context.Context, who Caller, c *Claim, d *Device, o
 		if err := s.describe(ctx, d); err != nil {
 			return err
 		}
-	case a.InUse(time.Now().Unix()) && !c.Again:
+	case a.InUse(clock.Now().Unix()) && !c.Again:
 		return conflict("the device %s has logged in with a credential that it has, and a claim takes over no device: renew with that credential, revoke it (sluice device revoke), or make the claim with --again", d.ID)
-	case a.InUse(time.Now().Unix()):
+	case a.InUse(clock.Now().Unix()):
 		change.Do = credentials.Renew
 	}
 	if c != nil && len(a.Credentials) == 0 { // else it has been counted, and was cut off
@@ -109,7 +109,7 @@ func (s *Service) take(ctx context.Context, c *Claim, id string) error {
 	if err := results[0].Err(); err != nil {
 		return err
 	}
-	wait := time.Until(time.UnixMicro(int64(results[0].Number)))
+	wait := time.UnixMicro(int64(results[0].Number)).Sub(clock.Now())
 	if wait > takeWaitMax {
 		return busy("more than %d devices a second come in with the claim %s: try again in %s", c.Rate, c.ID, wait.Round(time.Second))
 	}

@@ -112,7 +112,7 @@ func (s *Service) renew(ctx context.Context, who Caller, request []byte) (out Is
 	if err != nil && !errors.Is(err, device.ErrNotFound) {
 		return out, err
 	}
-	now := time.Now()
+	now := clock.Now()
 	i := slices.IndexFunc(a.Credentials, func(c credentials.Credential) bool { return c.Digest.Key() == who.Key && !c.Revoked })
 	if a.State != credentials.Enabled || i < 0 || who.Key == 0 {
 		return out, denied("%s has not shown a certificate that is registered for it and could be renewed", who.Device)

@@ -168,7 +168,11 @@ func (s *Service) claim(who Caller) (*Claim, error) {
 	if c == nil {
 		return nil, denied("the claim %s was revoked", who.Claim)
 	}
-	if why := c.Over(time.Now()); why != "" {
+	now, err := clock.Agreed(context.Background())
+	if err != nil {
+		return nil, busy("%v", err)
+	}
+	if why := c.Over(now); why != "" {
 		return nil, denied("%s", why)
 	}
 	return c, nil
@@ -215,7 +219,7 @@ func (s *Service) create(ctx context.Context, c *Claim, request []byte) (Issued,
 		return out, err
 	}
 	key, err := s.tokenKey()
-	out.Token = sealToken(key, own, time.Now())
+	out.Token = sealToken(key, own, clock.Now())
 	return out, err
 }
 

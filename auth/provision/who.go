@@ -6,10 +6,14 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // Who finds out who shows a code or a certificate, with those between it and its authority; either may be missing.
 func (s *Service) Who(ctx context.Context, code string, chain ...*x509.Certificate) (Caller, error) {
+	if _, err := clock.Agreed(ctx); err != nil {
+		return Caller{}, busy("%v", err)
+	}
 	if code != "" {
 		if id := s.Claimed(OfCode(code)); id != "" {
 			return s.claimant(id), nil
@@ -37,7 +41,7 @@ func (s *Service) Who(ctx context.Context, code string, chain ...*x509.Certifica
 
 // ended says why a certificate is of no use any more, whatever is known of its owner; "" if it may be.
 func (s *Service) ended(chain []*x509.Certificate) string {
-	if end := chain[0].NotAfter; time.Now().After(end) {
+	if end := chain[0].NotAfter; clock.Now().After(end) {
 		return "it has expired at " + end.UTC().Format(time.RFC3339)
 	}
 	if by := s.Revoked(chain); by != "" {

@@ -71,16 +71,21 @@ func (t *Tokens) Set(texts map[string]string) error {
 	return errors.Join(errs...)
 }
 
+// Local finds a token that does not expire, and so needs no clock: the node's own, or one of its configuration.
+func (t *Tokens) Local(secret string) (auth.Principal, bool) {
+	if id, proof := split(secret); id == t.own.ID && t.own.proves(proof) {
+		return auth.Principal{Name: t.own.name, Role: t.own.Role}, true
+	}
+	return t.Given(secret)
+}
+
 // Find tells whose token this is. It is ErrUnknown, or what its owner may know.
 func (t *Tokens) Find(secret string, now time.Time) (auth.Principal, error) {
-	if who, ok := t.Given(secret); ok {
+	if who, ok := t.Local(secret); ok {
 		return who, nil
 	}
 	id, proof := split(secret)
 	k := (*t.byID.Load())[id]
-	if id == t.own.ID {
-		k = &t.own
-	}
 	if k == nil || !k.proves(proof) {
 		return auth.Principal{}, ErrUnknown
 	}

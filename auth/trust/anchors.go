@@ -113,7 +113,7 @@ func (a *Anchors) Identify(shown []*x509.Certificate, now time.Time) (Claim, err
 	}
 	chains, err := shown[0].Verify(x509.VerifyOptions{Roots: s.roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	if err != nil {
-		return Claim{}, s.explain(shown, err)
+		return Claim{}, s.explain(shown, now, err)
 	}
 	// The nearest authority knows most of the device.
 	slices.SortStableFunc(chains, func(x, y []*x509.Certificate) int { return len(x) - len(y) })
@@ -145,13 +145,13 @@ func (s *set) of(c *x509.Certificate) *anchor {
 }
 
 // explain tells certificates of strangers from those that an authority here has signed.
-func (s *set) explain(shown []*x509.Certificate, err error) error {
+func (s *set) explain(shown []*x509.Certificate, now time.Time, err error) error {
 	for _, x := range s.all {
 		for _, c := range shown {
 			if !bytes.Equal(c.RawIssuer, x.certificate.RawSubject) || c.CheckSignatureFrom(x.certificate) != nil {
 				continue
 			}
-			if now := time.Now(); now.After(x.certificate.NotAfter) {
+			if now.After(x.certificate.NotAfter) {
 				return fmt.Errorf("authority %s has expired at %s: it lets no new devices in", x.name, x.certificate.NotAfter.Format(time.DateTime))
 			}
 			return fmt.Errorf("authority %s has signed the certificate, but it does not count: %w", x.name, err)

@@ -30,6 +30,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 const (
@@ -79,7 +81,7 @@ func Open(path string, secrets ...string) (*Keys, error) {
 		return nil, fmt.Errorf("read keys of session tickets: %w", err)
 	}
 	_ = json.Unmarshal(text, &k.keys) // nothing depends on old ones: clients do a whole handshake then
-	return k, k.Turn(time.Now())
+	return k, k.Turn(clock.Now())
 }
 
 func sealWith(secret string) (cipher.AEAD, error) {
@@ -180,7 +182,7 @@ func (k *Keys) Config(conf *tls.Config) *tls.Config {
 			return nil, err
 		}
 		c = c.Clone()
-		c.SetSessionTicketKeys(k.server(c.ClientAuth, time.Now()))
+		c.SetSessionTicketKeys(k.server(c.ClientAuth, clock.Now()))
 		return c, nil
 	}}
 }

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // ClientAuth is what an endpoint asks of its clients.
@@ -63,7 +65,7 @@ func (f Files) Mutual(logger *slog.Logger) (server *tls.Config, client func() *t
 	}
 	return r.server(), func() *tls.Config {
 		c := r.current(time.Now())
-		return &tls.Config{MinVersion: c.MinVersion, Certificates: c.Certificates, RootCAs: c.ClientCAs}
+		return &tls.Config{MinVersion: c.MinVersion, Certificates: c.Certificates, RootCAs: c.ClientCAs, Time: c.Time}
 	}, nil
 }
 
@@ -86,7 +88,7 @@ func (f Files) load() (*tls.Config, error) {
 	}
 	// One ticket key per loaded configuration: a session does not outlive the
 	// authorities that admitted it.
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, Time: clock.Now}
 	if f.RSAKeyExchange {
 		cfg.CipherSuites = withRSAKeyExchange()
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sluice-iot/sluice/internal/clock"
 )
 
 // watchEvery is how soon a renewed file ends the alarm about it.
@@ -50,7 +52,7 @@ func (w *Watch) Run(ctx context.Context, logger *slog.Logger, reg prometheus.Reg
 			}
 			expiry.WithLabelValues(setting).Set(float64(e.Until.Unix()))
 			due.WithLabelValues(setting).Set(float64(e.due().Unix()))
-			if text := e.Warning(time.Now()); text != "" {
+			if text := e.Warning(clock.Now()); text != "" {
 				warnings = append(warnings, setting+": "+text+"; the new file is read without a restart")
 			}
 		}
