@@ -95,11 +95,9 @@ const rulesPrefix = "$aws/rules/"
 func (s *Service) Topic(topic string) (as string, known bool) {
 	if rest, ok := strings.CutPrefix(topic, rulesPrefix); ok {
 		rule, as, _ := strings.Cut(rest, "/")
-		known := rule != "" && as != "" && as[0] != '$'
-		if !known {
-			as = ""
+		if rule != "" && as != "" && as[0] != '$' {
+			return as, true
 		}
-		return as, known
 	}
 	if s.find(topic) != nil {
 		return "", true

@@ -210,6 +210,12 @@ func (c *conn) mayLeave(topic string, payload []byte, retain bool) bool {
 	if !c.mayPublish(topic, retain) {
 		return false
 	}
+	if as := c.b.ingestTopic(topic); as != "" {
+		if t := telemetry.ParseTopic(as); t.Kind == telemetry.TopicDevice {
+			return c.rights.Writes(t.ID)
+		}
+		topic = as
+	}
 	kind := telemetry.ParseTopic(topic).Kind
 	mapped := kind == telemetry.TopicOther && c.b.cfg.Authorizer != nil && c.b.cfg.Mapper != nil
 	if kind != telemetry.TopicGateway && !mapped {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"sync"
@@ -39,8 +40,10 @@ var errNotDurable = errors.New("the will is not durable yet")
 // a telemetry topic through the ingest path like any publish.
 func (b *Broker) Will(w session.Will, done func(error)) {
 	client, m := w.Client, w.Message
-	topic, bad := telemetry.ParseTopic(m.Topic), unacceptable(m.Topic)
-	pub := &telemetry.Publish{Client: client, Topic: m.Topic, Payload: m.Payload, Received: clock.Micros(time.Now()), QoS: m.QoS,
+	as := b.ingestTopic(m.Topic)
+	name := cmp.Or(as, m.Topic)
+	topic, bad := telemetry.ParseTopic(name), unacceptable(name)
+	pub := &telemetry.Publish{Client: client, Topic: name, Payload: m.Payload, Received: clock.Micros(time.Now()), QoS: m.QoS,
 		Number: w.ID, Dup: true, // its shard may have it from an earlier attempt
 		Quarantine: bad}
 	if topic.Kind == telemetry.TopicDevice {
@@ -54,10 +57,19 @@ func (b *Broker) Will(w session.Will, done func(error)) {
 			return
 		}
 	}
+	if as != "" && bad == "" && !foreign && topic.Kind == telemetry.TopicOther {
+		pub.Quarantine, foreign = noMapping+as, true
+	}
 	if bad == "" && !foreign && (topic.Kind == telemetry.TopicOther || m.Retain && len(m.Payload) == 0) {
 		b.cluster.Publish(m, session.Key{}, done)
 		return
 	}
+	b.storeWill(pub, foreign, func() { b.cluster.Publish(m, session.Key{}, done) }, done)
+}
+
+// storeWill calls share once a will with telemetry is stored, or else done. Nobody is there to be told of a
+// refusal, so the will is retried or quarantined.
+func (b *Broker) storeWill(pub *telemetry.Publish, foreign bool, share func(), done func(error)) {
 	size := pub.Cost()
 	b.budget.used.Add(size) // not bounded by the budget, but by one will per session
 	b.inFlight.Add(1)
@@ -65,16 +77,29 @@ func (b *Broker) Will(w session.Will, done func(error)) {
 		b.inFlight.Add(-1)
 		b.budget.give(size, false)
 		what, _, outcome := judged(&r, foreign)
-		b.metrics.publishes[m.QoS][outcome].Inc()
-		switch what {
-		case answerSuccess:
-			b.cluster.Publish(m, session.Key{}, done)
-		case answerNever:
+		b.metrics.publishes[pub.QoS][outcome].Inc()
+		switch {
+		case what == answerSuccess:
+			share()
+		case what == answerNever, r.Refusal == telemetry.RefusalQuota:
 			done(errNotDurable)
+		case r.Refused > 0 && r.Reason != "" && pub.Quarantine == "":
+			if pub.Quarantine = r.Reason; pub.Source != nil {
+				pub.Payload, pub.Source = pub.Source, nil
+			}
+			b.storeWill(pub, false, share, done)
 		default:
-			done(nil) // refused for good
+			done(nil) // it is in quarantine
 		}
 	})
+}
+
+// ingestTopic is the topic that a reserved one carries telemetry for, as with basic ingest; otherwise "".
+func (b *Broker) ingestTopic(topic string) (as string) {
+	if strings.HasPrefix(topic, "$") && b.cfg.Reserved != nil {
+		as, _ = b.cfg.Reserved.Topic(topic)
+	}
+	return as
 }
 
 // unacceptable says what is wrong with the topic of a will. A client of MQTT 3.1.1 could not be told,
@@ -101,7 +126,7 @@ func (b *Broker) willOf(c *conn, pk *packets.Packet) packets.Code {
 	switch {
 	case p.WillQos > 2, p.WillTopic == "":
 		return packets.ErrProtocolViolation
-	case p.WillTopic[0] == '$' && !strings.ContainsAny(p.WillTopic, "+#"):
+	case p.WillTopic[0] == '$' && !strings.ContainsAny(p.WillTopic, "+#") && b.ingestTopic(p.WillTopic) == "":
 		return packets.CodeSuccess // it would go nowhere, as a publish there; bridges have one by default
 	case strings.ContainsAny(p.WillTopic, "+#"), c.version == 5 && unacceptable(p.WillTopic) != "":
 		return packets.ErrTopicNameInvalid
@@ -110,7 +135,7 @@ func (b *Broker) willOf(c *conn, pk *packets.Packet) packets.Code {
 	case !c.mayLeave(p.WillTopic, p.WillPayload, p.WillRetain):
 		return codeNoWill
 	}
-	c.will = &session.Message{Topic: p.WillTopic, Payload: p.WillPayload, Origin: c.client, QoS: p.WillQos, Retain: p.WillRetain,
+	c.will = &session.Message{Topic: p.WillTopic, Payload: p.WillPayload, Origin: c.client, QoS: p.WillQos, Retain: p.WillRetain && p.WillTopic[0] != '$',
 		Expires: int64(p.WillProperties.MessageExpiryInterval) * 1_000_000, Props: propsOf(&p.WillProperties)} // expires so long after it is sent
 	c.willDelay = time.Duration(p.WillProperties.WillDelayInterval) * time.Second
 	return packets.CodeSuccess

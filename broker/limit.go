@@ -115,7 +115,7 @@ func (c *conn) throttle(p *publish) {
 		limit = c.b.alarms
 	}
 	d, what := limit.take(who, p.at, wait), "client"
-	if p.Device != "" && (d == 0 || wait) {
+	if p.Device != "" && p.Quarantine != codeNoPublish.Reason && (d == 0 || wait) {
 		if other := c.b.devices.take(p.Device, p.at, wait); other > d {
 			d, what = other, "device"
 		}

@@ -27,6 +27,34 @@ func (b *Broker) mapWill(p *telemetry.Publish) (bool, error) {
 	return b.cfg.Mapper != nil && b.cfg.Mapper.Map(p, ""), nil
 }
 
+// Peeker is a Mapper that can inspect a refused publish. One whose Map has side effects must implement it.
+type Peeker interface {
+	// Peek reports whether Map would make telemetry of p, and the Device with which p can be replayed from
+	// quarantine. It changes neither p nor the Mapper, and never blocks.
+	Peek(p *telemetry.Publish, user string) (device string, ok bool)
+}
+
+// peek reports whether p is telemetry, and the device that its topic or rule names.
+func (c *conn) peek(p *publish) (device string, ok bool) {
+	switch topic := telemetry.ParseTopic(p.Topic); topic.Kind {
+	case telemetry.TopicDevice:
+		return topic.ID, true
+	case telemetry.TopicOther:
+	default:
+		return "", true
+	}
+	switch m := c.b.cfg.Mapper.(type) {
+	case nil:
+		return "", false
+	case Peeker:
+		return m.Peek(&p.Publish, c.user)
+	default:
+		scratch := p.Publish
+		ok = m.Map(&scratch, c.user)
+		return scratch.Device, ok
+	}
+}
+
 // mapped asks the Mapper about p. Subscribers get p as it came.
 func (c *conn) mapped(p *publish) bool {
 	if c.b.cfg.Mapper == nil {

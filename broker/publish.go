@@ -146,16 +146,9 @@ func (c *conn) classify(p *publish) {
 	case !validTopic(p.Topic):
 		p.decline(codeBadTopic)
 	case !c.mayPublish(p.Topic, p.retain()):
-		if topic.Kind == telemetry.TopicOther {
-			p.refuse(codeNoPublish)
-		} else {
-			p.decline(codeNoPublish)
-		}
+		c.deny(p, false)
 	case c.oversize != nil || len(p.Payload) > c.b.cfg.PayloadBytesMax:
-		p.Device = topic.ID
-		if topic.Kind != telemetry.TopicDevice {
-			p.Device = ""
-		}
+		p.Device, _ = c.peek(p)
 		p.decline(codeTooLarge) // 0x95 is not among the codes of an ack
 	case p.retain() && len(p.Payload) == 0: // it clears, and is no telemetry
 		p.plain = true
@@ -197,13 +190,29 @@ func (p *publish) decline(code packets.Code) {
 	p.Quarantine = code.Reason
 }
 
-// declined does the same for a publish that was refused behind the broker, and reports whether it has.
+// deny refuses a publish that no policy allows. Telemetry is declined, and so is any payload if the
+// client has declared it to be telemetry.
+func (c *conn) deny(p *publish, declared bool) {
+	if p.QoS > 0 && c.version < 5 {
+		if device, ok := c.peek(p); ok || declared {
+			p.Device = device
+			p.decline(codeNoPublish)
+			return
+		}
+	}
+	p.refuse(codeNoPublish)
+}
+
+// declined does what decline does for a publish that was refused behind the broker, and reports whether it has.
 func (p *publish) declined(r *telemetry.Result) bool {
 	if p.QoS == 0 || p.conn.version == 5 || p.Quarantine != "" || r.Reason == "" ||
 		r.Refused == 0 || r.Refusal == telemetry.RefusalQuota || r.Applied+r.Duplicate+r.Quarantined+r.Unknown > 0 {
 		return false
 	}
-	p.Quarantine = r.Reason
+	if p.Source != nil { // a replay maps it again
+		p.Payload, p.Source = p.Source, nil
+	}
+	p.Quarantine, p.foreign = r.Reason, false // subscribers do not get a refused publish
 	p.conn.b.ingest.Publish(&p.Publish, p.done)
 	return true
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -94,10 +95,16 @@ func (r *Request) Store(ctx context.Context, device string, payload []byte) erro
 	if !telemetry.ValidDeviceID(device) {
 		return refusal(codeBadDevice)
 	}
+	p.Device, p.Topic, p.Payload, p.Source = device, "devices/"+device+"/telemetry", payload, r.Payload
 	if p.conn.mayWrite != nil && !p.conn.mayWrite(device) {
+		if p.decline(codeNoPublish); p.Quarantine != "" {
+			p.foreign = true // so that being quarantined is no error of store
+			if err := p.conn.b.store(ctx, &p); err != nil {
+				return ErrOutcomeUnknown // not a Refusal, which would be acknowledged
+			}
+		}
 		return refusal(codeNoPublish)
 	}
-	p.Device, p.Topic, p.Payload, p.Source = device, "devices/"+device+"/telemetry", payload, r.Payload
 	return p.conn.b.store(ctx, &p)
 }
 
@@ -108,6 +115,9 @@ type Refusal struct {
 }
 
 func (r *Refusal) Error() string { return r.Reason }
+
+// noMapping begins the reason why basic ingest is quarantined.
+const noMapping = "no mapping makes telemetry of topic "
 
 // reserve decides what a publish on a reserved topic is.
 func (c *conn) reserve(p *publish) {
@@ -120,9 +130,16 @@ func (c *conn) reserve(p *publish) {
 		p.refuse(codeServersTopic)
 		return
 	case !c.mayPublish(p.Topic, false):
-		p.refuse(codeNoPublish)
+		if as == "" || p.QoS == 0 || c.version == 5 {
+			p.refuse(codeNoPublish)
+			return
+		}
+		p.Topic = as
+		c.deny(p, true)
 		return
 	case c.oversize != nil || len(p.Payload) > c.b.cfg.PayloadBytesMax:
+		p.Topic = cmp.Or(as, p.Topic)
+		p.Device, _ = c.peek(p)
 		p.decline(codeTooLarge)
 		return
 	case as == "":
@@ -136,13 +153,13 @@ func (c *conn) reserve(p *publish) {
 	case topic.Kind == telemetry.TopicInvalid:
 		p.decline(codeBadDevice)
 	case topic.Kind == telemetry.TopicDevice && c.mayWrite != nil && !c.mayWrite(topic.ID):
-		p.decline(codeNoPublish)
+		c.deny(p, true)
 	case topic.Kind == telemetry.TopicDevice:
 		p.Device = topic.ID
 	default:
 		p.May = c.mayWrite
 		if topic.Kind == telemetry.TopicOther && !c.mapped(p) {
-			p.Quarantine, p.foreign = "no mapping makes telemetry of topic "+as, true
+			p.Quarantine, p.foreign = noMapping+as, true
 		}
 	}
 }

@@ -141,6 +141,20 @@ func (m *Mapper) MapWill(p *telemetry.Publish) (bool, error) {
 	return m.publish(p, msg), nil
 }
 
+// Peek implements broker.Peeker. It reads with decoders of its own, so that a refused publish cannot
+// change the Sparkplug state of an edge node, or cause a command to it.
+func (m *Mapper) Peek(p *telemetry.Publish, user string) (device string, ok bool) {
+	x := m.rules.Load()
+	if x == nil || x.find(p.Topic, true) == nil {
+		return "", false
+	}
+	reader, scratch := New(nil), *p
+	reader.rules.Store(x)
+	msg := &Message{Topic: p.Topic, Payload: p.Payload, Client: p.Client, User: user, Received: p.Received}
+	ok = reader.publish(&scratch, msg)
+	return msg.Device, ok
+}
+
 // Replay is Map for a payload out of the quarantine, where Device is all that is known of its connection.
 func (m *Mapper) Replay(p *telemetry.Publish) bool {
 	if p.Topic == "" || telemetry.ParseTopic(p.Topic).Kind != telemetry.TopicOther {

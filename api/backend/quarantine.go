@@ -69,6 +69,9 @@ func (b *Backend) ReplayQuarantine(ctx context.Context, id string, payload []byt
 	if payload == nil {
 		payload = m.Payload
 	}
+	if topic := telemetry.ParseTopic(m.Topic); m.Device == "" && topic.Kind == telemetry.TopicDevice {
+		m.Device = topic.ID // earlier releases kept none with a publish that a policy had refused
+	}
 	pub := &telemetry.Publish{Device: m.Device, Topic: m.Topic, Payload: payload, Received: m.Received, QoS: 1}
 	mapped := b.Replay(pub) // first: what a rule is for may look like a message of ours
 	if pub.Quarantine != "" {

@@ -76,6 +76,9 @@ func (q *State) push(item Message) {
 	}
 }
 
+// NearlyFull reports whether nine tenths of a bound are reached, at which the oldest messages are dropped.
+func (q *State) NearlyFull() bool { return len(q.items) >= most/10*9 || q.bytes >= bytesMax/10*9 }
+
 // expire lets go of what is older than ageMax at now, the shard's clock.
 func (q *State) expire(now int64) {
 	for len(q.items) > 0 && now-q.items[0].Received > ageMax {

@@ -1,0 +1,93 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/bench/devcluster"
+)
+
+// sparkplugPayload has one Int32 metric with the alias 1, and its name if that is not "".
+func sparkplugPayload(seq uint64, name string, value uint64) string {
+	number := func(b []byte, field protowire.Number, v uint64) []byte {
+		return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), v)
+	}
+	metric := number(number(nil, 2, 1), 10, value)
+	if name != "" {
+		metric = protowire.AppendString(protowire.AppendTag(number(metric, 4, 3), 1, protowire.BytesType), name)
+	}
+	return string(number(protowire.AppendBytes(protowire.AppendTag(nil, 2, protowire.BytesType), metric), 3, seq))
+}
+
+// TestRefusedTelemetryIsQuarantinedAndReplayed for MQTT 3.1.1 clients, which get an acknowledgement for it.
+func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("mosquitto_pub"); err != nil {
+		t.Skip("mosquitto_pub is not installed: make test-deps installs it")
+	}
+	n := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 2 }).Nodes()[0]
+	file := func(text string) string {
+		path := filepath.Join(t.TempDir(), "site.yaml")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	succeeds(t, n, "mapping", "set", "--rules", file(`rules:
+  - topic: dt/{device}/state
+  - topic: open/{device}/state
+  - {topic: byclient, device: "{client}"}
+  - {topic: "senml/{device}", payload: senml}
+  - {topic: "spBv1.0/#", payload: sparkplug}
+`))
+	succeeds(t, n, "device", "logins", "learn")
+	succeeds(t, n, "policy", "put", "site", file("rules:\n  - {allow: publish, topics: 'open/#'}\n"))
+	host, port, _ := net.SplitHostPort(n.MQTT)
+	cases := []struct{ topic, payload, device, value string }{
+		{"devices/d1/telemetry", `{"sensors":{"t":101}}`, "d1", "101"},
+		{"gateways/g1/telemetry", `[{"device_id":"d2","sensors":{"t":102}}]`, "d2", "102"},
+		{"dt/d3/state", `{"t":103}`, "d3", "103"},
+		{"open/d4/state", `{"t":104}`, "d4", "104"}, // the topic is allowed, the device is not
+		{"senml/d5", `[{"n":"t","v":105}]`, "d5", "105"},
+		{"$aws/rules/r/dt/d6/state", `{"t":106}`, "d6", "106"},
+		{"$aws/rules/r/devices/d7/telemetry", `{"sensors":{"t":107}}`, "d7", "107"},
+		{"byclient", `{"t":108}`, "lamp", "108"},
+		{"spBv1.0/g/NBIRTH/e", sparkplugPayload(0, "t", 109), "g:e", "109"},
+		{"spBv1.0/g/NDATA/e", sparkplugPayload(1, "", 110), "g:e", "110"},
+		{"chat/room", "no telemetry", "", ""},
+	}
+	for i, c := range cases {
+		out, err := exec.CommandContext(t.Context(), "mosquitto_pub", "-h", host, "-p", port, "-V", "311", "-i", "lamp", "-u", "lamp", "-P", "a password of the lamp",
+			"-q", fmt.Sprint(1+i%2), "-r", "-t", c.topic, "-f", file(c.payload)).CombinedOutput()
+		if err != nil {
+			t.Fatalf("publish on %s: %v\n%s", c.topic, err, out)
+		}
+	}
+	if retained := succeeds(t, n, "retained", "list"); strings.Contains(retained, "/state") {
+		t.Errorf("a refused publish is retained:\n%s", retained)
+	}
+	var list api.QuarantineList
+	if err := json.Unmarshal([]byte(succeeds(t, n, "quarantine", "list", "--json")), &list); err != nil {
+		t.Fatal(err)
+	}
+	cases = cases[:len(cases)-1]
+	if len(list.Quarantine) != len(cases) {
+		t.Fatalf("%d messages in quarantine, want %d: %+v", len(list.Quarantine), len(cases), list.Quarantine)
+	}
+	for _, m := range slices.Backward(list.Quarantine) {
+		wants(t, "replay of "+m.Topic, succeeds(t, n, "quarantine", "replay", m.ID), "1 applied")
+	}
+	for _, c := range cases {
+		wants(t, "readings from "+c.topic, succeeds(t, n, "query", c.device), " "+c.value+" ")
+	}
+}
