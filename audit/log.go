@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
@@ -33,9 +34,14 @@ type Log struct {
 // Open opens the log of a node, with what an earlier start has not sent. It can be used after an error, too: Begin
 // refuses then, and Troubles says why.
 func Open(logger *slog.Logger, disk vfs.FS, dir, node string) *Log {
+	return OpenEncrypted(logger, disk, dir, node, nil)
+}
+
+// OpenEncrypted is Open for a node that has encryption keys.
+func OpenEncrypted(logger *slog.Logger, disk vfs.FS, dir, node string, keys *atrest.Keyring) *Log {
 	l := &Log{logger: logger, node: node, wake: make(chan struct{}, 1)}
 	l.refusals.init()
-	l.spool, l.trouble = openSpool(disk, dir)
+	l.spool, l.trouble = openSpool(disk, dir, keys)
 	if l.trouble != nil {
 		l.spool.failed = l.trouble
 		logger.Error("acts of operators cannot be recorded here, and are refused", "err", l.trouble)

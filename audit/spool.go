@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/audit/chain"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/internal/wire"
 )
@@ -30,6 +31,8 @@ const (
 // the other one is free then. FORMAT.md has the bytes.
 type spool struct {
 	disk vfs.FS
+	keys *atrest.Keyring
+	key  string // id of the key that both files are under; it needs mu
 
 	syncing sync.Mutex // one sync at a time: who waits for it is served by the next one
 	mu      sync.Mutex // is held for a write into the page cache, and for the one sync of a new file
@@ -63,8 +66,8 @@ const epochBits = 40
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // openSpool reads what an earlier start has left, and begins a new file.
-func openSpool(disk vfs.FS, dir string) (*spool, error) {
-	s := &spool{disk: disk, source: rand.Text(), active: 1}
+func openSpool(disk vfs.FS, dir string, keys *atrest.Keyring) (*spool, error) {
+	s := &spool{disk: disk, keys: keys, source: rand.Text(), active: 1}
 	if err := disk.MkdirAll(dir); err != nil {
 		return s, err
 	}
@@ -95,7 +98,11 @@ func openSpool(disk vfs.FS, dir string) (*spool, error) {
 		e.ended = true
 	}
 	s.next = (s.next>>epochBits + 1) << epochBits
-	if err := s.begin(); err != nil {
+	begin := s.begin
+	if keys != nil {
+		begin = s.rekey
+	}
+	if err := begin(); err != nil {
 		return s, err
 	}
 	return s, disk.SyncDir(dir)
@@ -115,6 +122,9 @@ func (s *spool) load(i int) error {
 	if !ok {
 		return nil // it was never begun, or not to the end: the other one has everything
 	}
+	if head, err = s.keys.Open(head); err != nil {
+		return fmt.Errorf("read spool: %w", err)
+	}
 	in := wire.NewReader(head)
 	begun, source, next := in.Uint(), in.String(), in.Uint()
 	if in.Err() != nil || begun <= s.begun {
@@ -126,6 +136,9 @@ func (s *spool) load(i int) error {
 		var content []byte
 		if content, rest, ok = frame(rest, begun); !ok {
 			return nil
+		}
+		if content, err = s.keys.Open(content); err != nil {
+			return fmt.Errorf("read spool: %w", err)
 		}
 		s.replay(wire.NewReader(content))
 	}
@@ -189,16 +202,39 @@ func framed(begun uint64, content []byte) []byte {
 }
 
 // begin goes on in the other file, with everything that waits. It needs mu, or nobody else who knows the spool.
-func (s *spool) begin() error {
+func (s *spool) begin() error { return s.beginOver(0) }
+
+// rekey overwrites both files whole, one after the other, so that no frame under an earlier key, or under none, is left.
+func (s *spool) rekey() error {
+	key := s.keys.Current()
+	for range s.files {
+		size, err := s.files[1-s.active].Size()
+		if err == nil {
+			err = s.beginOver(size)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	s.key = key
+	return nil
+}
+
+// beginOver is begin, with zeros after the first frame up to a size.
+func (s *spool) beginOver(size int64) error {
 	b := wire.AppendUint(wire.AppendString(wire.AppendUint(nil, s.begun+1), s.source), s.next)
 	for _, e := range s.waiting {
 		if !e.volatile {
 			b = e.append(b)
 		}
 	}
+	b, err := s.keys.Seal(b)
+	if err != nil {
+		return err
+	}
 	b = framed(0, b)
 	f := s.files[1-s.active]
-	if _, err := f.WriteAt(b, 0); err != nil {
+	if _, err := f.WriteAt(append(b, make([]byte, max(0, size-int64(len(b))))...), 0); err != nil {
 		return fmt.Errorf("write spool: %w", err)
 	}
 	if err := f.Fdatasync(); err != nil {
@@ -214,6 +250,15 @@ func (s *spool) begin() error {
 func (s *spool) write(content []byte) (uint64, error) {
 	if s.failed != nil {
 		return 0, s.failed
+	}
+	if s.key != s.keys.Current() { // the feature level has risen
+		if err := s.rekey(); err != nil {
+			return 0, err
+		}
+	}
+	content, err := s.keys.Seal(content)
+	if err != nil {
+		return 0, err
 	}
 	b := framed(s.begun, content)
 	if s.at+int64(len(b)) > fileBytes && s.bytes < fileBytes/2 {

@@ -294,6 +294,13 @@ func (id *Identity) AdoptCluster(cluster string) error {
 	return nil
 }
 
+// Level is the highest feature level that Reach has recorded.
+func (id *Identity) Level() uint32 {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	return id.file.Level
+}
+
 // Reach records the feature level of the cluster and the program that runs, so that one which does not know the level
 // refuses the directory before it reads anything else. seal also keeps out those that do not look at the level, whose
 // words are less helpful. Neither is ever taken back.

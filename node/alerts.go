@@ -55,6 +55,7 @@ func (n *node) openAlerts() (err error) {
 	var cfg alerts.Config
 	if n.cfg.Alerts.Webhook.URL != "" {
 		hook := n.cfg.Alerts.Webhook.config(n.cfg.Node.Data)
+		hook.Keyring = n.keyring
 		cfg.Webhook = &hook
 	}
 	n.alerts, err = alerts.New(n.logger, n.registry, cfg, alerts.Deps{Shards: alertShards{n}, Streams: n.hub, Subscribers: subscribers{n}, Peers: func(body []byte) {

@@ -24,7 +24,7 @@ func (n *node) openAudit() {
 	if disk == nil {
 		disk = vfs.OS{}
 	}
-	n.audit = audit.Open(n.logger, disk, n.sys.dir(n.cfg.Node.Data, "audit"), string(n.identity.Node()))
+	n.audit = audit.OpenEncrypted(n.logger, disk, n.sys.dir(n.cfg.Node.Data, "audit"), string(n.identity.Node()), n.keyring)
 	n.alarms.AddOwn(n.audit.Troubles)
 }
 
@@ -82,7 +82,7 @@ func (n *node) credentialChanged(c *credentials.Change) {
 
 // beginRecovery records that somebody makes a stopped node go on alone. It is sent when the node has started.
 func (n *node) beginRecovery(r recovery.Request) (end func(error), err error) {
-	log := audit.Open(n.logger, vfs.OS{}, filepath.Join(n.cfg.Node.Data, "audit"), string(n.identity.Node()))
+	log := audit.OpenEncrypted(n.logger, vfs.OS{}, filepath.Join(n.cfg.Node.Data, "audit"), string(n.identity.Node()), n.keyring)
 	who := auth.Principal{Role: auth.Admin, Credential: "data directory"}
 	if u, err := user.Current(); err == nil {
 		who.Name = u.Username

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/sluice-iot/sluice/internal/atrest"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/wal"
 )
 
-// EncryptionConfig is encryption at rest of the log.
+// EncryptionConfig is encryption at rest of the log, and of the files that hold its content.
 type EncryptionConfig struct {
-	// Encrypt every record written from now on; needs a key. It costs 32 bytes per record and about a
+	// Encrypt every record written from now on, and snapshots; needs a key. It costs 32 bytes per record and about a
 	// microsecond per 2 KiB. Reading needs the keys alone.
 	Enabled bool `yaml:"enabled"`
 	// File with operator keys, one per line; keep it elsewhere than `node.data`. Each is 32 random bytes in
@@ -48,5 +50,24 @@ func (c *EncryptionConfig) validate() error {
 		return errors.New("needs a key: set wal.encryption.key_file or SLUICE_WAL_ENCRYPTION_KEY")
 	}
 	_, err := wal.ParseKeys(c.Key)
+	return err
+}
+
+// Keyring has the operator keys for files other than the log. It encrypts while reached returns true, if encryption is enabled.
+func (c *EncryptionConfig) Keyring(reached func() bool) (*atrest.Keyring, error) {
+	keys, err := c.Keys()
+	ring := make([]atrest.Key, len(keys))
+	for i, k := range keys {
+		ring[i] = atrest.Key{ID: k.ID(), Secret: k}
+	}
+	return atrest.NewKeyring(ring, func() bool { return c.Enabled && reached() }), err
+}
+
+// openKeyring leaves files plain below the feature level, so that the node can go back to the previous release.
+func (n *node) openKeyring() (err error) {
+	n.keyring, err = n.cfg.WAL.Encryption.Keyring(func() bool {
+		m := n.openedMeta.Load() // a restore writes snapshots before the level is recorded
+		return n.identity.Level() >= feature.Encryption || m != nil && m.State().Feature >= feature.Encryption
+	})
 	return err
 }

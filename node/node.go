@@ -45,6 +45,7 @@ import (
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/ingest"
 	"github.com/sluice-iot/sluice/ingest/admission"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/snapfile"
@@ -73,6 +74,7 @@ type node struct {
 	registry *prometheus.Registry
 
 	identity  *cluster.Identity             // locks the data directory
+	keyring   *atrest.Keyring               // of snapshots and other files; nil without keys
 	audit     *audit.Log                    // who did what, on its way to the shard that keeps it
 	log       *wal.Log                      // of every raft group
 	admission *admission.Control            // whether there is room for telemetry
@@ -98,6 +100,8 @@ type node struct {
 	shared    *sharedPort                   // for MQTT and the API; nil: each has its own
 	alerts    *alerts.Alerts                // who is told of them
 	broker    atomic.Pointer[broker.Broker] // MQTT; nil until the node serves
+
+	openedMeta atomic.Pointer[meta.Meta] // for goroutines that start before it
 
 	damage  error                            // what ended the run before this one, nil for the first
 	failed  chan error                       // what ends this one
@@ -248,6 +252,9 @@ func (n *node) openData(ctx context.Context) (func() error, error) {
 	if n.tickets, err = tickets.Open(filepath.Join(dir, "tickets"), n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret); err != nil {
 		return n.identity.Close, err
 	}
+	if err := n.openKeyring(); err != nil {
+		return n.identity.Close, err
+	}
 	n.openAudit()
 	if err := n.openLog(); err != nil {
 		return func() error { return errors.Join(n.audit.Close(), n.identity.Close()) }, err
@@ -270,7 +277,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	dir := filepath.Join(n.cfg.Node.Data, "meta")
-	snaps, err := snapfile.Open(dir, raftgroup.SnapshotsKept, obs.Hclog(n.logger, hclog.Warn))
+	snaps, err := snapfile.Open(dir, raftgroup.SnapshotsKept, obs.Hclog(n.logger, hclog.Warn), n.keyring)
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots of the meta group: %w", err)
 	}
@@ -285,6 +292,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.openedMeta.Store(n.meta)
 	if err := n.openLogin(); err != nil {
 		return n.meta.Close, err
 	}

@@ -36,6 +36,9 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, n.identity.Close()) }()
+	if err := n.openKeyring(); err != nil {
+		return nil, err
+	}
 	if err := n.tryLog(); err != nil {
 		if errors.As(err, new(*wal.CorruptError)) {
 			err = fmt.Errorf("%w: recover the cluster from another survivor, and do not start this node before", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/snapfile"
@@ -68,7 +69,7 @@ func (h *Host) seed(seed *Seed, snapshot io.Reader) error {
 	if err := h.deps.Log(rpc.GroupOf(seed.Shard)).SetUint64([]byte("CurrentTerm"), seed.Term); err != nil {
 		return fmt.Errorf("write term: %w", err)
 	}
-	snaps, err := snapfile.Open(h.dir(seed.Shard), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Warn))
+	snaps, err := snapfile.Open(h.dir(seed.Shard), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Warn), atrest.Of(h.deps.Log(rpc.GroupOf(seed.Shard))))
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/cluster/recovery/lostquorum"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/snapfile"
@@ -80,7 +81,7 @@ func ReadStopped(logger *slog.Logger, dir, self string, id telemetry.ShardID, lo
 }
 
 func (s *Stopped) snapshots() (*snapfile.Store, error) {
-	return snapfile.Open(s.dir, raftgroup.SnapshotsKept, obs.Hclog(s.logger, hclog.Warn))
+	return snapfile.Open(s.dir, raftgroup.SnapshotsKept, obs.Hclog(s.logger, hclog.Warn), atrest.Of(s.log))
 }
 
 func (s *Stopped) read() error {
@@ -281,7 +282,7 @@ func (h *Host) lastCopy(id telemetry.ShardID, s *hosted) bool {
 	if err != nil {
 		return false
 	}
-	snaps, err := snapfile.Open(h.dir(id), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Error))
+	snaps, err := snapfile.Open(h.dir(id), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Error), atrest.Of(log))
 	if err != nil {
 		return false
 	}

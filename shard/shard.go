@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/background"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/feature"
@@ -258,7 +259,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 			s.sessions.Effects(s.id, effects)
 		}
 	}
-	files, err := snapfile.Open(cfg.snapshots, raftgroup.SnapshotsKept, obs.Hclog(logger, hclog.Warn))
+	files, err := snapfile.Open(cfg.snapshots, raftgroup.SnapshotsKept, obs.Hclog(logger, hclog.Warn), atrest.Of(s.log))
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots of shard %d: %w", cfg.id, err)
 	}

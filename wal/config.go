@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
@@ -80,6 +81,9 @@ type Config struct {
 	// is for new segments. Needed also without Encrypt while encrypted segments
 	// are left.
 	Keys []Key
+
+	// Keyring is handed on to the owners of the groups, for their snapshots. The log does not use it.
+	Keyring *atrest.Keyring
 
 	// OnDamage, if set, is called once per damaged segment, from a reader or from
 	// a goroutine of the log: it must not wait for the log, and not close it.

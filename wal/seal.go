@@ -13,6 +13,8 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+
+	"github.com/sluice-iot/sluice/internal/atrest"
 )
 
 // Encryption at rest. Every segment life has a data key of its own, drawn at
@@ -94,6 +96,9 @@ func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 // LogValue implements slog.LogValuer.
 func (k Key) LogValue() slog.Value { return slog.StringValue(k.String()) }
 
+// Keyring returns Config.Keyring, see atrest.Of.
+func (g *Group) Keyring() *atrest.Keyring { return g.log.cfg.Keyring }
+
 // wrappedKey is the data key of a segment in its header.
 type wrappedKey struct {
 	algorithm uint8
@@ -168,7 +173,7 @@ func (s *segment) unlock(keys []Key) error {
 	if len(ids) > 0 {
 		have = "given are " + strings.Join(ids, ", ")
 	}
-	return fmt.Errorf("log segment %s needs key %x, %s: %w: put it behind the first key of the key file (wal.encryption); a key may leave the file when wal stat shows it on no segment", s.name, w.keyID, have, ErrKey)
+	return fmt.Errorf("log segment %s needs key %x, %s: %w: put it behind the first key of the key file (wal.encryption); a key may leave the file when wal stat shows it on no segment and no snapshot", s.name, w.keyID, have, ErrKey)
 }
 
 // keyID names the operator key of an encrypted segment, empty for one in the clear.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/url"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/atrest"
 )
 
 // Config says where events go.
@@ -23,6 +25,8 @@ type Config struct {
 	// DeadLetters is the file to which events go that nobody took, a line of JSON
 	// each. It is closed to further ones at 64 MiB; they are counted and logged.
 	DeadLetters string
+	// Keyring encrypts these lines, see DecryptDeadLetters; nil leaves them plain.
+	Keyring *atrest.Keyring
 
 	// Pause before the second attempt; doubled from attempt to attempt. Default 1 s.
 	Pause time.Duration

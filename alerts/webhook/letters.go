@@ -1,13 +1,17 @@
 package webhook
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/atrest"
 )
 
 // deadLetter is a line of the file.
@@ -17,9 +21,35 @@ type deadLetter struct {
 	Event  Event     `json:"event"`
 }
 
+// encryptedLetter is a line of the file on a node that encrypts.
+type encryptedLetter struct {
+	Encrypted []byte `json:"encrypted"`
+}
+
+// DecryptDeadLetters copies a file of dead letters, with its encrypted lines decrypted.
+func DecryptDeadLetters(w io.Writer, file io.Reader, keys *atrest.Keyring) error {
+	lines := bufio.NewScanner(file)
+	lines.Buffer(nil, deadBytesMax)
+	for n := 1; lines.Scan(); n++ {
+		line := lines.Bytes()
+		var sealed encryptedLetter
+		if json.Unmarshal(line, &sealed) == nil && sealed.Encrypted != nil {
+			var err error
+			if line, err = keys.Open(sealed.Encrypted); err != nil {
+				return fmt.Errorf("line %d: %w", n, err)
+			}
+		}
+		if _, err := fmt.Fprintf(w, "%s\n", line); err != nil {
+			return err
+		}
+	}
+	return lines.Err()
+}
+
 // letters is the file of dead letters, and what went there since it was last moved away.
 type letters struct {
 	path string
+	keys *atrest.Keyring
 
 	mu    sync.Mutex
 	count int
@@ -42,6 +72,12 @@ func (l *letters) put(d *deadLetter) error {
 
 func (l *letters) write(d *deadLetter) error {
 	line, err := json.Marshal(d)
+	if err == nil && l.keys.Current() != "" {
+		var sealed encryptedLetter
+		if sealed.Encrypted, err = l.keys.Seal(line); err == nil {
+			line, err = json.Marshal(sealed)
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("encode dead letter: %w", err)
 	}

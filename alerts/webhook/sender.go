@@ -72,7 +72,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config) (*Sender, e
 	}
 	cfg.defaults()
 	s := &Sender{
-		logger: logger, cfg: cfg, queue: newQueue(), dead: make(chan deadLetter, deadMax), letters: letters{path: cfg.DeadLetters},
+		logger: logger, cfg: cfg, queue: newQueue(), dead: make(chan deadLetter, deadMax), letters: letters{path: cfg.DeadLetters, keys: cfg.Keyring},
 		client: &http.Client{Timeout: cfg.Timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }},
 	}
 	s.metrics = newMetrics(reg, func() float64 { n, _, _ := s.queue.late(); return float64(n) })

@@ -145,7 +145,7 @@ func (n *testNode) ask(ctx context.Context, peer string, request []byte) ([]byte
 func (n *testNode) open() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	snaps, err := snapfile.Open(n.dir, SnapshotsKept, hclog.NewNullLogger())
+	snaps, err := snapfile.Open(n.dir, SnapshotsKept, hclog.NewNullLogger(), keyringOf(n.dir))
 	if err != nil {
 		return err
 	}

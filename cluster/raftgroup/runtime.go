@@ -131,6 +131,7 @@ func (rt *Runtime) Run(ctx context.Context) {
 	loops.Go(func() { watch(ctx, campaignEvery, func(now time.Time) bool { return rt.elect(ctx, now) }) })
 	loops.Go(func() { watch(ctx, diskEvery, func(time.Time) bool { return rt.leaveDisk() }) }) // a transfer may wait for seconds
 	loops.Go(func() { Every(ctx, gateEvery, func(time.Time) { rt.leaveCorrupt() }) })
+	loops.Go(func() { Every(ctx, rekeyEvery, func(time.Time) { rt.rekey(ctx) }) })
 	loops.Go(func() { rt.cfg.Scrub.repeat(ctx, rt.scrub) })
 }
 

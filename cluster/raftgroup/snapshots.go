@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 )
@@ -32,7 +33,7 @@ func CheckSnapshots(logger *slog.Logger, dir string, log raft.LogStore, spared f
 	if len(names) == 0 || err != nil {
 		return "", err
 	}
-	files, err := snapfile.Open(dir, SnapshotsKept, obs.Hclog(logger, hclog.Error))
+	files, err := snapfile.Open(dir, SnapshotsKept, obs.Hclog(logger, hclog.Error), atrest.Of(log))
 	if err != nil {
 		return "", fmt.Errorf("open snapshots in %s: %w", dir, err)
 	}
@@ -45,6 +46,9 @@ func CheckSnapshots(logger *slog.Logger, dir string, log raft.LogStore, spared f
 			continue
 		}
 		meta, rc, err := files.Open(n.id) // verifies its checksums
+		if errors.Is(err, atrest.ErrKey) {
+			return "", err // the snapshot is intact
+		}
 		if err != nil {
 			damaged = append(damaged, n.id)
 			damage, reach = errors.Join(damage, err), max(reach, n.order[1])

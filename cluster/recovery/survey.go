@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/cluster/recovery/lostquorum"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/snapfile"
@@ -86,7 +87,7 @@ const (
 
 // ReadMeta reads the meta group as the log of a node has it. data is the node's directory.
 func ReadMeta(logger *slog.Logger, data string, log meta.Stores) (*meta.Stopped, error) {
-	snaps, err := snapfile.Open(filepath.Join(data, "meta"), 2, obs.Hclog(logger, hclog.Warn))
+	snaps, err := snapfile.Open(filepath.Join(data, "meta"), 2, obs.Hclog(logger, hclog.Warn), atrest.Of(log))
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots of the meta group: %w", err)
 	}

@@ -2,20 +2,25 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strconv"
 
+	"github.com/sluice-iot/sluice/alerts/webhook"
+	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/node"
 	"github.com/sluice-iot/sluice/wal"
 )
 
 type walCmd struct {
-	Verify walVerifyCmd `cmd:"" help:"Check every record of a stopped node's log; fails on damage."`
-	Stat   walStatCmd   `cmd:"" help:"Describe a stopped node's log."`
-	Dump   walDumpCmd   `cmd:"" help:"Print the records of a stopped node's log."`
+	Verify  walVerifyCmd  `cmd:"" help:"Check every record of a stopped node's log; fails on damage."`
+	Stat    walStatCmd    `cmd:"" help:"Describe a stopped node's log."`
+	Dump    walDumpCmd    `cmd:"" help:"Print the records of a stopped node's log."`
+	Decrypt walDecryptCmd `cmd:"" help:"Print the webhook's dead letters of a node that encrypts them."`
 }
 
 type walVerifyCmd struct {
@@ -90,10 +95,25 @@ func (c *walStatCmd) Run() error {
 		return err
 	}
 	st := rep.Stats
-	if c.JSON {
-		return printJSON(os.Stdout, st)
+	snapshots, err := snapfile.Keys(filepath.Dir(st.Dir))
+	if err != nil {
+		return err
 	}
-	return printWALStats(os.Stdout, &st)
+	if c.JSON {
+		return printJSON(os.Stdout, struct {
+			wal.Stats
+			Snapshots []snapfile.Keyed `json:"snapshots,omitempty"`
+		}{st, snapshots})
+	}
+	if err := printWALStats(os.Stdout, &st); err != nil || len(snapshots) == 0 {
+		return err
+	}
+	fmt.Println()
+	t := newTable(os.Stdout, "SNAPSHOT", "KEY")
+	for _, s := range snapshots {
+		t.row(s.Snapshot, cmp.Or(s.Key, "-"))
+	}
+	return t.flush()
 }
 
 func printWALStats(w io.Writer, st *wal.Stats) error {
@@ -152,6 +172,23 @@ func (c *walDumpCmd) Run() error {
 	out := bufio.NewWriter(os.Stdout)
 	err = wal.Dump(out, c.Dir, wal.Filter{Group: c.Group, From: c.From, To: c.To, Data: c.Data}, keys...)
 	return errors.Join(err, out.Flush())
+}
+
+type walDecryptCmd struct {
+	walKeys `embed:""`
+	File    string `arg:"" type:"path" help:"File of dead letters: webhook.dead in the data directory."`
+}
+
+func (c *walDecryptCmd) Run() error {
+	keys, err := (&node.EncryptionConfig{KeyFile: c.KeyFile, Key: c.Key}).Keyring(func() bool { return false })
+	if err != nil {
+		return err
+	}
+	f, err := os.Open(c.File)
+	if err != nil {
+		return err
+	}
+	return errors.Join(webhook.DecryptDeadLetters(os.Stdout, f, keys), f.Close())
 }
 
 // walKeys are the flags of commands that read a log.

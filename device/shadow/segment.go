@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"os"
 	"sync"
 
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/wire"
 )
 
@@ -29,7 +29,7 @@ type segment struct {
 	size, live uint32 // under the lock of the shard
 
 	mu      sync.RWMutex // views read while frames are appended
-	file    *os.File
+	file    *atrest.TempFile
 	written uint32
 	tail    []byte
 }
@@ -63,11 +63,10 @@ func (s *segment) flush() {
 		return
 	}
 	if s.file == nil {
-		f, err := os.CreateTemp(s.dir, "shadows-*.tmp")
+		f, err := atrest.CreateTemp(s.dir, "shadows-*.tmp")
 		if err != nil {
 			return
 		}
-		_ = os.Remove(f.Name()) // else it stays until the next start
 		s.file = f
 	}
 	if _, err := s.file.WriteAt(s.tail, int64(s.written)); err == nil {

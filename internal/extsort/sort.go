@@ -12,8 +12,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"math"
 	"slices"
+
+	"github.com/sluice-iot/sluice/internal/atrest"
 )
 
 // bytesMax is held in memory at once, with the places of the records.
@@ -23,7 +25,7 @@ const bytesMax = 32 << 20
 type Sorter struct {
 	data  []byte
 	items []item
-	runs  []*os.File
+	runs  []*atrest.TempFile
 	limit int
 }
 
@@ -49,15 +51,12 @@ func (s *Sorter) Add(key int64, record []byte) error {
 // spill writes what is in memory to a file, in its order.
 func (s *Sorter) spill() error {
 	s.order()
-	f, err := os.CreateTemp("", "sluice-sort-")
+	f, err := atrest.CreateTemp("", "sluice-sort-")
 	if err != nil {
 		return fmt.Errorf("sort: %w", err)
 	}
 	s.runs = append(s.runs, f)
-	if err := os.Remove(f.Name()); err != nil {
-		return fmt.Errorf("sort: %w", err)
-	}
-	w := bufio.NewWriterSize(f, 256<<10)
+	w := bufio.NewWriterSize(io.NewOffsetWriter(f, 0), 256<<10)
 	var head []byte
 	for _, it := range s.items {
 		head = binary.AppendVarint(head[:0], it.key)
@@ -92,10 +91,7 @@ func (s *Sorter) Each(do func(record []byte) error) error {
 	}
 	var m merge
 	for i, f := range s.runs {
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
-			return fmt.Errorf("sort: %w", err)
-		}
-		r := &run{r: bufio.NewReaderSize(f, 64<<10), number: i}
+		r := &run{r: bufio.NewReaderSize(io.NewSectionReader(f, 0, math.MaxInt64), 64<<10), number: i}
 		if more, err := r.next(); err != nil {
 			return err
 		} else if more {

@@ -23,6 +23,7 @@ const (
 	Operations  = 8 // decisions by compare-and-set, and shards that are split or merged
 	Lineage     = 9 // logs, stores and backups identify their history, which is compared on contact
 	EpochFloor  = 9 // the origin epoch of a start is at least its time in seconds
+	Encryption  = 9 // snapshots, the audit spool and dead letters are encrypted if the log is
 
 	AutoDryRun  = 9 // policies with dry_run: auto
 	AccessKeys  = 9 // tokens with a sealed secret for AWS Signature Version 4

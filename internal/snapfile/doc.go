@@ -14,8 +14,10 @@
 // durable then. A crash before that leaves the snapshot before it, which the
 // store still holds because it keeps two.
 //
+// With a keyring, state.bin is an encrypted stream (package atrest). The checksums cover the encrypted bytes.
+//
 // Example:
 //
-//	snaps, err := snapfile.Open(dir, 2, logger)
+//	snaps, err := snapfile.Open(dir, 2, logger, atrest.Of(log))
 //	r, err := raft.NewRaft(conf, fsm, log, log, snaps, transport)
 package snapfile

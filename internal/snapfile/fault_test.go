@@ -36,7 +36,7 @@ func mount(t *testing.T) (*disk.Disk, string) {
 
 // take opens the store of dir and takes a snapshot whose content is its index.
 func take(dir string, index uint64) error {
-	s, err := Open(dir, 2, hclog.NewNullLogger())
+	s, err := Open(dir, 2, hclog.NewNullLogger(), nil)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func content(index uint64) string { return fmt.Sprintf("the state at %d", index)
 
 // latest is the newest snapshot that opens, which is what raft begins with.
 func latest(dir string) (uint64, error) {
-	s, err := Open(dir, 2, hclog.NewNullLogger())
+	s, err := Open(dir, 2, hclog.NewNullLogger(), nil)
 	if err != nil {
 		return 0, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
@@ -21,11 +22,12 @@ const subdir = "snapshots"
 // Store is a raft.SnapshotStore.
 type Store struct {
 	*raft.FileSnapshotStore
-	dir string
+	dir  string
+	keys *atrest.Keyring
 }
 
-// Open makes the directory, durably, and keeps the latest retain snapshots in it.
-func Open(dir string, retain int, logger hclog.Logger) (*Store, error) {
+// Open makes the directory, durably, and keeps the latest retain snapshots in it. keys is atrest.Of the group's log.
+func Open(dir string, retain int, logger hclog.Logger, keys *atrest.Keyring) (*Store, error) {
 	if retain < 2 {
 		return nil, fmt.Errorf("open snapshots: %d are to be kept, want at least 2: one that is being made needs one to fall back on", retain)
 	}
@@ -37,7 +39,7 @@ func Open(dir string, retain int, logger hclog.Logger) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{FileSnapshotStore: files, dir: dir}, nil
+	return &Store{FileSnapshotStore: files, dir: dir, keys: keys}, nil
 }
 
 // Create implements raft.SnapshotStore.
@@ -46,11 +48,16 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 	if err != nil {
 		return nil, err
 	}
-	return &sink{SnapshotSink: files, dir: s.dir}, nil
+	state, err := s.keys.NewWriter(files)
+	if err != nil {
+		return nil, errors.Join(err, files.Cancel())
+	}
+	return &sink{SnapshotSink: files, state: state, store: s}, nil
 }
 
 // Open implements raft.SnapshotStore. Raft's own checksum covers the state; who
-// is a member, and at which index, stands in the other file.
+// is a member, and at which index, stands in the other file. The size and the
+// reader are those of the decrypted state; the error wraps atrest.ErrKey only for an intact snapshot.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, err := os.ReadFile(filepath.Join(s.dir, id, metaFile))
 	if err != nil {
@@ -63,7 +70,19 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if string(sum) != sumOf(meta) {
 		return nil, nil, fmt.Errorf("snapshot %s is damaged: %s has not the checksum in %s", id, metaFile, sumFile)
 	}
-	return s.FileSnapshotStore.Open(id)
+	m, file, err := s.FileSnapshotStore.Open(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	state, size, err := s.keys.NewReader(file, m.Size)
+	if err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("open snapshot %s: %w", filepath.Join(s.dir, id), err), file.Close())
+	}
+	m.Size = size
+	return m, struct {
+		io.Reader
+		io.Closer
+	}{state, file}, nil
 }
 
 // Finished reports whether the snapshot id below dir was taken to its end: Close
@@ -85,9 +104,13 @@ func sumOf(meta []byte) string {
 
 type sink struct {
 	raft.SnapshotSink
-	dir  string
-	done bool
+	state io.WriteCloser // encrypts into the SnapshotSink
+	store *Store
+	done  bool
 }
+
+// Write implements raft.SnapshotSink.
+func (s *sink) Write(p []byte) (int, error) { return s.state.Write(p) }
 
 // Close implements raft.SnapshotSink.
 func (s *sink) Close() error {
@@ -95,10 +118,13 @@ func (s *sink) Close() error {
 		return nil
 	}
 	s.done = true
+	if err := s.state.Close(); err != nil {
+		return errors.Join(err, s.SnapshotSink.Cancel())
+	}
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}
-	dir := filepath.Join(s.dir, s.ID())
+	dir := filepath.Join(s.store.dir, s.ID())
 	meta, err := os.ReadFile(filepath.Join(dir, metaFile))
 	if err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)

@@ -13,7 +13,7 @@ import (
 // A snapshot that is damaged anywhere must be refused: raft then takes the one
 // before it, or does not start.
 func TestSnapshotWithAnyByteChangedOrCutIsRefused(t *testing.T) {
-	s, err := Open(t.TempDir(), 2, hclog.NewNullLogger())
+	s, err := Open(t.TempDir(), 2, hclog.NewNullLogger(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

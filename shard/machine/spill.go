@@ -2,11 +2,11 @@ package machine
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/wire"
 )
 
@@ -27,7 +27,7 @@ type spill struct {
 }
 
 type spillFile struct {
-	*os.File
+	*atrest.TempFile
 	size int64
 	last uint64 // index of the last block in it
 }
@@ -35,14 +35,11 @@ type spillFile struct {
 // append appends what belongs to the block at an index; indexes ascend.
 func (s *spill) append(index uint64, data []byte) (f *spillFile, offset int64, err error) {
 	if n := len(s.files); n == 0 || s.files[n-1].size >= spillBytesMax {
-		file, err := os.CreateTemp(s.dir, "marks-*.tmp")
+		file, err := atrest.CreateTemp(s.dir, "marks-*.tmp")
 		if err != nil {
 			return nil, 0, fmt.Errorf("make a file for pending blocks: %w", err)
 		}
-		s.files = append(s.files, &spillFile{File: file})
-		if err := os.Remove(file.Name()); err != nil {
-			return nil, 0, fmt.Errorf("unlink the file for pending blocks: %w", err)
-		}
+		s.files = append(s.files, &spillFile{TempFile: file})
 	}
 	f = s.files[len(s.files)-1]
 	offset = f.size
