@@ -375,7 +375,7 @@ func (r *reader) deviceOf(cells [][]byte) (string, error) {
 	if string(raw) == r.lastID && r.lastID != "" {
 		return r.lastID, nil
 	}
-	id := text(raw, r.decoder)
+	id := spreadsheet.Unprotect(text(raw, r.decoder))
 	if !telemetry.ValidDeviceID(id) {
 		return "", fmt.Errorf("device %q: %w", clip([]byte(id)), telemetry.ErrDeviceID)
 	}

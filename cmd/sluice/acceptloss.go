@@ -32,7 +32,7 @@ func acceptLoss(ctx context.Context, cl *client.Client, id telemetry.ShardID) er
 	if err := cl.AcceptLoss(ctx, id); err != nil {
 		return fmt.Errorf("accept the loss of shard %d: %w", id, err)
 	}
-	fmt.Printf("shard %d goes on; with a database, deadletter list keeps the range\n", id)
+	fmt.Fprintf(stdout, "shard %d goes on; with a database, deadletter list keeps the range\n", id)
 	return nil
 }
 
@@ -47,21 +47,21 @@ func (c *shardsAcceptLossCmd) several(ctx context.Context, cl *client.Client) er
 	for i := range st.Shards {
 		if s := &st.Shards[i]; s.Lost != "" {
 			lost = append(lost, s.ID)
-			fmt.Printf("shard %d: %s\n", s.ID, s.Lost)
+			fmt.Fprintf(stdout, "shard %d: %s\n", s.ID, s.Lost)
 		}
 	}
 	switch {
 	case len(lost) == 0:
-		fmt.Println("no shard has lost rows that its log no longer has")
+		fmt.Fprintln(stdout, "no shard has lost rows that its log no longer has")
 		return nil
 	case !c.All:
-		fmt.Printf("nothing is accepted yet: name one of these %d shards, or --all\n", len(lost))
+		fmt.Fprintf(stdout, "nothing is accepted yet: name one of these %d shards, or --all\n", len(lost))
 		return nil
 	}
 	var errs []error
 	for _, id := range lost {
 		if err := acceptLoss(ctx, cl, id); errors.Is(err, api.ErrNotFound) {
-			fmt.Printf("shard %d has its rows again\n", id)
+			fmt.Fprintf(stdout, "shard %d has its rows again\n", id)
 		} else {
 			errs = append(errs, err)
 		}

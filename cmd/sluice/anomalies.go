@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -56,7 +55,7 @@ func (c *anomaliesListCmd) Run(ctx context.Context) error {
 		return err
 	}
 	return c.with(func(cl *client.Client) error {
-		return printTable(anomalyTable(os.Stdout), c.JSON, c.Limit, cl.Anomalies(ctx, q), anomalyRow)
+		return printTable(anomalyTable(stdout), c.JSON, c.Limit, cl.Anomalies(ctx, q), anomalyRow)
 	})
 }
 
@@ -115,7 +114,7 @@ func (c *anomaliesListCmd) follow(ctx context.Context, cl *client.Client) error 
 			}
 			return err
 		}
-		if err := c.event(os.Stdout, &e); err != nil {
+		if err := c.event(stdout, &e); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ func (a *apiFlag) token() (string, error) {
 		return "", fmt.Errorf("read the token: %w", err)
 	}
 	if st, err := os.Stat(path); err == nil && st.Mode().IsRegular() && st.Mode().Perm()&0o077 != 0 {
-		fmt.Fprintf(os.Stderr, "sluice: warning: other users of this machine can read the token in %s: chmod 600 %s, and make a new token if somebody may have\n", path, path)
+		fmt.Fprintf(stderr, "sluice: warning: other users of this machine can read the token in %s: chmod 600 %s, and make a new token if somebody may have\n", path, path)
 	}
 	token := strings.TrimSpace(string(text))
 	if token == "" && a.TokenFile == "" {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -32,7 +31,7 @@ func (c *attributesGetCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return printAttributes(os.Stdout, c.JSON, attributes, etag)
+		return printAttributes(stdout, c.JSON, attributes, etag)
 	})
 }
 
@@ -82,7 +81,7 @@ func (c *attributesSetCmd) Run(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return printAttributes(os.Stdout, c.JSON, attributes, etag)
+			return printAttributes(stdout, c.JSON, attributes, etag)
 		}
 	})
 }

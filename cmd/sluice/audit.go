@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,7 +42,7 @@ func (f *auditFlags) follow(ctx context.Context, s audit.Selection, at *auditCur
 				return err
 			}
 			if err != nil && !said {
-				fmt.Fprintln(os.Stderr, "sluice: waiting for the cluster:", err)
+				fmt.Fprintln(stderr, "sluice: waiting for the cluster:", err)
 			}
 			said = err != nil
 			select {
@@ -96,7 +95,7 @@ func (c *auditListCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	item, end := listPrinter(os.Stdout, c.format(), "records", auditColumns)
+	item, end := listPrinter(outputFor(c.format()), c.format(), "records", auditColumns)
 	err = c.follow(ctx, audit.Selection{From: since, Who: c.Who, Action: c.Action}, newAuditCursor(),
 		func(_ []byte, r *audit.Record) error { return item(r) },
 		func() error {
@@ -171,9 +170,9 @@ func (c *auditExportCmd) Run(ctx context.Context) error {
 	written := at.encode()
 	return c.follow(ctx, s, at, func(line []byte, r *audit.Record) error {
 		if before := at.after[r.Chain.Log]; before > 0 && r.Chain.Seq > before+1 {
-			fmt.Fprintf(os.Stderr, "sluice: %s records %d to %d are not kept any more: export more often, or raise sluice audit limits\n", r.Chain.Log, before+1, r.Chain.Seq-1)
+			fmt.Fprintf(stderr, "sluice: %s records %d to %d are not kept any more: export more often, or raise sluice audit limits\n", r.Chain.Log, before+1, r.Chain.Seq-1)
 		}
-		_, err := os.Stdout.Write(append(line[:len(line):len(line)], '\n')) // in one piece: who reads a pipe sees whole lines
+		_, err := exactOut().Write(append(line[:len(line):len(line)], '\n')) // in one piece: who reads a pipe sees whole lines
 		return err
 	}, func() error {
 		now := at.encode()
@@ -208,7 +207,7 @@ func (c *auditLimitsCmd) Run(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err = fmt.Fprintf(os.Stdout, "records stay for %s, up to %d MiB\n", l.Age, l.MiB)
+		_, err = fmt.Fprintf(stdout, "records stay for %s, up to %d MiB\n", l.Age, l.MiB)
 		return err
 	})
 }

@@ -94,7 +94,7 @@ func (c *auditCursor) continuedBy(r *audit.Record) bool {
 
 // rewind goes back to the oldest record of a log, because the cursor does not know where the two histories part.
 func (c *auditCursor) rewind(log string) {
-	fmt.Fprintf(os.Stderr, "sluice: the cluster no longer has %s record %d as it was read: it was restored, rolled back or recovered, or is another cluster. Reading %s again from the oldest record\n",
+	fmt.Fprintf(stderr, "sluice: the cluster no longer has %s record %d as it was read: it was restored, rolled back or recovered, or is another cluster. Reading %s again from the oldest record\n",
 		log, c.after[log], log)
 	delete(c.after, log)
 	delete(c.hashes, log)

@@ -26,7 +26,7 @@ var errBroken = errors.New("the audit log is not as it was written")
 
 func (c *auditVerifyCmd) Run(ctx context.Context) error {
 	if len(c.File) == 0 {
-		return c.with(func(cl *client.Client) error { return verifyCluster(ctx, os.Stdout, cl) })
+		return c.with(func(cl *client.Client) error { return verifyCluster(ctx, stdout, cl) })
 	}
 	var check chain.Check
 	for _, name := range c.File {
@@ -35,14 +35,14 @@ func (c *auditVerifyCmd) Run(ctx context.Context) error {
 		}
 	}
 	for _, wrong := range check.Breaks {
-		fmt.Println(wrong)
+		fmt.Fprintln(stdout, wrong)
 	}
 	broken := len(check.Breaks) > 0
 	if !c.Offline && len(check.Found) > 0 {
 		err := c.with(func(cl *client.Client) error {
 			wrong, err := compareAudit(ctx, cl, check.Found, c.Complete)
 			for _, text := range wrong {
-				fmt.Println(text)
+				fmt.Fprintln(stdout, text)
 			}
 			broken = broken || len(wrong) > 0
 			return err
@@ -53,7 +53,7 @@ func (c *auditVerifyCmd) Run(ctx context.Context) error {
 	}
 	for _, log := range slices.Sorted(maps.Keys(check.Found)) {
 		f := check.Found[log]
-		fmt.Printf("%s: records %d to %d, the last one has the hash %s\n", log, f.First, f.Last, f.Hash)
+		fmt.Fprintf(stdout, "%s: records %d to %d, the last one has the hash %s\n", log, f.First, f.Last, f.Hash)
 	}
 	if broken {
 		return errBroken
@@ -107,14 +107,14 @@ func compareAudit(ctx context.Context, cl *client.Client, found map[string]*chai
 		case f.Last+1 == l.First && f.Hash != l.Before, f.Last >= l.First && f.Hash != l.Hash:
 			wrong = append(wrong, fmt.Sprintf("%s: record %d has the hash %s in the files, and another one in the cluster", l.Log, f.Last, f.Hash))
 		case f.Last+1 < l.First:
-			fmt.Printf("%s: the cluster keeps records from %d on, so the end of the files cannot be compared\n", l.Log, l.First)
+			fmt.Fprintf(stdout, "%s: the cluster keeps records from %d on, so the end of the files cannot be compared\n", l.Log, l.First)
 		}
 		if newest > f.Last {
 			text := fmt.Sprintf("%s: behind the last one in the files, the cluster has %d more", l.Log, newest-f.Last)
 			if complete {
 				wrong = append(wrong, text)
 			} else {
-				fmt.Println(text)
+				fmt.Fprintln(stdout, text)
 			}
 		}
 	}

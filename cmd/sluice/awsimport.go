@@ -30,7 +30,7 @@ type awsScriptCmd struct{}
 
 // Run implements kong.
 func (awsScriptCmd) Run() error {
-	_, err := io.WriteString(os.Stdout, inventory.Script)
+	_, err := io.WriteString(exactOut(), inventory.Script)
 	return err
 }
 
@@ -69,18 +69,18 @@ func (c *awsImportCmd) Run(ctx context.Context) error {
 	} else {
 		err = c.with(func(cl *client.Client) error { return im.run(ctx, cl, inv) })
 		im.bar.clear()
-		fmt.Printf("%d certificates registered, %d were there, %d revoked; attributes of %d devices set\n",
+		fmt.Fprintf(stdout, "%d certificates registered, %d were there, %d revoked; attributes of %d devices set\n",
 			im.registered.Load(), im.present, im.revoked, im.described.Load())
 	}
-	err = errors.Join(err, im.report(os.Stdout, c.Report))
+	err = errors.Join(err, im.report(stdout, c.Report))
 	switch {
 	case err != nil || len(im.plan.Policies) == 0 || c.Enforce:
 	case c.DryRun:
-		fmt.Println("\nThe policies will be in force with --enforce, or if the cluster enforces any policy.")
+		fmt.Fprintln(stdout, "\nThe policies will be in force with --enforce, or if the cluster enforces any policy.")
 	case im.mode == inventory.Enforced:
-		fmt.Println("\nThe policies are in force, because the cluster already refuses what no policy allows. See sluice policy refusals")
+		fmt.Fprintln(stdout, "\nThe policies are in force, because the cluster already refuses what no policy allows. See sluice policy refusals")
 	default:
-		fmt.Println("\nThe policies refuse nothing yet. Once the devices are here, see what they would: sluice policy refusals\nTo put them in force: the same import with --enforce")
+		fmt.Fprintln(stdout, "\nThe policies refuse nothing yet. Once the devices are here, see what they would: sluice policy refusals\nTo put them in force: the same import with --enforce")
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (im *awsImport) translate(inv *inventory.Inventory) {
 	for i := range im.plan.Devices {
 		certificates += len(im.plan.Devices[i].Certificates)
 	}
-	fmt.Printf("%d devices, %d certificates, %d policies\n", len(im.plan.Devices), certificates, len(im.plan.Policies))
+	fmt.Fprintf(stdout, "%d devices, %d certificates, %d policies\n", len(im.plan.Devices), certificates, len(im.plan.Policies))
 }
 
 // run has this order so that a policy exists before a device names it, devices name a policy before it is limited to them,

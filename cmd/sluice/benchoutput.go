@@ -44,7 +44,7 @@ func runScenario[C any, T benchResult](ctx context.Context, f benchFlags, cfg C,
 	about.End()
 	r := found.Report()
 	r.Run = about
-	return errors.Join(f.print(os.Stdout, found, r), f.writeHTML(r), r.Checks.Err())
+	return errors.Join(f.print(stdout, found, r), f.writeHTML(r), r.Checks.Err())
 }
 
 // checkHTML finds out before a long run that its report could not be written.
@@ -81,7 +81,7 @@ func (f benchFlags) print(w io.Writer, found any, r *report.Report) error {
 		return printResultJSON(w, found, r)
 	}
 	for _, doubt := range r.Run.Doubts() {
-		fmt.Fprintln(os.Stderr, doubt)
+		fmt.Fprintln(stderr, doubt)
 	}
 	return r.WriteText(w)
 }

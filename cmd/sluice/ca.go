@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -35,9 +34,9 @@ func (c *caListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, list)
+			return printJSON(stdout, list)
 		}
-		t := newTable(os.Stdout, "AUTHORITY", "DEVICE", "EXPIRES", ">REVOKED", "SUBJECT")
+		t := newTable(stdout, "AUTHORITY", "DEVICE", "EXPIRES", ">REVOKED", "SUBJECT")
 		for i := range list {
 			a := &list[i]
 			rule := a.Device
@@ -86,10 +85,10 @@ func (c *caAddCmd) Run(ctx context.Context) error {
 		if err := cl.PutDeviceAuthority(ctx, api.DeviceAuthorityRequest{Name: name, Certificate: string(text), Device: c.Device, Template: c.Template}); err != nil {
 			return err
 		}
-		fmt.Printf("authority %s: its devices can log in on all nodes\n", name)
+		fmt.Fprintf(stdout, "authority %s: its devices can log in on all nodes\n", name)
 		logins, err := cl.DeviceLogins(ctx)
 		if err == nil && logins.Mode == "off" {
-			fmt.Println("nobody is asked for certificates yet: sluice device logins required (or learn first) turns that on")
+			fmt.Fprintln(stdout, "nobody is asked for certificates yet: sluice device logins required (or learn first) turns that on")
 		}
 		return err
 	})
@@ -114,9 +113,9 @@ func (c *caTestCmd) Run(ctx context.Context) error {
 		case who.Cause != "":
 			return errors.New(who.Cause)
 		case who.Template != "":
-			fmt.Printf("%s (template %s, authority %s)\n", who.Device, who.Template, who.Authority)
+			fmt.Fprintf(stdout, "%s (template %s, authority %s)\n", who.Device, who.Template, who.Authority)
 		default:
-			fmt.Printf("%s (authority %s)\n", who.Device, who.Authority)
+			fmt.Fprintf(stdout, "%s (authority %s)\n", who.Device, who.Authority)
 		}
 		return nil
 	})
@@ -137,7 +136,7 @@ func (c *caRevokedCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		n, err := cl.PutRevocations(ctx, c.Name, crl)
 		if err == nil {
-			fmt.Printf("authority %s: %d certificates are revoked on all nodes\n", c.Name, n)
+			fmt.Fprintf(stdout, "authority %s: %d certificates are revoked on all nodes\n", c.Name, n)
 		}
 		return err
 	})
@@ -155,7 +154,7 @@ func (c *caRemoveCmd) Run(ctx context.Context) error {
 			if err := cl.RemoveDeviceAuthority(ctx, name); err != nil {
 				return err
 			}
-			fmt.Println(name, "removed")
+			fmt.Fprintln(stdout, name, "removed")
 		}
 		return nil
 	})
@@ -174,11 +173,11 @@ func (c *clientsRefusalsCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t := newTable(os.Stdout, "LAST", ">COUNT", "CLIENT", "ADDRESS", "CAUSE", "REMEDY")
+		t := newTable(stdout, "LAST", ">COUNT", "CLIENT", "ADDRESS", "CAUSE", "REMEDY")
 		for i := range list {
 			r := &list[i]
 			if c.JSON {
-				if err := printLine(os.Stdout, *r); err != nil {
+				if err := printLine(stdout, *r); err != nil {
 					return err
 				}
 				continue

@@ -35,18 +35,18 @@ func (c *authorityShowCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, a)
+			return printJSON(stdout, a)
 		}
 		parts := map[string][]api.Issuer{"nodes": a.Nodes, "devices": a.Devices}
 		for _, i := range parts[c.PEM] {
-			if _, err := fmt.Print(i.Certificate); err != nil {
+			if _, err := fmt.Fprint(stdout, i.Certificate); err != nil {
 				return err
 			}
 		}
 		if c.PEM != "" {
 			return nil
 		}
-		t := newTable(os.Stdout, "SIGNS", "NAME", "EXPIRES")
+		t := newTable(stdout, "SIGNS", "NAME", "EXPIRES")
 		for _, part := range []string{"nodes", "devices"} {
 			for n, i := range parts[part] {
 				signs := part
@@ -111,7 +111,7 @@ func (c *authorityCreateCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Printf("%s signs nodes, %s signs devices\nwhat devices and people should trust: sluice cert authority --pem nodes > ca.pem\n", a.Nodes[0].Name, a.Devices[0].Name)
+		_, err = fmt.Fprintf(stdout, "%s signs nodes, %s signs devices\nwhat devices and people should trust: sluice cert authority --pem nodes > ca.pem\n", a.Nodes[0].Name, a.Devices[0].Name)
 		return err
 	})
 }
@@ -148,7 +148,7 @@ func (c *authorityReplaceCmd) Run(ctx context.Context) error {
 			"switch": "when sluice status has no alarm about certificates: sluice cert authority replace finish",
 			"finish": "the one before is trusted no more",
 		}
-		_, err = fmt.Printf("%s signs nodes, %s signs devices\n%s\n", a.Nodes[0].Name, a.Devices[0].Name, next[c.Step])
+		_, err = fmt.Fprintf(stdout, "%s signs nodes, %s signs devices\n%s\n", a.Nodes[0].Name, a.Devices[0].Name, next[c.Step])
 		return err
 	})
 }

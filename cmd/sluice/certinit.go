@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -78,20 +77,20 @@ func (c *certInitCmd) Run() error {
 	for _, p := range nodes {
 		path, err := o.Node(p.id, p.hosts, node.Defaults().Cluster.CertificateLife, map[string]string{"sluice.yaml": p.config(c.Data)})
 		if errors.Is(err, nodecert.ErrExists) {
-			fmt.Printf("%s  %v\n", path, err)
+			fmt.Fprintf(stdout, "%s  %v\n", path, err)
 			continue
 		}
 		if err != nil {
 			return err
 		}
 		made++
-		fmt.Println(path)
+		fmt.Fprintln(stdout, path)
 	}
 	if made == 0 {
 		return nil
 	}
 	first := nodes[0]
-	_, err = fmt.Fprintf(os.Stdout, `
+	_, err = fmt.Fprintf(stdout, `
 Copy each directory to /etc/sluice on its machine, readable by the user that runs sluice alone, and start all nodes:
   sluice node --config /etc/sluice/sluice.yaml
 A new cluster is then made on one of them, by somebody who may read its data directory:

@@ -72,10 +72,10 @@ func (c *claimCreateCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(os.Stderr, "claim %s for the template %s, valid until %s\n", out.Name, out.Template, out.Expires)
+		fmt.Fprintf(stderr, "claim %s for the template %s, valid until %s\n", out.Name, out.Template, out.Expires)
 		if out.Code != "" {
-			fmt.Fprintln(os.Stderr, "the code, which is not shown again:")
-			fmt.Println(out.Code)
+			fmt.Fprintln(stderr, "the code, which is not shown again:")
+			fmt.Fprintln(stdout, out.Code)
 		}
 		if c.Issue == "" {
 			return nil
@@ -105,11 +105,11 @@ func (c *claimListCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t := newTable(os.Stdout, "CLAIM", "TEMPLATE", "METHOD", ">DEVICES", "EXPIRES", "NOTE")
+		t := newTable(stdout, "CLAIM", "TEMPLATE", "METHOD", ">DEVICES", "EXPIRES", "NOTE")
 		for i := range list {
 			one := &list[i]
 			if c.JSON {
-				if err := printLine(os.Stdout, *one); err != nil {
+				if err := printLine(stdout, *one); err != nil {
 					return err
 				}
 				continue
@@ -142,7 +142,7 @@ func (c *claimRevokeCmd) Run(ctx context.Context) error {
 			if err := cl.RevokeClaim(ctx, name); err != nil {
 				return err
 			}
-			fmt.Println(name, "revoked; the devices that it has brought in stay")
+			fmt.Fprintln(stdout, name, "revoked; the devices that it has brought in stay")
 		}
 		return nil
 	})

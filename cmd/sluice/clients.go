@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"time"
 
@@ -108,9 +107,9 @@ func (c *clientsShowCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, m)
+			return printJSON(stdout, m)
 		}
-		return printClient(os.Stdout, &m)
+		return printClient(stdout, &m)
 	})
 }
 
@@ -203,7 +202,7 @@ func (c *clientsDisconnectCmd) Run(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("disconnect %s: %w", printable(id), err)
 			}
-			fmt.Println(printable(id), outcome(&d))
+			fmt.Fprintln(stdout, printable(id), outcome(&d))
 		}
 		return nil
 	})

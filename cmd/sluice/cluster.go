@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -48,7 +47,7 @@ func (c *clusterInitCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		printCreated(os.Stdout, &st)
+		printCreated(stdout, &st)
 		return nil
 	})
 }
@@ -120,11 +119,11 @@ func (c *clusterReplicasCmd) Run(ctx context.Context) error {
 				complete++
 			}
 		}
-		fmt.Printf("copies wanted of each shard: %d; %d of %d shards have them\n", st.Replicas, complete, len(st.Shards))
+		fmt.Fprintf(stdout, "copies wanted of each shard: %d; %d of %d shards have them\n", st.Replicas, complete, len(st.Shards))
 		if missing := st.Replicas - len(st.Nodes); missing > 0 {
-			fmt.Printf("nodes missing: %d; the others are changed by themselves, see sluice status\n", missing)
+			fmt.Fprintf(stdout, "nodes missing: %d; the others are changed by themselves, see sluice status\n", missing)
 		} else if complete < len(st.Shards) {
-			fmt.Println("the others follow by themselves, see sluice status; sluice rebalance shows how far they are")
+			fmt.Fprintln(stdout, "the others follow by themselves, see sluice status; sluice rebalance shows how far they are")
 		}
 		return nil
 	})
@@ -143,7 +142,7 @@ func (c *drainCmd) Run(ctx context.Context) error {
 			if err := cl.EndDrain(ctx, c.Node); err != nil {
 				return err
 			}
-			fmt.Printf("%s is not to drain: within seconds it takes clients again; leaderships, and replicas that it has given away, come back to it as the cluster is balanced; see sluice status\n", c.Node)
+			fmt.Fprintf(stdout, "%s is not to drain: within seconds it takes clients again; leaderships, and replicas that it has given away, come back to it as the cluster is balanced; see sluice status\n", c.Node)
 			return nil
 		}
 		if c.Wait {
@@ -157,11 +156,11 @@ func (c *drainCmd) Run(ctx context.Context) error {
 		if c.Wait {
 			return awaitDrained(ctx, cl, c.Node)
 		}
-		fmt.Printf("%s is draining: it answers what is in flight, lets its clients go and hands its leaders over; its replicas move after ten seconds where other nodes can take them; see sluice status\n", c.Node)
+		fmt.Fprintf(stdout, "%s is draining: it answers what is in flight, lets its clients go and hands its leaders over; its replicas move after ten seconds where other nodes can take them; see sluice status\n", c.Node)
 		asking, cancel := context.WithTimeout(ctx, connectMax)
 		defer cancel()
 		if problem := (*client.Error)(nil); errors.As(cl.MayStop(asking, c.Node), &problem) && errors.Is(problem, api.ErrConflict) {
-			fmt.Printf("WARNING: it goes on voting, but do not stop it now: %s\n", problem.Detail)
+			fmt.Fprintf(stdout, "WARNING: it goes on voting, but do not stop it now: %s\n", problem.Detail)
 		}
 		return nil
 	})
@@ -190,7 +189,7 @@ func (c *nodesEvictCmd) Run(ctx context.Context) error {
 		if err := evict(ctx, c.Node); err != nil {
 			return err
 		}
-		fmt.Printf("%s is evicted: its data directory may not come back, and its replicas move to other nodes where there are any; see sluice status\n", c.Node)
+		fmt.Fprintf(stdout, "%s is evicted: its data directory may not come back, and its replicas move to other nodes where there are any; see sluice status\n", c.Node)
 		if c.Wait {
 			return awaitMoves(ctx, cl, nil)
 		}

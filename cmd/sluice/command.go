@@ -81,7 +81,7 @@ func (c *commandSendCmd) Run(ctx context.Context) error {
 			}
 		}
 		if unknown && sent.Sent == nil {
-			fmt.Fprintf(os.Stderr, "device %s has no telemetry, attributes, credentials or session of its name here: is the id right?\n", device)
+			fmt.Fprintf(stderr, "device %s has no telemetry, attributes, credentials or session of its name here: is the id right?\n", device)
 		}
 		return c.one(&sent)
 	})
@@ -90,7 +90,7 @@ func (c *commandSendCmd) Run(ctx context.Context) error {
 // unsure tells the id of a command that may have been made.
 func (c *commandSendCmd) unsure(err error, id string) error {
 	if answer := (*client.Error)(nil); c.ID == "" && (!errors.As(err, &answer) || answer.Status >= 500) {
-		fmt.Fprintf(os.Stderr, "to try again without the risk of a second command, add --id %s\n", id)
+		fmt.Fprintf(stderr, "to try again without the risk of a second command, add --id %s\n", id)
 	}
 	return err
 }
@@ -155,7 +155,7 @@ func (c *commandSendCmd) sendFleet(ctx context.Context, cl *client.Client, r *ap
 		return c.unsure(err, r.ID)
 	}
 	if sent.Unknown > 0 {
-		fmt.Fprintf(os.Stderr, "%d of the devices have no telemetry, attributes, credentials or session of their name here: are the ids right?\n", sent.Unknown)
+		fmt.Fprintf(stderr, "%d of the devices have no telemetry, attributes, credentials or session of their name here: are the ids right?\n", sent.Unknown)
 	}
 	if c.Wait > 0 {
 		if sent.FleetCommand, err = c.awaitAll(ctx, cl, r.ID); err != nil {
@@ -182,9 +182,9 @@ func (w *commandWait) awaitAll(ctx context.Context, cl *client.Client, id string
 // one prints a command; after a wait it is an error unless it has succeeded.
 func (w *commandWait) one(c *api.Command) (err error) {
 	if w.JSON {
-		err = printJSON(os.Stdout, c)
+		err = printJSON(stdout, c)
 	} else {
-		err = printCommand(os.Stdout, c)
+		err = printCommand(stdout, c)
 	}
 	switch {
 	case err != nil || w.Wait <= 0 || c.Status == commands.Succeeded.String():
@@ -200,7 +200,7 @@ func (w *commandWait) one(c *api.Command) (err error) {
 // all is one for a fleet; whole is what --json prints.
 func (w *commandWait) all(ctx context.Context, cl *client.Client, f *api.FleetCommand, whole any) (err error) {
 	if w.JSON {
-		err = printJSON(os.Stdout, whole)
+		err = printJSON(stdout, whole)
 	} else {
 		err = printFleetCommand(ctx, cl, f)
 	}

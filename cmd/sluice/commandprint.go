@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 
@@ -97,7 +96,7 @@ func printFleetCommand(ctx context.Context, cl *client.Client, f *api.FleetComma
 			if err != nil {
 				return err
 			}
-			return printCommand(os.Stdout, &whole)
+			return printCommand(stdout, &whole)
 		})
 	}
 	var counts []string
@@ -106,11 +105,11 @@ func printFleetCommand(ctx context.Context, cl *client.Client, f *api.FleetComma
 			counts = append(counts, fmt.Sprintf("%d %s", n, status))
 		}
 	}
-	fmt.Printf("%s  %d devices: %s\n", f.ID, f.Devices, strings.Join(counts, ", "))
+	fmt.Fprintf(stdout, "%s  %d devices: %s\n", f.ID, f.Devices, strings.Join(counts, ", "))
 	if f.Devices > fleetShown {
 		return nil
 	}
-	return printTable(newTable(os.Stdout, "DEVICE", "STATUS", "OUTCOME"), false, 0, cl.Commands(ctx, client.CommandsQuery{ID: f.ID}), func(c *api.Command) []string {
+	return printTable(newTable(stdout, "DEVICE", "STATUS", "OUTCOME"), false, 0, cl.Commands(ctx, client.CommandsQuery{ID: f.ID}), func(c *api.Command) []string {
 		return []string{c.Device, c.Status, printable(commandOutcome(c))}
 	})
 }

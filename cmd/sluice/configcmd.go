@@ -52,13 +52,13 @@ func (c *configValidateCmd) Run(ctx context.Context) error {
 	if !c.FileOnly {
 		warnings, err := cfg.Check(ctx, time.Now())
 		for _, w := range warnings {
-			fmt.Fprintln(os.Stderr, "sluice: warning:", w)
+			fmt.Fprintln(stderr, "sluice: warning:", w)
 		}
 		if err != nil {
 			return fmt.Errorf("configuration %s on this machine: %w", path, err)
 		}
 	}
-	fmt.Println(path, "is valid")
+	fmt.Fprintln(stdout, path, "is valid")
 	return nil
 }
 
@@ -82,6 +82,6 @@ func (c *configPrintCmd) Run() error {
 	if err != nil {
 		return fmt.Errorf("write configuration: %w", err)
 	}
-	_, err = os.Stdout.Write(b)
+	_, err = exactOut().Write(b)
 	return err
 }

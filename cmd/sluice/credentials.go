@@ -67,13 +67,13 @@ func (c *registerCmd) Run(ctx context.Context) error {
 			return errors.New(out[0].Error)
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, out[0])
+			return printJSON(stdout, out[0])
 		}
 		if c.Token {
-			fmt.Fprintln(os.Stderr, "the token, which is not shown again:")
-			_, err = fmt.Println(out[0].Token)
+			fmt.Fprintln(stderr, "the token, which is not shown again:")
+			_, err = fmt.Fprintln(stdout, out[0].Token)
 		} else {
-			_, err = fmt.Printf("%s has %s\n", c.ID, out[0].Credential)
+			_, err = fmt.Fprintf(stdout, "%s has %s\n", c.ID, out[0].Credential)
 		}
 		return err
 	})
@@ -111,9 +111,9 @@ func (c *deviceCredentialsCmd) Run(ctx context.Context) error {
 		if c.ID != "" {
 			all = func(yield func(api.DeviceCredentials, error) bool) { yield(cl.Credentials(ctx, c.ID)) }
 		}
-		t := newTable(os.Stdout, "DEVICE", "STATE", "CREDENTIAL", "METHOD", "ADDED", "EXPIRES", "NOTE")
+		t := newTable(stdout, "DEVICE", "STATE", "CREDENTIAL", "METHOD", "ADDED", "EXPIRES", "NOTE")
 		if c.JSON {
-			return upTo(c.Limit, all, func(d *api.DeviceCredentials) error { return printLine(os.Stdout, *d) })
+			return upTo(c.Limit, all, func(d *api.DeviceCredentials) error { return printLine(stdout, *d) })
 		}
 		err := upTo(c.Limit, all, func(d *api.DeviceCredentials) error {
 			if len(d.Credentials) == 0 {
@@ -154,7 +154,7 @@ func (c *revokeCmd) Run(ctx context.Context) error {
 		if err := cl.Revoke(ctx, c.ID, c.Credential); err != nil {
 			return err
 		}
-		_, err := fmt.Println("revoked")
+		_, err := fmt.Fprintln(stdout, "revoked")
 		return err
 	})
 }
@@ -171,7 +171,7 @@ func (c *devicesFlag) each(ctx context.Context, done string, do func(*client.Cli
 			if err := do(cl, ctx, id); err != nil {
 				return fmt.Errorf("%s: %w", id, err)
 			}
-			fmt.Printf("%s %s\n", id, done)
+			fmt.Fprintf(stdout, "%s %s\n", id, done)
 		}
 		return nil
 	})

@@ -36,6 +36,6 @@ func (c *databaseMigrateCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("database: %w", err)
 	}
-	fmt.Println("the database is up to date")
+	fmt.Fprintln(stdout, "the database is up to date")
 	return nil
 }

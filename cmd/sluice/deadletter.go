@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 
 	"github.com/sluice-iot/sluice/api"
@@ -28,7 +27,7 @@ type deadletterListCmd struct {
 
 func (c *deadletterListCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
-		t := newTable(os.Stdout, "ID", "CREATED", "KIND", "DEVICE", "SQLSTATE", "REASON", "CONTENT")
+		t := newTable(stdout, "ID", "CREATED", "KIND", "DEVICE", "SQLSTATE", "REASON", "CONTENT")
 		return printTable(t, c.JSON, c.Limit, cl.DeadLetters(ctx, client.ListQuery{Device: c.Device}), func(l *api.DeadLetter) []string {
 			return []string{strconv.FormatInt(l.ID, 10), l.Created.String(), l.Kind, l.Device, l.SQLState, obs.OneLine(l.Reason), excerpt(l.Content)}
 		})
@@ -46,7 +45,7 @@ func (c *deadletterShowCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return printLine(os.Stdout, l)
+		return printLine(stdout, l)
 	})
 }
 
@@ -67,7 +66,7 @@ func (c *deadletterReplayCmd) Run(ctx context.Context) error {
 				if err := cl.ReplayDeadLetter(ctx, id); err != nil {
 					return fmt.Errorf("replay %d: %w", id, err)
 				}
-				fmt.Println(id, "stored")
+				fmt.Fprintln(stdout, id, "stored")
 			}
 			return nil
 		}
@@ -88,7 +87,7 @@ func (c *deadletterReplayCmd) Run(ctx context.Context) error {
 				return fmt.Errorf("replay %d: %w", l.ID, err)
 			}
 		}
-		fmt.Printf("%d stored, %d refused still\n", stored, refused)
+		fmt.Fprintf(stdout, "%d stored, %d refused still\n", stored, refused)
 		if refused > 0 {
 			return fmt.Errorf("the database refuses %d rows still: `sluice deadletter list` has the reasons", refused)
 		}
@@ -107,7 +106,7 @@ func (c *deadletterDropCmd) Run(ctx context.Context) error {
 			if err := cl.DropDeadLetter(ctx, id); err != nil {
 				return fmt.Errorf("drop %d: %w", id, err)
 			}
-			fmt.Println(id, "dropped")
+			fmt.Fprintln(stdout, id, "dropped")
 		}
 		return nil
 	})

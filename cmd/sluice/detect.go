@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api"
@@ -54,7 +53,7 @@ func (c *detectCmd) Run() error {
 	if f.rows == 0 {
 		return fmt.Errorf("%s has no line of data behind its header: to read that as data use --no-header", c.File)
 	}
-	out := bufio.NewWriterSize(os.Stdout, 64<<10)
+	out := bufio.NewWriterSize(exactOut(), 64<<10)
 	var form func(*bufio.Writer) func(*detectRow) error
 	switch {
 	case c.JSON && !c.Alerts:

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"slices"
 	"strings"
 
@@ -68,7 +67,7 @@ func (c *detectCmd) read() (*detection, error) {
 		return nil, err
 	}
 	for _, n := range src.Notes {
-		fmt.Fprintln(os.Stderr, n)
+		fmt.Fprintln(stderr, n)
 	}
 	f := &detection{src: src, sensor: map[string]int{}, device: map[string]int{}}
 	f.progress = startProgress(c.JSON, "reading the file")
@@ -109,14 +108,14 @@ func (f *detection) survey(wanted bool) error {
 	f.progress.stop()
 	report.end()
 	if counted && wanted {
-		fmt.Fprintln(os.Stderr, "no column holds a time that can be read: lines count as a minute each; name one with --time, its form with --time-layout")
+		fmt.Fprintln(stderr, "no column holds a time that can be read: lines count as a minute each; name one with --time, its form with --time-layout")
 	}
 	if len(f.devices) == 1 && relative && clock.runs > 0 {
 		f.unwound, plain = true, wound
-		fmt.Fprintf(os.Stderr, "the clock begins again: %s runs are read one behind the other\n", count(clock.runs+1))
+		fmt.Fprintf(stderr, "the clock begins again: %s runs are read one behind the other\n", count(clock.runs+1))
 	}
 	if f.late = plain.late; f.late > 0 {
-		fmt.Fprintf(os.Stderr, "%s lines are older than a line before them, the first is line %d: scored in the order of time\n", count(f.late), plain.first)
+		fmt.Fprintf(stderr, "%s lines are older than a line before them, the first is line %d: scored in the order of time\n", count(f.late), plain.first)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (c *devCmd) Run(ctx context.Context) error {
 		return fmt.Errorf("simulate is %d: use 0 or more devices", c.Simulate)
 	}
 	if !c.Secure && devcluster.Secured(c.Data) {
-		fmt.Println("the cluster in", c.Data, "is a secure one, and stays so")
+		fmt.Fprintln(stdout, "the cluster in", c.Data, "is a secure one, and stays so")
 		c.Secure = true
 	}
 	if c.Secure && c.Simulate > 0 {
@@ -73,11 +73,11 @@ func (c *devCmd) Run(ctx context.Context) error {
 		return err
 	}
 	err = c.attend(ctx, logger, cl)
-	fmt.Println("\nstopping: draining all nodes, then ending them")
+	fmt.Fprintln(stdout, "\nstopping: draining all nodes, then ending them")
 	if stopErr := cl.Stop(context.WithoutCancel(ctx)); stopErr != nil {
 		return errors.Join(err, stopErr)
 	}
-	fmt.Println("stopped; the data stays in", c.Data)
+	fmt.Fprintln(stdout, "stopped; the data stays in", c.Data)
 	return err
 }
 
@@ -96,8 +96,8 @@ func (c *devCmd) attend(ctx context.Context, logger *slog.Logger, cl *devcluster
 			return err
 		}
 	}
-	c.banner(os.Stdout, cl)
-	tellUpgrade(ready, os.Stdout, &cl.Nodes()[0].NodeInfo)
+	c.banner(stdout, cl)
+	tellUpgrade(ready, stdout, &cl.Nodes()[0].NodeInfo)
 	stopSim, err := c.simulate(ctx, logger, cl)
 	if err != nil {
 		return err

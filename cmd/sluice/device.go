@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 
@@ -44,7 +43,7 @@ type deviceListCmd struct {
 
 func (c *deviceListCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
-		t := newTable(os.Stdout, "DEVICE", "FIRST SEEN", "LAST SEEN", ">ATTRIBUTES")
+		t := newTable(stdout, "DEVICE", "FIRST SEEN", "LAST SEEN", ">ATTRIBUTES")
 		return printTable(t, c.JSON, c.Limit, cl.Devices(ctx, c.Where), func(d *api.Device) []string {
 			if d.FirstSeen == 0 { // it has nothing but credentials
 				return []string{d.ID, "never", "never", "0"}
@@ -67,9 +66,9 @@ func (c *deviceShowCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, d)
+			return printJSON(stdout, d)
 		}
-		return printDevice(os.Stdout, &d)
+		return printDevice(stdout, &d)
 	})
 }
 

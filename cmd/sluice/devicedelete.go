@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -55,17 +54,17 @@ func (c *deleteCmd) Run(ctx context.Context) error {
 			}
 		}
 		if len(ids) == 0 {
-			fmt.Println("no device is like that")
+			fmt.Fprintln(stdout, "no device is like that")
 			return nil
 		}
 		if !c.Confirm && (c.Data || c.Where != "") {
 			for _, id := range ids[:min(len(ids), namedMax)] {
-				fmt.Println(printable(id))
+				fmt.Fprintln(stdout, printable(id))
 			}
 			if len(ids) > namedMax {
-				fmt.Println("...")
+				fmt.Fprintln(stdout, "...")
 			}
-			fmt.Println(len(ids), "devices would be deleted: --confirm does it")
+			fmt.Fprintln(stdout, len(ids), "devices would be deleted: --confirm does it")
 			return nil
 		}
 		return c.delete(ctx, cl, ids)
@@ -95,7 +94,7 @@ func (c *deleteCmd) delete(ctx context.Context, cl *client.Client, ids []string)
 	err := g.Wait()
 	p.stop()
 	if err == nil && c.Data {
-		fmt.Println("no answer has it any more; sluice device deleted shows where rows are left")
+		fmt.Fprintln(stdout, "no answer has it any more; sluice device deleted shows where rows are left")
 	}
 	return err
 }
@@ -120,7 +119,7 @@ since the backup was made. So save this list often, where the backups are:
 // Run implements kong.
 func (c *deletedCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
-		t := newTable(os.Stdout, "DEVICE", "DELETED", "ROWS LEFT IN")
+		t := newTable(stdout, "DEVICE", "DELETED", "ROWS LEFT IN")
 		return printTable(t, c.JSON, c.Limit, cl.Deletions(ctx, c.ID), func(d *api.Deletion) []string {
 			left := "nothing"
 			if len(d.Left) > 0 {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 
@@ -37,7 +36,7 @@ func (c *deviceHealthCmd) Run(ctx context.Context) error {
 				}
 			}
 		}
-		return printTable(healthTable(os.Stdout), c.JSON, c.Limit, all, healthRow)
+		return printTable(healthTable(stdout), c.JSON, c.Limit, all, healthRow)
 	})
 }
 
@@ -119,13 +118,13 @@ func (c *healthRuleListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, api.HealthRuleList{Rules: rules})
+			return printJSON(stdout, api.HealthRuleList{Rules: rules})
 		}
-		t := newTable(os.Stdout, "RULE", ">SEVERITY", "CLEARS AFTER", ">RAISED", "WHERE")
+		t := newTable(stdout, "RULE", ">SEVERITY", "CLEARS AFTER", ">RAISED", "WHERE")
 		for _, r := range rules {
 			t.row(r.Name, brief(api.Float(r.Severity)), r.ClearAfter, strconv.Itoa(r.Raised), printable(r.Where))
 			if r.Full {
-				fmt.Fprintf(os.Stderr, "%s has as many anomalies as it may in some shard: sluice device health --where lists all its devices\n", r.Name)
+				fmt.Fprintf(stderr, "%s has as many anomalies as it may in some shard: sluice device health --where lists all its devices\n", r.Name)
 			}
 		}
 		return t.flush()
@@ -154,7 +153,7 @@ func (c *healthRuleSetCmd) Run(ctx context.Context) error {
 		if err := cl.PutHealthRule(ctx, c.Name, api.HealthRuleRequest{Where: c.Where, Severity: c.Severity, ClearAfter: c.ClearAfter}); err != nil {
 			return err
 		}
-		fmt.Printf("rule %s is in force: sluice anomalies list shows what it raises\n", c.Name)
+		fmt.Fprintf(stdout, "rule %s is in force: sluice anomalies list shows what it raises\n", c.Name)
 		return nil
 	})
 }
@@ -170,7 +169,7 @@ func (c *healthRuleRemoveCmd) Run(ctx context.Context) error {
 		if err := cl.RemoveHealthRule(ctx, c.Name); err != nil {
 			return err
 		}
-		fmt.Printf("rule %s is removed\n", c.Name)
+		fmt.Fprintf(stdout, "rule %s is removed\n", c.Name)
 		return nil
 	})
 }

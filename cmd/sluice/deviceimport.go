@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/spreadsheet"
 )
 
 type deviceImportCmd struct {
@@ -91,9 +92,9 @@ func (c *deviceImportCmd) Run(ctx context.Context) error {
 	}
 	err = c.with(func(cl *client.Client) error { return im.run(ctx, cl) })
 	im.bar.clear()
-	fmt.Printf("%d devices registered, %d lines refused\n", im.done.Registered, im.done.Refused)
+	fmt.Fprintf(stdout, "%d devices registered, %d lines refused\n", im.done.Registered, im.done.Refused)
 	if im.kept > 0 {
-		fmt.Printf("%d of them had a certificate in %s, and keep it\n", im.kept, c.Certificates)
+		fmt.Fprintf(stdout, "%d of them had a certificate in %s, and keep it\n", im.kept, c.Certificates)
 	}
 	err = errors.Join(err, im.close(err == nil))
 	switch {
@@ -138,7 +139,7 @@ func (im *fleetImport) findColumns(path string) error {
 		return fmt.Errorf("%s has nothing that devices could log in with: --certificates DIR makes a certificate for each, --tokens FILE a token", path)
 	}
 	if unused = slices.DeleteFunc(unused, func(name string) bool { return name == "" }); len(unused) > 0 {
-		fmt.Fprintf(os.Stderr, "not used: %s\n", printable(strings.Join(unused, ", ")))
+		fmt.Fprintf(stderr, "not used: %s\n", printable(strings.Join(unused, ", ")))
 	}
 	return nil
 }
@@ -176,6 +177,19 @@ func parseEnd(text string) (time.Time, error) {
 		}
 	}
 	return time.Time{}, fmt.Errorf("expires %q is neither a date (2027-12-31) nor a time (RFC 3339)", text)
+}
+
+// unprotect removes the apostrophes that writeTexts adds. A password may begin like that by itself, so it is
+// changed only in a file from --refused.
+func (im *fleetImport) unprotect(cells []string) []string {
+	password, has := im.columns["password"]
+	refused := slices.Contains(im.file.Names, "line") && slices.Contains(im.file.Names, "reason")
+	for i := range cells {
+		if refused || !has || i != password {
+			cells[i] = spreadsheet.Unprotect(cells[i])
+		}
+	}
+	return cells
 }
 
 // registration reads a line.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/sluice-iot/sluice/api/client"
@@ -30,7 +29,7 @@ func (c *deviceLatestCmd) Run(ctx context.Context) error {
 	if c.Limit < 0 {
 		return errors.New("limit is negative: use 0 for all readings")
 	}
-	return buffered(func(w io.Writer) error {
+	return bufferedAs(c.format(), func(w io.Writer) error {
 		return c.with(func(cl *client.Client) error { return c.print(ctx, cl, w) })
 	})
 }
@@ -67,7 +66,7 @@ func (c *deviceLatestCmd) print(ctx context.Context, cl *client.Client, w io.Wri
 			delete(without, last)
 		}
 		if n++; c.Limit > 0 && n > c.Limit {
-			fmt.Fprintln(os.Stderr, "there are more: --limit 0 shows all")
+			fmt.Fprintln(stderr, "there are more: --limit 0 shows all")
 			return end()
 		}
 		if err := item(&r); err != nil {
@@ -92,11 +91,11 @@ func (c *deviceLatestCmd) silent(ctx context.Context, cl *client.Client, without
 	}
 	ids := slices.Sorted(maps.Keys(without))
 	if found == 0 && len(c.IDs) == 0 {
-		fmt.Fprintf(os.Stderr, "%s on any device that was asked for\n", what)
+		fmt.Fprintf(stderr, "%s on any device that was asked for\n", what)
 	}
 	for i, id := range ids {
 		if i == silentMax {
-			fmt.Fprintf(os.Stderr, "%d other devices have %s, too\n", len(ids)-i, what)
+			fmt.Fprintf(stderr, "%d other devices have %s, too\n", len(ids)-i, what)
 			return
 		}
 		has := ""
@@ -106,6 +105,6 @@ func (c *deviceLatestCmd) silent(ctx context.Context, cl *client.Client, without
 			}
 			has = "; it has " + has[2:]
 		}
-		fmt.Fprintf(os.Stderr, "device %s has %s%s\n", id, what, has)
+		fmt.Fprintf(stderr, "device %s has %s%s\n", id, what, has)
 	}
 }

@@ -86,7 +86,7 @@ func (c *firmwareSignCmd) Run() error {
 	defer f.Close()
 	signature, err := signFirmware(m, c.Key)
 	if err == nil {
-		fmt.Println(base64.StdEncoding.EncodeToString(signature))
+		fmt.Fprintln(stdout, base64.StdEncoding.EncodeToString(signature))
 	}
 	return err
 }
@@ -145,14 +145,14 @@ func firmwareSigner(a *api.FirmwareArtefact) string { return cmp.Or(a.Key, "NOT 
 
 func showFirmware(a *api.FirmwareArtefact, asJSON bool) error {
 	if asJSON {
-		return printJSON(os.Stdout, a)
+		return printJSON(stdout, a)
 	}
 	for _, line := range [][2]string{
 		{"model", a.Model}, {"version", a.Version}, {"file", a.File}, {"size", fmt.Sprintf("%d bytes", a.Size)}, {"sha256", a.SHA256},
 		{"signature", base64.StdEncoding.EncodeToString(a.Signature)}, {"signed by", firmwareSigner(a)}, {"kept by", firmwarePlace(a)},
 		{"uploaded", a.Uploaded.Format(time.RFC3339)}, {"stream", a.Stream}, {"url", a.URL},
 	} {
-		fmt.Printf("%-10s %s\n", line[0], line[1])
+		fmt.Fprintf(stdout, "%-10s %s\n", line[0], line[1])
 	}
 	return nil
 }
@@ -170,9 +170,9 @@ func (c *firmwareListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, list)
+			return printJSON(stdout, list)
 		}
-		t := newTable(os.Stdout, "MODEL", "VERSION", ">SIZE", "SHA256", "SIGNED BY", "KEPT BY", "UPLOADED")
+		t := newTable(stdout, "MODEL", "VERSION", ">SIZE", "SHA256", "SIGNED BY", "KEPT BY", "UPLOADED")
 		for i := range list {
 			a := &list[i]
 			t.row(a.Model, a.Version, size(a.Size), fmt.Sprintf("%.12s", a.SHA256), firmwareSigner(a), firmwarePlace(a), a.Uploaded.Format(time.RFC3339))
@@ -230,7 +230,7 @@ func (c *firmwareDownloadCmd) Run(ctx context.Context) error {
 		if err = errors.Join(err, f.Close()); err != nil {
 			return errors.Join(err, os.Remove(c.File))
 		}
-		fmt.Printf("%s: %s, SHA-256 as signed\n", c.File, size(a.Size))
+		fmt.Fprintf(stdout, "%s: %s, SHA-256 as signed\n", c.File, size(a.Size))
 		return nil
 	})
 }
@@ -245,7 +245,7 @@ func (c *firmwareDeleteCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		err := cl.DeleteFirmware(ctx, c.Model, c.Version)
 		if err == nil {
-			fmt.Printf("firmware %s/%s deleted\n", c.Model, c.Version)
+			fmt.Fprintf(stdout, "firmware %s/%s deleted\n", c.Model, c.Version)
 		}
 		return err
 	})

@@ -41,7 +41,7 @@ func (c *firmwareKeyNewCmd) Run() error {
 	if err := errors.Join(err, f.Sync(), f.Close(), os.WriteFile(c.Name+".pub", public, 0o644)); err != nil {
 		return err
 	}
-	fmt.Printf("%[1]s.key signs firmware: keep it secret\nsluice firmware key add %[1]s.pub makes the cluster trust it\n", c.Name)
+	fmt.Fprintf(stdout, "%[1]s.key signs firmware: keep it secret\nsluice firmware key add %[1]s.pub makes the cluster trust it\n", c.Name)
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (c *firmwareKeyAddCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		k, err := cl.AddFirmwareKey(ctx, cmp.Or(c.Name, strings.TrimSuffix(filepath.Base(c.File), filepath.Ext(c.File))), text)
 		if err == nil {
-			fmt.Printf("key %s is trusted (%s)\n", k.Name, k.Fingerprint)
+			fmt.Fprintf(stdout, "key %s is trusted (%s)\n", k.Name, k.Fingerprint)
 		}
 		return err
 	})
@@ -82,9 +82,9 @@ func (c *firmwareKeyListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, list)
+			return printJSON(stdout, list)
 		}
-		t := newTable(os.Stdout, "KEY", "FINGERPRINT")
+		t := newTable(stdout, "KEY", "FINGERPRINT")
 		for _, k := range list {
 			t.row(k.Name, k.Fingerprint)
 		}
@@ -102,7 +102,7 @@ func (c *firmwareKeyRemoveCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		err := cl.RemoveFirmwareKey(ctx, c.Name)
 		if err == nil {
-			fmt.Printf("key %s removed: devices no longer get what it has signed\n", c.Name)
+			fmt.Fprintf(stdout, "key %s removed: devices no longer get what it has signed\n", c.Name)
 		}
 		return err
 	})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,7 +83,7 @@ func (o *rolloutOutput) show(ctx context.Context, cl *client.Client, r *rollout.
 	going := []string{rollout.Running, rollout.Paused, rollout.Halting, rollout.RollingBack}
 	for said, heard := "", time.Now(); o.Wait && slices.Contains(going, r.State); {
 		if line := fmt.Sprintf("%s, stage %s: %d of %d devices run it", r.State, rolloutStage(r), r.Running, r.Devices); line != said && !o.JSON {
-			fmt.Println(time.Now().Format(time.TimeOnly), line)
+			fmt.Fprintln(stdout, time.Now().Format(time.TimeOnly), line)
 			said = line
 		}
 		select {
@@ -100,7 +99,7 @@ func (o *rolloutOutput) show(ctx context.Context, cl *client.Client, r *rollout.
 	}
 	var err error
 	if o.JSON {
-		err = printJSON(os.Stdout, r)
+		err = printJSON(stdout, r)
 	} else {
 		err = printRollout(r)
 	}
@@ -116,7 +115,7 @@ func rolloutStage(r *rollout.Rollout) string {
 
 func printRollout(r *rollout.Rollout) error {
 	line := func(name, format string, args ...any) {
-		fmt.Printf("%-9s %s\n", name, printable(fmt.Sprintf(format, args...)))
+		fmt.Fprintf(stdout, "%-9s %s\n", name, printable(fmt.Sprintf(format, args...)))
 	}
 	c := &r.Census
 	line("rollout", "%s: firmware %s/%s (%s)", r.ID, r.Model, r.Version, r.Targets)
@@ -138,8 +137,8 @@ func printRollout(r *rollout.Rollout) error {
 	for _, note := range r.Notes {
 		line("note", "%s", note)
 	}
-	fmt.Println()
-	t := newTable(os.Stdout, map[bool]string{true: "COHORT", false: "COHORT, AT THE END"}[r.Ended.IsZero()], ">DEVICES", ">ANOMALOUS", ">SILENT", ">BLIND")
+	fmt.Fprintln(stdout)
+	t := newTable(stdout, map[bool]string{true: "COHORT", false: "COHORT, AT THE END"}[r.Ended.IsZero()], ">DEVICES", ">ANOMALOUS", ">SILENT", ">BLIND")
 	for i, of := range []cohort.Cohort{c.Fresh, c.Earlier, c.Control} {
 		t.row([]string{"updated in this stage", "updated before", "waiting"}[i], strconv.Itoa(of.Devices), strconv.Itoa(of.Anomalous), strconv.Itoa(of.Silent), strconv.Itoa(of.Blind))
 	}
@@ -159,9 +158,9 @@ func (c *rolloutListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, list)
+			return printJSON(stdout, list)
 		}
-		t := newTable(os.Stdout, "ROLLOUT", "FIRMWARE", "STATE", "STAGE", ">TOLD", "BEGUN", "WHY")
+		t := newTable(stdout, "ROLLOUT", "FIRMWARE", "STATE", "STAGE", ">TOLD", "BEGUN", "WHY")
 		for i := range list {
 			r := &list[i]
 			t.row(r.ID, r.Model+"/"+r.Version, r.State, rolloutStage(r), strconv.Itoa(r.Census.Told), r.Created.Format(time.RFC3339), cmp.Or(r.Reason, "-"))
@@ -241,7 +240,7 @@ func (c *rolloutDeleteCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		err := cl.DeleteRollout(ctx, c.ID)
 		if err == nil {
-			fmt.Printf("rollout %s deleted\n", c.ID)
+			fmt.Fprintf(stdout, "rollout %s deleted\n", c.ID)
 		}
 		return err
 	})

@@ -73,13 +73,13 @@ func (im *fleetImport) open(c *deviceImportCmd) error {
 		if err := json.Unmarshal(b, &im.done); err != nil {
 			return fmt.Errorf("%s is damaged: begin again with --restart: %w", im.state, err)
 		}
-		fmt.Fprintf(os.Stderr, "goes on behind line %d\n", im.done.Line)
+		fmt.Fprintf(stderr, "goes on behind line %d\n", im.done.Line)
 		if im.done.Size > 0 && (im.done.Size != im.file.Size() || im.done.Makes != c.makes()) {
 			return fmt.Errorf("an import of %s was interrupted, and now the file, --tokens or --certificates is another one: begin again with --restart", c.File)
 		}
 	}
 	im.first, im.before, im.done.Size, im.done.Makes = im.done.Line, im.done.Registered, im.file.Size(), c.makes()
-	im.refused = csv.NewWriter(os.Stderr)
+	im.refused = csv.NewWriter(stderr)
 	for _, out := range []struct {
 		path string
 		to   **csv.Writer
@@ -99,7 +99,7 @@ func (im *fleetImport) open(c *deviceImportCmd) error {
 		im.files = append(im.files, f)
 		*out.to = csv.NewWriter(f)
 		if im.done.Line == 0 {
-			_ = (*out.to).Write(out.head) // Flush tells
+			writeTexts(*out.to, out.head...)
 		}
 	}
 	return nil
@@ -196,7 +196,7 @@ func (im *fleetImport) read() (b *fleetBatch, err error) {
 			return b, err
 		}
 		im.row++
-		l := &fleetLine{number: number, cells: cells}
+		l := &fleetLine{number: number, cells: im.unprotect(cells)}
 		if err == nil {
 			err = im.prepare(l)
 		}
@@ -308,7 +308,7 @@ func (im *fleetImport) write(b *fleetBatch) error {
 			}
 		}
 		if l.answer.Token != "" {
-			_ = im.tokens.Write([]string{l.answer.Device, l.answer.Token}) // Flush tells
+			writeTexts(im.tokens, l.answer.Device, l.answer.Token)
 		}
 	}
 	if now := time.Now(); now.Sub(im.drawn) >= im.bar.every() {
@@ -350,7 +350,8 @@ func (im *fleetImport) keep(x *api.Registered, key *ecdsa.PrivateKey) error {
 
 func (im *fleetImport) refuse(l *fleetLine, why string) {
 	im.done.Refused++
-	_ = im.refused.Write(append(slices.Clone(l.cells), fmt.Sprint(l.number), why)) // Flush tells
+	missing := make([]string, max(0, len(im.file.Names)-len(l.cells))) // line and reason stay in their columns
+	writeTexts(im.refused, slices.Concat(l.cells, missing, []string{fmt.Sprint(l.number), why})...)
 }
 
 // save notes how far the import is, behind what it has written.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,9 +43,9 @@ func (c *groupListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, list)
+			return printJSON(stdout, list)
 		}
-		t := newTable(os.Stdout, "GROUP", ">MADE", ">ACTIVE", ">SUSPENDED", ">RETIRED")
+		t := newTable(stdout, "GROUP", ">MADE", ">ACTIVE", ">SUSPENDED", ">RETIRED")
 		for _, g := range append(list.Groups, api.Group{Name: "(all devices)", StateCounts: list.All}) {
 			t.row(printable(g.Name), strconv.Itoa(g.Made), strconv.Itoa(g.Active), strconv.Itoa(g.Suspended), strconv.Itoa(g.Retired))
 		}
@@ -69,7 +68,7 @@ type groupShowCmd struct {
 // Run implements kong.
 func (c *groupShowCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
-		return printTable(healthTable(os.Stdout), c.JSON, c.Limit, func(yield func(api.DeviceHealth, error) bool) {
+		return printTable(healthTable(stdout), c.JSON, c.Limit, func(yield func(api.DeviceHealth, error) bool) {
 			none := true
 			for d, err := range cl.FleetHealth(ctx, inGroup(c.Name)) {
 				if none = false; !yield(d, err) {
@@ -104,11 +103,11 @@ func (s *someDevices) change(ctx context.Context, cl *client.Client, done string
 			ids = append(ids, d.ID)
 		}
 		if len(ids) == 0 {
-			fmt.Println("no device is like that")
+			fmt.Fprintln(stdout, "no device is like that")
 			return nil
 		}
 		if !s.Confirm {
-			fmt.Printf("%s would be %s: %s\n--confirm does it\n", devicesInWords(len(ids)), done, firstNames(ids))
+			fmt.Fprintf(stdout, "%s would be %s: %s\n--confirm does it\n", devicesInWords(len(ids)), done, firstNames(ids))
 			return nil
 		}
 	}
@@ -118,12 +117,12 @@ func (s *someDevices) change(ctx context.Context, cl *client.Client, done string
 	} else if err != nil {
 		return fmt.Errorf("%w (at least %d of %d devices are done; a repeat is harmless)", err, sum.Changed+sum.Unchanged, len(ids))
 	}
-	fmt.Printf("%s: %s", done, devicesInWords(sum.Changed))
+	fmt.Fprintf(stdout, "%s: %s", done, devicesInWords(sum.Changed))
 	if sum.Unchanged > 0 {
-		fmt.Printf(", and %d as before", sum.Unchanged)
+		fmt.Fprintf(stdout, ", and %d as before", sum.Unchanged)
 	}
-	if fmt.Println(); len(sum.Made) > 0 {
-		fmt.Printf("not known until now: %s\n", firstNames(sum.Made))
+	if fmt.Fprintln(stdout); len(sum.Made) > 0 {
+		fmt.Fprintf(stdout, "not known until now: %s\n", firstNames(sum.Made))
 	}
 	if len(sum.Unknown) > 0 {
 		return fmt.Errorf("%s not known: %s", devicesInWords(len(sum.Unknown)), firstNames(sum.Unknown))

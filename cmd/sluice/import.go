@@ -55,15 +55,15 @@ func (c *importCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	report := &lineReport{w: os.Stderr, what: "that are not stored as telemetry"}
+	report := &lineReport{w: stderr, what: "that are not stored as telemetry"}
 	cfg.Bad = report.bad
 	var saved error
 	cfg.Understood = func(f *datafile.File) {
 		var b strings.Builder
 		saved, report.unit = c.understood(&b, f), f.Unit()
-		w := io.Writer(os.Stderr)
+		w := io.Writer(stderr)
 		if c.DryRun {
-			w = os.Stdout
+			w = stdout
 		}
 		if report.bar != nil {
 			report.bar.clear()
@@ -74,7 +74,7 @@ func (c *importCmd) Run(ctx context.Context) error {
 		sum, err := importer.Check(cfg)
 		report.end()
 		if err == nil {
-			printCheck(os.Stdout, report.unit, &sum)
+			printCheck(stdout, report.unit, &sum)
 			err = c.verdict(&sum)
 		}
 		return errors.Join(err, saved)
@@ -96,7 +96,7 @@ func (c *importCmd) Run(ctx context.Context) error {
 	stop()
 	report.bar.clear()
 	report.end()
-	printSummary(os.Stdout, c.File, &sum, err)
+	printSummary(stdout, c.File, &sum, err)
 	if err != nil {
 		return importError(err, cfg.State)
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -41,7 +40,7 @@ func (c *importCmd) explainStalls(ctx context.Context, im *importer.Importer, b 
 			}
 			if why := c.unready(ctx); why != "" && why != said {
 				b.clear()
-				fmt.Fprintf(os.Stderr, "nothing is acknowledged, and the import waits: %s\n", why)
+				fmt.Fprintf(stderr, "nothing is acknowledged, and the import waits: %s\n", why)
 				said = why
 			}
 		}

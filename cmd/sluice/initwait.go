@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
@@ -31,9 +30,9 @@ func (c *clusterInitCmd) ifThere(ctx context.Context, cl *client.Client) error {
 		return err
 	}
 	if st.ClusterID != "" {
-		fmt.Printf("cluster %s exists: nothing is changed\n", st.ClusterID)
+		fmt.Fprintf(stdout, "cluster %s exists: nothing is changed\n", st.ClusterID)
 		if n := len(st.Shards); n > 0 && n != int(c.Shards) {
-			fmt.Printf("  it has %d shards: --shards %d counts for a new cluster only\n", n, c.Shards)
+			fmt.Fprintf(stdout, "  it has %d shards: --shards %d counts for a new cluster only\n", n, c.Shards)
 		}
 		return nil
 	}
@@ -52,6 +51,6 @@ func (c *clusterInitCmd) ifThere(ctx context.Context, cl *client.Client) error {
 	if st, err = cl.Init(ctx, api.InitRequest{Shards: c.Shards, Replicas: c.Replicas, Nodes: c.Nodes}); err != nil {
 		return err
 	}
-	printCreated(os.Stdout, &st)
+	printCreated(stdout, &st)
 	return nil
 }

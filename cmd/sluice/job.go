@@ -48,7 +48,7 @@ func (c *jobArg) then(ctx context.Context, do func(*client.Client) error) error 
 		if err != nil {
 			return err
 		}
-		return printJob(os.Stdout, &j)
+		return printJob(stdout, &j)
 	})
 }
 
@@ -74,10 +74,10 @@ func (c *jobListCmd) Run(ctx context.Context) error {
 				}
 			})
 		}
-		t := newTable(os.Stdout, "JOB", "STATUS", ">DEVICES", ">ENDED", ">WAITING", ">QUEUED", ">IN PROGRESS", ">SUCCEEDED", ">FAILED", "NOTE")
+		t := newTable(stdout, "JOB", "STATUS", ">DEVICES", ">ENDED", ">WAITING", ">QUEUED", ">IN PROGRESS", ">SUCCEEDED", ">FAILED", "NOTE")
 		for j, err := range cl.Jobs(ctx) {
 			if err == nil && c.JSON {
-				err = printLine(os.Stdout, j)
+				err = printLine(stdout, j)
 			}
 			if err != nil {
 				return err
@@ -143,9 +143,9 @@ func (c *jobWaitFlags) report(ctx context.Context, cl *client.Client, j *jobs.Jo
 	progress.clear()
 	var err error
 	if c.JSON {
-		err = printLine(os.Stdout, j)
+		err = printLine(stdout, j)
 	} else {
-		err = printJob(os.Stdout, j)
+		err = printJob(stdout, j)
 	}
 	switch p := &j.Progress; {
 	case err != nil || c.Wait == 0:
@@ -228,10 +228,10 @@ func (c *jobExecutionsCmd) Run(ctx context.Context) error {
 
 // printExecutions has the JOB or the DEVICE in its first column.
 func printExecutions(first string, asJSON bool, all func(func(api.JobExecution, error) bool)) error {
-	t := newTable(os.Stdout, first, "STATUS", ">ATTEMPT", "UPDATED", "NOTE")
+	t := newTable(stdout, first, "STATUS", ">ATTEMPT", "UPDATED", "NOTE")
 	for e, err := range all {
 		if err == nil && asJSON {
-			err = printLine(os.Stdout, e)
+			err = printLine(stdout, e)
 		}
 		if err != nil {
 			return err
@@ -343,7 +343,7 @@ func (c *jobDeleteCmd) Run(ctx context.Context) error {
 		if err := cl.DeleteJob(ctx, c.ID, c.Force); err != nil {
 			return err
 		}
-		fmt.Println(c.ID, "deleted")
+		fmt.Fprintln(stdout, c.ID, "deleted")
 		return nil
 	})
 }

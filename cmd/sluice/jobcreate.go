@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -94,7 +93,7 @@ func (c *jobCreateCmd) read() (spec jobs.Spec, err error) {
 	}
 	spec, notes, err := jobs.Parse(file, spec.Document)
 	for _, note := range notes {
-		fmt.Fprintln(os.Stderr, "note:", note)
+		fmt.Fprintln(stderr, "note:", note)
 	}
 	return spec, err
 }

@@ -36,8 +36,8 @@ func (c *clusterInviteCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(os.Stderr, "for one machine, within %s: put this into a file there, and start it with sluice node --config FILE --join TOKENFILE\n", c.Expires)
-		fmt.Println(i.Token)
+		fmt.Fprintf(stderr, "for one machine, within %s: put this into a file there, and start it with sluice node --config FILE --join TOKENFILE\n", c.Expires)
+		fmt.Fprintln(stdout, i.Token)
 		return nil
 	})
 }

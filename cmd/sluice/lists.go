@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"os"
 	"strconv"
 	"strings"
 	"unicode"
@@ -97,8 +96,11 @@ func (f *formatFlag) format() string {
 }
 
 // buffered runs print with standard output. What it has printed before an error goes out, too.
-func buffered(print func(w io.Writer) error) error {
-	out := bufio.NewWriter(os.Stdout)
+func buffered(print func(w io.Writer) error) error { return bufferedAs("", print) }
+
+// bufferedAs is buffered for a value of --format.
+func bufferedAs(format string, print func(w io.Writer) error) error {
+	out := bufio.NewWriter(outputFor(format))
 	err := print(out)
 	if flushErr := out.Flush(); err == nil && flushErr != nil {
 		err = fmt.Errorf("write output: %w", flushErr)
@@ -114,7 +116,7 @@ func upTo[T any](limit int, entries iter.Seq2[T, error], print func(*T) error) e
 			return err
 		}
 		if n++; limit > 0 && n > limit {
-			fmt.Fprintln(os.Stderr, "there are more: --limit 0 shows all")
+			fmt.Fprintln(stderr, "there are more: --limit 0 shows all")
 			break
 		}
 		if err := print(&e); err != nil {
@@ -141,7 +143,7 @@ func printTable[T any](t *table, asJSON bool, limit int, entries iter.Seq2[T, er
 
 // printList prints entries, at most limit (0: all), as --format wants them. name is that of the list in the API.
 func printList[T any](format, name string, limit int, columns []column[T], entries iter.Seq2[T, error]) error {
-	return buffered(func(w io.Writer) error {
+	return bufferedAs(format, func(w io.Writer) error {
 		item, end := listPrinter(w, format, name, columns)
 		if err := upTo(limit, counted(format == "json" || !intoFile(), "listing", entries), item); err != nil {
 			return err
@@ -190,7 +192,7 @@ func listPrinter[T any](w io.Writer, format, name string, columns []column[T]) (
 	return func(e *T) error {
 		row := make([]string, len(shown))
 		for i, c := range shown {
-			row[i] = printable(c.cell(e))
+			row[i] = c.cell(e)
 		}
 		t.row(row...)
 		return t.err

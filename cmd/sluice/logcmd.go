@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
@@ -42,7 +41,7 @@ func (c *logLevelCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			err = printJSON(os.Stdout, levels)
+			err = printJSON(stdout, levels)
 		} else {
 			err = printLogLevels(levels.Nodes)
 		}
@@ -56,7 +55,7 @@ func (c *logLevelCmd) Run(ctx context.Context) error {
 }
 
 func printLogLevels(levels []api.LogLevel) error {
-	t := newTable(os.Stdout, "NODE", "LEVEL", "UNTIL", "NOTE")
+	t := newTable(stdout, "NODE", "LEVEL", "UNTIL", "NOTE")
 	for _, l := range levels {
 		until := ""
 		if l.Until != nil {

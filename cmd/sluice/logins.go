@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
@@ -40,11 +39,11 @@ func (c *loginsCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, now)
+			return printJSON(stdout, now)
 		}
-		fmt.Printf("credentials: %s\n", now.Mode)
+		fmt.Fprintf(stdout, "credentials: %s\n", now.Mode)
 		if now.Unproven > 0 {
-			fmt.Printf("connected without one: %d, such as %s\n", now.Unproven, printable(strings.Join(now.Some, ", ")))
+			fmt.Fprintf(stdout, "connected without one: %d, such as %s\n", now.Unproven, printable(strings.Join(now.Some, ", ")))
 		}
 		return nil
 	})

@@ -150,7 +150,7 @@ func help(options kong.HelpOptions, ctx *kong.Context) error {
 }
 
 func fail(err error) int {
-	fmt.Fprintln(os.Stderr, "sluice: "+strings.Join(strings.Split(strings.TrimSpace(err.Error()), "\n"), "; "))
+	fmt.Fprintln(stderr, "sluice: "+strings.Join(strings.Split(strings.TrimSpace(err.Error()), "\n"), "; "))
 	return 1
 }
 

@@ -33,7 +33,7 @@ type mappingListCmd struct {
 func (c *mappingListCmd) Run(ctx context.Context) error {
 	if c.Ready {
 		for _, name := range mapping.ReadyNames() {
-			fmt.Println(name)
+			fmt.Fprintln(stdout, name)
 		}
 		return nil
 	}
@@ -42,7 +42,7 @@ func (c *mappingListCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t := newTable(os.Stdout, "MAPPING", "RULES", "TOPICS")
+		t := newTable(stdout, "MAPPING", "RULES", "TOPICS")
 		for _, m := range list {
 			t.row(m.Name, fmt.Sprint(len(m.Topics)), excerpt([]byte(strings.Join(m.Topics, " "))))
 		}
@@ -60,14 +60,14 @@ func (c *mappingShowCmd) Run(ctx context.Context) error {
 	if c.Ready {
 		text, err := mapping.Ready(c.Name)
 		if err == nil {
-			_, err = io.WriteString(os.Stdout, text)
+			_, err = io.WriteString(exactOut(), text)
 		}
 		return err
 	}
 	return c.with(func(cl *client.Client) error {
 		text, err := cl.Mapping(ctx, c.Name)
 		if err == nil {
-			_, err = os.Stdout.Write(text)
+			_, err = exactOut().Write(text)
 		}
 		return err
 	})
@@ -121,7 +121,7 @@ func (c *mappingSetCmd) Run(ctx context.Context) error {
 			if err := cl.PutMapping(ctx, name, []byte(text)); err != nil {
 				return err
 			}
-			fmt.Printf("mapping %s: %d rules in force\n", name, len(mapping.Topics(text)))
+			fmt.Fprintf(stdout, "mapping %s: %d rules in force\n", name, len(mapping.Topics(text)))
 		}
 		return nil
 	})
@@ -138,7 +138,7 @@ func (c *mappingRemoveCmd) Run(ctx context.Context) error {
 			if err := cl.RemoveMapping(ctx, name); err != nil {
 				return err
 			}
-			fmt.Println(name, "removed")
+			fmt.Fprintln(stdout, name, "removed")
 		}
 		return nil
 	})
@@ -166,7 +166,7 @@ func (c *mappingTestCmd) Run(context.Context) error {
 		}
 		defer in.Close()
 	}
-	return c.explain(os.Stdout, m, in)
+	return c.explain(stdout, m, in)
 }
 
 func (c *mappingTestCmd) explain(w io.Writer, m *mapping.Mapper, in io.Reader) error {
@@ -196,6 +196,6 @@ func (c *mappingTestCmd) explain(w io.Writer, m *mapping.Mapper, in io.Reader) e
 			return fmt.Errorf("write output: %w", err)
 		}
 	}
-	fmt.Fprintf(os.Stderr, "%d messages, %d on topics with a rule: %d messages of telemetry, %d payloads for the quarantine\n", messages, ruled, telemetry, quarantined)
+	fmt.Fprintf(stderr, "%d messages, %d on topics with a rule: %d messages of telemetry, %d payloads for the quarantine\n", messages, ruled, telemetry, quarantined)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"os"
@@ -35,7 +36,7 @@ func (c *mappingDiscoverCmd) Run(ctx context.Context) error {
 	}
 	text, left := discovery.Rules(messages)
 	for _, what := range left {
-		fmt.Fprintln(os.Stderr, "left out:", printable(what))
+		fmt.Fprintln(stderr, "left out:", printable(what))
 	}
 	if text == "" {
 		return fmt.Errorf("%d retained messages under %s/, none with a state that a rule can read", len(messages), c.Prefix)
@@ -43,8 +44,8 @@ func (c *mappingDiscoverCmd) Run(ctx context.Context) error {
 	if err := mapping.Check(map[string]string{"discovered": text}); err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, "%d messages, %d topics, %d left out\n", len(messages), len(mapping.Topics(text)), len(left))
-	_, err = os.Stdout.WriteString(text)
+	fmt.Fprintf(stderr, "%d messages, %d topics, %d left out\n", len(messages), len(mapping.Topics(text)), len(left))
+	_, err = io.WriteString(exactOut(), text)
 	return err
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -138,7 +137,7 @@ func (c *nodesOKToStopCmd) Run(ctx context.Context) error {
 		if err := cl.MayStop(ctx, c.Node); err != nil {
 			return err
 		}
-		fmt.Printf("%s may stop now: no quorum depends on it\n", c.Node)
+		fmt.Fprintf(stdout, "%s may stop now: no quorum depends on it\n", c.Node)
 		return nil
 	})
 }
@@ -162,12 +161,12 @@ func (c *clusterChangesCmd) Run(ctx context.Context) error {
 		case err != nil:
 			return err
 		case c.JSON:
-			return printJSON(os.Stdout, api.ChangeList{Changes: changes})
+			return printJSON(stdout, api.ChangeList{Changes: changes})
 		case len(changes) == 0:
-			fmt.Println("no change is under way")
+			fmt.Fprintln(stdout, "no change is under way")
 			return nil
 		}
-		t := newTable(os.Stdout, "KIND", "WHAT")
+		t := newTable(stdout, "KIND", "WHAT")
 		for _, change := range changes {
 			t.row(change.Kind, printable(change.What))
 		}

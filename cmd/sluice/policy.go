@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -37,7 +36,7 @@ func (c *policyListCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t := newTable(os.Stdout, "POLICY", ">RULES", "STATE")
+		t := newTable(stdout, "POLICY", ">RULES", "STATE")
 		for _, p := range list {
 			t.row(p.Name, strconv.Itoa(p.Rules), policyState(p.DryRun))
 		}
@@ -62,7 +61,7 @@ func (c *policyGetCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		text, err := cl.Policy(ctx, c.Name)
 		if err == nil {
-			_, err = os.Stdout.Write(text)
+			_, err = exactOut().Write(text)
 		}
 		return err
 	})
@@ -105,10 +104,10 @@ func putPolicy(ctx context.Context, cl *client.Client, name string, text []byte)
 		}
 		dry = slices.ContainsFunc(list, func(p api.Policy) bool { return p.Name == name && p.DryRun })
 		if !slices.ContainsFunc(list, func(p api.Policy) bool { return !p.DryRun }) {
-			fmt.Println("no policy is in force: every client that connects may publish and subscribe on all topics")
+			fmt.Fprintln(stdout, "no policy is in force: every client that connects may publish and subscribe on all topics")
 		}
 	}
-	fmt.Printf("policy %s: %d rules, %s on all nodes\n", name, rules, policyState(dry))
+	fmt.Fprintf(stdout, "policy %s: %d rules, %s on all nodes\n", name, rules, policyState(dry))
 	return nil
 }
 
@@ -124,7 +123,7 @@ func (c *policyRemoveCmd) Run(ctx context.Context) error {
 			if err := cl.RemovePolicy(ctx, name); err != nil {
 				return err
 			}
-			fmt.Println(name, "removed")
+			fmt.Fprintln(stdout, name, "removed")
 		}
 		return nil
 	})
@@ -148,9 +147,9 @@ func (c *policyTestCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return json.NewEncoder(os.Stdout).Encode(x)
+			return json.NewEncoder(stdout).Encode(x)
 		}
-		return printExplanation(os.Stdout, &x)
+		return printExplanation(stdout, &x)
 	})
 }
 
@@ -184,7 +183,7 @@ func (c *policyRefusalsCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			enc := json.NewEncoder(os.Stdout)
+			enc := json.NewEncoder(stdout)
 			for i := range list {
 				if err := enc.Encode(list[i]); err != nil {
 					return err
@@ -193,9 +192,9 @@ func (c *policyRefusalsCmd) Run(ctx context.Context) error {
 			return nil
 		}
 		if c.Client == "" {
-			return printMissing(os.Stdout, list)
+			return printMissing(stdout, list)
 		}
-		t := newTable(os.Stdout, "LAST", ">COUNT", "REFUSED")
+		t := newTable(stdout, "LAST", ">COUNT", "REFUSED")
 		for i := range list {
 			t.row(list[i].Last.String(), strconv.FormatUint(list[i].Count, 10), refusalText(&list[i]))
 		}
@@ -273,10 +272,10 @@ func (c *policyImportCmd) Run(ctx context.Context) error {
 		return fmt.Errorf("nothing is imported: %w", err)
 	}
 	for _, what := range left {
-		fmt.Fprintln(os.Stderr, "left out:", what)
+		fmt.Fprintln(stderr, "left out:", what)
 	}
 	if c.Print {
-		_, err := io.WriteString(os.Stdout, text)
+		_, err := io.WriteString(exactOut(), text)
 		return err
 	}
 	name := cmp.Or(c.Name, strings.TrimSuffix(filepath.Base(c.File), filepath.Ext(c.File)))

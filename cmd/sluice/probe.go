@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
@@ -31,7 +30,7 @@ func (c *probeCmd) Run(ctx context.Context) error {
 	if err := c.await(ctx, c.Wait, func(ctx context.Context, cl *client.Client) error { return probe(cl, ctx) }); err != nil {
 		return err
 	}
-	fmt.Println(c.What)
+	fmt.Fprintln(stdout, c.What)
 	return nil
 }
 
@@ -66,7 +65,7 @@ func (a *apiFlag) await(ctx context.Context, within time.Duration, f func(contex
 		}
 		if err.Error() != said {
 			said = err.Error()
-			fmt.Fprintln(os.Stderr, "waiting:", said)
+			fmt.Fprintln(stderr, "waiting:", said)
 		}
 		select {
 		case <-ctx.Done():

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/termsafe"
 )
 
 // progress tells on stderr what a command is doing, once that has taken a while: a terminal gets one line that
@@ -109,7 +110,7 @@ func (p *progress) printf(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.clear()
-	fmt.Printf(format, args...)
+	fmt.Fprintf(stdout, format, args...)
 }
 
 // Write writes whole lines to stderr.
@@ -117,7 +118,7 @@ func (p *progress) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.clear()
-	return p.w.Write(b)
+	return termsafe.NewWriter(p.w).Write(b)
 }
 
 // stop takes the line away. It may be called again.
@@ -143,13 +144,14 @@ func (p *progress) draw(now time.Time) {
 		fmt.Fprint(p.w, redraw(p.text(now), p.columns()))
 		p.shown = true
 	case p.columns == nil && took >= plainAfter && (pause >= plainEvery || p.news && pause >= plainAfter):
-		fmt.Fprintln(p.w, p.text(now))
+		fmt.Fprintln(p.w, termsafe.Escape(p.text(now)))
 		p.said, p.news = now, false
 	}
 }
 
 // redraw replaces the line of a terminal. It cuts the text: a line that wraps cannot be replaced.
 func redraw(text string, columns int) string {
+	text = termsafe.Escape(text)
 	if line := []rune(text); columns > 0 && len(line) >= columns {
 		text = string(line[:columns-1])
 	}

@@ -28,7 +28,7 @@ type quarantineListCmd struct {
 
 func (c *quarantineListCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
-		t := newTable(os.Stdout, "ID", "RECEIVED", "DEVICE", "REASON", "PAYLOAD")
+		t := newTable(stdout, "ID", "RECEIVED", "DEVICE", "REASON", "PAYLOAD")
 		return printTable(t, c.JSON, c.Limit, cl.Quarantine(ctx, client.ListQuery{Device: c.Device}), func(q *api.Quarantined) []string {
 			return []string{q.ID, q.Received.String(), q.Device, q.Reason, excerpt(q.Payload)}
 		})
@@ -77,7 +77,7 @@ func (c *quarantineReplayCmd) Run(ctx context.Context) error {
 		if err != nil && counts.Quarantined == 0 {
 			return err
 		}
-		return replayed(os.Stdout, c.ID, &counts)
+		return replayed(stdout, c.ID, &counts)
 	})
 }
 
@@ -116,7 +116,7 @@ func (c *quarantineDropCmd) Run(ctx context.Context) error {
 			if err := cl.Drop(ctx, id); err != nil {
 				return fmt.Errorf("drop %s: %w", id, err)
 			}
-			fmt.Println(id, "dropped")
+			fmt.Fprintln(stdout, id, "dropped")
 		}
 		return nil
 	})

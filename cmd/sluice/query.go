@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -55,7 +54,7 @@ func (c *queryCmd) Run(ctx context.Context) error {
 		q.Page = min(c.Limit+1, pageMax) // one more tells whether there are more
 	}
 	more := false
-	err = buffered(func(w io.Writer) error {
+	err = bufferedAs(c.format(), func(w io.Writer) error {
 		return c.with(func(cl *client.Client) (err error) {
 			more, err = c.print(ctx, cl, q, w)
 			return err
@@ -66,7 +65,7 @@ func (c *queryCmd) Run(ctx context.Context) error {
 		if c.several() {
 			then = "" // with the other devices
 		}
-		fmt.Fprintf(os.Stderr, "there is more: --limit 0 shows all%s\n", then)
+		fmt.Fprintf(stderr, "there is more: --limit 0 shows all%s\n", then)
 	}
 	return err
 }
@@ -176,7 +175,7 @@ func printRows[T any](ctx context.Context, c *queryCmd, cl *client.Client, w io.
 // an error.
 func (c *queryCmd) nothing(ctx context.Context, cl *client.Client) error {
 	if c.several() {
-		fmt.Fprintln(os.Stderr, "no readings match")
+		fmt.Fprintln(stderr, "no readings match")
 		return nil
 	}
 	d, err := cl.Device(ctx, c.Device[0])
@@ -190,7 +189,7 @@ func (c *queryCmd) nothing(ctx context.Context, cl *client.Client) error {
 	for i := range d.Latest {
 		sensors[i] = d.Latest[i].Sensor
 	}
-	fmt.Fprintf(os.Stderr, "no readings match: the device was last seen at %s, with the sensors %s\n", d.LastSeen, strings.Join(sensors, ", "))
+	fmt.Fprintf(stderr, "no readings match: the device was last seen at %s, with the sensors %s\n", d.LastSeen, strings.Join(sensors, ", "))
 	return nil
 }
 

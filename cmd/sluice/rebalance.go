@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"time"
 
@@ -60,9 +59,9 @@ func (c *rebalanceCmd) Run(ctx context.Context) error {
 			return c.carryOut(ctx, cl, &plan)
 		}
 		if c.JSON {
-			err = printJSON(os.Stdout, plan)
+			err = printJSON(stdout, plan)
 		} else if plan.Refusal == "" || len(plan.Moves) > 0 {
-			err = printPlan(os.Stdout, &plan)
+			err = printPlan(stdout, &plan)
 		}
 		if err == nil && plan.Refusal != "" {
 			err = errors.New("this would be refused: " + plan.Refusal)
@@ -93,19 +92,19 @@ func (c *rebalanceCmd) carryOut(ctx context.Context, cl *client.Client, before *
 		}
 	}
 	if w.stop(); c.JSON {
-		return printJSON(os.Stdout, w.plan)
+		return printJSON(stdout, w.plan)
 	}
-	if err := printLoads(os.Stdout, before, &w.plan); err != nil {
+	if err := printLoads(stdout, before, &w.plan); err != nil {
 		return err
 	}
-	fmt.Printf("\nreplicas are even; %s\n", w.summary())
+	fmt.Fprintf(stdout, "\nreplicas are even; %s\n", w.summary())
 	if w.plan.Leaders > 0 {
-		fmt.Printf("%d shards are not led where they should be: a node on a slow or full disk leads none, see sluice status\n", w.plan.Leaders)
+		fmt.Fprintf(stdout, "%d shards are not led where they should be: a node on a slow or full disk leads none, see sluice status\n", w.plan.Leaders)
 	}
 	if c.Clients {
-		fmt.Printf("clients are even after %s disconnects\n", count(shed))
+		fmt.Fprintf(stdout, "clients are even after %s disconnects\n", count(shed))
 	} else if !clientsOf(&w.plan).even() {
-		fmt.Println("clients are not, and stay where they are: sluice rebalance --clients spreads them")
+		fmt.Fprintln(stdout, "clients are not, and stay where they are: sluice rebalance --clients spreads them")
 	}
 	return nil
 }

@@ -56,16 +56,16 @@ func (c *clusterRecoverCmd) Run(ctx context.Context) error {
 		return err
 	}
 	if c.JSON {
-		if perr := printJSON(os.Stdout, v); err == nil {
+		if perr := printJSON(stdout, v); err == nil {
 			err = perr
 		}
 		return err
 	}
-	if perr := printSurvey(os.Stdout, v); err == nil {
+	if perr := printSurvey(stdout, v); err == nil {
 		err = perr
 	}
 	if err == nil {
-		c.next(os.Stdout, v)
+		c.next(stdout, v)
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
@@ -52,9 +51,9 @@ func (c *shardsResizeCmd) plan(ctx context.Context, cl *client.Client) error {
 		return err
 	}
 	if c.JSON {
-		err = printJSON(os.Stdout, s)
+		err = printJSON(stdout, s)
 	} else {
-		printResizePlan(os.Stdout, &s)
+		printResizePlan(stdout, &s)
 	}
 	if err == nil && s.Plan.Refusal != "" {
 		return fmt.Errorf("it would be refused: %s", s.Plan.Refusal)
@@ -155,21 +154,21 @@ func (c *shardsResizeCmd) report(s *api.Sharding, want *int) error {
 		return missed(s, *want)
 	}
 	if c.JSON {
-		return printJSON(os.Stdout, s)
+		return printJSON(stdout, s)
 	}
 	if z := s.Resize; z != nil {
-		fmt.Printf("%d shards to %d: %s; `sluice shards resize` waits for the end\n", z.From, z.To, z.Phase)
+		fmt.Fprintf(stdout, "%d shards to %d: %s; `sluice shards resize` waits for the end\n", z.From, z.To, z.Phase)
 		return nil
 	}
-	fmt.Printf("shards: %d", s.Shards)
+	fmt.Fprintf(stdout, "shards: %d", s.Shards)
 	if idle := s.Groups - s.Shards; idle > 0 {
-		fmt.Printf(", and %d without devices that keep their rows", idle)
+		fmt.Fprintf(stdout, ", and %d without devices that keep their rows", idle)
 	}
 	if s.PauseMillis > 0 {
-		fmt.Printf("; at the last change publishes waited for %v", time.Duration(s.PauseMillis)*time.Millisecond)
+		fmt.Fprintf(stdout, "; at the last change publishes waited for %v", time.Duration(s.PauseMillis)*time.Millisecond)
 	}
-	if fmt.Println(); s.Failed != "" {
-		fmt.Printf("the last change was given up: %s\n", s.Failed)
+	if fmt.Fprintln(stdout); s.Failed != "" {
+		fmt.Fprintf(stdout, "the last change was given up: %s\n", s.Failed)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (c *archiveRestoreCmd) Run(ctx context.Context) error {
 		}
 	}
 	p := &r.position
-	fmt.Printf("%s rows of %d objects restored in %s messages\n", count(p.Rows), len(p.Done), count(p.Messages))
+	fmt.Fprintf(stdout, "%s rows of %d objects restored in %s messages\n", count(p.Rows), len(p.Done), count(p.Messages))
 	if p.Unstored > 0 {
 		return fmt.Errorf("%s messages were not stored as telemetry: see sluice quarantine list, and the lines above", count(p.Unstored))
 	}
@@ -230,7 +230,7 @@ func (r *restore) object(ctx context.Context, o *archive.Object, before []archiv
 			}
 			r.position.Unstored += sum.Bad + sum.Quarantined + sum.Refused
 		}
-		fmt.Printf("%d of %d  %s: %s rows in %s messages\n", at, of, o.Key, count(has.Rows), count(has.Messages))
+		fmt.Fprintf(stdout, "%d of %d  %s: %s rows in %s messages\n", at, of, o.Key, count(has.Rows), count(has.Messages))
 		r.position.Rows += has.Rows
 		r.position.Messages += has.Messages
 	}
@@ -278,7 +278,7 @@ func (r *restore) prepare(ctx context.Context, o *archive.Object, before []archi
 }
 
 func (r *restore) publish(ctx context.Context, file string) (sum importer.Summary, err error) {
-	report := &lineReport{w: os.Stderr, what: "that are not stored as telemetry"}
+	report := &lineReport{w: stderr, what: "that are not stored as telemetry"}
 	im, err := importer.New(r.logger, importer.Config{
 		Input: datafile.Options{Path: file, Complete: true, Format: datafile.Format{Kind: datafile.KindMessages}}, State: file + ".state", Brokers: r.brokers, Relay: r.relay, Cluster: r.cluster,
 		InFlight: r.cmd.InFlight, Connections: r.cmd.Connections, Bad: report.bad,

@@ -63,7 +63,7 @@ func (c *retainedDeleteCmd) Run(ctx context.Context) error {
 		if c.Confirm {
 			n, err := working(false, "deleting retained messages", func() (int, error) { return cl.ClearRetained(ctx, c.Filter) })
 			if err == nil || n > 0 {
-				fmt.Println(n, "retained messages deleted")
+				fmt.Fprintln(stdout, n, "retained messages deleted")
 			}
 			return err
 		}
@@ -73,17 +73,17 @@ func (c *retainedDeleteCmd) Run(ctx context.Context) error {
 				return err
 			}
 			if n++; n <= namedMax {
-				fmt.Println(printable(m.Topic))
+				fmt.Fprintln(stdout, printable(m.Topic))
 			}
 		}
 		if n > namedMax {
-			fmt.Println("...")
+			fmt.Fprintln(stdout, "...")
 		}
 		if n == 0 {
-			fmt.Println("no retained message matches")
+			fmt.Fprintln(stdout, "no retained message matches")
 			return nil
 		}
-		fmt.Println(n, "retained messages match: --confirm deletes them")
+		fmt.Fprintln(stdout, n, "retained messages match: --confirm deletes them")
 		return nil
 	})
 }

@@ -33,7 +33,7 @@ func (a *shadowArgs) print(ask func(*client.Client, client.ShadowID) (client.Sha
 		if err != nil {
 			return err
 		}
-		enc := json.NewEncoder(os.Stdout)
+		enc := json.NewEncoder(stdout)
 		enc.SetEscapeHTML(false)
 		enc.SetIndent("", "  ")
 		return enc.Encode(answer)
@@ -117,7 +117,7 @@ func (c *shadowListCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		names, err := cl.Shadows(ctx, c.Device)
 		for _, name := range names {
-			fmt.Println(name)
+			fmt.Fprintln(stdout, printable(name))
 		}
 		return err
 	})

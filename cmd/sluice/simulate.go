@@ -61,7 +61,7 @@ func (c *simulateCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return fleetSummary(os.Stdout, s.Stats())
+	return fleetSummary(stdout, s.Stats())
 }
 
 // watchFleet shows the fleet's figures until stop is called.

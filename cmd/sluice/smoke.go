@@ -36,7 +36,7 @@ func (c *smokeCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("publish on %s, read on %s: %w", n.ID, next.ID, err)
 		}
-		fmt.Printf("published on %s (%s://%s), read back on %s (%s): ok, acknowledged after %v\n", n.ID, map[bool]string{false: "mqtt", true: "mqtts"}[n.CA != ""], n.MQTT, next.ID, next.URL(), took.Round(100*time.Microsecond))
+		fmt.Fprintf(stdout, "published on %s (%s://%s), read back on %s (%s): ok, acknowledged after %v\n", n.ID, map[bool]string{false: "mqtt", true: "mqtts"}[n.CA != ""], n.MQTT, next.ID, next.URL(), took.Round(100*time.Microsecond))
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,9 +46,9 @@ func (c *statusCmd) Run(ctx context.Context) error {
 			}
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, full)
+			return printJSON(stdout, full)
 		}
-		return printStatus(os.Stdout, &full)
+		return printStatus(stdout, &full)
 	})
 }
 
@@ -312,9 +311,9 @@ func (c *nodesListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, st.Nodes)
+			return printJSON(stdout, st.Nodes)
 		}
-		return printNodes(os.Stdout, &st)
+		return printNodes(stdout, &st)
 	})
 }
 
@@ -336,8 +335,8 @@ func (c *shardsListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return printJSON(os.Stdout, st.Shards)
+			return printJSON(stdout, st.Shards)
 		}
-		return printShards(os.Stdout, st.Shards)
+		return printShards(stdout, st.Shards)
 	})
 }

@@ -33,7 +33,11 @@ func newTable(w io.Writer, titles ...string) *table {
 }
 
 func (t *table) row(cells ...string) {
-	t.rows = append(t.rows, cells)
+	row := make([]string, len(cells))
+	for i, c := range cells {
+		row[i] = printable(c)
+	}
+	t.rows = append(t.rows, row)
 	if len(t.rows) >= tableAhead {
 		t.flush()
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/sluice-iot/sluice/api/client"
@@ -28,7 +27,7 @@ func (c *templateListCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t := newTable(os.Stdout, "TEMPLATE", "PARAMETERS", "OPTIONAL")
+		t := newTable(stdout, "TEMPLATE", "PARAMETERS", "OPTIONAL")
 		for _, one := range list {
 			t.row(one.Name, printable(strings.Join(one.Needed, " ")), printable(strings.Join(one.Optional, " ")))
 		}
@@ -46,7 +45,7 @@ func (c *templateGetCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		text, err := cl.Template(ctx, c.Name)
 		if err == nil {
-			_, err = os.Stdout.Write(text)
+			_, err = exactOut().Write(text)
 		}
 		return err
 	})
@@ -68,7 +67,7 @@ func (c *templatePutCmd) Run(ctx context.Context) error {
 		if err := cl.PutTemplate(ctx, c.Name, text); err != nil {
 			return err
 		}
-		_, err := fmt.Printf("template %s is in force on all nodes; sluice claim create %s makes a claim for it\n", c.Name, c.Name)
+		_, err := fmt.Fprintf(stdout, "template %s is in force on all nodes; sluice claim create %s makes a claim for it\n", c.Name, c.Name)
 		return err
 	})
 }
@@ -92,7 +91,7 @@ func (c *templateTestCmd) Run(context.Context) error {
 	if err != nil {
 		return err
 	}
-	enc := json.NewEncoder(os.Stdout)
+	enc := json.NewEncoder(stdout)
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
 	return enc.Encode(d)
@@ -110,7 +109,7 @@ func (c *templateRemoveCmd) Run(ctx context.Context) error {
 			if err := cl.RemoveTemplate(ctx, name); err != nil {
 				return err
 			}
-			fmt.Println(name, "removed")
+			fmt.Fprintln(stdout, name, "removed")
 		}
 		return nil
 	})

@@ -67,9 +67,9 @@ func (c *topCmd) print(ctx context.Context, source *liveSource, live *api.Live) 
 	for n := 1; ; n++ {
 		var err error
 		if failed == nil && c.JSON {
-			err = printLine(os.Stdout, live)
+			err = printLine(stdout, live)
 		} else if failed == nil {
-			_, err = fmt.Print(strings.Join(plainLive(live), "\n"), "\n\n")
+			_, err = fmt.Fprint(stdout, strings.Join(plainLive(live), "\n"), "\n\n")
 		}
 		if err != nil {
 			return err
@@ -78,7 +78,7 @@ func (c *topCmd) print(ctx context.Context, source *liveSource, live *api.Live) 
 			return failed
 		}
 		if failed != nil {
-			fmt.Fprintln(os.Stderr, "sluice:", obs.OneLine(failed.Error()))
+			fmt.Fprintln(stderr, "sluice:", obs.OneLine(failed.Error()))
 		}
 		select {
 		case <-ctx.Done():

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/termsafe"
 )
 
 // The alternate screen, without a cursor, and without wrapping, which a wide character could cause.
@@ -211,7 +212,7 @@ func (s *screen) draw(v *topView) error {
 		if line.style == styleAlarm && os.Getenv("NO_COLOR") != "" {
 			line.style = styleBold
 		}
-		fmt.Fprintf(&b, "\x1b[%dH\x1b[2K\x1b[%sm%s\x1b[m", i+1, line.style, line.text)
+		fmt.Fprintf(&b, "\x1b[%dH\x1b[2K\x1b[%sm%s\x1b[m", i+1, line.style, termsafe.Escape(line.text))
 	}
 	if b.String() == s.shown {
 		return nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 
@@ -38,14 +37,14 @@ func (c *upgradeFinishCmd) Run(ctx context.Context) error {
 		case err != nil:
 			return err
 		case c.JSON:
-			return printJSON(os.Stdout, done)
+			return printJSON(stdout, done)
 		case !done.Raised:
-			fmt.Printf("nothing to finish: the cluster is at feature level %d\n", done.FeatureLevel)
+			fmt.Fprintf(stdout, "nothing to finish: the cluster is at feature level %d\n", done.FeatureLevel)
 			return nil
 		}
-		fmt.Printf("the upgrade is finished: the cluster is at feature level %d, and no longer lets nodes of the release before in\n", done.FeatureLevel)
+		fmt.Fprintf(stdout, "the upgrade is finished: the cluster is at feature level %d, and no longer lets nodes of the release before in\n", done.FeatureLevel)
 		if len(done.Gained) > 0 {
-			fmt.Println("new:", strings.Join(done.Gained, "; "))
+			fmt.Fprintln(stdout, "new:", strings.Join(done.Gained, "; "))
 		}
 		return nil
 	})
@@ -80,10 +79,10 @@ func (c *upgradeStatusCmd) Run(ctx context.Context) error {
 			for _, n := range st.Nodes {
 				out.Nodes = append(out.Nodes, nodeRelease{n.ID, n.Version, n.FeatureLevel})
 			}
-			return printJSON(os.Stdout, out)
+			return printJSON(stdout, out)
 		}
-		fmt.Printf("%s\n\n", upgrade.Describe(&st))
-		t := newTable(os.Stdout, "NODE", "ZONE", "STATE", "VERSION", ">LEVEL")
+		fmt.Fprintf(stdout, "%s\n\n", upgrade.Describe(&st))
+		t := newTable(stdout, "NODE", "ZONE", "STATE", "VERSION", ">LEVEL")
 		for _, n := range st.Nodes {
 			level := ""
 			if n.FeatureLevel > 0 {

@@ -56,7 +56,7 @@ func (c *upgradeNodesCmd) Run(ctx context.Context) error {
 		return err
 	}
 	for _, n := range plan {
-		fmt.Printf("%s (zone %s, %s): %s -> %s\n", n.ID, n.Zone, n.State, n.Version, roll.Version)
+		fmt.Fprintf(stdout, "%s (zone %s, %s): %s -> %s\n", n.ID, n.Zone, n.State, n.Version, roll.Version)
 	}
 	if len(plan) > 0 && c.DryRun {
 		return nil
@@ -69,9 +69,9 @@ func (c *upgradeNodesCmd) Run(ctx context.Context) error {
 			return err
 		}
 	}
-	fmt.Printf("all %d nodes run %s\n", len(st.Nodes), roll.Version)
+	fmt.Fprintf(stdout, "all %d nodes run %s\n", len(st.Nodes), roll.Version)
 	if upgrade.Examine(&st) != nil {
-		fmt.Println(upgrade.Describe(&st))
+		fmt.Fprintln(stdout, upgrade.Describe(&st))
 	}
 	return nil
 }

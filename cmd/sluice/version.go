@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"regexp"
 	"runtime"
 	"runtime/debug"
@@ -61,7 +60,7 @@ type versionCmd struct {
 
 func (c *versionCmd) Run() error {
 	if !c.JSON {
-		fmt.Println(versionLine(version, revision))
+		fmt.Fprintln(stdout, versionLine(version, revision))
 		return nil
 	}
 	about := struct {
@@ -75,5 +74,5 @@ func (c *versionCmd) Run() error {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		about.Sum = info.Main.Sum
 	}
-	return printJSON(os.Stdout, about)
+	return printJSON(stdout, about)
 }

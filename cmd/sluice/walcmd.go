@@ -39,9 +39,9 @@ func (c *walVerifyCmd) Run() error {
 		return err
 	}
 	if c.JSON {
-		err = printJSON(os.Stdout, rep)
+		err = printJSON(stdout, rep)
 	} else {
-		err = printReport(os.Stdout, &rep)
+		err = printReport(stdout, &rep)
 	}
 	if n := len(rep.Damage) + len(rep.Strays); err == nil && n > 0 {
 		return fmt.Errorf("log is damaged (%d found): see above where, and what to do", n)
@@ -100,16 +100,16 @@ func (c *walStatCmd) Run() error {
 		return err
 	}
 	if c.JSON {
-		return printJSON(os.Stdout, struct {
+		return printJSON(stdout, struct {
 			wal.Stats
 			Snapshots []snapfile.Keyed `json:"snapshots,omitempty"`
 		}{st, snapshots})
 	}
-	if err := printWALStats(os.Stdout, &st); err != nil || len(snapshots) == 0 {
+	if err := printWALStats(stdout, &st); err != nil || len(snapshots) == 0 {
 		return err
 	}
-	fmt.Println()
-	t := newTable(os.Stdout, "SNAPSHOT", "KEY")
+	fmt.Fprintln(stdout)
+	t := newTable(stdout, "SNAPSHOT", "KEY")
 	for _, s := range snapshots {
 		t.row(s.Snapshot, cmp.Or(s.Key, "-"))
 	}
@@ -169,7 +169,7 @@ func (c *walDumpCmd) Run() error {
 	if err != nil {
 		return err
 	}
-	out := bufio.NewWriter(os.Stdout)
+	out := bufio.NewWriter(stdout)
 	err = wal.Dump(out, c.Dir, wal.Filter{Group: c.Group, From: c.From, To: c.To, Data: c.Data}, keys...)
 	return errors.Join(err, out.Flush())
 }
@@ -188,7 +188,7 @@ func (c *walDecryptCmd) Run() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(webhook.DecryptDeadLetters(os.Stdout, f, keys), f.Close())
+	return errors.Join(webhook.DecryptDeadLetters(stdout, f, keys), f.Close())
 }
 
 // walKeys are the flags of commands that read a log.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"time"
 
@@ -35,13 +34,13 @@ func (c *maintenanceCmd) Run(ctx context.Context) error {
 			if err := cl.EndMaintenance(ctx, c.Device); err != nil {
 				return err
 			}
-			fmt.Printf("%s raises anomalies again\n", c.Device)
+			fmt.Fprintf(stdout, "%s raises anomalies again\n", c.Device)
 			return nil
 		}
 		if err := cl.Maintain(ctx, c.Device, until); err != nil {
 			return err
 		}
-		fmt.Printf("%s raises no anomalies until %s\n", c.Device, until.UTC().Format(time.RFC3339))
+		fmt.Fprintf(stdout, "%s raises no anomalies until %s\n", c.Device, until.UTC().Format(time.RFC3339))
 		return nil
 	})
 }
@@ -81,9 +80,9 @@ func (c *normalCmd) Run(ctx context.Context) error {
 			return fmt.Errorf("no anomaly has the id %q: sluice anomalies --json lists the ids (7-4711-0, for example); only the latest 10,000 of a shard can be judged", c.ID)
 		}
 		if err == nil && telemetry.SourceOf(c.ID) != "" {
-			fmt.Printf("%s is closed and marked as normal\n", c.ID)
+			fmt.Fprintf(stdout, "%s is closed and marked as normal\n", c.ID)
 		} else if err == nil {
-			fmt.Printf("%s is closed, its pattern counts less from now on\n", c.ID)
+			fmt.Fprintf(stdout, "%s is closed, its pattern counts less from now on\n", c.ID)
 		}
 		return err
 	})
@@ -105,7 +104,7 @@ func (c *targetCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Printf("%v false alarms per device in 30 days\n", float64(s.AlarmsPerDeviceMonth))
+		fmt.Fprintf(stdout, "%v false alarms per device in 30 days\n", float64(s.AlarmsPerDeviceMonth))
 		tellBehind(&s)
 		return nil
 	})
@@ -114,7 +113,7 @@ func (c *targetCmd) Run(ctx context.Context) error {
 // tellBehind says, beside the output, that not all shards follow yet.
 func tellBehind(s *api.WatchSettings) {
 	if n := len(s.Behind); n > 0 {
-		fmt.Fprintf(os.Stderr, "recorded, but %d shards do not follow yet; they will by themselves: %s\n", n, s.Behind[0].Reason)
+		fmt.Fprintf(stderr, "recorded, but %d shards do not follow yet; they will by themselves: %s\n", n, s.Behind[0].Reason)
 	}
 }
 
@@ -159,9 +158,9 @@ func (c *rangeCmd) list(ctx context.Context, cl *client.Client) error {
 	}
 	tellBehind(&s)
 	if c.JSON {
-		return printJSON(os.Stdout, s.Ranges)
+		return printJSON(stdout, s.Ranges)
 	}
-	t := newTable(os.Stdout, "SENSOR", ">MIN", ">MAX")
+	t := newTable(stdout, "SENSOR", ">MIN", ">MAX")
 	for _, r := range s.Ranges {
 		t.row(r.Sensor, strconv.FormatFloat(float64(r.Min), 'g', -1, 64), strconv.FormatFloat(float64(r.Max), 'g', -1, 64))
 	}
