@@ -78,7 +78,7 @@ func TestSnapshotsAreEncryptedWithTheLog(t *testing.T) {
 		for i := range 40 {
 			send(t, c.Nodes(), fmt.Sprintf("$aws/things/%s-%d/shadow/update", marker, i), fmt.Sprintf(`{"state":{"reported":{"a":%q}}}`, strings.Repeat(marker, 4000/len(marker))), false)
 		}
-		succeeds(t, n, "device", "register", marker, "--token")
+		succeeds(t, n, "device", "register", marker, "--fingerprint", fmt.Sprintf("%064x", marker))
 	}
 	fill("EARLIER")
 	await(t, "plain snapshot and audit spool", func() bool {
@@ -109,7 +109,7 @@ func TestSnapshotsAreEncryptedWithTheLog(t *testing.T) {
 	}
 	wants(t, "wal verify", keysFor(second+","+first, "wal", "verify", n.Data), "all good")
 	wants(t, "wal stat", keysFor(second+","+first, "wal", "stat", n.Data), "SNAPSHOT", "/snapshots/")
-	wants(t, "recover", keysFor(second+","+first, "cluster", "recover", "--config", configOf(n)), "shard")
+	wants(t, "recover", keysFor(second+","+first, "cluster", "recover", "--config", configOf(n)), "SHARD", "has a quorum")
 	wants(t, "start with a wrong key", keysFor(third, "node", "--config", configOf(n)), "key is missing")
 	restart(second + "," + first)
 	wants(t, "shadow", succeeds(t, n, "shadow", "get", "EARLIER-7"), "EARLIEREARLIER")

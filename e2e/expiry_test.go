@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -102,19 +103,14 @@ func TestExpiryFollowsTheAgreedTime(t *testing.T) {
 	for side, off := range map[string]time.Duration{"behind": -24 * time.Hour, "ahead": 24 * time.Hour} {
 		setClock(off)
 		await(t, "the alarm about a clock that is "+side, func() bool { return strings.Contains(admin("status"), side+" and is not used") })
-		var issued []struct{ Expires time.Time }
-		made := admin("token", "create", side, "--role", "viewer", "--expires", "1h")
-		var list struct{ Tokens json.RawMessage }
-		must(json.Unmarshal([]byte(admin("token", "list", "--json")), &list))
-		must(json.Unmarshal(list.Tokens, &issued))
-		for _, one := range issued {
-			if left := time.Until(one.Expires); left < 0 || left > 2*time.Hour {
-				t.Errorf("%s: a token for an hour expires in %v", side, left)
-			}
+		made, said, _ := try(t, "token", "create", side, "--role", "viewer", "--expires", "1h", "--token-file", own, "--api", "http://"+n.HTTP)
+		end, err := time.Parse(time.RFC3339, regexp.MustCompile(`\d{4}-\S+Z`).FindString(said))
+		if left := time.Until(end); err != nil || left < 0 || left > 2*time.Hour {
+			t.Errorf("%s: a token for an hour expires in %v: %s", side, left, said)
 		}
 		for what, tc := range map[string]struct{ got, want bool }{
 			"token":                   {status(token) == http.StatusOK, true},
-			"token of this node":      {status(made) == http.StatusOK, true},
+			"token of this node":      {status(strings.TrimSpace(made)) == http.StatusOK, true},
 			"JWT":                     {status(signed(-time.Hour, time.Hour)) == http.StatusOK, true},
 			"expired JWT":             {status(signed(-25*time.Hour, -time.Hour)) == http.StatusOK, false},
 			"future JWT":              {status(signed(23*time.Hour, 25*time.Hour)) == http.StatusOK, false},

@@ -76,15 +76,19 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 	if retained := succeeds(t, n, "retained", "list"); strings.Contains(retained, "/state") {
 		t.Errorf("a refused publish is retained:\n%s", retained)
 	}
-	var list api.QuarantineList
-	if err := json.Unmarshal([]byte(succeeds(t, n, "quarantine", "list", "--json")), &list); err != nil {
-		t.Fatal(err)
+	var list []api.Quarantined
+	for line := range strings.Lines(succeeds(t, n, "quarantine", "list", "--json")) {
+		var m api.Quarantined
+		if err := json.Unmarshal([]byte(line), &m); err != nil {
+			t.Fatal(err)
+		}
+		list = append(list, m)
 	}
 	cases = cases[:len(cases)-1]
-	if len(list.Quarantine) != len(cases) {
-		t.Fatalf("%d messages in quarantine, want %d: %+v", len(list.Quarantine), len(cases), list.Quarantine)
+	if len(list) != len(cases) {
+		t.Fatalf("%d messages in quarantine, want %d: %+v", len(list), len(cases), list)
 	}
-	for _, m := range slices.Backward(list.Quarantine) {
+	for _, m := range slices.Backward(list) {
 		wants(t, "replay of "+m.Topic, succeeds(t, n, "quarantine", "replay", m.ID), "1 applied")
 	}
 	for _, c := range cases {
