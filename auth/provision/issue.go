@@ -150,6 +150,17 @@ func (s *Service) renewalKey(id string) ([]byte, error) {
 // confirm answers RegisterThing for a device that has renewed its certificate. It changes nothing: the certificate has been
 // registered since it was issued, and the attributes are the operator's. Without a template there is no configuration.
 func (s *Service) confirm(ctx context.Context, who Caller, template string, own certificate, parameters map[string]string) (Registered, error) {
+	out := Registered{map[string]string{}, who.Device}
+	if template != "" {
+		d, err := s.device(ctx, who, template, own, parameters)
+		if err != nil {
+			return Registered{}, err
+		}
+		if d.ID != who.Device {
+			return Registered{}, denied("a device can register itself alone: %s is not %s", who.Device, d.ID)
+		}
+		out.Configuration = d.Configuration
+	}
 	a, err := s.registry.Account(ctx, who.Device)
 	if err != nil && !errors.Is(err, device.ErrNotFound) {
 		return Registered{}, err
@@ -158,17 +169,7 @@ func (s *Service) confirm(ctx context.Context, who Caller, template string, own 
 	if a.State != credentials.Enabled || !has {
 		return Registered{}, denied("the certificate %s is not a valid credential of %s: request another one with the device's own certificate", own.id, who.Device)
 	}
-	if template == "" {
-		return Registered{map[string]string{}, who.Device}, nil
-	}
-	d, err := s.device(ctx, who, template, own, parameters)
-	if err != nil {
-		return Registered{}, err
-	}
-	if d.ID != who.Device {
-		return Registered{}, denied("a device can register itself alone: %s is not %s", who.Device, d.ID)
-	}
-	return Registered{d.Configuration, d.ID}, nil
+	return out, nil
 }
 
 func (c certificate) shown() credentials.Shown {

@@ -206,12 +206,17 @@ func (s *Service) Create(ctx context.Context, who Caller, request []byte) (Issue
 	return s.create(ctx, c, request)
 }
 
+// limitWaitMax is the longest wait for the rate limit of a claim. A device whose turn is later is told so at once.
+const limitWaitMax = 10 * time.Second
+
 func (s *Service) create(ctx context.Context, c *Claim, request []byte) (Issued, error) {
 	t := (*s.templates.Load())[c.Template]
 	if t == nil {
 		return Issued{}, noTemplate(c.Template)
 	}
-	if err := s.limit(c).Wait(ctx); err != nil {
+	turn, cancel := context.WithTimeout(ctx, limitWaitMax)
+	defer cancel()
+	if err := s.limit(c).Wait(turn); err != nil {
 		return Issued{}, busy("the claim %s asks for more than %d certificates a second: try again in a few seconds", c.ID, c.Rate)
 	}
 	out, own, err := s.issue(ctx, t, "", request)
