@@ -13,8 +13,8 @@
 //
 // # Invariants
 //
-//   - A request is acknowledged after its handler has returned. The requests of one connection are handled one after
-//     another.
+//   - A request is acknowledged after its handler has returned. The requests of one connection are handled in order
+//     for each device, and concurrently for different devices.
 //   - A filter is granted if there is a topic under it on which something can come. Answers go to nobody but who has
 //     asked, so subscriptions to them cost no other node anything.
 //   - $aws/rules/{rule}/{topic} is telemetry as on {topic}, and no subscriber sees it.

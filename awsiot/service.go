@@ -2,6 +2,7 @@ package awsiot
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -106,6 +107,16 @@ func (s *Service) Topic(topic string) (as string, known bool) {
 		s.unserved.add(topic, time.Now())
 	}
 	return "", false
+}
+
+// Partition implements broker.Partitioner: requests keep their order for each device. Those that name no device, such as
+// for provisioning, are one partition.
+func (s *Service) Partition(topic string) string {
+	to := s.find(topic)
+	if to == nil {
+		return ""
+	}
+	return cmp.Or(to.value(topic, "thing"), to.value(topic, "device"))
 }
 
 func (s *Service) find(topic string) *route {

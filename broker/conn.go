@@ -40,7 +40,7 @@ type conn struct {
 	shortened   bool // expiry is less than the client asked for
 	hurried     bool // keepAlive is the server's, not what the client asked for
 
-	stalled bool // a request will not be acknowledged; owned by who serves the requests
+	stalled bool // a request will not be acknowledged; guarded by requests.mu
 
 	// Owned by the reader. Instants are counted from the start of the broker.
 	gated     bool          // holds the client id's gate

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"slices"
 	"time"
 )
@@ -30,6 +31,29 @@ func (b *Broker) overloaded() (time.Time, bool) {
 	since := time.Duration(b.lateCommit.Load())
 	at := b.started.Add(since)
 	return at, since > 0 && time.Since(at) < b.cfg.CommitDeadline
+}
+
+// commitContext ends a commit deadline after since, or later while the node is overloaded.
+func (b *Broker) commitContext(parent context.Context, since time.Time) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithDeadline(parent, since.Add(overloadDeadlines*b.cfg.CommitDeadline))
+	var check func()
+	check = func() {
+		if late, ok := b.overloaded(); ok && ctx.Err() == nil {
+			time.AfterFunc(time.Until(late.Add(b.cfg.CommitDeadline)), check)
+		} else {
+			cancel()
+		}
+	}
+	left := time.Until(since.Add(b.cfg.CommitDeadline))
+	if left <= 0 {
+		check()
+		return ctx, cancel
+	}
+	timer := time.AfterFunc(left, check)
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
 }
 
 // sinceLocked is when the commit deadline of p began: the time without room, or of a replay, does not count. A client

@@ -106,7 +106,7 @@ func (b *Broker) PostFrom(ctx context.Context, from *Sender, what *telemetry.Pub
 		b.cfg.Trace.Refused(&p.Publish, &telemetry.Result{Refused: 1, Reason: reasonOf(p.refusal)})
 		return refusal(p.refusal)
 	case p.request:
-		if err := b.serveRequest(b.requests.ctx, p); err != nil {
+		if err := b.serveRequest(b.requests.ctx, p, p.at); err != nil {
 			return errors.Join(ErrOutcomeUnknown, err)
 		} else if p.refusal.Code != 0 {
 			return refusal(p.refusal)

@@ -4,12 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"errors"
 	"strings"
-	"sync"
 	"time"
-
-	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/session"
@@ -27,7 +23,7 @@ type Reserved interface {
 	Filter(filter string) (known, answers bool)
 	// Serve does what a client asks, and may take its time until ctx ends. The client gets its acknowledgement
 	// afterwards; after a *Refusal a negative one, and after another error, which means that the outcome is not known,
-	// none, so that it asks again. The requests of a connection are served one after another, and after
+	// none, so that it asks again. The requests of a connection are served one after another (see Partitioner), and after
 	// one that gets no acknowledgement only those of QoS 0.
 	Serve(ctx context.Context, r *Request) error
 }
@@ -162,114 +158,6 @@ func (c *conn) reserve(p *publish) {
 			p.Quarantine, p.foreign = noMapping+as, true
 		}
 	}
-}
-
-// requests are those that connections wait for, in their order. Few connections ever have one.
-type requests struct {
-	ctx  context.Context // ends with Close
-	stop context.CancelFunc
-
-	mu sync.Mutex
-	of map[*conn]*requestQueue
-}
-
-type requestQueue struct {
-	list    []*publish
-	lost    context.Context // ends if the connection does, without a good-bye
-	abandon context.CancelFunc
-}
-
-// abandonedMax is how long after its receipt a request of QoS 1 or 2 is still served for a client that has gone without a good-bye.
-// Scripts end without waiting for the acknowledgement; devices send it again, and then later ones, which it must not follow.
-const abandonedMax = 500 * time.Millisecond
-
-func newRequests() *requests {
-	r := &requests{of: map[*conn]*requestQueue{}}
-	r.ctx, r.stop = context.WithCancel(context.Background())
-	return r
-}
-
-// add puts p behind the others of its connection, and reports whether there are none.
-func (r *requests) add(p *publish) (lost context.Context, first bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	q := r.of[p.conn]
-	if q == nil {
-		q = &requestQueue{}
-		q.lost, q.abandon = context.WithCancel(context.Background())
-		r.of[p.conn] = q
-	}
-	q.list = append(q.list, p)
-	return q.lost, len(q.list) == 1
-}
-
-// next takes the first one of a connection away and returns the one behind it, nil for none.
-func (r *requests) next(c *conn) *publish {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	q := r.of[c]
-	if q.list = q.list[1:]; len(q.list) > 0 {
-		return q.list[0]
-	}
-	delete(r.of, c)
-	return nil
-}
-
-func (r *requests) abandon(c *conn) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if q := r.of[c]; q != nil {
-		q.abandon()
-	}
-}
-
-// request has p served behind the earlier requests of its connection.
-func (b *Broker) request(p *publish) {
-	lost, first := b.requests.add(p)
-	if !first {
-		return
-	}
-	if !b.track() {
-		for ; p != nil; p = b.requests.next(p.conn) {
-			p.published(context.Canceled) // nothing is answered any more
-		}
-		return
-	}
-	go func() {
-		defer b.running.Done()
-		for ; p != nil; p = b.requests.next(p.conn) {
-			p.published(b.serveInOrder(lost, p))
-		}
-	}()
-}
-
-// serveInOrder serves no request of QoS 1 or 2 behind one that is left without an acknowledgement. The client sends both
-// again, and the earlier one would then take effect last. One of QoS 0 does not come again, so it is served.
-func (b *Broker) serveInOrder(lost context.Context, p *publish) error {
-	if p.QoS == 0 {
-		return b.serveRequest(b.requests.ctx, p)
-	}
-	last := p.at.Add(abandonedMax)
-	if p.conn.stalled = p.conn.stalled || lost.Err() != nil && time.Now().After(last); p.conn.stalled {
-		return ErrOutcomeUnknown
-	}
-	ctx, cancel := context.WithCancel(b.requests.ctx)
-	defer cancel()
-	defer context.AfterFunc(lost, func() { time.AfterFunc(time.Until(last), cancel) })()
-	err := b.serveRequest(ctx, p)
-	p.conn.stalled = err != nil && !errors.Is(err, session.ErrFull) // which is answered
-	return err
-}
-
-func (b *Broker) serveRequest(ctx context.Context, p *publish) error {
-	ctx, cancel := context.WithDeadline(ctx, p.at.Add(b.cfg.CommitDeadline))
-	defer cancel()
-	err := b.cfg.Reserved.Serve(ctx, &Request{Client: p.conn.who(), Topic: p.Topic, Payload: p.Payload, Received: p.at, publish: p})
-	if refusal := (*Refusal)(nil); errors.As(err, &refusal) {
-		p.refusal = packets.Code{Code: refusal.Code, Reason: refusal.Reason}
-		return nil
-	}
-	return err
 }
 
 // answers reports whether there is nothing under a filter but answers to the client itself.
