@@ -12,7 +12,11 @@ import (
 // What the audit log shows of the bodies: never a whole one, and no secret.
 
 func (r *TokenRequest) details() map[string]string {
-	return map[string]string{"name": r.Name, "role": string(r.Role), "expires": r.Expires}
+	d := map[string]string{"name": r.Name, "role": string(r.Role), "expires": r.Expires}
+	if r.AWS {
+		d["aws"] = "true"
+	}
+	return d
 }
 
 func (r *ReplicasRequest) details() map[string]string {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
+	"github.com/sluice-iot/sluice/internal/sigv4"
 )
 
 // Guard decides who may use a route. It is implemented by *httpauth.Guard.
@@ -16,6 +17,19 @@ type Guard interface {
 	Allow(r *http.Request, need auth.Role) *httpauth.Refusal
 	// Who sends a request, as far as that is known.
 	Who(r *http.Request) auth.Principal
+}
+
+// signatureGuard is a Guard that verifies signatures, which cover the body. It is implemented by *httpauth.Guard.
+type signatureGuard interface {
+	Prepare(r *http.Request, bytesMax int64) *http.Request
+}
+
+// prepared is the request as the Guard needs it. The body of a signed request may be as long as a message or a shadow.
+func (s *Server) prepared(r *http.Request) *http.Request {
+	if g, ok := s.backend.Guard.(signatureGuard); ok {
+		return g.Prepare(r, int64(max(s.cfg.MessageBytesMax, shadowBodyBytesMax)))
+	}
+	return r
 }
 
 // refusal says why the sender of a request may not use its route, nil if that is allowed. A route without a role is
@@ -28,8 +42,12 @@ func (s *Server) refusal(r *http.Request) *httpauth.Refusal {
 }
 
 // refuse answers in the form that the clients of a route read.
-func (s *Server) refuse(w http.ResponseWriter, pattern string, refusal *httpauth.Refusal) {
+func (s *Server) refuse(w http.ResponseWriter, r *http.Request, pattern string, refusal *httpauth.Refusal) {
 	p := refusalProblem(refusal)
+	if sigv4.Signed(r) {
+		s.failThing(w, r, p)
+		return
+	}
 	if p.Status == http.StatusUnauthorized {
 		challenge := `Bearer realm="sluice"`
 		if refusal.Shown {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/audit"
+	"github.com/sluice-iot/sluice/internal/sigv4"
 )
 
 // info travels with a request so that the outermost handler learns what the
@@ -138,15 +139,20 @@ func (s *Server) router(mux *http.ServeMux) http.Handler {
 		h, pattern := mux.Handler(r)
 		if pattern != "" {
 			infoOf(r.Context()).route = pattern
+			r = s.prepared(r)
 			if refusal := s.refusal(r); refusal != nil {
 				s.noteRefusal(r, pattern, refusal)
-				s.refuse(w, pattern, refusal)
+				s.refuse(w, r, pattern, refusal)
 				return
 			}
 			if leave := s.afterPause(w, r); leave != nil {
 				defer leave()
 				s.recorded(w, r, pattern, mux)
 			}
+			return
+		}
+		if sigv4.Signed(r) {
+			s.failThing(w, r, newProblem(http.StatusNotFound, "Sluice does not implement %s %s: of AWS IoT Core it has publish, shadows, retained messages and the data of jobs", r.Method, r.URL.Path))
 			return
 		}
 		probe := probeWriter{header: http.Header{}}

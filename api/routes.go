@@ -267,6 +267,7 @@ func (s *Server) plainRoutes(mux *http.ServeMux) {
 	s.attributeRoutes(mux)
 	s.shadowRoutes(mux)
 	s.topicRoutes(mux)
+	s.thingRetainedRoutes(mux)
 	s.mappingRoutes(mux)
 	s.policyRoutes(mux)
 	s.auditRoutes(mux)

@@ -68,7 +68,6 @@ var thingErrors = map[int]string{
 	http.StatusUnauthorized:          "UnauthorizedException",
 	http.StatusForbidden:             "ForbiddenException",
 	http.StatusNotFound:              "ResourceNotFoundException",
-	http.StatusMethodNotAllowed:      "MethodNotAllowedException",
 	http.StatusConflict:              "ConflictException",
 	http.StatusRequestEntityTooLarge: "RequestEntityTooLargeException",
 	http.StatusUnsupportedMediaType:  "UnsupportedDocumentEncodingException",

@@ -25,15 +25,17 @@ type TokenRequest struct {
 	Name    string    `json:"name" example:"telegraf"`
 	Role    auth.Role `json:"role" enum:"telemetry,viewer,operator,admin"`
 	Expires string    `json:"expires" example:"90d" doc:"from now on, 1m to 3660d"`
+	AWS     bool      `json:"aws,omitempty" required:"false" doc:"the token is also the secret access key for requests with AWS Signature Version 4"`
 }
 
 // Token describes a token without its secret.
 type Token struct {
-	Name     string    `json:"name"`
-	Role     auth.Role `json:"role"`
-	Created  Time      `json:"created"`
-	Expires  Time      `json:"expires"`
-	LastUsed string    `json:"last_used,omitempty" example:"2026-01-23" doc:"the day, in UTC; absent when it never was"`
+	Name        string    `json:"name"`
+	Role        auth.Role `json:"role"`
+	Created     Time      `json:"created"`
+	Expires     Time      `json:"expires"`
+	LastUsed    string    `json:"last_used,omitempty" example:"2026-01-23" doc:"the day, in UTC; absent when it never was"`
+	AccessKeyID string    `json:"aws_access_key_id,omitempty" doc:"present if the token is also a secret access key"`
 }
 
 // NewToken is a token when it is made, and never again.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -63,7 +64,7 @@ func NewWriter(repo *Repository, opt Options) *Writer {
 type Made struct {
 	*Manifest
 	Parent ID // "" if it shares nothing
-	// Sealed says that it has keys of an authority which open only with the secret of the cluster.
+	// Sealed says that it has keys of an authority, or access keys, which open only with the secret of the cluster.
 	Sealed bool
 	// Diverged lists the shards whose logs do not continue those of the parent, after a rollback or a recovery. They have new snapshots.
 	Diverged []telemetry.ShardID
@@ -260,7 +261,7 @@ func (w *Writer) copyContents(ctx context.Context, cluster Source, d *transfer.D
 		}
 		now.Firmware[sum] = blob
 	}
-	w.sealed = d.Settings[authority.Kind][authority.Kind] != ""
+	w.sealed = d.Settings[authority.Kind][authority.Kind] != "" || token.HasAccessKeys(d.Settings[token.Kind])
 	var err error
 	if !reflect.DeepEqual(now.Settings, before.Settings) || !maps.Equal(now.Firmware, before.Firmware) {
 		m.Contents, err = w.repo.putDocument(ctx, now)

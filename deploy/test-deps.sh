@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what the tests use beside Go: foreign MQTT clients, PostgreSQL, PgBouncer, SWUpdate, xz, tmux, Chromium, pandas,
+# Installs what the tests use beside Go: foreign MQTT clients, boto3, the aws tool, PostgreSQL, PgBouncer, SWUpdate, xz, tmux, Chromium, pandas,
 # and the npm packages of the WebAssembly TimescaleDB, of MQTT.js, of the device SDKs of AWS, of DuckDB and for the console. What is
 # there already is left alone.
 set -euo pipefail
@@ -8,6 +8,8 @@ cd "$(dirname "$0")/.."
 want=()
 command -v mosquitto_pub >/dev/null || want+=(mosquitto-clients)
 /usr/bin/python3 -c 'import paho.mqtt.client' 2>/dev/null || want+=(python3-paho-mqtt)
+/usr/bin/python3 -c 'import boto3' 2>/dev/null || want+=(python3-boto3)
+[ -x /usr/bin/aws ] || want+=(awscli)
 command -v tmux >/dev/null || want+=(tmux)
 command -v "${CONSOLE_CHROMIUM:-chromium}" >/dev/null || want+=(chromium fonts-liberation)
 command -v xz >/dev/null || want+=(xz-utils)

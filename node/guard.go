@@ -22,6 +22,7 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 	}
 	n.tokens.Give(c.AdminToken, auth.Admin)
 	n.tokens.Give(c.ViewerToken, auth.Viewer)
+	n.alarms.AddOwn(n.tokens.KeyTroubles)
 	var issuer *jwt.Verifier
 	if c.JWT.Issuer != "" {
 		if issuer, err = jwt.New(n.logger, c.JWT.verifier()); err != nil {

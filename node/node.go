@@ -500,6 +500,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.settings.Run(ctx) })
 	following.Go(func() { n.offerAuthority(ctx) })
 	following.Go(func() { n.policies.Run(ctx) })
+	following.Go(func() { n.tokens.Reseal(ctx, n.settings) })
 	following.Go(func() { n.tokens.Run(ctx, n.settings.Change) })
 	inherited := detection.Control{Documents: n.settings, Shards: n.router.Detections}
 	following.Go(func() { inherited.Inherit(ctx, n.logger, n.meta.IsLeader) })

@@ -24,6 +24,7 @@ func (n *node) openSettings() {
 	if n.tokens, err = token.Open(n.cfg.Node.Data); err != nil {
 		n.logger.Warn("only tokens of the cluster count at this node", "err", err)
 	}
+	n.tokens.UseKeyring(token.Keyring{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret})
 	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, append(append(n.provisioningSettings(), n.firmwareSettings()...),
 		settings.Kind{Name: meta.Mappings, Max: 64, BytesMax: meta.DocumentBytesMax, Check: mapping.CheckOne, Use: n.mapper.Set},
 		settings.Kind{Name: policy.Kind, Max: policy.DocumentsMax, BytesMax: policy.TextBytesMax, Check: policy.Check, Use: func(texts map[string]string) error { return n.policies.Use(texts) }},

@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -27,7 +28,7 @@ func (b *Backend) Tokens(ctx context.Context) ([]api.Token, error) {
 }
 
 func described(name string, t *token.Token) api.Token {
-	return api.Token{Name: name, Role: t.Role, Created: api.Time(t.Created.UnixMicro()), Expires: api.Time(t.Expires.UnixMicro()), LastUsed: t.Used}
+	return api.Token{Name: name, Role: t.Role, Created: api.Time(t.Created.UnixMicro()), Expires: api.Time(t.Expires.UnixMicro()), LastUsed: t.Used, AccessKeyID: t.AccessKeyID()}
 }
 
 // CreateToken implements api.Tokens.
@@ -42,6 +43,14 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 	secret, t, err := token.Make(req.Role, life, clock.Now())
 	if err != nil {
 		return out, kindError{err, api.ErrInvalid}
+	}
+	if req.AWS {
+		if err := feature.Require(b.Meta.State().Feature, feature.AccessKeys, "AWS access keys"); err != nil {
+			return out, kindError{err, api.ErrConflict}
+		}
+		if err := token.Keyring(b.Deps.Authority.Secrets()).Seal(&t, secret); err != nil {
+			return out, kindError{err, api.ErrConflict}
+		}
 	}
 	err = b.Documents.Change(ctx, token.Kind, req.Name, func(old string) (string, error) {
 		if old != "" {

@@ -17,6 +17,9 @@ func (a *Authority) Unnamed(key crypto.PublicKey, life time.Duration) ([]byte, e
 	})
 }
 
+// Secrets are the secret of the cluster, and then those that count too while it changes.
+func (k *Keeper) Secrets() []string { return append([]string{string(k.secret)}, k.others...) }
+
 // Derive makes a key for a purpose that all nodes of the cluster have, and nobody else.
 func (k *Keeper) Derive(purpose string) ([]byte, error) {
 	return hkdf.Key(sha256.New, k.secret, nil, "sluice "+purpose, sha256.Size)

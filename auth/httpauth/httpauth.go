@@ -1,5 +1,5 @@
-// Package httpauth decides who may use a route of the HTTP API: by a token of the cluster, a JWT, a client certificate,
-// or with what everybody may do.
+// Package httpauth decides who may use a route of the HTTP API: by a token of the cluster, its AWS signature, a JWT, a
+// client certificate, or with what everybody may do.
 //
 // A [Guard] never writes what it is shown, not into a log, an error or a metric. It has no goroutine. Who shows bad
 // tokens again and again waits for each answer; the others at the same address do not.
@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/slowdown"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/sigv4"
 )
 
 // Config says who has which role.
@@ -102,6 +103,9 @@ func (g *Guard) Who(r *http.Request) auth.Principal {
 
 // identify tells who sends a request, the zero Principal for somebody who shows nothing.
 func (g *Guard) identify(r *http.Request) (auth.Principal, error) {
+	if sigv4.Signed(r) {
+		return g.signed(r)
+	}
 	shown := credential(r)
 	if shown == "" && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0) {
 		return auth.Principal{}, nil
@@ -173,8 +177,8 @@ func credential(r *http.Request) string {
 	return ""
 }
 
-// HasClusterCredential reports whether a request shows a token of the cluster, valid or not.
-func HasClusterCredential(r *http.Request) bool { return token.Is(credential(r)) }
+// HasClusterCredential reports whether a request shows a token of the cluster or an AWS signature, valid or not.
+func HasClusterCredential(r *http.Request) bool { return token.Is(credential(r)) || sigv4.Signed(r) }
 
 // Require is Allow without the role of anonymous requests.
 func (g *Guard) Require(r *http.Request, need auth.Role) *Refusal {

@@ -47,10 +47,11 @@ type Token struct {
 	Role    auth.Role `json:"role"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
-	Used    string    `json:"used,omitempty"` // the last day on which it was, in UTC
+	Used    string    `json:"used,omitempty"`   // the last day on which it was, in UTC
+	Sealed  []byte    `json:"sealed,omitempty"` // of an access key: nonce, then the token under AES-256-GCM
 }
 
-// Make makes a token. secret is what its owner shows, and is kept nowhere.
+// Make makes a token. secret is what its owner shows, and is kept nowhere unless a Keyring seals it.
 func Make(role auth.Role, life time.Duration, now time.Time) (secret string, t Token, err error) {
 	if err := checkRole(role); err != nil {
 		return "", t, err

@@ -21,15 +21,17 @@ const OwnFile = "admin.token"
 
 // Tokens are those that a node knows.
 type Tokens struct {
-	own   known
-	given []Token
-	byID  atomic.Pointer[map[string]*known]
+	own     known
+	given   []Token
+	keyring Keyring
+	byID    atomic.Pointer[map[string]*known]
 }
 
 type known struct {
 	Token
-	name string
-	used atomic.Pointer[string] // the last day on which this node has seen it
+	name   string
+	secret string                 // of an access key that the keyring decrypts
+	used   atomic.Pointer[string] // the last day on which this node has seen it
 }
 
 // Open makes the node's own token in its data directory. The tokens of the cluster come with Set. They are of use
@@ -62,6 +64,9 @@ func (t *Tokens) Set(texts map[string]string) error {
 			continue
 		}
 		k := &known{Token: one, name: name}
+		if one.Sealed != nil {
+			k.secret, _, _ = t.keyring.open(&one) // KeyTroubles reports a failure
+		}
 		if before := old[one.ID]; before != nil {
 			k.used.Store(before.used.Load())
 		}

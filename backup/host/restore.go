@@ -15,6 +15,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/firmware"
@@ -286,6 +287,13 @@ func (s *Service) adapt(q *transfer.Finish) (notes []string, err error) {
 		}
 		if both {
 			notes = append(notes, "the nodes now show certificates of the backup's authority, so use its ca.pem; `sluice cert authority replace finish` ends the trust in the one that they had")
+		}
+	}
+	keyring, tokens := token.Keyring(append(s.Authority.Secrets(), q.Secret)), q.Settings[token.Kind]
+	for _, name := range slices.Sorted(maps.Keys(tokens)) {
+		var failed error
+		if tokens[name], failed = keyring.Reseal(tokens[name]); errors.Is(failed, token.ErrSealed) {
+			notes = append(notes, fmt.Sprintf("the AWS access key of the token %s does not work: %v", name, failed))
 		}
 	}
 	artefacts := q.Settings[firmware.ArtefactsKind]

@@ -203,7 +203,7 @@ type backupRestoreCmd struct {
 	Replicas         int                `help:"Copies wanted of each shard; 0: 3."`
 	Shards           uint16             `help:"Split or merge the shards to so many afterwards, as shards resize does; 0: as in the backup."`
 	Nodes            []telemetry.NodeID `placeholder:"ID" help:"The first members; default: all that are alive."`
-	SecretFile       string             `xor:"authority" placeholder:"FILE" help:"File with cluster.secret of the old cluster, if that had an authority and these nodes have another secret."`
+	SecretFile       string             `xor:"authority" placeholder:"FILE" help:"File with cluster.secret of the old cluster, if that had an authority or AWS access keys and these nodes have another secret."`
 	WithoutAuthority bool               `xor:"authority" help:"That secret is lost: certificates that the old cluster has issued count no more."`
 	DatabaseBehind   bool               `help:"Go on although the database lacks rows that the backup does not have either."`
 	AllowMisplaced   bool               `help:"Go on although a shard has devices that belong to another one; their state is unreachable afterwards."`

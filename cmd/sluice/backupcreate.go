@@ -79,7 +79,7 @@ func (c *backupCreateCmd) one(ctx context.Context, repo *backup.Repository, w *b
 // backupNotes say what a restore needs beside the first backup.
 func backupNotes(made *backup.Made) (notes []string) {
 	if made.Sealed {
-		notes = append(notes, "the keys of the cluster's authority open only with cluster.secret: keep that where the key of the backups is")
+		notes = append(notes, "AWS access keys and the keys of the cluster's authority open only with cluster.secret: keep that where the key of the backups is")
 	}
 	if made.Cluster.Database {
 		notes = append(notes, "rows that the database has are not in these backups: replicate it, or archive its WAL")

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
@@ -22,6 +24,7 @@ type tokenCreateCmd struct {
 	Name    string `arg:"" help:"Name of the person or program that it is for."`
 	Role    string `required:"" enum:"telemetry,viewer,operator,admin" help:"What it allows: telemetry (send it, and nothing else), viewer, operator or admin."`
 	Expires string `default:"90d" help:"How long it is valid, 1m to 3660d."`
+	AWS     bool   `name:"aws" help:"Make it an access key for boto3, the aws tool and other AWS SDKs, and print it as their environment variables."`
 }
 
 // Help implements kong.
@@ -32,12 +35,16 @@ func (tokenCreateCmd) Help() string {
 // Run implements kong.
 func (c *tokenCreateCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
-		t, err := cl.CreateToken(ctx, api.TokenRequest{Name: c.Name, Role: auth.Role(c.Role), Expires: c.Expires})
+		t, err := cl.CreateToken(ctx, api.TokenRequest{Name: c.Name, Role: auth.Role(c.Role), Expires: c.Expires, AWS: c.AWS})
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(os.Stderr, "token of %s, role %s, valid until %s. It is not shown again:\n", t.Name, t.Role, t.Expires)
-		fmt.Println(t.Secret)
+		if c.AWS {
+			fmt.Printf("AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", t.AccessKeyID, t.Secret)
+		} else {
+			fmt.Println(t.Secret)
+		}
 		return nil
 	})
 }
@@ -51,7 +58,11 @@ func (c *tokenListCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t := newTable(os.Stdout, "TOKEN", "ROLE", "EXPIRES", "LAST USED")
+		columns := []string{"TOKEN", "ROLE", "EXPIRES", "LAST USED"}
+		if slices.ContainsFunc(list, func(t api.Token) bool { return t.AccessKeyID != "" }) {
+			columns = append(columns, "AWS ACCESS KEY")
+		}
+		t := newTable(os.Stdout, columns...)
 		for _, one := range list {
 			expires, used := one.Expires.String(), one.LastUsed
 			if int64(one.Expires) <= time.Now().UnixMicro() {
@@ -60,7 +71,7 @@ func (c *tokenListCmd) Run(ctx context.Context) error {
 			if used == "" {
 				used = "never"
 			}
-			t.row(one.Name, string(one.Role), expires, used)
+			t.row([]string{one.Name, string(one.Role), expires, used, cmp.Or(one.AccessKeyID, "-")}[:len(columns)]...)
 		}
 		return t.flush()
 	})
