@@ -71,6 +71,26 @@ func ForAllDevices(stored string) bool {
 	return strings.Contains(stored, `device: ["*"]`) && !strings.Contains(stored, telemetry.FleetPolicy)
 }
 
+// Wanted are the attributes of a device of the plan, given those that it has. It keeps its unread policies, whose stored
+// rules may deny something.
+func (p *Plan) Wanted(d *Device, have map[string]string) map[string]string {
+	var kept []string
+	for name := range telemetry.Items(have[telemetry.FleetPolicy]) {
+		if slices.Contains(p.Unread, name) {
+			kept = append(kept, name)
+		}
+	}
+	if kept == nil {
+		return d.Attributes
+	}
+	want := map[string]string{}
+	maps.Copy(want, d.Attributes)
+	kept = slices.AppendSeq(kept, telemetry.Items(want[telemetry.FleetPolicy]))
+	slices.Sort(kept)
+	want[telemetry.FleetPolicy] = strings.Join(slices.Compact(kept), ",")
+	return want
+}
+
 // AttributeMerge says how imported attributes are combined with those of a device.
 type AttributeMerge struct {
 	Overwrite bool // changes by operators are discarded

@@ -46,3 +46,24 @@ func TestAttributeMergeKeepsChangesOfBothSides(t *testing.T) {
 		}
 	}
 }
+
+func TestDeviceKeepsAPolicyThatCannotBeReadAnyMore(t *testing.T) {
+	inv := newInventory()
+	inv.attach("lamp", "cert/"+strings.Repeat("a", 64))
+	for name, statement := range map[string]string{
+		"allows":       `{"Effect":"Allow","Action":"iot:Connect","Resource":"*"}`,
+		"untranslated": `{"Effect":"Deny","NotAction":"iot:Connect","Resource":"*"}`,
+		"unsaved":      "",
+	} {
+		inv.listed[name] = true
+		inv.target(name, "cert/"+strings.Repeat("a", 64))
+		if statement != "" {
+			inv.policies[name] = []byte(`{"policyDocument":{"Statement":[` + statement + `]}}`)
+		}
+	}
+	p := inv.ScopedPlan(true, func(string) bool { return false })
+	got := p.Wanted(&p.Devices[0], map[string]string{"fleet.policy": "aws-detached,aws-unsaved,aws-untranslated"})["fleet.policy"]
+	if want := "aws-allows,aws-unsaved,aws-untranslated"; got != want {
+		t.Errorf("policies %q, want %q", got, want)
+	}
+}

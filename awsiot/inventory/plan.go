@@ -16,6 +16,8 @@ type Plan struct {
 	Devices  []Device          // in the order of their names
 	Policies map[string]string // documents of package auth/policy
 	Notes    []Note            // what the lists have and the plan has not
+	// Unread are the names that the policies would have whose text is missing or has no translation.
+	Unread []string
 }
 
 // Plan translates the lists. Unless they are to be enforced, policies only note what they would refuse.
@@ -29,7 +31,7 @@ func (inv *Inventory) ScopedPlan(enforce bool, forAll func(policy string) bool) 
 	devices := inv.devices()
 	p := Plan{Policies: map[string]string{}}
 	for _, g := range inv.grouped(devices) {
-		name := policy.ImportPrefix + strings.ReplaceAll(g.name, ",", "-") // nobody else's, and one of a list
+		name := importedName(g.name)
 		who, some := map[string]string{"device": "*"}, len(g.users) < len(devices) || !forAll(name)
 		if some {
 			who = map[string]string{telemetry.FleetPolicy: name}
@@ -40,6 +42,7 @@ func (inv *Inventory) ScopedPlan(enforce bool, forAll func(policy string) bool) 
 		}
 		if err != nil {
 			inv.note("policies that are not imported", "%s: %s", g.name, strings.ReplaceAll(err.Error(), "\n", "; "))
+			p.Unread = append(p.Unread, name)
 			continue
 		}
 		p.Policies[name] = text
@@ -54,8 +57,18 @@ func (inv *Inventory) ScopedPlan(enforce bool, forAll func(policy string) bool) 
 		d.set(inv, telemetry.FleetPolicy, strings.Join(d.policies, ","))
 		d.check(inv)
 	}
+	for name := range inv.listed {
+		if inv.policies[name] == nil {
+			p.Unread = append(p.Unread, importedName(name))
+		}
+	}
 	p.Devices, p.Notes = devices, inv.notes
 	return p
+}
+
+// importedName is nobody else's, and can be an item of a list.
+func importedName(name string) string {
+	return policy.ImportPrefix + strings.ReplaceAll(name, ",", "-")
 }
 
 // group is policies that say the same.

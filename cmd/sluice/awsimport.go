@@ -297,7 +297,7 @@ func (im *awsImport) merge(ctx context.Context, cl *client.Client, d *inventory.
 		if err != nil {
 			return false, err
 		}
-		all, conflicts := how.Apply(have, d.Attributes)
+		all, conflicts := how.Apply(have, im.plan.Wanted(d, have))
 		for _, key := range conflicts {
 			im.note("attributes that have changed both at AWS and here, and keep their value without --overwrite", key+" of "+d.Name)
 		}
