@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -307,6 +308,20 @@ func (n *testNode) start() {
 				return nil
 			}
 			return n.files.Drop(id)
+		},
+		KeepRows: func(id telemetry.ShardID, dir string) error {
+			if n.files == nil {
+				return nil
+			}
+			return errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(filepath.Join(n.dir, "store", parquet.FolderName(id)))))
+		},
+		StoredUpTo: func(id telemetry.ShardID) (index uint64) {
+			if n.files != nil {
+				for _, seg := range n.files.Segments(id) {
+					index = max(index, seg.To)
+				}
+			}
+			return index
 		},
 		Settled: func(context.Context, Replica) {
 			n.c.mu.Lock()

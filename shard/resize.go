@@ -92,3 +92,15 @@ func (s *Shard) awaitAnnounced(ctx context.Context, attempt uint64) error {
 	}
 	return s.sessions.Settled(ctx, s.id)
 }
+
+// flushedWatermarks responds to rpc.Flushed with watermarks that cover all rows of the devices that have left the shard.
+func (s *Shard) flushedWatermarks() ([]byte, error) {
+	if err := s.Verify(); err != nil {
+		return nil, err
+	}
+	if !s.machine.FlushedBeforeResize() {
+		s.flush.Hurry(s.machine.Progress().Last)
+		return nil, fmt.Errorf("rows from before a resize are not in the database yet: %w", rpc.ErrBusy)
+	}
+	return rpc.AppendWatermarks(nil, s.machine.Progress().Watermarks), nil
+}

@@ -112,8 +112,7 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 		}
 		return nil, s.acceptLoss(ctx)
 	case rpc.Flushed:
-		err := s.Verify()
-		return rpc.AppendWatermarks(nil, s.machine.Progress().Watermarks), err
+		return s.flushedWatermarks()
 	case rpc.Settled:
 		return nil, s.sessions.Settled(ctx, s.id)
 	case rpc.Flush:

@@ -45,6 +45,21 @@ func (m *Machine) Resizes() uint64 {
 	return m.handover.ended
 }
 
+// FlushedBeforeResize reports whether all rows from before the latest resize are stored. They are, unless a restore has made
+// them pending again.
+func (m *Machine) FlushedBeforeResize() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n := len(m.handover.eras); n > 0 && m.handover.adopted == 0 {
+		for b := range m.pending.between(m.pending.durable, m.handover.eras[n-1].behind).All() {
+			if b.Lacks(m.pending.watermarks) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // Blocks are the blocks with from < index <= to that are still here.
 func (m *Machine) Blocks(from, to uint64) Blocks {
 	m.mu.Lock()

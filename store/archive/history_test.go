@@ -1,0 +1,44 @@
+package archive
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+func TestRolledBackLogIsArchivedInAnotherFolder(t *testing.T) {
+	bucket, now := server(t), time.UnixMicro(t0).AddDate(0, 1, 0)
+	round := func(entries int, applied uint64) {
+		t.Helper()
+		files := open(t)
+		write(t, files, 0, entries)
+		a, err := New(quiet(), nil, Config{
+			Prefix: func() string { return "site/" }, Leads: func(telemetry.ShardID) bool { return true }, Applied: func(telemetry.ShardID) uint64 { return applied },
+		}, files, bucket)
+		if err == nil {
+			err = a.Round(t.Context(), now)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ends := func(prefix string) (out []uint64) {
+		t.Helper()
+		objects, err := Objects(t.Context(), bucket, prefix+"shard-000/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, o := range objects {
+			out = append(out, o.To)
+		}
+		return out
+	}
+	round(4, 5)
+	round(2, 3)  // rolled back
+	round(5, 20) // the log has passed the first folder, which stays closed
+	if first, second := ends("site/"), ends("site-2/"); !slices.Equal(first, []uint64{1, 2, 3, 4}) || !slices.Equal(second, []uint64{1, 2, 3, 4, 5}) {
+		t.Errorf("objects end at %v and %v, want 1 to 4 and 1 to 5", first, second)
+	}
+}
