@@ -105,7 +105,7 @@ func (s *Server) databaseRoutes() {
 	}, s.onDatabase(Database.DropDeadLetter))
 	s.act(auth.Admin, huma.Operation{
 		OperationID: "acceptLoss", Method: http.MethodPost, Path: "/api/v1/shards/{id}/accept-loss",
-		Summary: "Let a shard go on without rows that neither its store nor the log has any more", Parameters: []*huma.Param{pathParam("id", "shard")},
+		Summary: "Accept a loss that an alarm names: rows that neither store nor log has, or a rollback of the log", Parameters: []*huma.Param{pathParam("id", "shard")},
 	}, func(ctx context.Context, p *params) error {
 		id := pathNumber(p)
 		if err := p.err(); err != nil {

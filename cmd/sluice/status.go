@@ -320,7 +320,7 @@ func (c *nodesListCmd) Run(ctx context.Context) error {
 type shardsCmd struct {
 	List       shardsListCmd       `cmd:"" role:"viewer" default:"withargs" help:"List the shards with leaders, replicas and backlog."`
 	Resize     shardsResizeCmd     `cmd:"" role:"admin" help:"Split or merge shards: change their number while the cluster runs. Publishes wait for a moment."`
-	AcceptLoss shardsAcceptLossCmd `cmd:"" role:"admin" help:"Let a shard go on without rows that neither its store nor the log has any more."`
+	AcceptLoss shardsAcceptLossCmd `cmd:"" role:"admin" help:"Accept a loss that an alarm names: rows that neither store nor log has, or a rollback of the log."`
 }
 
 type shardsListCmd struct {

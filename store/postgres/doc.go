@@ -27,7 +27,7 @@
 // # What it does not do
 //
 // It does not decide what an unexpected watermark means: the caller finds out whether the
-// database has lost its latest rows or belongs to another cluster. It buffers no rows,
+// database has lost its latest rows, and package lineage whether it has another history. It buffers no rows,
 // because the log keeps them while the database is away. It drops rows by age only if
 // Config.Retention says so.
 //
