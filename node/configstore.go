@@ -22,10 +22,14 @@ type StoreConfig struct {
 	// Database: time covered by one chunk or partition, in whole days. Applies to those created from now on.
 	Chunk time.Duration `yaml:"chunk"`
 	// TimescaleDB: age at which a chunk moves to the columnstore. There it is segmented by device and
-	// sensor, and ordered by time.
+	// sensor, and ordered by time. Chunks of the aggregates move after a day at most.
 	CompressAfter time.Duration `yaml:"compress_after" zero:"never"`
 	// TimescaleDB: like `store.retention`, for the minutes and hours in `telemetry_1m` and `telemetry_1h`.
 	AggregateRetention time.Duration `yaml:"aggregate_retention" zero:"for ever"`
+	// TimescaleDB: a shorter retention for the minutes in `telemetry_1m`. The default is
+	// `store.aggregate_retention`, or 336h in a new database that keeps readings and aggregates for ever
+	// ([size](database.md#size)).
+	MinuteRetention time.Duration `yaml:"minute_retention" zero:"the default"`
 	// TimescaleDB: how often `telemetry_1m` and `telemetry_1h` take in new and late readings. The minutes
 	// do at most every 30s, the hours at most every 30m. API queries are current all the same; SQL queries
 	// miss late readings until then. Longer costs the database less.

@@ -83,7 +83,7 @@ func databaseConfig(cfg *Config) postgres.Config {
 	return postgres.Config{
 		URL: cfg.Store.Database, Cluster: func() string { return "" }, Conns: cfg.Store.Connections, Chunk: cfg.Store.Chunk,
 		Retention: cfg.Store.Retention, CompressAfter: cfg.Store.CompressAfter, AggregateRetention: cfg.Store.AggregateRetention,
-		RefreshEvery: cfg.Store.AggregateRefresh, ManualMigrations: cfg.Store.ManualMigrations,
+		MinuteRetention: cfg.Store.MinuteRetention, RefreshEvery: cfg.Store.AggregateRefresh, ManualMigrations: cfg.Store.ManualMigrations,
 	}
 }
 
@@ -139,6 +139,14 @@ func (s *stores) drop(id telemetry.ShardID) error {
 		return nil // they are everybody's
 	}
 	return s.files.Drop(id)
+}
+
+// alarms are about the database as a whole, and the same on all nodes.
+func (s *stores) alarms() []string {
+	if s.database == nil {
+		return nil
+	}
+	return s.database.Alarms()
 }
 
 // alarm says what is wrong with the store, "" when nothing is known to be.

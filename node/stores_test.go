@@ -18,6 +18,7 @@ func TestEveryDatabaseSettingReachesTheDatabase(t *testing.T) {
   retention: 2400h
   compress_after: 240h
   aggregate_retention: 4800h
+  minute_retention: 480h
   aggregate_refresh: 5m
   manual_migrations: true
 `), nil, nil)
@@ -28,7 +29,7 @@ func TestEveryDatabaseSettingReachesTheDatabase(t *testing.T) {
 	got.Cluster = nil // functions do not compare
 	want := postgres.Config{
 		URL: "postgres://db/x", Conns: 7, Chunk: 2 * day, Retention: 100 * day, CompressAfter: 10 * day,
-		AggregateRetention: 200 * day, RefreshEvery: 5 * time.Minute, ManualMigrations: true,
+		AggregateRetention: 200 * day, MinuteRetention: 20 * day, RefreshEvery: 5 * time.Minute, ManualMigrations: true,
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the database gets\n%+v, want\n%+v", got, want)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"os/exec"
 	"os/user"
@@ -38,6 +39,8 @@ type Server struct {
 	cmd       *exec.Cmd
 	log       *os.File
 	databases atomic.Int32
+	external  *url.URL // nil unless made by Connect
+	prefix    string   // of the names of its databases
 }
 
 // startTimeout bounds initdb and each start; two busy cores need a few seconds.
@@ -183,18 +186,36 @@ func freePort() (int, error) {
 }
 
 // Addr is the server's host:port, the same after a restart.
-func (s *Server) Addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
+func (s *Server) Addr() string {
+	if s.external != nil {
+		return s.external.Host
+	}
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port))
+}
 
 // URL connects to a database as superuser.
 func (s *Server) URL(database string) string {
+	if s.external != nil {
+		u := *s.external
+		u.Path = "/" + database
+		if u.RawQuery == "" {
+			u.RawQuery = "sslmode=prefer" // tests append parameters with &
+		}
+		return u.String()
+	}
 	return fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", s.Addr(), database)
 }
 
 // Database makes an empty database and returns its URL.
 func (s *Server) Database(tb testing.TB) string {
 	tb.Helper()
-	name := fmt.Sprintf("test%d", s.databases.Add(1))
-	s.Exec(tb, s.URL("postgres"), "create database "+name)
+	name := fmt.Sprintf("%stest%d", s.prefix, s.databases.Add(1))
+	if s.external == nil {
+		s.Exec(tb, s.URL("postgres"), "create database "+name)
+		return s.URL(name)
+	}
+	s.Exec(tb, s.external.String(), "create database "+name+" encoding 'UTF8' template template0")
+	tb.Cleanup(func() { s.Exec(tb, s.external.String(), "drop database if exists "+name+" with (force)") })
 	return s.URL(name)
 }
 

@@ -30,8 +30,9 @@ func (db *DB) aggregate(ctx context.Context, shard telemetry.ShardID, q store.Ag
 	if q.StepMicros <= 0 {
 		return nil, fmt.Errorf("step of %d microseconds", q.StepMicros)
 	}
-	fresh := store.NewBucketer(q)
+	var fresh *store.Bucketer
 	err = db.snapshot(ctx, func(ctx context.Context, c *conn, cluster string) error {
+		fresh = store.NewBucketer(q)
 		at, err := db.requireWatermarks(ctx, c, cluster, shard, q.Required)
 		if err != nil {
 			return err

@@ -87,8 +87,7 @@ func (db *DB) compare(ctx context.Context, c *conn, l layout, now time.Time) (th
 	}
 	ctx, cancel := db.bounded(ctx)
 	defer cancel()
-	var restoring bool
-	if err := c.QueryRow(ctx, "select coalesce(current_setting('timescaledb.restoring', true), 'off') = 'on'").Scan(&restoring); err != nil || restoring {
+	if err := db.checkActive(ctx, c); err != nil {
 		return false, err // the watermarks may be there already, and the readings still to come
 	}
 	keep, err := db.keeps(ctx, c, l)

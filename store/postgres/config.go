@@ -72,8 +72,13 @@ type Config struct {
 	// for ever. TimescaleDB only: without it they are views.
 	AggregateRetention time.Duration
 
+	// MinuteRetention takes the place of AggregateRetention for telemetry_1m, and is
+	// no longer. With 0 that applies, except that minutes are kept for 14 days if both
+	// other retentions are 0 and the database had no readings before schema version 12.
+	MinuteRetention time.Duration
+
 	// CompressAfter is how old a chunk is when TimescaleDB turns it into its
-	// columnstore; 0 is never.
+	// columnstore; 0 is never. For the aggregates it is a day at most.
 	CompressAfter time.Duration
 
 	// RefreshEvery is how often the continuous aggregates take in what is new or
@@ -150,13 +155,16 @@ func (c Config) Validate() error {
 	for _, p := range []struct {
 		name string
 		d    time.Duration
-	}{{"retention", c.Retention}, {"aggregate retention", c.AggregateRetention}, {"compress after", c.CompressAfter}} {
+	}{{"retention", c.Retention}, {"aggregate retention", c.AggregateRetention}, {"minute retention", c.MinuteRetention}, {"compress after", c.CompressAfter}} {
 		if p.d != 0 && p.d < policyMin || p.d%time.Second != 0 {
 			errs = append(errs, fmt.Errorf("%s %v: must be whole seconds and at least %v, or 0 for never", p.name, p.d, policyMin))
 		}
 	}
 	if r := c.RefreshEvery; r != 0 && (r < time.Second || r > day || r%time.Second != 0) {
 		errs = append(errs, fmt.Errorf("aggregate refresh %v: must be whole seconds between 1s and 24h, or 0 for the default", r))
+	}
+	if c.AggregateRetention > 0 && c.MinuteRetention > c.AggregateRetention {
+		errs = append(errs, fmt.Errorf("minute retention %v: must not be longer than the aggregate retention, %v", c.MinuteRetention, c.AggregateRetention))
 	}
 	if c.Retention > 0 && c.CompressAfter >= c.Retention {
 		errs = append(errs, fmt.Errorf("compress after %v: readings are dropped after %v already", c.CompressAfter, c.Retention))

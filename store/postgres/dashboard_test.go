@@ -24,7 +24,7 @@ func TestDashboardQueriesRun(t *testing.T) {
 			server(t).Exec(t, url, grant)
 		}
 	}
-	runDashboard(t, strings.Replace(url, "postgres@", "sluice_reader@", 1))
+	runDashboard(t, asRole(t, url, "sluice_reader"))
 }
 
 // TestDashboardQueriesRunOnTimescale reads a hypertable and its continuous

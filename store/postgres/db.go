@@ -48,8 +48,9 @@ type DB struct {
 	said     layout // what announce has told
 	// aggregates is true while telemetry_1m and telemetry_1h are materialised.
 	aggregates bool
-	apache     bool // the edition of TimescaleDB that has neither them nor jobs
-	ranges     bool // TimescaleDB notes what a refresh is at, see selectRanges
+	apache     bool     // the edition of TimescaleDB that has neither them nor jobs
+	ranges     bool     // TimescaleDB notes what a refresh is at, see selectRanges
+	alarms     []string // see Alarms
 
 	claims     claims
 	foreign    atomic.Int64 // the note of laneForeign, as last read
@@ -57,6 +58,7 @@ type DB struct {
 	combiner   combiner
 	maintained time.Time // the keeper's: when it last looked after the partitions
 	watched    time.Time // the keeper's: when it last saw that telemetry has its readings
+	monitor    monitor   // the keeper's
 }
 
 // Open returns a DB at once: it connects and migrates the schema behind the
@@ -202,6 +204,7 @@ func (db *DB) keep() {
 				db.probe()
 				db.maintain(time.Now())
 				db.watch(time.Now())
+				db.checkTimescale(time.Now())
 			}
 			continue
 		}
@@ -248,7 +251,7 @@ func (db *DB) probe() {
 	if err != nil {
 		return // idleOrNew took note, or every connection is at work
 	}
-	db.release(c, db.reads, nil)
+	db.release(c, db.reads, db.checkActive(ctx, c))
 }
 
 // awaitReady returns when the DB is ready, or with the reason why it is not.

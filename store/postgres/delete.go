@@ -29,13 +29,25 @@ const (
 		on conflict (cluster, namespace, shard, lane) do update set last_index = excluded.last_index, updated = now()`
 	selectOldest = `select time from telemetry where device_id = $1 and received <= $2 and time >= $3 order by time limit 1`
 	deleteRows   = `delete from telemetry where device_id = $1 and received <= $2 and time >= $3 and time < $4`
+	// The first reading of a device that was registered again.
+	selectSurvivor = `select min(time) from telemetry where device_id = $1 and received > $2 and time >= $3 and time < $4`
+	// Invalidations are ranges of time without a device: they would recompute the aggregates of the whole fleet. Aggregates
+	// of the user need them. The deletion of whole compressed batches ignores the setting.
+	skipInvalidation = `select set_config('timescaledb.skip_cagg_invalidation', 'on', true), set_config('timescaledb.enable_compressed_direct_batch_delete', 'off', true)
+		where not exists (select from timescaledb_information.continuous_aggregates
+			where hypertable_schema = current_schema() and hypertable_name = 'telemetry' and (view_schema <> current_schema() or view_name not in ('telemetry_1m', 'telemetry_1h')))`
+	// Buckets stay if they consist of the readings that are left.
+	deleteBuckets = `delete from %s b where device_id = $1 and time >= $2 and time <= $3 and not exists (select from (
+			select date_bin(interval '%d seconds', time, timestamptz 'epoch'), sensor, count(*) from telemetry where device_id = $1 and time >= $2 and time < $4 group by 1, 2
+		) r(time, sensor, count) where (r.time, r.sensor, r.count) = (b.time, b.sensor, b.count))`
 	// With these rows may go the last ones that the canary speaks of.
 	forgetCanary = `update flush_watermarks set last_index = 0, updated = now() where cluster = $1 and namespace = $2 and shard = 0 and lane = $3`
 	// A delete that meets compressed rows may unpack as many as it has to. Not every server has the setting.
 	unpackAll = `select set_config(name, '0', true) from pg_settings where name = 'timescaledb.max_tuples_decompressed_per_dml_transaction'`
 	// What is materialised of the aggregates outlives the readings.
 	selectMaterialised = `select format('%I.%I', h.schema_name, h.table_name) from _timescaledb_catalog.continuous_agg a
-		join _timescaledb_catalog.hypertable h on h.id = a.mat_hypertable_id where a.user_view_schema = current_schema() and a.user_view_name = any($1)`
+		join _timescaledb_catalog.hypertable h on h.id = a.mat_hypertable_id where a.user_view_schema = current_schema() and a.user_view_name = any($1)
+		order by array_position($1, a.user_view_name)`
 )
 
 // deleteRest is what the other tables have of a device ($1) that was deleted by an entry ($2) of the log of a shard ($3) of a cluster
@@ -122,7 +134,7 @@ func (db *DB) change(ctx context.Context, do func(ctx context.Context, c *conn, 
 	})
 }
 
-// materialised lists the tables behind the continuous aggregates.
+// materialised lists the tables behind the continuous aggregates, in the order of aggregateViews.
 func (db *DB) materialised(ctx context.Context) (tables []string, err error) {
 	db.mu.Lock()
 	aggregates := db.aggregates
@@ -141,9 +153,9 @@ func (db *DB) materialised(ctx context.Context) (tables []string, err error) {
 }
 
 func (db *DB) deleteDevice(ctx context.Context, shard telemetry.ShardID, d *telemetry.Deletion, materialised []string) error {
-	span, latest := deleteSpan, d.Measured
+	span, latest := deleteSpan, max(d.Measured, d.At)
 	for from := int64(timeMin); ; {
-		end, err := db.deleteStretch(ctx, d, from, span)
+		end, err := db.deleteStretch(ctx, d, from, span, len(materialised) > 0)
 		switch {
 		case sqlState(err) == codeStatement && span > deleteSpanMin && ctx.Err() == nil:
 			span = max(span/4, deleteSpanMin)
@@ -156,12 +168,12 @@ func (db *DB) deleteDevice(ctx context.Context, shard telemetry.ShardID, d *tele
 		}
 		from, latest = end, max(latest, end)
 	}
-	return db.change(ctx, func(ctx context.Context, c *conn, cluster string) error {
-		for _, table := range materialised {
-			if _, err := c.Exec(ctx, "delete from "+table+" where device_id = $1 and time <= $2", d.Device, clamp(latest)); err != nil {
-				return fmt.Errorf("aggregates: %w", err)
-			}
+	for i, table := range materialised {
+		if err := db.deleteAggregates(ctx, d, table, aggregateViews[i].Step, latest); err != nil {
+			return fmt.Errorf("aggregates: %w", err)
 		}
+	}
+	return db.change(ctx, func(ctx context.Context, c *conn, cluster string) error {
 		values := []any{1: d.Device, 2: int64(d.Index), 3: int64(shard), 4: cluster, 5: clamp(d.Received), 6: nil, 7: nil}
 		if !d.Left { // otherwise null, with which no comparison holds
 			values[6], values[7] = int64((d.Index+d.Ahead)<<16), clamp(max(d.At, d.Measured))
@@ -179,8 +191,59 @@ func (db *DB) deleteDevice(ctx context.Context, shard telemetry.ShardID, d *tele
 	})
 }
 
+// deleteAggregates deletes the buckets of a device up to a time, after its readings.
+func (db *DB) deleteAggregates(ctx context.Context, d *telemetry.Deletion, table string, step time.Duration, latest int64) error {
+	// A refresh that still saw the readings must commit first: no invalidation would correct its buckets.
+	err := db.change(ctx, func(ctx context.Context, c *conn, _ string) error {
+		_, err := c.Exec(ctx, "lock table only "+table+" in share mode")
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return db.change(ctx, func(ctx context.Context, c *conn, _ string) error {
+		mode, end := pgx.QueryExecModeSimpleProtocol, clamp(latest).Add(step)
+		var survivor *time.Time
+		if err := c.QueryRow(ctx, selectSurvivor, mode, d.Device, clamp(d.Received), clamp(timeMin), end).Scan(&survivor); err != nil {
+			return err
+		}
+		if _, err := c.Exec(ctx, unpackAll); err != nil {
+			return err
+		}
+		before := clamp(latest + 1)
+		if survivor != nil {
+			shared := survivor.Truncate(step)
+			if _, err := c.Exec(ctx, fmt.Sprintf(deleteBuckets, table, step/time.Second), mode, d.Device, shared, clamp(latest), end); err != nil {
+				return err
+			}
+			before = clamp(min(latest+1, shared.UnixMicro()))
+		}
+		_, err := c.Exec(ctx, "delete from "+table+" where device_id = $1 and time < $2", mode, d.Device, before)
+		return err
+	})
+}
+
+// spareAggregates keeps the transaction from invalidating the aggregates, unless the stretch begins in an hour that the device
+// shares with its successor of the same id. It returns where the stretch has to end.
+func spareAggregates(ctx context.Context, c *conn, d *telemetry.Deletion, oldest time.Time, end int64) (int64, error) {
+	var survivor *time.Time
+	err := c.QueryRow(ctx, selectSurvivor, pgx.QueryExecModeSimpleProtocol, d.Device, clamp(d.Received), oldest.Truncate(time.Hour), clamp(end).Truncate(time.Hour).Add(time.Hour)).Scan(&survivor)
+	if err != nil {
+		return 0, err
+	}
+	if survivor != nil {
+		shared := survivor.Truncate(time.Hour)
+		if !shared.After(oldest) {
+			return end, nil
+		}
+		end = min(end, shared.UnixMicro())
+	}
+	_, err = c.Exec(ctx, skipInvalidation)
+	return end, err
+}
+
 // deleteStretch deletes the oldest readings behind a time, and returns where they end; 0 without any.
-func (db *DB) deleteStretch(ctx context.Context, d *telemetry.Deletion, from int64, span time.Duration) (end int64, err error) {
+func (db *DB) deleteStretch(ctx context.Context, d *telemetry.Deletion, from int64, span time.Duration, aggregates bool) (end int64, err error) {
 	err = db.change(ctx, func(ctx context.Context, c *conn, cluster string) error {
 		// As one text each: of a prepared statement TimescaleDB does not know which compressed rows it is about.
 		mode := pgx.QueryExecModeSimpleProtocol
@@ -192,8 +255,11 @@ func (db *DB) deleteStretch(ctx context.Context, d *telemetry.Deletion, from int
 		if err == nil {
 			_, err = c.Exec(ctx, unpackAll)
 		}
+		end = oldest.UnixMicro() + span.Microseconds()
+		if err == nil && aggregates && c.timescale >= releaseSkipInvalidation {
+			end, err = spareAggregates(ctx, c, d, oldest, end)
+		}
 		if err == nil {
-			end = oldest.UnixMicro() + span.Microseconds()
 			_, err = c.Exec(ctx, deleteRows, mode, d.Device, clamp(d.Received), oldest, clamp(end))
 		}
 		if err == nil {

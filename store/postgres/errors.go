@@ -95,10 +95,10 @@ func passing(err error) bool {
 }
 
 // moved reports that the server is no longer what it was when we connected: a
-// standby now, or another database. Connections and schema are looked at anew.
+// standby now, in restore mode, or another database. Connections and schema are looked at anew.
 func moved(err error) bool {
 	switch sqlState(err) {
-	case codeReadOnly, codeUndefined, codeUndefinedCol, codeBadBinary:
+	case codeReadOnly, codeUndefined, codeUndefinedCol, codeBadBinary, codeInactive:
 		return true
 	}
 	return false

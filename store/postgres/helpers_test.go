@@ -3,13 +3,16 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
+	neturl "net/url"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,36 +24,85 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// shared is the server of all tests that do not kill theirs, each of which has a
-// database of its own.
-var shared struct {
+// testDatabase names the variable with the URL of a superuser of a server to test against.
+const testDatabase = "SLUICE_TEST_DATABASE"
+
+// sharedServer serves all tests that do not kill theirs, each of which has a database of its own.
+type sharedServer struct {
 	sync.Once
 	server *pgtest.Server
 	err    error
 }
 
+var local, external sharedServer
+
+// leftOut counts the tests that need a native TimescaleDB and had none.
+var leftOut atomic.Int32
+
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		if shared.server != nil {
-			if err := shared.server.Close(); err != nil {
+		for _, s := range []*pgtest.Server{local.server, external.server} {
+			if s == nil {
+				continue
+			}
+			if err := s.Close(); err != nil {
 				fmt.Println(err)
 				code = max(code, 1)
 			}
+		}
+		if n := leftOut.Load(); n > 0 {
+			fmt.Printf("NOT RUN: %d tests need a native TimescaleDB with background workers (make test-database)\n", n)
 		}
 		os.Exit(code)
 	}))
 }
 
+// server is the one that testDatabase names, else plainServer.
 func server(tb testing.TB) *pgtest.Server {
+	tb.Helper()
+	url := os.Getenv(testDatabase)
+	if url == "" {
+		return plainServer(tb)
+	}
+	external.Do(func() { external.server, external.err = pgtest.Connect(url) })
+	if external.err != nil {
+		tb.Fatal(external.err)
+	}
+	return external.server
+}
+
+// plainServer is the PostgreSQL of this machine, for tests that depend on partitions.
+func plainServer(tb testing.TB) *pgtest.Server {
 	tb.Helper()
 	if _, err := pgtest.Find(); err != nil {
 		tb.Skip(err)
 	}
-	shared.Do(func() { shared.server, shared.err = pgtest.New(pgtest.Options{}) })
-	if shared.err != nil {
-		tb.Fatal(shared.err)
+	local.Do(func() { local.server, local.err = pgtest.New(pgtest.Options{}) })
+	if local.err != nil {
+		tb.Fatal(local.err)
 	}
-	return shared.server
+	return local.server
+}
+
+// rolePassword is that of the roles that tests create; it is new in each run.
+var rolePassword = rand.Text()
+
+// createRole makes a role that may log in. It stays on the server.
+func createRole(tb testing.TB, url, role string) {
+	tb.Helper()
+	ask[int](tb, url, fmt.Sprintf("do $$ begin create role %[1]s; exception when duplicate_object then null; end $$", role))
+	ask[int](tb, url, fmt.Sprintf("alter role %s login password '%s'", role, rolePassword))
+}
+
+// asRole is a URL with a role of createRole.
+func asRole(tb testing.TB, url, role string) string {
+	tb.Helper()
+	u, err := neturl.Parse(url)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	u.User = neturl.UserPassword(role, rolePassword)
+	return u.String()
 }
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }

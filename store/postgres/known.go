@@ -1,11 +1,14 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
 	"slices"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -15,13 +18,19 @@ import (
 // time, and what such a device sends again is looked for among so many.
 const momentRows = 10_000
 
-// limit makes the server use the index for each period and moment.
 const (
-	selectPeriods = `select p.i - 1 from unnest($1::text[], $2::timestamptz[], $3::timestamptz[]) with ordinality as p(device_id, first, last, i),
-		lateral (select from telemetry t where t.device_id = p.device_id and t.time between p.first and p.last and t.time between $4 and $5 limit 1) there`
-	selectMoments = `select m.i - 1, there.* from unnest($1::text[], $2::timestamptz[]) with ordinality as m(device_id, time, i),
-		lateral (select sensor, value from telemetry t where t.device_id = m.device_id and t.time = m.time and t.time between $3 and $4 limit $5) there`
+	// rangeRows is how many readings the first pass reads at most for each moment that it looks for, and
+	// rangeRowsMin how many for all moments together. A range with more is split.
+	rangeRows    = 16
+	rangeRowsMin = 4 * refillPart
+	// rangeGap is the longest time between two moments of a range in the second pass.
+	rangeGap = int64(10 * time.Minute / time.Microsecond)
 )
+
+// limit makes the server use the index for each range.
+const selectRangeRows = `select r.i - 1, there.* from unnest($1::text[], $2::timestamptz[], $3::timestamptz[], $4::bigint[]) with ordinality as r(device_id, first, last, most, i),
+	lateral (select time, sensor, value from telemetry t
+		where t.device_id = r.device_id and t.time between r.first and r.last and t.time between $5 and $6 limit r.most) there`
 
 // moment is a time of a device.
 type moment struct {
@@ -29,53 +38,97 @@ type moment struct {
 	time   int64
 }
 
-// eachStored calls give for the readings that telemetry has at some moments, with the number of the moment. Devices
-// without any reading in the time between their first and last moment cost one look each, so a backlog of a time
-// that is new to the database costs next to nothing.
+// eachStored calls give for the readings that telemetry has at some moments, with the number of the moment. They are
+// looked for by range, because each look at compressed readings unpacks a thousand for each sensor: first one range for
+// each device, then, where that has too many other readings, ranges of moments close to each other, then single moments.
 func (db *DB) eachStored(ctx context.Context, c *conn, moments []moment, give func(i int, sensor string, value float64)) error {
-	if len(moments) == 0 {
-		return nil
+	open := make([]int, len(moments))
+	for i := range open {
+		open[i] = i
 	}
-	number, devices := map[string]int{}, []string(nil)
-	var from, to []int64
-	for _, m := range moments {
-		i, ok := number[m.device]
-		if !ok {
-			i = len(devices)
-			number[m.device], devices, from, to = i, append(devices, asText(m.device)), append(from, m.time), append(to, m.time)
+	slices.SortFunc(open, func(a, b int) int {
+		return cmp.Or(cmp.Compare(moments[a].device, moments[b].device), cmp.Compare(moments[a].time, moments[b].time))
+	})
+	perMoment := max(rangeRows, rangeRowsMin/max(1, len(moments)))
+	for _, pass := range []struct {
+		gap       int64
+		perMoment int
+	}{{math.MaxInt64, perMoment}, {rangeGap, rangeRows * perMoment}, {0, momentRows}} {
+		if len(open) == 0 {
+			break
 		}
-		from[i], to[i] = min(from[i], m.time), max(to[i], m.time)
-	}
-	first, last := time.UnixMicro(slices.Min(from)), time.UnixMicro(slices.Max(to))
-	there, err := db.numbers(ctx, c, selectPeriods, devices, instants(from), instants(to), first, last)
-	if err != nil || len(there) == 0 {
-		return err
-	}
-	var names []string
-	var times []int64
-	var of []int // number of the moment
-	for i, m := range moments {
-		if there[number[m.device]] {
-			names, times, of = append(names, m.device), append(times, m.time), append(of, i)
+		ranges := cutRanges(moments, open, pass.gap, pass.perMoment)
+		if err := db.readRanges(ctx, c, moments, ranges); err != nil {
+			return err
 		}
+		open = nil
+		for _, r := range ranges {
+			if r.rows == r.most && r.first < r.last {
+				open = append(open, r.moments...)
+				continue
+			}
+			for _, f := range r.found {
+				give(f.moment, f.sensor, math.Float64frombits(f.bits))
+			}
+		}
+	}
+	return nil
+}
+
+// momentRange is some moments of one device, and the readings that were found at them.
+type momentRange struct {
+	moments     []int // their numbers, by time
+	first, last int64
+	most, rows  int // the limit of the range, and the rows that were read
+	found       []reading
+}
+
+// cutRanges splits sorted moments where the device changes or more than gap lies between two.
+func cutRanges(moments []moment, sorted []int, gap int64, perMoment int) (ranges []momentRange) {
+	for len(sorted) > 0 {
+		n := 1
+		for ; n < len(sorted); n++ {
+			if a, b := moments[sorted[n-1]], moments[sorted[n]]; a.device != b.device || b.time-a.time > gap {
+				break
+			}
+		}
+		r := momentRange{moments: sorted[:n], first: moments[sorted[0]].time, last: moments[sorted[n-1]].time, most: n * perMoment}
+		if r.first == r.last {
+			r.most = momentRows
+		}
+		ranges, sorted = append(ranges, r), sorted[n:]
+	}
+	return ranges
+}
+
+// readRanges fills in rows and found.
+func (db *DB) readRanges(ctx context.Context, c *conn, moments []moment, ranges []momentRange) error {
+	var devices []string
+	var first, last, most []int64
+	for _, r := range ranges {
+		devices = append(devices, asText(moments[r.moments[0]].device))
+		first, last, most = append(first, r.first), append(last, r.last), append(most, int64(r.most))
 	}
 	ctx, cancel := db.bounded(ctx)
 	defer cancel()
-	rows, err := c.Query(ctx, selectMoments, names, instants(times), first, last, momentRows)
+	rows, err := c.Query(ctx, selectRangeRows, devices, instants(first), instants(last), most, time.UnixMicro(slices.Min(first)), time.UnixMicro(slices.Max(last)))
 	if err != nil {
 		return err
 	}
-	defer rows.Close()
-	for rows.Next() {
-		var i int
-		var sensor string
-		var value float64
-		if err := rows.Scan(&i, &sensor, &value); err != nil {
-			return err
+	var i int
+	var at time.Time
+	var sensor string
+	var value float64
+	_, err = pgx.ForEachRow(rows, []any{&i, &at, &sensor, &value}, func() error {
+		r, t := &ranges[i], at.UnixMicro()
+		r.rows++
+		n, _ := slices.BinarySearchFunc(r.moments, t, func(m int, t int64) int { return cmp.Compare(moments[m].time, t) })
+		for ; n < len(r.moments) && moments[r.moments[n]].time == t; n++ {
+			r.found = append(r.found, reading{r.moments[n], sensor, math.Float64bits(value)})
 		}
-		give(of[i], sensor, value)
-	}
-	return rows.Err()
+		return nil
+	})
+	return err
 }
 
 func instants(micros []int64) []time.Time {

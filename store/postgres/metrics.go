@@ -28,6 +28,9 @@ type metrics struct {
 	readPoints        prometheus.Counter
 	readErrors        prometheus.Counter
 	migrationsDone    prometheus.Counter
+	stranded          prometheus.Gauge
+	schedulerDown     prometheus.Gauge
+	unhealthyJobs     *prometheus.GaugeVec
 }
 
 // newMetrics registers the metrics when reg is not nil.
@@ -72,6 +75,14 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		readPoints:        counter("read_points_total", "Points that queries returned."),
 		readErrors:        counter("read_failures_total", "Queries that failed."),
 		migrationsDone:    counter("migrations_total", "Schema migrations run."),
+		stranded:          gauge("parent_table_has_rows", "1 while the parent table of the hypertable has readings, which queries do not see."),
+		schedulerDown:     gauge("job_scheduler_down", "1 while the database has TimescaleDB jobs but no scheduler."),
+		unhealthyJobs: f.NewGaugeVec(prometheus.GaugeOpts{
+			Name: prefix + "unhealthy_jobs", Help: "TimescaleDB jobs of telemetry and its aggregates that are missing, paused, failing or overdue.",
+		}, []string{"state"}),
+	}
+	for _, state := range jobStates {
+		m.unhealthyJobs.WithLabelValues(state)
 	}
 	obs.Begin(m.deadLetters, kindReading, kindDevice, kindChange, kindAnomaly, kindLost)
 	return m

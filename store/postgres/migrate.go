@@ -25,7 +25,7 @@ const (
 	// versionTable holds the number of the last migration.
 	versionTable = "sluice_schema_version"
 	// schemaVersion is that of the newest file in migrations.
-	schemaVersion = 11
+	schemaVersion = 12
 	// serverVersionMin is 14: the first with date_bin.
 	serverVersionMin = 140000
 	// migrateTimeout bounds all migrations together, which no statement timeout
@@ -158,11 +158,7 @@ func (db *DB) settle(ctx context.Context, c *conn, l layout) error {
 	if l != layoutHypertable || db.cfg.ManualMigrations {
 		return nil
 	}
-	var policies []policy
-	if columnstore {
-		policies = db.policies()
-	}
-	if err := db.applyPolicies(ctx, c, policies); err != nil {
+	if err := db.applyPolicies(ctx, c, columnstore); err != nil {
 		return fmt.Errorf("%w: %w", errPolicies, err)
 	}
 	return nil
@@ -272,6 +268,9 @@ func (db *DB) migrate(ctx context.Context) error {
 		return err
 	}
 	defer db.discard(c)
+	if err := db.checkActive(ctx, c); err != nil {
+		return explain(err)
+	}
 	data, err := db.templateData(ctx, c.Conn)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,6 +63,7 @@ type policy struct {
 	proc   string // of the job
 	rel    string // the table or view it belongs to
 	want   []setting
+	config string        // further members of the job's configuration, as JSON; "" for none
 	every  time.Duration // between two runs; 0: TimescaleDB decides
 	on     bool
 	add    string // $1, $2: the settings
@@ -74,18 +76,74 @@ type setting struct {
 	d   time.Duration
 }
 
-func (db *DB) policies() []policy {
-	list := []policy{
-		{
-			proc: "policy_compression", rel: "telemetry", want: []setting{{"compress_after", db.cfg.CompressAfter}}, on: db.cfg.CompressAfter > 0,
-			add: "select add_compression_policy('telemetry', compress_after => $1::interval)", remove: "select remove_compression_policy('telemetry')",
-		},
-		retention("telemetry", db.cfg.Retention),
+const (
+	// minuteRetentionDefault is the longest period for which the dashboards read minutes.
+	minuteRetentionDefault = 14 * day
+	// aggregateCompressAfter is short because an uncompressed minute takes more room than a reading.
+	aggregateCompressAfter = day
+	// dailyChunksMax is the longest retention of minutes with a chunk for each day. A statement
+	// without a period locks all chunks.
+	dailyChunksMax = 90 * day
+	// hourChunkMin gives a series of hours enough rows for a compressed batch.
+	hourChunkMin = 28 * day
+)
+
+// history is the part of a database's state that its jobs depend on.
+type history struct {
+	keepMinutes bool          // see migration 012
+	longChunk   time.Duration // length of the chunk of minutes in use, if it is from before that migration
+	complete    time.Duration // how far back no readings have been dropped by an earlier retention; 0: all the way
+	release     release
+}
+
+const selectHistory = `select keep_minutes, coalesce(now() - expired_before, '0'), coalesce((select max(c.range_end - c.range_start)
+	from timescaledb_information.continuous_aggregates a join timescaledb_information.chunks c
+		on (c.hypertable_schema, c.hypertable_name) = (a.materialization_hypertable_schema, a.materialization_hypertable_name)
+	where a.view_schema = current_schema() and a.view_name = $1 and now() between c.range_start and c.range_end and c.range_end - c.range_start > $2), '0')
+	from ` + versionTable
+
+// keepsView is how long an aggregate is kept, 0 for ever. Minutes expire by default only where
+// they can be computed again from the readings.
+func (db *DB) keepsView(v aggregateView, h history) time.Duration {
+	if v.Step != time.Minute {
+		return db.cfg.AggregateRetention
 	}
+	keep := cmp.Or(db.cfg.MinuteRetention, db.cfg.AggregateRetention)
+	if keep == 0 && db.cfg.Retention == 0 && !h.keepMinutes {
+		return minuteRetentionDefault
+	}
+	return keep
+}
+
+// viewChunk is the length of the chunks of an aggregate.
+func (db *DB) viewChunk(v aggregateView, h history) time.Duration {
+	if v.Step != time.Minute {
+		return max(db.cfg.Chunk, hourChunkMin)
+	}
+	if keep := db.keepsView(v, h); keep > 0 && keep <= dailyChunksMax {
+		return day
+	}
+	return db.cfg.Chunk
+}
+
+func (db *DB) policies(h history) []policy {
+	list := []policy{compression("telemetry", db.cfg.CompressAfter), retention("telemetry", db.cfg.Retention)}
 	for _, v := range aggregateViews {
-		list = append(list, retention(v.Name, db.cfg.AggregateRetention), db.refresh(v))
+		after := min(db.cfg.CompressAfter, aggregateCompressAfter)
+		if after > 0 && v.Step == time.Minute && h.longChunk > 0 {
+			after = -h.longChunk // its end may be ten weeks away: compress it while it fills
+		}
+		list = append(list, retention(v.Name, db.keepsView(v, h)), db.refresh(v, h), compression(v.Name, after))
 	}
 	return list
+}
+
+func compression(rel string, after time.Duration) policy {
+	return policy{
+		proc: "policy_compression", rel: rel, want: []setting{{"compress_after", after}}, on: after != 0,
+		add:    fmt.Sprintf("select add_compression_policy('%s', compress_after => $1::interval)", rel),
+		remove: fmt.Sprintf("select remove_compression_policy('%s')", rel),
+	}
 }
 
 // retentionMin is the least after which TimescaleDB drops a chunk, which covers a
@@ -100,14 +158,20 @@ func retention(rel string, d time.Duration) policy {
 	}
 }
 
-// refresh materialises all but the youngest buckets.
-func (db *DB) refresh(v aggregateView) policy {
+// refresh materialises all but the youngest buckets, a day in each transaction. TimescaleDB's
+// default of ten buckets takes 13,000 transactions for the minutes of 90 days.
+func (db *DB) refresh(v aggregateView, h history) policy {
 	every := max(db.cfg.RefreshEvery, v.Step/2)
+	var config, batches string
+	if h.release >= releaseBatches {
+		config = fmt.Sprintf(`{"buckets_per_batch": %d}`, day/v.Step)
+		batches = fmt.Sprintf(", buckets_per_batch => %d, max_batches_per_execution => 0", day/v.Step)
+	}
 	return policy{
-		proc: "policy_refresh_continuous_aggregate", rel: v.Name, every: every, on: true,
-		want: []setting{{"end_offset", 2 * v.Step}, {"start_offset", db.refreshStart()}},
-		add: fmt.Sprintf("select add_continuous_aggregate_policy('%s', start_offset => $2::interval, end_offset => $1::interval, schedule_interval => interval '%d seconds')",
-			v.Name, int64(every/time.Second)),
+		proc: "policy_refresh_continuous_aggregate", rel: v.Name, every: every, on: true, config: config,
+		want: []setting{{"end_offset", 2 * v.Step}, {"start_offset", db.refreshStart(v, h)}},
+		add: fmt.Sprintf("select add_continuous_aggregate_policy('%s', start_offset => $2::interval, end_offset => $1::interval, schedule_interval => interval '%d seconds'%s)",
+			v.Name, int64(every/time.Second), batches),
 		remove: fmt.Sprintf("select remove_continuous_aggregate_policy('%s')", v.Name),
 	}
 }
@@ -116,9 +180,10 @@ func (db *DB) refresh(v aggregateView) policy {
 // retention has dropped or is about to. Refreshing what has no readings any more
 // would empty the aggregates of it, and what is older than aggregates are kept
 // would come back as a few buckets among many that are gone.
-func (db *DB) refreshStart() time.Duration {
+func (db *DB) refreshStart(v aggregateView, h history) time.Duration {
 	keep := time.Duration(0)
-	for _, d := range []time.Duration{db.cfg.Retention, db.cfg.AggregateRetention} {
+	// In whole hours, so that nodes which start together agree.
+	for _, d := range []time.Duration{db.cfg.Retention, db.keepsView(v, h), h.complete.Truncate(time.Hour)} {
 		if d > 0 && (keep == 0 || d < keep) {
 			keep = max(d, retentionMin)
 		}
@@ -128,17 +193,35 @@ func (db *DB) refreshStart() time.Duration {
 
 // applyPolicies makes TimescaleDB's jobs what the configuration says, under a
 // lock, so that nodes that start together do not make them twice.
-func (db *DB) applyPolicies(ctx context.Context, c *conn, policies []policy) error {
+func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error {
 	ctx, cancel := db.bounded(ctx)
 	defer cancel()
 	return pgx.BeginTxFunc(ctx, c.Conn, c.transaction(pgx.TxOptions{}), func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, "select pg_advisory_xact_lock($1)", int64(partitionLock)); err != nil {
 			return err
 		}
-		if err := db.applyChunk(ctx, tx); err != nil {
+		if err := db.applyChunk(ctx, tx, "telemetry", db.cfg.Chunk); err != nil || !aggregates {
 			return err
 		}
-		for _, p := range policies {
+		if _, err := tx.Exec(ctx, noteExpired, enforced(db.cfg.Retention)); err != nil {
+			return fmt.Errorf("note which readings have expired: %w", err)
+		}
+		h := history{release: c.timescale}
+		if err := tx.QueryRow(ctx, selectHistory, aggregateViews[0].Name, db.cfg.Chunk).Scan(&h.keepMinutes, &h.complete, &h.longChunk); err != nil {
+			return fmt.Errorf("look at the aggregates: %w", err)
+		}
+		if err := db.applyJobSettings(ctx, tx, c.timescale); err != nil {
+			return err
+		}
+		for _, v := range aggregateViews {
+			if err := db.applyChunk(ctx, tx, v.Name, db.viewChunk(v, h)); err != nil {
+				return err
+			}
+			if err := invalidateExpired(ctx, tx, v, db.keepsView(v, h)); err != nil {
+				return fmt.Errorf("mark the expired part of %s for a refresh: %w", v.Name, err)
+			}
+		}
+		for _, p := range db.policies(h) {
 			if err := p.apply(ctx, tx); err != nil {
 				return fmt.Errorf("%s of %s: %w", p.proc, p.rel, err)
 			}
@@ -147,20 +230,19 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, policies []policy) err
 	})
 }
 
-// applyChunk makes the next chunks as long as the configuration says.
-func (db *DB) applyChunk(ctx context.Context, tx pgx.Tx) error {
-	var same bool
-	if err := tx.QueryRow(ctx, `select coalesce(bool_and(time_interval = $1::interval), true) from timescaledb_information.dimensions
-		where hypertable_schema = current_schema() and hypertable_name = 'telemetry'`, db.cfg.Chunk).Scan(&same); err != nil {
-		return fmt.Errorf("look at the length of chunks: %w", err)
+// applyChunk sets the length of the next chunks of a table or an aggregate.
+func (db *DB) applyChunk(ctx context.Context, tx pgx.Tx, rel string, length time.Duration) error {
+	tag, err := tx.Exec(ctx, `select set_chunk_time_interval(format('%I.%I', hypertable_schema, hypertable_name)::regclass, $2::interval)
+		from timescaledb_information.dimensions where time_interval <> $2::interval and (hypertable_schema, hypertable_name) in (
+			select current_schema(), $1 union all
+			select materialization_hypertable_schema, materialization_hypertable_name
+			from timescaledb_information.continuous_aggregates where view_schema = current_schema() and view_name = $1)`, rel, length)
+	if err != nil {
+		return fmt.Errorf("set the length of chunks of %s: %w", rel, err)
 	}
-	if same {
-		return nil
+	if tag.RowsAffected() > 0 {
+		db.logger.Info("the next chunks of telemetry have another length", "table", rel, "chunk", length)
 	}
-	if _, err := tx.Exec(ctx, "select set_chunk_time_interval('telemetry', $1::interval)", db.cfg.Chunk); err != nil {
-		return fmt.Errorf("set the length of chunks: %w", err)
-	}
-	db.logger.Info("the next chunks of telemetry have another length", "chunk", db.cfg.Chunk)
 	return nil
 }
 
@@ -170,13 +252,13 @@ func (p *policy) apply(ctx context.Context, tx pgx.Tx) error {
 	keys, wants, args := make([]string, len(p.want)), make([]*float64, len(p.want)), make([]any, len(p.want))
 	for i, w := range p.want {
 		keys[i] = w.key
-		if w.d > 0 {
+		if w.d != 0 {
 			seconds := w.d.Seconds()
 			wants[i], args[i] = &seconds, w.d
 		}
 	}
 	var same bool
-	err := tx.QueryRow(ctx, `select ($5::float8 = 0 or j.schedule_interval = make_interval(secs => $5)) and not exists (
+	err := tx.QueryRow(ctx, `select ($5::float8 = 0 or j.schedule_interval = make_interval(secs => $5)) and j.config @> $6::text::jsonb and not exists (
 			select from unnest($3::text[], $4::float8[]) as w(key, secs)
 			where (j.config ->> w.key)::interval is distinct from make_interval(secs => w.secs))
 		from timescaledb_information.jobs j
@@ -184,7 +266,7 @@ func (p *policy) apply(ctx context.Context, tx pgx.Tx) error {
 			select current_schema(), $2 union all
 			select materialization_hypertable_schema, materialization_hypertable_name
 			from timescaledb_information.continuous_aggregates where view_schema = current_schema() and view_name = $2)`,
-		p.proc, p.rel, keys, wants, p.every.Seconds()).Scan(&same)
+		p.proc, p.rel, keys, wants, p.every.Seconds(), cmp.Or(p.config, "{}")).Scan(&same)
 	there := err == nil
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return fmt.Errorf("look at the job: %w", err)
@@ -204,89 +286,4 @@ func (p *policy) apply(ctx context.Context, tx pgx.Tx) error {
 		return fmt.Errorf("add the job: %w", err)
 	}
 	return nil
-}
-
-const (
-	// maintainEvery is how often partitions and changes of attributes are looked after.
-	maintainEvery = 10 * time.Minute
-	// expireMax is how many changes one statement removes, so that it is short.
-	expireMax = 10_000
-)
-
-// maintain removes changes of attributes that are too old, and looks after the partitions of a
-// plain table, and after the chunks of a TimescaleDB that has no jobs for them (its Apache
-// edition). It is the keeper's.
-func (db *DB) maintain(now time.Time) {
-	if now.Sub(db.maintained) < maintainEvery {
-		return
-	}
-	db.maintained = now
-	db.mu.Lock()
-	ours := db.layout == layoutPartitioned || db.layout == layoutHypertable && !db.aggregates
-	db.mu.Unlock()
-	if ours {
-		if err := db.lookAfterPartitions(db.ctx, now); err != nil && db.ctx.Err() == nil {
-			db.logger.Warn("partitions or chunks are not looked after, trying again", "err", explain(err), "in", maintainEvery)
-		}
-	}
-	if err := db.expireChanges(db.ctx, now); err != nil && db.ctx.Err() == nil {
-		db.logger.Warn("old changes of attributes are not removed, trying again", "err", explain(err), "in", maintainEvery)
-	}
-}
-
-// expireChanges removes the changes of attributes that are as old as the readings that go.
-func (db *DB) expireChanges(ctx context.Context, now time.Time) (err error) {
-	if db.cfg.Retention == 0 {
-		return nil
-	}
-	c, err := db.acquire(ctx, db.reads)
-	if err != nil {
-		return err
-	}
-	defer func() { db.release(c, db.reads, err) }()
-	for gone := expireMax; gone == expireMax; {
-		bounded, cancel := db.bounded(ctx)
-		err := c.QueryRow(bounded, "select changes_expire($1, $2)", now.Add(-db.cfg.Retention), expireMax).Scan(&gone)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("remove changes of attributes older than %v: %w", db.cfg.Retention, err)
-		}
-	}
-	return nil
-}
-
-// lookAfterPartitions makes the partition of the time to come, if there are partitions, and
-// drops those or the chunks that are too old.
-func (db *DB) lookAfterPartitions(ctx context.Context, now time.Time) (err error) {
-	c, err := db.acquire(ctx, db.reads)
-	if err != nil {
-		return err
-	}
-	defer func() { db.release(c, db.reads, err) }()
-	partitioned := !db.Hypertable()
-	if partitioned {
-		err = db.ensurePartitions(ctx, c, nil)
-	}
-	if err != nil || db.cfg.Retention == 0 {
-		return err
-	}
-	for {
-		bounded, cancel := db.bounded(ctx)
-		var gone *string
-		err := c.QueryRow(bounded, "select telemetry_expire($1)", now.Add(-db.cfg.Retention)).Scan(&gone)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("drop readings older than %v: %w", db.cfg.Retention, err)
-		}
-		if gone == nil {
-			return nil
-		}
-		db.m.partitionsDropped.Inc()
-		db.logger.Info("readings beyond the retention dropped", "partition", *gone, "retention", db.cfg.Retention)
-		if partitioned {
-			if err := db.partitions.load(ctx, c); err != nil {
-				return err
-			}
-		}
-	}
 }

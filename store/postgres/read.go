@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -40,14 +41,6 @@ func (db *DB) read(ctx context.Context, shard telemetry.ShardID, q store.Query) 
 	return points, at, err
 }
 
-// snapshot is withConn for reads that belong together.
-func (db *DB) snapshot(ctx context.Context, read func(ctx context.Context, c *conn, cluster string) error) error {
-	return db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, cluster string) error {
-		o := c.transaction(pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly})
-		return pgx.BeginTxFunc(ctx, c.Conn, o, func(pgx.Tx) error { return read(ctx, c, cluster) })
-	})
-}
-
 // timeMin and timeMax stand for open ends: the years 1 and 10000, between which
 // every reading lies and which TimescaleDB can convert.
 const (
@@ -61,19 +54,13 @@ func clamp(us int64) time.Time { return time.UnixMicro(min(max(us, timeMin), tim
 // highest byte first: comparing them as bytes is comparing them as unsigned
 // numbers, which is how points compare.
 func selection(q store.Query) (sql string, args []any) {
-	from, to, beyond, order := q.From, q.To, ">", ""
+	beyond, order := ">", ""
 	if q.Desc {
 		beyond, order = "<", " desc"
 	}
-	switch {
-	case q.After != nil && q.Desc:
-		to = min(to, q.After.Time+1)
-	case q.After != nil:
-		from = max(from, q.After.Time)
-	}
-	args = []any{pgx.QueryResultFormats{pgx.BinaryFormatCode}, q.Device, clamp(from), clamp(to), q.Limit}
+	args = []any{pgx.QueryResultFormats{pgx.BinaryFormatCode}, q.Device, clamp(q.From), clamp(q.To), q.Limit}
 	var b strings.Builder
-	b.WriteString("select time, received, sensor, value, score, quality from telemetry where device_id = $1 and time >= $2 and time < $3")
+	b.WriteString("select * from (select time, received, sensor, value, score, quality from telemetry where device_id = $1 and time >= $2 and time < $3")
 	if q.Sensor != "" {
 		args = append(args, q.Sensor)
 		fmt.Fprintf(&b, " and sensor = $%d", len(args)-1)
@@ -88,19 +75,30 @@ func selection(q store.Query) (sql string, args []any) {
 		n := len(args) - 1
 		fmt.Fprintf(&b, ` and (time, sensor collate "C", float8send(value)) %s ($%d::timestamptz, $%d::text, $%d::bytea)`, beyond, n-2, n-1, n)
 	}
-	fmt.Fprintf(&b, ` order by time%[1]s, sensor collate "C"%[1]s, float8send(value)%[1]s, received limit $4`, order)
+	// Ordered by time alone, compressed batches are merged instead of sorted.
+	fmt.Fprintf(&b, ` order by time%[1]s fetch first ($4) rows with ties) page order by time%[1]s, sensor collate "C"%[1]s, float8send(value)%[1]s, received limit $4`, order)
 	return b.String(), args
 }
 
-// selectPoints reads a page. Equal points are repeats that came too late to be
+// selectPoints reads a page, window by window.
+func selectPoints(ctx context.Context, c *conn, q store.Query) (points []store.Point, err error) {
+	pages := newPager(q, clock.Micros(time.Now()))
+	for w := pages.next(); w.from < w.to && len(points) < q.Limit; w = pages.next() {
+		before := len(points)
+		q.From, q.To = w.from, w.to
+		if points, err = appendPoints(ctx, c, q, points); err != nil {
+			return nil, err
+		}
+		pages.adapt(len(points)-before, q.Limit-len(points))
+	}
+	return points, nil
+}
+
+// appendPoints reads until there are q.Limit points, or no more. Equal points are repeats that came too late to be
 // recognised: of them it takes the one that was received first. The place of the others
 // is filled from behind the last point. (With DISTINCT ON the server does not expect to
 // reach the limit soon, and sorts all that there is.)
-func selectPoints(ctx context.Context, c *conn, q store.Query) ([]store.Point, error) {
-	if q.From >= q.To {
-		return nil, nil
-	}
-	var points []store.Point
+func appendPoints(ctx context.Context, c *conn, q store.Query, points []store.Point) ([]store.Point, error) {
 	names := map[string]string{} // a device has few sensors, and each name once
 	for limit := q.Limit; len(points) < limit; q.After = &points[len(points)-1] {
 		q.Limit = limit - len(points)

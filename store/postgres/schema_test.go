@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"slices"
@@ -212,17 +211,17 @@ func grants(t *testing.T) []string {
 func roles(t *testing.T, url string) {
 	t.Helper()
 	for _, role := range []string{"sluice_owner", "sluice_writer", "sluice_reader"} {
-		server(t).Exec(t, url, fmt.Sprintf("do $$ begin create role %s login; exception when duplicate_object then null; end $$", role))
+		createRole(t, url, role)
 	}
 }
 
 // TestLeastPrivilege follows doc.go: an owner, a writer, a reader.
 func TestLeastPrivilege(t *testing.T) {
-	s := server(t)
+	s := plainServer(t)
 	url := s.Database(t)
 	roles(t, url)
 	s.Exec(t, url, "grant create on schema public to sluice_owner")
-	as := func(role string) string { return strings.Replace(url, "postgres@", role+"@", 1) }
+	as := func(role string) string { return asRole(t, url, role) }
 	cfg := config(as("sluice_writer"))
 	cfg.ManualMigrations = true
 	db := open(t, cfg)

@@ -28,7 +28,8 @@ type conn struct {
 	shared     bool   // the session is not ours alone
 	identity   string // of the database, see Identity
 	searchPath string // when the session began
-	limits     string // statements that give a transaction its limits; "" where the session has them
+	limits     string // statements that follow the begin of a transaction: its limits where the session lacks them, and guardActive
+	timescale  release
 }
 
 // begin is the statement that begins a transaction that writes. Whoever has waited for a lock has to see what its
@@ -104,7 +105,7 @@ func (db *DB) greet(ctx context.Context, c *conn) (shared bool, err error) {
 	defer cancel()
 	var answer []*pgconn.Result
 	for _, system := range []string{"(select system_identifier from pg_control_system())", "''"} {
-		answer, err = c.PgConn().Exec(ctx, fmt.Sprintf(selectIdentity, system)).ReadAll()
+		answer, err = c.PgConn().Exec(ctx, fmt.Sprintf(selectIdentity, system)+"; "+selectRelease).ReadAll()
 		if err == nil || sqlState(err) == "" || passing(err) {
 			break // else the role may not ask, or the server is a likeness of PostgreSQL
 		}
@@ -114,6 +115,7 @@ func (db *DB) greet(ctx context.Context, c *conn) (shared bool, err error) {
 	}
 	row := answer[0].Rows[0]
 	c.searchPath, c.identity = string(row[1]), string(row[2])
+	c.timescale = parseRelease(string(answer[len(answer)-1].Rows[0][0]))
 	return string(row[0]) != strconv.FormatUint(uint64(c.PgConn().PID()), 10), nil
 }
 
@@ -156,11 +158,18 @@ func (db *DB) dial(ctx context.Context) (*conn, error) {
 	}
 	if c.shared {
 		c.limits = db.limits()
-		return c, nil
+	} else {
+		err = db.limitSession(ctx, c)
 	}
-	if err := db.limitSession(ctx, c); err != nil {
+	if err == nil {
+		err = db.checkActive(ctx, c)
+	}
+	if err != nil {
 		db.discard(c)
 		return nil, err
+	}
+	if c.timescale != 0 {
+		c.limits += "; " + guardActive
 	}
 	return c, nil
 }
@@ -199,6 +208,7 @@ func (db *DB) limitSession(ctx context.Context, c *conn) error {
 	for _, t := range db.timeouts() {
 		fmt.Fprintf(&b, "set %s = %d; ", t.name, t.d.Milliseconds())
 	}
+	b.WriteString("set jit = off; ") // compiling a look-up in many chunks takes longer than running it
 	// The server of another system may not know this one.
 	b.WriteString("select set_config(name, '" + strconv.FormatInt(db.cfg.NetworkTimeout.Milliseconds(), 10) + "', false) from pg_settings where name = 'tcp_user_timeout'; ")
 	fmt.Fprintf(&b, commitDurably, false)

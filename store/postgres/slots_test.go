@@ -12,12 +12,10 @@ func TestServerWithoutConnectionsIsAClearAlarm(t *testing.T) {
 	s := server(t)
 	url := s.Database(t)
 	write(t, open(t, config(url)), fleet(1, 0, 7, 2, 2, t0)) // migrated
-	s.Exec(t, url, "create role crowded login connection limit 0")
+	createRole(t, url, "crowded")
+	s.Exec(t, url, "alter role crowded connection limit 0")
 	s.Exec(t, url, "grant all on all tables in schema public to crowded; grant all on all sequences in schema public to crowded; grant all on schema public to crowded")
-	cfg := config(strings.Replace(url, "postgres@", "crowded@", 1))
-	if cfg.URL == url {
-		t.Fatalf("the server's role is not postgres: %s", url)
-	}
+	cfg := config(asRole(t, url, "crowded"))
 	cfg.ManualMigrations = true
 	db := open(t, cfg)
 	eventually(t, "an alarm that names the remedy", func() bool {

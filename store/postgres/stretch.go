@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -18,6 +20,7 @@ type stretch struct {
 	view             string // "": none
 	ranges           bool   // there is selectRanges to ask
 	step             int64  // of the view
+	expired          int64  // retention may have dropped readings before this time
 	holes            []gap  // ascending, apart from each other, whole buckets of the view
 }
 
@@ -32,7 +35,10 @@ func (db *DB) newStretch(q store.Aggregate) stretch {
 	db.mu.Lock()
 	aggregates, ranges := db.aggregates, db.ranges
 	db.mu.Unlock()
-	s := stretch{from: max(q.From, timeMin), to: min(q.To, timeMax), ranges: ranges}
+	s := stretch{from: max(q.From, timeMin), to: min(q.To, timeMax), ranges: ranges, expired: timeMin}
+	if db.cfg.Retention > 0 {
+		s.expired = clock.Micros(time.Now().Add(-db.cfg.Retention))
+	}
 	if q.After != nil {
 		s.from = max(s.from, q.After.Start)
 	}
@@ -106,7 +112,16 @@ func (s *stretch) look(ctx context.Context, c *conn) error {
 	if err != nil {
 		return fmt.Errorf("look what %s lacks: %w", s.view, err)
 	}
-	s.holes = joined(found)
+	if s.holes = joined(found); len(s.holes) == 0 {
+		return nil
+	}
+	var before *time.Time
+	if err := c.QueryRow(ctx, "select max(expired_before) from "+versionTable).Scan(&before); err != nil {
+		return fmt.Errorf("look which readings have expired: %w", err)
+	}
+	if before != nil {
+		s.expired = max(s.expired, before.UnixMicro())
+	}
 	return nil
 }
 
@@ -140,6 +155,29 @@ func (s *stretch) parts() (view, readings []gap) {
 		at = g.to
 	}
 	return view, readings
+}
+
+// fullerBuckets takes each bucket from the view or from the readings, whichever has more. A late
+// reading from before the retention makes a chunk in which all other readings are missing.
+const fullerBuckets = `sensor, count, min, max, sum, last, last_time from (select distinct on (device_id, time, sensor) * from (
+		select device_id, time, sensor, count, min, max, sum, last, last_time from %[1]s where device_id = $1 and time >= %%[1]s and time < %%[2]s
+		union all
+		select device_id, date_bin(interval '%[2]d microseconds', time, timestamptz 'epoch'), sensor, count(*), min(value), max(value),
+			coalesce(sum(value) filter (where abs(value) < 1e290), 0), (array_agg(value order by time desc))[1], max(time)
+		from telemetry where device_id = $1 and time >= %%[1]s and time < %%[2]s group by 1, 2, 3
+	) candidates order by device_id, time, sensor, count desc) fuller`
+
+// splitExpired separates the whole buckets of the view before s.expired from the other parts.
+func (s *stretch) splitExpired(parts []gap) (expired, others []gap) {
+	for _, g := range parts {
+		old := gap{max(g.from, s.lo), min(g.to, s.hi, floorDiv(s.expired, s.step)*s.step)}
+		if old.from >= old.to {
+			others = append(others, g)
+			continue
+		}
+		expired, others = append(expired, old), append(others, gap{g.from, old.from}, gap{old.to, g.to})
+	}
+	return expired, others
 }
 
 // The server groups all that a query covers before it counts to the limit. So a page
@@ -194,12 +232,17 @@ func (s *stretch) selection(q store.Aggregate, w gap, limit int) (sql string, ar
 			if g = (gap{max(g.from, w.from), min(g.to, w.to)}); g.from >= g.to {
 				continue
 			}
-			parts = append(parts, fmt.Sprintf("select date_bin($2 * interval '1 microsecond', time, timestamptz 'epoch'), %s where device_id = $1 and time >= $%d and time < $%d%s",
-				from, arg(clamp(g.from)), arg(clamp(g.to)), more))
+			part := "select date_bin($2 * interval '1 microsecond', time, timestamptz 'epoch'), " + from + " where device_id = $1 and time >= %[1]s and time < %[2]s" + more
+			parts = append(parts, fmt.Sprintf(part, fmt.Sprint("$", arg(clamp(g.from))), fmt.Sprint("$", arg(clamp(g.to)))))
 		}
 	}
 	view, readings := s.parts()
 	add("sensor, count, min, max, sum, last, last_time from "+s.view, view)
+	if s.view != "" {
+		var expired []gap
+		expired, readings = s.splitExpired(readings)
+		add(fmt.Sprintf(fullerBuckets, s.view, s.step), expired)
+	}
 	add("sensor, 1::bigint, value, value, case when abs(value) < 1e290 then value else 0 end, value, time from telemetry", readings)
 	beyond := ""
 	if q.After != nil {

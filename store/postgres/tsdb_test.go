@@ -18,9 +18,49 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// timescale starts TimescaleDB as WebAssembly and returns its URL. It has one
+// hasNative reports whether testDatabase names a server with TimescaleDB.
+func hasNative(tb testing.TB) bool {
+	tb.Helper()
+	url := os.Getenv(testDatabase)
+	return url != "" && one[int64](tb, url, "select count(*) from pg_available_extensions where name = 'timescaledb'") > 0
+}
+
+// native returns a database of a native TimescaleDB whose jobs run only by runJobs, until a test
+// starts the scheduler. It skips the test where there is none.
+func native(tb testing.TB) string {
+	tb.Helper()
+	if !hasNative(tb) {
+		leftOut.Add(1)
+		tb.Skip("needs a native TimescaleDB with background workers: set " + testDatabase)
+	}
+	url := server(tb).Database(tb)
+	ask[int](tb, url, "create extension timescaledb")
+	ask[bool](tb, url, "select _timescaledb_functions.stop_background_workers()")
+	return url
+}
+
+// timescale is native if there is one, else wasm.
+func timescale(t *testing.T) string {
+	t.Helper()
+	if hasNative(t) {
+		return native(t)
+	}
+	return wasm(t)
+}
+
+// runJobs runs the jobs of some kinds, in that order.
+func runJobs(tb testing.TB, url string, kinds ...string) {
+	tb.Helper()
+	for _, kind := range kinds {
+		for _, id := range ask[int](tb, url, "select job_id from timescaledb_information.jobs where job_id >= 1000 and starts_with(proc_name, 'policy_' || $1) order by 1", kind) {
+			ask[string](tb, url, "call run_job("+strconv.Itoa(id)+")")
+		}
+	}
+}
+
+// wasm starts TimescaleDB as WebAssembly and returns its URL. It has one
 // session: a DB uses one connection, and is closed before anyone else asks.
-func timescale(t *testing.T, environment ...string) string {
+func wasm(t *testing.T, environment ...string) string {
 	t.Helper()
 	const dir = "testdata/tsdb"
 	if _, err := os.Stat(dir + "/node_modules"); err != nil {
@@ -58,7 +98,7 @@ func timescale(t *testing.T, environment ...string) string {
 // TestTimescaleApacheEdition has no jobs, no columnstore and no continuous aggregates: the nodes
 // drop old chunks, the buckets are computed, and one line names what is not there.
 func TestTimescaleApacheEdition(t *testing.T) {
-	url := timescale(t, "LICENSE=apache")
+	url := wasm(t, "LICENSE=apache")
 	ask[int](t, url, "create extension if not exists timescaledb")
 	if license := one[string](t, url, "show timescaledb.license"); license != "apache" {
 		t.Fatalf("the license is %s", license)
@@ -154,13 +194,13 @@ func TestTimescaleKeepsAggregatesAndPolicies(t *testing.T) {
 	askAggregates(t, db, first, second, late)
 
 	if got, want := jobs(t, url), []string{
-		"policy_compression telemetry 168:00:00", "policy_refresh_continuous_aggregate telemetry_1h 2136:00:00 02:00:00 00:30:00",
+		"policy_compression telemetry 168:00:00", "policy_compression telemetry_1h 24:00:00", "policy_compression telemetry_1m 24:00:00",
+		"policy_refresh_continuous_aggregate telemetry_1h 2136:00:00 02:00:00 00:30:00",
 		"policy_refresh_continuous_aggregate telemetry_1m 2136:00:00 00:02:00 00:01:00", "policy_retention telemetry 2160:00:00",
 	}; !slices.Equal(got, want) {
 		t.Errorf("jobs %q, want %q", got, want)
 	}
-	id := one[int32](t, url, "select job_id from timescaledb_information.jobs where proc_name = 'policy_compression'")
-	ask[string](t, url, "call run_job("+strconv.Itoa(int(id))+")")
+	runJobs(t, url, "compression")
 	if n := one[int64](t, url, "select count(*) from timescaledb_information.chunks where hypertable_name = 'telemetry' and is_compressed"); n != 1 {
 		t.Errorf("%d compressed chunks, want 1", n)
 	}
@@ -232,7 +272,7 @@ func jobs(t *testing.T, url string) []string {
 // job that is as it should be is left alone.
 func changePolicies(t *testing.T, url string, cfg Config) {
 	compression := func() int32 {
-		return one[int32](t, url, "select job_id from timescaledb_information.jobs where proc_name = 'policy_compression'")
+		return one[int32](t, url, "select job_id from timescaledb_information.jobs where proc_name = 'policy_compression' and hypertable_name = 'telemetry'")
 	}
 	for _, c := range []struct {
 		retention, aggregates, compress, refresh, chunk time.Duration
@@ -240,12 +280,14 @@ func changePolicies(t *testing.T, url string, cfg Config) {
 		chunks                                          string
 	}{
 		{0, 400 * day, 14 * day, 0, 7 * day, []string{
-			"policy_compression telemetry 336:00:00", "policy_refresh_continuous_aggregate telemetry_1h 9576:00:00 02:00:00 00:30:00",
+			"policy_compression telemetry 336:00:00", "policy_compression telemetry_1h 24:00:00", "policy_compression telemetry_1m 24:00:00",
+			"policy_refresh_continuous_aggregate telemetry_1h 9576:00:00 02:00:00 00:30:00",
 			"policy_refresh_continuous_aggregate telemetry_1m 9576:00:00 00:02:00 00:01:00",
 			"policy_retention telemetry_1h 9600:00:00", "policy_retention telemetry_1m 9600:00:00",
 		}, "7 days"},
 		{30 * day, 400 * day, 14 * day, time.Hour, day, []string{
-			"policy_compression telemetry 336:00:00", "policy_refresh_continuous_aggregate telemetry_1h 696:00:00 02:00:00 01:00:00",
+			"policy_compression telemetry 336:00:00", "policy_compression telemetry_1h 24:00:00", "policy_compression telemetry_1m 24:00:00",
+			"policy_refresh_continuous_aggregate telemetry_1h 696:00:00 02:00:00 01:00:00",
 			"policy_refresh_continuous_aggregate telemetry_1m 696:00:00 00:02:00 01:00:00",
 			"policy_retention telemetry 720:00:00", "policy_retention telemetry_1h 9600:00:00", "policy_retention telemetry_1m 9600:00:00",
 		}, "1 day"},
@@ -254,7 +296,8 @@ func changePolicies(t *testing.T, url string, cfg Config) {
 			"policy_refresh_continuous_aggregate telemetry_1m 04:30:00 00:02:00 00:01:00", "policy_retention telemetry 06:00:00",
 		}, "1 day"},
 		{0, 0, 0, 0, 0, []string{
-			"policy_refresh_continuous_aggregate telemetry_1h - 02:00:00 00:30:00", "policy_refresh_continuous_aggregate telemetry_1m - 00:02:00 00:01:00",
+			"policy_refresh_continuous_aggregate telemetry_1h - 02:00:00 00:30:00", "policy_refresh_continuous_aggregate telemetry_1m 312:00:00 00:02:00 00:01:00",
+			"policy_retention telemetry_1m 336:00:00",
 		}, "7 days"},
 	} {
 		cfg.Retention, cfg.AggregateRetention, cfg.CompressAfter, cfg.RefreshEvery, cfg.Chunk = c.retention, c.aggregates, c.compress, c.refresh, c.chunk
@@ -328,7 +371,7 @@ func TestTimescaleAnswersWhatOneRetentionHasLeft(t *testing.T) {
 // TestTimescaleLeastPrivilege follows doc.go as TestLeastPrivilege does. The one
 // session takes the role of whoever is at work.
 func TestTimescaleLeastPrivilege(t *testing.T) {
-	url := timescale(t)
+	url := wasm(t)
 	ask[int](t, url, "create extension if not exists timescaledb cascade")
 	for _, role := range []string{"sluice_owner", "sluice_writer", "sluice_reader"} {
 		ask[int](t, url, "create role "+role+" login")
@@ -340,7 +383,7 @@ func TestTimescaleLeastPrivilege(t *testing.T) {
 	if err := Migrate(t.Context(), quiet(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if got := jobs(t, url); len(got) != 4 {
+	if got := jobs(t, url); len(got) != 6 {
 		t.Errorf("jobs %q", got)
 	}
 	for _, grant := range grants(t) {
@@ -405,7 +448,7 @@ func timescaleRefusesARow(t *testing.T, url string, db *DB) {
 // TestDirectCompressNeedsATableWithoutAggregates is why COPY does not use it: once TimescaleDB
 // compresses directly beside a continuous aggregate, it should be measured.
 func TestDirectCompressNeedsATableWithoutAggregates(t *testing.T) {
-	url := timescale(t)
+	url := wasm(t)
 	cfg := config(url)
 	cfg.Conns = 1
 	db := open(t, cfg)

@@ -1,0 +1,92 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+const (
+	// maintainEvery is how often partitions and changes of attributes are looked after.
+	maintainEvery = 10 * time.Minute
+	// expireMax is how many changes one statement removes, so that it is short.
+	expireMax = 10_000
+)
+
+// maintain removes changes of attributes that are too old, and looks after the partitions of a
+// plain table, and after the chunks of a TimescaleDB that has no jobs for them (its Apache
+// edition). It is the keeper's.
+func (db *DB) maintain(now time.Time) {
+	if now.Sub(db.maintained) < maintainEvery {
+		return
+	}
+	db.maintained = now
+	db.mu.Lock()
+	ours := db.layout == layoutPartitioned || db.layout == layoutHypertable && !db.aggregates
+	db.mu.Unlock()
+	if ours {
+		if err := db.lookAfterPartitions(db.ctx, now); err != nil && db.ctx.Err() == nil {
+			db.logger.Warn("partitions or chunks are not looked after, trying again", "err", explain(err), "in", maintainEvery)
+		}
+	}
+	if err := db.expireChanges(db.ctx, now); err != nil && db.ctx.Err() == nil {
+		db.logger.Warn("old changes of attributes are not removed, trying again", "err", explain(err), "in", maintainEvery)
+	}
+}
+
+// expireChanges removes the changes of attributes that are as old as the readings that go.
+func (db *DB) expireChanges(ctx context.Context, now time.Time) (err error) {
+	if db.cfg.Retention == 0 {
+		return nil
+	}
+	c, err := db.acquire(ctx, db.reads)
+	if err != nil {
+		return err
+	}
+	defer func() { db.release(c, db.reads, err) }()
+	for gone := expireMax; gone == expireMax; {
+		bounded, cancel := db.bounded(ctx)
+		err := c.QueryRow(bounded, "select changes_expire($1, $2)", now.Add(-db.cfg.Retention), expireMax).Scan(&gone)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("remove changes of attributes older than %v: %w", db.cfg.Retention, err)
+		}
+	}
+	return nil
+}
+
+// lookAfterPartitions makes the partition of the time to come, if there are partitions, and
+// drops those or the chunks that are too old.
+func (db *DB) lookAfterPartitions(ctx context.Context, now time.Time) (err error) {
+	c, err := db.acquire(ctx, db.reads)
+	if err != nil {
+		return err
+	}
+	defer func() { db.release(c, db.reads, err) }()
+	partitioned := !db.Hypertable()
+	if partitioned {
+		err = db.ensurePartitions(ctx, c, nil)
+	}
+	if err != nil || db.cfg.Retention == 0 {
+		return err
+	}
+	for {
+		bounded, cancel := db.bounded(ctx)
+		var gone *string
+		err := c.QueryRow(bounded, "select telemetry_expire($1)", now.Add(-db.cfg.Retention)).Scan(&gone)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("drop readings older than %v: %w", db.cfg.Retention, err)
+		}
+		if gone == nil {
+			return nil
+		}
+		db.m.partitionsDropped.Inc()
+		db.logger.Info("readings beyond the retention dropped", "partition", *gone, "retention", db.cfg.Retention)
+		if partitioned {
+			if err := db.partitions.load(ctx, c); err != nil {
+				return err
+			}
+		}
+	}
+}

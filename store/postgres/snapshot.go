@@ -1,0 +1,69 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/store"
+)
+
+// beginSnapshot plans each query for its values, because a generic plan knows neither the chunks
+// nor the limit. Compiling a query takes longer than reading a page.
+const beginSnapshot = "begin isolation level repeatable read read only; set local plan_cache_mode = force_custom_plan; set local jit = off"
+
+// snapshotAttempts bounds the retries of a read whose chunks are being converted.
+const snapshotAttempts = 5
+
+var errConverted = fmt.Errorf("%w: chunks were compressed or decompressed during the query, retry it", store.ErrUnavailable)
+
+// snapshot is withConn for reads that belong together. It may call read several times.
+func (db *DB) snapshot(ctx context.Context, read func(ctx context.Context, c *conn, cluster string) error) error {
+	return db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, cluster string) error {
+		for attempt := 1; ; attempt++ {
+			err := pgx.BeginTxFunc(ctx, c.Conn, pgx.TxOptions{BeginQuery: beginSnapshot + c.limits}, func(pgx.Tx) error {
+				if err := read(ctx, c, cluster); err != nil {
+					return err
+				}
+				return checkChunks(ctx, c)
+			})
+			if !errors.Is(err, errConverted) || attempt == snapshotAttempts {
+				return err
+			}
+		}
+	})
+}
+
+// Compression and decompression move rows to another table and truncate or drop the first. An
+// older snapshot then finds them in neither. It still sees the old row of pg_class, whereas
+// pg_relation_filenode tells the present state.
+const (
+	selectConverted = `select array(select oid from pg_class where relnamespace = to_regnamespace('_timescaledb_internal') and relkind = 'r'
+		and relfilenode is distinct from pg_relation_filenode(oid))`
+	// The transaction holds a lock on each chunk that it has read.
+	selectWasRead = `select exists (select from pg_locks where pid = pg_backend_pid() and (relation = any($1)
+		or relation in (select relid::oid from _timescaledb_catalog.compression_settings where compress_relid::oid = any($1))))`
+)
+
+// checkChunks returns errConverted if the transaction may have missed rows.
+func checkChunks(ctx context.Context, c *conn) error {
+	if c.timescale == 0 {
+		return nil
+	}
+	var tables []uint32
+	if err := c.QueryRow(ctx, selectConverted).Scan(&tables); err != nil {
+		return fmt.Errorf("look for converted chunks: %w", err)
+	}
+	read := len(tables) > 0
+	if read && c.timescale >= releaseBatches {
+		if err := c.QueryRow(ctx, selectWasRead, tables).Scan(&read); err != nil {
+			return fmt.Errorf("look for converted chunks: %w", err)
+		}
+	}
+	if read {
+		return errConverted
+	}
+	return nil
+}
