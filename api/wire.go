@@ -31,17 +31,18 @@ const (
 
 // Status answers GET /api/v1/status.
 type Status struct {
-	ClusterID string           `json:"cluster_id" doc:"empty until the cluster is initialised"`
-	Node      telemetry.NodeID `json:"node" doc:"the node that answers"`
-	Version   string           `json:"version"`
-	Store     string           `json:"store" example:"parquet" doc:"where rows go: parquet or postgres"`
-	ZoneSafe  bool             `json:"zone_safe" doc:"no shard would lose its quorum with one zone"`
-	Replicas  int              `json:"replicas_wanted,omitempty" doc:"copies that every shard is to have once there are nodes for them"`
-	Alarms    []string         `json:"alarms,omitempty" doc:"what an operator should look at"`
-	Notices   []string         `json:"notices,omitempty" doc:"what is under way and needs nobody"`
-	Nodes     []Node           `json:"nodes" nullable:"false"`
-	Shards    []Shard          `json:"shards" nullable:"false"`
-	Moves     []Move           `json:"moves,omitempty" doc:"replicas on their way to another node"`
+	ClusterID        string           `json:"cluster_id" doc:"empty until the cluster is initialised"`
+	Node             telemetry.NodeID `json:"node" doc:"the node that answers"`
+	Version          string           `json:"version"`
+	Store            string           `json:"store" example:"parquet" doc:"where rows go: parquet or postgres"`
+	RetentionSeconds int64            `json:"database_retention_seconds,omitempty" doc:"readings whose time is older are dropped from the database; absent if they are kept for ever, and with the embedded store"`
+	ZoneSafe         bool             `json:"zone_safe" doc:"no shard would lose its quorum with one zone"`
+	Replicas         int              `json:"replicas_wanted,omitempty" doc:"copies that every shard is to have once there are nodes for them"`
+	Alarms           []string         `json:"alarms,omitempty" doc:"what an operator should look at"`
+	Notices          []string         `json:"notices,omitempty" doc:"what is under way and needs nobody"`
+	Nodes            []Node           `json:"nodes" nullable:"false"`
+	Shards           []Shard          `json:"shards" nullable:"false"`
+	Moves            []Move           `json:"moves,omitempty" doc:"replicas on their way to another node"`
 
 	FeatureLevel uint32   `json:"feature_level,omitempty" doc:"that the cluster has reached; only nodes that understand it are let in"`
 	Upgrade      *Upgrade `json:"upgrade,omitempty" doc:"absent unless one is under way, or waits to be finished"`

@@ -67,7 +67,7 @@ func Check(cfg Config) (sum Summary, err error) {
 }
 
 func newMaker(cfg *Config, src *datafile.File, rows *datafile.Rows) *maker {
-	m := &maker{file: src, rows: rows, repeats: repeats{keep: cfg.KeepRepeats}}
+	m := &maker{file: src, rows: rows, expiredBefore: cfg.ExpiredBefore, repeats: repeats{keep: cfg.KeepRepeats}}
 	if src.Format.Kind == datafile.KindMessages {
 		m.ndjson = &ndjson{scanner: telemetry.NewScanner(), fallback: cfg.Input.DeviceID}
 	}

@@ -25,6 +25,7 @@ type item struct {
 	messages     int
 	readings     int
 	repeated     int      // readings that an earlier row has too
+	expired      int      // readings from before Config.ExpiredBefore
 	err          error    // why nothing of it is sent
 	bad          []string // cells that are not sent, with the reason
 }
@@ -45,15 +46,16 @@ const (
 
 // maker turns rows into messages. It belongs to the goroutine that reads.
 type maker struct {
-	file    *datafile.File
-	rows    *datafile.Rows
-	ndjson  *ndjson // of an input that has messages itself
-	row     datafile.Row
-	ahead   bool // row has been read already, with err
-	err     error
-	repeats repeats
-	minute  int64  // since 1970
-	stamp   []byte // that minute in RFC 3339, up to the seconds
+	expiredBefore time.Time
+	file          *datafile.File
+	rows          *datafile.Rows
+	ndjson        *ndjson // of an input that has messages itself
+	row           datafile.Row
+	ahead         bool // row has been read already, with err
+	err           error
+	repeats       repeats
+	minute        int64  // since 1970
+	stamp         []byte // that minute in RFC 3339, up to the seconds
 }
 
 // read sends all items to out and closes it.
@@ -121,6 +123,11 @@ func (m *maker) chunk() (c chunk, more bool) {
 			data = append(data, r.Message...)
 			it.body = data[from:]
 			it.device, it.messages, it.readings, it.err = m.ndjson.message(it.body)
+			for i := 0; i < it.messages; i++ {
+				if msg := &m.ndjson.scratch[i]; !msg.NoTime && m.expired(msg.Time) {
+					it.expired += len(msg.Readings)
+				}
+			}
 		default:
 			if len(r.Bad) > 0 {
 				it.bad = append(it.bad, r.Bad...)
@@ -128,6 +135,9 @@ func (m *maker) chunk() (c chunk, more bool) {
 			if len(r.Values) > 0 {
 				it.device, it.messages, it.readings = r.Device, 1, len(r.Values)
 				it.repeated = m.repeats.count(r)
+				if r.Timed && m.expired(r.Time) {
+					it.expired = len(r.Values)
+				}
 				data = m.message(data)
 				it.body = data[from:]
 			}
@@ -138,6 +148,10 @@ func (m *maker) chunk() (c chunk, more bool) {
 		}
 	}
 	return c, true
+}
+
+func (m *maker) expired(micros int64) bool {
+	return !m.expiredBefore.IsZero() && micros < m.expiredBefore.UnixMicro()
 }
 
 // message appends the JSON of the row.

@@ -19,6 +19,7 @@ type Counts struct {
 	Empty       int64 `json:"empty"`              // lines without any value, the header among them
 	Cells       int64 `json:"cells,omitempty"`    // cells that cost themselves: no numbers, in lines that are stored
 	Repeated    int64 `json:"repeated,omitempty"` // readings that equal an earlier one of the same time: stored once
+	Expired     int64 `json:"expired,omitempty"`  // readings from before Config.ExpiredBefore
 }
 
 func (c *Counts) add(d Counts) {
@@ -31,6 +32,7 @@ func (c *Counts) add(d Counts) {
 	c.Empty += d.Empty
 	c.Cells += d.Cells
 	c.Repeated += d.Repeated
+	c.Expired += d.Expired
 }
 
 // position is a place in the input: so many lines and bytes lie before it.

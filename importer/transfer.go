@@ -160,6 +160,7 @@ func (r *run) item(ctx context.Context, it *item) error {
 	b.entry.counts.Lines += lines
 	b.entry.counts.Cells += int64(len(it.bad))
 	b.entry.counts.Repeated += int64(it.repeated)
+	b.entry.counts.Expired += int64(it.expired)
 	r.ledger.unsaved[conn] += it.messages
 	if b.entry.rows >= r.cfg.Batch || r.maker.ndjson != nil || len(b.body) > batchBytesMax {
 		return r.send(ctx, conn)

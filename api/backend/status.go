@@ -89,6 +89,9 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		Node:      b.Node, Version: b.Version, Store: b.Store, ZoneSafe: placement.ZoneSafe(st.Table, st.PlacementNodes(true)), Replicas: st.ReplicasWanted(),
 		Nodes: nodes(st, seen), Shards: View(st, views), Moves: moves(st),
 	}
+	if b.Database != nil {
+		out.RetentionSeconds = int64(b.Database.Retention() / time.Second)
+	}
 	known := health.Cluster{State: st, Shards: examined(out.Shards), NoQuorum: b.NoQuorum()}
 	reports := b.Reports(ctx)
 	for i := range out.Nodes {

@@ -84,6 +84,9 @@ func (c *importCmd) Run(ctx context.Context) error {
 		return err
 	}
 	cfg.Cluster, cfg.Brokers, cfg.Relay = to.cluster, to.brokers, to.relay
+	if to.retention > 0 {
+		cfg.ExpiredBefore = time.Now().Add(-to.retention)
+	}
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	im, err := importer.New(logger, cfg)
 	if err != nil {
@@ -135,6 +138,8 @@ func (c *importCmd) verdict(sum *importer.Summary) error {
 		return fmt.Errorf("%d cells are not stored as telemetry: correct and import them again, or go without --strict", sum.Cells)
 	}
 	switch {
+	case sum.Expired > 0 && c.Strict:
+		return fmt.Errorf("%d readings are older than store.retention and will not be kept: raise it and import them again, or go without --strict", sum.Expired)
 	case lost > 0 && sum.Messages == 0:
 		return errors.New("nothing was imported: see the lines above, and check the mapping of the columns")
 	case lost > 0 && c.Strict:
@@ -243,6 +248,9 @@ func printSummary(w io.Writer, file string, sum *importer.Summary, err error) {
 func printNotes(w io.Writer, sum *importer.Summary) {
 	if sum.Repeated > 0 {
 		fmt.Fprintf(w, "  readings that equal an earlier one of the same sensor and time, stored once: %s; --keep-repeats stores them all\n", count(sum.Repeated))
+	}
+	if sum.Expired > 0 {
+		fmt.Fprintf(w, "  readings older than store.retention, which will not be kept, not in the aggregates either: %s; raise it and import them again with --restart\n", count(sum.Expired))
 	}
 	if sum.Doubtful > 0 {
 		fmt.Fprintf(w, "  times in the hour that came twice, of which the file has only one, read as the first: %s\n", count(sum.Doubtful))

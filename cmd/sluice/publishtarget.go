@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
@@ -17,6 +18,8 @@ import (
 type publishTarget struct {
 	cluster string   // its id; empty if only brokers were named
 	brokers []string // MQTT addresses
+	// retention of the cluster's database; 0 if there is none, or only brokers were named.
+	retention time.Duration
 	// relay sends over the API instead, with the user's token and CA; nil for MQTT.
 	relay publisher.Relay
 }
@@ -33,7 +36,7 @@ func (a apiFlag) publishTarget(ctx context.Context, brokers []string) (to publis
 		if err != nil {
 			return err
 		}
-		to.cluster = st.ClusterID
+		to.cluster, to.retention = st.ClusterID, time.Duration(st.RetentionSeconds)*time.Second
 		if to.brokers, err = brokersOf(&st); err == nil {
 			restricted = strings.HasPrefix(a.API, "https:") || restrictsClients(ctx, cl)
 		}

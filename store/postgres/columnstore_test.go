@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -172,6 +174,9 @@ func TestAggregatesOfExpiredReadingsSurvive(t *testing.T) {
 	}
 	check("after the retention")
 	write(t, db, fleet(5, 0, 40, 1, 1, now.Add(-50*day).UnixMicro()))
+	if n := testutil.ToFloat64(db.m.expiredRows); n != 4 {
+		t.Errorf("%v readings are reported as expired, want 4", n)
+	}
 	check("after a late reading of another device")
 	if n := countBuckets(t, db, "sensor-00000", hour); n != 59*4 {
 		t.Errorf("the device of the late reading has %d", n)

@@ -102,3 +102,44 @@ func runDashboard(t *testing.T, url string) {
 		}
 	}
 }
+
+// Only long periods and expired minutes are read from the hours, and no reading counts twice.
+func TestDashboardsChooseTheAggregate(t *testing.T) {
+	url := timescale(t)
+	cfg := config(url)
+	cfg.MinuteRetention = 100 * day
+	db, begin := openOne(t, cfg), time.Date(2026, 1, 5, 0, 0, 0, 0, time.UTC)
+	fillHistory(t, url, 1, begin, begin.Add(6*day), 20*time.Minute)
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, v := range aggregateViews {
+		ask[string](t, url, "call refresh_continuous_aggregate('"+v.Name+"', null, '2026-03-01Z')")
+	}
+	check := func(span time.Duration, intervals int64) {
+		t.Helper()
+		values := dashtest.Values{From: begin, To: begin.Add(span), Device: "sensor-00000", Sensors: []string{"humidity"}}
+		want := map[string]int64{"device: Readings": 6 * 72 * 4, "fleet: Readings": 6 * 72 * 4, "device: Readings of $device": intervals, "device: Lowest and highest": 2 * intervals}
+		for _, q := range dashtest.Queries(t, "../../deploy/grafana/dashboards") {
+			n, ok := want[q.Name]
+			if !ok {
+				continue
+			}
+			delete(want, q.Name)
+			figure := "readings::bigint"
+			if q.Series {
+				figure = "count(*)"
+			}
+			if got := one[int64](t, url, "select "+figure+" from ("+values.Expand(q.Text)+") panel"); got != n {
+				t.Errorf("%s over %v: %d, want %d", q.Name, span, got, n)
+			}
+		}
+		if len(want) > 0 {
+			t.Errorf("no panels %v", want)
+		}
+	}
+	check(7*day, 6*72)
+	check(90*day, 6*24)
+	ask[string](t, url, "select drop_chunks('telemetry_1m', timestamptz '2026-01-08Z')::text")
+	check(7*day, 3*24+3*72)
+}

@@ -26,6 +26,8 @@ type DB struct {
 	sockets  *sockets
 	sessions atomic.Int32 // whose they are: sessionsOurs ...
 
+	expiredLogged atomic.Int64 // time of the last warning of countExpired, in microseconds
+
 	ctx    context.Context // ends with Close; every call ends with it
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // the keeper
@@ -158,6 +160,9 @@ func (db *DB) Hypertable() bool {
 	defer db.mu.Unlock()
 	return db.layout == layoutHypertable
 }
+
+// Retention is how long readings are kept, by their own time; 0 is for ever.
+func (db *DB) Retention() time.Duration { return db.cfg.Retention }
 
 // join makes a call's context end when the DB is closed.
 func (db *DB) join(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // withRetentions lists the retention jobs as they are before a change.
@@ -56,4 +59,29 @@ func invalidateExpired(ctx context.Context, tx pgx.Tx, v aggregateView, keep tim
 	}
 	_, err := tx.Exec(ctx, "delete from telemetry where device_id = ''")
 	return err
+}
+
+// expiredLogEvery bounds the warnings of countExpired.
+const expiredLogEvery = time.Minute
+
+// countExpired reports the readings of a committed batch that the retention is about to drop. They
+// cannot be aggregated first: a refresh would replace the buckets of all devices for that time.
+func (db *DB) countExpired(b *telemetry.Batch) {
+	if db.cfg.Retention == 0 {
+		return
+	}
+	now, n, device := time.Now(), 0, ""
+	before := clock.Micros(now.Add(-db.cfg.Retention))
+	for i := range b.Rows {
+		if b.Rows[i].Time < before {
+			n, device = n+1, b.Devices[b.Rows[i].Device]
+		}
+	}
+	if n == 0 {
+		return
+	}
+	db.m.expiredRows.Add(float64(n))
+	if last := db.expiredLogged.Load(); now.Sub(time.UnixMicro(last)) >= expiredLogEvery && db.expiredLogged.CompareAndSwap(last, now.UnixMicro()) {
+		db.logger.Warn("readings are older than store.retention: they will be dropped without being aggregated", "shard", b.Shard, "device", device, "rows", n)
+	}
 }

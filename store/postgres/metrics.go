@@ -28,6 +28,7 @@ type metrics struct {
 	readPoints        prometheus.Counter
 	readErrors        prometheus.Counter
 	migrationsDone    prometheus.Counter
+	expiredRows       prometheus.Counter
 	stranded          prometheus.Gauge
 	schedulerDown     prometheus.Gauge
 	unhealthyJobs     *prometheus.GaugeVec
@@ -75,6 +76,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		readPoints:        counter("read_points_total", "Points that queries returned."),
 		readErrors:        counter("read_failures_total", "Queries that failed."),
 		migrationsDone:    counter("migrations_total", "Schema migrations run."),
+		expiredRows:       counter("expired_on_arrival_rows_total", "Readings that were older than the retention when they were written: they are dropped without being aggregated."),
 		stranded:          gauge("parent_table_has_rows", "1 while the parent table of the hypertable has readings, which queries do not see."),
 		schedulerDown:     gauge("job_scheduler_down", "1 while the database has TimescaleDB jobs but no scheduler."),
 		unhealthyJobs: f.NewGaugeVec(prometheus.GaugeOpts{

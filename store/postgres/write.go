@@ -81,6 +81,7 @@ func (db *DB) committed(w *writer, took time.Duration) {
 	db.m.writeBatches.Observe(float64(len(w.requests)))
 	db.m.writeSeconds.Observe(took.Seconds())
 	for _, r := range w.requests {
+		db.countExpired(r.batch)
 		if r.batch.Known != nil {
 			r.batch.Known(r.known)
 		}
