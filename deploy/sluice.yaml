@@ -112,6 +112,7 @@ store:                             # Where rows go: Parquet files of the node (t
   chunk: 168h                      # Database: time covered by one chunk or partition, in whole days
   compress_after: 168h             # TimescaleDB: age at which a chunk moves to the columnstore; 0: never
   aggregate_retention: 0s          # TimescaleDB: like store.retention, for the minutes and hours in telemetry_1m and telemetry_1h; 0: for ever
+  minute_retention: 0s             # TimescaleDB: a shorter retention for the minutes in telemetry_1m; 0: the default
   aggregate_refresh: 1m            # TimescaleDB: how often telemetry_1m and telemetry_1h take in new and late readings; 0: the default
   compact_mib_per_second: 32       # Embedded store: disk traffic of background merges; 0: the default
   scrub_mib_per_second: 1          # Embedded store: disk traffic of the search for damage in cold files; 0: the default
