@@ -149,7 +149,16 @@ var directoriesOfALife = []string{"wal", "meta", "shards"}
 // copy of node.json are moved into a directory of the old incarnation's name,
 // which is returned; nothing is deleted. Nobody may have them open. A crash
 // inside leaves a directory without a log, for which Renew is called again.
-func (id *Identity) Renew() (aside string, err error) {
+func (id *Identity) Renew() (aside string, err error) { return id.renew(directoriesOfALife) }
+
+// RenewDiverged is Renew for a directory whose history the cluster has abandoned. It also sets the store aside, whose
+// segments may hold other rows than the cluster's for the same entries. The store goes first, so that a crash cannot
+// leave it behind without the log.
+func (id *Identity) RenewDiverged() (aside string, err error) {
+	return id.renew(append([]string{"store"}, directoriesOfALife...))
+}
+
+func (id *Identity) renew(directories []string) (aside string, err error) {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	aside, err = id.asideDir()
@@ -164,7 +173,7 @@ func (id *Identity) Renew() (aside string, err error) {
 	if err := writeSynced(filepath.Join(aside, identityFile), append(b, '\n')); err != nil {
 		return "", fmt.Errorf("keep identity of the old incarnation: %w", err)
 	}
-	for _, name := range directoriesOfALife {
+	for _, name := range directories {
 		err := os.Rename(filepath.Join(id.dir, name), filepath.Join(aside, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("set aside %s: %w: the directory must be on one file system, and writable", name, err)

@@ -36,6 +36,11 @@ func TestRollingUpgradeAndBackLosesNothing(t *testing.T) {
 	r.upAndBack()
 	r.finish()
 	r.judge()
+	for _, n := range r.c.Nodes() {
+		if strings.Contains(logOf(t, n), "older copy") {
+			t.Errorf("%s takes a change of the release for a rollback of its disk", n.ID)
+		}
+	}
 }
 
 // TestRollingUpgradeDrill judges by the clock, too, and so needs a machine that is not busy: make upgrade-drill.

@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/fencing"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/store/agreement"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -115,7 +116,11 @@ func (n *node) fail(err error) {
 // renew begins another incarnation.
 func (n *node) renew(cause error) error {
 	old := n.identity.Peer()
-	aside, err := n.identity.Renew()
+	renew := n.identity.Renew
+	if stale := (*fencing.StaleError)(nil); errors.As(cause, &stale) && stale.Diverged {
+		renew = n.identity.RenewDiverged
+	}
+	aside, err := renew()
 	if err != nil {
 		return fmt.Errorf("set aside the damaged data directory: %w (%w)", err, cause)
 	}

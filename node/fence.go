@@ -89,7 +89,7 @@ func (n *node) awaitAdmission(ctx context.Context) error {
 	switch {
 	case errors.As(err, &stale):
 		if stale.Diverged {
-			n.sys.found.noteLoss(fmt.Sprintf("node %s is rebuilt: %v. Data that was acknowledged after that copy was made is lost; the old log is kept in %s/damaged-%s",
+			n.sys.found.noteLoss(fmt.Sprintf("node %s is rebuilt: %v. Data that was acknowledged after that copy was made is lost; the old files are kept in %s/damaged-%s",
 				n.identity.Node(), stale, n.cfg.Node.Data, n.identity.Incarnation()))
 		}
 		return &damageError{err}

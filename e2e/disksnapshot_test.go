@@ -1,0 +1,70 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/bench/devcluster"
+)
+
+// TestNodeThatMissedARollbackLosesItsSegments: n2 is rolled back and continues with n1, which was down since the snapshot. n0 returns
+// with segments of the abandoned history, for the same log entries as those of the new one.
+func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
+	t.Parallel()
+	c := start(t, func(o *devcluster.Options) { o.Shards = 1 })
+	n, snapshot := c.Nodes(), filepath.Join(t.TempDir(), "snapshot")
+	must := func(errs ...error) {
+		t.Helper()
+		for _, err := range errs {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	send := func(via *devcluster.Node, device string, count int) {
+		t.Helper()
+		cl := clientOf(t, via)
+		for i := range count {
+			eventually(t, "a reading is acknowledged", func() bool {
+				_, err := cl.Publish(t.Context(), fmt.Appendf(nil, `{"device_id":%q,"timestamp":%d,"sensors":{"v":%d}}`, device, 1767225600000+i, i), "")
+				return err == nil
+			})
+		}
+	}
+	segments := func(dir string) int {
+		files, err := filepath.Glob(filepath.Join(dir, "store", "*", "*.parquet"))
+		must(err)
+		return len(files)
+	}
+	everybodyVotes(t, n[0])
+	eventually(t, "all nodes vote in the meta group", func() bool {
+		return strings.Count(logOf(t, n[0])+logOf(t, n[1])+logOf(t, n[2]), "change=promote") >= 2
+	})
+	must(n[1].Kill(), n[2].Kill(), os.CopyFS(snapshot, os.DirFS(n[2].Data)), n[2].Start())
+	send(n[2], "abandoned", 20)
+	eventually(t, "n0 has flushed", func() bool { return segments(n[0].Data) > 0 })
+	old := peerOf(t, n[0])
+	must(n[0].Kill(), n[2].Kill(), os.RemoveAll(n[2].Data), os.Rename(snapshot, n[2].Data), n[1].Start(), n[2].Start())
+	send(n[2], "b", 40)
+
+	must(n[0].Start())
+	eventually(t, "n0 is another incarnation", func() bool { return peerOf(t, n[0]) != old })
+	eventually(t, "n0 votes again", func() bool {
+		st, err := status(t, n[0])
+		return err == nil && len(st.Shards[0].Replicas) == 3 &&
+			!slices.ContainsFunc(st.Shards[0].Replicas, func(r api.Replica) bool { return r.Role == api.RoleNonvoter })
+	})
+	if segments(filepath.Join(n[0].Data, "damaged-"+old)) == 0 {
+		t.Error("the segments of the abandoned history are not set aside")
+	}
+	eventually(t, "all new readings are answered, and an alarm names the loss", func() bool {
+		rows, err := readings(t.Context(), n[0], "b")
+		st, serr := status(t, n[1])
+		return err == nil && len(rows) == 40 && serr == nil && strings.Contains(strings.Join(st.Alarms, " "), "node n0 is rebuilt")
+	})
+}
