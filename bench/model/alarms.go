@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
@@ -25,7 +26,13 @@ func (r *run) respond(ctx context.Context, cl *client.Client, st *api.Status) er
 }
 
 func (r *run) recordAlarm(text string) {
-	r.model.reportLoss()
+	for alarm := range strings.SplitSeq(text, "; the ") {
+		if strings.Contains(alarm, "was rolled back") {
+			r.alarmDue = false
+		} else {
+			r.model.reportLoss()
+		}
+	}
 	if !slices.Contains(r.alarms, text) {
 		r.cfg.Logger.Info("alarm", "text", text)
 		r.alarms = append(r.alarms, text)

@@ -55,6 +55,9 @@ func (r *run) check(ctx context.Context, _ int) error {
 		if ledger.Totals.Pending > 0 {
 			return fmt.Errorf("%d messages are not flushed", ledger.Totals.Pending)
 		}
+		if r.alarmDue {
+			return errors.New("a rollback has lost acknowledged data, and no alarm says so")
+		}
 		return compare(ctx, cl)
 	})
 	if err != nil && !errors.As(err, new(Differences)) {

@@ -124,7 +124,7 @@ func (r *run) copyDatabase(context.Context, int) error {
 
 // failOver replaces the database with its copy.
 func (r *run) failOver(ctx context.Context, _ int) error {
-	r.databaseCopied, r.databaseDown = false, false
+	r.databaseCopied, r.databaseDown, r.alarmDue = false, false, false // the copy may not know of the rollback
 	if !r.logsTruncated {
 		return r.server.FailOver() // the logs have every row, so no loss is permitted
 	}

@@ -121,10 +121,11 @@ func (r *run) rewind(ctx context.Context, to *checkpoint) (detectable bool, err 
 	if err != nil {
 		return false, err
 	}
-	r.logsTruncated, r.unchecked = true, true
+	r.logsTruncated, r.unchecked, r.alarmDue = true, true, false
 	r.halfOffline.Store(true)
+	readings := r.model.lost[readingKind]
 	lost, ahead := r.model.rewind(to, rows)
-	r.cfg.Logger.Info("rewind", "lost", lost, "database_ahead", ahead)
+	r.cfg.Logger.Info("rewind", "lost", lost, "readings", r.model.lost[readingKind]-readings, "database_ahead", ahead)
 	return lost > 0 && ahead, nil
 }
 
@@ -139,9 +140,11 @@ func (r *run) rollBackAll(ctx context.Context, immediately int) error {
 	if err := errors.Join(r.crash(), wipe(r.members()...)); err != nil {
 		return err
 	}
-	if _, err := r.rewind(ctx, s.checkpoint); err != nil {
+	detectable, err := r.rewind(ctx, s.checkpoint)
+	if err != nil {
 		return err
 	}
+	r.alarmDue = detectable && s.upgraded
 	for _, n := range s.nodes {
 		if err := copyDir(ctx, snapshotDir(n), n.Data); err != nil {
 			return err

@@ -67,6 +67,7 @@ type run struct {
 	backups   []backup
 	series    *series
 	snapshot  *snapshot
+	alarmDue  bool // a rollback has lost data that the database can tell of, and no alarm has said so
 	alarms    []string
 	unchecked bool // no check has followed the last return to a checkpoint
 }
