@@ -101,6 +101,9 @@ func (s *Server) end(sig syscall.Signal, all bool) error {
 	if s.cmd == nil {
 		return nil
 	}
+	if all {
+		_ = s.cmd.Process.Signal(syscall.SIGSTOP) // so that it starts no further child
+	}
 	children := s.children()
 	if err := s.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("signal the server: %w", err)
