@@ -10,6 +10,9 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 )
 
+// rollbackAlarm begins the alarm about a log that is behind its database. It promises that stored rows are kept.
+const rollbackAlarm = "the log of shard "
+
 // respond records the alarms about lost data and accepts the losses, as an operator without a better copy does. The model
 // decides whether the loss was permitted.
 func (r *run) respond(ctx context.Context, cl *client.Client, st *api.Status) error {
@@ -17,7 +20,7 @@ func (r *run) respond(ctx context.Context, cl *client.Client, st *api.Status) er
 		if s.Lost == "" {
 			continue
 		}
-		r.recordAlarm(fmt.Sprintf("shard %d: %s", s.ID, s.Lost))
+		r.recordAlarm(s.Lost)
 		if err := cl.AcceptLoss(ctx, s.ID); err != nil {
 			return fmt.Errorf("accept the loss of shard %d (%s): %w", s.ID, s.Lost, err)
 		}
@@ -26,12 +29,11 @@ func (r *run) respond(ctx context.Context, cl *client.Client, st *api.Status) er
 }
 
 func (r *run) recordAlarm(text string) {
-	for alarm := range strings.SplitSeq(text, "; the ") {
-		if strings.Contains(alarm, "was rolled back") {
-			r.alarmDue = false
-		} else {
-			r.model.reportLoss()
-		}
+	if strings.Contains(text, rollbackAlarm) {
+		r.alarmDue = false
+	}
+	if !strings.HasPrefix(text, rollbackAlarm) { // an alarm about missing rows comes first
+		r.model.reportLoss()
 	}
 	if !slices.Contains(r.alarms, text) {
 		r.cfg.Logger.Info("alarm", "text", text)

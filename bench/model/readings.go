@@ -70,7 +70,7 @@ func (r *run) publish(ctx context.Context, p *publisher.Publisher, messages []me
 	for range messages {
 		select {
 		case res := <-results:
-			if !res.OK() {
+			if !res.OK() && (record || res.Reason != publisher.ReasonQuarantined) { // deleted readings may be refused
 				return fmt.Errorf("publish failed: %+v", res)
 			}
 		case <-ctx.Done():
