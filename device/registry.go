@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/prefetch"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -31,7 +32,7 @@ type Device struct {
 	LastSeen  int64  // receive time of its latest message
 	changed   uint64 // raft index of its latest change; 0 once that is flushed
 
-	firstSeries, hint uint32 // its series, in order of appearance; hint is where the next lookup begins
+	firstSeries, hint uint32 // its series, see EachSeries; hint is where the next lookup begins
 	lastSeries        uint32 // end of the list
 	sensors           uint32 // number of its series
 }
@@ -81,6 +82,7 @@ type Registry struct {
 
 	ofDevices, ofSeries     []column
 	freeDevices, freeSeries []uint32 // numbers, descending
+	ascending               bool     // see Raise
 	removed                 bool     // some device was: the others do not tell Newest
 
 	Deleted Deletions // devices that were deleted with their data
@@ -204,12 +206,7 @@ func (g *Registry) addSeries(dev, sensor uint32) uint32 {
 	s := g.Series.At(i)
 	s.Device, s.Sensor, s.next = dev, sensor, None
 	d := g.Devices.At(dev)
-	if d.firstSeries == None {
-		d.firstSeries = i
-	} else {
-		g.Series.At(d.lastSeries).next = i
-	}
-	d.lastSeries = i
+	g.link(d, i)
 	d.sensors++
 	switch {
 	case d.sensors == searched+1:
@@ -222,10 +219,51 @@ func (g *Registry) addSeries(dev, sensor uint32) uint32 {
 	return i
 }
 
+// link adds a series to the list of its device.
+func (g *Registry) link(d *Device, i uint32) {
+	switch {
+	case d.firstSeries == None:
+		d.firstSeries, d.lastSeries = i, i
+	case i > d.lastSeries || !g.ascending:
+		g.Series.At(d.lastSeries).next = i
+		d.lastSeries = i
+	default: // a number that was free
+		next := &d.firstSeries
+		for *next < i {
+			next = &g.Series.At(*next).next
+		}
+		g.Series.At(i).next, *next = *next, i
+	}
+}
+
+// Raise applies a feature level. From feature.SeriesOrder on, the series of a device are in the order of their numbers. A snapshot
+// has no other order, and the order of appearance differs from it once numbers are reused.
+func (g *Registry) Raise(level uint32) {
+	if g.ascending || level < feature.SeriesOrder {
+		return
+	}
+	g.ascending = true
+	for dev := range g.Devices.Len() {
+		if !g.removed || g.Devices.Peek(dev).ID == "" {
+			continue
+		}
+		series := slices.Collect(g.EachSeries(dev))
+		if slices.IsSorted(series) {
+			continue
+		}
+		d := g.Devices.At(dev)
+		d.firstSeries = None
+		for _, i := range series {
+			g.Series.At(i).next = None
+			g.link(d, i)
+		}
+	}
+}
+
 // Sensors is the number of a device's series.
 func (g *Registry) Sensors(dev uint32) uint32 { return g.Devices.Peek(dev).sensors }
 
-// EachSeries yields the series of a device in order of appearance.
+// EachSeries yields the series of a device in the order of their numbers; below feature.SeriesOrder, in order of appearance.
 func (g *Registry) EachSeries(dev uint32) func(yield func(uint32) bool) {
 	return func(yield func(uint32) bool) {
 		for n := g.Devices.Peek(dev).firstSeries; n != None; n = g.Series.Peek(n).next {

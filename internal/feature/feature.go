@@ -32,6 +32,8 @@ const (
 	ResizeBackups = 9
 	// Fingerprints: a deletion identifies the latest messages of its device, and other old ones go to quarantine.
 	Fingerprints = 9
+	// SeriesOrder: the series of a device are in the order of their numbers, as after reading a snapshot.
+	SeriesOrder = 9
 
 	// Latest is the highest that this program knows.
 	Latest = Lineage

@@ -53,6 +53,7 @@ func (m *Machine) applyFeature(r *wire.Reader) error {
 
 func (s *state) raise(level uint32) {
 	s.level = max(s.level, level)
+	s.devices.Raise(s.level)
 	s.readings.Raise(s.level)
 	s.anomalies.Raise(s.at())
 }

@@ -98,6 +98,7 @@ func (s *state) restoreParts(from io.Reader) error {
 		if s.level > FeatureLevel {
 			return format.Unknown("feature level %d of the snapshot", s.level)
 		}
+		s.devices.Raise(s.level)
 		s.readings.Raise(s.level)
 		s.now = in.Int()
 		s.once.decode(in, in.Blob)
