@@ -1,0 +1,173 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/pgtest"
+)
+
+// lineageRig is one node on a real database, with devices d0, d1, ... that send the values 0, 1, ...
+type lineageRig struct {
+	t    *testing.T
+	pg   *pgtest.Server
+	url  string
+	base int64 // time of the value 0, in milliseconds
+}
+
+func newLineageRig(t *testing.T) *lineageRig {
+	pg := pgtest.Start(t, pgtest.Options{})
+	return &lineageRig{t: t, pg: pg, url: pg.Database(t), base: time.Now().Add(-time.Minute).UnixMilli()}
+}
+
+func (r *lineageRig) options(o *devcluster.Options) {
+	o.Nodes, o.Shards, o.Database, o.FlushInterval = 1, 2, r.url, 100*time.Millisecond
+}
+
+// send returns when the readings are in the database.
+func (r *lineageRig) send(n *devcluster.Node, devices, from, to int) {
+	r.t.Helper()
+	var lines strings.Builder
+	for d := range devices {
+		for i := from; i < to; i++ {
+			fmt.Fprintf(&lines, `{"device_id":"d%d","timestamp":%d,"sensors":{"v":%d},"metadata":{"step":"%[3]d"}}`+"\n", d, r.base+int64(i), i)
+		}
+	}
+	post(r.t, n, lines.String())
+	eventually(r.t, "all is flushed", func() bool { return totalsOf(r.t, n).Pending == 0 })
+}
+
+func (r *lineageRig) count(from string) (n int) {
+	r.t.Helper()
+	conn, err := pgx.Connect(r.t.Context(), r.url)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer conn.Close(r.t.Context())
+	if err := conn.QueryRow(r.t.Context(), "select count(*) from "+from).Scan(&n); err != nil {
+		r.t.Fatal(err)
+	}
+	return n
+}
+
+func (r *lineageRig) want(want int, from string) {
+	r.t.Helper()
+	if got := r.count(from); got != want {
+		r.t.Errorf("%d rows in %s, want %d", got, from, want)
+	}
+}
+
+func TestQueryIsCompleteOrFailsAfterAFailoverToBeforeAResize(t *testing.T) {
+	t.Parallel()
+	const devices = 12
+	r := newLineageRig(t)
+	n := start(t, r.options).Nodes()[0]
+	r.send(n, devices, 0, 10)
+	if err := r.pg.Save(); err != nil {
+		t.Fatal(err)
+	}
+	r.send(n, devices, 10, 20)
+	succeeds(t, n, "shards", "resize", "5")
+	r.send(n, devices, 20, 30)
+	if err := r.pg.FailOver(); err != nil {
+		t.Fatal(err)
+	}
+	for d := range devices {
+		eventually(t, "the query succeeds", func() bool {
+			got, err := readings(t.Context(), n, fmt.Sprintf("d%d", d))
+			if err == nil && len(got) != 30 {
+				t.Fatalf("d%d: an answer has %d of 30 readings", d, len(got))
+			}
+			return err == nil
+		})
+	}
+}
+
+func TestRestoredClusterOwnsWhatItsDatabaseHas(t *testing.T) {
+	t.Parallel()
+	r, repo := newLineageRig(t), newRepository(t)
+	c := start(t, r.options)
+	n := c.Nodes()[0]
+	r.send(n, 2, 0, 5)
+	r.pg.Exec(t, r.url, "alter table telemetry add constraint refuse check (value not in (7, 17))")
+	wants(t, "finding", shadowHTTP(t, n, "POST", "/api/v1/anomalies", `{"source":"model","device_id":"d1","sensor":"v","opened":"2026-12-01T00:10:00Z","severity":4,"cause":"worn"}`), "HTTP 200")
+	r.send(n, 2, 5, 10)
+	repo.run(t, n, "create")
+	r.send(n, 2, 10, 20)
+	killAll(t, c)
+	if err := r.pg.Save(); err != nil {
+		t.Fatal(err)
+	}
+
+	n = standby(t, r.options).Nodes()[0]
+	repo.run(t, n, "restore")
+	r.send(n, 2, 20, 25)
+	// The database loses every trace of the restored cluster, and continues from the old one's watermarks.
+	if err := r.pg.FailOver(); err != nil {
+		t.Fatal(err)
+	}
+	r.send(n, 2, 25, 30)
+	r.want(2*28, "telemetry")
+	st, err := status(t, n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range st.Shards {
+		if s.Lost != "" {
+			t.Errorf("false alarm: %s", s.Lost)
+		}
+	}
+	r.want(1, "anomalies where found_by = 'model'")
+	r.want(1, "anomalies where found_by = 'model' and cluster = '"+st.ClusterID+"'")
+
+	succeeds(t, n, "device", "delete", "d0", "--data", "--confirm")
+	for _, table := range []string{"telemetry", "devices", "device_changes", "dead_letters", "dead_messages", "anomalies"} {
+		eventually(t, table+" has nothing of d0", func() bool { return r.count(table+" where device_id = 'd0'") == 0 })
+	}
+	r.pg.Exec(t, r.url, "alter table telemetry drop constraint refuse")
+	wants(t, "replay", succeeds(t, n, "deadletter", "replay", "--all"), "2 stored")
+	r.want(30, "telemetry")
+}
+
+func TestNewClusterOnAnOldDatabaseStoresResentReadingsOnce(t *testing.T) {
+	t.Parallel()
+	r := newLineageRig(t)
+	c := start(t, r.options)
+	r.send(c.Nodes()[0], 4, 0, 10)
+	killAll(t, c)
+	r.send(start(t, r.options).Nodes()[0], 4, 5, 15)
+	r.want(4*15, "telemetry")
+	r.want(4*15, "device_changes")
+}
+
+func TestRecoveredClusterStoresResentReadingsOnce(t *testing.T) {
+	t.Parallel()
+	r := newLineageRig(t)
+	c := start(t, r.options, func(o *devcluster.Options) { o.Nodes, o.Shards = 3, 1 })
+	survivor, other := c.Nodes()[0], c.Nodes()[1]
+	r.send(survivor, 1, 0, 10)
+	if err := survivor.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the others have a leader", func() bool {
+		st, err := status(t, other)
+		return err == nil && st.Shards[0].Leader != "" && st.Shards[0].Leader != survivor.ID
+	})
+	r.send(other, 1, 10, 20)
+	killAll(t, c)
+	say(t, recovery(t, survivor, nil, "--confirm"))
+	if err := survivor.Start(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the shard answers", func() bool { _, err := readings(t.Context(), survivor, "d0"); return err == nil })
+	r.send(survivor, 1, 0, 21)
+	r.want(21, "telemetry")
+	if st, err := status(t, survivor); err != nil || st.Shards[0].Lost != "" {
+		t.Errorf("the operator has confirmed the recovery, but the status is %+v, %v", st.Shards, err)
+	}
+}
