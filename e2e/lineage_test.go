@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // lineageRig is one node on a real database, with devices d0, d1, ... that send the values 0, 1, ...
@@ -156,7 +157,7 @@ func TestRecoveredClusterStoresResentReadingsOnce(t *testing.T) {
 	}
 	eventually(t, "the others have a leader", func() bool {
 		st, err := status(t, other)
-		return err == nil && st.Shards[0].Leader != "" && st.Shards[0].Leader != survivor.ID
+		return err == nil && st.Shards[0].Leader != "" && st.Shards[0].Leader != telemetry.NodeID(survivor.ID)
 	})
 	r.send(other, 1, 10, 20)
 	killAll(t, c)

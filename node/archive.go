@@ -33,7 +33,7 @@ func (n *node) openArchive() (run func(context.Context), err error) {
 		}
 		return prefix + id + "/"
 	}
-	a, err := archive.New(n.logger, n.registry, archive.Config{Prefix: under, Leads: n.leads, Applied: n.applied, Hold: n.stores.hold}, n.stores.files, objects)
+	a, err := archive.New(n.logger, n.registry, archive.Config{Prefix: under, Leads: n.leads, Inherited: n.inherited, Hold: n.stores.hold}, n.stores.files, objects)
 	if err != nil {
 		return nil, err
 	}
@@ -62,10 +62,10 @@ func (n *node) leads(id telemetry.ShardID) bool {
 	return ok && s.Verify() == nil
 }
 
-// applied is the last entry of a shard here. Without a replica it has no bound, so that nothing counts as beyond it.
-func (n *node) applied(id telemetry.ShardID) uint64 {
-	if s, ok := n.host.Shard(id); ok {
-		return s.Status(false).Applied
+// inherited implements archive.Config.Inherited. A replica that does not lead has no bound, so that nothing counts as beyond it.
+func (n *node) inherited(id telemetry.ShardID) uint64 {
+	if s, ok := n.host.Shard(id); ok && s.Leading() > 0 {
+		return s.Inherited()
 	}
 	return math.MaxUint64
 }

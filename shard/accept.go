@@ -37,8 +37,8 @@ func (h *Host) Propose(id telemetry.ShardID, request []byte, done func(response 
 		go done(nil, &rpc.NotLeaderError{Shard: id})
 		return
 	}
-	if why := s.overtaken.Load(); why != nil {
-		go done(nil, fmt.Errorf("%s: %w", *why, rpc.ErrBusy))
+	if why := s.filesAhead(); why != "" {
+		go done(nil, fmt.Errorf("%s: %w", why, rpc.ErrBusy))
 		return
 	}
 	if device.IsRequest(request) {

@@ -20,6 +20,8 @@ type Claimer interface {
 	// then on, reads and writes of the shard fail with store.ErrUnclaimed when the store has another history. verify proves that
 	// the caller still leads.
 	Claim(ctx context.Context, shard telemetry.ShardID, log lineage.Log, verify func() error) (lineage.Plan, error)
+	// Expect allows reads before a Claim, while the watermarks refer to the log. It does not block.
+	Expect(shard telemetry.ShardID, log lineage.Log)
 	// Claimed is false from such a failure until the next Claim. It does not block.
 	Claimed(shard telemetry.ShardID) bool
 	// AcceptDivergence removes the lineage.Loss of a shard.
@@ -49,8 +51,8 @@ func (s *Shard) claimed(term uint64) *claim {
 	return c
 }
 
-// claim makes sure that the watermarks in the database refer to this log. The leader of a term calls it before each use
-// of the database; only the first call, and the first after a failover of the database, does any work.
+// claim makes sure that the watermarks in the database refer to this log. The leader of a term calls it before each
+// flush; only the first call, and the first after a failover of the database, does any work.
 func (s *Shard) claim(ctx context.Context, term uint64) error {
 	if s.claims.store == nil {
 		return nil
@@ -71,15 +73,9 @@ func (s *Shard) claim(ctx context.Context, term uint64) error {
 	if s.claimed(term) != nil {
 		return nil
 	}
-	log := lineage.Log{
-		History: s.machine.History(), Term: term, Inherited: max(timeline.First, s.claims.inherited.Load()),
-		Flushed: s.machine.Progress().Watermarks, Now: time.UnixMicro(s.clock.Micros(time.Now())),
-	}
-	if log.History.Latest().ID != timeline.ID || s.Leading() != term {
-		return s.notLeader()
-	}
-	if c := s.claims.held.Load(); c != nil && c.term == term && c.timeline == 0 {
-		log.Inherited = math.MaxUint64 // the feature level has risen while this leader was flushing
+	log, err := s.describeLog(term, timeline)
+	if err != nil {
+		return err
 	}
 	plan, err := s.claims.store.Claim(ctx, s.id, log, func() error {
 		if err := s.Verify(); err != nil || s.Leading() == term {
@@ -96,6 +92,40 @@ func (s *Shard) claim(ctx context.Context, term uint64) error {
 	return nil
 }
 
+// describeLog describes the log of the leader of a term and its timeline.
+func (s *Shard) describeLog(term uint64, timeline lineage.Timeline) (lineage.Log, error) {
+	log := lineage.Log{
+		History: s.machine.History(), Term: term, Inherited: max(timeline.First, s.Inherited()),
+		Flushed: s.machine.Progress().Watermarks, Now: time.UnixMicro(s.clock.Micros(time.Now())),
+	}
+	if log.History.Latest().ID != timeline.ID || s.Leading() != term {
+		return log, s.notLeader()
+	}
+	if c := s.claims.held.Load(); c != nil && c.term == term && c.timeline == 0 {
+		log.Inherited = math.MaxUint64 // this leader has flushed without a timeline
+	}
+	return log, nil
+}
+
+// Inherited returns the last entry that this replica had applied when it last became the leader.
+func (s *Shard) Inherited() uint64 { return s.claims.inherited.Load() }
+
+// expect prepares a read by a leader that may not have claimed its shard yet.
+func (s *Shard) expect(ctx context.Context, term uint64) error {
+	if s.claims.store == nil {
+		return nil
+	}
+	timeline, err := s.timeline(ctx, term)
+	if err != nil || s.claimed(term) != nil {
+		return err
+	}
+	log, err := s.describeLog(term, timeline)
+	if err == nil {
+		s.claims.store.Expect(s.id, log)
+	}
+	return err
+}
+
 func (s *Shard) reportClaim(plan *lineage.Plan) {
 	switch {
 	case plan.Diverged:
@@ -106,20 +136,22 @@ func (s *Shard) reportClaim(plan *lineage.Plan) {
 	}
 }
 
-// read runs a query on the leader, with a valid claim.
+// read runs a query on the leader. If the database turns out to have another history, it is claimed first.
 func read[T any](ctx context.Context, s *Shard, query func() (T, error)) (out T, err error) {
 	if err := s.Verify(); err != nil {
 		return out, err
 	}
-	for range 2 { // the first attempt may be the one that notices a failover of the database
-		if err = s.claim(ctx, s.raft.CurrentTerm()); err != nil {
-			return out, err
-		}
-		if out, err = query(); !errors.Is(err, store.ErrUnclaimed) {
-			break
-		}
+	term := s.raft.CurrentTerm()
+	if err := s.expect(ctx, term); err != nil {
+		return out, err
 	}
-	return out, err
+	if out, err = query(); !errors.Is(err, store.ErrUnclaimed) {
+		return out, err
+	}
+	if err := s.claim(ctx, term); err != nil {
+		return out, err
+	}
+	return query()
 }
 
 // divergence is the alarm for a divergence that no operator has accepted; "" if there is none.

@@ -71,6 +71,10 @@ func (s *Shard) sharesHistory(peer string) bool {
 func (h *Host) compareMembers(ctx context.Context, peers Peers) {
 	for _, s := range h.all() {
 		term := s.Leading()
+		if term > 0 && s.ahead.Load() > 0 {
+			s.resignOnce(ctx)
+			continue
+		}
 		if term == 0 || s.machine.Timeline().Term != term {
 			continue
 		}
@@ -98,7 +102,7 @@ func (h *Host) compareMember(ctx context.Context, peers Peers, s *hosted, term u
 	history := s.machine.History()
 	switch {
 	case history.Latest().Term != term:
-	case slices.ContainsFunc(m.Positions, history.Diverges):
+	case slices.ContainsFunc(m.Positions, history.Diverges) || m.Files > s.raft.CommitIndex():
 		if s.Verify() == nil && s.Leading() == term { // otherwise the member knows a later leader
 			s.members.set(term, id, true)
 			h.metrics.divergences.WithLabelValues(divergedReplica).Inc()

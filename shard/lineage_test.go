@@ -325,6 +325,51 @@ func TestDivergedReplicaIsRebuiltAndItsRowsAreKept(t *testing.T) {
 	}
 }
 
+func TestReplicaWithFilesOfAnAbandonedHistoryIsRebuilt(t *testing.T) {
+	t.Parallel()
+	c := makeTestCluster(t, 3, 1)
+	c.feature.Store(feature.Lineage)
+	c.start()
+	odd, a := c.nodes[0], c.publisher(0)
+	a.publish(1)
+	c.sameDigests(0)
+	var snapshots []string
+	for _, n := range c.nodes {
+		n.kill()
+	}
+	for _, n := range c.nodes {
+		snapshots = append(snapshots, n.diskSnapshot())
+	}
+	b := a.another("b")
+	a.publish(100)
+	eventually(t, "the rows are in the files", func() bool { st := odd.status(0); return st.PendingMessages == 0 && st.Durable == st.Flushed })
+	for _, n := range c.nodes {
+		n.kill()
+	}
+	files := filepath.Join(snapshots[0], "store")
+	if err := errors.Join(os.RemoveAll(files), os.Rename(filepath.Join(odd.dir, "store"), files)); err != nil {
+		t.Fatal(err)
+	}
+	for i, n := range c.nodes {
+		n.startFrom(snapshots[i])
+	}
+	eventually(t, "the odd replica is rebuilt and leads", func() bool { return odd.status(0).Incarnation == 2 && c.leader(0) == odd })
+	b.publish(3)
+	b.check(odd)
+}
+
+func TestQueriesNeedNoWriteAfterAnElection(t *testing.T) {
+	t.Parallel()
+	c, s, url := newLineageCluster(t, feature.Lineage)
+	n, a := c.nodes[0], c.publisher(0)
+	a.publish(2)
+	c.flushed(0)
+	s.Exec(t, url, "alter table flush_watermarks add constraint read_only check (false) not valid")
+	n.startFrom(n.dir)
+	a.publish(2)
+	a.check(n)
+}
+
 func TestLogThatIsOlderThanItsFilesAcknowledgesNothing(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, 1)
@@ -339,6 +384,8 @@ func TestLogThatIsOlderThanItsFilesAcknowledgesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.startFrom(snapshot)
+	c.awaitAlarm("accepts no writes")
+	n.startFrom(n.dir)
 	c.awaitAlarm("accepts no writes")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -233,6 +234,9 @@ func (h *Host) member(id telemetry.ShardID, admit bool) rpc.Membership {
 	}
 	m := rpc.Membership{Incarnation: serverid.Incarnation(s.raft.Server), Last: s.raft.LastIndex(), Applied: s.raft.AppliedIndex(), Leader: s.raft.Leader()}
 	m.Complete = h.deps.Complete == nil || h.deps.Complete(id, s.machine.Progress().Durable)
+	if m.Files = s.filesEnd(); s.ahead.Load() > 0 {
+		m.Files = math.MaxUint64
+	}
 	m.Positions = s.positions.list(s.machine.History().Position())
 	m.Admitted = admit && h.admit(id)
 	return m

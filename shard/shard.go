@@ -97,7 +97,9 @@ type Shard struct {
 	members    comparison
 	positions  positions
 	storedUpTo func(telemetry.ShardID) uint64 // see Deps
-	overtaken  atomic.Pointer[string]         // see checkStore
+	dir        string                         // of the snapshots
+	ahead      atomic.Uint64                  // see ahead.go
+	resigned   bool                           // because of that; owned by compareMembers
 
 	relay       relay
 	parts       func([]anomalies.Part)
@@ -268,6 +270,8 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	}
 	s.fsm.replayTo = s.replayTo
 	s.positions.load(s.log, s.replayTo)
+	s.dir = cfg.snapshots
+	s.loadAhead()
 	spec := deps.spec
 	spec.Incarnation, spec.Bootstrap, spec.Logger = cfg.incarnation, cfg.bootstrap, logger
 	spec.Raft, spec.FSM, spec.Log, spec.Applied = raftConfig(s.limits), s.fsm, s.log, s.fsm.index.Load
@@ -411,7 +415,7 @@ func (s *Shard) barrier() bool {
 			}
 		case err := <-done:
 			if err == nil {
-				s.checkStore()
+				s.checkFiles()
 				s.claims.inherited.Store(s.machine.Progress().Applied)
 				s.readable.Store(term)
 			}

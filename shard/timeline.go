@@ -55,27 +55,8 @@ func (s *Shard) storeTimeline() {
 	}
 }
 
-// checkStore compares the local store with the log of a new leader, which has every committed entry. Files beyond its end are
-// of another history. They would hide new rows and keep them from being flushed, so the shard then accepts nothing.
-func (s *Shard) checkStore() {
-	if s.storedUpTo == nil {
-		return
-	}
-	stored := s.storedUpTo(s.id)
-	applied := s.machine.Progress().Applied
-	if stored <= applied {
-		return
-	}
-	s.overtaken.Store(new(fmt.Sprintf("shard %d accepts no writes: the files on %s have rows up to entry %d, but the log ends at %d, so it is an older copy; put back the log that belongs to the files, or move store/shard-%03[1]d out of the data directory of each stopped node and recover its readings with `sluice archive restore --dir`",
-		s.id, s.self, stored, applied)))
-	s.logger.Error("the local store is ahead of the log", "stored", stored, "applied", applied)
-}
-
 // losses is the alarm of a shard for acknowledged data that is lost or at risk; "" if there is none.
 func (s *Shard) losses() string {
-	all := []string{s.flush.Lost(), s.divergence(), s.divergedMembers()}
-	if why := s.overtaken.Load(); why != nil {
-		all = append(all, *why)
-	}
+	all := []string{s.flush.Lost(), s.divergence(), s.divergedMembers(), s.filesAhead()}
 	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), "; ")
 }

@@ -84,7 +84,7 @@ func Reconcile(log Log, own Record, others map[string]Record) Plan {
 
 // compare reports whether a branch has diverged from the log, and after which entry.
 func (l Log) compare(b Branch) (fork uint64, diverged bool) {
-	at := Position{b.History.Latest().ID, end(b.Stored)}
+	at := b.position()
 	fork, related := l.History.Fork(b.History)
 	if !related {
 		fork = end(l.Flushed) // the database had at least this much when the histories parted
@@ -95,10 +95,25 @@ func (l Log) compare(b Branch) (fork uint64, diverged bool) {
 	return fork, l.History.Diverges(at)
 }
 
+// position returns the latest entry of a branch that its database knows.
+func (b Branch) position() Position {
+	latest := b.History.Latest()
+	return Position{latest.ID, max(end(b.Stored), latest.First)}
+}
+
+// Matches reports whether watermarks that were written under a timeline certainly refer to this log. If not, Reconcile decides.
+func (l Log) Matches(owner ID, stored telemetry.Watermarks) bool {
+	if len(l.History) == 0 {
+		return owner == 0 && end(stored) <= l.Inherited
+	}
+	last, ok := l.History.end(owner)
+	return ok && end(stored) <= last
+}
+
 // abandon retires the owner of a record that has diverged.
 func (p *Plan) abandon(log Log, own Record) {
 	kept := slices.DeleteFunc(slices.Clone(own.Abandoned), func(b Branch) bool {
-		return !own.Owner.History.Diverges(Position{b.History.Latest().ID, end(b.Stored)}) // the owner has continued it
+		return !own.Owner.History.Diverges(b.position()) // the owner has continued it
 	})
 	if len(own.Owner.History) > 0 {
 		kept = append(kept, own.Owner)

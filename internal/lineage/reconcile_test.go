@@ -14,6 +14,18 @@ func marks(live, late uint64, gap ...uint64) (w telemetry.Watermarks) {
 	return w
 }
 
+func TestRollbackOfAnIdleShardWithAFullHistoryIsDetected(t *testing.T) {
+	var h History
+	for term := range uint64(2 * TimelinesMax) {
+		h = lead(h, term, term+1, 10*term+1, 10*term+9)
+	}
+	next := h.Latest().Last + 1
+	abandoned, log := lead(h, 1, 1000, next, next), lead(h, 2, 1000, next, next)
+	if p := Reconcile(Log{History: log, Flushed: marks(5, 0)}, Record{Owner: Branch{abandoned, marks(5, 0)}}, nil); p.Record.Loss == nil {
+		t.Error("no loss is recorded")
+	}
+}
+
 func TestReconcile(t *testing.T) {
 	root := lead(nil, 1, 2, 3, 20) // as a disk snapshot or a backup has it
 	old := lead(lead(nil, 1, 2, 3, 30), 7, 3, 32, 60)

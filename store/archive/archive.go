@@ -46,8 +46,8 @@ type Config struct {
 	Every  time.Duration // pause between rounds, default 5 min
 	// Leads reports whether this node leads a shard right now, by its quorum's word.
 	Leads func(shard telemetry.ShardID) bool
-	// Applied is the last entry of a shard led here. It may be nil; see history.go for its use.
-	Applied func(shard telemetry.ShardID) uint64
+	// Inherited is the last entry that a shard led here had when this node became its leader. It may be nil; see history.go for its use.
+	Inherited func(shard telemetry.ShardID) uint64
 	// Hold is told what the archive has; nil: nothing waits for it.
 	Hold *Hold
 }
@@ -64,6 +64,7 @@ type Archiver struct {
 
 	// Of the goroutine that makes the rounds.
 	gone     map[telemetry.ShardID]uint64 // end of what was told to have expired unarchived
+	copied   map[telemetry.ShardID]uint64 // end of the ranges that this process has put, or tried to
 	compared map[telemetry.ShardID]bool   // with the log, by this process
 	tried    bool                         // the bucket was found to take objects
 	led      map[telemetry.ShardID]bool   // in the latest round
@@ -87,7 +88,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, files Files
 	if cfg.Every == 0 {
 		cfg.Every = everyDefault
 	}
-	return &Archiver{log: logger, metrics: newMetrics(reg), cfg: cfg, files: files, bucket: bucket, gone: map[telemetry.ShardID]uint64{}, compared: map[telemetry.ShardID]bool{}}, nil
+	return &Archiver{log: logger, metrics: newMetrics(reg), cfg: cfg, files: files, bucket: bucket, gone: map[telemetry.ShardID]uint64{}, copied: map[telemetry.ShardID]uint64{}, compared: map[telemetry.ShardID]bool{}}, nil
 }
 
 // stepEvery is how often it is looked at what is held back, and at the disk.
@@ -247,7 +248,7 @@ var errDeposed = errors.New("this node does not lead the shard any more")
 
 func (a *Archiver) shard(ctx context.Context, prefix string, shard telemetry.ShardID, now time.Time) error {
 	upTo := a.files.Settled(shard, now)
-	if upTo == 0 && (a.cfg.Applied == nil || a.compared[shard]) {
+	if upTo == 0 && (a.cfg.Inherited == nil || a.compared[shard]) {
 		return nil
 	}
 	prefix, have, err := a.list(ctx, prefix, shard, true)
@@ -297,6 +298,7 @@ func (a *Archiver) put(ctx context.Context, prefix string, seg parquet.Segment, 
 		return errDeposed
 	}
 	key := prefix + parquet.Name(seg.Range())
+	a.copied[seg.Shard] = max(a.copied[seg.Shard], seg.To)
 	if err := a.bucket.Put(ctx, key, body, seg.Bytes); err != nil {
 		return fmt.Errorf("put %s: %w", key, err)
 	}

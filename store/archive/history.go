@@ -11,8 +11,8 @@ import (
 )
 
 // Objects are named by ranges of a log. If the disks of a cluster are rolled back, the same ranges get other rows, which would
-// count as archived. A leader whose log ends before its objects therefore leaves them as they are, and continues in the folder
-// CLUSTER-2, then CLUSTER-3, and so on.
+// count as archived. If the objects reach beyond the log that a leader was elected with, it therefore
+// leaves them as they are, and continues in the folder CLUSTER-2, then CLUSTER-3, and so on.
 
 // continuedName is the object that ends a shard's folder.
 const continuedName = "continued"
@@ -48,14 +48,15 @@ func (a *Archiver) list(ctx context.Context, prefix string, shard telemetry.Shar
 	}
 }
 
-// diverged reports whether archived ranges reach beyond the log. Leadership is proved last: a successor may have archived more.
+// diverged reports whether the archive has ranges that neither an earlier leader nor this one can have copied. Leadership is
+// proved before the last look, because a successor may have archived more.
 func (a *Archiver) diverged(shard telemetry.ShardID, have []parquet.Range) bool {
-	if a.cfg.Applied == nil {
+	if a.cfg.Inherited == nil {
 		return false
 	}
 	beyond := func() bool {
-		applied := a.cfg.Applied(shard)
-		return slices.ContainsFunc(have, func(r parquet.Range) bool { return r.To > applied })
+		end := max(a.cfg.Inherited(shard), a.copied[shard])
+		return slices.ContainsFunc(have, func(r parquet.Range) bool { return r.To > end })
 	}
 	return beyond() && a.cfg.Leads(shard) && beyond()
 }

@@ -10,12 +10,12 @@ import (
 
 func TestRolledBackLogIsArchivedInAnotherFolder(t *testing.T) {
 	bucket, now := server(t), time.UnixMicro(t0).AddDate(0, 1, 0)
-	round := func(entries int, applied uint64) {
+	round := func(entries int, elected uint64) {
 		t.Helper()
 		files := open(t)
 		write(t, files, 0, entries)
 		a, err := New(quiet(), nil, Config{
-			Prefix: func() string { return "site/" }, Leads: func(telemetry.ShardID) bool { return true }, Applied: func(telemetry.ShardID) uint64 { return applied },
+			Prefix: func() string { return "site/" }, Leads: func(telemetry.ShardID) bool { return true }, Inherited: func(telemetry.ShardID) uint64 { return elected },
 		}, files, bucket)
 		if err == nil {
 			err = a.Round(t.Context(), now)
@@ -36,9 +36,9 @@ func TestRolledBackLogIsArchivedInAnotherFolder(t *testing.T) {
 		return out
 	}
 	round(4, 5)
-	round(2, 3)  // rolled back
-	round(5, 20) // the log has passed the first folder, which stays closed
-	if first, second := ends("site/"), ends("site-2/"); !slices.Equal(first, []uint64{1, 2, 3, 4}) || !slices.Equal(second, []uint64{1, 2, 3, 4, 5}) {
-		t.Errorf("objects end at %v and %v, want 1 to 4 and 1 to 5", first, second)
+	round(6, 3)  // rolled back, and the log has passed the archive since the election
+	round(7, 20) // the first folder stays closed
+	if first, second := ends("site/"), ends("site-2/"); !slices.Equal(first, []uint64{1, 2, 3, 4}) || !slices.Equal(second, []uint64{1, 2, 3, 4, 5, 6, 7}) {
+		t.Errorf("objects end at %v and %v, want 1 to 4 and 1 to 7", first, second)
 	}
 }

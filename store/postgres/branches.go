@@ -14,23 +14,29 @@ import (
 // entryOfAnomaly is the log index in the id of an anomaly of shard $3, and null for other shards and for findings.
 const entryOfAnomaly = `substring(id from '^' || $3::bigint || '-([0-9]+)-[0-9]+$')::bigint`
 
+// ofShard is entryOfAnomaly after a condition that the primary key can answer. In its collation, "." follows "-".
+const ofShard = `id > $3::bigint || '-' and id < $3::bigint || '.' and ` + entryOfAnomaly
+
 // Each statement takes the cluster that has the rows, the cluster that gets them, the shard and the fork.
 var (
 	// The log lacks these rows. They stay, under a name of their own, and nothing will close their anomalies any more.
 	abandonRows = []string{
-		`update anomalies set cluster = $2, closed = coalesce(closed, greatest(opened, now())) where cluster = $1 and ` + entryOfAnomaly + ` > $4`,
+		`update anomalies set cluster = $2, closed = coalesce(closed, greatest(opened, now())) where cluster = $1 and ` + ofShard + ` > $4`,
 		`with moved as (update dead_letters set cluster = $2 where cluster = $1 and shard = $3 and to_index > $4 returning namespace, message_id)
 			update dead_messages set cluster = $2 where cluster = $1 and (namespace, id) in (select namespace, message_id from moved)`,
 	}
-	// A restored cluster continues these anomalies. One that it has written already is the newer copy.
-	adoptRows = []string{
-		`delete from anomalies a where cluster = $1 and ` + adoptable + ` and exists (select from anomalies b where b.cluster = $2 and b.id = a.id)`,
-		`update anomalies set cluster = $2 where cluster = $1 and ` + adoptable,
-	}
+	adoptRows = adopt(ofShard + ` <= $4`)
+	// Findings have no shard, and go with the first.
+	adoptFindings = adopt(`found_by is not null and $3::bigint = 0 and $4::bigint >= 0`)
 )
 
-// adoptable selects the anomalies up to the fork. Findings have no shard, and go with the first.
-const adoptable = `(` + entryOfAnomaly + ` <= $4 or found_by is not null and $3 = 0)`
+// adopt gives anomalies to the restored cluster that continues them. One that it has written already is the newer copy.
+func adopt(condition string) []string {
+	return []string{
+		`delete from anomalies a where cluster = $1 and ` + condition + ` and exists (select from anomalies b where b.cluster = $2 and b.id = a.id)`,
+		`update anomalies set cluster = $2 where cluster = $1 and ` + condition,
+	}
+}
 
 // queueBranches adds the statements that hand rows over between histories.
 func (t *claiming) queueBranches(all *pgx.Batch, plan *lineage.Plan) {
@@ -47,6 +53,7 @@ func (t *claiming) queueBranches(all *pgx.Batch, plan *lineage.Plan) {
 	}
 	for cluster, fork := range plan.Ancestors {
 		queue(adoptRows, cluster, t.cluster, fork)
+		queue(adoptFindings, cluster, t.cluster, fork)
 		queue(abandonRows[:1], cluster, cluster, fork)
 	}
 }

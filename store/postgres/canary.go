@@ -41,7 +41,7 @@ const (
 	renewCanary = `with wait as materialized (select set_config('synchronous_commit', 'off', true))
 		insert into flush_watermarks (cluster, namespace, shard, lane, last_index, until, term) select $1, $2, 0, $3, $4, $5, 0 from wait
 		on conflict (cluster, namespace, shard, lane) do update set last_index = excluded.last_index, until = excluded.until, updated = now()`
-	lockWatermarks = `select from flush_watermarks where cluster = $1 and namespace = $2 order by shard, lane for update`
+	lockWatermarks = `select from flush_watermarks where cluster = $1 and namespace = $2 and lane <> 6 order by shard, lane for update`
 	// A gap is closed when both of its ends are equal.
 	resetWatermarks = `update flush_watermarks set last_index = 0, until = case when lane = 2 then 0 end, lineage = lineage - 'abandoned', updated = now()
 		where cluster = $1 and namespace = $2`

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// A watermark is an index of one particular log. A leader therefore claims its shard before it reads or writes: it compares
+// A watermark is an index of one particular log. A leader therefore claims its shard before it writes: it compares
 // its history with the one in the database and records its timeline as the owner. Every later transaction checks the owner.
 // internal/lineage/DESIGN.md has the reasons.
 
@@ -35,8 +36,9 @@ type claims struct {
 }
 
 type claim struct {
-	timeline lineage.ID
-	revoked  bool // the database has had another owner since
+	timeline lineage.ID   // that writes require of the database
+	revoked  bool         // the database has had another owner since
+	log      *lineage.Log // that reads require the watermarks to refer to
 }
 
 func (c *claims) of(shard telemetry.ShardID) claim {
@@ -45,25 +47,46 @@ func (c *claims) of(shard telemetry.ShardID) claim {
 	return c.shards[shard]
 }
 
-func (c *claims) set(shard telemetry.ShardID, timeline lineage.ID) {
+func (c *claims) update(shard telemetry.ShardID, change func(*claim)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.shards == nil {
 		c.shards = map[telemetry.ShardID]claim{}
 	}
-	c.shards[shard] = claim{timeline: timeline}
+	v := c.shards[shard]
+	change(&v)
+	c.shards[shard] = v
 }
 
-// check fails, and revokes the claim, if the watermarks of a shard refer to another timeline.
-func (c *claims) check(shard telemetry.ShardID, at map[laneOf]position) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	own := c.shards[shard].timeline
-	if own == 0 || own == lineage.ID(at[laneOf{shard, laneOwner}].until) {
+func ownerOf(at map[laneOf]position, shard telemetry.ShardID) lineage.ID {
+	return lineage.ID(at[laneOf{shard, laneOwner}].until)
+}
+
+// checkWrite fails, and revokes the claim, if another timeline owns a shard.
+func (c *claims) checkWrite(shard telemetry.ShardID, at map[laneOf]position) error {
+	if own := c.of(shard).timeline; own == 0 || own == ownerOf(at, shard) {
 		return nil
 	}
-	c.shards[shard] = claim{timeline: own, revoked: true}
+	return c.revoke(shard)
+}
+
+// checkRead is checkWrite that also accepts the timelines of earlier leaders.
+func (c *claims) checkRead(shard telemetry.ShardID, at map[laneOf]position) error {
+	if log := c.of(shard).log; log == nil || log.Matches(ownerOf(at, shard), watermarksOf(at, shard)) {
+		return nil
+	}
+	return c.revoke(shard)
+}
+
+func (c *claims) revoke(shard telemetry.ShardID) error {
+	c.update(shard, func(v *claim) { v.revoked = true })
 	return fmt.Errorf("shard %d: %w", shard, store.ErrUnclaimed)
+}
+
+// Expect lets a leader read a shard before it has claimed it, as long as the watermarks refer to its log. So queries need no write,
+// and wait for no lock of the previous leader.
+func (db *DB) Expect(shard telemetry.ShardID, log lineage.Log) {
+	db.claims.update(shard, func(v *claim) { v.log = &log })
 }
 
 // Claimed reports whether the latest claim of a shard is still valid, as far as this process has seen.
@@ -106,9 +129,9 @@ type claiming struct {
 // Claim makes the watermarks of a shard refer to a log, and repairs them if they referred to another history. verify must
 // prove that the caller still leads the shard: a deposed leader cannot tell its successor from another history.
 //
-// The commit waits for no standby, so that queries do not. A claim that a failover loses is revoked and made again.
+// The commit waits for no standby. A claim that a failover loses is revoked and made again.
 func (db *DB) Claim(ctx context.Context, shard telemetry.ShardID, log lineage.Log, verify func() error) (plan lineage.Plan, err error) {
-	err = db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, cluster string) error {
+	err = db.withConn(ctx, db.writes, func(ctx context.Context, c *conn, cluster string) error {
 		return c.within(ctx, "; set local synchronous_commit = off", func() (err error) {
 			t := claiming{db: db, conn: c, cluster: cluster, shard: shard, log: log}
 			plan, err = t.run(ctx, verify)
@@ -118,7 +141,8 @@ func (db *DB) Claim(ctx context.Context, shard telemetry.ShardID, log lineage.Lo
 	if err != nil {
 		return plan, fmt.Errorf("claim shard %d in the database: %w", shard, explain(err))
 	}
-	db.claims.set(shard, log.History.Latest().ID)
+	log.Inherited = math.MaxUint64 // from now on this leader moves the watermarks
+	db.claims.update(shard, func(v *claim) { *v = claim{timeline: log.History.Latest().ID, log: &log} })
 	return plan, nil
 }
 

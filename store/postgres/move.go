@@ -20,7 +20,7 @@ func (w *writer) expect(ctx context.Context) error {
 	}
 	w.foreign = int64(at[laneOf{0, laneForeign}].index)
 	w.requests = slices.DeleteFunc(w.requests, func(r *request) bool {
-		if follows(r.batch, at) && w.db.claims.check(r.batch.Shard, at) == nil {
+		if follows(r.batch, at) && w.db.claims.checkWrite(r.batch.Shard, at) == nil {
 			return false
 		}
 		r.done <- w.elsewhere(r.batch, at)
@@ -44,7 +44,7 @@ func follows(b *telemetry.Batch, at map[laneOf]position) bool {
 }
 
 func (w *writer) elsewhere(b *telemetry.Batch, at map[laneOf]position) error {
-	if err := w.db.claims.check(b.Shard, at); err != nil {
+	if err := w.db.claims.checkWrite(b.Shard, at); err != nil {
 		return err
 	}
 	p := at[laneOf{b.Shard, b.Lane}]

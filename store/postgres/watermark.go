@@ -45,7 +45,7 @@ func (db *DB) requireWatermarks(ctx context.Context, c *conn, cluster string, sh
 	}
 	at, err := db.positions(ctx, c, cluster, shards)
 	if err == nil {
-		err = db.claims.check(shard, at)
+		err = db.claims.checkRead(shard, at)
 	}
 	for other, want := range *required {
 		have := watermarksOf(at, other)
