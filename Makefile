@@ -60,11 +60,11 @@ SLOW := ./store/postgres ./broker ./cluster/mux ./shard ./bench/sim ./wal ./node
 
 test-unit: ## the tests of the packages
 	$(GO) test -p 2 -parallel 4 -count 1 -timeout 20m $(SLOW) $$($(GO) list ./... | grep -v -e /e2e -e '/bench/faults$$' $(SLOW:./%=-e '/sluice/%$$'))
-	@test -n "$$SLUICE_TEST_DATABASE" || echo "NOT RUN: the tests that need a native TimescaleDB with background workers (make test-database)" >&2
+	@test -n "$$TEST_DATABASE_URL" || echo "NOT RUN: the tests that need a native TimescaleDB with background workers (make test-database)" >&2
 
 test-database: ## the tests of store/postgres against your own server (DATABASE=postgres://superuser:password@host:port/postgres)
 	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
-	@SLUICE_TEST_DATABASE='$(DATABASE)' $(GO) test -count 1 -timeout 30m ./store/postgres
+	@TEST_DATABASE_URL='$(DATABASE)' $(GO) test -count 1 -timeout 30m ./store/postgres
 
 # Both packages build the program with mutations: compiled before, it is compiled once.
 test-e2e: bin/sluice-mutations ## the tests that run real processes

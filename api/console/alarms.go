@@ -20,6 +20,8 @@ var remedies = []struct{ words, remedy, page string }{
 	{`have no leader|has no quorum`, "Messages of these shards are not acknowledged, and devices send them again. Start the nodes that are away; with a majority of its copies a shard goes on by itself.", "runbooks/quorum-lost.md"},
 	{`^zone .* is lost`, "Shards with copies in two other zones go on. Bring the zone back, and stop no other node until then.", "runbooks/zone-lost.md"},
 	{`^node (\S+) .* is (?:dead|suspect)$`, "Start it again, and it catches up by itself. If it is gone for good: `sluice nodes evict $1`, and start another one in its zone.", "runbooks/node-lost.md"},
+	{`database: (?:TimescaleDB job|TimescaleDB.s job|cannot check)`, "", "operations/database.md"},
+	{`database: the parent table`, "", "operations/database.md"},
 	{`database: `, "Nothing is lost while the log has room. Bring the database back; the rows follow by themselves.", "runbooks/database-down.md"},
 	{`of its disk budget`, "The store takes rows more slowly than they come. Find out why, or give the log more room with `wal.max_mib`.", "runbooks/backlog-growing.md"},
 	{`disk is (nearly )?full|inodes|refuses telemetry`, "Free or add space on that disk.", "runbooks/disk-filling.md"},

@@ -119,7 +119,7 @@ func TestAggregateOfPlainTable(t *testing.T) {
 // TestPageOfBucketsReadsWhatItShows: a page of the first days does not wait for what
 // somebody does to a later week.
 func TestPageOfBucketsReadsWhatItShows(t *testing.T) {
-	url := server(t).Database(t)
+	url := plainServer(t).Database(t)
 	cfg := config(url)
 	cfg.LockTimeout = 100 * time.Millisecond
 	db := open(t, cfg)
@@ -159,7 +159,7 @@ func hourly(shard telemetry.ShardID, from, to uint64, begin int64) *telemetry.Ba
 }
 
 func TestRetentionDropsPartitions(t *testing.T) {
-	url := server(t).Database(t)
+	url := plainServer(t).Database(t)
 	cfg := config(url)
 	cfg.Retention = 30 * day
 	db := open(t, cfg)

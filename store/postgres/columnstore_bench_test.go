@@ -35,7 +35,7 @@ func serverTime(b *testing.B, db *DB) time.Duration {
 // BenchmarkCompressedHistory reads two days of a device before and after their compression, and
 // fails if a compressed page costs the server more than five times as much.
 //
-//	SLUICE_TEST_DATABASE=URL go test -run x -bench CompressedHistory -benchtime 200x ./store/postgres
+//	TEST_DATABASE_URL=URL go test -run x -bench CompressedHistory -benchtime 200x ./store/postgres
 func BenchmarkCompressedHistory(b *testing.B) {
 	url := native(b)
 	db, begin := openOne(b, config(url)), time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)

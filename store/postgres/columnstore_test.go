@@ -15,10 +15,10 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// fillHistory inserts readings of four sensors, in the order of time: a daily cycle and noise, with two decimals.
+// fillHistory inserts readings of four sensors, in the order of time: a daily cycle and noise, with one decimal.
 func fillHistory(tb testing.TB, url string, devices int, from, to time.Time, every time.Duration) {
 	tb.Helper()
-	ask[int](tb, url, `insert into telemetry select t, 'sensor-0000' || d, s, round((20 + 5 * sin(extract(epoch from t)::float8 / 13751 + d) + random())::numeric, 2), 0, t + interval '2 ms', 0
+	ask[int](tb, url, `insert into telemetry select t, 'sensor-0000' || d, s, round((20 + 5 * sin(extract(epoch from t)::float8 / 13751 + d) + 0.3 * random())::numeric, 1), 0, t + interval '2 ms', 0
 		from generate_series($2::timestamptz, $3, $4::interval) t, generate_series(0, $1 - 1) d, unnest('{battery,humidity,pressure,temperature}'::text[]) s`,
 		devices, from, to.Add(-every), every)
 }

@@ -132,7 +132,7 @@ func TestDeletedDeviceLeavesCompressedChunksAndAggregates(t *testing.T) {
 	if n := len(ask[string](t, url, "select compress_chunk(c)::text from show_chunks('telemetry', older_than => interval '8 days') c")); n == 0 {
 		t.Fatal("no chunk is compressed")
 	}
-	ask[string](t, url, "alter database postgres set timescaledb.max_tuples_decompressed_per_dml_transaction = 10")
+	ask[string](t, url, "alter database "+one[string](t, url, "select current_database()::text")+" set timescaledb.max_tuples_decompressed_per_dml_transaction = 10")
 	if db, err = Open(quiet(), nil, cfg); err != nil {
 		t.Fatal(err)
 	}

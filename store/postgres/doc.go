@@ -6,8 +6,9 @@
 //
 // The tables of FORMAT.md in one schema of one database, at most Config.Conns
 // connections, and one goroutine that connects, migrates the schema, asks an idle
-// database every few seconds whether it is still there, and looks after the
-// partitions of a plain table. One database (or schema, with search_path) serves
+// database every few seconds whether it is still there, checks TimescaleDB's
+// jobs (Alarms), and looks after the partitions of a plain table.
+// One database (or schema, with search_path) serves
 // one cluster.
 //
 // # Invariants

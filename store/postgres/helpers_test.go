@@ -25,7 +25,7 @@ import (
 )
 
 // testDatabase names the variable with the URL of a superuser of a server to test against.
-const testDatabase = "SLUICE_TEST_DATABASE"
+const testDatabase = "TEST_DATABASE_URL"
 
 // sharedServer serves all tests that do not kill theirs, each of which has a database of its own.
 type sharedServer struct {

@@ -55,7 +55,7 @@ func TestHistoryOfAnEarlierSchemaStays(t *testing.T) {
 }
 
 func TestPartitionsFollowTheReadings(t *testing.T) {
-	url := server(t).Database(t)
+	url := plainServer(t).Database(t)
 	db := open(t, config(url))
 	const week = 7 * 24 * 3600 * 1_000_000
 	b := &telemetry.Batch{Shard: 1, To: 1, Term: 1, Devices: []string{"d"}, Sensors: []string{"s"}}
@@ -110,7 +110,7 @@ func TestPartitionsAreBounded(t *testing.T) {
 // TestPartitionWaitsForNoDump: while something reads the default partition for long,
 // batches lose a moment once, and the default partition takes their rows.
 func TestPartitionWaitsForNoDump(t *testing.T) {
-	url := server(t).Database(t)
+	url := plainServer(t).Database(t)
 	db := open(t, config(url))
 	write(t, db, fleet(1, 0, 1, 1, 1, time.Now().UnixMicro()))
 	dump, err := pgx.Connect(t.Context(), url)
@@ -149,7 +149,7 @@ func TestPartitionWaitsForNoDump(t *testing.T) {
 // TestPartitionsOfAnotherLength: after Config.Chunk has changed, new partitions
 // take what the old ones leave, and the default one takes nothing.
 func TestPartitionsOfAnotherLength(t *testing.T) {
-	url := server(t).Database(t)
+	url := plainServer(t).Database(t)
 	const hours = 3600 * 1_000_000
 	monday := firstMonday + floorDiv(t0-firstMonday, 168*hours)*168*hours
 	to := uint64(0)
@@ -341,7 +341,7 @@ func TestClusterIdMayComeLater(t *testing.T) {
 func TestNoticesAreSaidOnce(t *testing.T) {
 	var log bytes.Buffer
 	reg := prometheus.NewRegistry()
-	db, err := Open(slog.New(slog.NewTextHandler(&log, nil)), reg, config(server(t).Database(t)))
+	db, err := Open(slog.New(slog.NewTextHandler(&log, nil)), reg, config(plainServer(t).Database(t)))
 	if err != nil {
 		t.Fatal(err)
 	}

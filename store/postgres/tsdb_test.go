@@ -92,7 +92,8 @@ func wasm(t *testing.T, environment ...string) string {
 	if err != nil || !ok {
 		t.Fatalf("server.mjs says %q, %v", line, err)
 	}
-	return fmt.Sprintf("postgres://postgres:x@127.0.0.1:%s/postgres?sslmode=disable", port)
+	// A new connection waits for the statements of all others.
+	return fmt.Sprintf("postgres://postgres:x@127.0.0.1:%s/postgres?sslmode=disable&connect_timeout=120", port)
 }
 
 // TestTimescaleApacheEdition has no jobs, no columnstore and no continuous aggregates: the nodes
