@@ -160,7 +160,7 @@ func (c *cluster) BackupLog(_ context.Context, q transfer.LogRequest) (transfer.
 	}
 	l := transfer.Log{Index: q.After, Term: q.Term}
 	l.End, l.Digest, l.Checksums = r.Checksums()
-	if l.Gone = q.After > l.End || q.After < r.first || r.log[q.After-1].Term != q.Term; l.Gone {
+	if l.Gone = q.After > l.End || q.After < r.first || q.After > 0 && r.log[q.After-1].Term != q.Term; l.Gone {
 		return l, nil
 	}
 	for _, e := range r.log[q.After:min(l.End, q.After+2)] {
@@ -171,7 +171,7 @@ func (c *cluster) BackupLog(_ context.Context, q transfer.LogRequest) (transfer.
 }
 
 func (c *cluster) mark(id telemetry.ShardID, index uint64) *transfer.Mark {
-	if !c.marks {
+	if !c.marks || index == 0 {
 		return nil
 	}
 	return &transfer.Mark{Entries: 1, Sum: xxhash.Sum64(c.shards[id].log[index-1].Data)}

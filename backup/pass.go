@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,7 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -36,6 +39,8 @@ type pass struct {
 	logs    logsWriter
 	// diverged is set, by shard, where the log does not continue the history of the draft.
 	diverged []bool
+	// recent says that a database may be as far behind as the draft, so a shard that is not in the draft is copied from its first entry.
+	recent bool
 }
 
 func (p *pass) source(id telemetry.ShardID) transfer.Source {
@@ -54,6 +59,7 @@ func (w *Writer) pass(ctx context.Context, cluster Source, d *transfer.Descripti
 		return nil, err
 	}
 	p := &pass{repo: w.repo, cluster: cluster, newest: w.newest, m: m, logs: logsWriter{out: w.repo.newBlob(ctx)}, diverged: make([]bool, len(m.Shards))}
+	p.recent = m.Cluster.Database && len(w.draft.Shards) > 0 && len(w.draft.Shards[0].Bases) > 0 && began.Sub(w.draft.Time) <= databaseLag
 	renew, errs := w.renewals(m, n), make([]error, len(m.Shards))
 	var all errgroup.Group
 	var done atomic.Int64
@@ -183,6 +189,12 @@ func (p *pass) shard(ctx context.Context, id telemetry.ShardID, s *Shard, renew,
 	for len(s.Bases) > 1 && time.Since(s.Bases[1].Time) > databaseLag {
 		s.Bases = s.Bases[1:]
 	}
+	if len(s.Bases) == 0 && p.recent {
+		if err := p.beginEmpty(ctx, id, s); err != nil {
+			return err
+		}
+		renew = true
+	}
 	if renew || len(s.Bases) == 0 {
 		if err := p.snapshot(ctx, id, s); err != nil {
 			return err
@@ -206,6 +218,23 @@ func (p *pass) shard(ctx context.Context, id telemetry.ShardID, s *Shard, renew,
 		s.beginAtLatest()
 		_, err = p.follow(ctx, id, s, digest)
 	}
+	return err
+}
+
+// beginEmpty gives a shard that a split has added the state before its first entry as a base. Its first snapshot alone would need
+// a database from after the split.
+func (p *pass) beginEmpty(ctx context.Context, id telemetry.ShardID, s *Shard) error {
+	empty := machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams())})
+	defer empty.Close()
+	view := empty.Snapshot()
+	defer view.Release()
+	var snapshot bytes.Buffer
+	if _, err := view.Write(&snapshot); err != nil {
+		return err
+	}
+	blob, err := p.repo.putBlob(ctx, &snapshot)
+	s.Bases = []Base{{Time: time.Now().UTC(), Round: p.m.Round, Snapshot: blob}}
+	s.beginAtLatest()
 	return err
 }
 

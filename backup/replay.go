@@ -125,7 +125,7 @@ func (p *replay) apply(e *transfer.Entry) error {
 
 // compare checks the state against its leader's, if the backup has recorded that at this entry.
 func (p *replay) compare(s *Shard, index uint64) error {
-	if p.unflushed || index != s.DigestIndex {
+	if p.unflushed || index != s.DigestIndex || index == 0 {
 		return nil
 	}
 	if p.index, p.digest, p.sums = p.Checksums(); p.digest != s.Digest {

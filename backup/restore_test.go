@@ -204,13 +204,11 @@ func TestRestoreHasAllStateInEveryPhaseOfEveryResize(t *testing.T) {
 	f.store()
 	f.isRestored(repo, m, f.stored, f.flushed) // ahead
 
-	// A shard that a split adds has no snapshot from before it, so the database is from the moment of its first one.
-	f.resize(4, true, func() {})
+	f.resize(3, false, func() {}) // the new shard has flushed rows before any backup sees it
+	f.send()
 	f.store()
-	f.backUp(NewWriter(repo, Options{Full: true}))
-	w, first, firstRows = NewWriter(repo, Options{Series: true}), f.stored, f.rows
+	check()
 	f.resize(4, false, check)
-	f.resize(3, false, check)
 }
 
 func TestMisplacedDeviceIsRefusedByVerifyAndRestore(t *testing.T) {

@@ -38,12 +38,12 @@ func publishRound(t *testing.T, n *devcluster.Node, devices, round int) {
 	}
 }
 
-func TestRestoreAfterAMergeOntoADatabaseThatIsBehind(t *testing.T) {
+func TestRestoreAfterResizesOntoADatabaseThatIsBehind(t *testing.T) {
 	t.Parallel()
 	const devices = 6
 	pg := pgtest.Start(t, pgtest.Options{})
 	url, behind := pg.Database(t), pg.Database(t)
-	c, r := start(t, singleNode(3, url)), newRepository(t)
+	c, r := start(t, singleNode(2, url)), newRepository(t)
 	n := c.Nodes()[0]
 	for i := range devices {
 		asAdmin(t, n, fmt.Sprintf("device register d%d --token", i))
@@ -53,7 +53,9 @@ func TestRestoreAfterAMergeOntoADatabaseThatIsBehind(t *testing.T) {
 	copyDatabase(t, url, behind)
 	publishRound(t, n, devices, 1)
 	asAdmin(t, n, "shards resize 1")
+	asAdmin(t, n, "shards resize 3")
 	publishRound(t, n, devices, 2)
+	eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
 
 	// With the database down, a split waits in its first phase, and the last rows are only in the log.
 	if err := pg.Stop(); err != nil {
