@@ -97,6 +97,7 @@ func TestTheSecureClusterOnALaptopPrintsWhatWorks(t *testing.T) {
 	stop()
 	commands, stop = laptop(t, dir)
 	check(commands, 2)
+	wants(t, "smoke-test", sluice(t, "smoke-test", "--data", dir), "mqtts://", ": ok")
 	stop()
 	if _, stderr, code := try(t, "dev", "--data", dir, "--simulate", "1"); code != 1 || !strings.Contains(stderr, "--data") {
 		t.Errorf("simulated devices in a secure cluster: %d %s", code, stderr)
