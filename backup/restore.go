@@ -128,10 +128,23 @@ func (x *restore) baseFor(id telemetry.ShardID) (*Base, bool) {
 	return &bases[0], false
 }
 
+// ahead counts the shards of which the database has entries that the backup lacks.
+func (x *restore) ahead() (shards int) {
+	for i, w := range x.stored {
+		if i < len(x.m.Shards) && slices.Max(w.To[:]) > x.m.Shards[i].Index {
+			shards++
+		}
+	}
+	return shards
+}
+
 // notes say what will be missing, and the error why that is too much.
 func (x *restore) notes() (notes []string, err error) {
 	for _, lack := range x.m.Lacks {
 		notes = append(notes, "the backup lacks "+lack)
+	}
+	if ahead := x.ahead(); ahead > 0 {
+		notes = append(notes, fmt.Sprintf("the database is ahead of the backup in %d of %d shards: its readings stay, but other changes acknowledged after the backup are lost (unflushed readings, credentials, revocations, deletions, shadows, jobs)", ahead, len(x.m.Shards)))
 	}
 	behind, needed := 0, time.Time{}
 	for i := range x.m.Shards {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -106,7 +107,8 @@ func TestRestoredClusterOwnsWhatItsDatabaseHas(t *testing.T) {
 	}
 
 	n = standby(t, r.options).Nodes()[0]
-	repo.run(t, n, "restore")
+	restored := repo.run(t, n, "restore")
+	wants(t, "the restore", restored, "the database is ahead of the backup")
 	r.send(n, 2, 20, 25)
 	// The database loses every trace of the restored cluster, and continues from the old one's watermarks.
 	if err := r.pg.FailOver(); err != nil {
@@ -133,6 +135,25 @@ func TestRestoredClusterOwnsWhatItsDatabaseHas(t *testing.T) {
 	r.pg.Exec(t, r.url, "alter table telemetry drop constraint refuse")
 	wants(t, "replay", succeeds(t, n, "deadletter", "replay", "--all"), "2 stored")
 	r.want(30, "telemetry")
+}
+
+func TestDeletedReadingsThatOnlyTheDatabaseHadDoNotReturn(t *testing.T) {
+	t.Parallel()
+	r, repo := newLineageRig(t), newRepository(t)
+	c := start(t, r.options)
+	r.send(c.Nodes()[0], 2, 0, 5)
+	repo.run(t, c.Nodes()[0], "create")
+	r.send(c.Nodes()[0], 2, 5, 10)
+	killAll(t, c)
+	n := standby(t, r.options).Nodes()[0]
+	repo.run(t, n, "restore")
+	r.send(n, 1, -1, 0) // the shard has claimed the database when this is flushed
+	succeeds(t, n, "device", "delete", "d0", "--data", "--confirm")
+	eventually(t, "its rows are gone", func() bool { return r.count("telemetry where device_id = 'd0'") == 0 })
+	say(t, exec.CommandContext(t.Context(), binary, "device", "register", "d0", "--token", "--api", n.URL()))
+	r.send(n, 2, 0, 11)
+	r.want(0, "telemetry where device_id = 'd0' and value < 10")
+	r.want(11, "telemetry where device_id = 'd1'")
 }
 
 func TestNewClusterOnAnOldDatabaseStoresResentReadingsOnce(t *testing.T) {

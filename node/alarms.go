@@ -11,7 +11,7 @@ import (
 // addAlarms lists who has alarms. All nodes show them.
 func (n *node) addAlarms() {
 	one := func(alarm func() string) func() []string { return func() []string { return []string{alarm()} } }
-	n.alarms.Add(n.waitsForCluster, n.fence.Alarms, n.sys.found.lossAlarms)
+	n.alarms.Add(n.waitsForCluster, n.fence.Alarms, n.lossAlarms)
 	n.alarms.AddOwn(
 		n.admission.Alarms, one(n.clocks.Alarm), n.unconnected,
 		n.certificates.Alarms, n.settings.Troubles, n.alertTroubles, n.damagedReplicas, n.host.KeptRows, n.host.Diverged,

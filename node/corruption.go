@@ -33,11 +33,9 @@ const damagesKept = 32
 // damages is what this process has found damaged. It outlives the runs of the
 // node in it: a repaired node must not hide what its disk does.
 type damages struct {
-	mu     sync.Mutex
-	found  []api.Damage // the latest
-	count  map[string]uint64
-	loss   string // the latest rollback that may have lost acknowledged data
-	lossAt time.Time
+	mu    sync.Mutex
+	found []api.Damage // the latest
+	count map[string]uint64
 }
 
 func newDamages() *damages { return &damages{count: map[string]uint64{}} }
@@ -51,25 +49,6 @@ func (d *damages) note(kind, what string) {
 	if over := len(d.found) - damagesKept; over > 0 {
 		d.found = slices.Delete(d.found, 0, over)
 	}
-}
-
-// lossAlarmFor is how long a possible loss stays an alarm. The damage is listed until the process ends.
-const lossAlarmFor = time.Hour
-
-// noteLoss raises an alarm about a rollback that may have lost acknowledged data.
-func (d *damages) noteLoss(text string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.loss, d.lossAt = text, time.Now()
-}
-
-func (d *damages) lossAlarms() []string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.loss == "" || time.Since(d.lossAt) > lossAlarmFor {
-		return nil
-	}
-	return []string{d.loss}
 }
 
 // list is what status shows.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -89,7 +91,7 @@ func (n *node) awaitAdmission(ctx context.Context) error {
 	switch {
 	case errors.As(err, &stale):
 		if stale.Diverged {
-			n.sys.found.noteLoss(fmt.Sprintf("node %s is rebuilt: %v. Data that was acknowledged after that copy was made is lost; the old files are kept in %s/damaged-%s",
+			n.noteLoss(fmt.Sprintf("node %s is rebuilt: %v. Data that was acknowledged after that copy was made is lost; the old files are kept in %s/damaged-%s, and `sluice archive restore --dir` recovers the readings in its store/",
 				n.identity.Node(), stale, n.cfg.Node.Data, n.identity.Incarnation()))
 		}
 		return &damageError{err}
@@ -100,7 +102,7 @@ func (n *node) awaitAdmission(ctx context.Context) error {
 	case resumed:
 		text := fmt.Sprintf("node %s resumed from an older copy of its data directory, because there is no quorum without it: data that was acknowledged after the copy was made is lost unless another replica has it", n.identity.Node())
 		n.sys.found.note(kindLog, text)
-		n.sys.found.noteLoss(text)
+		n.noteLoss(text)
 	}
 	for _, peer := range n.gossip.Peers() {
 		n.mux.Connect(peer)
@@ -142,4 +144,22 @@ func (n *node) viewWithout(peer string) *fencing.View {
 		v.Quorum = v.Quorum && quorum(replicas)
 	}
 	return v
+}
+
+// lossFile holds the alarm about a rollback that may have lost acknowledged data, so that it outlasts the process.
+const lossFile = "rollback.alarm"
+
+func (n *node) noteLoss(text string) {
+	if err := os.WriteFile(filepath.Join(n.cfg.Node.Data, lossFile), []byte(text), 0o640); err != nil {
+		n.logger.Error("acknowledged data may be lost, and the alarm cannot be stored", "alarm", text, "err", err)
+	}
+}
+
+func (n *node) lossAlarms() []string {
+	path := filepath.Join(n.cfg.Node.Data, lossFile)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s; remove %s to end this alarm", text, path)}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lineage"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -86,8 +87,14 @@ func (s *Shard) claim(ctx context.Context, term uint64) error {
 	if err != nil {
 		return err
 	}
-	s.claims.held.Store(&claim{term, timeline.ID, plan.Record.Loss})
 	s.reportClaim(&plan)
+	if timeline.ID != 0 && !plan.Forks.Equal(log.Forks) {
+		if _, err := s.Call(ctx, machine.ForksEntry(plan.Forks)); err != nil {
+			s.claims.held.Store(nil)
+			return fmt.Errorf("record the other histories of the database: %w", err)
+		}
+	}
+	s.claims.held.Store(&claim{term, timeline.ID, plan.Record.Loss})
 	s.flush.Recheck()
 	return nil
 }
@@ -96,7 +103,7 @@ func (s *Shard) claim(ctx context.Context, term uint64) error {
 func (s *Shard) describeLog(term uint64, timeline lineage.Timeline) (lineage.Log, error) {
 	log := lineage.Log{
 		History: s.machine.History(), Term: term, Inherited: max(timeline.First, s.Inherited()),
-		Flushed: s.machine.Progress().Watermarks, Now: time.UnixMicro(s.clock.Micros(time.Now())),
+		Flushed: s.machine.Progress().Watermarks, Forks: s.machine.Forks(), Now: time.UnixMicro(s.clock.Micros(time.Now())),
 	}
 	if log.History.Latest().ID != timeline.ID || s.Leading() != term {
 		return log, s.notLeader()
@@ -161,6 +168,9 @@ func (s *Shard) divergence() string {
 		return ""
 	}
 	at := c.loss.Detected.Format(time.RFC3339)
+	if c.loss.Rows {
+		return fmt.Sprintf("the database has lost readings of shard %d that no log has, because they were stored before a rollback, restore or recovery (detected at %s): restore the database to a later point, or accept the loss with `sluice shards accept-loss %[1]d`", s.id, at)
+	}
 	if c.loss.Concurrent {
 		return fmt.Sprintf("a copy of this cluster wrote shard %d to the same database at %s: readings of both are stored, but changes acknowledged by the copy are missing here; stop the copy, then run `sluice shards accept-loss %[1]d`", s.id, at)
 	}

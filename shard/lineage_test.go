@@ -147,6 +147,27 @@ func TestDatabaseFromTheAbandonedHistoryIsRefilledFromTheFork(t *testing.T) {
 	b.once(url)
 }
 
+func TestFailoverThatLosesTheRowsOfAnAbandonedHistoryIsAnAlarm(t *testing.T) {
+	t.Parallel()
+	c, s, _ := newLineageCluster(t, feature.Lineage)
+	n, a := c.nodes[0], c.publisher(0)
+	a.publish(2)
+	c.flushed(0)
+	if err := s.Save(); err != nil {
+		t.Fatal(err)
+	}
+	snapshot, b := n.diskSnapshot(), a.another("b")
+	a.publish(8)
+	c.flushed(0)
+	n.startFrom(snapshot)
+	c.awaitAlarm("was rolled back")
+	if err := errors.Join(n.router.AcceptLoss(t.Context(), 0), s.FailOver()); err != nil {
+		t.Fatal(err)
+	}
+	b.publish(1)
+	c.awaitAlarm("that no log has")
+}
+
 func TestDisksThatAreRolledForwardAgainLoseNoRows(t *testing.T) {
 	t.Parallel()
 	c, _, url := newLineageCluster(t, feature.Lineage)

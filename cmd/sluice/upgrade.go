@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cluster/upgrade"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -30,7 +31,9 @@ type upgradeFinishCmd struct {
 func (c *upgradeFinishCmd) Run(ctx context.Context) error {
 	return c.with(func(cl *client.Client) error {
 		done, err := cl.FinishUpgrade(ctx)
-		if e := (*client.Error)(nil); errors.As(err, &e) && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed) {
+		var e *client.Error
+		noRoute := errors.As(err, &e) && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
+		if noRoute || err == nil && !done.Raised && done.FeatureLevel < feature.Latest {
 			return errors.New("the node that was asked runs an older release than this command, so the upgrade cannot be finished yet: upgrade all nodes first (`sluice cluster upgrade nodes`)")
 		}
 		switch {

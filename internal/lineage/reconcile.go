@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -15,7 +16,42 @@ type Log struct {
 	// Inherited is the last entry that earlier leaders can have flushed. It is used for a database without a History.
 	Inherited uint64
 	Flushed   telemetry.Watermarks // according to the log
+	Forks     Forks
 	Now       time.Time
+}
+
+// Forks is a log's memory of the rows that its database has from other histories.
+type Forks struct {
+	// Until is when the latest of those histories had ended, in microseconds; 0 if there is none.
+	Until int64
+	// Stored are the ends of the related ones. Nothing can refill their rows, so a database that loses them raises an alarm.
+	Stored []Position
+}
+
+// forksMax bounds Forks.Stored.
+const forksMax = 8
+
+// Equal reports whether two are the same.
+func (f Forks) Equal(other Forks) bool {
+	return f.Until == other.Until && slices.Equal(f.Stored, other.Stored)
+}
+
+// Append encodes them for an entry or a snapshot.
+func (f Forks) Append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendInt(b, f.Until), uint64(len(f.Stored)))
+	for _, p := range f.Stored {
+		b = wire.AppendUint(wire.AppendInt(b, int64(p.Timeline)), p.Index)
+	}
+	return b
+}
+
+// ReadForks decodes the output of Forks.Append. Errors are left in r.
+func ReadForks(r *wire.Reader) Forks {
+	f := Forks{Until: r.Int()}
+	for range r.Count(2) {
+		f.Stored = append(f.Stored, Position{ID(r.Int()), r.Uint()})
+	}
+	return f
 }
 
 // Branch is a history, and the part of it that a database has stored.
@@ -46,6 +82,8 @@ type Loss struct {
 	Detected time.Time `json:"detected"`
 	// Concurrent is set if the other history began while this log had its current leader: a copy of the cluster is running.
 	Concurrent bool `json:"concurrent,omitempty"`
+	// Rows is set if the database has lost rows of another history, up to Stored. Fork is not known then.
+	Rows bool `json:"rows,omitempty"`
 }
 
 // Plan is the result of comparing a log with a database.
@@ -57,6 +95,8 @@ type Plan struct {
 	Fork     uint64
 	// Foreign is set if the database may have readings that the log does not know, and that devices may send again.
 	Foreign bool
+	// Forks replace those of the log.
+	Forks Forks
 	// Ancestors are the clusters that this one was restored from, each with the last entry in common.
 	Ancestors map[string]uint64
 }
@@ -79,7 +119,36 @@ func Reconcile(log Log, own Record, others map[string]Record) Plan {
 	}
 	p.Foreign = p.Diverged || !claimed && len(others) > 0
 	p.Record.Owner, p.Record.Recovered = Branch{log.History, stored}, false
+	p.trackForks(log, own, others)
 	return p
+}
+
+// trackForks checks that the database still has the rows of other histories that the log remembers, and lists the present ones.
+func (p *Plan) trackForks(log Log, own Record, others map[string]Record) {
+	var foreign []Branch
+	for _, cluster := range slices.Sorted(maps.Keys(others)) {
+		foreign = append(foreign, others[cluster].branches()...)
+	}
+	for _, want := range log.Forks.Stored {
+		if !slices.ContainsFunc(append(own.branches(), foreign...), func(b Branch) bool { return b.covers(want) }) {
+			p.Record.Loss = &Loss{Stored: want.Index, Detected: log.Now.UTC(), Rows: true}
+		}
+	}
+	if p.Forks.Until = log.Forks.Until; p.Foreign {
+		p.Forks.Until = max(p.Forks.Until, log.Now.UnixMicro())
+	}
+	for _, b := range append(foreign, p.Record.Abandoned...) {
+		if fork, related := log.History.Fork(b.History); related && end(b.Stored) > fork {
+			p.Forks.Stored = append(p.Forks.Stored, Position{b.History.Latest().ID, end(b.Stored)})
+		}
+	}
+	p.Forks.Stored = p.Forks.Stored[max(0, len(p.Forks.Stored)-forksMax):]
+}
+
+// covers reports whether a branch is stored up to a position, or beyond it.
+func (b Branch) covers(p Position) bool {
+	_, ok := b.History.end(p.Timeline)
+	return ok && end(b.Stored) >= p.Index
 }
 
 // compare reports whether a branch has diverged from the log, and after which entry.

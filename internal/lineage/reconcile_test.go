@@ -26,6 +26,19 @@ func TestRollbackOfAnIdleShardWithAFullHistoryIsDetected(t *testing.T) {
 	}
 }
 
+func TestDatabaseThatLosesTheRowsOfAnAbandonedHistoryRaisesAnAlarm(t *testing.T) {
+	old := lead(nil, 1, 2, 3, 60)
+	log := Log{History: lead(lead(nil, 1, 2, 3, 20), 8, 3, 22, 100), Flushed: marks(15, 0)}
+	repair := Reconcile(log, Record{Owner: Branch{old, marks(55, 0)}, Recovered: true}, nil)
+	log.Forks = repair.Forks
+	if p := Reconcile(log, repair.Record, nil); p.Record.Loss != nil || !p.Forks.Equal(log.Forks) {
+		t.Errorf("the same database: %+v", p)
+	}
+	if loss := Reconcile(log, Record{Owner: Branch{old, marks(18, 0)}}, nil).Record.Loss; loss == nil || !loss.Rows {
+		t.Errorf("a copy from before the fork: loss %+v", loss)
+	}
+}
+
 func TestReconcile(t *testing.T) {
 	root := lead(nil, 1, 2, 3, 20) // as a disk snapshot or a backup has it
 	old := lead(lead(nil, 1, 2, 3, 30), 7, 3, 32, 60)

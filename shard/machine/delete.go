@@ -91,6 +91,10 @@ func (d devices) deletion(at device.At, id string) telemetry.Deletion {
 		x.Received = min(max(at.Now, d.devices.Newest), at.Now+aheadMax)
 	}
 	x.Received = max(x.Received, d.timelineStart(at))
+	forked := min(d.timelines.forks.Until, at.Now) // the database may have readings up to then that the log has never seen
+	if forked > 0 {
+		x.Merge(&telemetry.Deletion{At: forked, Measured: forked})
+	}
 	if old := d.devices.Deleted.Of(id); old != nil {
 		x.Merge(old)
 	}

@@ -23,6 +23,7 @@ const (
 	EntryFlushed  EntryKind = 3  // shared database: the range is committed there
 	EntryFeature  EntryKind = 10 // what every node understands by now
 	EntryTimeline EntryKind = 11 // a leader begins its timeline, see package lineage
+	EntryForks    EntryKind = 12 // the other histories that the database has rows of
 )
 
 const (

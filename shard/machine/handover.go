@@ -136,7 +136,7 @@ func (h *handover) isSealed() bool { return h.sealed.Attempt != 0 }
 
 // passesSeal reports whether an entry is applied in a sealed shard: those that change nothing of its devices.
 func passesSeal(kind EntryKind) bool {
-	return kind == EntryFlush || kind == EntryFlushed || kind == EntryFeature || kind == EntryTimeline || kind == handoverEntry
+	return kind == EntryFlush || kind == EntryFlushed || kind == EntryFeature || kind == EntryTimeline || kind == EntryForks || kind == handoverEntry
 }
 
 // handoverEntry is what Kind makes of a request to the component.

@@ -138,6 +138,8 @@ func (m *Machine) apply(index, term uint64, data []byte) any {
 		err = m.applyFeature(r)
 	case EntryTimeline:
 		err = m.applyTimeline(r)
+	case EntryForks:
+		err = m.applyForks(r)
 	default:
 		return &KindError{Kind: kind}
 	}

@@ -28,6 +28,26 @@ func (m *Machine) applyTimeline(r *wire.Reader) error {
 	return nil
 }
 
+// ForksEntry replaces the log's memory of other histories.
+func ForksEntry(f lineage.Forks) []byte { return f.Append(appendControl(nil, EntryForks)) }
+
+func (m *Machine) applyForks(r *wire.Reader) error {
+	f := lineage.ReadForks(r)
+	if r.Err() != nil {
+		return fmt.Errorf("decode forks: %w", r.Err())
+	}
+	f.Until = max(f.Until, m.timelines.forks.Until)
+	m.timelines.forks = f
+	return nil
+}
+
+// Forks returns the log's memory of other histories. The caller does not change it.
+func (m *Machine) Forks() lineage.Forks {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.timelines.forks
+}
+
 // advance makes an entry the last one applied.
 func (s *state) advance(index, term uint64) {
 	s.index, s.term = index, term
@@ -61,7 +81,10 @@ func (m *Machine) Timeline() lineage.Timeline {
 }
 
 // timelines is a component for the sake of its part of a snapshot.
-type timelines struct{ history lineage.History }
+type timelines struct {
+	history lineage.History
+	forks   lineage.Forks
+}
 
 var errNoRequests = errors.New("the history of the log takes no requests")
 
@@ -77,25 +100,28 @@ func (t *timelines) Due(int64, int64) bool { return false }
 // Tick implements device.Component.
 func (t *timelines) Tick(device.At, int64) {}
 
-// Take implements device.Taker: the history stays with its log.
+// Take implements device.Taker: the history stays with its log. Devices that move may have rows of other histories.
 func (t *timelines) Take(from device.Component, m *device.Move) {
+	other := from.(*timelines)
 	if m.Own {
-		t.history = slices.Clone(from.(*timelines).history)
+		t.history, t.forks.Stored = slices.Clone(other.history), other.forks.Stored
 	}
+	t.forks.Until = max(t.forks.Until, other.forks.Until)
 }
 
 // Empty implements device.Sparse.
-func (t *timelines) Empty() bool { return len(t.history) == 0 }
+func (t *timelines) Empty() bool { return len(t.history) == 0 && t.forks.Until == 0 }
 
 // View implements device.Component.
 func (t *timelines) View(sync.Locker, uint32) (device.View, uint64) {
-	return timelinesView(t.history.Append(nil)), 1
+	return timelinesView(t.forks.Append(t.history.Append(nil))), 1
 }
 
 // Restore implements device.Component.
 func (t *timelines) Restore(_ uint64, r device.Reader) error {
 	return r.Section("timelines", func(in *wire.Reader) error {
 		t.history = lineage.Read(in)
+		t.forks = lineage.ReadForks(in)
 		return nil
 	})
 }

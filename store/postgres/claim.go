@@ -123,7 +123,7 @@ type claiming struct {
 	own     lineage.Record
 	others  map[string]lineage.Record
 	term    uint64 // the highest of the shard's rows
-	foreign bool   // the cluster has the note of laneForeign
+	foreign int64  // the note of laneForeign
 }
 
 // Claim makes the watermarks of a shard refer to a log, and repairs them if they referred to another history. verify must
@@ -172,9 +172,10 @@ func (t *claiming) run(ctx context.Context, verify func() error) (lineage.Plan, 
 		return lineage.Plan{}, err
 	}
 	plan := lineage.Reconcile(t.log, t.own, t.others)
-	if len(t.log.History) == 0 && !plan.Diverged && t.foreign {
+	if len(t.log.History) == 0 && !plan.Diverged && t.foreign > 0 {
 		plan.Foreign = false // without timelines every claim looks like the first
 	}
+	plan.Forks.Until = max(plan.Forks.Until, t.foreign-foreignAhead.Microseconds()) // another shard may have diverged
 	rewrite := plan.Diverged || plan.Record.Owner.Stored != t.own.Owner.Stored || t.term > t.log.Term
 	if rewrite {
 		if err := verify(); err != nil {
@@ -241,7 +242,7 @@ func (t *claiming) read(ctx context.Context) error {
 			t.term = max(t.term, p.term)
 		}
 	}
-	t.own, t.foreign = records[t.cluster], positions[t.cluster][laneOf{0, laneForeign}].index > 0
+	t.own, t.foreign = records[t.cluster], int64(positions[t.cluster][laneOf{0, laneForeign}].index)
 	delete(records, t.cluster)
 	t.others = records
 	return t.distrustEmptied(ctx)

@@ -30,11 +30,16 @@ func (db *DB) Watermarks(ctx context.Context, shard telemetry.ShardID) (out tele
 	return out, nil
 }
 
+// readWatermarks is for the flusher, which has claimed the shard. So an idle one notices a failover, too.
 func (db *DB) readWatermarks(ctx context.Context, c *conn, cluster string, shard telemetry.ShardID) (telemetry.Watermarks, error) {
-	return db.requireWatermarks(ctx, c, cluster, shard, nil)
+	at, err := db.positions(ctx, c, cluster, []int64{int64(shard)})
+	if err == nil {
+		err = db.claims.checkWrite(shard, at)
+	}
+	return watermarksOf(at, shard), err
 }
 
-// requireWatermarks reads the watermarks of a claimed shard. It fails with store.ErrBehind unless other shards have reached theirs.
+// requireWatermarks reads the watermarks for a query. It fails with store.ErrBehind unless other shards have reached theirs.
 func (db *DB) requireWatermarks(ctx context.Context, c *conn, cluster string, shard telemetry.ShardID, required *store.Required) (telemetry.Watermarks, error) {
 	if required == nil {
 		required = new(store.Required)
