@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/backup/transfer"
@@ -64,7 +66,8 @@ type restore struct {
 	stored []telemetry.Watermarks // nil without a database
 
 	compared  atomic.Int64
-	misplaced []string // by shard: a note, or ""
+	rowless   map[telemetry.ShardID]bool // see skipRowless
+	misplaced []string                   // by shard: a note, or ""
 }
 
 // Restore makes empty nodes the cluster of a backup, and returns when it is ready. After an error it may be called again, and
@@ -91,6 +94,9 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 	x := &restore{RestoreOptions: opt, repo: r, m: m, target: target, stored: plan.Stored, misplaced: make([]string, len(m.Shards))}
 	out = Restored{Cluster: plan.Cluster, Nodes: plan.Nodes, Before: plan.Done}
 	if !plan.Done {
+		if err := x.skipRowless(ctx); err != nil {
+			return out, err
+		}
 		if out.Notes, err = x.notes(); err != nil || opt.DryRun {
 			return out, err
 		}
@@ -138,6 +144,30 @@ func (x *restore) ahead() (shards int) {
 	return shards
 }
 
+// skipRowless finds the shards that a split has added and whose first snapshot is ahead of the database only by flushes without
+// messages. The database lacks no row of those, so it counts as being at that snapshot, and gets their devices again.
+func (x *restore) skipRowless(ctx context.Context) error {
+	x.rowless = map[telemetry.ShardID]bool{}
+	for id := range telemetry.ShardID(len(x.m.Shards)) {
+		base, whole := x.baseFor(id)
+		if whole || len(x.m.Cluster.Earlier) == 0 || x.stored[id] != (telemetry.Watermarks{}) {
+			continue
+		}
+		state := machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Log: &replay{}, Dir: os.TempDir()})
+		from := x.repo.readBlob(ctx, base.Snapshot)
+		_, err := state.Restore(from, func(uint64) {})
+		rowless := state.Counts().Flushed == 0 && state.SwitchedAt() > 0
+		state.Close()
+		if err = cmp.Or(from.err, err); err != nil {
+			return fmt.Errorf("read the snapshot of shard %d: %w", id, err)
+		}
+		if rowless {
+			x.stored[id], x.rowless[id] = base.Watermarks, true
+		}
+	}
+	return nil
+}
+
 // notes say what will be missing, and the error why that is too much.
 func (x *restore) notes() (notes []string, err error) {
 	for _, lack := range x.m.Lacks {
@@ -145,6 +175,9 @@ func (x *restore) notes() (notes []string, err error) {
 	}
 	if ahead := x.ahead(); ahead > 0 {
 		notes = append(notes, fmt.Sprintf("the database is ahead of the backup in %d of %d shards: its readings stay, but other changes acknowledged after the backup are lost (unflushed readings, credentials, revocations, deletions, shadows, jobs)", ahead, len(x.m.Shards)))
+	}
+	if n := len(x.rowless); n > 0 {
+		notes = append(notes, fmt.Sprintf("the database is from before a split: it gets all rows, but its history may lack attributes that were set in %d shards before their first backup", n))
 	}
 	behind, needed := 0, time.Time{}
 	for i := range x.m.Shards {
@@ -259,6 +292,9 @@ func (x *restore) state(ctx context.Context, id telemetry.ShardID) (state *repla
 	} else if err != nil {
 		state.Close()
 		return nil, seed, err
+	}
+	if x.rowless[id] {
+		state.MarkUnflushed()
 	}
 	if state.compared {
 		x.compared.Add(1)

@@ -211,6 +211,27 @@ func TestRestoreHasAllStateInEveryPhaseOfEveryResize(t *testing.T) {
 	f.resize(4, false, check)
 }
 
+// Release 0e649e7 began a shard that a split had added with a snapshot, not with its first entry.
+func TestSplitWithoutAnEmptyBaseIsRefusedOnlyIfRowsAreMissing(t *testing.T) {
+	for _, rowsMissing := range []bool{false, true} {
+		_, repo := newMemory()
+		f, w := newFleet(t), NewWriter(repo, Options{Series: true})
+		f.store()
+		f.backUp(w)
+		before := f.stored
+		if f.resize(3, false, func() {}); rowsMissing {
+			f.send()
+		}
+		f.store()
+		m := f.backUp(w)
+		if m.Shards[2].Bases = m.Shards[2].Bases[1:]; !rowsMissing {
+			f.isRestored(repo, m, before, 0)
+		} else if _, err := repo.Restore(t.Context(), m, &nodes{stored: before}, RestoreOptions{}); err == nil || !strings.Contains(err.Error(), "lacks rows of 1 of 3 shards") {
+			t.Errorf("restore: %v", err)
+		}
+	}
+}
+
 func TestMisplacedDeviceIsRefusedByVerifyAndRestore(t *testing.T) {
 	_, repo := newMemory()
 	f := newFleet(t)
