@@ -20,7 +20,7 @@ import (
 type importCmd struct {
 	apiFlag `group:"Whereto:"`
 	inputFlags
-	Broker []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes, used without TLS and credentials; default: the nodes that --api names, or the API itself if they require either."`
+	Broker []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes (no TLS, no login); default: found through --api."`
 
 	DeviceID string   `group:"Mapping:" name:"device-id" placeholder:"ID" help:"The device of the whole file."`
 	Sensors  []string `group:"Mapping:" placeholder:"COLUMN" help:"Columns with values; default: all others that hold numbers."`

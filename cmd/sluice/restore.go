@@ -29,7 +29,7 @@ type archiveCmd struct {
 
 type archiveRestoreCmd struct {
 	apiFlag `group:"Whereto:"`
-	Broker  []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes, used without TLS and credentials; default: the nodes that --api names, or the API itself if they require either."`
+	Broker  []string `group:"Whereto:" placeholder:"HOST:PORT" help:"MQTT addresses of nodes (no TLS, no login); default: found through --api."`
 
 	Dir     string   `group:"Wherefrom:" type:"existingdir" help:"A directory with folders of shards: a copy of the store of a node, or of several, or of an archive."`
 	Config  string   `group:"Wherefrom:" type:"existingfile" help:"Or the configuration of a node that names the archive, whose keys may also get objects."`

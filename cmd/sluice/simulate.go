@@ -15,7 +15,7 @@ import (
 
 type simulateCmd struct {
 	apiFlag
-	Broker      []string      `placeholder:"HOST:PORT" help:"MQTT addresses of nodes, used without TLS and credentials; default: the nodes that --api names, or the API itself if they require either."`
+	Broker      []string      `placeholder:"HOST:PORT" help:"MQTT addresses of nodes (no TLS, no login); default: found through --api."`
 	Devices     int           `default:"100" help:"Number of devices."`
 	Interval    time.Duration `default:"1s" help:"Between two messages of a device."`
 	Duration    time.Duration `default:"0s" help:"Ends after this time; 0: with Ctrl-C."`
