@@ -169,7 +169,7 @@ wal:                               # The log that every message is written to fi
   scrub_mib_per_second: 4          # Disk traffic of the search for damage, for log and snapshots each; 0: the default
   scrub_every: 10m                 # Shortest time between two checks of sealed log segments and of the latest snapshots; 0: the default
   encryption:                      # Encryption at rest, AES-256-GCM
-    enabled: false                 # Encrypt every record written from now on; needs a key
+    enabled: false                 # Encrypt every record written from now on, and snapshots; needs a key
     key_file: ""                   # File with operator keys, one per line; keep it elsewhere than node.data; empty: none
     key: ""                        # The same, separated by commas, for SLUICE_WAL_ENCRYPTION_KEY; empty: none
 
