@@ -94,15 +94,15 @@ func (c *backupListCmd) tooOld(lines []backupLine) error {
 
 func (c *backupListCmd) print(lines []backupLine, earlier int) error {
 	if c.JSON {
-		return printJSON(os.Stdout, lines)
+		return printJSON(stdout, lines)
 	}
-	t := newTable(os.Stdout, "BACKUP", "HAS ALL UP TO", ">SHARDS", ">SIZE", "VERSION", "LACKS")
+	t := newTable(stdout, "BACKUP", "HAS ALL UP TO", ">SHARDS", ">SIZE", "VERSION", "LACKS")
 	for _, l := range lines {
 		t.row(string(l.ID), backupTime(l.Time), fmt.Sprint(l.Shards), size(l.Bytes), l.Version, strings.Join(l.Lacks, "; "))
 	}
 	err := t.flush()
 	if earlier > 0 {
-		fmt.Printf("and %s earlier ones: --limit 0 shows all\n", count(earlier))
+		fmt.Fprintf(stdout, "and %s earlier ones: --limit 0 shows all\n", count(earlier))
 	}
 	return err
 }
@@ -125,7 +125,7 @@ func (c *backupVerifyCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			err = printJSON(os.Stdout, struct {
+			err = printJSON(stdout, struct {
 				backupLine
 				Verified backup.Verified `json:"verified"`
 			}{lineOfBackup(m), v})
@@ -146,7 +146,7 @@ func shardsDone(repo *backup.Repository, done, all int) string {
 
 func printVerified(m *backup.Manifest, v *backup.Verified) {
 	for _, problem := range slices.Sorted(slices.Values(v.Problems)) {
-		fmt.Println(problem)
+		fmt.Fprintln(stdout, problem)
 	}
 	if len(v.Problems) > 0 {
 		return
@@ -158,14 +158,14 @@ func printVerified(m *backup.Manifest, v *backup.Verified) {
 			compared++
 		}
 	}
-	fmt.Printf("backup %s can be restored, with all up to %s\n", m.ID, backupTime(m.Time))
-	fmt.Printf("  shards    %d, with %s messages; %d compared with the digest of their leader\n", len(v.Shards), count(messages), compared)
+	fmt.Fprintf(stdout, "backup %s can be restored, with all up to %s\n", m.ID, backupTime(m.Time))
+	fmt.Fprintf(stdout, "  shards    %d, with %s messages; %d compared with the digest of their leader\n", len(v.Shards), count(messages), compared)
 	if !m.Cluster.Database {
-		fmt.Printf("  files     %s, with %s rows\n", count(files), count(rows))
+		fmt.Fprintf(stdout, "  files     %s, with %s rows\n", count(files), count(rows))
 	}
-	fmt.Printf("  settings  %d; files of firmware: %d\n", v.Settings, v.Firmware)
+	fmt.Fprintf(stdout, "  settings  %d; files of firmware: %d\n", v.Settings, v.Firmware)
 	for _, lack := range m.Lacks {
-		fmt.Println("  it lacks  " + lack)
+		fmt.Fprintln(stdout, "  it lacks  "+lack)
 	}
 }
 
@@ -185,13 +185,13 @@ func (c *backupPruneCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if !c.DryRun {
-			fmt.Printf("backups removed: %d, with %d objects; kept: %d\n", len(p.Backups), p.Objects, p.Kept)
+			fmt.Fprintf(stdout, "backups removed: %d, with %d objects; kept: %d\n", len(p.Backups), p.Objects, p.Kept)
 			return nil
 		}
 		for _, id := range p.Backups {
-			fmt.Println(id)
+			fmt.Fprintln(stdout, id)
 		}
-		fmt.Printf("backups that would go: %d; kept: %d\n", len(p.Backups), p.Kept)
+		fmt.Fprintf(stdout, "backups that would go: %d; kept: %d\n", len(p.Backups), p.Kept)
 		return nil
 	})
 }
@@ -260,20 +260,20 @@ func (c *backupRestoreCmd) Run(ctx context.Context) error {
 func (c *backupRestoreCmd) print(m *backup.Manifest, done *backup.Restored, took time.Duration) error {
 	switch {
 	case c.JSON:
-		return printJSON(os.Stdout, struct {
+		return printJSON(stdout, struct {
 			Backup backupLine `json:"backup"`
 			*backup.Restored
 		}{lineOfBackup(m), done})
 	case done.Before:
-		fmt.Printf("cluster %s has been restored from backup %s already\n", done.Cluster, m.ID)
+		fmt.Fprintf(stdout, "cluster %s has been restored from backup %s already\n", done.Cluster, m.ID)
 	case c.DryRun:
-		fmt.Printf("backup %s (%s, all up to %s) can be restored into these %d nodes; nothing has been changed\n", m.ID, size(m.Bytes()), backupTime(m.Time), done.Nodes)
+		fmt.Fprintf(stdout, "backup %s (%s, all up to %s) can be restored into these %d nodes; nothing has been changed\n", m.ID, size(m.Bytes()), backupTime(m.Time), done.Nodes)
 	default:
-		fmt.Printf("cluster %s is ready: %d shards on %d nodes, restored in %v\n", done.Cluster, cmp.Or(uint32(c.Shards), m.Cluster.Shards), done.Nodes, took.Round(100*time.Millisecond))
-		fmt.Printf("  it has all that cluster %s had acknowledged by %s (backup %s)\n", m.Cluster.ID, backupTime(m.Time), m.ID)
+		fmt.Fprintf(stdout, "cluster %s is ready: %d shards on %d nodes, restored in %v\n", done.Cluster, cmp.Or(uint32(c.Shards), m.Cluster.Shards), done.Nodes, took.Round(100*time.Millisecond))
+		fmt.Fprintf(stdout, "  it has all that cluster %s had acknowledged by %s (backup %s)\n", m.Cluster.ID, backupTime(m.Time), m.ID)
 	}
 	for _, note := range done.Notes {
-		fmt.Println("  note: " + note)
+		fmt.Fprintln(stdout, "  note: "+note)
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func (c *backupCreateCmd) one(ctx context.Context, repo *backup.Repository, w *b
 	after, _ := repo.Traffic()
 	line = lineOfBackup(made.Manifest)
 	if line.Written = after - before; c.JSON {
-		err = json.NewEncoder(os.Stdout).Encode(line)
+		err = json.NewEncoder(stdout).Encode(line)
 	}
 	return made, line, err
 }

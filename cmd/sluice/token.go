@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -39,11 +38,11 @@ func (c *tokenCreateCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(os.Stderr, "token of %s, role %s, valid until %s. It is not shown again:\n", t.Name, t.Role, t.Expires)
+		fmt.Fprintf(stderr, "token of %s, role %s, valid until %s. It is not shown again:\n", t.Name, t.Role, t.Expires)
 		if c.AWS {
-			fmt.Printf("AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", t.AccessKeyID, t.Secret)
+			fmt.Fprintf(stdout, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", t.AccessKeyID, t.Secret)
 		} else {
-			fmt.Println(t.Secret)
+			fmt.Fprintln(stdout, t.Secret)
 		}
 		return nil
 	})
@@ -62,7 +61,7 @@ func (c *tokenListCmd) Run(ctx context.Context) error {
 		if slices.ContainsFunc(list, func(t api.Token) bool { return t.AccessKeyID != "" }) {
 			columns = append(columns, "AWS ACCESS KEY")
 		}
-		t := newTable(os.Stdout, columns...)
+		t := newTable(stdout, columns...)
 		for _, one := range list {
 			expires, used := one.Expires.String(), one.LastUsed
 			if int64(one.Expires) <= time.Now().UnixMicro() {
@@ -89,7 +88,7 @@ func (c *tokenRevokeCmd) Run(ctx context.Context) error {
 			if err := cl.RevokeToken(ctx, name); err != nil {
 				return err
 			}
-			fmt.Println(name, "revoked")
+			fmt.Fprintln(stdout, name, "revoked")
 		}
 		return nil
 	})
