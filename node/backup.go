@@ -20,6 +20,9 @@ func (n *node) openBackups() {
 		deps.Database = new(databaseConfig(&n.cfg))
 	}
 	n.backups = host.New(n.logger, deps)
+	if n.stores.database != nil {
+		n.stores.database.SetAncestor(n.backups.RestoredFrom)
+	}
 	n.alarms.Add(func() []string { return []string{n.backups.Waits()} })
 }
 

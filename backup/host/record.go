@@ -21,6 +21,7 @@ const (
 // record is what a cluster was restored from, or is being.
 type record struct {
 	Backup   string `json:"backup"`
+	Cluster  string `json:"cluster,omitempty"` // of the backup; releases up to 0e649e7 do not record it
 	Database bool   `json:"database,omitempty"`
 	// Done is when it was let start; zero until then.
 	Done time.Time `json:"done,omitzero"`
@@ -91,6 +92,14 @@ func (s *Service) Wait(ctx context.Context) error {
 		return nil
 	}
 	return os.RemoveAll(s.Dir)
+}
+
+// RestoredFrom returns the cluster that a shard was restored from and the last entry of its backup; "" if there is none.
+func (s *Service) RestoredFrom(shard telemetry.ShardID) (cluster string, index uint64) {
+	if r := s.restored.Load(); r != nil && int(shard) < len(r.Indexes) {
+		return r.Cluster, r.Indexes[shard]
+	}
+	return "", 0
 }
 
 // doubtFor is how long after a restore devices may send again what the old cluster has stored and the backup does not know.

@@ -48,7 +48,7 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 	if q.Check {
 		return p, nil
 	}
-	pending := record{Backup: q.Backup, Database: q.Of.Database}
+	pending := record{Backup: q.Backup, Cluster: q.Of.ID, Database: q.Of.Database}
 	if st.Initialized() {
 		err = s.set(ctx, kind, recordDocument, pending.text())
 	} else {

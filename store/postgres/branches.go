@@ -2,10 +2,12 @@ package postgres
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/internal/lineage"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Anomalies and dead messages are identified by a cluster and an entry of a shard's log. When histories fork, the rows up to the
@@ -51,9 +53,27 @@ func (t *claiming) queueBranches(all *pgx.Batch, plan *lineage.Plan) {
 		all.Queue(`update flush_watermarks set last_index = least(last_index, $5) where cluster = $1 and namespace = $2 and shard = $3 and lane = $4`,
 			t.key(laneDeleted, int64(min(plan.Fork, 1<<63-1)))...)
 	}
-	for cluster, fork := range plan.Ancestors {
+	for cluster, fork := range t.ancestors(plan) {
 		queue(adoptRows, cluster, t.cluster, fork)
 		queue(adoptFindings, cluster, t.cluster, fork)
 		queue(abandonRows[:1], cluster, cluster, fork)
 	}
+}
+
+// SetAncestor names the cluster that each shard was restored from, with the last entry of the backup, or "". It is used when
+// that cluster has recorded no timelines in the database.
+func (db *DB) SetAncestor(of func(telemetry.ShardID) (cluster string, index uint64)) {
+	db.ancestor.Store(&of)
+}
+
+// ancestors returns the clusters whose anomalies this claim takes over, each with the last entry in common.
+func (t *claiming) ancestors(plan *lineage.Plan) map[string]uint64 {
+	all := map[string]uint64{}
+	if of := t.db.ancestor.Load(); of != nil && len(t.own.Owner.History) == 0 {
+		if cluster, index := (*of)(t.shard); cluster != "" {
+			all[cluster] = index
+		}
+	}
+	maps.Copy(all, plan.Ancestors)
+	return all
 }

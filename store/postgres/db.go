@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // DB is a PostgreSQL or TimescaleDB database as the store of all shards.
@@ -55,7 +56,8 @@ type DB struct {
 	alarms     []string // see Alarms
 
 	claims     claims
-	foreign    atomic.Int64 // the note of laneForeign, as last read
+	ancestor   atomic.Pointer[func(telemetry.ShardID) (string, uint64)] // see SetAncestor
+	foreign    atomic.Int64                                             // the note of laneForeign, as last read
 	partitions partitions
 	combiner   combiner
 	maintained time.Time // the keeper's: when it last looked after the partitions
