@@ -27,7 +27,7 @@ type StoreConfig struct {
 	// TimescaleDB: like `store.retention`, for the minutes and hours in `telemetry_1m` and `telemetry_1h`.
 	AggregateRetention time.Duration `yaml:"aggregate_retention" zero:"for ever"`
 	// TimescaleDB: a shorter retention for the minutes in `telemetry_1m`. The default is
-	// `store.aggregate_retention`, or 336h in a new database that keeps readings and aggregates for ever
+	// `store.aggregate_retention`, or 168h in a new database that keeps readings and aggregates for ever
 	// ([size](database.md#size)).
 	MinuteRetention time.Duration `yaml:"minute_retention" zero:"the default"`
 	// TimescaleDB: how often `telemetry_1m` and `telemetry_1h` take in new and late readings. The minutes

@@ -22,6 +22,7 @@ const (
 	byIngest      = "sluice bench ingest"
 	byConnections = "go test -run x -bench IdleConnection -benchtime 9000x ./broker"
 	byTransport   = "sluice dev --simulate 200 and 0: sluice_mux_sent_bytes_total + 52 x sluice_mux_writes_total"
+	byTimescale   = "TEST_DATABASE_URL=... go test -v -run BytesPerReading ./store/postgres"
 	byTest        = "go test -v -run Constants ./bench/plan" // which fails when the code no longer agrees
 )
 
@@ -54,14 +55,18 @@ var (
 
 // Disk and network.
 var (
-	logBlock        = measured(227, "B", "log of a block with one message", byTest)
-	logMessage      = measured(9.3, "B", "each further message, up to 16; later ones take less", byTest)
-	logReading      = measured(2.03, "B", "each further sensor of a message", byTest)
-	snapshotShare   = measured(0.64, "times", "snapshot of a device, of its memory", byTest)
-	storedReading   = measured(3.64, "B", "a reading in the embedded store", byTest)
-	storedSeries    = measured(4.2, "B", "a series in each file of the embedded store", byTest)
-	databaseReading = measured(116, "B", "a reading in PostgreSQL with its indexes, not compressed", byTest)
-	databaseRate    = measured(268_200, "rows/s", "one connection into PostgreSQL", "go test -run x -bench FlushToDatabase -benchtime 12x ./shard/flush")
-	wireBlock       = measured(170, "B", "framing of a block on its way to another node, with the answer", byTransport)
-	wireIdle        = measured(480, "B/s", "heartbeats of a follower", byTransport)
+	logBlock         = measured(227, "B", "log of a block with one message", byTest)
+	logMessage       = measured(9.3, "B", "each further message, up to 16; later ones take less", byTest)
+	logReading       = measured(2.03, "B", "each further sensor of a message", byTest)
+	snapshotShare    = measured(0.64, "times", "snapshot of a device, of its memory", byTest)
+	storedReading    = measured(3.64, "B", "a reading in the embedded store", byTest)
+	storedSeries     = measured(4.2, "B", "a series in each file of the embedded store", byTest)
+	databaseReading  = measured(116, "B", "a reading in PostgreSQL with its indexes, not compressed", byTest)
+	timescaleReading = measured(126, "B", "a reading in TimescaleDB with its indexes, not compressed", byTimescale)
+	columnReading    = measured(6.9, "B", "a reading in TimescaleDB, compressed", byTimescale)
+	timescaleBucket  = measured(189, "B", "a minute or hour of a sensor in TimescaleDB, not compressed", byTimescale)
+	columnBucket     = measured(33, "B", "a minute or hour of a sensor in TimescaleDB, compressed", byTimescale)
+	databaseRate     = measured(268_200, "rows/s", "one connection into PostgreSQL", "go test -run x -bench FlushToDatabase -benchtime 12x ./shard/flush")
+	wireBlock        = measured(170, "B", "framing of a block on its way to another node, with the answer", byTransport)
+	wireIdle         = measured(480, "B/s", "heartbeats of a follower", byTransport)
 )

@@ -26,6 +26,8 @@ type Plan struct {
 	Network          Network    `json:"network_bytes_per_second"`
 	ReconnectSeconds float64    `json:"zone_loss_reconnect_seconds,omitempty"`
 	DatabaseBytes    Bytes      `json:"database_bytes,omitempty"` // of one copy
+	// Timescale is the same with TimescaleDB: compressed, with its aggregates.
+	Timescale Parts `json:"timescaledb_bytes,omitempty"`
 
 	Month     []Cost     `json:"month"`
 	Spread    Spread     `json:"placement"`
@@ -146,6 +148,7 @@ func (c Config) plan(l layout, s Spread, decidedBy []string) *Plan {
 	cost("disk", nodes*float64(p.Node.Disk)/gib, "GiB-months", c.PriceDisk)
 	if c.database() {
 		p.DatabaseBytes = Bytes(p.Readings * float64(c.Retention) * databaseReading)
+		p.Timescale = c.timescale()
 		cost("disk of the database, one copy", float64(p.DatabaseBytes)/gib, "GiB-months", c.PriceDisk)
 	}
 	cost("traffic between zones", float64(p.Network.BetweenZones)*month/gib, "GiB", c.PriceCrossZone)

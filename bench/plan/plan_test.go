@@ -226,3 +226,16 @@ func TestGrowthMovesLittleAndNodesAreEven(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+func TestTimescaleSizeCountsAggregates(t *testing.T) {
+	size := func(interval string) Parts {
+		return mustPlan(t, "--devices 1000 --sensors 4 --retention 90d --store postgres --interval "+interval).Timescale
+	}
+	slow, fast := size("1m"), size("1s")
+	if want := 4000 * 1440 * (2*timescaleBucket + 6*columnBucket); math.Abs(slow[1].Value-want) > 1 {
+		t.Errorf("minutes take %v, want %v", slow[1].Value, want)
+	}
+	if math.Abs(fast[0].Value/slow[0].Value-60) > 0.01 || fast[1] != slow[1] || fast[2] != slow[2] {
+		t.Errorf("60 times the messages: %v, against %v; want the same aggregates", fast, slow)
+	}
+}

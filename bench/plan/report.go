@@ -65,6 +65,8 @@ func (p *Plan) addCluster(r *report.Report) {
 	t.Row("shards", p.Shards, fmt.Sprintf("%d %s each; `sluice shards resize` changes the number later", c.Replicas, plural("replica", c.Replicas)))
 	if c.database() {
 		t.Row("database", p.DatabaseBytes, "one copy, without compression")
+		readings, minutes, hours := p.Timescale[0].Value, p.Timescale[1].Value, p.Timescale[2].Value
+		t.Row("with TimescaleDB", Bytes(p.Timescale.Sum()), fmt.Sprintf("readings %v, minutes %v (store.minute_retention: 168h), hours %v", Bytes(readings), Bytes(minutes), Bytes(hours)))
 	}
 }
 

@@ -36,6 +36,9 @@ const (
 	logBytesMin       = 256 * mib // segments allocated at the start
 	snapshotLogBytes  = 16 * mib
 	databaseLogBytes  = 64 * mib // in its place, with a database
+	chunkSeconds      = 7 * day  // store.chunk, and store.compress_after
+	minuteSeconds     = 7 * day  // store.minute_retention as the manual advises it, in chunks of a day
+	hourChunkSeconds  = 28 * day
 	snapshotRatio     = 10
 	trailingEntries   = 8192
 	retainSeconds     = 900 // flush.retain

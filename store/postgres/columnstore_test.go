@@ -36,6 +36,7 @@ func openOne(tb testing.TB, cfg Config) *DB {
 // countBuckets is the number of readings in all buckets of a device.
 func countBuckets(t *testing.T, db *DB, device string, step int64) (n int) {
 	t.Helper()
+	eventually(t, "the database is ready", func() bool { return db.Health() == nil }) // a long job blocks the single session of wasm
 	got, err := db.Aggregate(t.Context(), 5, store.Aggregate{Device: device, From: math.MinInt64, To: math.MaxInt64, StepMicros: step, Limit: 1_000_000}, nothing)
 	if err != nil {
 		t.Fatal(err)
@@ -54,6 +55,12 @@ func bytesPerRow(tb testing.TB, url, when string) (sum float64) {
 		size := one[float64](tb, url, "select hypertable_size($1::text::regclass)::float8", table) / readings
 		tb.Logf("%s: %s takes %.1f B per reading", when, table, size)
 		sum += size
+	}
+	for _, query := range ask[string](tb, url, `select format('select %L || count(*) || '' rows of '' || round(%s::numeric / count(*), 1) || '' B'' from (%s) r',
+			concat(hypertable_name, ', compressed ', is_compressed, ': '), sum(total_bytes), string_agg(format('select from %I.%I', c.chunk_schema, c.chunk_name), ' union all '))
+		from timescaledb_information.chunks c join chunks_detailed_size(format('%I.%I', hypertable_schema, hypertable_name)::regclass) s on s.chunk_name = c.chunk_name
+		group by hypertable_name, is_compressed order by 1`) {
+		tb.Log(one[string](tb, url, query))
 	}
 	return sum
 }
@@ -135,10 +142,10 @@ func TestLongerRetentionBringsMinutesBack(t *testing.T) {
 	url := timescale(t)
 	cfg := config(url)
 	db, now := openOne(t, cfg), time.Now().Truncate(time.Hour)
-	fillHistory(t, url, 2, now.Add(-17*day), now.Add(-12*day), 6*time.Hour)
+	fillHistory(t, url, 2, now.Add(-10*day), now.Add(-5*day), day)
 	ask[string](t, url, "call refresh_continuous_aggregate('telemetry_1m', null, now() - interval '2 hours')")
 	runJobs(t, url, "retention")
-	const want, inView = 5 * 4 * 4, "select sum(count)::int from telemetry_1m where device_id = 'sensor-00001'"
+	const want, inView = 5 * 4, "select sum(count)::int from telemetry_1m where device_id = 'sensor-00001'"
 	if n, left := countBuckets(t, db, "sensor-00001", minute), one[int](t, url, inView); n != want || left >= want {
 		t.Fatalf("buckets count %d readings and the view %d, want %d and fewer", n, left, want)
 	}
@@ -156,30 +163,35 @@ func TestLongerRetentionBringsMinutesBack(t *testing.T) {
 func TestAggregatesOfExpiredReadingsSurvive(t *testing.T) {
 	url := timescale(t)
 	cfg := config(url)
-	cfg.Retention = 30 * day
 	cfg.MinuteRetention = 100 * day // few chunks
-	db, now := openOne(t, cfg), time.Now().Truncate(time.Hour)
-	fillHistory(t, url, 2, now.Add(-60*day), now.Add(-day), day)
-	for _, v := range aggregateViews {
-		ask[string](t, url, "call refresh_continuous_aggregate('"+v.Name+"', null, now() - interval '2 hours')")
+	if err := Migrate(t.Context(), quiet(), cfg); err != nil {
+		t.Fatal(err)
 	}
+	now := time.Now().Truncate(time.Hour)
+	fillHistory(t, url, 2, now.Add(-14*day), now.Add(-2*day), 3*day)
+	runJobs(t, url, "refresh")
+	cfg.Retention = 3 * day
+	db := openOne(t, cfg)
 	runJobs(t, url, "retention")
 	check := func(when string) {
 		t.Helper()
 		for _, step := range []int64{minute, 24 * hour} {
-			if n := countBuckets(t, db, "sensor-00001", step); n != 59*4 {
-				t.Errorf("%s: buckets of %d us count %d readings, want %d", when, step, n, 59*4)
+			if n := countBuckets(t, db, "sensor-00001", step); n != 4*4 {
+				t.Errorf("%s: buckets of %d us count %d readings, want %d", when, step, n, 4*4)
 			}
 		}
 	}
 	check("after the retention")
-	write(t, db, fleet(5, 0, 40, 1, 1, now.Add(-50*day).UnixMicro()))
+	write(t, db, fleet(5, 0, 40, 1, 1, now.Add(-14*day+time.Second).UnixMicro()))
 	if n := testutil.ToFloat64(db.m.expiredRows); n != 4 {
 		t.Errorf("%v readings are reported as expired, want 4", n)
 	}
 	check("after a late reading of another device")
-	if n := countBuckets(t, db, "sensor-00000", hour); n != 59*4 {
+	if n := countBuckets(t, db, "sensor-00000", hour); n != 4*4 {
 		t.Errorf("the device of the late reading has %d", n)
+	}
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
 	}
 	cfg.Retention = 0
 	if err := Migrate(t.Context(), quiet(), cfg); err != nil {

@@ -73,7 +73,7 @@ type Config struct {
 	AggregateRetention time.Duration
 
 	// MinuteRetention takes the place of AggregateRetention for telemetry_1m, and is
-	// no longer. With 0 that applies, except that minutes are kept for 14 days if both
+	// no longer. With 0 that applies, except that minutes are kept for 7 days if both
 	// other retentions are 0 and the database had no readings before schema version 12.
 	MinuteRetention time.Duration
 

@@ -297,8 +297,8 @@ func changePolicies(t *testing.T, url string, cfg Config) {
 			"policy_refresh_continuous_aggregate telemetry_1m 04:30:00 00:02:00 00:01:00", "policy_retention telemetry 06:00:00",
 		}, "1 day"},
 		{0, 0, 0, 0, 0, []string{
-			"policy_refresh_continuous_aggregate telemetry_1h - 02:00:00 00:30:00", "policy_refresh_continuous_aggregate telemetry_1m 312:00:00 00:02:00 00:01:00",
-			"policy_retention telemetry_1m 336:00:00",
+			"policy_refresh_continuous_aggregate telemetry_1h - 02:00:00 00:30:00", "policy_refresh_continuous_aggregate telemetry_1m 144:00:00 00:02:00 00:01:00",
+			"policy_retention telemetry_1m 168:00:00",
 		}, "7 days"},
 	} {
 		cfg.Retention, cfg.AggregateRetention, cfg.CompressAfter, cfg.RefreshEvery, cfg.Chunk = c.retention, c.aggregates, c.compress, c.refresh, c.chunk
