@@ -205,10 +205,10 @@ func TestAggregatesOfExpiredReadingsSurvive(t *testing.T) {
 func TestDeletionLeavesTheAggregatesOfOthersValid(t *testing.T) {
 	url := timescale(t)
 	cfg := config(url)
-	cfg.CompressAfter, cfg.MinuteRetention = 7*day, 100*day
+	cfg.CompressAfter, cfg.MinuteRetention, cfg.Chunk = time.Hour, 100*day, 2*day
 	db, now := openOne(t, cfg), time.Now().Truncate(time.Hour)
 	deleted := now.Add(-2*day + 30*time.Minute) // and registered again in the same hour
-	fillHistory(t, url, 3, now.Add(-20*day), now.Add(-day), 20*time.Minute)
+	fillHistory(t, url, 2, now.Add(-5*day), now.Add(-day), 20*time.Minute)
 	runJobs(t, url, "refresh", "compression")
 	if err := db.Delete(t.Context(), 5, []telemetry.Deletion{{Device: gone, Index: 9, At: deleted.UnixMicro(), Received: deleted.UnixMicro()}}, 9); err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func TestDeletionLeavesTheAggregatesOfOthersValid(t *testing.T) {
 		}
 	}
 	for range 2 {
-		for device, want := range map[string]int{gone: (72 - 2) * 4, "sensor-00002": 19 * 72 * 4} {
+		for device, want := range map[string]int{gone: (72 - 2) * 4, "sensor-00000": 4 * 72 * 4} {
 			if m, h := countBuckets(t, db, device, minute), countBuckets(t, db, device, hour); m != want || h != want {
 				t.Errorf("%s: minutes count %d readings and hours %d, want %d", device, m, h, want)
 			}

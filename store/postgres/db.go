@@ -27,7 +27,7 @@ type DB struct {
 	sockets  *sockets
 	sessions atomic.Int32 // whose they are: sessionsOurs ...
 
-	expiredLogged atomic.Int64 // time of the last warning of countExpired, in microseconds
+	expiredLogged atomic.Int64 // time of the last log line of countExpired, in microseconds
 
 	ctx    context.Context // ends with Close; every call ends with it
 	cancel context.CancelFunc

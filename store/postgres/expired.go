@@ -61,7 +61,7 @@ func invalidateExpired(ctx context.Context, tx pgx.Tx, v aggregateView, keep tim
 	return err
 }
 
-// expiredLogEvery bounds the warnings of countExpired.
+// expiredLogEvery bounds the log lines of countExpired.
 const expiredLogEvery = time.Minute
 
 // countExpired reports the readings of a committed batch that the retention is about to drop. They
@@ -82,6 +82,6 @@ func (db *DB) countExpired(b *telemetry.Batch) {
 	}
 	db.m.expiredRows.Add(float64(n))
 	if last := db.expiredLogged.Load(); now.Sub(time.UnixMicro(last)) >= expiredLogEvery && db.expiredLogged.CompareAndSwap(last, now.UnixMicro()) {
-		db.logger.Warn("readings are older than store.retention: they will be dropped without being aggregated", "shard", b.Shard, "device", device, "rows", n)
+		db.logger.Info("readings are older than store.retention: they will be dropped without being aggregated", "shard", b.Shard, "device", device, "rows", n)
 	}
 }

@@ -25,7 +25,7 @@ const (
 )
 
 // applyJobSettings keeps the jobs from blocking queries. A role that may not change the settings
-// gets a warning with the statement.
+// gets a warning.
 func (db *DB) applyJobSettings(ctx context.Context, tx pgx.Tx, r release) error {
 	for _, s := range []struct {
 		name, value  string
@@ -37,19 +37,19 @@ func (db *DB) applyJobSettings(ctx context.Context, tx pgx.Tx, r release) error 
 		if !s.on {
 			continue
 		}
-		var alter string
-		err := tx.QueryRow(ctx, selectAlter, s.name, s.value, s.database).Scan(&alter)
-		if errors.Is(err, pgx.ErrNoRows) {
-			continue
-		}
-		if err == nil {
-			err = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
-				_, err := tx.Exec(ctx, alter)
-				return err
-			})
-		}
+		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
+			var alter string
+			err := tx.QueryRow(ctx, selectAlter, s.name, s.value, s.database).Scan(&alter)
+			if errors.Is(err, pgx.ErrNoRows) {
+				return nil
+			}
+			if err == nil {
+				_, err = tx.Exec(ctx, alter)
+			}
+			return err
+		})
 		if sqlState(err) == codePrivilege {
-			db.logger.Warn("TimescaleDB's jobs may block queries during a pg_dump: run the statement as a superuser", "statement", alter, "err", err)
+			db.logger.Warn("TimescaleDB's jobs may block queries during a pg_dump: set this for the owner of the tables", "setting", s.name, "value", s.value, "err", err)
 		} else if err != nil {
 			return fmt.Errorf("set %s for TimescaleDB's jobs: %w", s.name, err)
 		}

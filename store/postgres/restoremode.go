@@ -14,13 +14,17 @@ import (
 // codeInactive is the SQLSTATE of guardActive: our own, in the class "operator intervention".
 const codeInactive = "57S01"
 
-// guardActive fails unless TimescaleDB is active, in this session and for new ones.
-const guardActive = `do $guard$ begin
-	if current_setting('timescaledb.restoring', true)::boolean or exists (select from pg_db_role_setting s, unnest(s.setconfig) setting
-			where s.setdatabase = (select oid from pg_database where datname = current_database()) and s.setrole = 0
-			and lower(setting) in ('timescaledb.restoring=on', 'timescaledb.restoring=true')) then
+// guardActive fails unless TimescaleDB is active, in this session and, if the role may see that, for new ones.
+const guardActive = `do $guard$ declare
+	restoring boolean := current_setting('timescaledb.restoring', true);
+begin
+	if not restoring and has_table_privilege('pg_database', 'select') and has_table_privilege('pg_db_role_setting', 'select') then
+		restoring := exists (select from pg_db_role_setting s join pg_database d on d.oid = s.setdatabase, unnest(s.setconfig) setting
+			where d.datname = current_database() and s.setrole = 0 and lower(setting) in ('timescaledb.restoring=on', 'timescaledb.restoring=true'));
+	end if;
+	if restoring then
 		raise sqlstate '` + codeInactive + `' using message = 'TimescaleDB is in restore mode: when the restore is complete, run SELECT timescaledb_post_restore() in this database, and make a pooler reconnect';
-	elsif current_setting('timescaledb.restoring', true) is null then
+	elsif restoring is null then
 		raise sqlstate '` + codeInactive + `' using message = 'TimescaleDB is installed but not loaded: add it to shared_preload_libraries, and turn timescaledb.disable_load off';
 	end if;
 end $guard$`
