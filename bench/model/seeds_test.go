@@ -136,7 +136,7 @@ func number(t *testing.T, variable string, fallback uint64) uint64 {
 	return n
 }
 
-// TestSeeds runs the plans in MODEL_PLAN, which semicolons separate, or MODEL_SEEDS seeds from MODEL_SEED on.
+// TestSeeds runs the plans in MODEL_PLAN, which semicolons separate, or MODEL_SEEDS seeds from MODEL_SEED on, or a few seeds.
 func TestSeeds(t *testing.T) {
 	var plans []Plan
 	switch {
@@ -153,11 +153,31 @@ func TestSeeds(t *testing.T) {
 			plans = append(plans, Draw(number(t, "MODEL_SEED", 1)+i))
 		}
 	default:
-		t.Skip("run make model")
+		plans = []Plan{Draw(4), Draw(6), Draw(10)} // the embedded store, an upgrade, a database
 	}
 	for _, plan := range plans {
 		t.Run(fmt.Sprint(plan.Seed), func(t *testing.T) {
 			t.Parallel()
+			runPlan(t, configure(t, plan), plan)
+		})
+	}
+}
+
+// TestKnownFaults runs sequences that have lost, doubled or resurrected data in a release.
+func TestKnownFaults(t *testing.T) {
+	for name, text := range map[string]string{
+		"restore across a merge":     "postgres shards=4 series resize:2 db-copy lose-region",
+		"rollback behind a database": "postgres snapshot rollback-all check resend",
+		"deletion after a restore":   "postgres backup restore delete:6 check replay-letters",
+		"resend after a recovery":    "postgres nodes=3 recover resend",
+		"fail-over across a split":   "postgres shards=2 db-copy resize:4 db-failover",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			plan, err := ParsePlan(text)
+			if err != nil {
+				t.Fatal(err)
+			}
 			runPlan(t, configure(t, plan), plan)
 		})
 	}
