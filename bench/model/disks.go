@@ -125,7 +125,9 @@ func (r *run) rewind(ctx context.Context, to *checkpoint) (detectable bool, err 
 	r.halfOffline.Store(true)
 	readings := r.model.lost[readingKind]
 	lost, ahead := r.model.rewind(to, rows)
-	r.cfg.Logger.Info("rewind", "lost", lost, "readings", r.model.lost[readingKind]-readings, "database_ahead", ahead)
+	r.unreportedBefore += r.unreported
+	r.unreported = r.model.lost[readingKind] - readings
+	r.cfg.Logger.Info("rewind", "lost", lost, "readings", r.unreported, "database_ahead", ahead)
 	return lost > 0 && ahead, nil
 }
 

@@ -129,7 +129,7 @@ func TestReplay(t *testing.T) {
 	if rows != len(distinct) {
 		t.Errorf("%d rows of %d distinct readings", rows, len(distinct))
 	}
-	if res.Lost[readingKind] > 0 && len(res.Alarms) == 0 {
-		t.Errorf("%d acknowledged readings were lost without an alarm", res.Lost[readingKind])
+	if res.Unreported > 0 {
+		t.Errorf("%d acknowledged readings were lost without a report", res.Unreported)
 	}
 }

@@ -34,7 +34,9 @@ type Result struct {
 	Plan    Plan           // with the steps that were begun, and none left to draw
 	Present map[string]int // items at the end, by kind
 	Lost    map[string]int // acknowledged items whose loss was permitted, by kind
-	Alarms  []string       // that reported a loss
+	Alarms  []string       // and notes of a restore that reported a loss
+	// Unreported counts the lost readings that no alarm or note has followed.
+	Unreported int
 }
 
 // ErrImpossible means that a step of an explicit plan is not valid in its position.
@@ -64,12 +66,14 @@ type run struct {
 	databaseCopied bool
 	logsTruncated  bool // some replica has begun from a copy, so a refill may be incomplete
 
-	backups   []backup
-	series    *series
-	snapshot  *snapshot
-	alarmDue  bool // a rollback has lost data that the database can tell of, and no alarm has said so
-	alarms    []string
-	unchecked bool // no check has followed the last return to a checkpoint
+	backups  []backup
+	series   *series
+	snapshot *snapshot
+	alarmDue bool // a rollback has lost data that the database can tell of, and no alarm has said so
+	alarms   []string
+	// Readings that the last return to a checkpoint has lost without a report so far, and the same of earlier ones.
+	unreported, unreportedBefore int
+	unchecked                    bool // no check has followed the last return to a checkpoint
 }
 
 // Run performs a plan and ends with a comparison. A failed comparison is an error of type Differences.
@@ -80,7 +84,7 @@ func Run(ctx context.Context, cfg Config, plan Plan) (Result, error) {
 	r.plan.Steps, r.plan.Draw = nil, 0
 	err := r.perform(ctx, plan)
 	err = errors.Join(err, r.close())
-	res := Result{Plan: r.plan, Present: map[string]int{}, Lost: r.model.lost, Alarms: r.alarms}
+	res := Result{Plan: r.plan, Present: map[string]int{}, Lost: r.model.lost, Alarms: r.alarms, Unreported: r.unreportedBefore + r.unreported}
 	for k, v := range r.model.now {
 		if !v.permitAbsence() {
 			res.Present[k.kind]++
