@@ -67,10 +67,20 @@ func (w *writer) upsertAnomalies(ctx context.Context, lo, hi int) error {
 			closed[i] = &t
 		}
 	}
+	if w.foreign > 0 {
+		if _, err := w.exec(ctx, deleteForeignAnomalies, w.cluster, texts[0], texts[1], opened); err != nil {
+			return err
+		}
+	}
 	_, err := w.exec(ctx, upsertAnomalies,
 		w.cluster, texts[0], texts[1], texts[2], texts[3], numbers[0], numbers[1], numbers[2], numbers[3], numbers[4], opened, closed, texts[4], texts[5], normal)
 	return err
 }
+
+// deleteForeignAnomalies removes the rows that another history has stored for the same anomalies. A claim adopts those only if
+// the database has a lineage record, which it lacks below feature.Lineage.
+const deleteForeignAnomalies = `delete from anomalies a using unnest($2::text[], $3::text[], $4::timestamptz[]) as u(id, device_id, opened)
+	where a.device_id = u.device_id and a.opened = u.opened and a.id = u.id and a.cluster <> $1`
 
 const upsertAnomalies = `insert into anomalies (cluster, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, wave, normal, found_by)
 	select $1, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, nullif(wave, ''), normal, substring(id from '^(.*):')
