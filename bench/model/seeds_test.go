@@ -166,11 +166,12 @@ func TestSeeds(t *testing.T) {
 // TestKnownFaults runs sequences that have lost, doubled or resurrected data in a release.
 func TestKnownFaults(t *testing.T) {
 	for name, text := range map[string]string{
-		"restore across a merge":     "postgres shards=4 series resize:2 db-copy lose-region",
-		"rollback behind a database": "postgres snapshot rollback-all check resend",
-		"deletion after a restore":   "postgres backup restore delete:6 check replay-letters",
-		"resend after a recovery":    "postgres nodes=3 recover resend",
-		"fail-over across a split":   "postgres shards=2 db-copy resize:4 db-failover",
+		"restore across a merge":       "postgres shards=4 series resize:2 db-copy lose-region",
+		"rollback behind a database":   "postgres snapshot rollback-all check resend",
+		"deletion after a restore":     "postgres backup restore delete:6 resend check replay-letters",
+		"restore onto an old database": "postgres previous check db-copy upgrade finish-upgrade series lose-region",
+		"resend after a recovery":      "postgres nodes=3 recover resend",
+		"fail-over across a split":     "postgres shards=2 db-copy resize:4 db-failover",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
