@@ -16,7 +16,7 @@ export CGO_ENABLED := 0
 export GOFLAGS     := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null)) -trimpath
 
 .DEFAULT_GOAL := help
-.PHONY: help build run up status logs health smoke-test down test test-deps test-unit test-e2e test-deploy faults upgrade-drill sim mutations FORCE soak lint fmt bench bench-million bench-console bench-failover bench-store bench-rivals bench-compare bench-guard bench-gossip fuzz clean
+.PHONY: help build run up status logs health smoke-test down test test-deps test-unit test-database test-e2e test-deploy faults upgrade-drill sim mutations FORCE soak lint fmt bench bench-million bench-console bench-failover bench-store bench-rivals bench-compare bench-guard bench-gossip fuzz clean
 
 include $(wildcard deploy/*.mk)
 

@@ -63,7 +63,7 @@ class Backend {
     for (let at = 0; at + 6 <= out.length; at += 1 + out.readUInt32BE(at + 1)) {
       if (out[at] === READY) client.status = out[at + 5];
     }
-    if (client.status === type('I') && !client.copying) this.give(client);
+    if (client.status === type('I') && !client.copying && !client.authenticating) this.give(client);
     return out;
   }
 }
@@ -78,6 +78,7 @@ class Client {
     this.status = type('I');
     this.pending = []; // messages that the server gets together
     this.copying = false; // collecting a COPY
+    this.authenticating = false; // until its password, the server answers no query with ReadyForQuery
     this.input = Buffer.alloc(0);
   }
 
@@ -110,6 +111,7 @@ class Client {
         this.socket.end();
         return;
     }
+    this.authenticating = true;
     const answer = await this.backend.run(this, m);
     await this.backend.run(this, message(QUERY, text('set search_path to public')));
     this.started = true;
@@ -121,6 +123,7 @@ class Client {
       this.socket.end();
       return;
     }
+    this.authenticating = false;
     m = this.own(m);
     if (this.copying) {
       this.pending.push(m);
