@@ -77,7 +77,7 @@ func TestDataOfEarlierReleasesOpensWhole(t *testing.T) {
 			if level >= feature.Operations {
 				n := standby(t, func(o *devcluster.Options) { o.Nodes, o.Binary, o.Environ = 1, withClock, then }).Nodes()[0]
 				releaseBackup(t, dir).run(t, n, "restore", "--secret-file", filepath.Join(dir, "secret"))
-				wantRelease(t, level, []*devcluster.Node{n, n})
+				wantRelease(t, feature.Latest, []*devcluster.Node{n, n}) // a restored cluster has the level of its nodes
 			}
 		})
 	}
