@@ -89,7 +89,7 @@ func (s *Shard) claim(ctx context.Context, term uint64) error {
 	}
 	s.reportClaim(&plan)
 	if timeline.ID != 0 && !plan.Forks.Equal(log.Forks) {
-		if _, err := s.Call(ctx, machine.ForksEntry(plan.Forks)); err != nil {
+		if _, err := s.Call(ctx, machine.ForksEntry(plan.Forks, log.Flushed.To[telemetry.LaneLive])); err != nil {
 			s.claims.held.Store(nil)
 			return fmt.Errorf("record the other histories of the database: %w", err)
 		}

@@ -170,6 +170,7 @@ func TestKnownFaults(t *testing.T) {
 		"rollback behind a database":   "postgres snapshot rollback-all check resend",
 		"deletion after a restore":     "postgres backup restore delete:6 resend check replay-letters",
 		"restore onto an old database": "postgres previous check db-copy upgrade finish-upgrade series lose-region",
+		"deletion during an outage":    "postgres snapshot check db-stop rollback-all delete:6 check resend",
 		"resend after a recovery":      "postgres nodes=3 recover resend",
 		"fail-over across a split":     "postgres shards=2 db-copy resize:4 db-failover",
 	} {

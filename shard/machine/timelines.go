@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lineage"
 	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // timelinesKind is the number of the component that holds the history of the log. It takes no requests.
@@ -28,13 +29,26 @@ func (m *Machine) applyTimeline(r *wire.Reader) error {
 	return nil
 }
 
-// ForksEntry replaces the log's memory of other histories.
-func ForksEntry(f lineage.Forks) []byte { return f.Append(appendControl(nil, EntryForks)) }
+// ForksEntry replaces the log's memory of other histories. Deletions after the index flushed may have been made while the
+// database was unreachable, so they are extended to the readings of those histories.
+func ForksEntry(f lineage.Forks, flushed uint64) []byte {
+	return wire.AppendUint(f.Append(appendControl(nil, EntryForks)), flushed)
+}
 
 func (m *Machine) applyForks(r *wire.Reader) error {
-	f := lineage.ReadForks(r)
+	f, flushed := lineage.ReadForks(r), m.index
+	if r.Len() > 0 {
+		flushed = r.Uint()
+	}
 	if r.Err() != nil {
 		return fmt.Errorf("decode forks: %w", r.Err())
+	}
+	if f.Until > m.timelines.forks.Until && !m.handover.isSealed() {
+		for _, d := range m.devices.Deleted.Behind(flushed) {
+			forked := min(f.Until, d.At)
+			d.Merge(&telemetry.Deletion{At: forked, Measured: forked})
+			m.devices.Deleted.Put(d)
+		}
 	}
 	f.Until = max(f.Until, m.timelines.forks.Until)
 	m.timelines.forks = f
