@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"sync"
 
 	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -118,9 +118,9 @@ func (r *Repository) tidyLogs(ctx context.Context, m *Manifest) error {
 	return nil
 }
 
-// spool has the logs of a backup in a file without a name.
+// spool has the logs of a backup in an encrypted file without a name.
 type spool struct {
-	file   *os.File
+	file   *atrest.TempFile
 	pieces [][]spooled // by shard, in the order in which they were written
 }
 
@@ -135,21 +135,10 @@ type extent struct {
 	size int
 }
 
-func tempFile() (*os.File, error) {
-	f, err := os.CreateTemp("", "sluice-backup-*")
-	if err != nil {
-		return nil, fmt.Errorf("%w: name a directory for temporary files in TMPDIR", err)
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
-}
-
 func (r *Repository) spoolLogs(ctx context.Context, m *Manifest) (_ *spool, err error) {
 	s, at := &spool{pieces: make([][]spooled, len(m.Shards))}, int64(0)
-	if s.file, err = tempFile(); err != nil {
-		return nil, err
+	if s.file, err = atrest.CreateTemp("", "sluice-backup-*"); err != nil {
+		return nil, fmt.Errorf("%w: name a directory for temporary files in TMPDIR", err)
 	}
 	for _, l := range m.Logs {
 		err := eachPiece(r.readBlob(ctx, l.Blob), m, func(p piece) error {
@@ -158,8 +147,8 @@ func (r *Repository) spoolLogs(ctx context.Context, m *Manifest) (_ *spool, err 
 				return err
 			}
 			s.add(p.shard, spooled{extent{at, len(p.entries)}, first.Index, p.last})
+			_, err = s.file.WriteAt(p.entries, at)
 			at += int64(len(p.entries))
-			_, err = s.file.Write(p.entries)
 			return err
 		})
 		if err != nil {
