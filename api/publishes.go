@@ -114,7 +114,7 @@ func errOutcomeUnknown(cause string) error {
 func ackOf(r *telemetry.Result) (ack PublishAck, known bool) {
 	stored := r.Applied + r.Duplicate
 	switch {
-	case r.Unknown > 0 || r.Refused > 0 && stored+r.Quarantined > 0:
+	case r.Unknown > 0 || r.Refused > 0 && stored+r.Quarantined > 0 || stored+r.Quarantined+r.Refused == 0:
 		return ack, false
 	case r.Refused > 0:
 		return PublishAck{cmp.Or(refusalCodes[r.Refusal], refusalCodes[telemetry.RefusalQuota]), r.Reason}, true

@@ -119,6 +119,9 @@ func (b *Broker) PostFrom(ctx context.Context, from *Sender, what *telemetry.Pub
 		if !p.retain() && !b.cluster.Wanted() {
 			return nil
 		}
+		if p.foreign && c.anonymous() && !from.MayPublish() { // a mapping may cover topics that devices take commands from
+			return nil
+		}
 	}
 	return b.spread(ctx, p.message())
 }

@@ -104,3 +104,25 @@ func TestNothingIsLeftOfAPost(t *testing.T) {
 		}
 	}
 }
+
+// A mapping may cover topics that devices subscribe to, which the role telemetry must not reach.
+func TestMappedPostOfATelemetrySenderReachesNoSubscriber(t *testing.T) {
+	m := newMemory()
+	m.auto = applied
+	b := start(t, Config{Mapper: tele{}}, m)
+	reader, _ := dial(t, b, 5, "reader", connectOptions{})
+	reader.subscribe("#", 0)
+	for _, p := range []struct {
+		payload    string
+		mayPublish bool
+	}{{"1", false}, {"2", true}} {
+		from := &Sender{User: "backend", MaySend: func() bool { return true }, MayPublish: func() bool { return p.mayPublish }}
+		from.Remote = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
+		if err := b.PostFrom(t.Context(), from, &telemetry.Publish{Topic: "tele/lamp", Payload: []byte(p.payload), QoS: 1}, &PostOptions{Retain: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := reader.read(); string(got.Payload) != "2" || m.count() != 2 {
+		t.Errorf("the subscriber got %s first, and %d messages are stored; want the second of 2", describe(got), m.count())
+	}
+}

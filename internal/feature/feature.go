@@ -21,19 +21,16 @@ const (
 	Packed      = 6 // detectors and windows of repeats drop the digits that decide nothing
 	Management  = 7 // shadows, commands, jobs and firmware, and the notices by which devices hear of them
 	Operations  = 8 // decisions by compare-and-set, and shards that are split or merged
-	Lineage     = 9 // logs, stores and backups identify their history, which is compared on contact
-	EpochFloor  = 9 // the origin epoch of a start is at least its time in seconds
-	Encryption  = 9 // snapshots, the audit spool and dead letters are encrypted if the log is
 
-	AutoDryRun  = 9 // policies with dry_run: auto
-	AccessKeys  = 9 // tokens with a sealed secret for AWS Signature Version 4
-	DeviceLinks = 9 // firmware links are bound to one device
-	// ResizeBackups: a backup may have shards that are sealed for a resize, which its restore ends.
-	ResizeBackups = 9
-	// Fingerprints: a deletion identifies the latest messages of its device, and other old ones go to quarantine.
-	Fingerprints = 9
-	// SeriesOrder: the series of a device are in the order of their numbers, as after reading a snapshot.
-	SeriesOrder = 9
+	Lineage       = 9 // logs, stores and backups identify their history, which is compared on contact
+	EpochFloor    = 9 // the origin epoch of a start is at least its time in seconds
+	Encryption    = 9 // snapshots, the audit spool and dead letters are encrypted if the log is
+	AutoDryRun    = 9 // policies with dry_run: auto
+	AccessKeys    = 9 // tokens with a sealed secret for AWS Signature Version 4
+	DeviceLinks   = 9 // firmware links are bound to one device
+	ResizeBackups = 9 // a backup may have shards that are sealed for a resize, which its restore ends
+	Fingerprints  = 9 // a deletion identifies the latest messages of its device, and other old ones go to quarantine
+	SeriesOrder   = 9 // the series of a device are in the order of their numbers, as after reading a snapshot
 
 	// Latest is the highest that this program knows.
 	Latest = Lineage
@@ -52,7 +49,7 @@ var brings = map[uint32]string{
 	Packed:     "detectors in half the memory",
 	Management: "shadows, commands, jobs, firmware and groups",
 	Operations: "splitting and merging shards, pausing moves, search of devices, findings of other programs",
-	Lineage:    "detection of rolled-back disks and diverged databases",
+	Lineage:    "detection of rolled-back disks and diverged databases, encrypted snapshots, access keys for AWS clients",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
