@@ -86,7 +86,11 @@ func (w *writer) writeReadings(ctx context.Context) error {
 	for _, d := range w.online() {
 		messages = append(messages, w.newMessage(readingKind, d, "v"))
 	}
-	return w.publish(ctx, w.publisher, messages, true)
+	err := w.publish(ctx, w.publisher, messages, true)
+	if err == nil {
+		w.replayed.Add(1) // a part that a crash interrupts is published again
+	}
+	return err
 }
 
 // resend lets every device send its buffer again: stored readings stay single, lost ones return, deleted ones do not.

@@ -69,17 +69,16 @@ func (r *run) feed(ctx context.Context, writes int) error {
 	return nil
 }
 
-// nextRecorded returns the next part of all recordings. Only one goroutine at a time calls it.
+// nextRecorded returns the first part of the recordings that is not completely acknowledged.
 func (r *run) nextRecorded() (messages []message) {
 	part := int(r.replayed.Load())
-	if part == recordingParts {
+	if part >= recordingParts {
 		return nil
 	}
 	for _, rec := range r.cfg.Recordings {
 		n := len(rec.messages)
 		messages = append(messages, rec.messages[n*part/recordingParts:n*(part+1)/recordingParts]...)
 	}
-	r.replayed.Add(1)
 	return messages
 }
 

@@ -50,7 +50,7 @@ type run struct {
 	load        *load // nil while it is paused
 	sequence    atomic.Int64
 	halfOffline atomic.Bool  // see online
-	replayed    atomic.Int64 // parts of the recordings that the load has taken
+	replayed    atomic.Int64 // parts of the recordings that are acknowledged
 
 	cluster  *devcluster.Cluster
 	mu       sync.Mutex
