@@ -110,6 +110,7 @@ func TestRestoredClusterOwnsWhatItsDatabaseHas(t *testing.T) {
 	restored := repo.run(t, n, "restore")
 	wants(t, "the restore", restored, "the database is ahead of the backup")
 	r.send(n, 2, 20, 25)
+	wants(t, "the losses", succeeds(t, n, "shards", "accept-loss", "--all"), "was restored up to entry")
 	// The database loses every trace of the restored cluster, and continues from the old one's watermarks.
 	if err := r.pg.FailOver(); err != nil {
 		t.Fatal(err)

@@ -161,6 +161,8 @@ func read[T any](ctx context.Context, s *Shard, query func() (T, error)) (out T,
 	return query()
 }
 
+const lostAfterFork = "stored readings are kept and new ones are stored, but other changes acknowledged after that entry are lost (unflushed readings, credentials, revocations, deletions, shadows, jobs); repeat them"
+
 // divergence is the alarm for a divergence that no operator has accepted; "" if there is none.
 func (s *Shard) divergence() string {
 	c := s.claims.held.Load()
@@ -171,10 +173,13 @@ func (s *Shard) divergence() string {
 	if c.loss.Rows {
 		return fmt.Sprintf("the database has lost readings of shard %d that no log has, because they were stored before a rollback, restore or recovery (detected at %s): restore the database to a later point, or accept the loss with `sluice shards accept-loss %[1]d`", s.id, at)
 	}
+	if c.loss.Restored {
+		return fmt.Sprintf("the log of shard %d was restored up to entry %d (at %s), and the database shows that the old cluster went on: %s, then run `sluice shards accept-loss %[1]d`", s.id, c.loss.Fork, at, lostAfterFork)
+	}
 	if c.loss.Concurrent {
 		return fmt.Sprintf("a copy of this cluster wrote shard %d to the same database at %s: readings of both are stored, but changes acknowledged by the copy are missing here; stop the copy, then run `sluice shards accept-loss %[1]d`", s.id, at)
 	}
-	return fmt.Sprintf("the log of shard %d was rolled back to entry %d (detected at %s), and the database has a later history: stored readings are kept and new ones are stored, but other changes acknowledged after that entry are lost (unflushed readings, credentials, revocations, deletions, shadows, jobs); repeat them, then run `sluice shards accept-loss %[1]d`", s.id, c.loss.Fork, at)
+	return fmt.Sprintf("the log of shard %d was rolled back to entry %d (detected at %s), and the database has a later history: %s, then run `sluice shards accept-loss %[1]d`", s.id, c.loss.Fork, at, lostAfterFork)
 }
 
 // acceptLoss accepts rows that the store has lost and a divergence; device.ErrNotFound if there is neither.

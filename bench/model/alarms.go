@@ -35,11 +35,6 @@ func (r *run) recordAlarm(text string) {
 	if !strings.HasPrefix(text, rollbackAlarm) { // an alarm about missing rows comes first
 		r.model.reportLoss()
 	}
-	r.recordReport(text)
-}
-
-// recordReport keeps a message about a loss for the Result.
-func (r *run) recordReport(text string) {
 	r.unreported = 0
 	if !slices.Contains(r.alarms, text) {
 		r.cfg.Logger.Info("alarm", "text", text)

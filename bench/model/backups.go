@@ -151,17 +151,12 @@ func (r *run) restoreNow(ctx context.Context, age int) error {
 		return err
 	}
 	args := []string{"backup", "restore", r.repository(), "--backup", b.id, "--replicas", strconv.Itoa(r.plan.Nodes)}
-	out, err := r.sluice(ctx, args...)
+	_, err := r.sluice(ctx, args...)
 	if err != nil && strings.Contains(err.Error(), "--database-behind") {
-		out, err = r.sluice(ctx, append(args, "--database-behind")...) // the model still requires an alarm for any loss
+		_, err = r.sluice(ctx, append(args, "--database-behind")...) // the model still requires an alarm for any loss
 	}
 	if err != nil {
 		return err
-	}
-	for line := range strings.Lines(string(out)) {
-		if strings.Contains(line, "after the backup are lost") {
-			r.recordReport(strings.TrimSpace(line))
-		}
 	}
 	return r.waitStable(ctx)
 }

@@ -82,6 +82,8 @@ type Loss struct {
 	Detected time.Time `json:"detected"`
 	// Concurrent is set if the other history began while this log had its current leader: a copy of the cluster is running.
 	Concurrent bool `json:"concurrent,omitempty"`
+	// Restored is set if the other history is that of the cluster whose backup this log continues.
+	Restored bool `json:"restored,omitempty"`
 	// Rows is set if the database has lost rows of another history, up to Stored. Fork is not known then.
 	Rows bool `json:"rows,omitempty"`
 }
@@ -137,9 +139,15 @@ func (p *Plan) trackForks(log Log, own Record, others map[string]Record) {
 	if p.Forks.Until = log.Forks.Until; p.Foreign {
 		p.Forks.Until = max(p.Forks.Until, log.Now.UnixMicro())
 	}
-	for _, b := range append(foreign, p.Record.Abandoned...) {
-		if fork, related := log.History.Fork(b.History); related && end(b.Stored) > fork {
-			p.Forks.Stored = append(p.Forks.Stored, Position{b.History.Latest().ID, end(b.Stored)})
+	for i, b := range append(foreign, p.Record.Abandoned...) {
+		fork, related := log.History.Fork(b.History)
+		if !related || end(b.Stored) <= fork {
+			continue
+		}
+		at := Position{b.History.Latest().ID, end(b.Stored)}
+		p.Forks.Stored = append(p.Forks.Stored, at)
+		if restored := i < len(foreign) && len(own.Owner.History) == 0; restored && p.Record.Loss == nil && !slices.Contains(log.Forks.Stored, at) {
+			p.Record.Loss = &Loss{Fork: fork, Stored: at.Index, Detected: log.Now.UTC(), Restored: true}
 		}
 	}
 	p.Forks.Stored = p.Forks.Stored[max(0, len(p.Forks.Stored)-forksMax):]

@@ -100,7 +100,11 @@ func TestReconcile(t *testing.T) {
 		},
 		"restore onto a database that is ahead": {
 			log: Log{History: rolledBack, Inherited: 22, Flushed: marks(15, 0)}, own: owned(nil, marks(15, 0)), others: map[string]Record{"a": owned(old, marks(55, 0))},
-			want: result{stored: marks(20, 0), foreign: true},
+			want: result{stored: marks(20, 0), foreign: true, loss: true},
+		},
+		"restore of a backup that has everything": {
+			log: Log{History: continued, Inherited: 62, Flushed: marks(50, 0)}, own: owned(nil, marks(50, 0)), others: map[string]Record{"a": owned(old, marks(55, 0))},
+			want: result{stored: marks(55, 0), foreign: true},
 		},
 		"database failed over to before the restore": {
 			log: Log{History: rolledBack, Inherited: 22, Flushed: marks(90, 0)}, others: map[string]Record{"a": owned(root, marks(12, 0))},

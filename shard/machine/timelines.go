@@ -36,10 +36,7 @@ func ForksEntry(f lineage.Forks, flushed uint64) []byte {
 }
 
 func (m *Machine) applyForks(r *wire.Reader) error {
-	f, flushed := lineage.ReadForks(r), m.index
-	if r.Len() > 0 {
-		flushed = r.Uint()
-	}
+	f, flushed := lineage.ReadForks(r), r.Uint()
 	if r.Err() != nil {
 		return fmt.Errorf("decode forks: %w", r.Err())
 	}
