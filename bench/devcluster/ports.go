@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"syscall"
 )
 
 // Free ports are looked for below the range that the kernel hands out to
@@ -70,6 +71,9 @@ func hold(first, blocks int) bool {
 }
 
 func free(first, n int) bool {
+	// A child that is forked meanwhile would keep a probe listening until its exec.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	for i := range n {
 		at := loopback(first + i)
 		l, err := net.Listen("tcp", at)
