@@ -222,7 +222,11 @@ func (l *lane) rows(b *machine.Block) int { return b.Weight(l.readings()) }
 func (f *Flusher) flushRange(ctx context.Context, l *lane, term uint64, r span) error {
 	repeats, err := f.write(ctx, l, r, func(b *telemetry.Batch) error {
 		b.Term = term
-		if l.lane == telemetry.LaneLive {
+		switch {
+		case l.lane != telemetry.LaneLive:
+		case f.machine.ResizedIn(r.from, r.to): // if the database has just lost the devices that arrive, no other shard has them any more
+			b.Updates, b.Anomalies = f.machine.Everything()
+		default:
 			b.Updates, b.Anomalies = f.machine.Changes()
 		}
 		return nil
@@ -277,7 +281,7 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 	if err := complete(b); err != nil {
 		return 0, err
 	}
-	if f.machine.Progress().Term > b.Term {
+	if b.Term > 0 && f.machine.Progress().Term > b.Term {
 		return 0, errDeposed
 	}
 	if slices.ContainsFunc(b.Rows, func(r telemetry.Row) bool { return r.Again }) {

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"math"
+	"slices"
 
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -43,6 +44,13 @@ func (m *Machine) Resizes() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.handover.ended
+}
+
+// ResizedIn reports whether the shard has switched to another number of shards at an entry with from < index <= to.
+func (m *Machine) ResizedIn(from, to uint64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.handover.eras, func(e era) bool { return from < e.behind && e.behind <= to })
 }
 
 // FlushedBeforeResize reports whether all rows from before the latest resize are stored. They are, unless a restore has made
