@@ -61,7 +61,7 @@ func (c *importCmd) Run(ctx context.Context) error {
 	cfg.Understood = func(f *datafile.File) {
 		var b strings.Builder
 		saved, report.unit = c.understood(&b, f), f.Unit()
-		w := io.Writer(stderr)
+		w := stderr
 		if c.DryRun {
 			w = stdout
 		}
