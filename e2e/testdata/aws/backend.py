@@ -101,9 +101,11 @@ for event, change, text in (("send", body, "does not match"), ("send", query, "d
 
 for minutes in (-10, 10, 2):
     class Skewed(datetime.datetime):
+        skew = datetime.timedelta(minutes=minutes)
+
         @classmethod
         def now(cls, tz=None):
-            return super().now(tz) + datetime.timedelta(minutes=minutes)
+            return super().now(tz) + cls.skew
 
         @classmethod
         def utcnow(cls):
