@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -62,6 +64,9 @@ func TestNodeOfARestoredSecureClusterIsRebuilt(t *testing.T) {
 			return strings.Contains(m.log(), "node serves") && strings.Contains(m.log(), "the old one is of another authority")
 		})
 	}
+	for _, m := range nodes[:2] { // a listener picks up its new certificate a moment later
+		eventually(t, m.host+" shows that certificate to its peers", func() bool { return showsCertificateOf(m.host+":7400", oldCA) })
+	}
 	kill()
 	lost := nodes[2]
 	if err := os.RemoveAll(lost.dir); err != nil {
@@ -72,4 +77,22 @@ func TestNodeOfARestoredSecureClusterIsRebuilt(t *testing.T) {
 	if !strings.Contains(lost.log(), "fetched the present authority") {
 		t.Error("n2 has joined without fetching the authority")
 	}
+}
+
+// showsCertificateOf reports whether a TLS listener presents a certificate of an authority, whatever it then makes of the client.
+func showsCertificateOf(addr string, authority []byte) (verified bool) {
+	opts := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	opts.Roots.AppendCertsFromPEM(authority)
+	conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
+		for _, c := range s.PeerCertificates[1:] {
+			opts.Intermediates.AddCert(c)
+		}
+		_, err := s.PeerCertificates[0].Verify(opts)
+		verified = err == nil
+		return err
+	}})
+	if err == nil {
+		conn.Close()
+	}
+	return verified
 }

@@ -227,7 +227,11 @@ func (r *rolling) finish() {
 	r.roll("there is no way back", "--binary", r.old, "--exec", "exit 9")
 
 	err = devcluster.Replace(t.Context(), r.dir, "n2", r.old)
-	if err == nil || !strings.Contains(err.Error(), "the cluster is newer") || !strings.Contains(err.Error(), "start it with the release of the other nodes") {
+	says := func(cause, remedy string) bool {
+		return err != nil && strings.Contains(err.Error(), cause) && strings.Contains(err.Error(), remedy)
+	}
+	// From 0e649e7 on, a node reads the level in its data directory. Earlier releases are told by the cluster.
+	if !says("data directory is newer than this program", "or a later release; nothing was changed") && !says("the cluster is newer", "start it with the release of the other nodes") {
 		t.Errorf("the release before, started by hand: %v", err)
 	}
 	t.Log(err)
