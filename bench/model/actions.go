@@ -38,7 +38,7 @@ var actions = []action{
 	{"check", 2, always, func(*run) []int { return once(true) }, (*run).check},
 	{"resend", 2, always, func(*run) []int { return once(true) }, (*run).resend},
 	{"feed", 0, always, func(*run) []int { return upTo(recordingParts+1, true) }, (*run).feed},
-	{"delete", 3, optional, func(*run) []int { return upTo(len(devices), true) }, (*run).deleteDevice},
+	{"delete", 3, optional, func(r *run) []int { return upTo(len(devices), !r.previous) }, (*run).deleteDevice}, // 0e649e7 stalls on findings
 	{"revoke", 1, optional, func(*run) []int { return upTo(len(devices), true) }, (*run).revoke},
 	{"replay-letters", 1, optional, func(r *run) []int { return once(r.plan.Postgres && !r.databaseDown) }, (*run).replayLetters},
 
