@@ -162,6 +162,9 @@ func (h *Host) take(ctx context.Context, s *hosted, place *Replica, t step, peer
 		if !ok || id != serverid.Of(peer, m.Incarnation) || m.Leader != h.cfg.Self || m.Applied+lagMax < commit || m.Last+lagMax < commit || !m.Complete || !h.bears(s) {
 			return false, nil
 		}
+		if m.Applied < s.snapIndex.Load() { // before it has the snapshot, it does not know which rows it lacks
+			return false, nil
+		}
 		change = func() raft.Future { return s.raft.AddVoter(id, addr, 0, changeTimeout) }
 	case "remove":
 		change = func() raft.Future { return s.raft.RemoveServer(id, 0, changeTimeout) }

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestStepsKeepTheQuorumAndGoOneAtATime(t *testing.T) {
@@ -378,4 +380,30 @@ func TestReplicaThatTheTableDoesNotNameIsKept(t *testing.T) {
 	c.place(nil, nil)
 	p.publish(1)
 	c.sameDigests(0)
+}
+
+// A replica that has applied nothing lacks no rows as far as it knows, and in a short log it is not far behind either.
+func TestReplicaIsNotPromotedBeforeItHasTheSnapshot(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1)
+	c.publisher(0).publish(3)
+	l := c.awaitLeader(0)
+	s := l.host.all()[0]
+	s.takeSnapshot()
+	other := c.nodes[(slices.Index(c.nodes, l)+1)%3]
+	for applied, want := range map[uint64]bool{0: false, s.snapIndex.Load(): true} {
+		peer := reportsMembership{l.router, rpc.Membership{Incarnation: 1, Applied: applied, Last: applied, Leader: l.peer, Complete: true}}
+		if done, err := l.host.take(t.Context(), s, s.replica(), step{"promote", raft.ServerID(other.peer)}, peer); done != want || err != nil {
+			t.Errorf("a replica at entry %d is promoted: %v, %v; want %v", applied, done, err, want)
+		}
+	}
+}
+
+type reportsMembership struct {
+	Peers
+	membership rpc.Membership
+}
+
+func (p reportsMembership) Member(context.Context, string, telemetry.ShardID, bool) (rpc.Membership, error) {
+	return p.membership, nil
 }

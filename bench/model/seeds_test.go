@@ -172,6 +172,7 @@ func TestKnownFaults(t *testing.T) {
 		"restore onto an old database": "postgres previous check db-copy upgrade finish-upgrade series lose-region",
 		"deletion during an outage":    "postgres snapshot check db-stop rollback-all delete:6 check resend",
 		"resend after a recovery":      "postgres nodes=3 recover resend",
+		"move of a restored shard":     "parquet seed=256 shards=2 resize:3 series check restore add-node remove-node:1",
 		"fail-over across a split":     "postgres shards=2 db-copy resize:4 db-failover",
 	} {
 		t.Run(name, func(t *testing.T) {
