@@ -149,10 +149,14 @@ func read[T any](ctx context.Context, s *Shard, query func() (T, error)) (out T,
 		return out, err
 	}
 	term := s.raft.CurrentTerm()
+	early := s.claims.store != nil && s.claimed(term) == nil
 	if err := s.expect(ctx, term); err != nil {
 		return out, err
 	}
-	if out, err = query(); !errors.Is(err, store.ErrUnclaimed) {
+	out, err = query()
+	// Without a timeline, the store cannot tell a snapshot from before a concurrent claim from a later one.
+	raced := early && s.machine.Timeline().ID == 0 && (len(s.claims.turn) > 0 || s.claimed(term) != nil)
+	if !errors.Is(err, store.ErrUnclaimed) && (!raced || err != nil) {
 		return out, err
 	}
 	if err := s.claim(ctx, term); err != nil {
