@@ -16,7 +16,10 @@ export CGO_ENABLED := 0
 export GOFLAGS     := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null)) -trimpath
 
 .DEFAULT_GOAL := help
-.PHONY: help build run up status logs health smoke-test down test test-deps test-unit test-database test-e2e test-deploy faults upgrade-drill sim mutations FORCE soak lint fmt bench bench-million bench-console bench-failover bench-store bench-rivals bench-compare bench-guard bench-gossip fuzz clean
+.PHONY: help build run up status logs health smoke-test down check test test-race test-race-all lint-go vet test-deps test-unit test-database test-e2e test-deploy faults upgrade-drill sim mutations FORCE soak lint fmt bench bench-million bench-connections bench-console bench-failover bench-store bench-rivals bench-compare bench-guard bench-gossip fuzz clean
+
+# $(call require,PREREQUISITES) starts a recipe line. If one is missing, the line is skipped and reported; in CI it fails.
+require = deploy/test/require.sh $@ $(1) || exit $(if $(CI),1,0);
 
 include $(wildcard deploy/*.mk)
 
@@ -32,63 +35,91 @@ run up: QUIET := @
 run: build ## three nodes in three zones on loopback with 100 simulated devices, until Ctrl-C
 	@exec $(DEV)
 
-up: build ## the same in the background
+up: build ## start the same cluster in the background
 	@deploy/dev.sh up $(DATA) $(API) $(DEV)
 
-status: ## nodes, shards and ledger of the cluster that up or run started, from a node that answers
+status: ## show the nodes, shards and ledger of the local cluster
 	@deploy/dev.sh status $(DATA) $(API) $(SLUICE)
 
 logs: ## follow the nodes' logs
 	@tail -n 20 -F $(DATA)/dev.log $(DATA)/n*.log
 
-health: ## ask every node whether it is healthy and ready
+health: ## check the health and readiness of every node
 	@deploy/dev.sh health $(DATA)
 
 smoke-test: ## publish through each node, read back through another
 	@$(SLUICE) smoke-test --data $(DATA)
 
-down: ## stop the cluster that up started
+down: ## stop the background cluster
 	@deploy/dev.sh down $(DATA)
 
-test: test-deps lint test-unit test-e2e test-monitoring test-deploy ## install what the tests need, lint, and run all of them
+TEST_LOGS := bin/test
+JOBS      ?= 2
+# Vet runs separately. Many tests wait more than they compute, so more of them run at once than a small machine has cores.
+TEST_FLAGS := -vet=off -parallel 4 -exec "'$(CURDIR)/deploy/test/tmpfs.sh'"
+# Runs go test, prints one line per package and the failures, and keeps the full log for the summary.
+go_test = tools=$$(deploy/tools.sh gotestsum) && \
+	$$tools/gotestsum --format standard-quiet --hide-summary skipped --jsonfile $(TEST_LOGS)/$@.json -- $(TEST_FLAGS) -count 1
 
-test-deps: ## install what the tests need (Debian packages, npm packages, pandas)
+E2E := ./e2e ./bench/faults ./bench/model
+# The slowest packages start first, so that none of them runs alone at the end.
+SLOW := ./store/postgres ./shard ./bench/sim ./wal ./node ./anomaly ./broker ./cluster/mux
+UNIT  = $(SLOW) $$($(GO) list ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW)))
+RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./pubsub ./ingest ./shard/flush ./broker/poll ./internal/testbin
+
+check: vet ## gofmt, vet and the short tests; needs only Go
+	@$(GO) test $(TEST_FLAGS) -short -p 4 $(UNIT)
+
+# The end-to-end tests run alone: a cluster costs CPU for as long as it lives, so slowing them down adds work.
+test: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
+test: ## install the test tools, lint, run all tests and list what was skipped (JOBS=2 steps at a time)
+	@rm -rf $(TEST_LOGS) && mkdir -p $(TEST_LOGS)
+	@$(MAKE) --no-print-directory -j $(JOBS) test-deps build
+	@$(MAKE) --no-print-directory -j $(JOBS) lint
+	@status=0; $(MAKE) --no-print-directory test-e2e || status=$$?; \
+	$(MAKE) --no-print-directory -j $(JOBS) -k test-unit test-race test-deploy test-monitoring || status=$$?; \
+	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
+
+test-deps: ## install the test tools (Debian packages, npm packages, pandas)
 	@deploy/test-deps.sh
 
-# These take minutes: last, they would run alone. The second and third mostly wait, so they run beside one that computes.
-SLOW := ./store/postgres ./broker ./cluster/mux ./shard ./bench/sim ./wal ./node
+test-unit: ## all package tests, including the long ones
+	@$(go_test) -p 3 -timeout 30m $(UNIT)
 
-test-unit: ## the tests of the packages
-	$(GO) test -p 2 -parallel 4 -count 1 -timeout 20m $(SLOW) $$($(GO) list ./... | grep -v -e /e2e -e '/bench/faults$$' $(SLOW:./%=-e '/sluice/%$$'))
-	@test -n "$$TEST_DATABASE_URL" || echo "NOT RUN: the tests that need a native TimescaleDB with background workers (make test-database)" >&2
+# One test per package at a time: instrumented clusters in one process starve each other.
+test-race: ## the concurrent packages and one cluster test under the race detector
+	@$(call require,cgo) export CGO_ENABLED=1; \
+	$(GO) test $(TEST_FLAGS) -race -parallel 1 -count 1 -timeout 30m -p 3 -short $(RACE) && \
+	$(GO) test $(TEST_FLAGS) -race -count 1 -timeout 30m -run '^TestKillOfAnyNodeLosesNothingAndStoresNothingTwice$$/^n0$$' ./e2e
+
+# -cpu 1: in long simulations the detector crashes when synctest timers fire on two threads (golang/go#78156).
+test-race-all: test-deps ## all package and end-to-end tests under the race detector (slow)
+	@export CGO_ENABLED=1; $(go_test) -race -cpu 1 -p 2 -parallel 1 -timeout 6h ./...
 
 test-database: ## the tests of store/postgres against your own server (DATABASE=postgres://superuser:password@host:port/postgres)
 	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
 	@TEST_DATABASE_URL='$(DATABASE)' $(GO) test -count 1 -timeout 30m ./store/postgres
 
-# Both packages build the program with mutations: compiled before, it is compiled once.
-test-e2e: bin/sluice-mutations ## the tests that run real processes
-	$(GO) test -p 2 -parallel 4 -count 1 -timeout 60m ./e2e ./bench/faults
+# A dozen nodes share the machine. If each spins on all cores, the tests take a third more CPU time.
+test-e2e test-race-all: export TEST_CHILD_GOMAXPROCS ?= $(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))
+# Two packages need the build with mutations. Without the prerequisite, both would compile it at the same time.
+test-e2e: bin/sluice-mutations ## the tests that run clusters of real processes
+	@$(go_test) -p 2 -parallel 3 -timeout 60m $(E2E)
 
-# They wait more than they compute.
-test-deploy: build ## the quick checks of chart, Terraform and compose.yaml, with one installation in real pods
-	@command -v micromamba >/dev/null || { echo "NOT RUN: the checks of deploy/ install their tools with micromamba, which is missing" >&2; exit 0; }; \
-	if [ "$$(id -u)" = 0 ] && unshare --mount --net --pid --fork --mount-proc true; then compose=test-compose; \
-	else echo "NOT RUN: test-compose needs root, and namespaces" >&2; fi; \
-	$(MAKE) --no-print-directory -j 3 -O test-kubernetes test-terraform $$compose
+test-deploy: test-kubernetes test-terraform test-compose ## check the Helm chart, Terraform and compose.yaml, including one installation in real pods
 
-faults: build bin/sluice-mutations ## every fault of the table once, on power-loss disks (ONLY=F1,F4 SEED=7 choose)
+faults: build bin/sluice-mutations ## run each fault scenario once, on disks that simulate power loss (ONLY=F1,F4 SEED=7)
 	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) $(if $(SEED),--seed $(SEED))
 
-upgrade-drill: ## the release before and this one in one cluster under load: up, back, up, finish; with either store (RELEASE=REVISION)
+upgrade-drill: ## upgrade from the previous release under load, roll back, upgrade again and finish, with both stores (RELEASE=REVISION)
 	UPGRADE_DRILL=1 UPGRADE_FROM=$(RELEASE) $(GO) test -count 1 -timeout 30m -v -run 'RollingUpgrade' ./e2e
 
 bin/sluice-mutations: FORCE
-	$(GO) build -tags mutations -o $@ ./cmd/sluice
+	$(GO) build -tags mutations -ldflags "-s -w" -o $@ ./cmd/sluice
 
 FORCE:
 
-sim: ## whole nodes, and shards alone, in simulated time under faults: about two minutes (SIM_SEEDS=8 of each, SIM_SEED=7 for one)
+sim: ## simulate nodes and shards under faults in virtual time; about two minutes (SIM_SEEDS=8, or SIM_SEED=7 for one seed)
 	SIM_SEEDS=$${SIM_SEEDS:-8} $(GO) test -count 1 -timeout 60m -v -run 'SurviveWhatever|LoseNothingWhatever|DisksThatLie' ./node ./bench/sim
 
 .PHONY: model replay
@@ -96,36 +127,40 @@ model: ## random sequences of operator actions, compared with a model (SEEDS=300
 	MODEL_SEED=$(SEED) MODEL_SEEDS=$(or $(SEEDS),$(if $(SEED),1,300)) MODEL_PLAN='$(PLAN)' MODEL_REDUCE=$(REDUCE) MODEL_BINARY=$(abspath $(BINARY)) \
 		$(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./bench/model
 
-replay: ## recordings of SLUICE_DATA over MQTT through a resize, a restore and a disk rollback (DATABASE=postgres://... of a TimescaleDB server)
+replay: ## replay the recordings in SLUICE_DATA over MQTT during a resize, a restore and a disk rollback (DATABASE=TimescaleDB URL)
 	@MODEL_DATABASE='$(or $(DATABASE),$(error name a server: DATABASE=postgres://...))' MODEL_BINARY=$(abspath $(BINARY)) \
 		$(GO) test -count 1 -timeout 0 -v -run TestReplay ./bench/model
 
 .PHONY: elasticity-drill
-elasticity-drill: ## five times the load, three nodes become 15 and leave again, nothing refused (NODES=9 DEVICES=100)
+elasticity-drill: ## scale from 3 to 15 nodes and back under a fivefold load, without rejected messages (NODES=9 DEVICES=100)
 	SLUICE_DRILL_NODES=$(or $(NODES),15) SLUICE_DRILL_DEVICES=$(or $(DEVICES),60) $(GO) test -count 1 -timeout 60m -v -run ElasticityDrill ./e2e
 
-mutations: bin/sluice-mutations ## show that every deliberate mistake is noticed by a check
+mutations: bin/sluice-mutations ## verify that the checks detect every injected bug
 	$(GO) run ./bench/faults/cmd/faults mutations --binary bin/sluice-mutations --dir $${TMPDIR:-/tmp}/sluice-mutations
 
 .PHONY: dr-drill
-dr-drill: ## lose a cluster under load, restore it from an S3 server into other nodes, go back; prints RTO and RPO (DEVICES=10000)
+dr-drill: ## destroy a cluster under load, restore it from S3 onto new nodes and fail back; prints RTO and RPO (DEVICES=10000)
 	@tools=$$(deploy/tools.sh seaweedfs) && cd e2e && PATH=$$tools:$$PATH DR_DRILL_DEVICES=$(or $(DEVICES),10000) $(GO) test -count 1 -timeout 60m -run DisasterRecoveryDrill
 
-soak: build bin/sluice-mutations ## random faults for ten minutes, in one cluster and from the table (SLUICE_SOAK_SEED, SLUICE_SOAK_DURATION)
+soak: build bin/sluice-mutations ## inject random faults for ten minutes, in one long-running cluster and as separate scenarios (SLUICE_SOAK_SEED, SLUICE_SOAK_DURATION)
 	@seed=$${SLUICE_SOAK_SEED:-$$(date +%s)}; length=$${SLUICE_SOAK_DURATION:-10m}; set -e; \
 	SLUICE_SOAK_DURATION=$$length SLUICE_SOAK_SEED=$$seed $(GO) test -count 1 -timeout 0 -v -run Soak ./e2e; \
 	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations --seed $$seed --for $$length
 
-lint: lint-shell ## gofmt, vet, go mod tidy, shellcheck, ESLint, tsc and golangci-lint (built from source on first use)
+lint: lint-go lint-shell ## gofmt, vet, go mod tidy, golangci-lint, shellcheck, ESLint, tsc, ruff and mypy
+
+vet: ## gofmt and go vet
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run make fmt"; exit 1; }
 	$(GO) vet -tags deploy ./...
+
+lint-go: vet ## go mod tidy and golangci-lint (built from source on first use)
 	$(GO) mod tidy -diff && cd bench/rivals && $(GO) mod tidy -diff
 	$(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run --build-tags deploy ./...
 
 fmt: ## gofmt everything
 	gofmt -w .
 
-bench-failover: build ## 50 kills of a leader's node: time until publishes are acknowledged again; elections of a busy machine
+bench-failover: build ## measure failover time over 50 leader kills, and elections on a busy machine
 	$(SLUICE) bench failover --kills 50
 	$(SLUICE) bench elections --duration 1m
 
@@ -149,25 +184,28 @@ bin/mosquitto:
 bench-million: build ## a million devices for ten minutes, then faults under that load; 12 GiB of memory, half an hour; report in bin/million.html
 	$(SLUICE) bench million --html bin/million.html
 
-bench-console: build ## size and time of the console's pages with a million devices; 3 GiB of memory a node (ARGS='--nodes 1')
+bench-connections: ## 500,000 clients on one node over an in-memory listener, without sockets; needs 4 GiB of memory (CLIENTS=100000)
+	$(GO) test -run '^$$' -bench InMemoryConnections -benchtime $(or $(CLIENTS),500000)x -timeout 30m ./node
+
+bench-console: build ## measure console page size and load time with a million devices; needs 3 GiB of memory per node (ARGS='--nodes 1')
 	$(SLUICE) bench console $(ARGS)
 
-bench-store: ## one device's last hour out of 100 M samples: p50, p99, CPU, and the load; builds 400 MB once, see SLUICE_BENCH_STORE
+bench-store: ## measure latency and CPU of querying one device's last hour among 100 M samples; generates 400 MB once (SLUICE_BENCH_STORE)
 	@uptime
 	SLUICE_BENCH_STORE=$${SLUICE_BENCH_STORE:-$${TMPDIR:-/tmp}/sluice-bench-store} $(GO) test -run x -bench LastHourOfLarge -benchtime 150x ./store/parquet
 	@uptime
 
-bench-compare: ## benchmarks of the working tree against those of another revision, in turn (BASE=v1 PKG=./wal BENCH=StoreLogs ROUNDS=10)
+bench-compare: ## compare the benchmarks of the working tree with another revision (BASE=v1 PKG=./wal BENCH=StoreLogs ROUNDS=10)
 	@bench/compare.sh "$(or $(BASE),HEAD~1)" "$(or $(PKG),$(error name a package: PKG=./wal))" "$(or $(BENCH),.)" $(ROUNDS)
 
-bench-gossip: ## gossip in simulated time among the nodes that 100 M devices need: convergence, failures, bytes (NODES=99 for another size)
+bench-gossip: ## simulate gossip in a cluster sized for 100 M devices: convergence, failures, traffic (NODES=99 for another size)
 	SLUICE_GOSSIP_NODES=$(or $(NODES),planned) $(GO) test -count 1 -timeout 60m -v -run Gossip ./bench/plan
 
-bench-guard: ## which stages of a message take more CPU than in the last release (BASE=v1 ONLY='parse|log' ROUNDS=9 TOLERANCE=10)
+bench-guard: ## find CPU regressions per message stage since the last release (BASE=v1 ONLY='parse|log' ROUNDS=9 TOLERANCE=10)
 	@$(GO) run ./bench/guard $(if $(BASE),-base '$(BASE)') $(if $(ONLY),-only '$(ONLY)') $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(TOLERANCE),-tolerance $(TOLERANCE))
 
 fuzz: ## every fuzz target for 20 seconds
 	@deploy/fuzz.sh 20s
 
-clean: ## remove what the build and the local cluster made
+clean: ## remove build output and local cluster data
 	rm -rf bin data

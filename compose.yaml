@@ -1,5 +1,5 @@
 # docker compose up: three nodes in three zones with their database, metrics, logs and a trace store, on one machine.
-# Ports are published on loopback only, because the API and MQTT ask for no login. docs/operations/install.md has the rest.
+# Ports are published on loopback only, because the API and MQTT ask for no login. docs/getting-started/install.md has the rest.
 name: sluice
 
 x-service: &service

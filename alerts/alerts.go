@@ -97,7 +97,7 @@ func (a *Alerts) Emit(events []anomalies.Event) {
 	select {
 	case a.events <- events:
 	default:
-		a.logger.Warn("anomaly events dropped from the live feed, the lists have them", "events", len(events))
+		a.logger.Warn("anomaly events dropped from the live feed; they remain in the anomaly list", "events", len(events))
 	}
 }
 
@@ -150,7 +150,7 @@ func (a *Alerts) announce(events []anomalies.Event) {
 func (a *Alerts) Hear(peer string, body []byte) {
 	var events []anomalies.Event
 	if err := json.Unmarshal(body, &events); err != nil {
-		a.logger.Warn("anomaly events of a peer cannot be read", "peer", peer, "err", err)
+		a.logger.Warn("cannot decode anomaly events from peer", "peer", peer, "err", err)
 	}
 	a.show(events)
 }

@@ -71,7 +71,7 @@ func (a *Alerts) join(ctx context.Context, p *anomalies.Part) bool {
 		_, err = a.deps.Shards.Call(ctx, p.Shard, p.Joined(string(group)))
 	}
 	if err != nil {
-		a.logger.Debug("part of an alert group not told", "device", p.Finding.Device, "shard", p.Shard, "err", err)
+		a.logger.Debug("part of an alert group was not delivered", "device", p.Finding.Device, "shard", p.Shard, "err", err)
 	}
 	return err == nil && len(group) > 0
 }

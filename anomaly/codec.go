@@ -18,7 +18,7 @@ const stateVersion = 6
 const stateFirst = 1
 
 // ErrState marks bytes that are not a State that AppendState wrote.
-var ErrState = errors.New("not a detector state")
+var ErrState = errors.New("invalid detector state")
 
 // AppendState appends the serialised s to dst. Equal states give equal bytes.
 func AppendState(dst []byte, s *State) []byte {
@@ -86,7 +86,6 @@ type coder interface {
 	flag(*bool)
 	f64(*float64)
 	f32(*float32)
-	bytes([]byte)
 }
 
 func walk[C coder](c C, s *State) {
@@ -233,11 +232,10 @@ func (t *tail) ok() bool {
 
 type encoder struct{ dst []byte }
 
-func (e *encoder) i64(v *int64)   { e.dst = binary.LittleEndian.AppendUint64(e.dst, uint64(*v)) }
-func (e *encoder) u32(v *uint32)  { e.dst = binary.LittleEndian.AppendUint32(e.dst, *v) }
-func (e *encoder) u16(v *uint16)  { e.dst = binary.LittleEndian.AppendUint16(e.dst, *v) }
-func (e *encoder) u8(v *uint8)    { e.dst = append(e.dst, *v) }
-func (e *encoder) bytes(b []byte) { e.dst = append(e.dst, b...) }
+func (e *encoder) i64(v *int64)  { e.dst = binary.LittleEndian.AppendUint64(e.dst, uint64(*v)) }
+func (e *encoder) u32(v *uint32) { e.dst = binary.LittleEndian.AppendUint32(e.dst, *v) }
+func (e *encoder) u16(v *uint16) { e.dst = binary.LittleEndian.AppendUint16(e.dst, *v) }
+func (e *encoder) u8(v *uint8)   { e.dst = append(e.dst, *v) }
 func (e *encoder) flag(v *bool) {
 	b := byte(0)
 	if *v {
@@ -270,11 +268,10 @@ func (d *decoder) take(n int) []byte {
 	return b
 }
 
-func (d *decoder) i64(v *int64)   { *v = int64(binary.LittleEndian.Uint64(d.take(8))) }
-func (d *decoder) u32(v *uint32)  { *v = binary.LittleEndian.Uint32(d.take(4)) }
-func (d *decoder) u16(v *uint16)  { *v = binary.LittleEndian.Uint16(d.take(2)) }
-func (d *decoder) u8(v *uint8)    { *v = d.take(1)[0] }
-func (d *decoder) bytes(b []byte) { copy(b, d.take(len(b))) }
+func (d *decoder) i64(v *int64)  { *v = int64(binary.LittleEndian.Uint64(d.take(8))) }
+func (d *decoder) u32(v *uint32) { *v = binary.LittleEndian.Uint32(d.take(4)) }
+func (d *decoder) u16(v *uint16) { *v = binary.LittleEndian.Uint16(d.take(2)) }
+func (d *decoder) u8(v *uint8)   { *v = d.take(1)[0] }
 func (d *decoder) flag(v *bool) {
 	b := d.take(1)[0]
 	if b > 1 && d.bad == "" {

@@ -32,7 +32,7 @@ func DecodeDevice(b []byte, s *DeviceState) (rest []byte, err error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("%w: empty", ErrState)
 	}
-	if err := format.Check("that of a device", b[0], deviceFirst, deviceVersion); err != nil {
+	if err := format.Check("device detector state", b[0], deviceFirst, deviceVersion); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrState, err)
 	}
 	var got DeviceState
@@ -59,7 +59,7 @@ func DecodeDevice(b []byte, s *DeviceState) (rest []byte, err error) {
 		got.forgetBroken()
 	}
 	if d.bad != "" {
-		return nil, fmt.Errorf("%w: %s at byte %d of a device's", ErrState, d.bad, len(b)-len(d.src))
+		return nil, fmt.Errorf("%w: %s at byte %d of device state", ErrState, d.bad, len(b)-len(d.src))
 	}
 	if err := got.check(); err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (s *DeviceState) check() error {
 		}
 	}
 	if !ok {
-		return fmt.Errorf("%w: field of a device out of range", ErrState)
+		return fmt.Errorf("%w: device field out of range", ErrState)
 	}
 	return nil
 }

@@ -1,35 +1,105 @@
 package anomaly
 
-import "fmt"
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+)
 
 // AppendPacked appends the serialised p to dst, 256 bytes. They name no version: whoever stores them does.
 func AppendPacked(dst []byte, p *Packed) []byte {
-	e, read := encoder{dst: dst}, *p // a copy, because a walk writes back what it has read
-	walkPacked(&e, &read)
-	return e.dst
+	dst = append(dst, make([]byte, packedBytes)...)
+	c := packedCoder{b: (*[packedBytes]byte)(dst[len(dst)-packedBytes:])}
+	c.walk(p)
+	return dst
 }
 
 // DecodePacked reads one Packed from the front of b and returns the rest; it refuses what DecodeState refuses.
 func DecodePacked(b []byte, p *Packed) (rest []byte, err error) {
-	var got Packed
-	d := decoder{src: b}
-	walkPacked(&d, &got)
-	if d.bad != "" {
-		return nil, fmt.Errorf("%w: %s at byte %d of a packed one", ErrState, d.bad, len(b)-len(d.src))
+	if len(b) < packedBytes {
+		return nil, fmt.Errorf("%w: packed state ends after %d bytes", ErrState, len(b))
 	}
+	var got Packed
+	c := packedCoder{b: (*[packedBytes]byte)(b), decode: true}
+	c.walk(&got)
 	var s State
 	got.Unpack(&s, Newest{})
-	if !s.finite() {
-		return nil, fmt.Errorf("%w: number of a packed one is not finite", ErrState)
+	if c.nonFinite != 0 || !s.finite() {
+		return nil, fmt.Errorf("%w: non-finite number in packed state", ErrState)
 	}
 	if err := s.check(); err != nil {
 		return nil, err
 	}
 	*p = got
-	return d.src, nil
+	return b[packedBytes:], nil
 }
 
-func walkPacked[C coder](c C, p *Packed) {
+const packedBytes = 256
+
+// packedCoder copies between a Packed and its bytes. Unlike a coder, it is inlined: a snapshot has millions of series.
+type packedCoder struct {
+	b         *[packedBytes]byte
+	at        int
+	decode    bool
+	nonFinite float64 // NaN once a decoded number is not finite
+}
+
+func (c *packedCoder) u8(v *uint8) {
+	if c.decode {
+		*v = c.b[c.at]
+	} else {
+		c.b[c.at] = *v
+	}
+	c.at++
+}
+
+func (c *packedCoder) u16(v *uint16) {
+	if c.decode {
+		*v = binary.LittleEndian.Uint16(c.b[c.at:])
+	} else {
+		binary.LittleEndian.PutUint16(c.b[c.at:], *v)
+	}
+	c.at += 2
+}
+
+func (c *packedCoder) u32(v *uint32) {
+	if c.decode {
+		*v = binary.LittleEndian.Uint32(c.b[c.at:])
+	} else {
+		binary.LittleEndian.PutUint32(c.b[c.at:], *v)
+	}
+	c.at += 4
+}
+
+func (c *packedCoder) f32(v *float32) {
+	if c.decode {
+		*v = math.Float32frombits(binary.LittleEndian.Uint32(c.b[c.at:]))
+		c.nonFinite += float64(*v - *v)
+	} else {
+		binary.LittleEndian.PutUint32(c.b[c.at:], math.Float32bits(*v))
+	}
+	c.at += 4
+}
+
+func (c *packedCoder) f64(v *float64) {
+	if c.decode {
+		*v = math.Float64frombits(binary.LittleEndian.Uint64(c.b[c.at:]))
+		c.nonFinite += *v - *v
+	} else {
+		binary.LittleEndian.PutUint64(c.b[c.at:], math.Float64bits(*v))
+	}
+	c.at += 8
+}
+
+func (c *packedCoder) bytes(v []byte) {
+	if c.decode {
+		c.at += copy(v, c.b[c.at:])
+	} else {
+		c.at += copy(c.b[c.at:], v)
+	}
+}
+
+func (c *packedCoder) walk(p *Packed) {
 	c.f64(&p.level)
 	for _, f := range [...]*float32{&p.dprev, &p.plain, &p.seasonal, &p.hi, &p.lo, &p.binSum, &p.daySum, &p.age, &p.threshold, &p.habit} {
 		c.f32(f)
@@ -58,7 +128,9 @@ func walkPacked[C coder](c C, p *Packed) {
 	}
 	c.bytes(p.means[:])
 	c.bytes(p.fading[:])
-	p.side, p.votes = int16(side), int8(votes)
+	if c.decode {
+		p.side, p.votes = int16(side), int8(votes)
+	}
 }
 
 // finite reports whether the numbers are finite that were narrow ones in a Packed.

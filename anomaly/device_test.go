@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/sluice-iot/sluice/internal/prefetch"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // deviceAlarms counts the alerts of devices whose sensors are stationary noise
@@ -48,6 +49,7 @@ func deviceAlarms(p Params, kind, devices, sensors int, shared float64) float64 
 // fixed; 48 alarms and more are expected of each cell, so that a factor of
 // two is more than four standard errors away from one.
 func TestFalseAlarmRateOfDevicesIsWithinTwiceTheTarget(t *testing.T) {
+	testenv.Long(t)
 	cells := []struct {
 		devices, sensors int
 		shared           float64

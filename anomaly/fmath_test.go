@@ -38,10 +38,10 @@ func TestNoFusedMultiplyAddOnArm64(t *testing.T) {
 	cmd.Env = append(cmd.Environ(), "GOARCH=arm64", "GOOS=linux", "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Skipf("go build for arm64: %v\n%s", err, out)
+		t.Fatalf("go build for arm64: %v\n%s", err, out)
 	}
 	if !regexp.MustCompile(`\tFMULD`).Match(out) {
-		t.Skip("the compiler printed no assembly")
+		t.Fatal("the compiler printed no assembly")
 	}
 	if bad := regexp.MustCompile(`[^\n(]*\(([^)]*)\)\tFN?M(ADD|SUB)[SD][^\n]*`).FindAll(out, 5); bad != nil {
 		t.Errorf("fused instructions, write mul(x, y) instead of x*y:\n%s", bad)

@@ -30,13 +30,13 @@ func DefaultParams() Params {
 func (p Params) Validate() error {
 	var errs []error
 	if !(p.AlarmsPerDeviceMonth >= 1e-3 && p.AlarmsPerDeviceMonth <= 1e4) {
-		errs = append(errs, fmt.Errorf("alarms per device and month is %v, want 0.001 to 10000", p.AlarmsPerDeviceMonth))
+		errs = append(errs, fmt.Errorf("alarms per device-month is %v, must be 0.001 to 10000", p.AlarmsPerDeviceMonth))
 	}
 	if p.Warmup < 64 || p.Warmup > 1e6 {
-		errs = append(errs, fmt.Errorf("warm-up is %d readings, want 64 to 1000000", p.Warmup))
+		errs = append(errs, fmt.Errorf("warm-up is %d readings, must be 64 to 1000000", p.Warmup))
 	}
 	if p.CloseAfter < 1 || p.CloseAfter > 60000 {
-		errs = append(errs, fmt.Errorf("close after is %d readings, want 1 to 60000", p.CloseAfter))
+		errs = append(errs, fmt.Errorf("close after is %d readings, must be 1 to 60000", p.CloseAfter))
 	}
 	return errors.Join(errs...)
 }

@@ -3,6 +3,8 @@ package anomaly
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // alarms counts the alerts of devices with so many sensors each over a time of
@@ -27,6 +29,7 @@ func alarms(p Params, g noise, devices, sensors int, cadence int64, readings int
 // series alone, for every distribution, cadence and number of sensors. Sample
 // sizes give 50 to 500 expected alarms per cell.
 func TestFalseAlarmRateIsWithinTwiceTheTarget(t *testing.T) {
+	testenv.Long(t)
 	cells := []struct {
 		name             string
 		target           float64

@@ -51,8 +51,8 @@ func (a *answers) begin(key string) (known answer, first bool, err error) {
 	} else if e.done {
 		return *e, false, nil
 	}
-	p := newProblem(http.StatusConflict, "a request with this Idempotency-Key is still under way: wait for its answer, then repeat")
-	p.retryAfter = RetryAfterDefault
+	p := newProblem(http.StatusConflict, "a request with this Idempotency-Key is still in progress: wait for it to finish, then retry")
+	p.RetryAfter = RetryAfterDefault
 	return answer{}, false, p
 }
 
@@ -93,7 +93,7 @@ func idempotencyKey(h http.Header) (string, error) {
 	}
 	bad := strings.IndexFunc(key, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '#' }) >= 0
 	if len(values) > 1 || key == "" || len(key) > keyBytesMax || bad {
-		return "", invalid("Idempotency-Key must be one value of 1 to %d printable ASCII characters without spaces, quotes and #: use a UUID", keyBytesMax)
+		return "", invalid("Idempotency-Key must be a single value of 1 to %d printable ASCII characters without spaces, quotes or #: use a UUID", keyBytesMax)
 	}
 	return key, nil
 }

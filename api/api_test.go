@@ -194,7 +194,7 @@ func TestEveryRouteAnswersAsTheContractSays(t *testing.T) {
 func TestQuarantineIsReplayedOrDropped(t *testing.T) {
 	n := start(t, api.Config{})
 	n.do("POST", "/api/v1/telemetry", strings.NewReader("{bad\n"), "Content-Type", "application/x-ndjson")
-	wantProblem(t, n.do("POST", "/api/v1/quarantine/1/replay", nil), 422, "none of 1 messages")
+	wantProblem(t, n.do("POST", "/api/v1/quarantine/1/replay", nil), 422, "none of the 1 messages")
 	good := `{"device_id":"d","sensors":{"a":1}}`
 	if c := decode[api.Counts](t, n.do("POST", "/api/v1/quarantine/1/replay", strings.NewReader(good), "Content-Type", "application/json")); c.Applied != 1 || c.Received != 1 {
 		t.Errorf("replay: %+v", c)
@@ -249,7 +249,7 @@ func TestEveryErrorIsAProblemWithARemedy(t *testing.T) {
 		words        []string
 	}{
 		{"GET", "/", 404, []string{"/openapi.json"}},
-		{"GET", "/api/v1/device", 404, []string{"no route"}},
+		{"GET", "/api/v1/device", 404, []string{"unknown route"}},
 		{"GET", "/api/v1/devices/", 404, nil},
 		{"DELETE", "/api/v1/status", 405, []string{"use GET, HEAD"}},
 		{"GET", "/api/v1/telemetry", 405, []string{"use POST"}},
@@ -257,27 +257,27 @@ func TestEveryErrorIsAProblemWithARemedy(t *testing.T) {
 		{"OPTIONS", "/api/v1/devices", 405, nil},
 		{"GET", "/api/v1/devices/unknown", 404, []string{`"unknown"`}},
 		{"GET", "/api/v1/devices/unknown/readings", 404, []string{`"unknown"`}},
-		{"GET", "/api/v1/devices/%2Fetc/readings", 400, []string{"device id", "does not begin with"}},
+		{"GET", "/api/v1/devices/%2Fetc/readings", 400, []string{"device id", "must not begin with"}},
 		{"GET", "/api/v1/devices/=x", 400, []string{"device id"}},
-		{"GET", "/api/v1/devices/pump-7/readings?limit=0", 400, []string{"1 to 100000: use one"}},
+		{"GET", "/api/v1/devices/pump-7/readings?limit=0", 400, []string{"use a number from 1 to 100000"}},
 		{"GET", "/api/v1/devices/pump-7/readings?limit=100001", 400, []string{"cursor"}},
 		{"GET", "/api/v1/devices/pump-7/readings?limit=ten", 400, []string{`"ten"`}},
 		{"GET", "/api/v1/devices/pump-7/readings?form=2026-01-01T00:00:00Z", 400, []string{`"form"`, "from"}},
 		{"GET", "/api/v1/devices/pump-7/readings?from=now&to=then&limit=-1", 400, []string{`from "now"`, `to "then"`, `limit "-1"`}},
-		{"GET", "/api/v1/devices/pump-7/readings?from=2&to=1", 400, []string{"exchange"}},
-		{"GET", "/api/v1/devices/pump-7/readings?sensor=a&sensor=b", 400, []string{"2 times"}},
-		{"GET", "/api/v1/devices/pump-7/readings?cursor=AAAA", 400, []string{"leave it out"}},
+		{"GET", "/api/v1/devices/pump-7/readings?from=2&to=1", 400, []string{"swap"}},
+		{"GET", "/api/v1/devices/pump-7/readings?limit=1&limit=2", 400, []string{"2 times"}},
+		{"GET", "/api/v1/devices/pump-7/readings?cursor=AAAA", 400, []string{"omit it"}},
 		{"GET", "/api/v1/devices/pump-7/readings?format=xml", 400, []string{"json or csv"}},
 		{"GET", "/api/v1/devices/pump-7/readings?sensor=%zz", 400, []string{"malformed"}},
 		{"GET", "/api/v1/devices?cursor=x", 400, nil},
 		{"GET", "/api/v1/devices?from=1", 400, []string{"limit, cursor"}},
-		{"GET", "/api/v1/anomalies?open=maybe", 400, []string{"true nor false"}},
+		{"GET", "/api/v1/anomalies?open=maybe", 400, []string{"use true or false"}},
 		{"GET", "/api/v1/anomalies?device=a%20b", 400, []string{"device id"}},
 		{"GET", "/api/v1/anomalies?cursor=x", 400, nil},
 		{"GET", "/api/v1/anomalies/stream?device=+", 400, nil},
 		{"GET", "/api/v1/quarantine?limit=1001", 400, []string{"1 to 1000"}},
 		{"GET", "/api/v1/quarantine?open=true", 400, []string{`"open"`}},
-		{"GET", "/api/v1/status?pretty", 400, []string{"leave it out"}},
+		{"GET", "/api/v1/status?pretty", 400, []string{"omit it"}},
 		{"DELETE", "/api/v1/quarantine/1?force=1", 400, nil},
 	} {
 		t.Run(c.method+" "+c.path, func(t *testing.T) {
@@ -303,7 +303,7 @@ func TestBackendErrorsBecomeStatuses(t *testing.T) {
 	}{
 		{&api.UnavailableError{Reason: "shard 7 has no leader", RetryAfter: 1500 * time.Millisecond}, 503, "2", "shard 7 has no leader"},
 		{store.ErrUnavailable, 503, "2", "store unavailable"},
-		{api.ErrUnavailable, 503, "2", "try again"},
+		{api.ErrUnavailable, 503, "2", "retry"},
 		{io.ErrUnexpectedEOF, 500, "", "internal error"},
 		{fmt.Errorf("n1 is alive: stop it first: %w", api.ErrConflict), 409, "", "n1 is alive: stop it first"},
 	} {
@@ -425,7 +425,7 @@ func TestMiddlewareSeesEveryRoute(t *testing.T) {
 
 func TestForeignPagesCannotPost(t *testing.T) {
 	n := start(t, api.Config{})
-	wantProblem(t, n.do("POST", "/api/v1/nodes/n0/drain", nil, "Sec-Fetch-Site", "cross-site"), 403, "browser")
+	wantProblem(t, n.do("POST", "/api/v1/nodes/n0/drain", nil, "Sec-Fetch-Site", "cross-site"), 403, "cross-origin")
 	if r := n.get("/api/v1/status", "Sec-Fetch-Site", "cross-site"); r.status != 200 {
 		t.Errorf("reading: %d", r.status)
 	}

@@ -43,13 +43,6 @@ type Attributes interface {
 	PutAttributes(ctx context.Context, put AttributesPut) (revision uint64, created bool, err error)
 }
 
-// DeviceAttributes are a device's attributes; the revision changes with each
-// change of them and never comes back.
-type DeviceAttributes struct {
-	Revision   uint64
-	Attributes map[string]string
-}
-
 // AttributesPut is one PUT.
 type AttributesPut struct {
 	Device     string
@@ -70,24 +63,24 @@ func (s *Server) attributeRoutes(mux *http.ServeMux) {
 	header := func(name, doc string) *huma.Param {
 		return &huma.Param{Name: name, In: "header", Description: doc, Schema: stringSchema()}
 	}
-	etag := map[string]*huma.Param{"ETag": {Description: "strong; changes with every change of the attributes, those by telemetry's metadata included", Schema: stringSchema()}}
+	etag := map[string]*huma.Param{"ETag": {Description: "strong entity tag; changes whenever the attributes change, including through telemetry metadata", Schema: stringSchema()}}
 	answer := func(description string) *huma.Response {
 		return &huma.Response{Description: description, Headers: etag, Content: map[string]*huma.MediaType{"application/json": {Schema: attributesSchema()}}}
 	}
 	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "attributes", Method: http.MethodGet, Path: "/api/v1/devices/{id}/attributes", Summary: "Attributes of a device, never stale",
-		Parameters: []*huma.Param{pathParam("id", "device"), header("If-None-Match", "304 when the attributes still have this tag")},
-		Responses:  map[string]*huma.Response{"200": answer("An object of texts"), "304": {Description: "Unchanged", Headers: etag}},
+		OperationID: "attributes", Method: http.MethodGet, Path: "/api/v1/devices/{id}/attributes", Summary: "Get a device's attributes (linearizable read)",
+		Parameters: []*huma.Param{pathParam("id", "device"), header("If-None-Match", "return 304 if the attributes still have this entity tag")},
+		Responses:  map[string]*huma.Response{"200": answer("An object with string values"), "304": {Description: "Unchanged", Headers: etag}},
 	}, s.getAttributes)
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "put-attributes", Method: http.MethodPut, Path: "/api/v1/devices/{id}/attributes", Summary: "Replace all attributes of a device, under a precondition if one is given",
-		Description: "Linearizable compare-and-set: with If-Match it happens only if the attributes still have the tag that was read, with If-None-Match: * only if the device is not known yet; 412 otherwise, and nothing has changed. Without a precondition the last PUT wins. A device that is not known is made (201). Every PUT that succeeds gives a new tag. 503 says whether the outcome is unknown; the same PUT with the same Idempotency-Key then hears the first answer.",
+		OperationID: "put-attributes", Method: http.MethodPut, Path: "/api/v1/devices/{id}/attributes", Summary: "Replace all attributes of a device, optionally with a precondition",
+		Description: "Linearizable compare-and-set. With If-Match, the update succeeds only if the attributes still have that entity tag; with If-None-Match: *, only if the device does not exist. Otherwise the response is 412 and nothing changes. Without a precondition, the last PUT wins. An unknown device is created (201). Every successful PUT returns a new entity tag. A 503 response states whether the outcome is unknown; retrying with the same Idempotency-Key returns the original result.",
 		Parameters: []*huma.Param{
-			pathParam("id", "device"), header("If-Match", "entity tags, or * for a device that is known"), header("If-None-Match", "* for a device that is not known, or entity tags"),
-			header("Idempotency-Key", "makes a repeat harmless, among the last 4,096 puts of the device's shard"),
+			pathParam("id", "device"), header("If-Match", "entity tags, or * to require an existing device"), header("If-None-Match", "* to require a new device, or entity tags"),
+			header("Idempotency-Key", "deduplicates retries within the last 4,096 PUT requests to the device's shard"),
 		},
-		RequestBody: &huma.RequestBody{Required: true, Description: "an object of texts: at most 256, 16 KiB together", Content: map[string]*huma.MediaType{"application/json": {Schema: attributesSchema()}}},
-		Responses:   map[string]*huma.Response{"200": answer("Replaced"), "201": answer("Replaced, and the device is new")},
+		RequestBody: &huma.RequestBody{Required: true, Description: "an object with string values: at most 256 attributes and 16 KiB in total", Content: map[string]*huma.MediaType{"application/json": {Schema: attributesSchema()}}},
+		Responses:   map[string]*huma.Response{"200": answer("Replaced"), "201": answer("Device created with these attributes")},
 	}, s.putAttributes)
 }
 
@@ -126,7 +119,7 @@ func (s *Server) putAttributes(w http.ResponseWriter, r *http.Request, p *params
 		return err
 	}
 	if lines, err := bodyIsLines(r.Header); err != nil || lines {
-		return newProblem(http.StatusUnsupportedMediaType, "Content-Type %q is not understood: use application/json", r.Header.Get("Content-Type"))
+		return newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/json", r.Header.Get("Content-Type"))
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, attributesBodyBytesMax+1))
 	if err != nil {
@@ -168,7 +161,7 @@ func writeAttributes(w http.ResponseWriter, status int, revision uint64, attribu
 func putProblem(err error, device string) error {
 	switch {
 	case errors.Is(err, ErrPrecondition):
-		return newProblem(http.StatusPreconditionFailed, "%v: GET /api/v1/devices/%s/attributes and try with the ETag of that answer", err, device)
+		return newProblem(http.StatusPreconditionFailed, "%v: GET /api/v1/devices/%s/attributes and retry with the returned ETag", err, device)
 	case errors.Is(err, ErrInvalid):
 		return newProblem(http.StatusUnprocessableEntity, "%v", err)
 	}
@@ -189,19 +182,19 @@ func putKey(key string, r *http.Request, body []byte) [16]byte {
 func parseAttributes(body []byte) (map[string]string, error) {
 	switch {
 	case len(body) > attributesBodyBytesMax:
-		return nil, newProblem(http.StatusRequestEntityTooLarge, "the body is longer than %d bytes: a device has at most %d bytes of attributes", attributesBodyBytesMax, telemetry.AttributeBytesMax)
+		return nil, newProblem(http.StatusRequestEntityTooLarge, "request body exceeds %d bytes: a device can have at most %d bytes of attributes", attributesBodyBytesMax, telemetry.AttributeBytesMax)
 	case !utf8.Valid(body):
-		return nil, invalid("the body is not UTF-8: encode it as UTF-8")
+		return nil, invalid("request body is not valid UTF-8: encode it as UTF-8")
 	}
 	var raw map[string]json.RawMessage
 	if err := json.Unmarshal(body, &raw); err != nil || raw == nil {
-		return nil, invalid(`the body is not a JSON object: send the attributes as {"key":"value"}, {} for none`)
+		return nil, invalid(`request body is not a JSON object: send the attributes as {"key":"value"}, or {} for none`)
 	}
 	out := make(map[string]string, len(raw))
 	for _, k := range slices.Sorted(maps.Keys(raw)) {
 		var text *string
 		if err := json.Unmarshal(raw[k], &text); err != nil || text == nil {
-			return nil, newProblem(http.StatusUnprocessableEntity, "attribute %q is no text: write numbers and booleans in quotes, leave out what is null", k)
+			return nil, newProblem(http.StatusUnprocessableEntity, "attribute %q is not a string: quote numbers and booleans, and omit null values", k)
 		}
 		out[k] = *text
 	}
@@ -231,7 +224,7 @@ func (p *params) entityTags(h http.Header, name string, strong bool) EntityTags 
 		rest = strings.TrimPrefix(rest, "W/")
 		end := strings.IndexByte(strings.TrimPrefix(rest, `"`), '"')
 		if rest[:min(1, len(rest))] != `"` || end < 0 || n > tagsMax {
-			p.problem(`%s must be * or up to %d entity tags in quotes, as ETag has them: "17"`, name, tagsMax)
+			p.problem(`%s must be * or up to %d quoted entity tags, as returned in ETag: "17"`, name, tagsMax)
 			return t
 		}
 		opaque := rest[1 : 1+end]
@@ -242,7 +235,7 @@ func (p *params) entityTags(h http.Header, name string, strong bool) EntityTags 
 		}
 	}
 	if n == 0 {
-		p.problem("%s is empty: leave it out, or give the ETag that was read", name)
+		p.problem("%s is empty: omit it, or pass the ETag from a previous response", name)
 	}
 	return t
 }

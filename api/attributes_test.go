@@ -79,16 +79,16 @@ func TestMistakesInAPutAreNamed(t *testing.T) {
 		{`[]`, nil, 400, "object"},
 		{`null`, nil, 400, "object"},
 		{`{"a":1}`, nil, 422, `"a"`},
-		{`{"a":null}`, nil, 422, "leave out"},
+		{`{"a":null}`, nil, 422, "omit null"},
 		{`{"":"x"}`, nil, 422, "1 to 128"},
 		{`{"a":"\u0000"}`, nil, 422, "U+0000"},
 		{"{\"a\":\"\xff\"}", nil, 400, "UTF-8"},
 		{many, nil, 422, "at most 256"},
 		{`{"a":"` + strings.Repeat("x", 16<<10) + `"}`, nil, 422, "shorten"},
 		{`{"a":"` + strings.Repeat("x", 128<<10) + `"}`, nil, 413, "at most 16384"},
-		{`{}`, []string{"If-Match", "17"}, 400, "in quotes"},
-		{`{}`, []string{"If-Match", ""}, 400, "leave it out"},
-		{`{}`, []string{"If-None-Match", `"1`}, 400, "in quotes"},
+		{`{}`, []string{"If-Match", "17"}, 400, "quoted entity tags"},
+		{`{}`, []string{"If-Match", ""}, 400, "omit it"},
+		{`{}`, []string{"If-None-Match", `"1`}, 400, "quoted entity tags"},
 		{`{}`, []string{"If-Match", strings.Repeat(`"1",`, 33)}, 400, "up to 32"},
 		{`{}`, []string{"Idempotency-Key", ""}, 400, "UUID"},
 	} {
@@ -96,7 +96,7 @@ func TestMistakesInAPutAreNamed(t *testing.T) {
 	}
 	wantProblem(t, n.do("PUT", registerPath, strings.NewReader("{}"), "Content-Type", "application/x-ndjson"), 415, "application/json")
 	wantProblem(t, n.do("PUT", "/api/v1/devices/=x/attributes", strings.NewReader("{}")), 400, "device id")
-	wantProblem(t, n.do("PUT", registerPath+"?if_match=1", strings.NewReader("{}")), 400, "leave it out")
+	wantProblem(t, n.do("PUT", registerPath+"?if_match=1", strings.NewReader("{}")), 400, "omit it")
 	wantProblem(t, n.do("POST", registerPath, nil), 405, "PUT")
 	n.cluster.Hook(apitest.Hooks{Put: func() error { return store.ErrUnavailable }})
 	if r := n.putAttributes(`{}`); r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") == "" {

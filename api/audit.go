@@ -13,9 +13,6 @@ import (
 	"github.com/sluice-iot/sluice/auth/httpauth"
 )
 
-// detailed is a body of which the audit log shows more than the path does. It names what is no secret.
-type detailed interface{ details() map[string]string }
-
 // recorded serves a request. If its route needs an operator or an administrator and changes something, that is in the
 // audit log before it happens, and its outcome after.
 func (s *Server) recorded(w http.ResponseWriter, r *http.Request, pattern string, next http.Handler) {
@@ -38,13 +35,13 @@ func (s *Server) record(w http.ResponseWriter, r *http.Request, pattern string, 
 	}
 	var err error
 	if in.entry, err = s.backend.Audit.Begin(act); err != nil {
-		writeProblem(w, newProblem(http.StatusServiceUnavailable, "this was not done, because %v: ask another node", err))
+		writeProblem(w, newProblem(http.StatusServiceUnavailable, "request not executed because %v: try another node", err))
 		return
 	}
 	ended := false
 	defer func() {
 		if !ended { // a panic, which goes on to the outermost handler
-			in.entry.End(audit.Failed, "an error of the program, which the log of the node has")
+			in.entry.End(audit.Failed, "internal error; see the node's log")
 		}
 	}()
 	next.ServeHTTP(w, r)

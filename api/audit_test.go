@@ -13,9 +13,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/audit"
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
@@ -153,7 +153,7 @@ func TestNothingIsDoneThatCannotBeRecorded(t *testing.T) {
 		}
 		return nil
 	})
-	wantProblem(t, n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":5}`), "Authorization", "Bearer "+secrets[auth.Admin]), 503, "ask another node")
+	wantProblem(t, n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":5}`), "Authorization", "Bearer "+secrets[auth.Admin]), 503, "try another node")
 	if r := n.get("/api/v1/status", "Authorization", "Bearer "+secrets[auth.Viewer]); r.status != 200 {
 		t.Errorf("looking on: %d", r.status)
 	}

@@ -1,71 +1,85 @@
 package api
 
 import (
+	"encoding/base64"
 	"fmt"
 	"maps"
 	"strconv"
 	"strings"
 
+	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// What the audit log shows of the bodies: never a whole one, and no secret.
-
-func (r *TokenRequest) details() map[string]string {
-	d := map[string]string{"name": r.Name, "role": string(r.Role), "expires": r.Expires}
-	if r.AWS {
-		d["aws"] = "true"
+// auditDetails returns the fields of a request body that the audit log records: never the whole body, and no secret.
+// It returns nil for a type without such fields.
+func auditDetails(body any) map[string]string {
+	switch r := body.(type) {
+	case *TokenRequest:
+		d := map[string]string{"name": r.Name, "role": string(r.Role), "expires": r.Expires}
+		if r.AWS {
+			d["aws"] = "true"
+		}
+		return d
+	case *ReplicasRequest:
+		out := map[string]string{"replicas": strconv.Itoa(r.Replicas)}
+		if r.Force {
+			out["force"] = "true"
+		}
+		return out
+	case *InitRequest:
+		return map[string]string{"shards": fmt.Sprint(r.Shards), "replicas": strconv.Itoa(r.Replicas), "nodes": joined(r.Nodes)}
+	case *LogChange:
+		return map[string]string{"level": r.Level, "for": r.For, "nodes": joined(r.Nodes)}
+	case *LoginsRequest:
+		return map[string]string{"mode": r.Mode, "force": strconv.FormatBool(r.Force)}
+	case *AuthorityRequest:
+		whose := map[bool]string{true: "made", false: "given"}
+		return map[string]string{"nodes": whose[r.Nodes == nil], "devices": whose[r.Devices == nil]}
+	case *ReplacementRequest:
+		out := map[string]string{"step": r.Step}
+		if r.Step == "begin" {
+			maps.Copy(out, auditDetails(&r.AuthorityRequest))
+		}
+		return out
+	case *InvitationRequest:
+		return map[string]string{"node": string(r.Node), "expires": r.Expires}
+	case *ClaimRequest:
+		return map[string]string{"name": r.Name, "template": r.Template, "expires": r.Expires, "devices": strconv.FormatUint(r.Devices, 10), "again": strconv.FormatBool(r.Again)}
+	case *RegisterRequest:
+		devices := make([]string, len(r.Devices))
+		for i := range r.Devices {
+			devices[i] = r.Devices[i].Device
+		}
+		return map[string]string{"devices": strings.Join(devices, " ")}
+	case *DeviceAuthorityRequest:
+		return map[string]string{"name": r.Name, "device": r.Device, "template": r.Template}
+	case *AuditLimits:
+		return map[string]string{"mib": strconv.FormatInt(r.MiB, 10), "age": r.Age}
+	case *FirmwareKey:
+		out := map[string]string{"name": r.Name}
+		if key, err := firmware.ParsePublicKey([]byte(r.PEM)); err == nil { // and no private one, sent by mistake
+			out["public_key"] = base64.StdEncoding.EncodeToString(key)
+		}
+		return out
+	case *MembersRequest:
+		return map[string]string{"count": strconv.Itoa(len(r.Devices)), "devices": strings.Join(r.Devices, " ")}
+	case *StateRequest:
+		return map[string]string{"state": r.State, "reason": r.Reason}
+	case *StatesRequest:
+		out := auditDetails(&MembersRequest{Devices: r.Devices})
+		out["state"], out["reason"] = r.State, r.Reason
+		return out
+	case *HealthRuleRequest:
+		return map[string]string{"where": r.Where, "severity": fmt.Sprint(r.Severity), "clear_after": r.ClearAfter}
+	case *ResizeRequest:
+		return map[string]string{"shards": strconv.Itoa(r.Shards)}
+	case *RolloutRequest:
+		return map[string]string{"id": r.ID, "firmware": r.Model + "/" + r.Version, "stages": strings.Join(r.Stages, ","), "targets": fmt.Sprintf("%.200s", r.Targets.String())}
+	case *LeaveRequest:
+		return map[string]string{"nodes": joined(r.Nodes)}
 	}
-	return d
-}
-
-func (r *ReplicasRequest) details() map[string]string {
-	out := map[string]string{"replicas": strconv.Itoa(r.Replicas)}
-	if r.Force {
-		out["force"] = "true"
-	}
-	return out
-}
-
-func (r *InitRequest) details() map[string]string {
-	return map[string]string{"shards": fmt.Sprint(r.Shards), "replicas": strconv.Itoa(r.Replicas), "nodes": joined(r.Nodes)}
-}
-
-func (r *LogChange) details() map[string]string {
-	return map[string]string{"level": r.Level, "for": r.For, "nodes": joined(r.Nodes)}
-}
-
-func (r *LoginsRequest) details() map[string]string {
-	return map[string]string{"mode": r.Mode, "force": strconv.FormatBool(r.Force)}
-}
-
-func (r *AuthorityRequest) details() map[string]string {
-	whose := map[bool]string{true: "made", false: "given"}
-	return map[string]string{"nodes": whose[r.Nodes == nil], "devices": whose[r.Devices == nil]}
-}
-
-func (r *ReplacementRequest) details() map[string]string {
-	out := map[string]string{"step": r.Step}
-	if r.Step == "begin" {
-		maps.Copy(out, r.AuthorityRequest.details())
-	}
-	return out
-}
-
-func (r *InvitationRequest) details() map[string]string {
-	return map[string]string{"node": string(r.Node), "expires": r.Expires}
-}
-
-func (r *ClaimRequest) details() map[string]string {
-	return map[string]string{"name": r.Name, "template": r.Template, "expires": r.Expires, "devices": strconv.FormatUint(r.Devices, 10), "again": strconv.FormatBool(r.Again)}
-}
-
-func (r *RegisterRequest) details() map[string]string {
-	devices := make([]string, len(r.Devices))
-	for i := range r.Devices {
-		devices[i] = r.Devices[i].Device
-	}
-	return map[string]string{"devices": strings.Join(devices, " ")}
+	return nil
 }
 
 func joined(nodes []telemetry.NodeID) string {
@@ -74,8 +88,4 @@ func joined(nodes []telemetry.NodeID) string {
 		out[i] = string(n)
 	}
 	return strings.Join(out, " ")
-}
-
-func (r *DeviceAuthorityRequest) details() map[string]string {
-	return map[string]string{"name": r.Name, "device": r.Device, "template": r.Template}
 }

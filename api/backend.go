@@ -224,17 +224,6 @@ type Events interface {
 	Subscribe(after string) (events <-chan Event, cancel func())
 }
 
-// EventKind says what happened to an anomaly.
-type EventKind string
-
-// The kinds of events; the text is the name of the server-sent event.
-const (
-	EventOpened  EventKind = "opened"
-	EventChanged EventKind = "changed" // worse than before, still open
-	EventClosed  EventKind = "closed"
-	EventGap     EventKind = "gap" // events may be missing here: list /api/v1/anomalies
-)
-
 // Event is one change of an anomaly. ID is for Last-Event-ID and belongs to the
 // node that sends it.
 type Event struct {

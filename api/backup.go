@@ -12,8 +12,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -61,12 +61,12 @@ func (s *Server) backupRoutes(mux *http.ServeMux) {
 	for _, route := range append(readingBackups(b), restoringBackups(b)...) {
 		op := huma.Operation{
 			OperationID: route.id, Method: route.method, Path: "/api/v1/" + route.path, Summary: route.summary,
-			Description: "For `sluice backup`. The bodies are in backup/FORMAT.md.",
-			Responses:   map[string]*huma.Response{"200": {Description: "JSON, a stream or nothing"}},
+			Description: "Used by `sluice backup`. See backup/FORMAT.md for the body formats.",
+			Responses:   map[string]*huma.Response{"200": {Description: "JSON, a stream or an empty body"}},
 		}
 		for _, name := range []string{"shard", "sha256"} {
 			if strings.Contains(route.path, "{"+name+"}") {
-				op.Parameters = append(op.Parameters, pathParam(name, "which one"))
+				op.Parameters = append(op.Parameters, pathParam(name, "resource identifier"))
 			}
 		}
 		for _, name := range route.query {
@@ -114,7 +114,7 @@ func (s *Server) backupNotes() func(*http.Request) {
 func (p *params) unsigned(name, text string, bits int) uint64 {
 	n, err := strconv.ParseUint(text, 10, bits)
 	if err != nil && text != "" {
-		p.problem("%s %q is no number of up to %d bits", name, text, bits)
+		p.problem("%s %q is not an unsigned %d-bit integer", name, text, bits)
 	}
 	return n
 }
@@ -138,25 +138,25 @@ func readingBackups(b Backups) []backupRoute {
 		return transfer.Source{Cluster: p.query.Get("cluster"), Shard: p.backupShard()}
 	}
 	return []backupRoute{
-		{"backup", http.MethodGet, "backup", "What a backup is of, and the settings", []string{"known"},
+		{"backup", http.MethodGet, "backup", "Get cluster metadata and settings for a backup", []string{"known"},
 			func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				return checked(p, p.index("known"), func(known uint64) (any, error) { return b.Describe(r.Context(), known) })
 			}},
-		{"backup-log", http.MethodGet, "backup/shards/{shard}/log", "A piece of the log of a shard", []string{"cluster", "after", "term", "until", "digest"},
+		{"backup-log", http.MethodGet, "backup/shards/{shard}/log", "Read part of a shard's log", []string{"cluster", "after", "term", "until", "digest"},
 			func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				q := transfer.LogRequest{Source: source(p), After: p.index("after"), Term: p.index("term"), Until: p.index("until"), Digest: p.query.Get("digest") == "true"}
 				return checked(p, q, func(q transfer.LogRequest) (any, error) { return b.ReadLog(r.Context(), q) })
 			}},
-		{"backup-snapshot", http.MethodGet, "backup/shards/{shard}/snapshot", "The state of a shard", []string{"cluster"},
+		{"backup-snapshot", http.MethodGet, "backup/shards/{shard}/snapshot", "Read a shard's state", []string{"cluster"},
 			func(w http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				return checked(p, source(p), func(of transfer.Source) (any, error) { return nil, b.ReadSnapshot(r.Context(), of, w) })
 			}},
-		{"backup-files", http.MethodGet, "backup/shards/{shard}/files", "Files of the embedded store", []string{"cluster", "from", "to"},
+		{"backup-files", http.MethodGet, "backup/shards/{shard}/files", "Read files of the embedded store", []string{"cluster", "from", "to"},
 			func(w http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				want := parquet.Range{From: p.index("from"), To: p.index("to")}
 				return checked(p, source(p), func(of transfer.Source) (any, error) { return nil, b.ReadFiles(r.Context(), of, want, w) })
 			}},
-		{"backup-firmware", http.MethodGet, "backup/firmware/{sha256}", "A file of firmware", nil,
+		{"backup-firmware", http.MethodGet, "backup/firmware/{sha256}", "Read a firmware file", nil,
 			func(w http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				return checked(p, p.path("sha256"), func(sum string) (any, error) { return nil, b.ReadFirmware(r.Context(), sum, w) })
 			}},
@@ -171,16 +171,16 @@ func restoringBackups(b Backups) []backupRoute {
 		}
 	}
 	return []backupRoute{
-		{"restore", http.MethodPost, "restore", "Make empty nodes a cluster that waits for a backup", []string{"backup"}, restoreStep(b, Backups.BeginRestore)},
-		{"restore-files", http.MethodPut, "restore/shards/{shard}/files", "Give a shard its files", []string{"backup"}, shard(Backups.WriteFiles)},
-		{"restore-snapshot", http.MethodPut, "restore/shards/{shard}/snapshot", "Give a shard its state", []string{"backup"}, shard(Backups.WriteSnapshot)},
-		{"restore-firmware", http.MethodPut, "restore/firmware/{sha256}", "Give the cluster a file of firmware", []string{"backup", "size"},
+		{"restore", http.MethodPost, "restore", "Prepare empty nodes for a restore", []string{"backup"}, restoreStep(b, Backups.BeginRestore)},
+		{"restore-files", http.MethodPut, "restore/shards/{shard}/files", "Restore a shard's files", []string{"backup"}, shard(Backups.WriteFiles)},
+		{"restore-snapshot", http.MethodPut, "restore/shards/{shard}/snapshot", "Restore a shard's state", []string{"backup"}, shard(Backups.WriteSnapshot)},
+		{"restore-firmware", http.MethodPut, "restore/firmware/{sha256}", "Restore a firmware file", []string{"backup", "size"},
 			func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				return checked(p, int64(p.unsigned("size", p.query.Get("size"), 63)), func(size int64) (any, error) {
 					return struct{}{}, b.WriteFirmware(r.Context(), p.query.Get("backup"), p.path("sha256"), size, r.Body)
 				})
 			}},
-		{"restore-finish", http.MethodPost, "restore/finish", "Give the cluster its settings, and start it", []string{"backup"}, restoreStep(b, Backups.FinishRestore)},
+		{"restore-finish", http.MethodPost, "restore/finish", "Restore the cluster settings and start the cluster", []string{"backup"}, restoreStep(b, Backups.FinishRestore)},
 	}
 }
 
@@ -189,7 +189,7 @@ func restoreStep[Q, A any](b Backups, step func(Backups, context.Context, *Q) (A
 	return func(w http.ResponseWriter, r *http.Request, p *params) (any, error) {
 		var q Q
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, restoreBodyBytesMax)).Decode(&q); err != nil {
-			return nil, invalid("the body is not what sluice backup restore sends: %v", err)
+			return nil, invalid("invalid request body, expected the format of sluice backup restore: %v", err)
 		}
 		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, 512)) // its end takes the deadline of reading away
 		return checked(p, &q, func(q *Q) (any, error) { return step(b, r.Context(), q) })

@@ -9,12 +9,10 @@ import (
 	"strings"
 	"time"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/store"
 )
-
-// Aggregates are the figures that a bucket may be asked for, in the order in
-// which they are written when agg is left out.
-func Aggregates() []string { return []string{"avg", "min", "max", "last", "count"} }
 
 // Bounds of a step: shorter ones are not downsampling, longer ones are one bucket.
 const (
@@ -22,43 +20,14 @@ const (
 	stepMax = 366 * 24 * time.Hour
 )
 
-// ParseStep reads the length of buckets: a Go duration, or whole days as in 7d.
+// ParseStep reads the length of buckets: a duration such as 30s or 7d.
 func ParseStep(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		var n int
-		n, err = strconv.Atoi(days)
-		if n > 366 {
-			n = 367 // refused below, without an overflow
-		}
-		d = time.Duration(n) * 24 * time.Hour
-	}
+	d, err := duration.Parse(s)
 	if err != nil || d < stepMin || d > stepMax || d%time.Microsecond != 0 {
-		return 0, invalid("step %q is not a length of time from 1ms to 366d: use 30s, 1m, 1h or 1d", s)
+		return 0, invalid("step %q is not a duration from 1ms to 366d: use 30s, 1m, 1h or 1d, for example", s)
 	}
 	return d, nil
 }
-
-// Bucket is what there is to say about the readings of one sensor from Time on,
-// for the length of the step. Figures that were not asked for are absent.
-type Bucket struct {
-	Time   Time    `json:"time" doc:"where the bucket begins: a multiple of the step since 1970-01-01 UTC, or the beginning of the day, week or month"`
-	Sensor string  `json:"sensor" example:"temperature"`
-	Avg    *Float  `json:"avg,omitempty"`
-	Min    *Float  `json:"min,omitempty"`
-	Max    *Float  `json:"max,omitempty"`
-	Last   *Float  `json:"last,omitempty" doc:"of the latest reading by device time"`
-	Count  *uint64 `json:"count,omitempty"`
-}
-
-// BucketList answers GET /api/v1/devices/{id}/readings with a step. Buckets
-// without readings are absent.
-type BucketList struct {
-	Buckets []Bucket `json:"buckets" nullable:"false"`
-	Next    string   `json:"next,omitempty" doc:"cursor of the next page, absent on the last"`
-}
-
-func (l BucketList) writeJSON(w io.Writer) error { return writeList(w, "buckets", l.Buckets, l.Next) }
 
 func bucketOf(b *store.Bucket, aggs []string) Bucket {
 	out := Bucket{Time: Time(b.Start), Sensor: b.Sensor}
@@ -104,9 +73,9 @@ func (p *params) aggregates() []string {
 	for _, a := range strings.Split(s, ",") {
 		switch {
 		case !slices.Contains(Aggregates(), a):
-			p.problem("agg %q is not known: use %s, separated by commas", a, strings.Join(Aggregates(), ", "))
+			p.problem("unknown agg %q: use %s, separated by commas", a, strings.Join(Aggregates(), ", "))
 		case slices.Contains(list, a):
-			p.problem("agg %s is there twice: leave one out", a)
+			p.problem("duplicate agg %s: specify it once", a)
 		}
 		list = append(list, a)
 	}
@@ -118,11 +87,12 @@ type bucketsQuestion struct {
 	store.Aggregate
 	calendar *calendar // nil: their length is StepMicros
 	aggs     []string
+	sensors  []string
 }
 
 // buckets is the question without its device and page.
 func (p *params) buckets() bucketsQuestion {
-	q := bucketsQuestion{Aggregate: store.Aggregate{Sensor: p.query.Get("sensor")}, aggs: p.aggregates()}
+	q := bucketsQuestion{sensors: p.sensors(), aggs: p.aggregates()}
 	var err error
 	if step, zone := p.query.Get("step"), p.query.Get("tz"); ByCalendar(step, zone) {
 		q.calendar, err = parseCalendar(step, zone)
@@ -136,7 +106,7 @@ func (p *params) buckets() bucketsQuestion {
 	}
 	q.From, q.To = p.period()
 	if p.order() {
-		p.problem("order=desc is for readings: buckets come in ascending order, leave it out")
+		p.problem("order=desc is not supported for buckets, which are always in ascending order: omit it")
 	}
 	return q
 }
@@ -164,10 +134,14 @@ func (q *bucketsQuestion) resume(c string) (err error) {
 }
 
 func (s *Server) buckets(ctx context.Context, q *bucketsQuestion) ([]store.Bucket, error) {
-	if q.calendar != nil {
-		return q.calendar.buckets(ctx, q.Aggregate, s.backend.Reader.Buckets)
-	}
-	return s.backend.Reader.Buckets(ctx, q.Aggregate)
+	return mergeSensors(q.sensors, q.Limit, (*store.Bucket).Compare, func(sensor string) ([]store.Bucket, error) {
+		one := q.Aggregate
+		one.Sensor = sensor
+		if q.calendar != nil {
+			return q.calendar.buckets(ctx, one, s.backend.Reader.Buckets)
+		}
+		return s.backend.Reader.Buckets(ctx, one)
+	})
 }
 
 // getBuckets answers for readings with a step.
@@ -200,7 +174,7 @@ func (s *Server) getBuckets(w http.ResponseWriter, r *http.Request, p *params) e
 		for i := range buckets {
 			list.Buckets[i] = bucketOf(&buckets[i], q.aggs)
 		}
-		return list.writeJSON(w)
+		return marshalBody(w, list)
 	})
 	return nil
 }
@@ -239,7 +213,7 @@ func (r *rowWriter) bucketsCSV(buckets []store.Bucket, aggs []string, begin stri
 			if a == "count" {
 				r.buf = strconv.AppendUint(r.buf, b.Count, 10)
 			} else if f := figure(b, a); f-f == 0 { // neither NaN nor infinite
-				r.buf = appendFloat(r.buf, f, 64)
+				r.buf = v1.AppendFloat(r.buf, f, 64)
 			}
 		}
 		r.buf = append(r.buf, '\n')
@@ -247,16 +221,4 @@ func (r *rowWriter) bucketsCSV(buckets []store.Bucket, aggs []string, begin stri
 			return
 		}
 	}
-}
-
-// Figure is one aggregate by its name; not ok when it was not asked for.
-func (b *Bucket) Figure(agg string) (value float64, ok bool) {
-	if agg == "count" && b.Count != nil {
-		return float64(*b.Count), true
-	}
-	f := map[string]*Float{"avg": b.Avg, "min": b.Min, "max": b.Max, "last": b.Last}[agg]
-	if f == nil {
-		return 0, false
-	}
-	return float64(*f), true
 }

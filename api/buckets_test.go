@@ -117,14 +117,22 @@ func TestBadQuestionsForBucketsAreExplained(t *testing.T) {
 		"step=1":                     "use 30s, 1m, 1h or 1d",
 		"step=400d":                  "1ms to 366d",
 		"step=1m&agg=median":         "use avg, min, max, last, count",
-		"step=1m&agg=avg,avg":        "agg avg is there twice",
+		"step=1m&agg=avg,avg":        "duplicate agg avg",
 		"agg=avg":                    "add step=1m",
-		"step=1m&order=desc":         "leave it out",
+		"step=1m&order=desc":         "omit it",
 		"order=down":                 "use asc or desc",
-		"step=1m&cursor=AQEAAAAAAAA": "was not given for this list",
+		"step=1m&cursor=AQEAAAAAAAA": "invalid cursor",
 	} {
 		if r := n.get("/api/v1/devices/pump-7/readings?" + query); r.status != 400 || !strings.Contains(r.body, want) {
 			t.Errorf("%s gave %d %s, want %q", query, r.status, r.body, want)
+		}
+	}
+}
+
+func TestStepUsesTheSharedDurationGrammar(t *testing.T) {
+	for _, step := range []string{"36h", "1.5d", "1d12h"} {
+		if got, err := api.ParseStep(step); err != nil || got != 36*time.Hour {
+			t.Errorf("step %s = %v, %v; want 36h", step, got, err)
 		}
 	}
 }

@@ -35,12 +35,12 @@ func parseCalendar(step, zone string) (*calendar, error) {
 		c.days = 7
 	default:
 		if c.months, _ = strconv.Atoi(months); !ok || c.months < 1 || 12%c.months != 0 || strconv.Itoa(c.months) != months {
-			return nil, invalid("step %q is not of the calendar: use 1d, 1w, 1mo, 3mo or 12mo, or leave tz out", step)
+			return nil, invalid("step %q is not a calendar interval: use 1d, 1w, 1mo, 3mo or 12mo, or omit tz", step)
 		}
 	}
 	var err error
 	if c.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" {
-		return nil, invalid("tz %q is not a time zone: use a name of the tz database, Europe/Berlin or UTC for example", zone)
+		return nil, invalid("tz %q is not a time zone: use an IANA name such as Europe/Berlin or UTC", zone)
 	}
 	return c, nil
 }

@@ -40,13 +40,13 @@ func TestDaysHave23And25Hours(t *testing.T) {
 		}
 	}
 	for query, want := range map[string]string{
-		"step=1d&tz=Berlin":                "use a name of the tz database",
-		"step=1d&tz=Local":                 "use a name of the tz database",
-		"step=1h&tz=Europe/Berlin":         "leave tz out",
+		"step=1d&tz=Berlin":                "use an IANA name",
+		"step=1d&tz=Local":                 "use an IANA name",
+		"step=1h&tz=Europe/Berlin":         "omit tz",
 		"step=5mo":                         "3mo or 12mo",
 		"step=2w":                          "use 30s, 1m, 1h or 1d",
 		"tz=Europe/Berlin":                 "add step=1d",
-		"step=1d&tz=UTC&cursor=AQEAAAAAAA": "was not given for this list",
+		"step=1d&tz=UTC&cursor=AQEAAAAAAA": "invalid cursor",
 	} {
 		if r := n.get("/api/v1/devices/d/readings?" + query); r.status != 400 || !strings.Contains(r.body, want) {
 			t.Errorf("%s gave %d %s, want %q", query, r.status, r.body, want)

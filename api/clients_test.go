@@ -101,8 +101,8 @@ func TestInfluxProbes(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		`SHOW DATABASES`:                `"name":"databases"`,
-		`create database "a"; SELECT 1`: `{"statement_id":0},{"statement_id":1,"error":"SELECT 1 is not understood`,
-		`DROP DATABASE a`:               `"error":"DROP DATABASE is not understood`,
+		`create database "a"; SELECT 1`: `{"statement_id":0},{"statement_id":1,"error":"SELECT 1 is not supported`,
+		`DROP DATABASE a`:               `"error":"DROP DATABASE is not supported`,
 	} {
 		if r := n.do("POST", "/query", strings.NewReader(url.Values{"q": {query}}.Encode()), "Content-Type", "application/x-www-form-urlencoded"); r.status != 200 || !strings.Contains(r.body, want) {
 			t.Errorf("%s: %d %s, want %s", query, r.status, r.body, want)
@@ -321,7 +321,7 @@ func TestRemoteWriteBothVersions(t *testing.T) {
 	}
 	nameless, early := series{labels: []string{"instance", "a"}, at: 5}, up
 	early.at = -1
-	if p := wantProblem(t, n.remoteWrite(remoteWriteV1(nameless, early, load)), 400, "2 samples", "series 1: it has no label __name__", "series 2: up{job=node}: time -1 ms"); p.Detail == "" {
+	if p := wantProblem(t, n.remoteWrite(remoteWriteV1(nameless, early, load)), 400, "2 samples", "series 1: missing label __name__", "series 2: up{job=node}: time -1 ms"); p.Detail == "" {
 		t.Error("no reason")
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 )
 
 // Commands are the commands to the devices of the whole cluster. It is implemented by *commands.Service of the package at the
@@ -33,10 +33,6 @@ type Commands interface {
 
 // Limits of the routes of commands.
 const (
-	CommandsLimitMax = 10_000
-	// CommandWaitMax is how long one request waits for a result; proxies end a request that is silent for a minute.
-	CommandWaitMax = 50 * time.Second
-
 	commandBodyBytesMax = 6*commands.PayloadBytesMax + controlBodyBytesMax // a text of which every byte is escaped
 	fleetBodyBytesMax   = commandBodyBytesMax + 132*targets.IDsMax
 	refusalsNamed       = 100
@@ -52,29 +48,29 @@ func (s *Server) commandRoutes() {
 		return
 	}
 	const one, all = "/api/v1/devices/{id}/commands", "/api/v1/commands"
-	device, command := pathParam("id", "device"), pathParam("command", "id of the command")
-	wait := queryParam("wait", "answer when it has ended, or after so long: 10s; 50s at most", stringSchema())
-	force := queryParam("force", "also what has been sent: it is not sent again, but the device may carry it out", &huma.Schema{Type: huma.TypeBoolean})
-	key := &huma.Param{Name: "Idempotency-Key", In: "header", Description: "makes the id of a command that has none", Schema: stringSchema()}
-	listing := append(pageParams(CommandsLimitMax), queryParam("status", "only these, with commas between them; open is all that have not ended", stringSchema()))
+	device, command := pathParam("id", "device"), pathParam("command", "command id")
+	wait := queryParam("wait", "wait up to this long for the command to finish, such as 10s; at most 50s", stringSchema())
+	force := queryParam("force", "also cancel a command that was already sent; it is not resent, but the device may still execute it", &huma.Schema{Type: huma.TypeBoolean})
+	key := &huma.Param{Name: "Idempotency-Key", In: "header", Description: "used to derive the command id if none is given", Schema: stringSchema()}
+	listing := append(pageParams(CommandsLimitMax), queryParam("status", "comma-separated statuses; open matches all unfinished commands", stringSchema()))
 
 	sending(s, huma.Operation{
-		OperationID: "send-command", Method: http.MethodPost, Path: one, Summary: "Send a command to a device; it waits while the device is away",
-		Description: "201 for a new command, 200 if the device has it already.", Parameters: []*huma.Param{device, wait, key}, MaxBodyBytes: commandBodyBytesMax,
+		OperationID: "send-command", Method: http.MethodPost, Path: one, Summary: "Send a command to a device, queuing it while the device is offline",
+		Description: "Returns 201 for a new command, or 200 if it already exists.", Parameters: []*huma.Param{device, wait, key}, MaxBodyBytes: commandBodyBytesMax,
 	}, s.sendCommand)
 	sending(s, huma.Operation{
-		OperationID: "send-fleet-command", Method: http.MethodPost, Path: all, Summary: "Send a command to the devices that ids, groups or an expression select now",
-		Description: "Sent again with its id, it reaches only devices that do not have it. 200 if there is none.", Parameters: []*huma.Param{wait, key}, MaxBodyBytes: fleetBodyBytesMax,
+		OperationID: "send-fleet-command", Method: http.MethodPost, Path: all, Summary: "Send a command to devices selected by id, group or filter expression",
+		Description: "Resending with the same id reaches only devices that do not have the command yet. Returns 200 if there are none.", Parameters: []*huma.Param{wait, key}, MaxBodyBytes: fleetBodyBytesMax,
 	}, s.sendFleetCommand)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "device-commands", Method: http.MethodGet, Path: one, Summary: "The commands of a device, as they were sent",
+		OperationID: "device-commands", Method: http.MethodGet, Path: one, Summary: "List a device's commands in the order sent",
 		Parameters: append(slices.Clone(listing), device), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (CommandList, error) {
 		return s.listCommands(ctx, p, commands.Selection{Device: p.pathDevice()})
 	})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "commands", Method: http.MethodGet, Path: all, Summary: "Commands by device; status=waiting is what waits for devices that are away",
-		Parameters: append(slices.Clone(listing), deviceParam(), queryParam("command", "only those with this id", stringSchema())), DefaultStatus: http.StatusOK,
+		OperationID: "commands", Method: http.MethodGet, Path: all, Summary: "List commands by device; status=waiting selects commands queued for offline devices",
+		Parameters: append(slices.Clone(listing), deviceParam(), queryParam("command", "filter by command id", stringSchema())), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (CommandList, error) {
 		q := commands.Selection{Device: p.device()}
 		if id := p.query.Get("command"); id != "" {
@@ -83,7 +79,7 @@ func (s *Server) commandRoutes() {
 		return s.listCommands(ctx, p, q)
 	})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "command", Method: http.MethodGet, Path: one + "/{command}", Summary: "One command with its status and result",
+		OperationID: "command", Method: http.MethodGet, Path: one + "/{command}", Summary: "Get a command with its status and result",
 		Parameters: []*huma.Param{device, command, wait}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (Command, error) {
 		dev, id, wait := p.pathDevice(), p.commandID(p.path("command")), p.commandWait()
@@ -93,7 +89,7 @@ func (s *Server) commandRoutes() {
 		return s.awaitCommand(ctx, dev, id, wait)
 	})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "fleet-command", Method: http.MethodGet, Path: all + "/{command}", Summary: "How far the devices have come with a command",
+		OperationID: "fleet-command", Method: http.MethodGet, Path: all + "/{command}", Summary: "Get a command's progress across devices",
 		Parameters: []*huma.Param{command, wait}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (FleetCommand, error) {
 		id, wait := p.commandID(p.path("command")), p.commandWait()
@@ -103,11 +99,11 @@ func (s *Server) commandRoutes() {
 		return s.knownFleetCommand(ctx, id, wait)
 	})
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "cancel-command", Method: http.MethodPost, Path: one + "/{command}/cancel", Summary: "Take back a command that waits; 409 if it has been sent",
+		OperationID: "cancel-command", Method: http.MethodPost, Path: one + "/{command}/cancel", Summary: "Cancel a queued command; returns 409 if it was already sent",
 		Parameters: []*huma.Param{device, command, force}, DefaultStatus: http.StatusOK,
 	}, s.cancelCommand)
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "cancel-fleet-command", Method: http.MethodPost, Path: all + "/{command}/cancel", Summary: "Take a command back from all devices for which it waits",
+		OperationID: "cancel-fleet-command", Method: http.MethodPost, Path: all + "/{command}/cancel", Summary: "Cancel a command on all devices where it is still queued",
 		Parameters: []*huma.Param{command, force}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (FleetCommand, error) {
 		id, force := p.commandID(p.path("command")), p.boolean("force")
@@ -144,7 +140,7 @@ func sending[In, Out any](s *Server, op huma.Operation, handle func(context.Cont
 
 func (p *params) commandID(id string) string {
 	if !commands.ValidName(id) {
-		p.problem("%.80q is no id of a command: use %s", id, commands.NameRule)
+		p.problem("invalid command id %.80q: use %s", id, commands.NameRule)
 	}
 	return id
 }
@@ -154,9 +150,9 @@ func (p *params) commandWait() time.Duration {
 	if text == "" {
 		return 0
 	}
-	wait, err := clock.ParseDuration(text)
+	wait, err := duration.Parse(text)
 	if err != nil || wait < 0 || wait > CommandWaitMax {
-		p.problem("wait %q is no time from 0s to %v: use one, and ask again if the command is still open", text, CommandWaitMax)
+		p.problem("invalid wait %q: use 0s to %v, and poll again if the command is still open", text, CommandWaitMax)
 	}
 	return wait
 }
@@ -165,15 +161,15 @@ func (p *params) commandWait() time.Duration {
 func refusedCommand(o commands.Outcome, device, id string) *Problem {
 	switch o {
 	case commands.Different:
-		return newProblem(http.StatusConflict, "device %s has another command with the id %s: use a new id, or send the same again", device, id)
+		return newProblem(http.StatusConflict, "device %s already has a different command with id %s: use a new id, or resend the identical command", device, id)
 	case commands.QueueFull:
-		return newProblem(http.StatusConflict, "device %s has %d commands that have not ended: cancel some, or wait for their deadlines", device, commands.OpenMax)
+		return newProblem(http.StatusConflict, "device %s has %d unfinished commands: cancel some, or wait for them to time out", device, commands.OpenMax)
 	case commands.Retired:
 		return newProblem(http.StatusConflict, "device %s is retired", device)
 	}
-	p := newProblem(http.StatusInsufficientStorage, "the shard of device %s has %d MiB of commands that are open or have ended in the last %.0f minutes: cancel some, or send later",
+	p := newProblem(http.StatusInsufficientStorage, "the shard of device %s holds %d MiB of commands that are open or finished in the last %.0f minutes: cancel some, or retry later",
 		device, commands.BytesMax>>20, commands.KeepMin.Minutes())
-	p.retryAfter = time.Minute
+	p.RetryAfter = time.Minute
 	return p
 }
 
@@ -182,12 +178,12 @@ func uncertain(err error, id string) error {
 	if p, _ := problemOf(err); p.Status != http.StatusServiceUnavailable {
 		return err
 	}
-	return &UnavailableError{Reason: fmt.Sprintf("command %s may have been made; sent again with this id, it is carried out once", id), Err: err}
+	return &UnavailableError{Reason: fmt.Sprintf("command %s may have been created; retrying with the same id does not create a duplicate", id), Err: err}
 }
 
 func (s *Server) sendCommand(ctx context.Context, p *params, r *CommandRequest) (out Command, created bool, _ error) {
 	dev, wait := p.pathDevice(), p.commandWait()
-	spec, timeout := r.spec(p)
+	spec, timeout := commandSpec(r, p)
 	if err := p.err(); err != nil {
 		return out, false, err
 	}
@@ -211,7 +207,7 @@ func (s *Server) sendCommand(ctx context.Context, p *params, r *CommandRequest) 
 
 func (s *Server) sendFleetCommand(ctx context.Context, p *params, r *FleetCommandRequest) (out SentFleetCommand, created bool, _ error) {
 	wait := p.commandWait()
-	spec, timeout := r.spec(p)
+	spec, timeout := commandSpec(&r.CommandRequest, p)
 	if err := r.Targets.Check(); err != nil {
 		p.problem("targets: %s", withoutKind(err, ErrInvalid))
 	}
@@ -226,9 +222,9 @@ func (s *Server) sendFleetCommand(ctx context.Context, p *params, r *FleetComman
 	case err != nil:
 		return out, false, uncertain(err, spec.ID)
 	case len(devices) == 0:
-		return out, false, newProblem(http.StatusNotFound, "no device is selected by %s, and nothing was sent", r.Targets)
+		return out, false, newProblem(http.StatusNotFound, "no devices match %s; nothing was sent", r.Targets)
 	}
-	out.add(spec.ID, devices, outcomes)
+	addSent(&out, spec.ID, devices, outcomes)
 	if out.Refused == len(devices) {
 		return out, false, refusedCommand(outcomes[0], devices[0], spec.ID)
 	}
@@ -255,7 +251,7 @@ func (s *Server) poll(ctx context.Context, wait time.Duration, look func() (done
 }
 
 func noCommand(device, id string) error {
-	return newProblem(http.StatusNotFound, "device %s has no command %s; one that has ended is kept for %.0f days", device, id, commands.KeepFor.Hours()/24)
+	return newProblem(http.StatusNotFound, "device %s has no command %s; finished commands are kept for %.0f days", device, id, commands.KeepFor.Hours()/24)
 }
 
 func (s *Server) awaitCommand(ctx context.Context, device, id string, wait time.Duration) (out Command, err error) {
@@ -285,7 +281,7 @@ func (s *Server) awaitFleetCommand(ctx context.Context, id string, wait time.Dur
 func (s *Server) knownFleetCommand(ctx context.Context, id string, wait time.Duration) (FleetCommand, error) {
 	out, err := s.awaitFleetCommand(ctx, id, wait)
 	if err == nil && out.Devices == 0 {
-		err = newProblem(http.StatusNotFound, "no device has a command %s; one that has ended is kept for %.0f days", id, commands.KeepFor.Hours()/24)
+		err = newProblem(http.StatusNotFound, "command %s not found on any device; finished commands are kept for %.0f days", id, commands.KeepFor.Hours()/24)
 	}
 	return out, err
 }
@@ -304,9 +300,9 @@ func (s *Server) cancelCommand(ctx context.Context, p *params) (Command, error) 
 	case c.Status == commands.Canceled:
 		return describeCommand(c), nil
 	case c.Status.Ended():
-		return Command{}, newProblem(http.StatusConflict, "command %s has ended as %s: there is nothing to take back", id, c.Status)
+		return Command{}, newProblem(http.StatusConflict, "command %s already finished with status %s: nothing to cancel", id, c.Status)
 	}
-	return Command{}, newProblem(http.StatusConflict, "command %s is %s and cannot be taken back: force ends it here, but the device may carry it out", id, c.Status)
+	return Command{}, newProblem(http.StatusConflict, "command %s is %s and cannot be recalled: force cancels it in the cluster, but the device may still execute it", id, c.Status)
 }
 
 func (s *Server) listCommands(ctx context.Context, p *params, q commands.Selection) (list CommandList, _ error) {
@@ -314,7 +310,7 @@ func (s *Server) listCommands(ctx context.Context, p *params, q commands.Selecti
 		if status, ok := commands.ParseStatus(name); ok {
 			q.Statuses |= 1 << status
 		} else if q.Statuses |= commands.Open; !strings.EqualFold(name, "open") {
-			p.problem("status %q is not known: use open, waiting, sent, delivered, in_progress, succeeded, failed, rejected, timed_out or canceled", name)
+			p.problem("unknown status %q: use open, waiting, sent, delivered, in_progress, succeeded, failed, rejected, timed_out or canceled", name)
 		}
 	}
 	scope := q.Device + " " + q.ID

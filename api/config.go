@@ -79,10 +79,10 @@ func (c *Config) Validate() error {
 	}
 	d := c.withDefaults()
 	if int64(d.MessageBytesMax) > d.BodyBytesMax {
-		problems = append(problems, fmt.Errorf("MessageBytesMax %d is more than BodyBytesMax %d: lower the first or raise the second", d.MessageBytesMax, d.BodyBytesMax))
+		problems = append(problems, fmt.Errorf("MessageBytesMax %d exceeds BodyBytesMax %d: lower the first or raise the second", d.MessageBytesMax, d.BodyBytesMax))
 	}
 	if int64(d.MessageBytesMax) > d.InflightBytesMax {
-		problems = append(problems, fmt.Errorf("MessageBytesMax %d is more than InflightBytesMax %d: lower the first or raise the second", d.MessageBytesMax, d.InflightBytesMax))
+		problems = append(problems, fmt.Errorf("MessageBytesMax %d exceeds InflightBytesMax %d: lower the first or raise the second", d.MessageBytesMax, d.InflightBytesMax))
 	}
 	return errors.Join(problems...)
 }

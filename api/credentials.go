@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"time"
 
@@ -31,75 +30,10 @@ type Credentials interface {
 }
 
 const (
-	// RegistrationsMax is how many devices one request registers.
-	RegistrationsMax = 500
 	// registrationBytesMax bounds that request: certificates may be in it as they are.
 	registrationBytesMax = 4 << 20
 	// credentialsWait is how long a change looks for the leaders of its shards.
 	credentialsWait = 30 * time.Second
-)
-
-// Registration is a credential for a device: exactly one of certificate, fingerprint, request, token, password and public key.
-type Registration struct {
-	Device      string `json:"device_id" example:"pump-7"`
-	Certificate string `json:"certificate,omitempty" doc:"X.509 in PEM, whoever issued it; the device shows it in TLS"`
-	Fingerprint string `json:"fingerprint,omitempty" doc:"SHA-256 of the certificate in DER, 64 hexadecimal digits; AWS calls it certificateId"`
-	Request     string `json:"certificate_request,omitempty" doc:"certificate signing request in PEM; the cluster issues the certificate"`
-	Token       bool   `json:"token,omitempty" doc:"make a token, for the password of CONNECT"`
-	Password    string `json:"password,omitempty" doc:"for the password of CONNECT; a token costs the nodes less"`
-	PublicKey   string `json:"public_key,omitempty" doc:"in PEM, for ES256 or RS256: the device signs a JWT with its private key, and gives that as the password"`
-	Expires     *Time  `json:"expires,omitempty" doc:"no login after this time"`
-	Note        string `json:"note,omitempty" doc:"at most 256 bytes"`
-}
-
-// Registered answers a Registration.
-type Registered struct {
-	Device     string `json:"device_id"`
-	Credential string `json:"credential,omitempty" doc:"its name"`
-	Token      string `json:"token,omitempty" doc:"shown only here"`
-	Issued     string `json:"certificate,omitempty" doc:"PEM, if it was issued"`
-	Error      string `json:"error,omitempty" doc:"why the device has not got the credential"`
-	// Invalid says that the same would be refused again.
-	Invalid bool `json:"invalid,omitempty" doc:"the same request would be refused again"`
-}
-
-// Credential is one as it is shown.
-type Credential struct {
-	Name    string `json:"credential" doc:"the fingerprint of a certificate"`
-	Method  string `json:"method" enum:"certificate,token,password,public-key"`
-	Revoked bool   `json:"revoked,omitempty"`
-	Learned bool   `json:"learned,omitempty" doc:"the device has shown it before anybody checked"`
-	Added   Time   `json:"added"`
-	Expires *Time  `json:"expires,omitempty"`
-	Note    string `json:"note,omitempty"`
-}
-
-// DeviceCredentials are those of a device.
-type DeviceCredentials struct {
-	Device      string       `json:"device_id"`
-	State       string       `json:"state" enum:"enabled,disabled,deleted"`
-	Credentials []Credential `json:"credentials" nullable:"false"`
-}
-
-// CredentialList answers GET /api/v1/credentials.
-type CredentialList struct {
-	Devices []DeviceCredentials `json:"devices" nullable:"false"`
-	Next    string              `json:"next,omitempty" doc:"cursor of the next page, absent on the last"`
-}
-
-func (l CredentialList) writeJSON(w io.Writer) error {
-	return writeList(w, "devices", l.Devices, l.Next)
-}
-
-type (
-	// RegisterRequest is the body of POST /api/v1/credentials.
-	RegisterRequest struct {
-		Devices []Registration `json:"devices" minItems:"1" maxItems:"500"`
-	}
-	// RegisterAnswer says what became of each, in the same order.
-	RegisterAnswer struct {
-		Devices []Registered `json:"devices" nullable:"false"`
-	}
 )
 
 func (s *Server) credentialRoutes() {
@@ -109,23 +43,23 @@ func (s *Server) credentialRoutes() {
 	}
 	s.deletionRoutes(c)
 	receive(s, auth.Operator, huma.Operation{
-		OperationID: "register-credentials", Method: http.MethodPost, Path: "/api/v1/credentials", Summary: "Give credentials to devices",
-		Description:  "Each device is answered by itself: one that is refused does not keep the others out.",
+		OperationID: "register-credentials", Method: http.MethodPost, Path: "/api/v1/credentials", Summary: "Register device credentials",
+		Description:  "Each device has its own result; one failure does not affect the others.",
 		MaxBodyBytes: registrationBytesMax, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, in *RegisterRequest) (RegisterAnswer, error) {
 		ctx, cancel := context.WithTimeout(ctx, credentialsWait)
 		defer cancel()
 		out, err := c.Register(ctx, in.Devices)
-		return RegisterAnswer{notNil(out)}, err
+		return RegisterAnswer{Devices: notNil(out)}, err
 	})
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "credentials", Method: http.MethodGet, Path: "/api/v1/credentials", Summary: "Registered devices by id, with their credentials",
-		Parameters:    append(pageParams(ReadingsLimitMax), queryParam("ends", "only devices that have nothing to log in with from this time on", stringSchema())),
+		OperationID: "credentials", Method: http.MethodGet, Path: "/api/v1/credentials", Summary: "List registered devices and their credentials, ordered by id",
+		Parameters:    append(pageParams(ReadingsLimitMax), queryParam("ends", "only devices that have no valid credential from this time on", stringSchema())),
 		DefaultStatus: http.StatusOK,
 	}, s.listCredentials)
 	one := []*huma.Param{pathParam("id", "device")}
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "device-credentials", Method: http.MethodGet, Path: "/api/v1/devices/{id}/credentials", Summary: "What a device logs in with",
+		OperationID: "device-credentials", Method: http.MethodGet, Path: "/api/v1/devices/{id}/credentials", Summary: "Get a device's credentials",
 		Parameters: one, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (DeviceCredentials, error) {
 		id := p.pathDevice()
@@ -138,8 +72,8 @@ func (s *Server) credentialRoutes() {
 		id, method, path, summary string
 		do                        func(context.Context, string) error
 	}{
-		{"enable-device", http.MethodPost, "/api/v1/devices/{id}/enable", "Let a device log in again", c.Enable},
-		{"disable-device", http.MethodPost, "/api/v1/devices/{id}/disable", "Let a device log in no more until it is enabled; its credentials stay", c.Disable},
+		{"enable-device", http.MethodPost, "/api/v1/devices/{id}/enable", "Enable logins for a device", c.Enable},
+		{"disable-device", http.MethodPost, "/api/v1/devices/{id}/disable", "Disable logins for a device, keeping its credentials", c.Disable},
 	} {
 		s.act(auth.Operator, huma.Operation{OperationID: r.id, Method: r.method, Path: r.path, Summary: r.summary, Parameters: one}, func(ctx context.Context, p *params) error {
 			id := p.pathDevice()
@@ -150,8 +84,8 @@ func (s *Server) credentialRoutes() {
 		})
 	}
 	s.act(auth.Operator, huma.Operation{
-		OperationID: "revoke-credential", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/credentials/{credential}", Summary: "Take a credential away from a device, for good",
-		Parameters: []*huma.Param{pathParam("id", "device"), pathParam("credential", "name of the credential, or its beginning")},
+		OperationID: "revoke-credential", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/credentials/{credential}", Summary: "Permanently revoke a device credential",
+		Parameters: []*huma.Param{pathParam("id", "device"), pathParam("credential", "credential name or name prefix")},
 	}, func(ctx context.Context, p *params) error {
 		id := p.pathDevice()
 		if err := p.err(); err != nil {

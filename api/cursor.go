@@ -46,7 +46,7 @@ func openCursor(kind byte, scope, s string) ([]byte, error) {
 		return nil, errCursor(s)
 	}
 	if b[0] > cursorVersion {
-		return nil, fmt.Errorf("cursor %q is of a newer release than this node: ask a node of that release, or leave it out to begin again", s)
+		return nil, fmt.Errorf("cursor %q was issued by a newer release: use a node running that release, or omit the cursor to start over", s)
 	}
 	return body[2:], nil
 }
@@ -59,7 +59,7 @@ func cursorSum(b []byte, scope string) uint32 {
 }
 
 func errCursor(s string) error {
-	return fmt.Errorf("cursor %q was not given for this list: pass next as it came, or leave it out to begin again", s)
+	return fmt.Errorf("invalid cursor %q for this list: pass the value of next unchanged, or omit it to start over", s)
 }
 
 // readingScope ties a cursor to the list's order too; no device id has a space.

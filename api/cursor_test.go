@@ -107,7 +107,7 @@ func TestTimeKeepsMicrosecondsInBothDirections(t *testing.T) {
 
 func TestTimeIsSpelledAsTheStandardLibraryWould(t *testing.T) {
 	check := func(us int64) {
-		if got, want := Time(us).String(), time.UnixMicro(us).UTC().Format(timeLayout); got != want {
+		if got, want := Time(us).String(), time.UnixMicro(us).UTC().Format("2006-01-02T15:04:05.000000Z"); got != want {
 			t.Fatalf("%d: got %s, want %s", us, got, want)
 		}
 	}

@@ -2,9 +2,7 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"math"
 	"net/http"
 	"slices"
@@ -44,47 +42,22 @@ type DeadLetterQuery struct {
 	Limit    int    // > 0
 }
 
-// DeadLetter is a row that the database refused, or the record of a range whose
-// rows are gone.
-type DeadLetter struct {
-	ID        int64             `json:"id"`
-	Created   Time              `json:"created"`
-	Shard     telemetry.ShardID `json:"shard"`
-	FromIndex uint64            `json:"from_index" doc:"log range of the batch, exclusive"`
-	ToIndex   uint64            `json:"to_index" doc:"inclusive"`
-	Kind      string            `json:"kind" enum:"reading,device,anomaly,lost"`
-	Device    string            `json:"device_id"`
-	SQLState  string            `json:"sqlstate"`
-	Reason    string            `json:"reason" doc:"in the words of the database"`
-	Content   json.RawMessage   `json:"content" doc:"all of the row; of a reading, with message_id and message, what it was published in: one of more than 64 readings in the first letter of a page, whole in /api/v1/deadletters/{id}"`
-}
-
-// DeadLetterList answers GET /api/v1/deadletters, newest first.
-type DeadLetterList struct {
-	DeadLetters []DeadLetter `json:"deadletters" nullable:"false"`
-	Next        string       `json:"next,omitempty" doc:"cursor of the next page, absent on the last"`
-}
-
-func (l DeadLetterList) writeJSON(w io.Writer) error {
-	return writeList(w, "deadletters", l.DeadLetters, l.Next)
-}
-
 // database is an error with the embedded store.
 func (s *Server) database() (Database, error) {
 	if s.backend.Database == nil {
-		return nil, newProblem(http.StatusNotFound, "this cluster stores its rows in files, which refuse none: dead letters are a database's")
+		return nil, newProblem(http.StatusNotFound, "dead letters require a PostgreSQL store; this cluster uses the embedded store")
 	}
 	return s.backend.Database, nil
 }
 
 func (s *Server) databaseRoutes() {
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "deadletters", Method: http.MethodGet, Path: "/api/v1/deadletters", Summary: "Rows that the database refused, newest first",
+		OperationID: "deadletters", Method: http.MethodGet, Path: "/api/v1/deadletters", Summary: "List rows rejected by the database (dead letters), newest first",
 		Parameters: slices.Concat([]*huma.Param{deviceParam()}, periodParams(), pageParams(QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listDeadLetters)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "deadletter", Method: http.MethodGet, Path: "/api/v1/deadletters/{id}", Summary: "One row that the database refused, with the message that it was published in",
-		Parameters: []*huma.Param{pathParam("id", "of the dead letter")}, DefaultStatus: http.StatusOK,
+		OperationID: "deadletter", Method: http.MethodGet, Path: "/api/v1/deadletters/{id}", Summary: "Get a dead letter with its original message",
+		Parameters: []*huma.Param{pathParam("id", "dead letter id")}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (DeadLetter, error) {
 		id := pathNumber(p)
 		if err := p.err(); err != nil {
@@ -96,16 +69,16 @@ func (s *Server) databaseRoutes() {
 		}
 		return db.DeadLetter(ctx, id)
 	})
-	letter := []*huma.Param{pathParam("id", "of the dead letter")}
+	letter := []*huma.Param{pathParam("id", "dead letter id")}
 	s.act(auth.Operator, huma.Operation{
-		OperationID: "replayDeadLetter", Method: http.MethodPost, Path: "/api/v1/deadletters/{id}/replay", Summary: "Store a refused row after all", Parameters: letter,
+		OperationID: "replayDeadLetter", Method: http.MethodPost, Path: "/api/v1/deadletters/{id}/replay", Summary: "Retry storing a dead letter", Parameters: letter,
 	}, s.onDatabase(Database.ReplayDeadLetter))
 	s.act(auth.Operator, huma.Operation{
-		OperationID: "dropDeadLetter", Method: http.MethodDelete, Path: "/api/v1/deadletters/{id}", Summary: "Remove a refused row for good", Parameters: letter,
+		OperationID: "dropDeadLetter", Method: http.MethodDelete, Path: "/api/v1/deadletters/{id}", Summary: "Permanently delete a dead letter", Parameters: letter,
 	}, s.onDatabase(Database.DropDeadLetter))
 	s.act(auth.Admin, huma.Operation{
 		OperationID: "acceptLoss", Method: http.MethodPost, Path: "/api/v1/shards/{id}/accept-loss",
-		Summary: "Accept a loss that an alarm names: rows that neither store nor log has, or a rollback of the log", Parameters: []*huma.Param{pathParam("id", "shard")},
+		Summary: "Accept data loss reported by an alarm: rows missing from both store and log, or a log rollback", Parameters: []*huma.Param{pathParam("id", "shard")},
 	}, func(ctx context.Context, p *params) error {
 		id := pathNumber(p)
 		if err := p.err(); err != nil {
@@ -137,7 +110,7 @@ func (s *Server) onDatabase(do func(Database, context.Context, int64) error) fun
 func pathNumber(p *params) int64 {
 	n, err := strconv.ParseInt(p.path("id"), 10, 64)
 	if err != nil || n < 0 {
-		p.problem("id %q is no number: give one that the list has", p.path("id"))
+		p.problem("id %q is not a number: use an id from the list", p.path("id"))
 	}
 	return n
 }
@@ -154,7 +127,7 @@ func (s *Server) listDeadLetters(ctx context.Context, p *params) (list DeadLette
 	if pos := p.position(); pos != nil {
 		before, err := strconv.ParseInt(pos.ID, 10, 64)
 		if err != nil || before <= 0 {
-			p.problem("cursor %q was not given for this list: pass next as it came, or leave it out to begin again", p.query.Get("cursor"))
+			p.problem("invalid cursor %q for this list: pass the value of next unchanged, or omit it to start over", p.query.Get("cursor"))
 		}
 		q.Before = before
 	}

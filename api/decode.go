@@ -16,7 +16,7 @@ import (
 const zstdWindowBytesMax = 8 << 20
 
 // errBodyTooLong ends a body at Config.BodyBytesMax.
-var errBodyTooLong = errors.New("body over the size limit")
+var errBodyTooLong = errors.New("body exceeds the size limit")
 
 // encodingError is a compressed body that does not decompress.
 type encodingError struct{ err error }
@@ -42,7 +42,7 @@ func bodyIsLines(h http.Header) (bool, error) {
 	case "application/json", "application/x-www-form-urlencoded", "text/plain":
 		return false, nil
 	}
-	return false, newProblem(http.StatusUnsupportedMediaType, "Content-Type %q is not understood: use application/x-ndjson for one message per line, or application/json", text)
+	return false, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/x-ndjson for one message per line, or application/json", text)
 }
 
 // decompress undoes Content-Encoding. close gives back what it holds.
@@ -60,7 +60,7 @@ func decompress(body io.Reader, encoding string) (r io.Reader, close func(), err
 		}
 		return &taggedReader{z}, z.Close, nil
 	}
-	return nil, nil, newProblem(http.StatusUnsupportedMediaType, "Content-Encoding %q is not understood: use gzip, zstd or none", encoding)
+	return nil, nil, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Encoding %q: use gzip, zstd or none", encoding)
 }
 
 // lazyGzip opens the stream at the first read: gzip.NewReader reads a header,

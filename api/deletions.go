@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"io"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -25,28 +24,11 @@ type DeletionQuery struct {
 	Limit         int
 }
 
-// Deletion is a device that was deleted with its data.
-type Deletion struct {
-	Device  string   `json:"device_id"`
-	Deleted Time     `json:"deleted"`
-	Left    []string `json:"left" nullable:"false" doc:"where its rows still are, with the reason if there is one; in answers of the API they are not"`
-}
-
-// DeletionList answers GET /api/v1/deletions.
-type DeletionList struct {
-	Deletions []Deletion `json:"deletions" nullable:"false"`
-	Next      string     `json:"next,omitempty" doc:"cursor of the next page, absent on the last"`
-}
-
-func (l DeletionList) writeJSON(w io.Writer) error {
-	return writeList(w, "deletions", l.Deletions, l.Next)
-}
-
 func (s *Server) deletionRoutes(d Deletions) {
 	s.act(auth.Operator, huma.Operation{
-		OperationID: "delete-device", Method: http.MethodDelete, Path: "/api/v1/devices/{id}", Summary: "Delete a device with its credentials and its session; nobody gets its id",
-		Description: "Its readings stay, unless data=true. GET /api/v1/deletions says where rows are left.",
-		Parameters:  []*huma.Param{pathParam("id", "device"), queryParam("data", "delete everything that the device has sent, too, for good", &huma.Schema{Type: huma.TypeBoolean})},
+		OperationID: "delete-device", Method: http.MethodDelete, Path: "/api/v1/devices/{id}", Summary: "Delete a device with its credentials and session; its id stays reserved",
+		Description: "Readings are kept unless data=true. GET /api/v1/deletions shows where rows remain.",
+		Parameters:  []*huma.Param{pathParam("id", "device"), queryParam("data", "also permanently delete all data sent by the device", &huma.Schema{Type: huma.TypeBoolean})},
 	}, func(ctx context.Context, p *params) error {
 		id, data := p.pathDevice(), p.boolean("data")
 		if err := p.err(); err != nil {
@@ -55,8 +37,8 @@ func (s *Server) deletionRoutes(d Deletions) {
 		return d.DeleteDevice(ctx, id, data != nil && *data)
 	})
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "deletions", Method: http.MethodGet, Path: "/api/v1/deletions", Summary: "Devices that were deleted with their data, and where rows are left",
-		Parameters: append(pageParams(ReadingsLimitMax), queryParam("device", "only this one", stringSchema())), DefaultStatus: http.StatusOK,
+		OperationID: "deletions", Method: http.MethodGet, Path: "/api/v1/deletions", Summary: "List data deletions and their progress",
+		Parameters: append(pageParams(ReadingsLimitMax), queryParam("device", "filter by device", stringSchema())), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (list DeletionList, err error) {
 		limit, q := p.limit(ReadingsLimitMax), DeletionQuery{Device: p.device()}
 		if c := p.query.Get("cursor"); c != "" {

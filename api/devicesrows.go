@@ -23,25 +23,12 @@ const (
 	devicesListed = 1000
 )
 
-// DeviceBucket is one bucket of an answer about several devices.
-type DeviceBucket struct {
-	DeviceID string `json:"device_id" example:"pump-7"`
-	Bucket
-}
-
-// DeviceBucketList answers GET /api/v1/readings with a step.
-type DeviceBucketList struct {
-	Buckets []DeviceBucket `json:"buckets" nullable:"false"`
-	Unknown []string       `json:"unknown,omitempty" doc:"on the first page, devices of the question that have never been seen"`
-	Next    string         `json:"next,omitempty" doc:"cursor of the next page, absent on the last"`
-}
-
 func (s *Server) devicesRoutes(mux *http.ServeMux) {
-	ok := jsonResponse[DeviceReadingList](s, "Readings in order of device and then of time, or a DeviceBucketList where step is given; header Link rel=next names the next page")
+	ok := jsonResponse[DeviceReadingList](s, "Readings ordered by device and time, or a DeviceBucketList if step is set; the Link header with rel=next points to the next page")
 	jsonResponse[DeviceBucketList](s, "") // names its schema
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvDevice + csvHeader + "pump-7,2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "devices-readings", Method: http.MethodGet, Path: "/api/v1/readings", Summary: "Readings of several devices, flushed and not yet flushed as one",
+		OperationID: "devices-readings", Method: http.MethodGet, Path: "/api/v1/readings", Summary: "Query readings of multiple devices, including unflushed readings",
 		Parameters: slices.Concat(selectionParams(), rowsParams()), Responses: map[string]*huma.Response{"200": ok},
 	}, s.getDevicesReadings)
 }
@@ -62,7 +49,7 @@ func (s *Server) getDevicesReadings(w http.ResponseWriter, r *http.Request, p *p
 	if p.query.Has("step") {
 		return s.getDevicesBuckets(w, r, p, sel)
 	}
-	q := p.readings()
+	q, sensors := p.readings(), p.sensors()
 	first, inner := p.deviceCursor(sel)
 	if q.Device = first; inner != "" {
 		var err error
@@ -78,7 +65,7 @@ func (s *Server) getDevicesReadings(w http.ResponseWriter, r *http.Request, p *p
 				q.After = nil
 			}
 			q.Device, q.Limit = device, limit
-			return s.backend.Reader.Readings(ctx, q)
+			return s.sensorReadings(ctx, q, sensors)
 		},
 		cursor: func(device string, last *store.Point) string {
 			q := q
@@ -240,7 +227,7 @@ func writeDeviceBuckets(w io.Writer, parts []deviceRows[store.Bucket], aggs, unk
 	before := ""
 	for _, part := range parts {
 		for i := range part.rows {
-			text, err := json.Marshal(DeviceBucket{part.device, bucketOf(&part.rows[i], aggs)})
+			text, err := json.Marshal(DeviceBucket{DeviceID: part.device, Bucket: bucketOf(&part.rows[i], aggs)})
 			if err != nil {
 				return err
 			}

@@ -16,27 +16,12 @@ import (
 )
 
 const (
-	// DevicesMax is how many devices a question may name: as many as a URL carries.
-	DevicesMax = 1000
 
 	// headerUnknown names devices that a question names and nobody knows, for answers in CSV.
 	headerUnknown = "Sluice-Unknown-Devices"
 	// unknownNamed bounds that header, which proxies limit; JSON names all.
 	unknownNamed = 20
 )
-
-// DeviceReading is one reading of an answer about several devices.
-type DeviceReading struct {
-	DeviceID string `json:"device_id" example:"pump-7"`
-	Reading
-}
-
-// DeviceReadingList answers GET /api/v1/latest and, without a step, GET /api/v1/readings.
-type DeviceReadingList struct {
-	Readings []DeviceReading `json:"readings" nullable:"false"`
-	Unknown  []string        `json:"unknown,omitempty" doc:"devices of the question that have never been seen"`
-	Next     string          `json:"next,omitempty" doc:"cursor of the next page, absent on the last"`
-}
 
 // selection is the devices that a question is about: those it names, or those that an
 // expression selects.
@@ -48,8 +33,8 @@ type selection struct {
 
 func selectionParams() []*huma.Param {
 	return []*huma.Param{
-		queryParam("devices", "ids, separated by commas", stringSchema()),
-		queryParam("where", `in place of devices: those that this selects, attributes.model = "x1" and last_seen > -1h for example; without both, all`, stringSchema()),
+		queryParam("devices", "comma-separated device ids", stringSchema()),
+		queryParam("where", `filter expression used instead of devices, such as attributes.model = "x1" and last_seen > -1h; omit both to select all devices`, stringSchema()),
 	}
 }
 
@@ -65,17 +50,17 @@ func (p *params) selection() selection {
 		return sel
 	}
 	if p.query.Has("where") {
-		p.problem(`devices and where exclude each other: write where=id in ("a", "b") and ...`)
+		p.problem(`devices and where are mutually exclusive: use where=id in ("a", "b") and ...`)
 	}
 	sel.ids = strings.Split(p.query.Get("devices"), ",")
 	for i, id := range sel.ids {
 		if sel.ids[i] = strings.TrimSpace(id); !telemetry.ValidDeviceID(sel.ids[i]) {
-			p.problem("%q in devices is not a device id: %s", id, deviceRule)
+			p.problem("invalid device id %q in devices: %s", id, deviceRule)
 		}
 	}
 	slices.Sort(sel.ids)
 	if sel.ids = slices.Compact(sel.ids); len(sel.ids) > DevicesMax {
-		p.problem("devices names %d: at most %d at a time", len(sel.ids), DevicesMax)
+		p.problem("devices lists %d ids: at most %d are allowed per request", len(sel.ids), DevicesMax)
 	}
 	return sel
 }

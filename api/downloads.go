@@ -32,10 +32,10 @@ func (s *Server) downloadRoutes(mux *http.ServeMux) {
 	f, slots := s.backend.Firmware, semaphore.NewWeighted(int64(max(1, s.cfg.ConnectionsMax/downloadsShare)))
 	responses := func() map[string]*huma.Response {
 		content := map[string]*huma.MediaType{octets: {}}
-		return map[string]*huma.Response{"200": {Description: "The file", Content: content}, "206": {Description: "What Range asks for", Content: content}}
+		return map[string]*huma.Response{"200": {Description: "The file", Content: content}, "206": {Description: "The requested range", Content: content}}
 	}
 	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "download-firmware", Method: http.MethodGet, Path: artefactPath + "/file", Summary: "The file of firmware, or a range of it", Parameters: artefactParams(), Responses: responses(),
+		OperationID: "download-firmware", Method: http.MethodGet, Path: artefactPath + "/file", Summary: "Download a firmware file or a byte range", Parameters: artefactParams(), Responses: responses(),
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		a, err := f.Find(r.Context(), p.artefact())
 		if err != nil {
@@ -44,15 +44,15 @@ func (s *Server) downloadRoutes(mux *http.ServeMux) {
 		return s.download(w, r, a, slots)
 	})
 	s.plain(mux, auth.Anybody, huma.Operation{
-		OperationID: "firmware-link", Method: http.MethodGet, Path: firmware.FilesPath + "{model}/{version}/{file}", Summary: "The same for a device, by the link in its job",
-		Parameters: artefactParams(pathParam("file", "any name"), queryParam("token", "of the link", stringSchema())), Responses: responses(),
+		OperationID: "firmware-link", Method: http.MethodGet, Path: firmware.FilesPath + "{model}/{version}/{file}", Summary: "Download firmware with the signed link from a job document",
+		Parameters: artefactParams(pathParam("file", "any file name"), queryParam("token", "value from the signed link", stringSchema())), Responses: responses(),
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		return s.downloadLink(w, r, f.Known(p.artefact()), p.query.Get("token"), slots)
 	})
 	s.plain(mux, auth.Anybody, huma.Operation{
-		OperationID: "hawkbit-download", Method: http.MethodGet, Path: "/{tenant}/controller/v1/{id}/softwaremodules/{module}/artifacts/{file}", Summary: "hawkBit: the file of a deployment",
+		OperationID: "hawkbit-download", Method: http.MethodGet, Path: "/{tenant}/controller/v1/{id}/softwaremodules/{module}/artifacts/{file}", Summary: "hawkBit: download a deployment's file",
 		Parameters: []*huma.Param{
-			pathParam("tenant", "any"), pathParam("id", "device"), pathParam("module", "as the deployment names it"), pathParam("file", "any name"), queryParam("token", "of the link", stringSchema()),
+			pathParam("tenant", "any"), pathParam("id", "device"), pathParam("module", "value from the deployment"), pathParam("file", "any file name"), queryParam("token", "value from the signed link", stringSchema()),
 		}, Responses: responses(),
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		var a *firmware.Artefact
@@ -92,7 +92,7 @@ func (s *Server) downloadLink(w http.ResponseWriter, r *http.Request, a *firmwar
 
 func (s *Server) download(w http.ResponseWriter, r *http.Request, a *firmware.Artefact, slots *semaphore.Weighted) error {
 	if !slots.TryAcquire(1) {
-		return &UnavailableError{Reason: "this node serves as many downloads as it may", RetryAfter: downloadAgain}
+		return &UnavailableError{Reason: "too many concurrent downloads on this node", RetryAfter: downloadAgain}
 	}
 	defer slots.Release(1)
 	file := s.backend.Firmware.Open(r.Context(), a)
@@ -110,7 +110,7 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request, a *firmware.Ar
 	// An answer that ends early has less than its Content-Length, so the client resumes it.
 	http.ServeContent(w, r, "", a.Uploaded, io.NewSectionReader(file, 0, a.Size))
 	if err := file.Err(); err != nil && r.Context().Err() == nil {
-		s.logger.Warn("a download of firmware was cut", "firmware", a.Name(), "err", err)
+		s.logger.Warn("firmware download interrupted", "firmware", a.Name(), "err", err)
 	}
 	return nil
 }

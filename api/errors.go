@@ -1,23 +1,8 @@
 package api
 
 import (
-	"errors"
 	"fmt"
 	"time"
-
-	"github.com/sluice-iot/sluice/device"
-)
-
-// Errors a Backend returns, wrapped with what it was doing; everything else is
-// answered with 500 and logged. context.DeadlineExceeded and
-// store.ErrUnavailable count as ErrUnavailable.
-var (
-	ErrNotFound    = device.ErrNotFound                               // 404
-	ErrInvalid     = device.ErrInvalid                                // 400; the text is shown to the user
-	ErrConflict    = errors.New("conflicts with the cluster's state") // 409; the text is shown to the user
-	ErrUnavailable = errors.New("unavailable")                        // 503 with Retry-After
-	// ErrPrecondition answers a write under a precondition that did not hold.
-	ErrPrecondition = errors.New("precondition failed") // 412
 )
 
 // RetryAfterDefault is what a 503 without a better estimate suggests: about the

@@ -19,8 +19,6 @@ import (
 // Rows have a reading's score, but not what was expected of it: that would triple their size. A detector is a function of the
 // readings of its series, so it is run again.
 const (
-	// ExpectedLimitMax bounds the readings of one answer, and those before its period.
-	ExpectedLimitMax = 10_000
 	// ExpectedHistory is how many earlier readings the detector learns from: one page.
 	ExpectedHistory = ReadingsLimitMax
 	// ExpectedHistoryInDatabase is less, because there each message of a device lies on another page of the table.
@@ -29,33 +27,13 @@ const (
 	expectedPages = 5
 )
 
-// ExpectedReading is a reading with what the detector thought of it.
-type ExpectedReading struct {
-	Time     Time    `json:"time"`
-	Value    Float   `json:"value" example:"21.52"`
-	Score    float32 `json:"score" doc:"as it is stored"`
-	Expected Float   `json:"expected" doc:"the forecast before the reading; null for the first 16 of a sensor, and for readings from the future"`
-	Low      Float   `json:"low" doc:"a reading outside of low to high raises an anomaly by its distance alone"`
-	High     Float   `json:"high"`
-	Warmup   bool    `json:"warmup,omitempty" doc:"the detector was still learning, and raised nothing"`
-}
-
-// ExpectedList answers GET /api/v1/devices/{id}/expected.
-type ExpectedList struct {
-	Readings []ExpectedReading `json:"readings" nullable:"false"`
-	Learned  int               `json:"learned" doc:"readings that the detector has seen by the end of this answer"`
-	Whole    bool              `json:"whole_history" doc:"they are all that are stored. Otherwise it has seen fewer than that of the shard, and its band may differ"`
-	More     bool              `json:"more" doc:"the period may have further readings now"`
-	Next     string            `json:"next" doc:"cursor of what follows, now or later"`
-}
-
 func (s *Server) expectedRoute() {
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "expected", Method: http.MethodGet, Path: "/api/v1/devices/{id}/expected", Summary: "Readings of a sensor in order of time, each with the band that was expected",
-		Description: "The detector is run again over the stored readings, from up to 100,000 before the first one that is shown; 5,000 in a database. Without to, the period ends ten minutes from now.",
-		Parameters: slices.Concat([]*huma.Param{pathParam("id", "device"), queryParam("sensor", "which one; required", stringSchema())}, periodParams(), []*huma.Param{
-			queryParam("before", "begin so many readings before from; without from, before the end", &huma.Schema{Type: huma.TypeInteger}),
-			queryParam("step", "of each such time, 30s or 1h, show only the lowest, the highest and the most surprising reading", stringSchema()),
+		OperationID: "expected", Method: http.MethodGet, Path: "/api/v1/devices/{id}/expected", Summary: "Get a sensor's readings with their expected bands, in time order",
+		Description: "Reruns the detector over stored readings, starting up to 100,000 readings (5,000 with a database) before the first one returned. If to is omitted, the period ends ten minutes from now.",
+		Parameters: slices.Concat([]*huma.Param{pathParam("id", "device"), queryParam("sensor", "sensor name; required", stringSchema())}, periodParams(), []*huma.Param{
+			queryParam("before", "number of readings to include before from, or before the end if from is omitted", &huma.Schema{Type: huma.TypeInteger}),
+			queryParam("step", "downsampling interval, such as 30s or 1h; returns only the lowest, highest and most anomalous reading per interval", stringSchema()),
 			afterWriteParam(),
 		}, pageParams(ExpectedLimitMax)),
 		DefaultStatus: http.StatusOK,
@@ -72,7 +50,7 @@ type expectedQuery struct {
 func (p *params) expected() (q expectedQuery) {
 	q.Device, q.Sensor, q.Limit = p.pathDevice(), p.query.Get("sensor"), p.limit(ExpectedLimitMax)
 	if q.From, q.To = p.period(); q.Sensor == "" {
-		p.problem("sensor is missing: name one, GET /api/v1/devices/{id} lists them under latest")
+		p.problem("sensor is required: GET /api/v1/devices/{id} lists the sensors under latest")
 	}
 	if q.To == math.MaxInt64 { // one reading of a wrong clock must not take a cursor past all that are to come
 		q.To = clock.Micros(time.Now()) + readings.FutureMax
@@ -80,7 +58,7 @@ func (p *params) expected() (q expectedQuery) {
 	if text := p.query.Get("before"); text != "" {
 		var err error
 		if q.before, err = strconv.Atoi(text); err != nil || q.before < 1 || q.before > ExpectedLimitMax {
-			p.problem("before %q is not a number from 1 to %d: use one, or an earlier from", text, ExpectedLimitMax)
+			p.problem("invalid before %q: use a number from 1 to %d, or set an earlier from", text, ExpectedLimitMax)
 		}
 	}
 	if text := p.query.Get("step"); text != "" {

@@ -127,16 +127,16 @@ func TestExpectedAndSearchSayWhatIsWrong(t *testing.T) {
 	scoredSeries(n, 30, -1)
 	cursor := n.expected(t, "limit=20").Next
 	for path, words := range map[string]string{
-		"/api/v1/devices/pump-1/expected":                           "sensor is missing",
+		"/api/v1/devices/pump-1/expected":                           "sensor is required",
 		"/api/v1/devices/pump-1/expected?sensor=t&before=0":         "1 to 10000",
 		"/api/v1/devices/pump-1/expected?sensor=t&step=-1s":         "30s",
-		"/api/v1/devices/pump-1/expected?sensor=u&cursor=" + cursor: "not given for this list",
+		"/api/v1/devices/pump-1/expected?sensor=u&cursor=" + cursor: "invalid cursor",
 		"/api/v1/devices?search=a+b+c+d+e+f+g+h+i":                  "8 words",
 	} {
 		wantProblem(t, n.get(path), 400, words)
 	}
 	wantProblem(t, n.get("/api/v1/devices/nobody/expected?sensor=t"), 404, "nobody")
-	wantProblem(t, n.get("/api/v1/anomalies/0-9-9"), 404, "0-9-9", "lists what there is")
+	wantProblem(t, n.get("/api/v1/anomalies/0-9-9"), 404, "0-9-9", "see GET /api/v1/anomalies")
 	n.cluster.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: "0-9-9", Device: "pump-1", Opened: 1})
 	if a := decode[api.Anomaly](t, n.get("/api/v1/anomalies/0-9-9")); a.DeviceID != "pump-1" {
 		t.Errorf("the anomaly is %+v", a)

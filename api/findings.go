@@ -30,47 +30,7 @@ type Findings interface {
 	PostFindings(ctx context.Context, list []telemetry.Anomaly) ([]FindingResult, error)
 }
 
-// Finding is what a program posts. Source, device, sensor and opening say which one it is.
-type Finding struct {
-	Source   string   `json:"source" example:"iforest" doc:"name of the program: letters, digits and . _ -, at most 64"`
-	DeviceID string   `json:"device_id" example:"pump-7"`
-	Sensor   string   `json:"sensor,omitempty" doc:"absent: the device as a whole"`
-	Opened   *Time    `json:"opened"`
-	Closed   *Time    `json:"closed,omitempty"`
-	Severity *float64 `json:"severity" minimum:"0" maximum:"100" doc:"notice from 25, warning from 50, critical from 75"`
-	Cause    string   `json:"cause,omitempty" doc:"at most 200 bytes"`
-	Value    *float64 `json:"value,omitempty"`
-	Expected *float64 `json:"expected,omitempty"`
-	Low      *float64 `json:"low,omitempty"`
-	High     *float64 `json:"high,omitempty"`
-}
-
-// The outcomes of a finding.
 const (
-	FindingOpened     = "opened"
-	FindingChanged    = "changed"
-	FindingClosed     = "closed"
-	FindingRepeated   = "repeated"
-	FindingNormal     = "normal"
-	FindingSuppressed = "suppressed"
-	FindingRefused    = "refused"
-)
-
-// FindingResult is what became of a finding.
-type FindingResult struct {
-	ID      string `json:"id" doc:"of the anomaly"`
-	Outcome string `json:"outcome" enum:"opened,changed,closed,repeated,normal,suppressed,refused" doc:"normal: an operator has said so, and it stays as it is"`
-	Reason  string `json:"reason,omitempty" doc:"why it is suppressed or refused"`
-}
-
-// FindingResults answers POST /api/v1/anomalies.
-type FindingResults struct {
-	Findings []FindingResult `json:"findings" nullable:"false" doc:"in the order of the request"`
-}
-
-const (
-	// FindingsMax is how many one request may hold: a shard applies its part in one step.
-	FindingsMax          = 1000
 	findingsBodyBytesMax = 2 << 20 // that many with the longest texts
 	causeBytesMax        = 200
 	sensorBytesMax       = 128
@@ -85,11 +45,11 @@ func (s *Server) findingRoutes(mux *http.ServeMux) {
 	one := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Finding](), true, "Finding")
 	// Findings are data, like telemetry. As acts of an operator, those of one day would push all others out of the audit log.
 	s.plain(mux, auth.Telemetry, huma.Operation{
-		OperationID: "post-findings", Method: http.MethodPost, Path: "/api/v1/anomalies", Summary: "Report anomalies that another program has found",
-		Description: "One finding or up to 1,000. Source, device, sensor and opened identify it: post it again to make it worse, or with closed to end it. " +
-			"Repeats are harmless, so send everything again after a 503. 422 when all are refused.",
+		OperationID: "post-findings", Method: http.MethodPost, Path: "/api/v1/anomalies", Summary: "Report anomalies found by an external detector",
+		Description: "Accepts up to 1,000 findings, each identified by source, device, sensor and opened. Post a finding again to raise its severity, or with closed to close it. " +
+			"Requests are idempotent, so resend all findings after a 503. Returns 422 if all are rejected.",
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one}}}}}},
-		Responses:   map[string]*huma.Response{"200": jsonResponse[FindingResults](s, "On disk in a quorum")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[FindingResults](s, "Stored durably on a quorum of replicas")},
 	}, s.postFindings)
 }
 
@@ -112,10 +72,10 @@ func (s *Server) postFindings(w http.ResponseWriter, r *http.Request, p *params)
 		return err
 	}
 	if len(results) > 0 && !slices.ContainsFunc(results, func(f FindingResult) bool { return f.Outcome != FindingRefused }) {
-		return newProblem(http.StatusUnprocessableEntity, "nothing was taken; finding 1: %s", results[0].Reason)
+		return newProblem(http.StatusUnprocessableEntity, "no findings were accepted; finding 1: %s", results[0].Reason)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = marshalBody(w, FindingResults{notNil(results)}) // the client is gone if this fails
+	_ = marshalBody(w, FindingResults{Findings: notNil(results)}) // the client is gone if this fails
 	return nil
 }
 
@@ -127,7 +87,7 @@ func (s *Server) findingsBody(r *http.Request) ([]byte, error) {
 	defer done()
 	body, err := io.ReadAll(io.LimitReader(plain, findingsBodyBytesMax+1))
 	if len(body) > findingsBodyBytesMax {
-		return nil, newProblem(http.StatusRequestEntityTooLarge, "the body is longer than %d bytes: send the findings in several requests", findingsBodyBytesMax)
+		return nil, newProblem(http.StatusRequestEntityTooLarge, "request body exceeds %d bytes: send the findings in several requests", findingsBodyBytesMax)
 	}
 	return bom.UTF8(body), s.bodyError(err, 0)
 }
@@ -143,21 +103,21 @@ func readFindings(body []byte, now time.Time) (list []telemetry.Anomaly, err err
 	}
 	for in.More() {
 		if len(list) == FindingsMax {
-			return nil, newProblem(http.StatusRequestEntityTooLarge, "these are more than %d findings: send them in several requests", FindingsMax)
+			return nil, newProblem(http.StatusRequestEntityTooLarge, "more than %d findings: send them in several requests", FindingsMax)
 		}
 		var f Finding
 		if err = in.Decode(&f); err != nil {
 			err = findingSyntax(err)
 		} else {
-			err = f.check(now)
+			err = checkFinding(&f, now)
 		}
 		if err != nil {
-			return nil, invalid("nothing was taken; finding %d: %v", len(list)+1, err)
+			return nil, invalid("no findings were accepted; finding %d: %v", len(list)+1, err)
 		}
-		list = append(list, f.anomaly())
+		list = append(list, findingAnomaly(&f))
 	}
 	if rest := string(bytes.TrimSpace(body[in.InputOffset():])); array && rest != "]" || !array && (rest != "" || list == nil) {
-		return nil, invalid("the body is no finding and no array of findings: send %s", findingExample)
+		return nil, invalid("request body must be a finding or an array of findings: send %s", findingExample)
 	}
 	return list, nil
 }
@@ -168,45 +128,45 @@ func findingSyntax(err error) error {
 	name, unknown := strings.CutPrefix(err.Error(), "json: unknown field ")
 	switch {
 	case unknown:
-		return fmt.Errorf("there is no field %.60s: use source, device_id, sensor, opened, closed, severity, cause, value, expected, low and high", name)
+		return fmt.Errorf("unknown field %.60s: use source, device_id, sensor, opened, closed, severity, cause, value, expected, low and high", name)
 	case errors.As(err, &kind):
-		return fmt.Errorf("%s cannot be this %.40s: send %s", cmp.Or(kind.Field, "it"), kind.Value, findingExample)
+		return fmt.Errorf("%s cannot be a JSON %.40s: send %s", cmp.Or(kind.Field, "it"), kind.Value, findingExample)
 	case errors.As(err, new(*json.SyntaxError)), errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("it is no JSON (%w), which has no NaN or Infinity either: send %s", err, findingExample)
+		return fmt.Errorf("invalid JSON (%w); note that NaN and Infinity are not allowed: send %s", err, findingExample)
 	}
 	return fmt.Errorf("%.300s", err.Error())
 }
 
-func (f *Finding) check(now time.Time) error {
+func checkFinding(f *Finding, now time.Time) error {
 	line := func(text string, most int) bool {
 		return len(text) <= most && !strings.ContainsFunc(text, unicode.IsControl)
 	}
 	latest := Time(now.Add(findingAheadMax).UnixMicro())
 	switch {
 	case !telemetry.ValidSource(f.Source) || strings.EqualFold(f.Source, telemetry.OwnSource):
-		return fmt.Errorf("source is %.80q: name your program with up to %d letters, digits, dots, hyphens and underscores, and not %q", f.Source, telemetry.SourceBytesMax, telemetry.OwnSource)
+		return fmt.Errorf("invalid source %.80q: use up to %d letters, digits, dots, hyphens and underscores; %q is reserved", f.Source, telemetry.SourceBytesMax, telemetry.OwnSource)
 	case !telemetry.ValidDeviceID(f.DeviceID):
-		return fmt.Errorf("device_id is %.140q: use the id of a device", f.DeviceID)
+		return fmt.Errorf("invalid device_id %.140q: use the id of a device", f.DeviceID)
 	case !line(f.Sensor, sensorBytesMax):
-		return fmt.Errorf("sensor is longer than %d bytes or has control characters: use the name of a sensor, or leave it out", sensorBytesMax)
+		return fmt.Errorf("sensor exceeds %d bytes or contains control characters: use a sensor name, or omit it", sensorBytesMax)
 	case !line(f.Cause, causeBytesMax):
-		return fmt.Errorf("cause is longer than %d bytes or has control characters: say it in one short line", causeBytesMax)
+		return fmt.Errorf("cause exceeds %d bytes or contains control characters: use one short line", causeBytesMax)
 	case f.Opened == nil:
-		return errors.New("opened is missing: give the time of the reading, by which a repeat is recognised")
+		return errors.New("opened is required to detect duplicates: use the time of the reading")
 	case *f.Opened <= 0 || *f.Opened > latest:
-		return fmt.Errorf("opened is %v, before 1970 or more than %v ahead: check its unit and time zone", f.Opened, findingAheadMax)
+		return fmt.Errorf("opened is %v, before 1970 or more than %v in the future: check its unit and time zone", f.Opened, findingAheadMax)
 	case f.Closed != nil && (*f.Closed < *f.Opened || *f.Closed > latest):
-		return fmt.Errorf("closed is %v, before opened or more than %v ahead: give the time at which it ended, or leave it out", f.Closed, findingAheadMax)
+		return fmt.Errorf("closed is %v, before opened or more than %v in the future: use the time the anomaly ended, or omit it", f.Closed, findingAheadMax)
 	case f.Severity == nil || *f.Severity < 0 || *f.Severity > 100:
-		return errors.New("severity is missing or not from 0 to 100: scale your score so that 50 is a warning and 75 critical")
+		return errors.New("severity is missing or outside 0 to 100: scale your score so that 50 is a warning and 75 is critical")
 	case f.Low != nil && f.High != nil && *f.Low > *f.High:
-		return errors.New("low is above high: they are the ends of the expected band")
+		return errors.New("low is above high: they must be the bounds of the expected band")
 	}
 	return nil
 }
 
-// anomaly is a finding that has been checked.
-func (f *Finding) anomaly() telemetry.Anomaly {
+// findingAnomaly is a finding that has been checked.
+func findingAnomaly(f *Finding) telemetry.Anomaly {
 	a := telemetry.Anomaly{
 		ID: telemetry.FindingID(f.Source, f.DeviceID, f.Sensor, int64(*f.Opened)), Device: f.DeviceID, Sensor: f.Sensor, Opened: int64(*f.Opened),
 		Severity: *f.Severity, Cause: cmp.Or(f.Cause, "finding"),
@@ -219,13 +179,13 @@ func (f *Finding) anomaly() telemetry.Anomaly {
 }
 
 func sourceParam() *huma.Param {
-	return queryParam("source", "only the findings of this program; sluice: only the cluster's own anomalies", stringSchema())
+	return queryParam("source", "filter by detector name; sluice selects the built-in detectors", stringSchema())
 }
 
 func (p *params) source() string {
 	source := p.query.Get("source")
 	if source != "" && !telemetry.ValidSource(source) {
-		p.problem("source %.80q is no name of a program: use one that an anomaly has, or %s", source, telemetry.OwnSource)
+		p.problem("invalid source %.80q: use the name of an external detector, or %s", source, telemetry.OwnSource)
 	}
 	return source
 }

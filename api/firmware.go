@@ -33,33 +33,6 @@ type Firmware interface {
 	CheckLink(a *firmware.Artefact, token string, now time.Time) error
 }
 
-type (
-	// FirmwareKey is the public half of a key that signs firmware.
-	FirmwareKey firmware.Key
-	// FirmwareKeyList answers GET /api/v1/firmware/keys.
-	FirmwareKeyList struct {
-		Keys []FirmwareKey `json:"keys" nullable:"false"`
-	}
-	// FirmwareArtefact is one as it is shown.
-	FirmwareArtefact struct {
-		firmware.Artefact
-		Nodes []string `json:"nodes" nullable:"false" doc:"that answer and have a copy"`
-		URL   string   `json:"url,omitempty" doc:"link that anybody can use for a day; not in lists"`
-	}
-	// FirmwareList answers GET /api/v1/firmware/artefacts.
-	FirmwareList struct {
-		Artefacts []FirmwareArtefact `json:"artefacts" nullable:"false"`
-	}
-)
-
-func (k *FirmwareKey) details() map[string]string {
-	out := map[string]string{"name": k.Name}
-	if key, err := firmware.ParsePublicKey([]byte(k.PEM)); err == nil { // and no private one, sent by mistake
-		out["public_key"] = base64.StdEncoding.EncodeToString(key)
-	}
-	return out
-}
-
 const (
 	firmwarePath = "/api/v1/firmware"
 	artefactPath = firmwarePath + "/artefacts/{model}/{version}"
@@ -78,7 +51,7 @@ func firmwareError(err error) error {
 }
 
 func artefactParams(more ...*huma.Param) []*huma.Param {
-	return append([]*huma.Param{pathParam("model", "of the devices"), pathParam("version", "as devices report it")}, more...)
+	return append([]*huma.Param{pathParam("model", "device model"), pathParam("version", "firmware version, as reported by devices")}, more...)
 }
 
 func (p *params) artefact() string { return p.path("model") + "/" + p.path("version") }
@@ -90,15 +63,15 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 	}
 	s.firmwareKeyRoutes(f)
 	s.downloadRoutes(mux)
-	register(s, auth.Viewer, huma.Operation{OperationID: "firmware", Method: http.MethodGet, Path: firmwarePath + "/artefacts", Summary: "Firmware that the cluster has", DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "firmware", Method: http.MethodGet, Path: firmwarePath + "/artefacts", Summary: "List firmware for OTA updates", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (FirmwareList, error) {
-			out, holders := FirmwareList{[]FirmwareArtefact{}}, f.Holders(ctx)
+			out, holders := FirmwareList{Artefacts: []FirmwareArtefact{}}, f.Holders(ctx)
 			for _, a := range f.List(ctx) {
 				out.Artefacts = append(out.Artefacts, FirmwareArtefact{Artefact: *a, Nodes: notNil(holders[a.SHA256])})
 			}
 			return out, nil
 		})
-	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-artefact", Method: http.MethodGet, Path: artefactPath, Summary: "One version of firmware, with a link to it", Parameters: artefactParams(), DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-artefact", Method: http.MethodGet, Path: artefactPath, Summary: "Get a firmware version with a download link", Parameters: artefactParams(), DefaultStatus: http.StatusOK},
 		func(ctx context.Context, p *params) (FirmwareArtefact, error) {
 			a, err := f.Find(ctx, p.artefact())
 			if err != nil {
@@ -107,39 +80,39 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 			return s.showArtefact(ctx, a), nil
 		})
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "upload-firmware", Method: http.MethodPut, Path: artefactPath, Summary: "Store signed firmware",
-		Description: "What is signed is five lines, each with a line feed: sluice-firmware-1, model, version, size, sha256.",
+		OperationID: "upload-firmware", Method: http.MethodPut, Path: artefactPath, Summary: "Upload signed firmware",
+		Description: "The signature covers five newline-terminated lines: sluice-firmware-1, model, version, size, sha256.",
 		Parameters: artefactParams(
-			queryParam("sha256", "of the body, in lower-case hexadecimal digits", stringSchema()),
-			queryParam("signature", "ed25519 in base64, by a key that is trusted", stringSchema()),
-			queryParam("size", "bytes of the body, if there is no Content-Length", &huma.Schema{Type: huma.TypeInteger}),
-			queryParam("file", "name that devices get with it; swupdate wants one that ends with .swu", stringSchema()),
-			queryParam("stream", "name of its stream over MQTT", stringSchema()),
-			queryParam("document", "job document of its rollouts, with ${url}, ${stream}, ${size} and the like", stringSchema())),
+			queryParam("sha256", "SHA-256 of the body in lower-case hexadecimal", stringSchema()),
+			queryParam("signature", "base64 ed25519 signature by a trusted key", stringSchema()),
+			queryParam("size", "body size in bytes, if Content-Length is not sent", &huma.Schema{Type: huma.TypeInteger}),
+			queryParam("file", "file name sent to devices; swupdate requires the extension .swu", stringSchema()),
+			queryParam("stream", "MQTT stream name", stringSchema()),
+			queryParam("document", "job document template for rollouts, with placeholders such as ${url}, ${stream} and ${size}", stringSchema())),
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{octets: {}}},
-		Responses:   map[string]*huma.Response{"200": jsonResponse[FirmwareArtefact](s, "It survives the loss of a zone")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[FirmwareArtefact](s, "Stored durably; survives the loss of a zone")},
 	}, s.uploadFirmware)
-	s.act(auth.Operator, huma.Operation{OperationID: "delete-firmware", Method: http.MethodDelete, Path: artefactPath, Summary: "Delete firmware that no rollout needs", Parameters: artefactParams()},
+	s.act(auth.Operator, huma.Operation{OperationID: "delete-firmware", Method: http.MethodDelete, Path: artefactPath, Summary: "Delete firmware that no rollout uses", Parameters: artefactParams()},
 		func(ctx context.Context, p *params) error { return firmwareError(f.Delete(ctx, p.artefact())) })
 }
 
 func (s *Server) firmwareKeyRoutes(f Firmware) {
 	const path = firmwarePath + "/keys"
-	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-keys", Method: http.MethodGet, Path: path, Summary: "Keys whose firmware is accepted", DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-keys", Method: http.MethodGet, Path: path, Summary: "List trusted firmware signing keys", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (FirmwareKeyList, error) {
-			out := FirmwareKeyList{[]FirmwareKey{}}
+			out := FirmwareKeyList{Keys: []FirmwareKey{}}
 			for _, k := range f.Keys(ctx) {
 				out.Keys = append(out.Keys, FirmwareKey(k))
 			}
 			return out, nil
 		})
-	receive(s, auth.Admin, huma.Operation{OperationID: "add-firmware-key", Method: http.MethodPost, Path: path, Summary: "Accept firmware that a key has signed", DefaultStatus: http.StatusOK},
+	receive(s, auth.Admin, huma.Operation{OperationID: "add-firmware-key", Method: http.MethodPost, Path: path, Summary: "Trust a firmware signing key", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, in *FirmwareKey) (FirmwareKey, error) {
 			k, err := f.AddKey(ctx, firmware.Key(*in))
 			return FirmwareKey(k), firmwareError(err)
 		})
 	s.act(auth.Admin, huma.Operation{
-		OperationID: "remove-firmware-key", Method: http.MethodDelete, Path: path + "/{name}", Summary: "End the trust in a key: devices no longer get what it has signed",
+		OperationID: "remove-firmware-key", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Remove a signing key; firmware signed with it is no longer served to devices",
 		Parameters: []*huma.Param{pathParam("name", "key")},
 	}, func(ctx context.Context, p *params) error { return f.RemoveKey(ctx, p.path("name")) })
 }
@@ -159,7 +132,7 @@ func (s *Server) uploadFirmware(w http.ResponseWriter, r *http.Request, p *param
 	var err error
 	if size := p.query.Get("size"); size != "" || a.Size < 0 {
 		if a.Size, err = strconv.ParseInt(size, 10, 64); err != nil {
-			p.problem("size %q is no number of bytes: give it, or a Content-Length", size)
+			p.problem("invalid size %q: specify the size in bytes, or send Content-Length", size)
 		}
 	}
 	signature := []byte(p.query.Get("signature"))
@@ -177,7 +150,7 @@ func (s *Server) uploadFirmware(w http.ResponseWriter, r *http.Request, p *param
 	body := &watchedReader{Reader: r.Body}
 	stored, err := s.backend.Firmware.Upload(r.Context(), a, body)
 	if body.err != nil {
-		return invalid("the body broke off (%v): send it again", body.err)
+		return invalid("request body was truncated (%v): send it again", body.err)
 	} else if err != nil {
 		return firmwareError(err)
 	}

@@ -110,6 +110,6 @@ func (c roleCheck) explain(err error) error {
 
 func refusalProblem(refusal *httpauth.Refusal) *Problem {
 	p := newProblem(refusal.Status, "%s", refusal.Text)
-	p.retryAfter = refusal.RetryAfter
+	p.RetryAfter = refusal.RetryAfter
 	return p
 }

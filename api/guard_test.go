@@ -187,20 +187,20 @@ func (n *node) answers(method, path, secret string) int {
 func TestRefusalsAreInTheFormOfTheRoute(t *testing.T) {
 	n, secrets, _ := guarded(t, api.Config{})
 	r := n.get("/api/v1/devices")
-	wantProblem(t, r, 401, "needs a token")
+	wantProblem(t, r, 401, "a token is required")
 	if got := r.header.Values("WWW-Authenticate"); !slices.Equal(got, []string{`Bearer realm="sluice"`, `Basic realm="sluice"`}) {
 		t.Errorf("WWW-Authenticate: %q", got)
 	}
 	r = n.get("/api/v1/devices", "Authorization", "Bearer x")
-	wantProblem(t, r, 401, "not known")
+	wantProblem(t, r, 401, "unknown token")
 	if got := r.header.Get("WWW-Authenticate"); !strings.Contains(got, `error="invalid_token"`) {
 		t.Errorf("WWW-Authenticate: %q", got)
 	}
-	wantProblem(t, n.get("/api/v1/devices", "Authorization", "Bearer "+secrets[auth.Telemetry]), 403, "needs the role viewer, and telemetry has the role telemetry")
-	if r := n.do("POST", "/write", strings.NewReader("a b=1")); r.status != 401 || !strings.Contains(r.body, `{"error":"this needs a token`) {
+	wantProblem(t, n.get("/api/v1/devices", "Authorization", "Bearer "+secrets[auth.Telemetry]), 403, "requires the role viewer, but telemetry has the role telemetry")
+	if r := n.do("POST", "/write", strings.NewReader("a b=1")); r.status != 401 || !strings.Contains(r.body, `{"error":"a token is required`) {
 		t.Errorf("InfluxDB 1: %d %s", r.status, r.body)
 	}
-	if r := n.do("POST", "/api/v2/write", strings.NewReader("a b=1"), "Authorization", "Token x"); r.status != 401 || !strings.Contains(r.body, `"code":"unauthorized","message":"the token is not known`) {
+	if r := n.do("POST", "/api/v2/write", strings.NewReader("a b=1"), "Authorization", "Token x"); r.status != 401 || !strings.Contains(r.body, `"code":"unauthorized","message":"unknown token`) {
 		t.Errorf("InfluxDB 2: %d %s", r.status, r.body)
 	}
 	wantProblem(t, n.get("/no/such/route"), 404)
@@ -251,7 +251,7 @@ func TestSecretsAreNeverWrittenDown(t *testing.T) {
 	say(n.do("POST", "/write?p="+secrets[auth.Telemetry], strings.NewReader("no points")))
 	say(n.get("/metrics", "Authorization", "Bearer "+secrets[auth.Viewer]))
 	log := n.log.String()
-	if !strings.Contains(log, "handler panicked") || !strings.Contains(log, "request answered") {
+	if !strings.Contains(log, "handler panicked") || !strings.Contains(log, "request completed") {
 		t.Fatalf("the log has no panic, or no requests:\n%s", log)
 	}
 	for _, secret := range []string{planted, secrets[auth.Viewer], secrets[auth.Telemetry]} {

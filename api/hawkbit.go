@@ -36,13 +36,13 @@ type controllerCall struct {
 func (c *controllerCall) decode(to any) error {
 	body, err := io.ReadAll(io.LimitReader(c.r.Body, controlBodyBytesMax+1))
 	if len(body) > controlBodyBytesMax {
-		return newProblem(http.StatusRequestEntityTooLarge, "the body has more than %d bytes", controlBodyBytesMax)
+		return newProblem(http.StatusRequestEntityTooLarge, "request body exceeds %d bytes", controlBodyBytesMax)
 	}
 	for i := range body {
 		body[i] = max(body[i], ' ')
 	}
 	if err = errors.Join(err, json.Unmarshal(body, to)); err != nil {
-		return invalid("the body is not the JSON of this route: %v", err)
+		return invalid("invalid JSON request body: %v", err)
 	}
 	return nil
 }
@@ -55,11 +55,11 @@ func (s *Server) hawkBitRoutes(mux *http.ServeMux) {
 	route := func(id, method, path, summary string, answer *huma.Response, handle func(context.Context, *controllerCall) (any, error)) {
 		op := huma.Operation{
 			OperationID: "hawkbit-" + id, Method: method, Path: "/{tenant}/controller/v1/{id}" + path, Summary: "hawkBit: " + summary,
-			Description: "For devices, which show what they log in with: Authorization: TargetToken TOKEN, or a certificate.",
+			Description: "Devices authenticate with Authorization: TargetToken TOKEN or a client certificate.",
 			Parameters:  []*huma.Param{pathParam("tenant", "any"), pathParam("id", "device")}, Responses: map[string]*huma.Response{"200": answer},
 		}
 		if strings.Contains(path, "{action}") {
-			op.Parameters = append(op.Parameters, pathParam("action", "as the poll names it"))
+			op.Parameters = append(op.Parameters, pathParam("action", "action id from the poll response"))
 		}
 		s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error { return s.controller(w, r, p, handle) })
 	}
@@ -73,19 +73,19 @@ func (s *Server) hawkBitRoutes(mux *http.ServeMux) {
 			return nil, take(h, ctx, c.Caller, c.action, &f)
 		}
 	}
-	route("poll", http.MethodGet, "", "what there is to do", jsonResponse[hawkbit.Base](s, "Links to it"),
+	route("poll", http.MethodGet, "", "poll for pending actions", jsonResponse[hawkbit.Base](s, "Links to pending actions"),
 		func(ctx context.Context, c *controllerCall) (any, error) { return h.Poll(ctx, c.Caller) })
-	route("deployment", http.MethodGet, "/deploymentBase/{action}", "what to install", jsonResponse[hawkbit.DeploymentBase](s, "The firmware"),
+	route("deployment", http.MethodGet, "/deploymentBase/{action}", "get a deployment", jsonResponse[hawkbit.DeploymentBase](s, "The firmware"),
 		func(ctx context.Context, c *controllerCall) (any, error) {
 			return h.Deployment(ctx, c.Caller, c.action)
 		})
-	route("feedback", http.MethodPost, "/deploymentBase/{action}/feedback", "progress and outcome of an update", taken(), feedback(HawkBit.Feedback))
-	route("cancellation", http.MethodGet, "/cancelAction/{action}", "what is withdrawn", jsonResponse[hawkbit.CancelAction](s, "The action"),
+	route("feedback", http.MethodPost, "/deploymentBase/{action}/feedback", "report the progress or outcome of an update", taken(), feedback(HawkBit.Feedback))
+	route("cancellation", http.MethodGet, "/cancelAction/{action}", "get a cancellation", jsonResponse[hawkbit.CancelAction](s, "The action"),
 		func(ctx context.Context, c *controllerCall) (any, error) {
 			return h.Cancellation(ctx, c.Caller, c.action)
 		})
-	route("cancellation-feedback", http.MethodPost, "/cancelAction/{action}/feedback", "the answer to that", taken(), feedback(HawkBit.CancellationFeedback))
-	route("attributes", http.MethodPut, "/configData", "attributes of the device, its version among them", taken(), func(ctx context.Context, c *controllerCall) (any, error) {
+	route("cancellation-feedback", http.MethodPost, "/cancelAction/{action}/feedback", "respond to a cancellation", taken(), feedback(HawkBit.CancellationFeedback))
+	route("attributes", http.MethodPut, "/configData", "report device attributes, including the firmware version", taken(), func(ctx context.Context, c *controllerCall) (any, error) {
 		var d hawkbit.ConfigData
 		if err := c.decode(&d); err != nil {
 			return nil, err

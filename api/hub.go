@@ -36,7 +36,7 @@ type Hub struct {
 func NewHub() (*Hub, error) {
 	var id [4]byte
 	if _, err := rand.Read(id[:]); err != nil {
-		return nil, fmt.Errorf("draw the hub's id: %w", err)
+		return nil, fmt.Errorf("generate hub id: %w", err)
 	}
 	return &Hub{id: hex.EncodeToString(id[:]), ring: make([]Event, hubEventsMax), subs: map[chan Event]struct{}{}}, nil
 }

@@ -57,33 +57,33 @@ func influxAnswer2(status int, message string) any {
 func (s *Server) influxRoutes(mux *http.ServeMux) {
 	texts := func(names ...string) (list []*huma.Param) {
 		for _, name := range names {
-			list = append(list, queryParam(name, "accepted and not used", stringSchema()))
+			list = append(list, queryParam(name, "accepted but ignored", stringSchema()))
 		}
 		return list
 	}
-	precision := queryParam("precision", "unit of the times: ns, us, ms, s, m or h", &huma.Schema{Type: huma.TypeString, Default: "ns"})
+	precision := queryParam("precision", "timestamp precision: ns, us, ms, s, m or h", &huma.Schema{Type: huma.TypeString, Default: "ns"})
 	write := func(id, path, summary, database string, answer influxAnswer, unused []*huma.Param) {
 		s.forms["POST "+path] = answer
 		s.plain(mux, auth.Telemetry, huma.Operation{
 			OperationID: id, Method: http.MethodPost, Path: path, Summary: summary,
-			Description: "204 when all points are durable. 400 names the lines that are no points; all others are durable then. After 503 send the same body again: repeats are recognised.",
-			Parameters: append(append(unused, precision, queryParam(database, "the device of points without a tag that names one", stringSchema()),
-				&huma.Param{Name: "Idempotency-Key", In: "header", Description: "makes a repeat harmless for points without a time", Schema: stringSchema()}), seriesParams()...),
-			RequestBody: &huma.RequestBody{Description: "InfluxDB line protocol; gzip and zstd are understood", Content: map[string]*huma.MediaType{"text/plain": {}}},
+			Description: "Returns 204 when all points are durable. A 400 response lists the invalid lines; all other lines are durable. After a 503, resend the same body: duplicates are detected.",
+			Parameters: append(append(unused, precision, queryParam(database, "device id for points without a device tag", stringSchema()),
+				&huma.Param{Name: "Idempotency-Key", In: "header", Description: "deduplicates retries of points without a timestamp", Schema: stringSchema()}), seriesParams()...),
+			RequestBody: &huma.RequestBody{Description: "InfluxDB line protocol; gzip and zstd are supported", Content: map[string]*huma.MediaType{"text/plain": {}}},
 			Responses:   map[string]*huma.Response{"204": {Description: "All points are durable"}},
 		}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 			s.postInflux(w, r, p, p.query.Get(database), answer)
 			return nil
 		})
 	}
-	write("influx-write", "/write", "Publish points as to InfluxDB 1", "db", influxAnswer1, texts("rp", "consistency", "u", "p"))
-	write("influx-write-2", "/api/v2/write", "Publish points as to InfluxDB 2", "bucket", influxAnswer2, texts("org", "orgID", "consistency"))
+	write("influx-write", "/write", "Write points (InfluxDB 1 API)", "db", influxAnswer1, texts("rp", "consistency", "u", "p"))
+	write("influx-write-2", "/api/v2/write", "Write points (InfluxDB 2 API)", "bucket", influxAnswer2, texts("org", "orgID", "consistency"))
 	s.influx3Route(mux, texts("org", "no_sync"))
 
 	empty := func(id, path, summary string, status int, body func() any, query ...*huma.Param) {
 		s.plain(mux, auth.Anybody, huma.Operation{
 			OperationID: id, Method: http.MethodGet, Path: path, Summary: summary, Parameters: query,
-			Responses: map[string]*huma.Response{fmt.Sprint(status): {Description: "The node answers; /readyz says whether it can take publishes"}},
+			Responses: map[string]*huma.Response{fmt.Sprint(status): {Description: "The node is running; /readyz reports whether it accepts writes"}},
 		}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 			if p.query.Get("verbose") == "true" {
 				writeInflux(w, http.StatusOK, map[string]string{"version": influxVersion})
@@ -93,17 +93,17 @@ func (s *Server) influxRoutes(mux *http.ServeMux) {
 			return nil
 		})
 	}
-	empty("influx-ping", "/ping", "What clients of InfluxDB ask first", http.StatusNoContent, func() any { return nil },
-		append(texts("wait_for_leader", "u", "p"), queryParam("verbose", "true for the version as JSON", stringSchema()))...)
-	empty("influx-health", "/health", "The same for InfluxDB 2", http.StatusOK, func() any {
+	empty("influx-ping", "/ping", "Ping (InfluxDB API)", http.StatusNoContent, func() any { return nil },
+		append(texts("wait_for_leader", "u", "p"), queryParam("verbose", "true returns the version as JSON", stringSchema()))...)
+	empty("influx-health", "/health", "Health check (InfluxDB 2 API)", http.StatusOK, func() any {
 		return map[string]any{"name": "influxdb", "message": "ready for writes", "status": "pass", "checks": []string{}, "version": influxVersion}
 	})
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		s.forms[method+" /query"] = influxAnswer1
 		s.plain(mux, auth.Telemetry, huma.Operation{
-			OperationID: "influx-query-" + strings.ToLower(method), Method: method, Path: "/query", Summary: "Create a database, as clients of InfluxDB 1 do before they write",
-			Description: "There are no databases to create: a point names its device. Other statements are answered with an error.",
-			Parameters:  append(texts("db", "rp", "u", "p", "epoch", "pretty", "chunked", "chunk_size", "params"), queryParam("q", "statements; also in a form", stringSchema())),
+			OperationID: "influx-query-" + strings.ToLower(method), Method: method, Path: "/query", Summary: "Accept CREATE DATABASE from InfluxDB 1 clients",
+			Description: "No database is created, because each point identifies its device. Other statements return an error.",
+			Parameters:  append(texts("db", "rp", "u", "p", "epoch", "pretty", "chunked", "chunk_size", "params"), queryParam("q", "statements; also accepted as a form field", stringSchema())),
 			Responses:   map[string]*huma.Response{"200": {Description: "A result for each statement"}},
 		}, s.influxQuery)
 	}
@@ -129,7 +129,7 @@ func (s *Server) answerInflux(w http.ResponseWriter, r *http.Request, counts Cou
 			status = http.StatusBadRequest
 		}
 		if n := len(counts.Warnings); n > 0 {
-			w.Header().Set("Sluice-Warning", fmt.Sprintf("%d payloads, the first from line %d on: %s", n, counts.Warnings[0].Line, counts.Warnings[0].Reason))
+			w.Header().Set("Sluice-Warning", fmt.Sprintf("%d payloads, the first starting at line %d: %s", n, counts.Warnings[0].Line, counts.Warnings[0].Reason))
 		}
 	}
 	if message == "" {
@@ -191,7 +191,7 @@ func partialWrite(reader *influx.Reader, c *Counts) string {
 		parts = append(parts, fmt.Sprintf("line %d: %s", line.Line, line.Reason))
 	}
 	for _, e := range c.Errors {
-		parts = append(parts, fmt.Sprintf("from line %d on: %s", e.Line, e.Reason))
+		parts = append(parts, fmt.Sprintf("starting at line %d: %s", e.Line, e.Reason))
 	}
 	if len(parts) > influxLinesShown {
 		parts = append(parts[:influxLinesShown], "and more")
@@ -205,7 +205,7 @@ func (s *Server) influxQuery(w http.ResponseWriter, r *http.Request, p *params) 
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, controlBodyBytesMax)
 	if err := r.ParseForm(); err != nil {
-		return invalid("the form does not parse: %v", err)
+		return invalid("invalid form: %v", err)
 	}
 	type result struct {
 		ID     int    `json:"statement_id"`
@@ -224,7 +224,7 @@ func (s *Server) influxQuery(w http.ResponseWriter, r *http.Request, p *params) 
 		case "SHOW DATABASES":
 			one.Series = []any{map[string]any{"name": "databases", "columns": []string{"name"}}}
 		default:
-			one.Error = fmt.Sprintf("%s is not understood: Sluice takes points and answers questions at /api/v1/devices, see /openapi.json", head)
+			one.Error = fmt.Sprintf("%s is not supported: query readings at /api/v1/devices, see /openapi.json", head)
 		}
 		results = append(results, one)
 	}

@@ -37,14 +37,14 @@ func (s *Server) influx3Route(mux *http.ServeMux, unused []*huma.Param) {
 	v3 := &influx3{s: s, memory: semaphore.NewWeighted(2 * s.cfg.BodyBytesMax)}
 	s.forms["POST "+path] = influxAnswer1
 	s.plain(mux, auth.Telemetry, huma.Operation{
-		OperationID: "influx-write-3", Method: http.MethodPost, Path: path, Summary: "Publish points as to InfluxDB 3",
-		Description: "204 when all points are durable. 400 names the invalid lines; all others are durable then, unless accept_partial is false. After 503 send the same body again: repeats are recognised.",
+		OperationID: "influx-write-3", Method: http.MethodPost, Path: path, Summary: "Write points (InfluxDB 3 API)",
+		Description: "Returns 204 when all points are durable. A 400 response lists the invalid lines; all other lines are durable unless accept_partial is false. After a 503, resend the same body: duplicates are detected.",
 		Parameters: append(append(unused,
-			queryParam("db", "the device of points without a tag that names one", stringSchema()),
-			queryParam("precision", "unit of the times: auto, second, millisecond, microsecond or nanosecond", &huma.Schema{Type: huma.TypeString, Default: "auto"}),
-			queryParam("accept_partial", "false: store nothing if a line does not parse", &huma.Schema{Type: huma.TypeBoolean, Default: true}),
-			&huma.Param{Name: "Idempotency-Key", In: "header", Description: "makes a repeat harmless for points without a time", Schema: stringSchema()}), seriesParams()...),
-		RequestBody: &huma.RequestBody{Description: "InfluxDB line protocol; gzip and zstd are understood", Content: map[string]*huma.MediaType{"text/plain": {}}},
+			queryParam("db", "device id for points without a device tag", stringSchema()),
+			queryParam("precision", "timestamp precision: auto, second, millisecond, microsecond or nanosecond", &huma.Schema{Type: huma.TypeString, Default: "auto"}),
+			queryParam("accept_partial", "if false, store nothing when any line is invalid", &huma.Schema{Type: huma.TypeBoolean, Default: true}),
+			&huma.Param{Name: "Idempotency-Key", In: "header", Description: "deduplicates retries of points without a timestamp", Schema: stringSchema()}), seriesParams()...),
+		RequestBody: &huma.RequestBody{Description: "InfluxDB line protocol; gzip and zstd are supported", Content: map[string]*huma.MediaType{"text/plain": {}}},
 		Responses:   map[string]*huma.Response{"204": {Description: "All points are durable"}},
 	}, v3.post)
 }
@@ -92,7 +92,7 @@ func (v *influx3) reserve(r *http.Request) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), v.s.cfg.CommitTimeout)
 	defer cancel()
 	if v.memory.Acquire(ctx, size) != nil {
-		return nil, &UnavailableError{Reason: "too many requests are being read"}
+		return nil, &UnavailableError{Reason: "too many concurrent requests"}
 	}
 	return func() { v.memory.Release(size) }, nil
 }

@@ -35,50 +35,11 @@ type Jobs interface {
 }
 
 const (
-	// JobsLimitMax bounds a page of jobs.
-	JobsLimitMax = 10_000
-	// JobExecutionsLimitMax bounds one of executions, which may have 10 KB of details each.
-	JobExecutionsLimitMax = 10_000
 	// jobBytesMax bounds the file of a job: 100,000 ARNs fit.
 	jobBytesMax = 16 << 20
 	// jobWait is how long an act on a job may take: a pause hides it from a million devices in that time.
 	jobWait = 50 * time.Second
 )
-
-// JobList answers GET /api/v1/jobs.
-type JobList struct {
-	Jobs []jobs.Job `json:"jobs"`
-	Next string     `json:"next,omitempty"`
-}
-
-// CreatedJob answers POST /api/v1/jobs.
-type CreatedJob struct {
-	jobs.Job
-	Notes []string `json:"notes,omitempty" doc:"what a file of AWS has that means nothing here"`
-}
-
-// JobExecution is what one device has to do with one job.
-type JobExecution struct {
-	Job        string            `json:"job"`
-	Device     string            `json:"device"`
-	Status     string            `json:"status" enum:"WAITING,HELD,QUEUED,IN_PROGRESS,CONFIRMING,SUCCEEDED,FAILED,REJECTED,TIMED_OUT,CANCELED,REMOVED"`
-	Attempt    int               `json:"attempt" doc:"from 1; the executionNumber of AWS"`
-	Version    int64             `json:"version"`
-	QueuedAt   Time              `json:"queued_at,omitempty"`
-	StartedAt  Time              `json:"started_at,omitempty"`
-	UpdatedAt  Time              `json:"updated_at"`
-	TimesOutAt Time              `json:"times_out_at,omitempty"`
-	Behind     string            `json:"behind,omitempty" doc:"the job that is first in the queue of the device"`
-	Reason     string            `json:"reason,omitempty" doc:"why it has ended, unless the device has ended it"`
-	Details    map[string]string `json:"details,omitempty" doc:"statusDetails of the device"`
-	Earlier    *JobExecution     `json:"earlier,omitempty" doc:"the attempt before"`
-}
-
-// JobExecutionList answers GET /api/v1/jobs/{job}/executions and /api/v1/devices/{id}/jobs.
-type JobExecutionList struct {
-	Executions []JobExecution `json:"executions"`
-	Next       string         `json:"next,omitempty"`
-}
 
 func jobExecution(e *executions.Execution) JobExecution {
 	out := JobExecution{
@@ -93,7 +54,7 @@ func jobExecution(e *executions.Execution) JobExecution {
 }
 
 func jobExecutions(list []executions.Execution, next string) JobExecutionList {
-	out := JobExecutionList{make([]JobExecution, len(list)), next}
+	out := JobExecutionList{Executions: make([]JobExecution, len(list)), Next: next}
 	for i := range list {
 		out.Executions[i] = jobExecution(&list[i])
 	}
@@ -105,7 +66,7 @@ func jobError(err error) error {
 	case errors.Is(err, jobs.ErrConflict):
 		return newProblem(http.StatusConflict, "%v", err)
 	case errors.Is(err, ErrNotFound):
-		return newProblem(http.StatusNotFound, "%v: GET /api/v1/jobs, or sluice job list, shows what there is", err)
+		return newProblem(http.StatusNotFound, "%v: list jobs with GET /api/v1/jobs or sluice job list", err)
 	}
 	return err
 }
@@ -114,29 +75,29 @@ func (s *Server) jobRoutes(mux *http.ServeMux) {
 	if s.backend.Jobs == nil {
 		return
 	}
-	job := pathParam("job", "id of the job")
+	job := pathParam("job", "job id")
 	spec := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[jobs.Spec](), true, "Spec")
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "create-job", Method: http.MethodPost, Path: "/api/v1/jobs", Summary: "Have devices do something",
-		Description: "The body may also be what CreateJob of AWS IoT Core takes. The same job again changes nothing; another one with its id is refused with 409.",
+		OperationID: "create-job", Method: http.MethodPost, Path: "/api/v1/jobs", Summary: "Create a job",
+		Description: "Also accepts an AWS IoT Core CreateJob request body. Resubmitting an identical job has no effect; a different job with the same id returns 409.",
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: spec}}},
-		Responses:   map[string]*huma.Response{"200": jsonResponse[CreatedJob](s, "The job, whose first devices have it")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[CreatedJob](s, "The job, already queued for its first devices")},
 	}, s.createJob)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "jobs", Method: http.MethodGet, Path: "/api/v1/jobs", Summary: "Jobs by id, with their progress", Parameters: pageParams(JobsLimitMax), DefaultStatus: http.StatusOK,
+		OperationID: "jobs", Method: http.MethodGet, Path: "/api/v1/jobs", Summary: "List jobs with their progress, ordered by id", Parameters: pageParams(JobsLimitMax), DefaultStatus: http.StatusOK,
 	}, s.listJobs)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "job", Method: http.MethodGet, Path: "/api/v1/jobs/{job}", Summary: "A job, its progress, and what it waits for", Parameters: []*huma.Param{job}, DefaultStatus: http.StatusOK,
+		OperationID: "job", Method: http.MethodGet, Path: "/api/v1/jobs/{job}", Summary: "Get a job with its progress and reasons for waiting", Parameters: []*huma.Param{job}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (jobs.Job, error) {
 		j, err := s.backend.Jobs.Get(ctx, p.path("job"))
 		return j, jobError(err)
 	})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "job-executions", Method: http.MethodGet, Path: "/api/v1/jobs/{job}/executions", Summary: "The executions of a job, by device", DefaultStatus: http.StatusOK,
-		Parameters: append([]*huma.Param{job, queryParam("status", "only those with this one, such as FAILED", stringSchema())}, pageParams(JobExecutionsLimitMax)...),
+		OperationID: "job-executions", Method: http.MethodGet, Path: "/api/v1/jobs/{job}/executions", Summary: "List a job's executions by device", DefaultStatus: http.StatusOK,
+		Parameters: append([]*huma.Param{job, queryParam("status", "filter by status, such as FAILED", stringSchema())}, pageParams(JobExecutionsLimitMax)...),
 	}, s.listJobExecutions)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "device-jobs", Method: http.MethodGet, Path: "/api/v1/devices/{id}/jobs", Summary: "The executions of a device, the oldest job first",
+		OperationID: "device-jobs", Method: http.MethodGet, Path: "/api/v1/devices/{id}/jobs", Summary: "List a device's job executions, oldest job first",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (JobExecutionList, error) {
 		id := p.pathDevice()
@@ -167,35 +128,35 @@ func (s *Server) jobActs(job *huma.Param) {
 		})
 	}
 	service, whole := s.backend.Jobs, &huma.Schema{Type: huma.TypeInteger}
-	reason := queryParam("reason", "for others to read", stringSchema())
-	force := queryParam("force", "also what is in progress", &huma.Schema{Type: huma.TypeBoolean})
-	add("pause-job", http.MethodPost, "/pause", "Stop a rollout, and hide from devices what is queued; what is in progress goes on", []*huma.Param{reason},
+	reason := queryParam("reason", "human-readable reason", stringSchema())
+	force := queryParam("force", "include executions in progress", &huma.Schema{Type: huma.TypeBoolean})
+	add("pause-job", http.MethodPost, "/pause", "Pause a job, hiding queued executions from devices; executions in progress continue", []*huma.Param{reason},
 		func(p *params, id string) func(context.Context) error {
 			return func(ctx context.Context) error { return service.Pause(ctx, id, p.query.Get("reason")) }
 		})
-	add("resume-job", http.MethodPost, "/resume", "End the pause of a job", nil, func(_ *params, id string) func(context.Context) error {
+	add("resume-job", http.MethodPost, "/resume", "Resume a job", nil, func(_ *params, id string) func(context.Context) error {
 		return func(ctx context.Context) error { return service.Resume(ctx, id) }
 	})
-	add("advance-job", http.MethodPost, "/advance", "Let a rollout go on to a stage", []*huma.Param{queryParam("to", "from 0; as many as there are stages is all devices", whole)},
+	add("advance-job", http.MethodPost, "/advance", "Advance a job to a stage", []*huma.Param{queryParam("to", "zero-based stage index; the number of stages selects all devices", whole)},
 		func(p *params, id string) func(context.Context) error {
 			to := p.needed("to")
 			return func(ctx context.Context) error { return service.Advance(ctx, id, to) }
 		})
-	add("set-job-rate", http.MethodPost, "/rate", "Change the rate of a rollout", []*huma.Param{queryParam("per_minute", "devices; 0 is no limit", whole)},
+	add("set-job-rate", http.MethodPost, "/rate", "Set a job's rollout rate", []*huma.Param{queryParam("per_minute", "devices per minute; 0 is unlimited", whole)},
 		func(p *params, id string) func(context.Context) error {
 			rate := jobs.Rate{PerMinute: p.needed("per_minute")}
 			return func(ctx context.Context) error { return service.SetRate(ctx, id, rate) }
 		})
-	add("cancel-job", http.MethodPost, "/cancel", "End the executions of a job that have not begun", []*huma.Param{reason, force}, func(p *params, id string) func(context.Context) error {
+	add("cancel-job", http.MethodPost, "/cancel", "Cancel a job's executions that have not started", []*huma.Param{reason, force}, func(p *params, id string) func(context.Context) error {
 		force := p.forced()
 		return func(ctx context.Context) error { return service.Cancel(ctx, id, p.query.Get("reason"), force) }
 	})
-	add("cancel-job-execution", http.MethodPost, "/executions/{id}/cancel", "End the execution on one device", []*huma.Param{pathParam("id", "device"), force},
+	add("cancel-job-execution", http.MethodPost, "/executions/{id}/cancel", "Cancel a job's execution on one device", []*huma.Param{pathParam("id", "device"), force},
 		func(p *params, id string) func(context.Context) error {
 			device, force := p.pathDevice(), p.forced()
 			return func(ctx context.Context) error { return service.CancelExecution(ctx, id, device, force) }
 		})
-	add("delete-job", http.MethodDelete, "", "Remove a job that has ended, with its executions", []*huma.Param{force}, func(p *params, id string) func(context.Context) error {
+	add("delete-job", http.MethodDelete, "", "Delete a finished job and its executions", []*huma.Param{force}, func(p *params, id string) func(context.Context) error {
 		force := p.forced()
 		return func(ctx context.Context) error { return service.Delete(ctx, id, force) }
 	})
@@ -210,7 +171,7 @@ func (p *params) forced() bool {
 func (p *params) needed(name string) int {
 	n, err := strconv.Atoi(p.query.Get(name))
 	if err != nil {
-		p.problem("%s %q is no whole number: give one", name, p.query.Get(name))
+		p.problem("invalid %s %q: use an integer", name, p.query.Get(name))
 	}
 	return n
 }
@@ -219,12 +180,12 @@ func (s *Server) createJob(w http.ResponseWriter, r *http.Request, p *params) er
 	if err := p.err(); err != nil {
 		return err
 	}
-	text, err := s.readDocument(r, jobBytesMax, "the body is empty: send a job in JSON")
+	text, err := s.readDocument(r, jobBytesMax, "request body is empty: send a job as JSON")
 	if err != nil {
 		return err
 	}
 	if len(text) > jobBytesMax {
-		return newProblem(http.StatusRequestEntityTooLarge, "the job has more than %d MiB: make a group of its devices", jobBytesMax>>20)
+		return newProblem(http.StatusRequestEntityTooLarge, "the job exceeds %d MiB: target a group instead of listing devices", jobBytesMax>>20)
 	}
 	spec, notes, err := jobs.Parse([]byte(text), nil)
 	if err != nil {
@@ -242,7 +203,7 @@ func (s *Server) createJob(w http.ResponseWriter, r *http.Request, p *params) er
 		return jobError(err)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = marshalBody(w, CreatedJob{job, notes}) // the client is gone if this fails
+	_ = marshalBody(w, CreatedJob{Job: job, Notes: notes}) // the client is gone if this fails
 	return nil
 }
 
@@ -263,7 +224,7 @@ func (s *Server) listJobs(ctx context.Context, p *params) (JobList, error) {
 	list, next, err := listed(ctx, s, p, limit, p.behindID(), func(ctx context.Context, after string) ([]jobs.Job, error) {
 		return s.backend.Jobs.List(ctx, after, limit+1)
 	}, func(j *jobs.Job) string { return encodeDeviceCursor(j.ID) })
-	return JobList{notNil(list), next}, err
+	return JobList{Jobs: notNil(list), Next: next}, err
 }
 
 func (s *Server) listJobExecutions(ctx context.Context, p *params) (JobExecutionList, error) {

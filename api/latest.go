@@ -14,19 +14,19 @@ import (
 const headerWithout = "Sluice-Devices-Without-Readings"
 
 func (s *Server) latestRoutes(mux *http.ServeMux) {
-	ok := jsonResponse[DeviceReadingList](s, "The latest reading of each sensor by device time, in order of device and sensor")
-	ok.Headers = map[string]*huma.Param{headerWithout: {Description: "devices that the question names and that are known, but have no reading of the sensor, or none at all", Schema: &huma.Schema{Type: huma.TypeString}}}
+	ok := jsonResponse[DeviceReadingList](s, "The latest reading of each sensor by device time, ordered by device and sensor")
+	ok.Headers = map[string]*huma.Param{headerWithout: {Description: "requested devices that exist but have no matching readings", Schema: &huma.Schema{Type: huma.TypeString}}}
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvDevice + csvHeader + "pump-7,2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "latest", Method: http.MethodGet, Path: "/api/v1/latest", Summary: "Latest readings of many devices; limit counts devices",
-		Parameters: slices.Concat(selectionParams(), []*huma.Param{queryParam("sensor", "only this sensor", stringSchema())},
+		OperationID: "latest", Method: http.MethodGet, Path: "/api/v1/latest", Summary: "Get the latest readings of multiple devices; limit counts devices",
+		Parameters: slices.Concat(selectionParams(), []*huma.Param{sensorsParam()},
 			pageParams(ReadingsLimitMax), []*huma.Param{afterWriteParam(), formatParam()}),
 		Responses: map[string]*huma.Response{"200": ok},
 	}, s.getLatest)
 }
 
 func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) error {
-	sel, sensor, limit, after := p.selection(), p.query.Get("sensor"), p.limit(ReadingsLimitMax), ""
+	sel, sensors, limit, after := p.selection(), p.sensors(), p.limit(ReadingsLimitMax), ""
 	if c := p.query.Get("cursor"); c != "" {
 		var err error
 		if after, err = decodeDeviceCursor(c); err != nil {
@@ -48,7 +48,7 @@ func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) er
 	for i := range devices {
 		parts[i].device = devices[i].ID
 		for _, l := range devices[i].Latest {
-			if sensor == "" || l.Sensor == sensor {
+			if len(sensors) == 0 || slices.Contains(sensors, l.Sensor) {
 				parts[i].rows = append(parts[i].rows, store.Point{Time: int64(l.Time), Sensor: l.Sensor, Value: float64(l.Value), Score: l.Score, Quality: l.Quality})
 			}
 		}

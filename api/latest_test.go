@@ -67,13 +67,13 @@ func TestLatestReadingsOfManyDevices(t *testing.T) {
 		t.Errorf("an expression selects %+v", some)
 	}
 	for query, want := range map[string]string{
-		"devices=":                   "is not a device id",
-		"devices=a,/b":               "is not a device id",
-		"devices=a&where=anomaly":    "exclude each other",
+		"devices=":                   "invalid device id",
+		"devices=a,/b":               "invalid device id",
+		"devices=a&where=anomaly":    "mutually exclusive",
 		"where=nonsense":             "nonsense",
 		"device=a":                   "use devices, where",
 		"limit=0":                    "from 1 to",
-		"cursor=AQEAAAAAAAA":         "was not given for this list",
+		"cursor=AQEAAAAAAAA":         "invalid cursor",
 		"devices=a" + many(2000, ""): "at most 1000",
 	} {
 		if r := n.get("/api/v1/latest?" + query); r.status != 400 || !strings.Contains(r.body, want) {

@@ -41,16 +41,6 @@ func writeList[T any](w io.Writer, name string, entries []T, next string) error 
 	return b.Flush()
 }
 
-func (l DeviceList) writeJSON(w io.Writer) error { return writeList(w, "devices", l.Devices, l.Next) }
-
-func (l AnomalyList) writeJSON(w io.Writer) error {
-	return writeList(w, "anomalies", l.Anomalies, l.Next)
-}
-
-func (l QuarantineList) writeJSON(w io.Writer) error {
-	return writeList(w, "quarantine", l.Quarantine, l.Next)
-}
-
 // page cuts what was asked for with one entry more than the limit: that entry
 // says that there is a next page.
 func page[T any](entries []T, limit int, cursor func(*T) string) ([]T, string) {
@@ -79,11 +69,11 @@ func listed[Q, T any](ctx context.Context, s *Server, p *params, limit int, q Q,
 
 func (s *Server) listRoutes() {
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "devices", Method: http.MethodGet, Path: "/api/v1/devices", Summary: "Devices by id",
+		OperationID: "devices", Method: http.MethodGet, Path: "/api/v1/devices", Summary: "List devices, ordered by id",
 		Parameters: slices.Concat(searchParams(), []*huma.Param{afterWriteParam()}, pageParams(ReadingsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listDevices)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "device", Method: http.MethodGet, Path: "/api/v1/devices/{id}", Summary: "One device with its latest readings and open anomalies",
+		OperationID: "device", Method: http.MethodGet, Path: "/api/v1/devices/{id}", Summary: "Get a device with its latest readings and open anomalies",
 		Parameters: []*huma.Param{pathParam("id", "device"), afterWriteParam()}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (Device, error) {
 		id, writes := p.pathDevice(), s.afterWrite(p)
@@ -96,25 +86,25 @@ func (s *Server) listRoutes() {
 		return s.backend.Reader.Device(ctx, id)
 	})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "anomalies", Method: http.MethodGet, Path: "/api/v1/anomalies", Summary: "Anomalies, newest first, by the time they opened",
-		Parameters:    slices.Concat([]*huma.Param{deviceParam(), sourceParam(), queryParam("open", "only open ones, or only closed ones", &huma.Schema{Type: huma.TypeBoolean})}, periodParams(), pageParams(ReadingsLimitMax)),
+		OperationID: "anomalies", Method: http.MethodGet, Path: "/api/v1/anomalies", Summary: "List anomalies, most recently opened first",
+		Parameters:    slices.Concat([]*huma.Param{deviceParam(), sourceParam(), queryParam("open", "true for open anomalies, false for closed ones", &huma.Schema{Type: huma.TypeBoolean})}, periodParams(), pageParams(ReadingsLimitMax)),
 		DefaultStatus: http.StatusOK,
 	}, s.listAnomalies)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "anomaly", Method: http.MethodGet, Path: "/api/v1/anomalies/{id}", Summary: "One anomaly, while it is among the latest 10,000 of its shard",
-		Parameters: []*huma.Param{pathParam("id", "of the anomaly")}, DefaultStatus: http.StatusOK,
+		OperationID: "anomaly", Method: http.MethodGet, Path: "/api/v1/anomalies/{id}", Summary: "Get an anomaly, if it is among the latest 10,000 in its shard",
+		Parameters: []*huma.Param{pathParam("id", "anomaly id")}, DefaultStatus: http.StatusOK,
 	}, s.getAnomaly)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "quarantine", Method: http.MethodGet, Path: "/api/v1/quarantine", Summary: "Messages that are no telemetry, newest first",
+		OperationID: "quarantine", Method: http.MethodGet, Path: "/api/v1/quarantine", Summary: "List quarantined messages (invalid telemetry), newest first",
 		Parameters: slices.Concat([]*huma.Param{deviceParam()}, periodParams(), pageParams(QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listQuarantine)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "quarantined", Method: http.MethodGet, Path: "/api/v1/quarantine/{id}", Summary: "One message that is no telemetry",
-		Parameters: []*huma.Param{pathParam("id", "of the quarantined message")}, DefaultStatus: http.StatusOK,
+		OperationID: "quarantined", Method: http.MethodGet, Path: "/api/v1/quarantine/{id}", Summary: "Get a quarantined message",
+		Parameters: []*huma.Param{pathParam("id", "quarantined message id")}, DefaultStatus: http.StatusOK,
 	}, s.getQuarantined)
 	s.act(auth.Operator, huma.Operation{
-		OperationID: "drop", Method: http.MethodDelete, Path: "/api/v1/quarantine/{id}", Summary: "Remove a quarantined message for good",
-		Parameters: []*huma.Param{pathParam("id", "of the quarantined message")},
+		OperationID: "drop", Method: http.MethodDelete, Path: "/api/v1/quarantine/{id}", Summary: "Permanently delete a quarantined message",
+		Parameters: []*huma.Param{pathParam("id", "quarantined message id")},
 	}, func(ctx context.Context, p *params) error {
 		return s.backend.Quarantine.DropQuarantine(ctx, p.path("id"))
 	})
@@ -169,7 +159,7 @@ func (s *Server) getAnomaly(ctx context.Context, p *params) (Anomaly, error) {
 	case err != nil:
 		return Anomaly{}, err
 	case len(found) == 0:
-		return Anomaly{}, newProblem(http.StatusNotFound, "anomaly %.140q is not known, or no longer among the latest 10,000 of its shard: GET /api/v1/anomalies lists what there is", id)
+		return Anomaly{}, newProblem(http.StatusNotFound, "anomaly %.140q does not exist or is no longer among the latest 10,000 in its shard: see GET /api/v1/anomalies", id)
 	}
 	return AnomalyOf(&found[0]), nil
 }
@@ -192,7 +182,7 @@ func (s *Server) getQuarantined(ctx context.Context, p *params) (Quarantined, er
 		return Quarantined{}, err
 	}
 	if len(found) == 0 {
-		return Quarantined{}, newProblem(http.StatusNotFound, "there is no quarantined message %.40q: it has been replayed or dropped, or was too old to be kept", q.ID)
+		return Quarantined{}, newProblem(http.StatusNotFound, "quarantined message %.40q not found: it was replayed or dropped, or has expired", q.ID)
 	}
 	return found[0], nil
 }

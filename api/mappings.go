@@ -22,13 +22,6 @@ type Mappings interface {
 	RemoveMapping(ctx context.Context, name string) error
 }
 
-// Mapping is a file of rules.
-type Mapping struct {
-	Name   string   `json:"name"`
-	Topics []string `json:"topics" doc:"of its rules, in their order"`
-	Rules  string   `json:"-"` // the text
-}
-
 type mappingList struct {
 	Mappings []Mapping `json:"mappings"`
 }
@@ -40,7 +33,7 @@ func (s *Server) mappingRoutes(mux *http.ServeMux) {
 	if s.backend.Mappings == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{OperationID: "mappings", Method: http.MethodGet, Path: "/api/v1/mappings", Summary: "Rules by which messages on other topics become telemetry", DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "mappings", Method: http.MethodGet, Path: "/api/v1/mappings", Summary: "List mappings, which convert messages on custom topics to telemetry", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (mappingList, error) {
 			list, err := s.backend.Mappings.Mappings(ctx)
 			return mappingList{Mappings: notNil(list)}, err
@@ -49,18 +42,18 @@ func (s *Server) mappingRoutes(mux *http.ServeMux) {
 	name := []*huma.Param{pathParam("name", "mapping")}
 	text := map[string]*huma.MediaType{"application/yaml": {Schema: stringSchema()}}
 	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "mapping", Method: http.MethodGet, Path: path, Summary: "The rules of a mapping", Parameters: name,
-		Responses: map[string]*huma.Response{"200": {Description: "As they were put", Content: text}},
+		OperationID: "mapping", Method: http.MethodGet, Path: path, Summary: "Get a mapping's rules", Parameters: name,
+		Responses: map[string]*huma.Response{"200": {Description: "The rules as submitted", Content: text}},
 	}, s.getMapping)
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "put-mapping", Method: http.MethodPut, Path: path, Summary: "Replace the rules of a mapping, or make one", Parameters: name,
-		Description: "Answers when every node that can be reached uses the rules. Messages that come meanwhile are read by the old ones or by the new ones.",
+		OperationID: "put-mapping", Method: http.MethodPut, Path: path, Summary: "Create or replace a mapping", Parameters: name,
+		Description: "Returns once every reachable node has applied the rules. Messages received in the meantime use either the old or the new rules.",
 		RequestBody: &huma.RequestBody{Required: true, Description: "the rules, at most 1 MiB", Content: text},
-		Responses:   map[string]*huma.Response{"204": {Description: "In force"}},
+		Responses:   map[string]*huma.Response{"204": {Description: "Applied"}},
 	}, s.putMapping)
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "remove-mapping", Method: http.MethodDelete, Path: path, Summary: "Remove a mapping", Parameters: name,
-		Responses: map[string]*huma.Response{"204": {Description: "Messages on its topics are for subscribers only"}},
+		OperationID: "remove-mapping", Method: http.MethodDelete, Path: path, Summary: "Delete a mapping", Parameters: name,
+		Responses: map[string]*huma.Response{"204": {Description: "Deleted; messages on its topics now go only to subscribers"}},
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		if err := s.backend.Mappings.RemoveMapping(r.Context(), p.path("name")); err != nil {
 			return err
@@ -83,7 +76,7 @@ func (s *Server) getMapping(w http.ResponseWriter, r *http.Request, p *params) e
 			return nil
 		}
 	}
-	return newProblem(http.StatusNotFound, "there is no mapping %s: GET /api/v1/mappings lists them", p.path("name"))
+	return newProblem(http.StatusNotFound, "mapping %s not found: see GET /api/v1/mappings", p.path("name"))
 }
 
 func (s *Server) putMapping(w http.ResponseWriter, r *http.Request, p *params) error {
@@ -92,10 +85,10 @@ func (s *Server) putMapping(w http.ResponseWriter, r *http.Request, p *params) e
 		return s.bodyError(err, 0)
 	}
 	if len(rules) > mappingBytesMax {
-		return newProblem(http.StatusRequestEntityTooLarge, "the rules are over %d bytes: split them into several mappings", mappingBytesMax)
+		return newProblem(http.StatusRequestEntityTooLarge, "the rules exceed %d bytes: split them into several mappings", mappingBytesMax)
 	}
 	if len(bytes.TrimSpace(rules)) == 0 { // never a removal by mistake
-		return invalid("the rules are empty: DELETE removes a mapping")
+		return invalid("the rules are empty: use DELETE to remove a mapping")
 	}
 	if err := s.backend.Mappings.PutMapping(r.Context(), p.path("name"), string(rules)); err != nil {
 		return err

@@ -30,19 +30,19 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
 	m := &metrics{
-		requests: f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_api_requests_total", Help: "HTTP requests answered."}, []string{"route", "code"}),
+		requests: f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_api_requests_total", Help: "HTTP requests completed."}, []string{"route", "code"}),
 		duration: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "sluice_api_request_duration_seconds", Help: "Time from the header of a request to the end of its answer.",
+			Name: "sluice_api_request_duration_seconds", Help: "Time from receiving the request headers to completing the response.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10},
 		}, []string{"route"}),
-		open:     f.NewGauge(prometheus.GaugeOpts{Name: "sluice_api_requests_open", Help: "HTTP requests being answered."}),
+		open:     f.NewGauge(prometheus.GaugeOpts{Name: "sluice_api_requests_open", Help: "HTTP requests in flight."}),
 		messages: f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_api_messages_total", Help: "Messages published over HTTP by outcome."}, []string{"outcome"}),
 		received: f.NewCounter(prometheus.CounterOpts{Name: "sluice_api_received_bytes_total", Help: "Bytes of telemetry bodies after decompression."}),
-		sent:     f.NewCounter(prometheus.CounterOpts{Name: "sluice_api_sent_bytes_total", Help: "Bytes of answers."}),
-		unread:   f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_api_remote_write_unread_total", Help: "Parts of Prometheus remote write that became no reading."}, []string{"kind"}),
-		replayed: f.NewCounter(prometheus.CounterOpts{Name: "sluice_api_replayed_answers_total", Help: "Requests answered from an earlier one with the same Idempotency-Key."}),
-		streams:  f.NewGauge(prometheus.GaugeOpts{Name: "sluice_api_streams", Help: "Event streams open."}),
-		cut:      f.NewCounter(prometheus.CounterOpts{Name: "sluice_api_streams_cut_total", Help: "Event streams ended because their reader was too slow."}),
+		sent:     f.NewCounter(prometheus.CounterOpts{Name: "sluice_api_sent_bytes_total", Help: "Response bytes sent."}),
+		unread:   f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_api_remote_write_unread_total", Help: "Prometheus remote write items that were not stored as readings."}, []string{"kind"}),
+		replayed: f.NewCounter(prometheus.CounterOpts{Name: "sluice_api_replayed_answers_total", Help: "Requests served from the cached response for the same Idempotency-Key."}),
+		streams:  f.NewGauge(prometheus.GaugeOpts{Name: "sluice_api_streams", Help: "Open event streams."}),
+		cut:      f.NewCounter(prometheus.CounterOpts{Name: "sluice_api_streams_cut_total", Help: "Event streams closed because the client was too slow."}),
 	}
 	for o := range telemetry.Refused + 1 {
 		m.messages.WithLabelValues(o.String())

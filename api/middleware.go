@@ -69,7 +69,7 @@ func (s *Server) observe(next http.Handler) http.Handler {
 			took := time.Since(begin)
 			s.metrics.request(in.route, status, took)
 			s.metrics.sent.Add(float64(res.bytes))
-			s.logger.Debug("request answered", "method", r.Method, "path", r.URL.Path, "route", in.route, "status", status, "bytes", res.bytes, "dur", took, "remote", r.RemoteAddr)
+			s.logger.Debug("request completed", "method", r.Method, "path", r.URL.Path, "route", in.route, "status", status, "bytes", res.bytes, "dur", took, "remote", r.RemoteAddr)
 			if cause != nil {
 				panic(cause)
 			}
@@ -152,18 +152,18 @@ func (s *Server) router(mux *http.ServeMux) http.Handler {
 			return
 		}
 		if sigv4.Signed(r) {
-			s.failThing(w, r, newProblem(http.StatusNotFound, "Sluice does not implement %s %s: of AWS IoT Core it has publish, shadows, retained messages and the data of jobs", r.Method, r.URL.Path))
+			s.failThing(w, r, newProblem(http.StatusNotFound, "Sluice does not implement %s %s: the supported AWS IoT Core APIs are publish, shadows, retained messages and the jobs data plane", r.Method, r.URL.Path))
 			return
 		}
 		probe := probeWriter{header: http.Header{}}
 		h.ServeHTTP(&probe, r)
 		if allow := probe.header.Get("Allow"); probe.status == http.StatusMethodNotAllowed {
 			w.Header().Set("Allow", allow)
-			writeProblem(w, newProblem(http.StatusMethodNotAllowed, "%s is not possible on %s: use %s", r.Method, r.URL.Path, allow))
+			writeProblem(w, newProblem(http.StatusMethodNotAllowed, "%s is not allowed on %s: use %s", r.Method, r.URL.Path, allow))
 			return
 		}
 		if !s.servePage(w, r) {
-			writeProblem(w, newProblem(http.StatusNotFound, "there is no route %s: /openapi.json lists them all", r.URL.Path))
+			writeProblem(w, newProblem(http.StatusNotFound, "unknown route %s: see /openapi.json", r.URL.Path))
 		}
 	})
 }
@@ -183,7 +183,7 @@ func (p *probeWriter) WriteHeader(status int)      { p.status = status }
 func sameOrigin(next http.Handler) http.Handler {
 	guard := http.NewCrossOriginProtection()
 	guard.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		writeProblem(w, newProblem(http.StatusForbidden, "a browser sent this for another site: open the page from the node's own address"))
+		writeProblem(w, newProblem(http.StatusForbidden, "cross-origin request rejected: open the page from the node's own address"))
 	}))
 	return guard.Handler(next)
 }

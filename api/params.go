@@ -7,19 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
-)
-
-// Limits of a page; those of readings hold for devices and anomalies too.
-const (
-	ReadingsLimitDefault = 1000
-	ReadingsLimitMax     = 100_000 // ~8 MB of JSON
-	// QuarantineLimitMax is lower because an entry carries a whole payload: up to
-	// 256 MB at the default size limit.
-	QuarantineLimitMax = 1000
 )
 
 // params reads the parameters of one request and collects what is wrong with
@@ -48,21 +41,24 @@ func (p *params) open(u *url.URL, path func(string) string, op *huma.Operation) 
 		p.problem("the query string is malformed (%v): escape %%, ; and + in values", err)
 	}
 	p.query = query
-	var known []string
+	var known, repeatable []string
 	for _, d := range op.Parameters {
 		if d.In == "query" {
 			known = append(known, d.Name)
+			if d.Explode != nil && *d.Explode {
+				repeatable = append(repeatable, d.Name)
+			}
 		}
 	}
 	for _, name := range sortedKeys(query) {
 		if !slices.Contains(known, name) {
 			if len(known) == 0 {
-				p.problem("parameter %q is not known here: leave it out", name)
+				p.problem("unknown parameter %q: omit it", name)
 			} else {
-				p.problem("parameter %q is not known here: use %s", name, strings.Join(known, ", "))
+				p.problem("unknown parameter %q: use %s", name, strings.Join(known, ", "))
 			}
-		} else if len(query[name]) > 1 {
-			p.problem("parameter %s is given %d times: give it once", name, len(query[name]))
+		} else if len(query[name]) > 1 && !slices.Contains(repeatable, name) {
+			p.problem("parameter %s appears %d times: specify it once", name, len(query[name]))
 		}
 	}
 }
@@ -86,7 +82,7 @@ func (p *params) limit(most int) int {
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 || n > most {
-		p.problem("limit %q is not a number from 1 to %d: use one, and pass next as cursor to get more", s, most)
+		p.problem("invalid limit %q: use a number from 1 to %d, and pass next as cursor to get more", s, most)
 		return ReadingsLimitDefault
 	}
 	return n
@@ -120,14 +116,14 @@ func (s *Server) await(ctx context.Context, device string, writes []telemetry.Wr
 }
 
 func afterWriteParam() *huma.Param {
-	return queryParam("after_write", "token of a write that the answer must include; also as header "+headerAfterWrite, stringSchema())
+	return queryParam("after_write", "token of a write that the response must include; also accepted as header "+headerAfterWrite, stringSchema())
 }
 
 // order reports whether the latest come first.
 func (p *params) order() (desc bool) {
 	s := p.query.Get("order")
 	if s != "" && s != "asc" && s != "desc" {
-		p.problem("order %q is not known: use asc or desc", s)
+		p.problem("unknown order %q: use asc or desc", s)
 	}
 	return s == "desc"
 }
@@ -136,7 +132,7 @@ func (p *params) order() (desc bool) {
 func (p *params) period() (from, to int64) {
 	from, to = p.time("from", math.MinInt64), p.time("to", math.MaxInt64)
 	if from > to {
-		p.problem("from %s is after to %s: exchange them", p.query.Get("from"), p.query.Get("to"))
+		p.problem("from %s is after to %s: swap them", p.query.Get("from"), p.query.Get("to"))
 	}
 	return from, to
 }
@@ -146,7 +142,11 @@ func (p *params) time(name string, open int64) int64 {
 	if s == "" {
 		return open
 	}
-	t, err := ParseTime(s)
+	zone, err := time.LoadLocation(p.query.Get("tz"))
+	if err != nil {
+		zone = time.UTC // parseCalendar reports the invalid zone
+	}
+	t, err := v1.ParseTimeIn(s, zone)
 	if err != nil {
 		p.problem("%s %v", name, err)
 		return open
@@ -161,19 +161,19 @@ func (p *params) boolean(name string) *bool {
 	}
 	v, err := strconv.ParseBool(s)
 	if err != nil {
-		p.problem("%s %q is neither true nor false: use one of them, or leave it out for both", name, s)
+		p.problem("invalid %s %q: use true or false, or omit it", name, s)
 		return nil
 	}
 	return &v
 }
 
-const deviceRule = "a device id is 1 to 128 of A-Z a-z 0-9 . _ : @ = ~ - and does not begin with . @ = ~"
+const deviceRule = "a device id has 1 to 128 characters from A-Z a-z 0-9 . _ : @ = ~ - and must not begin with . @ = ~"
 
 // device is the filter, "" for none.
 func (p *params) device() string {
 	s := p.query.Get("device")
 	if s != "" && !telemetry.ValidDeviceID(s) {
-		p.problem("device %q is not a device id: %s", s, deviceRule)
+		p.problem("invalid device id %q: %s", s, deviceRule)
 	}
 	return s
 }
@@ -182,7 +182,7 @@ func (p *params) device() string {
 func (p *params) pathDevice() string {
 	s := p.path("id")
 	if !telemetry.ValidDeviceID(s) {
-		p.problem("%q is not a device id: %s", s, deviceRule)
+		p.problem("invalid device id %q: %s", s, deviceRule)
 	}
 	return s
 }
@@ -220,20 +220,20 @@ func stringSchema() *huma.Schema { return &huma.Schema{Type: huma.TypeString} }
 func pageParams(most int) []*huma.Param {
 	low, high := 1.0, float64(most)
 	return []*huma.Param{
-		queryParam("limit", "entries on a page", &huma.Schema{Type: huma.TypeInteger, Minimum: &low, Maximum: &high, Default: ReadingsLimitDefault}),
-		queryParam("cursor", "next of the page before", stringSchema()),
+		queryParam("limit", "maximum entries per page", &huma.Schema{Type: huma.TypeInteger, Minimum: &low, Maximum: &high, Default: ReadingsLimitDefault}),
+		queryParam("cursor", "value of next from the previous page", stringSchema()),
 	}
 }
 
 func periodParams() []*huma.Param {
 	return []*huma.Param{
-		queryParam("from", "inclusive; RFC 3339, or milliseconds or seconds since the epoch", stringSchema()),
-		queryParam("to", "exclusive; RFC 3339, or milliseconds or seconds since the epoch", stringSchema()),
+		queryParam("from", "Start time, inclusive: RFC 3339, a date (UTC unless tz is set), or Unix seconds or milliseconds.", stringSchema()),
+		queryParam("to", "End time, exclusive: RFC 3339, a date (UTC unless tz is set), or Unix seconds or milliseconds.", stringSchema()),
 	}
 }
 
 func deviceParam() *huma.Param {
-	return queryParam("device", "only this device", stringSchema())
+	return queryParam("device", "filter by device", stringSchema())
 }
 
 func pathParam(name, doc string) *huma.Param {

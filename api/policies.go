@@ -25,61 +25,30 @@ type Policies interface {
 	Refusals(ctx context.Context, client string) ([]Refusal, error)
 }
 
-// Policy is one document.
-type Policy struct {
-	Name   string `json:"name"`
-	Rules  int    `json:"rules"`
-	DryRun bool   `json:"dry_run" doc:"it decides nothing, and what it would refuse is noted"`
-	Text   string `json:"-"`
-}
-
-// PolicyList answers GET /api/v1/policies.
-type PolicyList struct {
-	Policies []Policy `json:"policies"`
-}
-
-// Refusal is what a client was not allowed to do, or would not be.
-type Refusal struct {
-	Client   string `json:"client_id"`
-	Identity string `json:"identity,omitempty"`
-	Action   string `json:"action" enum:"connect,publish,retain,subscribe,receive"`
-	Topic    string `json:"topic,omitempty" doc:"or filter"`
-	DryRun   bool   `json:"dry_run" doc:"it was allowed, and will not be when the documents that run dry are in force"`
-	Rule     string `json:"rule,omitempty" doc:"that denies it" example:"site, line 12"`
-	Missing  string `json:"missing,omitempty" doc:"the rule that would allow it"`
-	Count    uint64 `json:"count"`
-	Last     Time   `json:"last"`
-}
-
-// RefusalList answers GET /api/v1/refusals.
-type RefusalList struct {
-	Refusals []Refusal `json:"refusals"`
-}
-
 func (s *Server) policyRoutes(mux *http.ServeMux) {
 	if s.backend.Policies == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{OperationID: "policies", Method: http.MethodGet, Path: "/api/v1/policies", Summary: "What MQTT clients may do", DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "policies", Method: http.MethodGet, Path: "/api/v1/policies", Summary: "List MQTT access policies (ACLs)", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (PolicyList, error) {
 			list, err := s.backend.Policies.Policies(ctx)
-			return PolicyList{notNil(list)}, err
+			return PolicyList{Policies: notNil(list)}, err
 		})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "refusals", Method: http.MethodGet, Path: "/api/v1/refusals", Summary: "What MQTT clients were not allowed to do, or would not be, the latest first",
-		Description: "Each node remembers the last ones of 10,000 clients since it started.",
-		Parameters:  []*huma.Param{queryParam("client", "only those of this client id", stringSchema())}, DefaultStatus: http.StatusOK,
+		OperationID: "refusals", Method: http.MethodGet, Path: "/api/v1/refusals", Summary: "List denied MQTT actions, including dry-run denials, newest first",
+		Description: "Each node keeps recent denials for 10,000 clients in memory.",
+		Parameters:  []*huma.Param{queryParam("client", "filter by client id", stringSchema())}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (RefusalList, error) {
 		list, err := s.backend.Policies.Refusals(ctx, p.query.Get("client"))
-		return RefusalList{notNil(list)}, err
+		return RefusalList{Refusals: notNil(list)}, err
 	})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "explain", Method: http.MethodGet, Path: "/api/v1/explain", Summary: "Whether a device may do something with a topic, which rule decides, and why",
+		OperationID: "explain", Method: http.MethodGet, Path: "/api/v1/explain", Summary: "Explain whether a device may perform an action on a topic, and which rule decides",
 		Parameters: []*huma.Param{
-			queryParam("device", "its identity", stringSchema()),
-			queryParam("action", "what it wants to do", &huma.Schema{Type: huma.TypeString, Enum: []any{"connect", "publish", "retain", "subscribe", "receive"}}),
-			queryParam("topic", "or the filter of a subscription", stringSchema()),
-			queryParam("client", "client id, unless it is the identity", stringSchema()),
+			queryParam("device", "device identity", stringSchema()),
+			queryParam("action", "action to check", &huma.Schema{Type: huma.TypeString, Enum: []any{"connect", "publish", "retain", "subscribe", "receive"}}),
+			queryParam("topic", "topic or subscription filter", stringSchema()),
+			queryParam("client", "client id; default: the identity", stringSchema()),
 			queryParam("address", "IP address of the client", stringSchema()),
 		}, DefaultStatus: http.StatusOK,
 	}, s.explain)
@@ -88,16 +57,16 @@ func (s *Server) policyRoutes(mux *http.ServeMux) {
 	name := []*huma.Param{pathParam("name", "policy")}
 	text := map[string]*huma.MediaType{"application/yaml": {Schema: stringSchema()}}
 	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "policy", Method: http.MethodGet, Path: path, Summary: "The text of a policy", Parameters: name,
-		Responses: map[string]*huma.Response{"200": {Description: "As it was put", Content: text}},
+		OperationID: "policy", Method: http.MethodGet, Path: path, Summary: "Get a policy document", Parameters: name,
+		Responses: map[string]*huma.Response{"200": {Description: "The document as submitted", Content: text}},
 	}, s.getPolicy)
 	s.plain(mux, auth.Admin, huma.Operation{
-		OperationID: "put-policy", Method: http.MethodPut, Path: path, Summary: "Replace a policy, or make one", Parameters: name,
-		Description: "Answers when every node that can be reached follows it, for open connections too.",
+		OperationID: "put-policy", Method: http.MethodPut, Path: path, Summary: "Create or replace a policy", Parameters: name,
+		Description: "Returns once every reachable node has applied the policy, including to open connections.",
 		RequestBody: &huma.RequestBody{Required: true, Description: "the document, at most 64 KiB", Content: text},
-		Responses:   map[string]*huma.Response{"204": {Description: "In force"}},
+		Responses:   map[string]*huma.Response{"204": {Description: "Applied"}},
 	}, s.putPolicy)
-	s.act(auth.Admin, huma.Operation{OperationID: "remove-policy", Method: http.MethodDelete, Path: path, Summary: "Remove a policy; without any, clients may do everything", Parameters: name},
+	s.act(auth.Admin, huma.Operation{OperationID: "remove-policy", Method: http.MethodDelete, Path: path, Summary: "Delete a policy; with no policies, all actions are allowed", Parameters: name},
 		func(ctx context.Context, p *params) error {
 			return s.backend.Policies.RemovePolicy(ctx, p.path("name"))
 		})
@@ -122,11 +91,11 @@ func (s *Server) getPolicy(w http.ResponseWriter, r *http.Request, p *params) er
 			return writeDocument(w, list[i].Text)
 		}
 	}
-	return newProblem(http.StatusNotFound, "there is no policy %s: GET /api/v1/policies lists them", p.path("name"))
+	return newProblem(http.StatusNotFound, "policy %s not found: see GET /api/v1/policies", p.path("name"))
 }
 
 func (s *Server) putPolicy(w http.ResponseWriter, r *http.Request, p *params) error {
-	text, err := s.readDocument(r, policy.TextBytesMax, "the document is empty: DELETE removes a policy")
+	text, err := s.readDocument(r, policy.TextBytesMax, "the document is empty: use DELETE to remove a policy")
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ type Probes interface {
 type simple struct {
 	Status string           `json:"status" example:"ok"`
 	Node   telemetry.NodeID `json:"node,omitempty"`
-	Cause  string           `json:"cause,omitempty" doc:"what is wrong although the node takes publishes"`
+	Cause  string           `json:"cause,omitempty" doc:"problem that does not prevent the node from accepting writes"`
 }
 
 func (s *Server) probeRoutes() {
@@ -31,13 +31,13 @@ func (s *Server) probeRoutes() {
 	if p := s.backend.Probes; p != nil {
 		started, serving = p.Started, p.Serving
 	}
-	register(s, auth.Anybody, huma.Operation{OperationID: "health", Method: http.MethodGet, Path: "/healthz", Summary: "Is the process alive", DefaultStatus: http.StatusOK},
+	register(s, auth.Anybody, huma.Operation{OperationID: "health", Method: http.MethodGet, Path: "/healthz", Summary: "Liveness probe: the process is running", DefaultStatus: http.StatusOK},
 		func(context.Context, *params) (simple, error) { return simple{Status: "ok", Node: s.cfg.Node}, nil })
-	register(s, auth.Anybody, huma.Operation{OperationID: "started", Method: http.MethodGet, Path: "/startupz", Summary: "Has the node caught up since its start", DefaultStatus: http.StatusOK},
+	register(s, auth.Anybody, huma.Operation{OperationID: "started", Method: http.MethodGet, Path: "/startupz", Summary: "Startup probe: the node has caught up", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (simple, error) { return s.probed("started", started(ctx)) })
 	register(s, auth.Anybody, huma.Operation{
-		OperationID: "ready", Method: http.MethodGet, Path: "/readyz", Summary: "Can the node take publishes", DefaultStatus: http.StatusOK,
-		Parameters: []*huma.Param{queryParam("scope", "cluster (default): for every shard; node: is it a good place for clients, for load balancers", stringSchema())},
+		OperationID: "ready", Method: http.MethodGet, Path: "/readyz", Summary: "Readiness probe: the node accepts writes", DefaultStatus: http.StatusOK,
+		Parameters: []*huma.Param{queryParam("scope", "cluster (default): every shard accepts writes; node: this node should receive clients, for load balancers", stringSchema())},
 	}, func(ctx context.Context, p *params) (simple, error) {
 		ready := s.backend.Cluster.Ready
 		switch scope := p.query.Get("scope"); scope {
@@ -45,7 +45,7 @@ func (s *Server) probeRoutes() {
 			ready = serving
 		case "", "cluster":
 		default:
-			return simple{}, invalid("scope is %q: use cluster or node", scope)
+			return simple{}, invalid("invalid scope %q: use cluster or node", scope)
 		}
 		if s.isClosing() {
 			return s.probed("", &UnavailableError{Reason: "the node is shutting down"})

@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,41 +14,9 @@ import (
 	"github.com/sluice-iot/sluice/store"
 )
 
-// ProblemContentType marks every answer that is not a success (RFC 9457).
-const ProblemContentType = "application/problem+json"
-
 // statusClientClosed is nginx's number for a client that went away; nobody but
 // the metrics sees it.
 const statusClientClosed = 499
-
-// Problem is an RFC 9457 problem. Its type is always "about:blank" and therefore
-// absent: Title is the text of Status, Detail says what is wrong and what to do.
-type Problem struct {
-	Title  string `json:"title"`
-	Status int    `json:"status"`
-	Detail string `json:"detail"`
-	// Counts says what became of the messages of POST /api/v1/telemetry.
-	*Counts
-
-	retryAfter time.Duration // 0 sends no Retry-After
-}
-
-func (p *Problem) Error() string { return p.Detail }
-
-// GetStatus makes a Problem an error that huma answers with as it is.
-func (p *Problem) GetStatus() int { return p.Status }
-
-// GetHeaders adds Retry-After where it is known.
-func (p *Problem) GetHeaders() http.Header {
-	if p.retryAfter <= 0 {
-		return nil
-	}
-	seconds := int64(math.Ceil(p.retryAfter.Seconds()))
-	return http.Header{"Retry-After": {strconv.FormatInt(seconds, 10)}}
-}
-
-// ContentType names the media type for huma.
-func (p *Problem) ContentType(string) string { return ProblemContentType }
 
 func newProblem(status int, format string, args ...any) *Problem {
 	title := http.StatusText(status)
@@ -84,9 +50,9 @@ func problemOf(err error) (p *Problem, known bool) {
 	case errors.Is(err, ErrUnavailable), errors.Is(err, store.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return unavailableProblem(err, 0), true
 	case errors.Is(err, context.Canceled):
-		return newProblem(statusClientClosed, "the client went away"), true
+		return newProblem(statusClientClosed, "the client disconnected"), true
 	}
-	return newProblem(http.StatusInternalServerError, "internal error: the log of the node that answered says more; try again or ask another node"), false
+	return newProblem(http.StatusInternalServerError, "internal error: see the node's log for details; retry or use another node"), false
 }
 
 // withoutKind is the text of an error, which names cause and remedy, without that of the kind at its end, which the
@@ -97,8 +63,8 @@ func unavailableProblem(err error, retryAfter time.Duration) *Problem {
 	if retryAfter <= 0 {
 		retryAfter = RetryAfterDefault
 	}
-	p := newProblem(http.StatusServiceUnavailable, "%v: try again in %s, or look at /api/v1/status", err, retryAfter)
-	p.retryAfter = retryAfter
+	p := newProblem(http.StatusServiceUnavailable, "%v: retry in %s, or check /api/v1/status", err, retryAfter)
+	p.RetryAfter = retryAfter
 	return p
 }
 
@@ -151,7 +117,7 @@ func humaProblems(ctx huma.Context, _ string, v any) (any, error) {
 	if len(parts) == 0 {
 		parts = append(parts, e.Detail)
 	}
-	p := newProblem(e.Status, "%s: see /openapi.json for what is expected", strings.Join(parts, "; "))
+	p := newProblem(e.Status, "%s: see /openapi.json for the expected format", strings.Join(parts, "; "))
 	infoOf(ctx.Context()).cause = p.Detail
 	return p, nil
 }
@@ -160,13 +126,13 @@ func humaProblems(ctx huma.Context, _ string, v any) (any, error) {
 func errorResponse() *huma.Response {
 	str := func(doc string) *huma.Schema { return &huma.Schema{Type: huma.TypeString, Description: doc} }
 	return &huma.Response{
-		Description: "A problem (RFC 9457); detail names the remedy",
+		Description: "Problem details (RFC 9457); detail includes the remedy",
 		Content: map[string]*huma.MediaType{ProblemContentType: {Schema: &huma.Schema{
 			Type: huma.TypeObject,
 			Properties: map[string]*huma.Schema{
-				"title":  str("text of the status"),
+				"title":  str("HTTP status text"),
 				"status": {Type: huma.TypeInteger},
-				"detail": str("what is wrong and what to do"),
+				"detail": str("cause and remedy"),
 			},
 			Required: []string{"title", "status", "detail"},
 		}}},

@@ -18,7 +18,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/auth/provision"
+	"github.com/sluice-iot/sluice/internal/identity/provision"
 )
 
 // Entry lets devices in. It is implemented by *provision.Service. Its errors say what a device may know.
@@ -32,9 +32,9 @@ type Entry interface {
 
 // ProvisionRequest is the body of POST /api/v1/provision in JSON.
 type ProvisionRequest struct {
-	Request    string            `json:"certificateSigningRequest,omitempty" doc:"PEM; without one, the answer has a new key"`
-	Token      string            `json:"certificateOwnershipToken,omitempty" doc:"of a certificate that POST /api/v1/provision/certificates has issued, in place of a request"`
-	Parameters map[string]string `json:"parameters,omitempty" doc:"that the template wants"`
+	Request    string            `json:"certificateSigningRequest,omitempty" doc:"PEM certificate signing request; if omitted, the response includes a new private key"`
+	Token      string            `json:"certificateOwnershipToken,omitempty" doc:"ownership token from POST /api/v1/provision/certificates, used instead of a signing request"`
+	Parameters map[string]string `json:"parameters,omitempty" doc:"template parameters"`
 }
 
 // Provisioned answers it.
@@ -55,17 +55,17 @@ func (s *Server) provisionRoutes(mux *http.ServeMux) {
 	body := &huma.RequestBody{Description: "a certificate signing request in PEM, or JSON", Content: map[string]*huma.MediaType{
 		pemType: {Schema: stringSchema()}, "application/json": {Schema: s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[ProvisionRequest](), true, "ProvisionRequest")},
 	}}
-	answer := jsonResponse[Provisioned](s, "A PEM request is answered with PEM: the configuration is in front of the certificate, a line each")
+	answer := jsonResponse[Provisioned](s, "A PEM request gets a PEM response, with one configuration entry per line before the certificate")
 	answer.Content[pemType] = &huma.MediaType{Schema: stringSchema()}
 	s.plain(mux, auth.Anybody, huma.Operation{
-		OperationID: "provision", Method: http.MethodPost, Path: "/api/v1/provision", Summary: "Let a device in that has a claim, or renew the certificate that it shows",
-		Description: "The claim is a bearer token, or the client certificate. The parameters of its template are those of the query, or in the JSON.",
+		OperationID: "provision", Method: http.MethodPost, Path: "/api/v1/provision", Summary: "Provision a device with a claim, or renew its certificate",
+		Description: "Send the claim as a bearer token or client certificate. Pass template parameters in the query string or JSON body.",
 		RequestBody: body, Responses: map[string]*huma.Response{"200": answer},
 	}, s.provision)
 	s.plain(mux, auth.Anybody, huma.Operation{
-		OperationID: "provision-certificate", Method: http.MethodPost, Path: "/api/v1/provision/certificates", Summary: "Issue a certificate that is registered afterwards",
-		Description: "The first of the two steps of AWS IoT Core. POST /api/v1/provision with the certificateOwnershipToken is the second one, within an hour.",
-		RequestBody: body, Responses: map[string]*huma.Response{"200": jsonResponse[provision.Issued](s, "The certificate, which opens nothing yet")},
+		OperationID: "provision-certificate", Method: http.MethodPost, Path: "/api/v1/provision/certificates", Summary: "Issue a certificate for later registration",
+		Description: "First step of AWS IoT Core fleet provisioning. Within one hour, call POST /api/v1/provision with the certificateOwnershipToken.",
+		RequestBody: body, Responses: map[string]*huma.Response{"200": jsonResponse[provision.Issued](s, "The certificate, which grants no access until it is registered")},
 	}, s.createCertificate)
 }
 
@@ -76,12 +76,12 @@ func (s *Server) applicant(r *http.Request) (who provision.Caller, in ProvisionR
 		return who, in, false, s.bodyError(err, 0)
 	}
 	if len(text) > provisionBytesMax {
-		return who, in, false, newProblem(http.StatusRequestEntityTooLarge, "the request has more than %d bytes", provisionBytesMax)
+		return who, in, false, newProblem(http.StatusRequestEntityTooLarge, "request exceeds %d bytes", provisionBytesMax)
 	}
 	text = bytes.TrimSpace(text)
 	if bytes.HasPrefix(text, []byte("{")) {
 		if err := json.Unmarshal(text, &in); err != nil {
-			return who, in, false, invalid("the request is no JSON as it should be: %v", err)
+			return who, in, false, invalid("invalid JSON request: %v", err)
 		}
 	} else {
 		in.Request, isPEM = string(text), true
@@ -164,7 +164,7 @@ func entryError(err error) error {
 	}
 	p := newProblem(e.Status, "%s", e.Message)
 	if e.Status == http.StatusTooManyRequests {
-		p.retryAfter = RetryAfterDefault
+		p.RetryAfter = RetryAfterDefault
 	}
 	return p
 }

@@ -16,31 +16,6 @@ import (
 // publishesBytesMax bounds the body of a PublishBatch.
 const publishesBytesMax = 8 << 20
 
-// PublishBatch is the body of POST /api/v1/telemetry/publishes.
-type PublishBatch struct {
-	Client    string         `json:"client" minLength:"1" maxLength:"128" doc:"takes the place of an MQTT client id: with packet_id it identifies a repeat of a message without a timestamp"`
-	Publishes []BatchPublish `json:"publishes" maxItems:"1024" nullable:"false"`
-}
-
-// BatchPublish is the equivalent of an MQTT PUBLISH with QoS 1.
-type BatchPublish struct {
-	Topic    string `json:"topic" doc:"devices/ID/telemetry or gateways/ID/telemetry"`
-	Payload  []byte `json:"payload"`
-	PacketID uint16 `json:"packet_id"`
-	Dup      bool   `json:"dup,omitempty" doc:"it may have been sent before"`
-}
-
-// PublishAcks answers a PublishBatch.
-type PublishAcks struct {
-	Acks []PublishAck `json:"acks" nullable:"false" doc:"one for each publish, in their order"`
-}
-
-// PublishAck is the equivalent of a PUBACK.
-type PublishAck struct {
-	Code   byte   `json:"code" doc:"MQTT 5 reason code: 0 stored, 135 denied, 144 invalid topic, 149 too large, 151 no room (retry later), 153 quarantined"`
-	Reason string `json:"reason,omitempty"`
-}
-
 // Reason codes of MQTT 5.
 const (
 	codeInvalidTopic = 0x90
@@ -55,7 +30,7 @@ var refusalCodes = map[telemetry.Refusal]byte{
 func (s *Server) publishesRoute() {
 	receive(s, auth.Telemetry, huma.Operation{
 		OperationID: "publish-batch", Method: http.MethodPost, Path: "/api/v1/telemetry/publishes", Summary: "Publish telemetry by topic, with one acknowledgement for each publish",
-		Description:   "For programs that have an API token and no MQTT credentials, such as sluice import. 503 when an outcome is unknown: send the batch again with dup set.",
+		Description:   "For programs with an API token but no MQTT credentials, such as sluice import. Returns 503 if an outcome is unknown: resend the batch with dup set.",
 		DefaultStatus: http.StatusOK, MaxBodyBytes: publishesBytesMax,
 	}, s.publishBatch)
 }
@@ -67,16 +42,16 @@ func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks
 		at     int
 		result telemetry.Result
 	}
-	out, outcomes, open := PublishAcks{make([]PublishAck, len(b.Publishes))}, make(chan outcome, len(b.Publishes)), 0
+	out, outcomes, open := PublishAcks{Acks: make([]PublishAck, len(b.Publishes))}, make(chan outcome, len(b.Publishes)), 0
 	for i, p := range b.Publishes {
 		topic, weight := telemetry.ParseTopic(p.Topic), int64(len(p.Payload))
 		pub := &telemetry.Publish{Client: b.Client, Topic: p.Topic, Payload: p.Payload, Received: clock.Micros(time.Now()), QoS: 1, PacketID: p.PacketID, Dup: p.Dup}
 		switch {
 		case topic.Kind != telemetry.TopicDevice && topic.Kind != telemetry.TopicGateway:
-			out.Acks[i] = PublishAck{codeInvalidTopic, "invalid topic: use devices/ID/telemetry or gateways/ID/telemetry"}
+			out.Acks[i] = PublishAck{Code: codeInvalidTopic, Reason: "invalid topic: use devices/ID/telemetry or gateways/ID/telemetry"}
 			continue
 		case len(p.Payload) > s.cfg.MessageBytesMax:
-			out.Acks[i] = PublishAck{codeTooLarge, s.tooLong("", p.Payload, "")}
+			out.Acks[i] = PublishAck{Code: codeTooLarge, Reason: s.tooLong("", p.Payload, "")}
 			continue
 		case topic.Kind == telemetry.TopicDevice:
 			pub.Device = topic.ID
@@ -106,7 +81,7 @@ func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks
 
 func errOutcomeUnknown(cause string) error {
 	p := newProblem(http.StatusServiceUnavailable, "the outcome of some publishes is unknown (%s): send the batch again with dup set", cause)
-	p.retryAfter = RetryAfterDefault
+	p.RetryAfter = RetryAfterDefault
 	return p
 }
 
@@ -117,9 +92,9 @@ func ackOf(r *telemetry.Result) (ack PublishAck, known bool) {
 	case r.Unknown > 0 || r.Refused > 0 && stored+r.Quarantined > 0 || stored+r.Quarantined+r.Refused == 0:
 		return ack, false
 	case r.Refused > 0:
-		return PublishAck{cmp.Or(refusalCodes[r.Refusal], refusalCodes[telemetry.RefusalQuota]), r.Reason}, true
+		return PublishAck{Code: cmp.Or(refusalCodes[r.Refusal], refusalCodes[telemetry.RefusalQuota]), Reason: r.Reason}, true
 	case stored == 0 && r.Quarantined > 0:
-		return PublishAck{codeQuarantined, r.Reason}, true
+		return PublishAck{Code: codeQuarantined, Reason: r.Reason}, true
 	}
 	return ack, true
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/spreadsheet"
 	"github.com/sluice-iot/sluice/store"
@@ -31,11 +32,11 @@ const (
 )
 
 func (s *Server) readingRoutes(mux *http.ServeMux) {
-	ok := jsonResponse[ReadingList](s, "Readings in order of time, or a BucketList where step is given; header Link rel=next names the next page")
+	ok := jsonResponse[ReadingList](s, "Readings in time order, or a BucketList if step is set; the Link header with rel=next points to the next page")
 	jsonResponse[BucketList](s, "") // names its schema
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvHeader + "2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "readings", Method: http.MethodGet, Path: "/api/v1/devices/{id}/readings", Summary: "Readings of a device, flushed and not yet flushed as one",
+		OperationID: "readings", Method: http.MethodGet, Path: "/api/v1/devices/{id}/readings", Summary: "Query a device's readings, including unflushed readings",
 		Parameters: append(rowsParams(), pathParam("id", "device")),
 		Responses:  map[string]*huma.Response{"200": ok},
 	}, s.getReadings)
@@ -43,24 +44,24 @@ func (s *Server) readingRoutes(mux *http.ServeMux) {
 
 // rowsParams are those of every question for readings or buckets.
 func rowsParams() []*huma.Param {
-	return slices.Concat([]*huma.Param{queryParam("sensor", "only this sensor", stringSchema())}, periodParams(), pageParams(ReadingsLimitMax), []*huma.Param{
-		queryParam("order", "by time", &huma.Schema{Type: huma.TypeString, Enum: []any{"asc", "desc"}, Default: "asc"}),
-		queryParam("step", "answer with buckets of this length instead: 30s, 1m, 1h, 1d, or by the calendar 1w, 1mo, 3mo, 12mo", stringSchema()),
-		queryParam("tz", "with a step of 1d, 1w or months, the time zone in which they begin at midnight, such as Europe/Berlin", stringSchema()),
-		queryParam("agg", "with step, what to say of a bucket: some of avg,min,max,last,count; all when it is left out", stringSchema()),
+	return slices.Concat([]*huma.Param{sensorsParam()}, periodParams(), pageParams(ReadingsLimitMax), []*huma.Param{
+		queryParam("order", "sort order by time", &huma.Schema{Type: huma.TypeString, Enum: []any{"asc", "desc"}, Default: "asc"}),
+		queryParam("step", "aggregate into buckets of this length, such as 30s, 1m, 1h, 1d, or the calendar intervals 1w, 1mo, 3mo, 12mo", stringSchema()),
+		queryParam("tz", "time zone in which day, week and month buckets start at midnight, such as Europe/Berlin", stringSchema()),
+		queryParam("agg", "aggregates to return per bucket: any of avg,min,max,last,count; default: all; requires step", stringSchema()),
 		afterWriteParam(),
 		formatParam(),
 	})
 }
 
-// readings is the question without its device and page.
+// readings is the question without its device, sensors and page.
 func (p *params) readings() store.Query {
 	for name, step := range map[string]string{"agg": "1m", "tz": "1d"} {
 		if p.query.Has(name) {
-			p.problem("%s needs a step: add step=%s, for example", name, step)
+			p.problem("%s requires a step: add step=%s, for example", name, step)
 		}
 	}
-	q := store.Query{Sensor: p.query.Get("sensor"), Desc: p.order()}
+	q := store.Query{Desc: p.order()}
 	q.From, q.To = p.period()
 	return q
 }
@@ -69,7 +70,7 @@ func (s *Server) getReadings(w http.ResponseWriter, r *http.Request, p *params) 
 	if p.query.Has("step") {
 		return s.getBuckets(w, r, p)
 	}
-	q := p.readings()
+	q, sensors := p.readings(), p.sensors()
 	q.Device = p.pathDevice()
 	limit := p.limit(ReadingsLimitMax)
 	q.Limit = limit + 1 // one more says that there is a next page
@@ -85,7 +86,7 @@ func (s *Server) getReadings(w http.ResponseWriter, r *http.Request, p *params) 
 		return err
 	}
 	defer release()
-	points, err := s.backend.Reader.Readings(r.Context(), q)
+	points, err := s.sensorReadings(r.Context(), q, sensors)
 	if err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func (s *Server) acquireRead(ctx context.Context) (release func(), err error) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		return nil, &UnavailableError{Reason: "too many queries at a time"}
+		return nil, &UnavailableError{Reason: "too many concurrent queries"}
 	}
 	return func() { s.reads.Release(1) }, nil
 }
@@ -133,7 +134,7 @@ func nextURL(u *url.URL, cursor string) string {
 }
 
 func formatParam() *huma.Param {
-	return queryParam("format", "wins over the Accept header", &huma.Schema{Type: huma.TypeString, Enum: []any{"json", "csv"}})
+	return queryParam("format", "overrides the Accept header", &huma.Schema{Type: huma.TypeString, Enum: []any{"json", "csv"}})
 }
 
 // wantsCSV decides between the two forms: format first, then Accept by its
@@ -146,7 +147,7 @@ func (p *params) wantsCSV(h http.Header) bool {
 		return false
 	case "":
 	default:
-		p.problem("format %q is not known: use json or csv", f)
+		p.problem("unknown format %q: use json or csv", f)
 		return false
 	}
 	var csv, rest float64
@@ -242,9 +243,9 @@ func (r *rowWriter) readings(points []store.Point, before, begin string) {
 		r.buf = append(r.buf, `","sensor":`...)
 		r.sensor(p.Sensor)
 		r.buf = append(r.buf, `,"value":`...)
-		r.buf = appendFloat(r.buf, p.Value, 64)
+		r.buf = v1.AppendFloat(r.buf, p.Value, 64)
 		r.buf = append(r.buf, `,"score":`...)
-		r.buf = appendFloat(r.buf, float64(p.Score), 32)
+		r.buf = v1.AppendFloat(r.buf, float64(p.Score), 32)
 		if p.Quality != 0 {
 			r.buf = append(r.buf, `,"quality":`...)
 			r.buf = strconv.AppendUint(r.buf, uint64(p.Quality), 10)
@@ -299,9 +300,9 @@ func (r *rowWriter) readingsCSV(points []store.Point, begin string) {
 		r.sensor(p.Sensor)
 		r.buf = append(r.buf, ',')
 		if p.Value-p.Value == 0 { // neither NaN nor infinite
-			r.buf = appendFloat(r.buf, p.Value, 64)
+			r.buf = v1.AppendFloat(r.buf, p.Value, 64)
 		}
-		r.buf = append(appendFloat(append(r.buf, ','), float64(p.Score), 32), ',')
+		r.buf = append(v1.AppendFloat(append(r.buf, ','), float64(p.Score), 32), ',')
 		r.buf = append(strconv.AppendUint(r.buf, uint64(p.Quality), 10), '\n')
 		if r.flush(rowsBufferBytes); r.err != nil {
 			return

@@ -70,7 +70,7 @@ func TestNextIsGivenInBothForms(t *testing.T) {
 	if r := n.get("/api/v1/devices/pump-7/readings?limit=4"); strings.Contains(r.body, "next") {
 		t.Errorf("a page beyond the end is promised: %s", r.body)
 	}
-	wantProblem(t, n.get("/api/v1/devices/pump-8/readings?cursor="+list.Next), 400, "not given for this list")
+	wantProblem(t, n.get("/api/v1/devices/pump-8/readings?cursor="+list.Next), 400, "invalid cursor")
 }
 
 var paged = rapid.Custom(func(t *rapid.T) store.Point {

@@ -34,8 +34,8 @@ type remoteWrite struct {
 func (s *Server) remoteWriteRoutes(mux *http.ServeMux) {
 	rw := &remoteWrite{s: s, memory: semaphore.NewWeighted(2 * s.cfg.BodyBytesMax)}
 	s.plain(mux, auth.Telemetry, huma.Operation{
-		OperationID: "remote-write", Method: http.MethodPost, Path: "/api/v1/write", Summary: "Publish samples as Prometheus remote write, 1.0 or 2.0",
-		Description: "204 when all samples are durable. 400 names the series that are not acceptable; all others are durable then. After 503 send the same request again: repeats are recognised.",
+		OperationID: "remote-write", Method: http.MethodPost, Path: "/api/v1/write", Summary: "Write samples (Prometheus remote write 1.0 or 2.0)",
+		Description: "Returns 204 when all samples are durable. A 400 response lists the rejected series; all other series are durable. After a 503, resend the same request: duplicates are detected.",
 		Parameters:  seriesParams(),
 		RequestBody: &huma.RequestBody{Description: "protobuf, compressed with snappy", Content: map[string]*huma.MediaType{"application/x-protobuf": {}}},
 		Responses:   map[string]*huma.Response{"204": {Description: "All samples are durable"}},
@@ -76,7 +76,7 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	}
 	written(w.Header(), reader.Accepted, &counts)
 	if malformed != nil {
-		return invalid("%v; the Written headers count the samples before it that are stored", malformed)
+		return invalid("%v; the Written headers count the samples stored before the error", malformed)
 	}
 	if reader.Stats.Rejected+counts.Quarantined+counts.Refused > 0 {
 		return invalid("%s", rejectedSeries(reader, &counts))
@@ -88,7 +88,7 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 // remoteWriteVersion reads the headers that say what a body is.
 func remoteWriteVersion(h http.Header) (remotewrite.Version, error) {
 	if e := h.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "snappy") {
-		return 0, newProblem(http.StatusUnsupportedMediaType, "Content-Encoding %q is not understood: use snappy", e)
+		return 0, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Encoding %q: use snappy", e)
 	}
 	text := h.Get("Content-Type")
 	media, parameters, err := mime.ParseMediaType(text)
@@ -101,7 +101,7 @@ func remoteWriteVersion(h http.Header) (remotewrite.Version, error) {
 			return remotewrite.V2, nil
 		}
 	}
-	return 0, newProblem(http.StatusUnsupportedMediaType, "Content-Type %q is not understood: use application/x-protobuf with proto=prometheus.WriteRequest or proto=io.prometheus.write.v2.Request, and no mode but stateless", text)
+	return 0, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/x-protobuf with proto=prometheus.WriteRequest or proto=io.prometheus.write.v2.Request; only stateless mode is supported", text)
 }
 
 // read returns the decompressed request; release ends its use.
@@ -123,7 +123,7 @@ func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), er
 	}
 	size, err := s2.DecodedLen(head[:n])
 	if err != nil {
-		return nil, nil, invalid("the body is no block of snappy: compress it so")
+		return nil, nil, invalid("cannot decompress the request body: use the snappy block format")
 	}
 	if int64(size) > most {
 		return nil, nil, s.bodyTooLong()
@@ -132,7 +132,7 @@ func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), er
 	wait, cancel := context.WithTimeout(r.Context(), s.cfg.CommitTimeout)
 	defer cancel()
 	if rw.memory.Acquire(wait, weight) != nil {
-		return nil, nil, &UnavailableError{Reason: "too many requests are being read"}
+		return nil, nil, &UnavailableError{Reason: "too many concurrent requests"}
 	}
 	release = func() { rw.memory.Release(weight) }
 	packed := bytes.NewBuffer(make([]byte, 0, max(r.ContentLength, 0)+bytes.MinRead))
@@ -178,10 +178,10 @@ func rejectedSeries(reader *remotewrite.Reader, c *Counts) string {
 		parts = append(parts, fmt.Sprintf("series %d: %s", e.Series, e.Reason))
 	}
 	for _, e := range c.Errors {
-		parts = append(parts, fmt.Sprintf("from series %d on: %s", e.Line, e.Reason))
+		parts = append(parts, fmt.Sprintf("starting at series %d: %s", e.Line, e.Reason))
 	}
 	if len(parts) > influxLinesShown {
 		parts = append(parts[:influxLinesShown], "and more")
 	}
-	return fmt.Sprintf("%d samples are not acceptable and left out, all others are stored: %s", reader.Stats.Rejected+c.Quarantined+c.Refused, strings.Join(parts, "; "))
+	return fmt.Sprintf("%d samples were rejected, all others were stored: %s", reader.Stats.Rejected+c.Quarantined+c.Refused, strings.Join(parts, "; "))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,67 +28,14 @@ type Pause interface {
 	Leave()
 }
 
-// Sharding answers GET /api/v1/cluster/shards.
-type Sharding struct {
-	Shards      int         `json:"shards" doc:"that devices are spread over"`
-	Groups      int         `json:"groups" doc:"Raft groups: also of shards that have been merged into others, and keep their rows"`
-	Driver      string      `json:"driver,omitempty" example:"n0" doc:"the node that carries a change out, and has it in its log"`
-	Resize      *Resize     `json:"resize,omitempty" doc:"the change that is under way"`
-	Failed      string      `json:"failed,omitempty" doc:"why the last change was given up"`
-	PauseMillis int64       `json:"pause_ms,omitempty" doc:"how long publishes waited for the last change on the node that answers"`
-	Plan        *ResizePlan `json:"plan,omitempty"`
-}
-
-// Resize is a change of the number of shards.
-type Resize struct {
-	From     int    `json:"from"`
-	To       int    `json:"to"`
-	Phase    string `json:"phase" enum:"preparing,pausing,copying,switching,undoing"`
-	Done     int    `json:"done,omitempty" doc:"steps of the phase"`
-	Total    int    `json:"total,omitempty"`
-	Bytes    int64  `json:"bytes,omitempty" doc:"that have been copied"`
-	Waiting  string `json:"waiting,omitempty" doc:"what it is waiting for"`
-	Failures int    `json:"failures,omitempty" doc:"attempts that were undone"`
-	Failure  string `json:"failure,omitempty" doc:"why the last one was"`
-	Canceled bool   `json:"canceled,omitempty"`
-}
-
-// ResizePlan is what a change would do.
-type ResizePlan struct {
-	To              int          `json:"to"`
-	All             ShardContent `json:"all"`
-	Moving          ShardContent `json:"moving" doc:"what changes its shard"`
-	LargestNow      int          `json:"largest_now" doc:"devices of the shard that has most"`
-	LargestAfter    int          `json:"largest_after"`
-	Added           int          `json:"added" doc:"Raft groups"`
-	ReplicasPerNode int          `json:"replicas_per_node" doc:"afterwards, on the node that has most"`
-	Refusal         string       `json:"refusal,omitempty" doc:"why the change would be refused now"`
-}
-
-// ShardContent counts what shards hold.
-type ShardContent struct {
-	Devices  int `json:"devices"`
-	Sessions int `json:"sessions"`
-	Retained int `json:"retained"`
-}
-
-// ResizeRequest is the body of PUT /api/v1/cluster/shards.
-type ResizeRequest struct {
-	Shards int `json:"shards" example:"48"`
-}
-
-func (r *ResizeRequest) details() map[string]string {
-	return map[string]string{"shards": strconv.Itoa(r.Shards)}
-}
-
 func (s *Server) resizeRoutes() {
 	if s.backend.Resizer == nil {
 		return
 	}
 	const path = "/api/v1/cluster/shards"
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "sharding", Method: http.MethodGet, Path: path, Summary: "The number of shards, how far its change is, and what one would do", DefaultStatus: http.StatusOK,
-		Parameters: []*huma.Param{queryParam("to", "another number of shards, for a plan", &huma.Schema{Type: huma.TypeInteger})},
+		OperationID: "sharding", Method: http.MethodGet, Path: path, Summary: "Get the shard count, resize progress or a resize plan", DefaultStatus: http.StatusOK,
+		Parameters: []*huma.Param{queryParam("to", "target shard count to plan for", &huma.Schema{Type: huma.TypeInteger})},
 	}, func(ctx context.Context, p *params) (Sharding, error) {
 		to := p.positive("to")
 		if err := p.err(); err != nil {
@@ -102,7 +48,7 @@ func (s *Server) resizeRoutes() {
 	}, func(ctx context.Context, r *ResizeRequest) (ResizeRequest, error) {
 		return *r, s.backend.Resizer.Resize(ctx, r.Shards)
 	})
-	s.act(auth.Admin, huma.Operation{OperationID: "cancel-resize", Method: http.MethodDelete, Path: path + "/resize", Summary: "Give a change of the number of shards up"},
+	s.act(auth.Admin, huma.Operation{OperationID: "cancel-resize", Method: http.MethodDelete, Path: path + "/resize", Summary: "Cancel a shard resize"},
 		func(ctx context.Context, _ *params) error { return s.backend.Resizer.CancelResize(ctx) })
 }
 
@@ -124,7 +70,7 @@ func (s *Server) afterPause(w http.ResponseWriter, r *http.Request) (leave func(
 	ctx, cancel := context.WithTimeout(r.Context(), pauseMax)
 	defer cancel()
 	if pause.Pass(ctx) != nil {
-		s.fail(w, r, &UnavailableError{Reason: "nothing has been done: the number of shards is changing, see `sluice shards resize`"})
+		s.fail(w, r, &UnavailableError{Reason: "request not executed: the number of shards is changing, see `sluice shards resize`"})
 		return nil
 	}
 	return pause.Leave

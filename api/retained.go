@@ -2,18 +2,13 @@ package api
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/auth"
 )
-
-// RetainedLimitMax bounds a page of retained messages.
-const RetainedLimitMax = 10_000
 
 // excerptBytes is how much of each payload a list has.
 const excerptBytes = 256
@@ -36,51 +31,15 @@ type RetainedQuery struct {
 	Payload int    // so many bytes of each payload at most
 }
 
-// RetainedMessage is a message that its topic keeps for later subscribers.
-type RetainedMessage struct {
-	Topic    string `json:"topic" example:"zigbee2mqtt/lamp"`
-	Bytes    int    `json:"bytes" doc:"of the payload"`
-	QoS      int    `json:"qos"`
-	Expires  *Time  `json:"expires,omitempty"`
-	From     string `json:"from,omitempty" doc:"client id of its publisher"`
-	Payload  string `json:"payload" doc:"the beginning, or all of it where the filter is a topic; base64 when it is not UTF-8"`
-	Encoding string `json:"payload_encoding,omitempty" enum:"base64" doc:"present when payload is base64"`
-}
-
-// SetPayload takes a payload of which b is the beginning.
-func (m *RetainedMessage) SetPayload(b []byte, size int) {
-	m.Bytes = size
-	for cut := 0; len(b) < size && len(b) > 0 && cut < utf8.UTFMax && !utf8.Valid(b); cut++ {
-		b = b[:len(b)-1] // a character is cut in two
-	}
-	m.Payload, m.Encoding = textOrBase64(b)
-}
-
-// RetainedList answers GET /api/v1/retained.
-type RetainedList struct {
-	Retained []RetainedMessage `json:"retained" nullable:"false"`
-	Next     string            `json:"next,omitempty" doc:"cursor of the next page, absent on the last"`
-}
-
-func (l RetainedList) writeJSON(w io.Writer) error {
-	return writeList(w, "retained", l.Retained, l.Next)
-}
-
-// Cleared answers DELETE /api/v1/retained.
-type Cleared struct {
-	Deleted int    `json:"deleted"`
-	Next    string `json:"next,omitempty" doc:"there may be more: repeat the request with this cursor"`
-}
-
 func (s *Server) retainedRoutes() {
 	if s.backend.Retained == nil {
 		return
 	}
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "retained", Method: http.MethodGet, Path: "/api/v1/retained", Summary: "Retained messages by topic",
+		OperationID: "retained", Method: http.MethodGet, Path: "/api/v1/retained", Summary: "List retained messages by topic",
 		Parameters: append([]*huma.Param{
-			queryParam("filter", "as in a subscription, # when left out; a topic without wildcards brings its whole payload", stringSchema()),
-			queryParam("payload", "false leaves the payloads out", &huma.Schema{Type: huma.TypeBoolean}),
+			queryParam("filter", "MQTT topic filter; default: #. A topic without wildcards returns the full payload", stringSchema()),
+			queryParam("payload", "false omits payloads", &huma.Schema{Type: huma.TypeBoolean}),
 		}, pageParams(RetainedLimitMax)...), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (list RetainedList, err error) {
 		limit, q := s.retainedQuery(p)
@@ -97,14 +56,14 @@ func (s *Server) retainedRoutes() {
 		return list, err
 	})
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "clear-retained", Method: http.MethodDelete, Path: "/api/v1/retained", Summary: "Delete retained messages; subscribers get an empty message for each, as the standard says",
+		OperationID: "clear-retained", Method: http.MethodDelete, Path: "/api/v1/retained", Summary: "Delete retained messages; subscribers receive an empty message for each, as MQTT specifies",
 		Parameters: append([]*huma.Param{
-			queryParam("filter", "as in a subscription; must be given", stringSchema()),
+			queryParam("filter", "MQTT topic filter; required", stringSchema()),
 		}, pageParams(RetainedLimitMax)...), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (Cleared, error) {
 		limit, q := s.retainedQuery(p)
 		if q.Limit = limit; q.Filter == "" {
-			p.problem("filter is missing: say what to delete, filter=%%23 is everything")
+			p.problem("filter is required: use filter=%%23 to delete all retained messages")
 		}
 		if err := p.err(); err != nil {
 			return Cleared{}, err

@@ -3,9 +3,7 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -30,15 +28,7 @@ type Rollouts interface {
 type (
 	// RolloutRequest is the body of POST /api/v1/firmware/rollouts.
 	RolloutRequest rollout.Request
-	// RolloutList answers GET there.
-	RolloutList struct {
-		Rollouts []rollout.Rollout `json:"rollouts" nullable:"false" doc:"the newest first; of those that have ended, without the present numbers of devices"`
-	}
 )
-
-func (r *RolloutRequest) details() map[string]string {
-	return map[string]string{"id": r.ID, "firmware": r.Model + "/" + r.Version, "stages": strings.Join(r.Stages, ","), "targets": fmt.Sprintf("%.200s", r.Targets.String())}
-}
 
 func rolloutError(err error) error {
 	if errors.Is(err, jobs.ErrConflict) {
@@ -59,38 +49,38 @@ func (s *Server) rolloutRoutes() {
 	id := func(more ...*huma.Param) []*huma.Param {
 		return append([]*huma.Param{pathParam("id", "rollout")}, more...)
 	}
-	register(s, auth.Viewer, huma.Operation{OperationID: "rollouts", Method: http.MethodGet, Path: path, Summary: "Rollouts of firmware", DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "rollouts", Method: http.MethodGet, Path: path, Summary: "List firmware rollouts", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (RolloutList, error) {
 			list, err := r.List(ctx)
-			return RolloutList{notNil(list)}, err
+			return RolloutList{Rollouts: notNil(list)}, err
 		})
 	receive(s, auth.Operator, huma.Operation{
-		OperationID: "start-rollout", Method: http.MethodPost, Path: path, Summary: "Roll firmware out in stages, while the telemetry is watched",
+		OperationID: "start-rollout", Method: http.MethodPost, Path: path, Summary: "Start a staged OTA firmware rollout with telemetry monitoring",
 		DefaultStatus: http.StatusCreated, MaxBodyBytes: rolloutBodyBytesMax,
 	}, func(ctx context.Context, in *RolloutRequest) (rollout.Rollout, error) {
 		out, err := r.Start(ctx, rollout.Request(*in))
 		return out, rolloutError(err)
 	})
-	register(s, auth.Viewer, huma.Operation{OperationID: "rollout", Method: http.MethodGet, Path: path + "/{id}", Summary: "How far a rollout is, and how its devices are", Parameters: id(), DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "rollout", Method: http.MethodGet, Path: path + "/{id}", Summary: "Get a rollout's progress and device health", Parameters: id(), DefaultStatus: http.StatusOK},
 		func(ctx context.Context, p *params) (rollout.Rollout, error) { return r.Get(ctx, p.path("id")) })
 	for _, o := range []struct {
 		name, summary string
 		do            func(Rollouts, context.Context, string) error
 	}{
-		{"pause", "Give the firmware to no further device for now", Rollouts.Pause},
-		{"resume", "End the pause of a rollout", Rollouts.Resume},
-		{"advance", "End the present stage of a rollout, whatever speaks against it", Rollouts.Advance},
-		{"cancel", "End a rollout; devices that have the firmware keep it", Rollouts.Cancel},
+		{"pause", "Pause a rollout", Rollouts.Pause},
+		{"resume", "Resume a rollout", Rollouts.Resume},
+		{"advance", "Advance a rollout to the next stage, overriding health checks", Rollouts.Advance},
+		{"cancel", "Cancel a rollout; updated devices keep the firmware", Rollouts.Cancel},
 	} {
 		s.act(auth.Operator, huma.Operation{OperationID: o.name + "-rollout", Method: http.MethodPost, Path: path + "/{id}/" + o.name, Summary: o.summary, Parameters: id()},
 			func(ctx context.Context, p *params) error { return rolloutError(o.do(r, ctx, p.path("id"))) })
 	}
 	s.act(auth.Operator, huma.Operation{
-		OperationID: "roll-back", Method: http.MethodPost, Path: path + "/{id}/rollback", Summary: "Halt a rollout, and give its devices the version that they had",
-		Parameters: id(queryParam("fallback", "version for devices whose own is not known, or not here", stringSchema())),
+		OperationID: "roll-back", Method: http.MethodPost, Path: path + "/{id}/rollback", Summary: "Halt a rollout and roll devices back to their previous version",
+		Parameters: id(queryParam("fallback", "fallback for devices whose previous version is unknown or not uploaded", stringSchema())),
 	}, func(ctx context.Context, p *params) error {
 		return rolloutError(r.RollBack(ctx, p.path("id"), p.query.Get("fallback")))
 	})
-	s.act(auth.Operator, huma.Operation{OperationID: "delete-rollout", Method: http.MethodDelete, Path: path + "/{id}", Summary: "Forget a rollout that has ended, with its jobs", Parameters: id()},
+	s.act(auth.Operator, huma.Operation{OperationID: "delete-rollout", Method: http.MethodDelete, Path: path + "/{id}", Summary: "Delete a finished rollout and its jobs", Parameters: id()},
 		func(ctx context.Context, p *params) error { return rolloutError(r.Delete(ctx, p.path("id"))) })
 }

@@ -29,7 +29,7 @@ type output[B any] struct {
 // drained is the body of POST and DELETE /api/v1/nodes/{id}/drain.
 type drained struct {
 	Node  telemetry.NodeID `json:"node"`
-	State string           `json:"state" enum:"draining,alive" doc:"what the node is to be now"`
+	State string           `json:"state" enum:"draining,alive" doc:"requested state of the node"`
 }
 
 type evicted struct {
@@ -45,11 +45,11 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.huma = humago.New(mux, huma.Config{
 		OpenAPI: &huma.OpenAPI{
 			OpenAPI: "3.1.0",
-			Info:    &huma.Info{Title: "Sluice", Version: s.cfg.Version, Description: "Any node answers for the whole cluster."},
+			Info:    &huma.Info{Title: "Sluice", Version: s.cfg.Version, Description: "Any node can serve requests for the whole cluster."},
 			Components: &huma.Components{
 				Schemas: huma.NewMapRegistry("#/components/schemas/", huma.DefaultSchemaNamer),
 				SecuritySchemes: map[string]*huma.SecurityScheme{"token": {Type: "http", Scheme: "bearer",
-					Description: "A token of the cluster or a JWT, where the node's http.auth asks for one. What a route lists is the role it needs: telemetry, viewer, operator or admin."}},
+					Description: "An API token or OIDC JWT, if the node's http.auth requires one. Each route lists its required role (RBAC): telemetry, viewer, operator or admin."}},
 			},
 		},
 		Formats:       map[string]huma.Format{"application/json": format, "json": format},
@@ -81,7 +81,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 
 	doc, err := json.Marshal(s.huma.OpenAPI())
 	if err != nil {
-		return fmt.Errorf("write the openapi document: %w", err)
+		return fmt.Errorf("encode OpenAPI document: %w", err)
 	}
 	s.openapi = doc
 	return nil
@@ -89,8 +89,29 @@ func (s *Server) routes(mux *http.ServeMux) error {
 
 // marshalBody writes what huma answers; lists go element by element.
 func marshalBody(w io.Writer, v any) error {
-	if l, ok := v.(interface{ writeJSON(io.Writer) error }); ok {
-		return l.writeJSON(w)
+	switch l := v.(type) {
+	case BucketList:
+		return writeList(w, "buckets", l.Buckets, l.Next)
+	case MQTTClientList:
+		return writeList(w, "clients", l.Clients, l.Next)
+	case CommandList:
+		return writeList(w, "commands", l.Commands, l.Next)
+	case CredentialList:
+		return writeList(w, "devices", l.Devices, l.Next)
+	case DeadLetterList:
+		return writeList(w, "deadletters", l.DeadLetters, l.Next)
+	case DeletionList:
+		return writeList(w, "deletions", l.Deletions, l.Next)
+	case HealthList:
+		return writeList(w, "devices", l.Devices, l.Next)
+	case DeviceList:
+		return writeList(w, "devices", l.Devices, l.Next)
+	case AnomalyList:
+		return writeList(w, "anomalies", l.Anomalies, l.Next)
+	case QuarantineList:
+		return writeList(w, "quarantine", l.Quarantine, l.Next)
+	case RetainedList:
+		return writeList(w, "retained", l.Retained, l.Next)
 	}
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
@@ -138,8 +159,8 @@ func receive[In, Out any](s *Server, role auth.Role, op huma.Operation, handle f
 	op = s.operation(role, op)
 	status := op.DefaultStatus
 	huma.Register(s.huma, op, func(ctx context.Context, in *struct{ Body In }) (*output[Out], error) {
-		if body, ok := any(&in.Body).(detailed); ok {
-			infoOf(ctx).entry.Detail(body.details())
+		if details := auditDetails(&in.Body); details != nil {
+			infoOf(ctx).entry.Detail(details)
 		}
 		body, err := handle(ctx, &in.Body)
 		if err != nil {
@@ -164,23 +185,23 @@ func (s *Server) act(role auth.Role, op huma.Operation, do func(context.Context,
 }
 
 func (s *Server) clusterRoutes() {
-	register(s, auth.Viewer, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/api/v1/status", Summary: "Nodes and shards", DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/api/v1/status", Summary: "Get the status of nodes and shards", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (Status, error) { return s.status(ctx) })
-	register(s, auth.Viewer, huma.Operation{OperationID: "ledger", Method: http.MethodGet, Path: "/api/v1/ledger", Summary: "What became of all messages", DefaultStatus: http.StatusOK},
+	register(s, auth.Viewer, huma.Operation{OperationID: "ledger", Method: http.MethodGet, Path: "/api/v1/ledger", Summary: "Get message counts by outcome", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (Ledger, error) {
 			ledger, err := s.backend.Cluster.Ledger(ctx)
 			ledger.Shards = notNil(ledger.Shards)
 			return ledger, err
 		})
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "drain", Method: http.MethodPost, Path: "/api/v1/nodes/{id}/drain", Summary: "Answer what is in flight, let the clients go and hand over the leaderships of a node",
+		OperationID: "drain", Method: http.MethodPost, Path: "/api/v1/nodes/{id}/drain", Summary: "Drain a node: finish in-flight requests, disconnect clients and transfer leadership",
 		Parameters: []*huma.Param{pathParam("id", "node")}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (drained, error) {
 		node := telemetry.NodeID(p.path("id"))
 		return drained{Node: node, State: NodeDraining}, s.backend.Cluster.Drain(ctx, node)
 	})
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "end-drain", Method: http.MethodDelete, Path: "/api/v1/nodes/{id}/drain", Summary: "Use a node that is draining, or drained, again",
+		OperationID: "end-drain", Method: http.MethodDelete, Path: "/api/v1/nodes/{id}/drain", Summary: "Return a draining or drained node to service",
 		Parameters: []*huma.Param{pathParam("id", "node")}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (drained, error) {
 		node := telemetry.NodeID(p.path("id"))
@@ -188,8 +209,8 @@ func (s *Server) clusterRoutes() {
 	})
 
 	register(s, auth.Admin, huma.Operation{
-		OperationID: "evict", Method: http.MethodPost, Path: "/api/v1/nodes/{id}/evict", Summary: "Remove a node that is gone, or drained, for ever; its id is free for another data directory",
-		Parameters: []*huma.Param{pathParam("id", "node"), queryParam("force", "although a quorum depends on it", &huma.Schema{Type: huma.TypeBoolean})}, DefaultStatus: http.StatusAccepted,
+		OperationID: "evict", Method: http.MethodPost, Path: "/api/v1/nodes/{id}/evict", Summary: "Permanently remove a lost or drained node; its id can be reused with a new data directory",
+		Parameters: []*huma.Param{pathParam("id", "node"), queryParam("force", "proceed even if a quorum depends on the node", &huma.Schema{Type: huma.TypeBoolean})}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (evicted, error) {
 		node, force := telemetry.NodeID(p.path("id")), p.boolean("force")
 		if err := p.err(); err != nil {
@@ -202,7 +223,7 @@ func (s *Server) clusterRoutes() {
 	})
 
 	receive(s, auth.Admin, huma.Operation{
-		OperationID: "replicas", Method: http.MethodPut, Path: "/api/v1/cluster/replicas", Summary: "Change how many copies of every shard are wanted",
+		OperationID: "replicas", Method: http.MethodPut, Path: "/api/v1/cluster/replicas", Summary: "Set the replication factor",
 		DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, want *ReplicasRequest) (ReplicasRequest, error) {
 		if want.Force && s.backend.Scaling != nil {
@@ -211,7 +232,7 @@ func (s *Server) clusterRoutes() {
 		return *want, s.backend.Cluster.SetReplicas(ctx, want.Replicas)
 	})
 	receive(s, auth.Admin, huma.Operation{
-		OperationID: "init", Method: http.MethodPost, Path: "/api/v1/cluster/init", Summary: "Bootstrap the cluster, once in its life",
+		OperationID: "init", Method: http.MethodPost, Path: "/api/v1/cluster/init", Summary: "Bootstrap a new cluster",
 		DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, want *InitRequest) (Status, error) {
 		if err := s.backend.Cluster.Init(ctx, *want); err != nil {

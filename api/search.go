@@ -12,17 +12,12 @@ import (
 	"github.com/sluice-iot/sluice/internal/clock"
 )
 
-// DeviceCount answers GET /api/v1/device-count.
-type DeviceCount struct {
-	Devices int `json:"devices"`
-}
-
 // searchParams say which devices are listed or counted.
 func searchParams() []*huma.Param {
 	return []*huma.Param{
-		queryParam("where", `only devices that this selects: attributes.model = "x1" and (last_seen < -1h or anomaly)`, stringSchema()),
-		queryParam("search", "up to 8 words: only devices that have each of them in their id or in the value of an attribute, in any case", stringSchema()),
-		queryParam("registered", "true adds devices that have nothing but credentials", &huma.Schema{Type: huma.TypeBoolean}),
+		queryParam("where", `filter expression, such as attributes.model = "x1" and (last_seen < -1h or anomaly)`, stringSchema()),
+		queryParam("search", "up to 8 case-insensitive search terms; each must occur in the device id or an attribute value", stringSchema()),
+		queryParam("registered", "true includes devices that only have credentials", &huma.Schema{Type: huma.TypeBoolean}),
 	}
 }
 
@@ -43,7 +38,7 @@ func (p *params) search() DeviceQuery {
 
 func (s *Server) countRoute(f Fleet) {
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "device-count", Method: http.MethodGet, Path: "/api/v1/device-count", Summary: "How many devices GET /api/v1/devices lists",
+		OperationID: "device-count", Method: http.MethodGet, Path: "/api/v1/device-count", Summary: "Count the devices that GET /api/v1/devices would list",
 		Parameters: append(searchParams(), afterWriteParam()), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (count DeviceCount, err error) {
 		q := p.search()

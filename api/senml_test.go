@@ -25,10 +25,10 @@ func TestSenMLIsPublished(t *testing.T) {
 		{"application/senml+cbor", string(binary), 200, `{"received":2,"applied":0,"duplicate":2,`},
 		{"application/sensml+json; charset=utf-8", pack, 200, `"duplicate":2,`},
 		{"application/senml+json", `[]`, 200, `{"received":0,`},
-		{"application/senml+json", `[{"n":"temp","v":1}]`, 400, "names no device"},
+		{"application/senml+json", `[{"n":"temp","v":1}]`, 400, "does not identify a device"},
 		{"application/senml+json", `[{"bn":"m:","n":"a"}]`, 400, "record 1: no value"},
-		{"application/senml+json", strings.Repeat(" ", 1001) + pack, 413, "longer than 1000 bytes"},
-		{"application/senml+cbor", pack, 400, "no SenML in CBOR"},
+		{"application/senml+json", strings.Repeat(" ", 1001) + pack, 413, "exceeds 1000 bytes"},
+		{"application/senml+cbor", pack, 400, "invalid SenML CBOR"},
 	} {
 		if r := n.publish(c.body, "Content-Type", c.media); r.status != c.status || !strings.Contains(r.body, c.want) {
 			t.Errorf("%s %.60s: %d %s\nwant %d with %s", c.media, c.body, r.status, r.body, c.status, c.want)

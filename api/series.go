@@ -19,9 +19,9 @@ func (p payloads) next(buf []byte) ([]byte, int, error) { return p(buf) }
 // add a parameter to the URL send them as headers.
 func seriesParams() []*huma.Param {
 	return []*huma.Param{
-		queryParam("device_tag", "tags or labels, separated by commas: the first one that a series has is its device; also as header Sluice-Device-Tag", stringSchema()),
-		queryParam("device", "device of series that have none of them; also as header Sluice-Device", stringSchema()),
-		queryParam("attribute_tags", "tags or labels that describe the device and are the same in all of its series: they become attributes of it and leave the names of its sensors; also as header Sluice-Attribute-Tags", stringSchema()),
+		queryParam("device_tag", "comma-separated tags or labels; the first one present in a series is used as the device id. Also accepted as header Sluice-Device-Tag", stringSchema()),
+		queryParam("device", "device id for series without a device tag. Also accepted as header Sluice-Device", stringSchema()),
+		queryParam("attribute_tags", "tags or labels that are constant per device; stored as attributes and excluded from sensor names. Also accepted as header Sluice-Attribute-Tags", stringSchema()),
 	}
 }
 
@@ -54,7 +54,7 @@ func seriesRule(r *http.Request, p *params, device string, labels []string) seri
 func retryable(p *Problem) *Problem {
 	if p.Status == http.StatusTooManyRequests || p.Status == http.StatusRequestTimeout {
 		q := newProblem(http.StatusServiceUnavailable, "%s", p.Detail)
-		q.retryAfter = cmp.Or(p.retryAfter, RetryAfterDefault)
+		q.RetryAfter = cmp.Or(p.RetryAfter, RetryAfterDefault)
 		q.Counts = p.Counts
 		return q
 	}

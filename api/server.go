@@ -134,7 +134,7 @@ func (s *Server) stop(srv *http.Server) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.ShutdownTimeout)
 	defer cancel()
 	if err := srv.Shutdown(ctx); err != nil {
-		s.logger.Warn("requests cut at shutdown", "err", err)
+		s.logger.Warn("requests aborted at shutdown", "err", err)
 		_ = srv.Close() // cancels the contexts of what still runs
 	}
 }

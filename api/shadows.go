@@ -33,11 +33,6 @@ type Shadows interface {
 	Names(ctx context.Context, thing, after string, limit int) ([]string, error)
 }
 
-// ShadowList answers GET /api/v1/devices/{id}/shadows.
-type ShadowList struct {
-	Shadows []string `json:"shadows" nullable:"false" doc:"names, in order"`
-}
-
 // namedShadows is the same on the route of AWS.
 type namedShadows struct {
 	Results   []string `json:"results" nullable:"false"`
@@ -55,20 +50,20 @@ func shadowOperation(op shadow.Operation, id, method, path string, parameters ..
 		return &huma.Param{Name: name, In: "header", Description: doc, Schema: stringSchema()}
 	}
 	out := huma.Operation{OperationID: id, Method: method, Path: path, Parameters: parameters, Responses: map[string]*huma.Response{"200": {
-		Description: "What MQTT has on " + op.String() + "/accepted", Content: shadowContent("A document of docs/shadows.md"),
-		Headers: map[string]*huma.Param{"ETag": {Description: "the version", Schema: stringSchema()}},
+		Description: "Same document as on the MQTT topic " + op.String() + "/accepted", Content: shadowContent("Shadow document; see docs/guides/shadows.md"),
+		Headers: map[string]*huma.Param{"ETag": {Description: "shadow version", Schema: stringSchema()}},
 	}}}
 	if op == shadow.Get {
-		out.Summary = "A shadow with its delta, never stale"
-		out.Parameters = append(out.Parameters, queryParam("writers", "true adds to the metadata who has written each field", &huma.Schema{Type: huma.TypeBoolean}))
+		out.Summary = "Get a shadow (digital twin) with its delta (linearizable read)"
+		out.Parameters = append(out.Parameters, queryParam("writers", "true adds the writer of each field to the metadata", &huma.Schema{Type: huma.TypeBoolean}))
 		return out
 	}
-	out.Summary = "Delete a shadow; its version goes on with the next one"
-	out.Parameters = append(out.Parameters, header("If-Match", `only at this version, as ETag has it; "0" if there is no shadow. 412 otherwise`),
-		header("Idempotency-Key", "makes a repeat harmless, which gets the first answer"))
+	out.Summary = "Delete a shadow; version numbers continue if it is recreated"
+	out.Parameters = append(out.Parameters, header("If-Match", `required version, as returned in ETag, or "0" if the shadow must not exist; returns 412 on a mismatch`),
+		header("Idempotency-Key", "deduplicates retries, which return the original response"))
 	if op == shadow.Update {
-		out.Summary = "Merge into desired and reported of a shadow, or make it"
-		out.Description = "null removes a field. With a version in the body it is a linearizable compare-and-set: 409 at any other one."
+		out.Summary = "Create a shadow or merge into its desired and reported state"
+		out.Description = "null removes a field. If the body has a version, the update is a linearizable compare-and-set and returns 409 on a mismatch."
 		out.RequestBody = &huma.RequestBody{Required: true, Content: shadowContent(`{"state":{"desired":{"on":true}},"version":7}`)}
 	}
 	return out
@@ -95,13 +90,13 @@ func (s *Server) shadowRoutes(mux *http.ServeMux) {
 		}
 		s.plain(mux, route.role, shadowOperation(route.op, route.name+"-shadow", route.method, "/api/v1/devices/{id}/shadow", pathParam("id", "device")), handle)
 		s.plain(mux, route.role, shadowOperation(route.op, route.name+"-named-shadow", route.method, "/api/v1/devices/{id}/shadows/{name}",
-			pathParam("id", "device"), pathParam("name", "of the shadow")), handle)
+			pathParam("id", "device"), pathParam("name", "shadow name")), handle)
 		if s.backend.Topics != nil && route.method != http.MethodPatch {
 			s.thingShadowRoute(mux, route.op, route.method, route.role)
 		}
 	}
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "shadows", Method: http.MethodGet, Path: "/api/v1/devices/{id}/shadows", Summary: "Names of the named shadows of a device",
+		OperationID: "shadows", Method: http.MethodGet, Path: "/api/v1/devices/{id}/shadows", Summary: "List a device's named shadows",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (list ShadowList, err error) {
 		ctx, cancel := context.WithTimeout(ctx, shadowWait)
@@ -111,10 +106,10 @@ func (s *Server) shadowRoutes(mux *http.ServeMux) {
 	})
 	if s.backend.Topics != nil {
 		s.forThings(mux, huma.Operation{
-			OperationID: "list-thing-shadows", Method: http.MethodGet, Path: "/api/things/shadow/ListNamedShadowsForThing/{thing}", Summary: "Names of the named shadows of a device",
-			Parameters: []*huma.Param{pathParam("thing", "device"), queryParam("nextToken", "of the page before", stringSchema()),
+			OperationID: "list-thing-shadows", Method: http.MethodGet, Path: "/api/things/shadow/ListNamedShadowsForThing/{thing}", Summary: "List a device's named shadows",
+			Parameters: []*huma.Param{pathParam("thing", "device"), queryParam("nextToken", "token from the previous page", stringSchema()),
 				queryParam("pageSize", "1 to 100", &huma.Schema{Type: huma.TypeInteger, Default: namesPage})},
-			Responses: map[string]*huma.Response{"200": jsonResponse[namedShadows](s, "A page")},
+			Responses: map[string]*huma.Response{"200": jsonResponse[namedShadows](s, "One page of results")},
 		}, thingRoute{auth.Viewer, func(p *params) string { return shadow.ID{Thing: p.path("thing")}.Topic() + "/get" }, s.listThingShadows})
 	}
 }
@@ -122,7 +117,7 @@ func (s *Server) shadowRoutes(mux *http.ServeMux) {
 func (s *Server) thingShadowRoute(mux *http.ServeMux, op shadow.Operation, method string, role auth.Role) {
 	id := func(p *params) shadow.ID { return shadow.ID{Thing: p.path("thing"), Name: p.query.Get("name")} }
 	s.forThings(mux, shadowOperation(op, op.String()+"-thing-shadow", method, "/things/{thing}/shadow",
-		pathParam("thing", "device"), queryParam("name", "of a named shadow", stringSchema())), thingRoute{
+		pathParam("thing", "device"), queryParam("name", "shadow name; omit for the classic shadow", stringSchema())), thingRoute{
 		role: role, topic: func(p *params) string { return id(p).Topic() + "/" + op.String() },
 		handle: func(w http.ResponseWriter, r *http.Request, p *params, who string) error {
 			return s.serveShadow(w, r, p, &shadow.Call{Operation: op, ID: id(p), Writer: who})
@@ -168,7 +163,7 @@ func (s *Server) readShadowCall(r *http.Request, p *params, c *shadow.Call) (err
 	if tags := p.entityTags(r.Header, "If-Match", true); len(tags.Revisions) == 1 {
 		c.Version = &tags.Revisions[0]
 	} else if tags.Given {
-		p.problem(`If-Match of a shadow is one version, as ETag has it: "17"`)
+		p.problem(`If-Match for a shadow must be a single version, as returned in ETag: "17"`)
 	}
 	if c.Key, err = idempotencyKey(r.Header); err != nil {
 		return err
@@ -198,7 +193,7 @@ func shadowProblem(err error, ifMatch bool) error {
 func (s *Server) listThingShadows(w http.ResponseWriter, r *http.Request, p *params, _ string) error {
 	size, err := strconv.Atoi(cmp.Or(p.query.Get("pageSize"), strconv.Itoa(namesPage)))
 	if err != nil || size < 1 || size > namesPageMax {
-		p.problem("pageSize is 1 to %d", namesPageMax)
+		p.problem("pageSize must be 1 to %d", namesPageMax)
 	}
 	if err := p.err(); err != nil {
 		return err

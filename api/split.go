@@ -21,7 +21,7 @@ type splitter interface {
 	next(buf []byte) (message []byte, number int, err error)
 }
 
-var errTooLong = errors.New("message over the size limit")
+var errTooLong = errors.New("message exceeds the size limit")
 
 // envelopeError is a body whose outer form is broken: what came before stays.
 type envelopeError struct{ text string }
@@ -121,7 +121,7 @@ func (s *jsonSplitter) next(buf []byte) ([]byte, int, error) {
 	case err != nil:
 		return nil, s.count, err
 	case s.ended:
-		return nil, s.count, &envelopeError{fmt.Sprintf("%q follows the end of the array: send one array, or one message per line as application/x-ndjson", c)}
+		return nil, s.count, &envelopeError{fmt.Sprintf("unexpected %q after the end of the array: send one array, or one message per line as application/x-ndjson", c)}
 	}
 	s.count++
 	buf, err = s.value(buf)
@@ -135,14 +135,14 @@ func (s *jsonSplitter) separator(c byte) (byte, error) {
 	case ',':
 		next, err := s.skipSpace()
 		if err == nil && next == ']' {
-			err = &envelopeError{fmt.Sprintf("a comma follows element %d but no element: leave it out", s.count)}
+			err = &envelopeError{fmt.Sprintf("trailing comma after element %d: remove it", s.count)}
 		}
 		return next, err
 	case ']':
 		s.ended = true
 		return s.skipSpace()
 	default:
-		return 0, &envelopeError{fmt.Sprintf("%q follows element %d: separate elements with commas", c, s.count)}
+		return 0, &envelopeError{fmt.Sprintf("unexpected %q after element %d: separate elements with commas", c, s.count)}
 	}
 }
 
@@ -175,7 +175,7 @@ func (s *jsonSplitter) value(buf []byte) ([]byte, error) {
 		case err != io.EOF:
 			return nil, err
 		case s.array:
-			return nil, &envelopeError{fmt.Sprintf("element %d is not closed: the body ends inside it", s.count)}
+			return nil, &envelopeError{fmt.Sprintf("element %d is not closed: unexpected end of body", s.count)}
 		default:
 			done = true // half a value goes to the parser, which says what is missing
 			continue

@@ -63,8 +63,8 @@ func TestSplitterCutsWithoutJudging(t *testing.T) {
 		{"array not closed", false, `[1,2`, []piece{{1, "1", false}}, "element 2 is not closed"},
 		{"array without its bracket", false, `[{"a":1}`, []piece{{1, `{"a":1}`, false}}, "not closed after element 1"},
 		{"comma missing", false, `[{} {}]`, []piece{{1, "{}", false}}, "separate elements with commas"},
-		{"comma too many", false, `[1,]`, []piece{{1, "1", false}}, "comma follows element 1"},
-		{"something behind the array", false, `[1] {}`, []piece{{1, "1", false}}, "follows the end of the array"},
+		{"comma too many", false, `[1,]`, []piece{{1, "1", false}}, "trailing comma after element 1"},
+		{"something behind the array", false, `[1] {}`, []piece{{1, "1", false}}, "after the end of the array"},
 		{"only a bracket", false, `[`, nil, "not closed after element 0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

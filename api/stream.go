@@ -16,13 +16,13 @@ const streamRetryMs = "2000"
 func (s *Server) streamRoutes(mux *http.ServeMux) {
 	s.plain(mux, auth.Viewer, huma.Operation{
 		OperationID: "anomaly-stream", Method: http.MethodGet, Path: "/api/v1/anomalies/stream",
-		Summary:     "Anomalies as they open, change and close, as server-sent events",
-		Description: "Events opened, changed and closed carry an anomaly; gap says that events may be missing and the list should be read again. Last-Event-ID resumes.",
+		Summary:     "Stream anomaly updates as server-sent events",
+		Description: "The opened, changed and closed events contain an anomaly. A gap event means that events may be missing and the list should be reloaded. Use Last-Event-ID to resume.",
 		Parameters: []*huma.Param{
 			deviceParam(),
 			{Name: "Last-Event-ID", In: "header", Description: "id of the last event seen", Schema: stringSchema()},
 		},
-		Responses: map[string]*huma.Response{"200": {Description: "An endless stream", Content: map[string]*huma.MediaType{"text/event-stream": {}}}},
+		Responses: map[string]*huma.Response{"200": {Description: "Event stream", Content: map[string]*huma.MediaType{"text/event-stream": {}}}},
 	}, s.getStream)
 }
 

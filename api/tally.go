@@ -86,8 +86,8 @@ func (t *tally) add(number int, r *telemetry.Result) {
 		t.writes = telemetry.AddWrite(t.writes, w)
 	}
 	t.stopped = t.stopped || r.Unknown > 0
-	if r.Refused > 0 && int(r.Refusal) < len(c.refusals) {
-		c.refusals[r.Refusal] += r.Refused
+	if r.Refused > 0 && int(r.Refusal) < len(c.Refusals) {
+		c.Refusals[r.Refusal] += r.Refused
 	}
 	if r.Note != "" && len(c.Warnings) < lineErrorsMax {
 		c.Warnings = append(c.Warnings, LineError{Line: number, Reason: r.Note})

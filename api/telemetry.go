@@ -73,10 +73,10 @@ func (s *Server) telemetryRoutes(mux *http.ServeMux) {
 		return b
 	}
 	s.plain(mux, auth.Telemetry, huma.Operation{
-		OperationID: "publish", Method: http.MethodPost, Path: "/api/v1/telemetry", Summary: "Publish messages; 200 only when they are durable",
-		Description: "422 when all messages are bad, 503 with Retry-After when an outcome is not known (send the same body again, best with the same Idempotency-Key), 429 when the cluster has no room.",
+		OperationID: "publish", Method: http.MethodPost, Path: "/api/v1/telemetry", Summary: "Publish messages; returns 200 only once they are durable",
+		Description: "Returns 422 if all messages are invalid, 429 if the cluster is at capacity, or 503 with Retry-After if an outcome is unknown (resend the same body, preferably with the same Idempotency-Key).",
 		Parameters: []*huma.Param{
-			header("Idempotency-Key", "makes a repeat harmless for messages without a timestamp; a repeat hears the first counts"),
+			header("Idempotency-Key", "deduplicates retries of messages without a timestamp; a retry returns the original counts"),
 			header("traceparent", "W3C Trace Context: the spans of the messages become part of this trace"),
 			header("Content-Encoding", "gzip or zstd"),
 		},
@@ -85,10 +85,10 @@ func (s *Server) telemetryRoutes(mux *http.ServeMux) {
 	}, s.postTelemetry)
 	s.publishesRoute()
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "replay", Method: http.MethodPost, Path: "/api/v1/quarantine/{id}/replay", Summary: "Publish a quarantined message again",
-		Parameters:  []*huma.Param{pathParam("id", "of the quarantined message")},
-		RequestBody: body("the corrected message; empty for the message as it is"),
-		Responses:   map[string]*huma.Response{"200": jsonResponse[Counts](s, "The message left the quarantine")},
+		OperationID: "replay", Method: http.MethodPost, Path: "/api/v1/quarantine/{id}/replay", Summary: "Replay a quarantined message",
+		Parameters:  []*huma.Param{pathParam("id", "quarantined message id")},
+		RequestBody: body("corrected message; leave empty to replay the original"),
+		Responses:   map[string]*huma.Response{"200": jsonResponse[Counts](s, "The message was removed from quarantine")},
 	}, s.postReplay)
 }
 
@@ -118,7 +118,7 @@ func (s *Server) postTelemetry(w http.ResponseWriter, r *http.Request, p *params
 	if key == "" {
 		counts, err := s.publish(r.Context(), messages(body), "")
 		if err == nil && body.n == 0 {
-			err = invalid("the body is empty: send one message per line, or an array of messages")
+			err = invalid("request body is empty: send one message per line, or an array of messages")
 		}
 		return s.answer(r.Context(), w, counts, err)
 	}
@@ -137,7 +137,7 @@ func (s *Server) publishOnce(w http.ResponseWriter, r *http.Request, body io.Rea
 			return s.answer(r.Context(), w, Counts{}, s.bodyError(err, 0))
 		}
 		if hash.Sum128() != known.body {
-			return newProblem(http.StatusUnprocessableEntity, "this Idempotency-Key was used for another body: use a new key for every new request")
+			return newProblem(http.StatusUnprocessableEntity, "this Idempotency-Key was used with a different body: use a new key for every new request")
 		}
 		s.metrics.replayed.Inc()
 		w.Header().Set("Idempotency-Replayed", "true")
@@ -261,17 +261,17 @@ func (s *Server) bodyError(err error, number int) error {
 	case errors.Is(err, errBodyTooLong):
 		return s.bodyTooLong()
 	case errors.As(err, &envelope):
-		return invalid("%s; what came before is counted here and stays", envelope.text)
+		return invalid("%s; earlier messages were processed and are included in the counts", envelope.text)
 	case errors.As(err, &encoding):
-		return invalid("the body does not decompress after message %d (%v): compress it again", number, encoding)
+		return invalid("cannot decompress the request body after message %d (%v): compress it again", number, encoding)
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return newProblem(http.StatusRequestTimeout, "the body stopped for %s after message %d: send it without pauses, or in several requests", s.cfg.ProgressTimeout, number)
+		return newProblem(http.StatusRequestTimeout, "request body stalled for %s after message %d: send it without pauses, or in several requests", s.cfg.ProgressTimeout, number)
 	}
-	return invalid("the body broke off after message %d (%v): send it again", number, err)
+	return invalid("request body was truncated after message %d (%v): send it again", number, err)
 }
 
 func (s *Server) bodyTooLong() error {
-	return newProblem(http.StatusRequestEntityTooLarge, "the body is longer than %d bytes: send it in several requests", s.cfg.BodyBytesMax)
+	return newProblem(http.StatusRequestEntityTooLarge, "request body exceeds %d bytes: send it in several requests", s.cfg.BodyBytesMax)
 }
 
 // verdict is the status for a whole body by its outcomes.
@@ -280,9 +280,9 @@ func verdict(c *Counts) int {
 	switch {
 	case c.Unknown > 0:
 		return http.StatusServiceUnavailable
-	case c.refusals[telemetry.RefusalQuota] > 0:
+	case c.Refusals[telemetry.RefusalQuota] > 0:
 		return http.StatusTooManyRequests
-	case c.Received > 0 && good == 0 && c.refusals[telemetry.RefusalTooLarge] == c.Received:
+	case c.Received > 0 && good == 0 && c.Refusals[telemetry.RefusalTooLarge] == c.Received:
 		return http.StatusRequestEntityTooLarge
 	case c.Received > 0 && good == 0:
 		return http.StatusUnprocessableEntity
@@ -318,15 +318,15 @@ func (s *Server) answer(ctx context.Context, w http.ResponseWriter, c Counts, ca
 		if err := s.backend.Cluster.Ready(ctx); err != nil {
 			why = fmt.Sprintf(" (%v)", err)
 		}
-		p = newProblem(status, "the outcome of %d messages is not known%s: send the same body again, repeats are recognised", c.Unknown, why)
-		p.retryAfter = RetryAfterDefault
+		p = newProblem(status, "the outcome of %d messages is unknown%s: send the same body again, duplicates are detected", c.Unknown, why)
+		p.RetryAfter = RetryAfterDefault
 	case http.StatusTooManyRequests:
-		p = newProblem(status, "the cluster has no room for %d messages: send the same body again later", c.refusals[telemetry.RefusalQuota])
-		p.retryAfter = quotaRetryAfter
+		p = newProblem(status, "the cluster has no capacity for %d messages: send the same body again later", c.Refusals[telemetry.RefusalQuota])
+		p.RetryAfter = quotaRetryAfter
 	case http.StatusRequestEntityTooLarge:
-		p = newProblem(status, "every message is longer than %d bytes: split them", s.cfg.MessageBytesMax)
+		p = newProblem(status, "every message exceeds %d bytes: split them", s.cfg.MessageBytesMax)
 	default:
-		p = newProblem(status, "none of %d messages is telemetry: errors says why, the payloads are in /api/v1/quarantine", c.Received)
+		p = newProblem(status, "none of the %d messages is valid telemetry: see errors for the reasons and /api/v1/quarantine for the payloads", c.Received)
 	}
 	p.Counts = &c
 	return p
@@ -341,7 +341,7 @@ func (s *Server) postReplay(w http.ResponseWriter, r *http.Request, p *params) e
 		return s.bodyError(err, 0)
 	}
 	if len(payload) > s.cfg.MessageBytesMax {
-		return newProblem(http.StatusRequestEntityTooLarge, "the message is longer than %d bytes: split it", s.cfg.MessageBytesMax)
+		return newProblem(http.StatusRequestEntityTooLarge, "message exceeds %d bytes: split it", s.cfg.MessageBytesMax)
 	}
 	if len(payload) == 0 {
 		payload = nil

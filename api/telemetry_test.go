@@ -120,7 +120,7 @@ func TestPublishRefusesWhatItCannotRead(t *testing.T) {
 	wantProblem(t, n.publish(bomb.String(), append(lines, "Content-Encoding", "gzip")...), 413)
 
 	r = n.publish("["+good(1)+","+good(2), "Content-Type", "application/json")
-	if p := wantProblem(t, r, 400, "not closed", "stays"); p.Counts == nil || p.Applied+p.Duplicate != 2 {
+	if p := wantProblem(t, r, 400, "not closed", "earlier messages were processed"); p.Counts == nil || p.Applied+p.Duplicate != 2 {
 		t.Errorf("counts of a broken array: %s", r.body)
 	}
 }
@@ -133,7 +133,7 @@ func TestBodyWithTheTypeThatClientsGiveByThemselvesIsRead(t *testing.T) {
 			t.Errorf("%q: %d %s", kind, r.status, r.body)
 		}
 	}
-	wantProblem(t, n.publish("a=b&c=d", "Content-Type", "application/x-www-form-urlencoded"), 422, "is telemetry")
+	wantProblem(t, n.publish("a=b&c=d", "Content-Type", "application/x-www-form-urlencoded"), 422, "is valid telemetry")
 }
 
 func TestBadMessagesCostOnlyThemselves(t *testing.T) {
@@ -144,7 +144,7 @@ func TestBadMessagesCostOnlyThemselves(t *testing.T) {
 	if r.status != 200 || !sameCounts(c, 3, 2, 0, 0, 1, 0) || len(c.Errors) != 1 || c.Errors[0].Line != 2 || !strings.Contains(c.Errors[0].Reason, "128 bytes") {
 		t.Errorf("got %d %s", r.status, r.body)
 	}
-	p := wantProblem(t, n.publish("{}\n{}\n"+long, "Content-Type", ndjson), 422, "none of 3")
+	p := wantProblem(t, n.publish("{}\n{}\n"+long, "Content-Type", ndjson), 422, "none of the 3")
 	if p.Counts == nil || !sameCounts(*p.Counts, 3, 0, 0, 2, 1, 0) {
 		t.Errorf("counts: %+v", p.Counts)
 	}
@@ -183,7 +183,7 @@ func TestStatusFollowsTheWorstOutcome(t *testing.T) {
 	}
 	n.outcomes(ok, quota, telemetry.Result{Unknown: 1})
 	r = n.publish(goodLines(3), "Content-Type", ndjson)
-	if p := wantProblem(t, r, 503, "not known", "same body"); r.header.Get("Retry-After") != "2" || p.Counts == nil || !sameCounts(*p.Counts, 3, 1, 0, 0, 1, 1) {
+	if p := wantProblem(t, r, 503, "is unknown", "same body"); r.header.Get("Retry-After") != "2" || p.Counts == nil || !sameCounts(*p.Counts, 3, 1, 0, 0, 1, 1) {
 		t.Errorf("unknown: %v %s", r.header, r.body)
 	}
 	n.outcomes(telemetry.Result{Refused: 1, Refusal: telemetry.RefusalTopic})

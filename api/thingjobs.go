@@ -21,9 +21,9 @@ func (s *Server) thingJobRoutes(mux *http.ServeMux) {
 	object := map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: huma.TypeObject}}}
 	add := func(op executions.Op, role auth.Role, call string, about huma.Operation) {
 		about.Parameters = append([]*huma.Param{pathParam("thing", "device")}, about.Parameters...)
-		about.Responses = map[string]*huma.Response{"200": {Description: "As over MQTT, but jobDocument is a text with JSON in it", Content: object}}
+		about.Responses = map[string]*huma.Response{"200": {Description: "Same as over MQTT, except that jobDocument is a JSON-encoded string", Content: object}}
 		if about.Method != http.MethodGet {
-			about.RequestBody = &huma.RequestBody{Description: "As over MQTT", Content: object}
+			about.RequestBody = &huma.RequestBody{Description: "Same as over MQTT", Content: object}
 		}
 		s.forThings(mux, about, thingRoute{
 			role: role,
@@ -38,17 +38,17 @@ func (s *Server) thingJobRoutes(mux *http.ServeMux) {
 			},
 		})
 	}
-	job := pathParam("job", "id of the job")
-	add(executions.Pending, auth.Viewer, "get", huma.Operation{OperationID: "thing-jobs", Method: http.MethodGet, Path: "/things/{thing}/jobs", Summary: "The jobs that a device has to do"})
+	job := pathParam("job", "job id")
+	add(executions.Pending, auth.Viewer, "get", huma.Operation{OperationID: "thing-jobs", Method: http.MethodGet, Path: "/things/{thing}/jobs", Summary: "List a device's pending job executions"})
 	add(executions.StartNext, auth.Operator, "start-next", huma.Operation{
-		OperationID: "start-thing-job", Method: http.MethodPut, Path: "/things/{thing}/jobs/{job}", Summary: "Begin the next job of a device", Parameters: []*huma.Param{pathParam("job", "$next")},
+		OperationID: "start-thing-job", Method: http.MethodPut, Path: "/things/{thing}/jobs/{job}", Summary: "Start a device's next job execution", Parameters: []*huma.Param{pathParam("job", "$next")},
 	})
 	add(executions.Describe, auth.Viewer, "get", huma.Operation{
-		OperationID: "thing-job", Method: http.MethodGet, Path: "/things/{thing}/jobs/{job}", Summary: "One job of a device; $next is the next one",
-		Parameters: []*huma.Param{job, queryParam("executionNumber", "of the attempt", &huma.Schema{Type: huma.TypeInteger}), queryParam("includeJobDocument", "true unless it is given", &huma.Schema{Type: huma.TypeBoolean})},
+		OperationID: "thing-job", Method: http.MethodGet, Path: "/things/{thing}/jobs/{job}", Summary: "Get a job execution; $next selects the next one",
+		Parameters: []*huma.Param{job, queryParam("executionNumber", "attempt number", &huma.Schema{Type: huma.TypeInteger}), queryParam("includeJobDocument", "default: true", &huma.Schema{Type: huma.TypeBoolean})},
 	})
 	add(executions.Update, auth.Operator, "update", huma.Operation{
-		OperationID: "update-thing-job", Method: http.MethodPost, Path: "/things/{thing}/jobs/{job}", Summary: "Say how a job goes on a device", Parameters: []*huma.Param{job},
+		OperationID: "update-thing-job", Method: http.MethodPost, Path: "/things/{thing}/jobs/{job}", Summary: "Update the status of a job execution", Parameters: []*huma.Param{job},
 	})
 }
 
@@ -78,7 +78,7 @@ func (s *Server) thingJobs(w http.ResponseWriter, r *http.Request, p *params, op
 		return err
 	}
 	if op == executions.StartNext && call.Job != executions.Next {
-		return invalid("PUT begins the next job, at /things/THING/jobs/$next: POST says how a job with an id goes")
+		return invalid("PUT is only allowed on /things/THING/jobs/$next: use POST to update a job execution")
 	}
 	reply, err := s.backend.Jobs.Answer(r.Context(), call)
 	if err != nil {

@@ -55,13 +55,13 @@ func (s *Server) thingRetainedRoutes(mux *http.ServeMux) {
 		})
 	}
 	add(huma.Operation{
-		OperationID: "list-retained-messages", Method: http.MethodGet, Path: "/retainedMessage", Summary: "ListRetainedMessages of AWS IoT Core",
-		Parameters: []*huma.Param{queryParam("nextToken", "of the previous page", stringSchema()),
+		OperationID: "list-retained-messages", Method: http.MethodGet, Path: "/retainedMessage", Summary: "List retained messages (AWS IoT Core ListRetainedMessages)",
+		Parameters: []*huma.Param{queryParam("nextToken", "token from the previous page", stringSchema()),
 			queryParam("maxResults", "1 to 200", &huma.Schema{Type: huma.TypeInteger, Default: retainedPageMax})},
-		Responses: map[string]*huma.Response{"200": jsonResponse[retainedTopics](s, "A page")},
+		Responses: map[string]*huma.Response{"200": jsonResponse[retainedTopics](s, "One page of results")},
 	}, s.listRetainedTopics)
 	add(huma.Operation{
-		OperationID: "get-retained-message", Method: http.MethodGet, Path: "/retainedMessage/{topic}", Summary: "GetRetainedMessage of AWS IoT Core",
+		OperationID: "get-retained-message", Method: http.MethodGet, Path: "/retainedMessage/{topic}", Summary: "Get a retained message (AWS IoT Core GetRetainedMessage)",
 		Parameters: []*huma.Param{pathParam("topic", "the topic, with %2F for each slash")},
 		Responses:  map[string]*huma.Response{"200": jsonResponse[retainedPayload](s, "The message")},
 	}, s.getRetainedPayload)
@@ -71,7 +71,7 @@ func (s *Server) listRetainedTopics(ctx context.Context, p *params) (any, error)
 	const all = "#"
 	size, err := strconv.Atoi(cmp.Or(p.query.Get("maxResults"), strconv.Itoa(retainedPageMax)))
 	if err != nil || size < 1 || size > retainedPageMax {
-		return nil, invalid("maxResults is 1 to %d", retainedPageMax)
+		return nil, invalid("maxResults must be 1 to %d", retainedPageMax)
 	}
 	q := RetainedQuery{Filter: all, Limit: size + 1}
 	if cursor := p.query.Get("nextToken"); cursor != "" {
@@ -92,7 +92,7 @@ func (s *Server) listRetainedTopics(ctx context.Context, p *params) (any, error)
 func (s *Server) getRetainedPayload(ctx context.Context, p *params) (any, error) {
 	topic := p.path("topic")
 	if strings.ContainsAny(topic, "+#") {
-		return nil, invalid("invalid topic %q: it has a wildcard", topic)
+		return nil, invalid("invalid topic %q: wildcards are not allowed", topic)
 	}
 	q := RetainedQuery{Filter: topic, Limit: 1, Payload: math.MaxInt32}
 	list, _, err := listed(ctx, s, p, 1, q, s.backend.Retained.Retained, func(*RetainedMessage) string { return "" })

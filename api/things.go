@@ -25,7 +25,7 @@ type thingRoute struct {
 
 // forThings adds such a route. What an operator changes by it is in the audit log.
 func (s *Server) forThings(mux *http.ServeMux, op huma.Operation, route thingRoute) {
-	op.Description += " As AWS IoT Core has it: for a device that could ask the same over MQTT, with what it logs in with there, and for the role " + string(route.role) + "."
+	op.Description += " Compatible with AWS IoT Core. Available to devices, with their MQTT credentials and permissions, and to the role " + string(route.role) + "."
 	s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		ctx, cancel := context.WithTimeout(r.Context(), topicWait)
 		defer cancel()

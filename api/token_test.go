@@ -31,7 +31,7 @@ func TestQueriesIncludeTheWriteTheyName(t *testing.T) {
 			}
 		}
 	}
-	if r := n.get("/api/v1/devices?after_write=" + foreign); !strings.Contains(r.body, "ask the cluster that acknowledged the write") {
+	if r := n.get("/api/v1/devices?after_write=" + foreign); !strings.Contains(r.body, "query the cluster that acknowledged the write") {
 		t.Errorf("no remedy for a token of another cluster: %s", r.body)
 	}
 	if bad := n.do("POST", "/api/v1/telemetry", strings.NewReader(``), "Content-Type", "application/x-ndjson"); strings.Contains(bad.body, "token") {

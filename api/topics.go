@@ -67,15 +67,15 @@ func (s *Server) topicRoutes(mux *http.ServeMux) {
 	}
 	op := huma.Operation{
 		OperationID: "publish-topic", Method: http.MethodPost, Path: "/topics/{topic}", Summary: "Publish on an MQTT topic",
-		Description: "Publish of AWS IoT Core. A device authenticates as over MQTT, with a certificate in TLS or a token or password in Authorization, and has the same rights. " +
-			"The role operator may publish on any topic, the role telemetry only telemetry.",
+		Description: "Compatible with AWS IoT Core Publish. A device authenticates with a client certificate, or with a token or password in Authorization, and has the same permissions as over MQTT. " +
+			"The operator role may publish on any topic; the telemetry role may publish only telemetry.",
 		Parameters: append([]*huma.Param{
 			pathParam("topic", "the topic, with %2F for each slash"),
-			queryParam("qos", "0 or 1: either way the answer comes when the message is safe", &huma.Schema{Type: huma.TypeInteger, Default: 0}),
+			queryParam("qos", "0 or 1; in both cases the response is sent once the message is durable", &huma.Schema{Type: huma.TypeInteger, Default: 0}),
 			queryParam("retain", "true for a retained message", &huma.Schema{Type: huma.TypeBoolean}),
 		}, propertyParams()...),
-		RequestBody: &huma.RequestBody{Description: "The payload, as it is", Content: map[string]*huma.MediaType{"application/octet-stream": {}}},
-		Responses:   map[string]*huma.Response{"200": jsonResponse[topicAnswer](s, "The message is safe")},
+		RequestBody: &huma.RequestBody{Description: "Raw payload", Content: map[string]*huma.MediaType{"application/octet-stream": {}}},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[topicAnswer](s, "The message is durable")},
 	}
 	s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		who := s.who(r)
@@ -127,7 +127,7 @@ func (s *Server) readTopicMessage(r *http.Request, p *params) (m *TopicMessage, 
 	case "1":
 		m.QoS = 1
 	default:
-		return nil, invalid("qos is 0 or 1")
+		return nil, invalid("qos must be 0 or 1")
 	}
 	if m.Properties, err = readProperties(r.Header, p.query); err != nil {
 		return nil, err
@@ -135,10 +135,10 @@ func (s *Server) readTopicMessage(r *http.Request, p *params) (m *TopicMessage, 
 	m.Payload, err = io.ReadAll(io.LimitReader(r.Body, int64(s.cfg.MessageBytesMax)+1))
 	switch {
 	case err != nil:
-		return nil, invalid("the payload was cut off")
+		return nil, invalid("the payload was truncated")
 	case len(m.Payload) > s.cfg.MessageBytesMax:
 		s.tooLong(m.Topic, m.Payload, r.Header.Get("Traceparent"))
-		return nil, newProblem(http.StatusRequestEntityTooLarge, "the payload is too long")
+		return nil, newProblem(http.StatusRequestEntityTooLarge, "the payload is too large")
 	}
 	return m, nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/clock"
-	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/internal/duration"
 )
 
 // Watch takes an operator's word about anomalies.
@@ -34,26 +34,6 @@ type Watch interface {
 	Settings(ctx context.Context) (WatchSettings, error)
 }
 
-// SensorRange is what a sensor can measure.
-type SensorRange struct {
-	Sensor string `json:"sensor"`
-	Min    Float  `json:"min"`
-	Max    Float  `json:"max"`
-}
-
-// WatchSettings are the settings of the detectors, cluster-wide.
-type WatchSettings struct {
-	AlarmsPerDeviceMonth Float         `json:"alarms_per_device_month"`
-	Ranges               []SensorRange `json:"ranges"` // by sensor
-	Behind               []ShardBehind `json:"behind,omitempty" doc:"shards that do not follow the latest change yet"`
-}
-
-// ShardBehind is a shard with earlier settings.
-type ShardBehind struct {
-	ID     telemetry.ShardID `json:"id"`
-	Reason string            `json:"reason"`
-}
-
 const (
 	maintenanceMax      = 366 * 24 * time.Hour // a forgotten maintenance hides every fault
 	watchBodyBytesMax   = 4 << 10
@@ -64,16 +44,16 @@ const (
 func (s *Server) watchRoutes(mux *http.ServeMux) {
 	done := map[string]*huma.Response{"204": {Description: "Done"}}
 	schema := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{
-		"duration": {Type: huma.TypeString, Description: "from now on", Examples: []any{"2h"}}, "until": {Type: huma.TypeString, Format: "date-time"},
+		"duration": {Type: huma.TypeString, Description: "duration, starting now", Examples: []any{"2h"}}, "until": {Type: huma.TypeString, Format: "date-time"},
 	}}
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "maintain", Method: http.MethodPut, Path: "/api/v1/devices/{id}/maintenance", Summary: "Raise no anomalies of a device for a while",
-		Description: "Readings are stored and scored as ever, and the detectors go on learning; anomalies that would open before the end are not raised. At most 366 days.",
+		OperationID: "maintain", Method: http.MethodPut, Path: "/api/v1/devices/{id}/maintenance", Summary: "Start a maintenance window that suppresses a device's anomalies",
+		Description: "Readings are still stored and scored, and the detectors keep learning, but no anomalies open until the window ends. At most 366 days.",
 		Parameters:  []*huma.Param{pathParam("id", "device")}, Responses: done,
 		RequestBody: &huma.RequestBody{Required: true, Description: maintenanceRequired, Content: map[string]*huma.MediaType{"application/json": {Schema: schema}}},
 	}, s.maintain)
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "end-maintenance", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/maintenance", Summary: "End a maintenance early",
+		OperationID: "end-maintenance", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/maintenance", Summary: "End a maintenance window early",
 		Parameters: []*huma.Param{pathParam("id", "device")}, Responses: done,
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		id := p.pathDevice()
@@ -84,13 +64,13 @@ func (s *Server) watchRoutes(mux *http.ServeMux) {
 	})
 	target := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{"alarms_per_device_month": {Type: huma.TypeNumber, Examples: []any{1}}}}
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "target", Method: http.MethodPut, Path: "/api/v1/anomalies/target", Summary: "Set how many false alarms a device may raise in 30 days",
-		Description: "The one knob of the detectors, for the whole cluster, 0.001 to 10000; the default is 1. Answered when the cluster has recorded it; the shards follow within a second, or when they have a leader again.",
+		OperationID: "target", Method: http.MethodPut, Path: "/api/v1/anomalies/target", Summary: "Set the target number of false alarms per device in 30 days",
+		Description: "Cluster-wide detector sensitivity, 0.001 to 10000; default: 1. Returns once the change is committed. Shards apply it within a second, or as soon as they have a leader.",
 		Responses:   done,
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: target}}},
 	}, s.setTarget)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "settings", Method: http.MethodGet, Path: "/api/v1/anomalies/settings", Summary: "The target of false alarms and the physical ranges of sensors",
+		OperationID: "settings", Method: http.MethodGet, Path: "/api/v1/anomalies/settings", Summary: "Get the false alarm target and physical sensor ranges",
 		DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (WatchSettings, error) {
 		if err := p.err(); err != nil {
@@ -100,8 +80,8 @@ func (s *Server) watchRoutes(mux *http.ServeMux) {
 	})
 	s.rangeRoutes(mux, done)
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "normal", Method: http.MethodPost, Path: "/api/v1/anomalies/{id}/normal", Summary: "This was normal: close an anomaly and lower its pattern for that device",
-		Parameters: []*huma.Param{pathParam("id", "of the anomaly")}, Responses: done,
+		OperationID: "normal", Method: http.MethodPost, Path: "/api/v1/anomalies/{id}/normal", Summary: "Mark an anomaly as normal: close it and reduce the device's sensitivity to its pattern",
+		Parameters: []*huma.Param{pathParam("id", "anomaly id")}, Responses: done,
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		id := p.path("id")
 		if err := p.err(); err != nil {
@@ -117,13 +97,13 @@ func (s *Server) rangeRoutes(mux *http.ServeMux, done map[string]*huma.Response)
 	schema := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{"min": number, "max": number}, Required: []string{"min", "max"}}
 	const path = "/api/v1/anomalies/ranges/{sensor}"
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "set-range", Method: http.MethodPut, Path: path, Summary: "Say what a sensor can measure, on every device",
-		Description: "A value outside is an anomaly with the cause \"out of physical range\", from the first reading on. Answered when the cluster has recorded it; the shards follow within a second, or when they have a leader again.",
+		OperationID: "set-range", Method: http.MethodPut, Path: path, Summary: "Set a sensor's physical range for all devices",
+		Description: "A value outside the range raises an anomaly with the cause \"out of physical range\", even during warm-up. Returns once the change is committed. Shards apply it within a second, or as soon as they have a leader.",
 		Parameters:  []*huma.Param{pathParam("sensor", "name")}, Responses: done,
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: schema}}},
 	}, s.setRange)
 	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "clear-range", Method: http.MethodDelete, Path: path, Summary: "Forget what a sensor can measure",
+		OperationID: "clear-range", Method: http.MethodDelete, Path: path, Summary: "Remove a sensor's physical range",
 		Parameters: []*huma.Param{pathParam("sensor", "name")}, Responses: done,
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		name := p.path("sensor")
@@ -147,7 +127,7 @@ func (s *Server) setRange(w http.ResponseWriter, r *http.Request, p *params) err
 	}
 	var want struct{ Min, Max *float64 }
 	if err := json.Unmarshal(body, &want); err != nil || want.Min == nil || want.Max == nil {
-		return newProblem(http.StatusBadRequest, `the body is no range: send {"min":-40,"max":125}`)
+		return newProblem(http.StatusBadRequest, `invalid range: send a body such as {"min":-40,"max":125}`)
 	}
 	err = s.watched(w, r, func(ctx context.Context) error {
 		return s.backend.Watch.Range(ctx, SensorRange{Sensor: name, Min: Float(*want.Min), Max: Float(*want.Max)}, false)
@@ -170,7 +150,7 @@ func (s *Server) setTarget(w http.ResponseWriter, r *http.Request, p *params) er
 		PerMonth *float64 `json:"alarms_per_device_month"`
 	}
 	if err := json.Unmarshal(body, &want); err != nil || want.PerMonth == nil {
-		return newProblem(http.StatusBadRequest, `the body is no target of false alarms: send {"alarms_per_device_month":1}`)
+		return newProblem(http.StatusBadRequest, `invalid false alarm target: send a body such as {"alarms_per_device_month":1}`)
 	}
 	err = s.watched(w, r, func(ctx context.Context) error { return s.backend.Watch.Target(ctx, *want.PerMonth) })
 	if errors.Is(err, ErrInvalid) {
@@ -212,20 +192,20 @@ func maintenanceEnd(body []byte, now time.Time) (time.Time, error) {
 		Until    *time.Time
 	}
 	if err := json.Unmarshal(body, &want); err != nil || (want.Duration == "") == (want.Until == nil) {
-		return now, errors.New("the body is no maintenance: send " + maintenanceRequired)
+		return now, errors.New("invalid maintenance request: send " + maintenanceRequired)
 	}
 	end := now
 	if want.Until != nil {
 		end = *want.Until
 	} else {
-		d, err := time.ParseDuration(want.Duration)
+		d, err := duration.Parse(want.Duration)
 		if err != nil {
-			return now, errors.New("duration " + want.Duration + " is none: use 90m, 2h or 36h, for example")
+			return now, err
 		}
 		end = now.Add(d)
 	}
 	if !end.After(now) || end.After(now.Add(maintenanceMax)) {
-		return now, errors.New("the maintenance must end between now and 366 days from now: choose an end within that; DELETE ends one early")
+		return now, errors.New("maintenance must end within the next 366 days: choose an end in that range, or use DELETE to end it now")
 	}
 	return end, nil
 }

@@ -27,6 +27,8 @@ func TestOperatorsSayWhatIsNoAnomaly(t *testing.T) {
 		{"PUT", "/api/v1/devices/pump-1/maintenance", `{}`, 400, "duration"},
 		{"PUT", "/api/v1/devices/pump-1/maintenance", `{"duration":"soon"}`, 400, "90m"},
 		{"PUT", "/api/v1/devices/pump-1/maintenance", `{"duration":"-2h"}`, 400, "DELETE"},
+		{"PUT", "/api/v1/devices/nobody/maintenance", `{"duration":"2d"}`, 404, "nobody"},
+		{"PUT", "/api/v1/devices/pump-1/maintenance", `{"duration":"366d12h"}`, 400, "366 days"},
 		{"PUT", "/api/v1/devices/pump-1/maintenance", `{"duration":"99999h"}`, 400, "366 days"},
 		{"POST", "/api/v1/anomalies/0-1-0/normal", "", 204, ""},
 		{"POST", "/api/v1/anomalies/0-9-9/normal", "", 404, "0-9-9"},

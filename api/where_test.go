@@ -33,7 +33,7 @@ func TestFleetIsSelectedPageByPage(t *testing.T) {
 		t.Errorf("selected are %v", got)
 	}
 	for where, want := range map[string]string{
-		`id = pump`: `character 6: found \"pump\" where a text in quotes belongs`,
+		`id = pump`: `character 6: found \"pump\", expected a quoted string`,
 		``:          "character 1",
 	} {
 		r := n.get("/api/v1/devices?where=" + url.QueryEscape(where))

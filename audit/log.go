@@ -9,10 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
@@ -44,7 +45,7 @@ func OpenEncrypted(logger *slog.Logger, disk vfs.FS, dir, node string, keys *atr
 	l.spool, l.trouble = openSpool(disk, dir, keys)
 	if l.trouble != nil {
 		l.spool.failed = l.trouble
-		logger.Error("acts of operators cannot be recorded here, and are refused", "err", l.trouble)
+		logger.Error("cannot write audit records; this node will reject operator actions", "err", l.trouble)
 	}
 	l.tell()
 	return l
@@ -95,7 +96,7 @@ func (e *Entry) Detail(details map[string]string) {
 // unended is what is recorded if the node stops now.
 func (e *Entry) unended() []byte {
 	r := e.record
-	r.Outcome, r.Cause = Unknown, "the node stopped before the act had ended"
+	r.Outcome, r.Cause = Unknown, "the node stopped before the action finished"
 	return r.body()
 }
 
@@ -123,7 +124,7 @@ func (l *Log) Record(a Act, err error) {
 	}
 	if _, _, err := l.spool.add(a.Log, r.body(), true, false); err != nil {
 		l.failed(err)
-		l.logger.Error("not in the audit log", "action", a.Action, "target", a.Target, "who", a.Who.Name, "err", err)
+		l.logger.Error("cannot write audit record", "action", a.Action, "target", a.Target, "who", a.Who.Name, "err", err)
 	}
 	l.tell()
 }
@@ -172,9 +173,9 @@ func (l *Log) Run(ctx context.Context, send func(ctx context.Context, request []
 	defer sums.Stop()
 	pause := time.Duration(0)
 	for {
-		retry := (<-chan time.Time)(nil)
+		again := (<-chan time.Time)(nil)
 		if pause > 0 {
-			retry = time.After(pause)
+			again = time.After(pause)
 		}
 		select {
 		case <-ctx.Done():
@@ -182,7 +183,7 @@ func (l *Log) Run(ctx context.Context, send func(ctx context.Context, request []
 		case <-sums.C:
 			l.sumUp(time.Now())
 		case <-l.wake:
-		case <-retry:
+		case <-again:
 		}
 		for ctx.Err() == nil {
 			floor, list := l.spool.batch(batchMax, batchBytesMax)
@@ -193,12 +194,12 @@ func (l *Log) Run(ctx context.Context, send func(ctx context.Context, request []
 			}
 			err := send(ctx, chain.Append(l.spool.source, floor, list))
 			if errors.Is(err, device.ErrInvalid) {
-				l.logger.Error("records are left out of the audit log", "records", len(list), "err", err)
+				l.logger.Error("audit records dropped", "records", len(list), "err", err)
 				err = nil
 			}
 			if err != nil {
 				l.late(err)
-				pause = min(max(2*pause, 100*time.Millisecond), retryMax)
+				pause = retry.Next(pause, 100*time.Millisecond, retryMax)
 				break
 			}
 			if err := l.spool.sent(list); err != nil {
@@ -229,10 +230,10 @@ func (l *Log) Troubles() (out []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.trouble != nil {
-		out = append(out, fmt.Sprintf("acts of operators are refused, because they cannot be recorded: %s: use another node, and restart this one when its disk is well", obs.OneLine(l.trouble.Error())))
+		out = append(out, fmt.Sprintf("operator actions are rejected because they cannot be recorded in the audit log: %s: use another node, and restart this one once its disk is healthy", obs.OneLine(l.trouble.Error())))
 	}
 	if !l.behind.IsZero() && time.Since(l.behind) > behindMax {
-		out = append(out, fmt.Sprintf("records of the audit log have waited here since %s: %s", l.behind.UTC().Format(time.RFC3339), obs.OneLine(l.why.Error())))
+		out = append(out, fmt.Sprintf("audit records have been queued on this node since %s: %s", l.behind.UTC().Format(time.RFC3339), obs.OneLine(l.why.Error())))
 	}
 	return out
 }

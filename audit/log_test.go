@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 

@@ -8,13 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/sluice-iot/sluice/audit/chain"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 )
-
-// Position is how far somebody has read: the number of the last record in each log.
-type Position map[string]uint64
 
 // ParsePosition reads what String has written.
 func ParsePosition(text string) (Position, error) {
@@ -23,29 +19,11 @@ func ParsePosition(text string) (Position, error) {
 		name, number, _ := strings.Cut(strings.TrimSpace(part), ":")
 		n, err := strconv.ParseUint(number, 10, 64)
 		if _, ok := chain.LogOf(name); !ok || err != nil {
-			return nil, fmt.Errorf("%q is no position: it looks like acts:812,devices:3,refusals:95", text)
+			return nil, fmt.Errorf("invalid position %q: use the form acts:812,devices:3,refusals:95", text)
 		}
 		p[name] = n
 	}
 	return p, nil
-}
-
-func (p Position) String() string {
-	var parts []string
-	for l := chain.Acts; l <= chain.Refusals; l++ {
-		if n := p[l.String()]; n > 0 {
-			parts = append(parts, fmt.Sprintf("%s:%d", l, n))
-		}
-	}
-	return strings.Join(parts, ",")
-}
-
-// Selection says which records are read. The zero value is all.
-type Selection struct {
-	After       Position
-	Log         string    // acts, devices or refusals
-	Who, Action string    // to the letter
-	From, To    time.Time // when the act began; From counts, To does not
 }
 
 // ErrAhead is wrapped for a position after the end of its log.
@@ -78,7 +56,7 @@ func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([
 			return nil
 		}
 		next := slices.MinFunc(logs, func(a, b *reader) int { return strings.Compare(a.head.Time, b.head.Time) })
-		if s.selects(&next.head) {
+		if selects(&s, &next.head) {
 			if err := each(next.lines[0]); err != nil {
 				return err
 			}
@@ -89,7 +67,7 @@ func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([
 	}
 }
 
-func (s *Selection) selects(r *Record) bool {
+func selects(s *Selection, r *Record) bool {
 	return (s.Who == "" || s.Who == r.Who) && (s.Action == "" || s.Action == r.Action) &&
 		(s.From.IsZero() || r.Time >= s.From.UTC().Format(timeForm)) && (s.To.IsZero() || r.Time < s.To.UTC().Format(timeForm))
 }
@@ -114,10 +92,10 @@ func (r *reader) fill(ctx context.Context, ask func(context.Context, []byte) ([]
 	}
 	got, err := chain.ReadLines(b)
 	if err != nil {
-		return fmt.Errorf("read lines of the audit log: %w", err)
+		return fmt.Errorf("read audit log: %w", err)
 	}
 	if r.after > got.Last {
-		return fmt.Errorf("%w: %s record %d, and the last one is %d", ErrAhead, r.log, r.after, got.Last)
+		return fmt.Errorf("%w: requested %s record %d, but the last is %d", ErrAhead, r.log, r.after, got.Last)
 	}
 	if r.end == 0 {
 		r.end = got.Last
@@ -132,7 +110,7 @@ func (r *reader) decode() error {
 	}
 	r.head = Record{}
 	if err := json.Unmarshal(r.lines[0], &r.head); err != nil || r.head.Chain == nil {
-		return fmt.Errorf("%s record behind %d of the audit log cannot be read: %w", r.log, r.after, err)
+		return fmt.Errorf("decode %s audit record after %d: %w", r.log, r.after, err)
 	}
 	return nil
 }

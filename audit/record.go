@@ -9,8 +9,8 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 )
 
 // Act is what somebody does, or wanted to do.
@@ -78,7 +78,7 @@ func (a *Act) record(node string, now time.Time) Record {
 			continue
 		}
 		if room -= len(text); room < 0 {
-			text = fmt.Sprintf("%d bytes are left out", len(text))
+			text = fmt.Sprintf("%d bytes omitted", len(text))
 		}
 		if r.Details == nil {
 			r.Details = map[string]string{}

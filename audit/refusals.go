@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/sluice-iot/sluice/audit/chain"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 )
 
 // Somebody who is refused all the time may fill neither the log nor the memory. These bounds are of a node: 40 records a
@@ -128,6 +128,6 @@ func (l *Log) sumUp(now time.Time) {
 		}
 	}
 	if others > 0 {
-		l.refused(Act{Log: chain.Refusals, Action: othersAction}, "more than have records of their own", now.Add(-sumEvery), others)
+		l.refused(Act{Log: chain.Refusals, Action: othersAction}, "too many rejections to record individually", now.Add(-sumEvery), others)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/audit/chain"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/internal/wire"
@@ -85,7 +85,7 @@ func openSpool(disk vfs.FS, dir string, keys *atrest.Keyring) (*spool, error) {
 			return s, err
 		} else if size < fileBytes {
 			if _, err := f.WriteAt(make([]byte, fileBytes-size), size); err != nil {
-				return s, fmt.Errorf("reserve the place of %s: %w", name, err)
+				return s, fmt.Errorf("reserve space for %s: %w", name, err)
 			}
 		}
 	}
@@ -275,7 +275,7 @@ func (s *spool) write(content []byte) (uint64, error) {
 	return s.written, nil
 }
 
-var errFull = errors.New("too many records wait for the shard of the audit log")
+var errFull = errors.New("too many records are queued for the audit log's shard")
 
 // add takes a record, and returns what sync wants to know.
 func (s *spool) add(l chain.Log, body []byte, ended, volatile bool) (e *entry, upTo uint64, err error) {

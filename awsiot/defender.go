@@ -44,7 +44,7 @@ func defender(ctx context.Context, r *Request, read func([]byte, any) error, wri
 	why := ""
 	var all report
 	if err := read(r.Payload, &all); err != nil {
-		why = "the report cannot be read: " + err.Error()
+		why = "invalid report: " + err.Error()
 	} else {
 		out.ReportID = all.in("header", "hed").value("report_id", "rid")
 		refused := (*broker.Refusal)(nil)
@@ -60,7 +60,7 @@ func defender(ctx context.Context, r *Request, read func([]byte, any) error, wri
 	}
 	b, err := write(out)
 	if err != nil {
-		return fmt.Errorf("answer a report: %w", err)
+		return fmt.Errorf("respond to report: %w", err)
 	}
 	return answer(b)
 }
@@ -102,11 +102,11 @@ func readings(all report) map[string]float64 {
 
 func store(ctx context.Context, r *Request, device string, sensors map[string]float64) error {
 	if len(sensors) == 0 {
-		return &broker.Refusal{Reason: "the report has no figures"}
+		return &broker.Refusal{Reason: "the report has no metrics"}
 	}
 	b, err := json.Marshal(map[string]any{"sensors": sensors})
 	if err != nil {
-		return fmt.Errorf("write the figures of a report: %w", err)
+		return fmt.Errorf("encode report metrics: %w", err)
 	}
 	return r.Store(ctx, device, b)
 }

@@ -82,7 +82,7 @@ func (r *Request) answer(what string, answer any) error {
 		enc := json.NewEncoder(&b)
 		enc.SetEscapeHTML(false) // certificates and URLs stay as people know them
 		if err := enc.Encode(v); err != nil {
-			return fmt.Errorf("answer on %s: %w", r.Topic, err)
+			return fmt.Errorf("respond on %s: %w", r.Topic, err)
 		}
 		payload = bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 	}
@@ -152,7 +152,7 @@ func (s *Service) Filter(filter string) (known, answers bool) {
 func (s *Service) Serve(ctx context.Context, r *broker.Request) error {
 	to := s.find(r.Topic)
 	if to == nil {
-		return &broker.Refusal{Code: 0x90, Reason: "nothing is served on " + r.Topic}
+		return &broker.Refusal{Code: 0x90, Reason: "no service handles topic " + r.Topic}
 	}
 	return to.handle(ctx, &Request{r, to.pattern})
 }

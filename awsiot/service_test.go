@@ -27,7 +27,7 @@ func TestTopicsAndFilters(t *testing.T) {
 			t.Errorf("%s is %q, %v, want %+v", topic, as, known, want)
 		}
 	}
-	if said := s.Troubles(time.Now()); !strings.Contains(strings.Join(said, "\n"), "$aws/things/{thing}/jobs/notify went nowhere") || s.Troubles(time.Now().Add(2*unservedFor)) != nil {
+	if said := s.Troubles(time.Now()); !strings.Contains(strings.Join(said, "\n"), "$aws/things/{thing}/jobs/notify were not handled") || s.Troubles(time.Now().Add(2*unservedFor)) != nil {
 		t.Errorf("operators are told %q", said)
 	}
 	for filter, want := range map[string][2]bool{

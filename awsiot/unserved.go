@@ -59,7 +59,7 @@ func (s *Service) Troubles(now time.Time) (out []string) {
 			delete(s.unserved.kinds, name)
 			continue
 		}
-		out = append(out, fmt.Sprintf("%d messages of devices on %s went nowhere, %s for example: nothing serves this topic of AWS IoT Core here", k.messages, name, k.example))
+		out = append(out, fmt.Sprintf("%d device messages on %s were not handled, for example %s: Sluice does not implement this AWS IoT Core topic", k.messages, name, k.example))
 	}
 	slices.Sort(out)
 	return out

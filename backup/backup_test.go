@@ -12,11 +12,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/wal"
 )
 
 func TestASeriesOfDaysStaysSmallAndWhole(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		bucket, repo := newMemory()
 		c, w := newCluster(t, "AAAAAAAA"), NewWriter(repo, Options{Series: true})
@@ -189,7 +191,7 @@ func TestARepositoryIsForOneClusterAndItsSuccessors(t *testing.T) {
 	next.backUp(NewWriter(repo, Options{}))
 	next.isIn(repo)
 	old.backUp(NewWriter(repo, Options{}))
-	if _, err := repo.Find(t.Context(), "", time.Time{}); err == nil || !strings.Contains(err.Error(), "side by side") {
+	if _, err := repo.Find(t.Context(), "", time.Time{}); err == nil || !strings.Contains(err.Error(), "writing backups here concurrently") {
 		t.Errorf("the old cluster has come back: %v", err)
 	}
 }
@@ -231,7 +233,7 @@ func TestAStateThatIsNotTheLeadersIsAProblem(t *testing.T) {
 	c.work(2)
 	log := c.shards[1].log
 	log[len(log)-1].Data = log[0].Data
-	if v, _ := repo.Verify(t.Context(), c.backUp(w), nil); len(v.Problems) != 1 || !strings.Contains(v.Problems[0], "where its leader had") {
+	if v, _ := repo.Verify(t.Context(), c.backUp(w), nil); len(v.Problems) != 1 || !strings.Contains(v.Problems[0], "but the leader's was") {
 		t.Errorf("problems: %q", v.Problems)
 	}
 }
@@ -249,7 +251,7 @@ func TestABackupWhoseParentIsPrunedMeanwhileIsNone(t *testing.T) {
 			}
 		}
 	}
-	if _, err := NewWriter(repo, Options{}).Backup(t.Context(), c); err == nil || !strings.Contains(err.Error(), "removed meanwhile") {
+	if _, err := NewWriter(repo, Options{}).Backup(t.Context(), c); err == nil || !strings.Contains(err.Error(), "removed during this backup") {
 		t.Errorf("%v", err)
 	}
 	c.isIn(repo)

@@ -103,7 +103,7 @@ func (r *blobReader) Read(p []byte) (int, error) {
 		}
 		name := r.blob.part(r.at / partBytes)
 		if r.part, r.err = r.repo.get(r.ctx, name); r.err == nil && int64(len(r.part)) != min(partBytes, r.blob.Size-r.at) {
-			r.err = &DamageError{r.repo.prefix + name, "has another size than its backup says"}
+			r.err = &DamageError{r.repo.prefix + name, "does not have the size recorded in its backup"}
 		}
 		r.at += partBytes
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store/parquet"

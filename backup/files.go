@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -20,7 +20,7 @@ const fragmentsMax = 8
 func compareFiles(have []File, store []parquet.Segment, upTo uint64) (keep []File, want []parquet.Range, err error) {
 	for at := uint64(0); at < upTo; {
 		if len(store) == 0 || store[0].From != at {
-			return nil, nil, fmt.Errorf("its leader lacks the rows behind entry %d: see the alarms of sluice status", at)
+			return nil, nil, fmt.Errorf("its leader is missing the rows after entry %d: see the alarms in sluice status", at)
 		}
 		for len(have) > 0 && have[0].Segment.From < at {
 			have = have[1:]
@@ -166,7 +166,7 @@ func (p *pass) fetchFiles(ctx context.Context, id telemetry.ShardID, r parquet.R
 			return err
 		}
 		if !f.Segment.Expired && f.Blob.Size != f.Segment.Bytes {
-			return fmt.Errorf("file %v has %d bytes of %d", f.Segment.Range(), f.Blob.Size, f.Segment.Bytes)
+			return fmt.Errorf("file %v has %d bytes, expected %d", f.Segment.Range(), f.Blob.Size, f.Segment.Bytes)
 		}
 		if err := copied(f); err != nil {
 			return err
@@ -174,7 +174,7 @@ func (p *pass) fetchFiles(ctx context.Context, id telemetry.ShardID, r parquet.R
 		r.From = f.Segment.To
 	}
 	if in.Err() == nil && r.From != r.To {
-		return fmt.Errorf("its leader has no file for %v: see the alarms of sluice status", r)
+		return fmt.Errorf("its leader has no file for %v: see the alarms in sluice status", r)
 	}
 	return in.Err()
 }

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -66,7 +66,7 @@ func eachPiece(from io.Reader, m *Manifest, give func(piece) error) error {
 		}
 		id, round, last, size := head[0], head[1], head[2], head[3]
 		if entries.Reset(); err == nil && (id >= uint64(len(m.Shards)) || size > pieceBytesMax) {
-			err = fmt.Errorf("a piece of %d bytes for shard %d cannot be", size, id)
+			err = fmt.Errorf("invalid log chunk of %d bytes for shard %d", size, id)
 		} else if err == nil {
 			_, err = io.CopyN(&entries, r, int64(size))
 		}
@@ -138,7 +138,7 @@ type extent struct {
 func (r *Repository) spoolLogs(ctx context.Context, m *Manifest) (_ *spool, err error) {
 	s, at := &spool{pieces: make([][]spooled, len(m.Shards))}, int64(0)
 	if s.file, err = atrest.CreateTemp("", "sluice-backup-*"); err != nil {
-		return nil, fmt.Errorf("%w: name a directory for temporary files in TMPDIR", err)
+		return nil, fmt.Errorf("%w: set TMPDIR to a directory for temporary files", err)
 	}
 	for _, l := range m.Logs {
 		err := eachPiece(r.readBlob(ctx, l.Blob), m, func(p piece) error {
@@ -196,7 +196,7 @@ func (s *spool) each(id telemetry.ShardID, after, last uint64, give func(*transf
 		}
 	}
 	if after < last {
-		return fmt.Errorf("its log ends with entry %d of %d", after, last)
+		return fmt.Errorf("its log ends at entry %d, expected %d", after, last)
 	}
 	return nil
 }

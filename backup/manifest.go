@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/store/parquet"
 )
 
@@ -144,13 +144,13 @@ func (r *Repository) Manifest(ctx context.Context, id ID) (*Manifest, error) {
 		return nil, fmt.Errorf("backup %s: %w", id, err)
 	}
 	if m.ID != id || len(m.Shards) != int(m.Cluster.Groups) || slices.ContainsFunc(m.Shards, func(s Shard) bool { return len(s.Bases) == 0 }) {
-		return nil, &DamageError{r.prefix + manifestFolder + string(id), "is no manifest"}
+		return nil, &DamageError{r.prefix + manifestFolder + string(id), "is not a valid manifest"}
 	}
 	return &m, nil
 }
 
 // ErrEmpty is about a repository without a backup.
-var ErrEmpty = errors.New("there is no backup: see that the directory, or the bucket and its prefix, are right")
+var ErrEmpty = errors.New("no backup found: check the directory, or the bucket and prefix")
 
 // Find reads the backup with an ID, or without one the latest that was written before a time; zero is any time.
 func (r *Repository) Find(ctx context.Context, id ID, before time.Time) (*Manifest, error) {
@@ -161,21 +161,21 @@ func (r *Repository) Find(ctx context.Context, id ID, before time.Time) (*Manife
 	case len(ids) == 0:
 		return nil, ErrEmpty
 	case id != "" && !slices.Contains(ids, id):
-		return nil, fmt.Errorf("there is no backup %s: sluice backup list shows them", id)
+		return nil, fmt.Errorf("backup %s not found: see sluice backup list", id)
 	case id != "":
 		return r.Manifest(ctx, id)
 	}
 	first := ids[0]
 	if ids = slices.DeleteFunc(ids, func(id ID) bool { return !before.IsZero() && !id.Time().Before(before) }); len(ids) == 0 {
-		return nil, fmt.Errorf("no backup is that old: the first one is %s", first)
+		return nil, fmt.Errorf("no backup is that old: the oldest is %s", first)
 	}
 	id = ids[len(ids)-1]
 	if rival := rivalOf(ids); rival != "" {
-		return nil, fmt.Errorf("two clusters have been making backups side by side, the latest being %s and %s: name one with --backup", id, rival)
+		return nil, fmt.Errorf("two clusters have been writing backups here concurrently, most recently %s and %s: choose one with --backup", id, rival)
 	}
 	m, err := r.Manifest(ctx, id)
 	if errors.As(err, new(*DamageError)) && len(ids) > 1 {
-		err = fmt.Errorf("%w: name an earlier one, --backup %s for example", err, ids[len(ids)-2])
+		err = fmt.Errorf("%w: choose an earlier backup, for example --backup %s", err, ids[len(ids)-2])
 	}
 	return m, err
 }

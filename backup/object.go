@@ -136,7 +136,7 @@ func (r *Repository) seal(name string, content []byte) ([]byte, error) {
 func (r *Repository) unseal(name string, object []byte) ([]byte, error) {
 	end := len(object) - sha256.Size
 	if end < headBytes || !bytes.HasPrefix(object, []byte(objectMagic)) || !bytes.Equal(object[end:], checksum(name, object[:end])) {
-		return nil, &DamageError{r.prefix + name, "is damaged: its checksum is wrong"}
+		return nil, &DamageError{r.prefix + name, "is damaged: checksum mismatch"}
 	}
 	if err := format.Check("object "+r.prefix+name, object[len(objectMagic)], objectVersion, objectVersion); err != nil {
 		return nil, err
@@ -146,7 +146,7 @@ func (r *Repository) unseal(name string, object []byte) ([]byte, error) {
 	case plain && len(r.keys) == 0:
 		return body, nil
 	case plain:
-		return nil, fmt.Errorf("%w: the repository is not encrypted: use --unencrypted in place of the key", ErrKey)
+		return nil, fmt.Errorf("%w: the repository is not encrypted: use --unencrypted instead of a key", ErrKey)
 	}
 	for i := range r.keys {
 		if keyID(&r.keys[i]) != id {
@@ -157,11 +157,11 @@ func (r *Repository) unseal(name string, object []byte) ([]byte, error) {
 			return nil, err
 		}
 		if body, err = box.Open(body[:0], nil, body, nil); err != nil {
-			return nil, &DamageError{r.prefix + name, "was changed by somebody without the key"}
+			return nil, &DamageError{r.prefix + name, "failed authentication: it was modified without the key"}
 		}
 		return body, nil
 	}
-	return nil, fmt.Errorf("%w: object %s is encrypted with the key whose fingerprint begins with %x, which is not given: name it with --key-file", ErrKey, r.prefix+name, id)
+	return nil, fmt.Errorf("%w: object %s is encrypted with a key that was not provided (fingerprint starts with %x): pass it with --key-file", ErrKey, r.prefix+name, id)
 }
 
 // put writes an object and reads it back.
@@ -177,7 +177,7 @@ func (r *Repository) put(ctx context.Context, name string, content []byte) error
 	}
 	back, err := r.fetch(ctx, name)
 	if err == nil && !bytes.Equal(back, object) {
-		err = fmt.Errorf("the store returns other bytes for %s than it was given", r.prefix+name)
+		err = fmt.Errorf("the data read back for %s differs from the data written", r.prefix+name)
 	}
 	r.written.Add(int64(len(object)))
 	return err

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -151,7 +151,7 @@ func (w *Writer) judge(ctx context.Context, m *Manifest, errs []error) error {
 		return cmp.Or(ctx.Err(), first)
 	}
 	if failed > 0 {
-		m.Lacks = append(m.Lacks, fmt.Sprintf("what %d of %d shards have taken since %s: %v", failed, len(errs), m.Time.Format(time.RFC3339), first))
+		m.Lacks = append(m.Lacks, fmt.Sprintf("changes made in %d of %d shards since %s: %v", failed, len(errs), m.Time.Format(time.RFC3339), first))
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (r *Repository) sweep(ctx context.Context, freed map[string]bool) (objects 
 	}
 	needed, err := r.blobsOf(ctx, ids, true)
 	if err != nil {
-		return 0, fmt.Errorf("%w: nobody knows what it needs, so no blob is removed; if it is lost, remove its object in %s", err, r.prefix+manifestFolder)
+		return 0, fmt.Errorf("%w: the blobs it references are unknown, so no blob is removed; if the backup is lost, remove its object in %s", err, r.prefix+manifestFolder)
 	}
 	names, err := r.list(ctx, blobFolder)
 	if err != nil {

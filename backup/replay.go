@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -56,7 +56,7 @@ func (*replay) Holds(uint64, uint64) (uint64, bool) { return 0, false }
 // readable refuses a backup whose logs this program would take for something else.
 func (m *Manifest) readable() error {
 	if m.Cluster.Feature > feature.Latest {
-		return fmt.Errorf("backup %s is of version %s (feature level %d), which is newer than this program (%d): use that version", m.ID, m.Cluster.Version, m.Cluster.Feature, feature.Latest)
+		return fmt.Errorf("backup %s was created by version %s (feature level %d), which is newer than this program (%d): use that version", m.ID, m.Cluster.Version, m.Cluster.Feature, feature.Latest)
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (p *replay) compare(s *Shard, index uint64) error {
 		if len(s.Checksums) > 0 {
 			where = ": they differ in " + strings.Join(p.sums.Differing(s.Checksums), ", ")
 		}
-		return fmt.Errorf("its state has the digest %016x at entry %d, where its leader had %016x%s", p.digest, index, s.Digest, where)
+		return fmt.Errorf("its state digest is %016x at entry %d, but the leader's was %016x%s", p.digest, index, s.Digest, where)
 	}
 	p.compared = true
 	return nil
@@ -143,7 +143,7 @@ func (p *replay) compare(s *Shard, index uint64) error {
 func (p *replay) finish() error {
 	if p.unflushed {
 		if names := p.ChecksumsAfterFlush(p.counts).Differing(p.sums); len(names) > 0 {
-			return fmt.Errorf("with the rows that the database lacks, its state differs from that of the backup in %s", strings.Join(names, ", "))
+			return fmt.Errorf("after adding the rows missing from the database, its state differs from the backup in %s", strings.Join(names, ", "))
 		}
 		return nil
 	}

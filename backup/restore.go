@@ -16,8 +16,8 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth/authority"
-	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -112,7 +112,7 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		if out.Notes = append(out.Notes, started.Notes...); err != nil || started.Waits == "" {
 			return out, err
 		}
-		step = "restored, and not ready yet: " + started.Waits
+		step = "restored, but not ready yet: " + started.Waits
 	}
 	return out, nil
 }
@@ -177,7 +177,7 @@ func (x *restore) notes() (notes []string, err error) {
 		notes = append(notes, fmt.Sprintf("the database is ahead of the backup in %d of %d shards: its readings stay, but other changes acknowledged after the backup are lost (unflushed readings, credentials, revocations, deletions, shadows, jobs)", ahead, len(x.m.Shards)))
 	}
 	if n := len(x.rowless); n > 0 {
-		notes = append(notes, fmt.Sprintf("the database is from before a split: it gets all rows, but its history may lack attributes that were set in %d shards before their first backup", n))
+		notes = append(notes, fmt.Sprintf("the database predates a shard split: all rows are restored, but its history may lack attributes that were set in %d shards before their first backup", n))
 	}
 	behind, needed := 0, time.Time{}
 	for i := range x.m.Shards {
@@ -190,11 +190,11 @@ func (x *restore) notes() (notes []string, err error) {
 	if behind == 0 {
 		return notes, nil
 	}
-	what := fmt.Sprintf("the database lacks rows of %d of %d shards that the backup does not have either", behind, len(x.m.Shards))
+	what := fmt.Sprintf("rows of %d of %d shards are missing from both the database and the backup", behind, len(x.m.Shards))
 	if !x.DatabaseBehind {
-		return nil, fmt.Errorf("%s: restore the database to %s or later, choose an earlier backup with --before, or go on without them with --database-behind", what, needed.Add(time.Second).Format(time.RFC3339))
+		return nil, fmt.Errorf("%s: restore the database to %s or later, choose an earlier backup with --before, or continue without these rows with --database-behind", what, needed.Add(time.Second).Format(time.RFC3339))
 	}
-	return append(notes, what+": these store nothing until it has them, or until `sluice shards accept-loss --all`"), nil
+	return append(notes, what+": these shards store nothing until the rows are restored or you run `sluice shards accept-loss --all`"), nil
 }
 
 // fill creates the cluster and gives it all but its settings.
@@ -236,7 +236,7 @@ func (x *restore) fill(ctx context.Context, q *transfer.Restore, firmware map[st
 			return x.target.RestoreFirmware(ctx, q.Backup, sum, firmware[sum].Size, body)
 		})
 		if err != nil {
-			return "", fmt.Errorf("restore the firmware with the SHA-256 %s: %w", sum, err)
+			return "", fmt.Errorf("restore firmware with SHA-256 %s: %w", sum, err)
 		}
 	}
 	return plan.Cluster, nil

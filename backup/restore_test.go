@@ -12,7 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/feature"
@@ -226,7 +226,7 @@ func TestSplitWithoutAnEmptyBaseIsRefusedOnlyIfRowsAreMissing(t *testing.T) {
 		m := f.backUp(w)
 		if m.Shards[2].Bases = m.Shards[2].Bases[1:]; !rowsMissing {
 			f.isRestored(repo, m, before, 0)
-		} else if _, err := repo.Restore(t.Context(), m, &nodes{stored: before}, RestoreOptions{}); err == nil || !strings.Contains(err.Error(), "lacks rows of 1 of 3 shards") {
+		} else if _, err := repo.Restore(t.Context(), m, &nodes{stored: before}, RestoreOptions{}); err == nil || !strings.Contains(err.Error(), "rows of 1 of 3 shards are missing") {
 			t.Errorf("restore: %v", err)
 		}
 	}

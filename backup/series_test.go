@@ -81,7 +81,7 @@ func TestVerifyBlamesNoBackupForWhatKeepsItFromReading(t *testing.T) {
 		t.Errorf("the bucket does not answer: %q, %v", v.Problems, err)
 	}
 	clear(bucket.objects)
-	if _, err := repo.Verify(t.Context(), m, nil); err == nil || !strings.Contains(err.Error(), "pruned meanwhile") {
+	if _, err := repo.Verify(t.Context(), m, nil); err == nil || !strings.Contains(err.Error(), "pruned during verification") {
 		t.Errorf("the backup is gone: %v", err)
 	}
 }

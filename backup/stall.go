@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/store/parquet"
 )
 

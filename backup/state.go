@@ -30,7 +30,7 @@ func (r *Repository) checkedState(ctx context.Context, m *Manifest, logs *spool,
 	if want != nil {
 		if state.compared = state.compared || want.compared; state.digest != want.digest {
 			state.Close()
-			return nil, fmt.Errorf("its log does not lead from the snapshot at entry %d to the one at %d: the states differ in %s",
+			return nil, fmt.Errorf("replaying its log from the snapshot at entry %d does not reproduce the snapshot at %d: the states differ in %s",
 				base.Index, m.Shards[id].latest().Index, strings.Join(state.sums.Differing(want.sums), ", "))
 		}
 	}
@@ -45,7 +45,7 @@ func (r *Repository) checkedState(ctx context.Context, m *Manifest, logs *spool,
 // prepare turns the state at the end of a backup into the one that a new cluster begins with. stored is as for checkedState.
 func (p *replay) prepare(m *Manifest, stored *telemetry.Watermarks) error {
 	if err := p.EndResize(m.Cluster.Shards, m.Cluster.Earlier); err != nil {
-		return fmt.Errorf("finish the resize that was under way: %w", err)
+		return fmt.Errorf("finish the interrupted resize: %w", err)
 	}
 	// Devices that came with a resize were flushed by their earlier shards, which no longer have them.
 	if stored != nil && (p.unflushed || stored.Low() < p.SwitchedAt()) {

@@ -100,7 +100,7 @@ func (r *Repository) Verify(ctx context.Context, m *Manifest, progress func(done
 		return v, err
 	}
 	if _, err := r.fetch(ctx, manifestFolder+string(m.ID)); isMissing(err) {
-		return v, fmt.Errorf("backup %s was pruned meanwhile: verify one that stays for longer, or stop the pruning", m.ID)
+		return v, fmt.Errorf("backup %s was pruned during verification: verify a backup that is retained longer, or stop pruning", m.ID)
 	}
 	return v, nil
 }

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/auth/token"
-	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -71,14 +71,14 @@ type Made struct {
 }
 
 // ErrForeign is wrapped where a repository is not for a cluster.
-var ErrForeign = errors.New("the repository has the backups of another cluster")
+var ErrForeign = errors.New("the repository contains backups of another cluster")
 
 // Backup makes one. Shards that cannot be read stay as they were in the backup before, and Manifest.Lacks names them.
 func (w *Writer) Backup(ctx context.Context, cluster Source) (Made, error) {
 	made, err := w.backup(ctx, timeoutSource{cluster})
 	if errors.As(err, new(*DamageError)) && !w.opt.Full { // of a blob that it would have shared
 		w.draft, w.opt.Full = nil, true
-		return Made{}, fmt.Errorf("%w: the next backup has to be a full one (--full)", err)
+		return Made{}, fmt.Errorf("%w: the next backup must be a full backup (--full)", err)
 	}
 	return made, err
 }
@@ -107,7 +107,7 @@ func (w *Writer) backup(ctx context.Context, cluster Source) (Made, error) {
 	return made, nil
 }
 
-var errResized = errors.New("the number of shards has changed meanwhile: try again")
+var errResized = errors.New("the number of shards has changed during the backup: try again")
 
 // cut reads all shards. It returns errResized unless they were all read under one layout.
 func (w *Writer) cut(ctx context.Context, cluster Source) (m *Manifest, err error) {
@@ -191,7 +191,7 @@ func (w *Writer) start(ctx context.Context, of *transfer.Cluster) error {
 		} else if err != nil {
 			return err
 		} else if m.Cluster.Origin != of.Origin {
-			return fmt.Errorf("%w, %s, and this one (%s) was not restored from it: choose another directory or prefix", ErrForeign, m.Cluster.ID, of.ID)
+			return fmt.Errorf("%w, %s, and this cluster (%s) was not restored from it: choose another directory or prefix", ErrForeign, m.Cluster.ID, of.ID)
 		}
 		break
 	}
@@ -234,7 +234,7 @@ func (w *Writer) commit(ctx context.Context, m *Manifest) error {
 		return err
 	}
 	w.draft = nil
-	return errors.Join(fmt.Errorf("backup %s, which this one builds on, was removed meanwhile: try again", w.parent), w.repo.remove(ctx, manifestFolder+string(m.ID)))
+	return errors.Join(fmt.Errorf("base backup %s was removed during this backup: try again", w.parent), w.repo.remove(ctx, manifestFolder+string(m.ID)))
 }
 
 // copyContents copies the settings and the firmware that is new, unless they are known.
@@ -252,11 +252,11 @@ func (w *Writer) copyContents(ctx context.Context, cluster Source, d *transfer.D
 		if !known {
 			var err error
 			if blob, err = w.copyFirmware(ctx, cluster, sum); errors.As(err, new(transfer.SenderError)) {
-				m.Lacks = append(m.Lacks, fmt.Sprintf("the firmware with the SHA-256 %s: %v", sum, err))
+				m.Lacks = append(m.Lacks, fmt.Sprintf("firmware with SHA-256 %s: %v", sum, err))
 				m.Cluster.SettingsVersion = 0 // so that it is tried again
 				continue
 			} else if err != nil {
-				return fmt.Errorf("copy the firmware with the SHA-256 %s: %w", sum, err)
+				return fmt.Errorf("copy firmware with SHA-256 %s: %w", sum, err)
 			}
 		}
 		now.Firmware[sum] = blob
@@ -282,7 +282,7 @@ func (w *Writer) copyFirmware(ctx context.Context, cluster Source, sum string) (
 	hash := sha256.New()
 	blob, err := w.repo.putBlob(ctx, io.TeeReader(in, hash))
 	if err == nil && hex.EncodeToString(hash.Sum(nil)) != sum {
-		err = transfer.SenderError("the cluster has another file under this name")
+		err = transfer.SenderError("the file in the cluster does not match this checksum")
 	}
 	return blob, err
 }

@@ -14,14 +14,16 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // ConnectionsConfig of the scenario of many idle clients.
 type ConnectionsConfig struct {
-	Clients  int           `default:"18000" help:"Clients, all of one node; each takes a file of this process and one of the node's."`
-	Watch    time.Duration `default:"10s" help:"How long idle nodes are watched."`
-	All      bool          `help:"Afterwards, as many clients on each of the other nodes."`
-	Profiles string        `default:"" help:"Directory for a CPU profile of the connected node for each step."`
+	Clients  int           `default:"18000" help:"Number of clients, all on one node; each uses a file descriptor in this process and in the node."`
+	Watch    time.Duration `default:"10s" help:"How long to measure the idle nodes."`
+	All      bool          `help:"Afterwards, connect the same number of clients to each other node."`
+	TLS      bool          `help:"Connect the clients of the first node over TLS."`
+	Profiles string        `default:"" help:"Directory for per-step CPU profiles of the connected node."`
 	Setup
 }
 
@@ -30,6 +32,7 @@ type ConnectionsConfig struct {
 type Connections struct {
 	Clients int           `json:"clients"`
 	Shards  uint32        `json:"shards"`
+	TLS     bool          `json:"tls,omitempty"`
 	Steps   []ConnectStep `json:"steps"`
 	Idle    []IdleNode    `json:"idle"`
 	// Full is the same with as many clients on every node; per connection of the node.
@@ -75,12 +78,17 @@ const unlimited = "SLUICE_MQTT_LIMITS_CONNECTS=1000000"
 // then with sessions that stay, wills, keep-alives and a subscription, and looks at
 // what they cost while they are idle.
 func RunConnections(ctx context.Context, cfg ConnectionsConfig) (out *Connections, err error) {
-	c, stop, err := cfg.Cluster(ctx, unlimited)
+	r := connectionsRun{cfg: &cfg, out: &Connections{Clients: cfg.Clients, Shards: cfg.Shards, TLS: cfg.TLS}}
+	var stop func() error
+	if cfg.TLS {
+		r.c, r.addrs, stop, err = cfg.secureCluster(ctx, unlimited)
+	} else if r.c, stop, err = cfg.Cluster(ctx, unlimited); err == nil {
+		r.addrs = addrs(r.c)
+	}
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	r := connectionsRun{cfg: &cfg, c: c, out: &Connections{Clients: cfg.Clients, Shards: cfg.Shards}}
 	if err := r.warm(ctx); err != nil {
 		return nil, err
 	}
@@ -90,20 +98,30 @@ func RunConnections(ctx context.Context, cfg ConnectionsConfig) (out *Connection
 	if err := r.clean(ctx); err != nil {
 		return nil, err
 	}
-	awake, err := cfg.judgeAwake(ctx, c)
+	awake, err := cfg.judgeAwake(ctx, r.c)
 	r.out.Checks = append(r.out.Checks, awake...)
 	return r.out, err
 }
 
 type connectionsRun struct {
-	cfg *ConnectionsConfig
-	c   *devcluster.Cluster
-	out *Connections
+	cfg   *ConnectionsConfig
+	c     *devcluster.Cluster
+	out   *Connections
+	addrs []string // where clients connect, by node
+}
+
+// crowd is newCrowd with the configured transport.
+func (r *connectionsRun) crowd(prefix string, n int, durable bool, source int) *crowd {
+	all := newCrowd(prefix, n, durable, source)
+	if r.cfg.TLS {
+		all.speakTLS(false)
+	}
+	return all
 }
 
 // warm makes the nodes take what they take once, however many clients follow.
 func (r *connectionsRun) warm(ctx context.Context) error {
-	all := newCrowd("warm", min(warmClients, r.cfg.Clients), true, source)
+	all := r.crowd("warm", min(warmClients, r.cfg.Clients), true, source)
 	defer all.leave()
 	_, _, err := all.timed(ctx, r.connect(ctx))
 	return err
@@ -116,11 +134,14 @@ const warmClients = 500
 var source = 2 + rand.IntN(150)
 
 func (r *connectionsRun) clean(ctx context.Context) error {
+	if r.cfg.TLS {
+		return nil // the handshake hides the difference between clean and durable sessions
+	}
 	if err := r.gone(ctx); err != nil {
 		return err
 	}
 	fmt.Fprintf(r.cfg.Progress, "%d clients with clean sessions ...\n", r.cfg.Clients)
-	all := newCrowd("clean", r.cfg.Clients, false, source+20)
+	all := r.crowd("clean", r.cfg.Clients, false, source+20)
 	defer all.leave()
 	return r.step(ctx, all, "CONNECT, clean session", r.connect(ctx))
 }
@@ -134,8 +155,8 @@ func (r *connectionsRun) durable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.cfg.Progress, "%d clients with durable sessions ...\n", r.cfg.Clients)
-	all := newCrowd("meter", r.cfg.Clients, true, source+10)
+	fmt.Fprintf(r.cfg.Progress, "%d clients with persistent sessions ...\n", r.cfg.Clients)
+	all := r.crowd("meter", r.cfg.Clients, true, source+10)
 	defer all.leave()
 	if err := r.step(ctx, all, "CONNECT, durable, will", r.connect(ctx)); err != nil {
 		return err
@@ -178,7 +199,7 @@ func taking(f func(*member) error) func(*member) (time.Duration, error) {
 }
 
 func (r *connectionsRun) connect(ctx context.Context) func(*member) (time.Duration, error) {
-	addr := r.c.Nodes()[0].MQTT
+	addr := r.addrs[0]
 	return func(m *member) (time.Duration, error) { return m.connect(ctx, addr) }
 }
 
@@ -263,8 +284,8 @@ func (r *connectionsRun) gone(ctx context.Context) error {
 		if left == 0 {
 			return nil
 		}
-		if err := pauseFor(ctx, 200*time.Millisecond); err != nil {
-			return fmt.Errorf("wait for %.0f clients to be forgotten: %w", left, err)
+		if err := retry.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return fmt.Errorf("wait for %.0f clients to be removed: %w", left, err)
 		}
 	}
 }
@@ -283,7 +304,7 @@ const idleAfter = 5 * time.Second
 func (r *connectionsRun) look(ctx context.Context) ([]condition, error) {
 	nodes := r.c.Nodes()
 	out := make([]condition, len(nodes))
-	if err := pauseFor(ctx, idleAfter); err != nil {
+	if err := retry.Sleep(ctx, idleAfter); err != nil {
 		return nil, err
 	}
 	began := time.Now()
@@ -294,7 +315,7 @@ func (r *connectionsRun) look(ctx context.Context) ([]condition, error) {
 		}
 		out[i].cpu = -float64(cpu.Microseconds()) / 1000
 	}
-	if err := pauseFor(ctx, r.cfg.Watch); err != nil {
+	if err := retry.Sleep(ctx, r.cfg.Watch); err != nil {
 		return nil, err
 	}
 	took := time.Since(began).Seconds()
@@ -357,7 +378,7 @@ func (r *connectionsRun) compare(before, after []condition, connected int) (out 
 // full fills the other nodes as well, from processes of their own, and looks again.
 func (r *connectionsRun) full(ctx context.Context, before []condition) (err error) {
 	for i, n := range r.c.Nodes()[1:] {
-		fmt.Fprintf(r.cfg.Progress, "%d clients of %s ...\n", r.cfg.Clients, n.ID)
+		fmt.Fprintf(r.cfg.Progress, "%d clients on %s ...\n", r.cfg.Clients, n.ID)
 		h, err := startHolder(ctx, r.cfg.Binary, Holder{Addr: n.MQTT, Clients: r.cfg.Clients, Prefix: "meter-" + n.ID, Source: source + 30 + 10*i})
 		if err != nil {
 			return err

@@ -17,13 +17,14 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // ConsoleConfig of the scenario of the console's pages.
 type ConsoleConfig struct {
-	Devices int `default:"1000000" help:"Devices, each with four sensors and four attributes; a node takes about 3 GiB for a million."`
-	Nodes   int `default:"3" help:"Nodes; up to three have all devices."`
-	Visits  int `default:"20" help:"Of each page."`
+	Devices int `default:"1000000" help:"Number of devices, each with four sensors and four attributes; a million need about 3 GiB per node."`
+	Nodes   int `default:"3" help:"Number of nodes; with up to three, each holds all devices."`
+	Visits  int `default:"20" help:"Number of visits per page."`
 	Setup
 }
 
@@ -68,7 +69,7 @@ func RunConsole(ctx context.Context, cfg ConsoleConfig) (out *Console, err error
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	fmt.Fprintf(cfg.Progress, "a message of each of %s devices\n", report.Count(cfg.Devices))
+	fmt.Fprintf(cfg.Progress, "sending one message from each of %s devices\n", report.Count(cfg.Devices))
 	if err := cfg.fill(ctx, c.Nodes()[0]); err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func RunConsole(ctx context.Context, cfg ConsoleConfig) (out *Console, err error
 		}
 		if p.first {
 			out.Checks = append(out.Checks, report.Check{
-				Name: fmt.Sprintf("%s has at most 100 KB, and comes within %d ms in 9 of 10 visits", p.Name, firstPageMs), Passed: p.Bytes <= firstPageBytes && p.Time.P90 <= firstPageMs,
+				Name: fmt.Sprintf("%s is at most 100 KB and loads within %d ms at p90", p.Name, firstPageMs), Passed: p.Bytes <= firstPageBytes && p.Time.P90 <= firstPageMs,
 				Detail: fmt.Sprintf("%s B, %s ms", report.Count(p.Bytes), report.Number(p.Time.P90)),
 			})
 		}
@@ -125,7 +126,7 @@ func (cfg *ConsoleConfig) fill(ctx context.Context, n *devcluster.Node) error {
 		if ledger, err := cl.Ledger(ctx); err != nil || ledger.Totals.Pending == 0 {
 			return err
 		}
-		if err := pauseFor(ctx, time.Second); err != nil {
+		if err := retry.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
@@ -228,7 +229,7 @@ func fetchFile(ctx context.Context, browser *http.Client, address string) (sent 
 // Report is the result for people.
 func (c *Console) Report() *report.Report {
 	r := &report.Report{Title: "The console", Checks: c.Checks, Summary: fmt.Sprintf(
-		"Pages with all their styles and scripts, fetched one after the other as with an empty cache; %s devices, nodes: %d. The time to draw them is not in it.", report.Count(c.Devices), c.Nodes)}
+		"Pages with all styles and scripts, fetched sequentially with an empty cache; %s devices, nodes: %d. Rendering time is not included.", report.Count(c.Devices), c.Nodes)}
 	t := r.Table("Pages", "", ">files", ">KB sent", ">KB unpacked", ">p50 ms", ">p90 ms", ">max ms", ">CPU ms")
 	t.Note = fmt.Sprintf("Load average %.1f before, %.1f after.", c.LoadBefore, c.LoadAfter)
 	for _, p := range c.Pages {

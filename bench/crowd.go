@@ -3,10 +3,8 @@ package bench
 import (
 	"context"
 	"crypto/tls"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync"
@@ -14,6 +12,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
 // crowd is many MQTT 5 clients that connect and then have nothing to say.
@@ -35,6 +35,8 @@ const (
 	// crowdPerSource clients share an address: beyond 14,000, half of Linux's range of
 	// ports, the kernel takes a millisecond to find a free one.
 	crowdPerSource = 10_000
+	// ClientsMax is the most clients of one crowd, which has 50 source addresses.
+	ClientsMax     = 50 * crowdPerSource
 	crowdKeepAlive = 900 // seconds: nobody pings while a scenario runs
 	crowdExpiry    = 3600
 	crowdWillDelay = 60
@@ -50,11 +52,6 @@ func newCrowd(prefix string, n int, durable bool, source int) *crowd {
 	return c
 }
 
-// refusal is a CONNACK or SUBACK with an error.
-type refusal byte
-
-func (r refusal) Error() string { return fmt.Sprintf("refused with 0x%02x", byte(r)) }
-
 // connect opens the connection and sends CONNECT; took is from then to the CONNACK, with the handshake of TLS.
 func (m *member) connect(ctx context.Context, addr string) (took time.Duration, err error) {
 	d := net.Dialer{Timeout: dialMax}
@@ -69,14 +66,11 @@ func (m *member) connect(ctx context.Context, addr string) (took time.Duration, 
 	if m.secure != nil {
 		nc = tls.Client(nc, m.secure)
 	}
-	p, err := m.ask(nc, m.hello(), 0x20)
-	if err == nil && p[1] != 0 {
-		err = refusal(p[1])
-	}
+	p, err := m.ask(nc, m.hello(), mqtt.Connack)
 	if err != nil {
 		return time.Since(began), errors.Join(err, nc.Close())
 	}
-	m.nc, m.present = nc, p[0] == 1
+	m.nc, m.present = nc, p.SessionPresent
 	if secure, ok := nc.(*tls.Conn); ok {
 		m.resumed = secure.ConnectionState().DidResume
 	}
@@ -87,49 +81,31 @@ func (m *member) connect(ctx context.Context, addr string) (took time.Duration, 
 func (m *member) subscribe() error { return m.subscribeTo("devices/" + m.id + "/commands") }
 
 // subscribeTo is answered when every node knows the filter.
-func (m *member) subscribeTo(filter string) error {
-	body := appendText([]byte{0, 1, 0}, filter)
-	p, err := m.ask(m.nc, packetOf(0x82, append(body, 1)), 0x90)
-	if err == nil && p[len(p)-1] >= 0x80 {
-		err = refusal(p[len(p)-1])
-	}
+func (m *member) subscribeTo(filters ...string) error {
+	_, err := m.ask(m.nc, mqtt.V5.Subscribe(1, filters...), mqtt.Suback)
 	return err
 }
 
 // ask sends a packet and waits for the one that answers it.
-func (m *member) ask(nc net.Conn, pkt []byte, want byte) ([]byte, error) {
+func (m *member) ask(nc net.Conn, pkt []byte, want mqtt.Type) (mqtt.Packet, error) {
 	if err := nc.SetDeadline(time.Now().Add(dialMax)); err != nil {
-		return nil, err
+		return mqtt.Packet{}, err
 	}
-	if _, err := nc.Write(pkt); err != nil {
-		return nil, fmt.Errorf("send packet %#x: %w", pkt[0], err)
+	p, err := mqtt.V5.Request(nc, pkt, want)
+	if err != nil {
+		return p, err
 	}
-	var head [2]byte
-	if _, err := io.ReadFull(nc, head[:]); err != nil {
-		return nil, fmt.Errorf("read answer to packet %#x: %w", pkt[0], err)
-	}
-	if head[0] != want || head[1] < 2 || head[1] > 127 { // these answers are short
-		return nil, fmt.Errorf("got packet %#x of length %d, want %#x", head[0], head[1], want)
-	}
-	body := make([]byte, head[1])
-	if _, err := io.ReadFull(nc, body); err != nil {
-		return nil, fmt.Errorf("read answer to packet %#x: %w", pkt[0], err)
-	}
-	return body, nc.SetDeadline(time.Time{})
+	return p, nc.SetDeadline(time.Time{})
 }
 
 // hello is the CONNECT: a clean session, or one that stays, with a will.
 func (m *member) hello() []byte {
-	b := append(appendText(nil, "MQTT"), 5)
-	if !m.durable {
-		b = append(binary.BigEndian.AppendUint16(append(b, 0x02), crowdKeepAlive), 0)
-		return packetOf(0x10, appendText(b, m.id))
+	o := mqtt.Options{ClientID: m.id, Clean: !m.durable, KeepAliveSeconds: crowdKeepAlive}
+	if m.durable {
+		o.ExpirySeconds = crowdExpiry
+		o.WillTopic, o.WillPayload, o.WillDelaySeconds = "fleet/"+m.id, "gone", crowdWillDelay
 	}
-	b = binary.BigEndian.AppendUint16(append(b, 0x0c), crowdKeepAlive)      // a will of QoS 1
-	b = binary.BigEndian.AppendUint32(append(b, 5, 0x11), crowdExpiry)      // session expiry
-	b = appendText(b, m.id)                                                 //
-	b = binary.BigEndian.AppendUint32(append(b, 5, 0x18), crowdWillDelay)   // will delay
-	return packetOf(0x10, appendText(appendText(b, "fleet/"+m.id), "gone")) // will topic and payload
+	return mqtt.V5.Connect(o)
 }
 
 // leave says good-bye: no will is sent.
@@ -137,17 +113,9 @@ func (m *member) leave() {
 	if m.nc == nil {
 		return
 	}
-	_, _ = m.nc.Write([]byte{0xe0, 0}) // who is gone does not hear it
+	_, _ = m.nc.Write(mqtt.Empty(mqtt.Disconnect)) // who is gone does not hear it
 	_ = m.nc.Close()
 	m.nc = nil
-}
-
-func packetOf(first byte, body []byte) []byte {
-	return append(binary.AppendUvarint([]byte{first}, uint64(len(body))), body...)
-}
-
-func appendText(b []byte, s string) []byte {
-	return append(binary.BigEndian.AppendUint16(b, uint16(len(s))), s...)
 }
 
 // each calls f for all members, crowdWorkers of them at a time.

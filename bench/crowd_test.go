@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
 func TestHelloOfACrowdIsAConnect(t *testing.T) {
@@ -74,7 +76,7 @@ func TestMembersKnowARefusalFromASuccess(t *testing.T) {
 		t.Fatalf("%v, session present %v", err, m.present)
 	}
 	m.leave()
-	var r refusal
+	var r mqtt.Refusal
 	if _, err := m.connect(t.Context(), answering(t, []byte{0x20, 3, 0, 0x89, 0})); !errors.As(err, &r) || r != 0x89 {
 		t.Errorf("got %v, want a refusal with 0x89", err)
 	}

@@ -67,7 +67,7 @@ func (o *databaseRun) judge(ctx context.Context) (c counted, err error) {
 	}
 	c.rows, c.missing = distinct+c.twice, max(0, int64(owed)-distinct)
 	c.checks = report.Checks{o.tally.Ledger(ctx, o.cluster), {Name: "Every acknowledged reading is in the database exactly once", Passed: c.missing == 0 && c.twice == 0,
-		Detail: fmt.Sprintf("%s rows: %d lost, %d twice", report.Count(c.rows), c.missing, c.twice)}}
+		Detail: fmt.Sprintf("%s rows: %d lost, %d duplicated", report.Count(c.rows), c.missing, c.twice)}}
 	return c, nil
 }
 
@@ -80,7 +80,7 @@ func (o *databaseRun) connect(ctx context.Context) error {
 	var used bool
 	err = db.QueryRow(ctx, "select to_regclass('telemetry') is not null").Scan(&used)
 	if err == nil && used {
-		err = errors.New("the database has a table telemetry already: use an empty one")
+		err = errors.New("the database already has a telemetry table: use an empty database")
 	}
 	if err != nil {
 		return errors.Join(err, db.Close(context.WithoutCancel(ctx)))
@@ -122,7 +122,7 @@ func (o *databaseRun) drained(ctx context.Context, most uint64) error {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case time.Now().After(end):
-			return fmt.Errorf("%d messages still wait for the database after %v (%w)", waiting, drainDeadline, err)
+			return fmt.Errorf("%d messages still not in the database after %v (%w)", waiting, drainDeadline, err)
 		}
 		time.Sleep(drainLook)
 	}

@@ -1,13 +1,12 @@
 package bench
 
 import (
+	"bytes"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/report"
 )
 
@@ -16,7 +15,6 @@ const (
 	deliveryWindow   = 16
 	// deliverySpread is for clusters that answer a SUBSCRIBE before all nodes know of it, and for copies that come late.
 	deliverySpread = 500 * time.Millisecond
-	packetMax      = 1 << 20 // far more than a message of ours
 )
 
 // Delivered is the check that any MQTT broker can be put to: messages that are acknowledged at the first address reach a
@@ -35,7 +33,7 @@ func Delivered(ctx context.Context, addrs []string, login Login, prefix string, 
 		lost, twice = lost+max(1-n, 0), twice+max(n-1, 0)
 	}
 	check.Passed = lost == 0 && twice == 0
-	check.Detail = fmt.Sprintf("%s sent after the loads: %d missing, %d repeated", report.Count(deliveryMessages), lost, twice)
+	check.Detail = fmt.Sprintf("%s sent after the loads: %d missing, %d duplicated", report.Count(deliveryMessages), lost, twice)
 	return check
 }
 
@@ -72,45 +70,32 @@ func deliver(ctx context.Context, load Load, patience time.Duration) (map[string
 }
 
 func (p *publisher) subscribe(filter string) error {
-	if _, err := p.Write(packetOf(0x82, append(appendText([]byte{0, 1}, filter), 1))); err != nil {
+	if _, err := p.Write(mqtt.V311.Subscribe(1, filter)); err != nil {
 		return err
 	}
-	first, body, err := p.packet(dialMax)
-	if err == nil && (first != 0x90 || len(body) != 3 || body[2] != 1) {
-		err = fmt.Errorf("got packet %#x with % x, want a SUBACK that grants QoS 1", first, body)
+	got, err := p.packet(dialMax)
+	if err == nil && !bytes.Equal(got.Codes, []byte{1}) {
+		err = fmt.Errorf("got packet type %d with codes % x, want a SUBACK that grants QoS 1", got.Type, got.Codes)
 	}
 	return err
 }
 
 // receive waits for a PUBLISH of QoS 1, acknowledges it and returns its payload.
 func (p *publisher) receive(wait time.Duration) (string, error) {
-	first, body, err := p.packet(wait)
+	got, err := p.packet(wait)
 	if err != nil {
 		return "", err
 	}
-	if first&0xf6 != packetPub1 || len(body) < 2 || len(body) < 4+int(binary.BigEndian.Uint16(body)) {
-		return "", fmt.Errorf("got packet %#x of %d bytes, want a PUBLISH of QoS 1", first, len(body))
+	if got.Type != mqtt.Publish || got.ID == 0 {
+		return "", fmt.Errorf("got packet type %d, want a PUBLISH with QoS 1", got.Type)
 	}
-	rest := body[2+int(binary.BigEndian.Uint16(body)):]
-	_, err = p.Write([]byte{packetPuback << 4, 2, rest[0], rest[1]})
-	return string(rest[2:]), err
+	_, err = p.Write(mqtt.AppendPuback(nil, got.ID))
+	return got.Payload, err
 }
 
-func (p *publisher) packet(wait time.Duration) (first byte, body []byte, err error) {
+func (p *publisher) packet(wait time.Duration) (mqtt.Packet, error) {
 	if err := p.SetReadDeadline(time.Now().Add(wait)); err != nil {
-		return 0, nil, err
+		return mqtt.Packet{}, err
 	}
-	if first, err = p.r.ReadByte(); err != nil {
-		return 0, nil, err
-	}
-	size, err := binary.ReadUvarint(p.r)
-	if err != nil {
-		return 0, nil, err
-	}
-	if size > packetMax {
-		return 0, nil, errors.New("a packet of the broker is too long")
-	}
-	body = make([]byte, size)
-	_, err = io.ReadFull(p.r, body)
-	return first, body, err
+	return mqtt.V311.Read(p.r)
 }

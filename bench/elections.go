@@ -16,8 +16,8 @@ import (
 
 // ElectionsConfig of the scenario of a busy machine.
 type ElectionsConfig struct {
-	Duration time.Duration `default:"1m" help:"How long the cores are kept busy."`
-	Spinners int           `default:"0" help:"Goroutines that never wait; 0: two per core."`
+	Duration time.Duration `default:"1m" help:"How long to keep the cores busy."`
+	Spinners int           `default:"0" help:"Number of busy-looping goroutines; 0 means two per core."`
 	Setup    `set:"shards_help=Shards; one client publishes to each."`
 }
 
@@ -119,13 +119,13 @@ func terms(ctx context.Context, c *devcluster.Cluster) (sum uint64, err error) {
 // Report is the result for people.
 func (e *Elections) Report() *report.Report {
 	r := &report.Report{Title: "Elections on a busy machine", Checks: e.Checks,
-		Summary: "Whether nodes take each other for dead when other programs keep every core busy. They should not: each election interrupts a shard."}
-	r.Check("No shard holds an election", e.Count == 0, "%d elections of %d shards in %v with %d spinning goroutines on %d cores", e.Count, e.Shards, e.Duration, e.Spinners, e.Cores)
+		Summary: "Checks for spurious elections while other programs keep every core busy. Each election interrupts a shard."}
+	r.Check("No shard holds an election", e.Count == 0, "%d elections among %d shards in %v with %d spinning goroutines on %d cores", e.Count, e.Shards, e.Duration, e.Spinners, e.Cores)
 	r.Figure(report.Count(e.Count), "elections")
 	gap := report.Count(e.Gap) + " ms"
 	if e.Gap == 0 {
 		gap = "under " + millis(ms(gapMin)) // shorter ones are not noted
 	}
-	r.Figure(gap, "was the longest time that a client went without an acknowledgement")
+	r.Figure(gap, "longest acknowledgement gap of any client")
 	return r
 }

@@ -12,12 +12,13 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // FailoverConfig of the fail-over scenario.
 type FailoverConfig struct {
-	Kills int `default:"50" help:"Nodes to kill, one after the other."`
+	Kills int `default:"50" help:"Number of times to kill a node."`
 	Setup `set:"shards_help=Shards; one client publishes to each."`
 }
 
@@ -145,7 +146,7 @@ func RunFailover(ctx context.Context, cfg FailoverConfig) (out *Failover, err er
 		out.Each = append(out.Each, *kill)
 		longest = append(longest, time.Duration(kill.Max*float64(time.Millisecond)))
 		all.add(s)
-		fmt.Fprintf(cfg.Progress, "kill %d of %d: %s led %d shards, acknowledged again after %.0f ms (median), %.0f ms (longest); it was dead after %.0f ms, others waited %.0f ms (median), %.0f ms (longest); the disk took %.0f ms for a page, a sleeper was woken %.0f ms late\n", k+1, cfg.Kills, kill.Node, kill.Led, kill.P50, kill.Max, kill.Dying, kill.Others, kill.HungFor, kill.Sync, kill.Late)
+		fmt.Fprintf(cfg.Progress, "kill %d of %d: %s led %d shards, acknowledgements resumed after %.0f ms (median), %.0f ms (max); process exited after %.0f ms, other clients waited %.0f ms (median), %.0f ms (max); disk page write %.0f ms, scheduling delay %.0f ms\n", k+1, cfg.Kills, kill.Node, kill.Led, kill.P50, kill.Max, kill.Dying, kill.Others, kill.HungFor, kill.Sync, kill.Late)
 	}
 	out.LoadAfter = loadAverage()
 	out.Affected, out.Led, out.Connected, out.Others = gapsOf(slices.Concat(all.led, all.connected)), gapsOf(all.led), gapsOf(all.connected), gapsOf(all.others)
@@ -219,7 +220,7 @@ func killOne(ctx context.Context, c *devcluster.Cluster, clients []*watcher, vic
 	}
 	died := time.Since(kill.At)
 	kill.Dying = ms(died)
-	if err := pauseFor(ctx, failoverWatch); err != nil {
+	if err := retry.Sleep(ctx, failoverWatch); err != nil {
 		return nil, nil, err
 	}
 	slowest, latest := mach.longest()
@@ -273,11 +274,11 @@ func goHome(ctx context.Context, clients []*watcher) error {
 		if away == 0 {
 			return nil
 		}
-		if err := pauseFor(ctx, 200*time.Millisecond); err != nil { // several times what a client needs to connect
+		if err := retry.Sleep(ctx, 200*time.Millisecond); err != nil { // several times what a client needs to connect
 			return err
 		}
 	}
-	return fmt.Errorf("clients are not back at their nodes within %v", settleMax)
+	return fmt.Errorf("clients did not return to their nodes within %v", settleMax)
 }
 
 // settled waits until every shard has a leader, all nodes are alive and no
@@ -296,11 +297,11 @@ func settled(ctx context.Context, c *devcluster.Cluster) (map[telemetry.ShardID]
 		case time.Since(since) >= settledFor:
 			return now, nil
 		}
-		if err := pauseFor(ctx, 250*time.Millisecond); err != nil {
+		if err := retry.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("leaderships do not settle within %v", settleMax)
+	return nil, fmt.Errorf("leadership did not stabilise within %v", settleMax)
 }
 
 func leadersOf(ctx context.Context, c *devcluster.Cluster) (map[telemetry.ShardID]telemetry.NodeID, error) {
@@ -331,20 +332,20 @@ func leadersOf(ctx context.Context, c *devcluster.Cluster) (map[telemetry.ShardI
 // Report is the result for people.
 func (f *Failover) Report() *report.Report {
 	r := &report.Report{Title: "Fail-over", Checks: f.Checks,
-		Summary: fmt.Sprintf("One of three nodes was killed without warning, %d times, while %d devices were sending. This is how long they waited, and whether anything was lost.", f.Kills, f.Clients)}
-	r.Figure(millis(f.Affected.P50), "is how long an affected device typically waits")
-	r.Figure(millis(f.Affected.Max), "is the longest that any of them waited")
+		Summary: fmt.Sprintf("Acknowledgement gaps and data loss when one of three nodes is killed without warning, %d times, while %d devices are publishing.", f.Kills, f.Clients)}
+	r.Figure(millis(f.Affected.P50), "median wait of an affected device")
+	r.Figure(millis(f.Affected.Max), "longest wait of an affected device")
 	lines := []report.Series{{Name: "affected, longest"}, {Name: "affected, median"}, {Name: "others, median"}}
 	for _, k := range f.Each {
 		extend(lines, k.Max, k.P50, k.Others)
 	}
-	r.Add(&report.Lines{Title: "Time without an acknowledgement, kill by kill", X: "kill", Y: "ms", Series: lines})
-	t := gapsTable(r, "Longest time without an acknowledgement, ms", f.LoadBefore, f.LoadAfter)
+	r.Add(&report.Lines{Title: "Acknowledgement gap per kill", X: "kill", Y: "ms", Series: lines})
+	t := gapsTable(r, "Longest acknowledgement gap, ms", f.LoadBefore, f.LoadAfter)
 	f.Affected.row(t, "affected clients")
-	f.Led.row(t, "those of a shard it led, through another node")
-	f.Connected.row(t, "those connected to it")
-	f.Longest.row(t, "the one of a kill that waited longest")
+	f.Led.row(t, "using its shards through another node")
+	f.Connected.row(t, "connected to the killed node")
+	f.Longest.row(t, "slowest client per kill")
 	f.Others.row(t, "others (control)")
-	f.Dying.row(t, "from the signal to the end of the process")
+	f.Dying.row(t, "from signal to process exit")
 	return r
 }

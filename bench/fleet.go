@@ -12,8 +12,8 @@ import (
 
 // FleetConfig of the scenario of growing fleets.
 type FleetConfig struct {
-	Devices  []int         `default:"1000,100000" placeholder:"N,..." help:"Sizes of the fleet, a fresh cluster for each. A million takes 12 GiB of memory."`
-	Duration time.Duration `default:"10s" help:"Of the measured load, behind the first messages of each device."`
+	Devices  []int         `default:"1000,100000" placeholder:"N,..." help:"Fleet sizes, each on a fresh cluster. A million devices need 12 GiB of memory."`
+	Duration time.Duration `default:"10s" help:"Duration of the measured load, after each device's first messages."`
 	Setup
 }
 
@@ -114,14 +114,14 @@ func measureFleet(ctx context.Context, c *devcluster.Cluster, size int, load Loa
 
 // Report is the measures for people.
 func (fs Fleets) Report() *report.Report {
-	r := &report.Report{Title: "Growing fleets", Summary: "Whether a message costs more when there are more devices: a fresh cluster for each size, at full load, every device in turn."}
-	cpu, memory := &report.Bars{Title: "CPU time of all nodes until a message is acknowledged", Unit: "us"}, &report.Bars{Title: "Memory of a node", Unit: "MiB"}
+	r := &report.Report{Title: "Growing fleets", Summary: "Cost per message as the fleet grows: a fresh cluster for each size, at full load, with devices publishing in turn."}
+	cpu, memory := &report.Bars{Title: "CPU time per message until acknowledgement, all nodes", Unit: "us"}, &report.Bars{Title: "Memory per node", Unit: "MiB"}
 	r.Add(cpu, memory)
 	t := r.Table("Fleets", ">devices", ">acked/s", ">us/msg", ">ack path", ">times", ">msg/block", ">MiB/node", ">us apply", ">us detectors", ">us runtime")
 	for _, f := range fs {
 		name := report.Count(f.Devices) + " devices"
 		r.Checks = append(r.Checks, f.Checks.Of(name)...)
-		r.Figure(report.Number(f.Rate), "messages a second from "+name)
+		r.Figure(report.Number(f.Rate), "messages per second from "+name)
 		cpu.Add("", name, f.Path)
 		memory.Add("", name, f.Memory)
 		t.Row(f.Devices, f.Rate, f.CPU, f.Path, f.Path/fs[0].Path, f.Block, f.Memory,

@@ -14,7 +14,7 @@ import (
 // Setup is what every scenario needs for its nodes. It and the scenarios are flags of sluice bench.
 type Setup struct {
 	Shards   uint32    `default:"${shards=24}" help:"${shards_help=Shards.}"`
-	Dir      string    `name:"data" default:"" help:"Directory for the cluster; empty: a temporary one."`
+	Dir      string    `name:"data" default:"" help:"Data directory for the cluster; default: a temporary directory."`
 	Seed     uint64    `kong:"-"` // of the readings and of all that is left to chance
 	Binary   string    `kong:"-"` // the sluice executable
 	Progress io.Writer `kong:"-"` // what is being done
@@ -48,7 +48,7 @@ func freshCluster(ctx context.Context, dir string, opts devcluster.Options) (*de
 		opts.LogLevel = "warn"
 		var err error
 		if dir, err = os.MkdirTemp("", "sluice-bench-"); err != nil {
-			return nil, nil, fmt.Errorf("make a directory for the cluster: %w", err)
+			return nil, nil, fmt.Errorf("create cluster directory: %w", err)
 		}
 		remove = func() error { return os.RemoveAll(dir) }
 	}

@@ -2,22 +2,23 @@ package bench
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // GatewayConfig of the scenario of gateways that lose a leader.
 type GatewayConfig struct {
-	Kills   int     `default:"6" help:"Nodes to kill, one after the other."`
-	Devices int     `default:"50" help:"Devices behind each of the two gateways; each publish has a message of every one."`
-	Rate    float64 `default:"100" help:"Publishes per second of each gateway."`
-	Window  int     `default:"64" help:"Publishes in flight of each gateway."`
+	Kills   int     `default:"6" help:"Number of times to kill a node."`
+	Devices int     `default:"50" help:"Devices behind each of the two gateways; each publish contains one message per device."`
+	Rate    float64 `default:"100" help:"Publishes per second per gateway."`
+	Window  int     `default:"64" help:"Publishes in flight per gateway."`
 	Setup
 }
 
@@ -117,7 +118,7 @@ func killUnderGateways(ctx context.Context, cfg *GatewayConfig, c *devcluster.Cl
 	for i, g := range gateways {
 		wg.Go(func() { errs[i] = g.run(running) })
 	}
-	if err := pauseFor(ctx, gatewayWatch+time.Second); err != nil {
+	if err := retry.Sleep(ctx, gatewayWatch+time.Second); err != nil {
 		return nil, err
 	}
 	killed := time.Now()
@@ -217,10 +218,7 @@ func (g *gateway) appendPayload(b []byte, seq uint64) []byte {
 }
 
 func appendGatewayPublish(b []byte, id uint16, name string, payload []byte) []byte {
-	topic := "gateways/" + name + "/telemetry"
-	b = binary.AppendUvarint(append(b, packetPub1), uint64(2+len(topic)+2+len(payload)))
-	b = binary.BigEndian.AppendUint16(appendText(b, topic), id)
-	return append(b, payload...)
+	return mqtt.V311.AppendPublish(b, id, "gateways/"+name+"/telemetry", payload, false)
 }
 
 // judge says what the kill did to the acknowledgements.
@@ -263,18 +261,18 @@ func (g *gateway) whole(from time.Time, late time.Duration) time.Duration {
 
 // Report is the result for people.
 func (o *Gateways) Report() *report.Report {
-	r := &report.Report{Title: "Gateways lose a node", Checks: o.Checks, Summary: fmt.Sprintf(
-		"%d gateways sent %.0f messages a second each, for many devices at once, while the node that they were not connected to was killed, %d times.", o.Gateways, o.Messages, o.Kills)}
-	r.Figure(millis(o.Gap.P50), "is how long a gateway typically goes without an acknowledgement")
-	r.Figure(millis(o.Full.Max), "is the longest that one took to be back at its full rate")
-	bars := &report.Bars{Title: "Longest time without an acknowledgement", Unit: "ms"}
+	r := &report.Report{Title: "Gateways during a node failure", Checks: o.Checks, Summary: fmt.Sprintf(
+		"%d gateways each sent %.0f messages per second for many devices, while the node they were not connected to was killed %d times.", o.Gateways, o.Messages, o.Kills)}
+	r.Figure(millis(o.Gap.P50), "median acknowledgement gap of a gateway")
+	r.Figure(millis(o.Full.Max), "longest time to return to the full rate")
+	bars := &report.Bars{Title: "Longest acknowledgement gap", Unit: "ms"}
 	for i, k := range o.Each {
 		bars.Add(fmt.Sprintf("kill %d: %s", i/o.Gateways+1, k.Node), fmt.Sprintf("gateway %d", k.Gateway), k.Gap)
 	}
 	r.Add(bars)
 	t := gapsTable(r, "After a kill, ms", o.LoadBefore, o.LoadAfter)
-	o.Gap.row(t, "longest time without an acknowledgement")
-	o.Full.row(t, "until the full rate")
+	o.Gap.row(t, "longest acknowledgement gap")
+	o.Full.row(t, "time to full rate")
 	o.Control.row(t, "the same without a kill (control)")
 	return r
 }

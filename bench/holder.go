@@ -17,8 +17,8 @@ import (
 type Holder struct {
 	Addr    string `required:"" help:"MQTT address."`
 	Clients int    `default:"1000" help:"Clients."`
-	Prefix  string `default:"meter" help:"Of client ids."`
-	Source  int    `default:"2" help:"Clients come from 127.0.0.SOURCE and the next addresses."`
+	Prefix  string `default:"meter" help:"Client id prefix."`
+	Source  int    `default:"2" help:"Clients connect from 127.0.0.SOURCE and the following addresses."`
 }
 
 const holderReady = "connected"

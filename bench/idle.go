@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // IdleConfig of a cluster that has nothing to do.
 type IdleConfig struct {
-	Duration time.Duration `default:"30s" help:"Of the measurement."`
+	Duration time.Duration `default:"30s" help:"Duration of the measurement."`
 	Setup    `set:"shards=256"`
 }
 
@@ -35,9 +36,9 @@ func RunIdle(ctx context.Context, cfg IdleConfig) (out *Idle, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	fmt.Fprintf(cfg.Progress, "leaving a cluster of %d shards alone for %v\n", cfg.Shards, aloneFirst+cfg.Duration)
+	fmt.Fprintf(cfg.Progress, "measuring an idle cluster of %d shards for %v\n", cfg.Shards, aloneFirst+cfg.Duration)
 	spent := func(after time.Duration) (sum time.Duration, err error) {
-		if err := pauseFor(ctx, after); err != nil {
+		if err := retry.Sleep(ctx, after); err != nil {
 			return 0, err
 		}
 		for _, n := range c.Nodes() {
@@ -66,7 +67,7 @@ func RunIdle(ctx context.Context, cfg IdleConfig) (out *Idle, err error) {
 // Report is the result for people.
 func (i *Idle) Report() *report.Report {
 	r := &report.Report{Title: "An idle cluster", Checks: i.Checks,
-		Summary: "What three nodes cost while nobody talks to them. A few messages afterwards show that they still work."}
-	r.Figure(report.Number(i.Cores)+" cores", fmt.Sprintf("for three nodes with %d idle shards together, over %v at a load average of %.1f", i.Shards, i.Duration, i.Load))
+		Summary: "CPU usage of three idle nodes. A few messages are sent afterwards to confirm that they still work."}
+	r.Figure(report.Number(i.Cores)+" cores", fmt.Sprintf("in total for three nodes with %d idle shards, over %v at a load average of %.1f", i.Shards, i.Duration, i.Load))
 	return r
 }

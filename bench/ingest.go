@@ -12,8 +12,8 @@ import (
 
 // IngestConfig of the ingest scenario.
 type IngestConfig struct {
-	Duration time.Duration `default:"10s" help:"Of each load."`
-	Nodes    int           `default:"3" help:"Node processes."`
+	Duration time.Duration `default:"10s" help:"Duration of each load."`
+	Nodes    int           `default:"3" help:"Number of node processes."`
 	Setup
 }
 
@@ -143,8 +143,8 @@ func addrs(c *devcluster.Cluster) []string {
 
 // Report is the measures for people.
 func (ms Measures) Report() *report.Report {
-	r := &report.Report{Title: "Ingest", Summary: "How many messages a fresh cluster takes, how soon it confirms each as safe on disk, and what that costs. A message has four readings."}
-	rates, cpu := &report.Bars{Title: "Readings a second"}, &report.Bars{Title: "CPU time of all nodes for a message", Unit: "us"}
+	r := &report.Report{Title: "Ingest", Summary: "Throughput, latency of durable acknowledgements, and resource usage of a fresh cluster. Each message has four readings."}
+	rates, cpu := &report.Bars{Title: "Readings per second"}, &report.Bars{Title: "CPU time per message, all nodes", Unit: "us"}
 	r.Add(rates, cpu)
 	t := r.Table("Loads", "load", ">conns", ">window", ">acked/s", ">p50 ms", ">p99 ms", ">us/msg", ">log B/msg", ">snap B/msg", ">blk B/msg", ">msg/block")
 	stages := r.Table("CPU of all nodes by stage, us per message", "stage")
@@ -157,9 +157,9 @@ func (ms Measures) Report() *report.Report {
 		rates.Add("", m.Name, m.ReadingsPerSec)
 		cpu.Add("", m.Name, m.CPU)
 		if m.Offered > 0 {
-			r.Figure(millis(m.P99), "until 99 of 100 messages are acknowledged, at "+report.Number(m.Offered)+" a second")
+			r.Figure(millis(m.P99), "p99 acknowledgement latency at "+report.Number(m.Offered)+" messages per second")
 		} else {
-			r.Figure(report.Number(m.Rate*float64(m.ReadingsPerPubl)), "messages a second: "+m.Name)
+			r.Figure(report.Number(m.Rate*float64(m.ReadingsPerPubl)), "messages per second: "+m.Name)
 		}
 		if len(m.Stages) > 0 {
 			stages.Columns = append(stages.Columns, ">"+m.Name, ">%")

@@ -16,13 +16,14 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/jobs"
 )
 
 // JobsConfig of a job for a fleet.
 type JobsConfig struct {
-	Devices     int `default:"100000" help:"Simulated devices."`
-	Connections int `default:"1000" help:"MQTT connections that they share; as many as devices gives each its own."`
+	Devices     int `default:"100000" help:"Number of simulated devices."`
+	Connections int `default:"1000" help:"Number of MQTT connections shared by the devices; set it to --devices for one each."`
 	Setup
 }
 
@@ -73,7 +74,7 @@ func RunJobs(ctx context.Context, cfg JobsConfig) (out *Jobs, err error) {
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintln(cfg.Progress, "the job begins")
+	fmt.Fprintln(cfg.Progress, "starting the job")
 	if err := out.measure(ctx, c, cl, agents); err != nil {
 		return nil, err
 	}
@@ -162,7 +163,7 @@ func (j *Jobs) follow(ctx context.Context, cl *client.Client, began time.Time) e
 				return err
 			}
 		}
-		if err := pauseFor(ctx, 250*time.Millisecond); err != nil {
+		if err := retry.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return fmt.Errorf("wait for the end of the job: %w", err)
 		}
 	}
@@ -189,7 +190,7 @@ func liveHeap(ctx context.Context, c *devcluster.Cluster) (mean int64, err error
 			}
 			res, err := http.DefaultClient.Do(r)
 			if err != nil {
-				return 0, fmt.Errorf("have %s collect its garbage: %w", n.ID, err)
+				return 0, fmt.Errorf("trigger garbage collection on %s: %w", n.ID, err)
 			}
 			_, _ = io.Copy(io.Discard, res.Body) // only the collection is wanted
 			_ = res.Body.Close()
@@ -217,8 +218,8 @@ func (j *Jobs) judge(ctx context.Context, cl *client.Client, agents []*agent) er
 		}
 	}
 	var r report.Report
-	r.Check("every device was told once", once == j.Devices, "%d of %d", once, j.Devices)
-	r.Check("every execution was begun once and has succeeded once", done == j.Devices, "%d of %d", done, j.Devices)
+	r.Check("every device was notified once", once == j.Devices, "%d of %d", once, j.Devices)
+	r.Check("every execution started once and succeeded once", done == j.Devices, "%d of %d", done, j.Devices)
 	j.Checks = r.Checks
 	return nil
 }
@@ -226,12 +227,12 @@ func (j *Jobs) judge(ctx context.Context, cl *client.Client, agents []*agent) er
 // Report is the result for people.
 func (j *Jobs) Report() *report.Report {
 	r := &report.Report{Title: "A job for a fleet", Checks: j.Checks, Summary: fmt.Sprintf(
-		"%s devices on %s connections to three nodes hear of a job on notify-next, begin it with start-next, and say that it has succeeded. Load average %.1f.",
+		"%s devices on %s connections to three nodes receive a job on notify-next, start it with start-next, and report success. Load average %.1f.",
 		report.Count(j.Devices), report.Count(j.Connections), j.Load)}
-	r.Figure(report.Number(j.Completed.Seconds())+" s", fmt.Sprintf("until the job is completed: %s devices a second", report.Number(float64(j.Devices)/j.Completed.Seconds())))
-	r.Figure(report.Number(j.Queued.Seconds())+" s", "until every device has it in its queue, while the first ones are at work")
-	r.Figure(report.Number(float64(j.CPU.Microseconds())/float64(j.Devices))+" µs", "of CPU for a device, all nodes together")
-	r.Figure(report.Number(float64(j.Peak)/(1<<20))+" MiB", fmt.Sprintf("held by a node at most; %s MiB before the job", report.Number(float64(j.Before)/(1<<20))))
-	r.Figure(report.Number(float64(j.Kept)/float64(j.Devices))+" B", "of live heap on a node for each device, after the job")
+	r.Figure(report.Number(j.Completed.Seconds())+" s", fmt.Sprintf("to complete the job: %s devices per second", report.Number(float64(j.Devices)/j.Completed.Seconds())))
+	r.Figure(report.Number(j.Queued.Seconds())+" s", "to queue the job for every device, while the first ones execute it")
+	r.Figure(report.Number(float64(j.CPU.Microseconds())/float64(j.Devices))+" µs", "of CPU per device, all nodes")
+	r.Figure(report.Number(float64(j.Peak)/(1<<20))+" MiB", fmt.Sprintf("peak memory per node; %s MiB before the job", report.Number(float64(j.Before)/(1<<20))))
+	r.Figure(report.Number(float64(j.Kept)/float64(j.Devices))+" B", "of live heap per device on a node, after the job")
 	return r
 }

@@ -2,15 +2,14 @@ package bench
 
 import (
 	"bufio"
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
 // agent does the jobs of some devices over one connection of MQTT 5, one request at a time, as a gateway does.
@@ -25,7 +24,7 @@ type agent struct {
 	done   int
 }
 
-// filtersAtOnce are in one SUBSCRIBE: member.ask reads short answers.
+// filtersAtOnce are in one SUBSCRIBE.
 const filtersAtOnce = 100
 
 func (a *agent) listen(ctx context.Context, addr string) error {
@@ -33,16 +32,12 @@ func (a *agent) listen(ctx context.Context, addr string) error {
 		return err
 	}
 	for some := range slices.Chunk(a.devices, filtersAtOnce) {
-		body := []byte{0, 1, 0}
+		var filters []string
 		for _, id := range some {
-			body = append(appendText(body, "$aws/things/"+id+"/jobs/notify-next"), 1)
+			filters = append(filters, "$aws/things/"+id+"/jobs/notify-next")
 		}
-		codes, err := a.ask(a.nc, packetOf(0x82, body), 0x90)
-		if err != nil {
+		if err := a.subscribeTo(filters...); err != nil {
 			return err
-		}
-		if worst := slices.Max(codes[3:]); worst >= 0x80 {
-			return refusal(worst)
 		}
 	}
 	return nil
@@ -69,27 +64,18 @@ func (a *agent) work(ctx context.Context) error {
 
 // take reads one packet, and does what follows from it.
 func (a *agent) take(in *bufio.Reader) error {
-	first, err := in.ReadByte()
-	if err != nil {
+	p, err := mqtt.V5.Read(in)
+	if err != nil || p.Type == mqtt.Puback {
 		return err
 	}
-	n, err := binary.ReadUvarint(in)
-	if err != nil {
-		return err
+	if p.Type != mqtt.Publish {
+		return fmt.Errorf("got packet type %d, want PUBLISH", p.Type)
 	}
-	body := make([]byte, min(n, 1<<20))
-	if _, err := io.ReadFull(in, body); err != nil || first == 0x40 { // PUBACK
-		return err
+	if p.ID != 0 {
+		a.out = mqtt.AppendPuback(a.out, p.ID)
 	}
-	if first>>4 != 3 || len(body) < 2 || len(body) < 4+int(binary.BigEndian.Uint16(body)) {
-		return fmt.Errorf("got packet %#x: %q", first, body)
-	}
-	end := 2 + int(binary.BigEndian.Uint16(body))
-	if first&6 != 0 {
-		a.out = append(a.out, 0x40, 2, body[end], body[end+1])
-	}
-	id, what, _ := strings.Cut(strings.TrimPrefix(string(body[2:end]), "$aws/things/"), "/jobs/")
-	switch hasJob := bytes.Contains(body[end:], []byte(`"jobDocument"`)); {
+	id, what, _ := strings.Cut(strings.TrimPrefix(p.Topic, "$aws/things/"), "/jobs/")
+	switch hasJob := strings.Contains(p.Payload, `"jobDocument"`); {
 	case what == "notify-next" && hasJob:
 		a.told[id]++
 		a.request(id, "start-next", "{}")
@@ -101,7 +87,7 @@ func (a *agent) take(in *bufio.Reader) error {
 		a.done++
 		a.answered()
 	default:
-		return fmt.Errorf("got %q", body)
+		return fmt.Errorf("unexpected message on %s: %q", p.Topic, p.Payload)
 	}
 	return nil
 }
@@ -120,6 +106,5 @@ func (a *agent) answered() {
 
 func (a *agent) send() {
 	a.packet = a.packet%60_000 + 1
-	body := append(binary.BigEndian.AppendUint16(appendText(nil, a.asks[0][0]), a.packet), 0)
-	a.out = append(a.out, packetOf(0x32, append(body, a.asks[0][1]...))...)
+	a.out = mqtt.V5.AppendPublish(a.out, a.packet, a.asks[0][0], []byte(a.asks[0][1]), false)
 }

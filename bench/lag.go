@@ -13,8 +13,8 @@ import (
 // far its database is behind at half of that.
 type LagConfig struct {
 	Database string        `required:"" placeholder:"URL" help:"postgres:// URL of an empty database."`
-	Flat     time.Duration `default:"20s" help:"How long the cluster is loaded as fast as it acknowledges."`
-	Steady   time.Duration `default:"60s" help:"How long it is loaded with half of what it sustained."`
+	Flat     time.Duration `default:"20s" help:"Duration of the full-load phase."`
+	Steady   time.Duration `default:"60s" help:"Duration of the phase at half the sustained rate."`
 	Setup
 }
 
@@ -75,7 +75,7 @@ func (o *databaseRun) capacity(ctx context.Context, d time.Duration, out *Lag) e
 	if err := o.drained(ctx, 0); err != nil {
 		return err
 	}
-	o.say("as fast as the cluster acknowledges, %v", d)
+	o.say("full load, %v", d)
 	flat.Duration, flat.Prefix = d, "flat"
 	start = time.Now()
 	res, err := o.publish(ctx, flat)
@@ -90,7 +90,7 @@ func (o *databaseRun) capacity(ctx context.Context, d time.Duration, out *Lag) e
 	out.Acked = res.Rate()
 	out.Stored = (float64(res.Acked) - float64(waiting)) / took
 	out.Capacity = min(out.Acked, out.Stored)
-	o.say("%.0f messages/s acknowledged, %.0f stored; what waits is stored first", out.Acked, out.Stored)
+	o.say("%.0f messages/s acknowledged, %.0f stored; draining the backlog", out.Acked, out.Stored)
 	return o.drained(ctx, 0)
 }
 
@@ -122,12 +122,12 @@ func (o *databaseRun) lag(ctx context.Context, d time.Duration, out *Lag) error 
 
 // Report is the lag for people.
 func (o *Lag) Report() *report.Report {
-	r := &report.Report{Title: "Lag of the database", Checks: o.Checks,
-		Summary: "How many messages of four readings cluster and database sustain together, and how far the database is behind at half of that."}
-	r.Figure(report.Number(o.Capacity), fmt.Sprintf("messages a second are sustained: %s acknowledged, %s stored meanwhile", report.Number(o.Acked), report.Number(o.Stored)))
-	r.Figure(millis(o.Database.P99), "after their acknowledgement 99 of 100 messages are in the database, at half of that")
-	add := spans(r, "At "+report.Number(o.Rate)+" messages a second")
-	add("sent until PUBACK", o.Puback)
-	add("PUBACK until the row is in the database", o.Database)
+	r := &report.Report{Title: "Database lag", Checks: o.Checks,
+		Summary: "Sustained throughput of cluster and database, with four readings per message, and the database lag at half that rate."}
+	r.Figure(report.Number(o.Capacity), fmt.Sprintf("messages per second sustained: %s acknowledged, %s stored", report.Number(o.Acked), report.Number(o.Stored)))
+	r.Figure(millis(o.Database.P99), "p99 lag from acknowledgement to database, at half that rate")
+	add := spans(r, "At "+report.Number(o.Rate)+" messages per second")
+	add("publish to PUBACK", o.Puback)
+	add("PUBACK to database row", o.Database)
 	return r
 }

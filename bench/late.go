@@ -11,15 +11,16 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // LateConfig of the scenario of devices that come back with a day of readings.
 type LateConfig struct {
 	Database string        `required:"" placeholder:"URL" help:"postgres:// URL of an empty database."`
-	Rate     float64       `default:"1000" help:"Live messages per second, of four readings, throughout."`
+	Rate     float64       `default:"1000" help:"Live messages per second, each with four readings."`
 	LateRate float64       `default:"2000" help:"Late messages per second while 128 devices upload a day of readings each."`
-	Rounds   int           `default:"3" help:"How often both are measured, in turn."`
-	Phase    time.Duration `default:"20s" help:"How long live rows flow alone, and how long devices upload."`
+	Rounds   int           `default:"3" help:"Number of rounds, each measuring both phases."`
+	Phase    time.Duration `default:"20s" help:"Duration of each phase: live rows only, and live rows with uploads."`
 	Setup
 }
 
@@ -90,12 +91,12 @@ func (l *lateRun) run(ctx context.Context) (*Late, error) {
 	rows, took := 0.0, time.Duration(0)
 	for n := range l.cfg.Rounds {
 		var r LateRound
-		l.say("round %d of %d: live rows alone, %v", n+1, l.cfg.Rounds, l.cfg.Phase)
-		quiet, err := l.phase(ctx, func() error { return pauseFor(ctx, l.cfg.Phase) })
+		l.say("round %d of %d: live rows only, %v", n+1, l.cfg.Rounds, l.cfg.Phase)
+		quiet, err := l.phase(ctx, func() error { return retry.Sleep(ctx, l.cfg.Phase) })
 		if err != nil {
 			return nil, err
 		}
-		l.say("round %d of %d: and late ones", n+1, l.cfg.Rounds)
+		l.say("round %d of %d: live and late rows", n+1, l.cfg.Rounds)
 		busy, err := l.phase(ctx, func() error { return l.late(ctx, n, &r) })
 		if err != nil {
 			return nil, err
@@ -126,21 +127,21 @@ func (l *lateRun) live(ctx context.Context) {
 	for ctx.Err() == nil {
 		load.Duration = loadStep
 		if _, err := l.publish(ctx, load); err != nil && ctx.Err() == nil {
-			l.say("connections of live devices were cut, others are made")
-			_ = pauseFor(ctx, time.Second) // its error is the end of the loop
+			l.say("live devices lost their connections, reconnecting")
+			_ = retry.Sleep(ctx, time.Second) // its error is the end of the loop
 		}
 	}
 }
 
 // flows waits for the first rows, which come after the migrations.
 func (l *lateRun) flows(ctx context.Context) error {
-	if err := pauseFor(ctx, warmUp); err != nil {
+	if err := retry.Sleep(ctx, warmUp); err != nil {
 		return err
 	}
 	var there bool
 	err := l.db.QueryRow(ctx, "select exists (select from telemetry)").Scan(&there)
 	if err == nil && !there {
-		err = errors.New("live messages are acknowledged, but no row is in the database: look at the logs of the nodes")
+		err = errors.New("live messages are acknowledged, but no row is in the database: check the node logs")
 	}
 	return err
 }
@@ -179,7 +180,7 @@ func (l *lateRun) late(ctx context.Context, round int, r *LateRound) error {
 		return fmt.Errorf("upload late readings: %w", err)
 	}
 	r.Rows = res.Acked * lateArray * readingsPerMessage
-	l.say("round %d: %d late rows were uploaded in %v, all of them are waited for", round+1, r.Rows, time.Since(start).Round(time.Second))
+	l.say("round %d: %d late rows uploaded in %v, waiting for them to be stored", round+1, r.Rows, time.Since(start).Round(time.Second))
 	for {
 		now, err := l.lateRows(ctx)
 		switch {
@@ -187,9 +188,9 @@ func (l *lateRun) late(ctx context.Context, round int, r *LateRound) error {
 			r.Took = time.Since(start)
 			return nil
 		case time.Since(start) > lateDeadline:
-			return fmt.Errorf("late rows starve: %.0f of %d are in the database after %v (%w)", now-before, r.Rows, lateDeadline, err)
+			return fmt.Errorf("late rows are starved: %.0f of %d are in the database after %v (%w)", now-before, r.Rows, lateDeadline, err)
 		}
-		if err := pauseFor(ctx, drainLook); err != nil {
+		if err := retry.Sleep(ctx, drainLook); err != nil {
 			return err
 		}
 	}
@@ -209,16 +210,16 @@ func (l *lateRun) lateRows(ctx context.Context) (sum float64, err error) {
 
 // Report is the result for people.
 func (o *Late) Report() *report.Report {
-	r := &report.Report{Title: "Live rows beside late ones", Checks: o.Checks,
-		Summary: fmt.Sprintf("Whether %.0f live messages a second reach the database later while other devices upload a day of readings each.", o.Rate)}
-	r.Figure(fmt.Sprintf("%.2f times", o.P50), fmt.Sprintf("as long is what a live row typically takes beside late ones; at p99 %.2f times", o.P99))
-	r.Figure(report.Number(o.Rows), "late rows a second went in, until all were there")
-	add := spans(r, "From PUBACK until a live row is in the database")
-	add("all rounds, alone", o.Alone)
-	add("all rounds, beside late rows", o.Beside)
+	r := &report.Report{Title: "Live rows during a backfill", Checks: o.Checks,
+		Summary: fmt.Sprintf("Database lag of %.0f live messages per second while other devices upload a day of readings each.", o.Rate)}
+	r.Figure(fmt.Sprintf("%.2f times", o.P50), fmt.Sprintf("the median lag of live rows without a backfill; %.2f times at p99", o.P99))
+	r.Figure(report.Number(o.Rows), "late rows stored per second")
+	add := spans(r, "Lag of live rows, PUBACK to database")
+	add("all rounds, live only", o.Alone)
+	add("all rounds, with late rows", o.Beside)
 	for i, round := range o.Rounds {
-		add(fmt.Sprintf("round %d, alone", i+1), round.Alone)
-		add(fmt.Sprintf("round %d, beside %d late rows in %v", i+1, round.Rows, round.Took.Round(time.Second)), round.Beside)
+		add(fmt.Sprintf("round %d, live only", i+1), round.Alone)
+		add(fmt.Sprintf("round %d, with %d late rows in %v", i+1, round.Rows, round.Took.Round(time.Second)), round.Beside)
 	}
 	return r
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+	"golang.org/x/sync/errgroup"
 )
 
 // Load is one run of publishers.
@@ -102,16 +103,24 @@ func Run(ctx context.Context, l Load) (*Result, error) {
 			}
 		}
 	}()
+	var dialing errgroup.Group
+	dialing.SetLimit(1 + len(conns)/100)
 	for i := range conns {
-		c, err := l.Login.dial(ctx, l.Addrs[i%len(l.Addrs)], fmt.Sprintf("%s-%d", l.Prefix, i))
-		if err != nil {
-			return nil, err
-		}
-		conns[i] = c
+		dialing.Go(func() (err error) {
+			conns[i], err = l.Login.dial(ctx, l.Addrs[i%len(l.Addrs)], fmt.Sprintf("%s-%d", l.Prefix, i))
+			return err
+		})
+	}
+	if err := dialing.Wait(); err != nil {
+		return nil, err
+	}
+	digits := 3
+	if len(conns) > 500 {
+		digits = 2 // 20 KB for each histogram instead of 140
 	}
 	runners := make([]runner, len(conns))
 	for i, c := range conns {
-		runners[i] = runner{load: &l, conn: c, index: i, hist: hdrhistogram.New(1, latencyMaxMicros, 3)}
+		runners[i] = runner{load: &l, conn: c, index: i, hist: hdrhistogram.New(1, latencyMaxMicros, digits)}
 	}
 	res := &Result{Latency: hdrhistogram.New(1, latencyMaxMicros, 3), load: l}
 	errs := make([]error, len(conns))

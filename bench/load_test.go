@@ -2,7 +2,6 @@ package bench
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"net"
 	"os"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
 // Both kinds of load are given no acknowledgement, and then lose their connection.
@@ -32,13 +32,13 @@ func TestLoadKeepsToItsWindow(t *testing.T) {
 			defer nc.Close()
 			p := &publisher{Conn: nc, r: bufio.NewReader(nc)}
 			for wait := time.Minute; ; {
-				first, body, err := p.packet(wait)
+				got, err := p.packet(wait)
 				if err != nil {
 					return
 				}
-				if first != packetPub1 {
+				if got.Type != mqtt.Publish {
 					nc.Write([]byte{0x20, 2, 0, 0})
-				} else if ids = append(ids, binary.BigEndian.Uint16(body[2+body[1]:])); len(ids) >= window {
+				} else if ids = append(ids, got.ID); len(ids) >= window {
 					wait = 100 * time.Millisecond
 				}
 			}

@@ -28,7 +28,7 @@ const machineEvery = 20 * time.Millisecond
 func watchMachine(dir string) (*machine, error) {
 	f, err := os.CreateTemp(dir, "sluice-bench-disk-")
 	if err != nil {
-		return nil, fmt.Errorf("make a file to watch the disk with: %w", err)
+		return nil, fmt.Errorf("create disk probe file: %w", err)
 	}
 	return &machine{f: f}, nil
 }

@@ -16,10 +16,10 @@ import (
 
 // OutageConfig of the scenario of a database that is away.
 type OutageConfig struct {
-	Database string        `required:"" placeholder:"URL" help:"postgres:// URL of an empty database; the nodes reach it through a relay that is cut."`
-	For      time.Duration `default:"10m" help:"How long the database is away."`
-	Steady   time.Duration `default:"30s" help:"How long is measured before and after."`
-	Rate     float64       `default:"2000" help:"Messages per second, of four readings, throughout."`
+	Database string        `required:"" placeholder:"URL" help:"postgres:// URL of an empty database; the nodes connect through a proxy that simulates the outage."`
+	For      time.Duration `default:"10m" help:"Duration of the database outage."`
+	Steady   time.Duration `default:"30s" help:"Duration of the measurements before and after the outage."`
+	Rate     float64       `default:"2000" help:"Messages per second, each with four readings."`
 	Setup
 }
 
@@ -102,7 +102,7 @@ type outageRun struct {
 func (o *outageRun) relay() (string, error) {
 	u, err := url.Parse(o.cfg.Database)
 	if err != nil || u.Hostname() == "" || u.Scheme != "postgres" && u.Scheme != "postgresql" {
-		return "", errors.New("the database is not postgres://USER@HOST:PORT/NAME: name an empty one")
+		return "", errors.New("invalid database URL: specify an empty database as postgres://USER@HOST:PORT/NAME")
 	}
 	port := u.Port()
 	if port == "" {
@@ -117,14 +117,14 @@ func (o *outageRun) relay() (string, error) {
 }
 
 func (o *outageRun) run(ctx context.Context) error {
-	o.say("the database is there, %v", o.cfg.Steady)
+	o.say("database up, %v", o.cfg.Steady)
 	if _, err := o.load(ctx, warmUp); err != nil {
 		return fmt.Errorf("warm up: %w", err)
 	}
 	if err := o.phase(ctx, "before", func(p *phaseRun) error { return p.load(ctx, o.cfg.Steady) }); err != nil {
 		return err
 	}
-	o.say("the database is away, %v", o.cfg.For)
+	o.say("database down, %v", o.cfg.For)
 	o.relayed.Away(true)
 	if err := o.phase(ctx, "away", func(p *phaseRun) error { return p.load(ctx, o.cfg.For) }); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (o *outageRun) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.say("the database is back: %d messages wait", o.out.Backlog.Messages)
+	o.say("database back up: %d messages pending", o.out.Backlog.Messages)
 	start := time.Now()
 	o.relayed.Away(false)
 	if err := o.phase(ctx, "drain", func(p *phaseRun) error { return o.drain(ctx, p) }); err != nil {
@@ -148,7 +148,7 @@ func (o *outageRun) run(ctx context.Context) error {
 	}
 	o.out.Drain = time.Since(start)
 	o.out.DrainRows = float64(after-before) / o.out.Drain.Seconds()
-	o.say("all is drained after %v", o.out.Drain.Round(time.Second))
+	o.say("backlog drained after %v", o.out.Drain.Round(time.Second))
 	if err := o.phase(ctx, "after", func(p *phaseRun) error { return p.load(ctx, o.cfg.Steady) }); err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (o *outageRun) drain(ctx context.Context, p *phaseRun) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%d messages still wait %v after the outage (%w)", waiting, drainDeadline, err)
+			return fmt.Errorf("%d messages still pending %v after the outage (%w)", waiting, drainDeadline, err)
 		}
 	}
 }
@@ -242,14 +242,14 @@ func (p *phaseRun) load(ctx context.Context, d time.Duration) error {
 			return errors.Join(err, ctx.Err())
 		}
 		if res == nil {
-			p.run.say("no load for a moment: %v", err)
+			p.run.say("load interrupted: %v", err)
 			time.Sleep(time.Second)
 			continue
 		}
 		answered = time.Now()
 		p.latency.Merge(res.Latency)
 		if err != nil {
-			p.run.say("connections were cut, others are made (%d publishes of them are not acknowledged)", res.Published-res.Acked)
+			p.run.say("connections lost, reconnecting (%d publishes unacknowledged)", res.Published-res.Acked)
 		}
 	}
 	return nil

@@ -9,15 +9,15 @@ import (
 
 // Report is the outage for people.
 func (o *Outage) Report() *report.Report {
-	r := &report.Report{Title: "An outage of the database", Checks: o.Checks,
-		Summary: fmt.Sprintf("The database was away for %v while devices went on sending %.0f messages a second. The cluster kept them until it was back.", o.For, o.Rate)}
-	left := "it does not grow"
+	r := &report.Report{Title: "Database outage", Checks: o.Checks,
+		Summary: fmt.Sprintf("The database was down for %v while devices kept sending %.0f messages per second. The cluster buffered them until it returned.", o.For, o.Rate)}
+	left := "not growing"
 	if h := o.Backlog.HoursLeft; h >= 0 {
-		left = fmt.Sprintf("room for %.1f hours more", h)
+		left = fmt.Sprintf("room for %.1f more hours", h)
 	}
 	r.Figure(report.Count(o.Acked), fmt.Sprintf("messages were acknowledged, %d were not", o.Refused))
-	r.Figure(report.Count(o.Backlog.Messages), fmt.Sprintf("waited at the end, in %.1f MiB of log on all replicas; %s", float64(o.Backlog.Bytes)/(1<<20), left))
-	r.Figure(o.Drain.Round(time.Second).String(), "until the database had caught up, at "+report.Number(o.DrainRows)+" rows a second")
+	r.Figure(report.Count(o.Backlog.Messages), fmt.Sprintf("pending at the end of the outage, in %.1f MiB of log across all replicas; %s", float64(o.Backlog.Bytes)/(1<<20), left))
+	r.Figure(o.Drain.Round(time.Second).String(), "for the database to catch up, at "+report.Number(o.DrainRows)+" rows per second")
 	r.Add(o.memoryPlot())
 	phases := r.Table("Phases; times in ms", "phase", ">time", ">ack p50", ">ack p99", ">db p50", ">db p99", ">rows/COPY")
 	memory := r.Table("Memory", "phase", "node", ">first MiB", ">last MiB", ">most MiB", ">MiB per hour")
@@ -31,7 +31,7 @@ func (o *Outage) Report() *report.Report {
 }
 
 func (o *Outage) memoryPlot() *report.Lines {
-	plot := &report.Lines{Title: "Memory of the nodes", X: "seconds", Y: "MiB", Series: make([]report.Series, failoverNodes)}
+	plot := &report.Lines{Title: "Node memory", X: "seconds", Y: "MiB", Series: make([]report.Series, failoverNodes)}
 	from := 0.0
 	for n, p := range o.Phases {
 		if n > 0 {

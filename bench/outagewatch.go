@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // copies are the COPYs of all nodes so far.
@@ -184,7 +185,7 @@ func (p *lagProbe) settle(ctx context.Context) error {
 		if time.Now().After(end) {
 			return fmt.Errorf("%d sampled rows are not in the database %v after their acknowledgement", left, flushDeadline)
 		}
-		if err := pauseFor(ctx, lagPoll); err != nil {
+		if err := retry.Sleep(ctx, lagPoll); err != nil {
 			return err
 		}
 	}

@@ -22,11 +22,11 @@ import (
 // clients of the overload.
 type Overload struct {
 	Addrs       []string      `kong:"-"` // of MQTT; the subscribers are at the last one
-	Connections int           `default:"60" help:"Connections, over all nodes, that publish telemetry as fast as it is acknowledged."`
-	Window      int           `default:"200" help:"Publishes in flight of each."`
-	Subscribers int           `default:"4" help:"Subscribers to all telemetry, at the last node."`
-	Slow        int           `default:"200000" help:"Bytes per second that each of them reads; 0: as fast as it can."`
-	Duration    time.Duration `default:"20s" help:"How long."`
+	Connections int           `default:"60" help:"Total number of connections publishing telemetry as fast as it is acknowledged."`
+	Window      int           `default:"200" help:"Publishes in flight per connection."`
+	Subscribers int           `default:"4" help:"Number of subscribers to all telemetry, on the last node."`
+	Slow        int           `default:"200000" help:"Read rate of each subscriber in bytes per second; 0 for no limit."`
+	Duration    time.Duration `default:"20s" help:"How long to run."`
 }
 
 // Overloaded is what became of it.
@@ -42,9 +42,9 @@ type Overloaded struct {
 // Report is the result for people.
 func (o *Overloaded) Report() *report.Report {
 	r := &report.Report{Title: "Overload", Summary: "A running cluster was sent messages as fast as it acknowledged them.", Checks: o.Checks}
-	r.Figure(report.Number(o.Rate), "messages a second")
-	r.Figure(millis(o.Latency.P99), "until 99 of 100 were acknowledged")
-	r.Figure(report.Count(o.Cut), fmt.Sprintf("times one of %d subscribers was cut off for being slow", o.Subscribers))
+	r.Figure(report.Number(o.Rate), "messages per second")
+	r.Figure(millis(o.Latency.P99), "p99 acknowledgement latency")
+	r.Figure(report.Count(o.Cut), fmt.Sprintf("slow-consumer disconnects among %d subscribers", o.Subscribers))
 	return r
 }
 

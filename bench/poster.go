@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Poster is a Survivor over HTTP: it posts batches for one device, each under an
@@ -44,26 +46,13 @@ func (p *Poster) Run(ctx context.Context, settle time.Duration) {
 		began := time.Now()
 		for end.Err() == nil && p.post(end, hc, p.URLs[at%len(p.URLs)], first, body) != nil {
 			at++
-			sleep(end, redialPause)
+			retry.Wait(end, redialPause)
 		}
 		if end.Err() == nil {
 			p.ack(first, time.Since(began))
 		}
-		sleep(ctx, p.Pause)
+		retry.Wait(ctx, p.Pause)
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
-// pauseFor is sleep for those who end with ctx.
-func pauseFor(ctx context.Context, d time.Duration) error {
-	sleep(ctx, d)
-	return ctx.Err()
 }
 
 // take numbers the next batch and encodes it.

@@ -3,10 +3,8 @@ package bench
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strconv"
 	"strings"
@@ -14,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/report"
 )
 
@@ -80,7 +79,7 @@ func RunPriority(ctx context.Context, cfg PriorityConfig) (out *Priority, err er
 	if out.Idle, err = priorityRound(ctx, &cfg, c, priorityIdle); err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(cfg.Progress, "under telemetry of %d connections for %v ...\n", cfg.Connections, cfg.Duration)
+	fmt.Fprintf(cfg.Progress, "with telemetry from %d connections for %v ...\n", cfg.Connections, cfg.Duration)
 	over := cfg.Overload
 	over.Duration += 2 * priorityWarm
 	for _, n := range c.Nodes() {
@@ -217,7 +216,7 @@ func orders(ctx context.Context, addr, topic string, every, length time.Duration
 func orderText(topic string, seq int) string { return topic + " " + strconv.Itoa(seq) }
 
 func appendOrder(b []byte, topic string, id uint16, text string) []byte {
-	return append(b, packetOf(packetPub1, append(binary.BigEndian.AppendUint16(appendText(nil, topic), id), text...))...)
+	return mqtt.V311.AppendPublish(b, id, topic, []byte(text), false)
 }
 
 // listener is the device: it notes when it was given what.
@@ -235,7 +234,7 @@ func (l *listener) listen(nc net.Conn) {
 	for {
 		body, id, err := readPublish(r)
 		if err == nil && id > 0 {
-			_, err = nc.Write([]byte{0x40, 2, byte(id >> 8), byte(id)})
+			_, err = nc.Write(mqtt.AppendPuback(nil, id))
 		}
 		l.mu.Lock()
 		if err == nil {
@@ -276,35 +275,8 @@ func (l *listener) await(ctx context.Context, text string) (time.Time, bool) {
 // readPublish reads packets up to the next PUBLISH to an MQTT 5 client.
 func readPublish(r *bufio.Reader) (payload string, id uint16, err error) {
 	for {
-		first, err := r.ReadByte()
-		if err != nil {
-			return "", 0, err
+		if p, err := mqtt.V5.Read(r); err != nil || p.Type == mqtt.Publish {
+			return p.Payload, p.ID, err
 		}
-		size, err := binary.ReadUvarint(r)
-		if err != nil {
-			return "", 0, err
-		}
-		body := make([]byte, size)
-		if _, err := io.ReadFull(r, body); err != nil {
-			return "", 0, err
-		}
-		if first>>4 != 3 {
-			continue
-		}
-		at := 2
-		if len(body) >= 2 {
-			at += int(binary.BigEndian.Uint16(body))
-		}
-		if first&6 > 0 && len(body) >= at+2 {
-			id, at = binary.BigEndian.Uint16(body[at:]), at+2
-		}
-		if at >= len(body) {
-			return "", 0, errors.New("a PUBLISH of the broker is cut short")
-		}
-		props, n := binary.Uvarint(body[at:])
-		if at += n + int(props); n < 1 || at > len(body) {
-			return "", 0, errors.New("the properties of a PUBLISH of the broker are cut short")
-		}
-		return string(body[at:]), id, nil
 	}
 }

@@ -10,18 +10,18 @@ import (
 
 func priorityReport() *report.Report {
 	return &report.Report{Title: "Commands under overload",
-		Summary: "How soon a command reaches its device while the cluster is sent more telemetry than it takes, beside bulk messages that have no priority."}
+		Summary: "Delivery latency of commands, compared with unprioritised bulk messages, while the cluster is overloaded with telemetry."}
 }
 
 // Report is the result for people.
 func (o *Priority) Report() *report.Report {
 	r := priorityReport()
 	r.Checks = o.Checks
-	r.Figure(millis(o.Loaded.Commands.Delivered.P50), "is what a command typically takes under overload; idle: "+millis(o.Idle.Commands.Delivered.P50))
-	r.Figure(report.Number(o.Telemetry.Rate), "messages of telemetry a second were acknowledged meanwhile")
-	bars := &report.Bars{Title: "Time within which half of the messages reach the device", Unit: "ms"}
+	r.Figure(millis(o.Loaded.Commands.Delivered.P50), "median command latency under overload; idle: "+millis(o.Idle.Commands.Delivered.P50))
+	r.Figure(report.Number(o.Telemetry.Rate), "telemetry messages per second acknowledged under overload")
+	bars := &report.Bars{Title: "Median delivery latency", Unit: "ms"}
 	r.Add(bars)
-	t := gapsTable(r, "From the sending, ms", o.LoadBefore, o.LoadAfter)
+	t := gapsTable(r, "Latency from publish, ms", o.LoadBefore, o.LoadAfter)
 	class := func(round, name string, c *PriorityClass) {
 		bars.Add(round, name, c.Delivered.P50)
 		c.Ack.row(t, fmt.Sprintf("%s: %s acknowledged", round, name))
@@ -48,7 +48,7 @@ func (runs Priorities) Report() *report.Report {
 		}
 		r.Checks = append(r.Checks, o.Checks.Of(fmt.Sprintf("%s, round %d", target, len(of[target])))...)
 	}
-	bars := &report.Bars{Title: "Time within which half of the messages reach the device under overload", Unit: "ms"}
+	bars := &report.Bars{Title: "Median delivery latency under overload", Unit: "ms"}
 	r.Add(bars)
 	t := r.Table("Medians of the rounds; times in ms", "commit_target", ">rounds", ">messages/s", ">ack p50", ">us/msg", ">msg/block", ">command p50", ">p99", ">bulk p50", ">p99")
 	for _, target := range targets {
@@ -56,7 +56,7 @@ func (runs Priorities) Report() *report.Report {
 		t.Row(target, len(of[target]), m[0], m[1], m[2], m[3], m[4], m[5], m[6], m[7])
 		bars.Add("commit target "+target, "commands", m[4])
 		bars.Add("commit target "+target, "bulk", m[6])
-		r.Figure(millis(m[4]), fmt.Sprintf("for a command with commit target %s, beside %s messages a second", target, report.Number(m[0])))
+		r.Figure(millis(m[4]), fmt.Sprintf("command latency with commit target %s, at %s messages per second", target, report.Number(m[0])))
 	}
 	return r
 }

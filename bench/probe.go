@@ -23,7 +23,7 @@ import (
 type Probe struct {
 	Addr     []string      `required:"" help:"MQTT addresses."`
 	Rate     float64       `default:"2000" help:"Publishes per second."`
-	Duration time.Duration `default:"10s" help:"How long."`
+	Duration time.Duration `default:"10s" help:"How long to run."`
 	Seed     uint64        `kong:"-"`
 }
 
@@ -67,16 +67,16 @@ func (p *Probed) WriteLines(w io.Writer) (err error) {
 
 // Report is the result for people.
 func (p *Probed) Report() *report.Report {
-	r := &report.Report{Title: "Probe", Summary: "How soon a running cluster acknowledges messages that come at a steady rate.", Checks: report.Checks{p.answered}}
-	addSeconds(r, "Time until a message is acknowledged", p.timeline.Seconds())
+	r := &report.Report{Title: "Probe", Summary: "Acknowledgement latency of a running cluster at a steady message rate.", Checks: report.Checks{p.answered}}
+	addSeconds(r, "Acknowledgement latency", p.timeline.Seconds())
 	return r
 }
 
 // addSeconds adds latencies as a plot and as a table.
 func addSeconds(r *report.Report, title string, seconds []Second, marks ...report.Mark) {
-	lines := []report.Series{{Name: "half within"}, {Name: "99 of 100 within"}}
-	r.Add(&report.Lines{Title: title, X: "seconds", Y: "ms until the acknowledgement", Log: true, Series: lines, Marks: marks})
-	t := r.Table(title+", by the second", ">s", ">acked", ">p50 ms", ">p99 ms", ">max ms")
+	lines := []report.Series{{Name: "p50"}, {Name: "p99"}}
+	r.Add(&report.Lines{Title: title, X: "seconds", Y: "latency, ms", Log: true, Series: lines, Marks: marks})
+	t := r.Table(title+", per second", ">s", ">acked", ">p50 ms", ">p99 ms", ">max ms")
 	for _, s := range seconds {
 		extend(lines, s.P50, s.P99)
 		lines[0].X, lines[1].X = append(lines[0].X, s.At), append(lines[1].X, s.At)
@@ -126,7 +126,7 @@ func runProbe(ctx context.Context, binary string, p Probe) ([]ProbeSecond, error
 	for dec := json.NewDecoder(strings.NewReader(string(b))); dec.More(); {
 		var s ProbeSecond
 		if err := dec.Decode(&s); err != nil {
-			return nil, fmt.Errorf("read the probe's lines: %w", err)
+			return nil, fmt.Errorf("read probe output: %w", err)
 		}
 		out = append(out, s)
 	}

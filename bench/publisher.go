@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
 // publisher is a minimal MQTT 3.1.1 connection: it frames QoS 1 publishes and
@@ -25,29 +26,10 @@ type publisher struct {
 	lastAck time.Time
 }
 
-const (
-	dialMax      = 10 * time.Second
-	packetPub1   = 0x32
-	packetPuback = 4
-)
+const dialMax = 10 * time.Second
 
 func dial(ctx context.Context, addr, client string) (*publisher, error) {
 	return Login{}.dial(ctx, addr, client)
-}
-
-// hello is the CONNECT of a clean session without a keep-alive.
-func (l Login) hello(client string) []byte {
-	const flags = 7 // their place
-	body := appendText([]byte{0, 4, 'M', 'Q', 'T', 'T', 4, 2, 0, 0}, client)
-	if l.Username != "" {
-		body = appendText(body, l.Username)
-		body[flags] |= 0x80
-		if l.Password != "" {
-			body = appendText(body, l.Password)
-			body[flags] |= 0x40
-		}
-	}
-	return packetOf(0x10, body)
 }
 
 func (l Login) dial(ctx context.Context, addr, client string) (*publisher, error) {
@@ -64,15 +46,9 @@ func (l Login) dial(ctx context.Context, addr, client string) (*publisher, error
 	if err := nc.SetDeadline(deadline); err != nil {
 		return nil, errors.Join(err, nc.Close())
 	}
-	if _, err := nc.Write(l.hello(client)); err != nil {
-		return nil, errors.Join(fmt.Errorf("send CONNECT to %s: %w", addr, err), nc.Close())
-	}
-	var ack [4]byte
-	if _, err := io.ReadFull(p.r, ack[:]); err != nil {
-		return nil, errors.Join(fmt.Errorf("read CONNACK of %s: %w", addr, err), nc.Close())
-	}
-	if ack[0] != 0x20 || ack[3] != 0 {
-		return nil, errors.Join(fmt.Errorf("%s refused the connection with code %d", addr, ack[3]), nc.Close())
+	hello := mqtt.V311.Connect(mqtt.Options{ClientID: client, Clean: true, Username: l.Username, Password: l.Password})
+	if _, err := mqtt.V311.Request(nc, hello, mqtt.Connack); err != nil {
+		return nil, errors.Join(fmt.Errorf("connect to %s: %w", addr, err), nc.Close())
 	}
 	return p, nc.SetDeadline(time.Time{})
 }
@@ -81,14 +57,15 @@ func (p *publisher) close() { _ = p.Close() } // the broker has answered all tha
 
 // readAck waits for the next PUBACK and returns its packet id.
 func (p *publisher) readAck() (uint16, error) {
-	var b [4]byte
+	var b [mqtt.PubackBytes]byte
 	if _, err := io.ReadFull(p.r, b[:]); err != nil {
 		return 0, err
 	}
-	if b[0]>>4 != packetPuback || b[1] != 2 {
+	id, ok := mqtt.ParsePuback(b[:])
+	if !ok {
 		return 0, fmt.Errorf("got packet type %d with %d bytes, want PUBACK", b[0]>>4, b[1])
 	}
-	return binary.BigEndian.Uint16(b[2:]), nil
+	return id, nil
 }
 
 // runner drives one connection.
@@ -250,14 +227,7 @@ func (r *runner) flush() error {
 }
 
 func appendPublish(b []byte, id uint16, device string, payload []byte) []byte {
-	const before, after = "devices/", "/telemetry"
-	topic := len(before) + len(device) + len(after)
-	b = append(b, packetPub1)
-	b = binary.AppendUvarint(b, uint64(2+topic+2+len(payload))) // MQTT's variable length is a uvarint
-	b = binary.BigEndian.AppendUint16(b, uint16(topic))
-	b = append(append(append(b, before...), device...), after...)
-	b = binary.BigEndian.AppendUint16(b, id)
-	return append(b, payload...)
+	return mqtt.V311.AppendPublish(b, id, "devices/"+device+"/telemetry", payload, false)
 }
 
 // Epoch is the device time of sequence number 0 where nothing else is said (Load.At);

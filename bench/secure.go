@@ -22,10 +22,10 @@ import (
 
 // secureCluster is cluster, and each node has a TLS listener, too, at the addresses that are returned in the order of the
 // nodes.
-func (s *Setup) secureCluster(ctx context.Context) (c *devcluster.Cluster, addrs []string, stop func() error, err error) {
+func (s *Setup) secureCluster(ctx context.Context, environ ...string) (c *devcluster.Cluster, addrs []string, stop func() error, err error) {
 	dir, err := os.MkdirTemp("", "sluice-bench-tls-")
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("make a directory for the certificate: %w", err)
+		return nil, nil, nil, fmt.Errorf("create certificate directory: %w", err)
 	}
 	defer func() {
 		if err != nil {
@@ -44,7 +44,7 @@ func (s *Setup) secureCluster(ctx context.Context) (c *devcluster.Cluster, addrs
 		addrs = append(addrs, net.JoinHostPort("127.0.0.1", strconv.Itoa(port+i)))
 	}
 	c, end, err := freshCluster(ctx, s.Dir, devcluster.Options{Binary: s.Binary, Nodes: failoverNodes, Shards: s.Shards, Debug: true,
-		Environ: []string{"SLUICE_MQTT_TLS_CERT=" + cert, "SLUICE_MQTT_TLS_KEY=" + key},
+		Environ: append([]string{"SLUICE_MQTT_TLS_CERT=" + cert, "SLUICE_MQTT_TLS_KEY=" + key}, environ...),
 		Prefix:  func(i int) []string { return []string{"env", "SLUICE_MQTT_TLS_LISTEN=" + addrs[i]} }})
 	return c, addrs, func() error { return errors.Join(end(), os.RemoveAll(dir)) }, err
 }
@@ -53,12 +53,12 @@ func (s *Setup) secureCluster(ctx context.Context) (c *devcluster.Cluster, addrs
 func selfSigned(cert, key string) error {
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return fmt.Errorf("make a key: %w", err)
+		return fmt.Errorf("generate key: %w", err)
 	}
 	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &k.PublicKey, k)
 	if err != nil {
-		return fmt.Errorf("make a certificate: %w", err)
+		return fmt.Errorf("create certificate: %w", err)
 	}
 	keyDER, err := x509.MarshalECPrivateKey(k)
 	if err != nil {

@@ -13,15 +13,17 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // ShadowsConfig of the scenario of device shadows.
 type ShadowsConfig struct {
-	Devices  int           `default:"50" help:"Connected devices, each with an application on another node."`
-	Rate     int           `default:"200" help:"Changes of desired per second, of all; each is answered with an update of reported."`
-	Duration time.Duration `default:"20s" help:"Of the measurement."`
-	Fill     int           `default:"0" help:"Give so many other devices a shadow of 1 KiB first, measure memory, and kill and start a node."`
+	Devices  int           `default:"50" help:"Number of connected devices, each with an application on another node."`
+	Rate     int           `default:"200" help:"Total desired-state changes per second; each triggers a reported-state update."`
+	Duration time.Duration `default:"20s" help:"Duration of the measurement."`
+	Fill     int           `default:"0" help:"First create a 1 KiB shadow for this many other devices, measure memory, then kill and restart a node."`
 	Setup
 }
 
@@ -68,7 +70,7 @@ func RunShadows(ctx context.Context, cfg ShadowsConfig) (out *Shadows, err error
 			return nil, err
 		}
 	}
-	fmt.Fprintf(cfg.Progress, "%d changes a second for %v\n", cfg.Rate, cfg.Duration)
+	fmt.Fprintf(cfg.Progress, "%d changes per second for %v\n", cfg.Rate, cfg.Duration)
 	out.LoadBefore = loadAverage()
 	pairs, errs := make([]shadowPair, cfg.Devices), make([]error, cfg.Devices)
 	began := time.Now()
@@ -82,7 +84,7 @@ func RunShadows(ctx context.Context, cfg ShadowsConfig) (out *Shadows, err error
 		accepted, delta = append(accepted, pairs[i].accepted...), append(delta, pairs[i].delta...)
 	}
 	out.Rate, out.Accepted, out.Delta, out.LoadAfter = 2*float64(len(delta))/time.Since(began).Seconds(), gapsOf(accepted), gapsOf(delta), loadAverage()
-	check := report.Check{Name: "Every change comes once and in order, as delta and as accepted", Passed: len(delta) > 0, Detail: report.Count(len(delta)) + " changes"}
+	check := report.Check{Name: "Every change arrives once and in order, as delta and as accepted", Passed: len(delta) > 0, Detail: report.Count(len(delta)) + " changes"}
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		check.Passed, check.Detail = false, errs[i].Error()
 	}
@@ -115,7 +117,7 @@ func (p *shadowPair) run(ctx context.Context, cfg *ShadowsConfig, nodes []*devcl
 	for version := uint64(1); due.Sub(began) < cfg.Duration; version, due = version+2, due.Add(period) {
 		sent := due // if it is late, that counts
 		if wait := time.Until(due); wait > 0 {
-			if err := pauseFor(ctx, wait); err != nil {
+			if err := retry.Sleep(ctx, wait); err != nil {
 				return err
 			}
 			sent = time.Now()
@@ -150,7 +152,7 @@ func (p *shadowPair) change(device, app *publisher, topic string, version uint64
 }
 
 func (p *publisher) updateShadow(topic string, payload []byte) error {
-	_, err := p.Write(packetOf(packetPub1, append(append(appendText(nil, topic), 0, 1), payload...)))
+	_, err := p.Write(mqtt.V311.AppendPublish(nil, 1, topic, payload, false))
 	return err
 }
 
@@ -160,7 +162,7 @@ func (p *publisher) awaitVersion(want uint64) error {
 		if err := p.SetReadDeadline(time.Now().Add(shadowPatience)); err != nil {
 			return err
 		}
-		if first, err := p.r.Peek(1); err != nil || first[0]>>4 != packetPuback {
+		if first, err := p.r.Peek(1); err != nil || mqtt.Type(first[0]>>4) != mqtt.Puback {
 			break // receive meets the error, too
 		}
 		if _, err := p.readAck(); err != nil {
@@ -196,7 +198,7 @@ func (s *Shadows) fill(ctx context.Context, cfg *ShadowsConfig, c *devcluster.Cl
 	if f.MemoryBefore, err = mostMemory(c); err != nil {
 		return err
 	}
-	fmt.Fprintf(cfg.Progress, "giving %s devices a shadow\n", report.Count(cfg.Fill))
+	fmt.Fprintf(cfg.Progress, "creating shadows for %s devices\n", report.Count(cfg.Fill))
 	began, errs := time.Now(), make([]error, shadowFillers)
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -251,8 +253,8 @@ func (s *Shadows) sample(ctx context.Context, cfg *ShadowsConfig, n *devcluster.
 			wrong++
 		}
 	}
-	s.Checks = append(s.Checks, report.Check{Name: "Shadows are as they were written, after kill -9 of a node", Passed: wrong == 0,
-		Detail: fmt.Sprintf("%d of a sample of %s are not", wrong, report.Count(shadowSamples))})
+	s.Checks = append(s.Checks, report.Check{Name: "Shadows are intact after kill -9 of a node", Passed: wrong == 0,
+		Detail: fmt.Sprintf("%d of %s sampled shadows differ", wrong, report.Count(shadowSamples))})
 	return nil
 }
 
@@ -266,15 +268,15 @@ func mostMemory(c *devcluster.Cluster) (most int64, err error) {
 
 // Report is the result for people.
 func (s *Shadows) Report() *report.Report {
-	r := &report.Report{Title: "Device shadows", Checks: s.Checks, Summary: "An application changes desired over MQTT, and its device, on another node, reports it. " +
-		"Every update is on the disks of two of three nodes before anybody hears of it."}
+	r := &report.Report{Title: "Device shadows", Checks: s.Checks, Summary: "An application changes the desired state over MQTT, and its device, on another node, reports it. " +
+		"Every update is on the disks of two of three nodes before any client is notified."}
 	r.Figure(millis(s.Accepted.P50), fmt.Sprintf("from update to accepted (p50); AWS IoT Core, over the internet: %d ms", awsAccepted))
 	r.Figure(millis(s.Delta.P50), fmt.Sprintf("from desired to delta (p50); AWS IoT Core: %d ms", awsDelta))
-	t := gapsTable(r, fmt.Sprintf("Milliseconds, with %d devices and %s updates a second", s.Devices, report.Number(s.Rate)), s.LoadBefore, s.LoadAfter)
+	t := gapsTable(r, fmt.Sprintf("Latency in ms, with %d devices and %s updates per second", s.Devices, report.Number(s.Rate)), s.LoadBefore, s.LoadAfter)
 	s.Accepted.row(t, "update to accepted")
 	s.Delta.row(t, "desired to delta")
 	if f := s.Filled; f != nil {
-		r.Figure(fmt.Sprintf("%d MiB", f.MemoryAfter>>20), fmt.Sprintf("resident in a node with %s shadows of 1 KiB, %d MiB without; written at %s a second, ready %s s after kill -9",
+		r.Figure(fmt.Sprintf("%d MiB", f.MemoryAfter>>20), fmt.Sprintf("resident per node with %s shadows of 1 KiB, %d MiB without; written at %s per second, ready %s s after kill -9",
 			report.Count(f.Shadows), f.MemoryBefore>>20, report.Number(f.Rate), report.Number(f.Restart)))
 	}
 	return r

@@ -34,8 +34,8 @@ func spans(r *report.Report, title string) func(name string, s Span) {
 	r.Add(bars)
 	t := r.Table(title+", ms", "", ">p50", ">p99", ">max", ">samples")
 	return func(name string, s Span) {
-		bars.Add(name, "half within", s.P50)
-		bars.Add(name, "99 of 100 within", s.P99)
+		bars.Add(name, "p50", s.P50)
+		bars.Add(name, "p99", s.P99)
 		t.Row(name, s.P50, s.P99, s.Most, s.Samples)
 	}
 }

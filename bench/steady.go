@@ -14,13 +14,13 @@ import (
 // SteadyConfig of the steady scenario.
 type SteadyConfig struct {
 	IngestConfig
-	Snapshots   int           `default:"0" help:"Instead: one load until every shard has taken so many snapshots after its first; prints the bytes written per byte of block."`
-	Devices     int           `default:"50" help:"With --snapshots: devices, which make the state."`
+	Snapshots   int           `default:"0" help:"Measure write amplification instead: run one load until every shard has taken this many snapshots after its first."`
+	Devices     int           `default:"50" help:"With --snapshots: number of devices, which determines the state size."`
 	Readings    int           `default:"1" help:"With --snapshots: messages per publish."`
-	Rate        float64       `default:"0" help:"With --snapshots: publishes per second; 0: as many as are acknowledged."`
-	SnapshotKiB int           `name:"snapshot-kib" default:"0" help:"With --snapshots: wal.snapshot_kib of the nodes; 0: the default."`
+	Rate        float64       `default:"0" help:"With --snapshots: publishes per second; 0 for no limit."`
+	SnapshotKiB int           `name:"snapshot-kib" default:"0" help:"With --snapshots: wal.snapshot_kib of the nodes; 0 for the default."`
 	Database    string        `default:"" placeholder:"URL" help:"With --snapshots: postgres:// URL of an empty database instead of the embedded store."`
-	Longest     time.Duration `default:"1h" help:"With --snapshots: give up after this."`
+	Longest     time.Duration `default:"1h" help:"With --snapshots: timeout."`
 }
 
 // Steady is what a replica writes for each byte of blocks once its shards take
@@ -143,7 +143,7 @@ func (s *steadyRun) await(ctx context.Context, over chan error, each float64) (m
 		case err := <-over:
 			over <- err
 			if err == nil {
-				err = fmt.Errorf("the shards have taken %.0f of %.0f snapshots within %v: allow longer, or less log per snapshot (--snapshot-kib)", m.snapshots, want, s.cfg.Longest)
+				err = fmt.Errorf("the shards took only %.0f of %.0f snapshots within %v: raise --longest, or lower --snapshot-kib", m.snapshots, want, s.cfg.Longest)
 			}
 			return m, err
 		}
@@ -176,10 +176,10 @@ func (a *steadyMark) until(b steadyMark, nodes int) SteadyRound {
 // Report is the result for people.
 func (o *Steady) Report() *report.Report {
 	r := &report.Report{Title: "Bytes written to disk", Checks: o.Checks,
-		Summary: fmt.Sprintf("How much a replica writes for each byte of encoded messages, once its %d shards with %d devices take snapshots over and over.", o.Shards, o.Devices)}
-	r.Figure(report.Number(o.All.Amplification), "bytes are written for each byte of messages")
-	r.Figure(report.Number(o.SnapshotBytes/1024)+" KiB", "are in a snapshot")
-	bars := &report.Bars{Title: "Bytes written for each byte of messages, by snapshot"}
+		Summary: fmt.Sprintf("Bytes that a replica writes per byte of encoded messages, while its %d shards with %d devices take snapshots repeatedly.", o.Shards, o.Devices)}
+	r.Figure(report.Number(o.All.Amplification), "bytes written per message byte")
+	r.Figure(report.Number(o.SnapshotBytes/1024)+" KiB", "per snapshot")
+	bars := &report.Bars{Title: "Bytes written per message byte, by snapshot"}
 	r.Add(bars)
 	t := r.Table("From one snapshot to the next", "snapshot", ">seconds", ">messages/s", ">msg/block", ">blk B/msg", ">log/blocks", ">snaps/blocks", ">together")
 	row := func(name string, s SteadyRound) {

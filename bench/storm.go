@@ -12,14 +12,16 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // StormConfig of the scenario of a node's clients that all come back at once.
 type StormConfig struct {
-	Clients int     `default:"15000" help:"Clients of the node that is killed."` // with durable sessions and wills
-	Rate    float64 `default:"2000" help:"Telemetry messages per second of others meanwhile."`
-	TLS     string  `default:"off" enum:"off,whole,resumed" help:"Whether clients speak TLS: ${enum}. Resumed sessions are those that they had with the node that dies."`
+	Clients int     `default:"15000" help:"Number of clients on the node that is killed."` // with durable sessions and wills
+	Rate    float64 `default:"2000" help:"Background telemetry messages per second from other clients."`
+	TLS     string  `default:"off" enum:"off,whole,resumed" help:"Client TLS mode: ${enum}. With resumption, clients reuse the TLS sessions they had with the killed node."`
 	Setup
 }
 
@@ -147,7 +149,7 @@ func (s *storm) strike(ctx context.Context, all *crowd, victim *devcluster.Node)
 	for i, m := range all.members {
 		clients.Go(func() { s.survive(waiting, m, i, s.at[:failoverNodes-1]) })
 	}
-	if err := pauseFor(ctx, stormBefore); err != nil {
+	if err := retry.Sleep(ctx, stormBefore); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -177,7 +179,7 @@ func (s *storm) survive(ctx context.Context, m *member, i int, addrs []string) {
 	for try := 0; ctx.Err() == nil; try++ {
 		took, err := m.connect(ctx, addrs[(i+try)%len(addrs)])
 		s.mu.Lock()
-		var r refusal
+		var r mqtt.Refusal
 		switch {
 		case err == nil:
 			s.back = append(s.back, time.Since(s.killed))
@@ -207,7 +209,7 @@ func (s *storm) survive(ctx context.Context, m *member, i int, addrs []string) {
 func (s *storm) conclude(seconds []ProbeSecond) error {
 	o := s.out
 	if len(s.back) < o.Clients {
-		return fmt.Errorf("%d of %d clients were not back within %v; told to come again %d, ended without an answer %d", o.Clients-len(s.back), o.Clients, stormMax, o.Refused, o.Failed)
+		return fmt.Errorf("%d of %d clients did not reconnect within %v; %d attempts were told to retry, %d got no response", o.Clients-len(s.back), o.Clients, stormMax, o.Refused, o.Failed)
 	}
 	slices.Sort(s.back)
 	o.Half, o.Most, o.All = s.back[len(s.back)/2].Seconds(), s.back[len(s.back)*99/100].Seconds(), s.back[len(s.back)-1].Seconds()
@@ -225,13 +227,13 @@ func (s *storm) conclude(seconds []ProbeSecond) error {
 
 // Report is the result for people.
 func (o *Storm) Report() *report.Report {
-	r := &report.Report{Title: "A node full of clients dies", Checks: o.Checks, Summary: fmt.Sprintf(
-		"A node with %s clients was killed, and they all went to the other two at once, while other devices sent %.0f messages a second.", report.Count(o.Clients), o.Rate)}
-	r.Check("Every client finds its session", o.Present == o.Clients, "%d of %d; %d also that of TLS", o.Present, o.Clients, o.Resumed)
-	r.Figure(report.Number(o.Half)+" s", "until half of the clients were back")
-	r.Figure(report.Number(o.All)+" s", "until all were back")
-	addSeconds(r, "Telemetry of the others", slices.Concat(o.Before, o.After), report.Mark{Label: "node killed"})
-	r.Table("Clients that come back", ">half, s", ">99 %, s", ">all, s", ">told to come again", ">no answer", ">CONNACK p50 ms", ">p99 ms", ">max ms").
+	r := &report.Report{Title: "Reconnect storm", Checks: o.Checks, Summary: fmt.Sprintf(
+		"A node with %s clients was killed, and they all reconnected to the other two at once, while other devices sent %.0f messages per second.", report.Count(o.Clients), o.Rate)}
+	r.Check("Every client resumes its session", o.Present == o.Clients, "%d of %d; %d also resumed their TLS session", o.Present, o.Clients, o.Resumed)
+	r.Figure(report.Number(o.Half)+" s", "until half of the clients had reconnected")
+	r.Figure(report.Number(o.All)+" s", "until all had reconnected")
+	addSeconds(r, "Background telemetry", slices.Concat(o.Before, o.After), report.Mark{Label: "node killed"})
+	r.Table("Reconnecting clients", ">half, s", ">99 %, s", ">all, s", ">told to retry", ">no answer", ">CONNACK p50 ms", ">p99 ms", ">max ms").
 		Row(o.Half, o.Most, o.All, o.Refused, o.Failed, o.AckP50, o.AckP99, o.AckMax)
 	return r
 }

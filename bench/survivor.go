@@ -47,8 +47,10 @@ const redialPause = 20 * time.Millisecond
 
 // Run publishes until ctx ends, then waits up to settle for the last acks.
 func (s *Survivor) Run(ctx context.Context, settle time.Duration) {
+	s.mu.Lock()
 	s.acked, s.since = map[uint64]bool{}, map[uint64]time.Time{}
 	s.last = time.Now()
+	s.mu.Unlock()
 	end, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(settle, cancel) })

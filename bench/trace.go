@@ -17,9 +17,9 @@ import (
 
 // TraceConfig of the scenario that measures what tracing costs.
 type TraceConfig struct {
-	Rounds   int           `default:"10" help:"Each with two fresh clusters. Four times as many halve the uncertainty."`
-	Duration time.Duration `default:"20s" help:"Of the load in a round."`
-	Sample   float64       `default:"0.01" help:"Share of the publishes that get spans."`
+	Rounds   int           `default:"10" help:"Number of rounds, each with two fresh clusters. Quadrupling it halves the uncertainty."`
+	Duration time.Duration `default:"20s" help:"Duration of the load in each round."`
+	Sample   float64       `default:"0.01" help:"Fraction of publishes for which spans are exported."`
 	Setup
 }
 
@@ -62,7 +62,7 @@ func RunTrace(ctx context.Context, cfg TraceConfig) (out *TraceCost, err error) 
 		if err := out.round(ctx, &cfg, round, "http://"+l.Addr().String()); err != nil {
 			return nil, fmt.Errorf("round %d: %w", round+1, err)
 		}
-		fmt.Fprintf(cfg.Progress, "round %d: %.0f messages a second without, %.0f with\n", round+1, out.Off.Rates[round], out.On.Rates[round])
+		fmt.Fprintf(cfg.Progress, "round %d: %.0f messages per second without tracing, %.0f with\n", round+1, out.Off.Rates[round], out.On.Rates[round])
 	}
 	out.judge()
 	return out, nil
@@ -136,20 +136,20 @@ func (t *TraceCost) judge() {
 	}
 	least := 4 * t.Sample * float64(t.On.tally.Acked) // without the flushes, which may still be to come
 	t.Checks = append(t.Checks, t.On.tally.Answered(),
-		report.Check{Name: "The spans of the sample have arrived", Passed: t.Spans >= 0.9*least, Detail: fmt.Sprintf("%s, and %s lost", report.Number(t.Spans), report.Number(t.Lost))},
+		report.Check{Name: "The sampled spans are received", Passed: t.Spans >= 0.9*least, Detail: fmt.Sprintf("%s, and %s lost", report.Number(t.Spans), report.Number(t.Lost))},
 		report.Check{
 			Name: fmt.Sprintf("Tracing costs at most %d %%", traceCostMax), Passed: t.Cost <= traceCostMax && t.Error <= traceCostMax,
-			Detail: fmt.Sprintf("%.1f ± %.1f %%; an error above %d %% tells nothing: use more --rounds or a quieter machine", t.Cost, t.Error, traceCostMax),
+			Detail: fmt.Sprintf("%.1f ± %.1f %%; an error above %d %% is inconclusive: use more --rounds or a quieter machine", t.Cost, t.Error, traceCostMax),
 		})
 }
 
 // Report is the comparison for people.
 func (t *TraceCost) Report() *report.Report {
-	r := &report.Report{Title: "Tracing", Checks: t.Checks, Summary: fmt.Sprintf("Two clusters of three nodes take 4,000 publishes in flight, and have the machine for %v each in turn. "+
-		"One traces nothing. The other keeps the way of every message for sluice trace, and exports the spans of %g %% of them.", turnLength, 100*t.Sample)}
-	r.Figure(fmt.Sprintf("%.1f ± %.1f %%", t.Cost, t.Error), "of the throughput is lost (95 % interval)")
-	r.Figure(fmt.Sprintf("%.1f %%", 100*(t.On.CPU/t.Off.CPU-1)), fmt.Sprintf("more CPU for a message: %.2f instead of %.2f us", t.On.CPU, t.Off.CPU))
-	table := r.Table("Messages a second", ">round", ">without", ">with")
+	r := &report.Report{Title: "Tracing", Checks: t.Checks, Summary: fmt.Sprintf("Two three-node clusters with 4,000 publishes in flight take turns on the machine, %v at a time. "+
+		"One has tracing off. The other records every message for sluice trace, and exports spans for %g %% of them.", turnLength, 100*t.Sample)}
+	r.Figure(fmt.Sprintf("%.1f ± %.1f %%", t.Cost, t.Error), "throughput loss (95 % confidence interval)")
+	r.Figure(fmt.Sprintf("%.1f %%", 100*(t.On.CPU/t.Off.CPU-1)), fmt.Sprintf("more CPU per message: %.2f instead of %.2f us", t.On.CPU, t.Off.CPU))
+	table := r.Table("Messages per second", ">round", ">without", ">with")
 	for i := range t.Off.Rates {
 		table.Row(i+1, t.Off.Rates[i], t.On.Rates[i])
 	}

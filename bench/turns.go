@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // The speed of a shared machine changes by a third within seconds, which hides any difference of a few percent between two
@@ -82,7 +83,7 @@ func takeTurns(ctx context.Context, clusters [2]*devcluster.Cluster, length time
 	for i, last := 0, time.Now(); err == nil && ran[0]+ran[1] < length; i = 1 - i {
 		signal(clusters[1-i], syscall.SIGSTOP)
 		signal(clusters[i], syscall.SIGCONT)
-		err = errors.Join(err, pauseFor(ctx, turnLength))
+		err = errors.Join(err, retry.Sleep(ctx, turnLength))
 		now := time.Now()
 		ran[i], last = ran[i]+now.Sub(last), now
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Tally counts messages as their publishers saw them; one that was sent again counts once.
@@ -41,7 +42,7 @@ func (t Tally) Ledger(ctx context.Context, c *devcluster.Cluster) report.Check {
 		if err != nil {
 			check.Passed, check.Detail = false, err.Error()
 		}
-		if check.Passed || time.Now().After(end) || pauseFor(ctx, drainLook) != nil {
+		if check.Passed || time.Now().After(end) || retry.Sleep(ctx, drainLook) != nil {
 			return check
 		}
 	}
@@ -52,7 +53,7 @@ func (t Tally) against(l api.LedgerCounts) report.Check {
 	return report.Check{
 		Name:   "The cluster's ledger has every acknowledged message once",
 		Passed: t.Acked > 0 && t.Acked <= l.Applied && l.Applied <= t.Sent && l.Quarantined == 0 && l.Applied == l.Flushed+l.Pending,
-		Detail: fmt.Sprintf("%s sent, %s acknowledged, %s applied (%s in the store, %s still in the log), %s repeats dropped, %s quarantined",
+		Detail: fmt.Sprintf("%s sent, %s acknowledged, %s applied (%s in the store, %s still in the log), %s duplicates dropped, %s quarantined",
 			report.Count(t.Sent), report.Count(t.Acked), report.Count(l.Applied), report.Count(l.Flushed), report.Count(l.Pending),
 			report.Count(l.Duplicate), report.Count(l.Quarantined)),
 	}
@@ -136,7 +137,7 @@ func readBack(ctx context.Context, c *devcluster.Cluster, devices map[string]sum
 		}
 	}
 	check.Passed = readings > 0
-	check.Detail = report.Count(readings) + " readings; count and mean of every device, sensor and second are as sent"
+	check.Detail = report.Count(readings) + " readings; count and mean per device, sensor and second match the sent data"
 	return check
 }
 
@@ -202,7 +203,7 @@ func (s sums) differ(got sums) error {
 	for _, keys := range []sums{s, got} {
 		for at := range keys {
 			if w, g := s[at], got[at]; w.count != g.count || !(math.Abs(w.total-g.total) <= sumSlack) {
-				return fmt.Errorf("%s at %s has %d readings that add up to %.2f, acknowledged were %d that add up to %.2f",
+				return fmt.Errorf("%s at %s has %d readings with sum %.2f, but %d with sum %.2f were acknowledged",
 					at.sensor, time.Unix(at.second, 0).UTC().Format(time.RFC3339), g.count, g.total, w.count, w.total)
 			}
 		}

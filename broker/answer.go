@@ -62,7 +62,7 @@ func (p *publish) outcome() (answer, packets.Code, int) {
 
 // codeUnwanted is for what may have been meant as telemetry: a typing error in the topic
 // would go unnoticed for ever.
-var codeUnwanted = packets.Code{Code: packets.CodeNoMatchingSubscribers.Code, Reason: "nobody has subscribed; telemetry belongs on devices/ID/telemetry or gateways/ID/telemetry"}
+var codeUnwanted = packets.Code{Code: packets.CodeNoMatchingSubscribers.Code, Reason: "no matching subscribers; publish telemetry to devices/ID/telemetry or gateways/ID/telemetry"}
 
 func (p *publish) unwanted() packets.Code {
 	if strings.HasPrefix(p.Topic, "devices/") || strings.HasPrefix(p.Topic, "gateways/") {

@@ -72,7 +72,7 @@ type Credentials struct {
 var (
 	ErrBadCredentials = errors.New("bad user name or password")
 	ErrBanned         = errors.New("banned")
-	ErrUnavailable    = errors.New("nobody knows now who the client is")
+	ErrUnavailable    = errors.New("authentication is temporarily unavailable")
 )
 
 // TellError is ErrBadCredentials with what the client may know of it.
@@ -93,7 +93,7 @@ func badCredentials(err error) packets.Code {
 }
 
 // codeOver ends a connection whose time is over. A client that logs in again may go on.
-var codeOver = packets.Code{Code: 0xA0, Reason: "the credentials were good until now: connect again with new ones"}
+var codeOver = packets.Code{Code: 0xA0, Reason: "credentials expired: reconnect with new ones"}
 
 // expire ends c when its terms say so.
 func (c *conn) expire() {
@@ -160,7 +160,7 @@ func (c *conn) authorize(ctx context.Context) packets.Code {
 	}
 	rights, err := c.b.cfg.Authorizer.Open(ctx, c.who())
 	if err != nil {
-		c.b.log.Warn("rights of a client are not known", "client", c.client, "err", err)
+		c.b.log.Warn("cannot determine client permissions", "client", c.client, "err", err)
 		return codeNoRights
 	}
 	c.rights, c.mayWrite = rights, rights.Writes
@@ -194,8 +194,8 @@ func (c *conn) who() auth.Client {
 
 // What a client is told that may not do something. What it lacks, operators see.
 var (
-	codeNoRights  = packets.Code{Code: packets.ErrServerUnavailable.Code, Reason: "what this client may do is not known yet, try again in a few seconds"}
-	codeNoConnect = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "no policy lets this identity connect with this client id"}
+	codeNoRights  = packets.Code{Code: packets.ErrServerUnavailable.Code, Reason: "client permissions are not available yet, try again in a few seconds"}
+	codeNoConnect = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "no policy allows this identity to connect with this client id"}
 	codeNoWill    = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "no policy allows the last will"}
 	codeNoPublish = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "no policy allows this publish"}
 )

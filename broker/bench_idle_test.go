@@ -16,6 +16,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/broker/poll"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // idleSockets is what one process may open here, both ends being processes of their own.
@@ -60,6 +61,7 @@ func BenchmarkIdleConnection(b *testing.B) {
 
 // TestAnIdleConnectionTakesAtMost4KiB of the server's memory, which holds its session too.
 func TestAnIdleConnectionTakesAtMost4KiB(t *testing.T) {
+	testenv.Long(t)
 	const n, bytesMax = 4000, 4096
 	s := startServer(t, "sluice")
 	before, _ := s.memory(t)
@@ -160,7 +162,7 @@ type inside struct {
 	closed  bool
 }
 
-func (c *inside) socket(ready func()) socket { c.ready = ready; return c }
+func (c *inside) OnReadable(ready func()) { c.ready = ready }
 
 func (c *inside) TryRead(p []byte) (int, error) {
 	c.mu.Lock()

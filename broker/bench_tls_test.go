@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // startMosquitto runs the broker that most people compare with.
@@ -40,7 +41,7 @@ func startMosquitto(b *testing.B, a *tlstest.Authority) *server {
 	}
 	cmd := exec.Command(path, "-c", file)
 	if err := cmd.Start(); err != nil {
-		b.Skip("mosquitto is not installed: ", err)
+		testenv.Missing(b, "mosquitto is not installed: %v", err)
 	}
 	b.Cleanup(func() {
 		_ = cmd.Process.Kill()

@@ -9,6 +9,7 @@ import (
 // mosquitto's bridges have a will on $SYS/broker/connection/NAME/state unless they are told
 // otherwise.
 func TestAWillOnATopicOfTheServerGoesNowhere(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		b := start(t, Config{}, newMemory())
 		watcher, _ := dial(t, b, v, "watcher", connectOptions{})
@@ -28,6 +29,7 @@ func TestAWillOnATopicOfTheServerGoesNowhere(t *testing.T) {
 }
 
 func TestABridgeGetsNothingBackAndSeesWhatIsRetained(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	for _, level := range []byte{4 | bridgeBit, 3 | bridgeBit} {
 		c := dialRaw(t, b)

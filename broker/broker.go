@@ -12,6 +12,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"github.com/sluice-iot/sluice/broker/poll"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -63,7 +64,13 @@ type Broker struct {
 	handshakes                  *handshakes
 	traffic                     traffic
 	load                        averages
+	closers                     closeQueue
+	rechecks                    shardScan[bool]
+	redirects                   shardScan[time.Duration]
+	limitWarning                rate.Sometimes
 
+	sockets    atomic.Int64 // bounded by SocketsMax
+	reserved   atomic.Int64 // bounded by ConnectionsMax
 	connected  atomic.Int64
 	inFlight   atomic.Int64 // handed to ingest, not reported
 	unanswered atomic.Int64 // in the FIFOs of connections
@@ -98,7 +105,9 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 	cfg = cfg.withDefaults()
 	b := &Broker{log: logger, cfg: cfg, ingest: ingest, cluster: cluster, metrics: m, started: time.Now(), sysEvery: sysEvery,
 		idle: make(chan struct{}, 1), conns: map[*conn]struct{}{}}
-	b.sessions.byID, b.sessions.early = map[string]*live{}, map[string]arrival{}
+	b.sessions.init()
+	b.rechecks.pass, b.redirects.pass = b.reattach, b.redirect
+	b.limitWarning.Interval = time.Minute
 	b.losses.log, b.requests = logger, newRequests()
 	b.budget.max, b.pool.max = cfg.InFlightBytesMax, poolBytesMax
 	if pacer, ok := ingest.(Pacer); ok {
@@ -205,12 +214,13 @@ func (b *Broker) Drain(ctx context.Context) error {
 		select {
 		case <-b.idle:
 		case <-ctx.Done():
-			err = fmt.Errorf("drain: %d publishes left unanswered: %w", b.unanswered.Load(), ctx.Err())
+			err = fmt.Errorf("drain: %d publishes left unacknowledged: %w", b.unanswered.Load(), ctx.Err())
 		}
 	}
 	for _, c := range b.all() {
 		c.fail(packets.ErrServerShuttingDown)
 	}
+	b.closers.wait(ctx) // so that the caller can report the disconnects to the shards
 	return err
 }
 

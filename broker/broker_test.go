@@ -14,6 +14,7 @@ import (
 )
 
 func TestConfigReportsEveryProblem(t *testing.T) {
+	t.Parallel()
 	if err := (Config{}).Validate(); err != nil {
 		t.Fatalf("the defaults are refused: %v", err)
 	}
@@ -26,6 +27,7 @@ func TestConfigReportsEveryProblem(t *testing.T) {
 }
 
 func TestPortInUseIsNamed(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -44,6 +46,7 @@ func TestPortInUseIsNamed(t *testing.T) {
 }
 
 func TestMetricsTellOutcomes(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 5, "c1", connectOptions{})

@@ -32,6 +32,7 @@ func (m *memory) has(device string) bool {
 // the broker, a command does not, and when the allowance grows more is handed over
 // although nothing was committed.
 func TestTelemetryWaitsForTheAllowance(t *testing.T) {
+	t.Parallel()
 	m := &pacedMemory{memory: newMemory()}
 	const size = 1000
 	m.allowance.Store(4 * (size + publishOverhead))
@@ -69,6 +70,7 @@ func TestTelemetryWaitsForTheAllowance(t *testing.T) {
 // TestConnectionsTakeTurnsInTheAllowance: one connection has hundreds of publishes
 // waiting, another comes later with one. It waits for a share, not for all of them.
 func TestConnectionsTakeTurnsInTheAllowance(t *testing.T) {
+	t.Parallel()
 	m := &pacedMemory{memory: newMemory()}
 	const size, crowd = 1000, 300
 	m.allowance.Store(budgetShare)
@@ -107,6 +109,7 @@ func TestConnectionsTakeTurnsInTheAllowance(t *testing.T) {
 // TestNobodyStaysParkedWithoutAnAllowance: there is room, and the wake-up that said so went to
 // a connection that had no use for it. Those that end do not stay in the queue until then.
 func TestNobodyStaysParkedWithoutAnAllowance(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{CommitDeadline: time.Minute}, m)
@@ -129,6 +132,7 @@ func TestNobodyStaysParkedWithoutAnAllowance(t *testing.T) {
 // TestALargePublishHasItsTurn: it needs most of the room, and others always have small ones
 // for what is given back.
 func TestALargePublishHasItsTurn(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	const small, large, crowd = 1000, 80_000, 300
 	b := start(t, Config{InFlightBytesMax: 120_000, CommitDeadline: time.Minute, WaitBytesMax: 1 << 20}, m)

@@ -19,7 +19,8 @@ type patient struct {
 	trying bool // owned by the reader
 	small  bool // the client has no room for large TLS records
 
-	handshake *handshake // while it goes on
+	certificate string     // of the client, in DER; see dropHandshakeState
+	handshake   *handshake // while it goes on
 }
 
 // Read implements net.Conn.

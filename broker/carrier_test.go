@@ -117,6 +117,7 @@ func dialLayers(t testing.TB, e *Endpoint, addr net.Addr, cfg *tls.Config) (net.
 }
 
 func TestConnectionsOfEveryEndpointParkAndGoOn(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	layers := layersOf(a)
@@ -174,6 +175,7 @@ func TestIdleConnectionsOfEveryEndpointHaveNoGoroutines(t *testing.T) {
 }
 
 func TestLayersTellWhoAndWhere(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	a.Issue("meter-7", 3, "")
@@ -198,6 +200,7 @@ func TestLayersTellWhoAndWhere(t *testing.T) {
 }
 
 func TestGoodbyeTogetherWithTheEndOfTLSIsHeard(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	e := Endpoint{Listen: "127.0.0.1:0", TLS: a.server(tlsfiles.ClientAuthNone)}
@@ -258,6 +261,7 @@ func takeIn(b []byte, size int) (payload, replies []byte, err error) {
 }
 
 func TestFramesAreTakenApartWhereverTheyAreCut(t *testing.T) {
+	t.Parallel()
 	long := bytes.Repeat([]byte("0123456789"), 7000)
 	var stream []byte
 	for _, f := range [][]byte{
@@ -278,6 +282,7 @@ func TestFramesAreTakenApartWhereverTheyAreCut(t *testing.T) {
 }
 
 func TestFramesAgainstTheProtocolAreRefused(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		frame []byte
 		code  uint16
@@ -302,6 +307,7 @@ func TestFramesAgainstTheProtocolAreRefused(t *testing.T) {
 
 // A ping is answered however long ago the last message was written.
 func TestPingOfAnIdleWebSocketIsAnswered(t *testing.T) {
+	t.Parallel()
 	here, there := net.Pipe()
 	defer here.Close()
 	defer there.Close()
@@ -350,6 +356,7 @@ func (a both) Authenticate(ctx context.Context, c Credentials) (Identity, error)
 }
 
 func TestNothingYetIsWhatTLSCallsTemporary(t *testing.T) {
+	t.Parallel()
 	var err error = nothingYet{}
 	var timeout net.Error
 	if !errors.As(err, &timeout) || !timeout.Timeout() || !errors.Is(err, poll.ErrWouldBlock) {
@@ -358,6 +365,7 @@ func TestNothingYetIsWhatTLSCallsTemporary(t *testing.T) {
 }
 
 func TestFirstPacketIsBoundedOnEveryEndpoint(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	layers := layersOf(a)

@@ -1,11 +1,10 @@
 package broker
 
 import (
-	"cmp"
 	"fmt"
+	"iter"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -61,7 +60,7 @@ func ParseAddress(s string) (func(address string) bool, error) {
 			return err == nil && b.Port() == a.Port() && b.Addr().Unmap() == a.Addr().Unmap()
 		}, nil
 	}
-	return nil, fmt.Errorf("%q is no address: use 10.1.2.3, 10.1.2.3:50123 or 10.1.0.0/16", s)
+	return nil, fmt.Errorf("invalid address %q: use 10.1.2.3, 10.1.2.3:50123 or 10.1.0.0/16", s)
 }
 
 // Connections lists clients that are connected to this node.
@@ -73,19 +72,8 @@ func (b *Broker) Connections(q *ConnectionQuery) ([]Connection, error) {
 			return nil, err
 		}
 	}
-	var list []*live
-	if q.IDs != nil {
-		for _, id := range q.IDs {
-			if s := b.sessions.get(id); s != nil {
-				list = append(list, s)
-			}
-		}
-	} else {
-		list = slices.DeleteFunc(b.sessions.all(), func(s *live) bool { return !q.Named(s.id) || q.Durable != nil && s.durable != *q.Durable })
-		slices.SortFunc(list, func(x, y *live) int { return cmp.Compare(x.id, y.id) })
-	}
 	var out []Connection
-	for _, s := range list {
+	for s := range b.candidates(&q.Selection) {
 		if x, ok := s.describe(q.Whole); ok && from(x.Address) && (q.Protocol == "" || q.Protocol == x.Protocol) {
 			if out = append(out, x); len(out) == q.Limit {
 				break
@@ -93,6 +81,28 @@ func (b *Broker) Connections(q *ConnectionQuery) ([]Connection, error) {
 		}
 	}
 	return out, nil
+}
+
+// candidates iterates over the sessions that q selects.
+func (b *Broker) candidates(q *session.Selection) iter.Seq[*live] {
+	return func(yield func(*live) bool) {
+		if q.IDs != nil {
+			for _, id := range q.IDs {
+				if s := b.sessions.get(id); s != nil && !yield(s) {
+					return
+				}
+			}
+			return
+		}
+		for s := range b.sessions.from(max(q.After, q.Prefix)) {
+			if !strings.HasPrefix(s.id, q.Prefix) {
+				return
+			}
+			if q.Named(s.id) && (q.Durable == nil || s.durable == *q.Durable) && !yield(s) {
+				return
+			}
+		}
+	}
 }
 
 // describe is what is known of the session's connection; false when it has none.
@@ -151,9 +161,9 @@ func (b *Broker) Disconnect(ref session.Ref) bool {
 func CheckFilter(filter string) error {
 	switch {
 	case strings.HasPrefix(filter, "$"):
-		return fmt.Errorf("filter %q begins with $: nothing is retained there", filter)
+		return fmt.Errorf("filter %q begins with $: these topics have no retained messages", filter)
 	case !validFilter(filter):
-		return fmt.Errorf("%q is no topic filter: + stands for a whole level and # for all that follow, at the end; at most %d levels and %d bytes", filter, topicLevelsMax, topicBytesMax)
+		return fmt.Errorf("invalid topic filter %q: + must be a whole level and # the whole last level; at most %d levels and %d bytes", filter, topicLevelsMax, topicBytesMax)
 	}
 	return nil
 }

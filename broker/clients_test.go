@@ -9,6 +9,7 @@ import (
 )
 
 func TestConnectionsAreListedAndClosedByAnOperator(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	watcher, _ := dial(t, b, 4, "watcher", connectOptions{})
 	watcher.subscribe("gone", 1)
@@ -60,6 +61,7 @@ func TestConnectionsAreListedAndClosedByAnOperator(t *testing.T) {
 }
 
 func TestAddressesAreConditions(t *testing.T) {
+	t.Parallel()
 	for condition, want := range map[string]bool{"::ffff:10.1.2.3": true, "10.1.2.3": true, "10.1.2.3:5": true, "10.1.2.3:6": false, "10.1.0.0/16": true, "10.1.2.9/24": true, "10.2.0.0/16": false, "::1": false} {
 		if match, err := ParseAddress(condition); err != nil || match("10.1.2.3:5") != want {
 			t.Errorf("%s: %v, want %v", condition, err, want)

@@ -68,8 +68,12 @@ type Config struct {
 	HalfOpenMax int
 
 	// ConnectionsMax bounds all connections of the node; more are answered 0x9C where
-	// other nodes serve, else 0x89 (3.1.1: 3). Default 50,000.
+	// other nodes serve, else 0x89 (3.1.1: 3). Default 50,000; a node derives it from its resources.
 	ConnectionsMax int
+
+	// SocketsMax pauses the listeners while this many sockets are open, including those that are connecting or being
+	// refused, so that clients cannot exhaust the file descriptors of the process. 0, the default, is no limit.
+	SocketsMax int
 
 	// OthersServe reports whether another node takes clients; nil: there is none. It
 	// does not block.
@@ -239,9 +243,10 @@ func (c Config) Validate() error {
 	bad(c.Window > 0 && c.Window <= windowMax, "window %d: want 1 to %d", c.Window, windowMax)
 	bad(c.PacketBytesMax >= 1024 && c.PacketBytesMax <= 256<<20, "packet_bytes_max %d: want 1 KiB to 256 MiB", c.PacketBytesMax)
 	bad(c.PayloadBytesMax > 0 && uint32(c.PayloadBytesMax) <= c.PacketBytesMax, "payload_bytes_max %d: want 1 to packet_bytes_max (%d)", c.PayloadBytesMax, c.PacketBytesMax)
+	bad(c.SocketsMax >= 0, "sockets_max %d: must not be negative", c.SocketsMax)
 	bad(c.ConnectBytesMax >= 256, "connect_bytes_max %d: want at least 256", c.ConnectBytesMax)
 	bad(c.KeepAliveMax == 0 || c.KeepAliveMax >= time.Second && c.KeepAliveMax <= KeepAliveMaxMax && c.KeepAliveMax%time.Second == 0,
-		"keep_alive_max %v: want whole seconds, 1s to %v, or 0 for what clients ask", c.KeepAliveMax, KeepAliveMaxMax)
+		"keep_alive_max %v: want whole seconds, 1s to %v, or 0 to use the client's value", c.KeepAliveMax, KeepAliveMaxMax)
 	bad(c.SessionExpiryMax >= time.Second, "session_expiry_max %v: want at least 1s", c.SessionExpiryMax)
 	for _, f := range []struct {
 		name  string

@@ -62,6 +62,8 @@ type conn struct {
 	session  *live              // set when the session is established
 	place    *list.Element      // in the queues for in-flight bytes, whose lock guards it
 	duePlace int32              // among keepAlives, from 1, whose lock guards it
+	reserved bool               // counts towards ConnectionsMax; owned by the reader
+	noLinger bool               // do not wait for the client to close; owned by the reader
 	socket   socket             // nil: the connection keeps its goroutine while it waits
 
 	mu          sync.Mutex

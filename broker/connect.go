@@ -74,6 +74,9 @@ func (b *Broker) admit(ctx context.Context, c *conn, pk *packets.Packet, fault p
 	if fault != packets.CodeSuccess {
 		return fault
 	}
+	if b.atLimit(c.client) { // before the queue and authentication, which a refusal does not need
+		return b.refuseAtLimit()
+	}
 	if code := b.queue(ctx, c); code != packets.CodeSuccess {
 		return code
 	}
@@ -83,9 +86,11 @@ func (b *Broker) admit(ctx context.Context, c *conn, pk *packets.Packet, fault p
 		code := b.willAndIdentity(ctx, c, pk, first)
 		unproven := code.Code == packets.ErrNotAuthorized.Code && c.identity.Tentative
 		if code == packets.CodeSuccess {
-			replaces := b.sessions.get(c.client) != nil
-			if !replaces && b.connected.Load() >= int64(b.cfg.ConnectionsMax) || b.draining.Load() {
+			if b.draining.Load() {
 				return b.elsewhere()
+			}
+			if !b.reserve(c) {
+				return b.refuseAtLimit()
 			}
 			code = b.connectSession(ctx, c)
 			unproven = code == codeUnproven
@@ -107,7 +112,7 @@ func (b *Broker) admit(ctx context.Context, c *conn, pk *packets.Packet, fault p
 }
 
 // codeUnproven refuses a client whose id is that of a device which it has not proven to be.
-var codeUnproven = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "the credentials are not those of this client id"}
+var codeUnproven = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "the credentials do not match the client id"}
 
 // codeBarred refuses a device that an operator has taken out of service.
 var codeBarred = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "the device is suspended or retired"}

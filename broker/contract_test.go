@@ -35,6 +35,7 @@ func TestMochiDecoderSlicesItsInput(t *testing.T) { // which is why decode copie
 }
 
 func TestMochiFixedHeaderRefusesWrongFlags(t *testing.T) {
+	t.Parallel()
 	for _, first := range []byte{
 		packets.Subscribe << 4, packets.Unsubscribe << 4, packets.Pubrel << 4, // need 2
 		packets.Pingreq<<4 | 1, packets.Disconnect<<4 | 8, packets.Puback<<4 | 2,
@@ -50,6 +51,7 @@ func TestMochiFixedHeaderRefusesWrongFlags(t *testing.T) {
 }
 
 func TestMochiDecodesAcksAndDisconnectsThatSayNothing(t *testing.T) {
+	t.Parallel()
 	pk := packets.Packet{ProtocolVersion: 5, FixedHeader: packets.FixedHeader{Type: packets.Puback, Remaining: 2}}
 	if err := pk.PubackDecode([]byte{0, 7}); err != nil || pk.PacketID != 7 || pk.ReasonCode != 0 {
 		t.Errorf("PUBACK: %+v, %v", pk, err)
@@ -69,6 +71,7 @@ func TestMochiSaysWhetherASessionExpiryWasSent(t *testing.T) { // 0 is a wish to
 }
 
 func TestMochiValidatesWhatTheBrokerDoesNotLookAt(t *testing.T) {
+	t.Parallel()
 	for name, pk := range map[string]packets.Packet{
 		"QoS 1 without packet id":   {FixedHeader: packets.FixedHeader{Type: packets.Publish, Qos: 1}, TopicName: "a"},
 		"wildcard in a topic":       {FixedHeader: packets.FixedHeader{Type: packets.Publish}, TopicName: "a/#"},

@@ -17,7 +17,7 @@ const earlyAfter = time.Second
 var codeNoLeader = packets.Code{Code: packets.ErrServerUnavailable.Code, Reason: "the shard of this session has no leader, try again in a few seconds"}
 
 // codeOvertaken refuses a CONNECT whose client has connected elsewhere while it waited.
-var codeOvertaken = packets.Code{Code: packets.ErrServerUnavailable.Code, Reason: "the client has connected through another node since"}
+var codeOvertaken = packets.Code{Code: packets.ErrServerUnavailable.Code, Reason: "the client has since connected to another node"}
 
 // mayBeEarly reports whether c can be served before the shard of its session has
 // answered: it takes nothing along and leaves nothing behind.
@@ -61,7 +61,9 @@ func (c *conn) settle(got session.Connected, err error) {
 	case !c.early:
 		c.resume(&got)
 	default:
+		c.mu.Lock() // the reader is already running
 		c.ref.Epoch = got.Epoch
+		c.mu.Unlock()
 		c.tell(Connected, nil)
 		if b.sessions.settle(c.session, got.Epoch) {
 			c.fail(packets.ErrSessionTakenOver)

@@ -185,6 +185,7 @@ func (r road) Retained(_ context.Context, c *session.Cursor) ([]*session.Message
 // TestACleanClientIsServedWhileItsShardHasNoLeader, one that leaves something in the
 // cluster is not, and the shard has all sessions right afterwards.
 func TestACleanClientIsServedWhileItsShardHasNoLeader(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		l := newLand(t, "n0.00000001")
 		b := l.server[0]
@@ -245,6 +246,7 @@ func TestACleanClientIsServedWhileItsShardHasNoLeader(t *testing.T) {
 
 // TestAnEarlyClientThatHasLeftLeavesNothing: by the time its shard answers it is gone.
 func TestAnEarlyClientThatHasLeftLeavesNothing(t *testing.T) {
+	t.Parallel()
 	l := newLand(t, "n0.00000001")
 	b := l.server[0]
 	l.lose()
@@ -266,6 +268,7 @@ func TestAnEarlyClientThatHasLeftLeavesNothing(t *testing.T) {
 // TestOfTwoEarlyClientsOnTwoNodesTheLaterRemains, in whatever order their shard hears of
 // them when it has a leader.
 func TestOfTwoEarlyClientsOnTwoNodesTheLaterRemains(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][2]int{{0, 1}, {1, 0}} {
 		l := newLand(t, "n0.00000001", "n1.00000002")
 		l.lose()
@@ -288,6 +291,7 @@ func TestOfTwoEarlyClientsOnTwoNodesTheLaterRemains(t *testing.T) {
 
 // TestAnEarlyClientUnderAnothersIDIsClosed: whose session it is, only the shard knows.
 func TestAnEarlyClientUnderAnothersIDIsClosed(t *testing.T) {
+	t.Parallel()
 	l := newLand(t, "n0.00000001")
 	own := session.Connect{Client: "c", Identity: "somebody else", Durable: true, Expiry: 3600e6}
 	l.apply(session.AppendBatch(nil, "n9.00000009", 1, 1, [][]byte{own.Append(nil)}))

@@ -21,6 +21,7 @@ import (
 	proxyproto "github.com/pires/go-proxyproto"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 
@@ -73,6 +74,7 @@ func dialTCP(t testing.TB, addr net.Addr) net.Conn {
 }
 
 func TestTLSEndpointAcknowledgesAndTakesTheIdentityFromTheCertificate(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	a.Issue("meter-7", 3, "urn:device:meter-7")
@@ -128,6 +130,7 @@ func (a addresses) Authenticate(_ context.Context, c Credentials) (Identity, err
 }
 
 func TestTLSEndpointRefusesWhoShowsNoCertificateOrAForeignOne(t *testing.T) {
+	t.Parallel()
 	a, other := newAuthority(t), newAuthority(t)
 	a.Issue("broker", 2, "")
 	other.Issue("intruder", 2, "")
@@ -147,9 +150,11 @@ func TestTLSEndpointRefusesWhoShowsNoCertificateOrAForeignOne(t *testing.T) {
 }
 
 func TestMosquittoPublishesOverTLSWithAClientCertificate(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
 	bin, err := exec.LookPath("mosquitto_pub")
 	if err != nil {
-		t.Fatal("mosquitto_pub is missing: run make test-deps")
+		testenv.Missing(t, "mosquitto_pub is not installed: run make test-deps")
 	}
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
@@ -214,6 +219,7 @@ func (c *webSocketClient) Write(p []byte) (int, error) {
 }
 
 func TestWebSocketEndpointsCarryMQTT(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	m := newMemory()
@@ -248,6 +254,7 @@ func TestWebSocketEndpointsCarryMQTT(t *testing.T) {
 }
 
 func TestWebSocketUpgradeRefusesWhatIsNone(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{Endpoints: []Endpoint{
 		{Listen: "127.0.0.1:0", WebSocket: &WebSocket{}},
 		{Listen: "127.0.0.1:0", WebSocket: &WebSocket{Origins: []string{"https://console.example.net"}}},
@@ -315,6 +322,7 @@ func TestWebSocketUpgradeRefusesWhatIsNone(t *testing.T) {
 }
 
 func TestProxyProtocolNamesTheClientOnlyFromTrustedBalancers(t *testing.T) {
+	t.Parallel()
 	from := make(chan net.Addr, 1)
 	cfg := Config{Authenticator: addresses(from), ConnectTimeout: 2 * time.Second, Endpoints: []Endpoint{
 		{Listen: "127.0.0.1:0", ProxyFrom: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
@@ -360,6 +368,7 @@ func TestProxyProtocolNamesTheClientOnlyFromTrustedBalancers(t *testing.T) {
 }
 
 func TestSilentClientsOfEveryEndpointAreCutOffAtTheDeadline(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	b := start(t, Config{ConnectTimeout: 300 * time.Millisecond, Endpoints: layersOf(a)}, newMemory())

@@ -57,7 +57,7 @@ func (b *Broker) endNameless(ctx context.Context, client string) error {
 	got, err := b.cluster.Connect(ctx, session.Connect{Client: client, Clean: true}, nil)
 	if err == nil {
 		b.cluster.Disconnect(session.Ref{Client: client, Epoch: got.Epoch}, false, 0, 0, 0)
-		b.log.Debug("a client with an identity has taken over a session that had none", "client", client)
+		b.log.Debug("authenticated client took over an anonymous session", "client", client)
 	}
 	return err
 }

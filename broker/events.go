@@ -46,7 +46,7 @@ func (b *Broker) heard(topic string) bool {
 
 // tell publishes what the client of c has done, if anybody listens.
 func (c *conn) tell(kind EventKind, filters []string) {
-	if c.b.cfg.Events == nil || c.ref.Epoch == 0 || kind >= Subscribed && len(filters) == 0 { // early: settle tells it
+	if c.b.cfg.Events == nil || kind >= Subscribed && len(filters) == 0 {
 		return
 	}
 	topic := c.b.cfg.Events.Event(kind, c.client)
@@ -54,16 +54,19 @@ func (c *conn) tell(kind EventKind, filters []string) {
 		return
 	}
 	c.mu.Lock()
-	cause := c.cause.Code
+	cause, epoch := c.cause.Code, c.ref.Epoch
 	c.mu.Unlock()
-	c.b.tell(topic, &Event{Kind: kind, Client: c.who(), Certificate: c.certificate(), Connection: c.ref.Epoch, At: time.Now(),
-		Filters: filters, Goodbye: c.goodbye, Cause: cause})
+	if epoch == 0 { // early: settle tells it
+		return
+	}
+	c.b.tell(topic, &Event{Kind: kind, Client: c.who(), Certificate: c.certificate(), Connection: epoch, At: time.Now(),
+		Filters: filters, Goodbye: kind == Disconnected && c.goodbye, Cause: cause})
 }
 
 func (b *Broker) tell(topic string, e *Event) {
 	b.cluster.Publish(&session.Message{Topic: topic, Payload: b.cfg.Events.Describe(e), QoS: 1}, session.Key{}, func(err error) {
 		if err != nil {
-			b.log.Debug("an event of a client is not told", "client", e.Client.ID, "topic", topic, "err", err)
+			b.log.Debug("cannot publish client event", "client", e.Client.ID, "topic", topic, "err", err)
 		}
 	})
 }

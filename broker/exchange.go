@@ -48,7 +48,7 @@ func (s *live) settle(b *Broker, o *outgoing) {
 // codeUnacknowledged ends the connection of a durable session whose client has answered all but its
 // oldest message. The queue keeps the places behind that one, would be full some day, and the
 // client would get nothing any more. When it is back, the message is sent again.
-var codeUnacknowledged = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: "an old message was never acknowledged, it is sent again"}
+var codeUnacknowledged = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: "an old message was never acknowledged: reconnect to receive it again"}
 
 // acked handles PUBACK (of QoS 1) and PUBCOMP (of QoS 2, once released).
 func (s *live) acked(b *Broker, id uint16, kind byte) {

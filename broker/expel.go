@@ -3,11 +3,11 @@ package broker
 import "github.com/mochi-mqtt/server/v2/packets"
 
 // codeExpelled is what a client is told whose credentials are none any more.
-var codeExpelled = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "the credentials have been taken away"}
+var codeExpelled = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "credentials revoked"}
 
 // Expel closes the connections of some identities, and returns how many there were.
 func (b *Broker) Expel(whom func(Identity) bool) (n int) {
-	for _, s := range b.sessions.all() {
+	for s := range b.sessions.all() {
 		if !whom(s.identity) {
 			continue
 		}
@@ -25,7 +25,7 @@ func (b *Broker) Expel(whom func(Identity) bool) (n int) {
 
 // Unproven lists clients that are connected and have not proven who they are, at most some, and how many there are.
 func (b *Broker) Unproven(most int) (some []string, n int) {
-	for _, s := range b.sessions.all() {
+	for s := range b.sessions.all() {
 		if s.identity.Key != 0 {
 			continue
 		}

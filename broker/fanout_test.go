@@ -16,6 +16,7 @@ import (
 )
 
 func TestLargeAndSmallMessagesArriveWholeAndInOrder(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	b := start(t, Config{Endpoints: []Endpoint{{Listen: "127.0.0.1:0", TLS: a.server(tlsfiles.ClientAuthNone)}}}, newMemory())
@@ -48,6 +49,7 @@ func TestLargeAndSmallMessagesArriveWholeAndInOrder(t *testing.T) {
 }
 
 func TestSubscribersShareThePayload(t *testing.T) {
+	t.Parallel()
 	b := &Broker{cfg: Config{}.withDefaults()}
 	m := &session.Message{Topic: "m", Payload: make([]byte, 100_000)}
 	for range 3 {
@@ -63,6 +65,7 @@ func TestSubscribersShareThePayload(t *testing.T) {
 }
 
 func TestSharedPayloadsCountTowardsTheAllowance(t *testing.T) {
+	t.Parallel()
 	b := &Broker{cfg: Config{OutBytesMax: 1000}.withDefaults()}
 	c := newConn(b, nil)
 	c.version, c.pumping = 5, true

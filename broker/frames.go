@@ -112,24 +112,24 @@ func (f *frames) begin() error {
 	case f.head[0]&0x70 != 0:
 		return &frameError{closeProtocol, "a reserved bit is set"}
 	case f.head[1]&0x80 == 0:
-		return &frameError{closeProtocol, "a frame of a client is not masked"}
+		return &frameError{closeProtocol, "client frame is not masked"}
 	case f.left>>63 != 0:
 		return &frameError{closeProtocol, "a frame is longer than the protocol allows"}
 	}
 	switch op {
 	case frameContinue, frameBinary:
 		if f.open != (op == frameContinue) {
-			return &frameError{closeProtocol, "a message begins before the last one has ended, or goes on without one"}
+			return &frameError{closeProtocol, "unexpected or missing continuation frame"}
 		}
 		f.open = !fin
 	case frameText:
-		return &frameError{closeUnsupported, "MQTT needs binary messages"}
+		return &frameError{closeUnsupported, "MQTT requires binary messages"}
 	case frameClose, framePing, framePong:
 		if !fin || f.left > frameControlMax {
-			return &frameError{closeProtocol, "a control frame is in pieces or too long"}
+			return &frameError{closeProtocol, "control frame is fragmented or too long"}
 		}
 	default:
-		return &frameError{closeProtocol, fmt.Sprintf("frame of unknown kind %d", op)}
+		return &frameError{closeProtocol, fmt.Sprintf("unknown opcode %d", op)}
 	}
 	f.payload, f.at = true, 0
 	return nil

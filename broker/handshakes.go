@@ -83,7 +83,7 @@ func (h *handshake) read(nc *net.TCPConn, b []byte) (int, error) {
 	h.pause()
 	n, err := nc.Read(b)
 	if h.bytes += n; h.bytes > handshakeBytesMax {
-		return 0, errors.New("the client sends too much in its handshake")
+		return 0, errors.New("client handshake is too large")
 	}
 	if n == 0 {
 		return 0, err

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 
@@ -60,6 +61,7 @@ func (h *halfOpen) waiting() int {
 // TestClientsWaitLongForTheirHandshakeAndAllGetIn although each wait is longer than a client may take by itself, and than
 // one without a word keeps its place; and what waits is bounded.
 func TestClientsWaitLongForTheirHandshakeAndAllGetIn(t *testing.T) {
+	testenv.Long(t)
 	const places, clients = 20, 100
 	timeout := halfOpenMin / 2
 	b, a := startTLS(t, Config{HalfOpenMax: places, ConnectTimeout: timeout}, 0)
@@ -106,6 +108,7 @@ func (n narrow) Accept() (net.Conn, error) {
 // TestSlowClientsKeepNobodyFromShakingHands however many there are: who says nothing, who says half of something, who does
 // not answer, and who does not read what the broker says.
 func TestSlowClientsKeepNobodyFromShakingHands(t *testing.T) {
+	t.Parallel()
 	b, a := startTLS(t, Config{ConnectTimeout: time.Minute}, 5000)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -157,6 +160,7 @@ func firstBytes(t testing.TB, conf *tls.Config) []byte {
 }
 
 func TestWhoHasGoneWhileItWaitedCostsNoHandshake(t *testing.T) {
+	t.Parallel()
 	b, a := startTLS(t, Config{}, 0)
 	release := occupy(b.handshakes)
 	nc := dialTCP(t, b.Addrs()[1]).(*net.TCPConn)
@@ -175,6 +179,7 @@ func TestWhoHasGoneWhileItWaitedCostsNoHandshake(t *testing.T) {
 }
 
 func TestABrokerStopsWhileClientsWaitForTheirHandshake(t *testing.T) {
+	t.Parallel()
 	b, a := startTLS(t, Config{ConnectTimeout: time.Hour}, 0)
 	release, first := occupy(b.handshakes), clientHello(t, a)
 	for range 50 {
@@ -198,6 +203,7 @@ func TestABrokerStopsWhileClientsWaitForTheirHandshake(t *testing.T) {
 }
 
 func TestWhoHasBegunAHandshakeEndsItFirst(t *testing.T) {
+	t.Parallel()
 	h := &handshakes{}
 	waiting := map[string]<-chan struct{}{"1st": h.enter(false), "2nd": h.enter(false), "begun": h.enter(true)}
 	for _, want := range []string{"begun", "1st", "2nd"} {
@@ -220,6 +226,7 @@ func TestWhoHasBegunAHandshakeEndsItFirst(t *testing.T) {
 }
 
 func TestAHandshakeIsBounded(t *testing.T) {
+	t.Parallel()
 	b, a := startTLS(t, Config{}, 0)
 	a.Issue("large", 3, "", manyNames(2000)...) // 74 KB
 	nc := tls.Client(dialTCP(t, b.Addrs()[1]), a.Client("large"))

@@ -10,6 +10,7 @@ import (
 
 // TestOldClientWaitsWhileNoNodeHasRoom: it cannot be told, and closed it would only come again.
 func TestOldClientWaitsWhileNoNodeHasRoom(t *testing.T) {
+	t.Parallel()
 	const deadline = time.Second
 	var full atomic.Bool
 	full.Store(true)

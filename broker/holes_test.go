@@ -52,6 +52,7 @@ func guarded(t *testing.T, m *memory) *Broker {
 }
 
 func TestConnectIsRefusedWithTheRightCode(t *testing.T) {
+	t.Parallel()
 	b := guarded(t, newMemory())
 	long := strings.Repeat("x", clientIDBytesMax+1)
 	for _, k := range []struct {
@@ -106,6 +107,7 @@ func TestWillIsChecked(t *testing.T) { // and its topic cannot be used to reach 
 }
 
 func TestSessionBelongsToItsIdentity(t *testing.T) {
+	t.Parallel()
 	b := guarded(t, newMemory())
 	o := connectOptions{keep: true, user: "victim", props: []byte{packets.PropSessionExpiryInterval, 0, 0, 1, 0}}
 	victim, _ := dial(t, b, 5, "victim", o)
@@ -131,6 +133,7 @@ func TestSessionBelongsToItsIdentity(t *testing.T) {
 }
 
 func TestForbiddenTopicsAreRefused(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := guarded(t, m)
@@ -197,6 +200,7 @@ func TestSilentConnectionIsClosed(t *testing.T) {
 }
 
 func TestHalfOpenConnectionsDoNotKeepClientsOut(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{HalfOpenMax: 20, ConnectTimeout: time.Minute}, newMemory())
 	var held []*client
 	for range 60 {
@@ -211,6 +215,7 @@ func TestHalfOpenConnectionsDoNotKeepClientsOut(t *testing.T) {
 }
 
 func TestConnectionsAndSubscriptionsAreCapped(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{ConnectionsMax: 2, SubscriptionsMax: 5}, newMemory())
 	dial(t, b, 5, "c1", connectOptions{})
 	dial(t, b, 4, "c2", connectOptions{})
@@ -236,6 +241,7 @@ func TestConnectionsAndSubscriptionsAreCapped(t *testing.T) {
 }
 
 func TestPacketIDsOfBothDirectionsAreApart(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{}, m)
@@ -280,6 +286,7 @@ func TestCommitDoesNotSerialiseTheConnection(t *testing.T) {
 }
 
 func TestPacketOverTheLimitEndsTheConnection(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{PacketBytesMax: 2048}, newMemory())
 	c, ack := dial(t, b, 5, "c1", connectOptions{})
 	if ack.Properties.MaximumPacketSize != 2048 {
@@ -291,6 +298,7 @@ func TestPacketOverTheLimitEndsTheConnection(t *testing.T) {
 
 // A client of MQTT 3.1.1 cannot know the limit, and would come back with the same packet.
 func TestAnOldClientGetsPastAPacketOverTheLimit(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{PacketBytesMax: 2048}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{})
@@ -315,6 +323,7 @@ func TestAnOldClientGetsPastAPacketOverTheLimit(t *testing.T) {
 }
 
 func TestMalformedPacketsEndOneConnectionOnly(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	honest, _ := dial(t, b, 5, "honest", connectOptions{})
 	for _, k := range []struct {
@@ -359,6 +368,7 @@ func TestMalformedPacketsEndOneConnectionOnly(t *testing.T) {
 }
 
 func TestWhatIsNoConnectGetsNoAnswer(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	cut := func(flags byte, rest string) []byte { // ends before what its flags promise
 		return packet(0x10, append(append(appendString(nil, "MQTT"), 4, flags, 0, 0, 0, 1, 'c'), rest...))

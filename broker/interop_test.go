@@ -13,6 +13,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -52,6 +53,7 @@ func pahoClient(t *testing.T, b *Broker, id string, got func(*paho.Publish)) *pa
 }
 
 func TestPahoPublishesAndSubscribes(t *testing.T) {
+	t.Parallel()
 	m := delayedMemory()
 	b := start(t, Config{}, m)
 	seen := make(chan string, 1000)
@@ -88,6 +90,7 @@ func TestPahoPublishesAndSubscribes(t *testing.T) {
 }
 
 func TestPahoSeesReasons(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = func(_ telemetry.Publish, done func(telemetry.Result)) {
 		done(telemetry.Result{Quarantined: 1, Reason: "not an object"})
@@ -107,8 +110,9 @@ func TestPahoSeesReasons(t *testing.T) {
 
 func mosquitto(t *testing.T, b *Broker, name string, args ...string) *exec.Cmd {
 	t.Helper()
+	testenv.Long(t)
 	if _, err := exec.LookPath(name); err != nil {
-		t.Skip(name + " is not installed (Debian: apt-get install mosquitto-clients)")
+		testenv.Missing(t, "%s is not installed: run make test-deps", name)
 	}
 	addr := b.Addr().(*net.TCPAddr)
 	return exec.Command(name, append([]string{"-h", addr.IP.String(), "-p", fmt.Sprint(addr.Port)}, args...)...)

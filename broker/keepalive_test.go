@@ -17,6 +17,7 @@ func watched(b *Broker) int {
 // One timer serves all: it has to move forward for a client that comes later with a shorter keep-alive, and to go on when the
 // one that it was set for has left.
 func TestEachParkedConnectionHasItsOwnKeepAlive(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{IdleAfter: 50 * time.Millisecond}, newMemory())
 	seconds := []uint16{3600, 3, 1800, 2, 1, 0}
 	clients, began := make([]*client, len(seconds)), make([]time.Time, len(seconds))

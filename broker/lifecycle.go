@@ -144,10 +144,21 @@ func (b *Broker) willOf(c *conn, pk *packets.Packet) packets.Code {
 // Recheck implements pubsub.Local.
 func (b *Broker) Recheck(id telemetry.ShardID) {
 	b.sessions.giveUp(func(client string) bool { return b.cluster.ShardOf(client) == id })
-	for _, s := range b.sessions.all() {
-		if ref := s.reference(); ref.Epoch > 0 && b.cluster.ShardOf(s.id) == id {
+	b.rechecks.request(b, map[telemetry.ShardID]bool{id: true})
+}
+
+// reattach tells the shards which of their clients are still connected here.
+func (b *Broker) reattach(shards map[telemetry.ShardID]bool) {
+	for s := range b.sessions.all() {
+		if !shards[b.cluster.ShardOf(s.id)] {
+			continue
+		}
+		gate := b.sessions.gate(s.id)
+		gate.Lock() // an attach that followed the disconnect would revive the session
+		if ref := s.reference(); ref.Epoch > 0 && b.sessions.get(s.id) == s {
 			b.cluster.Attach(ref)
 		}
+		gate.Unlock()
 	}
 }
 
@@ -169,7 +180,7 @@ func (b *Broker) connectCode(c *conn, err error) packets.Code {
 	case errors.Is(err, session.ErrFenced):
 		return codeOvertaken
 	default:
-		b.log.Debug("session not taken in time", "client", c.client, "err", err)
+		b.log.Debug("timeout acquiring session", "client", c.client, "err", err)
 		return codeNoLeader
 	}
 }

@@ -128,7 +128,7 @@ func (c *conn) throttle(p *publish) {
 		c.pause(min(d, limitWaitMax))
 		return
 	}
-	p.refuse(packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: fmt.Sprintf("too many publishes of this %s, try again in %d ms", what, d.Milliseconds()+1)})
+	p.refuse(packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: fmt.Sprintf("too many publishes from this %s, try again in %d ms", what, d.Milliseconds()+1)})
 }
 
 // pause keeps the reader for d, or until the connection ends.

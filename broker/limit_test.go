@@ -12,6 +12,7 @@ import (
 )
 
 func TestConnectStormWaitsItsTurnAndTheRestIsToldToComeAgain(t *testing.T) {
+	t.Parallel()
 	// 100 pass at once, 20 per second after them, and nobody waits longer than 1 s: of
 	// 200 at most about 120 can be let in, whatever the machine does.
 	b := start(t, Config{Limits: Limits{Connects: 20, ConnectWait: time.Second}, HalfOpenMax: 10}, newMemory())
@@ -50,6 +51,7 @@ func TestConnectStormWaitsItsTurnAndTheRestIsToldToComeAgain(t *testing.T) {
 }
 
 func TestMQTT5ClientOverItsLimitIsToldHowLongToWait(t *testing.T) {
+	t.Parallel()
 	for name, limits := range map[string]Limits{"client": {Identity: 0.5}, "device": {Device: 0.5}} {
 		m := newMemory()
 		m.auto = applied
@@ -77,6 +79,7 @@ func TestMQTT5ClientOverItsLimitIsToldHowLongToWait(t *testing.T) {
 }
 
 func TestOldClientOverItsLimitWaitsAndLosesNothing(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{Limits: Limits{Identity: 10}}, m) // 20 at once, one each 100 ms after them
@@ -97,6 +100,7 @@ func TestOldClientOverItsLimitWaitsAndLosesNothing(t *testing.T) {
 }
 
 func TestLimitOfOneDeviceIsNotThatOfAnother(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{Limits: Limits{Device: 0.5}}, m)
@@ -110,6 +114,7 @@ func TestLimitOfOneDeviceIsNotThatOfAnother(t *testing.T) {
 }
 
 func TestLimitersForgetRatherThanGrow(t *testing.T) {
+	t.Parallel()
 	l := newLimiters(1)
 	l.max = 10
 	now := time.Now()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/trace"
 )
 
@@ -150,12 +151,13 @@ func (b *Broker) accept(ctx context.Context, l net.Listener, e *Endpoint) {
 	defer b.running.Done()
 	pause := time.Duration(0)
 	for {
+		b.awaitSocket(ctx)
 		nc, err := l.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) || ctx.Err() != nil {
 				return
 			}
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second) // out of descriptors, most likely: others must end first
+			pause = retry.Next(pause, 5*time.Millisecond, time.Second) // out of descriptors, most likely: others must end first
 			b.log.Warn("accept connection", "err", err, "pause", pause)
 			select {
 			case <-time.After(pause):
@@ -170,6 +172,7 @@ func (b *Broker) accept(ctx context.Context, l net.Listener, e *Endpoint) {
 			_ = nc.Close() // the broker is closing
 			return
 		}
+		b.sockets.Add(1)
 		go b.serve(ctx, nc, e, b.halfOpen.enter(nc))
 	}
 }
@@ -181,6 +184,7 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 	code, err := b.handshake(ctx, c, e, place)
 	b.halfOpen.remove(place)
 	if errors.Is(err, errHTTP) {
+		b.sockets.Add(-1)
 		b.running.Done()
 		e.handOver(c.Conn)
 		return
@@ -190,7 +194,9 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 		b.leave(c)
 		c.unlockGate()
 		c.rights.Close()
+		b.release(c)
 		b.turnAway(c, code, err)
+		b.sockets.Add(-1)
 		return
 	}
 	b.connected.Add(1)
@@ -205,7 +211,7 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 	unqueued := unqueued(c.resumed.Subs)
 	present := b.enter(c)
 	if err := c.send(c.appendWelcome(nil, present)); err != nil {
-		b.log.Debug("connection ended before its CONNACK", "client", c.client, "err", err)
+		b.log.Debug("connection closed before CONNACK", "client", c.client, "err", err)
 	}
 	c.tell(Connected, nil)
 	c.unlockGate()
@@ -228,9 +234,14 @@ func (b *Broker) end(c *conn, err error) {
 	c.rights.Close()
 	c.explain(err)
 	c.tell(Disconnected, nil)
-	b.log.Debug("connection ended", "client", c.client, "remote", c.RemoteAddr().String(), "reason", c.cause.Reason, "err", err)
+	c.mu.Lock()
+	reason := c.cause.Reason
+	c.mu.Unlock()
+	b.log.Debug("connection closed", "client", c.client, "remote", c.RemoteAddr().String(), "reason", reason, "err", err)
+	b.release(c)
 	b.connected.Add(-1)
 	c.finish()
+	b.sockets.Add(-1)
 	b.mu.Lock()
 	delete(b.conns, c)
 	b.mu.Unlock()
@@ -262,6 +273,7 @@ func (b *Broker) handshake(ctx context.Context, c *conn, e *Endpoint, place *ent
 		return code, nil
 	}
 	c.probe()
+	dropHandshakeState(c.Conn)
 	c.seen = b.elapsed()
 	if err := c.Conn.SetDeadline(time.Time{}); err != nil {
 		return packets.CodeSuccess, fmt.Errorf("clear connect deadline: %w", err)

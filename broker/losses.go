@@ -16,8 +16,8 @@ const (
 
 // What helps against losses.
 const (
-	helpQueue = "let it read faster or subscribe to less, or raise mqtt.sessions.queue_mib_max or queue_messages_max"
-	helpQoS0  = "let it read faster or subscribe to less, or subscribe with QoS 1, for which more is kept"
+	helpQueue = "make the client read faster or subscribe to fewer topics, or raise mqtt.sessions.queue_mib_max or queue_messages_max"
+	helpQoS0  = "make the client read faster or subscribe to fewer topics, or use QoS 1, which has a larger queue"
 )
 
 // losses counts the messages that clients lose because they take them too slowly, and names
@@ -72,9 +72,9 @@ func (l *losses) tell(client string, x *loss) {
 	l.mu.Unlock()
 	switch {
 	case lines <= linesMax:
-		l.log.Warn("messages for a client were dropped, too many wait for it", "client", client, "dropped", dropped, "topic", topic, "help", help)
+		l.log.Warn("client queue is full, messages dropped", "client", client, "dropped", dropped, "topic", topic, "help", help)
 	case lines == linesMax+1:
-		l.log.Warn("messages for more clients were dropped than the log names in a minute")
+		l.log.Warn("messages dropped for further clients, too many to log individually this minute")
 	}
 }
 

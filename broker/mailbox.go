@@ -115,7 +115,7 @@ func (m *Mailbox) Send(message *session.Message, tag uint64, again bool) {
 		o.receipt(NotWritten, "")
 		return
 	case !allowed:
-		o.receipt(NotWritten, fmt.Sprintf("no policy lets client %.128q receive it", s.id))
+		o.receipt(NotWritten, fmt.Sprintf("no policy allows client %.128q to receive the message", s.id))
 		return
 	}
 	sub, ids := merge(matching)
@@ -145,9 +145,9 @@ func (s *live) wrote(o *outgoing, sent bool, why string) {
 	case sent && o.qos == 0:
 		o.receipt(Written, "")
 	case why == "too_large":
-		o.receipt(NotWritten, fmt.Sprintf("it is larger than the packets that client %.128q takes", s.id))
+		o.receipt(NotWritten, fmt.Sprintf("the message exceeds the maximum packet size of client %.128q", s.id))
 	case why == "slow":
-		o.receipt(NotWritten, fmt.Sprintf("client %.128q does not read what it is sent", s.id))
+		o.receipt(NotWritten, fmt.Sprintf("client %.128q is not reading its messages", s.id))
 	case !sent:
 		o.receipt(NotWritten, "")
 	}

@@ -61,6 +61,7 @@ func (p postman) expect(t *testing.T, tag uint64, fate Fate, reason string) {
 
 // TestLettersPassTheQueueOfADurableSession: they have packet ids of their own, a receipt each, and do not come again.
 func TestLettersPassTheQueueOfADurableSession(t *testing.T) {
+	t.Parallel()
 	p := postman{"letter", make(chan Receipt, 16)}
 	b := start(t, Config{Mailboxes: p}, newMemory())
 	ring := func() { b.cluster.Publish(&session.Message{Topic: "$bell/a", QoS: 1}, session.Key{}, func(error) {}) }
@@ -105,11 +106,12 @@ func TestLettersPassTheQueueOfADurableSession(t *testing.T) {
 }
 
 func TestALetterThatGetsNoAcknowledgementSaysWhy(t *testing.T) {
+	t.Parallel()
 	p := postman{strings.Repeat("x", 200), make(chan Receipt, 16)}
 	b := start(t, Config{Mailboxes: p}, newMemory())
 	small, _ := dial(t, b, 5, "small", connectOptions{props: []byte{packets.PropMaximumPacketSize, 0, 0, 0, 150}})
 	small.subscribe("$box/a/#", 1)
-	p.expect(t, 1, NotWritten, "larger than the packets")
+	p.expect(t, 1, NotWritten, "exceeds the maximum packet size")
 	hasty, _ := dial(t, b, 5, "hasty", connectOptions{})
 	hasty.subscribe("$box/a/#", 0)
 	p.expect(t, 1, Written, "")

@@ -25,6 +25,7 @@ func (tele) Map(p *telemetry.Publish, user string) bool {
 }
 
 func TestMappedPublishIsStoredAndSeenAsItCame(t *testing.T) {
+	t.Parallel()
 	for _, version := range []byte{4, 5} {
 		m := newMemory()
 		b := start(t, Config{Mapper: tele{}}, m)
@@ -72,6 +73,7 @@ func TestMappedPublishIsStoredAndSeenAsItCame(t *testing.T) {
 }
 
 func TestMappedPublishOfQoS2IsOneIngestAndOneDelivery(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Mapper: tele{}}, m)
 	reader, _ := dial(t, b, 5, "reader", connectOptions{})
@@ -102,6 +104,7 @@ func TestMappedPublishOfQoS2IsOneIngestAndOneDelivery(t *testing.T) {
 }
 
 func TestWillIsMapped(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Mapper: tele{}}, m)
 	reader, _ := dial(t, b, 5, "reader", connectOptions{})

@@ -43,22 +43,22 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		ackLatency: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "sluice", Subsystem: "broker", Name: "ack_latency_seconds",
-			Help:    "From the receipt of a telemetry publish of QoS 1 or 2 to its answer on the socket.",
+			Help:    "Time from receiving a QoS 1 or 2 telemetry publish to writing its acknowledgement to the socket.",
 			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 17), // 0.25 ms to 16 s: beyond the commit deadline
 		}),
 		refused:     vec("refused_total", "Publishes, subscriptions and connections refused.", "what", "reason"),
-		disconnects: vec("disconnects_total", "Connections ended by the broker.", "reason"),
+		disconnects: vec("disconnects_total", "Connections closed by the broker.", "reason"),
 		delivered:   counter("deliveries_total", "Messages sent to subscribers."),
-		dropped:     vec("deliveries_dropped_total", "Messages that a subscriber did not get.", "reason"),
+		dropped:     vec("deliveries_dropped_total", "Messages not delivered to a subscriber.", "reason"),
 		writes:      counter("socket_writes_total", "Write calls on client sockets."),
-		early:       counter("connects_early_total", "Clients let in before the shard of their session had a leader."),
+		early:       counter("connects_early_total", "Clients accepted before the shard of their session had a leader."),
 		connectWait: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "sluice", Subsystem: "broker", Name: "connect_wait_seconds",
-			Help:    "Time that a CONNECT waited for its turn; those that need not wait are not counted.",
+			Help:    "Time a CONNECT was delayed by the rate limit. CONNECTs without a delay are not counted.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 4, 8), // 1 ms to 16 s: beyond any sensible wait
 		}),
 	}
-	publishes := vec("publishes_total", "Publishes answered, by quality of service and outcome.", "qos", "outcome")
+	publishes := vec("publishes_total", "Publishes completed, by QoS and outcome.", "qos", "outcome")
 	names := [outcomes]string{"applied", "duplicate", "quarantined", "mixed", "refused", "unknown", "local"}
 	for q := range m.publishes {
 		for o := range m.publishes[q] {
@@ -106,13 +106,14 @@ func (b *Broker) registerGauges(reg prometheus.Registerer) error {
 		value      func() float64
 	}{
 		{"connections", "Connected MQTT clients.", func() float64 { return float64(b.connected.Load()) }},
+		{"connections_max", "Effective limit on connected MQTT clients.", func() float64 { return float64(b.cfg.ConnectionsMax) }},
 		{"half_open_connections", "Connections that have not finished CONNECT.", func() float64 { return float64(b.halfOpen.len()) }},
-		{"connects_waiting", "CONNECTs that wait for their turn.", func() float64 { return float64(b.turns.len()) }},
+		{"connects_waiting", "CONNECTs currently delayed by the rate limit.", func() float64 { return float64(b.turns.len()) }},
 		{"sessions", "Sessions kept on this node, connected or not.", func() float64 { return float64(b.sessions.len()) }},
 		{"subscriptions", "Subscriptions held on this node.", func() float64 { return float64(b.subscriptions()) }},
-		{"publishes_in_flight", "Publishes handed to the ingest path and not yet decided.", func() float64 { return float64(b.inFlight.Load()) }},
-		{"in_flight_bytes", "Bytes handed to the ingest path and not yet decided.", func() float64 { return float64(b.budget.used.Load()) }},
-		{"waiting_bytes", "Bytes read and not yet handed over.", func() float64 { return float64(b.waitBytes.Load()) }},
+		{"publishes_in_flight", "Publishes in flight in the ingest pipeline.", func() float64 { return float64(b.inFlight.Load()) }},
+		{"in_flight_bytes", "Bytes in flight in the ingest pipeline.", func() float64 { return float64(b.budget.used.Load()) }},
+		{"waiting_bytes", "Bytes read but not yet passed to the ingest pipeline.", func() float64 { return float64(b.waitBytes.Load()) }},
 	} {
 		opts := prometheus.GaugeOpts{Namespace: "sluice", Subsystem: "broker", Name: g.name, Help: g.help}
 		if err := reg.Register(prometheus.NewGaugeFunc(opts, g.value)); err != nil {

@@ -38,6 +38,7 @@ func TestTheDeadlineWaitsWhileLatePublishesAreCommitted(t *testing.T) {
 }
 
 func TestTheDeadlineBeginsWhenTheReplayIsOver(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	const deadline = 300 * time.Millisecond
 	var over atomic.Pointer[time.Time]
@@ -61,6 +62,7 @@ func TestTheDeadlineBeginsWhenTheReplayIsOver(t *testing.T) {
 }
 
 func TestOnlyWhatCanBeAnsweredWaitsForTheReplay(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{CommitDeadline: 300 * time.Millisecond, Replayed: time.Now}, m)
 	gone, _ := dial(t, b, 5, "c1", connectOptions{})

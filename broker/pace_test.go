@@ -18,6 +18,7 @@ import (
 // TestWhoReadsSlowlyGetsEverything publishes far more than may wait for a subscriber, and faster
 // than it reads.
 func TestWhoReadsSlowlyGetsEverything(t *testing.T) {
+	t.Parallel()
 	const messages = 200
 	payload := strings.Repeat("x", 50_000)
 	for name, o := range map[string]connectOptions{"clean": {}, "durable": {keep: true, props: expires}} {
@@ -57,6 +58,7 @@ func qos16(qos byte, id uint16) uint16 {
 
 // TestNobodyWaitsForADeadSubscriber: it is waited for as long as it may only be slow.
 func TestNobodyWaitsForADeadSubscriber(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{QueueMax: 10}, newMemory())
 	s := &live{id: "sub", login: &login{rights: everything{}}, conn: &conn{b: b}}
 	for range 8 {
@@ -74,9 +76,10 @@ func TestNobodyWaitsForADeadSubscriber(t *testing.T) {
 // TestAPauseIsPaidWithWhatWasSent: a client that has sent much for hours is held up for seconds, one
 // that sends little is not.
 func TestAPauseIsPaidWithWhatWasSent(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := &Broker{started: time.Now()}
-		b.sessions.byID = map[string]*live{}
+		b.sessions.init()
 		c := newConn(b, nil)
 		b.sessions.put(&live{id: "c1", login: &login{rights: everything{}}, conn: c})
 		heldUp := func() time.Duration { // by a subscriber that stays behind
@@ -112,6 +115,7 @@ func TestAPauseIsPaidWithWhatWasSent(t *testing.T) {
 
 // TestTelemetryAndShortCommandsDoNotPause: who has to pause still sends both.
 func TestTelemetryAndShortCommandsDoNotPause(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{}, m)
@@ -133,6 +137,7 @@ func TestTelemetryAndShortCommandsDoNotPause(t *testing.T) {
 // TestAForgottenAcknowledgementDoesNotFillTheQueue: the message is sent again before there is no room
 // for others.
 func TestAForgottenAcknowledgementDoesNotFillTheQueue(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{QueueMax: 20}, newMemory())
 	o := connectOptions{keep: true, props: expires}
 	sub, _ := dial(t, b, 5, "sub", o)
@@ -171,6 +176,7 @@ func (l *logged) String() string {
 }
 
 func TestWhoLosesMessagesIsNamedOnceAMinute(t *testing.T) {
+	t.Parallel()
 	text := &logged{}
 	l := losses{log: slog.New(slog.NewTextHandler(text, nil))}
 	for i := range 100 {
@@ -186,6 +192,7 @@ func TestWhoLosesMessagesIsNamedOnceAMinute(t *testing.T) {
 
 // TestAFleetThatLosesMessagesCostsLittle: a message for more clients than are remembered does not replace them all.
 func TestAFleetThatLosesMessagesCostsLittle(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := &Broker{}
 		b.losses.log = quietLog
@@ -205,6 +212,7 @@ func TestAFleetThatLosesMessagesCostsLittle(t *testing.T) {
 }
 
 func TestOneBorrowerLeavesSomethingForTheNext(t *testing.T) {
+	t.Parallel()
 	p := pool{max: 100}
 	first, second := 0, 0
 	if !p.lend(&first, 50) || p.lend(&first, 51) || !p.lend(&second, 25) || p.lend(&second, 40) {

@@ -20,10 +20,10 @@ import (
 )
 
 // ErrOutcomeUnknown says that a message may have been stored or not: it is to be sent again.
-var ErrOutcomeUnknown = errors.New("it is not certain that the message is stored: send it again")
+var ErrOutcomeUnknown = errors.New("the message may not have been stored: send it again")
 
 // nothingShown has the usual surprise: a port that browsers use, too, asks those for no certificate.
-const nothingShown = "a device needs its MQTT credential; a program needs a token with the role operator (viewer to read), as Authorization: Bearer or, for boto3 and the aws tool, as the key from sluice token create --aws. A certificate arrives only without ALPN (curl --no-alpn) or with x-amzn-http-ca"
+const nothingShown = "devices must use their MQTT credential; applications need a token with the operator role (viewer to read), sent as Authorization: Bearer or, for boto3 and the AWS CLI, as the key from sluice token create --aws. Client certificates work only without ALPN (curl --no-alpn) or with x-amzn-http-ca"
 
 // posted stands for the connection of somebody who publishes without MQTT.
 type posted struct {
@@ -60,7 +60,7 @@ type PostOptions struct {
 }
 
 // ErrNotTelemetry refuses a message of a sender that may send only telemetry.
-var ErrNotTelemetry error = &Refusal{Code: packets.ErrNotAuthorized.Code, Reason: "the message is not telemetry: publishing it needs the role operator"}
+var ErrNotTelemetry error = &Refusal{Code: packets.ErrNotAuthorized.Code, Reason: "the message is not telemetry: publishing it requires the operator role"}
 
 // check applies the rules for the strings of a PUBLISH, which subscribers would otherwise get as a malformed packet.
 func (o *PostOptions) check(topic string) error {
@@ -132,7 +132,7 @@ func (c *conn) anonymous() bool { return c.identity.Name == "" && c.identity.Key
 // sender logs in the origin of a posted message. The caller closes the rights.
 func (b *Broker) sender(ctx context.Context, from *Sender) (*conn, error) {
 	if b.draining.Load() {
-		return nil, &Refusal{Code: packets.ErrServerShuttingDown.Code, Reason: "the node is shutting down: use another one"}
+		return nil, &Refusal{Code: packets.ErrServerShuttingDown.Code, Reason: "the node is shutting down: use another node"}
 	}
 	who := from.Credentials
 	var nc net.Conn = &posted{remote: who.Remote, state: who.TLS}
@@ -152,7 +152,7 @@ func (b *Broker) sender(ctx context.Context, from *Sender) (*conn, error) {
 		case errors.Is(err, ErrBadCredentials) && who.Username == "" && len(who.Password) == 0 && (who.TLS == nil || len(who.TLS.PeerCertificates) == 0):
 			return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
 		case errors.Is(err, ErrBadCredentials), errors.Is(err, ErrBanned):
-			return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: "the certificate, token or password is of no device"}
+			return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: "the certificate, token or password does not belong to any device"}
 		case err != nil:
 			return nil, &Refusal{Code: packets.ErrServerUnavailable.Code, Reason: err.Error()}
 		}
@@ -178,7 +178,7 @@ func (b *Broker) Admit(ctx context.Context, who Credentials, open func() bool, p
 	}
 	defer c.rights.Close()
 	if !c.rights.Allow(auth.Publish, publish) || !c.rights.Allow(auth.Receive, receive) {
-		return auth.Client{}, &Refusal{Code: codeNoPublish.Code, Reason: "no policy lets this client publish on " + publish + " and receive " + receive}
+		return auth.Client{}, &Refusal{Code: codeNoPublish.Code, Reason: "no policy allows this client to publish to " + publish + " and receive " + receive}
 	}
 	return c.who(), nil
 }

@@ -16,6 +16,7 @@ var lampsReading = &telemetry.Publish{Topic: "devices/lamp/telemetry", Payload: 
 
 // TestPostsHaveTheRulesOfPublishes: the same rights, the same way into the log, the same subscribers.
 func TestPostsHaveTheRulesOfPublishes(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	a := policy.New(quietLog, nil)
@@ -92,6 +93,7 @@ func (r countedRights) Close() { r.n.Add(-1) }
 
 // TestNothingIsLeftOfAPost, whether it is allowed or not: a device may try again every second.
 func TestNothingIsLeftOfAPost(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	a, n := policy.New(quietLog, nil), &atomic.Int64{}
@@ -107,6 +109,7 @@ func TestNothingIsLeftOfAPost(t *testing.T) {
 
 // A mapping may cover topics that devices subscribe to, which the role telemetry must not reach.
 func TestMappedPostOfATelemetrySenderReachesNoSubscriber(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{Mapper: tele{}}, m)

@@ -14,6 +14,7 @@ import (
 // TestOnlyClientsWithoutKeepAliveAreProbed: what an idle client costs must not grow with the clients beyond
 // what they ask for.
 func TestOnlyClientsWithoutKeepAliveAreProbed(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	a.Issue("broker", 2, "")
 	b := start(t, Config{Endpoints: []Endpoint{{Listen: "127.0.0.1:0", TLS: a.server(tlsfiles.ClientAuthNone)}}}, newMemory())
@@ -37,6 +38,7 @@ func TestOnlyClientsWithoutKeepAliveAreProbed(t *testing.T) {
 }
 
 func TestLongKeepAliveIsProbedBeforeALoadBalancerForgetsIt(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{TCPKeepAlive: 5 * time.Minute}, newMemory())
 	dial(t, b, 4, "short", connectOptions{keepAlive: 300})
 	dial(t, b, 4, "long", connectOptions{keepAlive: 1200})

@@ -168,7 +168,7 @@ var (
 	codeServersTopic = packets.Code{Code: packets.ErrTopicNameInvalid.Code}
 	codeBadDevice    = packets.Code{Code: packets.ErrTopicNameInvalid.Code, Reason: telemetry.ErrDeviceID.Error()}
 	codeBadTopic     = packets.Code{Code: packets.ErrTopicNameInvalid.Code, Reason: "topic has more than 32 levels or 1024 bytes"}
-	codeTooLarge     = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: "payload over the limit"}
+	codeTooLarge     = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: "payload too large"}
 	codeRetainedFull = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: "too many retained messages"}
 )
 
@@ -445,7 +445,7 @@ func (b *Broker) follow(p *publish) {
 // routed takes the outcome of giving committed telemetry to its subscribers.
 func (p *publish) routed(err error) {
 	if c := p.conn; err != nil { // what was retained or queued is not certain: the client sends it again
-		c.b.log.Debug("telemetry not given to all its subscribers", "client", c.client, "topic", p.Topic, "err", err)
+		c.b.log.Debug("telemetry not delivered to all subscribers", "client", c.client, "topic", p.Topic, "err", err)
 		c.b.metrics.dropped.WithLabelValues("not_routed").Inc()
 	}
 	p.settle(err)

@@ -21,6 +21,7 @@ func versions(t *testing.T, f func(t *testing.T, v byte)) {
 }
 
 func TestAckFollowsCommit(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b := start(t, Config{}, m)
@@ -43,6 +44,7 @@ func TestAckFollowsCommit(t *testing.T) {
 }
 
 func TestQoS0HasNoAnswer(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{})
@@ -55,6 +57,7 @@ func TestQoS0HasNoAnswer(t *testing.T) {
 }
 
 func TestQoS2IsExactlyOneIngest(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b := start(t, Config{}, m)
@@ -86,6 +89,7 @@ func TestQoS2IsExactlyOneIngest(t *testing.T) {
 }
 
 func TestAcksKeepPublishOrder(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b := start(t, Config{}, m)
@@ -121,6 +125,7 @@ func TestAcksKeepPublishOrder(t *testing.T) {
 }
 
 func TestResultsMapToAnswers(t *testing.T) {
+	t.Parallel()
 	for _, k := range []struct {
 		name   string
 		result telemetry.Result
@@ -181,6 +186,7 @@ func TestResultsMapToAnswers(t *testing.T) {
 }
 
 func TestUnknownIsNeverAcknowledged(t *testing.T) {
+	t.Parallel()
 	for _, r := range []telemetry.Result{{Unknown: 1}, {Applied: 3, Unknown: 1}, {Applied: 1, Refused: 1, Refusal: telemetry.RefusalQuota}, {}} {
 		versions(t, func(t *testing.T, v byte) {
 			m := newMemory()
@@ -200,6 +206,7 @@ func TestUnknownIsNeverAcknowledged(t *testing.T) {
 }
 
 func TestCommitDeadlineClosesConnection(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	const deadline = 2 * time.Second
 	b := start(t, Config{CommitDeadline: deadline}, m)
@@ -222,6 +229,7 @@ func TestCommitDeadlineClosesConnection(t *testing.T) {
 }
 
 func TestDupIsPassedOn(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{})
@@ -239,6 +247,7 @@ func TestDupIsPassedOn(t *testing.T) {
 }
 
 func TestBadTelemetryIsRefusedInTurn(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{PayloadBytesMax: 1000}, m)
 	for _, k := range []struct {
@@ -291,6 +300,7 @@ func TestBadTelemetryIsRefusedInTurn(t *testing.T) {
 }
 
 func TestGatewayTopicHasNoDevice(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 4, "gw", connectOptions{})
@@ -304,6 +314,7 @@ func TestGatewayTopicHasNoDevice(t *testing.T) {
 }
 
 func TestTopicAliasIsResolved(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{TopicAliasMax: 4}, m)
 	c, ack := dial(t, b, 5, "c1", connectOptions{})
@@ -336,6 +347,7 @@ func TestTopicAliasIsResolved(t *testing.T) {
 // TestWhatNobodyWantsIsToldItsPublisher: a typing error in the topic of telemetry would go
 // unnoticed otherwise.
 func TestWhatNobodyWantsIsToldItsPublisher(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	none := packets.CodeNoMatchingSubscribers.Code
 	c, _ := dial(t, b, 5, "c1", connectOptions{})

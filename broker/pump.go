@@ -229,7 +229,7 @@ func (c *conn) finish() {
 		c.told = true
 	}
 	c.silent = true
-	linger := c.told
+	linger := c.told && !c.noLinger
 	if len(c.out) > 0 {
 		c.kickLocked()
 	}

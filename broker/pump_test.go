@@ -15,6 +15,7 @@ import (
 
 // TestWhoReadsSlowlyHasTimeForEachPortion: all that waits for a client may take longer than a write.
 func TestWhoReadsSlowlyHasTimeForEachPortion(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		b := &Broker{started: time.Now(), cfg: Config{WriteTimeout: time.Second}}
@@ -49,6 +50,7 @@ func TestWhoReadsSlowlyHasTimeForEachPortion(t *testing.T) {
 
 // TestWhoHasBorrowedRoomIsAnswered: what waits in the room that was lent does not count against an answer.
 func TestWhoHasBorrowedRoomIsAnswered(t *testing.T) {
+	t.Parallel()
 	near, far := net.Pipe()
 	defer func() { _, _ = near.Close(), far.Close() }()
 	b := &Broker{cfg: Config{OutBytesMax: 1000}}

@@ -6,6 +6,7 @@ import (
 )
 
 func TestAReadBufferGrowsWithItsContentAndAtMostFourfold(t *testing.T) {
+	t.Parallel()
 	r := readBuffers{size: 16}
 	var want []byte
 	b := r.get()

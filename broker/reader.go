@@ -31,13 +31,16 @@ type socket interface {
 
 // waker is a carrier that brings its own socket; connections inside a process do.
 type waker interface {
-	socket(ready func()) socket
+	socket
+	// OnReadable sets the function that Arm requests a call of.
+	OnReadable(ready func())
 }
 
 // openSocket makes c able to wait without a goroutine where its carrier allows that.
 func (c *conn) openSocket() error {
 	if nc, ok := c.Conn.(waker); ok {
-		c.socket = nc.socket(c.wake)
+		nc.OnReadable(c.wake)
+		c.socket = nc
 		return nil
 	}
 	if c.b.poller == nil {
@@ -66,8 +69,8 @@ func (c *conn) openSocket() error {
 
 var (
 	errParked  = errors.New("waiting without a goroutine")
-	errGoodbye = errors.New("client said good-bye")
-	errEnding  = errors.New("connection is ending")
+	errGoodbye = errors.New("client sent DISCONNECT")
+	errEnding  = errors.New("connection is closing")
 )
 
 // run reads and handles packets until the connection has nothing to say, when it
@@ -366,8 +369,13 @@ func (c *conn) wake() {
 }
 
 func (c *conn) wakeLocked() {
-	if c.parked {
-		c.parked = false
-		go c.run()
+	if !c.parked {
+		return
 	}
+	c.parked = false
+	if c.closing && !c.pumping && c.fifo.n+c.waiting.n == 0 {
+		c.b.closers.add(c)
+		return
+	}
+	go c.run()
 }

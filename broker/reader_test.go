@@ -47,6 +47,7 @@ func waitParked(t testing.TB, b *Broker, client string) *conn {
 }
 
 func TestParkedConnectionGoesOnWhereItWas(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{IdleAfter: 50 * time.Millisecond}, m)
@@ -74,6 +75,7 @@ func TestParkedConnectionGoesOnWhereItWas(t *testing.T) {
 }
 
 func TestPacketCutAnywhereIsReadAcrossParking(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{IdleAfter: 50 * time.Millisecond}, m)
@@ -93,6 +95,7 @@ func TestPacketCutAnywhereIsReadAcrossParking(t *testing.T) {
 }
 
 func TestKeepAliveEndsAParkedConnection(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{IdleAfter: 50 * time.Millisecond}, newMemory())
 	c, _ := dial(t, b, 5, "c1", connectOptions{keepAlive: 2})
 	waitParked(t, b, "c1")
@@ -104,6 +107,7 @@ func TestKeepAliveEndsAParkedConnection(t *testing.T) {
 }
 
 func TestPingsKeepAParkedConnectionAlive(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{IdleAfter: 50 * time.Millisecond}, newMemory())
 	c, _ := dial(t, b, 5, "c1", connectOptions{keepAlive: 2})
 	for range 3 {
@@ -116,6 +120,7 @@ func TestPingsKeepAParkedConnectionAlive(t *testing.T) {
 }
 
 func TestEndsReachAParkedConnection(t *testing.T) {
+	t.Parallel()
 	for name, k := range map[string]struct {
 		end  func(b *Broker, c *client)
 		code byte

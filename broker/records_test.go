@@ -12,6 +12,7 @@ import (
 )
 
 func TestDevicesWithSmallBuffersGetSmallRecords(t *testing.T) {
+	t.Parallel()
 	p := &patient{}
 	for _, c := range []struct {
 		extensions []uint16

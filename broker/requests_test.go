@@ -24,6 +24,7 @@ func (perDevice) Partition(topic string) string                 { return topic }
 func (p perDevice) Serve(ctx context.Context, r *Request) error { return p.serve(ctx, r) }
 
 func TestRequestsOfAGatewayRunInParallelAndInOrderPerDevice(t *testing.T) {
+	t.Parallel()
 	const devices, rounds = connWorkersMax + 44, 3
 	versions(t, func(t *testing.T, v byte) {
 		var mu sync.Mutex
@@ -67,6 +68,7 @@ func TestRequestsOfAGatewayRunInParallelAndInOrderPerDevice(t *testing.T) {
 }
 
 func TestWorkersAreBoundedForTheNode(t *testing.T) {
+	t.Parallel()
 	const connections = 2 * nodeWorkersMax / connWorkersMax
 	r, started := newRequests(), 0
 	for range connections {
@@ -86,6 +88,7 @@ func TestWorkersAreBoundedForTheNode(t *testing.T) {
 }
 
 func TestGatewayIsNotCutOffWhileItsRequestsAreServed(t *testing.T) {
+	t.Parallel()
 	const deadline, requests = time.Second, 60
 	b := start(t, Config{CommitDeadline: deadline, Reserved: perDevice{serve: func(ctx context.Context, _ *Request) error {
 		time.Sleep(2 * deadline / requests)
@@ -101,6 +104,7 @@ func TestGatewayIsNotCutOffWhileItsRequestsAreServed(t *testing.T) {
 }
 
 func TestRequestOutlastsTheDeadlineOnAnOverloadedNode(t *testing.T) {
+	t.Parallel()
 	const deadline = time.Second
 	var broker atomic.Pointer[Broker]
 	broker.Store(start(t, Config{CommitDeadline: deadline, Reserved: perDevice{serve: func(ctx context.Context, r *Request) error {
@@ -115,6 +119,7 @@ func TestRequestOutlastsTheDeadlineOnAnOverloadedNode(t *testing.T) {
 }
 
 func TestRequestForADeadShardEndsTheConnection(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{CommitDeadline: 200 * time.Millisecond, Reserved: perDevice{serve: func(ctx context.Context, r *Request) error {
 		if r.Topic != "$aws/do/dead" {
 			return nil
@@ -131,6 +136,7 @@ func TestRequestForADeadShardEndsTheConnection(t *testing.T) {
 }
 
 func TestEachRequestHoldsItsOwnNoticesBack(t *testing.T) {
+	t.Parallel()
 	holding, free := make(chan struct{}), map[string]chan struct{}{"a": make(chan struct{}), "b": make(chan struct{})}
 	b := start(t, Config{Reserved: perDevice{serve: func(ctx context.Context, r *Request) error {
 		device := strings.TrimPrefix(r.Topic, "$aws/do/")

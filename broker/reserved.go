@@ -57,6 +57,10 @@ type Request struct {
 func (r *Request) Certificate() *x509.Certificate { return r.publish.conn.certificate() }
 
 func (c *conn) certificate() *x509.Certificate {
+	if p := lowest(c.Conn); p != nil && p.certificate != "" {
+		leaf, _ := x509.ParseCertificate([]byte(p.certificate)) // the handshake has parsed it before
+		return leaf
+	}
 	if state := tlsState(c.Conn); state != nil && len(state.PeerCertificates) > 0 {
 		return state.PeerCertificates[0]
 	}
@@ -113,7 +117,7 @@ type Refusal struct {
 func (r *Refusal) Error() string { return r.Reason }
 
 // noMapping begins the reason why basic ingest is quarantined.
-const noMapping = "no mapping makes telemetry of topic "
+const noMapping = "no telemetry mapping matches topic "
 
 // reserve decides what a publish on a reserved topic is.
 func (c *conn) reserve(p *publish) {

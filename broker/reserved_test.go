@@ -48,6 +48,7 @@ func (k clerk) Serve(ctx context.Context, r *Request) error {
 
 // TestARequestIsAnsweredToWhoHasAsked, in order, without a subscription, and acknowledged afterwards.
 func TestARequestIsAnsweredToWhoHasAsked(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		k := clerk{make(chan struct{})}
 		b := start(t, Config{Reserved: k}, newMemory())
@@ -95,6 +96,7 @@ func TestARequestIsAnsweredToWhoHasAsked(t *testing.T) {
 
 // TestNoRequestOvertakesOneThatWillBeSentAgain: else the repeat of the older one would have the last word.
 func TestNoRequestOvertakesOneThatWillBeSentAgain(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		b := start(t, Config{Reserved: clerk{}}, newMemory())
 		c, _ := dial(t, b, v, "lamp", connectOptions{})
@@ -132,6 +134,7 @@ func (w waiter) Serve(ctx context.Context, r *Request) error {
 
 // TestARequestThatWaitsEndsWithItsConnection: its client sends it again elsewhere, and then newer ones, which it would undo.
 func TestARequestThatWaitsEndsWithItsConnection(t *testing.T) {
+	t.Parallel()
 	for name, goodbye := range map[string]bool{"lost": false, "after a good-bye": true} {
 		t.Run(name, func(t *testing.T) {
 			w := waiter{clerk{make(chan struct{})}, make(chan string, 8)}
@@ -154,6 +157,7 @@ func TestARequestThatWaitsEndsWithItsConnection(t *testing.T) {
 
 // TestAnswersAreNobodyElsesSubscriptions: neither other nodes nor the shard of the session hear of them.
 func TestAnswersAreNobodyElsesSubscriptions(t *testing.T) {
+	t.Parallel()
 	k := clerk{make(chan struct{})}
 	close(k.free)
 	b := start(t, Config{Reserved: k}, newMemory())
@@ -183,13 +187,14 @@ func TestAnswersAreNobodyElsesSubscriptions(t *testing.T) {
 
 // TestTelemetryByWayOfARule is stored as on the topic behind it, and no subscriber sees it.
 func TestTelemetryByWayOfARule(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Reserved: clerk{}, Mapper: tele{}}, m)
 	reader, _ := dial(t, b, 5, "reader", connectOptions{})
 	reader.subscribe("#", 0)
 	c, _ := dial(t, b, 5, "lamp", connectOptions{})
 	for i, want := range []telemetry.Publish{
-		{Topic: "devices/lamp/telemetry", Device: "lamp"}, {Topic: "tele/lamp"}, {Topic: "else", Quarantine: "no mapping makes telemetry of topic else"},
+		{Topic: "devices/lamp/telemetry", Device: "lamp"}, {Topic: "tele/lamp"}, {Topic: "else", Quarantine: "no telemetry mapping matches topic else"},
 	} {
 		c.publish(pub{topic: "$aws/rules/r/" + want.Topic, payload: "{}", qos: 1, id: uint16(i + 1), retain: true})
 		h := m.next(t)

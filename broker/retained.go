@@ -173,7 +173,7 @@ func (f *feed) run(b *Broker) {
 		case feedReads:
 			n, err := f.read(b, next)
 			if err != nil && !warned && f.ctx.Err() == nil {
-				b.log.Warn("some retained messages cannot be read now, they are sent when their shards answer", "client", f.s.id, "filter", next[0].cursor.Filter, "err", err)
+				b.log.Warn("some retained messages are unavailable and will be sent when their shards respond", "client", f.s.id, "filter", next[0].cursor.Filter, "err", err)
 				warned = true
 			}
 			if err != nil && n == 0 {

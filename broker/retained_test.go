@@ -59,6 +59,7 @@ func (c *client) next() packets.Packet {
 var expires = []byte{packets.PropSessionExpiryInterval, 0, 0, 0, 60}
 
 func TestASubscriptionBringsEveryRetainedMessageOnce(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	retain(t, b, 5000, func(i int) string { return fmt.Sprintf("config/%d", i) }, make([]byte, 700))
 	retain(t, b, 20, func(i int) string { return fmt.Sprintf("picture/%d", i) }, make([]byte, 400_000))
@@ -99,6 +100,7 @@ func TestASubscriptionBringsEveryRetainedMessageOnce(t *testing.T) {
 
 // TestNoRetainedMessageFollowsANewerOne changes all topics while a slow client reads them.
 func TestNoRetainedMessageFollowsANewerOne(t *testing.T) {
+	t.Parallel()
 	const topics, rounds = 300, 20
 	b := start(t, Config{QueueMax: 2 * topics * rounds, QueueBytesMax: 64 << 20, OutBytesMax: 64 << 20}, newMemory())
 	topic := func(i int) string { return fmt.Sprintf("lamp/%d", i) }
@@ -151,6 +153,7 @@ func TestNoRetainedMessageFollowsANewerOne(t *testing.T) {
 // TestWhoReadsNothingHoldsLittle: of 60 MB that are retained, a client that does not read has
 // some in its buffers, and live messages still find room there.
 func TestWhoReadsNothingHoldsLittle(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	retain(t, b, 150, func(i int) string { return fmt.Sprintf("picture/%d", i) }, make([]byte, 400_000))
 	for qos := range byte(2) {
@@ -188,6 +191,7 @@ func (l late) Retained(ctx context.Context, c *session.Cursor) ([]*session.Messa
 
 // TestAPingIsAnsweredBehindWhatIsRetained: by the answer, a program knows what there is.
 func TestAPingIsAnsweredBehindWhatIsRetained(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, Config{}, newMemory(), func(c Cluster) Cluster { return late{c} })
 	retain(t, b, 100, func(i int) string { return fmt.Sprintf("state/%d", i) }, []byte("on"))
 	for name, o := range map[string]connectOptions{"clean": {}, "durable": {keep: true, props: expires}} {

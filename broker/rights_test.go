@@ -34,6 +34,7 @@ func rules(t *testing.T, a *policy.Authorizer, text string) {
 
 // TestARefusedPublishIsAnsweredAndTheConnectionStays: 3.1.1 has no negative answer, so telemetry is kept in quarantine.
 func TestARefusedPublishIsAnsweredAndTheConnectionStays(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b, a := ruled(t, m, "rules: [{for: {identity: reader}, allow: subscribe, topics: '#'}]")
@@ -72,6 +73,7 @@ func TestARefusedPublishIsAnsweredAndTheConnectionStays(t *testing.T) {
 
 // TestNoPayloadWritesForDevicesOfOthers: neither of a gateway, nor one that a mapping reads, nor a last will.
 func TestNoPayloadWritesForDevicesOfOthers(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b, _ := ruled(t, m, `rules: [{allow: publish, topics: ["gateways/${device}/telemetry", "tele/#"]}, {for: {device: gw}, allow: publish, topics: devices/m1/telemetry}]`)
 	c, _ := dial(t, b, 5, "gw", connectOptions{user: "gw"})
@@ -96,6 +98,7 @@ func TestNoPayloadWritesForDevicesOfOthers(t *testing.T) {
 
 // TestARightThatIsTakenBackEndsDeliveries, of shared subscriptions too, whose messages go to others.
 func TestARightThatIsTakenBackEndsDeliveries(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		b, a := ruled(t, newMemory(), "dry_run: true")
 		publisher, _ := dial(t, b, v, "p", connectOptions{user: "p"})
@@ -141,6 +144,7 @@ func (claimants) Authenticate(_ context.Context, c Credentials) (Identity, error
 // TestPoliciesRefuseNobodyForAnother: what a client claims to be may be refused although it is somebody else, who may
 // connect, or nobody.
 func TestPoliciesRefuseNobodyForAnother(t *testing.T) {
+	t.Parallel()
 	a := policy.New(quietLog, nil)
 	rules(t, a, "rules: [{for: {device: boss}, allow: connect, clients: tool}, {for: {device: tool}, deny: connect, clients: tool}]")
 	b := start(t, Config{Authenticator: claimants{}, Authorizer: byPolicy{a}}, newMemory())

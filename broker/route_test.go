@@ -12,6 +12,7 @@ import (
 )
 
 func TestSubscribersGetTelemetryAfterItsCommit(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b := start(t, Config{}, m)
@@ -41,6 +42,7 @@ func TestSubscribersGetTelemetryAfterItsCommit(t *testing.T) {
 }
 
 func TestTelemetryOfAClientThatLeftIsDelivered(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	sub, _ := dial(t, b, 4, "sub", connectOptions{})
@@ -62,6 +64,7 @@ func TestTelemetryOfAClientThatLeftIsDelivered(t *testing.T) {
 }
 
 func TestLocalMessagesFlowBothQoS(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		b := start(t, Config{}, newMemory())
 		sub, _ := dial(t, b, v, "sub", connectOptions{})
@@ -99,6 +102,7 @@ func TestLocalMessagesFlowBothQoS(t *testing.T) {
 }
 
 func TestSlowSubscriberHoldsUpNobody(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{OutBytesMax: 64 << 10}, m)
@@ -117,6 +121,7 @@ func TestSlowSubscriberHoldsUpNobody(t *testing.T) {
 }
 
 func TestSubscriberThatAcknowledgesNothingIsToldWhyItEnds(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{QueueMax: 3}, m)
@@ -134,6 +139,7 @@ func TestSubscriberThatAcknowledgesNothingIsToldWhyItEnds(t *testing.T) {
 }
 
 func TestRetainedMessages(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		m.auto = applied
@@ -175,6 +181,7 @@ func TestRetainedMessages(t *testing.T) {
 }
 
 func TestSharedSubscriptionGivesEachMessageToOne(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	var members []*client
 	for i := range 3 {
@@ -207,6 +214,7 @@ func TestSharedSubscriptionGivesEachMessageToOne(t *testing.T) {
 }
 
 func TestPropertiesAndIdentifiersReachTheSubscriber(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	sub, _ := dial(t, b, 5, "sub", connectOptions{props: []byte{packets.PropTopicAliasMaximum, 0, 1}})
 	body := append([]byte{0, 1, 2, packets.PropSubscriptionIdentifier, 9}, appendString(nil, "rpc/+")...)
@@ -238,6 +246,7 @@ func TestPropertiesAndIdentifiersReachTheSubscriber(t *testing.T) {
 }
 
 func TestReceiveMaximumAndPacketSizeOfTheClientAreKept(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	sub, _ := dial(t, b, 5, "sub", connectOptions{props: []byte{packets.PropReceiveMaximum, 0, 2, packets.PropMaximumPacketSize, 0, 0, 0, 60}})
 	sub.subscribe("cmd", 1)
@@ -268,6 +277,7 @@ func TestReceiveMaximumAndPacketSizeOfTheClientAreKept(t *testing.T) {
 }
 
 func TestSysTopicsAreReadOnly(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	c, _ := dial(t, b, 4, "c1", connectOptions{})
 	c.subscribe("$SYS/broker/clients/connected", 0)
@@ -280,6 +290,7 @@ func TestSysTopicsAreReadOnly(t *testing.T) {
 }
 
 func TestPublishesToTopicsOfTheServerGoNowhere(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	all, _ := dial(t, b, 5, "all", connectOptions{})
 	all.subscribe("#", 2)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestTakeOverClosesTheOlderConnection(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b := start(t, Config{}, m)
@@ -39,6 +40,7 @@ func TestTakeOverClosesTheOlderConnection(t *testing.T) {
 }
 
 func TestConcurrentTakeOversLeaveOneConnection(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	const n = 30
 	done := make(chan struct{}, n)
@@ -62,6 +64,7 @@ func TestConcurrentTakeOversLeaveOneConnection(t *testing.T) {
 }
 
 func TestPersistentSessionResumesInOrder(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		b := start(t, Config{}, newMemory())
 		o := connectOptions{keep: true, props: []byte{packets.PropSessionExpiryInterval, 0, 0, 1, 0}}
@@ -119,6 +122,7 @@ func TestPersistentSessionResumesInOrder(t *testing.T) {
 }
 
 func TestQoS2StateOfThePublisherSurvivesReconnect(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{keep: true})
@@ -142,6 +146,7 @@ func TestQoS2StateOfThePublisherSurvivesReconnect(t *testing.T) {
 // TestARepeatOfQoS2IsNotRefusedForALimit: its first transmission may have been stored, and
 // after a refusal the client would send it as another message.
 func TestARepeatOfQoS2IsNotRefusedForALimit(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Limits: Limits{Identity: 0.001}}, m)
 	o := connectOptions{keep: true, props: []byte{packets.PropSessionExpiryInterval, 0, 0, 0, 60}}
@@ -170,6 +175,7 @@ func TestARepeatOfQoS2IsNotRefusedForALimit(t *testing.T) {
 }
 
 func TestAMessageOfQoS2IsDeliveredOnceAcrossReconnects(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	sub, _ := dial(t, b, 4, "sub", connectOptions{})
 	sub.subscribe("cmd", 2)
@@ -198,6 +204,7 @@ func TestAMessageOfQoS2IsDeliveredOnceAcrossReconnects(t *testing.T) {
 }
 
 func TestTelemetryOfQoS2ReachesSubscribersOnceAcrossReconnects(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	sub, _ := dial(t, b, 4, "sub", connectOptions{})
@@ -231,6 +238,7 @@ func TestTelemetryOfQoS2ReachesSubscribersOnceAcrossReconnects(t *testing.T) {
 // TestTelemetryOfQoS2HasItsNumberUntilItsRelease: the ingest path recognises a repeat whether
 // it is marked or not, and the next message under the packet id is none, whatever it says.
 func TestTelemetryOfQoS2HasItsNumberUntilItsRelease(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	p := pub{topic: topic1, payload: `{"n":1}`, qos: 2, id: 5}
@@ -281,6 +289,7 @@ func TestTelemetryOfQoS2HasItsNumberUntilItsRelease(t *testing.T) {
 // TestARefusalEndsTheExchangeOfAnEarlierConnection: PUBREC with an error frees the packet id,
 // and what comes under it next is another message.
 func TestARefusalEndsTheExchangeOfAnEarlierConnection(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	rule := &changingRule{}
 	b := start(t, Config{Authorizer: rule}, m)
@@ -335,6 +344,7 @@ func (r *changingRule) allow(a auth.Action, _ string) bool {
 }
 
 func TestAPublishThatWasAnsweredIsAnsweredAgain(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	sub, _ := dial(t, b, 4, "sub", connectOptions{})
 	sub.subscribe("cmd", 0)
@@ -353,6 +363,7 @@ func TestAPublishThatWasAnsweredIsAnsweredAgain(t *testing.T) {
 // TestAnExchangeThatCannotEndIsReleasedAgain: too much waits for the shard, so the client does
 // not get its PUBCOMP, and would wait for it for ever.
 func TestAnExchangeThatCannotEndIsReleasedAgain(t *testing.T) {
+	t.Parallel()
 	busy := &busyShard{}
 	b := startWith(t, Config{}, newMemory(), func(c Cluster) Cluster { busy.Cluster = c; return busy })
 	o := connectOptions{keep: true, props: []byte{packets.PropSessionExpiryInterval, 0, 0, 0, 60}}
@@ -373,6 +384,7 @@ func TestAnExchangeThatCannotEndIsReleasedAgain(t *testing.T) {
 // TestAClientThatIsGivenUpWhileItConnectsIsAttached: its session was taken, and before the answer
 // was here, the shard has given up the connections of this process.
 func TestAClientThatIsGivenUpWhileItConnectsIsAttached(t *testing.T) {
+	t.Parallel()
 	late := &lateAnswer{attached: make(chan string, 1)}
 	b := startWith(t, Config{}, newMemory(), func(c Cluster) Cluster { late.Cluster = c; return late })
 	late.b = b
@@ -435,6 +447,7 @@ func TestSessionExpires(t *testing.T) {
 }
 
 func TestQueueOfAnAbsentSubscriberIsBounded(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{QueueMax: 3}, newMemory())
 	o := connectOptions{keep: true}
 	sub, _ := dial(t, b, 4, "sub", o)
@@ -456,6 +469,7 @@ func TestQueueOfAnAbsentSubscriberIsBounded(t *testing.T) {
 }
 
 func TestWillIsSentOnlyWithoutGoodbye(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b := start(t, Config{}, m)
@@ -502,6 +516,7 @@ func TestWillDelayIsCancelledByReconnect(t *testing.T) {
 }
 
 func TestCloseWaitsForEverything(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 5, "c1", connectOptions{})
@@ -537,6 +552,7 @@ func TestCloseDoesNotWaitForADeafClient(t *testing.T) {
 }
 
 func TestCloseInterruptsAuthentication(t *testing.T) {
+	t.Parallel()
 	waiting := make(chan struct{})
 	b := start(t, Config{Authenticator: slowAuth(waiting), ConnectTimeout: time.Hour}, newMemory())
 	c := dialRaw(t, b)

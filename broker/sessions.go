@@ -1,7 +1,10 @@
 package broker
 
 import (
+	"iter"
 	"sync"
+
+	"github.com/google/btree"
 
 	"github.com/sluice-iot/sluice/device/session"
 )
@@ -9,16 +12,25 @@ import (
 // sessions is the node's table of connected clients. The gates serialise what
 // happens to one client id here, taking over and ending included.
 type sessions struct {
-	mu    sync.RWMutex
-	byID  map[string]*live
-	early map[string]arrival // clients whose CONNECT is being decided
-	gates [256]sync.Mutex
+	mu      sync.RWMutex
+	byID    map[string]*live
+	ordered *btree.BTreeG[*live] // the same sessions by client ID
+	early   map[string]arrival   // clients whose CONNECT is being decided
+	gates   [256]sync.Mutex
 }
 
 // arrival is what this node hears of a client before it is here.
 type arrival struct {
 	last    uint64 // how far its queue goes
 	givenUp bool   // its shard has taken this process to be gone
+}
+
+// sessionsDegree gives B-tree nodes of up to 63 sessions.
+const sessionsDegree = 32
+
+func (t *sessions) init() {
+	t.byID, t.early = map[string]*live{}, map[string]arrival{}
+	t.ordered = btree.NewG(sessionsDegree, func(a, b *live) bool { return a.id < b.id })
 }
 
 func (t *sessions) get(id string) *live {
@@ -31,6 +43,7 @@ func (t *sessions) put(s *live) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.byID[s.id] = s
+	t.ordered.ReplaceOrInsert(s)
 }
 
 func (t *sessions) remove(s *live) {
@@ -38,6 +51,7 @@ func (t *sessions) remove(s *live) {
 	defer t.mu.Unlock()
 	if t.byID[s.id] == s {
 		delete(t.byID, s.id)
+		t.ordered.Delete(s)
 	}
 }
 
@@ -47,14 +61,15 @@ func (t *sessions) len() int {
 	return len(t.byID)
 }
 
-func (t *sessions) all() []*live {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	out := make([]*live, 0, len(t.byID))
-	for _, s := range t.byID {
-		out = append(out, s)
-	}
-	return out
+func (t *sessions) all() iter.Seq[*live] { return t.from("") }
+
+// from iterates over the sessions in order, starting at a client ID. It reads a copy-on-write snapshot and holds no
+// lock meanwhile.
+func (t *sessions) from(id string) iter.Seq[*live] {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	snapshot := t.ordered.Clone()
+	return func(yield func(*live) bool) { snapshot.AscendGreaterOrEqual(&live{id: id}, yield) }
 }
 
 // expect notes what is queued for a client between the decision about its CONNECT

@@ -93,6 +93,7 @@ func (b *Broker) Upgrade(ctx context.Context, e *Endpoint, w http.ResponseWriter
 		_ = ws.Close() // the broker is closing
 		return true
 	}
+	b.sockets.Add(1)
 	place := b.halfOpen.enter(ws)
 	go b.serve(ctx, ws, &Endpoint{}, place) // the goroutine of the request has buffers that are of no use any more
 	return true

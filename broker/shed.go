@@ -1,19 +1,22 @@
 package broker
 
 import (
+	"math/rand/v2"
 	"slices"
 
 	"github.com/mochi-mqtt/server/v2/packets"
 )
 
 // codeShed is what a client is told that is to connect to another node.
-var codeShed = packets.Code{Code: packets.ErrUseAnotherServer.Code, Reason: "connections are being spread over the nodes: connect again"}
+var codeShed = packets.Code{Code: packets.ErrUseAnotherServer.Code, Reason: "connections are being rebalanced across nodes: reconnect"}
 
 // Shed closes up to n connections, so that their clients come back through the load balancer, and returns how many.
 // It takes those that lose least by it, at random among equals.
 func (b *Broker) Shed(n int) (closed int) {
 	var byCost [shedCosts][]*conn
-	for _, s := range b.sessions.all() { // in the order of a map
+	all := slices.Collect(b.sessions.all())
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	for _, s := range all {
 		if c, cost := s.shedCost(); c != nil && len(byCost[cost]) < n {
 			byCost[cost] = append(byCost[cost], c)
 		}

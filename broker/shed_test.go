@@ -7,6 +7,7 @@ import (
 )
 
 func TestShedTakesSubscribersThatWouldMissMessagesLast(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	listener, _ := dial(t, b, 5, "listener", connectOptions{})
 	listener.subscribe("news", 1)

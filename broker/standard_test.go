@@ -8,7 +8,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 )
 
-// Statements of the standard that no other test is about; docs/mqtt.md has the list.
+// Statements of the standard that no other test is about; docs/reference/mqtt.md has the list.
 
 // subscribeWith sends a SUBSCRIBE of MQTT 5 with an identifier.
 func (c *client) subscribeWith(filter string, options byte, identifier int) {
@@ -24,6 +24,7 @@ func seconds(property byte, n uint32) []byte {
 }
 
 func TestOverlappingSubscriptionsGiveOneMessageWithAllIdentifiers(t *testing.T) {
+	t.Parallel()
 	for _, keep := range []bool{false, true} { // by the node, and by the shard
 		b := start(t, Config{}, newMemory())
 		sub, _ := dial(t, b, 5, "sub", connectOptions{keep: keep})
@@ -44,6 +45,7 @@ func TestOverlappingSubscriptionsGiveOneMessageWithAllIdentifiers(t *testing.T) 
 }
 
 func TestNoLocalAndRetainOptions(t *testing.T) {
+	t.Parallel()
 	const noLocal, asPublished, onlyNew, never = 4, 8, 16, 32
 	for _, keep := range []bool{false, true} {
 		b := start(t, Config{}, newMemory())
@@ -117,6 +119,7 @@ func TestMessagesExpireAndTellWhatIsLeft(t *testing.T) {
 }
 
 func TestDisconnectMayShortenTheSessionAndKeepTheWill(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	watch, _ := dial(t, b, 5, "watch", connectOptions{})
 	watch.subscribe("will", 1)
@@ -143,6 +146,7 @@ func TestDisconnectMayShortenTheSessionAndKeepTheWill(t *testing.T) {
 }
 
 func TestDisconnectWithAReasonAloneKeepsTheWill(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	watch, _ := dial(t, b, 5, "watch", connectOptions{})
 	watch.subscribe("will", 1)
@@ -152,6 +156,7 @@ func TestDisconnectWithAReasonAloneKeepsTheWill(t *testing.T) {
 }
 
 func TestClientThatAnswersSlowlyReadsWhyItIsDisconnected(t *testing.T) {
+	t.Parallel()
 	const window = 60 // answered more slowly than a client that is silent is waited for
 	b := start(t, Config{Window: window}, newMemory())
 	c, _ := dial(t, b, 5, "c1", connectOptions{})
@@ -181,6 +186,7 @@ func TestClientThatAnswersSlowlyReadsWhyItIsDisconnected(t *testing.T) {
 // TestASilentClientReadsWhyItIsDisconnected: nothing was written to it for longer than a write
 // may take.
 func TestASilentClientReadsWhyItIsDisconnected(t *testing.T) {
+	t.Parallel()
 	const timeout = 50 * time.Millisecond
 	b := start(t, Config{WriteTimeout: timeout}, newMemory())
 	c, _ := dial(t, b, 5, "c1", connectOptions{})
@@ -190,6 +196,7 @@ func TestASilentClientReadsWhyItIsDisconnected(t *testing.T) {
 }
 
 func TestEnhancedAuthenticationIsRefused(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	props := appendString([]byte{packets.PropAuthenticationMethod}, "SCRAM-SHA-1")
 	if _, ack := dial(t, b, 5, "c1", connectOptions{props: props, wantRefuse: true}); ack.ReasonCode != packets.ErrBadAuthenticationMethod.Code {
@@ -198,6 +205,7 @@ func TestEnhancedAuthenticationIsRefused(t *testing.T) {
 }
 
 func TestReasonsAreToldToMQTT5Only(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	for _, v := range []byte{4, 5} {
 		c, _ := dial(t, b, v, "same", connectOptions{})
@@ -213,6 +221,7 @@ func TestReasonsAreToldToMQTT5Only(t *testing.T) {
 }
 
 func TestUnsubscribeEndsDeliveryAndSaysWhetherThereWasOne(t *testing.T) {
+	t.Parallel()
 	for _, keep := range []bool{false, true} {
 		b := start(t, Config{}, newMemory())
 		sub, _ := dial(t, b, 5, "sub", connectOptions{keep: keep})
@@ -231,6 +240,7 @@ func TestUnsubscribeEndsDeliveryAndSaysWhetherThereWasOne(t *testing.T) {
 }
 
 func TestSharedSubscriptionsOfDurableSessionsShare(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	var members []*client
 	for _, id := range []string{"m1", "m2"} {

@@ -8,7 +8,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 )
 
-// More statements of the standard; docs/mqtt.md has the list.
+// More statements of the standard; docs/reference/mqtt.md has the list.
 
 func TestTopicsAreComparedByteForByte(t *testing.T) { // a byte order mark is a character, spaces and slashes count
 	b := start(t, Config{}, newMemory())
@@ -29,6 +29,7 @@ func TestTopicsAreComparedByteForByte(t *testing.T) { // a byte order mark is a 
 }
 
 func TestSubscribeAnswersEveryFilterInOrder(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	c, _ := dial(t, b, 5, "c1", connectOptions{})
 	body := []byte{0, 9, 0}
@@ -50,6 +51,7 @@ func TestSubscribeAnswersEveryFilterInOrder(t *testing.T) {
 }
 
 func TestClientThatWantsNoReasonsGetsCodesAlone(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	c, ack := dial(t, b, 5, "c1", connectOptions{props: []byte{packets.PropRequestProblemInfo, 0, packets.PropRequestResponseInfo, 0}})
 	if ack.Properties.ResponseInfo != "" {
@@ -64,6 +66,7 @@ func TestClientThatWantsNoReasonsGetsCodesAlone(t *testing.T) {
 }
 
 func TestWhatIsSentBehindARefusedConnectIsNotProcessed(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := guarded(t, m)
 	send := func(user string) *client {
@@ -85,6 +88,7 @@ func TestWhatIsSentBehindARefusedConnectIsNotProcessed(t *testing.T) {
 }
 
 func TestDupOfThePublisherIsNotThatOfTheSubscriber(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	for _, keep := range []bool{false, true} {
 		for qos := range byte(2) { // of QoS 0 nothing is a repeat
@@ -101,6 +105,7 @@ func TestDupOfThePublisherIsNotThatOfTheSubscriber(t *testing.T) {
 }
 
 func TestAliasesEndWithTheirConnection(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	o := connectOptions{keep: true, props: seconds(packets.PropSessionExpiryInterval, 100)}
 	alias := []byte{packets.PropTopicAlias, 0, 1}
@@ -120,6 +125,7 @@ func TestAliasesEndWithTheirConnection(t *testing.T) {
 }
 
 func TestUnsubscribeLetsAnExchangeComeToItsEnd(t *testing.T) {
+	t.Parallel()
 	for _, keep := range []bool{false, true} {
 		b := start(t, Config{}, newMemory())
 		sub, _ := dial(t, b, 5, "sub", connectOptions{keep: keep})
@@ -142,6 +148,7 @@ func TestUnsubscribeLetsAnExchangeComeToItsEnd(t *testing.T) {
 // TestARefusedMessageIsSettled: an acknowledgement with an error ends the exchange; the
 // message is not sent again, to nobody.
 func TestARefusedMessageIsSettled(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	o := connectOptions{keep: true, props: seconds(packets.PropSessionExpiryInterval, 100)}
 	for qos, kind := range map[byte]byte{1: packets.Puback, 2: packets.Pubrec} {
@@ -175,6 +182,7 @@ func TestARefusedMessageIsSettled(t *testing.T) {
 }
 
 func TestAClientWithoutCreditIsAnsweredAllTheSame(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	sub, _ := dial(t, b, 5, "sub", connectOptions{props: []byte{packets.PropReceiveMaximum, 0, 1}})
 	sub.subscribe("x", 2)
@@ -196,6 +204,7 @@ func TestAClientWithoutCreditIsAnsweredAllTheSame(t *testing.T) {
 
 // TestReleasesKeepTheOrderOfTheReceipts: PUBREL goes out in the order in which PUBREC came in.
 func TestReleasesKeepTheOrderOfTheReceipts(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	for _, keep := range []bool{false, true} { // by the node, and after the shard knows
 		sub, _ := dial(t, b, 5, "sub", connectOptions{keep: keep})
@@ -218,6 +227,7 @@ func TestReleasesKeepTheOrderOfTheReceipts(t *testing.T) {
 // TestAMessageOfQoS2StaysWithTheMemberThatHasIt: of a shared group it is sent to that member again when it
 // is back, and to nobody else, not even when its session ends.
 func TestAMessageOfQoS2StaysWithTheMemberThatHasIt(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	o := connectOptions{keep: true, props: seconds(packets.PropSessionExpiryInterval, 100)}
 	one, _ := dial(t, b, 5, "m1", o)

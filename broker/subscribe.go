@@ -40,7 +40,7 @@ func (c *conn) handleSubscribe(pk *packets.Packet) verdict {
 		}
 	}
 	if err := c.keepSubscriptions(granted); err != nil {
-		c.b.log.Debug("subscriptions not kept in time", "client", c.client, "err", err)
+		c.b.log.Debug("timeout saving subscriptions", "client", c.client, "err", err)
 		return c.reject(packets.ErrServerUnavailable)
 	}
 	c.announce(announced)
@@ -90,7 +90,7 @@ func (c *conn) announce(announced func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.Background(), announceMax)
 	defer cancel()
 	if err := announced(ctx); err != nil {
-		c.b.log.Debug("subscription not announced to all nodes in time", "client", c.client, "err", err)
+		c.b.log.Debug("timeout announcing subscription to all nodes", "client", c.client, "err", err)
 	}
 }
 
@@ -181,7 +181,7 @@ func (c *conn) handleUnsubscribe(pk *packets.Packet) verdict {
 		}
 	}
 	if err := c.b.unsubscribed(c, gone); err != nil {
-		c.b.log.Debug("subscriptions not ended in time", "client", c.client, "err", err)
+		c.b.log.Debug("timeout removing subscriptions", "client", c.client, "err", err)
 		return c.reject(packets.ErrServerUnavailable)
 	}
 	if c.send(c.appendSubAck(packets.Unsuback, pk.PacketID, codes)) != nil {

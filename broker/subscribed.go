@@ -27,7 +27,7 @@ func (c *conn) subscribed(filters []string, resumed bool) bool {
 			continue
 		}
 		if err := c.b.cfg.Subscribed(ctx, &Subscription{Client: c.who(), Filter: filter, Resumed: resumed}); err != nil {
-			c.b.log.Debug("what waits for a subscription is not sent", "client", c.client, "filter", filter, "err", err)
+			c.b.log.Debug("cannot send pending messages to new subscription", "client", c.client, "filter", filter, "err", err)
 			return false
 		}
 	}

@@ -12,6 +12,7 @@ import (
 // TestAGroupIsServedWhileItsMembersComeAndGo: a member changes its subscriptions under its own lock, which
 // whoever looks for the next member takes, too.
 func TestAGroupIsServedWhileItsMembersComeAndGo(t *testing.T) {
+	t.Parallel()
 	const group = "$share/g/jobs"
 	var x subscribers
 	for i := range 3 {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestFiguresGoOnWhileSomebodyHasSubscribed(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	b.sysEvery = 20 * time.Millisecond
 	c, _ := dial(t, b, 4, "watcher", connectOptions{})
@@ -29,6 +30,7 @@ func TestFiguresGoOnWhileSomebodyHasSubscribed(t *testing.T) {
 
 // TestFiguresAreForWhoMayHaveThem: those of the subscription, and those that follow.
 func TestFiguresAreForWhoMayHaveThem(t *testing.T) {
+	t.Parallel()
 	a := policy.New(quietLog, nil)
 	rules(t, a, "rules: [{allow: subscribe, topics: '$SYS/#'}, {deny: receive, topics: $SYS/broker/version}]")
 	b := start(t, Config{Authenticator: byUser{}, Authorizer: byPolicy{a}}, newMemory())
@@ -45,6 +47,7 @@ func TestFiguresAreForWhoMayHaveThem(t *testing.T) {
 // TestFiguresHaveTheNamesAndFormsOfMosquitto checks what exporters do with them: the first number of the text is the value, and the
 // topic becomes the name of a metric.
 func TestFiguresHaveTheNamesAndFormsOfMosquitto(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{Version: "1.2.3", Stored: func() session.Counts { return session.Counts{Sessions: 5, Connected: 2, Retained: 7} }}, newMemory())
 	c, _ := dial(t, b, 4, "watcher", connectOptions{})
 	c.subscribe("a", 0)

@@ -11,6 +11,7 @@ import (
 
 // TestWhatWasSentBeforeTheEndIsHandedOver: publishes wait in the connection while its window is full.
 func TestWhatWasSentBeforeTheEndIsHandedOver(t *testing.T) {
+	t.Parallel()
 	const sent = 6 // in turn of QoS 0 and 1
 	for name, k := range map[string]struct {
 		goodbye bool
@@ -42,6 +43,7 @@ func TestWhatWasSentBeforeTheEndIsHandedOver(t *testing.T) {
 }
 
 func TestWhatWaitsBehindTheEndIsGivenUpInTime(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Window: 1, CommitDeadline: 200 * time.Millisecond}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{})

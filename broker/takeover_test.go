@@ -15,6 +15,7 @@ func (named) Authenticate(_ context.Context, c Credentials) (Identity, error) {
 }
 
 func TestAnIdentityTakesOverASessionThatHasNone(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		b := start(t, Config{Authenticator: named{}}, newMemory())
 		expiry := []byte{packets.PropSessionExpiryInterval, 0, 0, 1, 0}

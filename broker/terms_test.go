@@ -22,6 +22,7 @@ func (briefly) Authenticate(_ context.Context, c Credentials) (Identity, error) 
 }
 
 func TestAConnectionEndsWithItsTerms(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		b := start(t, Config{Authenticator: briefly{}}, newMemory())
 		reader, _ := dial(t, b, v, "reader", connectOptions{user: "reader"})

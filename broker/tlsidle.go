@@ -3,6 +3,8 @@ package broker
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"net"
 	"reflect"
 	"unsafe"
@@ -27,8 +29,8 @@ func tlsField[T any](name string) func(*tls.Conn) *T {
 	return func(c *tls.Conn) *T { return (*T)(unsafe.Add(unsafe.Pointer(c), f.Offset)) }
 }
 
-// dropBuffers gives back what the TLS layer of a connection keeps for reading. Nobody may read meanwhile.
-func dropBuffers(nc net.Conn) {
+// tlsLayer returns the TLS layer of a connection, if it has one.
+func tlsLayer(nc net.Conn) (*tls.Conn, bool) {
 	if ws, ok := nc.(*websocketConn); ok {
 		nc = ws.Conn
 	}
@@ -39,6 +41,12 @@ func dropBuffers(nc net.Conn) {
 		nc = small.Conn
 	}
 	c, ok := nc.(*tls.Conn)
+	return c, ok
+}
+
+// dropBuffers gives back what the TLS layer of a connection keeps for reading. Nobody may read meanwhile.
+func dropBuffers(nc net.Conn) {
+	c, ok := tlsLayer(nc)
 	if !ok {
 		return
 	}
@@ -47,4 +55,39 @@ func dropBuffers(nc net.Conn) {
 		return
 	}
 	*raw, *input, *hand = bytes.Buffer{}, bytes.Reader{}, bytes.Buffer{}
+}
+
+// Fields of a tls.Conn that a server needs only until the client is authenticated.
+var (
+	tlsConfig       = tlsField[*tls.Config]("config") // a copy per connection, with its ticket keys
+	tlsExporter     = tlsField[func(string, []byte, int) ([]byte, error)]("ekm")
+	tlsCertificates = tlsField[[]*x509.Certificate]("peerCertificates")
+	tlsChains       = tlsField[[][]*x509.Certificate]("verifiedChains")
+)
+
+// establishedConfig replaces the configuration after the handshake. Only Rand and DynamicRecordSizingDisabled still apply then.
+var establishedConfig = &tls.Config{MinVersion: tls.VersionTLS12}
+
+func noExporter(string, []byte, int) ([]byte, error) {
+	return nil, errors.New("keying material is available only during authentication")
+}
+
+// dropHandshakeState releases these fields, and keeps the client's certificate in its encoded form, which is much
+// smaller. Record keys are not touched. The connection must not be in use.
+func dropHandshakeState(nc net.Conn) {
+	c, ok := tlsLayer(nc)
+	if !ok {
+		return
+	}
+	if config := tlsConfig(c); config != nil && (*config).Rand == nil && !(*config).DynamicRecordSizingDisabled {
+		*config = establishedConfig
+	}
+	if exporter := tlsExporter(c); exporter != nil {
+		*exporter = noExporter
+	}
+	p, certificates, chains := lowest(nc), tlsCertificates(c), tlsChains(c)
+	if p != nil && certificates != nil && chains != nil && len(*certificates) > 0 {
+		p.certificate = string((*certificates)[0].Raw)
+		*certificates, *chains = nil, nil
+	}
 }

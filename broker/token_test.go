@@ -12,6 +12,7 @@ import (
 
 // TestAcksCarryTokensWhenAsked asks by a user property, and does not.
 func TestAcksCarryTokensWhenAsked(t *testing.T) {
+	t.Parallel()
 	writes := []telemetry.Write{{Shard: 3, Index: 77}, {Shard: 9, Index: 5}}
 	m := newMemory()
 	m.auto = func(p telemetry.Publish, done func(telemetry.Result)) {
@@ -42,6 +43,7 @@ func TestAcksCarryTokensWhenAsked(t *testing.T) {
 }
 
 func TestTokensKeepToWhatTheClientTakes(t *testing.T) {
+	t.Parallel()
 	writes := []telemetry.Write{{Shard: 3, Index: 77}}
 	c := &conn{b: &Broker{}, version: 5, problemInfo: true}
 	whole := c.appendTokenAck(nil, 4, 7, writes)

@@ -44,7 +44,7 @@ func (c *conn) traceEnd(cause packets.Code) {
 // reasonOf is a code in words, for operators.
 func reasonOf(code packets.Code) string {
 	if code == codeServersTopic {
-		return "topics that begin with $ are the server's, and it serves no such one"
+		return "topics that begin with $ are reserved, and this one is not supported"
 	}
 	return cmp.Or(code.Reason, strings.ReplaceAll(reasonLabel(code), "_", " "))
 }

@@ -247,7 +247,7 @@ func (b *Broker) queue(ctx context.Context, c *conn) packets.Code {
 }
 
 func busyFor(again time.Duration) packets.Code {
-	return packets.Code{Code: packets.ErrServerBusy.Code, Reason: fmt.Sprintf("too many clients connect at once, try again in %d s", int(again/time.Second)+1)}
+	return packets.Code{Code: packets.ErrServerBusy.Code, Reason: fmt.Sprintf("too many clients are connecting, try again in %d s", int(again/time.Second)+1)}
 }
 
 // pressure measures how long goroutines that could run wait for it, from one call to

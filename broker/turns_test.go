@@ -42,6 +42,7 @@ func isReady(w *turn) bool {
 }
 
 func TestSourcesTakeTurns(t *testing.T) {
+	t.Parallel()
 	q, now := quietTurns(1000)
 	fill(t, q, now)
 	var many []*turn
@@ -75,6 +76,7 @@ func TestSourcesTakeTurns(t *testing.T) {
 }
 
 func TestOneSourceCannotFillTheQueueForOthers(t *testing.T) {
+	t.Parallel()
 	q, now := quietTurns(100)
 	fill(t, q, now)
 	in := 0
@@ -94,6 +96,7 @@ func TestOneSourceCannotFillTheQueueForOthers(t *testing.T) {
 }
 
 func TestRateOfConnectsFollowsThePressure(t *testing.T) {
+	t.Parallel()
 	q, now := quietTurns(1000)
 	fill(t, q, now)
 	if _, _, start := q.join(from("192.0.2.1"), now); !start {
@@ -119,6 +122,7 @@ func TestRateOfConnectsFollowsThePressure(t *testing.T) {
 }
 
 func TestAPlaceIsGivenUp(t *testing.T) {
+	t.Parallel()
 	q, now := quietTurns(1)
 	fill(t, q, now)
 	w, _, _ := q.join(from("2001:db8::1"), now)
@@ -133,6 +137,7 @@ func TestAPlaceIsGivenUp(t *testing.T) {
 }
 
 func TestSourceIsAnAddressOrACustomersNetwork(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		a, b string
 		same bool
@@ -153,6 +158,7 @@ func TestSourceIsAnAddressOrACustomersNetwork(t *testing.T) {
 }
 
 func TestPressureIsWhatGoroutinesWaitFor(t *testing.T) {
+	t.Parallel()
 	p := newPressure()
 	p.measure()
 	if d := p.measure(); d < 0 || d > time.Minute {
@@ -177,6 +183,7 @@ func (h *hung) Close() error {
 // TestAFullHouseClosesWhoeverIsOldest lets 50 connections arrive at once where ten have room,
 // through two listeners: each keeps its place for halfOpenMin, and the last ones keep theirs.
 func TestAFullHouseClosesWhoeverIsOldest(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := halfOpen{max: 10, freed: make(chan struct{}, 1)}
 		start := time.Now()
@@ -210,6 +217,7 @@ func TestAFullHouseClosesWhoeverIsOldest(t *testing.T) {
 }
 
 func TestAPlaceThatIsFreeIsTakenAtOnce(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := halfOpen{max: 2, freed: make(chan struct{}, 1)}
 		first, second := h.enter(&hung{}), h.enter(&hung{})
@@ -235,6 +243,7 @@ func TestAPlaceThatIsFreeIsTakenAtOnce(t *testing.T) {
 }
 
 func TestAFullNodeNamesTheOthersWhereThereAreAny(t *testing.T) {
+	t.Parallel()
 	for _, others := range []bool{true, false} {
 		b := start(t, Config{ConnectionsMax: 1, OthersServe: func() bool { return others }}, newMemory())
 		dial(t, b, 5, "c1", connectOptions{})

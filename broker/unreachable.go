@@ -19,7 +19,7 @@ const (
 )
 
 // codeElsewhere sends a client to another node.
-var codeElsewhere = packets.Code{Code: packets.ErrUseAnotherServer.Code, Reason: "this node does not reach the shard of this client, another node does"}
+var codeElsewhere = packets.Code{Code: packets.ErrUseAnotherServer.Code, Reason: "this node cannot reach the client's shard: connect to another node"}
 
 // Unreachable implements pubsub.Local: connections end that wait for a shard which only other
 // nodes reach, so that their clients go there.
@@ -28,7 +28,12 @@ func (b *Broker) Unreachable(list []session.Unreachable) {
 	for _, a := range list {
 		lost[a.Shard] = a.For
 	}
-	for _, s := range b.sessions.all() {
+	b.redirects.request(b, lost)
+}
+
+// redirect closes the connections that depend on the lost shards.
+func (b *Broker) redirect(lost map[telemetry.ShardID]time.Duration) {
+	for s := range b.sessions.all() {
 		s.mu.Lock()
 		c := s.conn
 		s.mu.Unlock()

@@ -13,6 +13,7 @@ var unreachable = []session.Unreachable{{Shard: 0, For: 2 * time.Second}} // the
 
 // TestAClientThatWaitsForAShardOfAnotherNodeIsSentThere, and nobody else.
 func TestAClientThatWaitsForAShardOfAnotherNodeIsSentThere(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		b := start(t, Config{CommitDeadline: time.Hour}, m)
@@ -43,6 +44,7 @@ func TestAClientThatWaitsForAShardOfAnotherNodeIsSentThere(t *testing.T) {
 // TestADurableSessionDoesNotStayDeaf: when its shard has given the connection up, its
 // client is sent to where it is heard.
 func TestADurableSessionDoesNotStayDeaf(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	durable, _ := dial(t, b, 5, "durable", connectOptions{keep: true, props: []byte{packets.PropSessionExpiryInterval, 0, 0, 0, 60}})
 	clean, _ := dial(t, b, 5, "clean", connectOptions{})

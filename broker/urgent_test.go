@@ -13,6 +13,7 @@ import (
 // TestCommandsPassTelemetryOnTheWayToASlowClient: a client that has let telemetry pile up
 // gets a command next, and the telemetry goes on.
 func TestCommandsPassTelemetryOnTheWayToASlowClient(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, v byte) {
 		m := newMemory()
 		m.auto = applied
@@ -49,6 +50,7 @@ func TestCommandsPassTelemetryOnTheWayToASlowClient(t *testing.T) {
 // TestACommandIsTakenWhileTelemetryFillsTheNode: nothing of it is committed, and as much
 // waits as may.
 func TestACommandIsTakenWhileTelemetryFillsTheNode(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	const size = 1000
 	b := start(t, Config{InFlightBytesMax: 16 * (size + publishOverhead), CommitDeadline: time.Minute}, m)
@@ -81,6 +83,7 @@ func TestACommandIsTakenWhileTelemetryFillsTheNode(t *testing.T) {
 // TestTelemetryDoesNotUseUpTheLimitOfAlarms: a device that has sent as much telemetry as
 // it may is told so, and its alarm is taken; alarms have the same limit by themselves.
 func TestTelemetryDoesNotUseUpTheLimitOfAlarms(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{Limits: Limits{Identity: 0.5}}, m)

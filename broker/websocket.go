@@ -57,13 +57,13 @@ func (w *WebSocket) upgrade(nc net.Conn) (net.Conn, error) {
 // answer makes a request that begins a connection one for MQTT, or says why not.
 func (w *WebSocket) answer(rw http.ResponseWriter, req *http.Request) (*websocketConn, error) {
 	if !w.serves(req.URL.Path) {
-		http.Error(rw, "MQTT is served at /mqtt, or where mqtt.websocket.path says", http.StatusNotFound)
-		return nil, fmt.Errorf("upgrade of unknown path %.100q", req.URL.Path)
+		http.Error(rw, "MQTT is served at /mqtt, or at the path set in mqtt.websocket.path", http.StatusNotFound)
+		return nil, fmt.Errorf("upgrade request for unknown path %.100q", req.URL.Path)
 	}
 	protocol := subprotocol(websocket.Subprotocols(req))
 	if protocol == "" {
 		http.Error(rw, "this is an MQTT broker: connect with the WebSocket subprotocol mqtt", http.StatusBadRequest)
-		return nil, fmt.Errorf("upgrade without the subprotocol mqtt")
+		return nil, fmt.Errorf("upgrade request without the mqtt subprotocol")
 	}
 	up := websocket.Upgrader{Subprotocols: []string{protocol}, ReadBufferSize: upgradeBuffer,
 		WriteBufferSize: upgradeBuffer, WriteBufferPool: &upgradeBuffers, CheckOrigin: w.allowed}

@@ -15,16 +15,16 @@ import (
 // those of the properties).
 
 var (
-	codeSurplus      = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "bytes behind the end of the packet's content"}
-	codeBeyond       = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "a property is longer than the properties"}
+	codeSurplus      = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "trailing bytes in packet"}
+	codeBeyond       = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "property exceeds the declared properties length"}
 	codeReserved     = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "reserved bits of the subscription options are set"}
-	codeWillQoS      = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "the will has quality of service 3"}
-	codeUserName     = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "the user name is no UTF-8"}
-	codeTwice        = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "a property is there twice"}
-	codeValue        = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "a property has a value that it cannot have"}
+	codeWillQoS      = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "invalid will QoS 3"}
+	codeUserName     = packets.Code{Code: packets.ErrMalformedPacket.Code, Reason: "the user name is not valid UTF-8"}
+	codeTwice        = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "duplicate property"}
+	codeValue        = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "invalid property value"}
 	codeReplyTopic   = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "the response topic is empty or has wildcards"}
-	codeRetain3      = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "retain handling is 3"}
-	codeNoLocalShare = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "no local on a shared subscription"}
+	codeRetain3      = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "invalid Retain Handling value 3"}
+	codeNoLocalShare = packets.Code{Code: packets.ErrProtocolViolation.Code, Reason: "the No Local option is not allowed on a shared subscription"}
 )
 
 // scan walks through the body of a packet that the decoder has accepted.

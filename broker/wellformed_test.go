@@ -25,6 +25,7 @@ func publishBody(topic string, props []byte, payload string) []byte {
 }
 
 func TestWhatTheStandardForbidsEndsTheConnectionWithItsReason(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	none := properties()
 	twice := func(p []byte) []byte { return properties(p, p) }
@@ -76,6 +77,7 @@ func TestWhatTheStandardForbidsEndsTheConnectionWithItsReason(t *testing.T) {
 }
 
 func TestOldClientsAreHeldToTheLengthOfTheirPackets(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	for _, p := range [][]byte{{0x40, 3, 0, 9, 0}, {0x62, 3, 0, 9, 0}, {0xE0, 1, 0}, {0xC0, 1, 0}} {
 		c, _ := dial(t, b, 4, "c1", connectOptions{})
@@ -85,6 +87,7 @@ func TestOldClientsAreHeldToTheLengthOfTheirPackets(t *testing.T) {
 }
 
 func TestConnectsAgainstTheStandardAreRefusedWithTheirReason(t *testing.T) {
+	t.Parallel()
 	b := start(t, Config{}, newMemory())
 	will := &packets.Packet{TopicName: "will", Payload: []byte("w")}
 	twice := func(p []byte) []byte { return slices.Concat(p, p) }

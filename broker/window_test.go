@@ -12,6 +12,7 @@ import (
 )
 
 func TestWindowOfMQTT5IsEnforced(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Window: 8}, m)
 	c, ack := dial(t, b, 5, "c1", connectOptions{})
@@ -47,6 +48,7 @@ func TestWindowOfMQTT5IsEnforced(t *testing.T) {
 }
 
 func TestWindowOf311StopsPublishesNotPings(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Window: 4, WaitBytesMax: 100_000}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{})
@@ -77,6 +79,7 @@ func TestWindowOf311StopsPublishesNotPings(t *testing.T) {
 // TestReleasesOf311AreReadBehindPublishes: the client releases its first exchanges only after it
 // has sent more publishes than the window and the list of waiting ones hold.
 func TestReleasesOf311AreReadBehindPublishes(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	m.auto = applied
 	b := start(t, Config{Window: 4, WaitBytesMax: 4000, CommitDeadline: time.Minute}, m)
@@ -97,6 +100,7 @@ func TestReleasesOf311AreReadBehindPublishes(t *testing.T) {
 }
 
 func TestWaitingBytesStopTheReader(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{Window: 1, WaitBytesMax: 4000, CommitDeadline: time.Minute}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{})
@@ -116,6 +120,7 @@ func TestWaitingBytesStopTheReader(t *testing.T) {
 }
 
 func TestByteBudgetIsSharedFairly(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{InFlightBytesMax: 4 * (1000 + publishOverhead)}, m)
 	var clients []*client
@@ -144,6 +149,7 @@ func TestByteBudgetIsSharedFairly(t *testing.T) {
 }
 
 func TestDrainAnswersWhatIsInFlight(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c5, _ := dial(t, b, 5, "c5", connectOptions{})
@@ -170,6 +176,7 @@ func TestDrainAnswersWhatIsInFlight(t *testing.T) {
 }
 
 func TestDrainGivesUpWithItsContext(t *testing.T) {
+	t.Parallel()
 	m := newMemory()
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 5, "c5", connectOptions{})

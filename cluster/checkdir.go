@@ -47,7 +47,7 @@ func CheckDataDir(dir string, node telemetry.NodeID, zone telemetry.Zone) error 
 		}
 	}
 	if strange != "" {
-		return fmt.Errorf("%w: %s holds %q but no %s: name an empty directory, or restore the file", ErrBadIdentity, dir, strange, identityFile)
+		return fmt.Errorf("%w: %s contains %q but no %s: use an empty directory, or restore the file", ErrBadIdentity, dir, strange, identityFile)
 	}
 	return nil
 }

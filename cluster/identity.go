@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -103,16 +104,16 @@ func (id *Identity) load(node telemetry.NodeID, zone telemetry.Zone) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if f.Level > feature.Latest {
-		return fmt.Errorf("%w: %s is at feature level %d, which sluice %s wrote, and this program knows only level %d: a finished upgrade has no way back, start %s or a later release; nothing was changed", ErrNewer, id.dir, f.Level, f.Program, feature.Latest, f.Program)
+		return fmt.Errorf("%w: %s is at feature level %d, written by sluice %s, but this program supports only level %d: a finished upgrade cannot be rolled back, start %s or a later release; nothing was changed", ErrNewer, id.dir, f.Level, f.Program, feature.Latest, f.Program)
 	}
 	if err != nil {
-		return fmt.Errorf("read %s: %w: restore the file from a backup; leave the node off until then, the other replicas carry on", path, err)
+		return fmt.Errorf("read %s: %w: restore the file from a backup and keep the node stopped until then; the other replicas keep serving", path, err)
 	}
 	if f.Node != node {
-		return fmt.Errorf("%w: %s is of node %q and this one is configured as %q: correct the data directory or the node id", ErrOtherNode, id.dir, f.Node, node)
+		return fmt.Errorf("%w: %s belongs to node %q but this node is configured as %q: correct the data directory or the node id", ErrOtherNode, id.dir, f.Node, node)
 	}
 	if f.Zone != zone {
-		return fmt.Errorf("%w: %s was made in zone %q and this node is configured in %q: correct the zone, or evict the node and start it with an empty directory", ErrOtherZone, id.dir, f.Zone, zone)
+		return fmt.Errorf("%w: %s was created in zone %q but this node is configured in %q: correct the zone, or evict the node and start it with an empty directory", ErrOtherZone, id.dir, f.Zone, zone)
 	}
 	id.file = f
 	return nil
@@ -170,8 +171,8 @@ func (id *Identity) renew(directories []string) (aside string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("encode identity: %w", err)
 	}
-	if err := writeSynced(filepath.Join(aside, identityFile), append(b, '\n')); err != nil {
-		return "", fmt.Errorf("keep identity of the old incarnation: %w", err)
+	if err := vfs.ReplaceFile(filepath.Join(aside, identityFile), append(b, '\n'), 0o640); err != nil {
+		return "", fmt.Errorf("save identity of the old incarnation: %w", err)
 	}
 	for _, name := range directories {
 		err := os.Rename(filepath.Join(id.dir, name), filepath.Join(aside, name))
@@ -179,7 +180,7 @@ func (id *Identity) renew(directories []string) (aside string, err error) {
 			return "", fmt.Errorf("set aside %s: %w: the directory must be on one file system, and writable", name, err)
 		}
 	}
-	if err := errors.Join(syncDir(aside), syncDir(id.dir)); err != nil {
+	if err := errors.Join(vfs.OS{}.SyncDir(aside), vfs.OS{}.SyncDir(id.dir)); err != nil {
 		return "", fmt.Errorf("sync data directory: %w", err)
 	}
 	f.Fresh = true
@@ -212,13 +213,13 @@ func (id *Identity) asideDir() (string, error) {
 			return "", fmt.Errorf("%w: %w: give the user that runs sluice write access to %s", ErrUnwritable, err, id.dir)
 		}
 	}
-	return "", fmt.Errorf("%d directories of incarnation %s are set aside in %s: look at them and move them away", asideMax, id.file.Incarnation, id.dir)
+	return "", fmt.Errorf("%d directories of incarnation %s are already set aside in %s: inspect them and move them elsewhere", asideMax, id.file.Incarnation, id.dir)
 }
 
 func newIncarnation() (string, error) {
 	var inc [incarnationDigits / 2]byte
 	if _, err := rand.Read(inc[:]); err != nil {
-		return "", fmt.Errorf("draw incarnation: %w", err)
+		return "", fmt.Errorf("generate incarnation: %w", err)
 	}
 	return hex.EncodeToString(inc[:]), nil
 }
@@ -230,7 +231,7 @@ func (id *Identity) create(node telemetry.NodeID, zone telemetry.Zone) error {
 	}
 	for _, n := range names {
 		if isData(n.Name()) {
-			return fmt.Errorf("%w: %s holds %q but no %s: name an empty directory, or restore the file", ErrBadIdentity, id.dir, n.Name(), identityFile)
+			return fmt.Errorf("%w: %s contains %q but no %s: use an empty directory, or restore the file", ErrBadIdentity, id.dir, n.Name(), identityFile)
 		}
 	}
 	inc, err := newIncarnation()
@@ -248,36 +249,10 @@ func (id *Identity) write(f identity) error {
 		return fmt.Errorf("encode identity: %w", err)
 	}
 	path := filepath.Join(id.dir, identityFile)
-	if err := writeSynced(path+".tmp", append(b, '\n')); err != nil {
+	if err := vfs.ReplaceFile(path, append(b, '\n'), 0o640); err != nil {
 		return fmt.Errorf("%w: %w: give the user that runs sluice write access to %s", ErrUnwritable, err, id.dir)
 	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return fmt.Errorf("replace identity: %w", err)
-	}
-	if err := syncDir(id.dir); err != nil {
-		return fmt.Errorf("sync data directory: %w", err)
-	}
 	return nil
-}
-
-func writeSynced(path string, b []byte) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // AdoptCluster makes the directory part of a cluster, durably. It succeeds again
@@ -292,7 +267,7 @@ func (id *Identity) AdoptCluster(cluster string) error {
 		return nil
 	}
 	if id.file.ClusterID != "" && id.file.ClusterID != cluster {
-		return fmt.Errorf("%w: %s is of cluster %s, the seeds are of cluster %s: correct the seeds or the data directory", ErrOtherCluster, id.dir, id.file.ClusterID, cluster)
+		return fmt.Errorf("%w: %s belongs to cluster %s, the seeds to cluster %s: correct the seeds or the data directory", ErrOtherCluster, id.dir, id.file.ClusterID, cluster)
 	}
 	f := id.file
 	f.ClusterID, f.Fresh = cluster, false
@@ -349,10 +324,18 @@ func (id *Identity) Joined() bool {
 }
 
 // Node is the node id the directory was made for.
-func (id *Identity) Node() telemetry.NodeID { return id.file.Node }
+func (id *Identity) Node() telemetry.NodeID {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	return id.file.Node
+}
 
 // Zone is the zone the directory was made in.
-func (id *Identity) Zone() telemetry.Zone { return id.file.Zone }
+func (id *Identity) Zone() telemetry.Zone {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	return id.file.Zone
+}
 
 // Incarnation is drawn when the directory is made, and again by Renew.
 func (id *Identity) Incarnation() string {

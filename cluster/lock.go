@@ -43,7 +43,7 @@ func lockDir(dir string, wait time.Duration) (*os.File, error) {
 		}
 		before = holder(f)
 		if time.Now().After(deadline) {
-			err = fmt.Errorf("%w: process %s holds %s: stop it, or give this node a directory of its own", ErrLocked, before, path)
+			err = fmt.Errorf("%w: process %s holds %s: stop it, or give this node its own directory", ErrLocked, before, path)
 			return nil, errors.Join(err, f.Close())
 		}
 		time.Sleep(lockPause)
@@ -87,7 +87,7 @@ func running(pid string) bool {
 
 func writePID(f *os.File) error {
 	if err := f.Truncate(0); err != nil {
-		return fmt.Errorf("empty lock file: %w", err)
+		return fmt.Errorf("truncate lock file: %w", err)
 	}
 	if _, err := f.WriteAt(fmt.Appendln(nil, os.Getpid()), 0); err != nil {
 		return fmt.Errorf("write lock file: %w", err)

@@ -84,7 +84,7 @@ func (s *Service) propose(ctx context.Context, home telemetry.ShardID, l *lane) 
 		responses, err = commands.ReadBatch(response)
 	}
 	if err == nil && (len(responses) == 0 || len(responses) > len(batch)) {
-		err = errors.New("the responses of a shard are not those to its batch")
+		err = errors.New("shard responses do not match the batch")
 	}
 	for i := 0; err == nil && i < len(responses); i++ {
 		batch[0].response <- responses[i]

@@ -37,7 +37,7 @@ func TestReportsAreReadAsDevicesWriteThem(t *testing.T) {
 		`{"status":1}`:             `InvalidRequest a device cannot report the status "1"`,
 		`SUCCEEDED`:                "InvalidJson",
 		`{"status":"FAILED"} more`: "InvalidJson",
-		`{"status":"FAILED","result":"` + strings.Repeat("x", commands.ResultBytesMax) + `"}`: "InvalidRequest the result has 131074 bytes, and may have 131072",
+		`{"status":"FAILED","result":"` + strings.Repeat("x", commands.ResultBytesMax) + `"}`: "InvalidRequest the result is 131074 bytes, the limit is 131072",
 	} {
 		r, refusal := decodeReport([]byte(payload), payload == string(packed))
 		if got := strings.Join([]string{r.Status.String(), r.Code, r.Reason, string(r.Result)}, " "); refusal.Code == "" && got != want {

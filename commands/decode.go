@@ -35,7 +35,7 @@ func refuse(code, format string, args ...any) commands.Refusal {
 func decodeReport(payload []byte, isCBOR bool) (report commands.Report, _ commands.Refusal) {
 	message, err := decodeObject(payload, isCBOR)
 	if err != nil {
-		return report, refuse(invalidJSON, `the report is no object such as {"status":"SUCCEEDED"}: %.200v`, err)
+		return report, refuse(invalidJSON, `the report must be an object such as {"status":"SUCCEEDED"}: %.200v`, err)
 	}
 	name, _ := message["status"].(string)
 	status, ok := commands.ParseStatus(name)
@@ -53,7 +53,7 @@ func decodeReport(payload []byte, isCBOR bool) (report commands.Report, _ comman
 	case map[string]any:
 		report.Code, report.Reason = text(reason["reasonCode"]), text(reason["reasonDescription"])
 	default:
-		return report, refuse(invalidRequest, "statusReason is no object with reasonCode and reasonDescription")
+		return report, refuse(invalidRequest, "statusReason must be an object with reasonCode and reasonDescription")
 	}
 	// What a device has done counts more than the end of its explanation.
 	report.Code, report.Reason = shorten(report.Code, commands.CodeBytesMax), shorten(report.Reason, commands.ReasonBytesMax)
@@ -62,10 +62,10 @@ func decodeReport(payload []byte, isCBOR bool) (report commands.Report, _ comman
 		enc := json.NewEncoder(&b)
 		enc.SetEscapeHTML(false)
 		if err := enc.Encode(plain(result)); err != nil {
-			return report, refuse(invalidRequest, "the result has no form in JSON: %.200v", err)
+			return report, refuse(invalidRequest, "the result cannot be represented as JSON: %.200v", err)
 		}
 		if report.Result = bytes.TrimSpace(b.Bytes()); len(report.Result) > commands.ResultBytesMax {
-			return report, refuse(invalidRequest, "the result has %d bytes, and may have %d", len(report.Result), commands.ResultBytesMax)
+			return report, refuse(invalidRequest, "the result is %d bytes, the limit is %d", len(report.Result), commands.ResultBytesMax)
 		}
 	}
 	return report, commands.Refusal{}
@@ -85,7 +85,7 @@ func decodeObject(payload []byte, isCBOR bool) (object map[string]any, err error
 		return nil, err
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("something follows it")
+		return nil, errors.New("unexpected trailing data")
 	}
 	return object, nil
 }

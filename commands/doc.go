@@ -1,6 +1,6 @@
 // Package commands is what a node does for commands to devices: it sends, lists and cancels them for operators, fetches them
 // for the connections that listen here, and takes the reports of devices on the topics of AWS IoT Core. What became of a
-// command is in the shard of its device, see package device/commands; docs/commands.md is the manual.
+// command is in the shard of its device, see package device/commands; docs/guides/commands.md is the manual.
 //
 // A [Service] has no goroutine of its own, and no state but the requests that wait for their shards.
 // The broker runs [Service.Fetch] for a connection while there is

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -215,11 +216,11 @@ func (f *fetcher) note(err error) {
 	}
 	if f.failing.IsZero() {
 		f.failing = now
-		f.logger.Debug("commands not fetched", "device", f.take.Device, "err", err)
+		f.logger.Debug("cannot fetch commands", "device", f.take.Device, "err", err)
 	}
 	since := now.Sub(f.failing)
 	pause := min(max(since, retryMin), retryMax)
-	f.retryAt = now.Add(pause/2 + rand.N(pause/2))
+	f.retryAt = now.Add(retry.Jitter(pause))
 	if len(f.take.Filters) == 0 && since > settleMax {
 		f.take.Settled = nil // the commands stay in doubt
 	}

@@ -22,13 +22,13 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	vec := func(name, help string) *prometheus.CounterVec {
 		return promauto.With(reg).NewCounterVec(opts(name, help), []string{"outcome"})
 	}
-	sent := vec("sent_total", "Commands to devices that operators sent through this node: created, repeated, refused.")
-	deliveries := vec("deliveries_total", "Commands given to connections of this node: acknowledged, written (QoS 0), not_written, unacknowledged.")
-	reports := vec("reports_total", "Reports of devices on their commands: accepted, rejected.")
+	sent := vec("sent_total", "Device commands submitted through this node, by outcome: created, repeated, refused.")
+	deliveries := vec("deliveries_total", "Command delivery attempts on this node, by outcome: acknowledged, written (QoS 0), not_written, unacknowledged.")
+	reports := vec("reports_total", "Command status reports from devices, by outcome: accepted, rejected.")
 	m := &metrics{
 		created: sent.WithLabelValues("created"), repeated: sent.WithLabelValues("repeated"), refused: sent.WithLabelValues("refused"),
 		accepted: reports.WithLabelValues("accepted"), rejected: reports.WithLabelValues("rejected"),
-		again: promauto.With(reg).NewCounter(opts("redeliveries_total", "Commands given to a connection although the device may have had them before.")),
+		again: promauto.With(reg).NewCounter(opts("redeliveries_total", "Commands resent to a device that may already have received them.")),
 	}
 	for fate, name := range [...]string{broker.Acknowledged: "acknowledged", broker.Written: "written", broker.NotWritten: "not_written", broker.Unacknowledged: "unacknowledged"} {
 		m.deliveries[fate] = deliveries.WithLabelValues(name)

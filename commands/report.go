@@ -56,7 +56,7 @@ func (s *Service) report(ctx context.Context, r *awsiot.Request, format string) 
 	counter.Inc()
 	payload, err := encode(answer{r.Value("id"), refusal.Code, refusal.Message})
 	if err != nil {
-		return fmt.Errorf("answer on %s: %w", r.Topic, err)
+		return fmt.Errorf("respond on %s: %w", r.Topic, err)
 	}
 	r.Send(r.Topic[:len(r.Topic)-len(format)]+verdict+format, payload)
 	if refusal.Code == "" || r.Hears() {
@@ -76,7 +76,7 @@ func (s *Service) record(ctx context.Context, dev, id string, payload []byte, is
 	}
 	report, refusal := decodeReport(payload, isCBOR)
 	if refusal.Code != "" {
-		s.logger.Debug("report on a command refused", "device", dev, "err", refusal.Message)
+		s.logger.Debug("command status report rejected", "device", dev, "err", refusal.Message)
 		return refusal, nil
 	}
 	report.Device, report.ID = dev, id

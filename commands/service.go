@@ -201,7 +201,7 @@ func (s *Service) Count(ctx context.Context, id string) (n commands.Counts, _ er
 	}
 	for _, part := range parts {
 		if err := n.Add(part); err != nil {
-			return n, fmt.Errorf("decode counts of commands: %w", err)
+			return n, fmt.Errorf("decode command counts: %w", err)
 		}
 	}
 	return n, nil

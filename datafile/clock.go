@@ -85,11 +85,11 @@ func (c *clock) read(cell []byte, of series) (int64, error) {
 	m, ok := parseMoment(cell, c.order)
 	switch {
 	case !ok && c.order == "" && slashed(cell):
-		return 0, fmt.Errorf("time %q may have the day or the month first: say which with --date-order", cell)
+		return 0, fmt.Errorf("time %q is ambiguous (day or month first): set --date-order", cell)
 	case !ok:
-		return 0, fmt.Errorf("time %q is neither a date nor a number%s: describe it with --time-layout", cell, c.orderNote(cell))
+		return 0, fmt.Errorf("time %q is neither a date nor a number%s: specify its format with --time-layout", cell, c.orderNote(cell))
 	case !m.dated:
-		return 0, fmt.Errorf("time %q has no date: name its column too, --time '{date} {time}'", cell)
+		return 0, fmt.Errorf("time %q has no date: include the date column with --time '{date} {time}'", cell)
 	}
 	return c.of(&m, cell, of)
 }
@@ -98,7 +98,7 @@ func (c *clock) read(cell []byte, of series) (int64, error) {
 func (c *clock) orderNote(cell []byte) string {
 	for _, order := range []string{orderDMY, orderMDY, orderYMD} {
 		if m, ok := parseMoment(cell, order); c.order != "" && order != c.order && ok && m.dated {
-			return fmt.Sprintf(" in the order %s that the other lines have (--date-order)", c.order)
+			return fmt.Sprintf(" in the %s order used by the other lines (--date-order)", c.order)
 		}
 	}
 	return ""
@@ -179,7 +179,7 @@ func (c *clock) of(m *moment, cell []byte, of series) (int64, error) {
 	}
 	offset, known := abbreviations[m.zone]
 	if !known {
-		return 0, fmt.Errorf("time %q: %s is no name of one time zone: say which it is with --time-zone", cell, m.zone)
+		return 0, fmt.Errorf("time %q: time zone %s is unknown or ambiguous: set --time-zone", cell, m.zone)
 	}
 	return wall - int64(offset)*60*second, nil
 }
@@ -187,7 +187,7 @@ func (c *clock) of(m *moment, cell []byte, of series) (int64, error) {
 func (c *clock) byLayout(cell string, of series) (int64, error) {
 	t, err := time.ParseInLocation(c.layout, cell, wallClock)
 	if err != nil {
-		return 0, fmt.Errorf("time %q does not have the form %q", cell, c.layout)
+		return 0, fmt.Errorf("time %q does not match the layout %q", cell, c.layout)
 	}
 	if y := t.Year(); y < 1969 || y > 2263 { // what UnixMicro would wrap
 		return 0, errTimeRange
@@ -241,7 +241,7 @@ func (c *clock) epoch(cell string, of series) (int64, error) {
 	if err != nil || bytes.ContainsAny(fraction, "eE") {
 		f, err := strconv.ParseFloat(cell, 64)
 		if err != nil || math.Abs(f) > math.MaxInt64/2 {
-			return 0, fmt.Errorf("time %q is neither a date nor a number: describe it with --time-layout", cell)
+			return 0, fmt.Errorf("time %q is neither a date nor a number: specify its format with --time-layout", cell)
 		}
 		n, fraction = int64(f), nil
 	}

@@ -76,7 +76,7 @@ func (c *clocks) next(r *record) error {
 			return nil
 		case len(d.cells) != c.width:
 			*r = *d
-			r.err = fmt.Errorf("%d fields, want %d", len(d.cells), c.width)
+			r.err = fmt.Errorf("%d fields, expected %d", len(d.cells), c.width)
 			return nil
 		}
 	}

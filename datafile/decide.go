@@ -47,7 +47,7 @@ func (d *decider) decide() error {
 func (d *decider) unique() error {
 	for i, c := range d.names {
 		if at := slices.Index(d.names, c); at != i && c != "" {
-			return fmt.Errorf("columns %d and %d are both named %q: name them apart with --no-header and --columns", at+1, i+1, c)
+			return fmt.Errorf("columns %d and %d are both named %q: rename them with --no-header and --columns", at+1, i+1, c)
 		}
 	}
 	for _, n := range d.names {
@@ -123,12 +123,12 @@ func (d *decider) marks() error {
 		comma = thousands[1] > thousands[0]
 	case either[0] > 0 && d.f.Delimiter != ";" || mixed && d.f.Delimiter == ";" && !d.opt.Judge:
 		name := d.names[unclear]
-		if err := d.unclear("column %s has numbers like %s, which may be thousands or decimals: say which mark is before decimals with --decimal . or --decimal ,", shown(name), d.example(unclear)); err != nil {
+		if err := d.unclear("column %s has numbers like %s, with an ambiguous separator: set the decimal separator with --decimal . or --decimal ,", shown(name), d.example(unclear)); err != nil {
 			return err
 		}
 		for i := range d.p.columns {
 			if d.p.columns[i].either[0] > 0 && d.f.Columns[i].Is == "" {
-				d.f.Columns[i].Is, d.f.Columns[i].Why = IsSkip, "thousands or decimals"
+				d.f.Columns[i].Is, d.f.Columns[i].Why = IsSkip, "ambiguous decimal separator"
 			}
 		}
 	default: // who separates fields with semicolons does so for the sake of the comma
@@ -173,11 +173,11 @@ func (d *decider) device() error {
 	i := d.free(deviceNames)
 	if i >= 0 && plainName(d.names[i]) == "id" {
 		if c := &d.p.columns[i]; c.whole && c.once && c.seen > 1 {
-			return fmt.Errorf("no column says which device a line belongs to: %s numbers the rows, every value is there once; give --device-id, or --device %[1]s if they are devices", d.names[i])
+			return fmt.Errorf("no device column found: %s looks like a row number, as every value is unique; use --device-id, or --device %[1]s if these are device ids", d.names[i])
 		}
 	}
 	if i < 0 {
-		return fmt.Errorf("no column says which device a line belongs to: give --device (a column or a template like pump-{column}) or --device-id; the columns are %s", listed(d.names))
+		return fmt.Errorf("no device column found: use --device (a column or a template like pump-{column}) or --device-id; the columns are %s", listed(d.names))
 	}
 	d.f.Device = d.names[i]
 	d.f.Columns[i].Is = IsDevice
@@ -200,7 +200,7 @@ func (d *decider) others() error {
 		return nil
 	}
 	d.several = i
-	d.note("column %s has several devices, read as one: --device %[1]s tells them apart", d.names[i])
+	d.note("column %s has several devices, read as one: use --device %[1]s to separate them", d.names[i])
 	if !d.opt.Judge {
 		d.f.Columns[i].Is, d.f.Columns[i].Why = IsSkip, "several devices, read as one"
 	}
@@ -216,7 +216,7 @@ func (d *decider) form() error {
 	}
 	if sensor < 0 {
 		if value >= 0 {
-			return fmt.Errorf("map: column %s is the value and none names its sensor: add --map COLUMN=@sensor", d.names[value])
+			return fmt.Errorf("--map: column %s holds the value, but no column holds the sensor name: add --map COLUMN=@sensor", d.names[value])
 		}
 		if err := d.series(); err != nil {
 			return err
@@ -295,7 +295,7 @@ func (d *decider) series() error {
 		if d.used(i) || i == d.several || nameIs(d.names[i], besideNames) || !text && !d.tells(i) || d.ofDevice(i) {
 			continue
 		}
-		if err := d.unclear("column %s has several values at one time, so it tells series apart: say how with --device %[1]s, --map %[1]s=@sensor, or --map %[1]s=@skip", shown(d.names[i])); err != nil {
+		if err := d.unclear("column %s has several values for the same time, so it distinguishes series: specify its role with --device %[1]s, --map %[1]s=@sensor, or --map %[1]s=@skip", shown(d.names[i])); err != nil {
 			return err
 		}
 	}
@@ -402,7 +402,7 @@ func (d *decider) long(value int) error {
 		if d.used(i) || nameIs(d.names[i], besideNames) || d.p.columns[i].texts == 0 || !d.collides(i) {
 			continue
 		}
-		if err := d.unclear("column %s tells several series of one sensor apart: say how with --device %[1]s, --map %[1]s=@sensor, or --map %[1]s=@skip", shown(d.names[i])); err != nil {
+		if err := d.unclear("column %s distinguishes several series of one sensor: specify its role with --device %[1]s, --map %[1]s=@sensor, or --map %[1]s=@skip", shown(d.names[i])); err != nil {
 			return err
 		}
 	}
@@ -415,7 +415,7 @@ func (d *decider) long(value int) error {
 		default:
 			c.Is, c.Why = IsSkip, d.why(i)
 			if c.Why == "" {
-				c.Why = "beside the value"
+				c.Why = "not the value column"
 				if !nameIs(d.names[i], besideNames) {
 					d.left = append(d.left, d.names[i])
 				}
@@ -423,7 +423,7 @@ func (d *decider) long(value int) error {
 		}
 	}
 	if d.role(IsValue) < 0 {
-		return fmt.Errorf("column %s names sensors and no column has their values: name it with --map COLUMN=@value; the columns are %s", d.names[d.role(IsSensor)], listed(d.names))
+		return fmt.Errorf("column %s holds sensor names, but no value column was found: specify it with --map COLUMN=@value; the columns are %s", d.names[d.role(IsSensor)], listed(d.names))
 	}
 	for i := range d.f.Columns {
 		c := &d.p.columns[i]
@@ -433,7 +433,7 @@ func (d *decider) long(value int) error {
 		d.f.Words = d.f.Words || c.switches > 0
 		if c.prefixesDiffer() {
 			d.f.Columns[i].Unit = plainUnits
-			d.note("column %s has numbers in %s: they are stored in units without prefix", shown(d.names[i]), listed(c.units))
+			d.note("column %s has numbers in %s: they are converted to unprefixed units", shown(d.names[i]), listed(c.units))
 		}
 	}
 	return nil
@@ -456,7 +456,7 @@ func (d *decider) numeric(i int) bool {
 }
 
 // durations are columns of 0:05:46, of which nobody knows whether they are hours or minutes.
-const durations = "times of day or lengths of time"
+const durations = "times of day or durations"
 
 // why says what a column is that holds no measurements, "" for one that may hold some.
 func (d *decider) why(i int) string {
@@ -464,14 +464,14 @@ func (d *decider) why(i int) string {
 	whole := c.whole && c.numbers > 0 && c.bools == 0
 	switch {
 	case d.f.Influx && slices.Contains(influxNames, name):
-		return "of InfluxDB"
+		return "InfluxDB metadata"
 	case strings.HasPrefix(name, "metadata.") && d.f.Kind != KindCSV:
 		return "metadata"
 	case c.dated+c.both > 0 && c.dated+c.both >= min(c.filled(), datesRows)*9/10 && c.texts > c.numbers:
 		if nameIs(name, endNames) {
-			return "the end of the interval"
+			return "interval end"
 		}
-		return "another time"
+		return "additional timestamp"
 	case c.clocked > 0 && c.clocked >= min(c.filled(), datesRows)*9/10 && c.texts > c.numbers:
 		return durations
 	case name == "" && c.filled() == 0:
@@ -479,11 +479,11 @@ func (d *decider) why(i int) string {
 	case d.opt.Judge:
 		return ""
 	case whole && (c.once || c.rising) && c.seen > 1 && nameIs(name, rowNames), name == "" && c.rising && whole:
-		return "numbers the rows"
+		return "row number"
 	case whole && nameIs(name, timeNames) && d.epochs(i):
-		return "another time"
+		return "additional timestamp"
 	case whole && identifies(name):
-		return "an identifier"
+		return "identifier"
 	}
 	return ""
 }
@@ -529,7 +529,7 @@ func (d *decider) wide() error {
 		default:
 			if c.Why = d.why(i); c.Why != "" {
 				c.Is = IsSkip
-				if c.Why == "another time" || c.Why == durations {
+				if c.Why == "additional timestamp" || c.Why == durations {
 					text = append(text, name)
 				}
 				continue
@@ -552,14 +552,14 @@ func (d *decider) wide() error {
 					labels = append(labels, name)
 					continue
 				case d.counting(i):
-					c.Is, c.Why = IsSkip, "a number of the line or a clock"
+					c.Is, c.Why = IsSkip, "row number or clock"
 					counters, numbered = append(counters, name), append(numbered, i)
 					continue
 				}
 			}
 			if c.Is = name; name == "" {
 				c.Is = fmt.Sprintf("c%d", i+1)
-				d.note("column %d has no name and is stored as %s: --map names it", i+1, c.Is)
+				d.note("column %d has no name and is stored as %s: rename it with --map", i+1, c.Is)
 			}
 		}
 		d.value(i)
@@ -571,10 +571,10 @@ func (d *decider) wide() error {
 		counters = nil
 	}
 	if len(labels) > 0 {
-		d.note("taken for labels and not scored: %s", listed(labels))
+		d.note("treated as labels and not scored: %s", listed(labels))
 	}
 	if len(counters) > 0 {
-		d.note("taken for a number of the line or a clock and not scored: %s", listed(counters))
+		d.note("treated as a row number or clock and not scored: %s", listed(counters))
 	}
 	d.left = append(d.left, text...)
 	return nil
@@ -592,7 +592,7 @@ func (d *decider) value(i int) {
 	if c.prefixesDiffer() {
 		also := ""
 		if c.united < c.numbers {
-			also = ", and so are those without a unit"
+			also = ", including those without a unit"
 		}
 		d.note("column %s has numbers in %s: all are stored in %s%s", shown(d.names[i]), listed(c.units), c.unit(), also)
 	}
@@ -606,7 +606,7 @@ func (d *decider) value(i int) {
 	for w, n := range c.words {
 		if n >= 10 && !slices.Contains(d.f.NoValue, w) {
 			d.f.NoValue = append(d.f.NoValue, w)
-			d.note("column %s: %q means no value, %d times", shown(d.names[i]), w, n)
+			d.note("column %s: %q treated as a missing value, %d times", shown(d.names[i]), w, n)
 		}
 	}
 	slices.Sort(d.f.NoValue)
@@ -621,7 +621,7 @@ func (d *decider) check() error {
 		}
 		n++
 		if !validSensor(c.Is) {
-			return fmt.Errorf("column %d: %q is no name of a sensor (1 to %d bytes of UTF-8 without control characters): name it with --map, or with --no-header and --columns, or choose others with --sensors (--value of detect)", i+1, c.Is, telemetry.NameBytesMax)
+			return fmt.Errorf("column %d: invalid sensor name %q (must be 1 to %d bytes of UTF-8 without control characters): rename it with --map, or with --no-header and --columns, or select other columns with --sensors (--value for detect)", i+1, c.Is, telemetry.NameBytesMax)
 		}
 	}
 	for _, s := range d.opt.Sensors {
@@ -635,10 +635,10 @@ func (d *decider) check() error {
 				return fmt.Errorf("no column can be stored: the numbers of %s are in %s, which cannot be converted; --sensors %[1]s stores those in %[3]s", shown(d.names[i]), listed(c.units), c.unit())
 			}
 		}
-		return fmt.Errorf("no column holds numbers: name them with --sensors (--value of detect); the columns are %s", listed(d.names))
+		return fmt.Errorf("no numeric columns found: select columns with --sensors (--value for detect); the columns are %s", listed(d.names))
 	}
 	if n > telemetry.SensorsMax {
-		return fmt.Errorf("%d columns are sensors, at most %d can be: choose with --sensors (--value of detect)", n, telemetry.SensorsMax)
+		return fmt.Errorf("%d sensor columns exceed the limit of %d: select columns with --sensors (--value for detect)", n, telemetry.SensorsMax)
 	}
 	return nil
 }

@@ -15,14 +15,14 @@ import (
 func (d *decider) time() error {
 	if d.f.Time == NoTime {
 		if d.f.TimeStep > 0 || d.f.TimeLayout != "" {
-			return fmt.Errorf("time is none: leave time-step and time-layout out, or name the column")
+			return fmt.Errorf("--time none cannot be combined with --time-step or --time-layout")
 		}
 		return nil
 	}
 	if d.f.Time == "" {
 		if d.f.Time = d.guessTime(); d.f.Time == "" {
 			if !d.opt.Judge {
-				return fmt.Errorf("no column holds the time: name one with --time, or give --time none for the time of receipt; the columns are %s", listed(d.names))
+				return fmt.Errorf("no time column found: specify one with --time, or use --time none for the time of receipt; the columns are %s", listed(d.names))
 			}
 			d.f.Time = NoTime
 			return nil
@@ -61,7 +61,7 @@ func (d *decider) zoneColumn() {
 		for w := range c.words {
 			if _, err := newZone(w); err == nil {
 				d.f.TimeZone = w
-				d.f.Columns[i].Is, d.f.Columns[i].Why = IsSkip, "the zone of the times"
+				d.f.Columns[i].Is, d.f.Columns[i].Why = IsSkip, "time zone"
 				return
 			}
 		}
@@ -94,7 +94,7 @@ func (d *decider) hours(parts []part) {
 	}
 	if c := &d.p.columns[parts[last].column]; c.whole && c.texts == 0 && c.least == 1 && c.most == 24 {
 		d.f.HourEnds, parts[last].hour = true, true
-		d.note("column %s numbers the hours of a day from 1 to 24: 1 is stored at 00:00, where it begins (--time '%s:00' stores it at 01:00, where it ends)", shown(d.names[parts[last].column]), d.f.Time)
+		d.note("column %s numbers the hours from 1 to 24: hour 1 is stored at its start, 00:00 (--time '%s:00' stores it at its end, 01:00)", shown(d.names[parts[last].column]), d.f.Time)
 	}
 }
 
@@ -117,7 +117,7 @@ func (d *decider) zoneInName(column int) error {
 	}
 	if m := zoneShort.FindStringSubmatch(name); m != nil {
 		if minutes, known := abbreviations[m[1]]; known && minutes != 0 && d.p.columns[column].zoned == 0 {
-			return d.unclear("column %s does not tell whether its clock changes in summer: say which zone it has, --time-zone Europe/Berlin or --time-zone +01:00", shown(name))
+			return d.unclear("column %s may or may not use daylight saving time: specify its zone, such as --time-zone Europe/Berlin or --time-zone +01:00", shown(name))
 		}
 	}
 	return nil
@@ -488,7 +488,7 @@ func (d *decider) order(parts []part) error {
 		if d.opt.Judge {
 			return nil
 		}
-		return fmt.Errorf("column %s: %q may have the day or the month first, and no other line tells: say which with --date-order dmy or --date-order mdy", shown(d.names[p.column]), cell)
+		return fmt.Errorf("column %s: date %q is ambiguous (day or month first): use --date-order dmy or --date-order mdy", shown(d.names[p.column]), cell)
 	}
 	return nil
 }

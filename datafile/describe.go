@@ -10,7 +10,7 @@ import (
 func (f *File) Describe() []string {
 	fm := &f.Format
 	if fm.Kind == KindMessages {
-		return append([]string{"read as messages in the form of a telemetry payload"}, f.Notes...)
+		return append([]string{"read as messages in the telemetry payload format"}, f.Notes...)
 	}
 	out := []string{"read as " + f.form()}
 	if t := f.times(); t != "" {
@@ -31,11 +31,11 @@ func (f *File) Describe() []string {
 		}
 	}
 	if len(skipped) > 0 {
-		out = append(out, "left out: "+listed(skipped))
+		out = append(out, "skipped: "+listed(skipped))
 	}
 	for _, l := range f.LeftOut {
 		if strings.HasPrefix(l, "sheet ") {
-			out = append(out, "left out: "+l)
+			out = append(out, "skipped: "+l)
 		}
 	}
 	return append(out, f.Notes...)
@@ -53,15 +53,15 @@ func (f *File) form() string {
 			parts = append(parts, "records in "+fm.Records)
 		}
 	case KindNDJSON:
-		parts = append(parts, "JSON, one object a line")
+		parts = append(parts, "JSON, one object per line")
 	default:
-		name := map[string]string{"tab": "tabs", "space": "blanks"}[fm.Delimiter]
+		name := map[string]string{"tab": "tabs", "space": "whitespace"}[fm.Delimiter]
 		if name == "" {
 			name = fm.Delimiter
 		}
 		parts = append(parts, "CSV with "+name+" between fields")
 		if fm.Influx {
-			parts[0] = "annotated CSV of InfluxDB"
+			parts[0] = "InfluxDB annotated CSV"
 		}
 	}
 	if fm.Encoding != "" {
@@ -71,10 +71,10 @@ func (f *File) form() string {
 		parts = append(parts, "decimal comma")
 	}
 	if fm.Thousands != "" {
-		parts = append(parts, fm.Thousands+" between thousands")
+		parts = append(parts, fm.Thousands+" as thousands separator")
 	}
 	if fm.Header == 0 && fm.Kind == KindCSV {
-		parts = append(parts, "no names in the first line")
+		parts = append(parts, "no header")
 	}
 	return strings.Join(parts, ", ")
 }
@@ -87,21 +87,21 @@ func (f *File) times() string {
 	parts := []string{fm.Time}
 	switch fm.TimeUnit {
 	case unitExcel, unitExcelUS:
-		parts = append(parts, "days of a spreadsheet")
+		parts = append(parts, "spreadsheet dates")
 	}
 	switch fm.DateOrder {
 	case orderDMY:
-		parts = append(parts, "the day first")
+		parts = append(parts, "day first")
 	case orderMDY:
-		parts = append(parts, "the month first")
+		parts = append(parts, "month first")
 	case orderYMD:
-		parts = append(parts, "the year first")
+		parts = append(parts, "year first")
 	}
 	if fm.TimeZone != "" {
-		parts = append(parts, "in "+fm.TimeZone+" where it names no zone")
+		parts = append(parts, "in "+fm.TimeZone+" unless a zone is given")
 	}
 	if f.zoneless {
-		parts = append(parts, "taken for UTC (--time-zone)")
+		parts = append(parts, "assuming UTC (--time-zone)")
 	}
 	if f.to > 0 {
 		at := func(us int64) string { return time.UnixMicro(us).UTC().Format("2006-01-02T15:04:05Z") }

@@ -121,11 +121,11 @@ func TestTheDetectorUnderstandsTheFilesThatPeopleHave(t *testing.T) {
 func TestFilesThatCannotBeReadAreRefusedWithTheReason(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"empty", "", "is empty"},
-		{"blank lines", "\n \r\n\n", "is empty but for blanks"},
-		{"no text", "PK\x03\x05\x00\x00\n", "byte 5 is zero"},
+		{"blank lines", "\n \r\n\n", "is empty except for whitespace"},
+		{"not a text file", "PK\x03\x05\x00\x00\n", "byte 5 is zero"},
 		{"one name twice", "time,a,a\n2026-01-01 00:00:00,1,2\n", "both named"},
-		{"names that are none", "a\x1b[1m,b\n1,2\n", `"a\x1b[1m" is no name`},
-		{"no numbers", "time,a\n2026-01-01 00:00:00,x\n", "no column holds numbers"},
+		{"names that are none", "a\x1b[1m,b\n1,2\n", `invalid sensor name "a\x1b[1m"`},
+		{"no numbers", "time,a\n2026-01-01 00:00:00,x\n", "no numeric columns"},
 		{"an old workbook", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "save it as .xlsx or CSV"},
 		{"a web page", "<html><table><tr><td>1</td></tr></table></html>", "web page"},
 	} {

@@ -135,13 +135,13 @@ func (f *File) compare() error {
 	var r record
 	for r.line < fm.Header {
 		if err := rs.next(&r); errors.Is(err, io.EOF) {
-			return fmt.Errorf("line %d has no names of columns, as its format says", fm.Header)
+			return fmt.Errorf("line %d is not the header line that the format expects", fm.Header)
 		} else if err != nil {
 			return err
 		}
 	}
 	if n := len(bytes.Join(r.cells[min(len(r.cells), len(fm.Columns)):], nil)); n > 0 {
-		return fmt.Errorf("line %d names %d columns, its format has %d: change the format file, or find out a new one with --dry-run --save-format", fm.Header, len(r.cells), len(fm.Columns))
+		return fmt.Errorf("line %d has %d columns, but the format expects %d: edit the format file, or generate a new one with --dry-run --save-format", fm.Header, len(r.cells), len(fm.Columns))
 	}
 	for i, want := range fm.Columns {
 		got := ""
@@ -149,7 +149,7 @@ func (f *File) compare() error {
 			got = text(bytes.TrimSpace(r.cells[i]), dec)
 		}
 		if got != want.Name && got != "" {
-			return fmt.Errorf("column %d is %s, its format has %s there: change the format file, or find out a new one with --dry-run --save-format", i+1, shown(got), shown(want.Name))
+			return fmt.Errorf("column %d is %s, but the format expects %s: edit the format file, or generate a new one with --dry-run --save-format", i+1, shown(got), shown(want.Name))
 		}
 	}
 	return nil

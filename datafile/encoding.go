@@ -21,7 +21,7 @@ func decoderOf(name string) (*encoding.Decoder, error) {
 	}
 	e, err := htmlindex.Get(name)
 	if err != nil {
-		return nil, fmt.Errorf("encoding %q is not known: use a name like utf-8, windows-1252 or shift_jis", name)
+		return nil, fmt.Errorf("unknown encoding %q: use a name like utf-8, windows-1252 or shift_jis", name)
 	}
 	return e.NewDecoder(), nil
 }

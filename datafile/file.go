@@ -150,13 +150,13 @@ func (f *File) detectText(d *decider, c *content) error {
 	case len(b) == 0:
 		return errEmpty
 	case len(bytes.TrimSpace(text)) == 0 && whole:
-		return fmt.Errorf("%w but for blanks", errEmpty)
+		return fmt.Errorf("%w except for whitespace", errEmpty)
 	case bytes.IndexByte(first, 0) >= 0:
-		return fmt.Errorf("is no text: byte %d is zero", bytes.IndexByte(first, 0)+1)
+		return fmt.Errorf("not a text file: byte %d is zero", bytes.IndexByte(first, 0)+1)
 	}
 	if f.Format.Encoding == "" && !utf8.Valid(cutRune(b, whole)) {
 		f.Format.Encoding = windows1252
-		d.note("the text is no UTF-8 and read as %s: --encoding names another", windows1252)
+		d.note("the text is not UTF-8 and is read as %s: override with --encoding", windows1252)
 	}
 	if k := f.Format.Kind; k == "" || k == KindAuto {
 		f.Format.Kind = kindOfText(f.src.path, b)
@@ -231,7 +231,7 @@ func (f *File) detectJSON(d *decider, b []byte, whole bool) error {
 	mapped := f.opt.mapped()
 	if mapped && isMessages(first) && !f.opt.concerns(first) {
 		mapped = false
-		d.note("--device and --time name nothing in these messages, which say both themselves")
+		d.note("--device and --time are ignored: they match no field, and these messages carry their own device and time")
 	}
 	if !mapped && (isMessages(first) || first == nil && f.Format.Kind == KindNDJSON || said == KindMessages) {
 		if f.Format.Kind == KindNDJSON {
@@ -308,7 +308,7 @@ func comments(rows []sampled) []sampled {
 func (f *File) heading(d *decider, rows []sampled) error {
 	fm := &f.Format
 	if len(rows) == 0 {
-		return errors.New("holds no rows")
+		return errors.New("no rows found")
 	}
 	h := heading{data: rows[0].line}
 	if !f.opt.NoHeader {
@@ -318,7 +318,7 @@ func (f *File) heading(d *decider, rows []sampled) error {
 	if h.header == 0 {
 		width := usualWidth(rows)
 		if len(f.opt.Names) > 0 && len(f.opt.Names) != width {
-			return fmt.Errorf("line %d has %d fields, columns names %d: give every field a name", fm.Data, width, len(f.opt.Names))
+			return fmt.Errorf("line %d has %d fields, but --columns lists %d: give every field a name", fm.Data, width, len(f.opt.Names))
 		}
 		if h.names = slices.Clone(f.opt.Names); len(h.names) == 0 {
 			for i := range width {
@@ -333,17 +333,17 @@ func (f *File) heading(d *decider, rows []sampled) error {
 	for i, n := range h.names {
 		h.names[i] = text([]byte(strings.TrimSpace(n)), dec)
 		if i < len(h.units) && h.units[i] != "" {
-			d.note("column %s: the line below its name says %s", shown(h.names[i]), shown(text([]byte(h.units[i]), dec)))
+			d.note("column %s: the units row says %s", shown(h.names[i]), shown(text([]byte(h.units[i]), dec)))
 		}
 	}
 	d.names = h.names
 	if from, to := clocksOf(h.names); to > 0 && !f.opt.NoHeader {
 		fm.Clocks = slices.Clone(h.names[from:to])
 		d.names = slices.Concat(h.names[:from], []string{clockName, clockValue}, h.names[to:])
-		d.note("the columns %s to %s are times of day: --map %s=NAME names their sensor", h.names[from], h.names[to-1], clockValue)
+		d.note("the columns %s to %s are times of day: set their sensor name with --map %s=NAME", h.names[from], h.names[to-1], clockValue)
 	}
 	if h.header > 1 {
-		d.note("the names of the columns are in line %d", h.header)
+		d.note("the header is on line %d", h.header)
 	}
 	return f.surveyed(d)
 }
@@ -367,7 +367,7 @@ func (f *File) surveyed(d *decider) error {
 	d.p.widen(len(d.names))
 	if f.Format.Encoding == "" && slices.ContainsFunc(d.p.columns, func(c column) bool { return c.invalid }) {
 		f.Format.Encoding = windows1252
-		d.note("some text is no UTF-8 and read as %s: --encoding names another", windows1252)
+		d.note("some text is not UTF-8 and is read as %s: override with --encoding", windows1252)
 	}
 	return nil
 }
@@ -452,7 +452,7 @@ func (f *File) records(grow bool, names []string) (rs records, done func(), err 
 		return newDocument(transform.NewReader(text, &nanToNull{}), k, fm.Records), done, nil
 	}
 	done()
-	return nil, nil, fmt.Errorf("format %q is not known", fm.Kind)
+	return nil, nil, fmt.Errorf("unknown format %q", fm.Kind)
 }
 
 func (f *File) table(r io.Reader, names []string, grow bool) *table {
@@ -537,7 +537,7 @@ func (f *File) reopen() error {
 	}
 	defer c.Close()
 	if c.book == nil {
-		return fmt.Errorf("%s is no workbook, as its format says", f.src.name)
+		return fmt.Errorf("%s is not a workbook, but the format expects one", f.src.name)
 	}
 	f.book, err = openWorkbook(f.src.name, c.book)
 	return err
@@ -629,7 +629,7 @@ func (f *File) RowsFrom(line, offset int64) (*Rows, error) {
 	if done, err := rows.jump(f, line, offset); done || err != nil {
 		if err != nil {
 			rows.Close()
-			return nil, fmt.Errorf("resume %s at byte %d: %w: it is shorter than when the import began", f.src.name, offset, err)
+			return nil, fmt.Errorf("resume %s at byte %d: %w: the file is shorter than when the import began", f.src.name, offset, err)
 		}
 		return rows, nil
 	}

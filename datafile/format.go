@@ -113,37 +113,37 @@ func (o *Options) Validate() error {
 	var errs []error
 	problem := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !slices.Contains([]string{"", KindAuto, KindCSV, KindJSON, KindNDJSON, KindWorkbook, KindMessages}, o.Kind) {
-		problem("format %q is not known: use auto, csv, json, ndjson or xlsx", o.Kind)
+		problem("unknown format %q: use auto, csv, json, ndjson or xlsx", o.Kind)
 	}
 	if o.Device != "" && o.DeviceID != "" {
-		problem("device and device-id are both given: use one of them")
+		problem("--device and --device-id cannot be combined")
 	}
 	if o.DeviceID != "" && !telemetry.ValidDeviceID(o.DeviceID) {
 		problem("device-id %q: %w", o.DeviceID, telemetry.ErrDeviceID)
 	}
 	if !slices.Contains([]string{"", "auto", unitSeconds, unitMillis, unitMicros, unitNanos, unitExcel, unitExcelUS, unitDigits}, o.TimeUnit) {
-		problem("time-unit %q is not known: use auto, s, ms, us, ns or excel", o.TimeUnit)
+		problem("unknown time-unit %q: use auto, s, ms, us, ns or excel", o.TimeUnit)
 	}
 	if !slices.Contains([]string{"", orderDMY, orderMDY, orderYMD}, o.DateOrder) {
-		problem("date-order %q is not known: use dmy, mdy or ymd", o.DateOrder)
+		problem("unknown date-order %q: use dmy, mdy or ymd", o.DateOrder)
 	}
 	if o.TimeBase.IsZero() != (o.TimeStep == 0) {
-		problem("time-base and time-step belong together: give both")
+		problem("--time-base and --time-step must be used together")
 	}
 	if o.TimeStep < 0 {
-		problem("time-step is %v: use a positive duration", o.TimeStep)
+		problem("invalid time-step %v: use a positive duration", o.TimeStep)
 	}
 	if o.TimeStep > 0 && (o.TimeLayout != "" || o.TimeUnit != "" && o.TimeUnit != "auto") {
-		problem("time-step makes times of a counter: leave time-unit and time-layout out")
+		problem("--time-step cannot be combined with --time-unit or --time-layout")
 	}
 	if len(o.Names) > 0 && !o.NoHeader {
-		problem("columns names the columns of a file without header: add no-header")
+		problem("--columns requires --no-header")
 	}
 	if _, _, err := delimiterOf(o.Delimiter); err != nil {
 		errs = append(errs, err)
 	}
 	if !slices.Contains([]string{"", ".", ","}, o.Decimal) {
-		problem("decimal is %q: use . or ,", o.Decimal)
+		problem("invalid decimal separator %q: use . or ,", o.Decimal)
 	}
 	if _, err := newZone(o.TimeZone); err != nil {
 		errs = append(errs, err)
@@ -153,9 +153,9 @@ func (o *Options) Validate() error {
 	}
 	for _, m := range o.Map {
 		if i := strings.LastIndexByte(m, '='); i < 1 || i == len(m)-1 {
-			problem("map is %q: want COLUMN=NAME, or COLUMN=@time, @device, @sensor, @value or @skip", m)
+			problem("invalid --map %q: use COLUMN=NAME, or COLUMN=@time, @device, @sensor, @value or @skip", m)
 		} else if is := m[i+1:]; is[0] == '@' && !slices.Contains([]string{IsTime, IsDevice, IsSensor, IsValue, IsSkip}, is) {
-			problem("map is %q: %s is none of @time, @device, @sensor, @value and @skip", m, is)
+			problem("invalid --map %q: %s is not one of @time, @device, @sensor, @value or @skip", m, is)
 		}
 	}
 	return errors.Join(errs...)
@@ -172,7 +172,7 @@ func Load(path string) (*Format, error) {
 		return nil, fmt.Errorf("read format %s: %s", path, strings.Join(strings.Fields(yaml.FormatError(err, false, false)), " "))
 	}
 	if f.Kind == "" {
-		return nil, fmt.Errorf("read format %s: it has no kind: write one with --dry-run --save-format FILE and change that", path)
+		return nil, fmt.Errorf("read format %s: kind is missing: generate a format file with --dry-run --save-format FILE and edit it", path)
 	}
 	return f, nil
 }
@@ -183,7 +183,7 @@ func (f *Format) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode format: %w", err)
 	}
-	return append([]byte("# How sluice reads a file; import and detect take it with --format-file.\n"), b...), nil
+	return append([]byte("# File format description for the --format-file flag of sluice import and sluice detect.\n"), b...), nil
 }
 
 // column finds a column by its name.

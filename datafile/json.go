@@ -219,7 +219,7 @@ func (j *jsonLines) next(r *record) error {
 		j.inner = newDocument(bytes.NewReader(bytes.Clone(trimmed)), j.keys, records)
 		return j.next(r)
 	case trimmed[0] != '{':
-		r.err = errors.New("is no JSON object")
+		r.err = errors.New("not a JSON object")
 	default:
 		r.cells = j.keys.flatten(r.cells, trimmed, "")
 	}
@@ -229,7 +229,7 @@ func (j *jsonLines) next(r *record) error {
 func notJSON(text []byte) error {
 	var v any
 	err := json.Unmarshal(text, &v)
-	return fmt.Errorf("is no JSON: %w", err)
+	return fmt.Errorf("invalid JSON: %w", err)
 }
 
 func (j *jsonLines) ready() bool { return j.inner != nil || j.l.ready() }
@@ -488,7 +488,7 @@ func (d *document) fill(r *record, raw []byte) {
 			r.cells = d.keys.set(r.cells, name, scalar(value))
 		})
 	default:
-		r.err = errors.New("is neither an object nor a list")
+		r.err = errors.New("not an object or an array")
 	}
 }
 
@@ -549,7 +549,7 @@ type lineCounter struct {
 
 func (c *lineCounter) Read(p []byte) (int, error) {
 	if c.until > 0 && c.read > c.until {
-		return 0, fmt.Errorf("a record is larger than %d bytes: export one for each time", valueBytesMax)
+		return 0, fmt.Errorf("a record is larger than %d bytes: export one record per timestamp", valueBytesMax)
 	}
 	n, err := c.r.Read(p)
 	for i, b := range p[:n] {

@@ -63,7 +63,7 @@ func (r *reader) lookOut(row *Row, cells [][]byte) {
 		}
 		c := &r.f.Columns[i]
 		if i < l.known {
-			row.Bad = append(row.Bad, fmt.Sprintf("column %s: %q is not stored, because the column had only text in the beginning of the input: import it from a file", shown(c.Name), clip(cells[i])))
+			row.Bad = append(row.Bad, fmt.Sprintf("column %s: %q is not stored, because the column held only text at the start of the input: import from a file instead", shown(c.Name), clip(cells[i])))
 			continue
 		}
 		s, err := newSensor(c.Name)

@@ -133,8 +133,8 @@ var bom = []byte("\xef\xbb\xbf")
 const blanks = 0
 
 var (
-	errQuoteOpen  = errors.New(`a quoted field does not end in this line`)
-	errQuoteAfter = errors.New(`text follows the end of a quoted field`)
+	errQuoteOpen  = errors.New(`unterminated quoted field`)
+	errQuoteAfter = errors.New(`unexpected text after a quoted field`)
 )
 
 // split appends the fields of a record to dst. Fields are parts of text or, where quotes are doubled

@@ -177,7 +177,7 @@ func (r *reader) columns() (err error) {
 	case f.DeviceID != "":
 		r.device = []part{{column: -1, text: f.DeviceID}}
 	case f.Device == "":
-		return errors.New("no column says which device a line belongs to: give --device or --device-id")
+		return errors.New("no device column found: use --device or --device-id")
 	default:
 		if r.device, err = f.template("device", f.Device); err != nil {
 			return err
@@ -226,7 +226,7 @@ func (r *reader) columns() (err error) {
 
 func newSensor(name string) (*sensorColumn, error) {
 	if !validSensor(name) {
-		return nil, fmt.Errorf("%q is no name of a sensor (1 to %d bytes of UTF-8 without control characters)", name, telemetry.NameBytesMax)
+		return nil, fmt.Errorf("invalid sensor name %q (must be 1 to %d bytes of UTF-8 without control characters)", name, telemetry.NameBytesMax)
 	}
 	key, err := json.Marshal(name)
 	if err != nil {
@@ -261,7 +261,7 @@ func (r *reader) read(row *Row, cells [][]byte) (err error) {
 	if r.width > 0 && len(cells) != r.width {
 		extra := cells[min(len(cells), r.width):]
 		if len(cells) < r.width || slices.ContainsFunc(extra, func(c []byte) bool { return len(c) > 0 }) {
-			return fmt.Errorf("%d fields, want %d", len(cells), r.width)
+			return fmt.Errorf("%d fields, expected %d", len(cells), r.width)
 		}
 	}
 	if row.Device, err = r.deviceOf(cells); err != nil {
@@ -282,7 +282,7 @@ func (r *reader) read(row *Row, cells [][]byte) (err error) {
 		})
 		if err != nil {
 			if len(r.moment) > 1 {
-				return fmt.Errorf("time of several columns: %w", err)
+				return fmt.Errorf("time from multiple columns: %w", err)
 			}
 			return fmt.Errorf("column %s: %w", r.f.Columns[r.moment[0].column].Name, err)
 		}
@@ -327,7 +327,7 @@ func (r *reader) value(row *Row, v, sensor *sensorColumn, cell []byte) {
 	case err != nil:
 		row.Bad = append(row.Bad, fmt.Sprintf("column %s: %q %v", column, cell, err))
 	case k == kindNumber && unit != "" && v.unit != "" && unit != v.unit:
-		row.Bad = append(row.Bad, fmt.Sprintf("column %s: %q is not in %s as the others are, and cannot be converted", column, cell, v.unit))
+		row.Bad = append(row.Bad, fmt.Sprintf("column %s: %q cannot be converted to the column's unit (%s)", column, cell, v.unit))
 	case k == kindNumber:
 		row.Values = append(row.Values, Value{Sensor: v.name, Key: v.key, Text: text})
 	case r.noValue[string(cell)]:

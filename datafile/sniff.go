@@ -54,7 +54,7 @@ func delimiterOf(option string) (d byte, ok bool, err error) {
 		return blanks, true, nil
 	}
 	if len(option) != 1 || option[0] == '"' || option[0] >= utf8.RuneSelf || option[0] < ' ' && option[0] != '\t' {
-		return 0, false, fmt.Errorf("delimiter %q is not one character: use , ; | tab, space (runs of blanks) or auto", option)
+		return 0, false, fmt.Errorf("delimiter %q is not one character: use , ; | tab, space (runs of whitespace) or auto", option)
 	}
 	return option[0], true, nil
 }

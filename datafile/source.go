@@ -50,7 +50,7 @@ func newSource(opt *Options) (*source, error) {
 	}
 	st, err := os.Stat(s.path)
 	if err == nil && st.IsDir() {
-		err = fmt.Errorf("%s is a directory: name a file", s.path)
+		err = fmt.Errorf("%s is a directory: specify a file", s.path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open input: %w", err)
@@ -213,7 +213,7 @@ func (s *source) unpack(c *content, file *os.File, member string) error {
 		}
 		c.packed = true
 	}
-	return fmt.Errorf("%s is packed more than %d times: unpack it first", s.name, layersMax-1)
+	return fmt.Errorf("%s has more than %d layers of compression: unpack it first", s.name, layersMax-1)
 }
 
 // keep writes what can be read only once, or only in order, to a file without a name.
@@ -265,11 +265,11 @@ func (s *source) unzip(c *content, file *os.File, member string) (done bool, err
 	}
 	switch {
 	case len(files) == 0 && member != "":
-		return false, fmt.Errorf("%s holds no file %q", s.name, member)
+		return false, fmt.Errorf("%s contains no file %q", s.name, member)
 	case len(files) == 0:
-		return false, fmt.Errorf("%s holds no file", s.name)
+		return false, fmt.Errorf("%s contains no files", s.name)
 	case len(files) > 1:
-		return false, fmt.Errorf("%s holds %d files: choose one with --member: %s", s.name, len(files), listed(names))
+		return false, fmt.Errorf("%s contains %d files: choose one with --member: %s", s.name, len(files), listed(names))
 	}
 	r, err := files[0].Open()
 	if err != nil {
@@ -283,13 +283,13 @@ func (s *source) unzip(c *content, file *os.File, member string) (done bool, err
 // foreign refuses what holds no text, with the way to get some.
 func foreign(name string, magic []byte) error {
 	for _, f := range []struct{ magic, what string }{
-		{"\xd0\xcf\x11\xe0", "an Excel workbook of before 2007 (.xls): save it as .xlsx or CSV"},
-		{"PAR1", "Parquet: turn it into CSV, for example with duckdb -csv -c \"from 'FILE'\""},
+		{"\xd0\xcf\x11\xe0", "a legacy Excel workbook (.xls): save it as .xlsx or CSV"},
+		{"PAR1", "a Parquet file: convert it to CSV, for example with duckdb -csv -c \"from 'FILE'\""},
 		{"SQLite format 3\x00", "an SQLite database: export a table, for example with sqlite3 -csv -header FILE 'select * from TABLE'"},
-		{"%PDF-", "a PDF document: ask its source for CSV"},
-		{"ARROW1", "an Arrow file: turn it into CSV"},
-		{"Obj\x01", "an Avro file: turn it into CSV"},
-		{"\x89HDF\r\n", "an HDF5 file: turn it into CSV"},
+		{"%PDF-", "a PDF document: obtain the data as CSV"},
+		{"ARROW1", "an Arrow file: convert it to CSV"},
+		{"Obj\x01", "an Avro file: convert it to CSV"},
+		{"\x89HDF\r\n", "an HDF5 file: convert it to CSV"},
 		{"7z\xbc\xaf\x27\x1c", "a 7z archive: unpack it"},
 		{"Rar!", "a RAR archive: unpack it"},
 	} {
@@ -303,7 +303,7 @@ func foreign(name string, magic []byte) error {
 	text := bytes.ToLower(bytes.TrimSpace(bytes.TrimPrefix(magic, []byte("\xef\xbb\xbf"))))
 	for _, tag := range []string{"<!doctype html", "<html", "<table", "<?xml"} {
 		if bytes.HasPrefix(text, []byte(tag)) {
-			return fmt.Errorf("%s is a web page or XML, whatever its name says: open it in a spreadsheet and save it as .xlsx or CSV", name)
+			return fmt.Errorf("%s is a web page or XML, regardless of its extension: open it in a spreadsheet and save it as .xlsx or CSV", name)
 		}
 	}
 	return nil

@@ -170,7 +170,7 @@ func sheetsOf(f *excelize.File, said []string) (sheets, others []string, err err
 	if len(said) > 0 {
 		for _, s := range said {
 			if i, _ := f.GetSheetIndex(s); i < 0 {
-				return nil, nil, fmt.Errorf("no sheet %q, there are %s", s, listed(list))
+				return nil, nil, fmt.Errorf("no sheet %q; the sheets are %s", s, listed(list))
 			}
 		}
 		return said, nil, nil
@@ -206,7 +206,7 @@ func sheetsOf(f *excelize.File, said []string) (sheets, others []string, err err
 		tables = append(tables, found{s, strings.Join(h.names, "\x00"), timed && len(rows) > 1})
 	}
 	if len(tables) == 0 {
-		return nil, nil, fmt.Errorf("no sheet holds anything, there are %s", listed(list))
+		return nil, nil, fmt.Errorf("all sheets are empty: %s", listed(list))
 	}
 	anyTimed := false
 	for _, t := range tables {

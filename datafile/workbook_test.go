@@ -70,7 +70,7 @@ func TestWorkbooks(t *testing.T) {
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if said := strings.Join(file.Describe(), "\n"); !strings.Contains(said, "January, February") || !strings.Contains(said, "left out: sheet Notes") {
+	if said := strings.Join(file.Describe(), "\n"); !strings.Contains(said, "January, February") || !strings.Contains(said, "skipped: sheet Notes") {
 		t.Errorf("said\n%s", said)
 	}
 	o.Sheets = []string{"February"}
@@ -78,7 +78,7 @@ func TestWorkbooks(t *testing.T) {
 		t.Errorf("one sheet: got %s", got)
 	}
 	o.Sheets = []string{"March"}
-	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "there are Notes, January, February") {
+	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "the sheets are Notes, January, February") {
 		t.Errorf("no such sheet: %v", err)
 	}
 }
@@ -173,7 +173,7 @@ func TestFormatFileIsUsedAgain(t *testing.T) {
 		t.Errorf("got %s with\n%s", got, b)
 	}
 	next.Path = write("c.csv", "Report\ntime;return;flow\n01/03/2026 15:00;1,7;1\n")
-	if _, err := Open(next); err == nil || !strings.Contains(err.Error(), "column 2 is return, its format has flow there") {
+	if _, err := Open(next); err == nil || !strings.Contains(err.Error(), "column 2 is return, but the format expects flow") {
 		t.Errorf("other columns: %v", err)
 	}
 }

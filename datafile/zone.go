@@ -58,7 +58,7 @@ func newZone(name string) (*zone, error) {
 	}
 	var err error
 	if z.place, err = time.LoadLocation(name); err != nil || name == "Local" {
-		return nil, fmt.Errorf("time-zone %s is not known: use a name like Europe/Berlin, or an offset like +01:00", strconv.Quote(name))
+		return nil, fmt.Errorf("unknown time-zone %s: use a name like Europe/Berlin, or an offset like +01:00", strconv.Quote(name))
 	}
 	return z, nil
 }
@@ -89,7 +89,7 @@ func (z *zone) instant(wall int64, named string, of series) (int64, error) {
 		case strings.ToUpper(nameAfter):
 			return wall - after, nil
 		}
-		return 0, fmt.Errorf("%s is no name of the zone %s", named, z.name)
+		return 0, fmt.Errorf("%s is not an abbreviation of time zone %s", named, z.name)
 	}
 	if before == after {
 		z.settle(wall)
@@ -110,7 +110,7 @@ func (z *zone) instant(wall int64, named string, of series) (int64, error) {
 		z.pass(of(), wall, z.descending)
 		return wall - after, nil
 	}
-	return 0, fmt.Errorf("%s does not exist in %s, where the clocks went forward: if this clock does not change, give its offset, --time-zone %s",
+	return 0, fmt.Errorf("%s does not exist in %s because the clocks went forward: if the data ignores daylight saving time, use a fixed offset: --time-zone %s",
 		time.UnixMicro(wall).UTC().Format("2006-01-02 15:04"), z.name, time.UnixMicro(0).In(time.FixedZone("", int(before/1_000_000))).Format("-07:00"))
 }
 

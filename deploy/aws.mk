@@ -1,4 +1,4 @@
-# AWS by Terraform: docs/operations/aws.md.
+# AWS by Terraform: docs/getting-started/aws.md.
 
 .PHONY: deploy destroy validate-config test-terraform terraform-drill aws-binary
 
@@ -11,15 +11,15 @@ AWS_DEPLOY = BINARY='$(abspath $(AWS_BINARY))' SLUICE='$(abspath $(SLUICE))' dep
 deploy: build aws-binary ## create or change an environment on AWS, one node at a time (ENV=staging; YES=1 BINARY=file ARCH=arm64 REPLACE=n1)
 	@$(AWS_DEPLOY) apply '$(AWS_ENV)'
 
-destroy: build aws-binary ## destroy an environment on AWS that is not protected (ENV=staging)
+destroy: build aws-binary ## destroy an unprotected environment on AWS (ENV=staging)
 	@$(AWS_DEPLOY) destroy '$(AWS_ENV)'
 
-validate-config: build ## check the environments, and the configuration that their nodes would get, without AWS (ENV=staging for one)
+validate-config: build ## validate the environments and their node configuration, without AWS (ENV=staging for one)
 	@set -e; command -v terraform >/dev/null || PATH=$$(deploy/tools.sh terraform):$$PATH; \
 	for env in $(or $(ENV),deploy/terraform/environments/*.tfvars); do $(AWS_DEPLOY) validate "$$env"; done
 
-test-terraform: build ## format, validation and tests of deploy/terraform, with a mock of AWS
-	@deploy/test/aws/quick.sh
+test-terraform: build ## check formatting, validate and test deploy/terraform against a mock of AWS
+	@$(call require,micromamba apt) deploy/test/aws/quick.sh
 
 terraform-drill: build ## deploy, change and destroy each environment on an emulator of AWS, with real nodes; needs root (ENV=staging ONLY=drift,destroy)
 	@deploy/test/aws/drill.sh $(or $(ENV),staging production)

@@ -12,7 +12,7 @@ up() {
 	shift 2
 	mkdir -p "$data"
 	if [ -f "$data/dev.pid" ] && kill -0 "$(cat "$data/dev.pid")" 2>/dev/null; then
-		echo "already up (pid $(cat "$data/dev.pid")); make down stops it" >&2
+		echo "already running (pid $(cat "$data/dev.pid")); make down stops it" >&2
 		exit 1
 	fi
 	setsid "$@" >"$data/dev.log" 2>&1 </dev/null &
@@ -49,7 +49,7 @@ health() {
 		if curl -fs "http://$addr/healthz" >/dev/null && curl -fs "http://$addr/readyz" >/dev/null; then
 			echo "$addr healthy, ready"
 		else
-			echo "$addr NOT ready: $(curl -s "http://$addr/readyz" || echo no answer)"
+			echo "$addr NOT ready: $(curl -s "http://$addr/readyz" || echo no response)"
 			bad=1
 		fi
 	done
@@ -58,9 +58,9 @@ health() {
 
 down() {
 	local pid
-	[ -f "$1/dev.pid" ] || { echo "not up: no $1/dev.pid" >&2; exit 1; }
+	[ -f "$1/dev.pid" ] || { echo "not running: $1/dev.pid not found" >&2; exit 1; }
 	pid=$(cat "$1/dev.pid")
-	kill -INT "$pid" 2>/dev/null || { rm -f "$1/dev.pid"; echo "it was not running any more"; return; }
+	kill -INT "$pid" 2>/dev/null || { rm -f "$1/dev.pid"; echo "the cluster had already stopped"; return; }
 	for _ in $(seq 900); do
 		kill -0 "$pid" 2>/dev/null || { rm -f "$1/dev.pid"; tail -n 1 "$1/dev.log"; return; }
 		sleep 0.2

@@ -1,4 +1,4 @@
-# What is shipped, and its checks: docs/operations/install.md.
+# What is shipped, and its checks: docs/getting-started/install.md.
 
 DIST  ?= bin/dist
 ARCH  ?= $(shell $(GO) env GOHOSTARCH)
@@ -11,16 +11,16 @@ release = DIST='$(DIST)' ARCH='$(ARCH)' IMAGE='$(IMAGE)' VERSION='$(VERSION)' RE
 binary:
 	@$(release) binary
 
-image: binary ## the container image as an archive in bin/dist, without a container engine (IMAGE=NAME:TAG ARCH=arm64)
+image: binary ## build the container image as an archive in bin/dist, without a container engine (IMAGE=NAME:TAG ARCH=arm64)
 	@$(release) image
 
-packages: binary ## the .deb and the .rpm in bin/dist (ARCH=arm64)
+packages: binary ## build the .deb and .rpm packages in bin/dist (ARCH=arm64)
 	@$(release) packages
 
-sbom: binary ## what the program consists of, as CycloneDX in bin/dist
+sbom: binary ## write a CycloneDX software bill of materials to bin/dist
 	@$(release) sbom
 
-scan: ## known vulnerabilities in the source, or in BINARY=FILE (VULNDB=URL or directory of the database)
+scan: ## scan the source, or BINARY=FILE, for known vulnerabilities (VULNDB=URL or directory of the database)
 	@deploy/packages/scan.sh
 
 reproducible: ## build image, packages and SBOM twice, in different places, and compare the bytes
@@ -30,10 +30,10 @@ reproducible: ## build image, packages and SBOM twice, in different places, and 
 with_podman = $(GO) mod download && tools=$$(deploy/tools.sh podman $(1)) && PATH=$$tools:$$PATH && \
 	$(GO) test -tags deploy -count 1 -timeout 60m -v -exec '$(CURDIR)/deploy/test/engine/run.sh' $(2)
 
-test-compose: ## compose.yaml under podman, up to the first rows (as root)
-	@$(call with_podman,postgresql prometheus,-skip Drill ./deploy/test/compose)
+test-compose: ## start compose.yaml under podman and check that rows are stored (as root)
+	@$(call require,micromamba apt namespaces) $(call with_podman,postgresql prometheus,-skip Drill ./deploy/test/compose)
 
-compose-drill: ## compose.yaml under load, with kills and logs; the Dockerfile (as root; ONLY=Stack chooses tests)
+compose-drill: ## test compose.yaml under load with node kills and log collection, and the Dockerfile (as root; ONLY=Stack selects tests)
 	@$(call with_podman,postgresql prometheus telegraf debian-root,-run 'Drill.*$(ONLY)' ./deploy/test/compose)
 
 packages-drill: ## .deb and .rpm under systemd, go install, SBOM, scan, and the runbook for an advisory (as root; ONLY=Runbook chooses tests)
@@ -41,8 +41,8 @@ packages-drill: ## .deb and .rpm under systemd, go install, SBOM, scan, and the 
 	@$(call with_podman,debian-root nfpm cyclonedx-gomod govulncheck,-run '$(ONLY)' ./deploy/test/packages)
 
 # These are older than the check.
-UNLINTED := awsiot/inventory/script.sh bench/compare.sh deploy/dev.sh deploy/fuzz.sh deploy/test-deps.sh
+UNLINTED := awsiot/inventory/script.sh bench/compare.sh deploy/dev.sh deploy/fuzz.sh
 
 lint-shell: ## shellcheck
-	@tools=$$(deploy/tools.sh shellcheck) && PATH=$$tools:$$PATH && \
+	@$(call require,clone) command -v shellcheck >/dev/null || { $(call require,apt) deploy/tools.sh shellcheck >/dev/null; } && \
 	shellcheck -x $(filter-out $(UNLINTED),$(wildcard $(shell git ls-files --cached --others --exclude-standard '*.sh')))

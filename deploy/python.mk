@@ -2,7 +2,7 @@
 lint: lint-python
 
 lint-python: ## ruff on all Python, mypy on the examples
-	@tools=$$(deploy/tools.sh scikit-learn python-lint) && PATH=$$tools:$$PATH && \
+	@$(call require,clone micromamba) tools=$$(deploy/tools.sh scikit-learn python-lint) && PATH=$$tools:$$PATH && \
 	ruff check --no-cache $(wildcard $(shell git ls-files --cached --others --exclude-standard '*.py')) && \
 	ruff format --no-cache --check examples && \
 	mypy --config-file examples/pyproject.toml --cache-dir bin/mypy --python-executable "$${tools%%:*}/python" $(wildcard examples/*/*.py)

@@ -1,11 +1,18 @@
 #!/usr/bin/env bash
 # Installs what the tests use beside Go: foreign MQTT clients, boto3, the aws tool, PostgreSQL, PgBouncer, SWUpdate, xz, tmux, Chromium, pandas,
 # and the npm packages of the WebAssembly TimescaleDB, of MQTT.js, of the device SDKs of AWS, of DuckDB and for the console. What is
-# there already is left alone.
+# there already is left alone. Tools that this machine has no means to install are reported, and their tests skip; in CI that is an error.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+can_install() {
+	deploy/test/require.sh "installation of $1" "$2" && return
+	[ -z "${CI:-}" ] || exit 1
+	return 1
+}
+
 want=()
+command -v gcc >/dev/null || want+=(gcc libc6-dev) # for the race detector
 command -v mosquitto_pub >/dev/null || want+=(mosquitto-clients)
 /usr/bin/python3 -c 'import paho.mqtt.client' 2>/dev/null || want+=(python3-paho-mqtt)
 /usr/bin/python3 -c 'import boto3' 2>/dev/null || want+=(python3-boto3)
@@ -22,31 +29,33 @@ ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || want+=(postgresql)
 [ -x /usr/sbin/pgbouncer ] || command -v pgbouncer >/dev/null || want+=(pgbouncer)
 pandas=store/parquet/testdata/pandas/env
 [ -d $pandas ] || command -v micromamba >/dev/null || python3 -c 'import ensurepip' 2>/dev/null || want+=(python3-venv)
-if [ ${#want[@]} -gt 0 ]; then
+if [ ${#want[@]} -gt 0 ] && can_install "${want[*]}" apt; then
 	as=()
 	[ "$(id -u)" = 0 ] || as=(sudo)
-	command -v apt-get >/dev/null || { echo "install these and run again: ${want[*]}" >&2; exit 1; }
 	echo "installing ${want[*]}"
 	"${as[@]}" apt-get update -qq
 	if [[ " ${want[*]} " == *" swupdate "* ]] && [ -d /run/systemd/system ]; then
 		# Tests start their own. The service of the package would offer to update this machine.
 		"${as[@]}" systemctl mask swupdate.service swupdate.socket swupdate-progress.service swupdate-usb@.service
 	fi
-	DEBIAN_FRONTEND=noninteractive "${as[@]}" apt-get install -y -qq --no-install-recommends "${want[@]}" >/dev/null
+	"${as[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -o DPkg::Lock::Timeout=300 -y -qq --no-install-recommends "${want[@]}" >/dev/null
 fi
 
-for dir in store/postgres/testdata/tsdb store/parquet/testdata/duckdb e2e/testdata/clients e2e/testdata/aws e2e/testdata/console; do
-	[ ! -d "$dir/node_modules" ] || continue
-	command -v npm >/dev/null || { echo "npm is missing: install Node.js 20 or later" >&2; exit 1; }
-	npm ci --prefix "$dir" --no-audit --no-fund --silent
-done
+if can_install "the npm packages" nodejs; then
+	deploy/test/npm-install.sh store/postgres/testdata/tsdb store/parquet/testdata/duckdb e2e/testdata/{clients,aws,console}
+fi
 
-if [ ! -d $pandas ]; then
-	packages=(pandas==3.0.6 pyarrow==24.0.0)
+install_pandas() {
+	local packages=(pandas==3.0.6 pyarrow==24.0.0)
+	echo "installing pandas"
 	if command -v micromamba >/dev/null; then
-		micromamba create -y -q -p $pandas -c conda-forge "${packages[@]}" >/dev/null
+		micromamba create -y -q -p "$PWD/$pandas" -c conda-forge "${packages[@]}" >/dev/null
 	else
-		python3 -m venv $pandas
-		$pandas/bin/pip install -q "${packages[@]}"
+		python3 -m venv $pandas && $pandas/bin/pip install -q --retries 1 "${packages[@]}"
 	fi
+}
+
+if [ ! -d $pandas ] && ! install_pandas; then
+	rm -rf $pandas # the test would mistake it for a complete installation
+	deploy/test/missing.sh "installation of pandas" "needs micromamba with access to conda-forge, or pip with access to PyPI"
 fi

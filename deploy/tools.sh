@@ -45,7 +45,7 @@ from_debian() {
 	[ "$(id -u)" = 0 ] || as=(sudo)
 	echo "installing ${missing[*]}" >&2
 	flock "$tools/apt.lock" "${as[@]}" apt-get update -qq >&2
-	flock "$tools/apt.lock" "${as[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+	flock "$tools/apt.lock" "${as[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -o DPkg::Lock::Timeout=300 -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 }
 
 # unpack_debian PACKAGE...: the programs of those packages that this Debian has. Installing them would start a service.
@@ -124,6 +124,7 @@ for tool in "$@"; do
 	scikit-learn) once scikit-learn from_conda python=3.13 scikit-learn=1.9.1 ;;
 	python-lint) once python-lint from_conda ruff=0.16.9 mypy=2.3.0 ;;
 	seaweedfs) once seaweedfs from_conda seaweedfs=4.18 ;;
+	gotestsum) once gotestsum from_go gotest.tools/gotestsum@v1.13.0 ;;
 	nfpm) once nfpm from_go github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0 ;;
 	cyclonedx-gomod) once cyclonedx-gomod from_go github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 ;;
 	govulncheck) once govulncheck from_go golang.org/x/vuln/cmd/govulncheck@v1.10.0 ;;

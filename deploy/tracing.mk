@@ -1,3 +1,3 @@
 .PHONY: test-jaeger
-test-jaeger: ## a cluster sends its spans to a real Jaeger, which is built first, and they are read back from there
+test-jaeger: ## build Jaeger, export a cluster's spans to it and read them back
 	@tools=$$(deploy/tools.sh jaeger) && JAEGER=$$tools/all-in-one $(GO) test -count 1 -v -run Jaeger ./e2e

@@ -35,6 +35,12 @@ type View interface {
 	Release()
 }
 
+// NativeView is a View that has a faster encoding, in which equal states may differ. Snapshots use it, digests do not.
+type NativeView interface {
+	// Native returns the same view with that encoding, and its version, if it can be used. Only one of the two is written and released.
+	Native() (v View, version uint64, ok bool)
+}
+
 // Sparse is a component that came later than others. While it is empty it has no part in a snapshot, so that
 // nodes can read that which do not know the component yet.
 type Sparse interface{ Empty() bool }

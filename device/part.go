@@ -26,7 +26,7 @@ type Writer struct{ W io.Writer }
 // Section writes one section.
 func (w Writer) Section(b []byte) error {
 	if len(b) > SectionBytesMax {
-		return fmt.Errorf("section of %d bytes is over the bound of %d", len(b), SectionBytesMax)
+		return fmt.Errorf("section of %d bytes exceeds the limit of %d", len(b), SectionBytesMax)
 	}
 	var n [8]byte
 	binary.LittleEndian.PutUint64(n[:], uint64(len(b)))
@@ -66,10 +66,10 @@ func (r Reader) Bytes() ([]byte, error) {
 	}
 	size := binary.LittleEndian.Uint64(n[:])
 	if size > SectionBytesMax {
-		return nil, fmt.Errorf("section of %d bytes is over the bound of %d", size, SectionBytesMax)
+		return nil, fmt.Errorf("section of %d bytes exceeds the limit of %d", size, SectionBytesMax)
 	}
 	var b bytes.Buffer
-	b.Grow(int(min(size, 1<<20)))
+	b.Grow(int(min(size, 1<<20)) + bytes.MinRead) // without the spare room, reading the end doubles the buffer
 	if _, err := io.CopyN(&b, r.R, int64(size)); err != nil {
 		return nil, fmt.Errorf("section of %d bytes ends after %d: %w", size, b.Len(), err)
 	}
@@ -91,7 +91,7 @@ func (r Reader) Section(name string, decode func(*wire.Reader) error) error {
 	case in.Err() != nil:
 		return fmt.Errorf("decode %s: %w", name, in.Err())
 	case in.Len() > 0:
-		return fmt.Errorf("decode %s: %d bytes are left over", name, in.Len())
+		return fmt.Errorf("decode %s: %d trailing bytes", name, in.Len())
 	}
 	return nil
 }

@@ -437,7 +437,7 @@ func (g *Registry) ReadDevice(in *wire.Reader) (uint32, error) {
 	}
 	dev := g.Add(id, first)
 	if dev != n {
-		return 0, fmt.Errorf("%q is there twice", id)
+		return 0, fmt.Errorf("duplicate %q", id)
 	}
 	g.Seen(dev, seen)
 	return dev, nil

@@ -13,7 +13,7 @@ var (
 	// ErrInvalid answers a request that is the caller's mistake.
 	ErrInvalid = errors.New("invalid request")
 	// ErrForgotten answers a request that may have been applied once, too long ago to tell.
-	ErrForgotten = errors.New("whether the request was applied before is not remembered")
+	ErrForgotten = errors.New("cannot determine whether the request was already applied")
 )
 
 // Kind is the number of a component, in requests, in the log and in snapshots. A number never gets
@@ -77,13 +77,13 @@ func ReadEntry(data []byte) (e Entry, err error) {
 		copy(e.ID[:], id)
 		e.Base = r.Uint()
 	} else if len(id) > 0 {
-		return e, fmt.Errorf("id of a request has %d bytes, want %d", len(id), len(e.ID))
+		return e, fmt.Errorf("request id has %d bytes, want %d", len(id), len(e.ID))
 	}
 	switch {
 	case r.Err() != nil:
-		return e, fmt.Errorf("decode head of request: %w", r.Err())
+		return e, fmt.Errorf("decode request header: %w", r.Err())
 	case ns != Namespace:
-		return e, fmt.Errorf("request is of namespace %d, which this node does not serve", ns)
+		return e, fmt.Errorf("request is for namespace %d, which this node does not serve", ns)
 	}
 	e.Body = r.Rest()
 	return e, nil

@@ -81,12 +81,12 @@ func (r *receiver) of(device string) (refused int, taken []webhook.Event) {
 	return r.refused[device], append([]webhook.Event(nil), r.taken[device]...)
 }
 
-// hooked is a cluster whose nodes tell the receiver.
-func hooked(t *testing.T, r *receiver, environ ...string) *devcluster.Cluster {
-	return start(t, func(o *devcluster.Options) {
+// withWebhook makes the nodes send their alerts to the receiver.
+func withWebhook(r *receiver, environ ...string) func(*devcluster.Options) {
+	return func(o *devcluster.Options) {
 		o.Environ = append(o.Environ, environ...)
 		o.Environ = append(o.Environ, "SLUICE_ALERTS_WEBHOOK_URL="+r.URL, "SLUICE_ALERTS_WEBHOOK_SECRET="+hookSecret)
-	})
+	}
 }
 
 // reading is one message of a thermometer, i minutes after the first.
@@ -130,7 +130,7 @@ func TestAnomalyEventsOutliveTheNodeThatHadThem(t *testing.T) {
 	t.Parallel()
 	r := newReceiver(t)
 	r.setDown(true)
-	c := hooked(t, r)
+	c := start(t, withWebhook(r))
 	const device = "boiler-1"
 	leader, other := leaderOf(t, c, device)
 	subscriber := dialMQTT(t, other, mqttOptions{id: "operator", clean: true})
@@ -178,7 +178,7 @@ func TestEventsNobodyTakesAreDeadLetters(t *testing.T) {
 	t.Parallel()
 	r := newReceiver(t)
 	r.setDown(true)
-	c := hooked(t, r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=2")
+	c := start(t, withWebhook(r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=2"))
 	leader, other := leaderOf(t, c, "boiler-2")
 	succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125")
 	post(t, other, reading("boiler-2", 0, 999))
@@ -208,7 +208,7 @@ func TestOperatorsWordsTakeEffect(t *testing.T) {
 	if err := json.Unmarshal([]byte(succeeds(t, n, "anomalies", "--json")), &a); err != nil || a.Closed == nil || !a.Normal {
 		t.Errorf("anomaly %+v, error %v, want it closed and normal", a, err)
 	}
-	fails(t, n, `no anomaly has the id "0-1-999": sluice anomalies --json lists the ids`, "anomalies", "normal", "0-1-999")
+	fails(t, n, `anomaly "0-1-999" not found: sluice anomalies --json lists the ids`, "anomalies", "normal", "0-1-999")
 	wants(t, "target", succeeds(t, n, "anomalies", "target"), "1 false alarms")
 	wants(t, "target", succeeds(t, n, "anomalies", "target", "0.2"), "0.2 false alarms")
 	fails(t, n, "0.001", "anomalies", "target", "1e9")
@@ -295,7 +295,7 @@ func grouped(t *testing.T, via *devcluster.Node, model string) (a api.Anomaly, o
 func TestChangeOfAFleetIsOneAlert(t *testing.T) {
 	t.Parallel()
 	r := newReceiver(t)
-	c := hooked(t, r)
+	c := start(t, withShards(24), withWebhook(r))
 	n := c.Nodes()[0]
 	succeeds(t, n, "anomalies", "range", "celsius", "--min=-40", "--max=125")
 	const devices = 2000
@@ -332,7 +332,7 @@ func TestAlertOfAModelOutlivesTheNodeThatHadIt(t *testing.T) {
 	t.Parallel()
 	r := newReceiver(t)
 	r.setDown(true)
-	c := hooked(t, r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=100")
+	c := start(t, withWebhook(r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=100"))
 	const model, devices = "model:f8", 2000
 	leader, other := leaderOf(t, c, model)
 	succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125")
@@ -365,7 +365,7 @@ func TestAnAlertGroupOutlivesTheLeadersOfItsShards(t *testing.T) {
 	t.Parallel()
 	r := newReceiver(t)
 	r.setDown(true)
-	c := hooked(t, r)
+	c := start(t, withShards(6), withWebhook(r))
 	const model, devices = "model:f9", 2000
 	leader, other := leaderOf(t, c, model)
 	succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125")

@@ -179,7 +179,7 @@ func (c *table) holds(what string, p *press, rows int) []api.Anomaly {
 // nothing happened.
 func TestAnomalyRowsAreThoseOfAFileWhoeverDiesAndMoves(t *testing.T) {
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
 	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval, o.Shards = url, 500*time.Millisecond, 3 })
 	db, p := dialTable(t, url), newPress("press-1")
@@ -272,7 +272,7 @@ func (c *table) holdsScores(p *press) {
 // lesser one; another device with the same readings does raise it.
 func TestFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 3 })
+	c := start(t)
 	n := c.Nodes()[0]
 	feed := func(from, to int) {
 		var b strings.Builder

@@ -12,9 +12,9 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/audit"
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -22,7 +22,7 @@ import (
 func TestNoActIsMissingFromTheAuditLog(t *testing.T) {
 	t.Parallel()
 	const shards = 4
-	c := start(t, func(o *devcluster.Options) { o.Shards = shards })
+	c := start(t, withShards(shards))
 	acting, other := c.Nodes()[0], c.Nodes()[1]
 	made := 0
 	act := func(n *devcluster.Node, victim *devcluster.Node) {
@@ -161,9 +161,9 @@ func tamper(t *testing.T, n *devcluster.Node, file string) {
 		"removed":             {join(lines[:5], lines[6:]), "is missing"},
 		"changed":             {join(lines[:5], []string{strings.Replace(lines[5], `"node":"n`, `"node":"m`, 1)}, lines[6:]), "was changed"},
 		"reordered":           {join(lines[:5], lines[6:7], lines[5:6], lines[7:]), "order has changed"},
-		"the end is cut":      {lines[:last-2], "behind the last one"},
-		"the last is cut":     {join(lines[:last], []string{lines[last][:50]}), "has no end"},
-		"the last is another": {join(lines[:last], []string{strings.Replace(lines[last], `"node":"n`, `"node":"m`, 1)}), "another one in the cluster"},
+		"the end is cut":      {lines[:last-2], "after the last record"},
+		"the last is cut":     {join(lines[:last], []string{lines[last][:50]}), "the last line is incomplete"},
+		"the last is another": {join(lines[:last], []string{strings.Replace(lines[last], `"node":"n`, `"node":"m`, 1)}), "a different hash in the cluster"},
 	} {
 		bad := filepath.Join(t.TempDir(), "bad.jsonl")
 		if err := os.WriteFile(bad, []byte(strings.Join(c.lines, "")), 0o600); err != nil {
@@ -188,7 +188,7 @@ func tamper(t *testing.T, n *devcluster.Node, file string) {
 // TestActsAreRecordedWithoutAQuorum, and the one that ends that state, too.
 func TestActsAreRecordedWithoutAQuorum(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 4 })
+	c := start(t, withShards(4))
 	last := c.Nodes()[0]
 	for _, n := range c.Nodes()[1:] {
 		if err := n.Kill(); err != nil {

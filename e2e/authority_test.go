@@ -116,7 +116,7 @@ http: {listen: "HOST:8080", tls: {enabled: true}, auth: {anonymous: none}}
 		return path
 	}
 	write("n3.yaml", config)
-	if _, stderr, code := try(t, "node", "--config", fourth.config, "--join", strings.TrimSpace(token)); code != 1 || !strings.Contains(stderr, "other users of this machine see arguments") {
+	if _, stderr, code := try(t, "node", "--config", fourth.config, "--join", strings.TrimSpace(token)); code != 1 || !strings.Contains(stderr, "arguments are visible to other users") {
 		t.Errorf("a token as an argument: %s", stderr)
 	}
 	known, err := nodecert.ParseToken(token)
@@ -126,7 +126,7 @@ http: {listen: "HOST:8080", tls: {enabled: true}, auth: {anonymous: none}}
 	known.Addresses = []string{withoutAnswer(t, known.Addresses[0])}
 	kill := fourth.run(t, "--join", write("cut", known.String()))
 	await(t, "the token is used", func() bool {
-		return strings.Contains(nodes[0].log()+nodes[1].log()+nodes[2].log(), "a machine has become a node")
+		return strings.Contains(nodes[0].log()+nodes[1].log()+nodes[2].log(), "join request accepted")
 	})
 	kill()
 	file := write("token", token)
@@ -161,7 +161,7 @@ http: {listen: "HOST:8080", tls: {enabled: true}, auth: {anonymous: none}}
 	stop := steady(t, ca, first.host+":8883", nodes[1].host+":8883", nodes[2].host+":8883", address)
 	await(t, "every node tells that a certificate is not renewed, and what helps", func() bool {
 		stdout, _ := ask("status")
-		return regexp.MustCompile(`ALARM: node n3: .* is not renewed: .*write access`).MatchString(stdout)
+		return regexp.MustCompile(`ALARM: node n3: cannot renew the certificate in .*write access`).MatchString(stdout)
 	})
 	if err := os.Remove(blocked); err != nil {
 		t.Fatal(err)
@@ -173,7 +173,7 @@ http: {listen: "HOST:8080", tls: {enabled: true}, auth: {anonymous: none}}
 		return strings.Contains(stdout, "n3") && !strings.Contains(stdout, "certificate")
 	})
 	for _, m := range append(nodes, fourth) {
-		if n := strings.Count(m.log(), "this node has a new certificate"); n == 0 {
+		if n := strings.Count(m.log(), "node certificate renewed"); n == 0 {
 			t.Errorf("%s has the certificate of its first start", m.host)
 		}
 		if out, err := exec.CommandContext(t.Context(), "openssl", "verify", "-CAfile", ca, filepath.Join(m.dir, "credentials", "node.pem")).CombinedOutput(); err != nil {

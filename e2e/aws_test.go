@@ -18,7 +18,15 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/awsiot"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
+
+func requireAWSSDKs(t *testing.T) {
+	t.Helper()
+	if _, err := os.Stat("testdata/aws/node_modules/aws-iot-device-sdk-v2"); err != nil {
+		testenv.Missing(t, "the AWS SDKs are not installed: run make test-deps")
+	}
+}
 
 // awsLists are what the aws tool prints of two things with a certificate each, one of them not active.
 func awsLists(t *testing.T, thing, certificate, other string) string {
@@ -46,12 +54,10 @@ func awsLists(t *testing.T, thing, certificate, other string) string {
 	return dir
 }
 
-// TestAFleetOfAWSMovesIn goes the way of docs/aws-iot.md: the lists are saved by the script, imported, and the devices
+// TestAFleetOfAWSMovesIn goes the way of docs/guides/aws-iot.md: the lists are saved by the script, imported, and the devices
 // come with the certificates, SDKs and topics that they have.
 func TestAFleetOfAWSMovesIn(t *testing.T) {
-	if _, err := os.Stat("testdata/aws/node_modules/aws-iot-device-sdk-v2"); err != nil {
-		t.Skip("the SDKs are not installed: make test-deps installs them")
-	}
+	requireAWSSDKs(t)
 	const thing = "_lamp:1"
 	ca, aws := tlstest.New(t), tlstest.New(t)
 	c, ports := secured(t, ca)
@@ -91,8 +97,8 @@ func TestAFleetOfAWSMovesIn(t *testing.T) {
 			t.Fatalf("exit code %d, %s, want %q in\n%s", code, stderr, want, out)
 		}
 	}
-	imports("1 certificates registered, 0 were there, 0 revoked; attributes of 1 devices set")
-	imports("0 certificates registered, 1 were there, 0 revoked; attributes of 0 devices set")
+	imports("1 certificates registered, 0 already present, 0 revoked; attributes of 1 devices set")
+	imports("0 certificates registered, 1 already present, 0 revoked; attributes of 0 devices set")
 	wants(t, "attributes", succeeds(t, n, "device", "attributes", "get", thing), "fleet.site", "Bonn", "fleet.thing_type", "fleet.policy")
 	wants(t, "policies", succeeds(t, n, "policy", "list"), "aws-lamps", "dry run")
 
@@ -136,7 +142,7 @@ func TestAFleetOfAWSMovesIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	imports("0 certificates registered, 0 were there, 1 revoked")
+	imports("0 certificates registered, 0 already present, 1 revoked")
 	for device, want := range map[string][]string{thing: {"defender.tcp_ports", "defender.tcp_ports", "defender.tcp_ports", "ingest", "ingest1"}, "lamp-3": {"http"}} {
 		eventually(t, "the readings of "+device+" are stored once", func() bool {
 			stored, err := readings(t.Context(), n, device)
@@ -186,7 +192,7 @@ func TestDevicesPublishOverHTTPSWithTheirCertificates(t *testing.T) {
 // TestPresenceOutlivesANode: its clients cannot say good-bye, and applications learn it all the same.
 func TestPresenceOutlivesANode(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := start(t, withShards(6)) // separate shards for app and lamp
 	app := dialMQTT(t, c.Nodes()[2], mqttOptions{id: "app"})
 	app.subscribe("$aws/events/presence/disconnected/lamp", 1)
 	dialMQTT(t, c.Nodes()[0], mqttOptions{id: "lamp", clean: true, brief: true})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // runAsOwner runs a command with the node's own token, and returns its output.
@@ -102,7 +103,7 @@ func awsProgram(t *testing.T, key []string, args ...string) (string, error) {
 func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat("/usr/bin/aws"); err != nil || exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", "import boto3").Run() != nil {
-		t.Skip("boto3 and the aws tool are not installed: make test-deps installs them")
+		testenv.Missing(t, "boto3 and the aws tool are not installed: make test-deps installs them")
 	}
 	c, n, dir := secureNode(t)
 	operator := strings.Fields(runAsOwner(t, n, "token", "create", "backend", "--role", "operator", "--aws"))

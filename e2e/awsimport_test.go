@@ -64,7 +64,7 @@ func (im *importing) allows(when, device, want string) {
 func TestImportKeepsAClosedClusterClosed(t *testing.T) {
 	im := newImporting(t)
 	runAsOwner(t, im.n, "device", "logins", "required", "--force")
-	wants(t, "import", im.run(), "are in force")
+	wants(t, "import", im.run(), "policies are enforced")
 	im.allows("with required logins", "lamp", "dt/a")
 	im.allows("with required logins", "native", "")
 	fails(t, im.n, "is in force", "policy", "import", filepath.Join(im.lists, "get-policy=lamps.json"), "--name", "aws-lamps", "--dry-run", "--leave-out")
@@ -73,7 +73,7 @@ func TestImportKeepsAClosedClusterClosed(t *testing.T) {
 func TestRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
 	im := newImporting(t)
 	sluice := func(args ...string) string { t.Helper(); return runAsOwner(t, im.n, args...) }
-	wants(t, "import", im.run(), "refuse nothing yet")
+	wants(t, "import", im.run(), "are not enforced yet")
 	im.allows("at first", "lamp", "dt/a new/a devices/door/telemetry")
 	sluice("policy", "put", "other", fileWith(t, "rules: []"))
 	im.allows("beside another policy", "lamp", "dt/a")
@@ -86,9 +86,9 @@ func TestRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
 
 	sluice("policy", "put", "other", fileWith(t, "rules: []"))
 	for decision, args := range map[string][]string{
-		"edited here":  {"policy", "put", "aws-lamps", fileWith(t, "rules: []")},
-		"removed here": {"policy", "remove", "aws-lamps"},
-		"":             {"device", "attributes", "set", "lamp", "fleet.policy=none"},
+		"edited in this cluster":    {"policy", "put", "aws-lamps", fileWith(t, "rules: []")},
+		"removed from this cluster": {"policy", "remove", "aws-lamps"},
+		"":                          {"device", "attributes", "set", "lamp", "fleet.policy=none"},
 	} {
 		sluice(args...)
 		wants(t, "import", im.run("--enforce"), decision)
@@ -101,10 +101,10 @@ func TestRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
 	im.run()
 	wants(t, "credentials", sluice("device", "credentials", "lamp"), "disabled")
 	sluice("device", "delete", "lamp")
-	wants(t, "import", im.run(), "deleted here", "attributes of 0 devices set")
+	wants(t, "import", im.run(), "deleted in this cluster", "attributes of 0 devices set")
 	eventually(t, "the device is registered again", func() bool {
 		_, _, code := try(t, append([]string{"device", "register", "lamp", "--token"}, adminOf(im.n)...)...)
 		return code == 0
 	})
-	wants(t, "import", im.run(), "0 certificates registered", "have other credentials here")
+	wants(t, "import", im.run(), "0 certificates registered", "with other credentials in this cluster")
 }

@@ -41,7 +41,7 @@ func publishRound(t *testing.T, n *devcluster.Node, devices, round int) {
 func TestRestoreAfterResizesOntoADatabaseThatIsBehind(t *testing.T) {
 	t.Parallel()
 	const devices = 6
-	pg := pgtest.Start(t, pgtest.Options{})
+	pg := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url, behind := pg.Database(t), pg.Database(t)
 	c, r := start(t, singleNode(2, url)), newRepository(t)
 	n := c.Nodes()[0]
@@ -120,7 +120,7 @@ func TestBackupAfterARollbackBeginsWithANewSnapshot(t *testing.T) {
 		asAdmin(t, n, fmt.Sprintf("device register kept%d --token", i))
 	}
 	wants(t, "the backup", r.run(t, n, "create"), "1 of 1 shards were rolled back or recovered")
-	wants(t, "the verification", r.run(t, nil, "verify"), "1 compared with the digest")
+	wants(t, "the verification", r.run(t, nil, "verify"), "1 checked against their leader's digest")
 	if out := r.run(t, n, "create"); strings.Contains(out, "rolled back") {
 		t.Errorf("the next backup: %s", out)
 	}

@@ -262,7 +262,10 @@ func trickle(t *testing.T, addrs []string, clients int, each func(*bench.Survivo
 
 func TestBackupBecomesAClusterOfAnotherSize(t *testing.T) {
 	t.Parallel()
-	u := startUpdating(t, func(o *devcluster.Options) { o.Shards, o.FlushInterval = 4, 500*time.Millisecond })
+	u := startUpdating(t, func(o *devcluster.Options) {
+		o.Shards, o.FlushInterval = 4, 500*time.Millisecond
+		merging(o)
+	})
 	objects := s3mem.New()
 	if err := objects.CreateBucket("fleet"); err != nil {
 		t.Fatal(err)
@@ -280,10 +283,10 @@ func TestBackupBecomesAClusterOfAnotherSize(t *testing.T) {
 	image := furnish(t, u)
 	dialMQTT(t, u.first, mqttOptions{id: "mortal", clean: true, brief: true, will: &paho.WillMessage{Topic: "news/mortal", Payload: []byte("will"), QoS: 1}})
 	flushes(t, u.Cluster)
-	r.refuses(t, target, "there is no backup", "restore")
-	r.refuses(t, target, "there is no cluster to back up", "create")
+	r.refuses(t, target, "no backup found", "restore")
+	r.refuses(t, target, "no cluster to back up", "create")
 	first := r.json(t, u.first, "create")
-	r.refuses(t, u.first, "a restore needs empty ones", "restore")
+	r.refuses(t, u.first, "a restore needs empty nodes", "restore")
 	before := r.objects("blobs")
 
 	// A series goes on through the loss of a node, merges its logs, and is killed.
@@ -421,7 +424,7 @@ func flipByte(t *testing.T, path string) {
 
 func TestBackupWithADatabaseThatIsAheadOrBehind(t *testing.T) {
 	t.Parallel()
-	pg := pgtest.Start(t, pgtest.Options{})
+	pg := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := pg.Database(t)
 	small := func(url string) func(*devcluster.Options) {
 		return func(o *devcluster.Options) {
@@ -513,7 +516,7 @@ func TestBackupKeepsWhoDevicesAre(t *testing.T) {
 		return code == 0
 	})
 	views(t, n, "device register lamp --password-file "+password, "device logins required --force")
-	wants(t, "the backup", r.run(t, n, "create"), "open only with cluster.secret")
+	wants(t, "the backup", r.run(t, n, "create"), "can only be decrypted with cluster.secret")
 	killAll(t, c)
 
 	next := standby(t, func(o *devcluster.Options) { o.Nodes, o.Secure = 2, true })

@@ -19,7 +19,7 @@ import (
 // The benchmark of an outage counts every row once, and what it reports adds up.
 func TestBenchOutageFindsEveryRowOnce(t *testing.T) {
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, "bench", "outage", "--json", "--database", server.Database(t),

@@ -91,15 +91,15 @@ func TestCommandsOfReadersAndOperators(t *testing.T) {
 	}
 	wants(t, "import", imports(t, a, file), "3 lines, 3 messages acknowledged, 4 readings")
 
-	wants(t, "status", succeeds(t, b, "status"), "n0    a     alive", "n2    c     alive", "shards: 24, all with a leader", "received 3 = refused 0 + quarantined 0 + duplicate 0 + applied 3")
+	wants(t, "status", succeeds(t, b, "status"), "n0    a     alive", "n2    c     alive", "shards: 3, all with a leader", "received 3 = refused 0 + quarantined 0 + duplicate 0 + applied 3")
 	var status struct {
 		api.Status
 		Ledger api.Ledger `json:"ledger"`
 	}
-	if err := json.Unmarshal([]byte(succeeds(t, b, "status", "--json")), &status); err != nil || len(status.Nodes) != 3 || len(status.Shards) != 24 || status.Ledger.Totals.Applied != 3 {
+	if err := json.Unmarshal([]byte(succeeds(t, b, "status", "--json")), &status); err != nil || len(status.Nodes) != 3 || len(status.Shards) != 3 || status.Ledger.Totals.Applied != 3 {
 		t.Errorf("status --json: %v\n%+v", err, status)
 	}
-	if out := succeeds(t, third, "shards"); strings.Count(out, "\n") != 25 {
+	if out := succeeds(t, third, "shards"); strings.Count(out, "\n") != 4 {
 		t.Errorf("shards:\n%s", out)
 	}
 	wants(t, "nodes", succeeds(t, third, "nodes"), a.MQTT, b.HTTP, "LEADS")
@@ -112,7 +112,7 @@ func TestCommandsOfReadersAndOperators(t *testing.T) {
 	if err := json.Unmarshal([]byte(succeeds(t, third, "query", "pump-7", "--format", "json", "--limit", "0")), &list); err != nil || len(list.Readings) != 3 {
 		t.Errorf("query as JSON: %v, %+v", err, list)
 	}
-	if stdout, stderr, code := try(t, "query", "pump-7", "--limit", "1", "--format", "csv", "--api", "http://"+a.HTTP); code != 0 || strings.Count(stdout, "\n") != 2 || !strings.Contains(stderr, "there is more") {
+	if stdout, stderr, code := try(t, "query", "pump-7", "--limit", "1", "--format", "csv", "--api", "http://"+a.HTTP); code != 0 || strings.Count(stdout, "\n") != 2 || !strings.Contains(stderr, "output truncated") {
 		t.Errorf("query with a limit: exit code %d, %q, %q", code, stdout, stderr)
 	}
 	if stdout, stderr, code := try(t, "query", "pump-7", "--from", "1h", "--api", "http://"+a.HTTP); code != 0 || strings.Count(stdout, "\n") != 1 || !strings.Contains(stderr, "last seen") {
@@ -140,7 +140,7 @@ func TestCommandsOfReadersAndOperators(t *testing.T) {
 	wants(t, "device list", succeeds(t, third, "device", "list"), "pump-7", "pump-8")
 	wants(t, "device show", succeeds(t, third, "device", "show", "pump-7"), "firmware_version  1.2.3", "21.53")
 	fails(t, a, "nobody", "device", "show", "nobody")
-	fails(t, a, "already", "cluster", "init", "--shards", "24")
+	fails(t, a, "already", "cluster", "init", "--shards", "3")
 	fails(t, a, "n9", "drain", "n9")
 }
 
@@ -174,9 +174,7 @@ func TestQuarantineByCommand(t *testing.T) {
 	fails(t, b, "stays in quarantine", "quarantine", "replay", q.ID)
 }
 
-func TestAnomaliesAreFollowed(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testAnomaliesAreFollowed(t *testing.T, c *devcluster.Cluster) {
 	ctx, cancel := context.WithTimeout(t.Context(), eventuallyMax)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, "anomalies", "--follow", "--json", "--api", "http://"+c.Nodes()[2].HTTP)
@@ -228,9 +226,7 @@ func jsonNumber(f float64) string {
 	return string(b)
 }
 
-func TestSimulatedDevicesByCommand(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testSimulatedDevicesByCommand(t *testing.T, c *devcluster.Cluster) {
 	out := succeeds(t, c.Nodes()[1], "simulate", "--devices", "50", "--interval", "200ms", "--duration", "3s", "--prefix", "lab-", "--seed", "7")
 	wants(t, "simulate", out, "over 50 connections", "acknowledged; latency p50")
 	devices := succeeds(t, c.Nodes()[0], "device", "list")
@@ -241,7 +237,7 @@ func TestSimulatedDevicesByCommand(t *testing.T) {
 
 func TestLogOfAStoppedNodeIsVerified(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := start(t, withShards(24)) // many records, so that the middle of the log is not in its last write
 	var lines []byte
 	for i := range 500 {
 		lines = fmt.Appendf(lines, `{"device_id":"d%d","timestamp":1700000000,"sensors":{"v":1}}`+"\n", i)
@@ -268,7 +264,7 @@ func TestLogOfAStoppedNodeIsVerified(t *testing.T) {
 	}
 	damage(t, n.Data)
 	out, stderr, code = try(t, "wal", "verify", n.Data)
-	if code != 1 || !strings.Contains(out, "DAMAGE") || !strings.Contains(stderr, "damaged") {
+	if code != 1 || !strings.Contains(out, "DAMAGE") || !strings.Contains(stderr, "log is corrupt") {
 		t.Errorf("damaged: exit code %d, %s%s", code, out, stderr)
 	}
 }

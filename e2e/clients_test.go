@@ -55,7 +55,7 @@ func TestClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
 	wants(t, "disconnect", succeeds(t, n, "clients", "disconnect", odd), "disconnected")
 	await(t, "the will of a client that was disconnected", func() bool { return slices.Contains(watcher.received(), "pump") })
 	send(t, c.Nodes(), "work/1", "kept", false)
-	wants(t, "a client that is away", succeeds(t, n, "clients", "show", odd), "away", "1 messages")
+	wants(t, "a client that is away", succeeds(t, n, "clients", "show", odd), "away", "1 unacknowledged messages")
 	for range 18 { // more than mqtt.sessions.queue_mib_max
 		send(t, c.Nodes(), "work/1", strings.Repeat("x", 500_000), false)
 	}
@@ -64,12 +64,12 @@ func TestClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
 			return !strings.Contains(succeeds(t, n, "clients", "show", odd), "lost")
 		})
 	})
-	wants(t, "end", succeeds(t, n, "clients", "disconnect", "--end-session", odd, "..", "watcher"), "was away, its session has ended", "disconnected, its session has ended")
+	wants(t, "end", succeeds(t, n, "clients", "disconnect", "--end-session", odd, "..", "watcher"), "was offline, session ended", "disconnected, session ended")
 	fails(t, n, "has no session", "clients", "show", odd)
 	if again := dialMQTT(t, c.Nodes()[0], mqttOptions{id: odd}); again.ack.SessionPresent {
 		t.Error("the session that was ended is continued")
 	}
-	fails(t, n, "is no address", "clients", "list", "--address", "host")
+	fails(t, n, "invalid address", "clients", "list", "--address", "host")
 }
 
 // TestRetainedMessagesAreListedAndDeletedByFilter has more of them than one answer of the shards brings.
@@ -111,5 +111,5 @@ func TestRetainedMessagesAreListedAndDeletedByFilter(t *testing.T) {
 	if rest := succeeds(t, n, "retained", "list", "site/#"); strings.Contains(rest, "site") {
 		t.Errorf("still there:\n%s", rest)
 	}
-	fails(t, n, "no topic filter", "retained", "delete", "a/#/b", "--confirm")
+	fails(t, n, "invalid topic filter", "retained", "delete", "a/#/b", "--confirm")
 }

@@ -36,5 +36,5 @@ func TestAClaimOpensNoClosedPort(t *testing.T) {
 			t.Errorf("a device: %s", why)
 		}
 	}
-	wants(t, "refusals", succeeds(t, n, "clients", "refusals", "stranger"), "no authority of mqtt.tls.client_ca")
+	wants(t, "refusals", succeeds(t, n, "clients", "refusals", "stranger"), "not signed by a CA in mqtt.tls.client_ca")
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // commanded is a cluster in which devices get commands.
@@ -33,11 +34,11 @@ type commanded struct {
 
 func executionsOf(device string) string { return "$aws/commands/things/" + device + "/executions/" }
 
-// TestCommandsHaveAnIdADeadlineAndAResult goes through docs/commands.md.
+// TestCommandsHaveAnIdADeadlineAndAResult goes through docs/guides/commands.md.
 func TestCommandsHaveAnIdADeadlineAndAResult(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("mosquitto_sub"); err != nil {
-		t.Skip("mosquitto_sub is not installed: make test-deps installs it")
+		testenv.Missing(t, "mosquitto_sub is not installed: make test-deps installs it")
 	}
 	x := &commanded{ca: tlstest.New(t)}
 	c, ports := secured(t, x.ca)
@@ -100,13 +101,13 @@ func (x *commanded) mosquitto(t *testing.T) {
 	wants(t, "the sender", <-waited, "first  door  SUCCEEDED", `{"door":"open"}`, "acknowledged")
 
 	wants(t, "sent again", x.run(t, 1, 0, args...), "SUCCEEDED", `{"door":"open"}`)
-	wants(t, "another one of the id", x.run(t, 2, 1, "send", "door", "close", "--id", "first"), "has another command with the id first")
+	wants(t, "another one of the id", x.run(t, 2, 1, "send", "door", "close", "--id", "first"), "already has a different command with id first")
 	x.run(t, 2, 0, "send", "door", "close", "--id", "second")
 	if got := x.plain(t, "mosquitto_sub", 0, "-t", executionsOf("door")+"+/request/#", "-C", "1", "-W", "120", "-v"); got != executionsOf("door")+"second/request close\n" {
 		t.Errorf("the device gets next %q", got)
 	}
 	x.plain(t, "mosquitto_pub", 0, "-t", executionsOf("door")+"second/response/json", "-m", `{"status":"FAILED","statusReason":{"reasonCode":"JAMMED"}}`)
-	wants(t, "a failure", x.run(t, 1, 1, "show", "door", "second", "--wait", "2m"), "JAMMED", "has ended as FAILED")
+	wants(t, "a failure", x.run(t, 1, 1, "show", "door", "second", "--wait", "2m"), "JAMMED", "ended with status FAILED")
 
 	await(t, "two events", func() bool { return len(app.received()) >= 2 })
 	send(t, x.nodes, "devices/door/commands", "as ever", false)
@@ -143,7 +144,7 @@ func (x *commanded) away(t *testing.T) {
 	if got := slices.Concat(back.received(), again.received()); !slices.Equal(got, []string{"one", "three", "four"}) {
 		t.Errorf("the device has got %q", got)
 	}
-	wants(t, "too late", x.run(t, 0, 1, "cancel", "pump", "one"), "is DELIVERED and cannot be taken back")
+	wants(t, "too late", x.run(t, 0, 1, "cancel", "pump", "one"), "is DELIVERED and cannot be recalled")
 	wants(t, "by force", x.run(t, 0, 0, "cancel", "pump", "one", "--force"), "CANCELED", "the device may carry it out")
 	succeeds(t, x.nodes[0], "device", "delete", "pump", "--confirm")
 	wants(t, "a deleted device", x.run(t, 0, 1, "show", "pump", "three"), "has no command three")
@@ -175,7 +176,7 @@ func (x *commanded) fleet(t *testing.T) {
 		return f.Statuses["SUCCEEDED"] == lamps-2
 	})
 	wants(t, "who is missing", x.run(t, 0, 0, "list", "--id", "dim", "--status", "open"), "lamp-00", "lamp-01")
-	wants(t, "taken back", x.run(t, 1, 1, "cancel", "dim"), "28 SUCCEEDED, 2 CANCELED", "for 28 of 30 devices")
+	wants(t, "taken back", x.run(t, 1, 1, "cancel", "dim"), "28 SUCCEEDED, 2 CANCELED", "not canceled on 28 of 30 devices")
 	if n := strings.Count(strings.Join(gateway.received(), ""), "dim\":5"); n != lamps-2 {
 		t.Errorf("the gateway has got %d commands", n)
 	}
@@ -189,7 +190,7 @@ func (x *commanded) fleet(t *testing.T) {
 		t.Errorf("%d commands in all pages", n)
 	}
 	wants(t, "named devices", x.run(t, 0, 0, "send", "--device", "lamp-05", "--device", "lamp-06", "--name", "blink", "--wait", "2m"), "2 devices: 2 SUCCEEDED", "lamp-06")
-	wants(t, "nobody", x.run(t, 0, 1, "send", "--group", "none", "x"), "no device is selected")
+	wants(t, "nobody", x.run(t, 0, 1, "send", "--group", "none", "x"), "no devices match")
 }
 
 func (x *commanded) badInput(t *testing.T) {
@@ -203,15 +204,15 @@ func (x *commanded) badInput(t *testing.T) {
 		{path + "?wait=1ms", `{"id":"x","payload":{"a":1}}`, 200, `"status":"WAITING"`},
 		{path, `{"base64":"/w==","content_type":"application/cbor"}`, 201, "/request/cbor"},
 		{path, `{}`, 400, "the command is empty"},
-		{path, `{"id":"a/b","text":"x","timeout":"31d"}`, 400, "no id of a command"},
+		{path, `{"id":"a/b","text":"x","timeout":"31d"}`, 400, "invalid command id"},
 		{path, `{"text":"x","timeout":"31d"}`, 400, "from 1s to 30d"},
-		{path, `{"text":"{","content_type":"application/json"}`, 400, "no JSON"},
-		{path, `{"text":"` + strings.Repeat("x", 200_000) + `"}`, 400, "has 200000 bytes, and a command may have 131072"},
+		{path, `{"text":"{","content_type":"application/json"}`, 400, "not valid JSON"},
+		{path, `{"text":"` + strings.Repeat("x", 200_000) + `"}`, 400, "is 200000 bytes, the limit for a command is 131072"},
 		{path, `{"paylod":1}`, 422, "paylod"},
 		{path + "?wait=1h", `{"text":"x"}`, 400, "50s"},
 		{"/api/v1/commands", `{"text":"x","targets":{}}`, 400, "targets"},
 		{"/api/v1/commands", `{"text":"x","targets":{"where":"id ="}}`, 400, "targets"},
-		{"/api/v1/commands/none/cancel", ``, 404, "no device has a command none"},
+		{"/api/v1/commands/none/cancel", ``, 404, "command none not found on any device"},
 		{"/topics/" + strings.ReplaceAll(executionsOf("valve")+"x/response/json", "/", "%2F") + "?qos=1", `{"status":"DONE"}`, 400, "cannot report the status"},
 	} {
 		res, err := (&http.Client{Timeout: time.Minute}).Post("http://"+x.nodes[1].HTTP+k.path, "application/json", strings.NewReader(k.body))
@@ -256,7 +257,7 @@ func (x *commanded) sdk(t *testing.T) {
 	x.status(t, "valve", "x", "SUCCEEDED")
 
 	if _, err := os.Stat("testdata/aws/node_modules/aws-crt"); err != nil {
-		t.Skip("the SDKs are not installed: make test-deps installs them")
+		testenv.Missing(t, "the SDKs are not installed: make test-deps installs them")
 	}
 	x.run(t, 0, 0, "send", "_lock:1", "before it came", "--id", "waited")
 	device := exec.CommandContext(t.Context(), "node", "commands.mjs", x.ca.Path("ca.pem"), aws.Path("thing.pem"), aws.Path("thing.key"), x.ports[1], "_lock:1")

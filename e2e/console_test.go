@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	fleetjobs "github.com/sluice-iot/sluice/jobs"
 )
 
@@ -36,7 +37,7 @@ func TestConsole(t *testing.T) {
 // TestConsoleWithADatabaseOverTLS is how it is installed for production.
 func TestConsoleWithADatabaseOverTLS(t *testing.T) {
 	t.Parallel()
-	url := pgtest.Start(t, pgtest.Options{}).Database(t)
+	url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
 	cc := startConsole(t, func(o *devcluster.Options) { o.Nodes, o.Database, o.Secure = 1, url, true })
 	f := newShownFleet(t, cc)
 	awaitFlushed(t, cc.Cluster)
@@ -77,7 +78,7 @@ func chromium(t *testing.T) string {
 		_, err = os.Stat("testdata/console/node_modules/playwright-core")
 	}
 	if err != nil {
-		t.Skipf("%v: make test-deps installs it", err)
+		testenv.Missing(t, "%v: make test-deps installs it", err)
 	}
 	return path
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // What a user does first: publish with a foreign client on any node, read on any
@@ -22,7 +23,7 @@ import (
 func TestForeignClientPublishesOnAnyNodeAndEveryNodeAnswers(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("mosquitto_pub"); err != nil {
-		t.Skip("mosquitto_pub is not installed: make test-deps installs it")
+		testenv.Missing(t, "mosquitto_pub is not installed: make test-deps installs it")
 	}
 	c := start(t)
 	for i, n := range c.Nodes() {
@@ -70,9 +71,7 @@ func awaitReadings(t *testing.T, n *devcluster.Node, device string, want []strin
 	t.Fatalf("%s on %s: got %q, want %q", device, n.ID, got, want)
 }
 
-func TestRedeliveryToAnotherNodeIsADuplicateNotASecondRow(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testRedeliveryToAnotherNodeIsADuplicateNotASecondRow(t *testing.T, c *devcluster.Cluster) {
 	line := `{"device_id":"again","timestamp":"2026-01-23T15:24:46.123456","sensors":{"temperature":21.52}}`
 	for i, n := range c.Nodes() {
 		counts := post(t, n, line)
@@ -177,7 +176,7 @@ func balanced(t *testing.T, n *devcluster.Node) (st api.Status) {
 
 func TestStatusShowsZonesRolesAndBalancedLeaders(t *testing.T) {
 	t.Parallel()
-	st := balanced(t, start(t).Nodes()[2])
+	st := balanced(t, start(t, withShards(24)).Nodes()[2])
 	if !st.ZoneSafe || len(st.Nodes) != 3 || len(st.Shards) != 24 || len(st.Alarms) != 0 {
 		t.Errorf("status: zone safe %v, %d nodes, %d shards, alarms %q", st.ZoneSafe, len(st.Nodes), len(st.Shards), st.Alarms)
 	}
@@ -216,9 +215,7 @@ func TestClusterContinuesOnTheSameData(t *testing.T) {
 	}
 }
 
-func TestAnomalyIsListedAndPushed(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testAnomalyIsListedAndPushed(t *testing.T, c *devcluster.Cluster) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.Nodes()[1].HTTP+"/api/v1/anomalies/stream", nil)

@@ -457,7 +457,7 @@ func (b *book) look(t *testing.T, nodes []*devcluster.Node, rng *rand.Rand) {
 func converse(t *testing.T, faults bool) {
 	seed, length, dir := soakSettings(t)
 	t.Logf("SLUICE_SOAK_SEED=%d SLUICE_SOAK_DURATION=%v", seed, length)
-	nodes := start(t, func(o *devcluster.Options) {
+	nodes := start(t, soakShards(length), func(o *devcluster.Options) {
 		if dir != "" {
 			o.Dir = dir
 		}

@@ -25,10 +25,8 @@ import (
 	"github.com/sluice-iot/sluice/device/credentials"
 )
 
-// TestDevicesAreRegisteredOnAnyNode: what one node is told, the others know at once.
-func TestDevicesAreRegisteredOnAnyNode(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+// testDevicesAreRegisteredOnAnyNode: what one node is told, the others know at once.
+func testDevicesAreRegisteredOnAnyNode(t *testing.T, c *devcluster.Cluster) {
 	first, last := c.Nodes()[0], c.Nodes()[2]
 	ca := tlstest.New(t)
 	ca.Issue("AWS IoT Certificate", 2, "")
@@ -57,7 +55,7 @@ func TestDevicesAreRegisteredOnAnyNode(t *testing.T) {
 	fails(t, first, "not registered", "device", "disable", "lamp-3")
 	fails(t, first, "64 hexadecimal digits", "device", "register", "lamp-3", "--fingerprint", "12")
 	fails(t, first, "not PEM", "device", "register", "lamp-3", "--certificate", secret)
-	fails(t, first, "not a device id", "device", "register", "a/b", "--token")
+	fails(t, first, "invalid device id", "device", "register", "a/b", "--token")
 	fails(t, first, "has no credential", "device", "revoke", "lamp-1", "token-1")
 }
 
@@ -174,9 +172,7 @@ func TestDevicesLogInWithWhatTheyHave(t *testing.T) {
 // certificate that AWS gave it, and a name of AWS.
 func TestDeviceSDKsOfAWSConnectUnchanged(t *testing.T) {
 	t.Parallel()
-	if _, err := os.Stat("testdata/aws/node_modules/aws-iot-device-sdk-v2"); err != nil {
-		t.Skip("the SDKs are not installed: make test-deps installs them")
-	}
+	requireAWSSDKs(t)
 	ca, aws := tlstest.New(t), tlstest.New(t)
 	c, ports := sharing(t, ca) // where they find it behind a firewall
 	aws.IssueAs("thing", func(x *x509.Certificate) { x.Subject.CommonName = "AWS IoT Certificate" })
@@ -247,7 +243,7 @@ func TestDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 			return err == nil && nc.Close() == nil
 		})
 	})
-	with, goesOn := enter(ports[1], "lamp-1", old), enter(ports[2], "app-1", renewed) // lamp-1 as well
+	with, goesOn := enter(ports[1], "lamp-1", old), enter(ports[2], "app-7", renewed) // lamp-1 as well, with its session in another shard
 	succeeds(t, n, "device", "revoke", "lamp-1", credentials.OfCertificate(old.Certificates[0].Certificate[0]).Digest.String())
 	ends("revoked", with, true)
 	ends("the other credential", goesOn, false)
@@ -290,7 +286,7 @@ func TestAFleetIsImported(t *testing.T) {
 		t.Fatal(err)
 	}
 	stdout, stderr, code := try(t, "device", "import", fleet, "--api", "http://"+n.HTTP)
-	if code != 1 || !strings.Contains(stdout, "1000 devices registered, 3 lines refused") || !strings.Contains(stderr, "tomorrow") {
+	if code != 1 || !strings.Contains(stdout, "1000 devices registered, 3 lines rejected") || !strings.Contains(stderr, "tomorrow") {
 		t.Fatalf("exit code %d, stdout %q, stderr %q", code, stdout, stderr)
 	}
 	count := func() int { return strings.Count(succeeds(t, n, "device", "credentials", "--limit", "0"), "_thing:") }
@@ -338,9 +334,9 @@ func TestAFleetGetsItsCertificatesThoughTheImportIsKilled(t *testing.T) {
 	})
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait() // it was killed
-	for run, want := range []string{"goes on behind line", ""} {
+	for run, want := range []string{"resuming after line", ""} {
 		stdout, stderr, code := try(t, args...)
-		if code != 1 || !strings.Contains(stdout, fmt.Sprintf("%d devices registered, 1 lines refused", devices)) || !strings.Contains(stderr, "lamp-7 is on line 11 already") || !strings.Contains(stderr, want) {
+		if code != 1 || !strings.Contains(stdout, fmt.Sprintf("%d devices registered, 1 lines rejected", devices)) || !strings.Contains(stderr, "lamp-7 already appears on line 11") || !strings.Contains(stderr, want) {
 			t.Fatalf("run %d: exit code %d, stdout %q, stderr %q", run+2, code, stdout, stderr)
 		}
 	}

@@ -17,9 +17,9 @@ import (
 
 func TestDatabaseHoldsEveryAcknowledgedRowOnceAfterKillsOfServerAndNode(t *testing.T) {
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, halved, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 500*time.Millisecond })
+	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 500*time.Millisecond })
 	fleet, stop := publish(t, c)
 	flushes(t, c)
 

@@ -23,7 +23,7 @@ import (
 // nothing else out, and goes in when the constraint is gone.
 func TestRefusedRowsByCommand(t *testing.T) {
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
 	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
 	a, b := c.Nodes()[0], c.Nodes()[1]
@@ -48,7 +48,7 @@ func TestRefusedRowsByCommand(t *testing.T) {
 	id := func(i int) string { return strconv.FormatInt(letters[i].ID, 10) }
 	fails(t, b, "plausible", "deadletter", "replay", id(0))
 	stdout, stderr, code := try(t, "deadletter", "replay", "--all", "--api", "http://"+b.HTTP)
-	if wants(t, "replay --all", stdout+stderr, "0 stored, 2 refused still", "refuses 2 rows", "deadletter list"); code != 1 {
+	if wants(t, "replay --all", stdout+stderr, "0 stored, 2 still rejected", "rejects 2 rows", "deadletter list"); code != 1 {
 		t.Errorf("replay --all: exit code %d when rows are refused still, want 1", code)
 	}
 	wants(t, "drop", succeeds(t, a, "deadletter", "drop", id(0)), id(0)+" dropped")
@@ -68,7 +68,7 @@ func TestRefusedRowsByCommand(t *testing.T) {
 	server.Exec(t, url, "alter table telemetry drop constraint plausible")
 	wants(t, "replay", succeeds(t, a, "deadletter", "replay", id(1)), id(1)+" stored")
 	wants(t, "query", succeeds(t, b, "query", "r1"), "5000.5")
-	fails(t, a, "lost nothing", "shards", "accept-loss", "3")
+	fails(t, a, "lost nothing", "shards", "accept-loss", "2")
 }
 
 // deadLetters lists by command what was refused of a device.
@@ -110,7 +110,7 @@ func sameJSON(t *testing.T, got, want []byte) bool {
 // many of its readings were refused; what was refused goes in once, when it may.
 func TestDeadLettersHoldTheMessageThatWasPublished(t *testing.T) {
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
 	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
 	a, b := c.Nodes()[0], c.Nodes()[1]
@@ -174,7 +174,7 @@ func TestDeadLettersHoldTheMessageThatWasPublished(t *testing.T) {
 	fails(t, a, "999999", "deadletter", "show", "999999")
 
 	server.Exec(t, url, "alter table telemetry drop constraint plausible")
-	wants(t, "replay --all", succeeds(t, b, "deadletter", "replay", "--all"), fmt.Sprintf("%d stored, 0 refused still", readings-20+1))
+	wants(t, "replay --all", succeeds(t, b, "deadletter", "replay", "--all"), fmt.Sprintf("%d stored, 0 still rejected", readings-20+1))
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {
 		t.Fatal(err)
@@ -188,18 +188,16 @@ func TestDeadLettersHoldTheMessageThatWasPublished(t *testing.T) {
 	}
 }
 
-func TestEmbeddedStoreRefusesNoRows(t *testing.T) {
-	t.Parallel()
-	c := start(t)
-	fails(t, c.Nodes()[0], "files, which refuse none", "deadletter", "list")
+func testEmbeddedStoreRefusesNoRows(t *testing.T, c *devcluster.Cluster) {
+	fails(t, c.Nodes()[0], "dead letters require a PostgreSQL store", "deadletter", "list")
 }
 
 // A database that fails over to a copy without its tail gets the rows back.
 func TestDatabaseWithoutItsTailIsRefilled(t *testing.T) {
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, halved, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
+	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
 	fleet, stop := publish(t, c)
 	ctx, cancel := context.WithTimeout(t.Context(), eventuallyMax)
 	defer cancel()

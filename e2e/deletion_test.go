@@ -28,7 +28,7 @@ func TestDeletedDataIsGoneEverywhereWhateverDies(t *testing.T) {
 			t.Parallel()
 			url := ""
 			if store == "database" {
-				url = pgtest.Start(t, pgtest.Options{}).Database(t)
+				url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
 			}
 			c := start(t, func(o *devcluster.Options) {
 				o.Shards, o.Database, o.FlushInterval, o.Debug = 2, url, time.Second, true
@@ -85,7 +85,7 @@ func TestDeletedDataIsGoneEverywhereWhateverDies(t *testing.T) {
 			}
 			if store == "files" {
 				await(t, "the others have followed, and the list names who has not", func() bool {
-					return strings.Contains(succeeds(t, other, "device", "deleted"), "files of "+away.ID+": the node does not answer")
+					return strings.Contains(succeeds(t, other, "device", "deleted"), "files on "+away.ID+": node is not responding")
 				})
 			}
 			if err := away.Start(); err != nil {

@@ -68,7 +68,7 @@ func TestTheSecureClusterOnALaptopPrintsWhatWorks(t *testing.T) {
 	}
 	check := func(commands map[string]string, rows int) {
 		t.Helper()
-		for _, c := range []struct{ what, want string }{{"with a certificate", ""}, {"with a token", ""}, {"read", "21.5"}, {"look", "n0"}} {
+		for _, c := range []struct{ what, want string }{{"with a certificate", ""}, {"with a token", ""}, {"read", "21.5"}, {"status", "n0"}} {
 			if out, err := paste(commands[c.what]); err != nil || !strings.Contains(out, c.want) {
 				t.Errorf("%s: %s: %v\n%s", c.what, commands[c.what], err, out)
 			}
@@ -91,8 +91,8 @@ func TestTheSecureClusterOnALaptopPrintsWhatWorks(t *testing.T) {
 	stop()
 	commands, stop := laptop(t, dir, "--nodes", "1", "--secure")
 	check(commands, 1)
-	if out, err := paste(commands["more"] + "\n" + binary + " device register d3 --token"); err != nil || !strings.Contains(out, "sdt_") {
-		t.Errorf("%s: %v\n%s", commands["more"], err, out)
+	if out, err := paste(commands["for other commands"] + "\n" + binary + " device register d3 --token"); err != nil || !strings.Contains(out, "sdt_") {
+		t.Errorf("%s: %v\n%s", commands["for other commands"], err, out)
 	}
 	stop()
 	commands, stop = laptop(t, dir)

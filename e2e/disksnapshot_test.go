@@ -16,7 +16,7 @@ import (
 // with segments of the abandoned history, for the same log entries as those of the new one.
 func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 1 })
+	c := start(t, withShards(1))
 	n, snapshot := c.Nodes(), filepath.Join(t.TempDir(), "snapshot")
 	must := func(errs ...error) {
 		t.Helper()

@@ -12,7 +12,7 @@ import (
 // and under load.
 func TestDrainThatIsEndedLetsTheNodeServeAgain(t *testing.T) {
 	t.Parallel()
-	c := start(t, halved)
+	c := start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	first, drained := c.Nodes()[0], c.Nodes()[1]
 	began := metric(t, drained, "process_start_time_seconds")

@@ -191,7 +191,7 @@ func TestDisasterRecoveryDrill(t *testing.T) {
 	const shards, every = 8, time.Second
 	tell := func(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 	r := seaweed(t)
-	u := startUpdating(t, func(o *devcluster.Options) { o.Shards = shards })
+	u := startUpdating(t, withShards(shards))
 	preload(t, u.first, devices)
 	image := furnish(t, u)
 	want, history := views(t, u.first, furnished...), historyDigest(t, u.first, devices)

@@ -320,7 +320,7 @@ var leaves = []leave{
 
 func TestQoS2IsExactlyOnceWhicheverStepLosesItsNode(t *testing.T) {
 	t.Parallel()
-	nodes := start(t).Nodes()
+	nodes := start(t, withShards(6)).Nodes() // separate shards for pub, sub and the topic
 	pub := newExact(t, nodes, 0, "pub", true)
 	sub := newExact(t, nodes, 1, "sub", true)
 	sub.subscribe("orders/#")

@@ -14,13 +14,14 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // pythonOfExamples has scikit-learn.
 func pythonOfExamples(t *testing.T) string {
 	t.Helper()
 	if _, err := exec.LookPath("micromamba"); err != nil {
-		t.Skip("micromamba is missing, which installs scikit-learn")
+		testenv.Missing(t, "micromamba is missing, which installs scikit-learn")
 	}
 	install := exec.CommandContext(t.Context(), "../deploy/tools.sh", "scikit-learn")
 	install.Stderr = os.Stderr

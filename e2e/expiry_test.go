@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/testbin"
 )
 
 // TestExpiryFollowsTheAgreedTime on a node whose clock is a day behind or ahead, also after a restart and without the others.
@@ -32,10 +32,7 @@ func TestExpiryFollowsTheAgreedTime(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	withClock, clockFile, keys := filepath.Join(dir, "sluice"), filepath.Join(dir, "clock"), filepath.Join(dir, "keys.json")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-tags", "mutations", "-o", withClock, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput(); err != nil {
-		t.Fatalf("build sluice with a clock that can be set: %v\n%s", err, out)
-	}
+	withClock, clockFile, keys := testbin.Mutations(t), filepath.Join(dir, "clock"), filepath.Join(dir, "keys.json")
 	public, private, err := ed25519.GenerateKey(nil)
 	must(err)
 	set, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public}}})

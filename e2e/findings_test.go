@@ -53,7 +53,7 @@ func postFindings(t *testing.T, cl *client.Client, findings ...api.Finding) (res
 // TestShardsAreSplitAndMergedAndNothingElseChanges has findings in resharding and in a backup.
 func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 	t.Parallel()
-	url, hook := pgtest.Start(t, pgtest.Options{}).Database(t), newReceiver(t)
+	url, hook := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t), newReceiver(t)
 	c := start(t, func(o *devcluster.Options) {
 		o.Shards, o.Database, o.FlushInterval = 2, url, 200*time.Millisecond
 		o.Environ = []string{"SLUICE_ALERTS_WEBHOOK_URL=" + hook.URL, "SLUICE_ALERTS_WEBHOOK_SECRET=" + hookSecret}

@@ -59,10 +59,10 @@ func TestFirmware(t *testing.T) {
 	var all sync.WaitGroup
 	for name, test := range map[string]func(*testing.T){
 		"Downloads": u.downloads, "GoodFirmwareReachesAll": u.good, "Operator": u.operator,
-		"AnomalousCohortGoesBack":   u.bad("hot", otafleet.Hot, "updated devices turned anomalous, against", "temperature anomalous"),
+		"AnomalousCohortGoesBack":   u.bad("hot", otafleet.Hot, "updated devices turned anomalous, against", "temperature anomalous", "--silence", "5m"),
 		"SilentCohortGoesBack":      u.bad("mute", otafleet.Mute, "updated devices fell silent, against", "silent since", "--silence", "12s"),
-		"DevicesGoBackByThemselves": u.bad("undo", otafleet.Undo, "updates have failed", "suspect   undo-", "--timeout", "30s"),
-		"SuccessWithoutVersion":     u.bad("stuck", otafleet.Stuck, "updates have failed", "never reported the version", "--timeout", "15s"),
+		"DevicesGoBackByThemselves": u.bad("undo", otafleet.Undo, "updates have failed", "suspect   undo-", "--timeout", "30s", "--silence", "5m"),
+		"SuccessWithoutVersion":     u.bad("stuck", otafleet.Stuck, "updates have failed", "never reported the version", "--timeout", "15s", "--silence", "5m"),
 	} {
 		all.Go(func() { t.Run(name, test) })
 	}
@@ -168,9 +168,9 @@ func (u *updating) downloads(t *testing.T) {
 		t.Errorf("a changed link: %d", status)
 	}
 	file := filepath.Join(t.TempDir(), "gate.bin")
-	wants(t, "download", succeeds(t, last, "firmware", "download", "gate", "1.0+b7", file), "as signed")
-	fails(t, last, "keys that the cluster trusts", "firmware", "upload", "gate", "2", file, "--signature", base64.StdEncoding.EncodeToString(a.Signature))
-	fails(t, last, "another file already", "firmware", "upload", "gate", "1.0+b7", u.keyFile, "--key", u.keyFile)
+	wants(t, "download", succeeds(t, last, "firmware", "download", "gate", "1.0+b7", file), "SHA-256 verified")
+	fails(t, last, "trusted keys", "firmware", "upload", "gate", "2", file, "--signature", base64.StdEncoding.EncodeToString(a.Signature))
+	fails(t, last, "already exists with different content", "firmware", "upload", "gate", "1.0+b7", u.keyFile, "--key", u.keyFile)
 	u.streams(t, &a, content)
 	succeeds(t, last, "firmware", "delete", "gate", "1.0+b7")
 	eventually(t, "its copies are gone", func() bool {
@@ -198,7 +198,7 @@ func (u *updating) streams(t *testing.T, a *api.FirmwareArtefact, content []byte
 	}
 	for _, c := range [][4]string{
 		{"/describe/json", `{"c":"a"}`, "/description/json", `{"c":"a","s":1,"d":"gate/1.0+b7","r":[{"f":0,"z":3000001}]}`},
-		{"/get/json", `{"c":"b","f":0,"l":100}`, "/rejected/json", `{"o":"BlockSizeOutOfBounds","m":"the block size is 100, and has to be 256 to 131072","c":"b"}`},
+		{"/get/json", `{"c":"b","f":0,"l":100}`, "/rejected/json", `{"o":"BlockSizeOutOfBounds","m":"invalid block size 100: must be 256 to 131072","c":"b"}`},
 		{"x/get/json", `{"f":0,"l":256}`, "x/rejected/json", `{"o":"ResourceNotFound"`},
 	} {
 		if got := ask(c[0], c[1], 1)[0]; got.Topic != base+c[2] || !strings.HasPrefix(string(got.Payload), c[3]) {
@@ -257,7 +257,7 @@ func installs(t *testing.T, f *otafleet.Fleet, want map[string]int) {
 func (u *updating) good(t *testing.T) {
 	f := u.fleet(t, "lamp", 16, otafleet.Good)
 	u.upload(t, "valve", "2", otafleet.Good, 100)
-	fails(t, u.first, `are no "valve"`, "firmware", "rollout", "start", "valve", "2", "--device", "lamp-1")
+	fails(t, u.first, `are not model "valve"`, "firmware", "rollout", "start", "valve", "2", "--device", "lamp-1")
 	out := succeeds(t, u.first, "firmware", "rollout", "start", "lamp", "2", "--stages", "2,50%,all", "--watch", "2s", "--silence", "1m", "--wait")
 	t.Log("\n" + out)
 	wants(t, "rollout", out, "stage 1 of 3 (2)", "completed", "16, of which 16 report the version")
@@ -269,7 +269,7 @@ func (u *updating) good(t *testing.T) {
 func (u *updating) bad(model string, does otafleet.Behaviour, reason, suspect string, flags ...string) func(*testing.T) {
 	return func(t *testing.T) {
 		f := u.fleet(t, model, 16, does)
-		succeeds(t, u.first, append([]string{"firmware", "rollout", "start", model, "2", "--stages", "4,all", "--watch", "20s", "--silence", "5m"}, flags...)...)
+		succeeds(t, u.first, append([]string{"firmware", "rollout", "start", model, "2", "--stages", "4,all", "--watch", "20s"}, flags...)...)
 		r := reaches(t, u.Nodes()[1], model+"-2", rollout.RolledBack)
 		out := succeeds(t, u.first, "firmware", "rollout", "show", r.ID)
 		t.Log("\n" + out)
@@ -297,9 +297,9 @@ func (u *updating) operator(t *testing.T) {
 		return succeeds(t, u.first, append([]string{"firmware", "rollout"}, args...)...)
 	}
 	succeeds(t, u.first, "firmware", "delete", "pump", "1")
-	fails(t, u.first, "no larger", "firmware", "rollout", "start", "pump", "2", "--stages", "50%,10%")
-	wants(t, "start", do("start", "pump", "2", "--stages", "1,3", "--watch", "1s", "--silence", "1m", "--manual"), `no way back for 6 devices that ran "1"`)
-	fails(t, u.first, "is under way", "firmware", "rollout", "start", "pump", "2")
+	fails(t, u.first, "not larger", "firmware", "rollout", "start", "pump", "2", "--stages", "50%,10%")
+	wants(t, "start", do("start", "pump", "2", "--stages", "1,3", "--watch", "1s", "--silence", "1m", "--manual"), `cannot roll back 6 devices that ran "1"`)
+	fails(t, u.first, "is in progress", "firmware", "rollout", "start", "pump", "2")
 	fails(t, u.first, "needed by rollout pump-2", "firmware", "delete", "pump", "2")
 	reaches(t, u.first, "pump-2", rollout.Held)
 	wants(t, "pause", do("pause", "pump-2"), "paused")
@@ -308,14 +308,14 @@ func (u *updating) operator(t *testing.T) {
 	do("resume", "pump-2")
 	eventually(t, "the second stage has passed", func() bool { return reaches(t, u.first, "pump-2", rollout.Held).Census.Proven == 3 })
 	wants(t, "cancel", do("cancel", "pump-2"), "canceled by an operator")
-	wants(t, "rollback", do("rollback", "pump-2"), "halted", `no way back for 3 devices that ran "1"`)
+	wants(t, "rollback", do("rollback", "pump-2"), "halted", `cannot roll back 3 devices that ran "1"`)
 	u.upload(t, "pump", "1", otafleet.Good, 20_000)
 	do("rollback", "pump-2")
 	reaches(t, u.first, "pump-2", rollout.RolledBack)
 	installs(t, f, map[string]int{"[2 1]": 3})
 	wants(t, "list", do("list"), "rolled_back")
 	do("delete", "pump-2")
-	fails(t, u.first, "no rollout pump-2", "firmware", "rollout", "show", "pump-2")
+	fails(t, u.first, "rollout pump-2 not found", "firmware", "rollout", "show", "pump-2")
 }
 
 // killed lets the node that decides die while the canaries install a bad firmware, and lose its copies.

@@ -127,10 +127,10 @@ func (m managed) raised() (out []string) {
 	return out
 }
 
-// TestGroupsStatesAndHealthOfAFleet goes through docs/fleet.md on one cluster.
+// TestGroupsStatesAndHealthOfAFleet goes through docs/guides/fleet.md on one cluster.
 func TestGroupsStatesAndHealthOfAFleet(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 6 })
+	c := start(t, withShards(6))
 	cl, err := client.New(client.Config{URL: "http://" + c.Nodes()[0].HTTP, Retries: 20})
 	if err != nil {
 		t.Fatal(err)
@@ -147,15 +147,15 @@ func TestGroupsStatesAndHealthOfAFleet(t *testing.T) {
 }
 
 func fleetGroups(m managed) {
-	m.says("added to lamps: 2 devices not known until now: lamp-1, lamp-2", "group", "add", "lamps", "lamp-1", "lamp-2")
+	m.says("added to lamps: 2 devices newly created: lamp-1, lamp-2", "group", "add", "lamps", "lamp-1", "lamp-2")
 	m.says("2 devices would be added to north", "group", "add", "north", "--where", `id like "lamp-*"`)
 	m.says("added to north: 1 device", "group", "add", "north", "--where", `id = "lamp-2"`, "--confirm")
-	m.says("0 devices, and 1 as before", "group", "add", "north", "lamp-2")
+	m.says("0 devices, 1 unchanged", "group", "add", "north", "lamp-2")
 	if _, err := m.api.AddToGroup(m.Context(), "a,b", "lamp-1"); !errors.Is(err, api.ErrInvalid) {
 		m.Errorf("a name with a comma is answered with %v", err)
 	}
-	m.says("!1 device not known: nobody", "group", "remove", "north", "nobody")
-	m.says("!no device is in a group", "group", "show", "south")
+	m.says("!1 device not found: nobody", "group", "remove", "north", "nobody")
+	m.says("!group \"south\" has no members", "group", "show", "south")
 	m.says("lamp-2 made never", "group", "show", "north")
 
 	// What a device reports, in whatever form, gives it no group and no right.
@@ -198,9 +198,9 @@ func fleetStates(m managed) {
 	m.ended(open)
 	m.refused(1, "lamp-1", "", "")
 	m.says("(unpaid)", "device", "show", "lamp-1")
-	m.says("!1 device not known: nobody", "device", "retire", "lamp-3", "nobody")
+	m.says("!1 device not found: nobody", "device", "retire", "lamp-3", "nobody")
 	m.selects(`state in ("suspended", "retired")`, "lamp-1 lamp-3")
-	m.says("!a state is one of", "device", "list", "--where", `state = "gone"`)
+	m.says("!state must be one of", "device", "list", "--where", `state = "gone"`)
 	if _, err := m.api.SetState(m.Context(), api.StateRequest{State: "made"}, "lamp-1"); !errors.Is(err, api.ErrInvalid) {
 		m.Errorf("made is set with %v", err)
 	}
@@ -244,7 +244,7 @@ func fleetHealth(m managed) {
 	}
 	m.selects("battery_trend < -9.5 and not signal_trend < -1", "s10")
 	m.says("!character 11", "anomalies", "rule", "set", "bad", "battery < low")
-	m.says("in force", "anomalies", "rule", "set", "empty-soon", "battery_days < 14", "--clear-after", "0s")
+	m.says("is active", "anomalies", "rule", "set", "empty-soon", "battery_days < 14", "--clear-after", "0s")
 	eventually(m.T, "nine anomalies", func() bool { return len(m.raised()) == 9 })
 	m.says("s03 battery_days health: empty-soon 60", "anomalies", "list")
 	m.says("empty-soon 60 0s 9", "anomalies", "rule", "list")

@@ -24,7 +24,7 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 		t.Fatalf("%+v", counts)
 	}
 	alone := succeeds(t, first, "status")
-	wants(t, "status of the only node", alone, "24 of 24 shards have fewer than the 3 copies wanted, the worst has 1. Nodes missing: 2.")
+	wants(t, "status of the only node", alone, "3 of 3 shards have fewer than the 3 configured replicas (lowest: 1). Nodes missing: 2.")
 	if n := strings.Count(alone, "ALARM"); n != 1 {
 		t.Errorf("%d alarms of a cluster that is being set up:\n%s", n, alone)
 	}
@@ -40,7 +40,7 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 		short := slices.ContainsFunc(st.Shards, func(s api.Shard) bool { return len(s.Replicas) != 3 })
 		return !short && st.ZoneSafe && len(st.Moves) == 0 && len(st.Alarms) == 0
 	})
-	t.Logf("24 shards went from one copy to three under load in %v", time.Since(began))
+	t.Logf("the shards went from one copy to three under load in %v", time.Since(began))
 	if err := first.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 // TestCommandsSayWhatIsMissingWithoutAQuorum, and soon: they took minutes.
 func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := start(t, withShards(24)) // timeouts per shard would add up
 	last := c.Nodes()[0]
 	post(t, last, `{"device_id":"d1","timestamp":1800000000,"sensors":{"t":1}}`)
 	for _, n := range c.Nodes()[1:] {
@@ -76,13 +76,13 @@ func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 	const soon = 20 * time.Second
 	var commands sync.WaitGroup
 	for command, want := range map[string]string{
-		"query d1":                     "has no leader: 1 of 3 replicas is reachable, nodes n1 and n2 do not answer: start them",
-		"device show d1":               "nodes n1 and n2 do not answer",
-		"device attributes set d1 a=b": "nodes n1 and n2 do not answer",
-		"device list":                  "24 of 24 shards have no leader (0, 1, 2, 3, 4, ...): nodes n1 and n2 do not answer",
-		"anomalies":                    "nodes n1 and n2 do not answer",
-		"quarantine list":              "nodes n1 and n2 do not answer",
-		"nodes evict n2":               "nothing has been changed: the cluster has no quorum: 1 of the 3 nodes that vote on its state can be reached, no answer from n1, n2",
+		"query d1":                     "has no leader: 1 of 3 replicas is reachable, nodes n1 and n2 are unreachable: start them",
+		"device show d1":               "nodes n1 and n2 are unreachable",
+		"device attributes set d1 a=b": "nodes n1 and n2 are unreachable",
+		"device list":                  "24 of 24 shards have no leader (0, 1, 2, 3, 4, ...): nodes n1 and n2 are unreachable",
+		"anomalies":                    "nodes n1 and n2 are unreachable",
+		"quarantine list":              "nodes n1 and n2 are unreachable",
+		"nodes evict n2":               "nothing was changed: the cluster has no quorum: 1 of 3 voting nodes are reachable, no response from n1, n2",
 		"drain n2":                     "the cluster has no quorum",
 		"drain n0 --cancel":            "the cluster has no quorum",
 		"cluster replicas 2":           "the cluster has no quorum",
@@ -98,7 +98,7 @@ func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 	}
 	commands.Wait()
 	began := time.Now()
-	wants(t, "status", succeeds(t, last, "status"), "ALARM: the cluster has no quorum", "24 of 24 shards have no leader", "ledger is not available")
+	wants(t, "status", succeeds(t, last, "status"), "ALARM: the cluster has no quorum", "24 of 24 shards have no leader", "ledger unavailable")
 	if took := time.Since(began); took > soon {
 		t.Errorf("sluice status took %v", took)
 	}

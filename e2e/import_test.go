@@ -196,7 +196,7 @@ func TestAMonthOfTwoMetersIsReadBackEqual(t *testing.T) {
 	if n := applied(t, c.Nodes()[2]); n != 2*(monthLines-1) {
 		t.Errorf("%d messages are applied, want %d", n, 2*(monthLines-1))
 	}
-	if again := sluice(t, "import", gas, "--api", api, "--device-id", "gas"); !strings.Contains(again, "imported already") {
+	if again := sluice(t, "import", gas, "--api", api, "--device-id", "gas"); !strings.Contains(again, "already imported") {
 		t.Errorf("the same import again says %q", again)
 	}
 }
@@ -237,7 +237,7 @@ func TestInterruptedImportStoresNothingTwice(t *testing.T) {
 func interrupt(t *testing.T, args []string, state string, line int64, how syscall.Signal) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), binary, args...)
-	var said strings.Builder
+	var said syncBuffer
 	cmd.Stdout, cmd.Stderr = io.Discard, &said
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

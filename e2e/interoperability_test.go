@@ -13,7 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
-// pahoUnjudged are tests whose result says nothing about a server; docs/mqtt.md has the reasons.
+// pahoUnjudged are tests whose result says nothing about a server; docs/reference/mqtt.md has the reasons.
 var pahoUnjudged = []string{
 	"test_subscribe_failure",                          // wants one on which nobody may subscribe to test/nosubscribe
 	"test_request_response", "test_subscribe_options", // publish without waiting for the SUBACK

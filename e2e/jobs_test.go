@@ -17,7 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/tlstest"
 )
 
-// TestJobs goes the ways of docs/jobs.md on one cluster, whose devices have to log in.
+// TestJobs goes the ways of docs/guides/jobs.md on one cluster, whose devices have to log in.
 func TestJobs(t *testing.T) {
 	t.Parallel()
 	ca, aws := tlstest.New(t), tlstest.New(t)
@@ -41,9 +41,7 @@ func TestJobs(t *testing.T) {
 	})
 
 	t.Run("DeviceSDKsOfAWS", func(t *testing.T) {
-		if _, err := os.Stat("testdata/aws/node_modules/aws-iot-device-sdk-v2"); err != nil {
-			t.Skip("the SDKs are not installed: make test-deps installs them")
-		}
+		requireAWSSDKs(t)
 		args := []string{"jobs.mjs", ca.Path("ca.pem"), aws.Path("thing.pem"), aws.Path("thing.key"), ports[0], ports[1], "lamp", binary}
 		cmd := exec.CommandContext(t.Context(), "node", append(args, f.flags...)...)
 		cmd.Dir = "testdata/aws"
@@ -131,18 +129,18 @@ func (f *jobFleet) fileOfAWS(t *testing.T) {
 	wants(t, "paused", f.ask(t, "pump-1", "GET", "/things/pump-1/jobs", ""), "200", `"queuedJobs":[]`)
 	f.sluice(t, "job", "resume", "fw-12")
 	wants(t, "start-next", f.ask(t, "pump-1", "PUT", "/things/pump-1/jobs/%24next", "{}"), "200", `"status":"IN_PROGRESS"`, `"jobDocument":"{\"url\":\"https://h.example/?a=1&b=2\"}"`)
-	wants(t, "behind", f.sluice(t, "job", "create", "reboot", "--device", "pump-1", "--document", "{}"), "1 queued behind job fw-12; longest on pump-1, where that is IN_PROGRESS", "times out at")
-	wants(t, "the queue of a device", f.sluice(t, "job", "list", "--device", "pump-1"), "behind job fw-12")
+	wants(t, "behind", f.sluice(t, "job", "create", "reboot", "--device", "pump-1", "--document", "{}"), "1 queued behind job fw-12; longest wait on pump-1, where that job has been IN_PROGRESS", "times out at")
+	wants(t, "the queue of a device", f.sluice(t, "job", "list", "--device", "pump-1"), "waiting for job fw-12")
 	wants(t, "a stale version", f.ask(t, "pump-1", "POST", "/things/pump-1/jobs/fw-12", `{"status":"FAILED","expectedVersion":1}`), "409", "InvalidStateTransitionException", "VersionMismatch")
 	wants(t, "no JSON", f.ask(t, "pump-1", "POST", "/things/pump-1/jobs/fw-12", `{`), "400", "InvalidRequestException")
 	wants(t, "no job", f.ask(t, "pump-1", "GET", "/things/pump-1/jobs/none", ""), "404", "ResourceNotFoundException")
 	wants(t, "failed", f.ask(t, "pump-1", "POST", "/things/pump-1/jobs/fw-12", `{"status":"FAILED","statusDetails":{"why":"disk full"}}`), "200")
 	wants(t, "succeeded", f.ask(t, "pump-2", "POST", "/things/pump-2/jobs/fw-12", `{"status":"SUCCEEDED"}`), "200")
-	f.refuses(t, "has not succeeded on 1 devices", "job", "show", "fw-12", "--wait", "2m")
+	f.refuses(t, "did not succeed on 1 devices", "job", "show", "fw-12", "--wait", "2m")
 	wants(t, "list", f.sluice(t, "job", "list"), "CANCELED", "aborted: 1 of 2 executions ended as FAILED")
 	wants(t, "executions", f.sluice(t, "job", "executions", "fw-12", "--status", "failed"), "pump-1", "why=disk full")
 	wants(t, "what has ended", f.ask(t, "pump-3", "GET", "/things/pump-3/jobs/fw-12?includeJobDocument=false", ""), `"status":"CANCELED"}`)
-	f.refuses(t, "has not ended", "job", "delete", "reboot")
+	f.refuses(t, "are still running", "job", "delete", "reboot")
 	f.sluice(t, "job", "delete", "fw-12")
 	f.refuses(t, "not found", "job", "show", "fw-12")
 	eventually(t, "the acts are in the audit log", func() bool {
@@ -180,5 +178,5 @@ func (f *jobFleet) timers(t *testing.T) {
 	f.sluice(t, "device", "delete", "pump-2")
 	f.shows(t, "staged", "1 queued, 1 succeeded")
 	wants(t, "later", f.sluice(t, "job", "create", "later", "--group", "pumps", "--document", "{}", "--start", "2d", "--window", "0 3 * * */2h", "--tz", "Europe/Berlin"),
-		"SCHEDULED", "2 devices wait for the next window")
+		"SCHEDULED", "2 devices are waiting for the next window")
 }

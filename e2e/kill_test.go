@@ -9,6 +9,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // The clients keep the ledger and outlive the nodes; afterwards everything that
@@ -16,7 +18,7 @@ import (
 // asked.
 
 const (
-	survivors     = 24
+	survivorsMax  = 24
 	survivorPause = 5 * time.Millisecond
 	settleMax     = 30 * time.Second
 )
@@ -25,7 +27,8 @@ func TestKillOfAnyNodeLosesNothingAndStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	for victim := range 3 {
 		t.Run(fmt.Sprintf("n%d", victim), func(t *testing.T) {
-			c := start(t, halved)
+			t.Parallel()
+			c := start(t, withShards(6))
 			fleet, stop := publish(t, c)
 			goesOn(t, fleet)
 			n := c.Nodes()[victim]
@@ -47,7 +50,7 @@ func TestKillOfAnyNodeLosesNothingAndStoresNothingTwice(t *testing.T) {
 
 func TestKillOfAllNodesLosesNothing(t *testing.T) {
 	t.Parallel()
-	c := start(t, halved)
+	c := start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	goesOn(t, fleet)
 	for _, n := range c.Nodes() {
@@ -76,19 +79,19 @@ func publish(t *testing.T, c *devcluster.Cluster) (fleet []*bench.Survivor, stop
 	return publishEvery(t, c, 100*time.Millisecond, 8) // it is commits that take the CPU, not messages
 }
 
-// halved has half of the usual shards, for tests that keep them busy or build them anew.
-func halved(o *devcluster.Options) { o.Shards = 12 }
-
 // publishEvery is publish at another pace: each client pauses before every burst of messages.
 func publishEvery(t *testing.T, c *devcluster.Cluster, pause time.Duration, burst int) (fleet []*bench.Survivor, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
+	if testenv.Race {
+		pause *= 3 // instrumented nodes cannot keep up otherwise
+	}
 	addrs := mqttAddrs(c)
 	var wg sync.WaitGroup
-	for i := range survivors {
+	for i := range fleetSize(t, c) {
 		s := &bench.Survivor{
 			Addrs:  append(append([]string(nil), addrs[i%len(addrs):]...), addrs[:i%len(addrs)]...),
-			Device: fmt.Sprintf("survivor-%d", i), Window: 32, Pause: pause, Burst: burst,
+			Device: survivorID(i), Window: 32, Pause: pause, Burst: burst,
 		}
 		fleet = append(fleet, s)
 		wg.Go(func() { s.Run(ctx, settleMax) })
@@ -99,6 +102,24 @@ func publishEvery(t *testing.T, c *devcluster.Cluster, pause time.Duration, burs
 	}
 	t.Cleanup(stop)
 	return fleet, stop
+}
+
+func survivorID(i int) string { return fmt.Sprintf("survivor-%d", i) }
+
+// fleetSize is the smallest number of clients that gives every node three, and every shard one. Reading their rows
+// back is most of the cost of a test.
+func fleetSize(t *testing.T, c *devcluster.Cluster) (clients int) {
+	t.Helper()
+	shards, used := 0, map[telemetry.ShardID]bool{}
+	eventually(t, "the number of shards is known", func() bool {
+		st, err := status(t, c.Nodes()[0])
+		shards = len(st.Shards)
+		return err == nil && shards > 0
+	})
+	for ; clients < survivorsMax && (clients < 3*len(c.Nodes()) || len(used) < shards); clients++ {
+		used[telemetry.ShardOf(survivorID(clients), uint32(shards))] = true
+	}
+	return clients
 }
 
 // goesOnMax bounds an election, and clients that go elsewhere, on a busy machine.

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // What others wrote to talk to a broker, each client on a node of its own choice.
@@ -13,7 +15,7 @@ func TestPahoForPythonSeesOneBroker(t *testing.T) {
 	t.Parallel()
 	const python = "/usr/bin/python3" // Debian's, which has Debian's packages
 	if exec.Command(python, "-c", "import paho.mqtt.client").Run() != nil {
-		t.Skip("python3-paho-mqtt is not installed: make test-deps installs it")
+		testenv.Missing(t, "python3-paho-mqtt is not installed: make test-deps installs it")
 	}
 	overNodes(t, python, "pahopython.py")
 }
@@ -21,7 +23,7 @@ func TestPahoForPythonSeesOneBroker(t *testing.T) {
 func TestMQTTjsSeesOneBroker(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat("testdata/clients/node_modules/mqtt"); err != nil {
-		t.Skip("MQTT.js is not installed: make test-deps installs it")
+		testenv.Missing(t, "MQTT.js is not installed: make test-deps installs it")
 	}
 	overNodes(t, "node", "mqttjs.mjs")
 }

@@ -23,7 +23,7 @@ type lineageRig struct {
 }
 
 func newLineageRig(t *testing.T) *lineageRig {
-	pg := pgtest.Start(t, pgtest.Options{})
+	pg := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	return &lineageRig{t: t, pg: pg, url: pg.Database(t), base: time.Now().Add(-time.Minute).UnixMilli()}
 }
 

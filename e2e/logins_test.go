@@ -93,18 +93,18 @@ func TestDevicesComeFromTheFactory(t *testing.T) {
 	}
 	wantCredentials(t, n, ca, ports)
 	fails(t, n, "the rule has no variable", "ca", "add", f.path("factory.pem"), "--device", "lamp")
-	fails(t, n, "no authority that is registered", "ca", "test", f.path("lamp-7.pem"))
+	fails(t, n, "not signed by a registered CA", "ca", "test", f.path("lamp-7.pem"))
 	check("before the authority is registered", false, with(0, "lamp-7", "lamp-7"))
 	wants(t, "remedy", succeeds(t, n, "clients", "refusals", "lamp-7"), "CN=factory", "sluice ca add")
 
 	succeeds(t, n, "ca", "add", f.path("factory.pem"), "--device", "lamp-{serialNumber}")
-	wants(t, "test", succeeds(t, n, "ca", "test", f.path("lamp-7.pem")), "lamp-7 (authority factory)")
+	wants(t, "test", succeeds(t, n, "ca", "test", f.path("lamp-7.pem")), "lamp-7 (CA factory)")
 	check("the first connection", true, with(0, "lamp-7", "lamp-7"))
 	check("the first one, with another client id", true, with(1, "lamp-8", "tool-1", "-V", "5"))
 	check("the next one", true, with(2, "lamp-8", "lamp-8"))
 	check("the id of another device", false, with(2, "lamp-8", "lamp-7"))
 	check("without what the rule needs", false, with(0, "nameless", "nameless"))
-	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "has no {serialnumber}", "the client id is that of a registered device")
+	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "has no {serialnumber}", "the client id belongs to a registered device")
 	wants(t, "registered", succeeds(t, n, "device", "credentials", "lamp-7"), "certificate", "authority factory")
 
 	var d api.DeviceCredentials
@@ -199,7 +199,7 @@ func TestOthersVouchForDevices(t *testing.T) {
 	c, ports := secured(t, ca, "SLUICE_MQTT_WEBSOCKET_TLS_LISTEN=127.0.0.1:0", "SLUICE_MQTT_AUTH_JWT_KEYS="+write("keys.json", set), "SLUICE_MQTT_AUTH_JWT_CLAIM=device", "SLUICE_MQTT_AUTH_JWT_CLOCK_SKEW=1s",
 		"SLUICE_MQTT_AUTH_WEBHOOK_URL="+function.URL+"/{name}", "SLUICE_MQTT_AUTH_WEBHOOK_PUBLIC_KEY="+write("key.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})))
 	n := c.Nodes()[0]
-	wants(t, "status", succeeds(t, n, "status"), "nobody is asked for credentials")
+	wants(t, "status", succeeds(t, n, "status"), "device authentication is off")
 	wantCredentials(t, n, ca, ports)
 	check := func(what string, ok bool, port int, id string, args ...string) {
 		t.Helper()
@@ -241,19 +241,20 @@ func TestOthersVouchForDevices(t *testing.T) {
 	check("webhook: wrong password", false, 0, "lamp-2", "-u", user, "-P", "guess", "-t", "devices/lamp-2/telemetry")
 	check("webhook: nobody has signed the token", false, 0, "lamp-2", "-u", "bob?x-amz-customauthorizer-name=mine&token=abc", "-P", "secret", "-t", "devices/lamp-2/telemetry")
 	check("webhook: a policy that is none of MQTT", false, 0, "strange", "-u", user, "-P", "secret", "-t", "devices/strange/telemetry")
-	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "iot:GetThingShadow", "signature of the token", "has expired", "at most 24h0m0s")
-	if _, err := os.Stat("testdata/aws/node_modules/aws-iot-device-sdk-v2"); err == nil {
+	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "iot:GetThingShadow", "token signature", "token expired", "the limit is 24h0m0s")
+	t.Run("AWS SDK", func(t *testing.T) {
+		requireAWSSDKs(t)
 		cmd := exec.CommandContext(t.Context(), "node", "customauth.mjs", ca.Path("ca.pem"), ports[1], listening(t, filepath.Join(filepath.Dir(n.Data), n.ID+".log"), "wss"), signed)
 		cmd.Dir = "testdata/aws"
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("the SDK of AWS: %v\n%s", err, out)
 		}
-	}
+	})
 
 	away.Store(true)
 	check("while the webhook is away: known", true, 0, "lamp-2", "-u", user, "-P", "secret", "-t", "devices/lamp-2/telemetry")
 	check("while the webhook is away: new", false, 0, "lamp-3", "-u", user, "-P", "secret", "-t", "devices/lamp-3/telemetry")
-	wants(t, "alarm", succeeds(t, n, "status"), "mqtt.auth.webhook fails")
+	wants(t, "alarm", succeeds(t, n, "status"), "mqtt.auth.webhook is failing")
 }
 
 // TestWhoeverGuessesKeepsNobodyOut: a gateway behind the same address logs in as ever.
@@ -296,5 +297,5 @@ func TestWhoeverGuessesKeepsNobodyOut(t *testing.T) {
 		total += <-guesses
 	}
 	t.Logf("%d guesses meanwhile", total)
-	wants(t, "refusals", succeeds(t, n, "clients", "refusals", "pump"), "127.0.0.1", "not that of the device pump")
+	wants(t, "refusals", succeeds(t, n, "clients", "refusals", "pump"), "127.0.0.1", "not valid for device pump")
 }

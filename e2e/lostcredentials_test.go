@@ -61,7 +61,7 @@ func TestNodeOfARestoredSecureClusterIsRebuilt(t *testing.T) {
 	succeeds(nodes[0], "", "backup", "restore", repo, "--key-file", key, "--nodes", "n0,n1,n2", "--secret-file", filepath.Join(dir, "old", "secret"))
 	for _, m := range nodes {
 		eventually(t, m.host+" serves with a certificate of the backup's authority", func() bool {
-			return strings.Contains(m.log(), "node serves") && strings.Contains(m.log(), "the old one is of another authority")
+			return strings.Contains(m.log(), "node is serving") && strings.Contains(m.log(), "the old certificate was issued by another CA")
 		})
 	}
 	for _, m := range nodes[:2] { // a listener picks up its new certificate a moment later
@@ -73,8 +73,8 @@ func TestNodeOfARestoredSecureClusterIsRebuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	lost.run(t)
-	eventually(t, "n2 serves again", func() bool { return strings.Count(lost.log(), "node serves") == 2 })
-	if !strings.Contains(lost.log(), "fetched the present authority") {
+	eventually(t, "n2 serves again", func() bool { return strings.Count(lost.log(), "node is serving") == 2 })
+	if !strings.Contains(lost.log(), "fetched the current cluster CA") {
 		t.Error("n2 has joined without fetching the authority")
 	}
 }

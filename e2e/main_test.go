@@ -2,38 +2,47 @@ package e2e
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testbin"
 )
 
 // binary is the sluice executable, built once for all tests.
 var binary string
 
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "sluice-e2e-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	flag.Parse()
+	if testing.Short() {
+		fmt.Println("not run with -short")
+		return
 	}
-	binary = filepath.Join(dir, "sluice")
-	out, err := exec.Command("go", "build", "-o", binary, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput()
-	if err != nil {
-		fmt.Fprintf(os.Stderr, "build sluice: %v\n%s", err, out)
-		os.Exit(1)
-	}
-	code := m.Run()
-	_ = os.RemoveAll(dir) // of a temporary directory
-	os.Exit(code)
+	os.Exit(testbin.Run(func() int {
+		var err error
+		if binary, err = (testbin.Variant{}).Build(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
+		return m.Run()
+	}))
+}
+
+// withShards overrides the default of three shards, one for each node to lead.
+// Every shard costs CPU time, so ask for more only where the test depends on them.
+func withShards(n uint32) func(*devcluster.Options) {
+	return func(o *devcluster.Options) { o.Shards = n }
 }
 
 // start runs a cluster for one test and stops it at its end.
@@ -46,10 +55,18 @@ func start(t testing.TB, change ...func(*devcluster.Options)) *devcluster.Cluste
 	}
 	opt := devcluster.Options{
 		Binary: binary, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, MQTTPort: port, HTTPPort: port + 3,
-		Shards: 24, FlushInterval: 2 * time.Second,
+		Shards: 3, FlushInterval: 2 * time.Second,
+	}
+	_, benchmark := t.(*testing.B)
+	if benchmark {
+		opt.Shards = 24 // as in the published figures
 	}
 	for _, f := range change {
 		f(&opt)
+	}
+	if !benchmark && opt.LogMaxMiB == 0 {
+		// Every new node fills four segments with zeros. A later entry of Environ overrides this one.
+		opt.Environ = append([]string{"SLUICE_WAL_SEGMENT_MIB=4"}, opt.Environ...)
 	}
 	c, err := devcluster.Start(t.Context(), slog.New(slog.NewTextHandler(io.Discard, nil)), opt)
 	if err != nil {
@@ -103,6 +120,23 @@ func keepLogs(t testing.TB, dir string) {
 	}
 }
 
+// poll calls ok until it returns true. It pauses longer after a slow call, such as
+// one that starts a process, to leave the CPU to the nodes.
+func poll(t *testing.T, what string, interval, timeout time.Duration, ok func() bool) {
+	t.Helper()
+	const pauseMax = 500 * time.Millisecond
+	for deadline := time.Now().Add(timeout); ; {
+		began := time.Now()
+		if ok() {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("not within %v: %s", timeout, what)
+		}
+		time.Sleep(max(interval, min(4*time.Since(began), pauseMax)))
+	}
+}
+
 func mqttAddrs(c *devcluster.Cluster) []string {
 	var out []string
 	for _, n := range c.Nodes() {
@@ -126,4 +160,22 @@ func readings(ctx context.Context, n *devcluster.Node, device string) ([]bench.S
 		out = append(out, bench.Stored{Time: time.UnixMicro(int64(r.Time)).UTC(), Sensor: r.Sensor, Value: float64(r.Value)})
 	}
 	return out, nil
+}
+
+// syncBuffer collects output that a test reads while the process is running.
+type syncBuffer struct {
+	mu sync.Mutex
+	b  strings.Builder
+}
+
+func (s *syncBuffer) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.b.Write(p)
+}
+
+func (s *syncBuffer) String() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.b.String()
 }

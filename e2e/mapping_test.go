@@ -24,7 +24,7 @@ func TestMappedMessagesAreStoredOnceWhileRulesChangeAndNodesDie(t *testing.T) {
 		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		wants(t, "set", succeeds(t, nodes[0], "mapping", "set", "--rules", file), "site: 1 rules in force")
+		wants(t, "set", succeeds(t, nodes[0], "mapping", "set", "--rules", file), "site: 1 rules active")
 	}
 	use("before")
 	watcher := dialMQTT(t, nodes[2], mqttOptions{id: "watcher", clean: true})

@@ -39,7 +39,7 @@ func TestBenchMillionAccountsForEveryMessageThroughItsFaults(t *testing.T) {
 		t.Fatalf("%v, %v: %s\n%s", exit, err, out, &progress)
 	}
 	for _, c := range res.Verdict.Checks {
-		if byTheClock := c.Name == "No queue grows at the devices" || c.Name == "No queue grows before the store"; !c.Passed && !byTheClock {
+		if byTheClock := c.Name == "Device queues do not grow" || c.Name == "The unflushed backlog does not grow"; !c.Passed && !byTheClock {
 			t.Errorf("%s: %s\n%s", c.Name, c.Detail, &progress)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // stops it and evicts it; nothing that was acknowledged is lost on the way.
 func TestFourthNodeGetsItsShareAndGivesItBack(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := start(t, withShards(24))
 	fleet, stop := publish(t, c)
 	began := time.Now()
 	n3, err := c.Add("d")

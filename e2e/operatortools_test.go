@@ -65,7 +65,7 @@ func TestDeviceBeginsAnewAfterADeletionWhateverItsClockWas(t *testing.T) {
 			t.Parallel()
 			url := ""
 			if store == "database" {
-				url = pgtest.Start(t, pgtest.Options{}).Database(t)
+				url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
 			}
 			n, now := start(t, singleNode(1, url)).Nodes()[0], time.Now()
 			publish := func(value int, offsets ...time.Duration) {

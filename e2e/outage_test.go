@@ -23,7 +23,7 @@ import (
 // when the database is back.
 func TestOutageFillsTheLogAndLosesNothing(t *testing.T) {
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
 	const budget = 32 // MiB
 	c := start(t, func(o *devcluster.Options) {
@@ -73,7 +73,7 @@ func TestOutageFillsTheLogAndLosesNothing(t *testing.T) {
 	if !alarmed {
 		t.Error("intake is refused, and there was no alarm before")
 	}
-	wants(t, "status of a full log", succeeds(t, c.Nodes()[1], "status"), "of its disk budget: it refuses what is new", "backlog n0 ", "database: ")
+	wants(t, "status of a full log", succeeds(t, c.Nodes()[1], "status"), "of its disk budget: new messages are rejected", "backlog n0 ", "database: ")
 	if err := server.Restart(); err != nil {
 		t.Fatal(err)
 	}

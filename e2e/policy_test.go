@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // TestPoliciesHoldForClientsWithCertificates: a fleet of mosquitto's clients goes from no policies over a dry run to strict
@@ -16,7 +17,7 @@ import (
 func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("mosquitto_pub"); err != nil {
-		t.Skip("mosquitto_pub is not installed: make test-deps installs it")
+		testenv.Missing(t, "mosquitto_pub is not installed: make test-deps installs it")
 	}
 	ca := tlstest.New(t)
 	for i, name := range []string{"n0", "pump-7", "gw-1", "dashboard"} {
@@ -73,7 +74,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	reader := mosquitto("mosquitto_sub", 2, "dashboard", "-t", "tele/#", "-F", "%p")
-	lines := &strings.Builder{}
+	lines := &syncBuffer{}
 	reader.Stdout = lines
 	if err := reader.Start(); err != nil {
 		t.Fatal(err)

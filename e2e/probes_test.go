@@ -5,13 +5,12 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
 // TestProbesMeanDifferentThings, to a node that is well, drained, left alone, and started alone.
 func TestProbesMeanDifferentThings(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 3 })
+	c := start(t)
 	n, others := c.Nodes()[0], c.Nodes()[1:]
 	cl := clientOf(t, n)
 	waits := func(what string) {
@@ -23,7 +22,7 @@ func TestProbesMeanDifferentThings(t *testing.T) {
 	for _, what := range []string{"live", "started", "serving", "ready"} {
 		waits(what)
 	}
-	wants(t, "a second init", succeeds(t, n, "cluster", "init", "--wait-for", "3"), "exists: nothing is changed", "it has 3 shards")
+	wants(t, "a second init", succeeds(t, n, "cluster", "init", "--wait-for", "3"), "already exists: nothing changed", "it has 3 shards")
 
 	for _, other := range others {
 		if err := other.Kill(); err != nil {

@@ -17,9 +17,9 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/auth/provision"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/identity/provision"
 )
 
 const lampTemplate = `Parameters:
@@ -105,13 +105,13 @@ func TestADeviceComesInWithCurlAndOpenSSL(t *testing.T) {
 		out := sh(t, dir, `curl -sS -H "Authorization: Bearer $CODE" --data-binary @lamp.csr "$NODE/api/v1/provision?SerialNumber=$SERIAL"`, append(environ, "CODE="+code, "SERIAL="+serial)...)
 		wants(t, "the answer for "+serial, out, want)
 	}
-	refused("8", qr, "has brought in the 1 devices")
-	refused("7", qr, "takes over no device")
-	refused("8", qr+"x", "not copied whole")
+	refused("8", qr, "has reached its limit of 1 devices")
+	refused("7", qr, "a claim cannot take it over")
+	refused("8", qr+"x", "revoked or is incomplete")
 	second, _ := newClaim(t, n, "--name", "second")
 	succeeds(t, n, "claim", "revoke", "second")
 	refused("8", second, "was revoked")
-	fails(t, n, "there is no template", "claim", "create", "pumps")
+	fails(t, n, "template \"pumps\" does not exist", "claim", "create", "pumps")
 
 	// Over MQTT a claim may ask for certificates, and do nothing else.
 	third, _ := newClaim(t, n)
@@ -144,7 +144,7 @@ func (w textWriter) Write(b []byte) (int, error) {
 // device renews its certificate, and who has not done so in time is named.
 func TestTheManualOfProvisioningWorksAsItIsWritten(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/security/provisioning.md")
+	page, err := os.ReadFile("../docs/guides/security/provisioning.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,9 +195,7 @@ func TestTheManualOfProvisioningWorksAsItIsWritten(t *testing.T) {
 
 // TestADeviceBuiltForAWSComesInUnchanged: with the certificate of its fleet, by AWS's own SDK, and renews its certificate.
 func TestADeviceBuiltForAWSComesInUnchanged(t *testing.T) {
-	if _, err := os.Stat("testdata/aws/node_modules/aws-iot-device-sdk-v2"); err != nil {
-		t.Skip("the SDKs are not installed: make test-deps installs them")
-	}
+	requireAWSSDKs(t)
 	ca, aws := tlstest.New(t), tlstest.New(t)
 	c, ports := issuing(t, ca)
 	n, dir := c.Nodes()[0], t.TempDir()
@@ -222,7 +220,7 @@ func TestADeviceBuiltForAWSComesInUnchanged(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 	n = c.Nodes()[1]
-	wants(t, "what is refused", out.String(), "400 InvalidRequest: ThingName: the parameter SerialNumber is missing", "403 AccessDenied: the claim fleet is for the template lamps")
+	wants(t, "what is refused", out.String(), "400 InvalidRequest: ThingName: the parameter SerialNumber is missing", "403 AccessDenied: claim fleet is for template lamps")
 	var fleet api.Claim
 	if err := json.Unmarshal([]byte(succeeds(t, n, "claim", "list", "--json")), &fleet); err != nil || fleet.Brought != 3 {
 		t.Errorf("the claim has brought in %d devices, want 3; %v", fleet.Brought, err)
@@ -305,10 +303,10 @@ Resources:
 	if err := os.WriteFile(file, []byte(template), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	fails(t, n, "there is no template", "ca", "add", factory.Path("ca.pem"), "--name", "factory", "--template", "factory")
+	fails(t, n, "template \"factory\" does not exist", "ca", "add", factory.Path("ca.pem"), "--name", "factory", "--template", "factory")
 	succeeds(t, n, "template", "put", "factory", file)
 	succeeds(t, n, "ca", "add", factory.Path("ca.pem"), "--name", "factory", "--template", "factory")
-	fails(t, n, "the authority factory", "template", "remove", "factory")
+	fails(t, n, "used by CA factory", "template", "remove", "factory")
 	succeeds(t, n, "device", "logins", "required")
 	for i, serial := range []string{"7", "7", ""} {
 		factory.IssueAs(fmt.Sprint("c", i), func(x *x509.Certificate) {
@@ -326,7 +324,7 @@ Resources:
 		})
 	})
 	for i, cert := range []string{"c0", "c1", "c0", "c1", "c0"} { // the first one under an id of its own, as firmware has it
-		if why := comes(cert, ports[i%3], []string{"gateway", "lamp-7"}[min(i, 1)]); why != "" {
+		if why := comes(cert, ports[i%3], []string{"app-7", "lamp-7"}[min(i, 1)]); why != "" {
 			t.Errorf("connection %d, with %s: %s", i, cert, why)
 		}
 	}

@@ -42,7 +42,7 @@ func ask[T any](t *testing.T, n *devcluster.Node, path string) T {
 // all others at once, with the token that the PUBACK carries.
 func TestTokenOfAPubackIsGoodOnEveryNode(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 6 })
+	c := start(t, withShards(6))
 	nc, err := net.Dial("tcp", c.Nodes()[0].MQTT)
 	if err != nil {
 		t.Fatal(err)

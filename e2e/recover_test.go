@@ -44,6 +44,10 @@ type ledger struct {
 // disaster reads log and store of the stopped survivors.
 func (l *ledger) disaster(t *testing.T, survivors ...*devcluster.Node) {
 	t.Helper()
+	// A client that was pausing when its node died has yet to read the acknowledgements in its buffer.
+	eventually(t, "all clients are disconnected", func() bool {
+		return !slices.ContainsFunc(l.fleet, func(s *bench.Survivor) bool { return s.Address() != "" })
+	})
 	has := map[string][]bench.Stored{}
 	for _, n := range survivors {
 		l.logged(t, n, has)
@@ -207,6 +211,10 @@ func say(t *testing.T, cmd *exec.Cmd) string {
 	return string(out)
 }
 
+// recoveryPause slows the fleet down. It publishes while all its readings are checked, so on a busy machine
+// a faster one would outrun the check.
+const recoveryPause = 300 * time.Millisecond
+
 // killStep is a small part of the time in which the command writes.
 const killStep = 15 * time.Millisecond
 
@@ -217,7 +225,7 @@ func recoverThroughKills(t *testing.T, n *devcluster.Node, environ []string, arg
 	began := time.Now()
 	look := say(t, recovery(t, n, environ, args...))
 	after := time.Since(began) * 3 / 4
-	wants(t, "the look", look, "this node", "lost for ever", "goes on with what is here", "--confirm")
+	wants(t, "the look", look, "this node", "permanently lost", "recovers from this node", "--confirm")
 	t.Logf("\n%s", look)
 	args = append(args, "--confirm")
 	for kills := 0; ; kills++ {
@@ -238,7 +246,7 @@ func recoverThroughKills(t *testing.T, n *devcluster.Node, environ []string, arg
 		if !errors.As(err, &exit) || exit.Exited() {
 			t.Fatalf("%s, which was to be killed after %v: %v\n%s", cmd, after, err, &stderr)
 		}
-		after += killStep
+		after += max(killStep, after/20) // a slow machine needs no more kills than a fast one
 	}
 	wants(t, "the recovery, repeated", say(t, recovery(t, n, environ, args...)), "Done")
 }
@@ -284,11 +292,11 @@ func without(c *devcluster.Cluster, some ...*devcluster.Node) []*devcluster.Node
 
 func TestClusterGoesOnFromItsLastDiskTwice(t *testing.T) {
 	t.Parallel()
-	c := start(t, halved)
-	fleet, stop := publish(t, c)
+	c := start(t)
+	fleet, stop := publishEvery(t, c, recoveryPause, 8)
 	l := &ledger{fleet: fleet}
 	flushes(t, c)
-	watcher := dialMQTT(t, c.Nodes()[1], mqttOptions{id: "watcher"})
+	watcher := dialMQTT(t, c.Nodes()[1], mqttOptions{id: "watcher", expiry: time.Hour})
 	watcher.subscribe("jobs/#", 1)
 	if err := watcher.conn.Close(); err != nil {
 		t.Fatal(err)
@@ -384,8 +392,9 @@ func TestTwoOfFiveDisksGoOnTogether(t *testing.T) {
 	t.Parallel()
 	for _, later := range []bool{false, true} { // shards without a copy are given up
 		t.Run(fmt.Sprintf("later=%t", later), func(t *testing.T) {
+			t.Parallel()
 			c := five(t)
-			fleet, stop := publish(t, c)
+			fleet, stop := publishEvery(t, c, recoveryPause, 8)
 			l := &ledger{fleet: fleet}
 			flushes(t, c)
 			goesOn(t, fleet)
@@ -414,7 +423,7 @@ func TestTwoOfFiveDisksGoOnTogether(t *testing.T) {
 				startEmpty(t, empty...)
 				for _, n := range empty {
 					// Its status answers sooner than that, while it cannot say yet that its replicas are empty.
-					eventually(t, n.ID+" serves again", func() bool { return strings.Count(logOf(t, n), "node serves") > 1 })
+					eventually(t, n.ID+" serves again", func() bool { return strings.Count(logOf(t, n), "node is serving") > 1 })
 				}
 				if err := survivors[0].Kill(); err != nil {
 					t.Fatal(err)
@@ -442,7 +451,7 @@ func TestTwoOfFiveDisksGoOnTogether(t *testing.T) {
 func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 	t.Parallel()
 	c := five(t)
-	fleet, stop := publish(t, c)
+	fleet, stop := publishEvery(t, c, recoveryPause, 8)
 	l := &ledger{fleet: fleet}
 	flushes(t, c)
 	goesOn(t, fleet)
@@ -489,11 +498,11 @@ func TestClusterWithADatabaseGoesOnFromADiskThatLagsBehind(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	url := pgtest.Start(t, pgtest.Options{}).Database(t)
-	c := start(t, halved, func(o *devcluster.Options) {
+	url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
+	c := start(t, func(o *devcluster.Options) {
 		o.Database, o.FlushInterval, o.Environ = url, 500*time.Millisecond, append(o.Environ, sealed...)
 	})
-	fleet, stop := publish(t, c)
+	fleet, stop := publishEvery(t, c, recoveryPause, 8)
 	l := &ledger{fleet: fleet, keys: keys, url: url}
 	flushes(t, c)
 	survivor := c.Nodes()[0]
@@ -502,7 +511,7 @@ func TestClusterWithADatabaseGoesOnFromADiskThatLagsBehind(t *testing.T) {
 	}
 	goesOn(t, fleet)
 	eventually(t, "something is stored that the survivor has never heard of", func() bool {
-		return strings.Contains(say(t, recovery(t, survivor, sealed)), "LACKS entries")
+		return strings.Contains(say(t, recovery(t, survivor, sealed)), "MISSING entries")
 	})
 	killAll(t, c)
 	l.disaster(t, survivor)

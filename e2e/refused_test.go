@@ -15,6 +15,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // sparkplugPayload has one Int32 metric with the alias 1, and its name if that is not "".
@@ -33,7 +34,7 @@ func sparkplugPayload(seq uint64, name string, value uint64) string {
 func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("mosquitto_pub"); err != nil {
-		t.Skip("mosquitto_pub is not installed: make test-deps installs it")
+		testenv.Missing(t, "mosquitto_pub is not installed: make test-deps installs it")
 	}
 	n := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 2 }).Nodes()[0]
 	file := func(text string) string {

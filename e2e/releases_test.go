@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/testbin"
 )
 
 // testdata/releases has what the nodes of earlier releases left behind when they were killed:
@@ -59,12 +60,10 @@ func TestDataOfEarlierReleasesOpensWhole(t *testing.T) {
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no data of earlier releases: %v", err)
 	}
-	withClock := filepath.Join(t.TempDir(), "sluice")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-tags", "mutations", "-o", withClock, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput(); err != nil {
-		t.Fatalf("build sluice with a clock that can be set: %v\n%s", err, out)
-	}
+	withClock := testbin.Mutations(t)
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
+			t.Parallel()
 			level, dir, then := releaseLevel(t, archive), "", []string(nil)
 			c := start(t, func(o *devcluster.Options) {
 				if out, err := exec.CommandContext(t.Context(), "tar", "-xJf", archive, "-C", o.Dir).CombinedOutput(); err != nil {

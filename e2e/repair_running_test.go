@@ -30,7 +30,9 @@ func scrubbed(o *devcluster.Options) {
 }
 
 // snapshotting takes snapshots of little.
-func snapshotting(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_WAL_SNAPSHOT_KIB=16") }
+func snapshotting(o *devcluster.Options) {
+	o.Environ = append(o.Environ, "SLUICE_WAL_SNAPSHOT_KIB=16", "SLUICE_WAL_REPLAY_TIME=10ms")
+}
 
 // bulk is what one request brought: values that do not compress.
 type bulk struct {
@@ -100,7 +102,7 @@ func (b bulk) check(t *testing.T, n *devcluster.Node) {
 func TestLogThatRotsWhileTheNodeRunsIsFoundAndRebuilt(t *testing.T) {
 	t.Parallel()
 	c := start(t, scrubbed)
-	fleet, stop := publishEvery(t, c, survivorPause, 1) // it waits for the log to grow
+	fleet, stop := publish(t, c)
 	victim, other := c.Nodes()[2], c.Nodes()[0]
 	sent := fill(t, c, victim)
 	old := peerOf(t, victim)
@@ -114,7 +116,7 @@ func TestLogThatRotsWhileTheNodeRunsIsFoundAndRebuilt(t *testing.T) {
 		sent.check(t, n)
 	}
 	log := logOf(t, victim)
-	wants(t, "log of the damaged node", log, "log segment is damaged", "this node stops voting and is rebuilt as a new incarnation", "data directory set aside")
+	wants(t, "log of the damaged node", log, "log segment is damaged", "this node stops voting and will be rebuilt as a new incarnation", "data directory set aside")
 	_, rest, _ := strings.Cut(log, "log segment is damaged")
 	before, _, _ := strings.Cut(rest, "data directory set aside")
 	if strings.Contains(before, "leading shard") {
@@ -129,7 +131,7 @@ func TestLogThatRotsWhileTheNodeRunsIsFoundAndRebuilt(t *testing.T) {
 func TestSnapshotThatRotsWhileTheNodeRunsIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := start(t, scrubbed, snapshotting)
-	fleet, stop := publishEvery(t, c, survivorPause, 1) // snapshots wait for the log to grow
+	fleet, stop := publishEvery(t, c, 2*survivorPause, 1) // snapshots wait for the log to grow
 	victim, other := c.Nodes()[1], c.Nodes()[0]
 	var snapshot string
 	eventually(t, "there is a snapshot", func() bool {
@@ -141,7 +143,7 @@ func TestSnapshotThatRotsWhileTheNodeRunsIsReplaced(t *testing.T) {
 	eventually(t, "a rotten one is found", func() bool {
 		snapshot = latestSnapshot(t, victim)
 		return flipped(t, filepath.Join(snapshot, "state.bin"), 100) && found(t, snapshot, func() bool {
-			return hasSaid(t, victim, "snapshot is damaged: another one is taken", filepath.Base(snapshot))
+			return hasSaid(t, victim, "snapshot is damaged, taking a new one", filepath.Base(snapshot))
 		})
 	})
 	eventually(t, "it is replaced", func() bool { return strings.Contains(logOf(t, victim), "damaged snapshot replaced") })
@@ -198,7 +200,7 @@ func TestSegmentThatRotsWhileTheNodeRunsIsFetched(t *testing.T) {
 func TestSnapshotAndSegmentThatRottedWhileTheNodeWasDownAreRebuilt(t *testing.T) {
 	t.Parallel()
 	c := start(t, scrubbed, snapshotting, func(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_WAL_TRAILING_ENTRIES=1") })
-	fleet, stop := publishEvery(t, c, survivorPause, 1) // snapshots wait for the log to grow
+	fleet, stop := publishEvery(t, c, 2*survivorPause, 1) // snapshots wait for the log to grow
 	victim, other := c.Nodes()[1], c.Nodes()[0]
 	eventually(t, "there are segments", func() bool { return len(segmentsOf(t, victim)) > 0 })
 	logIsCut(t, victim) // behind the segments
@@ -251,7 +253,7 @@ func TestRottenSnapshotOfOneInFiveRenewsThatReplicaAlone(t *testing.T) {
 		o.Nodes, o.Zones, o.Replicas, o.Shards, o.MQTTPort, o.HTTPPort = 5, []string{"a", "b", "c", "d", "e"}, 5, 3, port, port+5
 		o.Environ = append(o.Environ, "SLUICE_WAL_TRAILING_ENTRIES=1")
 	})
-	fleet, stop := publishEvery(t, c, survivorPause, 1) // snapshots wait for the log to grow
+	fleet, stop := publishEvery(t, c, 2*survivorPause, 1) // snapshots wait for the log to grow
 	victim, other := c.Nodes()[3], c.Nodes()[0]
 	rotten := logIsCut(t, victim)
 	old := peerOf(t, victim)
@@ -299,7 +301,7 @@ func TestRottenSnapshotOfOneInFiveRenewsThatReplicaAlone(t *testing.T) {
 	}
 	for _, n := range c.Nodes() {
 		for line := range strings.Lines(logOf(t, n)[said[n.ID]:]) {
-			if strings.Contains(line, "member of the shard changed") && !strings.Contains(line, fmt.Sprintf(" shard=%d ", rotten)) {
+			if strings.Contains(line, "shard membership changed") && !strings.Contains(line, fmt.Sprintf(" shard=%d ", rotten)) {
 				t.Errorf("members of another shard were changed: %s", line)
 			}
 		}
@@ -325,7 +327,7 @@ func shardOf(t *testing.T, snapshot string) uint32 {
 // same, and have their rows back, from their logs or from the third.
 func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 6 })
+	c := start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	first, pair := c.Nodes()[0], c.Nodes()[1:]
 	of := func(n *devcluster.Node, folder string) []string {
@@ -378,9 +380,9 @@ func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 		everybodyVotes(t, n)
 		noAlarms(t, n)
 		eventually(t, n.ID+" takes part in elections again", func() bool { // it looks once a second
-			return strings.Contains(logOf(t, n)[said[n.ID]:], "takes part in elections again")
+			return strings.Contains(logOf(t, n)[said[n.ID]:], "taking part in elections again")
 		})
-		wants(t, "log of "+n.ID, logOf(t, n)[said[n.ID]:], "gives no vote and stands in no election")
+		wants(t, "log of "+n.ID, logOf(t, n)[said[n.ID]:], "excluded from voting and elections")
 		reported(t, "segment", "of shard", n, first)
 	}
 	judge(t, c, fleet)
@@ -392,7 +394,7 @@ func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 // not begin to lead meanwhile.
 func abstained(t *testing.T, n *devcluster.Node, since int) {
 	t.Helper()
-	const begin, end = "gives no vote and stands in no election", "takes part in elections again"
+	const begin, end = "excluded from voting and elections", "taking part in elections again"
 	eventually(t, "the damaged replicas of "+n.ID+" take part in elections again", func() bool {
 		log := logOf(t, n)[since:]
 		return strings.Contains(log, begin) && strings.Count(log, begin) == strings.Count(log, end)
@@ -465,7 +467,7 @@ func logIsCut(t *testing.T, n *devcluster.Node) (shard uint32) {
 	var of string
 	seen := map[string]bool{}
 	for end := time.Now().Add(4 * repairMax); len(seen) < 3; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) { // each takes four times the log of the one before
+		if time.Now().After(end) {
 			t.Fatalf("no third snapshot of one shard within %v", 4*repairMax)
 		}
 		for _, s := range snapshotsOf(t, n) {

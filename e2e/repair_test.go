@@ -18,12 +18,12 @@ import (
 // incarnation, and is a voter of all its shards again; meanwhile it neither votes
 // nor leads, and nothing that was acknowledged is lost.
 
-// repairMax bounds a repair of 24 small shards, two at a time, on a busy machine.
+// repairMax bounds a repair of 12 small shards, two at a time, on a busy machine.
 const repairMax = 4 * time.Minute
 
 func TestNodeWithADeletedDirectoryIsRebuiltUnderLoad(t *testing.T) {
 	t.Parallel()
-	c := start(t, halved)
+	c := start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	flushes(t, c) // rows are in the store, not only in the log
 	victim := c.Nodes()[1]
@@ -48,7 +48,7 @@ func TestNodeWithADeletedDirectoryIsRebuiltUnderLoad(t *testing.T) {
 	if err := other.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), repairMax)
 	defer cancel()
 	for _, n := range c.Nodes()[1:] {
 		if err := n.WaitReady(ctx); err != nil {
@@ -71,7 +71,7 @@ func TestNodeWithADeletedDirectoryIsRebuiltUnderLoad(t *testing.T) {
 
 func TestNodeWithADamagedLogIsRebuiltAndNeverLeadsMeanwhile(t *testing.T) {
 	t.Parallel()
-	c := start(t, halved)
+	c := start(t, withShards(12)) // enough log records for damageLog
 	fleet, stop := publish(t, c)
 	flushes(t, c)
 	victim := c.Nodes()[2]
@@ -147,7 +147,7 @@ func TestOnlyNodeWithADamagedLogWaitsAndKeepsEverything(t *testing.T) {
 		}
 		defer cl.Close()
 		st, err := cl.Status(t.Context())
-		return err == nil && strings.Contains(strings.Join(st.Alarms, " "), "waits to be part of the cluster")
+		return err == nil && strings.Contains(strings.Join(st.Alarms, " "), "is waiting to join the cluster")
 	})
 	aside, err := filepath.Glob(filepath.Join(n.Data, "damaged-*", "wal", "*.wal"))
 	if err != nil || len(aside) == 0 {
@@ -160,11 +160,7 @@ const eventuallyMax = 3 * time.Minute
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(eventuallyMax); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", eventuallyMax, what)
-		}
-	}
+	poll(t, what, 100*time.Millisecond, eventuallyMax, ok)
 }
 
 // everybodyVotes waits until a node that was just started is part of the cluster

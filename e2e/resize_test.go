@@ -32,11 +32,12 @@ func TestShardsAreSplitAndMergedAndNothingElseChanges(t *testing.T) {
 			t.Parallel()
 			url, server := "", (*pgtest.Server)(nil)
 			if store == "database" {
-				server = pgtest.Start(t, pgtest.Options{})
+				server = pgtest.Start(t, pgtest.Options{FromTemplate: true})
 				url = server.Database(t)
 			}
 			c := start(t, func(o *devcluster.Options) {
 				o.Shards, o.Database, o.FlushInterval, o.Debug = 2, url, 500*time.Millisecond, true
+				merging(o)
 			})
 			p := newWorks(t, c)
 			fleet, stop := trickle(t, mqttAddrs(c), 6, func(s *bench.Survivor) { s.Window, s.Pause = 4, 25*time.Millisecond })
@@ -53,7 +54,7 @@ func TestShardsAreSplitAndMergedAndNothingElseChanges(t *testing.T) {
 					p.changesItsMind()
 				}
 				out := succeeds(t, p.via, "shards", "resize", strconv.Itoa(step.shards))
-				wants(t, "resize", out, fmt.Sprintf("shards: %d", step.shards), "publishes waited")
+				wants(t, "resize", out, fmt.Sprintf("shards: %d", step.shards), "delayed publishes by")
 				t.Log(out)
 				p.via = c.Nodes()[(round+1)%3]
 				p.knows(before, fmt.Sprintf("with %d shards", step.shards))
@@ -312,9 +313,9 @@ func (p *works) waitsForTheStore(server *pgtest.Server, fleet []*bench.Survivor)
 	wants(p.T, "detached", succeeds(p.T, p.via, "shards", "resize", "4", "--detach"), "1 shards to 4: preparing")
 	await(p.T, "the change says what it waits for", func() bool {
 		s, err := p.api().Sharding(p.Context(), 0)
-		return err == nil && s.Resize != nil && strings.Contains(s.Resize.Waiting, "store has not taken")
+		return err == nil && s.Resize != nil && strings.Contains(s.Resize.Waiting, "are not flushed to its store")
 	})
-	fails(p.T, p.via, "resharding is under way (from 1 to 4 shards)", "shards", "resize", "2")
+	fails(p.T, p.via, "resharding is in progress (from 1 to 4 shards)", "shards", "resize", "2")
 	goesOn(p.T, fleet)
 	wants(p.T, "canceled", succeeds(p.T, p.via, "shards", "resize", "--cancel"), "shards: 1")
 	p.must(server.Restart())

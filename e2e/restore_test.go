@@ -119,10 +119,10 @@ func TestAnArchiveIsRestoredIntoAnotherCluster(t *testing.T) {
 		t.Setenv("SLUICE_ARCHIVE_"+key, value)
 	}
 
-	second := start(t, func(o *devcluster.Options) { o.Shards = 3 })
+	second := start(t)
 	n := second.Nodes()[0]
-	fails(t, n, "name where the rows are", "archive", "restore")
-	fails(t, n, "no segments there", "archive", "restore", "--dir", t.TempDir(), "--work", t.TempDir())
+	fails(t, n, "no source specified", "archive", "restore")
+	fails(t, n, "no segments found", "archive", "restore", "--dir", t.TempDir(), "--work", t.TempDir())
 	args := []string{"archive", "restore", "--config", filepath.Join(dir, "n0.yaml"), "--work", filepath.Join(t.TempDir(), "work")}
 	interrupted(t, n, args)
 	stdout, stderr, code := try(t, append(args, "--api", "http://"+n.HTTP)...)
@@ -156,7 +156,7 @@ func TestAnArchiveIsRestoredIntoAnotherCluster(t *testing.T) {
 // database, where every row has to be once, too.
 func restoreIntoADatabase(t *testing.T, config string, fleet []*bench.Survivor, rows uint64) {
 	t.Helper()
-	url := pgtest.Start(t, pgtest.Options{}).Database(t)
+	url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
 	const name = "SLUICE_ARCHIVE_ENDPOINT" // a node with a database has no archive
 	endpoint := os.Getenv(name)
 	t.Setenv(name, "")

@@ -52,7 +52,7 @@ func TestRollingUpgradeDrill(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			url := ""
 			if store == "database" {
-				url = pgtest.Start(t, pgtest.Options{}).Database(t)
+				url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
 			}
 			r := startRolling(t, 24, nil, url)
 			r.upAndBack()
@@ -159,7 +159,7 @@ func (r *rolling) upAndBack() {
 	fails(t, nodes[0], "runs an older release than this command", "cluster", "upgrade")
 	r.says(r.old, 0, "device attributes set pump made=before")
 
-	r.roll("restart n1: the command of --exec: exit status 7. 1 of 3 nodes are done", "--exec", `[ "$NODE_ID" = n0 ] || exit 7`+"\n"+restartByShell)
+	r.roll("restart n1: --exec command: exit status 7. 1 of 3 nodes are done", "--exec", `[ "$NODE_ID" = n0 ] || exit 7`+"\n"+restartByShell)
 	for _, n := range nodes[:2] {
 		await(t, n.ID+" understands what nodes of both releases report", func() bool {
 			st, err := status(t, n)
@@ -172,7 +172,7 @@ func (r *rolling) upAndBack() {
 	})
 	eventually(t, "the upgrade is not finished beside older nodes", func() bool { // one may not answer in time
 		out, err := r.run(binary, 0, "cluster", "upgrade")
-		return err != nil && strings.Contains(out, "an older release runs on n1, n2")
+		return err != nil && strings.Contains(out, "an older release is running on n1, n2")
 	})
 	r.says(binary, 0, "device attributes set pump mixed=yes")
 	r.says(r.old, 0, "device show pump", "before", "mixed")
@@ -201,7 +201,7 @@ func waitsForTheOperator(t *testing.T, n *devcluster.Node) {
 	})
 	eventually(t, "the command tells what waits for it", func() bool {
 		out := succeeds(t, n, "cluster", "upgrade", "status")
-		return strings.Contains(out, "is not finished: `sluice cluster upgrade`") && strings.Contains(out, "Waiting for it: ")
+		return strings.Contains(out, "is not finished: `sluice cluster upgrade`") && strings.Contains(out, "Unavailable until then: ")
 	})
 }
 
@@ -214,7 +214,7 @@ func (r *rolling) finish() {
 	var err error
 	eventually(t, "all nodes answer in time", func() bool {
 		out, err = r.run(binary, 2, "cluster", "upgrade")
-		return !strings.Contains(out, "no answer from")
+		return !strings.Contains(out, "no response from")
 	})
 	if err != nil || !strings.Contains(out, "the upgrade is finished") {
 		t.Fatalf("cluster upgrade: %v\n%s", err, out)
@@ -222,16 +222,16 @@ func (r *rolling) finish() {
 	r.says(binary, 0, "cluster upgrade", "nothing to finish")
 	eventually(t, "another node knows the level", func() bool {
 		out, err := r.run(binary, 1, "cluster", "upgrade", "status")
-		return err == nil && strings.Contains(out, fmt.Sprintf("no upgrade is under way: the cluster is at feature level %d", feature.Latest))
+		return err == nil && strings.Contains(out, fmt.Sprintf("no upgrade is in progress: the cluster is at feature level %d", feature.Latest))
 	})
-	r.roll("there is no way back", "--binary", r.old, "--exec", "exit 9")
+	r.roll("can only be undone by restoring", "--binary", r.old, "--exec", "exit 9")
 
 	err = devcluster.Replace(t.Context(), r.dir, "n2", r.old)
 	says := func(cause, remedy string) bool {
 		return err != nil && strings.Contains(err.Error(), cause) && strings.Contains(err.Error(), remedy)
 	}
 	// From 0e649e7 on, a node reads the level in its data directory. Earlier releases are told by the cluster.
-	if !says("data directory is newer than this program", "or a later release; nothing was changed") && !says("the cluster is newer", "start it with the release of the other nodes") {
+	if !says("data directory is newer than this program", "or a later release; nothing was changed") && !says("the cluster is newer", "start it with the same release as the other nodes") {
 		t.Errorf("the release before, started by hand: %v", err)
 	}
 	t.Log(err)

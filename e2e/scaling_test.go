@@ -70,15 +70,15 @@ func planOf(t *testing.T, n *devcluster.Node, args ...string) (plan api.Rebalanc
 
 func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards = 6 })
+	c := start(t, withShards(6))
 	first := c.Nodes()[0]
 	lb := newRoundRobin(t, c.Nodes())
 	load := newDeviceLoad(t, lb)
 	load.more(40)
-	fails(t, first, "2 nodes would be left for 3 copies", "nodes", "remove", "n1")
+	fails(t, first, "2 nodes would be left for 3 replicas", "nodes", "remove", "n1")
 	fails(t, first, "the loss of one zone", "cluster", "replicas", "2")
-	fails(t, first, `"n9" is not one of this cluster`, "nodes", "remove", "n9")
-	wants(t, "a plan", succeeds(t, first, "rebalance", "--dry-run", "--add", "a,b"), "n0    new+1", "6 -> 4", "to do: 4 moves")
+	fails(t, first, `"n9" is not in this cluster`, "nodes", "remove", "n9")
+	wants(t, "a plan", succeeds(t, first, "rebalance", "--dry-run", "--add", "a,b"), "n0    new+1", "6 -> 4", "plan: 4 replica moves")
 
 	succeeds(t, first, "rebalance", "--pause", "1h")
 	addNodes(t, c, "a", "b")
@@ -87,8 +87,8 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 		return len(plan.Moves) == 4 && plan.Paused && plan.Bytes > 0 && plan.Moves[0].Why == "moves are paused"
 	})
 	wants(t, "status", succeeds(t, first, "status"), "moves are paused until")
-	wants(t, "rebalance", succeeds(t, first, "rebalance"), "0 -> 2", "replicas are even", "--clients spreads them")
-	fails(t, first, "came back to the fuller nodes", "rebalance", "--clients")
+	wants(t, "rebalance", succeeds(t, first, "rebalance"), "0 -> 2", "replicas are balanced", "--clients to redistribute them")
+	fails(t, first, "reconnected to the busier nodes", "rebalance", "--clients")
 	lb.use(c.Nodes())
 	for _, n := range planOf(t, first, "--clients").Nodes {
 		if n.Clients != nil && *n.Clients < 6 {
@@ -104,7 +104,7 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fails(t, c.Nodes()[1], "an upgrade is under way (to 2.0)", "nodes", "remove", "n3")
+	fails(t, c.Nodes()[1], "an upgrade is in progress (to 2.0)", "nodes", "remove", "n3")
 	wants(t, "changes", succeeds(t, first, "cluster", "changes"), "upgrade")
 	release()
 
@@ -124,7 +124,7 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 	if errs[0] != nil {
 		leaver = rivals[1]
 	}
-	fails(t, other, "being moved off "+leaver.ID+": one change at a time", "nodes", "remove", "n4")
+	fails(t, other, "being moved off "+leaver.ID+": only one change can run at a time", "nodes", "remove", "n4")
 	stdout, stderr, code := try(t, "nodes", "remove", leaver.ID, "--api", "http://"+leaver.HTTP)
 	if code != 0 || !strings.Contains(stdout, leaver.ID+" left the cluster") || progressLine.ReplaceAllString(stderr, "") != "" {
 		t.Fatalf("exit code %d\n%s%s", code, stderr, stdout)
@@ -140,7 +140,7 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 		_, stderr, _ := try(t, "nodes", "ok-to-stop", "n4", "--api", "http://"+other.HTTP)
 		return strings.Contains(stderr, "shards would have no quorum: wait for n2")
 	})
-	fails(t, other, "n2 does not answer", "nodes", "remove", "n4")
+	fails(t, other, "n2 is unreachable", "nodes", "remove", "n4")
 	fails(t, other, "would have no quorum", "drain", "n4", "--wait")
 	wants(t, "audit", succeeds(t, other, "audit", "list", "--action", "leave"), "refused", "done")
 }

@@ -52,7 +52,7 @@ func TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
 		}
 		await(t, "the status says whether another secret counts", func() bool {
 			out, _ := ask("status")
-			return strings.Contains(out, "SHARD") && strings.Contains(out, "cluster.other_secret lets nodes in") == (step.other != "") && !strings.Contains(out, "does not open")
+			return strings.Contains(out, "SHARD") && strings.Contains(out, "cluster.other_secret is also accepted") == (step.other != "") && !strings.Contains(out, "cannot decrypt the key")
 		})
 	}
 
@@ -70,7 +70,7 @@ func TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
 	}
 	await(t, "a node that is away keeps the new authority from signing", func() bool {
 		_, stderr := ask("cert", "authority", "replace", "switch")
-		return strings.Contains(stderr, "n2 would not trust the others any more when it is back: start it first, or evict it")
+		return strings.Contains(stderr, "n2 would no longer trust the other nodes when it returns: start it first, or evict it")
 	})
 	restartNode(t, last)
 	await(t, "the new authority signs", func() bool { out, _ := ask("cert", "authority", "replace", "switch"); return out != "" })

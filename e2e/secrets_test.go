@@ -141,7 +141,7 @@ func TestNoSecretIsWrittenDown(t *testing.T) {
 			seen.WriteString(sluice("node", "--config", joins, "--join", text))
 		}
 	}
-	if !strings.Contains(seen.String(), "the token is not known to this cluster") {
+	if !strings.Contains(seen.String(), "the token is unknown to this cluster") {
 		t.Errorf("a token with another secret was not refused:\n%s", seen.String())
 	}
 	if err := os.WriteFile(good, []byte("node: {id: x, zone: a, data: "+filepath.Join(dir, "x")+"}\n"), 0o600); err != nil {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -37,6 +38,8 @@ type mqttOptions struct {
 	brief bool // the session ends with the connection
 	will  *paho.WillMessage
 	delay uint32
+
+	expiry time.Duration // of the session; default five minutes
 }
 
 // dialMQTT connects with a session that lives for five minutes; a node that is busy
@@ -70,7 +73,7 @@ func tryMQTT(t *testing.T, n *devcluster.Node, o mqttOptions) (*mqttClient, erro
 		}}})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	expiry := uint32(300)
+	expiry := uint32(cmp.Or(o.expiry, 5*time.Minute).Seconds())
 	if o.brief {
 		expiry = 0
 	}
@@ -134,11 +137,7 @@ func sendOnce(t *testing.T, n *devcluster.Node, topic, payload string, retain bo
 
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", patience, what)
-		}
-	}
+	poll(t, what, 20*time.Millisecond, patience, ok)
 }
 
 // inOrder wants every payload of want at least once, and their first occurrences in
@@ -224,7 +223,7 @@ func TestTheNodeOfADeviceDiesAndNoCommandIsLost(t *testing.T) {
 	if !next.ack.SessionPresent {
 		t.Error("the session died with the node")
 	}
-	time.Sleep(time.Second)
+	await(t, "commands arrive on the other node", func() bool { return len(next.received()) > 20 })
 	close(stop)
 	wg.Wait()
 	await(t, "the last command has arrived", func() bool { return slices.Contains(next.received(), want[len(want)-1]) })

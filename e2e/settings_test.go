@@ -28,7 +28,7 @@ func TestSettingsReachShardsThatWereAway(t *testing.T) {
 	}
 	await(t, "the other nodes have noticed", func() bool { return len(settings(nodes[0]).Behind) == 2 })
 	out, told, code := try(t, "anomalies", "target", "0.5", "--api", "http://"+nodes[0].HTTP)
-	if code != 0 || out != "0.5 false alarms per device in 30 days\n" || !strings.Contains(told, "2 shards do not follow yet") {
+	if code != 0 || out != "0.5 false alarms per device in 30 days\n" || !strings.Contains(told, "not yet applied on 2 shards") {
 		t.Errorf("set with exit code %d: %s%s", code, out, told)
 	}
 	for _, n := range nodes[:2] {

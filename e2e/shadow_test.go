@@ -41,7 +41,7 @@ func shadowHTTP(t *testing.T, n *devcluster.Node, method, path, body string, hea
 	return fmt.Sprintf("HTTP %d %s %s", res.StatusCode, res.Header.Get("X-Amzn-Errortype"), text)
 }
 
-// TestShadows goes through docs/shadows.md on one cluster. F20 of bench/faults kills nodes meanwhile.
+// TestShadows goes through docs/guides/shadows.md on one cluster. F20 of bench/faults kills nodes meanwhile.
 func TestShadows(t *testing.T) {
 	t.Parallel()
 	c := start(t, func(o *devcluster.Options) { o.Environ = []string{"SLUICE_SHADOWS_HISTORY=true"} })
@@ -182,9 +182,7 @@ func TestShadowsWithTheDeviceSDKsOfAWS(t *testing.T) {
 	}
 
 	t.Run("SDKs", func(t *testing.T) {
-		if _, err := os.Stat("testdata/aws/node_modules/aws-iot-device-sdk-v2"); err != nil {
-			t.Skip("the SDKs are not installed: make test-deps installs them")
-		}
+		requireAWSSDKs(t)
 		cmd := exec.CommandContext(t.Context(), "node", "shadow.mjs", ca.Path("ca.pem"), aws.Path("thing.pem"), aws.Path("thing.key"), ports[0], ports[1], "lamp")
 		cmd.Dir = "testdata/aws"
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -37,7 +37,7 @@ func TestSoakLosesNothingAndStoresNothingTwice(t *testing.T) {
 	}
 	seed, length, dir := soakSettings(t)
 	t.Logf("SLUICE_SOAK_SEED=%d SLUICE_SOAK_DURATION=%v", seed, length)
-	c := start(t, func(o *devcluster.Options) {
+	c := start(t, soakShards(length), func(o *devcluster.Options) {
 		if dir != "" {
 			o.Dir = dir
 		}
@@ -98,6 +98,14 @@ func soakSettings(t *testing.T) (seed uint64, length time.Duration, dir string) 
 		}
 	}
 	return seed, length, setting(t, "SLUICE_SOAK_DIR")
+}
+
+// soakShards gives runs that are longer than the default a cluster of full size.
+func soakShards(length time.Duration) func(*devcluster.Options) {
+	if length > soakDuration {
+		return withShards(24)
+	}
+	return withShards(6)
 }
 
 // soakFleet has three kinds of clients: steady ones, ones that fill their window

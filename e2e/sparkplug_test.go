@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/eclipse/paho.golang/paho"
-
-	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
 // TestEdgeNodeIsBornAgain sends what an edge node sent, but its births only when it is asked for them.
@@ -54,7 +52,7 @@ func TestEdgeNodeIsBornAgain(t *testing.T) {
 		got := edge.received()
 		return len(got) == 1 && strings.Contains(got[0], "Node Control/Rebirth")
 	})
-	wants(t, "quarantine", succeeds(t, nodes[2], "quarantine", "list"), "alias 10 is not known")
+	wants(t, "quarantine", succeeds(t, nodes[2], "quarantine", "list"), "alias 10 is unknown")
 	publish(births)
 	publish(data[:1])
 	got, err := readings(t.Context(), nodes[2], "Plant~201:line-1:press")
@@ -74,7 +72,7 @@ func TestEdgeNodeIsBornAgain(t *testing.T) {
 // of its wills comes from a node that has not seen the births.
 func TestDevicesOfADeadEdgeNodeGoOffline(t *testing.T) {
 	t.Parallel()
-	nodes := start(t, func(o *devcluster.Options) { o.Shards = 2 }).Nodes()
+	nodes := start(t, withShards(2)).Nodes()
 	succeeds(t, nodes[0], "mapping", "set", "--ready", "sparkplug")
 	online := func(id, want string) func() bool {
 		return func() bool {

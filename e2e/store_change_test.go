@@ -82,11 +82,11 @@ func TestANodeWithAnotherDatabaseWritesNothingThere(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	url, other := server.Database(t), server.Database(t)
-	c := start(t, halved, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 300*time.Millisecond })
+	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 300*time.Millisecond })
 	fleet, stop := publish(t, c)
 	flushes(t, c)
 
-	const alarm = "name the same store on all nodes"
+	const alarm = "once all nodes are configured with the same store"
 	nameDatabase(t, c.Nodes()[0], url, other)
 	alarmed(t, c.Nodes()[1], alarm, true)
 	goesOn(t, fleet)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // board is a device with SWUpdate, whose system is one file that has its version.
@@ -75,7 +76,7 @@ func (b *board) boot(t *testing.T, node int, updated bool) (shutdown func()) {
 func (u *updating) swupdate(t *testing.T) {
 	for _, program := range []string{"swupdate", "cpio", "openssl"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(program + " is not installed: make test-deps installs it")
+			testenv.Missing(t, "%s is not installed: make test-deps installs it", program)
 		}
 	}
 	dir, err := os.MkdirTemp("", "swu") // short enough for the names of sockets

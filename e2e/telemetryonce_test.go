@@ -14,7 +14,7 @@ import (
 func TestTelemetryOfQoS2IsStoredOnceWithoutTheDupFlag(t *testing.T) {
 	t.Parallel()
 	const device, payload = "gauge", `{"sensors":{"level":1}}`
-	nodes := start(t).Nodes()
+	nodes := start(t, withShards(6)).Nodes() // separate shards for the device and its client
 	pub := newExact(t, nodes, 0, "gauge-client", true)
 	pub.unmarked = true
 	sub := newExact(t, nodes, 1, "reader", true)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // terminal is a shell in a tmux server of its own.
@@ -25,7 +25,7 @@ type terminal struct {
 
 func openTerminal(t *testing.T) *terminal {
 	if _, err := exec.LookPath("tmux"); err != nil {
-		t.Skip("tmux is not installed: make test-deps installs it")
+		testenv.Missing(t, "tmux is not installed: make test-deps installs it")
 	}
 	dir, err := os.MkdirTemp("", "tmux") // the name of a socket is short
 	if err != nil {
@@ -65,7 +65,7 @@ func (x *terminal) shows(pattern string) {
 func TestTopShowsTheClusterAndOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	x := openTerminal(t)
-	c := start(t, func(o *devcluster.Options) { o.Shards = 4 })
+	c := start(t, withShards(4))
 	nodes := c.Nodes()
 	// Of every ten messages nine are of one device. All go to the second node, by HTTP; the third has an MQTT client.
 	var load sync.WaitGroup
@@ -126,10 +126,10 @@ func TestTopShowsTheClusterAndOutlivesItsNode(t *testing.T) {
 	if err := nodes[0].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	x.shows(`answered by n[12](?s:.*)not counted: n0 does not answer(?s:.*)^n0 +a +dead +\?`)
+	x.shows(`answered by n[12](?s:.*)not counted: n0 is not responding(?s:.*)^n0 +a +dead +\?`)
 	end()
 	killAll(t, c)
-	x.shows(`NO ANSWER for \d+s`)
+	x.shows(`NO RESPONSE for \d+s`)
 	if err := nodes[2].Start(); err != nil {
 		t.Fatal(err)
 	}

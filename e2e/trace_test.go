@@ -200,11 +200,11 @@ func tracedSteps(t *testing.T, nodes []*devcluster.Node, o *observers) {
 		o.mu.Unlock()
 	}
 	text := succeeds(t, nodes[1], "trace", "pump", "--limit", "4")
-	if wants(t, "trace", text, "COMMIT", "gateway", "duplicate", "quarantined: ", traceID(3), "earlier ones", "Messages are known since"); strings.Contains(text, "\x1b") {
+	if wants(t, "trace", text, "COMMIT", "gateway", "duplicate", "quarantined: ", traceID(3), "earlier messages", "Messages are available from"); strings.Contains(text, "\x1b") {
 		t.Errorf("an escape sequence of a device reaches the terminal: %q", text)
 	}
 	wants(t, "earlier", succeeds(t, nodes[1], "trace", "pump", "--json", "--to", got.Messages[3].Received.String()), traceID(1), `"more": false`)
-	wants(t, "nobody", succeeds(t, nodes[1], "trace", "nobody"), "No message of nobody")
+	wants(t, "nobody", succeeds(t, nodes[1], "trace", "nobody"), "No messages from nobody")
 
 	var history strings.Builder
 	for i := range 600 {
@@ -228,11 +228,11 @@ func tracedRefusals(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	publishTraced(t, device, "gateways/valve/telemetry", "["+large+"]", 5)
 	dialMQTT(t, nodes[0], mqttOptions{id: "valve", clean: true, brief: true})
 	_ = postTraced(t.Context(), nodes[1], strings.Replace(large, "behind", "poster", 1)+strings.Repeat("x", 1<<20), 6) // refused
-	awaitTrace(t, nodes[2], "valve", "a wrong topic", refusedFor("unrouted", "telemetry belongs on"))
+	awaitTrace(t, nodes[2], "valve", "a wrong topic", refusedFor("unrouted", "publish telemetry to"))
 	awaitTrace(t, nodes[2], "valve", "a second client of its id", refusedFor("connection", "session takeover"))
-	awaitTrace(t, nodes[2], "behind", "too large at its gateway", refusedFor("publish", "over the limit"))
+	awaitTrace(t, nodes[2], "behind", "too large at its gateway", refusedFor("publish", "payload too large"))
 	awaitTrace(t, nodes[2], "poster", "too large over HTTP", refusedFor("publish", "split it"))
-	if s := o.awaitSpans(t, traceID(5), "publish")["publish"]; !strings.Contains(s.Status.GetMessage(), "over the limit") {
+	if s := o.awaitSpans(t, traceID(5), "publish")["publish"]; !strings.Contains(s.Status.GetMessage(), "payload too large") {
 		t.Errorf("the span of a refused publish: %v", s)
 	}
 

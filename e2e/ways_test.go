@@ -26,6 +26,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // balancer passes connections on to a port as a load balancer does that leaves TLS to the node. It has the address 127.0.0.2,
@@ -82,7 +83,7 @@ func TestDevicesLogInOverEveryTransport(t *testing.T) {
 	t.Parallel()
 	const python = "/usr/bin/python3" // Debian's, which has Debian's packages
 	if exec.Command(python, "-c", "import paho.mqtt.client").Run() != nil {
-		t.Skip("python3-paho-mqtt is not installed: make test-deps installs it")
+		testenv.Missing(t, "python3-paho-mqtt is not installed: make test-deps installs it")
 	}
 	ca, aws := tlstest.New(t), tlstest.New(t)
 	c, ports := secured(t, ca, "SLUICE_MQTT_WEBSOCKET_LISTEN=127.0.0.1:0", "SLUICE_MQTT_WEBSOCKET_TLS_LISTEN=127.0.0.1:0", "SLUICE_MQTT_PROXY_FROM=127.0.0.2/32")

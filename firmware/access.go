@@ -55,7 +55,7 @@ func (l *Library) AuthorizeStream(ctx context.Context, device string, a *Artefac
 
 func (l *Library) authorize(ctx context.Context, device string, a *Artefact, anonymous bool) error {
 	if l.Fleet == nil {
-		return Errorf(ErrNotAssigned, "this node cannot check the jobs of devices")
+		return Errorf(ErrNotAssigned, "this node cannot check device jobs")
 	}
 	p, err := l.Fleet.Profile(ctx, device)
 	switch model := p.Attributes["model"]; {
@@ -70,7 +70,7 @@ func (l *Library) authorize(ctx context.Context, device string, a *Artefact, ano
 	if err != nil {
 		return fmt.Errorf("read the jobs of %s: %w", device, err)
 	} else if !assigned {
-		return Errorf(ErrNotAssigned, "no current job of device %s has this firmware", device)
+		return Errorf(ErrNotAssigned, "no current job of device %s uses this firmware", device)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (c *catalog) names(document []byte, a *Artefact) bool {
 		}
 	}
 	for _, b := range c.artefacts {
-		if b.SHA256 == a.SHA256 && bytes.Contains(document, []byte(b.folder())) {
+		if b.SHA256 == a.SHA256 && bytes.Contains(document, []byte(linkFolder(b))) {
 			return true
 		}
 	}

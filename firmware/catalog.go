@@ -39,7 +39,7 @@ func readCatalog(keys, artefacts map[string]string) (*catalog, error) {
 			errs = append(errs, fmt.Errorf("key %s: %w", name, err))
 			continue
 		}
-		c.keys, c.public = append(c.keys, Key{name, keys[name], fingerprint(key)}), append(c.public, key)
+		c.keys, c.public = append(c.keys, Key{Name: name, PEM: keys[name], Fingerprint: fingerprint(key)}), append(c.public, key)
 	}
 	for _, name := range slices.Sorted(maps.Keys(artefacts)) {
 		a := new(Artefact)

@@ -13,13 +13,6 @@ import (
 // KeysMax bounds the keys that a cluster trusts.
 const KeysMax = 64
 
-// Key is the public half of one whose signatures the cluster trusts.
-type Key struct {
-	Name        string `json:"name"`
-	PEM         string `json:"pem" doc:"ed25519, as openssl pkey -pubout writes it"`
-	Fingerprint string `json:"fingerprint,omitempty" doc:"SHA-256 of its 32 bytes" readOnly:"true"`
-}
-
 // NewKey makes a key, and returns both halves in PEM, as OpenSSL reads them.
 func NewKey() (private, public []byte, err error) {
 	pub, key, err := ed25519.GenerateKey(rand.Reader)
@@ -42,32 +35,32 @@ func encodePublic(key ed25519.PublicKey) []byte {
 func ParsePrivateKey(text []byte) (ed25519.PrivateKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "PRIVATE KEY" {
-		return nil, invalid("this is no private key in PEM without a password: sluice firmware key new makes one")
+		return nil, invalid("not an unencrypted PEM private key: create one with sluice firmware key new")
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if key, ok := parsed.(ed25519.PrivateKey); ok && err == nil {
 		return key, nil
 	}
-	return nil, invalid("the private key is none of ed25519: sluice firmware key new makes one")
+	return nil, invalid("not an ed25519 private key: create one with sluice firmware key new")
 }
 
 // ParsePublicKey reads an ed25519 key in PEM.
 func ParsePublicKey(text []byte) (ed25519.PublicKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "PUBLIC KEY" {
-		return nil, invalid("this is no public key in PEM: openssl pkey -pubout makes one of a private key, which stays with you")
+		return nil, invalid("not a PEM public key: extract it with openssl pkey -pubout, and do not upload the private key")
 	}
 	parsed, err := x509.ParsePKIXPublicKey(block.Bytes)
 	if key, ok := parsed.(ed25519.PublicKey); ok && err == nil {
 		return key, nil
 	}
-	return nil, invalid("the public key is none of ed25519: sluice firmware key new makes one")
+	return nil, invalid("not an ed25519 public key: create one with sluice firmware key new")
 }
 
 // CheckKey is the settings.Kind.Check of [KeysKind].
 func CheckKey(texts map[string]string, name string) error {
 	if !fileForm.MatchString(name) {
-		return fmt.Errorf("key %q: a name has letters, digits and . _ + ~ -", name)
+		return fmt.Errorf("invalid key name %q: use letters, digits and . _ + ~ -", name)
 	}
 	_, err := ParsePublicKey([]byte(texts[name]))
 	return err

@@ -80,13 +80,13 @@ func (l *Library) UseArtefacts(texts map[string]string) error {
 	l.inForce.Store(c)
 	wanted := make([]blob.Ref, len(c.artefacts))
 	for i, a := range c.artefacts {
-		wanted[i] = a.ref()
+		wanted[i] = blobRef(a)
 	}
 	l.files.Want(wanted)
 	return err
 }
 
-func (a *Artefact) ref() blob.Ref { return blob.Ref{SHA256: a.SHA256, Size: a.Size, Bucket: a.Bucket} }
+func blobRef(a *Artefact) blob.Ref { return blob.Ref{SHA256: a.SHA256, Size: a.Size, Bucket: a.Bucket} }
 
 // latest is the catalog with everything that was acknowledged before, of which this node may not have heard yet.
 func (l *Library) latest(ctx context.Context) *catalog {
@@ -110,7 +110,7 @@ func (l *Library) AddKey(ctx context.Context, k Key) (Key, error) {
 	k.PEM, k.Fingerprint = string(encodePublic(key)), fingerprint(key)
 	return k, l.documents.Change(ctx, KeysKind, k.Name, func(old string) (string, error) {
 		if old != "" && old != k.PEM {
-			return "", Errorf(ErrConflict, "another key has the name %s: choose another name, or remove that one first", k.Name)
+			return "", Errorf(ErrConflict, "a different key named %s already exists: choose another name, or remove it first", k.Name)
 		}
 		return k.PEM, nil
 	})
@@ -120,7 +120,7 @@ func (l *Library) AddKey(ctx context.Context, k Key) (Key, error) {
 func (l *Library) RemoveKey(ctx context.Context, name string) error {
 	return l.documents.Change(ctx, KeysKind, name, func(old string) (string, error) {
 		if old == "" {
-			return "", Errorf(device.ErrNotFound, "there is no key %s: sluice firmware key list shows them", name)
+			return "", Errorf(device.ErrNotFound, "key %s not found: see sluice firmware key list", name)
 		}
 		return "", nil
 	})
@@ -136,7 +136,7 @@ func (l *Library) Find(ctx context.Context, name string) (*Artefact, error) {
 		a = l.latest(ctx).byName[name]
 	}
 	if a == nil {
-		return nil, Errorf(device.ErrNotFound, "there is no firmware %s: sluice firmware list shows what there is", name)
+		return nil, Errorf(device.ErrNotFound, "firmware %s not found: see sluice firmware list", name)
 	}
 	return a, nil
 }
@@ -146,14 +146,6 @@ func (l *Library) Known(name string) *Artefact { return l.catalog().byName[name]
 
 // Module is Known for the id of a hawkBit software module, see [Manifest.ModuleID].
 func (l *Library) Module(id string) *Artefact { return l.catalog().byModule[id] }
-
-// Trusted says why devices do not get an artefact, nil if they do.
-func (a *Artefact) Trusted() error {
-	if a.Key == "" {
-		return Errorf(ErrConflict, "the key that has signed firmware %s is no longer trusted: upload it again with another one", a.Name())
-	}
-	return nil
-}
 
 // Stream returns the trusted artefact of a stream, nil for none.
 func (l *Library) Stream(name string) *Artefact {
@@ -165,7 +157,7 @@ func (l *Library) Stream(name string) *Artefact {
 
 // Open reads an artefact until ctx ends.
 func (l *Library) Open(ctx context.Context, a *Artefact) *blob.Reader {
-	return l.files.Open(ctx, a.ref())
+	return l.files.Open(ctx, blobRef(a))
 }
 
 // Holders names the nodes that have a copy, for the SHA-256 of each artefact.
@@ -179,21 +171,21 @@ func (l *Library) Upload(ctx context.Context, a Artefact, body io.Reader) (*Arte
 		return nil, err
 	}
 	a.File, a.Stream = cmp.Or(a.File, "firmware.bin"), cmp.Or(a.Stream, "fw-"+a.SHA256[:16])
-	if err := a.check(); err != nil {
+	if err := checkArtefact(&a); err != nil {
 		return nil, err
 	}
 	c := l.latest(ctx)
 	if a.Key = c.signer(&a); a.Key == "" {
-		return nil, invalid("none of the %d keys that the cluster trusts has signed this model, version, size and SHA-256: sluice firmware key add makes one trusted", len(c.keys))
+		return nil, invalid("the signature over model, version, size and SHA-256 matches none of the %d trusted keys: add the key with sluice firmware key add", len(c.keys))
 	}
-	if err := a.replaces(c.artefactTexts[a.Name()]); err != nil {
+	if err := checkReplacement(&a, c.artefactTexts[a.Name()]); err != nil {
 		return nil, err
 	}
 	if c.byName[a.Name()] == nil && len(c.artefacts) >= ArtefactsMax {
-		return nil, Errorf(ErrConflict, "there are %d artefacts, which is the most: sluice firmware delete removes one", ArtefactsMax)
+		return nil, Errorf(ErrConflict, "limit of %d artefacts reached: remove one with sluice firmware delete", ArtefactsMax)
 	}
 	sum1, sum5 := sha1.New(), md5.New()
-	ref, err := l.files.Put(ctx, a.ref(), io.TeeReader(body, io.MultiWriter(sum1, sum5)))
+	ref, err := l.files.Put(ctx, blobRef(&a), io.TeeReader(body, io.MultiWriter(sum1, sum5)))
 	if errors.Is(err, blob.ErrMismatch) {
 		return nil, invalid("%v: send the file that was signed", err)
 	} else if err != nil {
@@ -203,15 +195,15 @@ func (l *Library) Upload(ctx context.Context, a Artefact, body io.Reader) (*Arte
 	a.Bucket, a.Uploaded = ref.Bucket, time.Now().UTC().Truncate(time.Second)
 	return &a, l.documents.Change(ctx, ArtefactsKind, a.Name(), func(old string) (string, error) {
 		text, err := json.Marshal(a)
-		return string(text), errors.Join(err, a.replaces(old))
+		return string(text), errors.Join(err, checkReplacement(&a, old))
 	})
 }
 
-// replaces says why an artefact cannot take the place of a description.
-func (a *Artefact) replaces(old string) error {
+// checkReplacement says why an artefact cannot take the place of a description.
+func checkReplacement(a *Artefact, old string) error {
 	var was Artefact
 	if json.Unmarshal([]byte(old), &was) == nil && was.Manifest != a.Manifest {
-		return Errorf(ErrConflict, "firmware %s is another file already (SHA-256 %s), which devices may have: give this one a new version", a.Name(), was.SHA256)
+		return Errorf(ErrConflict, "firmware %s already exists with different content (SHA-256 %s) and may be installed on devices: use a new version", a.Name(), was.SHA256)
 	}
 	return nil
 }
@@ -224,7 +216,7 @@ func (l *Library) Delete(ctx context.Context, name string) error {
 	var gone Artefact
 	err := l.documents.Change(ctx, ArtefactsKind, name, func(old string) (string, error) {
 		if old == "" {
-			return "", Errorf(device.ErrNotFound, "there is no firmware %s: sluice firmware list shows what there is", name)
+			return "", Errorf(device.ErrNotFound, "firmware %s not found: see sluice firmware list", name)
 		}
 		_ = json.Unmarshal([]byte(old), &gone) // what cannot be read is removed all the same
 		return "", nil
@@ -237,8 +229,8 @@ func (l *Library) Delete(ctx context.Context, name string) error {
 			return nil
 		}
 	}
-	if err := l.files.RemoveObject(ctx, gone.ref()); err != nil {
-		return Errorf(ErrConflict, "firmware %s is deleted, but its object %s stays in the bucket: %v", name, gone.SHA256, err)
+	if err := l.files.RemoveObject(ctx, blobRef(&gone)); err != nil {
+		return Errorf(ErrConflict, "firmware %s was deleted, but its object %s remains in the bucket: %v", name, gone.SHA256, err)
 	}
 	return nil
 }
@@ -247,7 +239,7 @@ func (l *Library) Delete(ctx context.Context, name string) error {
 func (l *Library) Troubles(now time.Time) []string {
 	out := l.files.Troubles(now)
 	if u := l.unresolved.Load(); u != nil && now.Sub(u.at) < time.Hour {
-		out = append(out, fmt.Sprintf("devices get a job document in which %s is no link: exactly one trusted artefact has to match it (sluice firmware list)", u.placeholder))
+		out = append(out, fmt.Sprintf("cannot resolve %s in a job document to a download link: exactly one trusted artefact must match it (sluice firmware list)", u.placeholder))
 	}
 	return out
 }

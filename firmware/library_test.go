@@ -66,7 +66,7 @@ func (c *alone) trust(t *testing.T, name string) {
 
 func (c *alone) signed(model, version, content string) Artefact {
 	sum := sha256.Sum256([]byte(content))
-	m := Manifest{model, version, int64(len(content)), hex.EncodeToString(sum[:])}
+	m := Manifest{Model: model, Version: version, Size: int64(len(content)), SHA256: hex.EncodeToString(sum[:])}
 	return Artefact{Manifest: m, Signature: m.Sign(c.key)}
 }
 
@@ -83,15 +83,15 @@ func TestWhatIsNotSignedAsItIsIsRefusedUnread(t *testing.T) {
 	c := newAlone(t)
 	c.upload(t, "lamp", "1", "one")
 	for want, change := range map[string]func(*Artefact){
-		"none of the 1 keys":   func(a *Artefact) { a.Version = "3" },
-		"has signed this":      func(a *Artefact) { a.Model = "pump" },
-		"signature has 0":      func(a *Artefact) { a.Signature = nil },
-		`model "../x"`:         func(a *Artefact) { a.Model = "../x" },
-		"has 0 bytes":          func(a *Artefact) { a.Size = 0 },
-		"64 lower-case":        func(a *Artefact) { a.SHA256 = "ab" },
-		"file name":            func(a *Artefact) { a.File = `a"b` },
-		"no JSON object":       func(a *Artefact) { a.Document = `{"size":${syze}}` },
-		"another file already": func(a *Artefact) { *a = c.signed("lamp", "1", "other") },
+		"none of the 1 trusted keys":            func(a *Artefact) { a.Version = "3" },
+		"matches none of":                       func(a *Artefact) { a.Model = "pump" },
+		"signature is 0":                        func(a *Artefact) { a.Signature = nil },
+		`model "../x"`:                          func(a *Artefact) { a.Model = "../x" },
+		"is 0 bytes":                            func(a *Artefact) { a.Size = 0 },
+		"64 lower-case":                         func(a *Artefact) { a.SHA256 = "ab" },
+		"file name":                             func(a *Artefact) { a.File = `a"b` },
+		"not a JSON object":                     func(a *Artefact) { a.Document = `{"size":${syze}}` },
+		"already exists with different content": func(a *Artefact) { *a = c.signed("lamp", "1", "other") },
 	} {
 		a := c.signed("lamp", "2", "two")
 		change(&a)

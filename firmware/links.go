@@ -20,8 +20,6 @@ const (
 	LinkLife = 24 * time.Hour
 	// FilesPath is where links lead; MODEL/VERSION/FILE?token= follows.
 	FilesPath = "/firmware/files/"
-
-	ownPlaceholder = "${sluice:firmware-url:"
 )
 
 // ErrLink is wrapped where a link is not one of the cluster, or too old.
@@ -43,7 +41,7 @@ func (l *Library) DeviceLink(base, device string, a *Artefact, now time.Time) st
 	if device != "" {
 		token += "." + device
 	}
-	return l.Base(base) + a.folder() + a.File + "?token=" + token
+	return l.Base(base) + linkFolder(a) + a.File + "?token=" + token
 }
 
 // BindsLinks reports whether all nodes accept links that are bound to a device.
@@ -63,8 +61,8 @@ func LinkDevice(token string) string {
 	return ""
 }
 
-// folder is the path of a link up to the file name.
-func (a *Artefact) folder() string {
+// linkFolder is the path of a link up to the file name.
+func linkFolder(a *Artefact) string {
 	return FilesPath + url.PathEscape(a.Model) + "/" + url.PathEscape(a.Version) + "/"
 }
 
@@ -95,11 +93,11 @@ func (l *Library) CheckLink(a *Artefact, token string, now time.Time) error {
 			continue
 		}
 		if seconds, _ := strconv.ParseInt(until, 10, 64); now.Unix() > seconds {
-			return Errorf(ErrLink, "the link has expired at %s: ask for the job again, whose document has a new one", time.Unix(seconds, 0).UTC().Format(time.RFC3339))
+			return Errorf(ErrLink, "the link expired at %s: request the job document again to get a new link", time.Unix(seconds, 0).UTC().Format(time.RFC3339))
 		}
 		return nil
 	}
-	return Errorf(ErrLink, "the link is none that this cluster has made: use the one in the job's document, as it is")
+	return Errorf(ErrLink, "the link was not issued by this cluster: use the link from the job document unchanged")
 }
 
 var placeholder = regexp.MustCompile(`\$\{(sluice:firmware-url|aws:iot:s3-presigned-url(?:-v2)?):([^}"]+)\}`)
@@ -150,7 +148,7 @@ func (c *catalog) byKey(address string) *Artefact {
 			continue
 		}
 		named = append(named, a)
-		if slices.Contains(folders, a.Model) || a.versionIn(folders, a.Model+"-", a.Model+"_") {
+		if slices.Contains(folders, a.Model) || versionIn(a, folders, a.Model+"-", a.Model+"_") {
 			ofModel = append(ofModel, a)
 		}
 	}
@@ -158,7 +156,7 @@ func (c *catalog) byKey(address string) *Artefact {
 		if len(ofModel) > 0 {
 			named = ofModel
 		}
-		named = slices.DeleteFunc(named, func(a *Artefact) bool { return !a.versionIn(folders, "", a.Model+"-", a.Model+"_") })
+		named = slices.DeleteFunc(named, func(a *Artefact) bool { return !versionIn(a, folders, "", a.Model+"-", a.Model+"_") })
 	}
 	if len(named) != 1 {
 		return nil
@@ -167,7 +165,7 @@ func (c *catalog) byKey(address string) *Artefact {
 }
 
 // versionIn reports whether the whole name of a folder is one of the prefixes, perhaps a v, and the version.
-func (a *Artefact) versionIn(folders []string, prefixes ...string) bool {
+func versionIn(a *Artefact, folders []string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool {
 		return slices.Contains(folders, prefix+a.Version) || slices.Contains(folders, prefix+"v"+a.Version)
 	})

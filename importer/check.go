@@ -79,5 +79,5 @@ func strict(cfg *Config, src *datafile.File) error {
 	if !cfg.Strict || len(src.LeftOut) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s: left out would be %s: say what they are with --map COLUMN=NAME or COLUMN=@skip, choose with --sensors, or go without --strict", src.Name(), strings.Join(src.LeftOut, ", "))
+	return fmt.Errorf("%s: would skip %s: use --map COLUMN=NAME or COLUMN=@skip, select columns with --sensors, or omit --strict", src.Name(), strings.Join(src.LeftOut, ", "))
 }

@@ -78,13 +78,13 @@ func (c *Config) Validate() error {
 	var errs []error
 	problem := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.Input.Path == "" {
-		problem("no input: name a file, or - for standard input")
+		problem("no input: specify a file, or - for standard input")
 	}
 	if c.Input.Path == "-" && c.Input.Stdin == nil {
-		problem("standard input is not given")
+		problem("standard input is not set")
 	}
 	if len(c.Brokers) == 0 {
-		problem("brokers is empty: give at least one host:port")
+		problem("brokers is empty: specify at least one host:port")
 	}
 	if c.InFlight < 0 || c.InFlight > inFlightMax {
 		problem("in-flight is %d: use 1 to %d", c.InFlight, inFlightMax)
@@ -93,10 +93,10 @@ func (c *Config) Validate() error {
 		problem("connections is %d: use 1 to %d", c.Connections, connectionsMax)
 	}
 	if c.Batch < 0 || c.Batch > batchMax {
-		problem("batch is %d: use 1 to %d", c.Batch, batchMax)
+		problem("invalid --batch %d: use 1 to %d", c.Batch, batchMax)
 	}
 	if c.Batch > 1 && c.Input.Time == datafile.NoTime {
-		problem("batch needs times in the file: without them a repeat after an interruption is not recognised")
+		problem("--batch requires timestamps in the file: without them, duplicates cannot be detected after an interruption")
 	}
 	if err := c.Input.Validate(); err != nil {
 		errs = append(errs, err)

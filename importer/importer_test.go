@@ -120,7 +120,7 @@ func TestBadLinesAreNamedAndTheRestGoesOn(t *testing.T) {
 	sum, err := do(t, context.Background(), Config{
 		Input: datafile.Options{Path: file(t, "m.csv", text), Format: datafile.Format{Device: "dev"}}, Brokers: []string{b.Addr().String()},
 		Bad: func(line int64, reason string) {
-			if reason != "3 fields, want 4" {
+			if reason != "3 fields, expected 4" {
 				t.Errorf("line %d: %s", line, reason)
 			}
 			named = append(named, line)
@@ -410,7 +410,7 @@ func TestStateOfAnotherImportIsRefused(t *testing.T) {
 	columns.Input.Sensors = []string{"a"}
 	elsewhere := cfg
 	elsewhere.Cluster = "c2"
-	for want, c := range map[string]Config{"another beginning": other, "differently": columns, "another cluster": elsewhere} {
+	for want, c := range map[string]Config{"a different input file": other, "differently": columns, "another cluster": elsewhere} {
 		_, err := do(t, context.Background(), c)
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "--restart") {
 			t.Errorf("got %v, want %q", err, want)
@@ -464,7 +464,7 @@ func TestNothingThereIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, cfg := range map[string]Config{
-		"no node can be reached": ok, "is empty": empty, "is a directory": dir, "no such file": gone, "unexpected EOF": broken,
+		"no node reachable": ok, "is empty": empty, "is a directory": dir, "no such file": gone, "unexpected EOF": broken,
 	} {
 		if _, err := do(t, context.Background(), cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -270,7 +270,7 @@ type ndjson struct {
 	scratch  []telemetry.Message
 }
 
-var errDevices = errors.New("messages of several devices in one line: put them in lines of their own")
+var errDevices = errors.New("messages from several devices on one line: use a separate line per device")
 
 // message checks one line; an array may hold several messages of one device.
 func (n *ndjson) message(text []byte) (device string, messages, readings int, err error) {

@@ -116,7 +116,7 @@ func (im *Importer) Run(ctx context.Context) (Summary, error) {
 	im.started = true
 	im.mu.Unlock()
 	if again {
-		return Summary{}, errors.New("import has run already")
+		return Summary{}, errors.New("import has already run")
 	}
 	began := time.Now()
 	r := &run{im: im, cfg: &im.cfg, answers: answers{ready: make(chan struct{}, 1)}}
@@ -222,7 +222,7 @@ func (r *run) understand(earlier *state) (err error) {
 	now.HeadBytes, now.HeadSum = len(head), headSum(head)
 	if earlier != nil {
 		if err := earlier.matches(&now); err != nil {
-			return fmt.Errorf("state file %s: %w: begin again with --restart, or name another with --state", r.cfg.State, err)
+			return fmt.Errorf("state file %s: %w: start over with --restart, or choose another with --state", r.cfg.State, err)
 		}
 	}
 	r.state = now
@@ -283,7 +283,7 @@ func (r *run) start(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w before it began", ErrInterrupted)
 		}
-		return fmt.Errorf("no node can be reached within %v: %w: check --broker or --api, and that the cluster runs; leave out --broker if it requires TLS or logins", r.cfg.StartTimeout, r.pubs[0].Err())
+		return fmt.Errorf("no node reachable within %v: %w: check --broker or --api, and that the cluster is running; omit --broker if it requires TLS or authentication", r.cfg.StartTimeout, r.pubs[0].Err())
 	}
 	return nil
 }

@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"syscall"
 
 	"github.com/sluice-iot/sluice/datafile"
 	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 // state is the state file, see FORMAT.md.
@@ -48,7 +48,7 @@ type stateFile struct {
 func openState(path string, restart bool) (*stateFile, *state, error) {
 	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
-		return nil, nil, fmt.Errorf("write state file: %w: put it elsewhere with --state, or go without with --state none", err)
+		return nil, nil, fmt.Errorf("write state file: %w: choose another path with --state, or disable it with --state none", err)
 	}
 	f := &stateFile{path: path, lock: lock}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
@@ -57,7 +57,7 @@ func openState(path string, restart bool) (*stateFile, *state, error) {
 	}
 	if !f.owns() {
 		_ = lock.Close() // nothing was written
-		return nil, nil, fmt.Errorf("state file %s was in use until now: try again", path)
+		return nil, nil, fmt.Errorf("state file %s was just in use by another import: try again", path)
 	}
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && restart {
@@ -71,11 +71,11 @@ func openState(path string, restart bool) (*stateFile, *state, error) {
 		err = format.Check("it", st.Version, 1, stateVersion)
 	}
 	if err == nil && (st.Line < 0 || st.Offset < 0 || len(st.PacketIDs) < 1 || len(st.PacketIDs) > connectionsMax || st.Client == "" || st.HeadBytes < 0) {
-		err = errors.New("its content makes no sense")
+		err = errors.New("invalid content")
 	}
 	if err != nil {
 		f.close()
-		return nil, nil, fmt.Errorf("read state file %s: %w: begin again with --restart", path, err)
+		return nil, nil, fmt.Errorf("read state file %s: %w: start over with --restart", path, err)
 	}
 	return f, &st, nil
 }
@@ -98,33 +98,14 @@ func (f *stateFile) save(st *state, sync bool) error {
 	if err != nil {
 		return fmt.Errorf("encode state: %w", err)
 	}
-	tmp := f.path + ".tmp"
-	if err := writeFile(tmp, append(b, '\n'), sync); err != nil {
+	replace := vfs.ReplaceFileUnsynced
+	if sync {
+		replace = vfs.ReplaceFile
+	}
+	if err := replace(f.path, append(b, '\n'), 0o644); err != nil {
 		return fmt.Errorf("write state file: %w", err)
 	}
-	if err := os.Rename(tmp, f.path); err != nil {
-		return fmt.Errorf("write state file: %w", err)
-	}
-	if !sync {
-		return nil
-	}
-	d, err := os.Open(filepath.Dir(f.path))
-	if err != nil {
-		return fmt.Errorf("write state file: %w", err)
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
-func writeFile(path string, b []byte, sync bool) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil && sync {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
+	return nil
 }
 
 // close lets the next importer in.
@@ -144,11 +125,11 @@ func newClient() string {
 func (st *state) matches(other *state) error {
 	switch {
 	case st.HeadSum != other.HeadSum:
-		return errors.New("it belongs to a file with another beginning")
+		return errors.New("it belongs to a different input file")
 	case st.Mapping != other.Mapping:
-		return fmt.Errorf("that import read the columns differently (%s)", st.Mapping)
+		return fmt.Errorf("the earlier import read the columns differently (%s)", st.Mapping)
 	case st.Cluster != "" && other.Cluster != "" && st.Cluster != other.Cluster:
-		return fmt.Errorf("that import went to another cluster (%s)", st.Cluster)
+		return fmt.Errorf("the earlier import went to another cluster (%s)", st.Cluster)
 	}
 	return nil
 }

@@ -313,7 +313,7 @@ func (r *run) settled(e *entry, res *publisher.Result) {
 		r.bad(e.from.line+1, "quarantined: "+res.Text)
 	default:
 		e.counts.Refused = n
-		r.bad(e.from.line+1, fmt.Sprintf("refused with reason 0x%02x %s", res.Reason, res.Text))
+		r.bad(e.from.line+1, fmt.Sprintf("rejected with reason 0x%02x %s", res.Reason, res.Text))
 	}
 	e.done = true
 	r.live(e.counts)

@@ -27,9 +27,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		blockBytes:    f.NewCounter(prometheus.CounterOpts{Name: "sluice_ingest_block_bytes_total", Help: "Compressed bytes of the blocks sealed."}),
 		blockMessages: f.NewHistogram(prometheus.HistogramOpts{Name: "sluice_ingest_block_messages", Help: "Messages per block.", Buckets: prometheus.ExponentialBuckets(1, 2, 10)}),
 		gatherSeconds: f.NewHistogram(prometheus.HistogramOpts{Name: "sluice_ingest_gather_seconds", Help: "Time from a block's first message to its sealing.", Buckets: prometheus.ExponentialBuckets(1e-5, 2, 14)}),
-		commitSeconds: f.NewHistogram(prometheus.HistogramOpts{Name: "sluice_ingest_commit_seconds", Help: "Time from sealing a block to the shard's answer.", Buckets: prometheus.ExponentialBuckets(5e-4, 2, 16)}),
-		resends:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_ingest_resends_total", Help: "Times a shard's open blocks were sent again."}),
-		odd:           f.NewCounter(prometheus.CounterOpts{Name: "sluice_ingest_odd_messages_total", Help: "Messages that counted without a value or time that was not acceptable."}),
+		commitSeconds: f.NewHistogram(prometheus.HistogramOpts{Name: "sluice_ingest_commit_seconds", Help: "Time from sealing a block to the shard's response.", Buckets: prometheus.ExponentialBuckets(5e-4, 2, 16)}),
+		resends:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_ingest_resends_total", Help: "Times a shard's unacknowledged blocks were resent."}),
+		odd:           f.NewCounter(prometheus.CounterOpts{Name: "sluice_ingest_odd_messages_total", Help: "Messages accepted after dropping an invalid value or timestamp."}),
 	}
 	v := f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_ingest_messages_total", Help: "Messages by outcome."}, []string{"outcome"})
 	for o := range m.outcomes {
@@ -41,9 +41,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 // registerGauges shows the bound of what is in flight.
 func (p *Pipeline) registerGauges(reg prometheus.Registerer) {
 	f := promauto.With(reg)
-	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "sluice_ingest_allowance_bytes", Help: "Telemetry that may be in flight on this node, so that commits take about mqtt.commit_target under load."},
+	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "sluice_ingest_allowance_bytes", Help: "Limit on in-flight telemetry on this node, adjusted so that commits take about mqtt.commit_target under load."},
 		func() float64 { return float64(p.pace.limit.Load()) })
-	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "sluice_ingest_stalled_bytes", Help: "Telemetry in flight that waits for shards that do not answer; it does not count against the allowance."},
+	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "sluice_ingest_stalled_bytes", Help: "In-flight telemetry waiting for unresponsive shards. It does not count against the in-flight limit."},
 		func() float64 { return float64(p.pace.held.Load()) })
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/internal/gate"
+	"github.com/sluice-iot/sluice/internal/tick"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
 )
@@ -64,7 +65,7 @@ func (c *Config) Validate() error {
 		errs = append(errs, fmt.Errorf("linger is %v: use 0 to 1s", c.Linger))
 	}
 	if c.Target < 0 || c.Target > TargetMax {
-		errs = append(errs, fmt.Errorf("target is %v: use 0 for no bound, or up to %v", c.Target, TargetMax))
+		errs = append(errs, fmt.Errorf("target is %v: use 0 for no limit, or up to %v", c.Target, TargetMax))
 	}
 	return errors.Join(errs...)
 }
@@ -88,8 +89,8 @@ type Pipeline struct {
 	router   Router
 	started  time.Time
 	homes    atomic.Pointer[homes]
-	gate     gate.Gate // see Pause
-	beat     beat
+	gate     gate.Gate           // see Pause
+	beat     *tick.Group[*queue] // closes the blocks of all busy shards together, so that they share writes and syncs
 	parsers  sync.Pool
 	open     atomic.Int64 // payload bytes without an outcome
 	pending  atomic.Int64 // publishes without an outcome
@@ -113,7 +114,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 	}
 	p := &Pipeline{logger: logger, metrics: newMetrics(reg), cfg: cfg, router: router, started: time.Now(), pace: newPace(cfg.Target, cfg.Shards)}
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
-	p.beat.every = func() time.Duration { return p.pace.beat(cfg.Linger) }
+	p.beat = tick.NewGroup(func() time.Duration { return p.pace.beat(cfg.Linger) }, (*queue).close)
 	p.registerGauges(reg)
 	p.place(cfg.Shards)
 	return p, nil
@@ -136,12 +137,12 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	size := pub.Cost()
 	if p.draining.Load() {
 		p.pending.Add(-1)
-		turnAway(p.cfg.Trace, pub, done, telemetry.Result{Unknown: 1, Reason: "this node stops or drains: use another one"})
+		turnAway(p.cfg.Trace, pub, done, telemetry.Result{Unknown: 1, Reason: "this node is stopping or draining: use another node"})
 		return
 	}
 	if p.open.Add(size) > p.cfg.BytesOpenMax {
 		t := &publication{pipeline: p, size: size, done: done}
-		t.result.Reason = "node holds as much unacknowledged data as it may"
+		t.result.Reason = "the node has reached its limit of unacknowledged data"
 		t.refuse(pub, telemetry.RefusalQuota)
 		return
 	}
@@ -295,7 +296,7 @@ func (p *Pipeline) Drain(ctx context.Context) error {
 	for p.pending.Load() > 0 {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("drain ingest with %d publishes open: %w", p.pending.Load(), ctx.Err())
+			return fmt.Errorf("drain ingest with %d publishes in flight: %w", p.pending.Load(), ctx.Err())
 		case <-tick.C:
 		}
 	}
@@ -307,7 +308,7 @@ func (p *Pipeline) Drain(ctx context.Context) error {
 func (p *Pipeline) Close() {
 	p.draining.Store(true)
 	p.gate.Open()
-	p.beat.stop()
+	p.beat.Stop()
 	for _, q := range p.homes.Load().queues {
 		q.stop()
 	}

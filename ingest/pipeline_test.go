@@ -21,6 +21,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -307,6 +308,7 @@ func TestPublishBeyondTheBoundIsRefusedAndNeverProposed(t *testing.T) {
 // TestCopiesForAShardThatIsAwayDoNotPileUp: for a minute clients send again and again what a
 // shard without a leader does not take. What they wait for is stored as soon as it is back.
 func TestCopiesForAShardThatIsAwayDoNotPileUp(t *testing.T) {
+	testenv.Long(t)
 	for _, perSecond := range []int{3, 1000} { // blocks that nobody fills, and full ones
 		t.Run(fmt.Sprint(perSecond), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { outage(t, perSecond) })

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/ingest/traffic"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -122,7 +123,7 @@ func (q *queue) add(m *telemetry.Message, t waiter, more bool) {
 func (q *queue) mark() {
 	if !q.marked && len(q.blocks) < inFlightMax {
 		q.marked = true
-		q.pipeline.beat.mark(q)
+		q.pipeline.beat.Add(q)
 	}
 }
 
@@ -155,7 +156,7 @@ func (q *queue) seal(now time.Time) {
 		// Nothing was sent under this number. The messages came from our own
 		// parser, so this is a defect and not a client's mistake.
 		q.seq--
-		q.pipeline.logger.Error("encode block", "shard", q.id, "err", err)
+		q.pipeline.logger.Error("cannot encode block", "shard", q.id, "err", err)
 		q.failed = append(q.failed, waiters...)
 		return
 	}
@@ -306,7 +307,7 @@ func (q *queue) later() {
 		return
 	}
 	q.pipeline.metrics.resends.Inc()
-	q.backoff = min(max(2*q.backoff, retryMin), retryMax)
+	q.backoff = retry.Next(q.backoff, retryMin, retryMax)
 	q.waiting = true
 	if q.retry == nil {
 		q.retry = time.AfterFunc(q.backoff, q.resend)
@@ -331,14 +332,14 @@ func (q *queue) reset() []*sealed {
 	q.gen++
 	if q.resets == resetsMax {
 		q.stopped = true
-		q.pipeline.logger.Error("shard refuses every epoch of this node: restart it", "shard", q.id, "resets", q.resets)
+		q.pipeline.logger.Error("shard rejects every epoch of this node: restart the node", "shard", q.id, "resets", q.resets)
 		given = append(given, &sealed{waiters: q.waiters, at: q.opened})
 		q.waiters = nil
 		q.builder.Reset()
 		return given
 	}
 	q.resets++
-	q.pipeline.logger.Warn("shard does not know this node's blocks any more, beginning a new epoch", "shard", q.id, "blocks", len(given))
+	q.pipeline.logger.Warn("shard no longer tracks this node's blocks, starting a new epoch", "shard", q.id, "blocks", len(given))
 	return given
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -20,9 +21,9 @@ import (
 func (s *Service) Ask(ctx context.Context, r executions.Request) (executions.Answer, error) {
 	switch {
 	case !telemetry.ValidDeviceID(r.Device):
-		return executions.Refuse(executions.InvalidRequest, "%.140q is no name of a thing", r.Device), nil
-	case (r.Op == executions.Describe || r.Op == executions.Update) && r.Job != executions.Next && !name.MatchString(r.Job):
-		return executions.Refuse(executions.InvalidRequest, "%.80q is no jobId: that is 1 to 64 of A-Z a-z 0-9 _ -, or $next to read the next job", r.Job), nil
+		return executions.Refuse(executions.InvalidRequest, "invalid thing name %.140q", r.Device), nil
+	case (r.Op == executions.Describe || r.Op == executions.Update) && r.Job != executions.Next && !jobspec.NamePattern.MatchString(r.Job):
+		return executions.Refuse(executions.InvalidRequest, "invalid jobId %.80q: use 1 to 64 characters from A-Z a-z 0-9 _ -, or $next to read the next job", r.Job), nil
 	}
 	if a := r.Check(); a.Refusal != nil {
 		return a, nil
@@ -94,7 +95,7 @@ const (
 // adds or leaves out something.
 type members struct {
 	raw   map[string]json.RawMessage
-	wrong problems
+	wrong jobspec.Problems
 }
 
 func (m *members) text(name string) string {
@@ -108,13 +109,13 @@ func (m *members) text(name string) string {
 func (m *members) number(name string) int64 {
 	text := m.text(name)
 	f, err := strconv.ParseFloat(cmp.Or(text, "0"), 64)
-	m.wrong.unless(err == nil && f >= -1 && f < 1<<31 && f == float64(int64(f)), "%s is %.40s, and has to be a whole number that is not negative", name, text)
+	m.wrong.Unless(err == nil && f >= -1 && f < 1<<31 && f == float64(int64(f)), "invalid %s %.40s: must be a non-negative integer", name, text)
 	return int64(f)
 }
 
 func (m *members) flag(name string, usual bool) bool {
 	text := m.text(name)
-	m.wrong.unless(text == "" || text == "true" || text == "false", "%s is %.40s, and has to be true or false", name, text)
+	m.wrong.Unless(text == "" || text == "true" || text == "false", "invalid %s %.40s: must be true or false", name, text)
 	return text == "true" || text == "" && usual
 }
 
@@ -123,16 +124,16 @@ func (c *Call) request() (r executions.Request, token string, withState bool, re
 	var m members
 	payload := bytes.Trim(c.Payload, " \t\r\n\x00") // programs in C send the end of their string along
 	if len(payload) > PayloadBytesMax {
-		return r, "", false, executions.Refuse(executions.InvalidRequest, "the payload has %d bytes, the limit is %d", len(payload), PayloadBytesMax).Refusal
+		return r, "", false, executions.Refuse(executions.InvalidRequest, "the payload is %d bytes, the limit is %d", len(payload), PayloadBytesMax).Refusal
 	}
 	if err := json.Unmarshal(payload, &m.raw); len(payload) > 0 && (err != nil || !utf8.Valid(payload)) {
-		why := "it is not UTF-8"
+		why := "invalid UTF-8"
 		if _, ok := err.(*json.SyntaxError); ok { //nolint:errorlint // Unmarshal does not wrap it
 			why = err.Error()
 		} else if err != nil {
-			why = "it is another value"
+			why = "found another JSON type"
 		}
-		return r, "", false, executions.Refuse(executions.InvalidJSON, "the payload is no JSON object: %s", why).Refusal
+		return r, "", false, executions.Refuse(executions.InvalidJSON, "the payload is not a JSON object: %s", why).Refusal
 	}
 	if token = m.text("clientToken"); utf8.RuneCountInString(token) > tokenMax {
 		return r, "", false, executions.Refuse(executions.InvalidRequest, "clientToken is longer than %d characters", tokenMax).Refusal
@@ -144,7 +145,7 @@ func (c *Call) request() (r executions.Request, token string, withState bool, re
 	if r.Changes() {
 		r.StepMinutes = m.number("stepTimeoutInMinutes")
 		raw := m.raw["statusDetails"]
-		m.wrong.unless(raw == nil || json.Unmarshal(raw, &r.Details) == nil, `statusDetails has to be an object of texts, such as {"progress":"40"}`)
+		m.wrong.Unless(raw == nil || json.Unmarshal(raw, &r.Details) == nil, `statusDetails must be an object with string values, such as {"progress":"40"}`)
 	}
 	if c.Op == executions.Update {
 		r.Status, _ = executions.ParseStatus(m.text("status")) // Check says what it may be
@@ -163,7 +164,7 @@ func (s *Service) Answer(ctx context.Context, c *Call) (*Reply, error) {
 	a, err := executions.Answer{Refusal: refusal}, error(nil)
 	if refusal == nil {
 		if a, err = s.Ask(ctx, r); err != nil {
-			a = executions.Refuse(executions.InternalError, "%v: ask again", err)
+			a = executions.Refuse(executions.InternalError, "%v: retry the request", err)
 		}
 	}
 	now := s.now()

@@ -65,19 +65,19 @@ func TestBadRequestsAreRefusedWithTheirCause(t *testing.T) {
 	w.create(Spec{ID: "a"})
 	for _, c := range []struct{ job, payload, code, cause string }{
 		{"a", `{"status":`, "InvalidJson", "unexpected end"},
-		{"a", `[]`, "InvalidJson", "another value"},
+		{"a", `[]`, "InvalidJson", "another JSON type"},
 		{"a", "{\"status\":\"\xff\"}", "InvalidJson", "UTF-8"},
 		{"a", `{"clientToken":"t"}`, "InvalidRequest", `"clientToken":"t"`},
 		{"a", `{"status":"succeeded"}`, "InvalidRequest", "SUCCEEDED"},
 		{"a", `{"status":"CANCELED"}`, "InvalidRequest", "status has to be"},
-		{"a", `{"status":"FAILED","statusDetails":{"n":1}}`, "InvalidRequest", "object of texts"},
+		{"a", `{"status":"FAILED","statusDetails":{"n":1}}`, "InvalidRequest", "object with string values"},
 		{"a", `{"status":"FAILED","statusDetails":{"log":"` + strings.Repeat("x", 1025) + `"}}`, "InvalidRequest", "1025 characters, the limit is 1024"},
 		{"a", `{"status":"FAILED","stepTimeoutInMinutes":10081}`, "InvalidRequest", "10080"},
 		{"a", `{"status":"FAILED","expectedVersion":"x"}`, "InvalidRequest", "expectedVersion"},
 		{"a", `{"status":"FAILED","clientToken":"` + strings.Repeat("x", 65) + `"}`, "InvalidRequest", "64"},
 		{"a", `{"status":"FAILED","executionNumber":7}`, "ResourceNotFound", "the latest is 1"},
 		{"$next", `{"status":"FAILED"}`, "InvalidRequest", "start-next"},
-		{"a.b", `{"status":"FAILED"}`, "InvalidRequest", "no jobId"},
+		{"a.b", `{"status":"FAILED"}`, "InvalidRequest", "invalid jobId"},
 		{"b", `{"status":"FAILED"}`, "ResourceNotFound", "has no job b"},
 	} {
 		has(t, w.call(update, lamp, c.job, c.payload), `"code":"`+c.code+`"`, c.cause)
@@ -138,7 +138,7 @@ func TestTimers(t *testing.T) {
 	w.heard()
 	w.pass(7 * time.Minute)
 	w.hears("notify:Qa notify-next:a")
-	has(t, w.call(update, lamp, "a", `{"status":"SUCCEEDED","executionNumber":1}`), "InvalidStateTransition", "timer of the job ran out")
+	has(t, w.call(update, lamp, "a", `{"status":"SUCCEEDED","executionNumber":1}`), "InvalidStateTransition", "job's timeout expired")
 	w.call(startNext, lamp, "", `{"stepTimeoutInMinutes":1}`)
 	w.pass(time.Minute)
 	w.is("a", Completed, counts{TimedOut: 1})
@@ -146,14 +146,14 @@ func TestTimers(t *testing.T) {
 	w.create(Spec{ID: "forgotten"})
 	w.create(Spec{ID: "next", TimeoutSeconds: -1})
 	w.call(startNext, lamp, "", "")
-	w.holds("next", "1 queued behind job forgotten; longest on d-0000, where that is IN_PROGRESS since 2027-01-04T13:21:00Z, times out at 2027-01-05T13:21:00Z")
+	w.holds("next", "1 queued behind job forgotten; longest wait on d-0000, where that job has been IN_PROGRESS since 2027-01-04T13:21:00Z, times out at 2027-01-05T13:21:00Z")
 	w.pass(23 * time.Hour)
 	w.says("forgotten", "IN_PROGRESS", lamp)
 	left("forgotten", 24*time.Hour)
 	w.pass(24 * time.Hour)
 	has(t, w.call(startNext, lamp, "", ""), `"jobId":"next"`)
 	w.pass(1000 * time.Hour)
-	w.holds("next", "1 in progress", "without a timer")
+	w.holds("next", "1 in progress", "no timeout")
 }
 
 func TestEachAgentHasAQueueOfItsOwn(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/bom"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // createJob is the request of that name to AWS IoT Core.
@@ -81,13 +82,13 @@ func Parse(file, document []byte) (s Spec, notes []string, err error) {
 	}
 	for _, key := range []string{"presignedUrlConfig", "tags", "destinationPackageVersions"} {
 		if members[key] != nil {
-			notes = append(notes, key+" has no meaning here, and is left out")
+			notes = append(notes, key+" is not supported and was ignored")
 		}
 	}
-	var p problems
+	var p jobspec.Problems
 	s = c.spec(&p)
 	s.Document = c.document(&p, document)
-	return s, notes, p.err()
+	return s, notes, p.Err()
 }
 
 func strictly(file []byte, into any) error {
@@ -102,19 +103,19 @@ func strictly(file []byte, into any) error {
 func unreadable(file []byte, err error) error {
 	text := strings.TrimPrefix(err.Error(), "json: ")
 	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
-		text = fmt.Sprintf("no JSON in line %d: %s", 1+bytes.Count(file[:min(int(syntax.Offset), len(file))], []byte("\n")), text)
+		text = fmt.Sprintf("invalid JSON on line %d: %s", 1+bytes.Count(file[:min(int(syntax.Offset), len(file))], []byte("\n")), text)
 	} else if kind := (*json.UnmarshalTypeError)(nil); errors.As(err, &kind) {
 		text = fmt.Sprintf("%s cannot be a JSON %s", cmp.Or(kind.Field, "it"), kind.Value)
 	}
-	return fmt.Errorf("the job cannot be read: %s: %w", text, device.ErrInvalid)
+	return fmt.Errorf("cannot parse job: %s: %w", text, device.ErrInvalid)
 }
 
-func (c *createJob) spec(p *problems) Spec {
+func (c *createJob) spec(p *jobspec.Problems) Spec {
 	rollout, schedule := &c.JobExecutionsRolloutConfig, &c.SchedulingConfig
 	grows := &rollout.ExponentialRate
 	s := Spec{
 		ID: c.JobID, Description: c.Description, Namespace: c.NamespaceID, Continuous: c.TargetSelection == "CONTINUOUS",
-		TimeoutSeconds: 60 * min(c.TimeoutConfig.InProgressTimeoutInMinutes, timeoutMax),
+		TimeoutSeconds: 60 * min(c.TimeoutConfig.InProgressTimeoutInMinutes, jobspec.TimeoutMax),
 		Rate: Rate{
 			PerMinute: cmp.Or(rollout.MaximumPerMinute, 1000), // as there: the servers that devices load from may count on it
 			Base:      grows.BaseRatePerMinute, Factor: grows.IncrementFactor,
@@ -122,17 +123,17 @@ func (c *createJob) spec(p *problems) Spec {
 		},
 		Schedule: Schedule{Start: awsTime(p, "startTime", schedule.StartTime), End: awsTime(p, "endTime", schedule.EndTime)},
 	}
-	p.unless(slices.Contains([]string{"", "SNAPSHOT", "CONTINUOUS"}, c.TargetSelection), "targetSelection is SNAPSHOT or CONTINUOUS, not %.40q", c.TargetSelection)
+	p.Unless(slices.Contains([]string{"", "SNAPSHOT", "CONTINUOUS"}, c.TargetSelection), "targetSelection must be SNAPSHOT or CONTINUOUS, not %.40q", c.TargetSelection)
 	for _, target := range c.Targets {
-		p.add(s.Targets.Add(target))
+		p.Add(s.Targets.Add(target))
 	}
 	for _, a := range c.AbortConfig.CriteriaList {
-		p.unless(a.Action == "CANCEL", "the action of a criterion to abort is CANCEL, not %.40q", a.Action)
+		p.Unless(a.Action == "CANCEL", "the abort action must be CANCEL, not %.40q", a.Action)
 		s.Abort = append(s.Abort, Abort{Failure: a.FailureType, Percent: a.ThresholdPercentage, Executed: a.MinNumberOfExecutedThings})
 	}
 	for _, r := range c.JobExecutionsRetryConfig.CriteriaList {
 		n := map[string]*int{"FAILED": &s.Retries.Failed, "TIMED_OUT": &s.Retries.TimedOut, "ALL": &s.Retries.All}[r.FailureType]
-		if p.unless(n != nil, "FAILED, TIMED_OUT or ALL are retried, not %.40q", r.FailureType); n != nil {
+		if p.Unless(n != nil, "the retry failure type must be FAILED, TIMED_OUT or ALL, not %.40q", r.FailureType); n != nil {
 			*n = r.NumberOfRetries
 		}
 	}
@@ -145,20 +146,20 @@ func (c *createJob) spec(p *problems) Spec {
 	return s
 }
 
-func awsTime(p *problems, member, text string) time.Time {
+func awsTime(p *jobspec.Problems, member, text string) time.Time {
 	for _, layout := range []string{"2006-01-02T15:04", "2006-01-02T15:04:05", time.RFC3339} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t
 		}
 	}
-	p.unless(text == "", "%s is %.40q: write it as 2027-01-31T03:00, in UTC", member, text)
+	p.Unless(text == "", "invalid %s %.40q: use the form 2027-01-31T03:00, in UTC", member, text)
 	return time.Time{}
 }
 
 var parameter = regexp.MustCompile(`\$\{aws:iot:parameter:([a-zA-Z0-9_-]+)\}`)
 
 // document is the given one or that of the file, with its parameters filled in.
-func (c *createJob) document(p *problems, given []byte) []byte {
+func (c *createJob) document(p *jobspec.Problems, given []byte) []byte {
 	text, inner := []byte(c.Document), ""
 	if json.Unmarshal(text, &inner) == nil {
 		text = []byte(inner)
@@ -167,17 +168,17 @@ func (c *createJob) document(p *problems, given []byte) []byte {
 		text = given
 	}
 	if source := cmp.Or(c.DocumentSource, c.JobTemplateArn); len(text) == 0 && source != "" {
-		p.unless(false, "the document is kept at AWS (%.200s), and nothing is fetched from there: save it, and give it as document, or with --document", source)
+		p.Unless(false, "the document is stored in AWS (%.200s) and is not fetched: download it and pass it as document or with --document", source)
 	}
 	unused := maps.Clone(c.DocumentParameters)
 	text = parameter.ReplaceAllFunc(text, func(match []byte) []byte {
 		key := string(parameter.FindSubmatch(match)[1])
 		value, ok := c.DocumentParameters[key]
-		p.unless(ok, "documentParameters has no %s, which the document uses", key)
+		p.Unless(ok, "documentParameters has no %s, which the document uses", key)
 		delete(unused, key)
 		quoted, _ := marshal(value) // a text
 		return quoted[1 : len(quoted)-1]
 	})
-	p.unless(len(unused) == 0 || len(text) == 0, "the document does not use the documentParameters %s", strings.Join(slices.Sorted(maps.Keys(unused)), ", "))
+	p.Unless(len(unused) == 0 || len(text) == 0, "the document does not use the documentParameters %s", strings.Join(slices.Sorted(maps.Keys(unused)), ", "))
 	return text
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 const awsFile = `{"jobId":"fw-12","targets":["arn:aws:iot:eu-west-1:1:thinggroup/lamps","arn:aws:iot:eu-west-1:1:thing/a:1"],"targetSelection":"CONTINUOUS",
@@ -35,9 +36,9 @@ func TestAFileForCreateJobIsReadWhole(t *testing.T) {
 	want := Spec{
 		ID: "fw-12", Description: "d", Targets: targets.Set{IDs: []string{"a:1"}, Groups: []string{"lamps"}}, Continuous: true, Namespace: "agent",
 		Document: []byte(`{"operation":"say \"hi\""}`), Rate: Rate{PerMinute: 900, Base: 50, Factor: 2, EveryNotified: 1000},
-		Abort: []Abort{{"FAILED", 10, 100}}, Retries: Retries{TimedOut: 3}, TimeoutSeconds: 3600,
+		Abort: []Abort{{Failure: "FAILED", Percent: 10, Executed: 100}}, Retries: Retries{TimedOut: 3}, TimeoutSeconds: 3600,
 		Schedule: Schedule{
-			Start: time.Date(2027, 1, 1, 3, 0, 0, 0, time.UTC), End: time.Date(2027, 1, 7, 3, 0, 0, 0, time.UTC), AtEnd: "CANCEL", Windows: []Window{{"cron(0 3 ? * MON *)", 60}},
+			Start: time.Date(2027, 1, 1, 3, 0, 0, 0, time.UTC), End: time.Date(2027, 1, 7, 3, 0, 0, 0, time.UTC), AtEnd: "CANCEL", Windows: []Window{{Start: "cron(0 3 ? * MON *)", Minutes: 60}},
 		},
 	}
 	powerShell, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(awsFile)
@@ -54,13 +55,13 @@ func TestAFileForCreateJobIsReadWhole(t *testing.T) {
 
 func TestWhatIsWrongWithAJobIsNamed(t *testing.T) {
 	for _, c := range [][3]string{
-		{`"fw-12"`, `"notify-next"`, "devices have a topic of that name"},
-		{`"fw-12"`, `"fw.12"`, "no id of a job"},
+		{`"fw-12"`, `"notify-next"`, "the name of a device topic"},
+		{`"fw-12"`, `"fw.12"`, "invalid job id"},
 		{`"abortConfig"`, `"abortConfg"`, `unknown field "abortConfg"`},
 		{`"maximumPerMinute":900`, `"maximumPerMinute":"900"`, "MaximumPerMinute cannot be a JSON string"},
-		{`"description":"d",`, `"description":"d"`, "no JSON in line 2"},
+		{`"description":"d",`, `"description":"d"`, "invalid JSON on line 2"},
 		{`thinggroup/lamps`, `thingtype/lamps`, "neither"},
-		{`"document":"{`, `"document":"[{`, "document is no JSON"},
+		{`"document":"{`, `"document":"[{`, "document is not valid JSON"},
 		{`"document":`, `"documentSource":"https://b.example/job.json","tags":`, "--document"},
 		{`{"what":`, `{"which":`, "has no what"},
 		{`say `, strings.Repeat("x", DocumentBytesMax), "the limit is 32768"},
@@ -90,7 +91,7 @@ func TestDamagedFilesAreRefusedOrReadBackAlike(t *testing.T) {
 		if again, _, err := read(string(own)); err != nil || !reflect.DeepEqual(again, s) {
 			t.Fatalf("%s\nreads back as %+v, %v", b, again, err)
 		}
-		s.Schedule.next(s.Schedule.End)
+		s.Schedule.Next(s.Schedule.End)
 	}
 }
 
@@ -109,10 +110,10 @@ func TestWindowsOpenAsTheirCronSays(t *testing.T) {
 		"31 11 * * MON-FRI":       "2027-01-04T12:00", // it is open
 		"30 11 * * MON-FRI":       "2027-01-05T11:30", // it has just closed
 	} {
-		s := Schedule{Windows: []Window{{cron, 30}}}
-		var p problems
-		if s.check(&p); len(p) > 0 || s.next(now).Format("2006-01-02T15:04") != want {
-			t.Errorf("%s opens at %v, want %s; %v", cron, s.next(now), want, p)
+		s := Schedule{Windows: []Window{{Start: cron, Minutes: 30}}}
+		var p jobspec.Problems
+		if s.Check(&p); len(p) > 0 || s.Next(now).Format("2006-01-02T15:04") != want {
+			t.Errorf("%s opens at %v, want %s; %v", cron, s.Next(now), want, p)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/jobs/catalog"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 )
 
 // The statuses of a job: those of AWS IoT Core, and Paused.
@@ -23,24 +23,6 @@ const (
 	Canceled   = "CANCELED"
 	Deleting   = "DELETION_IN_PROGRESS"
 )
-
-// Progress are the devices of a job by the status of their executions.
-type Progress struct{ executions.Counts }
-
-// Job is a job, and how far it is.
-type Job struct {
-	Spec
-	Named         int       `json:"named,omitempty" doc:"how many ids are among the targets; lists leave them out, and so does a job with more than 1000"`
-	Status        string    `json:"status" enum:"SCHEDULED,IN_PROGRESS,PAUSED,COMPLETED,CANCELED,DELETION_IN_PROGRESS"`
-	Reason        string    `json:"reason,omitempty" doc:"why it is paused, or has been ended"`
-	Stage         int       `json:"stage" doc:"from 0; with as many as there are stages, all devices get it"`
-	StageOver     bool      `json:"stage_over,omitempty" doc:"all devices of the stage have got it, and are done"`
-	StageReleased bool      `json:"stage_released,omitempty" doc:"all devices of the stage have got it"`
-	CreatedAt     time.Time `json:"created_at"`
-	EndedAt       time.Time `json:"ended_at,omitzero" required:"false" doc:"when the last execution ended; a canceled job may have some in progress"`
-	Progress      Progress  `json:"progress"`
-	Holds         []string  `json:"holds,omitempty" doc:"what it waits for, in words; lists have only what holds the rollout"`
-}
 
 func (r *record) status(now time.Time) string {
 	switch {
@@ -62,7 +44,7 @@ func (s *Service) describe(r *record, ts tallies) Job {
 	sum, now := ts.sum(len(s.shardsOf(r))), s.now()
 	j := Job{
 		Spec: r.Spec, Named: r.Named, Status: r.status(now), Reason: r.Reason, Stage: r.Stage, CreatedAt: time.UnixMicro(r.Created).UTC(),
-		Progress: Progress{sum.Counts},
+		Progress: Progress{Counts: sum.Counts},
 	}
 	j.StageReleased = sum.Resolved && (sum.Free == 0 || sum.Released >= r.limit(&sum))
 	j.StageOver = j.StageReleased && sum.Counts.Open() == sum.Free
@@ -77,16 +59,16 @@ func (s *Service) describe(r *record, ts tallies) Job {
 // holds says why devices do not get a job.
 func (r *record) holds(now time.Time, sum *executions.Tally) (out []string) {
 	if sum.Full {
-		out = append(out, "a shard has no room for more executions, so devices are missing: delete jobs that have ended")
+		out = append(out, "a shard has reached its execution limit, so some devices are missing: delete finished jobs")
 	} else if !sum.Resolved {
-		out = append(out, "its devices are being looked for")
+		out = append(out, "resolving target devices")
 	}
 	waiting := devices(sum.Counts.Waiting + sum.Counts.Held)
-	switch next, rate := r.Spec.Schedule.next(now), r.Spec.Rate.now(sum.Released, sum.Counts.Succeeded); {
+	switch next, rate := r.Spec.Schedule.Next(now), r.Spec.Rate.Now(sum.Released, sum.Counts.Succeeded); {
 	case r.Paused:
 		out = append(out, waiting+" until the job is resumed")
 	case next.IsZero():
-		out = append(out, waiting+" for a window, and none will open any more: cancel the job")
+		out = append(out, waiting+" for a window, but no windows remain: cancel the job")
 	case now.Before(r.Spec.Schedule.Start) && len(r.Spec.Schedule.Windows) == 0:
 		out = append(out, waiting+" for the start at "+stamp(next))
 	case !next.Equal(now):
@@ -95,18 +77,18 @@ func (r *record) holds(now time.Time, sum *executions.Tally) (out []string) {
 		out = append(out, fmt.Sprintf("%s until the job is advanced from stage %d of %d", waiting, r.Stage+1, len(r.Spec.Stages)))
 	case sum.Free > 0 && rate > 0:
 		left := time.Duration(min(max(float64(sum.Free)/rate*60, 1), 1e9)) * time.Second
-		out = append(out, fmt.Sprintf("%s for the rate of %.0f a minute, at which the last one has its turn in %s", waiting, math.Floor(rate), left))
+		out = append(out, fmt.Sprintf("%s for the rate limit of %.0f per minute; the last will be released in %s", waiting, math.Floor(rate), left))
 	case sum.Counts.Total() == 0 && sum.Resolved && r.Spec.Continuous:
-		out = append(out, "no device is among its targets yet")
+		out = append(out, "no devices match the targets yet")
 	}
 	return out
 }
 
 func devices(n int) string {
 	if n == 1 {
-		return "1 device waits"
+		return "1 device is waiting"
 	}
-	return fmt.Sprintf("%d devices wait", n)
+	return fmt.Sprintf("%d devices are waiting", n)
 }
 
 // shownMax ids are in what Get returns.
@@ -158,7 +140,7 @@ func explain(waits []executions.Wait) (out []string) {
 		out = append(out, sentence(w))
 	}
 	if len(all) > explainedMax {
-		out = append(out, fmt.Sprintf("and %d more reasons: the list of executions names what each is behind", len(all)-explainedMax))
+		out = append(out, fmt.Sprintf("and %d more reasons: list the executions to see which job blocks each one", len(all)-explainedMax))
 	}
 	return out
 }
@@ -170,19 +152,19 @@ func sentence(w *executions.Wait) string {
 	if e.TimesOutAt != 0 {
 		timer = ", times out at " + at(e.TimesOutAt)
 	} else if e.Status != executions.Queued {
-		timer = ", without a timer"
+		timer = ", no timeout"
 	}
 	switch w.Why {
 	case executions.WaitBehind:
-		return fmt.Sprintf("%d queued behind job %s; longest on %s, where that is %s since %s%s", w.Devices, w.Job, e.Device, e.Status, at(cmp.Or(e.StartedAt, e.QueuedAt)), timer)
+		return fmt.Sprintf("%d queued behind job %s; longest wait on %s, where that job has been %s since %s%s", w.Devices, w.Job, e.Device, e.Status, at(cmp.Or(e.StartedAt, e.QueuedAt)), timer)
 	case executions.WaitUnknown:
-		return fmt.Sprintf("%d queued for devices that have no telemetry, attributes or credentials here, such as %s: is the id right?", w.Devices, e.Device)
+		return fmt.Sprintf("%d queued for devices with no telemetry, attributes or credentials, such as %s: check the device id", w.Devices, e.Device)
 	case executions.WaitUntaken:
-		return fmt.Sprintf("%d queued and next, but not begun: the device is away or does not ask; longest %s, since %s", w.Devices, e.Device, at(e.QueuedAt))
+		return fmt.Sprintf("%d queued but not started: the device is offline or has not requested the job; longest wait on %s, since %s", w.Devices, e.Device, at(e.QueuedAt))
 	case executions.WaitUnconfirmed:
-		return fmt.Sprintf("%d said SUCCEEDED, and do not report the attribute that confirms it; longest %s, since %s%s", w.Devices, e.Device, at(e.UpdatedAt), timer)
+		return fmt.Sprintf("%d reported SUCCEEDED but not the confirming attribute; longest wait on %s, since %s%s", w.Devices, e.Device, at(e.UpdatedAt), timer)
 	}
-	return fmt.Sprintf("%d in progress; silent longest %s, since %s%s", w.Devices, e.Device, at(e.UpdatedAt), timer)
+	return fmt.Sprintf("%d in progress; longest without an update: %s, since %s%s", w.Devices, e.Device, at(e.UpdatedAt), timer)
 }
 
 // List returns the jobs behind an id, in the order of ids, without their documents and the ids among their targets.

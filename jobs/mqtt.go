@@ -11,16 +11,11 @@ import (
 	"github.com/sluice-iot/sluice/awsiot"
 	"github.com/sluice-iot/sluice/broker"
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/shard/rpc"
 )
 
 const topics = "$aws/things/{thing}/jobs/"
-
-// notice reports whether a level behind jobs/ is that of a notice.
-func notice(level string) bool {
-	level, _, _ = strings.Cut(level, "-namespace-")
-	return level == "notify" || level == "notify-next"
-}
 
 // Serve answers devices on the topics of AWS IoT Core.
 func (s *Service) Serve(aws *awsiot.Service) {
@@ -44,7 +39,7 @@ func (s *Service) Serve(aws *awsiot.Service) {
 func (s *Service) handler(op executions.Op) awsiot.Handler {
 	return func(ctx context.Context, r *awsiot.Request) error {
 		namespace, ok := strings.CutPrefix(r.Value("namespace"), "namespace-")
-		if (ok || namespace != "") && (!ok || !name.MatchString(namespace)) {
+		if (ok || namespace != "") && (!ok || !jobspec.NamePattern.MatchString(namespace)) {
 			return s.invalidTopic(ctx, r)
 		}
 		if op == executions.Update { // as with AWS, the device has its answer before it hears of its next job
@@ -78,7 +73,7 @@ func (s *Service) invalidTopic(_ context.Context, r *awsiot.Request) error {
 	_, token, _, _ := (&Call{Payload: r.Payload}).request()
 	return reject(r, &Reply{
 		Code: executions.InvalidTopic, ClientToken: token, Timestamp: s.now().Unix(),
-		Message: "a device publishes on jobs/get, jobs/start-next, jobs/$next/get, jobs/JOB/get and jobs/JOB/update, and subscribes to jobs/notify and jobs/notify-next",
+		Message: "devices can publish to jobs/get, jobs/start-next, jobs/$next/get, jobs/JOB/get and jobs/JOB/update, and subscribe to jobs/notify and jobs/notify-next",
 	})
 }
 

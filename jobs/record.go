@@ -11,8 +11,8 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -79,7 +79,7 @@ func decode[T any](response []byte, err error) (v T, _ error) {
 		return v, err
 	}
 	if err := json.Unmarshal(response, &v); err != nil {
-		return v, fmt.Errorf("decode what a shard says of jobs: %w", err)
+		return v, fmt.Errorf("decode jobs response from shard: %w", err)
 	}
 	return v, nil
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/jobs/catalog"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 )
 
 // TellAll brings every shard to what the records of jobs say, and decides nothing. That comes before executions change

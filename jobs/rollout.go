@@ -15,7 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/jobs/catalog"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -63,7 +64,7 @@ func (s *Service) Run(ctx context.Context) {
 		err := s.round(ctx, &rounds, &reviews)
 		if text := fmt.Sprint(err); text != trouble && ctx.Err() == nil {
 			if trouble = text; err != nil {
-				s.logger.Warn("jobs wait", "err", err)
+				s.logger.Warn("cannot advance jobs", "err", err)
 			}
 		}
 	}
@@ -257,7 +258,7 @@ func (s *Service) step(ctx context.Context, r *record, ts tallies) (done bool, e
 		return false, err
 	}
 	if status := r.status(s.now()); status != was {
-		s.logger.Info("a job has changed its status", "job", r.Spec.ID, "status", status, "reason", r.Reason)
+		s.logger.Info("job status changed", "job", r.Spec.ID, "status", status, "reason", r.Reason)
 	}
 	return true, s.tell(ctx, r, ts)
 }
@@ -270,7 +271,7 @@ func (r *record) decide(now time.Time, ts tallies) bool {
 		return true
 	}
 	for i := 0; i < len(r.Spec.Abort) && r.Stop < executions.CancelQueued; i++ {
-		if why := r.Spec.Abort[i].met(&sum.Counts); why != "" {
+		if why := r.Spec.Abort[i].Met(&sum.Counts); why != "" {
 			r.Stop, r.Reason = executions.CancelQueued, why
 			return true
 		}
@@ -280,15 +281,15 @@ func (r *record) decide(now time.Time, ts tallies) bool {
 			r.Reason = ""
 		}
 		if sum.Counts.Total() == 0 {
-			r.Reason = cmp.Or(r.Reason, "no device is among its targets")
+			r.Reason = cmp.Or(r.Reason, "no devices match the targets")
 		}
 		return true
 	}
-	if stop := stops[schedule.AtEnd]; !schedule.End.IsZero() && !now.Before(schedule.End) && r.Stop < stop {
+	if stop := jobspec.Stops[schedule.AtEnd]; !schedule.End.IsZero() && !now.Before(schedule.End) && r.Stop < stop {
 		r.Stop, r.Reason = stop, "its schedule ended at "+stamp(schedule.End)
 		return true
 	}
-	closed := !schedule.next(now).Equal(now)
+	closed := !schedule.Next(now).Equal(now)
 	changed := closed != r.Closed
 	if r.Closed = closed; r.Closed || r.Paused || r.Stop != executions.Running {
 		return changed
@@ -301,13 +302,13 @@ func (r *record) limit(sum *executions.Tally) int {
 	if r.Stage >= len(r.Spec.Stages) {
 		return math.MaxInt
 	}
-	return r.Spec.Stages[r.Stage].of(sum.Released + sum.Free)
+	return r.Spec.Stages[r.Stage].Of(sum.Released + sum.Free)
 }
 
 // allowance takes from the rate as many devices as may be released now.
 func (r *record) allowance(now time.Time, sum *executions.Tally) int {
 	n := max(0, min(sum.Free, r.limit(sum)-sum.Released))
-	rate := r.Spec.Rate.now(sum.Released, sum.Counts.Succeeded)
+	rate := r.Spec.Rate.Now(sum.Released, sum.Counts.Succeeded)
 	if rate == 0 || n == 0 {
 		return n
 	}

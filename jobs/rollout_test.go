@@ -9,8 +9,8 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -22,7 +22,7 @@ func TestASnapshotHasTheDevicesOfItsMoment(t *testing.T) {
 	w.set("later", "model", "x1")
 	w.pass(time.Minute)
 	w.is("a", InProgress, counts{Queued: 3001})
-	w.holds("a", "3000 queued and next, but not begun", "such as typo: is the id right?")
+	w.holds("a", "3000 queued but not started", "such as typo: check the device id")
 	var all []string
 	for after := ""; ; after = all[len(all)-1] {
 		page, err := w.Executions(t.Context(), "a", Selection{After: after, Limit: 700})
@@ -36,7 +36,7 @@ func TestASnapshotHasTheDevicesOfItsMoment(t *testing.T) {
 	if !slices.IsSorted(all) || len(slices.Compact(all)) != 3001 {
 		t.Errorf("the pages have %d devices", len(all))
 	}
-	if j := w.create(Spec{ID: "none", Targets: targets.Set{Groups: []string{"al"}}}); j.Status != Completed || j.Reason != "no device is among its targets" {
+	if j := w.create(Spec{ID: "none", Targets: targets.Set{Groups: []string{"al"}}}); j.Status != Completed || j.Reason != "no devices match the targets" {
 		t.Errorf("a job for nobody is %s: %s", j.Status, j.Reason)
 	}
 }
@@ -84,7 +84,7 @@ func TestTheRateIsKept(t *testing.T) {
 			t.Errorf("%s has reached %d devices in a minute, want %d", job, got, want)
 		}
 	}
-	w.holds("steady", "for the rate of 100 a minute, at which the last one has its turn in 8m59s")
+	w.holds("steady", "for the rate limit of 100 per minute; the last will be released in 8m59s")
 	if queued := w.with("steady", executions.Queued); queued[len(queued)-1] < id(800) {
 		t.Errorf("the rollout goes by ids: %v", queued)
 	}
@@ -101,7 +101,7 @@ func TestTheRateIsKept(t *testing.T) {
 func TestStagesPauseAndCancel(t *testing.T) {
 	w, ctx := newWorld(t, 100), t.Context()
 	w.create(Spec{ID: "a", Stages: []Stage{{Devices: 2}, {Percent: 7}}})
-	w.holds("a", "98 devices wait until the job is advanced from stage 1 of 2")
+	w.holds("a", "98 devices are waiting until the job is advanced from stage 1 of 2")
 	if w.job("a").StageOver {
 		t.Error("the stage is over at its beginning")
 	}
@@ -146,7 +146,7 @@ func TestStagesPauseAndCancel(t *testing.T) {
 
 func TestFailuresAbortAJobAfterTheirRetries(t *testing.T) {
 	w := newWorld(t, 30)
-	w.create(Spec{ID: "a", Abort: []Abort{{"FAILED", 20, 10}}, Retries: Retries{All: 1}, Stages: []Stage{{Devices: 20}}})
+	w.create(Spec{ID: "a", Abort: []Abort{{Failure: "FAILED", Percent: 20, Executed: 10}}, Retries: Retries{All: 1}, Stages: []Stage{{Devices: 20}}})
 	ids := w.with("a", executions.Queued)
 	w.says("a", "FAILED", ids[:2]...)
 	w.says("a", "SUCCEEDED", ids[2:10]...)
@@ -173,15 +173,15 @@ func TestScheduleAndWindows(t *testing.T) {
 		now := w.time()
 		w.create(Spec{ID: atEnd, Stages: []Stage{{Devices: 5}}, Schedule: Schedule{Start: now.Add(time.Minute), End: now.Add(time.Hour), AtEnd: atEnd}})
 		w.is(atEnd, Scheduled, counts{Waiting: 10})
-		w.holds(atEnd, "10 devices wait for the start at")
+		w.holds(atEnd, "10 devices are waiting for the start at")
 		w.pass(time.Minute)
 		w.says(atEnd, "IN_PROGRESS", w.with(atEnd, executions.Queued)[0])
 		w.pass(59 * time.Minute)
 		w.is(atEnd, map[bool]string{true: InProgress, false: Canceled}[atEnd == "STOP_ROLLOUT"], want)
 		w.ok(w.Delete(t.Context(), atEnd, true))
 	}
-	w.create(Spec{ID: "night", Schedule: Schedule{Windows: []Window{{"0 3 * * *", 60}}, TimeZone: "Europe/Berlin"}})
-	w.holds("night", "10 devices wait for the next window at 2027-01-05T03:00:00+01:00")
+	w.create(Spec{ID: "night", Schedule: Schedule{Windows: []Window{{Start: "0 3 * * *", Minutes: 60}}, TimeZone: "Europe/Berlin"}})
+	w.holds("night", "10 devices are waiting for the next window at 2027-01-05T03:00:00+01:00")
 	w.pass(11*time.Hour - time.Second)
 	w.is("night", InProgress, counts{Waiting: 10})
 	w.pass(time.Second)
@@ -201,7 +201,7 @@ func TestSuccessCountsWhenItIsConfirmed(t *testing.T) {
 	w.says("a", "SUCCEEDED", id(0), id(1))
 	w.says("a", "FAILED", id(3))
 	w.is("a", InProgress, counts{Queued: 2, Confirming: 2, Succeeded: 1, Failed: 1})
-	w.holds("a", "2 said SUCCEEDED, and do not report the attribute")
+	w.holds("a", "2 reported SUCCEEDED but not the confirming attribute")
 	w.set(id(0), "firmware", "2")
 	w.set(id(2), "firmware", "2")
 	w.pass(time.Second)

@@ -13,7 +13,8 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	executions "github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/jobs/catalog"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -91,7 +92,7 @@ func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
 	case err != nil:
 		return Job{}, err
 	case have.Sum != r.Sum || have.Stop == executions.Delete:
-		return Job{}, fmt.Errorf("job %s: %w: choose another one, or delete that job", spec.ID, ErrExists)
+		return Job{}, fmt.Errorf("job %s: %w: choose another id, or delete that job", spec.ID, ErrExists)
 	}
 	for {
 		began := time.Now()
@@ -101,7 +102,7 @@ func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
 			return j, nil
 		}
 		if err != nil || time.Since(began) < hurryMax {
-			return Job{}, fmt.Errorf("job %s is recorded, and goes on by itself: %w", spec.ID, cmp.Or(err, slow))
+			return Job{}, fmt.Errorf("job %s was created and will continue automatically: %w", spec.ID, cmp.Or(err, slow))
 		}
 	}
 }
@@ -113,7 +114,7 @@ func (s *Service) newRecord(spec *Spec) (*record, *catalog.Put, error) {
 	}
 	sum, now := sha256.Sum256(whole), s.now()
 	r := &record{state: state{Spec: *spec, Sum: hex.EncodeToString(sum[:16]), Named: len(spec.Targets.IDs), Created: now.UnixMicro()}}
-	r.Spec.Document, r.Spec.Targets.IDs, r.Closed = nil, nil, !spec.Schedule.next(now).Equal(now)
+	r.Spec.Document, r.Spec.Targets.IDs, r.Closed = nil, nil, !spec.Schedule.Next(now).Equal(now)
 	if r.Spec.Targets.Empty() {
 		for _, id := range spec.Targets.IDs {
 			shard, err := s.shardOf(id)
@@ -132,21 +133,21 @@ func (s *Service) newRecord(spec *Spec) (*record, *catalog.Put, error) {
 
 // insert checks what depends on the time and on other jobs, and returns the record that has the id afterwards.
 func (s *Service) insert(ctx context.Context, r *record, p *catalog.Put) (*record, error) {
-	var wrong problems
+	var wrong jobspec.Problems
 	schedule := &r.Spec.Schedule
-	first := schedule.next(s.now())
-	wrong.unless(!first.IsZero(), "no window of the job will ever open")
-	wrong.unless(schedule.End.IsZero() || first.Before(schedule.End), "the job ends at %s, before any device could get it", stamp(schedule.End))
+	first := schedule.Next(s.now())
+	wrong.Unless(!first.IsZero(), "none of the job's windows will ever open")
+	wrong.Unless(schedule.End.IsZero() || first.Before(schedule.End), "the job ends at %s, before any device could receive it", stamp(schedule.End))
 	if after := r.Spec.After; after != nil {
 		other, err := s.read(ctx, after.Job)
 		if err != nil && !errors.Is(err, device.ErrNotFound) {
 			return nil, err
 		}
-		if wrong.unless(err == nil, "there is no job %.80s to take the devices from", after.Job); err == nil {
+		if wrong.Unless(err == nil, "source job %.80s not found", after.Job); err == nil {
 			r.Shards = other.Shards
 		}
 	}
-	if err := wrong.err(); err != nil {
+	if err := wrong.Err(); err != nil {
 		return nil, err
 	}
 	out, err := s.write(ctx, r, p)
@@ -154,7 +155,7 @@ func (s *Service) insert(ctx context.Context, r *record, p *catalog.Put) (*recor
 		return nil, err
 	}
 	if out.Full {
-		return nil, &conflict{fmt.Sprintf("the cluster keeps %d jobs and %d MiB of them, and has no room for this one: delete some that have ended", catalog.RecordsMax, catalog.BytesMax>>20)}
+		return nil, &conflict{fmt.Sprintf("the cluster's limit of %d jobs or %d MiB has been reached: delete finished jobs", catalog.RecordsMax, catalog.BytesMax>>20)}
 	}
 	return recordOf(&out.Record)
 }
@@ -189,8 +190,8 @@ func (s *Service) change(ctx context.Context, id string, edit func(*record) erro
 		if err := edit(r); err != nil {
 			return fmt.Errorf("job %s: %w", id, err)
 		}
-		if len(r.Reason) > textBytesMax {
-			return fmt.Errorf("the reason has %d bytes, the limit is %d: %w", len(r.Reason), textBytesMax, device.ErrInvalid)
+		if len(r.Reason) > jobspec.TextBytesMax {
+			return fmt.Errorf("the reason is %d bytes, the limit is %d: %w", len(r.Reason), jobspec.TextBytesMax, device.ErrInvalid)
 		}
 		done, err := s.replace(ctx, r, was)
 		if err != nil {
@@ -200,7 +201,7 @@ func (s *Service) change(ctx context.Context, id string, edit func(*record) erro
 			continue
 		}
 		if err := s.tell(ctx, r, tallies{}); err != nil {
-			return fmt.Errorf("the change of job %s is recorded, and reaches the remaining devices by itself: %w", id, err)
+			return fmt.Errorf("the change to job %s is committed and will reach the remaining devices automatically: %w", id, err)
 		}
 		_ = s.hurry(ctx, id) // what was asked for is done; what follows from it, the leader does as well
 		return nil
@@ -235,7 +236,7 @@ func (s *Service) Resume(ctx context.Context, id string) error {
 func (s *Service) Advance(ctx context.Context, id string, to int) error {
 	return s.change(ctx, id, func(r *record) error {
 		if to < 0 || to > len(r.Spec.Stages) {
-			return fmt.Errorf("it has %d stages before all devices get it, and no stage %d: %w", len(r.Spec.Stages), to, device.ErrInvalid)
+			return fmt.Errorf("the job has %d stages before full rollout, so stage %d does not exist: %w", len(r.Spec.Stages), to, device.ErrInvalid)
 		}
 		r.Stage = max(r.Stage, to)
 		return r.running()
@@ -244,9 +245,9 @@ func (s *Service) Advance(ctx context.Context, id string, to int) error {
 
 // SetRate replaces the rate of a rollout.
 func (s *Service) SetRate(ctx context.Context, id string, rate Rate) error {
-	var p problems
-	if rate.check(&p); len(p) > 0 {
-		return p.err()
+	var p jobspec.Problems
+	if rate.Check(&p); len(p) > 0 {
+		return p.Err()
 	}
 	return s.change(ctx, id, func(r *record) error {
 		r.Spec.Rate = rate
@@ -274,7 +275,7 @@ func (s *Service) Cancel(ctx context.Context, id, reason string, force bool) err
 func (s *Service) Delete(ctx context.Context, id string, force bool) error {
 	return s.change(ctx, id, func(r *record) error {
 		if r.Ended == 0 && r.Stop != executions.Delete && !force {
-			return &conflict{"it has not ended, or devices are still at it: cancel it and wait, or delete it with force"}
+			return &conflict{"the job or some of its executions are still running: cancel it and wait, or delete it with force"}
 		}
 		r.Stop = executions.Delete
 		return nil
@@ -296,7 +297,7 @@ func (s *Service) CancelExecution(ctx context.Context, id, device string, force 
 		_ = s.hurry(ctx, id) // it may have been the last one; the leader sees that as well
 		return nil
 	case e.Status.Ended():
-		return &conflict{fmt.Sprintf("job %s is %s on %s already", id, e.Status, device)}
+		return &conflict{fmt.Sprintf("job %s is already %s on %s", id, e.Status, device)}
 	}
 	return &conflict{fmt.Sprintf("job %s is %s on %s: cancel it with force", id, e.Status, device)}
 }

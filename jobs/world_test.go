@@ -18,8 +18,8 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -1,5 +1,5 @@
 // Package mapping makes telemetry of messages on topics and in shapes that are not ours, by rules that
-// an operator writes. docs/mapping.md is their manual. The broker asks a Mapper about each publish whose
+// an operator writes. docs/guides/mapping.md is their manual. The broker asks a Mapper about each publish whose
 // topic has no meaning of its own; what that gives goes the way of all telemetry, and subscribers get
 // the message as it came.
 //
@@ -20,7 +20,7 @@
 //
 // A rule names the kind of its payload: payload: json. A kind whose payloads name devices, sensors and
 // times themselves is a Decoder; put it into the table in kinds.go, and describe the kind in
-// docs/mapping.md. It gets the payload with what topic and connection say, and writes messages with a
+// docs/guides/mapping.md. It gets the payload with what topic and connection say, and writes messages with a
 // telemetry.Builder:
 //
 //	func decode(m *mapping.Message, out *telemetry.Builder) error {

@@ -72,7 +72,7 @@ func (e *Explanation) Write(w io.Writer) error {
 		writeMessage(&b, &e.Messages[i])
 	}
 	for _, l := range e.LeftOut {
-		fmt.Fprintf(&b, "  left out: %s: %s\n", l.Path, l.Why)
+		fmt.Fprintf(&b, "  skipped: %s: %s\n", l.Path, l.Why)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -95,6 +95,6 @@ func writeMessage(b *strings.Builder, m *telemetry.Message) {
 		fmt.Fprintf(b, "    %s: %s (attribute)\n", a.Key, a.Value)
 	}
 	if m.Note != "" {
-		fmt.Fprintf(b, "    left out: %s\n", m.Note)
+		fmt.Fprintf(b, "    skipped: %s\n", m.Note)
 	}
 }

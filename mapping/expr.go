@@ -20,9 +20,9 @@ type path struct {
 func parsePath(text string) (p path, err error) {
 	switch {
 	case text == "":
-		return p, errors.New("a path is empty: . is the whole object")
+		return p, errors.New("empty path: use . for the whole object")
 	case strings.ContainsAny(text, "{}"):
-		return p, fmt.Errorf("path %s: {names} have no place in it", text)
+		return p, fmt.Errorf("path %s: {placeholders} are not allowed", text)
 	}
 	rest := text
 	if rest == "$" || strings.HasPrefix(rest, "$.") {
@@ -35,7 +35,7 @@ func parsePath(text string) (p path, err error) {
 	}
 	p.steps = splitPath(rest)
 	if slices.Contains(p.steps, "") {
-		return p, fmt.Errorf("path %s: a name is empty", text)
+		return p, fmt.Errorf("path %s: empty field name", text)
 	}
 	return p, nil
 }
@@ -134,7 +134,7 @@ func parseText(s string, names []string) (text, error) {
 	for s != "" {
 		fixed, rest, found := strings.Cut(s, "{")
 		if strings.Contains(fixed, "}") {
-			return nil, fmt.Errorf("%s: there is no { before }", s)
+			return nil, fmt.Errorf("%s: unmatched }", s)
 		}
 		if fixed != "" {
 			out = append(out, piece{fixed: fixed, part: -1})
@@ -154,7 +154,7 @@ func parseText(s string, names []string) (text, error) {
 			}
 			p.value = &value
 		} else if p.part = slices.Index(names, name); p.part < 0 {
-			return nil, fmt.Errorf("{%s} is no part of the topic; a value of the payload is written {.%s}", name, name)
+			return nil, fmt.Errorf("{%s} is not defined in the topic; for a payload field, write {.%s}", name, name)
 		}
 		out = append(out, p)
 		s = after
@@ -177,7 +177,7 @@ func (t text) in(c *context) (out, missing string) {
 			}
 			b.WriteString(spelling(v))
 		case p.part >= len(c.parts): // the payload has not been read so far
-			return "", "a name in each"
+			return "", "a placeholder of the each path"
 		case p.part >= 0:
 			b.WriteString(c.parts[p.part])
 		default:

@@ -47,10 +47,10 @@ const (
 func New(reg prometheus.Registerer) *Mapper {
 	f := promauto.With(reg)
 	m := &Mapper{publishes: f.NewCounterVec(prometheus.CounterOpts{
-		Namespace: "sluice", Subsystem: "mapping", Name: "publishes_total", Help: "Publishes on topics that have a rule, by what it made of them.",
+		Namespace: "sluice", Subsystem: "mapping", Name: "publishes_total", Help: "Publishes that matched a mapping rule, by outcome.",
 	}, []string{"outcome"})}
 	m.odd = f.NewCounter(prometheus.CounterOpts{
-		Namespace: "sluice", Subsystem: "mapping", Name: "odd_messages_total", Help: "Messages with a value that a rule names and that gave no reading, beside others that did.",
+		Namespace: "sluice", Subsystem: "mapping", Name: "odd_messages_total", Help: "Mapped messages in which some, but not all, of the values named by the rule produced a reading.",
 	})
 	m.made.decoders = map[string]Decoder{}
 	m.contexts.New = func() any { return &context{out: &telemetry.Builder{}} }
@@ -85,7 +85,7 @@ func CheckOne(texts map[string]string, name string) error {
 }
 
 func twice(r, other *rule) error {
-	return fmt.Errorf("mapping %s: line %d: topic %s: the rule in line %d of %s has the same topics", r.file, r.line, r.topic.text, other.line, other.file)
+	return fmt.Errorf("mapping %s: line %d: topic %s: the rule in line %d of %s matches the same topics", r.file, r.line, r.topic.text, other.line, other.file)
 }
 
 // compile makes one index of all mappings. What is wrong with one does not keep the others out.
@@ -203,7 +203,7 @@ func (m *Mapper) read(r *rule, msg *Message, p *telemetry.Publish, explain func(
 		err = c.read()
 	}
 	if err == nil && c.full() {
-		err = errors.New("payload has too many messages: send it in parts")
+		err = errors.New("payload has too many messages: split it")
 	}
 	switch {
 	case err != nil:

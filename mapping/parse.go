@@ -27,15 +27,15 @@ const TextBytesMax = 1 << 20
 // parse reads the rules of one file. The error has a line for each mistake.
 func parse(file, text string) ([]*rule, error) {
 	if len(text) > TextBytesMax {
-		return nil, fmt.Errorf("the rules have %d bytes, at most %d: split them into several mappings", len(text), TextBytesMax)
+		return nil, fmt.Errorf("the rules are %d bytes, the limit is %d: split them into several mappings", len(text), TextBytesMax)
 	}
 	tokens := lexer.Tokenize(text)
 	if line := tooDeep(tokens); line > 0 {
-		return nil, fmt.Errorf("line %d: the text is nested more than %d deep: these are no rules", line, depthMax)
+		return nil, fmt.Errorf("line %d: the document is nested more than %d levels deep", line, depthMax)
 	}
 	f, err := parser.Parse(tokens, 0)
 	if err != nil {
-		return nil, errors.New(obs.OneLine(yaml.FormatError(err, false, false)) + " (a text that begins with { needs quotes)")
+		return nil, errors.New(obs.OneLine(yaml.FormatError(err, false, false)) + " (a string that begins with { needs quotes)")
 	}
 	p := reader{file: file}
 	var body ast.Node
@@ -44,12 +44,12 @@ func parse(file, text string) ([]*rule, error) {
 			continue
 		}
 		if body != nil {
-			p.wrong(doc.Body, "a second document begins: the rules are one, without a line of ---")
+			p.wrong(doc.Body, "multiple YAML documents are not supported: remove the --- line")
 		}
 		body = doc.Body
 	}
 	if body == nil {
-		return nil, errors.New("there are no rules: begin with rules: and a list")
+		return nil, errors.New("no rules found: the document must contain a rules: list")
 	}
 	var rules []*rule
 	p.keys(body, "", map[string]func(ast.Node){
@@ -60,7 +60,7 @@ func parse(file, text string) ([]*rule, error) {
 		},
 	})
 	if len(rules) == 0 && len(p.errs) == 0 {
-		p.wrong(body, "there are no rules")
+		p.wrong(body, "no rules found")
 	}
 	return rules, errors.Join(p.errs...)
 }
@@ -112,7 +112,7 @@ func line(n ast.Node) int {
 func (p *reader) keys(n ast.Node, what string, known map[string]func(ast.Node)) {
 	m, ok := n.(*ast.MappingNode)
 	if !ok {
-		p.wrong(n, "%swant keys with values: %s", what, strings.Join(sortedKeys(known), ", "))
+		p.wrong(n, "%sexpected an object with the keys: %s", what, strings.Join(sortedKeys(known), ", "))
 		return
 	}
 	for _, pair := range m.Values {
@@ -120,7 +120,7 @@ func (p *reader) keys(n ast.Node, what string, known map[string]func(ast.Node)) 
 		read := known[key]
 		switch {
 		case read == nil:
-			p.wrong(pair.Key, "unknown key %s, the nearest is %s", key, nearest.Name(key, slices.Values(sortedKeys(known))))
+			p.wrong(pair.Key, "unknown key %s, did you mean %s?", key, nearest.Name(key, slices.Values(sortedKeys(known))))
 		case pair.Value.Type() == ast.NullType:
 			p.wrong(pair.Key, "%s has no value", key)
 		default:
@@ -151,14 +151,14 @@ func (p *reader) text(n ast.Node) string {
 	switch n := n.(type) {
 	case *ast.MappingNode:
 		if n.IsFlowStyle {
-			p.wrong(n, "put quotes around a text that begins with {")
+			p.wrong(n, "put quotes around a string that begins with {")
 		} else {
-			p.wrong(n, "want a text here, this is an object")
+			p.wrong(n, "expected a string, got an object")
 		}
 	case *ast.SequenceNode:
-		p.wrong(n, "want one text here, this is a list")
+		p.wrong(n, "expected a string, got a list")
 	case *ast.AnchorNode, *ast.AliasNode, *ast.TagNode:
-		p.wrong(n, "anchors, aliases and tags are not read: write the value")
+		p.wrong(n, "anchors, aliases and tags are not supported: use a literal value")
 	default:
 		return scalar(n)
 	}
@@ -180,7 +180,7 @@ func (p *reader) number(n ast.Node) float64 {
 	s := p.text(n)
 	f, err := strconv.ParseFloat(s, 64)
 	if err != nil && s != "" {
-		p.wrong(n, "%s is no number", s)
+		p.wrong(n, "%s is not a number", s)
 	}
 	return f
 }
@@ -231,7 +231,7 @@ func (p *reader) rule(n ast.Node) *rule {
 		return func(n ast.Node) { later = append(later, func(names []string) { read(n, names) }) }
 	}
 	names, each, topic := []string{partClient, partUser}, ast.Node(nil), false
-	p.keys(n, "a rule: ", map[string]func(ast.Node){
+	p.keys(n, "rule: ", map[string]func(ast.Node){
 		"topic": func(n ast.Node) {
 			topic = true
 			var err error
@@ -272,7 +272,7 @@ func (p *reader) rule(n ast.Node) *rule {
 
 func (p *reader) addName(n ast.Node, names []string, name string) []string {
 	if slices.Contains(names, name) {
-		p.wrong(n, "{%s} is there twice", name)
+		p.wrong(n, "duplicate placeholder {%s}", name)
 	}
 	return append(names, name)
 }
@@ -290,17 +290,17 @@ func (p *reader) complete(n ast.Node, r *rule, names []string) {
 	}
 	if decoders[r.kind] != nil {
 		if r.sensor != nil || r.time != nil || r.zone != nil || r.each != nil || r.all != nil || r.leaveOut != nil || r.values != nil || r.attributes != nil || r.allAttributes != nil {
-			p.wrong(n, "payload: %s names its sensors and times itself: topic and device are all that a rule can say", r.kind)
+			p.wrong(n, "payload: %s defines its own sensors and times: the rule can only set topic and device", r.kind)
 		}
 		return
 	}
 	if r.device == nil {
-		p.wrong(n, "nothing says which device it is: name a level of the topic {device}, or add device:")
+		p.wrong(n, "the rule has no device: use {device} as a topic level, or add device:")
 	}
 	if r.all == nil && r.values == nil && r.allAttributes == nil {
 		r.all = []path{{}}
 		if r.kind != kindJSON && r.sensor == nil {
-			p.wrong(n, "nothing names the value: name a level of the topic {sensor}, or add sensor:")
+			p.wrong(n, "the rule has no sensor name: use {sensor} as a topic level, or add sensor:")
 		}
 	}
 }
@@ -308,7 +308,7 @@ func (p *reader) complete(n ast.Node, r *rule, names []string) {
 func (p *reader) kind(n ast.Node) string {
 	s := p.text(n)
 	if known := Kinds(); !slices.Contains(known, s) {
-		p.wrong(n, "payload: %s is not known: use %s", s, strings.Join(known, ", "))
+		p.wrong(n, "payload: unknown format %s: use %s", s, strings.Join(known, ", "))
 	}
 	return s
 }
@@ -317,7 +317,7 @@ func (p *reader) zone(n ast.Node) *time.Location {
 	s := p.text(n)
 	zone, err := time.LoadLocation(s)
 	if err != nil || s == "" || s == "Local" {
-		p.wrong(n, "time_zone: %s is not known: write it as Europe/Berlin", s)
+		p.wrong(n, "time_zone: unknown zone %s: use a name like Europe/Berlin", s)
 	}
 	return zone
 }
@@ -333,7 +333,7 @@ func (p *reader) each(n ast.Node, names []string) ([]step, []string) {
 		name, named := strings.CutPrefix(one, "{")
 		switch {
 		case one == "":
-			p.wrong(n, "each: %s: a name is empty", s)
+			p.wrong(n, "each: %s: empty field name", s)
 		case one == "*":
 			steps = append(steps, step{any: true, as: -1})
 		case named && strings.HasSuffix(name, "}"):
@@ -363,7 +363,7 @@ func (p *reader) leaveOut(n ast.Node) (out [][]string) {
 func (p *reader) values(n ast.Node, names []string) (out []value) {
 	m, ok := n.(*ast.MappingNode)
 	if !ok {
-		p.wrong(n, "values: want names of sensors with the paths to their values")
+		p.wrong(n, "values: expected a map of sensor names to paths")
 		return nil
 	}
 	for _, pair := range m.Values {
@@ -404,7 +404,7 @@ func (p *reader) value(n *ast.MappingNode, v *value) {
 func (p *reader) words(n ast.Node) map[string]telemetry.Value {
 	m, ok := n.(*ast.MappingNode)
 	if !ok {
-		p.wrong(n, "words: want words with their numbers, {open: 1, closed: 0}")
+		p.wrong(n, "words: expected a map of words to numbers, such as {open: 1, closed: 0}")
 		return nil
 	}
 	out := map[string]telemetry.Value{}
@@ -412,7 +412,7 @@ func (p *reader) words(n ast.Node) map[string]telemetry.Value {
 		means := p.text(pair.Value)
 		v, _ := telemetry.TextValue("", means)
 		if v.Kind == telemetry.KindNull || v.Kind == telemetry.KindText {
-			p.wrong(pair.Value, "words: %s is no number, and neither true nor false", means)
+			p.wrong(pair.Value, "words: %s is not a number or a boolean", means)
 		}
 		out[strings.ToLower(scalar(pair.Key))] = v
 	}
@@ -422,7 +422,7 @@ func (p *reader) words(n ast.Node) map[string]telemetry.Value {
 func (p *reader) attributes(n ast.Node, names []string) (out []attribute) {
 	m, ok := n.(*ast.MappingNode)
 	if !ok {
-		p.wrong(n, "attributes: want names with their texts")
+		p.wrong(n, "attributes: expected a map of names to strings")
 		return nil
 	}
 	for _, pair := range m.Values {

@@ -36,7 +36,7 @@ func parsePattern(text string) (p pattern, err error) {
 	}
 	parts := strings.Split(text, "/")
 	if len(parts) > levelsMax {
-		return p, fmt.Errorf("topic %s: it has %d levels, topics have at most %d", text, len(parts), levelsMax)
+		return p, fmt.Errorf("topic %s has %d levels, the limit is %d", text, len(parts), levelsMax)
 	}
 	for i, part := range parts {
 		if part == "#" && i == len(parts)-1 {
@@ -50,7 +50,7 @@ func parsePattern(text string) (p pattern, err error) {
 		p.levels = append(p.levels, l)
 	}
 	if own(&p) {
-		return p, fmt.Errorf("topic %s: it is for telemetry in the form of Sluice, which needs no rule", text)
+		return p, fmt.Errorf("topic %s is reserved for native Sluice telemetry, which needs no rule", text)
 	}
 	return p, nil
 }
@@ -60,12 +60,12 @@ func parseLevel(part string) (level, error) {
 		return level{any: true}, nil
 	}
 	if strings.ContainsAny(part, "+#") {
-		return level{}, fmt.Errorf("%s: + stands for a whole level, and # for all levels from the last one on", part)
+		return level{}, fmt.Errorf("%s: + and # must occupy a whole level, and # must be last", part)
 	}
 	before, rest, found := strings.Cut(part, "{")
 	if !found {
 		if strings.Contains(part, "}") {
-			return level{}, fmt.Errorf("%s: there is no { before }", part)
+			return level{}, fmt.Errorf("%s: unmatched }", part)
 		}
 		return level{exact: part}, nil
 	}
@@ -74,7 +74,7 @@ func parseLevel(part string) (level, error) {
 	case !closed:
 		return level{}, fmt.Errorf("%s: } is missing", part)
 	case strings.ContainsAny(after, "{}"):
-		return level{}, fmt.Errorf("%s: a level can have one name", part)
+		return level{}, fmt.Errorf("%s: a level can have only one placeholder", part)
 	}
 	if err := checkName(name); err != nil {
 		return level{}, err
@@ -101,11 +101,11 @@ func checkName(name string) error {
 	}
 	for i := range len(name) {
 		if c := name[i]; c-'0' > 9 && (c|0x20)-'a' > 25 && c != '_' {
-			return fmt.Errorf("{%s}: a name has letters, digits and _", name)
+			return fmt.Errorf("{%s}: a name may contain only letters, digits and _", name)
 		}
 	}
 	if name == partClient || name == partUser {
-		return fmt.Errorf("{%s} is that of the connection: choose another name for the level", name)
+		return fmt.Errorf("{%s} is reserved for the connection: choose another name for the level", name)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (r *rule) document(payload []byte) (gjson.Result, error) {
 		text := string(bytes.TrimSpace(payload))
 		switch v, _ := telemetry.TextValue("", text); v.Kind {
 		case telemetry.KindText:
-			return gjson.Result{}, fmt.Errorf("payload %s is no number", shown(text))
+			return gjson.Result{}, fmt.Errorf("payload %s is not a number", shown(text))
 		case telemetry.KindNull:
 			return gjson.Result{}, nil
 		default:
@@ -190,19 +190,19 @@ func (c *context) head() error {
 	}
 	id := telemetry.DeviceIDOf(name)
 	if !telemetry.ValidDeviceID(id) {
-		return fmt.Errorf("device %s makes no id: it is too long", shown(name))
+		return fmt.Errorf("device id %s is too long", shown(name))
 	}
 	c.device = id
 	c.time = telemetry.NoTime
 	if v := firstOf(r.time, c); v.Type != gjson.Null {
 		t, known, ok := telemetry.TimeOf([]byte(v.Raw), r.zone, c.received)
 		if !ok {
-			return fmt.Errorf("%s is no time", shown(spelling(v)))
+			return fmt.Errorf("%s is not a valid time", shown(spelling(v)))
 		}
 		if known {
 			c.time = t
 		} else {
-			c.leftOut("time", shown(spelling(v))+" is from a clock that is not set: the time of receipt counts")
+			c.leftOut("time", shown(spelling(v))+" comes from an unset clock: using the time of receipt")
 		}
 	}
 	return nil
@@ -231,7 +231,7 @@ func (c *context) body() error {
 	if r.sensor != nil {
 		var missing string
 		if prefix, missing = r.sensor.in(c); missing != "" {
-			return fmt.Errorf("%s is missing, which names the sensor", missing)
+			return fmt.Errorf("%s is missing, but is needed for the sensor name", missing)
 		}
 	}
 	for i := range r.all {
@@ -240,7 +240,7 @@ func (c *context) body() error {
 			continue
 		}
 		if prefix == "" && !v.IsObject() && !v.IsArray() {
-			return errors.New("payload is a single value and nothing names it: add sensor: to the rule")
+			return errors.New("payload is a single value without a sensor name: add sensor: to the rule")
 		}
 		var keys []string
 		if !r.all[i].whole {
@@ -251,7 +251,7 @@ func (c *context) body() error {
 	return nil
 }
 
-var errMany = fmt.Errorf("more than %d values: name those that are wanted under values", telemetry.SensorsMax)
+var errMany = fmt.Errorf("more than %d values: list the ones to keep under values", telemetry.SensorsMax)
 
 // flatten adds every number and switch below v. keys lead to it.
 func (c *context) flatten(name string, keys []string, v gjson.Result, depth int) (err error) {
@@ -259,7 +259,7 @@ func (c *context) flatten(name string, keys []string, v gjson.Result, depth int)
 	case c.rule.spoken(keys):
 		return nil
 	case depth > nestingMax:
-		c.leftOut(strings.Join(keys, "."), "nested too deep")
+		c.leftOut(strings.Join(keys, "."), "nested too deeply")
 		return nil
 	case v.IsObject() || v.IsArray():
 		i := 0
@@ -315,7 +315,7 @@ func (c *context) plain(name string, keys []string, v gjson.Result) string {
 	case gjson.Number:
 		if len(keys) > 0 && telemetry.IsTimeName(keys[len(keys)-1]) {
 			if _, known, _ := telemetry.TimeOf([]byte(v.Raw), nil, 0); known {
-				return "looks like a time: name it under time or values"
+				return "looks like a time: list it under time or values"
 			}
 		}
 	}
@@ -328,9 +328,9 @@ func (c *context) written(name, text string) string {
 	v, unit := telemetry.TextValue(name, text)
 	switch v.Kind {
 	case telemetry.KindNull:
-		return shown(text) + " says that there is no value"
+		return shown(text) + " indicates a missing value"
 	case telemetry.KindText:
-		return shown(text) + " is a text"
+		return shown(text) + " is a string"
 	}
 	c.readings = append(c.readings, reading{name: name, v: v})
 	if unit != "" {
@@ -408,10 +408,10 @@ func (c *context) named(name string, want *value, found gjson.Result) string {
 	}
 	switch {
 	case found.IsObject() || found.IsArray():
-		return "it is no single value: go on with the path, or use all"
+		return "not a single value: extend the path, or use all"
 	case found.Type == gjson.String && want.words != nil:
 		if v, _ := telemetry.TextValue("", found.Str); v.Kind == telemetry.KindText {
-			return shown(found.Str) + " is not among the words"
+			return shown(found.Str) + " is not listed under words"
 		}
 	case found.Type != gjson.String && want.scale == nil:
 		c.readings = append(c.readings, reading{name: name, json: found.Raw})
@@ -422,7 +422,7 @@ func (c *context) named(name string, want *value, found gjson.Result) string {
 	}
 	v, _ := telemetry.TextValue("", spelling(found))
 	if v.Kind == telemetry.KindNull || v.Kind == telemetry.KindText {
-		return shown(spelling(found)) + " is no number"
+		return shown(spelling(found)) + " is not a number"
 	}
 	return c.scaled(name, want.scale, v)
 }

@@ -26,7 +26,7 @@ func ReadyNames() []string {
 func Ready(name string) (string, error) {
 	text, err := files.ReadFile("ready/" + name + ".yaml")
 	if err != nil {
-		return "", fmt.Errorf("there is no ready map %s, the nearest is %s; there are %s", name,
+		return "", fmt.Errorf("unknown built-in mapping %s (did you mean %s?); available: %s", name,
 			nearest.Name(name, slices.Values(ReadyNames())), strings.Join(ReadyNames(), ", "))
 	}
 	return string(text), nil

@@ -60,7 +60,7 @@ func recorded(text []byte, now int64) (Message, error) {
 	if text[0] != '{' || !gjson.ValidBytes(text) {
 		topic, payload, found := cutTopic(text)
 		if !found {
-			return Message{}, errors.New("want TOPIC PAYLOAD, as mosquitto_sub -v writes it, or an object with topic and payload")
+			return Message{}, errors.New("expected TOPIC PAYLOAD, as written by mosquitto_sub -v, or an object with topic and payload")
 		}
 		if string(payload) == "(null)" { // mosquitto_sub's word for an empty one
 			payload = nil
@@ -83,7 +83,7 @@ func recorded(text []byte, now int64) (Message, error) {
 		raw := strings.Replace(strings.Replace(at.Raw, "Z+", "+", 1), "Z-", "-", 1) // mosquitto_sub writes Z before the zone
 		t, _, ok := telemetry.TimeOf([]byte(raw), nil, now)
 		if !ok {
-			return m, fmt.Errorf("tst: %s is no time", at.Raw)
+			return m, fmt.Errorf("tst: %s is not a valid time", at.Raw)
 		}
 		m.Received = t
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// rule says what becomes of the messages on some topics. docs/mapping.md describes the keys.
+// rule says what becomes of the messages on some topics. docs/guides/mapping.md describes the keys.
 type rule struct {
 	file  string // the mapping that it belongs to
 	line  int    // where it begins there

@@ -50,11 +50,11 @@ func metric(v gjson.Result, namer *series.Namer, now int64, out *telemetry.Build
 	})
 	device := namer.Device()
 	if device == "" {
-		return fmt.Errorf("metric %s has no tag host, and the topic names no device", name.Str)
+		return fmt.Errorf("metric %s has no host tag, and the topic does not identify a device", name.Str)
 	}
 	t, known, ok := telemetry.TimeOf([]byte(at.Raw), nil, now)
 	if !ok || !known {
-		return fmt.Errorf("metric %s: timestamp %s is no time", name.Str, at.Raw)
+		return fmt.Errorf("metric %s: invalid timestamp %s", name.Str, at.Raw)
 	}
 	out.Begin(device, t)
 	fields.ForEach(func(k, value gjson.Result) bool {

@@ -24,7 +24,7 @@ func (n *node) addAlarms() {
 
 func (n *node) waitsForCluster() []string {
 	if w := n.waiting.Load(); w != nil && time.Now().After(w.told) && n.clusterExists() {
-		return []string{fmt.Sprintf("node %s waits to be part of the cluster: %s", n.identity.Node(), w.why)}
+		return []string{fmt.Sprintf("node %s is waiting to join the cluster: %s", n.identity.Node(), w.why)}
 	}
 	return nil
 }
@@ -42,10 +42,10 @@ func (n *node) alertTroubles() []string { return n.alerts.Troubles(time.Now()) }
 
 func (n *node) damagedReplicas() (out []string) {
 	for _, err := range n.host.Damaged() {
-		out = append(out, err.Error()+"; it waits for the shard's leader to rebuild it")
+		out = append(out, err.Error()+"; waiting for the shard's leader to rebuild it")
 	}
 	for _, err := range slices.Concat(n.meta.Corrupt(), n.host.Corrupt()) {
-		out = append(out, err.Error()+"; another one is being taken, and the replica does not vote meanwhile")
+		out = append(out, err.Error()+"; a new snapshot is being taken, and the replica does not vote until then")
 	}
 	return out
 }

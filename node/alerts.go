@@ -13,24 +13,24 @@ import (
 
 // AlertsConfig is who is told of anomalies besides the API and MQTT.
 type AlertsConfig struct {
-	// Every anomaly event is POSTed ([tools](anomalies.md#anomalies-of-the-fleet)). The node that leads the
-	// device's shard does it, so set it alike on all nodes.
+	// Webhook for [anomaly events](../guides/anomalies.md). Shard leaders call it, so use the same
+	// values on all nodes.
 	Webhook WebhookConfig `yaml:"webhook"`
 }
 
 // WebhookConfig is a receiver of anomaly events.
 type WebhookConfig struct {
-	// http or https URL of the receiver.
+	// HTTP or HTTPS URL of the receiver.
 	URL string `yaml:"url" zero:"none"`
-	// Signs the requests (`X-Sluice-Signature`), 16 bytes or more. Better set as `SLUICE_ALERTS_WEBHOOK_SECRET`.
+	// Signing key for `X-Sluice-Signature`, at least 16 bytes.
 	Secret string `yaml:"secret" zero:"none"`
-	// Anomalies below it are not sent.
+	// Minimum severity to send.
 	SeverityMin int `yaml:"severity_min" range:"0 to 100" with:"alerts.webhook.url"`
-	// Attempts before an event becomes a dead letter.
-	Attempts int `yaml:"attempts" range:"1 to 100" zero:"as many as fit into a day" with:"alerts.webhook.url"`
-	// How long one attempt may take.
+	// Delivery attempts before an event becomes a dead letter.
+	Attempts int `yaml:"attempts" range:"1 to 100" zero:"retry for a day" with:"alerts.webhook.url"`
+	// Timeout per attempt.
 	Timeout time.Duration `yaml:"timeout" range:"0s or more" zero:"the default" with:"alerts.webhook.url"`
-	// File for events that could not be delivered.
+	// File for undeliverable events.
 	DeadLetters string `yaml:"dead_letters" zero:"webhook.dead under node.data"`
 }
 
@@ -57,6 +57,9 @@ func (n *node) openAlerts() (err error) {
 		hook := n.cfg.Alerts.Webhook.config(n.cfg.Node.Data)
 		hook.Keyring = n.keyring
 		cfg.Webhook = &hook
+		if n.cfg.Alerts.Webhook.Secret == "" {
+			n.logger.Warn("alerts.webhook.secret is empty: webhook requests are not signed")
+		}
 	}
 	n.alerts, err = alerts.New(n.logger, n.registry, cfg, alerts.Deps{Shards: alertShards{n}, Streams: n.hub, Subscribers: subscribers{n}, Peers: func(body []byte) {
 		for _, peer := range n.gossip.Peers() {
@@ -103,7 +106,7 @@ func (s subscribers) Wanted() bool {
 func (s subscribers) Publish(topic string, payload []byte) {
 	s.node.pubsub.Publish(&session.Message{Topic: topic, Payload: payload, QoS: 1}, session.Key{}, func(err error) {
 		if err != nil {
-			s.node.logger.Warn("anomaly event not given to its subscribers, the lists have it", "topic", topic, "err", err)
+			s.node.logger.Warn("anomaly event not delivered to subscribers, but still listed by the API", "topic", topic, "err", err)
 		}
 	})
 }

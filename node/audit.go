@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/audit"
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/cluster/recovery"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/control/recovery"
 	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -89,7 +89,7 @@ func (n *node) beginRecovery(r recovery.Request) (end func(error), err error) {
 	}
 	entry, err := log.Begin(audit.Act{Who: who, Action: "recover", Target: string(n.identity.Node()), Details: map[string]string{"survivors": fmt.Sprint(r.Survivors), "accept_loss": fmt.Sprint(r.AcceptLoss)}})
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("the recovery has not begun: %w", err), log.Close())
+		return nil, errors.Join(fmt.Errorf("recovery not started: %w", err), log.Close())
 	}
 	return func(err error) {
 		cause := ""

@@ -43,7 +43,7 @@ const offerEvery = time.Second
 // first node with the new one seals the authority with that.
 func (n *node) offerAuthority(ctx context.Context) {
 	mine := n.authority.Text()
-	settled := errors.New("the cluster has this authority")
+	settled := errors.New("the cluster already has this CA")
 	for mine != "" && ctx.Err() == nil {
 		err := n.settings.Change(ctx, authority.Kind, authority.Kind, func(old string) (string, error) {
 			text, err := n.authority.Reseal(cmp.Or(old, mine))
@@ -76,12 +76,12 @@ func (n *node) followAuthority(ctx context.Context) {
 				continue
 			}
 			if err = nodecert.FetchSuccessor(ctx, addr, own, n.authority, c.Secret, c.OtherSecret); err == nil {
-				n.logger.Info("fetched the present authority of the cluster", "peer", peer)
+				n.logger.Info("fetched the current cluster CA", "peer", peer)
 				break
 			}
 			if ctx.Err() == nil && err.Error() != said {
 				said = err.Error()
-				n.logger.Warn("fetch the present authority of the cluster", "peer", peer, "err", err)
+				n.logger.Warn("cannot fetch the current cluster CA", "peer", peer, "err", err)
 			}
 		}
 		select {
@@ -153,7 +153,7 @@ func (n *node) admits() error {
 		}
 	}
 	if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: trusted, Intermediates: between, CurrentTime: clock.Now()}); err != nil {
-		return fmt.Errorf("the certificate of cluster.tls (%s) is not of the cluster's authority, so a new node would not trust this one: use those in %s on all nodes, or make the new one's with your authority", t.Cert, n.cfg.ownCredentials())
+		return fmt.Errorf("the cluster.tls certificate (%s) was not issued by the cluster's CA, so a new node would not trust this one: use the certificates in %s on all nodes, or issue the new node's certificate from your own CA", t.Cert, n.cfg.ownCredentials())
 	}
 	return nil
 }

@@ -17,47 +17,47 @@ import (
 // SLUICE_* in the environment (SLUICE_MQTT_LISTEN is mqtt.listen), then from
 // flags. An unknown key is an error.
 //
-// The comments of the fields, here and below, are the reference in docs/operations/configuration.md;
+// The comments of the fields, here and below, are the reference in docs/reference/configuration.md;
 // their first sentences explain deploy/sluice.yaml. Tags give what numbers may be (range) and what 0
 // or nothing means (zero). A field that has neither a default nor zero is required.
 //
 //go:generate go test -run TestConfigurationReference -update
 type Config struct {
-	// Who the node is.
+	// Node identity.
 	Node NodeConfig `yaml:"node"`
-	// How nodes find and trust each other.
+	// Discovery and authentication between nodes.
 	Cluster ClusterConfig `yaml:"cluster"`
-	// Where devices connect, and what they may ask.
+	// MQTT listeners and client limits.
 	MQTT MQTTConfig `yaml:"mqtt"`
-	// What devices log in with.
+	// Device credentials.
 	Devices DevicesConfig `yaml:"devices"`
-	// What devices should be, and say that they are.
+	// Device shadows (digital twins).
 	Shadows ShadowsConfig `yaml:"shadows"`
-	// The API, with health checks and metrics.
+	// API, console, health checks and metrics.
 	HTTP HTTPConfig `yaml:"http"`
-	// One port for all of that.
+	// One TLS port for MQTT, WebSocket and HTTP.
 	Shared SharedConfig `yaml:"shared"`
-	// Where rows go: Parquet files of the node (the embedded store) or a database.
+	// Storage for readings: Parquet files (the embedded store) or a database.
 	Store StoreConfig `yaml:"store"`
-	// One S3-compatible bucket for the archive, firmware and backups.
+	// Default S3-compatible bucket for the archive, firmware and backups.
 	Bucket BucketConfig `yaml:"bucket"`
-	// Copies of the embedded store's files in an S3-compatible bucket.
+	// Copies of the embedded store's files in a bucket.
 	Archive ArchiveConfig `yaml:"archive"`
-	// Where firmware is kept, and how devices get it.
+	// Storage and delivery of OTA updates.
 	Firmware FirmwareConfig `yaml:"firmware"`
-	// When rows go to the store.
+	// Writing rows from the log to the store.
 	Flush FlushConfig `yaml:"flush"`
-	// The log that every message is written to first.
+	// Write-ahead log.
 	WAL WALConfig `yaml:"wal"`
-	// Who is told of anomalies, besides the API and MQTT.
+	// Anomaly notifications.
 	Alerts AlertsConfig `yaml:"alerts"`
-	// What the node writes to stderr.
+	// Logging to stderr.
 	Log LogConfig `yaml:"log"`
-	// The way of messages: `sluice trace`, and OpenTelemetry.
+	// Message tracing and OpenTelemetry.
 	Trace TraceConfig `yaml:"trace"`
-	// Who is told of panics and errors.
+	// Error reporting.
 	Errors ErrorsConfig `yaml:"errors"`
-	// For whoever looks into a running node.
+	// Diagnostics.
 	Debug DebugConfig `yaml:"debug"`
 }
 
@@ -74,10 +74,13 @@ func defaultConfig() Config {
 		Bucket:  BucketConfig{Addressing: "auto"},
 		Archive: ArchiveConfig{Addressing: "auto", HoldMax: 720 * time.Hour},
 		Flush:   FlushConfig{Retain: 15 * time.Minute, RetainMiB: 1024},
-		WAL:     WALConfig{SegmentMiB: 64, TrailingEntries: 8192, ScrubMiBPerSecond: wal.DefaultScrubPerSec >> 20, ScrubEvery: wal.DefaultScrubEvery},
-		Alerts:  AlertsConfig{Webhook: WebhookConfig{Timeout: 10 * time.Second}},
-		Trace:   TraceConfig{MemoryMiB: 32, Sample: 0.01},
-		Log:     LogConfig{Level: "info", Format: obs.Text},
+		WAL: WALConfig{
+			SegmentMiB: 64, LatencyBudget: defaultLatencyBudget, ReplayTime: 2 * time.Second,
+			TrailingEntries: 8192, ScrubMiBPerSecond: wal.DefaultScrubPerSec >> 20, ScrubEvery: wal.DefaultScrubEvery,
+		},
+		Alerts: AlertsConfig{Webhook: WebhookConfig{Timeout: 10 * time.Second}},
+		Trace:  TraceConfig{MemoryMiB: 32, Sample: 0.01},
+		Log:    LogConfig{Level: "info", Format: obs.Text},
 
 		Firmware: defaultFirmware(),
 	}

@@ -13,36 +13,36 @@ import (
 
 // HTTPAuthConfig is who may use the API. Tokens of the cluster (`sluice token`) need no key here.
 type HTTPAuthConfig struct {
-	// Role of those who show no token: `admin` leaves the API open, `none` closes it. `telemetry`, `viewer` and
-	// `operator` are between. Health checks and `/openapi.json` are for everybody in any case.
+	// Role of unauthenticated requests: `none`, `telemetry`, `viewer`, `operator` or `admin`. Health checks and
+	// `/openapi.json` are always public.
 	Anonymous auth.Role `yaml:"anonymous"`
-	// A token with the role admin, of at least 24 random characters, for what installs the cluster. Better set as
-	// `SLUICE_HTTP_AUTH_ADMIN_TOKEN`. It counts before there is a cluster, and until it is taken out here.
+	// Static admin token of at least 24 random characters, for installers. It works before the cluster exists and does
+	// not expire.
 	AdminToken string `yaml:"admin_token" zero:"none"`
-	// The same with the role viewer, for Prometheus.
+	// Static viewer token, for Prometheus.
 	ViewerToken string `yaml:"viewer_token" zero:"none"`
-	// Roles of client certificates by common name, as in `alice=admin`. `http.tls.client_auth` has to ask for them.
+	// Roles by certificate common name, such as `alice=admin`. Requires `http.tls.client_auth`.
 	Certificates []string `yaml:"certificates" zero:"none"`
-	// JSON Web Tokens of one issuer, an OpenID Connect provider for example.
+	// JSON Web Tokens from one issuer, such as an OIDC provider.
 	JWT HTTPJWTConfig `yaml:"jwt"`
 }
 
 // HTTPJWTConfig says which JSON Web Tokens count, and which roles they give.
 type HTTPJWTConfig struct {
-	// The claim `iss`, to the letter.
-	Issuer string `yaml:"issuer" zero:"no JWT counts"`
-	// One of these must be in the claim that `audience_claim` names.
+	// Exact value of the `iss` claim.
+	Issuer string `yaml:"issuer" zero:"off"`
+	// Accepted audiences.
 	Audience []string `yaml:"audience" zero:"none"`
-	// The claim that holds the audience. Access tokens of Amazon Cognito have it in `client_id`.
+	// Claim that holds the audience. Use `client_id` for Amazon Cognito access tokens.
 	AudienceClaim string `yaml:"audience_claim" zero:"aud"`
-	// Public keys of the issuer as a JWK set: a file, or an https URL (its `jwks_uri`). They are read again every five
-	// minutes, and when a token names a new one.
+	// File or HTTPS URL (`jwks_uri`) of the issuer's JWK set. It is reloaded every five minutes and when a token names an
+	// unknown key.
 	Keys string `yaml:"keys" zero:"none"`
-	// Algorithms that may sign, all with a public key.
+	// Accepted public-key signature algorithms.
 	Algorithms []string `yaml:"algorithms"`
-	// The claim that decides about the role. Dots lead into objects, as in `realm_access.roles`.
+	// Claim that determines the role. Dots select nested fields, as in `realm_access.roles`.
 	Claim string `yaml:"claim"`
-	// Roles by the values of that claim, as in `sluice-admins=admin`. Of several, the highest counts.
+	// Roles by claim value, such as `sluice-admins=admin`. The highest match applies.
 	Roles []string `yaml:"roles" zero:"none"`
 }
 
@@ -57,21 +57,21 @@ func (c *HTTPJWTConfig) verifier() jwt.Config {
 func (c *HTTPConfig) validateAuth(problem problems) {
 	a := &c.Auth
 	if !slices.Contains(auth.Roles, a.Anonymous) {
-		problem("http.auth.anonymous", "%q is no role: use none, telemetry, viewer, operator or admin", a.Anonymous)
+		problem("http.auth.anonymous", "invalid role %q: use none, telemetry, viewer, operator or admin", a.Anonymous)
 	}
 	for _, t := range [][2]string{{"admin_token", a.AdminToken}, {"viewer_token", a.ViewerToken}} {
 		if t[1] != "" && (len(t[1]) < token.GivenMin || strings.ContainsFunc(t[1], func(r rune) bool { return r <= ' ' || r > '~' })) {
-			problem("http.auth."+t[0], "is no token: use at least %d random characters of ASCII, without a space or the end of a line (openssl rand -hex 16)", token.GivenMin)
+			problem("http.auth."+t[0], "invalid token: use at least %d random ASCII characters without spaces or newlines (openssl rand -hex 16)", token.GivenMin)
 		}
 	}
 	if a.AdminToken != "" && a.AdminToken == a.ViewerToken {
-		problem("http.auth.viewer_token", "is the same as http.auth.admin_token: use another one")
+		problem("http.auth.viewer_token", "must differ from http.auth.admin_token")
 	}
 	if _, err := grants(a.Certificates); err != nil {
 		problem("http.auth.certificates", "%v", err)
 	}
 	if len(a.Certificates) > 0 && (c.TLS.ClientAuth == tlsfiles.ClientAuthNone || c.TLS.ClientAuth == "") {
-		problem("http.auth.certificates", "nobody shows one: set http.tls.client_auth to optional or required")
+		problem("http.auth.certificates", "client certificates are not requested: set http.tls.client_auth to optional or required")
 	}
 	if a.JWT.Issuer == "" && len(a.JWT.Audience) == 0 && a.JWT.Keys == "" && len(a.JWT.Roles) == 0 {
 		return
@@ -84,7 +84,7 @@ func (c *HTTPConfig) validateAuth(problem problems) {
 		problem("http.auth.jwt.roles", "%v", err)
 	}
 	if len(a.JWT.Roles) == 0 || a.JWT.Claim == "" {
-		problem("http.auth.jwt.roles", "nobody gets a role: name a claim, and the roles of its values")
+		problem("http.auth.jwt.roles", "no roles are granted: set a claim and map its values to roles")
 	}
 }
 
@@ -94,7 +94,7 @@ func grants(list []string) (map[string]auth.Role, error) {
 	for _, one := range list {
 		i := strings.LastIndexByte(one, '=')
 		if i < 1 || !slices.Contains(auth.Roles, auth.Role(one[i+1:])) {
-			return nil, fmt.Errorf("%q gives no role: write alice=admin; the roles are telemetry, viewer, operator and admin", one)
+			return nil, fmt.Errorf("invalid role mapping %q: use the form alice=admin; the roles are telemetry, viewer, operator and admin", one)
 		}
 		out[one[:i]] = auth.Role(one[i+1:])
 	}
@@ -106,9 +106,9 @@ func (c *HTTPConfig) open() []string {
 	if !c.Auth.Anonymous.May(auth.Operator) {
 		return nil
 	}
-	who := "who reaches it"
+	who := "who can reach it"
 	if c.TLS.ClientAuth == tlsfiles.ClientAuthRequired {
-		who = "with a certificate of http.tls.client_ca"
+		who = "with a certificate signed by http.tls.client_ca"
 	}
-	return []string{fmt.Sprintf("the HTTP API is open: everybody %s has the role %s. To close it, make a token (sluice token create NAME --role admin), then set http.auth.anonymous to none", who, c.Auth.Anonymous)}
+	return []string{fmt.Sprintf("the HTTP API is open: anyone %s has the role %s. To require authentication, create a token (sluice token create NAME --role admin), then set http.auth.anonymous to none", who, c.Auth.Anonymous)}
 }

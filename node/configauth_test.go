@@ -4,17 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/auth/devices"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 
 func TestWhoMayUseTheAPIIsCheckedAndToldWhileItIsOpen(t *testing.T) {
 	const idp = "jwt: {issuer: 'https://id', audience: [sluice], keys: 'https://id/keys', roles: ['cn=a,dc=b=admin']}"
 	for text, want := range map[string]string{
-		"{}": "", "{anonymous: none, " + idp + "}": "", "{anonymous: root}": `"root" is no role`,
-		"{certificates: [alice=admin]}": "nobody shows one", "{certificates: [alice]}": `"alice" gives no role`,
-		"{jwt: {issuer: x}}": "is not complete", "{jwt: {issuer: x, audience: [a], keys: f, roles: [a=viewer], algorithms: [HS256]}}": "HS256",
-		"{jwt: {issuer: x, audience: [a], keys: f}}": "nobody gets a role",
+		"{}": "", "{anonymous: none, " + idp + "}": "", "{anonymous: root}": `invalid role "root"`,
+		"{certificates: [alice=admin]}": "client certificates are not requested", "{certificates: [alice]}": `invalid role mapping "alice"`,
+		"{jwt: {issuer: x}}": "is incomplete", "{jwt: {issuer: x, audience: [a], keys: f, roles: [a=viewer], algorithms: [HS256]}}": "HS256",
+		"{jwt: {issuer: x, audience: [a], keys: f}}": "no roles are granted",
 	} {
 		cfg, err := LoadConfig(temp(t, "n.yaml", minimalConfig+"http: {auth: "+text+"}\n"), nil, nil)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -9,23 +9,21 @@ import (
 
 // BucketConfig names a bucket of an S3-compatible store.
 type BucketConfig struct {
-	// An S3-compatible object store, `https://HOST[:PORT]`; `http://` only inside your network.
+	// Object store URL, `https://HOST[:PORT]`. Use `http://` only on private networks.
 	Endpoint string `yaml:"endpoint" zero:"none"`
-	// Name of the bucket, which must exist.
+	// Name of an existing bucket.
 	Name string `yaml:"name" zero:"none"`
-	// Region of the bucket.
-	Region string `yaml:"region" zero:"the store is asked"`
-	// Prefix of all keys.
+	// Bucket region.
+	Region string `yaml:"region" zero:"detected"`
+	// Object key prefix.
 	Prefix string `yaml:"prefix" zero:"none"`
-	// Needs the rights to list the bucket, and to put, get and delete objects. Both keys empty:
-	// [credentials of the environment](sizing.md#credentials).
-	AccessKey string `yaml:"access_key" zero:"that of the environment"`
-	// Belongs to the access key; better set in the environment.
-	SecretKey string `yaml:"secret_key" zero:"that of the environment"`
-	// List of `NAME: VALUE` that the bucket wants with its objects ([examples](sizing.md#what-a-bucket-may-want)).
+	// Access key with list, put, get and delete permissions ([credentials](../guides/archive.md#credentials)).
+	AccessKey string `yaml:"access_key" zero:"from the environment"`
+	// Secret access key.
+	SecretKey string `yaml:"secret_key" zero:"from the environment"`
+	// Extra object headers, as `NAME: VALUE` ([examples](../guides/archive.md#upload-headers)).
 	Headers []string `yaml:"headers" zero:"none"`
-	// Where the bucket's name goes: `virtual` (in the host name), `path`, or `auto`. That is virtual for
-	// AWS, Google and Alibaba, and path for all others.
+	// Addressing style: `virtual`, `path` or `auto`. `auto` is virtual for AWS, Google and Alibaba, and path otherwise.
 	Addressing string `yaml:"addressing"`
 }
 

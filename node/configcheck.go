@@ -34,7 +34,7 @@ func (c *Config) Check(ctx context.Context, now time.Time) (warnings []string, e
 	}
 	if path := c.Alerts.Webhook.DeadLetters; path != "" {
 		if st, err := os.Stat(filepath.Dir(path)); err != nil || !st.IsDir() {
-			problem("alerts.webhook.dead_letters", "%s is no directory: make it, or choose another file", filepath.Dir(path))
+			problem("alerts.webhook.dead_letters", "%s is not a directory: create it, or choose another file", filepath.Dir(path))
 		}
 	}
 	for _, f := range c.tlsFiles() {
@@ -113,7 +113,7 @@ func (c *Config) checkAddresses(ctx context.Context, problem, warn problems) {
 		// Port 0: the node itself may be running.
 		probe, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 		if err != nil {
-			problem(l.key, "this machine cannot listen on %s (%v): use one of its addresses, or 0.0.0.0 and tell others the right one with advertise", host, errors.Unwrap(err))
+			problem(l.key, "this machine cannot listen on %s (%v): use one of its addresses, or 0.0.0.0 with an advertise address", host, errors.Unwrap(err))
 			continue
 		}
 		_ = probe.Close()
@@ -122,11 +122,11 @@ func (c *Config) checkAddresses(ctx context.Context, problem, warn problems) {
 	for _, seed := range c.Cluster.Seeds {
 		host, _, err := net.SplitHostPort(seed)
 		if err != nil {
-			problem("cluster.seeds", "%q is not host:port: name the cluster.gossip of a node", seed)
+			problem("cluster.seeds", "%q is not host:port: use the cluster.gossip address of a node", seed)
 			continue
 		}
 		if ips, err := net.DefaultResolver.LookupIPAddr(ctx, host); err != nil {
-			warn("cluster.seeds", "%s cannot be resolved now (%v): the node tries again for as long as it runs", host, err)
+			warn("cluster.seeds", "%s cannot be resolved now (%v): the node will keep retrying", host, err)
 		} else if !slices.ContainsFunc(ips, func(a net.IPAddr) bool { return a.IP.IsLoopback() }) {
 			elsewhere = seed
 		}
@@ -138,7 +138,7 @@ func (c *Config) checkAddresses(ctx context.Context, problem, warn problems) {
 		host, _, _ := net.SplitHostPort(a.addr)
 		ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
 		if err == nil && len(ips) > 0 && ips[0].IP.IsLoopback() {
-			problem(a.key, "%s is %v on this machine, where the node at %s cannot reach it: name an address of its network (/etc/hosts often gives a machine's own name to loopback)", host, ips[0].IP, elsewhere)
+			problem(a.key, "%s resolves to %v on this machine, which the node at %s cannot reach: use a routable address (/etc/hosts often maps a machine's own name to loopback)", host, ips[0].IP, elsewhere)
 		}
 	}
 }

@@ -15,14 +15,14 @@ import (
 
 func TestListenersThatTakeEachOthersPortAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"mqtt: {listen: '127.0.0.1:8080'}":                                                "http.listen: 127.0.0.1:8080 takes the port of mqtt.listen (127.0.0.1:8080)",
-		"mqtt: {listen: '0.0.0.0:8080', advertise: 'a:1'}":                                "http.listen: 127.0.0.1:8080 takes the port of mqtt.listen (0.0.0.0:8080)",
-		"mqtt: {listen: ':8080', advertise: 'a:1'}":                                       "http.listen: 127.0.0.1:8080 takes",
-		"mqtt: {listen: 'localhost:7401'}":                                                "mqtt.listen: localhost:7401 takes the port of cluster.gossip",
-		"mqtt: {websocket: {listen: '[::]:7400'}}":                                        "mqtt.websocket.listen: [::]:7400 takes the port of cluster.listen",
-		"debug: {listen: '127.0.0.1:1883'}":                                               "debug.listen: 127.0.0.1:1883 takes the port of mqtt.listen",
+		"mqtt: {listen: '127.0.0.1:8080'}":                                                "http.listen: 127.0.0.1:8080 uses the same port as mqtt.listen (127.0.0.1:8080)",
+		"mqtt: {listen: '0.0.0.0:8080', advertise: 'a:1'}":                                "http.listen: 127.0.0.1:8080 uses the same port as mqtt.listen (0.0.0.0:8080)",
+		"mqtt: {listen: ':8080', advertise: 'a:1'}":                                       "http.listen: 127.0.0.1:8080 uses the same port",
+		"mqtt: {listen: 'localhost:7401'}":                                                "mqtt.listen: localhost:7401 uses the same port as cluster.gossip",
+		"mqtt: {websocket: {listen: '[::]:7400'}}":                                        "mqtt.websocket.listen: [::]:7400 uses the same port as cluster.listen",
+		"debug: {listen: '127.0.0.1:1883'}":                                               "debug.listen: 127.0.0.1:1883 uses the same port as mqtt.listen",
 		"http: {listen: '127.0.0.1:70000'}":                                               `http.listen: "127.0.0.1:70000" has no port: use 1 to 65535`,
-		"mqtt: {listen: 'n0:8080'}\nhttp: {listen: '0.0.0.0:8080', advertise: 'n0:8080'}": "http.listen: 0.0.0.0:8080 takes the port of mqtt.listen (n0:8080)",
+		"mqtt: {listen: 'n0:8080'}\nhttp: {listen: '0.0.0.0:8080', advertise: 'n0:8080'}": "http.listen: 0.0.0.0:8080 uses the same port as mqtt.listen (n0:8080)",
 	} {
 		if _, err := LoadConfig(temp(t, "n.yaml", minimalConfig+text), nil, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)
@@ -65,14 +65,14 @@ func TestWhatTheMachineLacksIsNamed(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		base(filepath.Join(dir, "file")): "node.data: data directory is not writable: " + dir + "/file is a file: choose a directory",
-		base(dir):                        "node.data: identity file is damaged: " + dir + ` holds "file" but no node.json`,
+		base(dir):                        "node.data: identity file is damaged: " + dir + ` contains "file" but no node.json`,
 		good + "wal: {encryption: {key_file: " + dir + "/gone}}":       dir + "/gone",
-		good + "alerts: {webhook: {dead_letters: " + dir + "/gone/x}}": "alerts.webhook.dead_letters: " + dir + "/gone is no directory",
+		good + "alerts: {webhook: {dead_letters: " + dir + "/gone/x}}": "alerts.webhook.dead_letters: " + dir + "/gone is not a directory",
 		good + "http: {listen: '192.0.2.1:8080'}":                      "http.listen: this machine cannot listen on 192.0.2.1",
 		good + "http: {listen: 'nowhere.invalid:8080'}":                "http.listen: this machine cannot listen on nowhere.invalid",
 		good + "  seeds: ['192.0.2.1:7401', n1]":                       `cluster.seeds: "n1" is not host:port`,
-		good + "  seeds: ['192.0.2.1:7401']":                           "cluster.listen: 127.0.0.1 is 127.0.0.1 on this machine, where the node at 192.0.2.1:7401 cannot reach it",
-		good + "  seeds: ['192.0.2.1:7401']\n  advertise: localhost:1": "cluster.gossip: localhost is ",
+		good + "  seeds: ['192.0.2.1:7401']":                           "cluster.listen: 127.0.0.1 resolves to 127.0.0.1 on this machine, which the node at 192.0.2.1:7401 cannot reach",
+		good + "  seeds: ['192.0.2.1:7401']\n  advertise: localhost:1": "cluster.gossip: localhost resolves to ",
 	} {
 		if _, p := checked(t, text); !strings.Contains(p, want) {
 			t.Errorf("%s\n%s, want %s", text, p, want)
@@ -121,18 +121,18 @@ func TestCertificatesThatDoNotServeTheirPurposeAreNamed(t *testing.T) {
 	cluster := func(files string) string { return base + "  tls: {" + files + ", ca: " + a.Path("ca.pem") + "}\n" }
 	for text, want := range map[string]string{
 		cluster(good):       nilText,
-		cluster(expired):    "cluster.tls.cert: " + a.Path("expired.pem") + " has expired at ",
-		cluster(early):      "cluster.tls.cert: " + a.Path("early.pem") + " is valid from ",
-		cluster(serverOnly): "cluster.tls.cert: " + a.Path("server.pem") + " is not for clients, and nodes connect to each other: issue it with extendedKeyUsage serverAuth and clientAuth",
-		cluster(elsewhere):  "cluster.tls.cert: " + a.Path("elsewhere.pem") + " does not name n9",
-		base + "  tls: {" + good + ", ca: " + other.Path("ca.pem") + "}\n":                                   "cluster.tls.ca: no authority in " + other.Path("ca.pem") + " has signed",
-		base + "  tls: {" + good + ", ca: /gone.pem}\n":                                                      "cluster.tls.ca: /gone.pem is not there",
+		cluster(expired):    "cluster.tls.cert: " + a.Path("expired.pem") + " expired at ",
+		cluster(early):      "cluster.tls.cert: " + a.Path("early.pem") + " is not valid before ",
+		cluster(serverOnly): "cluster.tls.cert: " + a.Path("server.pem") + " is not a client certificate, which mTLS between nodes requires: issue it with extendedKeyUsage serverAuth and clientAuth",
+		cluster(elsewhere):  "cluster.tls.cert: " + a.Path("elsewhere.pem") + " is not valid for n9",
+		base + "  tls: {" + good + ", ca: " + other.Path("ca.pem") + "}\n":                                   "cluster.tls.ca: no CA in " + other.Path("ca.pem") + " has signed",
+		base + "  tls: {" + good + ", ca: /gone.pem}\n":                                                      "cluster.tls.ca: /gone.pem does not exist",
 		base + "http: {tls: {cert: " + a.Path("good.pem") + ", key: " + a.Path("soon.key") + "}}\n":          "http.tls.key: " + a.Path("soon.key") + " is not the key of " + a.Path("good.pem"),
-		base + "http: {advertise: 'a.example:1', tls: {" + good + "}}\n":                                     "http.tls.cert: " + a.Path("good.pem") + " does not name a.example, which others connect to",
+		base + "http: {advertise: 'a.example:1', tls: {" + good + "}}\n":                                     "http.tls.cert: " + a.Path("good.pem") + " is not valid for a.example, which others connect to",
 		base + "http: {tls: {" + good + "}}\n":                                                               nilText,
 		base + "mqtt: {advertise: 'a.example:1883', tls: {listen: '127.0.0.1:8883', " + good + "}}\n":        nilText, // of the plain listener
-		base + "mqtt: {advertise: 'a.example:8883', tls: {listen: '127.0.0.1:8883', " + good + "}}\n":        "mqtt.tls.cert: " + a.Path("good.pem") + " does not name a.example",
-		base + "mqtt: {tls: {listen: '127.0.0.1:8883', cert: " + a.Path("good.key") + ", key: /gone.key}}\n": "mqtt.tls.cert: " + a.Path("good.key") + " holds no PEM certificate",
+		base + "mqtt: {advertise: 'a.example:8883', tls: {listen: '127.0.0.1:8883', " + good + "}}\n":        "mqtt.tls.cert: " + a.Path("good.pem") + " is not valid for a.example",
+		base + "mqtt: {tls: {listen: '127.0.0.1:8883', cert: " + a.Path("good.key") + ", key: /gone.key}}\n": "mqtt.tls.cert: " + a.Path("good.key") + " contains no PEM certificate",
 	} {
 		if _, p := checked(t, text); !strings.Contains(p, want) {
 			t.Errorf("%s\n%s, want %s", text, p, want)

@@ -28,7 +28,7 @@ func (c *Config) takeCredentials(file string) error {
 	}
 	known, err := from.Cluster()
 	if err == nil && known == nil && from != own {
-		err = fmt.Errorf("%s has no cluster.json: name the directory that sluice cert init has made for this node", from)
+		err = fmt.Errorf("%s has no cluster.json: specify the directory that sluice cert init created for this node", from)
 	}
 	if err != nil && (from != own || c.Cluster.Secret == "") { // others look at the data directory
 		return fmt.Errorf("cluster.credentials: %w", err)

@@ -29,7 +29,7 @@ func overlayEnv(cfg *Config, environ []string) error {
 			continue
 		}
 		if value, known := names[name]; !known {
-			errs = append(errs, fmt.Errorf("environment variable %s matches no configuration key: the nearest is %s; sluice config print lists the keys", name, nearest.Name(name, maps.Keys(names))))
+			errs = append(errs, fmt.Errorf("environment variable %s matches no configuration key: the closest is %s; sluice config print lists the keys", name, nearest.Name(name, maps.Keys(names))))
 		} else if err := setValue(value.Value, text); err != nil {
 			errs = append(errs, fmt.Errorf("environment variable %s: %w", name, err))
 		}
@@ -43,11 +43,11 @@ func overlaySet(cfg *Config, set []string) error {
 	for _, s := range set {
 		key, text, ok := strings.Cut(s, "=")
 		if !ok || strings.ContainsAny(key, ":/@ ") { // it may be a URL with a password: do not repeat it
-			return errors.New("--set needs KEY=VALUE, mqtt.listen=127.0.0.1:1883 for example")
+			return errors.New("--set needs KEY=VALUE, for example mqtt.listen=127.0.0.1:1883")
 		}
 		value, known := values[key]
 		if !known {
-			return fmt.Errorf("--set %s: there is no such configuration key, the nearest is %s; sluice config print lists them", key, nearest.Name(key, maps.Keys(values)))
+			return fmt.Errorf("--set %s: unknown configuration key, the closest is %s; sluice config print lists the keys", key, nearest.Name(key, maps.Keys(values)))
 		}
 		if err := setValue(value.Value, text); err != nil {
 			return fmt.Errorf("--set %s: %w", key, err)
@@ -57,7 +57,7 @@ func overlaySet(cfg *Config, set []string) error {
 }
 
 // notConfig lists variables with our prefix that are not keys of the file.
-var notConfig = []string{"SLUICE_DATA", "SLUICE_API", "SLUICE_API_CA", "SLUICE_API_CERT", "SLUICE_API_KEY", "SLUICE_TOKEN", "SLUICE_JOIN", "SLUICE_BACKUP_KEY"}
+var notConfig = []string{"SLUICE_DATA", "SLUICE_API", "SLUICE_API_CA", "SLUICE_API_CERT", "SLUICE_API_KEY", "SLUICE_TOKEN", "SLUICE_JOIN", "SLUICE_HELP", "SLUICE_BACKUP_KEY"}
 
 // setting is a value of a configuration, to be read and set.
 type setting struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/internal/obs"
 )
 
@@ -41,7 +41,7 @@ func decodeTime(d *time.Duration, b []byte) error {
 	var text string
 	err := yaml.Unmarshal(b, &text)
 	if err == nil {
-		*d, err = clock.ParseDuration(text)
+		*d, err = duration.Parse(text)
 	}
 	return err
 }
@@ -57,9 +57,9 @@ func yamlError(err error, file []byte) error {
 		if regexp.MustCompile(`(^|[^\w.-])["']?`+regexp.QuoteMeta(name)+`["']?\s*:`).Match(file) && !oddName.MatchString(name) {
 			return s
 		}
-		return "unknown field, maybe a part of the value before it: put that into quotes"
+		return "unknown field, possibly part of the preceding value: put that value in quotes"
 	})
-	text = oddMap.ReplaceAllString(text, "this value is read as a map: put quotes around what has a colon, and around each address of a list")
+	text = oddMap.ReplaceAllString(text, "this value is read as a map: put quotes around values that contain a colon, including each address in a list")
 	return errors.New(obs.OneLine(text))
 }
 
@@ -83,7 +83,7 @@ func checkFile(file *ast.File) error {
 			continue
 		}
 		if bodies++; bodies > 1 {
-			return fmt.Errorf("%s a second document begins: a configuration is one, without a line of ---", place(doc.Body))
+			return fmt.Errorf("%s a second document begins: the configuration must be a single YAML document, remove the --- line", place(doc.Body))
 		}
 	}
 	c := valueChecker{values: valuesOf(&Config{})}

@@ -28,11 +28,11 @@ func TestFileThatNamesNothingKeepsTheDefaults(t *testing.T) {
 func TestConfigurationErrorsNamePlaceAndRemedy(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"node:\n  zonee: a\n", `[2:3] unknown field "zonee"`},
-		{minimalConfig + "flush: {interval: 5}\n", `[4:19] flush.interval: "5" is not a length of time: use a number with its unit`},
-		{minimalConfig + "flush:\n  interval: soon\n", `[5:13] flush.interval: "soon" is not a length of time`},
-		{minimalConfig + "store: {retention: 30 days}\n", `"30 days" is not a length of time: use a number with its unit, 500ms, 15m, 12h or 30d`},
-		{minimalConfig + "store: {retention: 1w}\n", `"1w" is not a length of time`},
-		{minimalConfig + "wal: {max_mib: 10GiB}\n", `wal.max_mib: "10GiB" is not a whole number: write it without fraction and unit`},
+		{minimalConfig + "flush: {interval: 5}\n", `[4:19] flush.interval: "5" is not a valid duration: use a number with a unit`},
+		{minimalConfig + "flush:\n  interval: soon\n", `[5:13] flush.interval: "soon" is not a valid duration`},
+		{minimalConfig + "store: {retention: 30 days}\n", `"30 days" is not a valid duration: use a number with a unit, such as 500ms, 15m, 12h or 30d`},
+		{minimalConfig + "store: {retention: 1w}\n", `"1w" is not a valid duration`},
+		{minimalConfig + "wal: {max_mib: 10GiB}\n", `wal.max_mib: "10GiB" is not a whole number: omit fractions and units`},
 		{minimalConfig + "wal: {encryption: {enabled: 2}}\n", `"2" is neither true nor false`},
 		{minimalConfig + "wal: {segment_mib: 1.5}\n", `[4:20] wal.segment_mib: "1.5" is not a whole number`},
 		{minimalConfig + "---\nwal: {segment_mib: 16}\n", "a second document begins"},
@@ -88,7 +88,7 @@ func TestOverridesOfEveryKind(t *testing.T) {
 		cfg.Log.Format != "json" || cfg.Store.Connections != 9 {
 		t.Errorf("got %+v", cfg)
 	}
-	if _, err := LoadConfig(temp(t, "n.yaml", minimalConfig), nil, []string{"wal.trailing_entries=-1"}); err == nil || !strings.Contains(err.Error(), `wal.trailing_entries: "-1" is less than 0`) {
+	if _, err := LoadConfig(temp(t, "n.yaml", minimalConfig), nil, []string{"wal.trailing_entries=-1"}); err == nil || !strings.Contains(err.Error(), `wal.trailing_entries: "-1" must not be negative`) {
 		t.Error(err)
 	}
 }

@@ -6,28 +6,27 @@ import (
 
 // HTTPConfig is the API's listener.
 type HTTPConfig struct {
-	// Address of the API; `0.0.0.0` is every interface.
+	// Listen address.
 	Listen string `yaml:"listen"`
-	// The address that clients are told. Needed when `listen` is `0.0.0.0`, and behind NAT.
+	// Address reported to clients. Required with `0.0.0.0` or NAT.
 	Advertise string `yaml:"advertise" zero:"http.listen"`
-	// With a certificate, the API speaks HTTPS only.
+	// HTTPS, which replaces plain HTTP.
 	TLS HTTPTLSConfig `yaml:"tls"`
-	// Who may use the API.
+	// Authentication and role-based access control (RBAC).
 	Auth HTTPAuthConfig `yaml:"auth"`
 }
 
 // HTTPTLSConfig makes the API speak HTTPS. The files are read again when they change.
 type HTTPTLSConfig struct {
-	// HTTPS with the certificate that the node has from the cluster's authority, if `cert` names no other.
+	// Use the node's certificate from the cluster CA, unless `cert` is set.
 	Enabled bool `yaml:"enabled"`
-	// PEM file of the certificate.
+	// PEM certificate file.
 	Cert string `yaml:"cert" zero:"HTTP"`
-	// PEM file of its key.
+	// PEM private key file.
 	Key string `yaml:"key" zero:"HTTP"`
-	// PEM file of the authorities that sign client certificates.
+	// PEM file of the CAs that sign client certificates.
 	ClientCA string `yaml:"client_ca" zero:"none"`
-	// `none`, `optional` or `required`. The last answers only clients with a certificate, Prometheus and
-	// health checks among them.
+	// mTLS mode: `none`, `optional` or `required`. It also applies to Prometheus and health checks.
 	ClientAuth tlsfiles.ClientAuth `yaml:"client_auth"`
 }
 
@@ -37,11 +36,11 @@ func (c *HTTPTLSConfig) files() tlsfiles.Files {
 
 func (c *HTTPConfig) validate(problem problems) {
 	validateListen("http.listen", c.Listen, problem)
-	validateReachable("http.advertise", c.Advertise, "clients reach", problem)
+	validateReachable("http.advertise", c.Advertise, "clients can reach", problem)
 	if t := c.TLS; t.Enabled && t.Cert == "" && t.Key == "" {
-		problem("http.tls", "is enabled, and this node has no certificate: set cert and key to PEM files, or see sluice cert --help")
+		problem("http.tls", "is enabled, but this node has no certificate: set cert and key to PEM files, or see sluice cert --help")
 	} else if (t.Cert == "") != (t.Key == "") || t.Cert == "" && t.ClientAuth != tlsfiles.ClientAuthNone && t.ClientAuth != "" {
-		problem("http.tls", "has no certificate: set cert and key to PEM files, or leave all of it out")
+		problem("http.tls", "has no certificate: set cert and key to PEM files, or remove the section")
 	}
 	c.validateAuth(problem)
 	validateClientAuth("http.tls", c.TLS.ClientAuth, c.TLS.ClientCA, problem)

@@ -9,16 +9,15 @@ import (
 
 // LogConfig is what the node says on stderr.
 type LogConfig struct {
-	// `debug`, `info`, `warn` or `error`; it [can be changed while the node runs](#log).
+	// `debug`, `info`, `warn` or `error`; [adjustable at runtime](#logging).
 	Level string `yaml:"level"`
-	// `text` (`key=value`) or `json` (an object per line, with lengths of time in nanoseconds).
+	// `text` (`key=value`) or `json` (one object per line, durations in nanoseconds).
 	Format obs.Format `yaml:"format"`
 }
 
 // DebugConfig is for whoever looks into a running node.
 type DebugConfig struct {
-	// host:port on loopback for Go's profiles, `127.0.0.1:6060` for example. They are under
-	// `/debug/pprof/`, and the replicas with the digests of their states under `/debug/replicas`.
+	// Loopback address for `/debug/pprof/` (profiles) and `/debug/replicas` (state digests).
 	Listen string `yaml:"listen" zero:"off"`
 }
 
@@ -36,6 +35,6 @@ func (c *LogConfig) validate(problem problems) {
 
 func (c *DebugConfig) validate(problem problems) {
 	if host, _, err := net.SplitHostPort(c.Listen); c.Listen != "" && (err != nil || !net.ParseIP(host).IsLoopback()) {
-		problem("debug.listen", "%q is not host:port on loopback (profiles show what is in memory): use 127.0.0.1:6060", c.Listen)
+		problem("debug.listen", "%q is not host:port on loopback (profiles expose memory contents): use 127.0.0.1:6060", c.Listen)
 	}
 }

@@ -4,53 +4,53 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/auth/jwt"
 	"github.com/sluice-iot/sluice/auth/webhook"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 
 // MQTTAuthConfig is who vouches for devices, beside the credentials that the cluster has
 // ([the order](../security/devices.md#what-counts)). It counts once `sluice device logins` is on.
 type MQTTAuthConfig struct {
-	// JSON Web Tokens, which devices give as their password, or as the user name.
+	// JSON Web Tokens, sent as the password or user name.
 	JWT MQTTJWTConfig `yaml:"jwt"`
-	// A function that says over HTTP who a client is and what it may do, as the custom authorisers of AWS IoT Core do.
+	// Authentication webhook, compatible with AWS IoT custom authorizers.
 	Webhook MQTTWebhookConfig `yaml:"webhook"`
 }
 
 // MQTTJWTConfig says which JSON Web Tokens are those of devices.
 type MQTTJWTConfig struct {
-	// Public keys as a JWK set: a file, or an https URL. They are read again every five minutes, and when a token names a
-	// new one.
-	Keys string `yaml:"keys" zero:"only devices with a public key of their own have JWT"`
-	// The claim `iss`, to the letter. With keys from a URL, set this or `audience`: they may sign for others, too.
+	// File or HTTPS URL of a JWK set. It is reloaded every five minutes and when a token names an unknown key.
+	Keys string `yaml:"keys" zero:"registered device keys only"`
+	// Exact value of the `iss` claim. With keys from a URL, set this or `audience` to exclude other applications' tokens.
 	Issuer string `yaml:"issuer" zero:"any"`
-	// One of these must be in the claim that `audience_claim` names.
+	// Accepted audiences.
 	Audience []string `yaml:"audience" zero:"any"`
-	// The claim that holds the audience. Access tokens of Amazon Cognito have it in `client_id`.
+	// Claim that holds the audience. Use `client_id` for Amazon Cognito access tokens.
 	AudienceClaim string `yaml:"audience_claim" zero:"aud"`
-	// Algorithms that may sign, all with a public key.
+	// Accepted public-key signature algorithms.
 	Algorithms []string `yaml:"algorithms"`
-	// The claim that is the device id. Dots lead into objects.
+	// Claim that holds the device ID. Dots select nested fields.
 	Claim string `yaml:"claim"`
-	// The longest time from `iat`, or from now, to `exp`. A connection ends with its token.
+	// Maximum time from `iat`, or now, to `exp`. The connection closes when its token expires.
 	LifetimeMax time.Duration `yaml:"lifetime_max" range:"1m to 8784h"`
-	// How far the clocks of whoever signs, devices maybe, and of the node may be apart.
+	// Tolerated clock difference between the signer and the node.
 	ClockSkew time.Duration `yaml:"clock_skew" range:"1s to 1h"`
 }
 
 // MQTTWebhookConfig is a function over HTTP.
 type MQTTWebhookConfig struct {
-	// https URL. `{name}` in it stands for the authoriser that a client names.
-	URL string `yaml:"url" zero:"nobody is asked"`
-	// Ask it about clients, too, that name no authoriser and give a password: it is that of an account no more.
+	// HTTPS URL of the webhook. `{name}` is replaced with the authorizer that the client names.
+	URL string `yaml:"url" zero:"off"`
+	// Also call it for clients that send a password but name no authorizer. Their registered passwords then no longer
+	// apply.
 	Default bool `yaml:"default"`
-	// PEM file with the public RSA keys that sign tokens. Others are refused without asking.
-	PublicKey string `yaml:"public_key" zero:"signatures are not looked at"`
-	// Name of the parameter that has the token.
+	// PEM file of RSA public keys that verify token signatures before the webhook is called.
+	PublicKey string `yaml:"public_key" zero:"no verification"`
+	// Name of the token parameter.
 	TokenKey string `yaml:"token_key"`
-	// Allows http to other machines, where anybody on the way reads passwords and can let clients in.
+	// Allow plain HTTP to other hosts, which exposes passwords and permits forged responses.
 	PlainHTTP bool `yaml:"plain_http"`
 }
 
@@ -76,10 +76,10 @@ func (c *MQTTAuthConfig) validate(problem problems) {
 		problem("mqtt.auth.jwt", "%v", err)
 	}
 	if c.JWT.Keys != "" && c.JWT.Claim == "" {
-		problem("mqtt.auth.jwt.claim", "is empty: name the claim that is the device id, sub for example")
+		problem("mqtt.auth.jwt.claim", "is empty: specify the claim that contains the device id, for example sub")
 	}
 	if c.JWT.Keys == "" && (c.JWT.Issuer != "" || len(c.JWT.Audience) > 0) {
-		problem("mqtt.auth.jwt.keys", "is empty, so that no token counts: name a file or an https URL")
+		problem("mqtt.auth.jwt.keys", "is empty, so no token can be verified: specify a file or an https URL")
 	}
 	if c.Webhook.URL != "" {
 		f := c.Webhook.function()
@@ -87,7 +87,7 @@ func (c *MQTTAuthConfig) validate(problem problems) {
 			problem("mqtt.auth.webhook", "%v", err)
 		}
 	} else if c.Webhook.Default || c.Webhook.PublicKey != "" {
-		problem("mqtt.auth.webhook.url", "is empty, so that nobody is asked: name an https URL")
+		problem("mqtt.auth.webhook.url", "is empty, so the webhook is never called: specify an https URL")
 	}
 }
 
@@ -98,9 +98,9 @@ func (c *MQTTConfig) open(mode devices.Mode, ruled bool) []string {
 	case known, mode == devices.Required, ruled && mode == devices.Off: // with policies, who has proven nothing has nothing
 		return nil
 	case mode == devices.Learn:
-		return []string{"MQTT is open to devices that are new, whoever connects as one. Once all have come: sluice device logins required"}
+		return []string{"MQTT is open to new devices: any client can register as one. Once all devices have connected, run: sluice device logins required"}
 	}
-	return []string{"MQTT is open: whoever reaches it can be any device. To close it, let the devices show what they have (sluice device logins learn), then ask for it (sluice device logins required)"}
+	return []string{"MQTT is open: anyone who can reach it can act as any device. To require authentication, record the devices' existing credentials (sluice device logins learn), then enforce them (sluice device logins required)"}
 }
 
 // readable says that devices log in where they can show no certificate, unless a load balancer ends their TLS.
@@ -108,7 +108,7 @@ func (c *Config) readable(mode devices.Mode) []string {
 	if mode == devices.Off || c.MQTT.TLS.Listen+c.MQTT.WebSocket.TLSListen+c.Shared.Listen != "" || len(c.MQTT.ProxyFrom) > 0 {
 		return nil
 	}
-	return []string{"MQTT has no TLS: devices cannot show certificates, and whoever is on the way reads their tokens and passwords. Set mqtt.tls.listen (docs/security/nodes.md)"}
+	return []string{"MQTT has no TLS: devices cannot use mTLS, and their tokens and passwords are sent in plain text. Set mqtt.tls.listen (docs/guides/security/nodes.md)"}
 }
 
 // vouchers makes what knows devices that have no account.

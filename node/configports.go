@@ -42,7 +42,7 @@ func (c *Config) validatePorts(problem problems) {
 		}
 		for _, t := range taken {
 			if t.port == n && n != 0 && overlap(t.host, host) {
-				problem(l.key, "%s takes the port of %s (%s): use another one, %s for example", l.addr, t.key, t.addr, net.JoinHostPort(host, strconv.Itoa(n%65535+1)))
+				problem(l.key, "%s uses the same port as %s (%s): use another port, for example %s", l.addr, t.key, t.addr, net.JoinHostPort(host, strconv.Itoa(n%65535+1)))
 				break
 			}
 		}

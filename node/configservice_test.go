@@ -52,7 +52,7 @@ func TestTyposInVariablesAreNamed(t *testing.T) {
 		name, _, _ := strings.Cut(typo, "=")
 		for _, services := range [][]string{nil, serviceOf("sluice-y", "10.96.0.10", "1883")} {
 			_, err := LoadConfig(temp(t, "n.yaml", ""), slices.Concat(minimalEnv, services, []string{typo}), nil)
-			if err == nil || !strings.Contains(err.Error(), name+" matches no configuration key: the nearest is "+want) {
+			if err == nil || !strings.Contains(err.Error(), name+" matches no configuration key: the closest is "+want) {
 				t.Errorf("%s: %v", typo, err)
 			}
 		}

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/cluster/health"
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

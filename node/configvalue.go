@@ -7,16 +7,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 )
 
 // setValue reads what a variable or --set gives a key; lists are separated by commas. An error
 // says why the text is no value of the type, in words that help whoever wrote it.
 func setValue(v reflect.Value, text string) error {
 	if v.Type() == reflect.TypeFor[time.Duration]() {
-		d, err := clock.ParseDuration(text)
+		d, err := duration.Parse(text)
 		if err != nil {
-			return fmt.Errorf("%s is not a length of time: use a number with its unit, 500ms, 15m, 12h or 30d", harmless(text))
+			return fmt.Errorf("%s is not a valid duration: use a number with a unit, such as 500ms, 15m, 12h or 30d", harmless(text))
 		}
 		v.SetInt(int64(d))
 		return nil
@@ -29,12 +29,12 @@ func setValue(v reflect.Value, text string) error {
 	case reflect.Int, reflect.Uint64:
 		n, err := strconv.ParseInt(text, 0, 64)
 		if err != nil {
-			return fmt.Errorf("%s is not a whole number: write it without fraction and unit, the unit is in the name of the key", harmless(text))
+			return fmt.Errorf("%s is not a whole number: omit fractions and units (the unit is part of the key name)", harmless(text))
 		}
 		if v.CanInt() {
 			v.SetInt(n)
 		} else if n < 0 {
-			return fmt.Errorf("%q is less than 0", text)
+			return fmt.Errorf("%q must not be negative", text)
 		} else {
 			v.SetUint(uint64(n))
 		}
@@ -62,7 +62,7 @@ func setValue(v reflect.Value, text string) error {
 // URL with a password that has got the wrong key.
 func harmless(text string) string {
 	if len(text) > 20 || strings.ContainsAny(text, ":@") {
-		return "the value, which is not shown here,"
+		return "the value (redacted)"
 	}
 	return strconv.Quote(text)
 }

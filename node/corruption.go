@@ -62,7 +62,7 @@ func (d *damages) list() []api.Damage {
 func (d *damages) register(reg prometheus.Registerer) {
 	for _, kind := range []string{kindLog, kindSnapshot, kindSegment} {
 		reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "sluice_node_damages_total", Help: "What this process has found damaged on its disk, by kind: log, snapshot or segment.",
+			Name: "sluice_node_damages_total", Help: "Corruption found on disk by this process, by kind: log, snapshot or segment.",
 			ConstLabels: prometheus.Labels{"kind": kind},
 		}, func() float64 {
 			d.mu.Lock()
@@ -150,7 +150,7 @@ func (n *node) segmentTroubles() (out []string) {
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		out = append(out, fmt.Sprintf("node %s: %d segments of shard %d are damaged; they are being fetched from its other replicas, and this one does not vote meanwhile", n.identity.Node(), left[id], id))
+		out = append(out, fmt.Sprintf("node %s: %d segments of shard %d are damaged; they are being fetched from other replicas, and this replica does not vote until then", n.identity.Node(), left[id], id))
 	}
 	return out
 }

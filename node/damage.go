@@ -11,9 +11,9 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/fencing"
 	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/store/agreement"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/wal"
 )
@@ -31,7 +31,7 @@ func (e *damageError) Error() string { return "data directory is damaged: " + e.
 
 func (e *damageError) Unwrap() error { return e.cause }
 
-var errLogGone = errors.New("the log is gone")
+var errLogGone = errors.New("the log is missing")
 
 // Run runs a node until ctx ends or something fatal happens. Damage is not fatal:
 // the process goes on as another incarnation. version is what status and API say.
@@ -41,7 +41,7 @@ func Run(ctx context.Context, log *obs.Log, version string, cfg Config) error {
 	defer stop()
 	err := runOn(ctx, slog.New(log), version, cfg, system{said: log, errors: reporter})
 	if err != nil && (reporter != nil || cfg.Log.Format == obs.JSON) { // the caller's line of text reaches neither
-		logger.Error("node ends", "err", err)
+		logger.Error("node exiting", "err", err)
 	}
 	return err
 }
@@ -61,7 +61,7 @@ func runOn(ctx context.Context, logger *slog.Logger, version string, cfg Config,
 			return err
 		}
 		if next != nil {
-			logger.Error("data directory is damaged: this node stops voting and is rebuilt as a new incarnation", "node", cfg.Node.ID, "zone", cfg.Node.Zone, "err", err)
+			logger.Error("data directory is damaged: this node stops voting and will be rebuilt as a new incarnation", "node", cfg.Node.ID, "zone", cfg.Node.Zone, "err", err)
 		}
 		damage = next
 	}
@@ -124,14 +124,14 @@ func (n *node) renew(cause error) error {
 	if err != nil {
 		return fmt.Errorf("set aside the damaged data directory: %w (%w)", err, cause)
 	}
-	n.logger.Error("data directory set aside, nothing is deleted; this node is rebuilt from its peers", "old", old, "peer", n.identity.Peer(), "aside", aside, "err", cause)
+	n.logger.Error("data directory set aside, nothing deleted; rebuilding this node from its peers", "old", old, "peer", n.identity.Peer(), "aside", aside, "err", cause)
 	return nil
 }
 
 // checkMetaSnapshots finds a meta group that could not start from its snapshot.
 func (n *node) checkMetaSnapshots() error {
 	name, err := raftgroup.CheckSnapshots(n.logger, filepath.Join(n.cfg.Node.Data, "meta"), n.log.Group(meta.Group), func(name string, err error) {
-		n.sys.found.note(kindSnapshot, fmt.Sprintf("snapshot %s of the meta group is damaged, its log reaches back far enough: %v", name, err))
+		n.sys.found.note(kindSnapshot, fmt.Sprintf("snapshot %s of the meta group is damaged, but the state can be recovered from the log: %v", name, err))
 	})
 	if name != "" {
 		return &damageError{fmt.Errorf("snapshot %s of the meta group: %w", name, err)}
@@ -167,14 +167,14 @@ type wait struct {
 
 // join makes this node a member, however long that takes.
 func (n *node) join(ctx context.Context, self meta.Node) error {
-	n.waiting.Store(&wait{"no quorum of the meta group has answered yet", time.Now().Add(joinQuickly)})
+	n.waiting.Store(&wait{"no quorum of the meta group has responded yet", time.Now().Add(joinQuickly)})
 	defer n.waiting.Store(nil)
 	said := time.Time{}
 	return n.meta.Join(ctx, self, func(err error) {
 		n.waiting.Store(&wait{obs.OneLine(err.Error()), time.Now()})
 		if time.Since(said) > joinWarnEvery {
 			said = time.Now()
-			n.logger.Warn("waiting to take the place of an earlier incarnation", "peer", n.identity.Peer(), "err", err)
+			n.logger.Warn("waiting to replace an earlier incarnation", "peer", n.identity.Peer(), "err", err)
 		}
 	})
 }

@@ -30,7 +30,7 @@ func (n *node) serveDebug(context.Context) (func() error, error) {
 	srv := &http.Server{Handler: m, ReadHeaderTimeout: 5 * time.Second}
 	n.running.Go(func() {
 		if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			n.logger.Warn("serve profiles", "err", err)
+			n.logger.Warn("cannot serve profiles", "err", err)
 		}
 	})
 	return srv.Close, nil

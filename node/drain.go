@@ -27,7 +27,7 @@ func (n *node) watchDraining(ctx context.Context) {
 				n.handOverMeta(ctx)
 			}
 		} else if !draining && drained && ctx.Err() == nil {
-			n.logger.Info("the drain was ended: this node begins to serve again")
+			n.logger.Info("drain cancelled, resuming service")
 			n.fail(errDrainEnded)
 			return
 		}
@@ -49,17 +49,17 @@ func (n *node) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), drainMax)
 	defer cancel()
 	if err := n.broker.Load().Drain(ctx); err != nil {
-		n.logger.Warn("drain broker", "err", err)
+		n.logger.Warn("cannot drain broker", "err", err)
 	}
 	if err := n.intake.Drain(ctx); err != nil {
-		n.logger.Warn("drain ingest", "err", err)
+		n.logger.Warn("cannot drain ingest pipeline", "err", err)
 	}
 	n.flushSessions()
 	if n.othersServe() {
 		ctx, cancel := context.WithTimeout(context.Background(), handOverMax)
 		defer cancel()
 		if err := n.host.HandOverAll(ctx); err != nil {
-			n.logger.Debug("leaderships not handed over", "err", err)
+			n.logger.Debug("cannot transfer shard leadership", "err", err)
 		}
 	}
 	n.drained.Store(true)
@@ -101,7 +101,7 @@ func (n *node) handOverMeta(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handOverMax)
 	defer cancel()
 	if err := n.meta.HandOver(ctx); err != nil {
-		n.logger.Debug("leadership of the meta group not handed over", "err", err)
+		n.logger.Debug("cannot transfer meta group leadership", "err", err)
 	}
 }
 
@@ -115,6 +115,6 @@ func (n *node) stopServing() {
 	n.handOverMeta(ctx)
 	n.prepareRestart()
 	if err := n.gossip.Leave(ctx); err != nil {
-		n.logger.Debug("leave not announced", "err", err)
+		n.logger.Debug("cannot announce departure to other nodes", "err", err)
 	}
 }

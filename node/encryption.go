@@ -12,14 +12,12 @@ import (
 
 // EncryptionConfig is encryption at rest of the log, and of the files that hold its content.
 type EncryptionConfig struct {
-	// Encrypt every record written from now on, and snapshots; needs a key. It costs 32 bytes per record and about a
-	// microsecond per 2 KiB. Reading needs the keys alone.
+	// Encrypt new records and snapshots; requires a key. Adds 32 bytes per record. Decryption needs only the keys.
 	Enabled bool `yaml:"enabled"`
-	// File with operator keys, one per line; keep it elsewhere than `node.data`. Each is 32 random bytes in
-	// base64 or hexadecimal (`head -c 32 /dev/urandom | base64`); `#` begins a comment. The first key
-	// encrypts new segments, all of them can decrypt.
+	// File with one key per line; keep it outside `node.data`. Keys are 32 bytes in base64 or hexadecimal (`openssl rand
+	// -base64 32`), and `#` starts a comment. The first key encrypts; all keys decrypt.
 	KeyFile string `yaml:"key_file" zero:"none"`
-	// The same, separated by commas, for `SLUICE_WAL_ENCRYPTION_KEY`. Keys of the file come first.
+	// Comma-separated keys, which follow those in `key_file`.
 	Key string `yaml:"key" zero:"none"`
 }
 
@@ -32,7 +30,7 @@ func (c *EncryptionConfig) Keys() ([]wal.Key, error) {
 			return nil, fmt.Errorf("read wal.encryption.key_file: %w", err)
 		}
 		if text = string(b) + "\n"; len(b) == 0 {
-			return nil, fmt.Errorf("wal.encryption.key_file %s is empty: head -c 32 /dev/urandom | base64 makes a key", c.KeyFile)
+			return nil, fmt.Errorf("wal.encryption.key_file %s is empty: generate a key with head -c 32 /dev/urandom | base64", c.KeyFile)
 		}
 	}
 	keys, err := wal.ParseKeys(text + c.Key)

@@ -12,10 +12,9 @@ import (
 
 // ErrorsConfig is a server that collects errors.
 type ErrorsConfig struct {
-	// DSN of a project in Sentry or a compatible server, which gets [panics and errors](tracing.md#errors): `https://KEY@HOST/PROJECT`.
-	// Better set as `SLUICE_ERRORS_DSN`.
+	// Sentry-compatible DSN for [panics and errors](../guides/tracing.md#error-reporting-with-sentry), `https://KEY@HOST/PROJECT`.
 	DSN string `yaml:"dsn" zero:"none"`
-	// Tells this cluster from others in that project: `staging`.
+	// Sentry environment, such as `staging`.
 	Environment string `yaml:"environment" zero:"the server's default"`
 }
 
@@ -37,7 +36,7 @@ func reportErrors(ctx context.Context, logger *slog.Logger, log *obs.Log, versio
 		DSN: cfg.Errors.DSN, Environment: cfg.Errors.Environment, Version: version, Node: string(cfg.Node.ID), Zone: string(cfg.Node.Zone), Secrets: cfg.secrets(),
 	})
 	if err != nil {
-		logger.Warn("errors are not reported", "err", err)
+		logger.Warn("error reporting is unavailable", "err", err)
 		return nil, func() {}
 	}
 	log.OnError(r.Report)
@@ -45,7 +44,7 @@ func reportErrors(ctx context.Context, logger *slog.Logger, log *obs.Log, versio
 		err = r.WatchCrashes(ctx, cfg.Node.Data)
 	}
 	if err != nil {
-		logger.Warn("a crash will not be reported", "err", err)
+		logger.Warn("crash reporting is unavailable", "err", err)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // what goes wrong while the node stops is reported, too
 	var running sync.WaitGroup

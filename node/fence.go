@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/internal/fencing"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -25,7 +26,7 @@ type fence struct {
 }
 
 // errFenced ends the run of a node that a peer has rejected after it was admitted. The next run finds out what follows.
-var errFenced = fmt.Errorf("a peer knows a later state of this node: %w", errRestart)
+var errFenced = fmt.Errorf("a peer has seen a later state of this node: %w", errRestart)
 
 // openFence records this start in the log. It comes before the first connection.
 func (n *node) openFence() (err error) {
@@ -83,7 +84,7 @@ func (n *node) awaitAdmission(ctx context.Context) error {
 		},
 		Withdraw: func() {
 			if err := n.gossip.Close(); err != nil {
-				n.logger.Warn("close gossip of a duplicate node", "err", err)
+				n.logger.Warn("cannot stop gossip on duplicate node", "err", err)
 			}
 		},
 	})
@@ -150,7 +151,7 @@ func (n *node) viewWithout(peer string) *fencing.View {
 const lossFile = "rollback.alarm"
 
 func (n *node) noteLoss(text string) {
-	if err := os.WriteFile(filepath.Join(n.cfg.Node.Data, lossFile), []byte(text), 0o640); err != nil {
+	if err := vfs.ReplaceFile(filepath.Join(n.cfg.Node.Data, lossFile), []byte(text), 0o640); err != nil {
 		n.logger.Error("acknowledged data may be lost, and the alarm cannot be stored", "alarm", text, "err", err)
 	}
 }
@@ -161,5 +162,5 @@ func (n *node) lossAlarms() []string {
 	if err != nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s; remove %s to end this alarm", text, path)}
+	return []string{fmt.Sprintf("%s; remove %s to clear this alarm", text, path)}
 }

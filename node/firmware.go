@@ -121,7 +121,7 @@ func (n *node) firmwareRoom(size int64) error {
 	if n.sys.disk != nil || free < 0 || free-size >= all/100*firmwareFreePercent {
 		return nil
 	}
-	return firmware.Errorf(firmware.ErrConflict, "node %s has %d MiB free, and %d MiB more would leave less than %d %% of its disk, which telemetry needs: delete firmware, or make room",
+	return firmware.Errorf(firmware.ErrConflict, "node %s has %d MiB free, and another %d MiB would leave less than the %d %% of its disk reserved for telemetry: delete firmware or free some space",
 		n.identity.Node(), free>>20, (size+1<<20-1)>>20, firmwareFreePercent)
 }
 

@@ -180,7 +180,7 @@ func (n *node) flushSessions() {
 	ctx, cancel := context.WithTimeout(context.Background(), flushMax)
 	defer cancel()
 	if err := n.pubsub.Flush(ctx); err != nil {
-		n.logger.Warn("the shards will find out by themselves which clients are gone", "err", err)
+		n.logger.Warn("cannot report disconnected clients; the shards will detect them later", "err", err)
 	}
 }
 
@@ -194,15 +194,15 @@ func registerSessions(reg prometheus.Registerer, host *shard.Host) error {
 	}{
 		{"sessions", "Sessions, connected or not.", func(c session.Counts) float64 { return float64(c.Sessions) }},
 		{"sessions_connected", "Sessions whose client is connected to any node.", func(c session.Counts) float64 { return float64(c.Connected) }},
-		{"queued_messages", "Messages that wait for an acknowledgement of a durable session.", func(c session.Counts) float64 { return float64(c.Queued) }},
-		{"queued_bytes", "Their bytes.", func(c session.Counts) float64 { return float64(c.QueuedBytes) }},
+		{"queued_messages", "Messages awaiting acknowledgement by a durable session.", func(c session.Counts) float64 { return float64(c.Queued) }},
+		{"queued_bytes", "Bytes of messages awaiting acknowledgement by a durable session.", func(c session.Counts) float64 { return float64(c.QueuedBytes) }},
 		{"retained_messages", "Retained messages.", func(c session.Counts) float64 { return float64(c.Retained) }},
-		{"wills_due", "Wills that are being sent.", func(c session.Counts) float64 { return float64(c.Wills) }},
-		{"dropped_full", "Messages that did not fit into a queue, since the cluster began.", func(c session.Counts) float64 { return float64(c.Drops.Full) }},
-		{"dropped_aged", "Messages that waited too long, since the cluster began.", func(c session.Counts) float64 { return float64(c.Drops.Aged) }},
-		{"dropped_expired", "Messages whose expiry interval passed in a full queue, since the cluster began.", func(c session.Counts) float64 { return float64(c.Drops.Expired) }},
+		{"wills_due", "Will messages being sent.", func(c session.Counts) float64 { return float64(c.Wills) }},
+		{"dropped_full", "Messages dropped because a queue was full, since the cluster was created.", func(c session.Counts) float64 { return float64(c.Drops.Full) }},
+		{"dropped_aged", "Messages dropped because they were queued for too long, since the cluster was created.", func(c session.Counts) float64 { return float64(c.Drops.Aged) }},
+		{"dropped_expired", "Messages whose expiry interval passed in a full queue, since the cluster was created.", func(c session.Counts) float64 { return float64(c.Drops.Expired) }},
 	} {
-		opts := prometheus.GaugeOpts{Namespace: "sluice", Subsystem: "session", Name: g.name, Help: g.help + " Of the shards led here."}
+		opts := prometheus.GaugeOpts{Namespace: "sluice", Subsystem: "session", Name: g.name, Help: g.help + " Covers the shards led by this node."}
 		errs = append(errs, reg.Register(prometheus.NewGaugeFunc(opts, func() float64 { return g.value(host.SessionCounts()) })))
 	}
 	return errors.Join(errs...)

@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/jobs"
-	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

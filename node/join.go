@@ -23,14 +23,14 @@ func Join(ctx context.Context, logger *slog.Logger, path string, environ, set []
 	}
 	own := cfg.ownCredentials()
 	if known, err := own.Cluster(); known != nil || err != nil {
-		logger.Info("this node has joined before, and needs no token", "credentials", string(own))
+		logger.Info("this node has already joined and needs no token", "credentials", string(own))
 		return err
 	}
 	if cfg.Node.ID != t.Node {
-		return fmt.Errorf("the token is for node %s, and node.id is %q: correct one of them", t.Node, cfg.Node.ID)
+		return fmt.Errorf("the token is for node %s, but node.id is %q: correct one of them", t.Node, cfg.Node.ID)
 	}
 	if cfg.Cluster.Secret != "" || cfg.Cluster.Credentials != "" {
-		return errors.New("the configuration has cluster.secret or cluster.credentials, and the token brings others: remove them, or do without the token")
+		return errors.New("cluster.secret or cluster.credentials is configured, but the join token provides its own: remove these settings, or omit the token")
 	}
 	trial := cfg // what else is wrong is told before the token is used
 	trial.Cluster.Secret = strings.Repeat("x", secretBytesMin)
@@ -43,7 +43,7 @@ func Join(ctx context.Context, logger *slog.Logger, path string, environ, set []
 		if err == nil || errors.As(err, new(*nodecert.RefusedError)) || ctx.Err() != nil {
 			return err
 		}
-		logger.Warn("waiting to be let into the cluster", "err", err)
+		logger.Warn("waiting for admission to the cluster", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(joinEvery):

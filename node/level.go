@@ -15,17 +15,17 @@ func (n *node) followLevel(ctx context.Context) {
 		changed := n.meta.Watch()
 		st := n.meta.State()
 		if st.Feature > feature.Latest {
-			n.fail(fmt.Errorf("the cluster is newer than this program: it is at feature level %d, sluice %s knows %d; start this node with the release of the others", st.Feature, n.version, feature.Latest))
+			n.fail(fmt.Errorf("the cluster is newer than this program: it is at feature level %d, sluice %s supports %d; start this node with the same release as the others", st.Feature, n.version, feature.Latest))
 			return
 		}
 		// The release before is turned away by the leader of the meta group, with better words than it finds for a sealed
 		// directory. But started on all nodes at once it leads itself, and would skip the entries that it does not know.
 		seal := st.Feature >= feature.Operations && (st.Decisions > 0 || len(st.Moves) > 0)
 		if err := n.identity.Reach(st.Feature, n.version, seal); err != nil {
-			n.logger.Warn("feature level not recorded in the data directory, trying again with the next change", "err", err)
+			n.logger.Warn("cannot record the feature level in the data directory, retrying on the next change", "err", err)
 		}
 		if st.Feature > said && st.Feature < feature.Latest {
-			n.logger.Info("the upgrade is not finished, so nodes can go back to the release before; "+feature.Remedy,
+			n.logger.Info("the upgrade is not finished, so nodes can still be rolled back to the previous release; "+feature.Remedy,
 				"feature_level", st.Feature, "known", feature.Latest, "waiting", strings.Join(feature.Between(st.Feature, feature.Latest), "; "))
 		} else if st.Feature > said && said > 0 {
 			n.logger.Info("the upgrade is finished", "feature_level", st.Feature)

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/internal/capacity"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 
@@ -23,7 +24,7 @@ func (c *MQTTConfig) proxies() (out []netip.Prefix, err error) {
 			p, perr = netip.PrefixFrom(a, a.BitLen()), nil
 		}
 		if perr != nil {
-			err = errors.Join(err, fmt.Errorf("%q is no network: use 10.0.0.0/8 or an address", s))
+			err = errors.Join(err, fmt.Errorf("invalid network %q: use a CIDR such as 10.0.0.0/8, or an address", s))
 			continue
 		}
 		out = append(out, p.Masked())
@@ -69,4 +70,18 @@ func (c *MQTTConfig) broker(logger *slog.Logger) (broker.Config, error) {
 		}
 	}
 	return cfg, nil
+}
+
+// limitConnections sets and logs the effective connection limit.
+func (n *node) limitConnections(cfg *broker.Config) {
+	resources, configured := capacity.Detect(), n.cfg.MQTT.ConnectionsMax
+	if n.sys.listen != nil {
+		resources.Files = 0 // simulated connections have no descriptors
+	}
+	limit := resources.Limit(configured)
+	cfg.ConnectionsMax, cfg.SocketsMax = limit.Connections, limit.Sockets
+	n.logger.Info("mqtt connection limit", "limit", limit.Connections, "source", limit.Source, "memory_bytes", resources.MemoryBytes, "files", resources.Files)
+	if limit.Connections < configured {
+		n.logger.Warn("mqtt.connections_max exceeds what the open file limit allows: raise LimitNOFILE or ulimit -n", "configured", configured, "limit", limit.Connections)
+	}
 }

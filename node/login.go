@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/sluice-iot/sluice/auth/devices"
-	"github.com/sluice-iot/sluice/auth/provision"
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
+	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 

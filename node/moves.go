@@ -8,9 +8,9 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
 	"github.com/sluice-iot/sluice/cluster/gossip"
-	"github.com/sluice-iot/sluice/cluster/guard"
-	"github.com/sluice-iot/sluice/cluster/rebalance"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/control/guard"
+	"github.com/sluice-iot/sluice/internal/control/rebalance"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -36,7 +36,7 @@ func (n *node) view(ctx context.Context) (*guard.View, error) {
 	syncing, cancel := context.WithTimeout(ctx, healthMax)
 	defer cancel()
 	if err := n.meta.Sync(syncing); err != nil {
-		return nil, &api.UnavailableError{Reason: "nothing has been changed: the cluster has no leader that answers", Err: err}
+		return nil, &api.UnavailableError{Reason: "nothing has been changed: the cluster has no reachable leader", Err: err}
 	}
 	v := &guard.View{State: n.meta.State(), Now: time.Now(), Present: n.present(), Voting: map[telemetry.ShardID][]telemetry.NodeID{}}
 	for _, peer := range n.meta.Voters() {

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // appendHold is how long replication to a peer that is away waits for it before
@@ -30,7 +31,7 @@ func (r *lateResolver) Resolve(peer string) (string, error) {
 	if g := r.gossip.Load(); g != nil {
 		return g.Resolve(peer)
 	}
-	return "", fmt.Errorf("membership is not open yet, %s is not known", peer)
+	return "", fmt.Errorf("cannot resolve %s: gossip has not started yet", peer)
 }
 
 // mux is how nodes of a configuration prove to each other who they are.
@@ -42,6 +43,16 @@ func (c *ClusterConfig) mux(logger *slog.Logger) (cfg mux.Config, err error) {
 		}
 	}
 	return cfg, nil
+}
+
+// crossZone implements mux.Config.CrossZone.
+func (n *node) crossZone(peer string) bool {
+	id, _, err := mux.ParsePeer(peer)
+	if err != nil || n.joined.Load() == nil {
+		return false
+	}
+	other, ok := n.meta.State().Nodes[telemetry.NodeID(id)]
+	return ok && other.Zone != n.cfg.Node.Zone
 }
 
 func (n *node) openNetwork(ctx context.Context) (func() error, error) {
@@ -63,7 +74,7 @@ func (n *node) openNetwork(ctx context.Context) (func() error, error) {
 	if err := n.openFence(); err != nil {
 		return nil, err
 	}
-	cfg.Stranger, cfg.Admit = n.openDoor().Serve, n.admit
+	cfg.Stranger, cfg.Admit, cfg.CrossZone = n.openDoor().Serve, n.admit, n.crossZone
 	n.mux, err = mux.New(n.logger, n.registry, cfg, &n.resolver)
 	if err != nil {
 		return nil, inUse("cluster.listen", err)
@@ -107,7 +118,7 @@ func (n *node) observeMux(e mux.Event) {
 	switch e.Kind {
 	case mux.Refused:
 		if refused := (*mux.RefusedError)(nil); errors.As(e.Err, &refused) && refused.Evicted {
-			n.fail(fmt.Errorf("%w (peer %s, by the word of %s)", meta.ErrEvicted, n.identity.Peer(), e.Peer))
+			n.fail(fmt.Errorf("%w (peer %s, according to %s)", meta.ErrEvicted, n.identity.Peer(), e.Peer))
 		}
 	case mux.Up:
 		n.detector.Observe(e.Peer, detector.Connected)

@@ -23,9 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
 	"github.com/sluice-iot/sluice/audit"
-	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/auth/provision"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/awsiot"
 	backuphost "github.com/sluice-iot/sluice/backup/host"
@@ -33,12 +31,10 @@ import (
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/detector"
 	"github.com/sluice-iot/sluice/cluster/gossip"
-	"github.com/sluice-iot/sluice/cluster/health"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
-	"github.com/sluice-iot/sluice/cluster/rebalance"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/commands"
 	devicehealth "github.com/sluice-iot/sluice/device/health"
@@ -47,6 +43,11 @@ import (
 	"github.com/sluice-iot/sluice/ingest/admission"
 	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/control/rebalance"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
+	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/internal/tickets"
@@ -58,7 +59,6 @@ import (
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/route"
-	"github.com/sluice-iot/sluice/store/agreement"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/trace"
 	"github.com/sluice-iot/sluice/wal"
@@ -203,7 +203,7 @@ func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Confi
 			return err
 		}
 	}
-	n.logger.Info("node serves", "mqtt", cfg.MQTT.Listen, "http", cfg.HTTP.Listen, "peer", n.identity.Peer())
+	n.logger.Info("node is serving", "mqtt", cfg.MQTT.Listen, "http", cfg.HTTP.Listen, "peer", n.identity.Peer())
 	select {
 	case <-ctx.Done():
 		if err := fatal(ctx); err != nil {
@@ -320,7 +320,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Flush:  flush.Config{Interval: n.cfg.Flush.Interval, RowsMax: n.cfg.Flush.RowsMax, AtOnce: n.stores.flushesMax()},
 		Retain: shard.Retain{For: n.cfg.Flush.Retain, Bytes: int64(n.cfg.Flush.RetainMiB) << 20},
 		Limits: shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
-		Scrub: n.cfg.WAL.scrub(),
+		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
 	}, shard.Deps{
 		Log:       func(group uint32) shard.Log { return n.log.Group(group) },
 		Transport: n.peers, Stores: n.stores.Stores, Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, Confirms: n.alerts.Confirms(),
@@ -454,7 +454,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		return nil, fmt.Errorf("adopt cluster id: %w", err)
 	}
 	if err := n.gossip.Update(n.self()); err != nil {
-		return nil, fmt.Errorf("tell the cluster id: %w", err)
+		return nil, fmt.Errorf("announce cluster id: %w", err)
 	}
 	if err := n.meta.Propose(ctx, meta.SetDraining{Node: self.ID, Draining: false}); err != nil {
 		return nil, fmt.Errorf("end draining: %w", err)
@@ -472,7 +472,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	n.routeJoined()
 	epoch, err := n.meta.NextEpochAt(ctx, n.sys.clock.Wall(time.Now()))
 	if err != nil {
-		return nil, fmt.Errorf("number this start: %w", err)
+		return nil, fmt.Errorf("allocate start epoch: %w", err)
 	}
 	if err := n.openPubsub(epoch); err != nil { // before the first replica can lead
 		return nil, err
@@ -512,7 +512,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.shareTickets(ctx) })
 	following.Go(func() { n.login.Run(ctx) })
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
-		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: 2 * time.Millisecond,
+		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: n.cfg.WAL.batchDelay(),
 		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Replayed,
 	}, n.router)
 	if err != nil {
@@ -534,6 +534,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	cfg.OthersServe, cfg.Full = n.othersServe, func() bool { return n.admission.Refusal() != "" }
 	cfg.Version, cfg.Stored, cfg.Replayed = n.version, n.host.SessionCounts, n.host.Replayed
 	n.askClients(&cfg)
+	n.limitConnections(&cfg)
 	cfg.Refused, cfg.Trace = n.clientRefused, n.trace
 	if n.shared != nil {
 		e, err := n.sharedEndpoint()
@@ -583,10 +584,10 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 // inUse explains the most common reason why a listener does not open.
 func inUse(key string, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("%w: another process has the port, stop it or change %s", err, key)
+		return fmt.Errorf("%w: another process is using the port, stop it or change %s", err, key)
 	}
 	if errors.Is(err, syscall.EACCES) {
-		return fmt.Errorf("%s: %w: ports below 1024 need CAP_NET_BIND_SERVICE, which deploy/sluice.service gives (AmbientCapabilities); or use another port", key, err)
+		return fmt.Errorf("%s: %w: ports below 1024 need CAP_NET_BIND_SERVICE, which deploy/sluice.service grants (AmbientCapabilities); or use another port", key, err)
 	}
 	return fmt.Errorf("%s: %w", key, err)
 }

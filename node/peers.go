@@ -63,7 +63,7 @@ func newPeers(m *mux.Mux, full func() bool) *peers {
 	return &peers{Mux: m, full: full, asks: make(chan struct{}, asksMax), groups: map[uint32]*mux.Transport{}}
 }
 
-var errLogFull = errors.New("the log has no room for entries")
+var errLogFull = errors.New("the log has no space for entries")
 
 // Group implements shard.Transport. A full log refuses entries before raft sees
 // them, because raft deletes a conflicting suffix before it finds out.

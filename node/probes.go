@@ -35,14 +35,14 @@ func (p *probes) Started(ctx context.Context) error {
 		return err
 	}
 	if !p.mu.TryLock() {
-		return errors.New("the node is finding out whether it has caught up")
+		return errors.New("the node is checking whether it has caught up")
 	}
 	defer p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, probeMax)
 	defer cancel()
 	views, err := p.router.Status(ctx, false)
 	if err != nil {
-		return fmt.Errorf("ask the leaders how far they are: %w", err)
+		return fmt.Errorf("query the leaders' log positions: %w", err)
 	}
 	st := p.meta.State()
 	mine := slices.DeleteFunc(backend.View(st, views), func(s api.Shard) bool { return !st.Table[s.ID].Has(p.identity.Node()) })
@@ -82,11 +82,11 @@ func (g *goals) reached(shards []api.Shard, replicas []rpc.ReplicaStatus, waitFo
 	}
 	switch {
 	case building > 0:
-		return fmt.Errorf("%d of %d replicas here do not vote yet", building, len(shards))
+		return fmt.Errorf("%d of %d local replicas do not vote yet", building, len(shards))
 	case behind > 0:
-		return fmt.Errorf("%d of %d replicas here still catch up", behind, len(shards))
+		return fmt.Errorf("%d of %d local replicas are still catching up", behind, len(shards))
 	case leaderless > 0 && waitForLeaders:
-		return fmt.Errorf("%d of %d replicas here have no leader yet", leaderless, len(shards))
+		return fmt.Errorf("%d of %d local replicas have no leader yet", leaderless, len(shards))
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (p *probes) Serving(context.Context) error {
 			return nil
 		}
 	}
-	return errors.New("no shard has a leader that this node knows: it is cut off, or most nodes are down")
+	return errors.New("no shard has a leader known to this node: it is cut off from the cluster, or most nodes are down")
 }
 
 // othersHaveRoom reports whether clients would fare better on another node.

@@ -6,18 +6,18 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/auth/provision"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 	"github.com/sluice-iot/sluice/shard"
 )
 
 // DevicesConfig is about what devices log in with.
 type DevicesConfig struct {
-	// How long the old certificate of a device stays valid once it has used the new one.
-	// [More](../security/provisioning.md#renew)
-	CertificateOverlap time.Duration `yaml:"certificate_overlap" zero:"it ends at once"`
+	// How long a device's old certificate stays valid after it first uses the [renewed
+	// one](../guides/security/provisioning.md#renew).
+	CertificateOverlap time.Duration `yaml:"certificate_overlap" zero:"no overlap"`
 }
 
 // provisioningSettings lists what says how devices come in. They are used once the cluster is joined.

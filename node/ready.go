@@ -13,7 +13,7 @@ func (n *node) member() error {
 	st := n.meta.State()
 	switch {
 	case !st.Initialized() && n.clusterExists():
-		return errors.New("the node waits to be part of the cluster")
+		return errors.New("the node is waiting to join the cluster")
 	case !st.Initialized():
 		return errors.New("the cluster is not initialised: run `sluice cluster init` once")
 	case n.backups.Waits() != "":
@@ -48,7 +48,7 @@ func (n *node) ready() error {
 		return fmt.Errorf("%d of %d shards have no leader", missing, st.Shards)
 	}
 	if replaying := n.host.Replaying(); replaying > 0 {
-		return fmt.Errorf("%d replicas here still apply their log", replaying)
+		return fmt.Errorf("%d local replicas are still applying their log", replaying)
 	}
 	if t := n.sys.store.Alarm(); t != "" {
 		return &api.ReadyButError{Cause: t}

@@ -11,12 +11,12 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
-	"github.com/sluice-iot/sluice/cluster/recovery"
+	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/control/recovery"
 	"github.com/sluice-iot/sluice/internal/fencing"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"
-	"github.com/sluice-iot/sluice/store/agreement"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/store/bucket"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -41,7 +41,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 	}
 	if err := n.tryLog(); err != nil {
 		if errors.As(err, new(*wal.CorruptError)) {
-			err = fmt.Errorf("%w: recover the cluster from another survivor, and do not start this node before", err)
+			err = fmt.Errorf("%w: recover the cluster from another survivor, and do not start this node until then", err)
 		}
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (n *node) archived(ctx context.Context) ([]archive.Object, error) {
 	defer s3.Close()
 	objects, err := archive.Objects(ctx, s3, n.cfg.ArchiveBucket().Folder()+n.identity.ClusterID()+"/")
 	if err != nil {
-		return nil, fmt.Errorf("the archive has to say what it holds: %w", err)
+		return nil, fmt.Errorf("check the contents of the archive: %w", err)
 	}
 	return objects, nil
 }

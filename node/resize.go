@@ -9,9 +9,9 @@ import (
 	"github.com/sluice-iot/sluice/api/backend"
 	"github.com/sluice-iot/sluice/awsiot"
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/cluster/reshard"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/ingest"
+	"github.com/sluice-iot/sluice/internal/control/reshard"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/gate"
 	"github.com/sluice-iot/sluice/shard/route"
@@ -63,7 +63,7 @@ func (n *node) routeJoined() {
 // followResizes comes before the pipeline gets its first publish.
 func (n *node) followResizes(ctx context.Context, pl *ingest.Pipeline, running *sync.WaitGroup) {
 	pauser := reshard.NewPauser(n.logger, n.meta, n.nodes, &n.resizing.requests,
-		reshard.Sender{Name: "blocks of telemetry", Hold: pl.Pause, Quiet: pl.Quiet, Resume: func() { pl.Resume(n.meta.Shards()) }},
+		reshard.Sender{Name: "telemetry blocks", Hold: pl.Pause, Quiet: pl.Quiet, Resume: func() { pl.Resume(n.meta.Shards()) }},
 		reshard.Sender{Name: "sessions and messages", Hold: n.pubsub.Hold, Quiet: n.pubsub.Quiet, Resume: n.pubsub.Resume},
 		reshard.Sender{Name: "requests", Hold: n.router.Hold, Quiet: n.router.Quiet, Resume: n.router.Resume},
 	)

@@ -41,7 +41,7 @@ func (n *node) serveSegments() {
 	n.mux.HandleStream(streamSegments, func(from string, group uint32, want []byte, s io.ReadWriteCloser) {
 		id := rpc.ShardOfGroup(group)
 		if err := errors.Join(n.stores.files.Send(context.Background(), s, id, want), s.Close()); err != nil {
-			n.logger.Warn("send segments", "peer", from, "shard", id, "err", err)
+			n.logger.Warn("cannot send segments", "peer", from, "shard", id, "err", err)
 		}
 	})
 }

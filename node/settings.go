@@ -4,15 +4,15 @@ import (
 	"context"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/auth/provision"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
+	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/shard/detection"
 )
@@ -22,7 +22,7 @@ func (n *node) openSettings() {
 	n.mapper = mapping.New(n.registry)
 	var err error
 	if n.tokens, err = token.Open(n.cfg.Node.Data); err != nil {
-		n.logger.Warn("only tokens of the cluster count at this node", "err", err)
+		n.logger.Warn("node-local token unavailable, accepting only cluster tokens", "err", err)
 	}
 	n.tokens.UseKeyring(token.Keyring{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret})
 	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, append(append(n.provisioningSettings(), n.firmwareSettings()...),

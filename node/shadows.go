@@ -1,17 +1,15 @@
 package node
 
 import (
-	"github.com/sluice-iot/sluice/awsiot/shadows"
 	"github.com/sluice-iot/sluice/device/shadow"
+	"github.com/sluice-iot/sluice/shadows"
 )
 
 // ShadowsConfig is about device shadows.
 type ShadowsConfig struct {
-	// Size of a shadow: desired and reported together, as JSON without white space. Metadata is free.
-	// [More](../shadows.md#limits)
+	// Maximum size of desired plus reported state, as compact JSON without metadata.
 	SizeKiBMax int `yaml:"size_kib_max" range:"1 to 256"` // update/documents may be thirty times as long
-	// Whether numbers and Booleans in updates are stored as readings of the device as well.
-	// [More](../shadows.md#who-wrote-what-and-when)
+	// Also store numbers and booleans from updates as [readings](../guides/shadows.md#history).
 	History bool `yaml:"history"`
 }
 

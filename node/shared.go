@@ -14,8 +14,7 @@ import (
 
 // SharedConfig is one port for everything.
 type SharedConfig struct {
-	// host:port for MQTT, MQTT over WebSocket and the API, all with TLS: `0.0.0.0:443` passes most
-	// firewalls. [More](../security/ports.md)
+	// Listen address; `0.0.0.0:443` [passes most firewalls](../guides/security/ports.md).
 	Listen string `yaml:"listen" zero:"off"`
 }
 
@@ -29,7 +28,7 @@ func (c *Config) validateShared(problem problems) {
 	}
 	host, _, _ := net.SplitHostPort(c.Shared.Listen)
 	if !hostAddr(host).IsLoopback() && c.HTTP.Auth.Anonymous.May(auth.Operator) {
-		problem("shared.listen", "would let everybody who reaches it change the cluster: make a token (sluice token create NAME --role admin), then set http.auth.anonymous to none")
+		problem("shared.listen", "would let anyone who can reach it change the cluster: create a token (sluice token create NAME --role admin), then set http.auth.anonymous to none")
 	}
 }
 
@@ -98,14 +97,14 @@ func (p *sharedPort) first(c *Config) upgrade {
 		named := r.TLS != nil && r.TLS.NegotiatedProtocol != ""
 		switch mqtt := r.URL.Path == c.MQTT.WebSocket.Path; {
 		case mqtt && named && c.MQTT.TLS.ClientAuth == tlsfiles.ClientAuthRequired:
-			http.Error(w, "MQTT clients need a certificate here, which a browser is not asked for: offer no protocol with ALPN, or use mqtt.websocket.tls_listen", http.StatusForbidden)
+			http.Error(w, "MQTT clients need a certificate on this port, but it is not requested from browsers: connect without ALPN, or use mqtt.websocket.tls_listen", http.StatusForbidden)
 		case mqtt:
 			if answer := p.upgrade.Load(); answer != nil {
 				return (*answer)(w, r)
 			}
-			http.Error(w, "MQTT is not served now: try again, or another node", http.StatusServiceUnavailable)
+			http.Error(w, "MQTT is temporarily unavailable: try again, or use another node", http.StatusServiceUnavailable)
 		case !named && c.HTTP.TLS.ClientAuth == tlsfiles.ClientAuthRequired:
-			http.Error(w, "the API needs a certificate: offer http/1.1 or h2 with ALPN to be asked for it", http.StatusForbidden)
+			http.Error(w, "the API needs a client certificate: offer http/1.1 or h2 via ALPN so that the server requests it", http.StatusForbidden)
 		default:
 			return false
 		}

@@ -302,7 +302,7 @@ func TestCloneOfARunningNodeIsRefused(t *testing.T) {
 	simulateFence(t, 3, func(t *testing.T, _ *simWorld, n []*simNode) {
 		old := n[2].peer()
 		clone := n[2].clone()
-		n[0].alarmed("node n2 runs twice", n[2].host+":7400", clone.host+":7400", "stop it")
+		n[0].alarmed("node n2 is running twice", n[2].host+":7400", clone.host+":7400", "stop it")
 		n[2].send("a", 10, 20)
 		n[2].crash(true, false, nil) // the clone does not take the place of a node that reboots
 		time.Sleep(time.Minute)
@@ -330,7 +330,7 @@ func TestMovedNodeIsAdmittedAndItsOriginalIsStale(t *testing.T) {
 		}
 		moved.send("a", 10, 20)
 		n[2].start()
-		n[0].alarmed("node n2 runs twice", "process at "+n[2].host+":7400 is refused")
+		n[0].alarmed("node n2 is running twice", "process at "+n[2].host+":7400 is refused")
 		n[0].listedAt(moved)
 		moved.send("a", 20, 30)
 		moved.crash(false, false, nil)

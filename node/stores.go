@@ -9,10 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/cluster"
+	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/repair"
-	"github.com/sluice-iot/sluice/store/agreement"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/store/postgres"
@@ -96,7 +96,7 @@ func (c *Config) databaseIdentity() func(context.Context) (string, error) {
 }
 
 // errStoreChanged ends a run that has another kind of store than the cluster.
-var errStoreChanged = fmt.Errorf("the store of the cluster is of another kind: %w", errRestart)
+var errStoreChanged = fmt.Errorf("the cluster uses a different store type: %w", errRestart)
 
 // keepStore keeps this node at the cluster's store until ctx ends.
 func (n *node) keepStore(ctx context.Context) {
@@ -155,7 +155,7 @@ func (s *stores) alarm() string {
 		return ""
 	}
 	if err := s.database.Health(); err != nil && !errors.Is(err, agreement.ErrElsewhere) { // which is an alarm of its own
-		return fmt.Sprintf("database: %s (intake goes on, rows wait in the log)", obs.OneLine(err.Error()))
+		return fmt.Sprintf("database: %s (ingestion continues, rows are buffered in the log)", obs.OneLine(err.Error()))
 	}
 	return ""
 }

@@ -8,10 +8,10 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/sentry"
 	"github.com/sluice-iot/sluice/internal/vfs"
-	"github.com/sluice-iot/sluice/store/agreement"
 )
 
 // system is what a node takes from its machine: the network, the disk, the wall

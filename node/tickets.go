@@ -33,7 +33,7 @@ func (n *node) answerTickets() {
 func (n *node) shareTickets(ctx context.Context) {
 	for {
 		if err := n.tickets.Turn(clock.Now()); err != nil {
-			n.logger.Warn("session tickets are of no use after the next start", "err", err)
+			n.logger.Warn("TLS session tickets will not survive a restart", "err", err)
 		}
 		pause := ticketsEvery
 		if !n.exchangeTickets(ctx) {

@@ -15,13 +15,13 @@ import (
 
 // TraceConfig is how the way of messages is kept and told.
 type TraceConfig struct {
-	// Memory for the way of recent messages, which [`sluice trace`](tracing.md) shows. A message takes 20 to 50 bytes on each replica.
-	MemoryMiB int `yaml:"memory_mib" range:"1 to 4096" zero:"none are kept"`
-	// URL of an OpenTelemetry collector or of Jaeger, for OTLP over HTTP: `http://collector:4318`.
-	Endpoint string `yaml:"endpoint" zero:"no spans are sent"`
-	// Headers for the collector, each as `NAME=VALUE`. Better set as `SLUICE_TRACE_HEADERS`.
+	// Buffer size for [`sluice trace`](../guides/tracing.md). A message takes 20 to 50 bytes per replica.
+	MemoryMiB int `yaml:"memory_mib" range:"1 to 4096" zero:"off"`
+	// OTLP/HTTP endpoint, such as `http://collector:4318`.
+	Endpoint string `yaml:"endpoint" zero:"off"`
+	// Request headers for the collector, as `NAME=VALUE`.
 	Headers []string `yaml:"headers" zero:"none"`
-	// Share of the publishes that get spans. For one with a `traceparent`, its sender decides.
+	// Fraction of publishes exported as spans. A `traceparent` overrides it.
 	Sample float64 `yaml:"sample" range:"0 to 1" with:"trace.endpoint"`
 }
 

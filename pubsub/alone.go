@@ -59,7 +59,7 @@ func (s *solo) apply(batch []byte) []byte {
 	defer s.turn.Unlock()
 	s.mu.Lock()
 	answer := s.state.Apply(clock.Micros(time.Now()), batch)
-	e, wills := s.state.TakeEffects(), s.state.Wills()
+	e, wills := s.state.TakeEffects(), s.state.NextWills()
 	s.mu.Unlock()
 	s.hub.Effects(0, e)
 	s.hub.Wills(0, wills)

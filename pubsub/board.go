@@ -2,8 +2,11 @@ package pubsub
 
 import (
 	"context"
+	"iter"
 	"sync"
 	"time"
+
+	"github.com/google/btree"
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/wire"
@@ -44,18 +47,29 @@ func (m mark) covers(w mark) bool {
 
 type source struct {
 	mark
-	began       time.Time
-	entries     map[string]*entry
-	first, last *entry                     // ascending versions
-	dead        int                        // entries of weight 0
-	givenUp     map[string]session.GivenUp // of a shard: the processes that it took to be gone, by node
+	began   time.Time
+	entries map[string]*entry
+	log     *btree.BTreeG[*entry]      // ascending versions
+	dead    int                        // entries of weight 0
+	givenUp map[string]session.GivenUp // of a shard: the processes that it took to be gone, by node
 }
 
 type entry struct {
-	filter     string
-	weight     uint64 // 0: nobody any more; of a shared filter: how many are there to take a message
-	ver        uint64
-	prev, next *entry
+	filter string
+	weight uint64 // 0: nobody any more; of a shared filter: how many are there to take a message
+	ver    uint64
+}
+
+// logDegree gives B-tree nodes of up to 63 entries.
+const logDegree = 32
+
+func newLog() *btree.BTreeG[*entry] {
+	return btree.NewG(logDegree, func(a, b *entry) bool { return a.ver < b.ver })
+}
+
+// since iterates over the entries that changed after a version, oldest first.
+func (s *source) since(ver uint64) iter.Seq[*entry] {
+	return func(yield func(*entry) bool) { s.log.AscendGreaterOrEqual(&entry{ver: ver + 1}, yield) }
 }
 
 // pull is a peer's request for news.
@@ -78,7 +92,7 @@ func newBoard(now func() time.Time, valid func(string) bool) *board {
 func (b *board) open(id string, gen uint64, filters []change) mark {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := &source{mark: mark{gen: gen << eraBits, ver: 1}, began: b.now(), entries: map[string]*entry{}}
+	s := &source{mark: mark{gen: gen << eraBits, ver: 1}, began: b.now(), entries: map[string]*entry{}, log: newLog()}
 	for _, c := range filters {
 		s.set(c.filter, c.weight)
 	}
@@ -148,48 +162,30 @@ func (s *source) set(filter string, weight uint64) {
 		if e.weight == 0 {
 			s.dead--
 		}
-		s.unlink(e)
+		s.log.Delete(e)
 	}
 	if weight == 0 {
 		s.dead++
 	}
 	s.ver++
 	e.weight, e.ver = weight, s.ver
-	e.prev, e.next = s.last, nil
-	if s.last != nil {
-		s.last.next = e
-	} else {
-		s.first = e
-	}
-	s.last = e
+	s.log.ReplaceOrInsert(e)
 	if s.dead > tombstonesMin+len(s.entries)/2 {
 		s.prune()
 	}
 }
 
-func (s *source) unlink(e *entry) {
-	if e.prev != nil {
-		e.prev.next = e.next
-	} else {
-		s.first = e.next
-	}
-	if e.next != nil {
-		e.next.prev = e.prev
-	} else {
-		s.last = e.prev
-	}
-}
-
 // prune forgets the tombstones; who has not seen them begins anew.
 func (s *source) prune() {
-	for e := s.first; e != nil; {
-		next := e.next
+	kept := newLog()
+	for e := range s.since(0) {
 		if e.weight == 0 {
-			s.unlink(e)
 			delete(s.entries, e.filter)
+		} else {
+			kept.ReplaceOrInsert(e)
 		}
-		e = next
 	}
+	s.log = kept
 	s.dead = 0
 	s.gen++
 }
@@ -270,18 +266,9 @@ func (b *board) newsFor(p *pull) []byte {
 		if from.gen != s.gen || from.ver > s.ver {
 			from, reset = mark{s.gen, 0}, true
 		}
-		e := s.last
-		for e != nil && e.ver > from.ver {
-			e = e.prev
-		}
-		if e == nil {
-			e = s.first
-		} else {
-			e = e.next
-		}
 		var list []byte
 		n, upTo := 0, s.ver
-		for ; e != nil; e = e.next {
+		for e := range s.since(from.ver) {
 			if reset && e.weight == 0 {
 				continue
 			}

@@ -127,7 +127,7 @@ func (h *Hub) taken(ctx context.Context, c *session.Connect, r *result) (session
 		ctx, cancel := context.WithTimeout(ctx, willWait)
 		defer cancel()
 		if err := h.shards.WillSent(ctx, h.ShardOf(c.Client), c.Client); err != nil {
-			h.log.Debug("the will of the connection before is not sent yet", "client", c.Client, "err", err)
+			h.log.Debug("the will of the previous connection has not been sent yet", "client", c.Client, "err", err)
 		}
 	}
 	return got, err

@@ -30,7 +30,7 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("self: peer id is empty"))
 	}
 	if c.Epoch == 0 {
-		errs = append(errs, errors.New("epoch is 0: number the starts of the node from 1"))
+		errs = append(errs, errors.New("epoch is 0: must be at least 1"))
 	}
 	if c.OutboxBytesMax < 0 {
 		errs = append(errs, fmt.Errorf("outbox bytes max is %d: must not be negative", c.OutboxBytesMax))

@@ -114,7 +114,7 @@ func (h *Hub) Synced(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("learn the subscriptions of %s: %w", missing, ctx.Err())
+			return fmt.Errorf("fetch the subscriptions of %s: %w", missing, ctx.Err())
 		case <-ticker.Next():
 		}
 	}
@@ -127,7 +127,7 @@ func (h *Hub) Flush(ctx context.Context) error {
 	for !h.idle() {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("tell the shards what became of the clients: %w", ctx.Err())
+			return fmt.Errorf("report client states to the shards: %w", ctx.Err())
 		case <-ticker.Next():
 		}
 	}
@@ -239,7 +239,7 @@ func (h *Hub) adopt() {
 		if !slices.Contains(now, id) {
 			delete(h.peers, id)
 			p.stop()
-			h.routes.drop(id)
+			h.done.Go(func() { h.routes.drop(id) }) // takes long for a node with many clients
 		}
 	}
 	copied := maps.Clone(h.peers)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -54,7 +55,7 @@ const (
 var streamNames = [streamKinds]string{"", "+urgent", "+bulk"}
 
 // ErrBusy answers an operation when too many wait for a shard already.
-var ErrBusy = errors.New("too many operations wait for the shard")
+var ErrBusy = errors.New("too many operations are waiting for the shard")
 
 const (
 	laneBytesMax  = 32 << 20 // waiting for one shard: what a node takes in while a leader is elected
@@ -120,7 +121,7 @@ func fail(done func(session.Answer, error), err error) {
 	}
 }
 
-var errClosed = errors.New("the node stops")
+var errClosed = errors.New("the node is stopping")
 
 func (h *Hub) lane(id telemetry.ShardID) *lane {
 	h.mu.Lock()
@@ -214,7 +215,7 @@ func (s *stream) send(batch []operation, seq uint64) bool {
 		answer []byte
 		err    error
 	}
-	for pause := laneRetryMin; ; pause = min(2*pause, laneRetryMax) {
+	for pause := laneRetryMin; ; pause = retry.Next(pause, laneRetryMin, laneRetryMax) {
 		results := make(chan result, 1)
 		body := session.AppendBatch(nil, s.origin, hub.cfg.Epoch, seq, render(bodies, batch))
 		hub.shards.Submit(s.lane.shard, body, func(answer []byte, err error) { results <- result{answer, err} })
@@ -249,7 +250,7 @@ func render(bodies [][]byte, batch []operation) [][]byte {
 func conclude(batch []operation, body []byte) {
 	answers, err := session.DecodeAnswers(body)
 	if err == nil && len(answers) != len(batch) {
-		err = errors.New("the shard does not know the batch any more")
+		err = errors.New("the shard no longer tracks the batch")
 	}
 	for i, op := range batch {
 		switch {

@@ -229,7 +229,7 @@ func (p *peer) push(ref session.Ref, it *session.Item, last uint64) {
 
 // Wills implements shard.Sessions: each is sent once at a time, the oldest first.
 func (h *Hub) Wills(id telemetry.ShardID, wills []session.Will) {
-	for _, w := range wills[:min(len(wills), willsMax)] {
+	for _, w := range wills[:min(len(wills), session.WillsInFlightMax)] {
 		h.leadMu.Lock()
 		key := willKey{id, w.ID}
 		started := !h.wills[key]
@@ -244,10 +244,6 @@ func (h *Hub) Wills(id telemetry.ShardID, wills []session.Will) {
 		}
 	}
 }
-
-// willsMax is how many wills of a shard, the oldest that are due, are on their way at the
-// same time: when a node full of clients is lost there are thousands.
-const willsMax = 256
 
 type willKey struct {
 	shard telemetry.ShardID
@@ -305,7 +301,7 @@ func (h *Hub) renewOwn(now time.Time) {
 		}
 	}
 	for _, id := range h.routes.rechecks() {
-		h.log.Info("a shard took this process to be gone, its clients are attached again", "shard", id)
+		h.log.Info("a shard considered this process down, reattaching its clients", "shard", id)
 		h.client().Recheck(id)
 	}
 }

@@ -23,7 +23,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		dropped: f.NewCounterVec(prometheus.CounterOpts{Namespace: "sluice", Subsystem: "pubsub", Name: "dropped_messages_total",
 			Help: "Messages that did not reach another node's connected clients, or (shard_silent) durable sessions."}, []string{"reason"}),
 		lapsed: f.NewCounter(prometheus.CounterOpts{Namespace: "sluice", Subsystem: "pubsub", Name: "lapsed_messages_total",
-			Help: "Telemetry given to subscribers by what was known of a shard whose leader is out of reach."}),
+			Help: "Telemetry delivered using the last known subscriptions of a shard whose leader is unreachable."}),
 	}
 	obs.Begin(m.dropped, "outbox_full", "peer_away", "malformed", "shard_silent", "notices_full")
 	return m
@@ -35,5 +35,5 @@ func (h *Hub) registerGauges(reg prometheus.Registerer) {
 	f.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "sluice", Subsystem: "pubsub", Name: "index_filters",
 		Help: "Filters in this node's index of all nodes' and shards' subscriptions."}, func() float64 { return float64(h.routes.filters.Load()) })
 	f.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "sluice", Subsystem: "pubsub", Name: "shards_astray",
-		Help: "Shards that another node reaches and this one does not."}, func() float64 { return float64(h.routes.unreachables(time.Now())) })
+		Help: "Shards unreachable from this node but reachable from another."}, func() float64 { return float64(h.routes.unreachables(time.Now())) })
 }

@@ -84,7 +84,7 @@ func (p *peer) pullOnce() bool {
 	}
 	complete, seen, err := p.hub.routes.decodeNews(news, asked.Add(leaseMax))
 	if err != nil {
-		p.hub.log.Warn("news of a peer's subscriptions cannot be read", "peer", p.id, "err", err)
+		p.hub.log.Warn("cannot decode subscription update from peer", "peer", p.id, "err", err)
 		return false
 	}
 	p.away.Store(false)
@@ -304,7 +304,7 @@ func (p *peer) receive() {
 			return
 		case f := <-p.in:
 			if err := p.deliverFrame(f.body); err != nil {
-				p.hub.log.Warn("messages of a peer cannot be read", "peer", p.id, "err", err)
+				p.hub.log.Warn("cannot decode messages from peer", "peer", p.id, "err", err)
 				p.hub.metrics.dropped.WithLabelValues("malformed").Inc()
 			}
 			f.reply(nil, nil) // sent again it would be no better

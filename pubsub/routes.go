@@ -2,6 +2,7 @@ package pubsub
 
 import (
 	"math/rand/v2"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,11 +34,13 @@ type origin struct {
 	mark    mark
 	plain   *target
 	shared  map[string]*target
-	known   map[string]bool // plain filters
-	until   time.Time       // may be relied on until then
-	givenUp uint64          // of a shard: session.GivenUp.Number of this process
-	recheck bool            // it has grown
-	whole   bool            // the filters are all that its owner had at some time
+	known   map[string]uint64 // plain filters, each with the value of resets when it was last announced
+	resets  uint64            // how often a full copy has begun
+	swept   uint64            // the value of resets at the last sweep
+	until   time.Time         // may be relied on until then
+	givenUp uint64            // of a shard: session.GivenUp.Number of this process
+	recheck bool              // it has grown
+	whole   bool              // the filters are all that its owner had at some time
 
 	heard       time.Time // when its owner last spoke of it
 	missed      time.Time // when a peer first said that it hears a leader that this node does not; zero since it does
@@ -50,6 +53,7 @@ type target struct {
 	origin *origin
 	group  string
 	weight uint64
+	resets uint64 // of its origin, when a shared filter was last announced
 }
 
 func newRoutes(self string) *routes { return &routes{self: self, sources: map[string]*origin{}} }
@@ -66,7 +70,7 @@ func shardOfSource(source string) (telemetry.ShardID, bool) {
 func (r *routes) originLocked(id string) *origin {
 	o := r.sources[id]
 	if o == nil {
-		o = &origin{id: id, shared: map[string]*target{}, known: map[string]bool{}}
+		o = &origin{id: id, shared: map[string]*target{}, known: map[string]uint64{}}
 		o.plain = &target{origin: o}
 		if shard, ok := shardOfSource(id); ok {
 			o.shard = shard
@@ -81,6 +85,16 @@ func (r *routes) originLocked(id string) *origin {
 // apply takes news of one source: everything (reset) or what changed since the version
 // that is known here; of this node's own, changes only. It reports whether they fitted.
 func (r *routes) apply(id string, m mark, reset bool, changes []change) bool {
+	ok := r.applyPage(id, m, reset, changes)
+	if ok && reset {
+		r.sweep(id, m.gen)
+	}
+	return ok
+}
+
+// applyPage is apply for an update that may be incomplete. A full copy can take many pages, so the previous filters
+// remain in force until sweep; otherwise their subscribers would miss messages in between.
+func (r *routes) applyPage(id string, m mark, reset bool, changes []change) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := r.originLocked(id)
@@ -88,7 +102,7 @@ func (r *routes) apply(id string, m mark, reset bool, changes []change) bool {
 		return false
 	}
 	if reset {
-		r.clearLocked(o)
+		o.resets++
 		o.whole = false
 	}
 	for _, c := range changes {
@@ -98,12 +112,37 @@ func (r *routes) apply(id string, m mark, reset bool, changes []change) bool {
 	return true
 }
 
-func (r *routes) clearLocked(o *origin) {
-	for f := range o.known {
-		r.setLocked(o, change{f, 0})
+// sweepStep is how many filters a sweep examines without releasing the lock, which every publish needs.
+const sweepStep = 1024
+
+// sweep removes the filters that the completed copy of a generation did not contain.
+func (r *routes) sweep(id string, gen uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if o := r.sources[id]; o != nil && o.mark.gen == gen && o.swept != o.resets {
+		r.sweepLocked(o)
 	}
-	for f := range o.shared {
-		r.setLocked(o, change{f, 0})
+}
+
+// sweepLocked releases the lock between steps.
+func (r *routes) sweepLocked(o *origin) {
+	current, examined := o.resets, 0
+	o.swept = current
+	examine := func(filter string, announced uint64) {
+		if announced < current {
+			r.setLocked(o, change{filter, 0})
+		}
+		if examined++; examined%sweepStep == 0 {
+			r.mu.Unlock()
+			runtime.Gosched()
+			r.mu.Lock()
+		}
+	}
+	for filter, t := range o.shared {
+		examine(filter, t.resets)
+	}
+	for filter, announced := range o.known {
+		examine(filter, announced)
 	}
 }
 
@@ -113,14 +152,14 @@ func (r *routes) setLocked(o *origin, c change) {
 		t := o.shared[c.filter]
 		switch {
 		case t == nil && c.weight > 0:
-			t = &target{origin: o, group: c.filter, weight: c.weight}
+			t = &target{origin: o, group: c.filter, weight: c.weight, resets: o.resets}
 			o.shared[c.filter] = t
 			r.index.Add(plain, t)
 		case t != nil && c.weight == 0:
 			delete(o.shared, c.filter)
 			r.index.Remove(plain, t)
 		case t != nil:
-			t.weight = c.weight
+			t.weight, t.resets = c.weight, o.resets
 		}
 	} else if o.peer == r.self && o.peer != "" {
 		if c.weight > 0 { // told of changes only
@@ -128,14 +167,14 @@ func (r *routes) setLocked(o *origin, c change) {
 		} else {
 			r.own--
 		}
-	} else if c.weight > 0 != o.known[plain] {
-		if c.weight > 0 {
-			o.known[plain] = true
+	} else if _, known := o.known[plain]; c.weight > 0 {
+		o.known[plain] = o.resets
+		if !known {
 			r.index.Add(plain, o.plain)
-		} else {
-			delete(o.known, plain)
-			r.index.Remove(plain, o.plain)
 		}
+	} else if known {
+		delete(o.known, plain)
+		r.index.Remove(plain, o.plain)
 	}
 	r.filters.Store(int64(r.index.Len() + r.own))
 }
@@ -200,8 +239,9 @@ func (r *routes) drop(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if o := r.sources[id]; o != nil {
-		r.clearLocked(o)
 		delete(r.sources, id)
+		o.resets++
+		r.sweepLocked(o)
 	}
 }
 
@@ -351,8 +391,9 @@ func (r *routes) decodeNews(body []byte, until time.Time) (complete bool, seen [
 		if rd.Err() != nil {
 			return false, nil, rd.Err()
 		}
-		ok := r.apply(id, mark{gen, ver}, reset, changes)
+		ok := r.applyPage(id, mark{gen, ver}, reset, changes)
 		if ok && ver == head {
+			r.sweep(id, gen)
 			r.renew(id, gen, until)
 		}
 		r.giveUp(id, givenUp)

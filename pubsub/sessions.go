@@ -76,7 +76,7 @@ func (h *Hub) kick(ctx context.Context, node string, ref session.Ref) {
 	defer cancel()
 	body := wire.AppendUint(wire.AppendString([]byte{kickVersion}, ref.Client), ref.Epoch)
 	if _, err := h.net.Call(ctx, node, FrameKick, body); err != nil {
-		h.log.Debug("the node that had a session did not close it in time", "client", ref.Client, "peer", node, "err", err)
+		h.log.Debug("timeout waiting for the previous node to close the session", "client", ref.Client, "peer", node, "err", err)
 	}
 }
 
@@ -249,7 +249,7 @@ func (h *Hub) Fetch(ref session.Ref, from uint64, done func(items []session.Item
 				h.client().Fence(ref)
 				return
 			}
-			h.log.Debug("queue of a session not fetched yet", "client", ref.Client, "err", err)
+			h.log.Debug("session queue not fetched yet", "client", ref.Client, "err", err)
 			select {
 			case <-h.ctx.Done():
 			case <-time.After(laneRetryMax):

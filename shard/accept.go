@@ -66,7 +66,7 @@ func responseOf(v any, err error) ([]byte, error) {
 		}
 		return nil, v
 	}
-	return nil, fmt.Errorf("state machine answered a request with %T", v)
+	return nil, fmt.Errorf("unexpected state machine response %T", v)
 }
 
 // Accept takes what another node proposes and replies with the encoded response. It never blocks.

@@ -33,7 +33,7 @@ func (s *Shard) loadAhead() {
 	if end, _ := strconv.ParseUint(string(b), 10, 64); s.filesEnd() >= end {
 		s.ahead.Store(end)
 	} else if err := os.Remove(path); err != nil {
-		s.logger.Warn("remove marker", "path", path, "err", err)
+		s.logger.Warn("cannot remove marker", "path", path, "err", err)
 	}
 }
 
@@ -46,7 +46,7 @@ func (s *Shard) checkFiles() {
 	s.ahead.Store(end)
 	s.logger.Error("the local store is ahead of the log", "stored", end)
 	if err := writeSynced(filepath.Join(s.dir, aheadMarker), strconv.AppendUint(nil, end, 10)); err != nil {
-		s.logger.Warn("the finding does not outlast this process", "err", err)
+		s.logger.Warn("cannot persist the marker for a store ahead of the log", "err", err)
 	}
 }
 
@@ -56,7 +56,7 @@ func (s *Shard) filesAhead() string {
 	if end == 0 {
 		return ""
 	}
-	return fmt.Sprintf("shard %d accepts no writes: the files on %s have rows up to entry %d, which the log lacks, so it is an older copy; put back the log that belongs to the files, or move store/shard-%03[1]d out of the data directory of each stopped node and recover its readings with `sluice archive restore --dir`",
+	return fmt.Sprintf("shard %d accepts no writes: the files on %s have rows up to entry %d, which the log lacks, so the log is an older copy; restore the log that matches the files, or move store/shard-%03[1]d out of the data directory of each stopped node and recover its readings with `sluice archive restore --dir`",
 		s.id, s.self, end)
 }
 

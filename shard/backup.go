@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/snapfile"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -46,7 +47,7 @@ type Seed struct {
 // Unseed removes what Seed has written.
 func (h *Host) Unseed(id telemetry.ShardID) error {
 	if _, open := h.Shard(id); open {
-		return fmt.Errorf("shard %d runs here already", id)
+		return fmt.Errorf("shard %d is already running on this node", id)
 	}
 	return os.RemoveAll(h.dir(id))
 }
@@ -99,7 +100,7 @@ func (h *Host) seed(seed *Seed, snapshot io.Reader) error {
 		return err
 	}
 	if index, digest := m.Digest(); index != seed.Index || digest != seed.Digest {
-		return fmt.Errorf("its state has the digest %016x at entry %d here, but %016x at %d in the backup: use the program of the nodes' version", digest, index, seed.Digest, seed.Index)
+		return fmt.Errorf("its state digest is %016x at entry %d on this node, but %016x at %d in the backup: use the same sluice version as the nodes", digest, index, seed.Digest, seed.Index)
 	}
-	return errors.Join(syncDir(h.dir(seed.Shard)), syncDir(h.cfg.Dir))
+	return errors.Join(vfs.OS{}.SyncDir(h.dir(seed.Shard)), vfs.OS{}.SyncDir(h.cfg.Dir))
 }

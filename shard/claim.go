@@ -91,7 +91,7 @@ func (s *Shard) claim(ctx context.Context, term uint64) error {
 	if timeline.ID != 0 && !plan.Forks.Equal(log.Forks) {
 		if _, err := s.Call(ctx, machine.ForksEntry(plan.Forks, log.Flushed.To[telemetry.LaneLive])); err != nil {
 			s.claims.held.Store(nil)
-			return fmt.Errorf("record the other histories of the database: %w", err)
+			return fmt.Errorf("record the diverged histories of the database: %w", err)
 		}
 	}
 	s.claims.held.Store(&claim{term, timeline.ID, plan.Record.Loss})
@@ -139,7 +139,7 @@ func (s *Shard) reportClaim(plan *lineage.Plan) {
 		s.metrics.divergences.WithLabelValues(divergedDatabase).Inc()
 		s.logger.Error("the database has a different history than the log: watermarks reset to the fork, stored rows are kept", "fork", plan.Fork)
 	case plan.Foreign:
-		s.logger.Info("the database has rows of another cluster: readings measured until now are looked up before they are stored")
+		s.logger.Info("the database has rows from another cluster: readings with timestamps up to now are checked for duplicates before they are stored")
 	}
 }
 
@@ -178,7 +178,7 @@ func (s *Shard) divergence() string {
 		return fmt.Sprintf("the database has lost readings of shard %d that no log has, because they were stored before a rollback, restore or recovery (detected at %s): restore the database to a later point, or accept the loss with `sluice shards accept-loss %[1]d`", s.id, at)
 	}
 	if c.loss.Restored {
-		return fmt.Sprintf("the log of shard %d was restored up to entry %d (at %s), and the database shows that the old cluster went on: %s, then run `sluice shards accept-loss %[1]d`", s.id, c.loss.Fork, at, lostAfterFork)
+		return fmt.Sprintf("the log of shard %d was restored up to entry %d (at %s), but the database shows that the old cluster continued: %s, then run `sluice shards accept-loss %[1]d`", s.id, c.loss.Fork, at, lostAfterFork)
 	}
 	if c.loss.Concurrent {
 		return fmt.Sprintf("a copy of this cluster wrote shard %d to the same database at %s: readings of both are stored, but changes acknowledged by the copy are missing here; stop the copy, then run `sluice shards accept-loss %[1]d`", s.id, at)

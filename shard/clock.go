@@ -13,8 +13,8 @@ func (s *Shard) putClockBack(ctx context.Context, now time.Time) {
 	if !s.clock.Sure() || !s.machine.AheadDue(s.clock.Micros(now)) {
 		return
 	}
-	s.logger.Warn("times in this shard are ahead of the clock and are put back")
+	s.logger.Warn("shard timestamps are ahead of the clock, resetting them")
 	if _, err := s.Call(ctx, machine.ClockEntry(s.clock.Micros(now))); err != nil {
-		s.logger.Debug("times not put back", "err", err)
+		s.logger.Debug("cannot reset shard timestamps", "err", err)
 	}
 }

@@ -285,7 +285,7 @@ func (n *testNode) start() {
 	}
 	n.host, err = OpenHost(quiet(), nil, HostConfig{
 		Self: n.peer, Dir: filepath.Join(n.dir, "shards"),
-		Flush: n.c.flush, Retain: Retain{For: n.c.retain},
+		MergeDelay: 2 * time.Millisecond, Flush: n.c.flush, Retain: Retain{For: n.c.retain},
 		Limits: Limits{SnapshotLogBytes: 32 << 10, TrailingLogs: 8, Gate: n.c.patience},
 	}, Deps{
 		Log: func(group uint32) Log { return gatedLog{n.log.Group(group), n.gate, &n.fullLog} }, Transport: trans, Ask: n.Call,

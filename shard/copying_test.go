@@ -64,7 +64,7 @@ func TestLeadershipChangesDuringACopy(t *testing.T) {
 // changeWhileCopying takes the leadership from a node, so that least COPYs are at work at
 // the same time.
 func changeWhileCopying(t *testing.T, least int, from func(*testNode)) {
-	c, s, url := newDatabaseCluster(t, 3, 1, pgtest.Options{})
+	c, s, url := newDatabaseCluster(t, 3, 1)
 	p := c.publisher(0)
 	p.publish(3)
 	c.flushed(0)

@@ -45,7 +45,7 @@ func (h *Host) reportDamage(logger *slog.Logger, damage error, text string) {
 func (h *Host) checkSnapshots(id telemetry.ShardID, dir string, log raft.LogStore) error {
 	logger := h.logger.With("shard", id)
 	name, err := raftgroup.CheckSnapshots(logger, dir, log, func(name string, err error) {
-		h.reportDamage(logger, &raftgroup.CorruptError{Group: nameOf(id), Snapshot: name, Err: err}, "snapshot is damaged: the replica starts from its log, which reaches back far enough")
+		h.reportDamage(logger, &raftgroup.CorruptError{Group: nameOf(id), Snapshot: name, Err: err}, "snapshot is damaged: recovering the replica from its log")
 	})
 	if name != "" {
 		return &raftgroup.CorruptError{Group: nameOf(id), Snapshot: name, Err: err}
@@ -107,13 +107,13 @@ func (h *Host) reopenBroken(id telemetry.ShardID) {
 		err = h.open(place)
 	}
 	if err != nil { // the leader asks again
-		h.logger.Error("rebuild damaged replica", "shard", id, "err", err)
+		h.logger.Error("cannot rebuild damaged replica", "shard", id, "err", err)
 		return
 	}
 	h.mu.Lock()
 	delete(h.brokens, id)
 	h.mu.Unlock()
-	h.logger.Info("damaged replica set aside, it is being rebuilt", "shard", id)
+	h.logger.Info("damaged replica set aside, rebuilding it", "shard", id)
 }
 
 // setAside keeps the damaged snapshots under another name, empties the log, and

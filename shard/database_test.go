@@ -24,12 +24,13 @@ import (
 )
 
 // newDatabaseCluster has a real database in the place of the embedded store.
-func newDatabaseCluster(t *testing.T, nodes int, shards uint32, o pgtest.Options) (*testCluster, *pgtest.Server, string) {
-	s := pgtest.Start(t, o)
+func newDatabaseCluster(t *testing.T, nodes int, shards uint32) (*testCluster, *pgtest.Server, string) {
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	c := makeTestCluster(t, nodes, shards)
 	c.flush.Interval, c.database = 50*time.Millisecond, func(*testNode) string { return url }
 	c.start()
+	eventually(t, "the schema is migrated", func() bool { return c.nodes[0].db.Health() == nil })
 	return c, s, url
 }
 
@@ -94,7 +95,7 @@ func TestLeaderDiesAtEveryStepOfATransaction(t *testing.T) {
 
 // killLeaders publishes more blocks at once where many should wait.
 func killLeaders(t *testing.T, f flush.Config, many int) {
-	s := pgtest.Start(t, pgtest.Options{})
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	proxies := map[string]*pgtest.Proxy{}
 	c := makeTestCluster(t, 3, 1)
@@ -130,7 +131,7 @@ func killLeaders(t *testing.T, f flush.Config, many int) {
 // TestLeadershipMovesWhileBatchesAreWritten, back and forth under load.
 func TestLeadershipMovesWhileBatchesAreWritten(t *testing.T) {
 	t.Parallel()
-	c, _, url := newDatabaseCluster(t, 3, 2, pgtest.Options{})
+	c, _, url := newDatabaseCluster(t, 3, 2)
 	a, b := c.publisher(0), c.publisher(1)
 	for range 12 {
 		a.publish(4)
@@ -154,7 +155,7 @@ func TestLeadershipMovesWhileBatchesAreWritten(t *testing.T) {
 // and gets the lost rows of both lanes, devices and anomalies from the log.
 func TestDatabaseThatLostItsTailIsRefilled(t *testing.T) {
 	t.Parallel()
-	c, s, url := newDatabaseCluster(t, 3, 1, pgtest.Options{})
+	c, s, url := newDatabaseCluster(t, 3, 1)
 	p := c.publisher(0)
 	p.publish(3)
 	p.publishLate(2)
@@ -189,7 +190,7 @@ func TestDatabaseThatLostItsTailIsRefilled(t *testing.T) {
 // with which it applied after its latest snapshot, so a planned stop must not take one.
 func TestDatabaseThatLostItsTailDuringAPlannedStopIsRefilled(t *testing.T) {
 	t.Parallel()
-	c, s, url := newDatabaseCluster(t, 3, 1, pgtest.Options{})
+	c, s, url := newDatabaseCluster(t, 3, 1)
 	p := c.publisher(0)
 	p.publish(3)
 	c.flushed(0)
@@ -220,7 +221,7 @@ func TestDatabaseThatLostItsTailDuringAPlannedStopIsRefilled(t *testing.T) {
 // is gone, goes on when an operator accepts that, and the database remembers.
 func TestWhatTheLogNoLongerHasIsSaidAndAccepted(t *testing.T) {
 	t.Parallel()
-	s := pgtest.Start(t, pgtest.Options{})
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	c := makeTestCluster(t, 1, 1)
 	c.flush.Interval, c.retain, c.database = 50*time.Millisecond, time.Millisecond, func(*testNode) string { return url }
@@ -307,7 +308,7 @@ func (c *testCluster) empty(s *pgtest.Server, url string) {
 // TestEmptiedTableIsRefilled with all that the logs still have, although the watermarks are whole.
 func TestEmptiedTableIsRefilled(t *testing.T) {
 	t.Parallel()
-	c, s, url := newDatabaseCluster(t, 3, 2, pgtest.Options{})
+	c, s, url := newDatabaseCluster(t, 3, 2)
 	a, b := c.publisher(0), c.publisher(1)
 	a.publish(5)
 	b.publish(2)
@@ -331,7 +332,7 @@ func TestEmptiedTableIsRefilled(t *testing.T) {
 // goes on by itself when an operator has restored the database as it should be.
 func TestABackupPutBackAfterAllEndsTheAlarm(t *testing.T) {
 	t.Parallel()
-	s := pgtest.Start(t, pgtest.Options{})
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	c := makeTestCluster(t, 1, 1)
 	c.flush.Interval, c.retain, c.database = 50*time.Millisecond, time.Millisecond, func(*testNode) string { return url }
@@ -365,7 +366,7 @@ func TestABackupPutBackAfterAllEndsTheAlarm(t *testing.T) {
 // TestLateRowsTakeTheirOwnLane and are in every answer at any moment.
 func TestLateRowsTakeTheirOwnLane(t *testing.T) {
 	t.Parallel()
-	c, _, url := newDatabaseCluster(t, 3, 1, pgtest.Options{})
+	c, _, url := newDatabaseCluster(t, 3, 1)
 	p := c.publisher(0)
 	for i := range 10 {
 		p.publish(2)
@@ -402,7 +403,7 @@ func TestLateRowsTakeTheirOwnLane(t *testing.T) {
 // log and marks to disk, and come back as they were.
 func TestOutageCostsDiskNotMemory(t *testing.T) {
 	t.Parallel()
-	c, s, url := newDatabaseCluster(t, 1, 1, pgtest.Options{})
+	c, s, url := newDatabaseCluster(t, 1, 1)
 	p := c.publisher(0)
 	p.publish(1)
 	c.flushed(0)
@@ -431,7 +432,7 @@ func TestOutageCostsDiskNotMemory(t *testing.T) {
 // when the database is away meanwhile.
 func TestEveryChangeOfAnAttributeIsARow(t *testing.T) {
 	t.Parallel()
-	c, s, url := newDatabaseCluster(t, 3, 1, pgtest.Options{})
+	c, s, url := newDatabaseCluster(t, 3, 1)
 	p := c.publisher(0)
 	var want []string
 	told := func(i int, attribute, value string) {
@@ -520,7 +521,7 @@ func (p *publisher) publishLate(blocks int) {
 // standby never had them.
 func TestWhatNoStandbyHasStaysInTheLog(t *testing.T) {
 	t.Parallel()
-	s := pgtest.Start(t, pgtest.Options{})
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	standby := s.Standby(t, true)
 	either := strings.Replace(url, s.Addr(), s.Addr()+","+standby.Addr(), 1) + "&target_session_attrs=read-write"

@@ -130,7 +130,7 @@ func (h *Host) replaceDiverged(ctx context.Context, s *hosted, id raft.ServerID)
 		_, err = rpc.ReadResponse(s.id, response)
 	}
 	if err != nil { // the next round retries
-		s.logger.Warn("diverged replica not stopped", "peer", peer, "err", err)
+		s.logger.Warn("cannot stop diverged replica", "peer", peer, "err", err)
 		return
 	}
 	h.hearGone(s.id, peer, incarnation+1)
@@ -147,7 +147,7 @@ func (s *Shard) divergedMembers() string {
 	if len(peers) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the replica of shard %d on %s has acknowledged entries that the leader lacks; it is rebuilt when the other replicas are reachable", s.id, strings.Join(peers, ", "))
+	return fmt.Sprintf("the replica of shard %d on %s has acknowledged entries that the leader lacks; it will be rebuilt when the other replicas are reachable", s.id, strings.Join(peers, ", "))
 }
 
 // DivergedError describes a replica that has been stopped because its history differs from its leader's.
@@ -172,7 +172,7 @@ func (h *Host) stopDiverged(id telemetry.ShardID, incarnation uint32) error {
 	}
 	if h.detach(s) {
 		if err := s.close(); err != nil {
-			s.logger.Error("close diverged replica", "err", err)
+			s.logger.Error("cannot close diverged replica", "err", err)
 		}
 	}
 	return h.keepBroken(*s.replica(), &DivergedError{id})

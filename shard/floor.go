@@ -40,6 +40,9 @@ func (s *Shard) moveFloor(now time.Time) {
 		s.log.SetFloor(durable)
 		return
 	}
+	if log, ok := s.log.(interface{ Floor() uint64 }); ok {
+		s.fsm.trim(log.Floor()) // a restart brings back blocks that the log may already delete
+	}
 	if s.flush.Refilling() {
 		return
 	}
@@ -51,8 +54,7 @@ func (s *Shard) moveFloor(now time.Time) {
 	if floor == 0 {
 		return // a node that has just started keeps what the last run kept
 	}
-	s.machine.Trim(floor)
-	s.log.SetFloor(floor)
+	s.log.SetFloor(s.fsm.trim(floor))
 }
 
 // sample notes the durable index and returns the floor that follows, 0 for none.

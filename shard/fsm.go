@@ -3,7 +3,9 @@ package shard
 import (
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -33,6 +35,12 @@ type fsm struct {
 	index atomic.Uint64 // of the machine, for those who must not wait for its lock
 
 	single atomic.Int64 // entries since the last snapshot that are one request each: of shadows, commands, jobs
+
+	coveredCost atomic.Int64 // machine.ApplyCost at the last snapshot
+
+	retainFrom func() uint64     // index after which a snapshot includes stored blocks; may be nil
+	trimMu     sync.Mutex        // held while stored blocks are trimmed, before the machine's lock
+	writing    *machine.Snapshot // its blocks must not be trimmed; guarded by trimMu
 
 	work atomic.Pointer[background.Work] // of the snapshot that is being taken, if nobody waits for it
 
@@ -76,12 +84,39 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 // Snapshot implements raft.FSM; the encoding is left to Persist.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.single.Store(0)
-	return &snapshot{f.machine.Snapshot(), f}, nil
+	var after uint64
+	if f.retainFrom != nil {
+		after = f.retainFrom()
+	}
+	f.trimMu.Lock()
+	defer f.trimMu.Unlock()
+	f.writing = f.machine.Checkpoint(after)
+	return &snapshot{f.writing, f, f.machine.ApplyCost()}, nil
 }
 
 type snapshot struct {
-	*machine.Snapshot // its Release implements raft.FSMSnapshot, which calls it once, after Persist
-	fsm               *fsm
+	*machine.Snapshot
+	fsm       *fsm
+	applyCost time.Duration
+}
+
+// Release implements raft.FSMSnapshot, which calls it once, after Persist.
+func (s *snapshot) Release() {
+	s.Snapshot.Release()
+	s.fsm.trimMu.Lock()
+	defer s.fsm.trimMu.Unlock()
+	s.fsm.writing = nil
+}
+
+// trim lets go of stored blocks up to an index, unless a snapshot needs them, and returns the index that it has used.
+func (f *fsm) trim(to uint64) uint64 {
+	f.trimMu.Lock()
+	defer f.trimMu.Unlock()
+	if f.writing != nil {
+		to = min(to, f.writing.BlocksAfter())
+	}
+	f.machine.Trim(to)
+	return to
 }
 
 // Persist implements raft.FSMSnapshot.
@@ -93,7 +128,11 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 		return err
 	}
 	s.fsm.stateBytes.Store(size.State)
-	return sink.Close()
+	if err := sink.Close(); err != nil {
+		return err
+	}
+	s.fsm.coveredCost.Store(int64(s.applyCost))
+	return nil
 }
 
 // Restore implements raft.FSM.
@@ -108,6 +147,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	}
 	f.index.Store(f.machine.Progress().Applied)
 	f.single.Store(0)
+	f.coveredCost.Store(int64(f.machine.ApplyCost()))
 	f.stateBytes.Store(size.State)
 	f.wholeBytes.Store(size.Whole)
 	return nil
@@ -120,7 +160,7 @@ func (f *fsm) Data(index, term uint64) ([]byte, error) {
 		return nil, err
 	}
 	if l.Term != term {
-		return nil, fmt.Errorf("it has term %d there, but %d was applied", l.Term, term)
+		return nil, fmt.Errorf("the log entry has term %d, but term %d was applied", l.Term, term)
 	}
 	return l.Data, nil
 }

@@ -15,7 +15,7 @@ import (
 // gapCluster has a database and live lanes that leave a gap as soon as more waits
 // than one block or two.
 func gapCluster(t *testing.T, nodes int, retain time.Duration) (*testCluster, *pgtest.Server, string) {
-	s := pgtest.Start(t, pgtest.Options{})
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	c := makeTestCluster(t, nodes, 1)
 	c.flush, c.retain = flush.Config{Interval: 50 * time.Millisecond, RowsMax: 200, GapAfter: time.Nanosecond, AtOnce: 2}, retain

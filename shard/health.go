@@ -29,7 +29,7 @@ func (s *Shard) watchHealth(ctx context.Context, now time.Time) {
 	}
 	if request := s.machine.LookAtHealth(&h.watch, rules, now, s.clock.Micros(now)); request != nil {
 		if err := s.request(ctx, request); err != nil { // the next look finds the same
-			s.logger.Debug("findings of health rules not recorded", "err", err)
+			s.logger.Debug("cannot record health rule findings", "err", err)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,11 +21,9 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/serverid"
-	"github.com/sluice-iot/sluice/internal/tick"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/erase"
 	"github.com/sluice-iot/sluice/shard/flush"
-	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -43,6 +40,12 @@ type HostConfig struct {
 	Scrub  raftgroup.Scrub // of the snapshots of replicas that run
 	// Clock is the wall clock that leaders propose; nil is the machine's.
 	Clock *clock.Clock
+	// MergeDelay is how long a leader collects the blocks of different nodes for one entry; longer under
+	// overload. With 0, every block is an entry.
+	MergeDelay time.Duration
+	// ReplayTime is how long the node should need at most to replay its logs after a crash. With 0, only the
+	// size of a log causes snapshots.
+	ReplayTime time.Duration
 }
 
 // Validate returns every problem of the configuration.
@@ -174,6 +177,7 @@ type Host struct {
 	follower *erase.Follower // nil: the store has no rows
 	pressure pressure
 	turns    *turns
+	merges   *mergeTimer
 	groups   *raftgroup.Runtime
 
 	mu       sync.RWMutex
@@ -189,7 +193,7 @@ type Host struct {
 	stop context.CancelFunc
 	done sync.WaitGroup
 
-	opening sync.Mutex // replicas are opened and closed one at a time, except by Close
+	opening sync.Mutex // replicas are opened and closed one at a time, except by openNew and Close
 }
 
 type hosted struct {
@@ -215,7 +219,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 		shards:  map[telemetry.ShardID]*hosted{}, turns: newTurns(runtime.GOMAXPROCS(0)), ctx: ctx, stop: cancel,
 		builds: map[telemetry.ShardID]time.Time{}, brokens: map[telemetry.ShardID]*broken{}, gone: map[replicaOf]uint32{},
 	}
-	h.follower = h.newFollower()
+	h.follower, h.merges = h.newFollower(), newMergeTimer(cfg.MergeDelay)
 	h.groups = raftgroup.New(logger, raftgroup.Config{
 		Self: cfg.Self, ElectionTimeout: electionTimeout, Patience: patience, GateMax: cfg.Limits.Gate, Scrub: cfg.Scrub,
 	}, raftgroup.Deps{
@@ -250,11 +254,41 @@ func (h *Host) Reconcile(table []Replica) error {
 	h.mu.Lock()
 	h.table = table
 	h.mu.Unlock()
-	var errs []error
-	for _, r := range table {
-		errs = append(errs, h.follow(r))
+	if h.merges != nil {
+		h.merges.setTable(table)
+	}
+	errs := h.openNew(table)
+	for i, r := range table {
+		if errs[i] == nil {
+			errs[i] = h.follow(r)
+		}
 	}
 	return errors.Join(errs...)
+}
+
+// openNew opens the replicas that belong here and have not been opened, on all cores, because each loads its snapshot.
+// It returns an error or nil for each row of the table.
+func (h *Host) openNew(table []Replica) []error {
+	isNew := func(r Replica) bool {
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		return h.shards[r.Shard] == nil && h.brokens[r.Shard] == nil && !r.Left && (r.Here || slices.Contains(r.Peers, h.cfg.Self))
+	}
+	errs := make([]error, len(table))
+	if !slices.ContainsFunc(table, isNew) {
+		return errs
+	}
+	h.opening.Lock()
+	defer h.opening.Unlock()
+	var loading errgroup.Group
+	loading.SetLimit(runtime.GOMAXPROCS(0))
+	for i, r := range table {
+		if isNew(r) {
+			loading.Go(func() error { errs[i] = h.openOrKeep(r); return nil })
+		}
+	}
+	_ = loading.Wait() // the errors are in errs
+	return errs
 }
 
 func (h *Host) follow(r Replica) error {
@@ -329,7 +363,7 @@ func (h *Host) open(r Replica) error {
 	hs.place.Store(&r)
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard),
-		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
+		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
 		rules: h.deps.HealthRules, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {
@@ -373,7 +407,7 @@ func (h *Host) shut(s *hosted) bool {
 		return false
 	}
 	if err := s.close(); err != nil {
-		s.logger.Error("close replica to open it again", "err", err)
+		s.logger.Error("cannot close replica for reopening", "err", err)
 	}
 	return true
 }
@@ -396,7 +430,7 @@ func (h *Host) openAgain(s *hosted) error {
 		return err
 	}
 	if _, ok := h.Shard(s.id); ok {
-		s.logger.Info("replica opened again")
+		s.logger.Info("replica reopened")
 	}
 	return nil
 }
@@ -435,58 +469,6 @@ func (h *Host) all() []*hosted {
 	}
 	slices.SortFunc(out, func(a, b *hosted) int { return int(a.id) - int(b.id) })
 	return out
-}
-
-// snapshotCheck is how often the log's growth is compared with the snapshots.
-const snapshotCheck = time.Second
-
-func (h *Host) keepSnapshots(ctx context.Context) {
-	ticker := tick.New(snapshotCheck)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.Next():
-			all := h.all()
-			for _, s := range all {
-				s.machine.Bound(machine.Share(len(all)))
-				s.maybeSnapshot(h.Load())
-			}
-		}
-	}
-}
-
-// restartShare is the part of Limits.SnapshotLogBytes that is worth a snapshot before a
-// planned stop.
-const restartShare = 16
-
-// PrepareRestart takes snapshots of the replicas, so that the next start has little to
-// replay: applying a log takes several times as long as writing a snapshot of its size. It is
-// for a node that is about to stop. Those with most log come first, and none is begun after
-// ctx has ended. With a shared database it does nothing: what was flushed before a snapshot
-// cannot refill one that loses its latest rows.
-func (h *Host) PrepareRestart(ctx context.Context) {
-	all := h.all()
-	since := make(map[*hosted]int64, len(all))
-	for _, s := range all {
-		since[s] = s.log.BytesSince(s.snapIndex.Load())
-	}
-	slices.SortFunc(all, func(a, b *hosted) int { return cmp.Compare(since[b], since[a]) })
-	var taking errgroup.Group
-	taking.SetLimit(runtime.GOMAXPROCS(0))
-	for _, s := range all {
-		if !s.embedded || since[s] < max(s.limits.SnapshotLogBytes/restartShare, s.snapshotCost()) {
-			continue
-		}
-		taking.Go(func() error {
-			if ctx.Err() == nil {
-				s.takeSnapshot()
-			}
-			return nil
-		})
-	}
-	_ = taking.Wait() // what fails is logged, and costs a longer start
 }
 
 // Close stops every replica. Entries committed and not applied yet are applied

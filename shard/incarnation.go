@@ -31,7 +31,7 @@ const goneEvery = time.Second
 func incarnationOf(log Log) (uint32, error) {
 	n, err := log.GetUint64(keyIncarnation)
 	if err == nil && n > 1<<32-1 {
-		err = fmt.Errorf("%d is none", n)
+		err = fmt.Errorf("invalid incarnation %d", n)
 	}
 	return max(uint32(n), serverid.First), err
 }
@@ -69,7 +69,7 @@ func (h *Host) reportGone(ctx context.Context, peers Peers) {
 	for id, below := range h.goneHere() {
 		ctx, cancel := context.WithTimeout(ctx, memberAskMax)
 		if err := peers.Rebuild(ctx, id, h.cfg.Self, below); err != nil {
-			h.logger.Debug("leader of a replica that begins anew not reached", "shard", id, "err", err)
+			h.logger.Debug("cannot reach the leader to request a replica rebuild", "shard", id, "err", err)
 		}
 		cancel()
 	}

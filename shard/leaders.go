@@ -47,7 +47,7 @@ func (h *Host) leads(s *Shard) {
 	if draining {
 		h.groups.Go(func() {
 			if err := s.raft.Transfer(context.WithoutCancel(h.ctx)); err != nil {
-				s.logger.Debug("leadership stays with a draining node", "err", err)
+				s.logger.Debug("cannot transfer leadership away from draining node", "err", err)
 			}
 		})
 	}
@@ -76,7 +76,7 @@ func (h *Host) balance(ctx context.Context) {
 			continue // it will be asked again
 		}
 		if err := s.raft.TransferTo(ctx, p); err != nil {
-			s.logger.Debug("leadership stays", "peer", p, "err", err)
+			s.logger.Debug("cannot transfer leadership", "peer", p, "err", err)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (n *testNode) startFrom(dir string) (before string) {
 }
 
 func newLineageCluster(t *testing.T, level uint32) (*testCluster, *pgtest.Server, string) {
-	s := pgtest.Start(t, pgtest.Options{})
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	c := makeTestCluster(t, 1, 1)
 	c.feature.Store(level)
@@ -100,7 +100,7 @@ func TestRolledBackLogStoresNewAndResentReadingsOnce(t *testing.T) {
 // The indexes alone say nothing here: when the database is back, the log has passed its watermark.
 func TestRollbackDuringAnOutageIsDetectedAfterTheLogHasGrown(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Lineage)
+	c, s, url := newLineageCluster(t, feature.Latest)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	snapshot, b := n.diskSnapshot(), a.another("b")
@@ -124,7 +124,7 @@ func TestRollbackDuringAnOutageIsDetectedAfterTheLogHasGrown(t *testing.T) {
 
 func TestDatabaseFromTheAbandonedHistoryIsRefilledFromTheFork(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Lineage)
+	c, s, url := newLineageCluster(t, feature.Latest)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	snapshot, b := n.diskSnapshot(), a.another("b")
@@ -149,7 +149,7 @@ func TestDatabaseFromTheAbandonedHistoryIsRefilledFromTheFork(t *testing.T) {
 
 func TestFailoverThatLosesTheRowsOfAnAbandonedHistoryIsAnAlarm(t *testing.T) {
 	t.Parallel()
-	c, s, _ := newLineageCluster(t, feature.Lineage)
+	c, s, _ := newLineageCluster(t, feature.Latest)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	c.flushed(0)
@@ -177,7 +177,7 @@ func TestDisksThatAreRolledForwardAgainLoseNoRows(t *testing.T) {
 	a.publish(8)
 	c.flushed(0)
 	sh, _ := n.host.Shard(0)
-	sh.takeSnapshot() // after a restart, the log can refill nothing before it
+	sh.takeSnapshot(sh.limits.TrailingLogs) // after a restart, the log can refill nothing before it
 	latest := n.startFrom(snapshot)
 	b.publish(30)
 	c.flushed(0)
@@ -193,11 +193,11 @@ func TestDisksThatAreRolledForwardAgainLoseNoRows(t *testing.T) {
 
 func TestTwoCopiesOfAClusterOnOneDatabaseBothStoreTheirRows(t *testing.T) {
 	t.Parallel()
-	c, _, url := newLineageCluster(t, feature.Lineage)
+	c, _, url := newLineageCluster(t, feature.Latest)
 	a := c.publisher(0)
 	a.publish(2)
 	clone := makeTestCluster(t, 1, 1)
-	clone.feature.Store(feature.Lineage)
+	clone.feature.Store(feature.Latest)
 	clone.flush, clone.database, clone.nodes[0].dir = c.flush, c.database, c.nodes[0].diskSnapshot()
 	a.check(c.nodes[0])
 	clone.start()
@@ -215,7 +215,7 @@ func TestTwoCopiesOfAClusterOnOneDatabaseBothStoreTheirRows(t *testing.T) {
 
 func TestDeletionAfterARollbackRemovesTheRowsOfTheAbandonedHistory(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Lineage)
+	c, s, url := newLineageCluster(t, feature.Latest)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(1)
 	c.flushed(0)
@@ -254,7 +254,7 @@ func TestDeletionAfterARollbackRemovesTheRowsOfTheAbandonedHistory(t *testing.T)
 
 func TestReplayOfADeadLetterStoresAResentReadingOnce(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Lineage)
+	c, s, url := newLineageCluster(t, feature.Latest)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(1)
 	c.flushed(0)
@@ -276,7 +276,7 @@ func TestReplayOfADeadLetterStoresAResentReadingOnce(t *testing.T) {
 
 func TestElectionsAndUpgradeUnderLoadAreNoDivergence(t *testing.T) {
 	t.Parallel()
-	c, _, url := newDatabaseCluster(t, 3, 1, pgtest.Options{})
+	c, _, url := newDatabaseCluster(t, 3, 1)
 	p := c.publisher(0)
 	for round := range 10 {
 		if round == 3 {
@@ -381,7 +381,7 @@ func TestReplicaWithFilesOfAnAbandonedHistoryIsRebuilt(t *testing.T) {
 
 func TestQueriesNeedNoWriteAfterAnElection(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Lineage)
+	c, s, url := newLineageCluster(t, feature.Latest)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	c.flushed(0)

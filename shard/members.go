@@ -132,7 +132,7 @@ func (h *Host) tend(ctx context.Context, s *hosted, place *Replica, todo []step,
 	for _, t := range todo {
 		done, err := h.take(ctx, s, place, t, peers)
 		if err != nil && ctx.Err() == nil {
-			s.logger.Warn("members of the shard not changed", "change", t.do, "server", t.id, "err", err)
+			s.logger.Warn("cannot change shard membership", "change", t.do, "server", t.id, "err", err)
 		}
 		if done || err != nil {
 			return
@@ -177,7 +177,7 @@ func (h *Host) take(ctx context.Context, s *hosted, place *Replica, t step, peer
 		return false, err
 	}
 	h.metrics.members.WithLabelValues(t.do).Inc()
-	s.logger.Info("member of the shard changed", "change", t.do, "server", id)
+	s.logger.Info("shard membership changed", "change", t.do, "server", id)
 	return true, nil
 }
 

@@ -12,6 +12,8 @@ import (
 // metrics of all shards of a node; none carries a device, the number of shards
 // per node is bounded.
 type metrics struct {
+	replay        prometheus.Gauge
+	entries       prometheus.Counter
 	snapshots     prometheus.Counter
 	snapshotBytes prometheus.Counter
 	fetched       prometheus.Counter
@@ -42,16 +44,18 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}
 	}
 	m := &metrics{
+		entries:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_proposed_entries_total", Help: "Log entries proposed by shards that this node leads."}),
+		replay:        f.NewGauge(prometheus.GaugeOpts{Name: "sluice_shard_replay_estimate_seconds", Help: "Estimated time to replay this node's logs after a crash, excluding loading the snapshots."}),
 		snapshots:     f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_snapshots_total", Help: "Snapshots taken by this node's replicas."}),
 		snapshotBytes: f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_snapshot_written_bytes_total", Help: "Bytes of the snapshots taken by this node's replicas."}),
 		fetched:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_segments_fetched_total", Help: "Store segments fetched from peers because this replica lacked them."}),
 		anomalies:     f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_anomalies_opened_total", Help: "Anomalies opened in shards while this node led them."}),
-		stands:        f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_stands_total", Help: "Elections this node stood for at once, without waiting for a timer."}),
-		handOvers:     f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_hand_overs_total", Help: "Leaderships handed to another replica."}),
-		members:       f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_shard_member_changes_total", Help: "Changes of the members of groups led by this node: add, promote, remove."}, []string{"change"}),
+		stands:        f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_stands_total", Help: "Elections this node started without waiting for a timeout."}),
+		handOvers:     f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_hand_overs_total", Help: "Leadership transfers to another replica."}),
+		members:       f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_shard_member_changes_total", Help: "Membership changes in groups led by this node: add, promote, remove."}, []string{"change"}),
 		building:      gauge("replicas_building", "Replicas on this node that do not vote yet."),
 		damaged:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_damaged_total", Help: "Snapshots of shards on this node that were found damaged."}),
-		abstentions:   f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_abstentions_total", Help: "Votes not given and not asked for because something of the replica is damaged and not repaired."}),
+		abstentions:   f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_abstentions_total", Help: "Votes withheld and elections skipped because a replica is damaged and not yet repaired."}),
 		abstaining:    gauge("replicas_abstaining", "Replicas on this node that stay out of elections until they are repaired."),
 		divergences:   f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_shard_divergences_total", Help: "Times that a database or a replica had a different history than the log of a shard's leader."}, []string{"kind"}),
 	}

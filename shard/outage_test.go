@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -54,6 +55,7 @@ func (c *testCluster) stored(id telemetry.ShardID) {
 // store is away it holds all that the store lacks, through snapshots as well; and
 // shrinks again.
 func TestLogGrowsWithTheOutageOfTheStoreAndNotWithUptime(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const short, outage = 400, 600 // entries; a snapshot is due after about a hundred, see newTestCluster
 	c := newTestCluster(t, 3, 1)

@@ -21,13 +21,20 @@ func (s *Shard) Propose(data []byte, reply func(any, error)) {
 		go reply(nil, s.notLeader())
 		return
 	}
+	if p := (proposal{data: data, reply: reply}); !s.collect(p) {
+		s.enqueue(p)
+	}
+}
+
+// enqueue never blocks.
+func (s *Shard) enqueue(p proposal) {
 	select {
-	case s.proposals <- proposal{data, reply}:
+	case s.proposals <- p:
 		if s.ctx.Err() != nil { // closed meanwhile: nobody reads the queue any more
 			go s.refuseRest()
 		}
 	default:
-		go reply(nil, rpc.ErrBusy)
+		go p.reply(nil, rpc.ErrBusy)
 	}
 }
 
@@ -44,13 +51,29 @@ func (s *Shard) propose(ctx context.Context) {
 	for {
 		select {
 		case p := <-s.proposals:
-			s.waiting <- inFlight{s.raft.Apply(p.data, 0), p.reply}
+			s.submit(p)
 		case <-ctx.Done():
 			close(s.waiting)
 			s.refuseRest()
 			return
 		}
 	}
+}
+
+// submit hands a proposal to Raft.
+func (s *Shard) submit(p proposal) {
+	if p.parts != nil {
+		var err error
+		if p.data, err = mergeParts(p.parts); err != nil {
+			s.logger.Warn("cannot merge blocks, committing them separately", "err", err)
+			for _, part := range p.parts {
+				s.submit(part)
+			}
+			return
+		}
+	}
+	s.metrics.entries.Inc()
+	s.waiting <- inFlight{time.Now(), s.raft.Apply(p.data, 0), p.reply}
 }
 
 func (s *Shard) refuseRest() {
@@ -66,11 +89,16 @@ func (s *Shard) refuseRest() {
 
 // answer waits for the futures in order; raft resolves them in order.
 func (s *Shard) answer(context.Context) {
+	var baseline commitBaseline
 	for w := range s.waiting {
 		err := w.future.Error()
 		s.raft.Took(err)
 		switch {
 		case err == nil:
+			if s.merges != nil {
+				now := time.Now()
+				s.merges.observe(now, baseline.queued(now, now.Sub(w.began)))
+			}
 			w.reply(w.future.Response(), nil)
 		case errors.Is(err, raft.ErrNotLeader):
 			w.reply(nil, s.notLeader())

@@ -21,5 +21,5 @@ func (h *Host) QuarantineAlarms() []string {
 		return nil
 	}
 	slices.Sort(full)
-	return []string{fmt.Sprintf("the quarantine of shards %v is over 90%% full, and a full one drops its oldest messages: correct the cause (sluice quarantine list), then replay or drop them", full)}
+	return []string{fmt.Sprintf("the quarantine of shards %v is over 90%% full, and drops its oldest messages when full: fix the cause (sluice quarantine list), then replay or drop the messages", full)}
 }

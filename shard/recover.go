@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/snapfile"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -189,7 +190,7 @@ func (s *Stopped) setAside(now time.Time) error {
 	if err := os.Rename(s.dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("set aside snapshots: %w", err)
 	}
-	if err := syncDir(filepath.Dir(s.dir)); err != nil {
+	if err := (vfs.OS{}).SyncDir(filepath.Dir(s.dir)); err != nil {
 		return fmt.Errorf("set aside snapshots: %w", err)
 	}
 	s.Damage, s.Replica, s.server.ID = nil, lostquorum.Replica{}, raft.ServerID(s.server.Address)
@@ -248,7 +249,7 @@ func (h *Host) needed(r Replica, s *hosted) bool {
 			return false
 		}
 		if err := writeSynced(mark, nil); err != nil {
-			h.logger.Warn("the last copy of a shard is not marked as such, trying again", "shard", r.Shard, "err", err)
+			h.logger.Warn("cannot mark the last replica of a shard, retrying", "shard", r.Shard, "err", err)
 		}
 	}
 	if s == nil {

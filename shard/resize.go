@@ -36,7 +36,7 @@ func (s *Shard) useLayout(ctx context.Context) {
 	}
 	if count, earlier := s.layout(); len(earlier) > 0 && !s.machine.KnowsLayout() {
 		if err := s.request(ctx, machine.Adopt(count, earlier)); err != nil { // the next tick tries again
-			s.logger.Debug("number of shards not adopted yet", "err", err)
+			s.logger.Debug("new shard count not applied yet", "err", err)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (s *Shard) flushNow(ctx context.Context) error {
 	defer cancel()
 	err := s.urgeUntil(ctx, func() bool { return s.machine.Progress().Durable >= last })
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("its store has not taken %d messages: %w", s.machine.Progress().Messages, rpc.ErrBusy)
+		return fmt.Errorf("%d messages are not flushed to its store: %w", s.machine.Progress().Messages, rpc.ErrBusy)
 	}
 	return err
 }

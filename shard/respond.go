@@ -66,7 +66,7 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 	switch method {
 	case rpc.Query, rpc.Peek:
 		if len(body) == 0 {
-			return nil, errors.New("request for no component")
+			return nil, errors.New("request specifies no component")
 		}
 		if method == rpc.Query {
 			if err := s.Verify(); err != nil {
@@ -146,7 +146,7 @@ func (h *Host) Replica(id telemetry.ShardID, kind device.Kind, request []byte) (
 // queryAll asks a component of every shard that this node provably leads.
 func (h *Host) queryAll(body []byte) ([]byte, error) {
 	if len(body) == 0 {
-		return nil, errors.New("request for no component")
+		return nil, errors.New("request specifies no component")
 	}
 	var b []byte
 	for _, s := range h.led() {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -67,7 +68,7 @@ func (h *Host) retire(id telemetry.ShardID, s *hosted) error {
 	logger, log := h.logger.With("shard", id), h.deps.Log(rpc.GroupOf(id))
 	if s != nil && h.detach(s) {
 		if err := s.close(); err != nil {
-			logger.Error("close replica that has moved away", "err", err)
+			logger.Error("cannot close moved replica", "err", err)
 		}
 	}
 	h.mu.Lock()
@@ -83,7 +84,7 @@ func (h *Host) retire(id telemetry.ShardID, s *hosted) error {
 	if err := h.finishRetirement(id, log); err != nil {
 		return err
 	}
-	logger.Info("replica has moved away")
+	logger.Info("replica moved to another node")
 	return nil
 }
 
@@ -154,7 +155,7 @@ func (h *Host) finishRetirement(id telemetry.ShardID, log Log) error {
 		return fmt.Errorf("remove shard %d from the log: %w", id, err)
 	}
 	if err := r.remember(log); err != nil {
-		return fmt.Errorf("keep the vote of shard %d: %w", id, err)
+		return fmt.Errorf("save the vote of shard %d: %w", id, err)
 	}
 	if r.Aside != "" {
 		if err := os.Rename(h.dir(id), filepath.Join(h.cfg.Dir, r.Aside)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -168,7 +169,7 @@ func (h *Host) finishRetirement(id telemetry.ShardID, log Log) error {
 			return fmt.Errorf("remove rows of shard %d: %w", id, err)
 		}
 	}
-	if err := errors.Join(os.Remove(h.retirementFile(id)), syncDir(h.cfg.Dir)); err != nil {
+	if err := errors.Join(os.Remove(h.retirementFile(id)), vfs.OS{}.SyncDir(h.cfg.Dir)); err != nil {
 		return fmt.Errorf("end retirement of shard %d: %w", id, err)
 	}
 	return nil
@@ -195,27 +196,5 @@ func writeSynced(path string, b []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return vfs.ReplaceFile(path, b, 0o640)
 }

@@ -81,9 +81,8 @@ func (s *Shard) worthItsRoom() bool {
 	return freed >= max(least, cost/snapshotRatio)
 }
 
-// trail sets how many entries raft leaves behind a snapshot.
-func (s *Shard) trail() {
-	want := s.limits.TrailingLogs
+// trail sets how many entries raft leaves behind a snapshot, as far as there is room.
+func (s *Shard) trail(want uint64) {
 	r := s.pressure.room()
 	if r.short {
 		want = min(want, pressedTrailingLogs)
@@ -95,7 +94,7 @@ func (s *Shard) trail() {
 	if rc := s.raft.ReloadableConfig(); rc.TrailingLogs != want {
 		rc.TrailingLogs = want
 		if err := s.raft.ReloadConfig(rc); err != nil {
-			s.logger.Warn("set how many entries stay behind a snapshot", "err", err)
+			s.logger.Warn("cannot set the number of log entries retained after a snapshot", "err", err)
 		}
 	}
 }

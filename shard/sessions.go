@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -95,7 +96,7 @@ func (s *Shard) sessionTick(ctx context.Context, now time.Time) {
 			s.announced, s.ledSince = term, now
 			s.sessions.Lead(s.id, term, st.Filters(), st.GivenUp())
 		}
-		owners, wills = st.Owners(), st.Wills()
+		owners, wills = st.Owners(), st.NextWills()
 		if now.Sub(s.hinted) >= hintEvery {
 			s.hinted = now
 			hints = st.Hints()
@@ -110,7 +111,7 @@ func (s *Shard) sessionTick(ctx context.Context, now time.Time) {
 	var ops [][]byte
 	for _, o := range owners {
 		if s.sessions.Gone(o, s.ledSince) {
-			s.logger.Info("connections of a lost process are given up", "peer", o.Node, "epoch", o.Epoch)
+			s.logger.Info("releasing the connections of a lost process", "peer", o.Node, "epoch", o.Epoch)
 			ops = append(ops, session.AppendGone(nil, o.Node, o.Epoch))
 		}
 	}
@@ -118,7 +119,7 @@ func (s *Shard) sessionTick(ctx context.Context, now time.Time) {
 		return
 	}
 	if err := s.request(ctx, session.Request(session.AppendBatch(nil, "", 0, 0, ops))); err != nil {
-		s.logger.Debug("sessions not moved on", "err", err)
+		s.logger.Debug("cannot advance session timers", "err", err)
 	}
 }
 
@@ -131,7 +132,7 @@ const (
 func (s *Shard) sendWill(ctx context.Context, client string) error {
 	ctx, cancel := context.WithTimeout(ctx, willWait)
 	defer cancel()
-	for pause := willLook; ; pause *= 2 {
+	for pause := willLook; ; pause = retry.Next(pause, willLook, willWait) {
 		if s.raft.State() != raft.Leader {
 			return s.notLeader()
 		}

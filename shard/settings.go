@@ -37,7 +37,7 @@ func (s *Shard) useSettings(ctx context.Context) {
 		proposals.Go(func() error { return s.request(ctx, request) })
 	}
 	if err := proposals.Wait(); err != nil { // the next tick tries again
-		s.logger.Debug("settings not in force yet", "err", err)
+		s.logger.Debug("settings not applied yet", "err", err)
 		why := err.Error()
 		s.settings.behind.Store(&why)
 		return

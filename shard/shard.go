@@ -18,7 +18,6 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/atrest"
-	"github.com/sluice-iot/sluice/internal/background"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/obs"
@@ -56,8 +55,8 @@ const (
 	commitTimeout    = time.Second            // how late, up to twice that, a follower hears of the last commit of a burst
 	trailingLogs     = 8192                   // a hint; the log itself keeps what is not stored
 	snapshotLogBytes = 16 << 20
-	sharedLogBytes   = 64 << 20 // the same with a database: after a restart it can be refilled only from there on
-	snapshotRatio    = 10       // log bytes per snapshot byte, so that snapshots add at most a tenth to what the log writes
+	sharedLogBytes   = 64 << 20 // the same with a database: a snapshot limits how far back a restarted node can refill it
+	snapshotRatio    = 10       // log bytes per byte of a snapshot that is taken only to shorten the log
 )
 
 // Shard is one replica of one raft group.
@@ -77,6 +76,8 @@ type Shard struct {
 	replayTo     uint64 // what was applied here before the last stop, as far as the log knows
 	noticesEnded uint64 // the term in which the lead loop has told that
 
+	batch     blockBatch
+	merges    *mergeTimer // of the node; nil: blocks are not merged
 	proposals chan proposal
 	waiting   chan inFlight
 	readable  atomic.Uint64 // term whose barrier has passed; 0 when not leading
@@ -130,10 +131,12 @@ type Shard struct {
 
 type proposal struct {
 	data  []byte
+	parts []proposal // instead of data: blocks to merge
 	reply func(any, error)
 }
 
 type inFlight struct {
+	began  time.Time
 	future raft.ApplyFuture
 	reply  func(any, error)
 }
@@ -154,8 +157,7 @@ type replicaConfig struct {
 // Limits are bounds that tests make small; zero fields take their defaults.
 type Limits struct {
 	// SnapshotLogBytes is how much log makes a snapshot worth taking (default
-	// 16 MiB, with a shared database 64; less of a small log). A restart replays at most about this much per
-	// shard, or snapshotRatio times a snapshot if that is more.
+	// 16 MiB, with a shared database 64; less of a small log), or snapshotRatio times a snapshot if that is more.
 	SnapshotLogBytes int64
 	// TrailingLogs is how many entries before a snapshot stay for followers that
 	// are a little behind (default 8192); the log keeps what is not stored anyway.
@@ -186,6 +188,7 @@ type replicaDeps struct {
 	flushes  *flush.Node
 	pressure *pressure
 	turns    *turns
+	merges   *mergeTimer
 	groups   *raftgroup.Runtime
 	spec     raftgroup.Spec // what the host knows of it
 
@@ -213,7 +216,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		waiting:   make(chan inFlight, proposalsMax),
 		embedded:  deps.stores.Local != nil, retain: cfg.retain.withDefaults(), pressure: deps.pressure,
 		trace: deps.trace, paused: deps.paused, urge: make(chan struct{}, 1),
-		confirms: deps.confirms, parts: deps.parts,
+		confirms: deps.confirms, parts: deps.parts, merges: deps.merges,
 		onLead: deps.onLead, leading: deps.leading, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings}, health: healthWatch{rules: deps.rules},
 	}
 	var running atomic.Pointer[raftgroup.Replica] // raft applies entries before Open returns
@@ -225,7 +228,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.machine = machine.New(machine.Config{
 		Shard: cfg.id, Detector: deps.det, Log: s.fsm, Dir: cfg.snapshots, Retain: deps.stores.Shared != nil, History: deps.stores.Shared != nil, Observer: observer,
 	})
-	s.fsm.machine = s.machine
+	s.fsm.machine, s.fsm.retainFrom = s.machine, s.retainFrom
 	s.flush = deps.flushes.Flusher(cfg.id, s.machine, s)
 	s.rows = query.New(cfg.id, s.machine, deps.stores.Local, deps.stores.Shared)
 	s.rows.Others, s.flush.Earlier = deps.others, s.rows.KnownEarlier
@@ -266,7 +269,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		return nil, fmt.Errorf("open snapshots of shard %d: %w", cfg.id, err)
 	}
 	if s.replayTo, err = s.log.GetCommitIndex(); err != nil {
-		return nil, fmt.Errorf("read how much of the log of shard %d was applied: %w", cfg.id, err)
+		return nil, fmt.Errorf("read applied index of shard %d: %w", cfg.id, err)
 	}
 	s.fsm.replayTo = s.replayTo
 	s.positions.load(s.log, s.replayTo)
@@ -291,7 +294,7 @@ func (s *Shard) observer(running *atomic.Pointer[raftgroup.Replica]) (machine.Ob
 	}
 	last, err := s.log.LastIndex()
 	if err != nil {
-		return nil, fmt.Errorf("read where the log of shard %d ends: %w", s.id, err)
+		return nil, fmt.Errorf("read last log index of shard %d: %w", s.id, err)
 	}
 	return s.trace.Replica(s.id, last, func() bool {
 		r := running.Load()
@@ -352,7 +355,7 @@ func (s *Shard) lead(ctx context.Context) {
 
 func (s *Shard) spill() {
 	if err := s.machine.Spill(); err != nil {
-		s.logger.Warn("what waits for the store stays in memory", "err", err)
+		s.logger.Warn("cannot spill unflushed blocks to disk, keeping them in memory", "err", err)
 	}
 }
 
@@ -397,7 +400,7 @@ func (s *Shard) tellTime(ctx context.Context, now time.Time) {
 	}
 	if s.machine.Due(s.clock.Micros(now), since) {
 		if _, err := s.Call(ctx, machine.TimeEntry(s.clock.Micros(now), since)); err != nil {
-			s.logger.Debug("time not told", "err", err)
+			s.logger.Debug("cannot advance shard time", "err", err)
 		}
 	}
 }
@@ -434,81 +437,11 @@ func (s *Shard) useFeatures(ctx context.Context) {
 	for _, reached := range []uint32{min(s.feature(), feature.Management), s.feature()} {
 		if level := s.machine.FeatureDue(reached); level > 0 {
 			if _, err := s.Call(ctx, machine.FeatureEntry(level)); err != nil {
-				s.logger.Debug("feature level not raised", "feature_level", level, "err", err)
+				s.logger.Debug("cannot raise feature level", "feature_level", level, "err", err)
 				return
 			}
 		}
 	}
-}
-
-// maybeSnapshot takes a snapshot when the log has outgrown the last one. The
-// Host calls it for one shard after the other. One that the disk needs is taken under any load.
-func (s *Shard) maybeSnapshot(load background.Load) {
-	since, patience := s.log.BytesSince(s.snapIndex.Load()), int64(load.Patience())
-	least := s.pressure.room().bound(patience*s.limits.SnapshotLogBytes, snapshotShare)
-	switch {
-	case s.worthItsRoom():
-		s.fsm.work.Store(background.New())
-	case load == background.Replaying:
-		return
-	case snapshotDue(since, least, patience*s.snapshotCost()) || manyRequests(s.fsm.single.Load()/patience, s.snapshotCost()):
-		s.fsm.work.Store(background.Within(snapshotWithin))
-	default:
-		return
-	}
-	defer s.fsm.work.Store(nil)
-	s.takeSnapshot()
-}
-
-// snapshotWithin is how long a snapshot yields unless the disk needs it. The logs of all shards grow alike, so all are due
-// at once, on all nodes, and a large fleet's would take half of a core for minutes.
-const snapshotWithin = 2 * time.Minute
-
-func (s *Shard) takeSnapshot() {
-	s.trail()
-	if err := s.snapshot(s.raft); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		s.logger.Warn("take snapshot", "err", err)
-	}
-}
-
-// snapshotDue reports whether the log has grown enough since the last snapshot for
-// another one, which writes cost bytes.
-func snapshotDue(since, least, cost int64) bool { return since >= max(least, snapshotRatio*cost) }
-
-// Small entries cost more than their bytes: the log has some 100 bytes of memory for each, and a start applies each again.
-// By bytes alone, a million shadows would let 60 million updates gather.
-const (
-	requestsMin  = 1 << 15
-	requestBytes = 512 // of a snapshot, that one such entry is worth
-)
-
-// manyRequests reports whether so many of them call for a snapshot that writes cost bytes.
-func manyRequests(n, cost int64) bool { return n >= max(requestsMin, cost/requestBytes) }
-
-// snapshotCost estimates what the next snapshot will write: the state, and the blocks
-// that the store lacks. It is never more than the last one wrote. So while the store is
-// away, each snapshot is taken when the log has grown by a multiple of the one before.
-// Once the store is back, the backlog of the outage no longer counts; otherwise the log
-// would be kept until it had grown by a multiple of that, too.
-func (s *Shard) snapshotCost() int64 {
-	return min(s.fsm.wholeBytes.Load(), s.fsm.stateBytes.Load()+s.log.BytesSince(s.machine.Progress().Durable))
-}
-
-func (s *Shard) snapshot(r *raftgroup.Replica) error {
-	f := r.Snapshot()
-	if err := f.Error(); err != nil {
-		return err
-	}
-	meta, rc, err := f.Open()
-	if err != nil {
-		return fmt.Errorf("open snapshot just taken: %w", err)
-	}
-	s.snapIndex.Store(meta.Index)
-	s.fsm.wholeBytes.Store(meta.Size)
-	_ = rc.Close() // opened for its size only
-	s.metrics.snapshots.Inc()
-	s.metrics.snapshotBytes.Add(float64(meta.Size))
-	return nil
 }
 
 // closeGrace is how long close waits for what is under way: a leader that has
@@ -530,7 +463,7 @@ func (s *Shard) close() error {
 	select {
 	case <-idle:
 	case <-time.After(closeGrace):
-		errs = append(errs, fmt.Errorf("shard %d has unanswered proposals %v after it was told to stop", s.id, closeGrace))
+		errs = append(errs, fmt.Errorf("shard %d still has pending proposals %v after shutdown began", s.id, closeGrace))
 	}
 	errs = append(errs, s.raft.Close())
 	s.machine.Close()

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -60,6 +61,7 @@ func TestNodeWithASlowDiskLeadsNothing(t *testing.T) {
 // TestNodeWithAFullDiskLeadsNothing: its leaderships end with the first entry that does not
 // fit. It must not win them back, and the others must not wait for their timers.
 func TestNodeWithAFullDiskLeadsNothing(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const shards = 6
 	c := newTestCluster(t, 3, shards)

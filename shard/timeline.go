@@ -44,14 +44,14 @@ func (s *Shard) History(ctx context.Context) (lineage.History, error) {
 // useTimeline begins the timeline of a new leader.
 func (s *Shard) useTimeline(ctx context.Context) {
 	if _, err := s.timeline(ctx, s.Leading()); err != nil { // the next tick retries
-		s.logger.Debug("timeline not begun", "err", err)
+		s.logger.Debug("cannot begin timeline", "err", err)
 	}
 }
 
 // storeTimeline makes the latest timeline durable on this replica.
 func (s *Shard) storeTimeline() {
 	if err := s.positions.store(s.log, s.machine.Timeline()); err != nil { // the log stops the node if its disk has failed
-		s.logger.Warn("timeline not stored", "err", err)
+		s.logger.Warn("cannot store timeline", "err", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -23,14 +24,15 @@ import (
 // compacted, leaders change and nodes are killed and started again: every answer holds each reading acknowledged
 // before the question exactly once, and nothing that was not sent.
 func TestReadsSeeEveryReadingOnceWhileRowsMove(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	t.Run("embedded", func(t *testing.T) { hammerUnion(t, newTestCluster(t, 3, 2)) })
 	t.Run("database", func(t *testing.T) {
-		c, _, _ := newDatabaseCluster(t, 3, 2, pgtest.Options{})
+		c, _, _ := newDatabaseCluster(t, 3, 2)
 		hammerUnion(t, c)
 	})
 	t.Run("database with gaps", func(t *testing.T) {
-		s := pgtest.Start(t, pgtest.Options{})
+		s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 		url := s.Database(t)
 		c := makeTestCluster(t, 3, 2)
 		c.flush = flush.Config{Interval: 50 * time.Millisecond, RowsMax: 100, GapAfter: time.Nanosecond, AtOnce: 2}

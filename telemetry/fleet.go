@@ -25,7 +25,7 @@ func (m *Message) dropFleet() {
 	}
 	m.Attributes = slices.DeleteFunc(m.Attributes, ofFleet)
 	if m.Note == "" {
-		m.Note = fmt.Sprintf("%d attributes are left out: operators alone set those that begin with %s", before-len(m.Attributes), FleetPrefix)
+		m.Note = fmt.Sprintf("%d attributes ignored: only operators can set attributes that begin with %s", before-len(m.Attributes), FleetPrefix)
 	}
 }
 
@@ -35,5 +35,5 @@ func ofFleet(a Attribute) bool { return strings.HasPrefix(a.Key, FleetPrefix) }
 type DeniedError struct{ Device string }
 
 func (e *DeniedError) Error() string {
-	return fmt.Sprintf("not allowed to publish telemetry of device %s", quoteName(e.Device))
+	return fmt.Sprintf("not allowed to publish telemetry for device %s", quoteName(e.Device))
 }

@@ -20,7 +20,7 @@ func Items(value string) iter.Seq[string] {
 // CheckGroup says why a name cannot be that of a group: it has to be one item of [FleetGroup], and to fill one level of a topic.
 func CheckGroup(name string) error {
 	if !validName([]byte(name)) || strings.ContainsAny(name, `,/+#*?`) || strings.TrimSpace(name) != name || strings.Trim(name, ".") == "" {
-		return fmt.Errorf("%s is no name of a group: 1 to %d bytes of UTF-8 without , / + # * ? and space at the ends, and more than dots", quoteName(name), NameBytesMax)
+		return fmt.Errorf("invalid group name %s: use 1 to %d bytes of UTF-8, not only dots, without , / + # * ? or leading or trailing spaces", quoteName(name), NameBytesMax)
 	}
 	return nil
 }

@@ -52,22 +52,22 @@ func quoteName(name string) string {
 // bounds that hold for a message's metadata too.
 func CheckAttributes(list []Attribute) error {
 	if len(list) > AttributesMax {
-		return fmt.Errorf("%d attributes: a device has at most %d, leave some out", len(list), AttributesMax)
+		return fmt.Errorf("%d attributes: a device can have at most %d, remove some", len(list), AttributesMax)
 	}
 	size := 0
 	for i, a := range list {
 		switch {
 		case !validName([]byte(a.Key)):
-			return fmt.Errorf("attribute %s: a key is 1 to %d bytes of UTF-8 without control characters", quoteName(a.Key), NameBytesMax)
+			return fmt.Errorf("attribute %s: a key must be 1 to %d bytes of UTF-8 without control characters", quoteName(a.Key), NameBytesMax)
 		case !utf8.ValidString(a.Value) || strings.IndexByte(a.Value, 0) >= 0:
-			return fmt.Errorf("attribute %s: a value is UTF-8 without U+0000", quoteName(a.Key))
+			return fmt.Errorf("attribute %s: a value must be UTF-8 without U+0000", quoteName(a.Key))
 		case i > 0 && list[i-1].Key == a.Key:
-			return fmt.Errorf("attribute %s is there twice: name it once", quoteName(a.Key))
+			return fmt.Errorf("duplicate attribute %s", quoteName(a.Key))
 		}
 		size += len(a.Key) + len(a.Value)
 	}
 	if size > AttributeBytesMax {
-		return fmt.Errorf("%d bytes of keys and values: a device has at most %d, shorten them", size, AttributeBytesMax)
+		return fmt.Errorf("%d bytes of keys and values: a device can have at most %d, shorten them", size, AttributeBytesMax)
 	}
 	return nil
 }

@@ -22,8 +22,8 @@ const (
 // Errors of Parse: the payload must be refused, there is nothing to quarantine.
 var (
 	ErrPayloadTooLarge = fmt.Errorf("payload is over %d bytes: send it in parts", PayloadBytesMax)
-	ErrTooManyMessages = fmt.Errorf("array holds more than %d objects: send it in parts", MessagesMax)
-	ErrDeviceID        = errors.New("device id does not match [A-Za-z0-9_:-][A-Za-z0-9._:@=~-]{0,127}: it has no slashes or blanks")
+	ErrTooManyMessages = fmt.Errorf("array has more than %d objects: send it in parts", MessagesMax)
+	ErrDeviceID        = errors.New("device id does not match [A-Za-z0-9_:-][A-Za-z0-9._:@=~-]{0,127}: slashes and spaces are not allowed")
 )
 
 // Scanner turns payloads into messages. The zero value is not usable, see

@@ -26,21 +26,21 @@ const (
 	badUTF8      bad = "not valid UTF-8"
 	badNothing   bad = `object has neither sensors nor metadata: put the readings into "sensors": {...}`
 	badNoDevice  bad = "device_id is missing"
-	badOther     bad = "device_id differs from the device of the topic"
+	badOther     bad = "device_id differs from the device in the topic"
 	badSensors   bad = "sensors is not an object"
 	badMetadata  bad = "metadata is not an object"
 	badMany      bad = "more than 1024 sensors: send them in several messages"
 	badManyAttrs bad = "more than 256 attributes"
 	badLongAttrs bad = "attributes are over 16384 bytes"
-	badZero      bad = "text holds U+0000"
+	badZero      bad = "string contains U+0000"
 )
 
 func badDevice(raw json.RawMessage) bad {
-	return "device_id " + shown(raw) + " is not acceptable: use up to 128 letters, digits and . _ : @ = ~ -, none of . @ = ~ first"
+	return "device_id " + shown(raw) + " is invalid: use up to 128 letters, digits and . _ : @ = ~ -, not starting with . @ = ~"
 }
 
 func badTime(raw json.RawMessage) bad {
-	return "timestamp " + shown(raw) + " is no time from 1970 to 2262: write it as 2026-01-23T15:24:46Z or as a number since 1970"
+	return "timestamp " + shown(raw) + " is not a valid time between 1970 and 2262: use 2026-01-23T15:24:46Z or a Unix timestamp"
 }
 
 // shown prepares a value for a reason.
@@ -222,7 +222,7 @@ func (s *slowPath) clock(clocks []member, m *Message) {
 	m.Time, m.NoTime = m.Received, true
 	for _, c := range clocks {
 		if isString(c.value) && m.Note == "" {
-			m.Note = string(bad(quoteName(c.key)) + " is " + shown(c.value) + ", which is no time: the time of receipt counts")
+			m.Note = string(bad(quoteName(c.key)) + " is " + shown(c.value) + ", which is not a valid time: using the time of receipt")
 		}
 	}
 }
@@ -241,7 +241,7 @@ func flatten(leaves []leaf, section bad, m *Message, prefix string, object []byt
 		case len(name) > NameBytesMax:
 			leaveOut(m, section+": name "+bad(quoteName(name))+" is over 128 bytes")
 		case !validName([]byte(name)):
-			leaveOut(m, section+": name "+bad(quoteName(name))+" holds control characters")
+			leaveOut(m, section+": name "+bad(quoteName(name))+" contains control characters")
 		case isObject(f.value) && depth < NestingMax:
 			leaves = flatten(leaves, section, m, name+".", f.value, depth+1)
 		default:

@@ -161,7 +161,7 @@ func TestTheTimeIsFoundUnderItsUsualNames(t *testing.T) {
 			t.Errorf("%s: time %d, none %v, reason %q, want %d", payload, m.Time, m.NoTime, m.Reason, want)
 		}
 	}
-	if m := parseOne(t, `{"time":"15:00:00","sensors":{"a":1}}`); m.Note != `"time" is "15:00:00", which is no time: the time of receipt counts` {
+	if m := parseOne(t, `{"time":"15:00:00","sensors":{"a":1}}`); m.Note != `"time" is "15:00:00", which is not a valid time: using the time of receipt` {
 		t.Errorf("note %q", m.Note)
 	}
 }

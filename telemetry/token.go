@@ -39,7 +39,7 @@ const (
 )
 
 // ErrOtherCluster answers for a token that a different cluster gave.
-var ErrOtherCluster = errors.New("write token was given by another cluster")
+var ErrOtherCluster = errors.New("write token was issued by another cluster")
 
 // WriteToken is what a client of a cluster shows to see its own writes; "" without any.
 func WriteToken(cluster string, list []Write) string {
@@ -62,7 +62,7 @@ func tokenCluster(id string) uint32 { return uint32(xxhash.Sum64String(id)) }
 // ParseWriteToken is the inverse of WriteToken; ErrOtherCluster when cluster is not
 // the one that gave it. The checksum is against mistakes.
 func ParseWriteToken(cluster, s string) ([]Write, error) {
-	bad := fmt.Errorf("%.40q is no write token of this version: pass one as it came, or leave it out", s)
+	bad := fmt.Errorf("invalid write token %.40q: pass it unchanged, or omit it", s)
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	if err != nil || len(b) < 1+tokenClusterBytes+tokenSumBytes {
 		return nil, bad
@@ -72,12 +72,12 @@ func ParseWriteToken(cluster, s string) ([]Write, error) {
 		return nil, bad
 	}
 	if b[0] > tokenVersion {
-		return nil, errors.New("the write token is of a newer release than this node: ask a node of that release, or leave it out")
+		return nil, errors.New("the write token is from a newer release than this node: query a node running that release, or omit the token")
 	} else if b[0] < tokenVersion {
 		return nil, bad
 	}
 	if binary.LittleEndian.Uint32(body[1:]) != tokenCluster(cluster) {
-		return nil, fmt.Errorf("%w: ask the cluster that acknowledged the write, or leave the token out (this one is %q)", ErrOtherCluster, cluster)
+		return nil, fmt.Errorf("%w: query the cluster that acknowledged the write, or omit the token (this cluster is %q)", ErrOtherCluster, cluster)
 	}
 	var list []Write
 	shard := uint64(0)

@@ -45,7 +45,7 @@ func TestWriteTokensComeBack(t *testing.T) {
 func TestATokenOfAnotherClusterSaysSo(t *testing.T) {
 	s := WriteToken("c1", []Write{{Shard: 1, Index: 7}})
 	got, err := ParseWriteToken("c2", s)
-	if !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "ask the cluster that acknowledged") {
+	if !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "query the cluster that acknowledged") {
 		t.Errorf("read as %v, %v", got, err)
 	}
 	if _, err := ParseWriteToken("c1", s[:len(s)-2]); err == nil || errors.Is(err, ErrOtherCluster) {

@@ -19,7 +19,7 @@ import (
 type Place struct {
 	Shard    telemetry.ShardID
 	Index    uint64 // 0: nowhere, as far as is known
-	Position int    // in its block
+	Position int    // in the block that its origin has sent; an entry has at most one block of each origin
 }
 
 // Message is what one node knows of a message. Times are in microseconds since 1970, by the clock of that node unless the
@@ -82,9 +82,10 @@ func appendHash(dst []byte, device string) []byte {
 	return binary.LittleEndian.AppendUint64(dst, xxh3.HashString(device))[:len(dst)+hashBytes]
 }
 
-func appendBlock(dst []byte, b *block.Block, f *fate) []byte {
-	dst = wire.AppendUint(dst, uint64(len(b.Messages)*hashBytes))
-	for i := range b.Messages {
+func appendBlock(dst []byte, b *block.Block, part *block.Part, f *fate) []byte {
+	from, to := int(part.Messages.From), int(part.Messages.To)
+	dst = wire.AppendUint(dst, uint64((to-from)*hashBytes))
+	for i := from; i < to; i++ {
 		e := &b.Messages[i]
 		device := b.Devices[e.Device]
 		if device == "" && e.Quarantined >= 0 {
@@ -94,9 +95,9 @@ func appendBlock(dst []byte, b *block.Block, f *fate) []byte {
 	}
 	dst = wire.AppendUint(wire.AppendUint(append(dst, f.flags), uint64(b.Shard)), f.index)
 	dst = wire.AppendUint(wire.AppendInt(dst, f.at), uint64(f.took))
-	dst = wire.AppendString(dst, nodeOf(b.Origin))
+	dst = wire.AppendString(dst, nodeOf(part.Origin))
 	before := f.at
-	for i := range b.Messages {
+	for i := from; i < to; i++ {
 		dst = appendRow(dst, b, i, f, before)
 		before = b.Messages[i].Received
 	}
@@ -165,7 +166,7 @@ func unanswered(data []byte, flags byte) []byte {
 	if b.Decode(data) != nil {
 		return nil
 	}
-	return appendBlock(nil, &b, &fate{flags: flags, at: now()})
+	return appendBlock(nil, &b, &b.Parts[0], &fate{flags: flags, at: now()})
 }
 
 // GivenUp notes a block whose publishers hear no outcome. Its shard may get it all the same.

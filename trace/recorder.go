@@ -44,7 +44,7 @@ func New(reg prometheus.Registerer, cfg Config) *Recorder {
 		r.refusals[i].since = r.ring.since
 	}
 	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "sluice_trace_horizon_seconds", Help: "How far back this node can tell the way of messages.",
+		Name: "sluice_trace_horizon_seconds", Help: "Time span covered by the message traces kept on this node.",
 	}, func() float64 {
 		_, since := r.ring.view()
 		return float64(max(now()-since, 0)) / 1e6

@@ -77,10 +77,16 @@ func (p *Replica) Applied(index uint64, b *block.Block, outcomes []telemetry.Out
 	} else if p.leads() {
 		f.flags |= flagLeader
 	}
-	record := appendBlock(p.scratch[:0], b, &f)
-	p.recorder.ring.add(recordBlock, f.at, record)
-	if cap(record) <= scratchMax {
-		p.scratch = record
+	for i := range b.Parts {
+		part := &b.Parts[i]
+		if m := part.Messages; m.From == m.To || outcomes != nil && outcomes[m.From] == telemetry.Unknown {
+			continue
+		}
+		record := appendBlock(p.scratch[:0], b, part, &f)
+		p.recorder.ring.add(recordBlock, f.at, record)
+		if cap(record) <= scratchMax {
+			p.scratch = record
+		}
 	}
 	return f.took
 }

@@ -333,3 +333,22 @@ func BenchmarkFind(b *testing.B) {
 		rec.Find(all("other"))
 	}
 }
+
+func TestMergedBlockIsTracedByOriginWithoutItsSkippedParts(t *testing.T) {
+	rec := recorder(1 << 20)
+	p, b := rec.Replica(0, 0, leads), blockOf(t, message("a", 10), message("a", 20), message("b", 30), message("a", 40))
+	b.Parts = []block.Part{
+		{Origin: "n0.00000001", Messages: block.Range{To: 1}},
+		{Origin: "n1.00000001", Messages: block.Range{From: 1, To: 2}},
+		{Origin: "n2.00000001", Messages: block.Range{From: 2, To: 4}},
+	}
+	p.Applying()
+	p.Applied(1, b, []telemetry.Outcome{telemetry.Applied, telemetry.Unknown, telemetry.Applied, telemetry.Duplicate}, make([]readings.Mark, len(b.Readings)))
+	var got []string
+	for _, m := range rec.Find(all("a")).Messages {
+		got = append(got, fmt.Sprintf("%s %d %d %v", m.Origin, m.Position, m.Received, m.Outcome))
+	}
+	if want := []string{"n2 1 40 duplicate", "n0 0 10 applied"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

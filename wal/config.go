@@ -97,7 +97,7 @@ type Config struct {
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Dir == "" {
-		errs = append(errs, errors.New("wal: Dir is empty: name the directory for the log"))
+		errs = append(errs, errors.New("wal: Dir is empty: specify the log directory"))
 	}
 	if c.SegmentBytes != 0 && (c.SegmentBytes < segmentBytesMin || c.SegmentBytes > math.MaxInt32 || c.SegmentBytes%4096 != 0) {
 		errs = append(errs, fmt.Errorf("wal: SegmentBytes is %d: it must be a multiple of 4096 between %d and 2 GiB", c.SegmentBytes, segmentBytesMin))
@@ -108,7 +108,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	if c.Encrypt && len(c.Keys) == 0 {
-		errs = append(errs, errors.New("wal: Encrypt is set and Keys is empty: give an operator key"))
+		errs = append(errs, errors.New("wal: Encrypt is set but Keys is empty: provide an operator key"))
 	}
 	if c.CacheBytes < 0 {
 		errs = append(errs, fmt.Errorf("wal: CacheBytes is negative: %d", c.CacheBytes))

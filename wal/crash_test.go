@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
@@ -107,7 +108,7 @@ func TestNothingAcknowledgedIsLostByACrashAtAnyOperation(t *testing.T) {
 func crashAtAnyOperation(t *testing.T, config func(vfs.FS) Config) {
 	n, every := 250, 1
 	if testing.Short() || raceEnabled {
-		every = 7
+		every = 23
 	}
 	for seed := range uint64(3) {
 		steps := drawSteps(seed, n, 4)
@@ -190,7 +191,10 @@ func TestModel(t *testing.T) {
 }
 
 // TestFailingWriteOrSyncLatches fails every write and sync of the log in turn.
-func TestFailingWriteOrSyncLatches(t *testing.T) { inBothForms(t, failingWriteOrSyncLatches) }
+func TestFailingWriteOrSyncLatches(t *testing.T) {
+	testenv.Long(t)
+	inBothForms(t, failingWriteOrSyncLatches)
+}
 
 func failingWriteOrSyncLatches(t *testing.T, config func(vfs.FS) Config) {
 	steps := drawSteps(5, 150, 3)

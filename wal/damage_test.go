@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
@@ -84,6 +85,7 @@ func outcome(fs vfs.FS, want ...model) (detected bool, err error) {
 }
 
 func TestEveryFlippedByteIsDetectedOrHarmless(t *testing.T) {
+	testenv.Long(t)
 	inBothForms(t, everyFlippedByteIsDetectedOrHarmless)
 }
 
@@ -142,7 +144,10 @@ func everyFlippedByteIsDetectedOrHarmless(t *testing.T, config func(vfs.FS) Conf
 
 // No checksum covers the padding of records and what was never written, but a disk that
 // changes bytes there will change others, too.
-func TestVerifyNoticesEveryFlippedByte(t *testing.T) { inBothForms(t, verifyNoticesEveryFlippedByte) }
+func TestVerifyNoticesEveryFlippedByte(t *testing.T) {
+	testenv.Long(t)
+	inBothForms(t, verifyNoticesEveryFlippedByte)
+}
 
 func verifyNoticesEveryFlippedByte(t *testing.T, config func(vfs.FS) Config) {
 	disk, _, _, _ := smallLog(t, config)

@@ -63,7 +63,7 @@ func appendEntry(dst []byte, key segmentKey, group uint32, commit uint64, flags 
 	return sealRecord(dst, start, key)
 }
 
-var errEntryBody = errors.New("entry body is cut short")
+var errEntryBody = errors.New("entry body is truncated")
 
 // readEntry fills l from an entry or relocated record. l shares the record's bytes.
 func readEntry(r *record, l *raft.Log) error {

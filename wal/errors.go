@@ -13,7 +13,7 @@ var (
 	// Nothing was written and nothing is latched; the same call succeeds once
 	// there is room. The reserve still takes votes, configurations, small entries
 	// and deletions.
-	ErrFull = errors.New("write-ahead log is full: free disk space, intake resumes by itself")
+	ErrFull = errors.New("write-ahead log is full: free disk space, ingestion resumes automatically")
 
 	// ErrTooLarge answers an entry that fits in no segment.
 	ErrTooLarge = errors.New("entry is larger than half a log segment")
@@ -48,7 +48,7 @@ func (e *CorruptError) Error() string {
 	if e.Err != nil {
 		s += ": " + e.Err.Error()
 	}
-	return s + "; who has lost entries must not vote: the node sets its log aside and is rebuilt from its peers as a new incarnation"
+	return s + "; a node that has lost entries must not vote: it sets its log aside and is rebuilt from its peers as a new incarnation"
 }
 
 func (e *CorruptError) Unwrap() error { return e.Err }

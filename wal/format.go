@@ -149,7 +149,7 @@ func checksum(key segmentKey, rec []byte) uint32 {
 // Reasons why bytes are no record.
 var (
 	errNoRecord    = errors.New("no record here")
-	errBadLength   = errors.New("record length is impossible")
+	errBadLength   = errors.New("invalid record length")
 	errBadChecksum = errors.New("checksum mismatch")
 )
 
@@ -250,11 +250,11 @@ func (h *segmentHeader) encode() []byte {
 // decodeHeader reads a segment header from at least headerUsed bytes.
 func decodeHeader(b []byte) (segmentHeader, error) {
 	if len(b) < headerUsed {
-		return segmentHeader{}, errors.New("header is cut short")
+		return segmentHeader{}, errors.New("header is truncated")
 	}
 	b = b[:headerUsed]
 	if [8]byte(b) != magic {
-		return segmentHeader{}, errors.New("no log segment: wrong magic bytes")
+		return segmentHeader{}, errors.New("not a log segment: wrong magic bytes")
 	}
 	if crc32.Checksum(b[:headerUsed-4], castagnoli) != binary.LittleEndian.Uint32(b[headerUsed-4:]) {
 		return segmentHeader{}, errors.New("header: checksum mismatch")
@@ -270,7 +270,7 @@ func decodeHeader(b []byte) (segmentHeader, error) {
 	}
 	size := binary.LittleEndian.Uint64(b[24:])
 	if size < headerBytes || size > math.MaxUint32 {
-		return segmentHeader{}, fmt.Errorf("header: segment size %d is impossible", size)
+		return segmentHeader{}, fmt.Errorf("header: invalid segment size %d", size)
 	}
 	h.bytes = int64(size)
 	w := b[headerWrapped:]

@@ -112,7 +112,7 @@ func (g *Group) GetLog(index uint64, out *raft.Log) error {
 	}
 	r := parseRecord(raw)
 	if r.group != g.id || r.index != index {
-		err := seg.corrupt(int64(loc.offset), fmt.Sprintf("entry %d of group %d is in the place of entry %d of group %d", r.index, r.group, index, g.id), nil)
+		err := seg.corrupt(int64(loc.offset), fmt.Sprintf("found entry %d of group %d instead of entry %d of group %d", r.index, r.group, index, g.id), nil)
 		g.log.damaged(seg, err)
 		return err
 	}
@@ -146,7 +146,7 @@ func (g *Group) StoreLogs(logs []*raft.Log) error {
 	limit := g.log.entryBytesMax()
 	for i, l := range logs {
 		if l.Index != logs[0].Index+uint64(i) {
-			return fmt.Errorf("store entry %d of group %d behind entry %d: %w", l.Index, g.id, logs[i-1].Index, ErrGap)
+			return fmt.Errorf("store entry %d of group %d after entry %d: %w", l.Index, g.id, logs[i-1].Index, ErrGap)
 		}
 		if n := entrySizeMax(l, true); int64(n) > limit {
 			return fmt.Errorf("store entry %d of group %d, %d bytes, at most %d: %w", l.Index, g.id, n, limit, ErrTooLarge)
@@ -245,7 +245,7 @@ func (g *Group) GetCommitIndex() (uint64, error) {
 // Set stores a value under a key, at most 4 KiB together.
 func (g *Group) Set(key, value []byte) error {
 	if n := len(key) + len(value); n > stableBytesMax {
-		return fmt.Errorf("set %q of group %d: %d bytes are more than %d", key, g.id, n, stableBytesMax)
+		return fmt.Errorf("set %q of group %d: %d bytes exceeds the limit of %d", key, g.id, n, stableBytesMax)
 	}
 	req := newRequest(opStable, g)
 	req.body = stableBody(key, value)

@@ -66,7 +66,7 @@ func (j *janitor) run() {
 			return
 		}
 		if err := j.maintain(); err != nil && !errors.Is(err, ErrClosed) && !errors.Is(err, ErrFull) && j.l.Err() == nil {
-			j.l.logger.Error("log maintenance ended early", "dir", j.l.dir, "err", err)
+			j.l.logger.Error("log maintenance failed", "dir", j.l.dir, "err", err)
 		}
 	}
 }

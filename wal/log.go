@@ -75,7 +75,7 @@ func Open(logger *slog.Logger, reg prometheus.Registerer, cfg Config) (*Log, err
 		return nil, err
 	}
 	if err := cfg.FS.MkdirAll(cfg.Dir); err != nil {
-		return nil, fmt.Errorf("make log directory: %w", err)
+		return nil, fmt.Errorf("create log directory: %w", err)
 	}
 	lock, err := cfg.FS.Lock(filepath.Join(cfg.Dir, lockName), false)
 	if err != nil {
@@ -324,7 +324,7 @@ func (l *Log) damaged(s *segment, err error) {
 // lostIndex reports that a part of the index could not be read back.
 func (l *Log) lostIndex(group uint32, sh *shelved, err error) {
 	l.metrics.indexLost.Inc()
-	l.logger.Warn("a part of the index cannot be read back, it is made again from the segments", "group", group, "first", sh.base, "segments", len(sh.spans), "err", err)
+	l.logger.Warn("part of the index is unreadable, rebuilding it from the segments", "group", group, "first", sh.base, "segments", len(sh.spans), "err", err)
 }
 
 // halfSegment is how much a commit and a checkpoint may each take of a segment.

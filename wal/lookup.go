@@ -147,7 +147,7 @@ func (l *Log) shelve(groups []*Group) {
 	for _, g := range groups {
 		if err := g.shelve(keep); err != nil {
 			if !l.shelveFailed {
-				l.logger.Warn("the index of old entries stays in memory", "dir", l.dir, "err", err)
+				l.logger.Warn("cannot spill the index of old entries to disk, keeping it in memory", "dir", l.dir, "err", err)
 			}
 			l.shelveFailed = true
 			return

@@ -37,10 +37,10 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		commits: counter("commits_total", "Group commits, each one write and one fdatasync."),
 		commitRequests: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "sluice_wal_commit_requests", Help: "Requests of all groups in one group commit.",
+			Name: "sluice_wal_commit_requests", Help: "Requests per group commit, across all Raft groups.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 9),
 		}),
-		written: counter("written_bytes_total", "Bytes written to segments, without preparing them."),
+		written: counter("written_bytes_total", "Bytes written to segments, excluding preallocation."),
 		fsync: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "sluice_wal_fsync_duration_seconds", Help: "Duration of the fdatasync of a group commit.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 15),
@@ -54,9 +54,9 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		corrupt:     counter("corrupt_segments_total", "Segments found damaged."),
 		segments:    gauge("segments", "Segment files that hold records."),
 		prepared:    gauge("prepared_segments", "Empty segment files ready for use, the reserve included."),
-		full:        gauge("full", "1 while the disk has no room for another segment and appends are refused."),
-		shelved:     gauge("index_shelved_entries", "Entries whose place is not in memory but in a file."),
-		indexLost:   counter("index_rebuilt_total", "Parts of the index that could not be read back and were made again from the segments."),
+		full:        gauge("full", "1 while the disk has no space for another segment and appends are rejected."),
+		shelved:     gauge("index_shelved_entries", "Entries whose index has been spilled from memory to a file."),
+		indexLost:   counter("index_rebuilt_total", "Unreadable parts of the index that were rebuilt from the segments."),
 		failed:      gauge("failed", "1 after a write or sync error; the process must exit."),
 	}
 	if reg == nil {

@@ -50,7 +50,7 @@ func (l *Log) addStore(req *request) (bool, error) {
 	if req.at == 0 {
 		next := *s
 		if err := next.append(req.logs[0].Index, 0); err != nil {
-			return true, fmt.Errorf("store entry %d of group %d behind entry %d: %w", req.logs[0].Index, g.id, s.last, ErrGap)
+			return true, fmt.Errorf("store entry %d of group %d after entry %d: %w", req.logs[0].Index, g.id, s.last, ErrGap)
 		}
 		if err := l.afford(req); err != nil {
 			return true, fmt.Errorf("store %d entries of group %d: %w", len(req.logs), g.id, err)

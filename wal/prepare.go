@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -76,7 +77,7 @@ func (p *preparer) await(n int) error {
 	for len(p.ready) < n {
 		switch {
 		case p.stopped:
-			return ErrClosed
+			return cmp.Or(p.l.Err(), ErrClosed) // a failure also stops the preparer
 		case p.full:
 			return ErrFull
 		}
@@ -205,7 +206,7 @@ func (p *preparer) step() (more bool, err error) {
 	defer p.changed.Broadcast()
 	if isNoSpace(err) {
 		if !p.full {
-			p.l.logger.Warn("disk is full, intake pauses", "dir", p.l.dir, "prepared", len(p.ready), "err", err)
+			p.l.logger.Warn("disk is full, ingestion paused", "dir", p.l.dir, "prepared", len(p.ready), "err", err)
 		}
 		p.setFull(true)
 		p.begun = old
@@ -224,7 +225,7 @@ func (p *preparer) step() (more bool, err error) {
 		p.reuse, p.begun = removeSegment(p.reuse, old), nil
 	}
 	if p.full && len(p.ready) > reserveSegments {
-		p.l.logger.Info("disk has room again, intake resumes", "dir", p.l.dir)
+		p.l.logger.Info("disk has free space again, ingestion resumed", "dir", p.l.dir)
 		p.setFull(false)
 	}
 	return true, nil

@@ -60,7 +60,7 @@ func (p *replay) load() error {
 		}
 		p.segs = append(p.segs, s)
 		if first := p.segs[0]; s.logID != first.logID {
-			return s.corrupt(40, "segment is from another log than "+first.name, nil)
+			return s.corrupt(40, "segment belongs to a different log than "+first.name, nil)
 		}
 	}
 	for i, s := range p.segs {
@@ -111,7 +111,7 @@ func (p *replay) follows(i int, s *segment, before, t tail) error {
 	}
 	next := s.seq == p.segs[i-1].seq+1
 	if next && t.first != before.commit+1 || t.first <= before.commit {
-		return s.corrupt(headerBytes, fmt.Sprintf("first group commit is %d, the segment before ends with %d", t.first, before.commit), nil)
+		return s.corrupt(headerBytes, fmt.Sprintf("first group commit is %d, but the previous segment ends with %d", t.first, before.commit), nil)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (p *replay) end(i int, s *segment, before tail) error {
 		return err
 	}
 	if rest.found && rest.commit > unfinished && !mutate.On(mutate.TruncateOnCorrupt) {
-		return s.corrupt(t.off, fmt.Sprintf("group commit %d cannot be read, but %d behind it can", unfinished, rest.commit), t.why)
+		return s.corrupt(t.off, fmt.Sprintf("group commit %d cannot be read, but the later commit %d can", unfinished, rest.commit), t.why)
 	}
 	if rest.found || t.records > 0 && !t.last || t.why != nil && !errors.Is(t.why, errNoRecord) {
 		p.torn = &Torn{Segment: s.name, Offset: t.off, Commit: unfinished}
@@ -180,10 +180,10 @@ func (p *replay) record(s *segment, off int64, r *record) error {
 		loc := location{segment: s.id(), offset: uint32(off), size: uint32(r.size + s.overhead())}
 		err = p.group(r.group).apply(r, loc, p.account)
 	default:
-		err = fmt.Errorf("record type %d is not known", r.typ)
+		err = fmt.Errorf("unknown record type %d", r.typ)
 	}
 	if err != nil {
-		return s.corrupt(off, fmt.Sprintf("record of type %d, group %d, index %d does not fit what is before it", r.typ, r.group, r.index), err)
+		return s.corrupt(off, fmt.Sprintf("record of type %d, group %d, index %d is inconsistent with the preceding records", r.typ, r.group, r.index), err)
 	}
 	if p.visit != nil {
 		return p.visit(s, off, r)
@@ -218,7 +218,7 @@ func (p *replay) checkpoint(s *segment, body []byte) error {
 	for i := range images {
 		listed[images[i].id] = true
 		if g := p.group(images[i].id); p.strict && next && (g.state != images[i].state || !maps.EqualFunc(g.stable, images[i].stable, bytes.Equal)) {
-			return fmt.Errorf("checkpoint says %+v of group %d, the records before it %+v", images[i].state, g.id, g.state)
+			return fmt.Errorf("checkpoint has %+v for group %d, but the preceding records give %+v", images[i].state, g.id, g.state)
 		}
 		p.group(images[i].id).restore(&images[i], p.account)
 	}
@@ -290,7 +290,7 @@ func (l *Log) owned(s *segment) error {
 		{"node", s.node, l.cfg.Node}, {"cluster", s.cluster, l.cfg.Cluster},
 	} {
 		if n.have != "" && n.want != "" && n.have != n.want {
-			return fmt.Errorf("open log %s: segment %s was written by %s %q, this is %q: %w: give each node a directory of its own",
+			return fmt.Errorf("open log %s: segment %s was written by %s %q, this is %q: %w: give each node its own directory",
 				l.dir, s.name, n.what, n.have, n.want, ErrForeign)
 		}
 	}
@@ -334,7 +334,7 @@ func (l *Log) removeStale(p *replay) error {
 // create makes the first segment of a new log.
 func (l *Log) create() error {
 	if _, err := rand.Read(l.prep.id[:]); err != nil {
-		return fmt.Errorf("draw an identity for the log: %w", err)
+		return fmt.Errorf("generate log id: %w", err)
 	}
 	s, err := l.prep.make(nil, 1)
 	if err != nil {
@@ -354,7 +354,7 @@ func (l *Log) resume(p *replay) error {
 	l.position.Store(p.tail.commit)
 	l.metrics.segments.Set(float64(len(l.segs)))
 	if t := p.torn; t != nil {
-		l.logger.Warn("cut the unfinished end of the log", "segment", t.Segment, "offset", t.Offset, "bytes", t.Bytes, "commit", t.Commit)
+		l.logger.Warn("truncated the incomplete tail of the log", "segment", t.Segment, "offset", t.Offset, "bytes", t.Bytes, "commit", t.Commit)
 		if err := l.erase(head, t.Offset, t.Bytes); err != nil {
 			return err
 		}

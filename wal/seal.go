@@ -43,7 +43,7 @@ const (
 // key is not among those given.
 var ErrKey = errors.New("log is encrypted and its key is missing")
 
-var errSealBroken = errors.New("record cannot be decrypted: somebody changed it, or memory failed")
+var errSealBroken = errors.New("record cannot be decrypted: it was tampered with, or memory is faulty")
 
 // Key is an operator key. It wraps the data keys of segments and is never
 // written or logged; ID names it.
@@ -65,10 +65,10 @@ func ParseKeys(text string) ([]Key, error) {
 				b, err = base64.StdEncoding.DecodeString(part)
 			}
 			if err != nil || len(b) != keyBytes {
-				return nil, fmt.Errorf("key %d is not 32 bytes in base64 or hexadecimal: make one with head -c 32 /dev/urandom | base64", len(keys)+1)
+				return nil, fmt.Errorf("key %d is not 32 bytes in base64 or hexadecimal: generate one with head -c 32 /dev/urandom | base64", len(keys)+1)
 			}
 			if slices.Contains(keys, Key(b)) {
-				return nil, fmt.Errorf("key %d is there twice", len(keys)+1)
+				return nil, fmt.Errorf("key %d is a duplicate", len(keys)+1)
 			}
 			keys = append(keys, Key(b))
 		}
@@ -128,7 +128,7 @@ func (s *segment) encrypt(k Key) error {
 	w := wrappedKey{algorithm: algorithmAESGCM, keyID: [keyIDBytes]byte(k.id())}
 	for _, b := range [][]byte{data, w.nonce[:]} {
 		if _, err := rand.Read(b); err != nil {
-			return fmt.Errorf("draw a data key: %w", err)
+			return fmt.Errorf("generate data key: %w", err)
 		}
 	}
 	outer, err := newAEAD(k[:])
@@ -151,7 +151,7 @@ func (s *segment) unlock(keys []Key) error {
 		return nil
 	case algorithmAESGCM:
 	default:
-		return fmt.Errorf("log segment %s: encryption algorithm %d is not known to this program", s.name, w.algorithm)
+		return fmt.Errorf("log segment %s: unsupported encryption algorithm %d", s.name, w.algorithm)
 	}
 	ids := make([]string, 0, len(keys))
 	for _, k := range keys {
@@ -169,11 +169,11 @@ func (s *segment) unlock(keys []Key) error {
 		s.aead, err = newAEAD(data)
 		return err
 	}
-	have := "none is given"
+	have := "but no key is configured"
 	if len(ids) > 0 {
-		have = "given are " + strings.Join(ids, ", ")
+		have = "but the configured keys are " + strings.Join(ids, ", ")
 	}
-	return fmt.Errorf("log segment %s needs key %x, %s: %w: put it behind the first key of the key file (wal.encryption); a key may leave the file when wal stat shows it on no segment and no snapshot", s.name, w.keyID, have, ErrKey)
+	return fmt.Errorf("log segment %s needs key %x, %s: %w: add it after the first key in the key file (wal.encryption); remove a key only when wal stat shows that no segment or snapshot uses it", s.name, w.keyID, have, ErrKey)
 }
 
 // keyID names the operator key of an encrypted segment, empty for one in the clear.

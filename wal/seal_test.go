@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -160,9 +161,12 @@ func TestKeysRotateAndEncryptionComesAndGoes(t *testing.T) {
 	}
 	next := uint64(1)
 	for i, c := range configs {
+		var mu sync.Mutex
 		var points []*vfs.Mem
 		fs.SetHook(func(op vfs.Op) error {
 			if op.Kind != vfs.OpRead {
+				mu.Lock()
+				defer mu.Unlock()
 				points = append(points, fs.CrashClone(nil))
 			}
 			return nil

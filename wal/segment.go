@@ -81,7 +81,7 @@ func (s *segment) readAt(b []byte, off int64, need int) (n int, err error) {
 	case errors.Is(err, io.EOF):
 		return n, io.EOF
 	case errors.Is(err, syscall.EIO):
-		return n, s.corrupt(off+int64(n), "the disk cannot read it", err)
+		return n, s.corrupt(off+int64(n), "disk read error", err)
 	}
 	return n, fmt.Errorf("read segment %s at %d: %w", s.name, off, err)
 }
@@ -90,7 +90,7 @@ func (s *segment) readAt(b []byte, off int64, need int) (n int, err error) {
 func (s *segment) readRecord(loc location) ([]byte, error) {
 	raw := make([]byte, loc.size)
 	if _, err := s.readAt(raw, int64(loc.offset), len(raw)); errors.Is(err, io.EOF) {
-		return nil, s.corrupt(int64(loc.offset), "file is cut short", nil)
+		return nil, s.corrupt(int64(loc.offset), "file is truncated", nil)
 	} else if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (s *segment) readHeader() error {
 		return fmt.Errorf("size of log segment %s: %w", s.name, err)
 	}
 	if size < headerUsed {
-		return s.corrupt(size, "file is cut short", nil)
+		return s.corrupt(size, "file is truncated", nil)
 	}
 	b := make([]byte, headerUsed)
 	if _, err := s.readAt(b, 0, len(b)); err != nil && !errors.Is(err, io.EOF) {
@@ -151,7 +151,7 @@ func (s *segment) readHeader() error {
 		return s.corrupt(16, fmt.Sprintf("header says %s", segmentName(s.seq)), nil)
 	}
 	if size < s.bytes {
-		return s.corrupt(size, fmt.Sprintf("file is cut short, it had %d bytes", s.bytes), nil)
+		return s.corrupt(size, fmt.Sprintf("file is truncated, expected %d bytes", s.bytes), nil)
 	}
 	s.key = newSegmentKey(s.logID, s.seq)
 	s.base.Store(headerBytes)

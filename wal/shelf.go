@@ -90,7 +90,7 @@ func (h *shelf) create() (*shelfFile, error) {
 	name := filepath.Join(h.dir, "index-"+strconv.Itoa(h.made)+spareSuffix)
 	file, err := h.fs.Create(name)
 	if err != nil {
-		return nil, fmt.Errorf("make a file for the index of old entries: %w", err)
+		return nil, fmt.Errorf("create file for the index of old entries: %w", err)
 	}
 	if err := h.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(fmt.Errorf("unlink the file for the index of old entries: %w", err), file.Close())
@@ -185,7 +185,7 @@ func (h *shelf) again(group uint32, sh *shelved, why error) (*[slabChunks]*chunk
 	slices.Sort(ids)
 	for _, id := range ids {
 		if err := h.collect(group, sh, id, chunks); err != nil {
-			return nil, fmt.Errorf("make the index of entries %d.. of group %d again: %w", sh.base, group, err)
+			return nil, fmt.Errorf("rebuild the index of entries %d.. of group %d: %w", sh.base, group, err)
 		}
 	}
 	var spans []span
@@ -198,11 +198,11 @@ func (h *shelf) again(group uint32, sh *shelved, why error) (*[slabChunks]*chunk
 		}
 		c.pack()
 		if c.bytes != sh.sums[k] {
-			return nil, fmt.Errorf("make the index of entries %d.. of group %d again: they have %d bytes, not %d: %w", sh.base, group, c.bytes, sh.sums[k], why)
+			return nil, fmt.Errorf("rebuild the index of entries %d.. of group %d: they have %d bytes, not %d: %w", sh.base, group, c.bytes, sh.sums[k], why)
 		}
 	}
 	if !sameSpans(spans, sh.spans) {
-		return nil, fmt.Errorf("make the index of entries %d.. of group %d again: they are in other segments: %w", sh.base, group, why)
+		return nil, fmt.Errorf("rebuild the index of entries %d.. of group %d: they are in other segments: %w", sh.base, group, why)
 	}
 	return chunks, nil
 }

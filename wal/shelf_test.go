@@ -168,6 +168,8 @@ func TestAnIndexThatCannotBeReadIsMadeAgain(t *testing.T) {
 	damage := map[string]func(t *testing.T, fs *vfs.Mem, l *Log){
 		"unreadable": func(_ *testing.T, fs *vfs.Mem, _ *Log) { failing(fs, vfs.OpRead) },
 		"rotten": func(t *testing.T, _ *vfs.Mem, l *Log) {
+			l.shelf.mu.Lock()
+			defer l.shelf.mu.Unlock()
 			for _, f := range l.shelf.files {
 				for slot := range int64(shelfSlots - len(f.free)) {
 					for at := slot*slotBytes + 700; at < slot*slotBytes+20_000; at += 2000 {
@@ -179,6 +181,8 @@ func TestAnIndexThatCannotBeReadIsMadeAgain(t *testing.T) {
 			}
 		},
 		"another's": func(t *testing.T, _ *vfs.Mem, l *Log) {
+			l.shelf.mu.Lock()
+			defer l.shelf.mu.Unlock()
 			f := l.shelf.files[0]
 			b := make([]byte, slotBytes)
 			if _, err := f.ReadAt(b, 0); err != nil {

@@ -198,7 +198,7 @@ func (sh *shelved) extent(k int) (from, to int) {
 	return from, int(sh.ends[k])
 }
 
-var errShelf = errors.New("checksum of the index is wrong")
+var errShelf = errors.New("index checksum mismatch")
 
 // decode makes a packed chunk of the bytes of one.
 func (sh *shelved) decode(group uint32, k int, b []byte) (*packed, error) {

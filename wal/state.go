@@ -139,11 +139,11 @@ func stableBody(key, value []byte) []byte {
 
 func readStable(b []byte) (key string, value []byte, err error) {
 	if len(b) < 2 {
-		return "", nil, errors.New("stable record is cut short")
+		return "", nil, errors.New("stable record is truncated")
 	}
 	n := int(binary.LittleEndian.Uint16(b))
 	if len(b) < 2+n {
-		return "", nil, errors.New("stable record is cut short")
+		return "", nil, errors.New("stable record is truncated")
 	}
 	return string(b[2 : 2+n]), slices.Clone(b[2+n:]), nil
 }
@@ -181,7 +181,7 @@ const imageBytes = 4 + 5*8 + 4
 
 // readCheckpoint decodes the body of a checkpoint record.
 func readCheckpoint(b []byte) ([]groupImage, error) {
-	short := errors.New("checkpoint is cut short")
+	short := errors.New("checkpoint is truncated")
 	if len(b) < 4 {
 		return nil, short
 	}
@@ -201,7 +201,7 @@ func readCheckpoint(b []byte) ([]groupImage, error) {
 		}
 		g.state.detached = b[44]&imageDetached != 0
 		if g.state.first > g.state.last || (g.state.first == 0) != (g.state.last == 0) {
-			return nil, fmt.Errorf("checkpoint: range %d..%d of group %d is impossible", g.state.first, g.state.last, g.id)
+			return nil, fmt.Errorf("checkpoint: invalid range %d..%d of group %d", g.state.first, g.state.last, g.id)
 		}
 		keys := int(binary.LittleEndian.Uint16(b[46:]))
 		b = b[imageBytes:]

@@ -14,7 +14,7 @@ type Stray struct {
 }
 
 func (s Stray) String() string {
-	return fmt.Sprintf("log segment %s has a byte at %d that no write left there: no entry is lost, but check the disk, and what else writes to this directory", s.Segment, s.Offset)
+	return fmt.Sprintf("log segment %s has a stray byte at offset %d: no entry is lost, but check the disk and whether another process writes to this directory", s.Segment, s.Offset)
 }
 
 // strays looks where no checksum reaches: behind the header, between the records, and

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -66,12 +67,12 @@ func mustClose(t testing.TB, l *Log) {
 
 // payload is recognisable and differs by group, index and term.
 func payload(group uint32, index, term uint64, size int) []byte {
-	rng := rand.New(rand.NewPCG(uint64(group)<<32|term, index))
-	b := make([]byte, size)
-	for i := range b {
-		b[i] = byte(rng.Uint32())
+	rng := rand.NewPCG(uint64(group)<<32|term, index)
+	b := make([]byte, 0, size+7)
+	for len(b) < size {
+		b = binary.LittleEndian.AppendUint64(b, rng.Uint64())
 	}
-	return b
+	return b[:size:size]
 }
 
 func entries(group uint32, from, to, term uint64, size int) []*raft.Log {

@@ -14,7 +14,7 @@ type answerError struct {
 	after  time.Duration // for which the receiver wants to be left alone
 }
 
-func (e *answerError) Error() string { return "answered with " + e.status }
+func (e *answerError) Error() string { return "receiver returned " + e.status }
 
 // judge is nil for an answer that takes the event.
 func judge(res *http.Response, now time.Time) error {

@@ -12,7 +12,7 @@ import (
 // Config says where events go.
 type Config struct {
 	URL    string // http or https
-	Secret string // key of the signature, 16 bytes or more
+	Secret string // key of the signature, 16 bytes or more; empty: requests are not signed
 	// SeverityMin leaves out anomalies below it; 0 sends all.
 	SeverityMin float64
 	// Timeout of one attempt. Default 10 s.
@@ -52,10 +52,10 @@ const (
 func (c *Config) Validate() error {
 	var errs []error
 	if u, err := url.Parse(c.URL); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		errs = append(errs, errors.New("url is no http or https URL: write it as https://HOST/PATH"))
+		errs = append(errs, errors.New("url is not an http or https URL: use https://HOST/PATH"))
 	}
-	if len(c.Secret) < secretBytesMin {
-		errs = append(errs, fmt.Errorf("secret has %d bytes: use %d or more, so that receivers can trust the signature", len(c.Secret), secretBytesMin))
+	if c.Secret != "" && len(c.Secret) < secretBytesMin {
+		errs = append(errs, fmt.Errorf("secret has %d bytes: use at least %d so that receivers can trust the signature", len(c.Secret), secretBytesMin))
 	}
 	if !(c.SeverityMin >= 0 && c.SeverityMin <= severityHighest) {
 		errs = append(errs, fmt.Errorf("severity_min is %v: use 0 to 100", c.SeverityMin))
@@ -64,10 +64,10 @@ func (c *Config) Validate() error {
 		errs = append(errs, errors.New("timeout, pause and keep must not be negative"))
 	}
 	if c.Attempts < 0 || c.Attempts > attemptsMax {
-		errs = append(errs, fmt.Errorf("attempts is %d: use 1 to %d, or 0 for as many as fit into %v", c.Attempts, attemptsMax, keepUsual))
+		errs = append(errs, fmt.Errorf("attempts is %d: use 1 to %d, or 0 to keep retrying for %v", c.Attempts, attemptsMax, keepUsual))
 	}
 	if c.DeadLetters == "" {
-		errs = append(errs, errors.New("dead_letters is empty: name the file for events that nobody takes"))
+		errs = append(errs, errors.New("dead_letters is empty: set a file for undeliverable events"))
 	}
 	return errors.Join(errs...)
 }

@@ -13,7 +13,7 @@
 //
 //	X-Sluice-Event      id of the anomaly, what happened, number of the change: a repeat has the same
 //	X-Sluice-Timestamp  seconds of the epoch at the attempt
-//	X-Sluice-Signature  "sha256=" and the hex HMAC-SHA256 of timestamp, ".", body
+//	X-Sluice-Signature  "sha256=" and the hex HMAC-SHA256 of timestamp, ".", body; absent without a secret
 //
 // and answers any 2xx. 408, 425, 429, 5xx and no answer are tried again for a day,
 // with pauses that grow to a minute, or after what Retry-After says; other answers are

@@ -86,7 +86,7 @@ func (l *letters) write(d *deadLetter) error {
 		return fmt.Errorf("open dead letters: %w", err)
 	}
 	if st, err := f.Stat(); err == nil && st.Size() > deadBytesMax {
-		return errors.Join(fmt.Errorf("%s holds %d bytes: move it away", l.path, st.Size()), f.Close())
+		return errors.Join(fmt.Errorf("%s is full (%d bytes): move it elsewhere", l.path, st.Size()), f.Close())
 	}
 	_, err = f.Write(append(line, '\n'))
 	if err == nil {

@@ -110,7 +110,7 @@ func TestWhatIsGivenUpIsTold(t *testing.T) {
 	s.Send(event("1"))
 	later := time.Now().Add(lateAfter + time.Minute)
 	until(t, "an attempt", func() bool { return len(s.Troubles(later)) == 1 })
-	if got := s.Troubles(later)[0]; !strings.HasPrefix(got, "1 anomaly events wait") || !strings.Contains(got, "503 Service Unavailable") {
+	if got := s.Troubles(later)[0]; !strings.HasPrefix(got, "1 anomaly events are waiting") || !strings.Contains(got, "503 Service Unavailable") {
 		t.Errorf("an event that waits: %s", got)
 	}
 	if got := s.Troubles(time.Now()); len(got) != 0 {
@@ -125,7 +125,7 @@ func TestWhatIsGivenUpIsTold(t *testing.T) {
 	}
 	s.Send(event("2"))
 	until(t, "a dead letter", func() bool { return len(s.Troubles(time.Now())) == 1 })
-	if got := s.Troubles(time.Now())[0]; !strings.HasPrefix(got, "1 anomaly events were given up") || !strings.Contains(got, "not taken for 20ms: answered with 503") || !strings.Contains(got, path) {
+	if got := s.Troubles(time.Now())[0]; !strings.HasPrefix(got, "1 anomaly events could not be delivered") || !strings.Contains(got, "undelivered after 20ms: receiver returned 503") || !strings.Contains(got, path) {
 		t.Errorf("an event that was given up: %s", got)
 	}
 	if err := os.Remove(path); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Event is what a receiver reads.
@@ -89,11 +90,11 @@ func (s *Sender) Send(e Event) {
 		return
 	}
 	select {
-	case s.dead <- deadLetter{Reason: "too many events wait", Event: e}:
+	case s.dead <- deadLetter{Reason: "delivery queue is full", Event: e}:
 		s.queue.signal()
 	default:
 		s.metrics.lost.Inc()
-		s.logger.Error("anomaly event lost: the receiver and the file of dead letters are both behind", "id", e.ID)
+		s.logger.Error("anomaly event lost: delivery queue and dead letter queue are both full", "id", e.ID)
 	}
 }
 
@@ -116,7 +117,7 @@ func (s *Sender) Run(ctx context.Context) {
 	}
 	for _, w := range s.queue.older(time.Now().Add(time.Hour)) {
 		if e := s.queue.remove(w); e.Done == nil {
-			s.bury(e, "the node stopped before it was taken")
+			s.bury(e, "the node stopped before delivery")
 		}
 	}
 }
@@ -176,36 +177,34 @@ func (s *Sender) settle(w *waiting, err error, now time.Time) {
 	pause := max(answer.after, s.pause(s.failures))
 	s.resume = now.Add(pause)
 	if s.failures&(s.failures-1) == 0 { // the first, second, fourth, eighth ...: an outage is no flood
-		s.logger.Warn("anomaly events not taken, trying again", "id", w.ID, "err", err, "failures", s.failures, "pause", pause)
+		s.logger.Warn("anomaly event delivery failed, retrying", "id", w.ID, "err", err, "failures", s.failures, "pause", pause)
 	}
 	for _, old := range s.queue.older(now.Add(-s.cfg.Keep)) {
-		s.bury(s.queue.remove(old), fmt.Sprintf("not taken for %v: %v", s.cfg.Keep, err))
+		s.bury(s.queue.remove(old), fmt.Sprintf("undelivered after %v: %v", s.cfg.Keep, err))
 	}
 }
 
 // pause is the time after the n-th failure in a row.
 func (s *Sender) pause(n int) time.Duration {
-	pause := s.cfg.Pause
-	for ; n > 1 && pause < pauseMax; n-- {
-		pause *= 2
-	}
-	return min(pause, max(pauseMax, s.cfg.Pause))
+	return retry.Delay(n-1, s.cfg.Pause, max(pauseMax, s.cfg.Pause))
 }
 
 func (s *Sender) attempt(ctx context.Context, e *Event) error {
 	body, err := json.Marshal(e)
 	if err != nil {
-		return &answerError{status: fmt.Sprintf("nothing: it cannot be encoded: %v", err), final: true}
+		return &answerError{status: fmt.Sprintf("nothing, because the event could not be encoded: %v", err), final: true}
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.cfg.URL, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("make request: %w", err)
+		return fmt.Errorf("build request: %w", err)
 	}
 	stamp := strconv.FormatInt(clock.Wall(time.Now()).Unix(), 10)
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("X-Sluice-Event", e.key())
 	req.Header.Set("X-Sluice-Timestamp", stamp)
-	req.Header.Set("X-Sluice-Signature", Signature(s.cfg.Secret, stamp, body))
+	if s.cfg.Secret != "" {
+		req.Header.Set("X-Sluice-Signature", Signature(s.cfg.Secret, stamp, body))
+	}
 	res, err := s.client.Do(req)
 	if u := (*url.Error)(nil); errors.As(err, &u) {
 		err = u.Err // without the URL, whose path may be a secret
@@ -230,7 +229,7 @@ func Signature(secret, timestamp string, body []byte) string {
 // bury writes a dead letter, durably.
 func (s *Sender) bury(e Event, reason string) {
 	s.metrics.dead.Inc()
-	s.logger.Error("anomaly event is a dead letter: see the file, and why the receiver did not take it", "id", e.ID, "reason", reason, "file", s.cfg.DeadLetters)
+	s.logger.Error("undeliverable anomaly event written to the dead letter file", "id", e.ID, "reason", reason, "file", s.cfg.DeadLetters)
 	if err := s.letters.put(&deadLetter{Time: time.Now().UTC(), Reason: reason, Event: e}); err != nil {
 		s.metrics.lost.Inc()
 		s.logger.Error("anomaly event lost", "id", e.ID, "err", err)
@@ -242,16 +241,16 @@ func (s *Sender) bury(e Event, reason string) {
 // that were given up.
 func (s *Sender) Troubles(now time.Time) (out []string) {
 	if n, since, err := s.queue.late(); !since.IsZero() && now.Sub(since) >= lateAfter {
-		out = append(out, fmt.Sprintf("%d anomaly events wait for the webhook, the oldest since %s: %v; it becomes a dead letter %v after that",
+		out = append(out, fmt.Sprintf("%d anomaly events are waiting for the webhook, the oldest since %s: %v; events become dead letters after %v",
 			n, since.UTC().Format(time.RFC3339), err, s.cfg.Keep))
 	}
 	n, last, lost := s.letters.given()
 	if n == 0 {
 		return out
 	}
-	text := fmt.Sprintf("%d anomaly events were given up, the last at %s: %s", n, last.Time.Format(time.RFC3339), last.Reason)
+	text := fmt.Sprintf("%d anomaly events could not be delivered, the last at %s: %s", n, last.Time.Format(time.RFC3339), last.Reason)
 	if lost != nil {
-		return append(out, fmt.Sprintf("%s; some are not in the file of dead letters: %v", text, lost))
+		return append(out, fmt.Sprintf("%s; some could not be written to the dead letter file: %v", text, lost))
 	}
-	return append(out, fmt.Sprintf("%s; send those in %s yourself if the receiver needs them, and move the file away", text, s.cfg.DeadLetters))
+	return append(out, fmt.Sprintf("%s; resend the events in %s manually if needed, then move the file elsewhere", text, s.cfg.DeadLetters))
 }

@@ -185,8 +185,8 @@ func TestAQueueThatIsFullBecomesDeadLetters(t *testing.T) {
 }
 
 func TestConfigNamesEveryProblem(t *testing.T) {
-	err := (&Config{URL: "ftp://x", SeverityMin: 101, Attempts: -1}).Validate()
-	for _, want := range []string{"http or https", "secret has 0 bytes", "severity_min", "attempts", "dead_letters"} {
+	err := (&Config{URL: "ftp://x", Secret: "short", SeverityMin: 101, Attempts: -1}).Validate()
+	for _, want := range []string{"http or https", "secret has 5 bytes", "severity_min", "attempts", "dead_letters"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q in it", err, want)
 		}
@@ -220,5 +220,23 @@ func TestKeptEventsAreConfirmedOrLeft(t *testing.T) {
 	stop()
 	if got := lettersIn(t, path); len(got) != 1 || got[0].Event.ID != "refused" || confirmed.Load() != 3 {
 		t.Errorf("dead letters %+v, %d confirmed", got, confirmed.Load())
+	}
+}
+
+func TestRequestsAreUnsignedWithoutASecret(t *testing.T) {
+	var header atomic.Pointer[http.Header]
+	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { header.Store(new(r.Header.Clone())) }))
+	defer srv.Close()
+	s, err := New(slog.New(slog.DiscardHandler), prometheus.NewRegistry(), Config{URL: srv.URL, DeadLetters: filepath.Join(t.TempDir(), "dead")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Run(t.Context()) })
+	t.Cleanup(wg.Wait)
+	s.Send(event("1"))
+	until(t, "the request", func() bool { return header.Load() != nil })
+	if h := header.Load(); h.Values("X-Sluice-Signature") != nil || h.Get("X-Sluice-Event") == "" {
+		t.Errorf("got headers %v, want an event id and no signature", h)
 	}
 }

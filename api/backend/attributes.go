@@ -39,7 +39,7 @@ func (b *Backend) PutAttributes(ctx context.Context, put api.AttributesPut) (rev
 	}
 	res, err := b.Shards.PutAttributes(ctx, put.Key, p)
 	if err == nil && res.Status == attributes.Mismatch {
-		err = fmt.Errorf("the attributes of device %q are not what the request wants them to be (revision %d): %w", put.Device, res.Revision, api.ErrPrecondition)
+		err = fmt.Errorf("attributes of device %q do not match the precondition (revision %d): %w", put.Device, res.Revision, api.ErrPrecondition)
 	}
 	if err != nil {
 		return 0, false, err

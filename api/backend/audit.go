@@ -10,11 +10,11 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/audit"
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -44,7 +44,7 @@ func (b *Backend) auditHome() (telemetry.ShardID, error) {
 	s := b.Meta.State()
 	switch {
 	case s.Shards == 0:
-		return 0, &api.UnavailableError{Reason: "the cluster is not initialised, and its audit log begins with it"}
+		return 0, &api.UnavailableError{Reason: "the cluster is not initialised, so it has no audit log yet"}
 	case s.Feature < feature.Audit:
 		return 0, &api.UnavailableError{Reason: feature.Require(s.Feature, feature.Audit, "the audit log").Error()}
 	}
@@ -76,7 +76,7 @@ func (b *Backend) VerifyAudit(ctx context.Context, upTo audit.Position) (out api
 		return out, err
 	}
 	if out.Logs, err = chain.ReadExtents(answer); err != nil {
-		return out, fmt.Errorf("read what the leader has of the audit log: %w", err)
+		return out, fmt.Errorf("read the audit log state from the leader: %w", err)
 	}
 	at := map[string]uint64{}
 	for _, l := range out.Logs {
@@ -101,7 +101,7 @@ func (b *Backend) VerifyAudit(ctx context.Context, upTo audit.Position) (out api
 			if l.Wrong != "" {
 				r.Wrong = append(r.Wrong, l.Log+": "+l.Wrong)
 			} else if leader := out.Logs[i]; l.Hash != leader.Hash {
-				r.Wrong = append(r.Wrong, fmt.Sprintf("%s: record %d has the hash %s here, and %s at the leader", l.Log, leader.Last, l.Hash, leader.Hash))
+				r.Wrong = append(r.Wrong, fmt.Sprintf("%s: record %d has hash %s on this node but %s on the leader", l.Log, leader.Last, l.Hash, leader.Hash))
 			}
 		}
 		out.Replicas = append(out.Replicas, r)
@@ -138,12 +138,12 @@ const (
 
 // SetAuditLimits implements api.AuditLog.
 func (b *Backend) SetAuditLimits(ctx context.Context, l api.AuditLimits) error {
-	age, err := clock.ParseDuration(l.Age)
+	age, err := duration.Parse(l.Age)
 	if err != nil || age < auditAgeMin || age > auditAgeMax {
-		return fmt.Errorf("age is %q: use 7d to 3660d: %w", l.Age, api.ErrInvalid)
+		return fmt.Errorf("invalid age %q: use 7d to 3660d: %w", l.Age, api.ErrInvalid)
 	}
 	if l.MiB < 1 || l.MiB > auditMiBMax {
-		return fmt.Errorf("mib is %d: use 1 to %d: %w", l.MiB, auditMiBMax, api.ErrInvalid)
+		return fmt.Errorf("invalid mib %d: use 1 to %d: %w", l.MiB, auditMiBMax, api.ErrInvalid)
 	}
 	home, err := b.auditHome()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -43,7 +44,7 @@ func (b *Backend) CreateAuthority(ctx context.Context, req api.AuthorityRequest)
 	}
 	err = b.Documents.Change(ctx, authority.Kind, authority.Kind, func(old string) (string, error) {
 		if old != "" {
-			return "", fmt.Errorf("the cluster has an authority, whose certificates are in use: sluice cert authority replace puts another one in its place: %w", api.ErrConflict)
+			return "", fmt.Errorf("the cluster already has a CA whose certificates are in use: rotate it with sluice cert authority replace: %w", api.ErrConflict)
 		}
 		return text, nil
 	})
@@ -77,7 +78,7 @@ func (b *Backend) ReplaceAuthority(ctx context.Context, req api.ReplacementReque
 			return err
 		}
 	} else if away := b.away(); len(away) > 0 {
-		return fmt.Errorf("%s would not trust the others any more when it is back: start it first, or evict it: %w", strings.Join(away, ", "), api.ErrConflict)
+		return fmt.Errorf("%s would no longer trust the other nodes when it returns: start it first, or evict it: %w", strings.Join(away, ", "), api.ErrConflict)
 	}
 	err := b.Documents.Change(ctx, authority.Kind, authority.Kind, func(old string) (string, error) {
 		now, err := b.Deps.Authority.Open(old)
@@ -120,15 +121,15 @@ func (b *Backend) Invite(ctx context.Context, req api.InvitationRequest) (out ap
 		return out, kindError{err, api.ErrConflict}
 	}
 	if _, ok := b.Meta.State().Nodes[req.Node]; ok {
-		return out, fmt.Errorf("%s is a node of this cluster: choose another id, or evict it first: %w", req.Node, api.ErrInvalid)
+		return out, fmt.Errorf("%s is already a node of this cluster: choose another id, or evict it first: %w", req.Node, api.ErrInvalid)
 	}
-	life, err := clock.ParseDuration(req.Expires)
+	life, err := duration.Parse(req.Expires)
 	if err != nil {
-		return out, fmt.Errorf("expires is %q: use 1h or 2d: %w", req.Expires, api.ErrInvalid)
+		return out, fmt.Errorf("invalid expires %q: use a duration such as 1h or 2d: %w", req.Expires, api.ErrInvalid)
 	}
 	addresses := joinAddresses(b.Members(), b.Meta.State())
 	if len(addresses) == 0 {
-		return out, fmt.Errorf("no node of the cluster is known to be alive yet: try again in a few seconds: %w", api.ErrUnavailable)
+		return out, fmt.Errorf("no live nodes are known yet: retry in a few seconds: %w", api.ErrUnavailable)
 	}
 	secret, edit, err := nodecert.Invite(req.Node, life, clock.Now())
 	if err != nil {

@@ -181,7 +181,7 @@ func TestLogLevelsAreThoseOfEveryNode(t *testing.T) {
 	if got[0].Node != "n0" || got[0].Level != "warn" || got[0].Until == nil || got[0].Until.Time().Before(time.Now().Add(23*time.Hour)) {
 		t.Errorf("n0: %+v", got[0])
 	}
-	for i, want := range []string{"", "not the node's", mux.ErrNotConnected.Error()} {
+	for i, want := range []string{"", "does not control this process's logger", mux.ErrNotConnected.Error()} {
 		if !strings.Contains(got[i].Error, want) || (want == "") != (got[i].Error == "") {
 			t.Errorf("n%d has the error %q, want %q", i, got[i].Error, want)
 		}

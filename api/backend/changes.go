@@ -8,8 +8,9 @@ import (
 	"unicode"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/cluster/guard"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/control/guard"
+	"github.com/sluice-iot/sluice/internal/duration"
 )
 
 const (
@@ -22,7 +23,7 @@ var leased = []guard.Kind{guard.Pause, guard.Upgrade, guard.Backup, guard.Restor
 
 func leasedKind(name string) (guard.Kind, error) {
 	if !slices.Contains(leased, guard.Kind(name)) {
-		return "", fmt.Errorf("%q cannot be begun or ended this way, only %v: %w", name, leased, api.ErrInvalid)
+		return "", fmt.Errorf("cannot begin or end a change of kind %q: use one of %v: %w", name, leased, api.ErrInvalid)
 	}
 	return guard.Kind(name), nil
 }
@@ -51,14 +52,14 @@ func (b *Backend) BeginChange(ctx context.Context, name string, r api.ChangeRequ
 	if err != nil {
 		return err
 	}
-	while, err := clock.ParseDuration(r.For)
+	while, err := duration.Parse(r.For)
 	switch text := r.ID + r.What; {
 	case err != nil || while < time.Second || while > changeMax:
-		return fmt.Errorf("for is %q: use 1s to 7d: %w", r.For, api.ErrInvalid)
+		return fmt.Errorf("invalid duration %q in parameter for: use 1s to 7d: %w", r.For, api.ErrInvalid)
 	case r.ID == "" && kind != guard.Pause:
-		return fmt.Errorf("id is missing: give any text that no other client gives: %w", api.ErrInvalid)
+		return fmt.Errorf("id is required: use any string unique to this client: %w", api.ErrInvalid)
 	case len(text) > changeTextBytesMax || slices.ContainsFunc([]rune(text), unicode.IsControl):
-		return fmt.Errorf("id and what are one line of at most %d bytes together: %w", changeTextBytesMax, api.ErrInvalid)
+		return fmt.Errorf("parameters id and what must be single lines, at most %d bytes in total: %w", changeTextBytesMax, api.ErrInvalid)
 	}
 	return b.Guard.Begin(ctx, guard.Change{Kind: kind, ID: r.ID, What: r.What, Until: time.Now().Add(while).UTC()})
 }

@@ -56,7 +56,7 @@ const (
 	leftLook       = 5 * time.Millisecond
 )
 
-var errStarting = &api.UnavailableError{Reason: "this node does not serve MQTT yet"}
+var errStarting = &api.UnavailableError{Reason: "this node is not serving MQTT yet"}
 
 var (
 	connections = noderpc.Method[*broker.ConnectionQuery, []broker.Connection]{Name: "connections", Bulk: true}
@@ -89,7 +89,7 @@ func (b *Backend) Clients(ctx context.Context, q api.ClientQuery) ([]api.MQTTCli
 	if q.Node != "" {
 		m, ok := b.Meta.State().Nodes[q.Node]
 		if !ok {
-			return nil, kindError{fmt.Errorf("node %s is not one of this cluster: sluice nodes list has them", q.Node), api.ErrInvalid}
+			return nil, kindError{fmt.Errorf("node %s is not in this cluster: see sluice nodes list", q.Node), api.ErrInvalid}
 		}
 		sel.Node = m.Peer()
 	}
@@ -148,10 +148,10 @@ func (b *Backend) connectedClients(ctx context.Context, q *broker.ConnectionQuer
 	defer cancel()
 	for _, a := range connections.AskAll(asking, b.Nodes, peers, q) {
 		if errors.Is(a.Err, noderpc.ErrUnknown) {
-			return nil, &api.UnavailableError{Reason: "a node of an earlier version does not tell addresses and protocols: update all nodes, or leave both out"}
+			return nil, &api.UnavailableError{Reason: "a node runs an older version that does not report client addresses or protocols: upgrade all nodes, or omit both filters"}
 		}
 		if a.Err != nil {
-			return nil, &api.UnavailableError{Reason: a.Peer + " does not say who is connected", Err: a.Err}
+			return nil, &api.UnavailableError{Reason: a.Peer + " did not report its connected clients", Err: a.Err}
 		}
 		for _, c := range a.Value {
 			all = append(all, found{c, a.Peer})
@@ -259,7 +259,7 @@ func (b *Backend) Disconnect(ctx context.Context, id string, end bool) (was bool
 		if s.Connected {
 			was = true
 			if err := b.disconnect(ctx, s); err != nil && !end {
-				return was, &api.UnavailableError{Reason: "the node of the client does not answer", Err: err}
+				return was, &api.UnavailableError{Reason: "the client's node is not responding", Err: err}
 			}
 		}
 		if !end {

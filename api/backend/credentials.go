@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
 )
 
 func (b *Backend) registry() *devices.Registry {
@@ -75,23 +75,23 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 	}
 	switch {
 	case api.CheckDeviceID(r.Device) != "":
-		return c, fmt.Errorf("%q is not a device id: %s", r.Device, api.CheckDeviceID(r.Device))
+		return c, fmt.Errorf("invalid device id %q: %s", r.Device, api.CheckDeviceID(r.Device))
 	case given != 1:
-		return c, errors.New("give one of certificate, fingerprint, certificate_request, token, password and public_key")
+		return c, errors.New("specify exactly one of certificate, fingerprint, certificate_request, token, password or public_key")
 	case len(r.Note) > credentials.NoteBytesMax:
-		return c, fmt.Errorf("the note has %d bytes, at most %d", len(r.Note), credentials.NoteBytesMax)
+		return c, fmt.Errorf("note is %d bytes, the limit is %d", len(r.Note), credentials.NoteBytesMax)
 	case r.Expires != nil && c.Expires <= clock.Now().Unix():
-		return c, fmt.Errorf("it has expired at %s", r.Expires)
+		return c, fmt.Errorf("credential expired at %s", r.Expires)
 	}
 	switch {
 	case r.Certificate != "":
 		block, _ := pem.Decode([]byte(r.Certificate))
 		if block == nil || block.Type != "CERTIFICATE" {
-			return c, errors.New("the certificate is not PEM: it begins with -----BEGIN CERTIFICATE-----")
+			return c, errors.New("certificate is not PEM: it must begin with -----BEGIN CERTIFICATE-----")
 		}
 		leaf, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return c, fmt.Errorf("the certificate cannot be read: %w", err)
+			return c, fmt.Errorf("invalid certificate: %w", err)
 		}
 		c.Shown, c.Expires = credentials.OfCertificate(block.Bytes), cmp.Or(c.Expires, leaf.NotAfter.Unix())
 	case r.Request != "":

@@ -49,9 +49,9 @@ func (o *Operator) Decide(ctx context.Context, c meta.Command) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		why := o.NoQuorum()
 		if why == "" {
-			why = "the cluster has no leader that answers, although a quorum is reachable: an election may be under way"
+			why = "no cluster leader is responding, although a quorum is reachable: an election may be in progress"
 		}
-		return &api.UnavailableError{Reason: why + "; whether this takes effect is not known, it may be repeated"}
+		return &api.UnavailableError{Reason: why + "; the outcome is unknown, and it is safe to retry"}
 	case errors.Is(err, meta.ErrFeature), errors.Is(err, meta.ErrVersion):
 		return fmt.Errorf("%w: %w", api.ErrConflict, err)
 	case errors.Is(err, meta.ErrInvalid):
@@ -64,11 +64,11 @@ func (o *Operator) Decide(ctx context.Context, c meta.Command) error {
 func (o *Operator) AwaitQuorum(ctx context.Context) error {
 	for began := time.Now(); o.NoQuorum() != ""; {
 		if time.Since(began) >= decideCut {
-			return &api.UnavailableError{Reason: "nothing has been changed: " + o.NoQuorum()}
+			return &api.UnavailableError{Reason: "nothing was changed: " + o.NoQuorum()}
 		}
 		select {
 		case <-ctx.Done():
-			return &api.UnavailableError{Reason: "nothing has been changed: " + o.NoQuorum(), Err: ctx.Err()}
+			return &api.UnavailableError{Reason: "nothing was changed: " + o.NoQuorum(), Err: ctx.Err()}
 		case <-time.After(decideCut / 10):
 		}
 	}
@@ -93,7 +93,7 @@ func (o *Operator) NoQuorum() string {
 	if there := len(voters) - len(away); len(voters) == 0 || 2*there > len(voters) {
 		return ""
 	}
-	return fmt.Sprintf("the cluster has no quorum: %d of the %d nodes that vote on its state can be reached, no answer from %s: start them, or see `sluice cluster recover --help` if their disks are lost", len(voters)-len(away), len(voters), strings.Join(away, ", "))
+	return fmt.Sprintf("the cluster has no quorum: %d of %d voting nodes are reachable, no response from %s: start them, or see `sluice cluster recover --help` if their disks are lost", len(voters)-len(away), len(voters), strings.Join(away, ", "))
 }
 
 const shardsMax = meta.ShardsMax
@@ -101,7 +101,7 @@ const shardsMax = meta.ShardsMax
 // Init makes the cluster out of the nodes that are alive, or of those the request names.
 func (o *Operator) Init(ctx context.Context, req api.InitRequest) error {
 	if req.Shards == 0 || req.Shards > shardsMax {
-		return fmt.Errorf("shards is %d, use 1 to %d (24 for three nodes): %w", req.Shards, shardsMax, api.ErrInvalid)
+		return fmt.Errorf("invalid shard count %d: use 1 to %d (24 for three nodes): %w", req.Shards, shardsMax, api.ErrInvalid)
 	}
 	spec := meta.InitSpec{Shards: req.Shards, Replicas: req.Replicas}
 	if spec.Replicas == 0 {
@@ -123,7 +123,7 @@ func (o *Operator) Founders(want []telemetry.NodeID) (nodes []meta.Node, err err
 	alive := map[telemetry.NodeID]gossip.Member{}
 	for _, m := range o.Members() {
 		if m.ClusterID != "" && m.Peer != o.Self { // it may be too busy to say so when it is asked
-			return nil, fmt.Errorf("%w: %w (node %s is of cluster %s)", api.ErrConflict, meta.ErrInitialized, m.Node, m.ClusterID)
+			return nil, fmt.Errorf("%w: %w (node %s belongs to cluster %s)", api.ErrConflict, meta.ErrInitialized, m.Node, m.ClusterID)
 		}
 		if m.State == gossip.Alive {
 			alive[m.Node] = m
@@ -138,7 +138,7 @@ func (o *Operator) Founders(want []telemetry.NodeID) (nodes []meta.Node, err err
 	for _, id := range want {
 		m, ok := alive[id]
 		if !ok {
-			return nil, fmt.Errorf("node %s is not alive: start it first, or leave it out: %w", id, api.ErrInvalid)
+			return nil, fmt.Errorf("node %s is not alive: start it first, or omit it: %w", id, api.ErrInvalid)
 		}
 		_, incarnation, err := cluster.SplitPeer(m.Peer)
 		if err != nil {

@@ -49,9 +49,9 @@ func TestAnOperatorHearsWithinSecondsWhetherACommandTakesEffect(t *testing.T) {
 		"all are there":        {connected: "n1 n2", commits: true, proposed: 1},
 		"one is away":          {connected: "n2", commits: true, proposed: 1},
 		"a connection breaks":  {back: true, commits: true, proposed: 1},
-		"two are away":         {want: "nothing has been changed: the cluster has no quorum: 1 of the 3 nodes that vote on its state can be reached, no answer from n1, n2"},
-		"an election is slow":  {connected: "n1 n2", want: "whether this takes effect is not known", proposed: 1},
-		"one is away and slow": {connected: "n1", want: "an election may be under way", proposed: 1},
+		"two are away":         {want: "nothing was changed: the cluster has no quorum: 1 of 3 voting nodes are reachable, no response from n1, n2"},
+		"an election is slow":  {connected: "n1 n2", want: "the outcome is unknown", proposed: 1},
+		"one is away and slow": {connected: "n1", want: "an election may be in progress", proposed: 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, group := time.Now(), &metaGroup{commits: c.commits}

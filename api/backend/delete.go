@@ -123,13 +123,13 @@ func (b *Backend) left(st *meta.State, views map[string][]rpc.ReplicaStatus, id 
 		case b.Database != nil && i < 0:
 			continue
 		}
-		where, why := "files of "+string(node), ""
+		where, why := "files on "+string(node), ""
 		if b.Database != nil {
 			where, led = "database", true
 		}
 		switch {
 		case !answers:
-			why = "the node does not answer"
+			why = "node is not responding"
 		case i >= 0:
 			why = view[i].Kept
 		}

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -49,7 +49,7 @@ func (b *Backend) DeviceAuthorities(ctx context.Context) (out []api.DeviceAuthor
 // PutDeviceAuthority implements api.DeviceAuthorities.
 func (b *Backend) PutDeviceAuthority(ctx context.Context, a api.DeviceAuthorityRequest) error {
 	if !telemetry.ValidDeviceID(a.Name) {
-		return fmt.Errorf("authority %q: a name has letters, digits and . _ : @ = ~ -: %w", a.Name, api.ErrInvalid)
+		return fmt.Errorf("invalid CA name %q: use letters, digits and . _ : @ = ~ -: %w", a.Name, api.ErrInvalid)
 	}
 	if a.Template != "" {
 		if err := b.hasTemplate(ctx, a.Template); err != nil {
@@ -81,7 +81,7 @@ func (b *Backend) PutRevocations(ctx context.Context, name string, crl []byte) (
 
 func known(text, name string) error {
 	if text == "" {
-		return fmt.Errorf("authority %s: %w", name, api.ErrNotFound)
+		return fmt.Errorf("CA %s: %w", name, api.ErrNotFound)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (b *Backend) IdentifyCertificate(ctx context.Context, pem string) (out api.
 		return out, fmt.Errorf("%w: %w", err, api.ErrInvalid)
 	}
 	if name := b.Login.Authorities.Revoked(chain); name != "" {
-		return api.CertificateOwner{Authority: name, Cause: "the authority has revoked the certificate"}, nil
+		return api.CertificateOwner{Authority: name, Cause: "the CA has revoked the certificate"}, nil
 	}
 	claim, err := b.Login.Authorities.Identify(chain, clock.Now())
 	out = api.CertificateOwner{Device: claim.Device, Authority: claim.Authority, Template: claim.Template}
@@ -110,7 +110,7 @@ func (b *Backend) IdentifyCertificate(ctx context.Context, pem string) (out api.
 	if err != nil {
 		out.Cause = err.Error()
 		if errors.Is(err, trust.ErrStranger) {
-			out.Cause = fmt.Sprintf("no authority that is registered has signed it; its issuer is %q", chain[len(chain)-1].Issuer)
+			out.Cause = fmt.Sprintf("not signed by a registered CA; the issuer is %q", chain[len(chain)-1].Issuer)
 		}
 	}
 	return out, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/route"
@@ -27,7 +28,7 @@ type reader interface {
 func (b *Backend) Await(ctx context.Context, device string, writes []telemetry.Write) error {
 	err := b.Shards.Await(ctx, device, writes)
 	if errors.Is(err, route.ErrNotReached) {
-		return fmt.Errorf("the token names a write that is not here (%w), it was given by another cluster or before data was lost: leave it out", errors.Join(err, api.ErrConflict))
+		return fmt.Errorf("the token refers to an unknown write (%w); it was issued by another cluster or before a data loss: omit it", errors.Join(err, api.ErrConflict))
 	}
 	return err
 }
@@ -43,7 +44,7 @@ func (b *Backend) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device,
 			return nil, err
 		}
 	}
-	ds, err := b.Shards.Devices(ctx, machine.DeviceQuery{After: q.After, Limit: q.Limit, Where: q.Where, Now: q.Now, Tell: tell, IDs: q.IDs, Search: q.Search, Registered: q.Registered})
+	ds, err := b.Shards.Devices(ctx, machine.DeviceQuery{After: q.After, Limit: q.Limit, Where: filter.Portable(q.Where), Now: q.Now, Tell: tell, IDs: q.IDs, Search: q.Search, Registered: q.Registered})
 	out := make([]api.Device, len(ds))
 	for i := range ds {
 		out[i] = describeDevice(&ds[i])

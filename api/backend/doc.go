@@ -2,7 +2,7 @@
 // api declares, on any node.
 //
 // It finds nothing out by itself. The shards are asked by way of their leaders (Shards), the other
-// nodes by name (package cluster/noderpc), and what is wrong is judged by package cluster/health.
+// nodes by name (package cluster/noderpc), and what is wrong is judged by package internal/control/health.
 // Each file has one part of the API: the interface that it wants of the shards, the methods that
 // nodes answer for it, and the translation into the types of the API. Errors have one name throughout.
 //

@@ -17,11 +17,11 @@ var findingResults = map[anomalies.Outcome]api.FindingResult{
 	anomalies.FindingRepeated:   {Outcome: api.FindingRepeated},
 	anomalies.FindingNormal:     {Outcome: api.FindingNormal},
 	anomalies.FindingSuppressed: {Outcome: api.FindingSuppressed, Reason: "the device is under maintenance or out of service"},
-	anomalies.FindingUnknown:    {Outcome: api.FindingRefused, Reason: "the device has never sent anything, or was deleted: sluice device list has those that are known"},
+	anomalies.FindingUnknown:    {Outcome: api.FindingRefused, Reason: "the device has never sent telemetry or was deleted: see sluice device list"},
 	anomalies.FindingTooOld: {Outcome: api.FindingRefused, Reason: fmt.Sprintf(
-		"it is older than the latest %d findings of its shard, so it could not be told from a repeat: post history oldest first", anomalies.FindingsMax)},
+		"finding is older than the latest %d findings in its shard and cannot be deduplicated: post history oldest first", anomalies.FindingsMax)},
 	anomalies.FindingTooMany: {Outcome: api.FindingRefused, Reason: fmt.Sprintf(
-		"%d findings are open in the shard of this device: end some by posting them again with closed; sluice anomalies --open lists them", anomalies.FindingsOpenMax)},
+		"%d findings are open in this device's shard: close some by posting them again with closed set; see sluice anomalies --open", anomalies.FindingsOpenMax)},
 }
 
 // PostFindings implements api.Findings.
@@ -34,7 +34,7 @@ func (b *Backend) PostFindings(ctx context.Context, list []telemetry.Anomaly) ([
 	for i, o := range outcomes {
 		if o == anomalies.FindingUnstored {
 			return nil, &api.UnavailableError{RetryAfter: 10 * time.Second, Reason: fmt.Sprintf(
-				"the %d findings of the shard of %s are open or wait for the store, and there is room after its next flush; repeats are harmless", anomalies.FindingsMax, list[i].Device)}
+				"all %d findings in the shard of %s are open or waiting to be stored; it is safe to retry after the next flush", anomalies.FindingsMax, list[i].Device)}
 		}
 		out[i] = findingResults[o]
 		out[i].ID = list[i].ID

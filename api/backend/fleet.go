@@ -158,7 +158,7 @@ func (b *Backend) regroup(ctx context.Context, home telemetry.ShardID, id string
 		}
 		has = now.Attributes
 	}
-	return outcome, fmt.Errorf("the groups of device %s change all the time: %w", id, store.ErrUnavailable)
+	return outcome, fmt.Errorf("too many concurrent changes to the groups of device %s: %w", id, store.ErrUnavailable)
 }
 
 // SetState implements api.Fleet.
@@ -200,7 +200,7 @@ func (b *Backend) setState(ctx context.Context, home telemetry.ShardID, c *lifec
 	}
 	results, err := lifecycle.ReadResults(response)
 	if err != nil || len(results) != len(c.Devices) {
-		return errors.Join(fmt.Errorf("shard %d answers for %d of %d devices", home, len(results), len(c.Devices)), err)
+		return errors.Join(fmt.Errorf("shard %d returned results for %d of %d devices", home, len(results), len(c.Devices)), err)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectionsMax)
 	defer cancel()

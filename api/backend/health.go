@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -20,7 +21,7 @@ func (b *Backend) Health(ctx context.Context, q api.DeviceQuery) ([]api.DeviceHe
 	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
-	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: q.IDs, After: q.After, Limit: q.Limit, Where: q.Where, Now: q.Now, Registered: true})
+	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: q.IDs, After: q.After, Limit: q.Limit, Where: filter.Portable(q.Where), Now: q.Now, Registered: true})
 	out := make([]api.DeviceHealth, 0, len(found))
 	for i := range found {
 		if h := describeHealth(&found[i]); h != nil {
@@ -103,11 +104,11 @@ const ruleSeverity, ruleClearAfter = 60, "1m"
 
 // PutHealthRule implements api.Fleet.
 func (b *Backend) PutHealthRule(ctx context.Context, name string, req api.HealthRuleRequest) error {
-	after, err := clock.ParseDuration(cmp.Or(req.ClearAfter, ruleClearAfter))
+	after, err := duration.Parse(cmp.Or(req.ClearAfter, ruleClearAfter))
 	if err != nil {
 		return kindError{fmt.Errorf("clear_after: %w", err), api.ErrInvalid}
 	}
-	rule := health.Rule{Name: name, Where: req.Where, Severity: cmp.Or(req.Severity, ruleSeverity), ClearAfter: int64(after / time.Second)}
+	rule := health.Rule{Name: name, Where: filter.Portable(req.Where), Severity: cmp.Or(req.Severity, ruleSeverity), ClearAfter: int64(after / time.Second)}
 	if err := rule.Check(); err != nil {
 		return kindError{err, api.ErrInvalid}
 	}

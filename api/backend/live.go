@@ -76,9 +76,9 @@ func liveOf(st *api.Status, answers map[telemetry.NodeID]noderpc.Answer[measured
 		all.Add(&own)
 		node := api.LiveNode{ID: n.ID, Zone: n.Zone, State: n.State, HTTP: n.HTTP, Clients: a.Value.Clients, Refused: a.Value.Refused, Traffic: trafficOf(&own), Backlog: n.Backlog}
 		if errors.Is(a.Err, noderpc.ErrUnknown) {
-			node.Error = "runs an earlier version"
+			node.Error = "runs an older version"
 		} else if !asked || a.Err != nil {
-			node.Error = "does not answer"
+			node.Error = "is not responding"
 		}
 		node.Leads, node.Replicas = carried(st, n.ID)
 		out.Nodes, out.Clients, out.Partial = append(out.Nodes, node), out.Clients+node.Clients, out.Partial || node.Error != ""

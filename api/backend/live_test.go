@@ -41,7 +41,7 @@ func TestLiveFiguresAddUpAndNameWhoIsMissing(t *testing.T) {
 	if l.Latency.P50 > 0.001 || l.Latency.P99 < 0.9 || l.Latency.Max != 1 {
 		t.Errorf("latency %+v, want 1 ms for most and 1 s for a tenth", *l.Latency)
 	}
-	if !l.Partial || l.Nodes[0].Error != "" || l.Nodes[2].Error != "runs an earlier version" || l.Nodes[3].Error != "does not answer" || l.Nodes[4].Error != "does not answer" {
+	if !l.Partial || l.Nodes[0].Error != "" || l.Nodes[2].Error != "runs an older version" || l.Nodes[3].Error != "is not responding" || l.Nodes[4].Error != "is not responding" {
 		t.Errorf("nodes %+v", l.Nodes)
 	}
 	if got, want := hottest(l.Nodes, answers, 1, 1), []api.HotDevice{{ID: "spread", Node: "n1", Messages: 7}}; !slices.Equal(got, want) {

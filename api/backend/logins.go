@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
 )
 
 // unproven asks a node for its clients that have not proven who they are.
@@ -42,7 +42,7 @@ func (b *Backend) DeviceLogins(ctx context.Context) (api.DeviceLogins, error) {
 	defer cancel()
 	for _, a := range unproven.AskAll(ctx, b.Nodes, b.reachable(), unprovenShown) {
 		if a.Err != nil {
-			return out, &api.UnavailableError{Reason: a.Peer + " does not say who is connected", Err: a.Err}
+			return out, &api.UnavailableError{Reason: a.Peer + " did not report its connected clients", Err: a.Err}
 		}
 		out.Unproven += a.Value.N
 		out.Some = append(out.Some, a.Value.Some...)
@@ -64,7 +64,7 @@ func (b *Backend) missRights(ctx context.Context) error {
 	for i := range all {
 		clients[all[i].Client] = true
 	}
-	return fmt.Errorf("%d clients use what is not their own, and would be refused it, such as %s: %s %s. `sluice policy refusals` has the rules that they need; or set force: %w",
+	return fmt.Errorf("%d clients would be denied access outside their default permissions, for example %s: %s %s. Add the rules listed by `sluice policy refusals`, or set force: %w",
 		len(clients), all[0].Client, all[0].Action, all[0].Topic, api.ErrConflict)
 }
 
@@ -83,7 +83,7 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 			return err
 		}
 		if now.Unproven > 0 {
-			return fmt.Errorf("%d connected clients have shown no credential of a device and would be kept out, such as %s: register them, or let them connect again while the mode is learn, or set force: %w",
+			return fmt.Errorf("%d connected clients have not presented a device credential and would be locked out, for example %s: register them, let them reconnect in learn mode, or set force: %w",
 				now.Unproven, strings.Join(now.Some, ", "), api.ErrConflict)
 		}
 		if err := b.missRights(ctx); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/internal/obs"
 )
 
@@ -29,7 +30,7 @@ func (b *Backend) serveLogLevel() {
 // logLevel changes this node's own log, unless c has no level, and says what it writes.
 func (b *Backend) logLevel(c *api.LogChange) (out api.LogLevel, err error) {
 	if b.Log == nil {
-		return out, errors.New("the log of this process is not the node's")
+		return out, errors.New("the node does not control this process's logger")
 	}
 	if c.Level != "" {
 		level, while, err := readLogChange(c)
@@ -38,11 +39,11 @@ func (b *Backend) logLevel(c *api.LogChange) (out api.LogLevel, err error) {
 		}
 		said := b.logger.Enabled(context.Background(), slog.LevelInfo)
 		if said {
-			b.logger.Info("level of the log changes", "to", c.Level, "for", while)
+			b.logger.Info("changing log level", "to", c.Level, "for", while)
 		}
 		b.Log.SetLevel(level, while)
 		if !said {
-			b.logger.Info("level of the log has changed", "to", c.Level, "for", while)
+			b.logger.Info("log level changed", "to", c.Level, "for", while)
 		}
 	}
 	level, until := b.Log.Level()
@@ -66,7 +67,7 @@ func (b *Backend) LogLevels(ctx context.Context, change *api.LogChange) ([]api.L
 		}
 		for _, id := range change.Nodes {
 			if !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Node == id }) {
-				return nil, fmt.Errorf("node %s is not known here: %w", id, api.ErrInvalid)
+				return nil, fmt.Errorf("unknown node %s: %w", id, api.ErrInvalid)
 			}
 		}
 		if len(change.Nodes) > 0 {
@@ -84,7 +85,7 @@ func (b *Backend) LogLevels(ctx context.Context, change *api.LogChange) ([]api.L
 		out[i] = a.Value
 		out[i].Node = members[i].Node
 		if errors.Is(a.Err, noderpc.ErrUnknown) {
-			out[i].Error = "an older version runs there, which cannot change it: set log.level and start the node again"
+			out[i].Error = "the node runs an older version that cannot change its log level: set log.level and restart it"
 		} else if a.Err != nil {
 			out[i].Error = obs.OneLine(a.Err.Error())
 		}
@@ -98,8 +99,8 @@ func readLogChange(c *api.LogChange) (level slog.Level, while time.Duration, err
 		return level, 0, fmt.Errorf("%w: %w", err, api.ErrInvalid)
 	}
 	if c.For != "" {
-		if while, err = clock.ParseDuration(c.For); err != nil || while < time.Second || while > logLevelForMax {
-			return level, 0, fmt.Errorf("for is %q: use 1s to 30d, or leave it out: %w", c.For, api.ErrInvalid)
+		if while, err = duration.Parse(c.For); err != nil || while < time.Second || while > logLevelForMax {
+			return level, 0, fmt.Errorf("invalid duration %q in field for: use 1s to 30d, or omit it: %w", c.For, api.ErrInvalid)
 		}
 	}
 	return level, while, nil

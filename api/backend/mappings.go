@@ -29,7 +29,7 @@ func (b *Backend) Mappings(ctx context.Context) ([]api.Mapping, error) {
 // PutMapping implements api.Mappings.
 func (b *Backend) PutMapping(ctx context.Context, name, rules string) error {
 	if !telemetry.ValidDeviceID(name) {
-		return fmt.Errorf("mapping %q: a name has letters, digits and . _ : @ = ~ -: %w", name, api.ErrInvalid)
+		return fmt.Errorf("invalid mapping name %q: use letters, digits and . _ : @ = ~ -: %w", name, api.ErrInvalid)
 	}
 	return b.changeMapping(ctx, name, func(string) (string, error) { return rules, nil })
 }
@@ -68,7 +68,7 @@ func (b *Backend) inForce(ctx context.Context, kind string) error {
 	defer cancel()
 	want, err := b.Documents.Version(ctx, kind)
 	if err != nil {
-		return &api.UnavailableError{Reason: "the change is recorded, but this node has not heard of it yet", Err: err}
+		return &api.UnavailableError{Reason: "the change is committed, but this node has not applied it yet", Err: err}
 	}
 	for {
 		var behind []string
@@ -83,7 +83,7 @@ func (b *Backend) inForce(ctx context.Context, kind string) error {
 		select {
 		case <-ctx.Done():
 			slices.Sort(behind)
-			return &api.UnavailableError{Reason: "the change is recorded, but these nodes do not use it yet: " + strings.Join(behind, ", ")}
+			return &api.UnavailableError{Reason: "the change is committed, but these nodes have not applied it yet: " + strings.Join(behind, ", ")}
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

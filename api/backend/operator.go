@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/cluster/guard"
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -78,7 +78,7 @@ func (b *Backend) evict(ctx context.Context, id telemetry.NodeID, may func(*guar
 			}
 		}
 		if busy > 0 && b.Alive(n.Peer()) {
-			return nil, fmt.Errorf("node %s is alive and has %d replicas: let it leave with `sluice nodes remove %s`, or stop it first: %w", id, busy, id, api.ErrConflict)
+			return nil, fmt.Errorf("node %s is alive and has %d replicas: remove it with `sluice nodes remove %s`, or stop it first: %w", id, busy, id, api.ErrConflict)
 		}
 		return []meta.Command{meta.Evict{Peer: n.Peer()}}, may(v, id)
 	}

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/sluice-iot/sluice/cluster/guard"
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

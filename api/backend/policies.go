@@ -35,7 +35,7 @@ func (b *Backend) Policies(ctx context.Context) ([]api.Policy, error) {
 // PutPolicy implements api.Policies.
 func (b *Backend) PutPolicy(ctx context.Context, name, text string) error {
 	if !telemetry.ValidDeviceID(name) {
-		return fmt.Errorf("policy %q: a name has letters, digits and . _ : @ = ~ -: %w", name, api.ErrInvalid)
+		return fmt.Errorf("invalid policy name %q: use letters, digits and . _ : @ = ~ -: %w", name, api.ErrInvalid)
 	}
 	if err := feature.Require(b.Meta.State().Feature, feature.AutoDryRun, "dry_run: auto"); err != nil && policy.Auto(text) {
 		return kindError{err, api.ErrInvalid}

@@ -14,10 +14,11 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/auth/provision"
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
+	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -41,7 +42,7 @@ func (b *Backend) PutTemplate(ctx context.Context, name, text string) error {
 		policies := b.Documents.Texts(ctx, policy.Kind)
 		for _, p := range t.PolicyNames() {
 			if _, ok := policies[p]; !ok {
-				return fmt.Errorf("PolicyName %q: there is no such policy. Put it first (sluice policy put, or sluice policy import for one of AWS); its rules can be for {fleet.policy: %s}: %w", p, p, api.ErrInvalid)
+				return fmt.Errorf("PolicyName %q: no such policy. Create it first (sluice policy put, or sluice policy import for an AWS policy); its rules can select {fleet.policy: %s}: %w", p, p, api.ErrInvalid)
 			}
 		}
 	}
@@ -56,12 +57,12 @@ func (b *Backend) RemoveTemplate(ctx context.Context, name string) error {
 	now := clock.Now()
 	for id, text := range b.Documents.Texts(ctx, provision.ClaimsKind) {
 		if c, err := provision.ParseClaim(id, text); err == nil && c.Template == name && c.Over(now) == "" {
-			return fmt.Errorf("the claim %s is for the template %s: revoke it first: %w", id, name, api.ErrConflict)
+			return fmt.Errorf("claim %s uses template %s: revoke it first: %w", id, name, api.ErrConflict)
 		}
 	}
 	for authority, text := range b.Documents.Texts(ctx, trust.Kind) {
 		if trust.Describe(text).Template == name {
-			return fmt.Errorf("the template %s makes the devices of the authority %s: give that another one (sluice ca add), or remove it first: %w", name, authority, api.ErrConflict)
+			return fmt.Errorf("template %s is used by CA %s: assign the CA another template (sluice ca add), or remove the CA first: %w", name, authority, api.ErrConflict)
 		}
 	}
 	return b.removeDocument(ctx, provision.TemplatesKind, "template", name)
@@ -69,7 +70,7 @@ func (b *Backend) RemoveTemplate(ctx context.Context, name string) error {
 
 func (b *Backend) hasTemplate(ctx context.Context, name string) error {
 	if _, ok := b.Documents.Texts(ctx, provision.TemplatesKind)[name]; !ok {
-		return fmt.Errorf("there is no template %q: make it first (sluice template put %s FILE): %w", name, name, api.ErrInvalid)
+		return fmt.Errorf("template %q does not exist: create it first (sluice template put %s FILE): %w", name, name, api.ErrInvalid)
 	}
 	return nil
 }
@@ -82,7 +83,7 @@ func (b *Backend) provisioned(ctx context.Context, template string, c *x509.Cert
 	}
 	d, err := t.Device(trust.Parameters(c))
 	if err != nil {
-		return "", fmt.Errorf("the template %s makes no device of it: %w", template, err)
+		return "", fmt.Errorf("template %s cannot provision a device from this certificate: %w", template, err)
 	}
 	return d.ID, nil
 }
@@ -105,7 +106,7 @@ func (b *Backend) Claims(ctx context.Context) ([]api.Claim, error) {
 	texts := b.Documents.Texts(ctx, provision.ClaimsKind)
 	brought, err := b.registry().Claims(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("count the devices of claims: %w", err)
+		return nil, fmt.Errorf("count devices per claim: %w", err)
 	}
 	out := make([]api.Claim, 0, len(texts))
 	for _, id := range slices.Sorted(maps.Keys(texts)) {
@@ -140,7 +141,7 @@ func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out ap
 	c := provision.Claim{ID: cmp.Or(req.Name, strings.ToLower(rand.Text()[:8])), Template: req.Template, Created: clock.Now().UTC().Truncate(time.Second),
 		Devices: req.Devices, Rate: cmp.Or(req.Rate, provision.RateDefault), Again: req.Again, Note: req.Note}
 	if !telemetry.ValidDeviceID(c.ID) {
-		return out, fmt.Errorf("claim %q: a name has letters, digits and . _ : @ = ~ -: %w", c.ID, api.ErrInvalid)
+		return out, fmt.Errorf("invalid claim name %q: use letters, digits and . _ : @ = ~ -: %w", c.ID, api.ErrInvalid)
 	}
 	if err := b.hasTemplate(ctx, c.Template); err != nil {
 		return out, err
@@ -151,8 +152,8 @@ func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out ap
 		life = certificateLife
 	}
 	if req.Expires != "" {
-		if life, err = clock.ParseDuration(req.Expires); err != nil || life < time.Minute || life > claimLifeMax {
-			return out, fmt.Errorf("expires is %q: use 5m or 90d, 1m to 3660d: %w", req.Expires, api.ErrInvalid)
+		if life, err = duration.Parse(req.Expires); err != nil || life < time.Minute || life > claimLifeMax {
+			return out, fmt.Errorf("invalid expires %q: use a duration from 1m to 3660d, such as 5m or 90d: %w", req.Expires, api.ErrInvalid)
 		}
 	}
 	c.Expires = c.Created.Add(life)
@@ -171,7 +172,7 @@ func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out ap
 	}
 	err = b.Documents.Change(ctx, provision.ClaimsKind, c.ID, func(old string) (string, error) {
 		if old != "" {
-			return "", fmt.Errorf("there is a claim %s: choose another name, or revoke that one: %w", c.ID, api.ErrInvalid)
+			return "", fmt.Errorf("claim %s already exists: choose another name, or revoke it: %w", c.ID, api.ErrInvalid)
 		}
 		return c.Text(), nil
 	})
@@ -204,10 +205,10 @@ func (b *Backend) claimCertificate(ctx context.Context, req *api.ClaimRequest, c
 	}
 	block, _ := pem.Decode([]byte(req.Certificate))
 	if block == nil || block.Type != "CERTIFICATE" {
-		return fmt.Errorf("the certificate is not in PEM: look for -----BEGIN CERTIFICATE-----: %w", api.ErrInvalid)
+		return fmt.Errorf("certificate is not PEM: it must begin with -----BEGIN CERTIFICATE-----: %w", api.ErrInvalid)
 	}
 	if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-		return fmt.Errorf("the certificate cannot be read: %w: %w", err, api.ErrInvalid)
+		return fmt.Errorf("invalid certificate: %w: %w", err, api.ErrInvalid)
 	}
 	c.Digest = credentials.OfCertificate(block.Bytes).Digest
 	return nil

@@ -84,7 +84,7 @@ func (b *Backend) ReplayQuarantine(ctx context.Context, id string, payload []byt
 	b.Ingest.Publish(pub, func(r telemetry.Result) { res <- r })
 	select {
 	case <-ctx.Done():
-		return telemetry.Result{Unknown: 1}, &api.UnavailableError{Reason: "the shard has not answered in time", Err: ctx.Err()}
+		return telemetry.Result{Unknown: 1}, &api.UnavailableError{Reason: "timed out waiting for the shard", Err: ctx.Err()}
 	case r := <-res:
 		if r.Refused+r.Unknown > 0 || r.Quarantined > 0 && !mapped {
 			return r, nil

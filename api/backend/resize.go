@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/cluster/guard"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
-	"github.com/sluice-iot/sluice/cluster/reshard"
+	"github.com/sluice-iot/sluice/internal/control/guard"
+	"github.com/sluice-iot/sluice/internal/control/reshard"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/store"
 )
@@ -44,11 +44,11 @@ func (r *Resizer) Sharding(ctx context.Context, to int) (out api.Sharding, err e
 	}
 	switch z := st.Resize; {
 	case !synced && z == nil: // it may have begun, or ended
-		return out, &api.UnavailableError{Reason: "the cluster is not initialised, or has no leader that answers: see `sluice status`"}
+		return out, &api.UnavailableError{Reason: "the cluster is not initialised, or no leader is responding: see `sluice status`"}
 	case z != nil:
 		out.Resize = &api.Resize{From: int(z.From), To: int(z.To), Phase: string(z.Phase), Failures: z.Failures, Failure: z.Why, Canceled: z.Canceled}
 		if !synced {
-			out.Resize.Waiting = "the cluster has no leader that answers"
+			out.Resize.Waiting = "no cluster leader is responding"
 		} else if p, err := reshard.Told.Ask(asking, r.Nodes, r.Meta.Leader(), struct{}{}); err == nil && p.Phase == z.Phase {
 			out.Resize.Done, out.Resize.Total, out.Resize.Bytes, out.Resize.Waiting = p.Done, p.Total, p.Bytes, p.Waiting
 		}
@@ -62,11 +62,11 @@ func (r *Resizer) Sharding(ctx context.Context, to int) (out api.Sharding, err e
 func checkResize(st *meta.State, to int) error {
 	switch {
 	case to < 1 || to > meta.ShardsMax:
-		return fmt.Errorf("shards is %d, use 1 to %d (16 to 24 for each node): %w", to, meta.ShardsMax, api.ErrInvalid)
+		return fmt.Errorf("invalid shard count %d: use 1 to %d (16 to 24 per node): %w", to, meta.ShardsMax, api.ErrInvalid)
 	case !st.Initialized():
 		return fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
 	}
-	if err := feature.Require(st.Feature, feature.Operations, "splits and merges of shards"); err != nil {
+	if err := feature.Require(st.Feature, feature.Operations, "shard splits and merges"); err != nil {
 		return kindError{err, api.ErrConflict}
 	}
 	return nil
@@ -131,7 +131,7 @@ func (r *Resizer) CancelResize(ctx context.Context) error { return r.Decide(ctx,
 // resizeNotices say what is under way.
 func resizeNotices(st *meta.State) []string {
 	if z := st.Resize; z != nil {
-		return []string{fmt.Sprintf("the number of shards is changing from %d to %d (%s): `sluice shards resize` shows how far that is", z.From, z.To, z.Phase)}
+		return []string{fmt.Sprintf("the number of shards is changing from %d to %d (%s): see `sluice shards resize` for progress", z.From, z.To, z.Phase)}
 	}
 	return nil
 }

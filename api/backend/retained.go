@@ -87,7 +87,7 @@ func (b *Backend) ClearRetained(ctx context.Context, q api.RetainedQuery) (clear
 		wait()
 	}
 	if err != nil {
-		err = &api.UnavailableError{Reason: fmt.Sprintf("%d of %d retained messages are deleted, the others may be", cleared, len(found)), Err: err}
+		err = &api.UnavailableError{Reason: fmt.Sprintf("%d of %d retained messages were deleted; the outcome for the rest is unknown", cleared, len(found)), Err: err}
 	}
 	return cleared, last, err
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/gossip"
-	"github.com/sluice-iot/sluice/cluster/guard"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/placement"
-	"github.com/sluice-iot/sluice/cluster/rebalance"
+	"github.com/sluice-iot/sluice/internal/control/guard"
+	"github.com/sluice-iot/sluice/internal/control/rebalance"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -50,7 +50,7 @@ func (b *Backend) loads(ctx context.Context) map[telemetry.NodeID]Load {
 func registered(st *meta.State, ids ...telemetry.NodeID) error {
 	for _, id := range ids {
 		if _, ok := st.Nodes[id]; !ok {
-			return kindError{fmt.Errorf("node %q is not one of this cluster: sluice nodes has them", id), api.ErrNotFound}
+			return kindError{fmt.Errorf("node %q is not in this cluster: see sluice nodes", id), api.ErrNotFound}
 		}
 	}
 	return nil
@@ -66,9 +66,9 @@ func (b *Backend) ShedClients(ctx context.Context, id telemetry.NodeID, clients 
 	defer cancel()
 	n, err := shed.Ask(ctx, b.Nodes, st.Nodes[id].Peer(), clients)
 	if errors.Is(err, noderpc.ErrUnknown) {
-		return 0, fmt.Errorf("node %s runs an earlier version, which cannot shed clients: upgrade it: %w", id, api.ErrConflict)
+		return 0, fmt.Errorf("node %s runs an older version that cannot shed clients: upgrade it: %w", id, api.ErrConflict)
 	} else if err != nil {
-		return 0, &api.UnavailableError{Reason: fmt.Sprintf("node %s does not answer", id), Err: err}
+		return 0, &api.UnavailableError{Reason: fmt.Sprintf("node %s is not responding", id), Err: err}
 	}
 	return n, nil
 }
@@ -138,7 +138,7 @@ func (b *Backend) plan(ctx context.Context, now *guard.View, q api.RebalanceQuer
 // supposed is the state with the nodes that a query adds, and its copies.
 func supposed(now *meta.State, q api.RebalanceQuery) (*meta.State, error) {
 	if q.Replicas > meta.ReplicasMax || len(q.Add) > newNodesMax {
-		return nil, fmt.Errorf("plan with at most %d copies and %d new nodes: %w", meta.ReplicasMax, newNodesMax, api.ErrInvalid)
+		return nil, fmt.Errorf("a plan can have at most %d replicas and %d new nodes: %w", meta.ReplicasMax, newNodesMax, api.ErrInvalid)
 	}
 	st := *now
 	st.Nodes, st.Replicas = maps.Clone(now.Nodes), cmp.Or(q.Replicas, now.Replicas)
@@ -219,7 +219,7 @@ func (p *planner) state(id telemetry.NodeID) string {
 func (p *planner) obstacle(s rebalance.Step, hold rebalance.Hold) string {
 	for _, id := range append(slices.Clone(p.st.Table[s.Shard].Replicas), s.To) {
 		if p.away(id) && (!s.Begun || id == s.To) {
-			return fmt.Sprintf("%s does not answer", id)
+			return fmt.Sprintf("%s is not responding", id)
 		}
 	}
 	switch {
@@ -228,7 +228,7 @@ func (p *planner) obstacle(s rebalance.Step, hold rebalance.Hold) string {
 	case s.Begun || !hold.Holds(p.st, s.Shard):
 		return ""
 	case hold == rebalance.HoldAll:
-		return "resharding is under way"
+		return "resharding is in progress"
 	}
 	return "moves are paused"
 }
@@ -292,7 +292,7 @@ func room(nodes []api.NodeLoad, q api.RebalanceQuery) error {
 		// The log needs room, too.
 		if more := n.After.Bytes - n.Now.Bytes; n.FreeBytes > 0 && more > n.FreeBytes/10*8 {
 			return &guard.Refusal{
-				Reason: fmt.Sprintf("%s would be given %d MiB, and has %d MiB free", n.ID, more>>20, n.FreeBytes>>20),
+				Reason: fmt.Sprintf("%s would receive %d MiB but has only %d MiB free", n.ID, more>>20, n.FreeBytes>>20),
 				Remedy: "give it a larger disk, or add a node to its zone",
 			}
 		}

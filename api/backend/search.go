@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
@@ -26,7 +27,7 @@ func (b *Backend) CountDevices(ctx context.Context, q api.DeviceQuery) (sum int,
 	if err := b.canSearch(); err != nil {
 		return 0, err
 	}
-	request, err := json.Marshal(machine.DeviceQuery{Where: q.Where, Now: q.Now, Search: q.Search, Registered: q.Registered, Count: true})
+	request, err := json.Marshal(machine.DeviceQuery{Where: filter.Portable(q.Where), Now: q.Now, Search: q.Search, Registered: q.Registered, Count: true})
 	if err != nil {
 		return 0, err
 	}
@@ -34,7 +35,7 @@ func (b *Backend) CountDevices(ctx context.Context, q api.DeviceQuery) (sum int,
 	for id, part := range parts {
 		var n int
 		if err := json.Unmarshal(part, &n); err != nil {
-			return 0, fmt.Errorf("decode the number of devices of shard %d: %w", id, err)
+			return 0, fmt.Errorf("decode device count of shard %d: %w", id, err)
 		}
 		sum += n
 	}

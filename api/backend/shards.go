@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/cluster/health"
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )

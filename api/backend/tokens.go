@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -34,11 +35,11 @@ func described(name string, t *token.Token) api.Token {
 // CreateToken implements api.Tokens.
 func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out api.NewToken, err error) {
 	if !telemetry.ValidDeviceID(req.Name) {
-		return out, fmt.Errorf("token %q: a name has letters, digits and . _ : @ = ~ -: %w", req.Name, api.ErrInvalid)
+		return out, fmt.Errorf("invalid token name %q: use letters, digits and . _ : @ = ~ -: %w", req.Name, api.ErrInvalid)
 	}
-	life, err := clock.ParseDuration(req.Expires)
+	life, err := duration.Parse(req.Expires)
 	if err != nil {
-		return out, fmt.Errorf("expires is %q: use 90d or 12h: %w", req.Expires, api.ErrInvalid)
+		return out, fmt.Errorf("invalid expires %q: use a duration such as 90d or 12h: %w", req.Expires, api.ErrInvalid)
 	}
 	secret, t, err := token.Make(req.Role, life, clock.Now())
 	if err != nil {
@@ -54,7 +55,7 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 	}
 	err = b.Documents.Change(ctx, token.Kind, req.Name, func(old string) (string, error) {
 		if old != "" {
-			return "", fmt.Errorf("there is a token %s: choose another name, or revoke that one: %w", req.Name, api.ErrInvalid)
+			return "", fmt.Errorf("token %s already exists: choose another name, or revoke it: %w", req.Name, api.ErrInvalid)
 		}
 		return t.Text(), nil
 	})

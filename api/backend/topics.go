@@ -51,9 +51,9 @@ func (b *Backend) AdmitAs(ctx context.Context, r *http.Request, open func() bool
 }
 
 // errNoDevice spares a token the device login, which would count it as a failed attempt.
-var errNoDevice = &api.TopicError{Status: http.StatusUnauthorized, Reason: "a token of the cluster is not a device credential"}
+var errNoDevice = &api.TopicError{Status: http.StatusUnauthorized, Reason: "an API token is not a device credential"}
 
-var errNoBroker = &api.TopicError{Status: http.StatusServiceUnavailable, Reason: "this node does not serve yet: try again, or another one"}
+var errNoBroker = &api.TopicError{Status: http.StatusServiceUnavailable, Reason: "this node is not ready yet: retry, or use another node"}
 
 // shown is what the sender of a request would log in with over MQTT.
 func shown(r *http.Request) broker.Credentials {

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/auth/devices"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -80,7 +80,7 @@ func (b *Backend) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error
 		out.Refusals = append(out.Refusals, reports[node].refusals(node)...)
 	}
 	if found := <-letters; found.err != nil {
-		out.Warnings = append(out.Warnings, "the database does not answer, so rows that it has refused are shown as stored: "+obs.OneLine(found.err.Error()))
+		out.Warnings = append(out.Warnings, "the database is unreachable, so rows it rejected are shown as stored: "+obs.OneLine(found.err.Error()))
 	} else {
 		addLetters(&out, found.list)
 	}
@@ -105,7 +105,7 @@ func (b *Backend) askTraces(ctx context.Context, st *meta.State, q *api.TraceQue
 			reports[id] = r
 		}
 		if n.Error != "" {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("%s %s: what it has refused or still holds is missing, and so are the steps that only it has seen", id, n.Error))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("%s %s: its rejections, pending messages and timings are missing", id, n.Error))
 		} else {
 			n.Replica, n.Since = r.Replica, new(api.Time(r.Since))
 			if r.Replica && (out.Since == nil || *n.Since < *out.Since) {
@@ -118,7 +118,7 @@ func (b *Backend) askTraces(ctx context.Context, st *meta.State, q *api.TraceQue
 		out.Nodes = append(out.Nodes, n)
 	}
 	if out.Since == nil {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("no replica of shard %d tells, so committed messages are missing", out.Shard))
+		out.Warnings = append(out.Warnings, fmt.Sprintf("no replica of shard %d returned a trace, so committed messages are missing", out.Shard))
 	}
 	return reports
 }
@@ -129,13 +129,13 @@ func whySilent(asked bool, a *noderpc.Answer[nodeTrace]) string {
 	case !asked:
 		return "is not connected"
 	case errors.Is(a.Err, noderpc.ErrUnknown):
-		return "is starting, or runs an earlier version"
+		return "is starting or runs an older version"
 	case errors.Is(a.Err, context.DeadlineExceeded):
-		return fmt.Sprintf("has not answered within %v", traceMax)
+		return fmt.Sprintf("did not respond within %v", traceMax)
 	case a.Err != nil:
-		return "does not answer (" + obs.OneLine(a.Err.Error()) + ")"
+		return "is not responding (" + obs.OneLine(a.Err.Error()) + ")"
 	case a.Value.Off:
-		return "keeps no traces (trace.memory_mib is 0)"
+		return "has tracing disabled (trace.memory_mib is 0)"
 	}
 	return ""
 }
@@ -144,21 +144,21 @@ func whySilent(asked bool, a *noderpc.Answer[nodeTrace]) string {
 func (b *Backend) askSendings(ctx context.Context, st *meta.State, answered map[telemetry.NodeID]*nodeTrace, ways []*way) {
 	var places []trace.Place
 	var peers []string
-	at := map[trace.Place]*way{}
+	at, nodes := map[wayKey]*way{}, map[string]telemetry.NodeID{}
 	for _, w := range ways {
 		if w.Index == 0 || answered[w.Origin] == nil {
 			continue
 		}
-		places, at[w.Place] = append(places, w.Place), w
+		places, at[wayKey{w.Origin, w.Place}] = append(places, w.Place), w
 		if peer := st.Nodes[w.Origin].Peer(); !slices.Contains(peers, peer) {
-			peers = append(peers, peer)
+			peers, nodes[peer] = append(peers, peer), w.Origin
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, traceMax)
 	defer cancel()
 	for _, a := range askSendings.AskAll(ctx, b.Nodes, peers, places) {
 		for _, s := range a.Value {
-			if w := at[trace.Place{Shard: s.Shard, Index: s.Index, Position: s.Position}]; w != nil {
+			if w := at[wayKey{nodes[a.Peer], trace.Place{Shard: s.Shard, Index: s.Index, Position: s.Position}}]; w != nil {
 				w.sending = &s
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/auth/devices"
+	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
 )
@@ -103,6 +103,6 @@ func addLetters(out *api.Trace, letters []api.DeadLetter) {
 		}
 	}
 	if len(letters) == lettersMax {
-		out.Warnings = append(out.Warnings, "the device has more dead letters than are looked at, so earlier messages may be shown as stored although rows of them were refused")
+		out.Warnings = append(out.Warnings, "the device has too many dead letters to check, so older messages may be shown as stored even if some of their rows were rejected")
 	}
 }

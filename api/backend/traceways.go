@@ -20,6 +20,12 @@ type way struct {
 	sending       *trace.Sending
 }
 
+// wayKey identifies a committed message. Blocks of several origins may share an entry.
+type wayKey struct {
+	origin telemetry.NodeID
+	place  trace.Place
+}
+
 // joinWays puts together what the nodes say, the latest message first.
 func joinWays(reports map[telemetry.NodeID]*nodeTrace) (ways []*way) {
 	// A message is the same in all records by these, also before it has an index.
@@ -28,7 +34,7 @@ func joinWays(reports map[telemetry.NodeID]*nodeTrace) (ways []*way) {
 		received int64
 		position int
 	}
-	committed, seen := map[trace.Place]*way{}, map[identity]bool{}
+	committed, seen := map[wayKey]*way{}, map[identity]bool{}
 	var open []*way
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		for _, m := range reports[node].Messages {
@@ -36,10 +42,10 @@ func joinWays(reports map[telemetry.NodeID]*nodeTrace) (ways []*way) {
 				open = append(open, &way{Message: m})
 				continue
 			}
-			w := committed[m.Place]
+			w := committed[wayKey{m.Origin, m.Place}]
 			if w == nil {
 				w = &way{Message: m}
-				committed[m.Place], seen[identity{m.Origin, m.Received, m.Position}], ways = w, true, append(ways, w)
+				committed[wayKey{m.Origin, m.Place}], seen[identity{m.Origin, m.Received, m.Position}], ways = w, true, append(ways, w)
 			}
 			w.add(node, &m)
 		}
@@ -111,13 +117,13 @@ func (w *way) describe() api.TracedMessage {
 func (w *way) outcome() (outcome, reason string) {
 	switch {
 	case w.Open:
-		return api.TraceWaiting, "its shard has not answered yet"
+		return api.TraceWaiting, "waiting for the shard"
 	case w.Index == 0:
-		return api.TraceUnknown, "its shard did not answer in time: it was not acknowledged, and has to be sent again"
+		return api.TraceUnknown, "the shard timed out: the message was not acknowledged and must be resent"
 	case w.Outcome == telemetry.Quarantined:
 		return api.TraceQuarantined, w.Reason
 	case w.Outcome == telemetry.Duplicate:
-		return api.TraceDuplicate, "the shard had it already, or the device is deleted"
+		return api.TraceDuplicate, "duplicate message, or the device was deleted"
 	case w.stored:
 		return api.TraceStored, ""
 	}

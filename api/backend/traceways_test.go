@@ -40,3 +40,10 @@ func TestWayHasOnlyTimesThatSomebodyHasSeen(t *testing.T) {
 		}
 	}
 }
+
+func TestMessagesOfTwoOriginsInOneEntryStayApart(t *testing.T) {
+	messages := []trace.Message{{Place: trace.Place{Index: 5}, Origin: "n1"}, {Place: trace.Place{Index: 5}, Origin: "n2"}}
+	if ways := joinWays(map[telemetry.NodeID]*nodeTrace{"n0": {Report: trace.Report{Messages: messages}}}); len(ways) != 2 {
+		t.Errorf("%d messages, want 2", len(ways))
+	}
+}

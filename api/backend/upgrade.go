@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/cluster/guard"
+	"github.com/sluice-iot/sluice/api/upgrade"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/cluster/upgrade"
+	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -26,10 +26,10 @@ const finishMax = 10 * time.Second
 func (b *Backend) FinishUpgrade(ctx context.Context) (api.Upgraded, error) {
 	before := b.Meta.State()
 	if !before.Initialized() {
-		return api.Upgraded{}, &api.UnavailableError{Reason: "this node is not part of a cluster yet; a new cluster begins at the latest feature level"}
+		return api.Upgraded{}, &api.UnavailableError{Reason: "this node is not part of a cluster yet; a new cluster starts at the latest feature level"}
 	}
 	if why := b.NoQuorum(); why != "" {
-		return api.Upgraded{}, &api.UnavailableError{Reason: "nothing has been changed: " + why}
+		return api.Upgraded{}, &api.UnavailableError{Reason: "nothing was changed: " + why}
 	}
 	for _, c := range guard.Announced(before, time.Now()) {
 		if c.Kind == guard.Upgrade && before.Feature < feature.Latest { // it may be on its way back
@@ -42,7 +42,7 @@ func (b *Backend) FinishUpgrade(ctx context.Context) (api.Upgraded, error) {
 	if errors.Is(err, meta.ErrUnfinished) {
 		return api.Upgraded{}, kindError{err, api.ErrConflict}
 	} else if err != nil {
-		return api.Upgraded{}, &api.UnavailableError{Reason: "the cluster has no leader that answers; whether the upgrade is finished is not known, it may be repeated", Err: err}
+		return api.Upgraded{}, &api.UnavailableError{Reason: "no cluster leader is responding; the upgrade may or may not have finished, and it is safe to retry", Err: err}
 	}
 	out := api.Upgraded{FeatureLevel: feature.Latest, Raised: raised}
 	if raised {

@@ -18,15 +18,15 @@ type Precondition struct {
 }
 
 // Attributes reads a device's attributes and their entity tag, never stale
-// ones; api.ErrNotFound when the device is not known.
+// ones; v1.ErrNotFound when the device is not known.
 func (c *Client) Attributes(ctx context.Context, device string) (attributes map[string]string, etag string, err error) {
 	attributes, etag, _, err = c.attributes(ctx, &call{method: http.MethodGet, path: attributesPath(device)})
 	return attributes, etag, err
 }
 
 // PutAttributes replaces a device's attributes and returns their new entity
-// tag; api.ErrPrecondition when the precondition did not hold. It may be sent
-// several times and has one effect all the same; after an api.ErrUnavailable
+// tag; v1.ErrPrecondition when the precondition did not hold. It may be sent
+// several times and has one effect all the same; after an v1.ErrUnavailable
 // it may have had it.
 func (c *Client) PutAttributes(ctx context.Context, device string, attributes map[string]string, when Precondition) (etag string, created bool, err error) {
 	if attributes == nil {
@@ -34,7 +34,7 @@ func (c *Client) PutAttributes(ctx context.Context, device string, attributes ma
 	}
 	body, err := json.Marshal(attributes)
 	if err != nil {
-		return "", false, fmt.Errorf("write attributes of %s: %w", device, err)
+		return "", false, fmt.Errorf("encode attributes of %s: %w", device, err)
 	}
 	header := http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {rand.Text()}}
 	if when.IfMatch != "" {
@@ -59,7 +59,7 @@ func (c *Client) attributes(ctx context.Context, r *call) (out map[string]string
 	defer func() { _ = res.Body.Close() }()
 	out = map[string]string{}
 	if err := json.NewDecoder(res.Body).Decode(&out); err != nil {
-		return nil, "", 0, fmt.Errorf("read the answer to %s: %w", r, err)
+		return nil, "", 0, fmt.Errorf("read response to %s: %w", r, err)
 	}
 	_, _ = io.Copy(io.Discard, io.LimitReader(res.Body, 512)) // the rest of the line, so that the connection is used again
 	return out, res.Header.Get("ETag"), res.StatusCode, nil

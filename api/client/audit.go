@@ -12,12 +12,12 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/audit"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 )
 
 // Audit reads the audit log: lines of JSON as they were written, without their ends. A line is valid until the next one.
-func (c *Client) Audit(ctx context.Context, s audit.Selection) iter.Seq2[[]byte, error] {
+func (c *Client) Audit(ctx context.Context, s chain.Selection) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		v := url.Values{}
 		for name, text := range map[string]string{"after": s.After.String(), "log": s.Log, "who": s.Who, "action": s.Action, "from": instant(s.From), "to": instant(s.To)} {
@@ -39,7 +39,7 @@ func (c *Client) Audit(ctx context.Context, s audit.Selection) iter.Seq2[[]byte,
 				return
 			}
 			if err != nil {
-				yield(nil, fmt.Errorf("read the answer to %s: %w", r, err))
+				yield(nil, fmt.Errorf("read response to %s: %w", r, err))
 				return
 			}
 			if !yield(line[:len(line)-1], nil) {
@@ -58,25 +58,25 @@ func instant(t time.Time) string {
 
 // CheckAudit has the cluster compute the hashes of its audit log again, and tells those of the records at a position; of
 // the newest ones where it names none.
-func (c *Client) CheckAudit(ctx context.Context, at audit.Position) (api.AuditCheck, error) {
+func (c *Client) CheckAudit(ctx context.Context, at chain.Position) (v1.AuditCheck, error) {
 	v := url.Values{}
 	if len(at) > 0 {
 		v.Set("at", at.String())
 	}
-	return get[api.AuditCheck](ctx, c, "/api/v1/audit/check", v)
+	return get[v1.AuditCheck](ctx, c, "/api/v1/audit/check", v)
 }
 
 // AuditLimits say how much of the audit log is kept.
-func (c *Client) AuditLimits(ctx context.Context) (api.AuditLimits, error) {
-	return get[api.AuditLimits](ctx, c, "/api/v1/audit/limits", nil)
+func (c *Client) AuditLimits(ctx context.Context) (v1.AuditLimits, error) {
+	return get[v1.AuditLimits](ctx, c, "/api/v1/audit/limits", nil)
 }
 
 // SetAuditLimits changes them.
-func (c *Client) SetAuditLimits(ctx context.Context, l api.AuditLimits) error {
+func (c *Client) SetAuditLimits(ctx context.Context, l v1.AuditLimits) error {
 	body, err := json.Marshal(l)
 	if err != nil {
-		return fmt.Errorf("write the limits: %w", err)
+		return fmt.Errorf("encode audit limits: %w", err)
 	}
-	_, err = ask[api.AuditLimits](ctx, c, &call{method: http.MethodPut, path: "/api/v1/audit/limits", body: body, header: http.Header{"Content-Type": {"application/json"}}})
+	_, err = ask[v1.AuditLimits](ctx, c, &call{method: http.MethodPut, path: "/api/v1/audit/limits", body: body, header: http.Header{"Content-Type": {"application/json"}}})
 	return err
 }

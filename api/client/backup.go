@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/store"
 )
 
 // These are the steps of package backup. api.Backups has their contracts.
@@ -47,7 +47,7 @@ func (c *Client) BackupSnapshot(ctx context.Context, of transfer.Source) (io.Rea
 }
 
 // BackupFiles opens the stream of the files that have a range of a shard's log.
-func (c *Client) BackupFiles(ctx context.Context, of transfer.Source, r parquet.Range) (io.ReadCloser, error) {
+func (c *Client) BackupFiles(ctx context.Context, of transfer.Source, r store.Range) (io.ReadCloser, error) {
 	return c.backupStream(ctx, backupPath(of, "files"), url.Values{"cluster": {of.Cluster}, "from": decimal(r.From), "to": decimal(r.To)})
 }
 
@@ -59,7 +59,7 @@ func (c *Client) BackupFirmware(ctx context.Context, sha256 string) (io.ReadClos
 func restoreStep[A any](ctx context.Context, c *Client, path, backup string, q any) (a A, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {
-		return a, fmt.Errorf("write the request: %w", err)
+		return a, fmt.Errorf("encode request: %w", err)
 	}
 	return ask[A](ctx, c, &call{
 		method: http.MethodPost, path: path, query: url.Values{"backup": {backup}}, body: body, header: http.Header{"Content-Type": {"application/json"}},

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -18,7 +18,7 @@ func (c *Client) Health(ctx context.Context) error {
 	return err
 }
 
-// Ready is nil when the node can take publishes; api.ErrUnavailable with the
+// Ready is nil when the node can take publishes; v1.ErrUnavailable with the
 // reason otherwise. It asks once: waiting is the caller's business.
 func (c *Client) Ready(ctx context.Context) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodGet, path: "/readyz", once: true})
@@ -26,13 +26,13 @@ func (c *Client) Ready(ctx context.Context) error {
 }
 
 // Status describes nodes and shards.
-func (c *Client) Status(ctx context.Context) (api.Status, error) {
-	return get[api.Status](ctx, c, "/api/v1/status", nil)
+func (c *Client) Status(ctx context.Context) (v1.Status, error) {
+	return get[v1.Status](ctx, c, "/api/v1/status", nil)
 }
 
 // Ledger says what became of all messages.
-func (c *Client) Ledger(ctx context.Context) (api.Ledger, error) {
-	return get[api.Ledger](ctx, c, "/api/v1/ledger", nil)
+func (c *Client) Ledger(ctx context.Context) (v1.Ledger, error) {
+	return get[v1.Ledger](ctx, c, "/api/v1/ledger", nil)
 }
 
 // Metrics is the text that Prometheus would scrape from this node.
@@ -54,18 +54,18 @@ func (c *Client) text(ctx context.Context, path string) ([]byte, error) {
 	defer func() { _ = res.Body.Close() }()
 	b, err := io.ReadAll(res.Body)
 	if err != nil {
-		return nil, fmt.Errorf("read the answer to %s: %w", r, err)
+		return nil, fmt.Errorf("read response to %s: %w", r, err)
 	}
 	return b, nil
 }
 
-// Init bootstraps the cluster, once in its life; api.ErrConflict afterwards.
-func (c *Client) Init(ctx context.Context, req api.InitRequest) (api.Status, error) {
+// Init bootstraps the cluster, once in its life; v1.ErrConflict afterwards.
+func (c *Client) Init(ctx context.Context, req v1.InitRequest) (v1.Status, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return api.Status{}, fmt.Errorf("write the init request: %w", err)
+		return v1.Status{}, fmt.Errorf("encode init request: %w", err)
 	}
-	return ask[api.Status](ctx, c, &call{
+	return ask[v1.Status](ctx, c, &call{
 		method: http.MethodPost, path: "/api/v1/cluster/init", body: body, once: true,
 		header: http.Header{"Content-Type": {"application/json"}},
 	})
@@ -74,11 +74,11 @@ func (c *Client) Init(ctx context.Context, req api.InitRequest) (api.Status, err
 // SetReplicas changes how many copies of every shard are wanted; Status shows how far
 // they have followed.
 func (c *Client) SetReplicas(ctx context.Context, replicas int) error {
-	body, err := json.Marshal(api.ReplicasRequest{Replicas: replicas})
+	body, err := json.Marshal(v1.ReplicasRequest{Replicas: replicas})
 	if err != nil {
-		return fmt.Errorf("write the replicas request: %w", err)
+		return fmt.Errorf("encode replicas request: %w", err)
 	}
-	_, err = ask[api.ReplicasRequest](ctx, c, &call{
+	_, err = ask[v1.ReplicasRequest](ctx, c, &call{
 		method: http.MethodPut, path: "/api/v1/cluster/replicas", body: body,
 		header: http.Header{"Content-Type": {"application/json"}},
 	})
@@ -97,22 +97,22 @@ func (c *Client) EndDrain(ctx context.Context, node telemetry.NodeID) error {
 	return err
 }
 
-// Evict removes a node for ever; api.ErrConflict while it is alive and holds
+// Evict removes a node for ever; v1.ErrConflict while it is alive and holds
 // replicas.
 func (c *Client) Evict(ctx context.Context, node telemetry.NodeID) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPost, path: "/api/v1/nodes/" + url.PathEscape(string(node)) + "/evict"})
 	return err
 }
 
-// Device describes one device; api.ErrNotFound when it is not known.
-func (c *Client) Device(ctx context.Context, id string) (api.Device, error) {
-	return get[api.Device](ctx, c, "/api/v1/devices/"+url.PathEscape(id), nil)
+// Device describes one device; v1.ErrNotFound when it is not known.
+func (c *Client) Device(ctx context.Context, id string) (v1.Device, error) {
+	return get[v1.Device](ctx, c, "/api/v1/devices/"+url.PathEscape(id), nil)
 }
 
 // Replay publishes a quarantined message again, corrected when payload is not
 // nil. It leaves the quarantine only if it is accepted.
-func (c *Client) Replay(ctx context.Context, id string, payload []byte) (api.Counts, error) {
-	return counted(ask[api.Counts](ctx, c, &call{
+func (c *Client) Replay(ctx context.Context, id string, payload []byte) (v1.Counts, error) {
+	return counted(ask[v1.Counts](ctx, c, &call{
 		method: http.MethodPost, path: "/api/v1/quarantine/" + url.PathEscape(id) + "/replay", body: payload, once: true,
 		header: http.Header{"Content-Type": {"application/json"}},
 	}))
@@ -125,8 +125,8 @@ func (c *Client) Drop(ctx context.Context, id string) error {
 }
 
 // DeadLetter is one row that the database refused, with its whole message.
-func (c *Client) DeadLetter(ctx context.Context, id int64) (api.DeadLetter, error) {
-	return get[api.DeadLetter](ctx, c, fmt.Sprintf("/api/v1/deadletters/%d", id), nil)
+func (c *Client) DeadLetter(ctx context.Context, id int64) (v1.DeadLetter, error) {
+	return get[v1.DeadLetter](ctx, c, fmt.Sprintf("/api/v1/deadletters/%d", id), nil)
 }
 
 // ReplayDeadLetter stores a row after all that the database refused.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
@@ -16,7 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -56,7 +56,7 @@ func (c *Config) Validate() error {
 func (c *Config) base() (*url.URL, error) {
 	u, err := url.Parse(c.URL)
 	if err == nil && (u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
-		err = errors.New("it needs a scheme and a host")
+		err = errors.New("missing scheme or host")
 	}
 	if err != nil {
 		if parse := (*url.Error)(nil); errors.As(err, &parse) {
@@ -108,7 +108,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Error is what a node answered instead of a success.
 type Error struct {
-	api.Problem
+	v1.Problem
 	Request    string        // "GET /api/v1/status"
 	RetryAfter time.Duration // 0 when the node gave none
 }
@@ -117,18 +117,18 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s: %d %s: %s", e.Request, e.Status, e.Title, e.Detail)
 }
 
-// Is compares with the sentinels of package api.
+// Is compares with the sentinels of package api/v1.
 func (e *Error) Is(target error) bool {
 	switch target {
-	case api.ErrNotFound:
+	case v1.ErrNotFound:
 		return e.Status == http.StatusNotFound
-	case api.ErrInvalid:
+	case v1.ErrInvalid:
 		return e.Status == http.StatusBadRequest || e.Status == http.StatusUnprocessableEntity
-	case api.ErrPrecondition:
+	case v1.ErrPrecondition:
 		return e.Status == http.StatusPreconditionFailed
-	case api.ErrConflict:
+	case v1.ErrConflict:
 		return e.Status == http.StatusConflict
-	case api.ErrUnavailable:
+	case v1.ErrUnavailable:
 		return transient(e.Status)
 	}
 	return false
@@ -164,7 +164,7 @@ func (c *Client) do(ctx context.Context, r *call) (*http.Response, error) {
 		if err == nil || r.once || r.stream != nil || attempt >= c.retries || ctx.Err() != nil {
 			return res, err
 		}
-		wait := backoff(attempt)
+		wait := retry.Jitter(retry.Delay(attempt, backoffMin, backoffMax))
 		var answered *Error
 		if errors.As(err, &answered) {
 			if !transient(answered.Status) {
@@ -178,26 +178,9 @@ func (c *Client) do(ctx context.Context, r *call) (*http.Response, error) {
 		if late := time.Since(began)+wait > c.within; late && c.within > 0 && !busy && r.header.Get("Idempotency-Key") == "" {
 			return nil, err // it says what is missing
 		}
-		if sleep(ctx, wait) != nil {
+		if retry.Sleep(ctx, wait) != nil {
 			return nil, err // more use than "context canceled"
 		}
-	}
-}
-
-// backoff doubles from backoffMin, with jitter so that clients spread.
-func backoff(attempt int) time.Duration {
-	d := min(backoffMin<<min(attempt, 10), backoffMax)
-	return d/2 + rand.N(d/2)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -229,7 +212,7 @@ func (c *Client) send(ctx context.Context, r *call) (*http.Response, error) {
 		if errors.As(err, &u) {
 			err = u.Err // without the method and address that we name ourselves
 		}
-		return nil, fmt.Errorf("%s at %s: %w: is the node running, and is this its HTTP address", r, c.base.Host, err)
+		return nil, fmt.Errorf("%s at %s: %w: check that the node is running and that this is its HTTP address", r, c.base.Host, err)
 	}
 	if res.StatusCode < 300 {
 		return res, nil
@@ -245,9 +228,9 @@ func readError(r *call, res *http.Response) error {
 	switch err := json.Unmarshal(text, &e.Problem); {
 	case err == nil && e.Detail != "":
 	case strings.Contains(string(text), "HTTP request to an HTTPS server"): // the answer of net/http
-		e.Problem = api.Problem{Detail: "the node speaks TLS there: use https://"}
+		e.Problem = v1.Problem{Detail: "the node requires TLS: use https://"}
 	default:
-		e.Problem = api.Problem{Detail: fmt.Sprintf("the answer is no problem of Sluice (%.120q): check the address", text)}
+		e.Problem = v1.Problem{Detail: fmt.Sprintf("the response is not a Sluice API error (%.120q): check the address", text)}
 	}
 	e.Status, e.Title = res.StatusCode, http.StatusText(res.StatusCode)
 	if s, err := strconv.Atoi(res.Header.Get("Retry-After")); err == nil && s > 0 {
@@ -272,7 +255,7 @@ func ask[T any](ctx context.Context, c *Client, r *call) (T, error) {
 		return v, nil
 	}
 	if err := json.NewDecoder(res.Body).Decode(&v); err != nil {
-		return v, fmt.Errorf("read the answer to %s: %w", r, err)
+		return v, fmt.Errorf("read response to %s: %w", r, err)
 	}
 	_, _ = io.Copy(io.Discard, io.LimitReader(res.Body, 512)) // the rest of the line, so that the connection is used again
 	return v, nil

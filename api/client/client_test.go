@@ -188,7 +188,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	}
 	n.ts.Close()
 	nobody, _ := client.New(client.Config{URL: n.ts.URL, Retries: -1})
-	if _, err := nobody.Status(ctx); err == nil || !strings.Contains(err.Error(), "is the node running") || strings.Contains(err.Error(), "\n") {
+	if _, err := nobody.Status(ctx); err == nil || !strings.Contains(err.Error(), "check that the node is running") || strings.Contains(err.Error(), "\n") {
 		t.Errorf("got %v", err)
 	}
 	for _, bad := range []string{"", "localhost:8080", "ftp://x", "http://", "http://[::1"} {

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // DeleteDevice takes a device out of the cluster, with its credentials and its session. Its readings stay.
@@ -21,8 +21,8 @@ func (c *Client) DeleteDeviceData(ctx context.Context, device string) error {
 }
 
 // Deletions walks the devices that were deleted with their data, or has that of one.
-func (c *Client) Deletions(ctx context.Context, device string) iter.Seq2[api.Deletion, error] {
-	return walk(func(cursor string) ([]api.Deletion, string, error) {
+func (c *Client) Deletions(ctx context.Context, device string) iter.Seq2[v1.Deletion, error] {
+	return walk(func(cursor string) ([]v1.Deletion, string, error) {
 		v := listValues(0, cursor, time.Time{}, time.Time{})
 		if device != "" {
 			if v == nil {
@@ -30,7 +30,7 @@ func (c *Client) Deletions(ctx context.Context, device string) iter.Seq2[api.Del
 			}
 			v.Set("device", device)
 		}
-		l, err := get[api.DeletionList](ctx, c, "/api/v1/deletions", v)
+		l, err := get[v1.DeletionList](ctx, c, "/api/v1/deletions", v)
 		return l.Deletions, l.Next, err
 	})
 }

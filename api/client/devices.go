@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // idsBytesMax bounds the ids in one URL: common proxies take 8 KiB of it.
@@ -27,8 +27,8 @@ func (e *UnknownDevicesError) Error() string {
 	return fmt.Sprintf("%d devices are unknown: %s", len(e.Devices), strings.Join(e.Devices, ", "))
 }
 
-// Is makes errors.Is(err, api.ErrNotFound) true.
-func (e *UnknownDevicesError) Is(target error) bool { return target == api.ErrNotFound }
+// Is makes errors.Is(err, v1.ErrNotFound) true.
+func (e *UnknownDevicesError) Is(target error) bool { return target == v1.ErrNotFound }
 
 // LatestQuery selects devices for Latest.
 type LatestQuery struct {
@@ -36,34 +36,35 @@ type LatestQuery struct {
 	Where   string   // as for Devices; "" is all
 	Sensor  string   // "" is every sensor
 	Page    int      // devices per request, 0 is 10,000
+
+	// Sensors selects several sensors, in addition to Sensor.
+	Sensors []string
 }
 
 // Latest walks the latest reading of each sensor of many devices, in order of device and
 // sensor. An error ends the walk; an UnknownDevicesError does so behind the last reading.
-func (c *Client) Latest(ctx context.Context, q LatestQuery) iter.Seq2[api.DeviceReading, error] {
-	return overDevices(q.Devices, func(ids, cursor string) ([]api.DeviceReading, []string, string, error) {
+func (c *Client) Latest(ctx context.Context, q LatestQuery) iter.Seq2[v1.DeviceReading, error] {
+	return overDevices(q.Devices, func(ids, cursor string) ([]v1.DeviceReading, []string, string, error) {
 		v := selected(listValues(q.Page, cursor, time.Time{}, time.Time{}), ids, q.Where)
-		if q.Sensor != "" {
-			v.Set("sensor", q.Sensor)
-		}
-		l, err := get[api.DeviceReadingList](ctx, c, "/api/v1/latest", v)
+		addSensors(v, q.Sensor, q.Sensors)
+		l, err := get[v1.DeviceReadingList](ctx, c, "/api/v1/latest", v)
 		return l.Readings, l.Unknown, l.Next, err
 	})
 }
 
 // DevicesReadings walks the readings of several devices, in order of device and then of time. It
 // ends as Latest does.
-func (c *Client) DevicesReadings(ctx context.Context, q ReadingsQuery) iter.Seq2[api.DeviceReading, error] {
-	return overDevices(q.Devices, func(ids, cursor string) ([]api.DeviceReading, []string, string, error) {
-		l, err := get[api.DeviceReadingList](ctx, c, "/api/v1/readings", selected(q.values(cursor), ids, q.Where))
+func (c *Client) DevicesReadings(ctx context.Context, q ReadingsQuery) iter.Seq2[v1.DeviceReading, error] {
+	return overDevices(q.Devices, func(ids, cursor string) ([]v1.DeviceReading, []string, string, error) {
+		l, err := get[v1.DeviceReadingList](ctx, c, "/api/v1/readings", selected(q.values(cursor), ids, q.Where))
 		return l.Readings, l.Unknown, l.Next, err
 	})
 }
 
 // DevicesBuckets is DevicesReadings in buckets.
-func (c *Client) DevicesBuckets(ctx context.Context, q ReadingsQuery) iter.Seq2[api.DeviceBucket, error] {
-	return overDevices(q.Devices, func(ids, cursor string) ([]api.DeviceBucket, []string, string, error) {
-		l, err := get[api.DeviceBucketList](ctx, c, "/api/v1/readings", selected(q.bucketValues(cursor), ids, q.Where))
+func (c *Client) DevicesBuckets(ctx context.Context, q ReadingsQuery) iter.Seq2[v1.DeviceBucket, error] {
+	return overDevices(q.Devices, func(ids, cursor string) ([]v1.DeviceBucket, []string, string, error) {
+		l, err := get[v1.DeviceBucketList](ctx, c, "/api/v1/readings", selected(q.bucketValues(cursor), ids, q.Where))
 		return l.Buckets, l.Unknown, l.Next, err
 	})
 }
@@ -87,7 +88,7 @@ func overDevices[T any](devices []string, fetch func(ids, cursor string) (rows [
 		var unknown []string
 		for begun := false; !begun || len(devices) > 0; begun = true {
 			n, size := 0, 0
-			for ; n < len(devices) && n < api.DevicesMax && size < idsBytesMax; n++ {
+			for ; n < len(devices) && n < v1.DevicesMax && size < idsBytesMax; n++ {
 				size += len(devices[n]) + len("%2C")
 			}
 			ids := strings.Join(devices[:n], ",")
@@ -95,8 +96,8 @@ func overDevices[T any](devices []string, fetch func(ids, cursor string) (rows [
 			for row, err := range walk(func(cursor string) ([]T, string, error) {
 				rows, missing, next, err := fetch(ids, cursor)
 				unknown = append(unknown, missing...)
-				if errors.Is(err, api.ErrNotFound) { // an unknown device is no error, so it is the route
-					err = fmt.Errorf("the node is of an earlier version and does not answer for several devices: ask another, or update it (%w)", err)
+				if errors.Is(err, v1.ErrNotFound) { // an unknown device is no error, so it is the route
+					err = fmt.Errorf("the node runs an older version without multi-device queries: use another node, or upgrade it (%w)", err)
 				}
 				return rows, next, err
 			}) {

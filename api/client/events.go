@@ -13,7 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -31,12 +32,12 @@ type EventsQuery struct {
 	After  string // id of the last event seen; "" is from now on
 }
 
-// Event is one change of an anomaly. For api.EventGap the anomaly is empty:
+// Event is one change of an anomaly. For v1.EventGap the anomaly is empty:
 // events may be missing, list the anomalies again.
 type Event struct {
 	ID      string
-	Kind    api.EventKind
-	Anomaly api.Anomaly
+	Kind    v1.EventKind
+	Anomaly v1.Anomaly
 }
 
 // errRefused ends a stream that no repeat would mend.
@@ -61,7 +62,7 @@ func (c *Client) Events(ctx context.Context, q EventsQuery) iter.Seq2[Event, err
 			if got {
 				attempt = 0
 			}
-			if sleep(ctx, min(s.retry<<min(attempt, 4), streamRetryMax)) != nil {
+			if retry.Sleep(ctx, retry.Delay(min(attempt, 4), s.retry, streamRetryMax)) != nil {
 				return
 			}
 		}
@@ -135,8 +136,8 @@ func (s *stream) take(f *frame) (e Event, ok bool, err error) {
 	if f.data == "" {
 		return e, false, nil
 	}
-	e = Event{ID: f.id, Kind: api.EventKind(f.event)}
-	if e.Kind == api.EventGap {
+	e = Event{ID: f.id, Kind: v1.EventKind(f.event)}
+	if e.Kind == v1.EventGap {
 		return e, true, nil
 	}
 	if err := json.Unmarshal([]byte(f.data), &e.Anomaly); err != nil {

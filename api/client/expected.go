@@ -5,13 +5,13 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // Expected is one page of the readings of q.Sensor with the band that was expected of each, thinned out by q.Step. It begins
 // so many readings before q.From, or before the end where that is zero. The Next of a page is never empty: it also brings
 // readings that come later.
-func (c *Client) Expected(ctx context.Context, q ReadingsQuery, before int, cursor string) (api.ExpectedList, error) {
+func (c *Client) Expected(ctx context.Context, q ReadingsQuery, before int, cursor string) (v1.ExpectedList, error) {
 	v := q.values(cursor)
 	if before > 0 {
 		v.Set("before", strconv.Itoa(before))
@@ -19,10 +19,10 @@ func (c *Client) Expected(ctx context.Context, q ReadingsQuery, before int, curs
 	if q.Step > 0 {
 		v.Set("step", q.Step.String())
 	}
-	return get[api.ExpectedList](ctx, c, "/api/v1/devices/"+url.PathEscape(q.Device)+"/expected", v)
+	return get[v1.ExpectedList](ctx, c, "/api/v1/devices/"+url.PathEscape(q.Device)+"/expected", v)
 }
 
-// Anomaly is the one with an id; api.ErrNotFound once it is no longer listed.
-func (c *Client) Anomaly(ctx context.Context, id string) (api.Anomaly, error) {
-	return get[api.Anomaly](ctx, c, "/api/v1/anomalies/"+url.PathEscape(id), nil)
+// Anomaly is the one with an id; v1.ErrNotFound once it is no longer listed.
+func (c *Client) Anomaly(ctx context.Context, id string) (v1.Anomaly, error) {
+	return get[v1.Anomaly](ctx, c, "/api/v1/anomalies/"+url.PathEscape(id), nil)
 }

@@ -6,19 +6,19 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
-// PostFindings reports up to api.FindingsMax anomalies that the caller has found, and returns what became of each.
-// Repeating it is harmless. api.ErrInvalid when one is malformed, or all are refused.
-func (c *Client) PostFindings(ctx context.Context, findings ...api.Finding) ([]api.FindingResult, error) {
+// PostFindings reports up to v1.FindingsMax anomalies that the caller has found, and returns what became of each.
+// Repeating it is harmless. v1.ErrInvalid when one is malformed, or all are refused.
+func (c *Client) PostFindings(ctx context.Context, findings ...v1.Finding) ([]v1.FindingResult, error) {
 	if len(findings) == 0 {
 		return nil, nil
 	}
 	body, err := json.Marshal(findings)
 	if err != nil {
-		return nil, fmt.Errorf("write the findings: %w", err)
+		return nil, fmt.Errorf("encode findings: %w", err)
 	}
-	results, err := ask[api.FindingResults](ctx, c, &call{method: http.MethodPost, path: "/api/v1/anomalies", body: body, header: http.Header{"Content-Type": {"application/json"}}})
+	results, err := ask[v1.FindingResults](ctx, c, &call{method: http.MethodPost, path: "/api/v1/anomalies", body: body, header: http.Header{"Content-Type": {"application/json"}}})
 	return results.Findings, err
 }

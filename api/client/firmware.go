@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/firmware"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 const firmwarePath = "/api/v1/firmware"
@@ -19,14 +19,14 @@ func artefactPath(model, version string) string {
 }
 
 // FirmwareKeys lists the keys whose firmware is accepted.
-func (c *Client) FirmwareKeys(ctx context.Context) ([]api.FirmwareKey, error) {
-	list, err := get[api.FirmwareKeyList](ctx, c, firmwarePath+"/keys", nil)
+func (c *Client) FirmwareKeys(ctx context.Context) ([]v1.FirmwareKey, error) {
+	list, err := get[v1.FirmwareKeyList](ctx, c, firmwarePath+"/keys", nil)
 	return list.Keys, err
 }
 
-// AddFirmwareKey makes a public key trusted; api.ErrConflict if another one has the name.
-func (c *Client) AddFirmwareKey(ctx context.Context, name string, pem []byte) (api.FirmwareKey, error) {
-	return postJSON[api.FirmwareKey](ctx, c, firmwarePath+"/keys", api.FirmwareKey{Name: name, PEM: string(pem)})
+// AddFirmwareKey makes a public key trusted; v1.ErrConflict if another one has the name.
+func (c *Client) AddFirmwareKey(ctx context.Context, name string, pem []byte) (v1.FirmwareKey, error) {
+	return postJSON[v1.FirmwareKey](ctx, c, firmwarePath+"/keys", v1.FirmwareKey{Name: name, PEM: string(pem)})
 }
 
 // RemoveFirmwareKey ends the trust in one.
@@ -35,19 +35,19 @@ func (c *Client) RemoveFirmwareKey(ctx context.Context, name string) error {
 }
 
 // FirmwareList returns all artefacts, by model and version.
-func (c *Client) FirmwareList(ctx context.Context) ([]api.FirmwareArtefact, error) {
-	list, err := get[api.FirmwareList](ctx, c, firmwarePath+"/artefacts", nil)
+func (c *Client) FirmwareList(ctx context.Context) ([]v1.FirmwareArtefact, error) {
+	list, err := get[v1.FirmwareList](ctx, c, firmwarePath+"/artefacts", nil)
 	return list.Artefacts, err
 }
 
 // Firmware returns one artefact, with a link to it.
-func (c *Client) Firmware(ctx context.Context, model, version string) (api.FirmwareArtefact, error) {
-	return get[api.FirmwareArtefact](ctx, c, artefactPath(model, version), nil)
+func (c *Client) Firmware(ctx context.Context, model, version string) (v1.FirmwareArtefact, error) {
+	return get[v1.FirmwareArtefact](ctx, c, artefactPath(model, version), nil)
 }
 
 // UploadFirmware stores an artefact of which the manifest, the signature and perhaps file, stream and document are given. It is
 // not repeated, although that would be harmless, and only ctx limits how long the cluster may take to copy it.
-func (c *Client) UploadFirmware(ctx context.Context, a firmware.Artefact, body io.Reader) (api.FirmwareArtefact, error) {
+func (c *Client) UploadFirmware(ctx context.Context, a manifest.Artefact, body io.Reader) (v1.FirmwareArtefact, error) {
 	query := url.Values{"sha256": {a.SHA256}, "size": {strconv.FormatInt(a.Size, 10)}, "signature": {base64.StdEncoding.EncodeToString(a.Signature)}}
 	for name, value := range map[string]string{"file": a.File, "stream": a.Stream, "document": a.Document} {
 		if value != "" {
@@ -64,7 +64,7 @@ func (c *Client) UploadFirmware(ctx context.Context, a firmware.Artefact, body i
 	}
 	// A refusal comes before the file is sent.
 	header := http.Header{"Content-Type": {"application/octet-stream"}, "Expect": {"100-continue"}}
-	return ask[api.FirmwareArtefact](ctx, c, &call{method: http.MethodPut, path: artefactPath(a.Model, a.Version), query: query, header: header, stream: io.NopCloser(body)})
+	return ask[v1.FirmwareArtefact](ctx, c, &call{method: http.MethodPut, path: artefactPath(a.Model, a.Version), query: query, header: header, stream: io.NopCloser(body)})
 }
 
 // DownloadFirmware returns the file from a byte on. The caller closes it.
@@ -80,7 +80,7 @@ func (c *Client) DownloadFirmware(ctx context.Context, model, version string, fr
 	return res.Body, nil
 }
 
-// DeleteFirmware deletes an artefact; api.ErrConflict while a rollout needs it.
+// DeleteFirmware deletes an artefact; v1.ErrConflict while a rollout needs it.
 func (c *Client) DeleteFirmware(ctx context.Context, model, version string) error {
 	return c.act(ctx, http.MethodDelete, artefactPath(model, version))
 }

@@ -11,52 +11,52 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/jobs"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 func jobPath(id string) string { return "/api/v1/jobs/" + url.PathEscape(id) }
 
-// CreateJob makes a job, or returns it if there is one of the same spec; api.ErrConflict if another one has its id. jobs.Parse makes
+// CreateJob makes a job, or returns it if there is one of the same spec; v1.ErrConflict if another one has its id. jobs.Parse makes
 // a spec of a file of AWS IoT Core.
-func (c *Client) CreateJob(ctx context.Context, spec jobs.Spec) (jobs.Job, error) {
+func (c *Client) CreateJob(ctx context.Context, spec jobspec.Spec) (jobspec.Job, error) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false) // devices get the document as it is
 	if err := enc.Encode(spec); err != nil {
-		return jobs.Job{}, fmt.Errorf("write job %s: %w", spec.ID, err)
+		return jobspec.Job{}, fmt.Errorf("encode job %s: %w", spec.ID, err)
 	}
-	return ask[jobs.Job](ctx, c, &call{method: http.MethodPost, path: "/api/v1/jobs", body: body.Bytes(), header: http.Header{"Content-Type": {"application/json"}}})
+	return ask[jobspec.Job](ctx, c, &call{method: http.MethodPost, path: "/api/v1/jobs", body: body.Bytes(), header: http.Header{"Content-Type": {"application/json"}}})
 }
 
-// Job is one with its progress, and what it waits for; api.ErrNotFound when there is none.
-func (c *Client) Job(ctx context.Context, id string) (jobs.Job, error) {
-	return get[jobs.Job](ctx, c, jobPath(id), nil)
+// Job is one with its progress, and what it waits for; v1.ErrNotFound when there is none.
+func (c *Client) Job(ctx context.Context, id string) (jobspec.Job, error) {
+	return get[jobspec.Job](ctx, c, jobPath(id), nil)
 }
 
 // Jobs walks all jobs in the order of their ids, without their documents.
-func (c *Client) Jobs(ctx context.Context) iter.Seq2[jobs.Job, error] {
-	return walk(func(cursor string) ([]jobs.Job, string, error) {
-		l, err := get[api.JobList](ctx, c, "/api/v1/jobs", listValues(api.ReadingsLimitDefault, cursor, time.Time{}, time.Time{}))
+func (c *Client) Jobs(ctx context.Context) iter.Seq2[jobspec.Job, error] {
+	return walk(func(cursor string) ([]jobspec.Job, string, error) {
+		l, err := get[v1.JobList](ctx, c, "/api/v1/jobs", listValues(v1.ReadingsLimitDefault, cursor, time.Time{}, time.Time{}))
 		return l.Jobs, l.Next, err
 	})
 }
 
 // JobExecutions walks those of a job that have a status ("" is any), in the order of device ids.
-func (c *Client) JobExecutions(ctx context.Context, id, status string) iter.Seq2[api.JobExecution, error] {
-	return walk(func(cursor string) ([]api.JobExecution, string, error) {
-		v := listValues(api.JobExecutionsLimitMax, cursor, time.Time{}, time.Time{})
+func (c *Client) JobExecutions(ctx context.Context, id, status string) iter.Seq2[v1.JobExecution, error] {
+	return walk(func(cursor string) ([]v1.JobExecution, string, error) {
+		v := listValues(v1.JobExecutionsLimitMax, cursor, time.Time{}, time.Time{})
 		if status != "" {
 			v.Set("status", status)
 		}
-		l, err := get[api.JobExecutionList](ctx, c, jobPath(id)+"/executions", v)
+		l, err := get[v1.JobExecutionList](ctx, c, jobPath(id)+"/executions", v)
 		return l.Executions, l.Next, err
 	})
 }
 
 // DeviceJobs lists the executions of a device, the oldest job first.
-func (c *Client) DeviceJobs(ctx context.Context, device string) ([]api.JobExecution, error) {
-	l, err := get[api.JobExecutionList](ctx, c, "/api/v1/devices/"+url.PathEscape(device)+"/jobs", nil)
+func (c *Client) DeviceJobs(ctx context.Context, device string) ([]v1.JobExecution, error) {
+	l, err := get[v1.JobExecutionList](ctx, c, "/api/v1/devices/"+url.PathEscape(device)+"/jobs", nil)
 	return l.Executions, err
 }
 

@@ -5,18 +5,18 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // Mappings lists the rules by which messages in other forms become telemetry, without their text.
-func (c *Client) Mappings(ctx context.Context) ([]api.Mapping, error) {
+func (c *Client) Mappings(ctx context.Context) ([]v1.Mapping, error) {
 	list, err := get[struct {
-		Mappings []api.Mapping `json:"mappings"`
+		Mappings []v1.Mapping `json:"mappings"`
 	}](ctx, c, "/api/v1/mappings", nil)
 	return list.Mappings, err
 }
 
-// Mapping is the text of one; api.ErrNotFound when there is none.
+// Mapping is the text of one; v1.ErrNotFound when there is none.
 func (c *Client) Mapping(ctx context.Context, name string) ([]byte, error) {
 	return c.text(ctx, "/api/v1/mappings/"+url.PathEscape(name))
 }
@@ -29,7 +29,7 @@ func (c *Client) PutMapping(ctx context.Context, name string, rules []byte) erro
 	return err
 }
 
-// RemoveMapping removes one; api.ErrNotFound when there is none.
+// RemoveMapping removes one; v1.ErrNotFound when there is none.
 func (c *Client) RemoveMapping(ctx context.Context, name string) error {
 	return c.act(ctx, http.MethodDelete, "/api/v1/mappings/"+url.PathEscape(name))
 }

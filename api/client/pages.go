@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // pageDefault is how many entries the iterators ask for at a time: about 0.8 MB
@@ -30,7 +30,7 @@ type ReadingsQuery struct {
 	Desc   bool      // the latest first
 
 	// Step asks for buckets of this length instead, with the figures in Agg (see
-	// api.Aggregates; empty is all). Readings ignores both, Buckets needs Step.
+	// v1.Aggregates; empty is all). Readings ignores both, Buckets needs Step.
 	Step time.Duration
 	Agg  []string
 
@@ -43,6 +43,17 @@ type ReadingsQuery struct {
 	// DevicesBuckets answer for, in place of Device.
 	Devices []string
 	Where   string
+
+	// Sensors selects several sensors, in addition to Sensor.
+	Sensors []string
+}
+
+func addSensors(v url.Values, first string, more []string) {
+	for _, name := range append([]string{first}, more...) {
+		if name != "" {
+			v.Add("sensor", name)
+		}
+	}
 }
 
 func (q *ReadingsQuery) path() string {
@@ -51,9 +62,7 @@ func (q *ReadingsQuery) path() string {
 
 func (q *ReadingsQuery) values(cursor string) url.Values {
 	v := listValues(q.Page, cursor, q.From, q.To)
-	if q.Sensor != "" {
-		v.Set("sensor", q.Sensor)
-	}
+	addSensors(v, q.Sensor, q.Sensors)
 	if q.Desc {
 		v.Set("order", "desc")
 	}
@@ -74,9 +83,9 @@ func (q *ReadingsQuery) bucketValues(cursor string) url.Values {
 }
 
 // Buckets walks all pages of a downsampled query. An error ends the walk.
-func (c *Client) Buckets(ctx context.Context, q ReadingsQuery) iter.Seq2[api.Bucket, error] {
-	return walk(func(cursor string) ([]api.Bucket, string, error) {
-		l, err := get[api.BucketList](ctx, c, q.path(), q.bucketValues(cursor))
+func (c *Client) Buckets(ctx context.Context, q ReadingsQuery) iter.Seq2[v1.Bucket, error] {
+	return walk(func(cursor string) ([]v1.Bucket, string, error) {
+		l, err := get[v1.BucketList](ctx, c, q.path(), q.bucketValues(cursor))
 		return l.Buckets, l.Next, err
 	})
 }
@@ -90,22 +99,22 @@ func listValues(page int, cursor string, from, to time.Time) url.Values {
 		v.Set("cursor", cursor)
 	}
 	if !from.IsZero() {
-		v.Set("from", api.Time(from.UnixMicro()).String())
+		v.Set("from", v1.Time(from.UnixMicro()).String())
 	}
 	if !to.IsZero() {
-		v.Set("to", api.Time(to.UnixMicro()).String())
+		v.Set("to", v1.Time(to.UnixMicro()).String())
 	}
 	return v
 }
 
 // ReadingsPage is one page; cursor is Next of the one before, "" for the first.
-func (c *Client) ReadingsPage(ctx context.Context, q ReadingsQuery, cursor string) (api.ReadingList, error) {
-	return get[api.ReadingList](ctx, c, q.path(), q.values(cursor))
+func (c *Client) ReadingsPage(ctx context.Context, q ReadingsQuery, cursor string) (v1.ReadingList, error) {
+	return get[v1.ReadingList](ctx, c, q.path(), q.values(cursor))
 }
 
 // Readings walks all pages. An error ends the walk.
-func (c *Client) Readings(ctx context.Context, q ReadingsQuery) iter.Seq2[api.Reading, error] {
-	return walk(func(cursor string) ([]api.Reading, string, error) {
+func (c *Client) Readings(ctx context.Context, q ReadingsQuery) iter.Seq2[v1.Reading, error] {
+	return walk(func(cursor string) ([]v1.Reading, string, error) {
 		l, err := c.ReadingsPage(ctx, q, cursor)
 		return l.Readings, l.Next, err
 	})
@@ -175,13 +184,13 @@ func nextCursor(link string) string {
 
 // Devices walks the devices that an expression selects ("" is all) in the order of
 // their ids; the server documents the language under /api/v1/devices.
-func (c *Client) Devices(ctx context.Context, where string) iter.Seq2[api.Device, error] {
-	return walk(func(cursor string) ([]api.Device, string, error) {
+func (c *Client) Devices(ctx context.Context, where string) iter.Seq2[v1.Device, error] {
+	return walk(func(cursor string) ([]v1.Device, string, error) {
 		v := listValues(0, cursor, time.Time{}, time.Time{})
 		if where != "" {
 			v.Set("where", where)
 		}
-		l, err := get[api.DeviceList](ctx, c, "/api/v1/devices", v)
+		l, err := get[v1.DeviceList](ctx, c, "/api/v1/devices", v)
 		return l.Devices, l.Next, err
 	})
 }
@@ -212,31 +221,31 @@ func (q *ListQuery) values(cursor string) url.Values {
 }
 
 // Anomalies walks anomalies, newest first.
-func (c *Client) Anomalies(ctx context.Context, q ListQuery) iter.Seq2[api.Anomaly, error] {
-	return walk(func(cursor string) ([]api.Anomaly, string, error) {
-		l, err := get[api.AnomalyList](ctx, c, "/api/v1/anomalies", q.values(cursor))
+func (c *Client) Anomalies(ctx context.Context, q ListQuery) iter.Seq2[v1.Anomaly, error] {
+	return walk(func(cursor string) ([]v1.Anomaly, string, error) {
+		l, err := get[v1.AnomalyList](ctx, c, "/api/v1/anomalies", q.values(cursor))
 		return l.Anomalies, l.Next, err
 	})
 }
 
 // Quarantine walks quarantined messages, newest first.
-func (c *Client) Quarantine(ctx context.Context, q ListQuery) iter.Seq2[api.Quarantined, error] {
+func (c *Client) Quarantine(ctx context.Context, q ListQuery) iter.Seq2[v1.Quarantined, error] {
 	if q.Page == 0 {
-		q.Page = api.QuarantineLimitMax
+		q.Page = v1.QuarantineLimitMax
 	}
-	return walk(func(cursor string) ([]api.Quarantined, string, error) {
-		l, err := get[api.QuarantineList](ctx, c, "/api/v1/quarantine", q.values(cursor))
+	return walk(func(cursor string) ([]v1.Quarantined, string, error) {
+		l, err := get[v1.QuarantineList](ctx, c, "/api/v1/quarantine", q.values(cursor))
 		return l.Quarantine, l.Next, err
 	})
 }
 
 // DeadLetters walks the rows that the database refused, newest first.
-func (c *Client) DeadLetters(ctx context.Context, q ListQuery) iter.Seq2[api.DeadLetter, error] {
+func (c *Client) DeadLetters(ctx context.Context, q ListQuery) iter.Seq2[v1.DeadLetter, error] {
 	if q.Page == 0 {
-		q.Page = api.QuarantineLimitMax
+		q.Page = v1.QuarantineLimitMax
 	}
-	return walk(func(cursor string) ([]api.DeadLetter, string, error) {
-		l, err := get[api.DeadLetterList](ctx, c, "/api/v1/deadletters", q.values(cursor))
+	return walk(func(cursor string) ([]v1.DeadLetter, string, error) {
+		l, err := get[v1.DeadLetterList](ctx, c, "/api/v1/deadletters", q.values(cursor))
 		return l.DeadLetters, l.Next, err
 	})
 }

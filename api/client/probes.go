@@ -7,14 +7,14 @@ import (
 )
 
 // Started is nil once the node has caught up since its start, so that another one may be stopped;
-// api.ErrUnavailable with the reason before. It asks once.
+// v1.ErrUnavailable with the reason before. It asks once.
 func (c *Client) Started(ctx context.Context) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodGet, path: "/startupz", once: true})
 	return err
 }
 
 // Serving is nil while the node is a good place for clients, although single shards may have no leader;
-// api.ErrUnavailable with the reason otherwise. It asks once.
+// v1.ErrUnavailable with the reason otherwise. It asks once.
 func (c *Client) Serving(ctx context.Context) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodGet, path: "/readyz", query: url.Values{"scope": {"node"}}, once: true})
 	return err

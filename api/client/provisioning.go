@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 const (
@@ -16,8 +16,8 @@ const (
 )
 
 // Templates lists what becomes of devices that come in.
-func (c *Client) Templates(ctx context.Context) ([]api.Template, error) {
-	l, err := get[api.TemplateList](ctx, c, templatesPath, nil)
+func (c *Client) Templates(ctx context.Context) ([]v1.Template, error) {
+	l, err := get[v1.TemplateList](ctx, c, templatesPath, nil)
 	return l.Templates, err
 }
 
@@ -26,7 +26,7 @@ func (c *Client) Template(ctx context.Context, name string) ([]byte, error) {
 	return c.text(ctx, templatesPath+"/"+url.PathEscape(name))
 }
 
-// PutTemplate replaces a template, or makes one; api.ErrInvalid says what has no translation.
+// PutTemplate replaces a template, or makes one; v1.ErrInvalid says what has no translation.
 func (c *Client) PutTemplate(ctx context.Context, name string, text []byte) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPut, path: templatesPath + "/" + url.PathEscape(name), body: text, header: http.Header{"Content-Type": {"application/yaml"}}})
 	return err
@@ -38,18 +38,18 @@ func (c *Client) RemoveTemplate(ctx context.Context, name string) error {
 }
 
 // Claims lists what lets devices in that have no credential yet.
-func (c *Client) Claims(ctx context.Context) ([]api.Claim, error) {
-	l, err := get[api.ClaimList](ctx, c, claimsPath, nil)
+func (c *Client) Claims(ctx context.Context) ([]v1.Claim, error) {
+	l, err := get[v1.ClaimList](ctx, c, claimsPath, nil)
 	return l.Claims, err
 }
 
 // CreateClaim makes one. Its secret is in the answer, and nowhere else.
-func (c *Client) CreateClaim(ctx context.Context, req api.ClaimRequest) (out api.NewClaim, err error) {
+func (c *Client) CreateClaim(ctx context.Context, req v1.ClaimRequest) (out v1.NewClaim, err error) {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return out, fmt.Errorf("write the request for a claim: %w", err)
+		return out, fmt.Errorf("encode claim request: %w", err)
 	}
-	return ask[api.NewClaim](ctx, c, &call{method: http.MethodPost, path: claimsPath, body: body, once: true, header: http.Header{"Content-Type": {"application/json"}}})
+	return ask[v1.NewClaim](ctx, c, &call{method: http.MethodPost, path: claimsPath, body: body, once: true, header: http.Header{"Content-Type": {"application/json"}}})
 }
 
 // RevokeClaim takes a claim away on all nodes.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // ndjson is one message per line.
@@ -26,11 +26,11 @@ func NewKey() string { return rand.Text() }
 // Publish sends messages, one per line, and returns when they are durable. It is
 // repeated under one Idempotency-Key until the outcome is known; key "" draws
 // one. The counts hold beside an *Error too, where the node gave them.
-func (c *Client) Publish(ctx context.Context, lines []byte, key string) (api.Counts, error) {
+func (c *Client) Publish(ctx context.Context, lines []byte, key string) (v1.Counts, error) {
 	if key == "" {
 		key = NewKey()
 	}
-	return counted(ask[api.Counts](ctx, c, &call{
+	return counted(ask[v1.Counts](ctx, c, &call{
 		method: http.MethodPost, path: "/api/v1/telemetry", body: lines,
 		header: http.Header{"Content-Type": {ndjson}, "Idempotency-Key": {key}},
 	}))
@@ -38,29 +38,29 @@ func (c *Client) Publish(ctx context.Context, lines []byte, key string) (api.Cou
 
 // PublishStream sends one long request as r is read, without a repeat; key may
 // be "". Use Upload for more than a node takes in one body.
-func (c *Client) PublishStream(ctx context.Context, r io.Reader, key string) (api.Counts, error) {
+func (c *Client) PublishStream(ctx context.Context, r io.Reader, key string) (v1.Counts, error) {
 	header := http.Header{"Content-Type": {ndjson}}
 	if key != "" {
 		header["Idempotency-Key"] = []string{key}
 	}
-	return counted(ask[api.Counts](ctx, c, &call{method: http.MethodPost, path: "/api/v1/telemetry", stream: r, header: header}))
+	return counted(ask[v1.Counts](ctx, c, &call{method: http.MethodPost, path: "/api/v1/telemetry", stream: r, header: header}))
 }
 
 // PublishBatch sends publishes by topic, and returns an acknowledgement for each. It is not repeated: after an error, the caller
 // sends the batch again with Dup set.
-func (c *Client) PublishBatch(ctx context.Context, b *api.PublishBatch) ([]api.PublishAck, error) {
+func (c *Client) PublishBatch(ctx context.Context, b *v1.PublishBatch) ([]v1.PublishAck, error) {
 	body, err := json.Marshal(b)
 	if err != nil {
 		return nil, fmt.Errorf("encode publishes: %w", err)
 	}
-	answer, err := ask[api.PublishAcks](ctx, c, &call{
+	answer, err := ask[v1.PublishAcks](ctx, c, &call{
 		method: http.MethodPost, path: "/api/v1/telemetry/publishes", body: body, header: http.Header{"Content-Type": {"application/json"}}, once: true,
 	})
 	return answer.Acks, err
 }
 
 // counted takes the counts out of a problem.
-func counted(counts api.Counts, err error) (api.Counts, error) {
+func counted(counts v1.Counts, err error) (v1.Counts, error) {
 	var e *Error
 	if errors.As(err, &e) && e.Counts != nil {
 		return *e.Counts, err
@@ -81,7 +81,7 @@ type UploadConfig struct {
 	Key string
 	// Progress is called after every request, in the order of the input, with
 	// the lines that are settled so far (Skip included); may be nil.
-	Progress func(lines int64, counts api.Counts)
+	Progress func(lines int64, counts v1.Counts)
 	// Rejected is called for every line that was not applied, before Progress;
 	// line counts from 1; may be nil.
 	Rejected func(line int64, reason string)
@@ -99,7 +99,7 @@ type batch struct {
 	first  int64 // line, from 1
 	lines  int64
 	body   []byte
-	counts api.Counts
+	counts v1.Counts
 	err    error
 	done   chan struct{}
 }
@@ -107,7 +107,7 @@ type batch struct {
 // Upload sends NDJSON of any length in batches and returns the counts of what is
 // settled; Errors is empty in them, see Rejected. A batch that is refused as a
 // whole because every message is bad does not end the upload.
-func (c *Client) Upload(ctx context.Context, r io.Reader, cfg UploadConfig) (api.Counts, error) {
+func (c *Client) Upload(ctx context.Context, r io.Reader, cfg UploadConfig) (v1.Counts, error) {
 	if cfg.Lines <= 0 {
 		cfg.Lines = uploadLinesDefault
 	}
@@ -149,7 +149,7 @@ func (c *Client) Upload(ctx context.Context, r io.Reader, cfg UploadConfig) (api
 }
 
 // collect waits for the batches in their order.
-func collect(queue <-chan *batch, cfg *UploadConfig) (total api.Counts, err error) {
+func collect(queue <-chan *batch, cfg *UploadConfig) (total v1.Counts, err error) {
 	for b := range queue {
 		<-b.done
 		if b.err != nil {
@@ -172,19 +172,19 @@ func collect(queue <-chan *batch, cfg *UploadConfig) (total api.Counts, err erro
 	return total, nil
 }
 
-func (c *Client) publishBatch(ctx context.Context, b *batch, cfg *UploadConfig) (api.Counts, error) {
+func (c *Client) publishBatch(ctx context.Context, b *batch, cfg *UploadConfig) (v1.Counts, error) {
 	r := &call{method: http.MethodPost, path: "/api/v1/telemetry", body: b.body, header: http.Header{
 		"Content-Type": {ndjson}, "Idempotency-Key": {fmt.Sprintf("%s-%d", cfg.Key, b.first)},
 	}}
 	if cfg.Compress {
 		z, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 		if err != nil {
-			return api.Counts{}, fmt.Errorf("compress a batch: %w", err)
+			return v1.Counts{}, fmt.Errorf("compress a batch: %w", err)
 		}
 		r.body = z.EncodeAll(b.body, nil)
 		r.header["Content-Encoding"] = []string{"zstd"}
 	}
-	counts, err := counted(ask[api.Counts](ctx, c, r))
+	counts, err := counted(ask[v1.Counts](ctx, c, r))
 	var e *Error
 	if errors.As(err, &e) && e.Counts != nil && (e.Status == http.StatusUnprocessableEntity || e.Status == http.StatusRequestEntityTooLarge) && counts.Received > 0 {
 		return counts, nil // every message of it is bad, which the counts say

@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // ShadowID names a shadow.
@@ -33,7 +33,7 @@ type Shadow struct {
 	Timestamp int64           `json:"timestamp"` // seconds
 }
 
-// Shadow reads one, never stale; api.ErrNotFound if there is none. With writers its metadata says who has written each field.
+// Shadow reads one, never stale; v1.ErrNotFound if there is none. With writers its metadata says who has written each field.
 func (c *Client) Shadow(ctx context.Context, id ShadowID, writers bool) (Shadow, error) {
 	var query url.Values
 	if writers {
@@ -43,8 +43,8 @@ func (c *Client) Shadow(ctx context.Context, id ShadowID, writers bool) (Shadow,
 }
 
 // UpdateShadow sends a request such as {"state":{"desired":{"on":true}}}. If version is not nil, it has an effect only at that one,
-// 0 being no shadow, and is api.ErrPrecondition otherwise. It may be sent several times and has one effect all the same; after
-// an api.ErrUnavailable it may have had it.
+// 0 being no shadow, and is v1.ErrPrecondition otherwise. It may be sent several times and has one effect all the same; after
+// an v1.ErrUnavailable it may have had it.
 func (c *Client) UpdateShadow(ctx context.Context, id ShadowID, request []byte, version *uint64) (Shadow, error) {
 	return ask[Shadow](ctx, c, &call{method: http.MethodPost, path: id.path(), body: request, header: shadowHeader(version)})
 }
@@ -64,6 +64,6 @@ func shadowHeader(version *uint64) http.Header {
 
 // Shadows lists the names of the named shadows of a device.
 func (c *Client) Shadows(ctx context.Context, device string) ([]string, error) {
-	list, err := get[api.ShadowList](ctx, c, ShadowID{Device: device}.path()+"s", nil)
+	list, err := get[v1.ShadowList](ctx, c, ShadowID{Device: device}.path()+"s", nil)
 	return list.Shadows, err
 }

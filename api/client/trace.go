@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // TraceQuery selects messages for Trace.
@@ -16,6 +16,6 @@ type TraceQuery struct {
 }
 
 // Trace tells the way of the latest messages of a device, and what was refused.
-func (c *Client) Trace(ctx context.Context, device string, q TraceQuery) (api.Trace, error) {
-	return get[api.Trace](ctx, c, "/api/v1/devices/"+url.PathEscape(device)+"/trace", listValues(cmp.Or(q.Limit, api.TraceLimitDefault), "", q.From, q.To))
+func (c *Client) Trace(ctx context.Context, device string, q TraceQuery) (v1.Trace, error) {
+	return get[v1.Trace](ctx, c, "/api/v1/devices/"+url.PathEscape(device)+"/trace", listValues(cmp.Or(q.Limit, v1.TraceLimitDefault), "", q.From, q.To))
 }

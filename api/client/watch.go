@@ -8,11 +8,11 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // Maintain says that nothing of a device is an anomaly until a time;
-// api.ErrNotFound when the device is not known.
+// v1.ErrNotFound when the device is not known.
 func (c *Client) Maintain(ctx context.Context, device string, until time.Time) error {
 	return c.put(ctx, "/api/v1/devices/"+url.PathEscape(device)+"/maintenance", map[string]any{"until": until.UTC()})
 }
@@ -23,14 +23,14 @@ func (c *Client) EndMaintenance(ctx context.Context, device string) error {
 	return err
 }
 
-// Normal says that an anomaly was none; api.ErrNotFound when it is not listed.
+// Normal says that an anomaly was none; v1.ErrNotFound when it is not listed.
 func (c *Client) Normal(ctx context.Context, id string) error {
 	return c.act(ctx, http.MethodPost, "/api/v1/anomalies/"+url.PathEscape(id)+"/normal")
 }
 
 // WatchSettings are the target of false alarms and the physical ranges.
-func (c *Client) WatchSettings(ctx context.Context) (api.WatchSettings, error) {
-	return get[api.WatchSettings](ctx, c, "/api/v1/anomalies/settings", nil)
+func (c *Client) WatchSettings(ctx context.Context) (v1.WatchSettings, error) {
+	return get[v1.WatchSettings](ctx, c, "/api/v1/anomalies/settings", nil)
 }
 
 // SetTarget sets how many false alarms a device may raise in 30 days.
@@ -39,7 +39,7 @@ func (c *Client) SetTarget(ctx context.Context, perMonth float64) error {
 }
 
 // SetRange says what a sensor can measure.
-func (c *Client) SetRange(ctx context.Context, r api.SensorRange) error {
+func (c *Client) SetRange(ctx context.Context, r v1.SensorRange) error {
 	return c.put(ctx, "/api/v1/anomalies/ranges/"+url.PathEscape(r.Sensor), map[string]any{"min": r.Min, "max": r.Max})
 }
 

@@ -16,23 +16,24 @@ type alarm struct {
 }
 
 // remedies go by the words of an alarm; the first that fits counts. Many alarms name their remedy themselves, and get only a page.
+// The patterns also cover the wording of older releases, whose nodes report alarms during a rolling upgrade.
 var remedies = []struct{ words, remedy, page string }{
-	{`have no leader|has no quorum`, "Messages of these shards are not acknowledged, and devices send them again. Start the nodes that are away; with a majority of its copies a shard goes on by itself.", "runbooks/quorum-lost.md"},
-	{`^zone .* is lost`, "Shards with copies in two other zones go on. Bring the zone back, and stop no other node until then.", "runbooks/zone-lost.md"},
-	{`^node (\S+) .* is (?:dead|suspect)$`, "Start it again, and it catches up by itself. If it is gone for good: `sluice nodes evict $1`, and start another one in its zone.", "runbooks/node-lost.md"},
-	{`database: (?:TimescaleDB job|TimescaleDB.s job|cannot check)`, "", "operations/database.md"},
-	{`database: the parent table`, "", "operations/database.md"},
-	{`database: `, "Nothing is lost while the log has room. Bring the database back; the rows follow by themselves.", "runbooks/database-down.md"},
-	{`of its disk budget`, "The store takes rows more slowly than they come. Find out why, or give the log more room with `wal.max_mib`.", "runbooks/backlog-growing.md"},
-	{`disk is (nearly )?full|inodes|refuses telemetry`, "Free or add space on that disk.", "runbooks/disk-filling.md"},
-	{`expires in|has expired|certificates of`, "Renew it before it ends.", "runbooks/certificate-expiring.md"},
-	{`clock`, "Have NTP set the clock of that machine.", "runbooks/clock-skew.md"},
-	{`is older than the cluster`, "Run the version of the others there.", "runbooks/failed-deployment.md"},
-	{`damaged`, "The copy is rebuilt from its peers. Check the disk of that node.", "runbooks/data-damaged.md"},
-	{`do not vote yet`, "That ends by itself once the node runs and has caught up. Stop no other node until then.", "operations/failures.md"},
-	{`no connection to node|no other node is reached`, "See that the nodes reach each other's ports, and have the same `cluster.secret` and authority.", "operations/failures.md"},
-	{`should be the same on all nodes`, "Give the nodes one value, and restart them one after the other.", "operations/configuration.md"},
-	{``, "", "operations/failures.md"},
+	{`have no leader|has no quorum`, "Messages for these shards are not acknowledged, so devices will resend them. Start the offline nodes; a shard recovers automatically once a majority of its replicas is available.", "runbooks/quorum-lost.md"},
+	{`^zone .* is lost`, "Shards with replicas in two other zones remain available. Restore the zone, and do not stop any other node until then.", "runbooks/zone-lost.md"},
+	{`^node (\S+) .* is (?:dead|suspect)$`, "Restart the node; it catches up automatically. If it is permanently lost, run `sluice nodes evict $1` and start a replacement in the same zone.", "runbooks/node-lost.md"},
+	{`database: (?:TimescaleDB job|TimescaleDB.s job|cannot check)`, "", "guides/database.md"},
+	{`database: the parent table`, "", "guides/database.md"},
+	{`database: `, "No data is lost while the log has space. Bring the database back online; pending rows are written automatically.", "runbooks/database-down.md"},
+	{`of its disk budget`, "Rows are arriving faster than the store can write them. Find the cause, or increase `wal.max_mib`.", "runbooks/backlog-growing.md"},
+	{`disk is (nearly )?full|inodes|(?:rejecting|refuses) telemetry`, "Free or add space on that disk.", "runbooks/disk-filling.md"},
+	{`expires in|expired at|has expired|certificates of`, "Renew it before it expires.", "runbooks/certificate-expiring.md"},
+	{`clock`, "Synchronise that machine's clock with NTP.", "runbooks/clock-skew.md"},
+	{`is older than the cluster`, "Upgrade that node to the version the other nodes run.", "runbooks/failed-deployment.md"},
+	{`damaged|corrupt`, "The replica is rebuilt from its peers. Check that node's disk.", "runbooks/data-damaged.md"},
+	{`do not vote yet`, "This resolves automatically once the node is running and has caught up. Do not stop any other node until then.", "guides/failures.md"},
+	{`no connection to node|no other node is reached`, "Check that the nodes can reach each other's ports and use the same `cluster.secret` and CA.", "guides/failures.md"},
+	{`should be the same on all nodes`, "Set the same value on all nodes, and restart them one at a time.", "reference/configuration.md"},
+	{``, "", "guides/failures.md"},
 }
 
 func alarmsOf(status *api.Status) (out []alarm) {
@@ -60,7 +61,7 @@ func lostZones(nodes []api.Node) (out []string) {
 	}
 	for zone, ids := range dead {
 		if len(ids) > 1 && !lives[zone] {
-			out = append(out, "zone "+string(zone)+" is lost: none of "+strings.Join(ids, ", ")+" answers")
+			out = append(out, "zone "+string(zone)+" is lost: none of "+strings.Join(ids, ", ")+" is reachable")
 		}
 	}
 	slices.Sort(out)

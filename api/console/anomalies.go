@@ -49,7 +49,7 @@ func showInbox(v *visit) (answer, error) {
 	query, id := v.r.URL.Query(), v.r.PathValue("id")
 	open, ok := inboxViews[query.Get("show")]
 	if !ok {
-		return nil, failure(http.StatusBadRequest, "show is open or closed, not %.40q: leave it out for both.", query.Get("show"))
+		return nil, failure(http.StatusBadRequest, "show must be open or closed, not %.40q: omit it to show both.", query.Get("show"))
 	}
 	data := inbox{Chosen: id != ""}
 	if len(query) > 0 {
@@ -69,7 +69,7 @@ func showInbox(v *visit) (answer, error) {
 	case data.Chosen:
 		a, err := v.api.Anomaly(v.ctx(), id)
 		if errors.Is(err, api.ErrNotFound) {
-			return nil, failure(http.StatusNotFound, "There is no anomaly %.140q, or it is no longer among the latest 10,000 of its shard. Anomalies lists those that there are.", id)
+			return nil, failure(http.StatusNotFound, "Anomaly %.140q does not exist or is no longer among the latest 10,000 in its shard. See the Anomalies page.", id)
 		} else if err != nil {
 			return nil, err
 		}

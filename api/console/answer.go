@@ -83,9 +83,9 @@ func (v *visit) failed(err error) answer {
 		return v.loginFor(p)
 	}
 	title := map[int]string{
-		http.StatusNotFound: "Not found", http.StatusServiceUnavailable: "The cluster cannot answer now", http.StatusInternalServerError: "Something went wrong",
+		http.StatusNotFound: "Not found", http.StatusServiceUnavailable: "Cluster unavailable", http.StatusInternalServerError: "Something went wrong",
 	}[p.Status]
-	return view{template: "failure", title: cmp.Or(title, "That did not work"), status: p.Status, data: struct {
+	return view{template: "failure", title: cmp.Or(title, "Request failed"), status: p.Status, data: struct {
 		Detail string
 		Retry  bool
 		Back   string

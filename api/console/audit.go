@@ -15,7 +15,7 @@ import (
 func auditPages() []page {
 	return []page{
 		{pattern: "GET /audit", role: auth.Admin, title: "Audit", menu: 60, handle: listAudit},
-		{pattern: "GET /audit/check", role: auth.Admin, title: "Check of the audit log", handle: checkAudit},
+		{pattern: "GET /audit/check", role: auth.Admin, title: "Audit log verification", handle: checkAudit},
 	}
 }
 
@@ -38,7 +38,7 @@ func askAudit(v *visit) (l auditList, err error) {
 	if found.below != "" {
 		at, _, _ := strings.Cut(found.below, "_")
 		if end = instant(at); end.IsZero() {
-			return l, failure(http.StatusBadRequest, "the cursor %.60q was not given for this list: leave it out to begin again", found.below)
+			return l, failure(http.StatusBadRequest, "invalid cursor %.60q for this list: omit it to start over", found.below)
 		}
 		s.To = end.Add(time.Microsecond)
 	}
@@ -52,7 +52,7 @@ func askAudit(v *visit) (l auditList, err error) {
 			}
 			r := audit.Record{Chain: &audit.Link{}}
 			if err := json.Unmarshal(line, &r); err != nil {
-				return l, fmt.Errorf("read a record of the audit log: %w", err)
+				return l, fmt.Errorf("read audit record: %w", err)
 			}
 			found.add(fmt.Sprintf("%s_%020d", r.Time, r.Chain.Seq), r)
 		}

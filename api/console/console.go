@@ -50,11 +50,11 @@ type Console struct {
 // New makes a console; templates and files are read when they are first asked for.
 func New(logger *slog.Logger, cfg Config, api API) (*Console, error) {
 	if len(cfg.Secrets) == 0 || cfg.Secrets[0] == "" {
-		return nil, errors.New("configure console: there is no secret to seal cookies with")
+		return nil, errors.New("configure console: no secret for encrypting cookies")
 	}
 	jar, err := newCookies(cfg.Secrets)
 	if err != nil {
-		return nil, fmt.Errorf("derive the key of cookies: %w", err)
+		return nil, fmt.Errorf("derive cookie key: %w", err)
 	}
 	c := &Console{logger: logger, cfg: cfg, api: api, cookies: jar, mux: http.NewServeMux(), pages: map[string]*page{}}
 	for _, p := range pages() {

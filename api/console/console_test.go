@@ -176,7 +176,7 @@ func TestEveryPageAsksForItsRole(t *testing.T) {
 		}
 		for role, b := range map[auth.Role]*browser{auth.Viewer: viewer, auth.Operator: operator} {
 			if !role.May(p.role) {
-				b.send(method, path, "").has(http.StatusForbidden, form, "needs the role "+string(p.role))
+				b.send(method, path, "").has(http.StatusForbidden, form, "requires the role "+string(p.role))
 			}
 		}
 	}
@@ -236,7 +236,7 @@ func TestLoginsThatFailSayWhy(t *testing.T) {
 	s := newSite(t, auth.None)
 	b := s.browser(auth.None)
 	for shown, want := range map[string]string{
-		" ": "is missing", "sluice_x": "is not known", "a\nb\x00": "is not known", s.secrets[auth.Telemetry]: "needs the role viewer", strings.Repeat("x", 20_000): "too many for cookies",
+		" ": "is missing", "sluice_x": "Unknown token", "a\nb\x00": "Unknown token", s.secrets[auth.Telemetry]: "requires the role viewer", strings.Repeat("x", 20_000): "does not fit in cookies",
 	} {
 		if r := b.post("/login", url.Values{"token": {shown}}).has(0, want); len(r.Cookies()) > 0 || len(shown) > 9 && strings.Contains(r.body, shown) {
 			t.Errorf("%.20q has left a cookie, or is in the page", shown)
@@ -272,7 +272,7 @@ func TestWhatEverybodyMayNeedsNoLogin(t *testing.T) {
 	path := s.quarantine("no telemetry")
 	b := s.browser(auth.None)
 	b.get(path).has(http.StatusOK, ">Log in</a>", "!Replay")
-	b.post("/login", url.Values{"token": {"sluice_x"}}).has(http.StatusUnauthorized, "is not known")
+	b.post("/login", url.Values{"token": {"sluice_x"}}).has(http.StatusUnauthorized, "Unknown token")
 	b = s.browser(auth.Operator)
 	b.get(path).has(http.StatusOK, "Replay")
 	must(t, s.tokens.Set(nil))
@@ -280,7 +280,7 @@ func TestWhatEverybodyMayNeedsNoLogin(t *testing.T) {
 
 	open := newSite(t, auth.Admin).browser(auth.None)
 	open.get("/quarantine").has(http.StatusOK, `href="/audit"`, "!Log in")
-	open.post("/login", url.Values{"token": {"sluice_x"}}).has(http.StatusUnauthorized, "go on without one")
+	open.post("/login", url.Values{"token": {"sluice_x"}}).has(http.StatusUnauthorized, "continue without one")
 }
 
 func TestOtherSitesPostNothing(t *testing.T) {
@@ -289,29 +289,29 @@ func TestOtherSitesPostNothing(t *testing.T) {
 	b := s.browser(auth.Operator)
 	for _, header := range [][]string{{"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "http://other.invalid"}, {"Origin", "null"}} {
 		for _, to := range []string{path, "/login", "/logout"} {
-			b.post(to, url.Values{"do": {"drop"}}, header...).has(http.StatusForbidden, "another site")
+			b.post(to, url.Values{"do": {"drop"}}, header...).has(http.StatusForbidden, "origin request rejected")
 		}
 	}
 	r := b.get(path+"?do=drop").has(http.StatusOK, "Log out")
 	if p := r.Header.Get("Content-Security-Policy"); !strings.Contains(p, "frame-ancestors 'none'") || strings.Contains(p, "unsafe") || r.Header.Get("Cache-Control") != "no-store" {
 		t.Errorf("headers: %v", r.Header)
 	}
-	b.post(path, url.Values{"do": {"drop"}}, "Origin", s.url).has(http.StatusOK, "is dropped")
-	b.get("/quarantine").has(http.StatusOK, "!is dropped")
+	b.post(path, url.Values{"do": {"drop"}}, "Origin", s.url).has(http.StatusOK, "was dropped")
+	b.get("/quarantine").has(http.StatusOK, "!was dropped")
 	b.get(path).has(http.StatusNotFound, "replayed or dropped")
 }
 
 func TestUnknownAddressesAreExplainedToBrowsersAndStayProblemsForPrograms(t *testing.T) {
 	b := newSite(t, auth.None).browser(auth.None)
-	b.get("/dashboard/<b>", "Accept", asBrowser).has(0, "No such page", `href="/quarantine"`, "/openapi.json", "!Did you mean", "!<b>")
+	b.get("/dashboard/<b>", "Accept", asBrowser).has(0, "Page not found", `href="/quarantine"`, "/openapi.json", "!Did you mean", "!<b>")
 	b.get("/Job/x/", "Accept", asBrowser).has(0, `Did you mean <a href="/jobs/x">`)
 	b.get("/audit/x/y", "Accept", asBrowser).has(0, `Did you mean <a href="/audit">`)
 	for _, accept := range []string{"", "*/*", "application/json", "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2"} {
 		for _, path := range []string{"/nothing", "/api/v1/nothing", "/static/", "/static/nothing.js"} {
-			b.get(path, "Accept", accept).has(http.StatusNotFound, `"detail":"there is no route `+path)
+			b.get(path, "Accept", accept).has(http.StatusNotFound, `"detail":"unknown route `+path)
 		}
 	}
-	b.get("/", "Accept", "application/json").has(http.StatusNotFound, `"detail":"there is no route /`)
+	b.get("/", "Accept", "application/json").has(http.StatusNotFound, `"detail":"unknown route /`)
 	b.send(http.MethodDelete, "/api/v1/status", "", "Accept", asBrowser).has(http.StatusMethodNotAllowed, `"detail"`)
 	b.get("/api/v1/status", "Accept", asBrowser).has(http.StatusUnauthorized, `"detail"`)
 }
@@ -334,7 +334,7 @@ func (s stalled) Quarantined(ctx context.Context, _ api.QuarantineQuery) ([]api.
 func TestASlowPageSendsItsFrameAhead(t *testing.T) {
 	q := stalled{with: make(chan error)}
 	b := newSite(t, auth.Viewer, func(b *api.Backend) { b.Quarantine = q }).browser(auth.None)
-	for want, err := range map[string]error{"is in quarantine": nil, "data-retry>": &api.UnavailableError{Reason: "shard 3 has no leader"}, "left": errors.New("")} {
+	for want, err := range map[string]error{"No quarantined messages": nil, "data-retry>": &api.UnavailableError{Reason: "shard 3 has no leader"}, "left": errors.New("")} {
 		req, _ := http.NewRequest(http.MethodGet, b.url+"/quarantine", nil)
 		req.Header.Set("Accept", asBrowser)
 		res, failed := b.http.Do(req)

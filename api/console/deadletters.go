@@ -67,12 +67,12 @@ func settleDeadLetter(v *visit) (answer, error) {
 	form, done := v.r.PostForm, ""
 	switch act := form.Get("do"); act {
 	case "drop":
-		done, err = "is dropped", v.api.DropDeadLetter(v.ctx(), l.ID)
+		done, err = "was dropped", v.api.DropDeadLetter(v.ctx(), l.ID)
 	case "replay":
-		done, err = "is stored", v.api.ReplayDeadLetter(v.ctx(), l.ID)
+		done, err = "was stored", v.api.ReplayDeadLetter(v.ctx(), l.ID)
 	case "correct":
 		l.Draft = draftReading{Time: strings.TrimSpace(form.Get("time")), Sensor: form.Get("sensor"), Value: strings.TrimSpace(form.Get("value"))}
-		done, err = "is replaced by the corrected reading; should the database refuse that, too, it will be listed here", correct(v, &l)
+		done, err = "was replaced by the corrected reading; if the database rejects that too, it will be listed here", correct(v, &l)
 	default:
 		return nil, unknownAct(act, "correct, replay or drop")
 	}
@@ -86,30 +86,30 @@ func settleDeadLetter(v *visit) (answer, error) {
 // correct publishes the draft, and drops the letter once that is durable.
 func correct(v *visit, l *deadLetter) error {
 	if l.Kind != "reading" {
-		return failure(http.StatusBadRequest, "only readings can be corrected: replay this one as it is, or drop it")
+		return failure(http.StatusBadRequest, "only readings can be corrected: replay this row unchanged, or drop it")
 	}
 	at, err := api.ParseTime(l.Draft.Time)
 	if err != nil {
-		return failure(http.StatusBadRequest, "the time %v", err)
+		return failure(http.StatusBadRequest, "invalid time: %v", err)
 	}
 	value, err := strconv.ParseFloat(l.Draft.Value, 64)
 	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
-		return failure(http.StatusBadRequest, "the value %.40q is no number: write it as 21.5", l.Draft.Value)
+		return failure(http.StatusBadRequest, "invalid value %.40q: use a number such as 21.5", l.Draft.Value)
 	}
 	message, err := json.Marshal(map[string]any{"device_id": l.Device, "timestamp": at, "sensors": map[string]float64{l.Draft.Sensor: value}})
 	if err != nil {
-		return fmt.Errorf("write the message: %w", err)
+		return fmt.Errorf("encode message: %w", err)
 	}
 	switch counts, err := v.api.Publish(v.ctx(), message, ""); {
 	case len(counts.Errors) > 0 && counts.Unknown == 0:
-		return failure(http.StatusUnprocessableEntity, "the reading is not accepted: %s", counts.Errors[0].Reason)
+		return failure(http.StatusUnprocessableEntity, "the reading was rejected: %s", counts.Errors[0].Reason)
 	case err != nil:
 		return err
 	case counts.Applied == 0:
-		return failure(http.StatusConflict, "the cluster has had this very reading before, so the letter stays: change the reading, replay it as it is, or drop it")
+		return failure(http.StatusConflict, "this reading is a duplicate, so the dead letter was kept: change the reading, replay it unchanged, or drop it")
 	}
 	if err := v.api.DropDeadLetter(v.ctx(), l.ID); err != nil && !errors.Is(err, api.ErrNotFound) {
-		return failure(problemOf(err).Status, "the corrected reading is accepted, but the letter is still there, so drop it: %s", detail(err))
+		return failure(problemOf(err).Status, "the corrected reading was accepted, but the dead letter must be dropped manually: %s", detail(err))
 	}
 	return nil
 }

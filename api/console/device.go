@@ -72,7 +72,7 @@ type shadowState struct {
 func showDevice(v *visit) (answer, error) {
 	p := devicePage{ID: v.r.PathValue("id"), CommandID: api.NewCommandID()}
 	if !telemetry.ValidDeviceID(p.ID) {
-		return nil, failure(http.StatusNotFound, "No device can be named %.140q: an id is 1 to 128 of A-Z a-z 0-9 . _ : @ = ~ -. Devices lists those that there are.", p.ID)
+		return nil, failure(http.StatusNotFound, "Invalid device id %.140q: use 1 to 128 characters from A-Z a-z 0-9 . _ : @ = ~ -. See the Devices page.", p.ID)
 	}
 	var err error
 	path := "/api/v1/devices/" + url.PathEscape(p.ID)

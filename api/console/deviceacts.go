@@ -10,7 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 )
 
 // backToDevice leads to the page on which a form was.
@@ -24,19 +24,19 @@ func backToDevice(v *visit, notice string, err error) (answer, error) {
 func maintainDevice(v *visit) (answer, error) {
 	id, length := v.r.PathValue("id"), v.r.PostFormValue("for")
 	if length == "end" {
-		return backToDevice(v, "The maintenance of "+id+" has ended.", v.api.EndMaintenance(v.ctx(), id))
+		return backToDevice(v, "Maintenance of "+id+" has ended.", v.api.EndMaintenance(v.ctx(), id))
 	}
-	d, err := clock.ParseDuration(length)
+	d, err := duration.Parse(length)
 	if err != nil {
-		return nil, failure(http.StatusBadRequest, "%.40q is no length of a maintenance: use one such as 4h or 7d.", length)
+		return nil, failure(http.StatusBadRequest, "Invalid maintenance duration %.40q: use a value such as 4h or 7d.", length)
 	}
-	return backToDevice(v, id+" raises no anomalies for "+length+".", v.api.Maintain(v.ctx(), id, time.Now().Add(d)))
+	return backToDevice(v, id+" will raise no anomalies for "+length+".", v.api.Maintain(v.ctx(), id, time.Now().Add(d)))
 }
 
 func desireOfDevice(v *visit) (answer, error) {
 	var desired map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(v.r.PostFormValue("desired")), &desired); err != nil || len(desired) == 0 {
-		return nil, failure(http.StatusBadRequest, `That is no JSON object with a field, and nothing has changed. Go back, and write for example {"on": true}.`)
+		return nil, failure(http.StatusBadRequest, `The desired state must be a non-empty JSON object, such as {"on": true}. Nothing was changed. Go back and correct it.`)
 	}
 	update, err := json.Marshal(map[string]any{"state": map[string]any{"desired": desired}})
 	if err != nil {
@@ -50,18 +50,18 @@ func commandDevice(v *visit) (answer, error) {
 	r := api.CommandRequest{ID: v.r.PostFormValue("command"), Name: strings.TrimSpace(v.r.PostFormValue("name"))}
 	if payload := strings.TrimSpace(v.r.PostFormValue("payload")); payload != "" {
 		if err := json.Unmarshal([]byte(payload), &r.Payload); err != nil {
-			return nil, failure(http.StatusBadRequest, "The payload is no JSON (%v), and nothing was sent. Go back and mend it, or leave it empty.", err)
+			return nil, failure(http.StatusBadRequest, "The payload is not valid JSON (%v). Nothing was sent. Go back and correct it, or leave it empty.", err)
 		}
 	}
 	_, err := v.api.SendCommand(v.ctx(), v.r.PathValue("id"), r)
-	return backToDevice(v, "The command is on its way, for an hour at most.", err)
+	return backToDevice(v, "Command queued. It expires in one hour.", err)
 }
 
 func cancelCommand(v *visit) (answer, error) {
 	_, err := v.api.CancelCommand(v.ctx(), v.r.PathValue("id"), v.r.PathValue("command"), false)
-	return backToDevice(v, "The command is taken back.", err)
+	return backToDevice(v, "Command canceled.", err)
 }
 
 func revokeCredential(v *visit) (answer, error) {
-	return backToDevice(v, "The credential is revoked.", v.api.Revoke(v.ctx(), v.r.PathValue("id"), v.r.PathValue("credential")))
+	return backToDevice(v, "Credential revoked.", v.api.Revoke(v.ctx(), v.r.PathValue("id"), v.r.PathValue("credential")))
 }

@@ -70,7 +70,7 @@ func listDevices(v *visit) (answer, error) {
 	data := deviceList{Filters: deviceFilters, Filtered: search+show+typed != ""}
 	i := slices.IndexFunc(deviceFilters, func(f deviceFilter) bool { return f.Name == show })
 	if i < 0 {
-		data.Problem = "There is no filter " + strconv.Quote(show) + ": choose one under Show."
+		data.Problem = "Unknown filter " + strconv.Quote(show) + ": choose one under Show."
 		return view{template: "devices", data: data, status: http.StatusBadRequest}, nil
 	}
 	var list api.DeviceList

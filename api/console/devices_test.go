@@ -36,9 +36,9 @@ func TestDevicePagesSayWhatTheClusterCannotDo(t *testing.T) {
 		s.cluster.Insert(id, store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: 1})
 	}
 	b := s.browser(auth.None)
-	b.get("/devices?q=ump").has(http.StatusOK, "only at ids", "/devices/pump-1", "!valve-1")
-	b.get("/devices?q="+url.QueryEscape(`" or id like "`)).has(http.StatusOK, "No device is found")
-	b.get("/devices/away").has(http.StatusOK, "Shard 3 has no leader", "Last messages", "!No device of this id")
+	b.get("/devices?q=ump").has(http.StatusOK, "matches only ids", "/devices/pump-1", "!valve-1")
+	b.get("/devices?q="+url.QueryEscape(`" or id like "`)).has(http.StatusOK, "No matching devices")
+	b.get("/devices/away").has(http.StatusOK, "Shard 3 has no leader", "Recent messages", "!Device not found")
 	b.get("/devices?show=broken").has(http.StatusBadRequest, "choose one")
 }
 
@@ -67,7 +67,7 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 		{telemetry.Anomaly{Device: "pump-1", Cause: "health: low", Sensor: "battery", Value: 12}, []string{"<dd>12</dd>", "!Expected"}},
 		{telemetry.Anomaly{Device: "pump-1", Cause: "spike", Sensor: "t", Value: 1e9 + 9, Expected: 1e9, Low: 1e9 - 1, High: 1e9 + 1}, []string{"999999999.00 to 1000000001.00"}},
 		{telemetry.Anomaly{Device: "model:m1", Cause: "drift", Sensor: "t", Shares: "12 of 40 devices"}, []string{"many devices of model m1", "12 of 40", "data-plot", "!maintenance"}},
-		{telemetry.Anomaly{Device: "deleted", Cause: "spike", Sensor: "t"}, []string{"no readings to plot", "This was normal"}},
+		{telemetry.Anomaly{Device: "deleted", Cause: "spike", Sensor: "t"}, []string{"no readings to plot", "Mark as normal"}},
 	} {
 		c.ID, c.Opened, c.Severity = fmt.Sprint("0-1-", i), 2e6, 60
 		s.cluster.AddAnomaly(api.EventOpened, c.Anomaly)

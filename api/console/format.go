@@ -21,8 +21,8 @@ import (
 
 // functions are those of the templates.
 var functions = template.FuncMap{
-	"time": timeElement, "ago": agoElement, "duration": duration,
-	"seconds": func(n any) string { return duration(time.Duration(float(n) * float64(time.Second))) },
+	"time": timeElement, "ago": agoElement, "duration": formatDuration,
+	"seconds": func(n any) string { return formatDuration(time.Duration(float(n) * float64(time.Second))) },
 	"hours":   func(n any) string { return obs.Hours(float(n)) },
 	"percent": func(share any) string { return count(100*float(share)) + " %" },
 	"count":   count, "number": number, "rate": rate, "float": float, "bytes": byteSize, "plural": plural,
@@ -84,14 +84,14 @@ func agoElement(at any) template.HTML {
 	}
 	text := "just now"
 	if d := time.Since(t).Truncate(time.Second); d > 0 {
-		text = duration(d) + " ago"
+		text = formatDuration(d) + " ago"
 	} else if d < -time.Second {
-		text = "in " + duration(-d)
+		text = "in " + formatDuration(-d)
 	}
 	return template.HTML(fmt.Sprintf(`<time class="ago" datetime="%s">%s</time>`, t.Format(datetimeForm), text))
 }
 
-func duration(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	short := func(x float64, unit string) string {
 		if x >= 10 {
 			return fmt.Sprintf("%.0f %s", x, unit)
@@ -100,7 +100,7 @@ func duration(d time.Duration) string {
 	}
 	switch {
 	case d < 0:
-		return "-" + duration(-max(d, -math.MaxInt64))
+		return "-" + formatDuration(-max(d, -math.MaxInt64))
 	case d < time.Millisecond:
 		return fmt.Sprintf("%d µs", d.Microseconds())
 	case d < time.Second:

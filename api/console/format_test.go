@@ -15,7 +15,7 @@ func TestValuesAreWrittenForPeople(t *testing.T) {
 		{number(api.Float(21.5249)), "21.52"}, {number(101325.4), "101,325"}, {number(math.NaN()), absent}, {number(1e300), "1e+300"},
 		{rate(0), "0"}, {rate(0.001), "0.1"}, {rate(9.99), "10"}, {rate(1999.6), "2,000"},
 		{byteSize(1023), "1,023 B"}, {byteSize(1536), "1.5 KiB"}, {byteSize(int64(300) << 30), "300 GiB"},
-		{duration(2500 * time.Microsecond), "2.5 ms"}, {duration(3 * time.Hour), "3 h"}, {duration(math.MinInt64), "-106752 days"},
+		{formatDuration(2500 * time.Microsecond), "2.5 ms"}, {formatDuration(3 * time.Hour), "3 h"}, {formatDuration(math.MinInt64), "-106752 days"},
 		{plural(1, "zone"), "1 zone"}, {plural(0, "copy", "copies"), "0 copies"},
 		{visible("a\x00\u202eü😀\U000e0001\xff\r\n"), `a\u0000\u202eü😀\udb40\udc01\xff` + "\r\n"},
 		{clip(2, []byte("äöü")), "äö…"}, {clip(3, "äöü"), "äöü"},

@@ -105,7 +105,7 @@ func showJob(v *visit) (answer, error) {
 }
 
 func actOnJob(v *visit) (answer, error) {
-	id, reason := v.r.PathValue("id"), cmp.Or(v.who.Name, "somebody")+" asked for it in the console"
+	id, reason := v.r.PathValue("id"), cmp.Or(v.who.Name, "somebody")+" requested it in the console"
 	back := func(done string, err error) (answer, error) {
 		return seeOther{to: "/jobs/" + url.PathEscape(id), notice: "Job " + id + " " + done + "."}, err
 	}
@@ -113,15 +113,15 @@ func actOnJob(v *visit) (answer, error) {
 	case "pause":
 		return back("is paused", v.api.PauseJob(v.ctx(), id, reason))
 	case "resume":
-		return back("goes on", v.api.ResumeJob(v.ctx(), id))
+		return back("has resumed", v.api.ResumeJob(v.ctx(), id))
 	case "cancel":
-		return back("is canceled", v.api.CancelJob(v.ctx(), id, reason, false))
+		return back("was canceled", v.api.CancelJob(v.ctx(), id, reason, false))
 	case "advance": // to a stage, not by one: two who press the button advance it once
 		to, err := strconv.Atoi(v.r.PostForm.Get("to"))
 		if err != nil {
-			return nil, failure(http.StatusBadRequest, "nothing was done: the form names no stage")
+			return nil, failure(http.StatusBadRequest, "nothing was done: the form does not specify a stage")
 		}
-		return back("is in its next stage", v.api.AdvanceJob(v.ctx(), id, to))
+		return back("advanced to the next stage", v.api.AdvanceJob(v.ctx(), id, to))
 	default:
 		return nil, unknownAct(act, "pause, resume, advance or cancel")
 	}

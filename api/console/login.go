@@ -47,7 +47,7 @@ func (v *visit) loginFor(p *api.Problem) answer {
 	switch {
 	case p.Status == http.StatusForbidden:
 	case v.loggedIn:
-		problem = "your login does not count here any more: " + problem
+		problem = "your session is no longer valid: " + problem
 	case v.r.Header.Get("Authorization") == "" && !v.May(auth.Viewer):
 		problem = "" // the form says it
 	}
@@ -64,7 +64,7 @@ func showLogin(v *visit) (answer, error) {
 		return v.login(http.StatusOK, query.Get("next"), ""), nil
 	case !v.loggedIn:
 		return v.login(http.StatusUnauthorized, query.Get("next"),
-			"the token is good, but the cookie of the login has not come back: allow cookies for this address, and see that no proxy drops them"), nil
+			"the token is valid, but the session cookie was not returned: allow cookies for this address, and check that no proxy removes them"), nil
 	}
 	return seeOther{to: localPath(query.Get("next"), "/")}, nil
 }
@@ -76,7 +76,7 @@ func logIn(v *visit) (answer, error) {
 	case token == "":
 		return v.login(http.StatusBadRequest, next, "the token is missing: paste it into the field"), nil
 	case len(token) > sealedBytesMax:
-		return v.login(http.StatusBadRequest, next, "the token has more than "+count(sealedBytesMax)+" characters, too many for cookies: have its issuer leave out claims"), nil
+		return v.login(http.StatusBadRequest, next, "the token has more than "+count(sealedBytesMax)+" characters and does not fit in cookies: configure its issuer to include fewer claims"), nil
 	}
 	shown := v.r.Clone(v.ctx())
 	shown.Header.Set("Authorization", "Bearer "+token)
@@ -87,7 +87,7 @@ func logIn(v *visit) (answer, error) {
 		}
 		err := v.refusal(shown, need)
 		if err == nil {
-			err = failure(http.StatusUnauthorized, "this token does not count: see `sluice token list`, or go on without one")
+			err = failure(http.StatusUnauthorized, "invalid token: see `sluice token list`, or continue without one")
 		}
 		return v.login(problemOf(err).Status, next, detail(err)), nil
 	}

@@ -123,7 +123,7 @@ func judge(s api.Shard, t api.Traffic, nodes map[telemetry.NodeID]*node) shard {
 	case s.Leader == "":
 		out.Tone, out.State = "bad", "no leader"
 	case voting < len(s.Replicas):
-		out.Tone, out.State = "warn", count(voting)+" of "+count(len(s.Replicas))+" copies"
+		out.Tone, out.State = "warn", count(voting)+" of "+count(len(s.Replicas))+" replicas"
 	}
 	return out
 }

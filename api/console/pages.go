@@ -58,7 +58,7 @@ func (c *Console) add(p page) {
 }
 
 // unknownPage says what there is in place of an address that does not exist.
-var unknownPage = page{role: auth.Anybody, title: "No such page", handle: func(v *visit) (answer, error) {
+var unknownPage = page{role: auth.Anybody, title: "Page not found", handle: func(v *visit) (answer, error) {
 	data := struct {
 		Path, Meant string
 		Pages       []link

@@ -66,7 +66,7 @@ func TestOverviewOfALargeClusterInTroubleIsSmallAndSaysWhatToDo(t *testing.T) {
 	}
 	status.Shards[4000].Leader = ""
 	r := siteWith(t, status).get("/").has(http.StatusOK, "66 of 99 nodes up in 3 zones", "4,095 of 4,096 shards", "Shard 4000: no leader",
-		"runbooks/zone-lost.md", "runbooks/node-lost.md", "runbooks/quorum-lost.md", "<code>&lt;new&gt;</code>", "operations/failures.md")
+		"runbooks/zone-lost.md", "runbooks/node-lost.md", "runbooks/quorum-lost.md", "<code>&lt;new&gt;</code>", "guides/failures.md")
 	if len(r.body) > 70_000 {
 		t.Errorf("%d bytes before compression", len(r.body))
 	}
@@ -93,10 +93,10 @@ func TestAMessageThatIsNotReplayedStaysWithWhatWasTyped(t *testing.T) {
 	b := s.browser(auth.None)
 	b.get(path).has(http.StatusOK, `&lt;/textarea&gt;&lt;script&gt;\u001b[2J\xff`, "1b 5b 32 4a ff", "!<script>")
 	b.post(path, url.Values{"do": {"correct"}, "payload": {" \r\n"}}).has(http.StatusBadRequest, "is empty")
-	b.post(path, url.Values{"do": {"correct"}, "payload": {"second try"}}).has(http.StatusUnprocessableEntity, "still not accepted", "\nsecond try</textarea>")
+	b.post(path, url.Values{"do": {"correct"}, "payload": {"second try"}}).has(http.StatusUnprocessableEntity, "rejected again", "\nsecond try</textarea>")
 	b.post(path, url.Values{"do": {"correct"}, "payload": {strings.Repeat("\"", 600<<10)}}).has(http.StatusRequestEntityTooLarge, "split it")
 	b.post(path, nil).has(http.StatusBadRequest, "Nothing was done")
-	b.post(path, url.Values{"do": {"correct"}, "payload": {`{"device_id":"d1","sensors":{"t":1}}`}}).has(http.StatusOK, "1 message accepted", "is in quarantine")
+	b.post(path, url.Values{"do": {"correct"}, "payload": {`{"device_id":"d1","sensors":{"t":1}}`}}).has(http.StatusOK, "1 message accepted", "No quarantined messages")
 	b.post(path, url.Values{"do": {"replay"}}).has(http.StatusNotFound, "replayed or dropped")
 	b.get("/quarantine?device=no+such%2Fid").has(http.StatusBadRequest, `value="no such/id"`, `role="alert"`)
 	b.get("/deadletters").has(http.StatusOK, "Parquet files")
@@ -143,14 +143,14 @@ func TestAuditPagesHaveEachRecordOnceTheNewestFirst(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
-	b.get("/audit?cursor=x").has(http.StatusBadRequest, "begin again")
+	b.get("/audit?cursor=x").has(http.StatusBadRequest, "start over")
 	b.get("/audit?log=x").has(http.StatusBadRequest, "acts, devices or refusals")
 
 	for i := range log.records {
 		log.records[i].Time = log.records[399].Time
 	}
 	log.cutAt = 390 // when the answer has begun
-	newSite(t, auth.Admin, func(b *api.Backend) { b.AuditLog = log }).browser(auth.None).get("/audit").has(http.StatusInternalServerError, "was cut", "!target-")
+	newSite(t, auth.Admin, func(b *api.Backend) { b.AuditLog = log }).browser(auth.None).get("/audit").has(http.StatusInternalServerError, "was truncated", "!target-")
 }
 
 // stagedJobs are all at their first stage of two.
@@ -182,9 +182,9 @@ func (heldRollouts) Get(context.Context, string) (r rollout.Rollout, _ error) {
 func TestAJobIsAdvancedUnlessARolloutDrivesIt(t *testing.T) {
 	staged := stagedJobs{advanced: make(chan int, 1)}
 	b := newSite(t, auth.Operator, func(b *api.Backend) { b.Jobs, b.Rollouts = staged, heldRollouts{} }).browser(auth.None)
-	b.get("/jobs/firmware").has(http.StatusOK, "x1 2.0 drives this job, and is held", "1 of 20 devices", "!Next stage")
+	b.get("/jobs/firmware").has(http.StatusOK, "x1 2.0 manages this job and is held", "1 of 20 devices", "!Next stage")
 	b.get("/jobs/other").has(http.StatusOK, "1 of 2, then all devices", `name="to" value="1"`)
-	b.post("/jobs/other", url.Values{"do": {"advance"}, "to": {"1"}}).has(http.StatusOK, "is in its next stage")
+	b.post("/jobs/other", url.Values{"do": {"advance"}, "to": {"1"}}).has(http.StatusOK, "advanced to the next stage")
 	if len(staged.advanced) != 1 || <-staged.advanced != 1 {
 		t.Error("it was not advanced to stage 1")
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 )
 
 const (
@@ -58,9 +58,9 @@ func plotOfPeriod(device string, latest *api.Reading, period string) (*plot, err
 		p.Before = readingsPlotted
 		return p, nil
 	}
-	length, err := clock.ParseDuration(period)
+	length, err := duration.Parse(period)
 	if err != nil || length < time.Second || length > 366*24*time.Hour {
-		return nil, failure(http.StatusBadRequest, "%.40q is no period from 1s to 366d: use one such as 6h or 7d.", period)
+		return nil, failure(http.StatusBadRequest, "Invalid period %.40q: use a duration from 1s to 366d, such as 6h or 7d.", period)
 	}
 	end, last := time.Now(), latest.Time.Time()
 	if p.Earlier = last.Before(end.Add(-length)); p.Earlier {

@@ -16,9 +16,9 @@ import (
 const rowsMax = 50
 
 func quarantinePages() []page {
-	const title = "Data that did not make it"
+	const title = "Rejected data"
 	return []page{
-		{pattern: "GET /quarantine", role: auth.Viewer, title: title, label: "Did not make it", menu: 40, handle: listQuarantine},
+		{pattern: "GET /quarantine", role: auth.Viewer, title: title, label: "Rejected data", menu: 40, handle: listQuarantine},
 		{pattern: "GET /quarantine/{id}", role: auth.Viewer, title: "Quarantined message", handle: showQuarantined},
 		{pattern: "POST /quarantine/{id}", role: auth.Operator, title: "Quarantined message", handle: settleQuarantined},
 	}
@@ -77,20 +77,20 @@ func settleQuarantined(v *visit) (answer, error) {
 	var err error
 	switch act := v.r.PostForm.Get("do"); {
 	case act == "drop":
-		return seeOther{to: "/quarantine", notice: "Message " + id + " is dropped."}, v.api.Drop(v.ctx(), id)
+		return seeOther{to: "/quarantine", notice: "Message " + id + " was dropped."}, v.api.Drop(v.ctx(), id)
 	case act == "replay":
 		counts, err = v.api.Replay(v.ctx(), id, nil)
 	case act != "correct":
 		return nil, unknownAct(act, "correct, replay or drop")
 	case strings.TrimSpace(draft) == "":
-		err = failure(http.StatusBadRequest, "the payload is empty: write the message as it should have been, or drop it")
+		err = failure(http.StatusBadRequest, "the payload is empty: enter the corrected message, or drop it")
 	default:
 		counts, err = v.api.Replay(v.ctx(), id, []byte(draft))
 	}
 	if err == nil && counts.Quarantined+counts.Refused == 0 {
-		notice := "Message " + id + " is replayed: " + plural(counts.Applied, "message") + " accepted"
+		notice := "Message " + id + " was replayed: " + plural(counts.Applied, "message") + " accepted"
 		if counts.Duplicate > 0 {
-			notice += ", " + count(counts.Duplicate) + " there already"
+			notice += ", " + count(counts.Duplicate) + " already stored"
 		}
 		return seeOther{to: "/quarantine", notice: notice + "."}, nil
 	}
@@ -101,13 +101,13 @@ func settleQuarantined(v *visit) (answer, error) {
 func notReplayed(v *visit, draft string, counts api.Counts, cause error) (answer, error) {
 	status, problem := http.StatusUnprocessableEntity, detail(cause)
 	if len(counts.Errors) > 0 && counts.Unknown == 0 {
-		problem = "it is still not accepted: " + counts.Errors[0].Reason
+		problem = "the message was rejected again: " + counts.Errors[0].Reason
 	} else if cause != nil {
 		status = problemOf(cause).Status
 	}
 	q, err := askQuarantined(v)
 	if err != nil && counts.Applied > 0 { // a mapping has read a part of it
-		return seeOther{to: "/quarantine", notice: plural(counts.Applied, "message") + " accepted; what is left of it is in quarantine by itself."}, nil
+		return seeOther{to: "/quarantine", notice: plural(counts.Applied, "message") + " accepted; the remainder was quarantined separately."}, nil
 	}
 	if err != nil && problemOf(err).Status != http.StatusServiceUnavailable {
 		return nil, err
@@ -119,5 +119,5 @@ func notReplayed(v *visit, draft string, counts api.Counts, cause error) (answer
 }
 
 func unknownAct(act, known string) error {
-	return failure(http.StatusBadRequest, "nothing was done: the form asks for %.40q, and not for %s", act, known)
+	return failure(http.StatusBadRequest, "nothing was done: unknown action %.40q, expected %s", act, known)
 }

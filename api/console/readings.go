@@ -57,5 +57,5 @@ func step(ms *api.Float) string {
 	if ms == nil {
 		return ""
 	}
-	return duration(time.Duration(float64(*ms) * float64(time.Millisecond)))
+	return formatDuration(time.Duration(float64(*ms) * float64(time.Millisecond)))
 }

@@ -38,7 +38,7 @@ func (t *inProcess) RoundTrip(req *http.Request) (*http.Response, error) {
 		defer func() {
 			var err error
 			if cause := recover(); cause != nil { // by which the API cuts an answer that cannot be completed
-				err = fmt.Errorf("the answer to %s was cut: %v", r.URL.Path, cause)
+				err = fmt.Errorf("response to %s was truncated: %v", r.URL.Path, cause)
 			}
 			w.WriteHeader(http.StatusOK)
 			to.CloseWithError(err)

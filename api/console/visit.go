@@ -57,7 +57,7 @@ func (c *Console) handler(p *page) http.Handler {
 		}
 		if err := a.write(v); err != nil {
 			c.logger.ErrorContext(ctx, "page failed", "route", p.pattern, "err", err)
-			_ = v.failed(failure(http.StatusInternalServerError, "this page could not be made: the log of node %s says why", c.cfg.Node)).write(v) // it has been logged
+			_ = v.failed(failure(http.StatusInternalServerError, "this page could not be rendered: see the log of node %s", c.cfg.Node)).write(v) // it has been logged
 		}
 	})
 }
@@ -94,9 +94,9 @@ func (v *visit) answer() (answer, error) {
 		}
 		v.r.Body = http.MaxBytesReader(v.out.w, v.r.Body, most)
 		if err := v.r.ParseForm(); errors.As(err, new(*http.MaxBytesError)) {
-			return nil, failure(http.StatusRequestEntityTooLarge, "nothing was done: the form has more than %s; go back and shorten it", byteSize(most))
+			return nil, failure(http.StatusRequestEntityTooLarge, "nothing was done: the form exceeds %s; go back and shorten it", byteSize(most))
 		} else if err != nil {
-			return nil, failure(http.StatusBadRequest, "nothing was done: the form cannot be read (%v); go back and send it again", err)
+			return nil, failure(http.StatusBadRequest, "nothing was done: invalid form (%v); go back and resubmit it", err)
 		}
 	}
 	defer v.showProgress()()
@@ -106,7 +106,7 @@ func (v *visit) answer() (answer, error) {
 // refusal says why a request lacks a role. To open a page without having logged in is no offence for the audit log.
 func (v *visit) refusal(r *http.Request, need auth.Role) error {
 	if r.Header.Get("Authorization") == "" && v.who.Name == "" {
-		return failure(http.StatusUnauthorized, "this needs the role %s: log in", need)
+		return failure(http.StatusUnauthorized, "this requires the role %s: log in", need)
 	}
 	if refusal := v.console.api.Allow(r, need); refusal != nil {
 		return failure(refusal.Status, "%s", refusal.Text)
@@ -156,7 +156,7 @@ func getWithin[T any](v *visit, limit time.Duration, path string, query url.Valu
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, inProcessURL+path+"?"+withoutEmpty(query).Encode(), nil)
 	if err != nil {
-		return out, fmt.Errorf("ask for %s: %w", path, err)
+		return out, fmt.Errorf("request %s: %w", path, err)
 	}
 	res, err := v.http().Do(req)
 	if err != nil {
@@ -166,12 +166,12 @@ func getWithin[T any](v *visit, limit time.Duration, path string, query url.Valu
 	if res.StatusCode != http.StatusOK {
 		problem := &client.Error{Request: "GET " + path}
 		if err := json.NewDecoder(res.Body).Decode(&problem.Problem); err != nil {
-			return out, fmt.Errorf("read the answer %d to GET %s: %w", res.StatusCode, path, err)
+			return out, fmt.Errorf("read %d response to GET %s: %w", res.StatusCode, path, err)
 		}
 		return out, problem
 	}
 	if err := json.NewDecoder(res.Body).Decode(&out); err != nil {
-		return out, fmt.Errorf("read the answer to GET %s: %w", path, err)
+		return out, fmt.Errorf("read response to GET %s: %w", path, err)
 	}
 	return out, nil
 }
@@ -209,9 +209,9 @@ func problemOf(err error) (p *api.Problem) {
 	case errors.As(err, &p):
 		return p
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return problemOf(failure(http.StatusServiceUnavailable, "the cluster has not answered in time: the Overview shows what it lacks"))
+		return problemOf(failure(http.StatusServiceUnavailable, "timed out waiting for the cluster: check the Overview page"))
 	}
-	return problemOf(failure(http.StatusInternalServerError, "%v: try again, or ask another node", err))
+	return problemOf(failure(http.StatusInternalServerError, "%v: retry, or use another node", err))
 }
 
 // detail is what a visitor is told of an error, "" of none.

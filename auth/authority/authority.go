@@ -50,7 +50,7 @@ func NewWith(now time.Time, nodes, devices *Own) (*Authority, error) {
 		}
 		i, err := make()
 		if err != nil {
-			return nil, fmt.Errorf("authority of %s: %w", name, err)
+			return nil, fmt.Errorf("CA for %s: %w", name, err)
 		}
 		return []issuer{i}, nil
 	}
@@ -61,7 +61,7 @@ func NewWith(now time.Time, nodes, devices *Own) (*Authority, error) {
 	}
 	a.devices, err = part(devices, "devices")
 	if err == nil && a.nodes[0].cert.Equal(a.devices[0].cert) {
-		err = errors.New("nodes and devices need two authorities, or a device could pass for a node: leave one out, and it is made")
+		err = errors.New("nodes and devices need separate CAs, or a device could impersonate a node: omit one to have it generated")
 	}
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func NewWith(now time.Time, nodes, devices *Own) (*Authority, error) {
 func newIssuer(name string, now time.Time) (issuer, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return issuer{}, fmt.Errorf("make the key of an authority: %w", err)
+		return issuer{}, fmt.Errorf("generate CA key: %w", err)
 	}
 	// Two clusters have two names, by which a client that trusts both finds the right one.
 	template := &x509.Certificate{
@@ -81,7 +81,7 @@ func newIssuer(name string, now time.Time) (issuer, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return issuer{}, fmt.Errorf("make the certificate of an authority: %w", err)
+		return issuer{}, fmt.Errorf("create CA certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	return issuer{cert: cert, key: key}, err
@@ -91,7 +91,7 @@ func newIssuer(name string, now time.Time) (issuer, error) {
 // alone. It ends with the authority if that is earlier.
 func (a *Authority) Device(key crypto.PublicKey, id string, life time.Duration) ([]byte, error) {
 	if !telemetry.ValidDeviceID(id) {
-		return nil, fmt.Errorf("%q cannot be the id of a device", id)
+		return nil, fmt.Errorf("invalid device id %q", id)
 	}
 	return a.devices[0].issue(key, life, &x509.Certificate{
 		Subject: pkix.Name{CommonName: id}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
@@ -120,13 +120,13 @@ func (i *issuer) issue(key crypto.PublicKey, life time.Duration, template *x509.
 	now := clock.Now()
 	end := now.Add(life)
 	if life <= 0 {
-		return nil, fmt.Errorf("a certificate cannot be valid for %v", life)
+		return nil, fmt.Errorf("invalid certificate lifetime %v", life)
 	}
 	if i.cert.NotAfter.Before(end) {
 		end = i.cert.NotAfter
 	}
 	if !now.Before(end) {
-		return nil, fmt.Errorf("the authority %s has expired at %s: replace it (sluice cert authority replace)", i.cert.Subject.CommonName, end.Format(time.RFC3339))
+		return nil, fmt.Errorf("CA %s has expired (%s): rotate it with sluice cert authority replace", i.cert.Subject.CommonName, end.Format(time.RFC3339))
 	}
 	// The serial number is left out: x509 draws it.
 	template.NotBefore, template.NotAfter, template.KeyUsage, template.BasicConstraintsValid = now.Add(-min(backdated, life)), end, x509.KeyUsageDigitalSignature, true
@@ -191,4 +191,4 @@ func (a *Authority) Issuers() (nodes, devices []Issuer) {
 }
 
 // ErrNone is for a cluster without an authority.
-var ErrNone = errors.New("this cluster has no authority that could issue certificates: make one with sluice cert authority create")
+var ErrNone = errors.New("this cluster has no CA to issue certificates: create one with sluice cert authority create")

@@ -110,7 +110,7 @@ func TestCertificatesEndWithTheirAuthority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := old.Device(key, "d", time.Hour); err == nil || !strings.Contains(err.Error(), "has expired at") {
+	if _, err := old.Device(key, "d", time.Hour); err == nil || !strings.Contains(err.Error(), "has expired (") {
 		t.Errorf("of an authority that has ended: %v", err)
 	}
 	for _, bad := range []struct {
@@ -199,7 +199,7 @@ func TestRequestsProveTheirKey(t *testing.T) {
 		"P-256": {good, ""}, "PEM": {pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: good}), ""},
 		"P-384": {request(t, newKey(t, elliptic.P384())), ""}, "RSA": {request(t, strong), ""}, "Ed25519": {request(t, edwards), ""},
 		"RSA of 1024 bits": {request(t, weak), "2048"}, "P-521": {request(t, newKey(t, elliptic.P521())), "P-256 or P-384"},
-		"forged": {forged, "its own key"}, "nothing": {nil, "read the certificate signing request"}, "large": {make([]byte, RequestBytesMax+1), "at most"},
+		"forged": {forged, "its own key"}, "nothing": {nil, "read the certificate signing request"}, "large": {make([]byte, RequestBytesMax+1), "the limit is"},
 		"a certificate": {pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: good}), "openssl req"},
 	} {
 		r, err := ParseRequest(c.text)
@@ -271,10 +271,10 @@ func TestAnAuthorityOfTheOperatorsSigns(t *testing.T) {
 	}
 	root.Issue("leaf", 7, "")
 	for what, own := range map[string]*Own{
-		"may not sign":   {read(root.Path("leaf.pem")), read(root.Path("leaf.key"))},
-		"belong":         {cert, read(root.Path("leaf.key"))},
-		"put them in":    {slices.Concat(cert, read(middle.Path("ca.pem"))), key},
-		"without a pass": {cert, nil},
+		"may not sign":    {read(root.Path("leaf.pem")), read(root.Path("leaf.key"))},
+		"matching":        {cert, read(root.Path("leaf.key"))},
+		"order the chain": {slices.Concat(cert, read(middle.Path("ca.pem"))), key},
+		"unencrypted":     {cert, nil},
 	} {
 		if _, err := NewWith(time.Now(), nil, own); err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("%q: %v", what, err)

@@ -65,10 +65,10 @@ func Open(text string, secret []byte) (*Authority, error) {
 
 func parse(text string) (d document, err error) {
 	if err := json.Unmarshal([]byte(text), &d); err != nil {
-		return d, fmt.Errorf("read the authority: %w", err)
+		return d, fmt.Errorf("read CA: %w", err)
 	}
 	if len(d.Nodes) == 0 || len(d.Devices) == 0 {
-		return d, errors.New("the authority lacks the part for nodes or the one for devices")
+		return d, errors.New("the node CA or the device CA is missing")
 	}
 	return d, nil
 }
@@ -77,7 +77,7 @@ func parse(text string) (d document, err error) {
 func aead(secret []byte, part string) (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, secret, nil, "sluice authority v1 "+part, 32)
 	if err != nil {
-		return nil, fmt.Errorf("derive the key of the authority: %w", err)
+		return nil, fmt.Errorf("derive CA encryption key: %w", err)
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
@@ -94,7 +94,7 @@ func seal(issuers []issuer, secret []byte, part string) (out []sealed, err error
 	for _, i := range issuers {
 		key, err := x509.MarshalPKCS8PrivateKey(i.key)
 		if err != nil {
-			return nil, fmt.Errorf("write the key of %s: %w", i.cert.Subject.CommonName, err)
+			return nil, fmt.Errorf("encode the key of %s: %w", i.cert.Subject.CommonName, err)
 		}
 		s := sealed{Certificate: i.cert.Raw, Key: box.Seal(nil, nil, key, i.cert.Raw), Former: i.former}
 		for _, c := range i.above {
@@ -113,11 +113,11 @@ func open(list []sealed, secret []byte, part string) (out []issuer, err error) {
 	for _, s := range list {
 		cert, err := x509.ParseCertificate(s.Certificate)
 		if err != nil {
-			return nil, fmt.Errorf("read the certificate of an authority: %w", err)
+			return nil, fmt.Errorf("read CA certificate: %w", err)
 		}
 		der, err := box.Open(nil, nil, s.Key, s.Certificate)
 		if err != nil {
-			return nil, fmt.Errorf("the key of %s does not open: it was sealed with another cluster.secret", cert.Subject.CommonName)
+			return nil, fmt.Errorf("cannot decrypt the key of %s: it was encrypted with another cluster.secret", cert.Subject.CommonName)
 		}
 		key, err := x509.ParsePKCS8PrivateKey(der)
 		if err != nil {
@@ -131,7 +131,7 @@ func open(list []sealed, secret []byte, part string) (out []issuer, err error) {
 		for _, der := range s.Above {
 			c, err := x509.ParseCertificate(der)
 			if err != nil {
-				return nil, fmt.Errorf("read a certificate above %s: %w", cert.Subject.CommonName, err)
+				return nil, fmt.Errorf("read the certificate chain of %s: %w", cert.Subject.CommonName, err)
 			}
 			i.above = append(i.above, c)
 		}
@@ -151,7 +151,7 @@ func Ending(text string, now time.Time) (out []string) {
 	}
 	for _, s := range []sealed{d.Nodes[0], d.Devices[0]} {
 		if c, err := x509.ParseCertificate(s.Certificate); err == nil && c.NotAfter.Sub(now) < endsSoon {
-			out = append(out, fmt.Sprintf("%s, which signs certificates, expires at %s", c.Subject, c.NotAfter.UTC().Format(time.RFC3339)))
+			out = append(out, fmt.Sprintf("CA %s expires at %s", c.Subject, c.NotAfter.UTC().Format(time.RFC3339)))
 		}
 	}
 	return out
@@ -160,7 +160,7 @@ func Ending(text string, now time.Time) (out []string) {
 // Check says what is wrong with a document, as settings.Kind wants it.
 func Check(texts map[string]string, name string) error {
 	if name != Kind {
-		return fmt.Errorf("the authority is one document, %s", Kind)
+		return fmt.Errorf("the CA must be a single document named %s", Kind)
 	}
 	_, err := parse(texts[name])
 	return err

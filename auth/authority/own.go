@@ -18,7 +18,7 @@ type Own struct {
 func (o *Own) issuer(now time.Time) (i issuer, err error) {
 	pair, err := tls.X509KeyPair(o.Certificates, o.Key)
 	if err != nil {
-		return i, fmt.Errorf("read certificate and key: %w: give two PEM files that belong together, the key without a password", err)
+		return i, fmt.Errorf("read certificate and key: %w: provide a PEM certificate and its matching unencrypted PEM key", err)
 	}
 	i.cert, i.key = pair.Leaf, pair.PrivateKey.(crypto.Signer) // as X509KeyPair promises
 	if !i.cert.IsCA || i.cert.KeyUsage != 0 && i.cert.KeyUsage&x509.KeyUsageCertSign == 0 {
@@ -37,7 +37,7 @@ func (o *Own) issuer(now time.Time) (i issuer, err error) {
 			err = below.CheckSignatureFrom(c)
 		}
 		if err != nil {
-			return i, errors.Join(fmt.Errorf("the certificate behind %s has not signed it: put them in order, each above the one before", below.Subject), err)
+			return i, errors.Join(fmt.Errorf("%s is not signed by the next certificate in the chain: order the chain so that each certificate is followed by its issuer", below.Subject), err)
 		}
 		i.above, below = append(i.above, c), c
 	}

@@ -21,13 +21,13 @@ func (a *Authority) Replace(step Step, next *Authority) (*Authority, error) {
 	under := len(a.nodes) > 1
 	switch signs := under && a.nodes[1].former; {
 	case step == Begin && under:
-		return nil, errors.New("a replacement is under way: switch to the new authority, and finish it first")
+		return nil, errors.New("a CA rotation is in progress: switch to the new CA and finish the rotation first")
 	case step == Begin && a.nodes[0].cert.Equal(next.nodes[0].cert):
-		return nil, fmt.Errorf("%s signs already: give another one", a.nodes[0].cert.Subject)
+		return nil, fmt.Errorf("%s is already the active CA: provide a different one", a.nodes[0].cert.Subject)
 	case step == Begin:
 		return &Authority{nodes: []issuer{a.nodes[0], next.nodes[0]}, devices: []issuer{a.devices[0], next.devices[0]}}, nil
 	case step == Switch && !under:
-		return nil, errors.New("there is no new authority to switch to: begin with one first")
+		return nil, errors.New("there is no new CA to switch to: begin a rotation first")
 	case step == Switch && !signs:
 		swap := func(i []issuer) []issuer {
 			old := i[0]
@@ -36,13 +36,13 @@ func (a *Authority) Replace(step Step, next *Authority) (*Authority, error) {
 		}
 		return &Authority{nodes: swap(a.nodes), devices: swap(a.devices)}, nil
 	case step == Finish && under && !signs:
-		return nil, errors.New("the new authority signs nothing yet: switch to it first")
+		return nil, errors.New("the new CA is not active yet: switch to it first")
 	case step == Finish:
 		return &Authority{nodes: a.nodes[:1], devices: a.devices[:1]}, nil
 	case step == Switch:
 		return a, nil
 	}
-	return nil, fmt.Errorf("%q is no step: they are %s, %s and %s", step, Begin, Switch, Finish)
+	return nil, fmt.Errorf("invalid step %q: use %s, %s or %s", step, Begin, Switch, Finish)
 }
 
 // Succeed makes a the successor of another authority, which stays trusted until a replacement is finished. It reports whether that

@@ -25,10 +25,10 @@ func TestAnAuthorityIsReplacedInThreeSteps(t *testing.T) {
 		old, next bool   // is trusted
 		signs     *Authority
 	}{
-		{Switch, "begin with one first", true, false, old}, {Finish, "", true, false, old},
-		{Begin, "", true, true, old}, {Begin, "under way", true, true, old}, {Finish, "switch to it first", true, true, old},
-		{Switch, "", true, true, next}, {Switch, "", true, true, next}, {Begin, "under way", true, true, next},
-		{Finish, "", false, true, next}, {Finish, "", false, true, next}, {"x", "is no step", false, true, next},
+		{Switch, "begin a rotation first", true, false, old}, {Finish, "", true, false, old},
+		{Begin, "", true, true, old}, {Begin, "in progress", true, true, old}, {Finish, "switch to it first", true, true, old},
+		{Switch, "", true, true, next}, {Switch, "", true, true, next}, {Begin, "in progress", true, true, next},
+		{Finish, "", false, true, next}, {Finish, "", false, true, next}, {"x", "invalid step", false, true, next},
 	} {
 		after, err := now.Replace(step.Step, next)
 		if (err == nil) != (step.refused == "") || err != nil && !strings.Contains(err.Error(), step.refused) {

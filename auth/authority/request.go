@@ -25,11 +25,11 @@ const (
 // the key is a good one. Nothing else in it is worth anything: whose certificate it becomes is said by somebody else.
 func ParseRequest(text []byte) (*x509.CertificateRequest, error) {
 	if len(text) > RequestBytesMax {
-		return nil, fmt.Errorf("the certificate signing request has %d bytes, at most %d", len(text), RequestBytesMax)
+		return nil, fmt.Errorf("the certificate signing request is %d bytes, the limit is %d", len(text), RequestBytesMax)
 	}
 	if block, _ := pem.Decode(text); block != nil {
 		if block.Type != "CERTIFICATE REQUEST" && block.Type != "NEW CERTIFICATE REQUEST" {
-			return nil, fmt.Errorf("this is a PEM block %q, not a certificate signing request: openssl req -new makes one", block.Type)
+			return nil, fmt.Errorf("PEM block %q is not a certificate signing request: create one with openssl req -new", block.Type)
 		}
 		text = block.Bytes
 	}
@@ -51,7 +51,7 @@ func CheckKey(key crypto.PublicKey) error {
 	switch k := key.(type) {
 	case *ecdsa.PublicKey:
 		if k.Curve != elliptic.P256() && k.Curve != elliptic.P384() {
-			return fmt.Errorf("the key is on the curve %s: use P-256 or P-384", k.Curve.Params().Name)
+			return fmt.Errorf("unsupported curve %s: use P-256 or P-384", k.Curve.Params().Name)
 		}
 	case *rsa.PublicKey:
 		if n := k.N.BitLen(); n < rsaBitsMin || n > rsaBitsMax {
@@ -59,7 +59,7 @@ func CheckKey(key crypto.PublicKey) error {
 		}
 	case ed25519.PublicKey:
 	default:
-		return errors.New("the key is of an unknown kind: use ECDSA (P-256 or P-384), RSA or Ed25519")
+		return errors.New("unsupported key type: use ECDSA (P-256 or P-384), RSA or Ed25519")
 	}
 	return nil
 }

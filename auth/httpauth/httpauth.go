@@ -46,7 +46,7 @@ type Guard struct {
 
 // New makes a guard; issuer nil takes no JWT.
 func New(logger *slog.Logger, cfg Config, tokens *token.Tokens, issuer *jwt.Verifier) *Guard {
-	return &Guard{cfg: cfg, tokens: tokens, issuer: issuer, slow: slowdown.New(logger, "bad tokens")}
+	return &Guard{cfg: cfg, tokens: tokens, issuer: issuer, slow: slowdown.New(logger, "invalid tokens")}
 }
 
 // Refusal is what somebody is told who may not use a route.
@@ -74,22 +74,22 @@ func (g *Guard) Allow(r *http.Request, need auth.Role) *Refusal {
 		return nil
 	case errors.Is(err, token.ErrUnknown) && !g.cfg.Settled():
 		return &Refusal{Status: http.StatusServiceUnavailable, RetryAfter: 2 * time.Second,
-			Text: "this node is not part of the cluster yet, and may not know all tokens: try again, ask another node, or use the token in " + token.OwnFile + " of its data directory"}
+			Text: "this node has not joined the cluster yet and may not know all tokens: retry, use another node, or use the token in " + token.OwnFile + " in its data directory"}
 	case errors.Is(err, clock.ErrUnknown):
 		return &Refusal{Status: http.StatusServiceUnavailable, RetryAfter: 2 * time.Second,
-			Text: err.Error() + ": ask another node, or use the token in " + token.OwnFile + " of its data directory"}
+			Text: err.Error() + ": try another node, or use the token in " + token.OwnFile + " in its data directory"}
 	case errors.Is(err, jwt.ErrNoKeys):
 		return &Refusal{Status: http.StatusServiceUnavailable, Text: err.Error(), RetryAfter: 10 * time.Second}
 	case err != nil:
 		addr, _ := netip.ParseAddrPort(r.RemoteAddr)
 		if late := g.slow.Wait(r.Context(), addr.Addr()); late > 0 {
-			return &Refusal{Status: http.StatusTooManyRequests, Text: "too many bad tokens from this address: correct the token", RetryAfter: late}
+			return &Refusal{Status: http.StatusTooManyRequests, Text: "too many invalid tokens from this address: check the token", RetryAfter: late}
 		}
 		return &Refusal{Status: http.StatusUnauthorized, Text: err.Error(), Shown: true}
 	case who == auth.Principal{}:
-		return &Refusal{Status: http.StatusUnauthorized, Text: "this needs a token, in the header Authorization: Bearer TOKEN. sluice token create makes one"}
+		return &Refusal{Status: http.StatusUnauthorized, Text: "a token is required: send the header Authorization: Bearer TOKEN. Create one with sluice token create"}
 	}
-	return &Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this needs the role %s, and %s has the role %s: ask an administrator", need, who.Name, who.Role)}
+	return &Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this requires the role %s, but %s has the role %s: ask an administrator", need, who.Name, who.Role)}
 }
 
 // Who is it that sends a request, as far as that is known: everybody has the role of those who show nothing.

@@ -74,13 +74,13 @@ func TestTokensAreTakenAsClientsSendThem(t *testing.T) {
 		{request("/", basic("anybody", secret)), auth.Operator, 200, ""},
 		{request("/", basic(secret, "")), auth.Operator, 200, ""},
 		{request("/write?u=x&p=" + secret), auth.Telemetry, 200, ""},
-		{request("/api/v1/devices?p=" + secret), auth.Viewer, 401, "needs a token"},
+		{request("/api/v1/devices?p=" + secret), auth.Viewer, 401, "a token is required"},
 		{request("/"), auth.Viewer, 401, "sluice token create"},
 		{request("/"), auth.Anybody, 200, ""},
-		{request("/", "Bearer "+secret), auth.Admin, 403, "needs the role admin, and alice has the role operator"},
+		{request("/", "Bearer "+secret), auth.Admin, 403, "requires the role admin, but alice has the role operator"},
 		{request("/", "Bearer "+secret), "", 403, ""},
-		{request("/", "Bearer anything"), auth.Viewer, 401, "not known"},
-		{request("/", "Digest x"), auth.Viewer, 401, "needs a token"},
+		{request("/", "Bearer anything"), auth.Viewer, 401, "unknown token"},
+		{request("/", "Digest x"), auth.Viewer, 401, "a token is required"},
 	} {
 		got := g.Allow(c.r, c.need)
 		if status(got) != c.want || got != nil && (!strings.Contains(got.Text, c.text) || strings.Contains(got.Text, secret)) {
@@ -192,7 +192,7 @@ func TestBadTokensAreAnsweredSlowly(t *testing.T) {
 		if codes[401] == 0 || codes[401] > 4 || codes[429] != 100-codes[401] {
 			t.Errorf("a hundred at once: %v", codes)
 		}
-		if text := log.String(); strings.Count(text, "again and again") != 1 || strings.Contains(text, "PLANTED") {
+		if text := log.String(); strings.Count(text, "received repeatedly") != 1 || strings.Contains(text, "PLANTED") {
 			t.Errorf("the log says\n%s", text)
 		}
 	})

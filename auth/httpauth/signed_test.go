@@ -48,8 +48,8 @@ func TestSignedRequestHasTheRoleAndExpiryOfItsToken(t *testing.T) {
 		bytesMax int64
 		want     string
 	}{
-		{"valid", auth.Viewer, 100, ""}, {"valid", auth.Operator, 100, "needs the role operator"}, {"valid", auth.Viewer, 3, "more than 3 bytes"},
-		{"expired", auth.Viewer, 100, "has expired"}, {"revoked", auth.Viewer, 100, "not known"}, {"plain", auth.Viewer, 100, "token create --aws"},
+		{"valid", auth.Viewer, 100, ""}, {"valid", auth.Operator, 100, "requires the role operator"}, {"valid", auth.Viewer, 3, "more than 3 bytes"},
+		{"expired", auth.Viewer, 100, "expired at"}, {"revoked", auth.Viewer, 100, "unknown token"}, {"plain", auth.Viewer, 100, "token create --aws"},
 	} {
 		r := httptest.NewRequest(http.MethodPost, "http://localhost/topics/a?qos=1", strings.NewReader(body))
 		sum := sha256.Sum256([]byte(body))

@@ -47,24 +47,24 @@ var Algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", 
 func (c *Config) Validate() error {
 	var errs []error
 	if !c.Exclusive && (c.Issuer == "" || len(c.Audience) == 0) || slices.Contains(c.Audience, "") || c.Keys == "" && !c.Exclusive || len(c.Algorithms) == 0 {
-		errs = append(errs, errors.New("is not complete: set issuer, audience, keys and algorithms"))
+		errs = append(errs, errors.New("is incomplete: set issuer, audience, keys and algorithms"))
 	}
 	for _, a := range c.Algorithms {
 		if !slices.Contains(Algorithms, a) {
-			errs = append(errs, fmt.Errorf("algorithm %q is not possible: use some of %s", a, strings.Join(Algorithms, ", ")))
+			errs = append(errs, fmt.Errorf("algorithm %q is not supported: use any of %s", a, strings.Join(Algorithms, ", ")))
 		}
 	}
 	if strings.Contains(c.Keys, "://") && !strings.HasPrefix(c.Keys, "https://") {
-		errs = append(errs, errors.New("keys must come by https, or from a file: anybody on the way could exchange them"))
+		errs = append(errs, errors.New("keys must be an https URL or a file: otherwise they could be replaced in transit"))
 	}
 	return errors.Join(errs...)
 }
 
 var (
 	// ErrUnknown is for what is no token of the issuer. Who shows it learns no more than that.
-	ErrUnknown = errors.New("the token is not of an issuer that counts here, or its signature is wrong")
+	ErrUnknown = errors.New("the token has an untrusted issuer or an invalid signature")
 	// ErrNoKeys is for a node that has not been able to read the keys yet.
-	ErrNoKeys = errors.New("this node has no keys of the issuer yet, see sluice status")
+	ErrNoKeys = errors.New("this node has not loaded the issuer's keys yet, see sluice status")
 )
 
 const (
@@ -233,23 +233,23 @@ func signedBy(token *jwt.JSONWebToken, keys []jose.JSONWebKey) (known jwt.Claims
 // inTime says what is wrong with a token that is signed.
 func (v *Verifier) inTime(known jwt.Claims, audience []string, now time.Time) error {
 	if known.Expiry == nil {
-		return errors.New("the token never expires: one with the claim exp is needed")
+		return errors.New("the token never expires: the exp claim is required")
 	}
 	err := known.ValidateWithLeeway(jwt.Expected{AnyAudience: audience, Time: now}, v.cfg.SkewMax)
 	switch {
 	case errors.Is(err, jwt.ErrInvalidAudience):
-		return fmt.Errorf("the token is for %q, not for %q: ask the issuer for one with that audience", []string(known.Audience), audience)
+		return fmt.Errorf("the token's audience is %q, not %q: request a token for that audience", []string(known.Audience), audience)
 	case errors.Is(err, jwt.ErrExpired):
-		return fmt.Errorf("the token has expired at %s: log in again", known.Expiry.Time().UTC().Format(time.RFC3339))
+		return fmt.Errorf("the token expired at %s: log in again", known.Expiry.Time().UTC().Format(time.RFC3339))
 	case err != nil:
-		return fmt.Errorf("the token is not valid yet: the clocks of its issuer and of this node are more than %v apart", v.cfg.SkewMax)
+		return fmt.Errorf("the token is not valid yet: the clocks of the issuer and this node differ by more than %v", v.cfg.SkewMax)
 	}
 	since := now
 	if known.IssuedAt != nil {
 		since = known.IssuedAt.Time()
 	}
 	if lives := known.Expiry.Time().Sub(since); v.cfg.LifetimeMax > 0 && lives > v.cfg.LifetimeMax+v.cfg.SkewMax {
-		return fmt.Errorf("the token is good for %v, and at most %v are allowed: make it with an earlier exp", lives.Round(time.Second), v.cfg.LifetimeMax)
+		return fmt.Errorf("the token is valid for %v, but the limit is %v: issue it with an earlier exp", lives.Round(time.Second), v.cfg.LifetimeMax)
 	}
 	return nil
 }

@@ -125,8 +125,8 @@ func TestOnlyTokensOfTheIssuerForThisAudienceCount(t *testing.T) {
 		}
 	}
 	for want, c := range map[string]map[string]any{
-		`for ["other"], not for ["sluice"]`: with(claims, "aud", "other"), "has expired at": with(claims, "exp", now.Add(-2*time.Minute).Unix()),
-		"never expires": with(claims, "exp", nil), "not valid yet": with(claims, "nbf", now.Add(2*time.Minute).Unix()), "more than 1m0s apart": with(claims, "iat", now.Add(2*time.Minute).Unix()),
+		`audience is ["other"], not ["sluice"]`: with(claims, "aud", "other"), "token expired at": with(claims, "exp", now.Add(-2*time.Minute).Unix()),
+		"never expires": with(claims, "exp", nil), "not valid yet": with(claims, "nbf", now.Add(2*time.Minute).Unix()), "differ by more than 1m0s": with(claims, "iat", now.Add(2*time.Minute).Unix()),
 	} {
 		if _, err := v.Verify(t.Context(), good.sign(c), now); err == nil || errors.Is(err, ErrUnknown) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -182,14 +182,14 @@ func TestKeysThatCannotBeReadLeaveTheLastOnesInForce(t *testing.T) {
 	}
 	for what, h := range map[string]http.HandlerFunc{
 		"502 Bad Gateway": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) },
-		"no JWK set":      func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) },
-		"no public key": func(w http.ResponseWriter, _ *http.Request) {
+		"not a JWK set":   func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) },
+		"no usable public key": func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write([]byte(`{"keys":[{"kty":"oct","k":"AAAA"}]}`))
 		},
-		"leads away from https": func(w http.ResponseWriter, r *http.Request) {
+		"redirect away from https": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "http://"+r.Host, http.StatusFound)
 		},
-		"no JWK set of at most 1": func(w http.ResponseWriter, _ *http.Request) {
+		"not a JWK set of at most 1": func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write(append(setOf(t, second), make([]byte, setBytesMax)...))
 		},
 	} {
@@ -231,8 +231,8 @@ func TestKeysThatCannotBeReadLeaveTheLastOnesInForce(t *testing.T) {
 func TestConfigurationsThatProveNothingAreRefused(t *testing.T) {
 	good := Config{Issuer: "i", Audience: []string{"a"}, Keys: "f", Algorithms: []string{"RS256"}}
 	for what, change := range map[string]func(*Config){
-		"not complete": func(c *Config) { c.Audience = nil }, `"HS256" is not possible`: func(c *Config) { c.Algorithms = []string{"HS256"} },
-		`"none" is not possible`: func(c *Config) { c.Algorithms = []string{"none"} }, "by https": func(c *Config) { c.Keys = "http://id/keys" },
+		"incomplete": func(c *Config) { c.Audience = nil }, `"HS256" is not supported`: func(c *Config) { c.Algorithms = []string{"HS256"} },
+		`"none" is not supported`: func(c *Config) { c.Algorithms = []string{"none"} }, "an https URL": func(c *Config) { c.Keys = "http://id/keys" },
 	} {
 		c := good
 		c.Algorithms = slices.Clone(good.Algorithms)
@@ -257,12 +257,12 @@ func TestTokensOfDevices(t *testing.T) {
 	v.keys.refresh(t.Context())
 	now := time.Now()
 	for want, c := range map[string]map[string]any{
-		"":                            {"device": "lamp-7", "exp": now.Add(time.Hour).Unix()},
-		"at most 1h0m0s":              {"exp": now.Add(2 * time.Hour).Unix()},
-		"good for 3h0m0s, and":        {"iat": now.Add(-2 * time.Hour).Unix(), "exp": now.Add(time.Hour).Unix()},
-		"has expired":                 {"exp": now.Add(-6 * time.Minute).Unix()},
-		"are more than 5m0s apart":    {"exp": now.Add(time.Hour).Unix(), "nbf": now.Add(6 * time.Minute).Unix()},
-		"the token never expires: on": {},
+		"":                                       {"device": "lamp-7", "exp": now.Add(time.Hour).Unix()},
+		"the limit is 1h0m0s":                    {"exp": now.Add(2 * time.Hour).Unix()},
+		"valid for 3h0m0s, but":                  {"iat": now.Add(-2 * time.Hour).Unix(), "exp": now.Add(time.Hour).Unix()},
+		"token expired":                          {"exp": now.Add(-6 * time.Minute).Unix()},
+		"differ by more than 5m0s":               {"exp": now.Add(time.Hour).Unix(), "nbf": now.Add(6 * time.Minute).Unix()},
+		"the token never expires: the exp claim": {},
 	} {
 		got, err := v.Verify(t.Context(), company.sign(c), now)
 		if want != "" && (err == nil || !strings.Contains(err.Error(), want)) {

@@ -45,7 +45,7 @@ func newKeys(logger *slog.Logger, source string) *keys {
 		Timeout: fetchMax,
 		CheckRedirect: func(r *http.Request, via []*http.Request) error {
 			if r.URL.Scheme != "https" || len(via) > 3 {
-				return errors.New("it leads away from https, or in circles")
+				return errors.New("too many redirects, or a redirect away from https")
 			}
 			return nil
 		},
@@ -84,7 +84,7 @@ func (k *keys) refresh(ctx context.Context) {
 	if err == nil {
 		k.set = set
 	} else if ctx.Err() == nil && k.err == nil {
-		k.logger.Warn("keys of an issuer cannot be read, the last ones stay in force", "err", err)
+		k.logger.Warn("cannot refresh JWT issuer keys, keeping the previous keys", "err", err)
 	}
 	k.err, k.busy, k.last = err, false, time.Now()
 	close(k.read)
@@ -103,7 +103,7 @@ func (k *keys) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 	}
 	var set struct{ Keys []json.RawMessage }
 	if err := json.Unmarshal(text, &set); err != nil || len(text) > setBytesMax || len(set.Keys) > keysMax {
-		return nil, fmt.Errorf("it is no JWK set of at most %d keys: name the jwks_uri of the issuer", keysMax)
+		return nil, fmt.Errorf("not a JWK set of at most %d keys: use the issuer's jwks_uri", keysMax)
 	}
 	var out []jose.JSONWebKey
 	for _, raw := range set.Keys {
@@ -114,7 +114,7 @@ func (k *keys) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 		}
 	}
 	if len(out) == 0 {
-		return nil, errors.New("it holds no public key that can be used")
+		return nil, errors.New("no usable public key found")
 	}
 	return out, nil
 }
@@ -132,7 +132,7 @@ func (k *keys) open(ctx context.Context) (io.ReadCloser, error) {
 		return nil, err
 	}
 	if res.StatusCode != http.StatusOK {
-		return nil, errors.Join(fmt.Errorf("it is answered with %s", res.Status), res.Body.Close())
+		return nil, errors.Join(fmt.Errorf("server returned %s", res.Status), res.Body.Close())
 	}
 	return res.Body, nil
 }
@@ -181,5 +181,5 @@ func (k *keys) troubles() []string {
 	if k.err == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("the keys of an issuer of tokens cannot be read, and the %d of before stay in force: %v", len(k.set), k.err)}
+	return []string{fmt.Sprintf("cannot refresh the keys of a JWT issuer; the previous %d keys remain in use: %v", len(k.set), k.err)}
 }

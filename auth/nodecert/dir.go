@@ -19,6 +19,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/cluster"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -77,7 +78,7 @@ type Credentials struct {
 func (d Dir) Write(c *Credentials) error {
 	b, err := json.MarshalIndent(c.Cluster, "", "  ")
 	if err != nil {
-		return fmt.Errorf("write the credentials of a node: %w", err)
+		return fmt.Errorf("write node credentials: %w", err)
 	}
 	if err := d.make(); err != nil {
 		return err
@@ -93,7 +94,7 @@ func (d Dir) make() error { return remedied(os.MkdirAll(string(d), 0o700)) }
 // remedied says what helps where files cannot be written.
 func remedied(err error) error {
 	if err != nil {
-		err = fmt.Errorf("%w: give the user that runs sluice write access, and room", err)
+		err = fmt.Errorf("%w: check free disk space, and give the user that runs sluice write access", err)
 	}
 	return err
 }
@@ -103,18 +104,7 @@ func replace(path string, content []byte, mode os.FileMode) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 		return nil
 	}
-	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
-	if err != nil {
-		return remedied(err)
-	}
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(path+".tmp", path)
-	}
-	return remedied(err)
+	return remedied(vfs.ReplaceFile(path, content, mode))
 }
 
 // OlderThan reports whether the certificate of another directory was issued later, or is the only one.
@@ -142,7 +132,7 @@ func (d Dir) Take(from Dir) error {
 			err = replace(name(d), b, 0o600)
 		}
 		if err != nil {
-			return fmt.Errorf("take the credentials of this node over: %w", err)
+			return fmt.Errorf("import node credentials: %w", err)
 		}
 	}
 	return nil
@@ -160,7 +150,7 @@ func (d Dir) read() (*x509.Certificate, error) {
 func parse(text []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, errors.New("there is no PEM certificate")
+		return nil, errors.New("no PEM certificate found")
 	}
 	return x509.ParseCertificate(block.Bytes)
 }
@@ -169,7 +159,7 @@ func parse(text []byte) (*x509.Certificate, error) {
 func newKey() (crypto.Signer, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a key: %w", err)
+		return nil, nil, fmt.Errorf("generate key: %w", err)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	return key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err

@@ -87,7 +87,7 @@ func (h *Host) Serve(nc net.Conn) bool {
 		return true
 	}
 	if err := h.answer(nc); err != nil {
-		h.Logger.Warn("a machine was not let into the cluster", "addr", nc.RemoteAddr().String(), "err", err)
+		h.Logger.Warn("join request rejected", "addr", nc.RemoteAddr().String(), "err", err)
 	}
 	return true
 }
@@ -127,7 +127,7 @@ func (h *Host) answer(nc net.Conn) error {
 	conn := tls.Server(nc, &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequestClientCert})
 	var req joinRequest
 	if err := json.NewDecoder(io.LimitReader(conn, requestBytes)).Decode(&req); err != nil {
-		return fmt.Errorf("read what it wants: %w", err)
+		return fmt.Errorf("read join request: %w", err)
 	}
 	_ = nc.SetDeadline(time.Now().Add(answerMax))
 	ctx, cancel := context.WithTimeout(context.Background(), answerMax)
@@ -161,7 +161,7 @@ func (h *Host) admit(ctx context.Context, a *authority.Authority, req *joinReque
 	if out.Certificate, err = a.Node(r.PublicKey, req.Node, slices.Concat(Local, req.Hosts), h.Life); err != nil {
 		return out, err
 	}
-	h.Logger.Info("a machine has become a node", "member", req.Node, "addr", address)
+	h.Logger.Info("join request accepted", "member", req.Node, "addr", address)
 	return out, nil
 }
 

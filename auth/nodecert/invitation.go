@@ -41,7 +41,7 @@ func ParseToken(text string) (t Token, err error) {
 		err = json.Unmarshal(b, &t)
 	}
 	if err != nil || len(t.Addresses) == 0 || len(t.Authority) != sha256.Size || t.Secret == "" {
-		return t, errors.New("this is no token of sluice cluster invite, or a part of it is missing: copy the whole line")
+		return t, errors.New("invalid or incomplete join token: copy the whole line printed by sluice cluster invite")
 	}
 	return t, nil
 }
@@ -101,7 +101,7 @@ func Invite(node telemetry.NodeID, expires time.Duration, now time.Time) (secret
 		return "", nil, err
 	}
 	if expires < time.Minute || expires > expiresMax {
-		return "", nil, errors.New("an invitation is valid for 1m to 7d: choose a time within that")
+		return "", nil, errors.New("invalid invitation lifetime: use 1m to 7d")
 	}
 	secret = rand.Text()
 	return secret, func(text string) (string, error) {
@@ -119,11 +119,11 @@ func Invite(node telemetry.NodeID, expires time.Duration, now time.Time) (secret
 	}, nil
 }
 
-var errUsedAlready = errors.New("the same machine asks again")
+var errUsedAlready = errors.New("repeated request from the same machine")
 
 // redeem notes that a key has used the invitation of a node. errUsedAlready: it had done so before.
 func redeem(text string, node telemetry.NodeID, secret, key, from string, now time.Time) (string, error) {
-	again := fmt.Sprintf("make another token with sluice cluster invite %s", node)
+	again := fmt.Sprintf("create a new token with sluice cluster invite %s", node)
 	all, err := parseInvitations(text)
 	if err != nil {
 		return "", err
@@ -131,12 +131,12 @@ func redeem(text string, node telemetry.NodeID, secret, key, from string, now ti
 	i := all[node]
 	switch {
 	case subtle.ConstantTimeCompare([]byte(i.Hash), []byte(hash([]byte(secret)))) != 1:
-		return "", fmt.Errorf("the token is not known to this cluster, maybe because a later one has taken its place: %s", again)
+		return "", fmt.Errorf("the token is unknown to this cluster; a newer one may have replaced it: %s", again)
 	case i.Key != "" && i.Key != key:
-		return "", fmt.Errorf("the token was used at %s by another machine, %s. If you do not know that one, it has the secret of the cluster: evict %s, and replace the secret (docs/security/nodes.md). Otherwise %s",
+		return "", fmt.Errorf("the token was used at %s by another machine, %s, which now has the cluster secret. If you do not recognise it, evict %s and rotate the secret (docs/guides/security/nodes.md). Otherwise %s",
 			i.Used.Format(time.RFC3339), i.From, node, again)
 	case now.After(i.Expires):
-		return "", fmt.Errorf("the token has expired at %s: %s", i.Expires.Format(time.RFC3339), again)
+		return "", fmt.Errorf("the token expired at %s: %s", i.Expires.Format(time.RFC3339), again)
 	case i.Key == key:
 		return "", errUsedAlready
 	}

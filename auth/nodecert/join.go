@@ -24,7 +24,7 @@ import (
 // RefusedError is the last word of the cluster: another try with the same token is of no use.
 type RefusedError struct{ Reason string }
 
-func (e *RefusedError) Error() string { return "the cluster does not let this machine in: " + e.Reason }
+func (e *RefusedError) Error() string { return "the cluster rejected the join request: " + e.Reason }
 
 // Join gets the credentials of a node for a token, and writes them to the directory. After an error that is no
 // RefusedError it can be repeated; the key stays in the directory until then. hosts are what others will know the node
@@ -36,14 +36,14 @@ func Join(ctx context.Context, dir Dir, t Token, hosts []string) error {
 	}
 	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return fmt.Errorf("make the certificate signing request: %w", err)
+		return fmt.Errorf("create certificate signing request: %w", err)
 	}
 	ask := joinRequest{Node: t.Node, Secret: t.Secret, Request: request, Hosts: hosts}
 	var errs []error
 	for _, address := range t.Addresses {
 		answer, err := t.ask(ctx, address, &ask)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("ask %s: %w", address, err))
+			errs = append(errs, fmt.Errorf("contact %s: %w", address, err))
 			continue
 		}
 		if answer.Refused != "" {
@@ -55,7 +55,7 @@ func Join(ctx context.Context, dir Dir, t Token, hosts []string) error {
 		err = dir.Write(&Credentials{Certificate: answer.Certificate, Key: text, CA: answer.CA, Authority: answer.Authority, Cluster: answer.Cluster})
 		return errors.Join(err, os.Remove(dir.joining()))
 	}
-	return fmt.Errorf("no node lets this machine in: %w", errors.Join(errs...))
+	return fmt.Errorf("no node accepted the join request: %w", errors.Join(errs...))
 }
 
 // check refuses a certificate that this machine would find invalid.
@@ -65,7 +65,7 @@ func (a *joinAnswer) check(now time.Time) error {
 		return fmt.Errorf("read the certificate of this node: %w", err)
 	}
 	if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
-		return fmt.Errorf("it is %s on this machine and %s on the others, so the certificate would be of no use: set the clock",
+		return fmt.Errorf("the time is %s on this machine but %s in the cluster, so the certificate would be invalid: set the clock",
 			now.UTC().Format(time.RFC3339), a.Time.UTC().Format(time.RFC3339))
 	}
 	return nil
@@ -127,12 +127,12 @@ func exchange(ctx context.Context, address string, conf *tls.Config, req *joinRe
 	conn := tls.Client(nc, conf)
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		if errors.Is(err, io.EOF) || errors.As(err, new(*net.OpError)) {
-			err = fmt.Errorf("%w: it may run an earlier version, or not be a node", err)
+			err = fmt.Errorf("%w: the peer may run an older version or may not be a Sluice node", err)
 		}
 		return answer, nil, err
 	}
 	if err := json.NewDecoder(io.LimitReader(conn, answerBytesMax)).Decode(&answer); err != nil {
-		return answer, nil, fmt.Errorf("read the answer: %w", err)
+		return answer, nil, fmt.Errorf("read response: %w", err)
 	}
 	answer.Refused = obs.OneLine(answer.Refused)
 	state := conn.ConnectionState()
@@ -159,5 +159,5 @@ func (t *Token) verify(shown [][]byte, _ [][]*x509.Certificate) error {
 			return nil
 		}
 	}
-	return errors.New("its certificate is not of the authority that the token names: it is of another cluster, the authority was replaced since, or somebody is in between. Make another token, and see that its addresses are those of your nodes")
+	return errors.New("the peer's certificate is not signed by the CA in the token: the peer belongs to another cluster, the CA was rotated, or the connection is being intercepted. Create a new token and check that it lists your nodes' addresses")
 }

@@ -148,10 +148,10 @@ func TestATokenLetsOneMachineInOnce(t *testing.T) {
 	refused("another machine", token, "by another machine, 127.0.0.1")
 	forged := token
 	forged.Secret = "x"
-	refused("a wrong secret", forged, "not known")
-	refused("an old token", d.invite(t, time.Now().Add(-2*time.Hour)), "has expired at")
+	refused("a wrong secret", forged, "is unknown")
+	refused("an old token", d.invite(t, time.Now().Add(-2*time.Hour)), "token expired at")
 	d.invite(t, time.Now())
-	refused("one that another has replaced", token, "a later one")
+	refused("one that another has replaced", token, "a newer one")
 }
 
 func TestAWrongClockIsNamed(t *testing.T) {
@@ -180,7 +180,7 @@ func TestOnlyTheClusterOfTheTokenIsBelieved(t *testing.T) {
 	token := newDoor(t, newKeeper(t)).invite(t, time.Now())
 	other := newDoor(t, newKeeper(t))
 	token.Addresses = []string{other.address}
-	if err := Join(t.Context(), Dir(t.TempDir()), token, nil); err == nil || !strings.Contains(err.Error(), "not of the authority that the token names") {
+	if err := Join(t.Context(), Dir(t.TempDir()), token, nil); err == nil || !strings.Contains(err.Error(), "not signed by the CA in the token") {
 		t.Errorf("another cluster: %v", err)
 	}
 	if other.text != "" {
@@ -255,7 +255,7 @@ func TestCertificatesAreRenewedBeforeAnybodyWarns(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.check(now)
-	if got := r.Troubles(); len(got) != 1 || !strings.Contains(got[0], "is not renewed") {
+	if got := r.Troubles(); len(got) != 1 || !strings.Contains(got[0], "cannot renew") {
 		t.Errorf("a directory in its place: %q", got)
 	}
 }

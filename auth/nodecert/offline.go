@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -73,7 +74,7 @@ func (o *Offline) once(name string, create func() (string, error)) (string, erro
 }
 
 // ErrExists is for a node that has its directory.
-var ErrExists = errors.New("it is there, and stays as it is")
+var ErrExists = errors.New("already exists, left unchanged")
 
 // Expect adds the gossip addresses of nodes, which those that are made next will look for.
 func (o *Offline) Expect(seeds ...string) {
@@ -90,7 +91,7 @@ func (o *Offline) Node(id telemetry.NodeID, hosts []string, life time.Duration, 
 		if old, err := Dir(path).read(); err == nil {
 			for _, host := range hosts {
 				if old.VerifyHostname(host) != nil {
-					return path, fmt.Errorf("the certificate in %s does not name %s: remove that directory to make another one", path, host)
+					return path, fmt.Errorf("the certificate in %s is not valid for %s: remove that directory to issue a new one", path, host)
 				}
 			}
 		}
@@ -112,6 +113,9 @@ func (o *Offline) Node(id telemetry.NodeID, hosts []string, life time.Duration, 
 	}
 	if err == nil {
 		err = os.Rename(tmp, path)
+	}
+	if err == nil {
+		err = vfs.OS{}.SyncDir(o.dir)
 	}
 	return path, err
 }

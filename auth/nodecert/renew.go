@@ -48,7 +48,7 @@ func Open(logger *slog.Logger, cfg Config, dir Dir, keeper *authority.Keeper) *R
 		err = keeper.Use(map[string]string{authority.Kind: string(text)})
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		logger.Warn("the authority that this node remembers is of no use", "err", err)
+		logger.Warn("cannot use this node's cached CA", "err", err)
 	}
 	r.check(clock.Now())
 	return r
@@ -79,10 +79,10 @@ func (r *Renewer) Run(ctx context.Context) {
 func (r *Renewer) check(now time.Time) {
 	trouble := ""
 	if err := r.renew(now); err != nil {
-		trouble = fmt.Sprintf("the certificate in %s is not renewed: %s", r.dir, obs.OneLine(err.Error()))
+		trouble = fmt.Sprintf("cannot renew the certificate in %s: %s", r.dir, obs.OneLine(err.Error()))
 	}
 	if old := r.trouble.Swap(&trouble); trouble != "" && (old == nil || *old != trouble) {
-		r.logger.Error("the certificate of this node is not renewed", "err", trouble)
+		r.logger.Error("cannot renew node certificate", "err", trouble)
 	}
 }
 
@@ -108,7 +108,7 @@ func (r *Renewer) renew(now time.Time) error {
 		return err
 	}
 	old, err := r.dir.read()
-	why := "there is none"
+	why := "no existing certificate"
 	if err == nil {
 		why = r.due(old, a, now)
 	}
@@ -122,7 +122,7 @@ func (r *Renewer) renew(now time.Time) error {
 	if err := replace(r.dir.Certificate(), slices.Concat(certificate, key), 0o600); err != nil {
 		return err
 	}
-	r.logger.Info("this node has a new certificate", "cause", why, "dir", string(r.dir))
+	r.logger.Info("node certificate renewed", "cause", why, "dir", string(r.dir))
 	return nil
 }
 
@@ -148,19 +148,19 @@ func (r *Renewer) due(c *x509.Certificate, a *authority.Authority, now time.Time
 	left, whole := c.NotAfter.Sub(now), c.NotAfter.Sub(c.NotBefore)
 	switch {
 	case err != nil:
-		return "the old one is of another authority"
+		return "the old certificate was issued by another CA"
 	case now.Before(c.NotBefore):
-		return "the old one is not valid yet, so the clock was wrong"
+		return "the old certificate is not valid yet, so the clock was wrong"
 	case left <= 0:
-		return "the old one has expired"
+		return "the old certificate has expired"
 	case left < whole*2/5:
-		return "the old one expires soon"
+		return "the old certificate expires soon"
 	case left > r.cfg.Life+clockMax:
-		return "the old one lasts longer than it should"
+		return "the old certificate's lifetime is too long"
 	}
 	for _, host := range r.cfg.Hosts {
 		if !slices.Contains(c.DNSNames, host) && !slices.ContainsFunc(c.IPAddresses, net.ParseIP(host).Equal) {
-			return "the old one does not name " + host
+			return "the old certificate is not valid for " + host
 		}
 	}
 	return ""

@@ -41,14 +41,14 @@ func FetchSuccessor(ctx context.Context, address string, dir Dir, keeper *author
 		want, err := proveAuthority(secret, session, answer.Authority)
 		return secret != "" && err == nil && hmac.Equal(want, answer.Proof)
 	}) {
-		return errors.New("the answer is not signed with this node's cluster.secret")
+		return errors.New("the response is not signed with this node's cluster.secret")
 	}
 	next, err := keeper.Open(answer.Authority)
 	if err != nil {
 		return err
 	}
 	if !next.Succeeds(own) {
-		return errors.New("the other node's authority is no successor of this node's")
+		return errors.New("the peer's CA is not a successor of this node's CA")
 	}
 	return keeper.Use(map[string]string{authority.Kind: answer.Authority})
 }
@@ -75,7 +75,7 @@ func (h *Host) successor(ctx context.Context, a *authority.Authority, session *t
 func proveAuthority(secret string, session *tls.ConnectionState, text string) ([]byte, error) {
 	binding, err := session.ExportKeyingMaterial("EXPORTER-sluice-successor-1", nil, sha256.Size)
 	if err != nil {
-		return nil, fmt.Errorf("bind the authority to the TLS session: %w", err)
+		return nil, fmt.Errorf("bind the CA to the TLS session: %w", err)
 	}
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write(slices.Concat([]byte("sluice successor 1 "), binding, []byte(text)))

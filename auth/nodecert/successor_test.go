@@ -40,7 +40,7 @@ func TestNodeFetchesOnlyATrustedSuccessorOfItsAuthority(t *testing.T) {
 		{"after a restore", restored, secret, ""},
 		{"after a switch", switched, secret, ""},
 		{"after the replacement is finished", must(switched.Replace(authority.Finish, nil)), secret, "not trusted"},
-		{"from a node that has missed the switch", must(other.Replace(authority.Begin, own)), secret, "no successor"},
+		{"from a node that has missed the switch", must(other.Replace(authority.Begin, own)), secret, "not a successor"},
 		{"with another secret", restored, "another secret of 16 bytes", "not signed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

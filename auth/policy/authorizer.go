@@ -147,7 +147,7 @@ func (a *Authorizer) Open(ctx context.Context, c auth.Client) (*Rights, error) {
 			r.known.Store(&f)
 		} else {
 			r.Close()
-			return nil, fmt.Errorf("the attributes of device %s, on which its rights depend: %w", c.Device, err)
+			return nil, fmt.Errorf("read attributes of device %s to determine its permissions: %w", c.Device, err)
 		}
 	}
 	return r, nil

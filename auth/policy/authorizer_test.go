@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,12 +17,15 @@ import (
 
 // shards know the attributes of devices, or do not answer.
 type shards struct {
+	mu    sync.Mutex
 	known map[string]attributes.Fleet
 	down  bool
 	asked int
 }
 
 func (s *shards) Fleet(_ context.Context, known map[string]uint64) (map[string]attributes.Fleet, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.asked++
 	if s.down {
 		return nil, errors.New("no leader")
@@ -155,12 +159,16 @@ func TestRightsFollowTheAttributes(t *testing.T) {
 			}
 		}
 		check("at once", true, false)
+		s.mu.Lock()
 		s.known["gw"] = attributes.Fleet{Revision: 2, Attributes: map[string]string{"fleet.devices": "m2"}}
+		s.mu.Unlock()
 		time.Sleep(2 * refreshEvery)
 		synctest.Wait()
 		check("changed", false, true)
+		s.mu.Lock()
 		s.down = true
 		s.known["gw"] = attributes.Fleet{}
+		s.mu.Unlock()
 		time.Sleep(2 * refreshEvery)
 		synctest.Wait()
 		check("its shard is away", false, true)
@@ -251,7 +259,9 @@ func TestPoliciesOfALoginFollowTheAttributes(t *testing.T) {
 		r := open(t, a, c)
 		open(t, a, device("other"))
 		go a.Run(t.Context())
+		s.mu.Lock()
 		s.known["lamp"] = attributes.Fleet{Revision: 2, Attributes: map[string]string{"fleet.hall": "h5"}}
+		s.mu.Unlock()
 		time.Sleep(2 * refreshEvery)
 		synctest.Wait()
 		if r.Allow(auth.Publish, "h4/x") || !r.Allow(auth.Publish, "h5/x") {

@@ -28,7 +28,7 @@ func FromAWSFor(who map[string]string, data []byte, dryRun, leaveOut bool) (text
 		Statement      json.RawMessage
 	}
 	if err := json.Unmarshal(data, &file); err != nil {
-		return "", nil, fmt.Errorf("the policy is no JSON: %w", err)
+		return "", nil, fmt.Errorf("the policy is not valid JSON: %w", err)
 	}
 	if inner := file.PolicyDocument; inner != nil {
 		var quoted string
@@ -41,7 +41,7 @@ func FromAWSFor(who map[string]string, data []byte, dryRun, leaveOut bool) (text
 	if json.Unmarshal(file.Statement, &statements) != nil {
 		statements = make([]map[string]json.RawMessage, 1)
 		if err := json.Unmarshal(file.Statement, &statements[0]); err != nil {
-			return "", nil, errors.New("the policy has no Statement: give the document of an AWS IoT policy")
+			return "", nil, errors.New("the policy has no Statement: provide an AWS IoT policy document")
 		}
 	}
 	im := &importer{who: map[string]string{}}
@@ -102,7 +102,7 @@ var awsActions = []struct{ name, resource, action string }{
 func (im *importer) statement(s map[string]json.RawMessage) {
 	for _, member := range slices.Sorted(maps.Keys(s)) {
 		if !slices.Contains([]string{"Sid", "Effect", "Action", "Resource", "Condition"}, member) {
-			im.refuse("%s: write what it leaves over as Action and Resource", member)
+			im.refuse("%s is not supported: rewrite the statement with Action and Resource", member)
 		}
 	}
 	effect := map[string]string{"Allow": "allow", "Deny": "deny"}[one(s["Effect"])]
@@ -132,12 +132,12 @@ func (im *importer) statement(s map[string]json.RawMessage) {
 			im.add(effect, who, a.action, patterns)
 		}
 		if !found {
-			im.refuse("Action %s: it is none of MQTT, and policies are about MQTT alone", name)
+			im.refuse("Action %s: not an MQTT action, and policies apply only to MQTT", name)
 		}
 	}
 	for i, r := range resources {
 		if !used[i] {
-			im.refuse("Resource %s: no action of the statement is about it", r)
+			im.refuse("Resource %s: no action in the statement applies to it", r)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func (im *importer) resource(arn, kind, action string, used *bool) (string, bool
 	}
 	*used = true
 	if kind == "topic/" && strings.ContainsAny(name, "+#") {
-		im.refuse("Resource %s: it never matches, + and # are no wildcards there: use *", arn)
+		im.refuse("Resource %s: never matches, because + and # are not wildcards in AWS policies: use *", arn)
 		return "", false
 	}
 	out, err := replace(name, func(v string) (string, error) {
@@ -195,7 +195,7 @@ func awsVariable(name string) (string, error) {
 	if key, ok := strings.CutPrefix(name, "iot:Connection.Thing.Attributes["); ok && len(key) > 1 && strings.HasSuffix(key, "]") {
 		return fleet + strings.TrimSuffix(key, "]"), nil
 	}
-	return "", fmt.Errorf("%s is not known here: put it into an attribute %sNAME of the devices, and write ${%sNAME}", name, fleet, fleet)
+	return "", fmt.Errorf("%s is not supported: store the value in a device attribute %sNAME and use ${%sNAME}", name, fleet, fleet)
 }
 
 // conditions are the members of for.
@@ -211,7 +211,7 @@ func (im *importer) conditions(data json.RawMessage) (string, bool) {
 			values := list(operators[op][key])
 			name, quoted, err := condition1(op, key, values)
 			if err == nil && name != "" && who[name] != "" && who[name] != quoted {
-				err = errors.New("a second condition on the same: write one statement for each")
+				err = errors.New("multiple conditions on the same key: use one statement for each")
 			}
 			if err != nil {
 				im.refuse("Condition %s on %s: %w", op, key, err)
@@ -234,26 +234,26 @@ func condition1(op, key string, values []string) (name, quoted string, err error
 		if op == "ForAllValues:StringEquals" && slices.Contains(values, "PersistentConnect") && slices.Contains(values, "LastWill") {
 			return "", "", nil
 		}
-		return "", "", errors.New("sessions and last wills are for everybody who may connect: only ForAllValues:StringEquals with PersistentConnect and LastWill is the same")
+		return "", "", errors.New("every client that may connect can use persistent sessions and wills: only ForAllValues:StringEquals with PersistentConnect and LastWill is supported")
 	case key == "iot:Connection.Thing.IsAttached":
 		if op == "Bool" && slices.Equal(values, []string{"true"}) {
 			return "device", `["*"]`, nil
 		}
-		return "", "", errors.New("only true can be asked for")
+		return "", "", errors.New("only true is supported")
 	case op == "IpAddress" && key == "aws:SourceIp":
 	case op == "StringEquals", op == "ForAnyValue:StringEquals":
 		for _, v := range values {
 			if strings.ContainsAny(v, "*?") {
-				return "", "", fmt.Errorf("%s has a wildcard, which would be one here", v)
+				return "", "", fmt.Errorf("%s contains a literal * or ?, which Sluice would treat as a wildcard", v)
 			}
 		}
 	case op == "StringLike", op == "ForAnyValue:StringLike":
 	default:
-		return "", "", errors.New("there is no such condition here: use StringEquals, StringLike, ForAnyValue of these, Bool or IpAddress")
+		return "", "", errors.New("unsupported condition: use StringEquals, StringLike, their ForAnyValue forms, Bool or IpAddress")
 	}
 	for _, v := range values {
 		if strings.Contains(v, "${") {
-			return "", "", fmt.Errorf("%s: a variable is compared with texts alone", v)
+			return "", "", fmt.Errorf("%s: a variable can only be compared with literal strings", v)
 		}
 	}
 	name, err = awsVariable(key)

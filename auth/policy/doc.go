@@ -1,5 +1,5 @@
 // Package policy decides what MQTT clients may do: by short documents over who somebody is, what he wants to do, and
-// topics. docs/security.md is the manual of the language.
+// topics. docs/guides/security.md is the manual of the language.
 //
 // Documents are settings of the cluster (package cluster/settings has their text). Every node compiles them into a [Set],
 // and its [Authorizer] judges the packets of its clients by it.

@@ -80,14 +80,14 @@ func line(n ast.Node) int {
 // parse reads a document. The error has a line for each mistake; what could be read is there all the same.
 func parse(name, text string) (d document, err error) {
 	if len(text) > TextBytesMax {
-		return d, fmt.Errorf("the document has %d bytes, at most %d: split it", len(text), TextBytesMax)
+		return d, fmt.Errorf("the document is %d bytes, the limit is %d: split it", len(text), TextBytesMax)
 	}
 	if line := tooDeep(text); line > 0 {
-		return d, fmt.Errorf("line %d: the text is nested too deep: these are no rules", line)
+		return d, fmt.Errorf("line %d: the document is nested too deeply", line)
 	}
 	f, err := parser.ParseBytes([]byte(text), 0)
 	if err != nil {
-		return d, errors.New(obs.OneLine(yaml.FormatError(err, false, false)) + " (a text that begins with *, { or # needs quotes)")
+		return d, errors.New(obs.OneLine(yaml.FormatError(err, false, false)) + " (a string that begins with *, { or # needs quotes)")
 	}
 	var bodies []ast.Node
 	for _, doc := range f.Docs {
@@ -96,7 +96,7 @@ func parse(name, text string) (d document, err error) {
 		}
 	}
 	if len(bodies) != 1 {
-		return d, fmt.Errorf("there are %d documents in the text, want one that begins with \"rules:\" or \"dry_run:\"", len(bodies))
+		return d, fmt.Errorf("found %d YAML documents, want one that begins with \"rules:\" or \"dry_run:\"", len(bodies))
 	}
 	p := &reader{}
 	p.keys(bodies[0], map[string]func(ast.Node){
@@ -107,7 +107,7 @@ func parse(name, text string) (d document, err error) {
 			}
 			b, ok := n.(*ast.BoolNode)
 			if !ok {
-				p.wrong(n, "dry_run is true or false, or auto")
+				p.wrong(n, "dry_run must be true, false or auto")
 				return
 			}
 			d.dry = b.Value
@@ -115,7 +115,7 @@ func parse(name, text string) (d document, err error) {
 		"rules": func(n ast.Node) {
 			list, ok := n.(*ast.SequenceNode)
 			if !ok {
-				p.wrong(n, "rules are a list: begin each with -")
+				p.wrong(n, "rules must be a list: begin each with -")
 				return
 			}
 			for _, item := range list.Values {
@@ -124,7 +124,7 @@ func parse(name, text string) (d document, err error) {
 		},
 	})
 	if len(d.rules) > rulesMax {
-		p.wrong(bodies[0], "there are %d rules, at most %d: variables make one of many", len(d.rules), rulesMax)
+		p.wrong(bodies[0], "found %d rules, the limit is %d: use variables to combine similar rules", len(d.rules), rulesMax)
 	}
 	for _, r := range d.rules {
 		r.document, r.dry = name, d.dry
@@ -153,7 +153,7 @@ func (p *reader) keys(n ast.Node, known map[string]func(ast.Node)) {
 		if read := known[key]; read != nil {
 			read(value)
 		} else {
-			p.wrong(at, "unknown field %s, the nearest is %s", key, nearest.Name(key, maps.Keys(known)))
+			p.wrong(at, "unknown field %s, the closest match is %s", key, nearest.Name(key, maps.Keys(known)))
 		}
 	})
 }
@@ -161,7 +161,7 @@ func (p *reader) keys(n ast.Node, known map[string]func(ast.Node)) {
 func (p *reader) each(n ast.Node, want []string, do func(key string, at, value ast.Node)) {
 	m, ok := n.(*ast.MappingNode)
 	if !ok {
-		p.wrong(n, "want fields with values: %s", strings.Join(want, ", "))
+		p.wrong(n, "want a mapping with these fields: %s", strings.Join(want, ", "))
 		return
 	}
 	for _, pair := range m.Values {
@@ -184,7 +184,7 @@ func (p *reader) text(n ast.Node) string {
 	case ast.ScalarNode:
 		return v.GetToken().Value
 	}
-	p.wrong(n, "want a text")
+	p.wrong(n, "want a string")
 	return ""
 }
 
@@ -217,7 +217,7 @@ func (p *reader) rule(n ast.Node) *rule {
 			r.deny = deny
 			p.texts(n, func(word string) error {
 				if words[word] == 0 {
-					return fmt.Errorf("unknown action %s, the nearest is %s", word, nearest.Name(word, maps.Keys(words)))
+					return fmt.Errorf("unknown action %s, the closest match is %s", word, nearest.Name(word, maps.Keys(words)))
 				}
 				r.actions |= words[word]
 				return nil
@@ -237,11 +237,11 @@ func (p *reader) rule(n ast.Node) *rule {
 	connect, others := r.actions&bits(auth.Connect) != 0, r.actions&^bits(auth.Connect) != 0
 	switch {
 	case effects != 1:
-		p.wrong(n, "a rule has either allow or deny, with a list of actions")
+		p.wrong(n, "a rule must have either allow or deny, with a list of actions")
 	case connect != (r.clients != nil):
-		p.wrong(n, "connect and clients belong together: clients are the ids with which somebody may connect, * for any")
+		p.wrong(n, "connect and clients must be used together: clients lists the client ids, or * for any")
 	case others != (r.topics != nil):
-		p.wrong(n, "topics belong to publish, retain, subscribe and receive")
+		p.wrong(n, "topics must be used together with publish, retain, subscribe or receive")
 	}
 	r.line = line(n)
 	return r
@@ -273,7 +273,7 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	}
 	n, err := netip.ParsePrefix(text)
 	if err != nil {
-		return n, fmt.Errorf("%q is no address: use 10.1.2.3 or 10.1.0.0/16", text)
+		return n, fmt.Errorf("invalid address %q: use the form 10.1.2.3 or 10.1.0.0/16", text)
 	}
 	return n.Masked(), nil
 }
@@ -288,15 +288,15 @@ func checkVariable(name string) error {
 		return nil
 	}
 	if rest, ok := strings.CutPrefix(name, "attributes."); ok {
-		return fmt.Errorf("%s: devices can change it by themselves; policies see %s%s, which only operators set", name, fleet, rest)
+		return fmt.Errorf("%s: devices can change this attribute themselves; use %s%s, which only operators can set", name, fleet, rest)
 	}
-	return fmt.Errorf("unknown variable %s: there are %s", name, strings.Join(variables, ", "))
+	return fmt.Errorf("unknown variable %s: use %s", name, strings.Join(variables, ", "))
 }
 
 func checkVariables(pattern string) error {
 	_, err := replace(pattern, func(name string) (string, error) { return "", checkVariable(name) })
 	if err == nil && (pattern == "" || len(pattern) > patternBytesMax) {
-		err = fmt.Errorf("%q is no client id: it has 1 to %d bytes", pattern, patternBytesMax)
+		err = fmt.Errorf("invalid client id %q: must be 1 to %d bytes", pattern, patternBytesMax)
 	}
 	return err
 }

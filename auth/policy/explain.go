@@ -7,15 +7,6 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
-// Explanation says what is decided, and why.
-type Explanation struct {
-	Allowed bool     `json:"allowed"`
-	Reason  string   `json:"reason" example:"site, line 2 allows publish on tele/${device}/#"`
-	DryRun  string   `json:"dry_run,omitempty" doc:"what would be decided otherwise if the documents that run dry were in force, and why"`
-	Missing string   `json:"missing,omitempty" doc:"the rule that would allow it" example:"{allow: publish, topics: \"tele/${device}/STATE\"}"`
-	Near    []string `json:"near,omitempty" doc:"rules that are about this, and why they do not apply"`
-}
-
 // Explain judges what a subject wants to do with a topic, a filter or a client id.
 func (s *Set) Explain(who *Subject, a auth.Action, name string) (x Explanation) {
 	if a == auth.Connect {
@@ -25,10 +16,10 @@ func (s *Set) Explain(who *Subject, a auth.Action, name string) (x Explanation) 
 	now, then := allows(v.now), allows(v.then)
 	switch x.Allowed = now || !s.strict; {
 	case len(s.rules) == 0:
-		x.Reason = "there are no policies: everybody may do everything"
+		x.Reason = "there are no policies: all actions are allowed"
 		return x
 	case !s.strict:
-		x.Reason = "no policy is in force: everybody may do everything"
+		x.Reason = "no policy is enforced: all actions are allowed"
 	default:
 		x.Reason = v.now.decides(a)
 	}
@@ -75,7 +66,7 @@ func (s *Set) near(who *Subject, a auth.Action, name string) (out []string) {
 				continue
 			}
 			if why := r.lacks(who, p, a != auth.Connect); why != "" {
-				out = append(out, fmt.Sprintf("%s would by %s, but %s", r, p, why))
+				out = append(out, fmt.Sprintf("%s would allow it through %s, but %s", r, p, why))
 				break
 			}
 		}
@@ -94,12 +85,12 @@ func (r *rule) lacks(who *Subject, pattern string, topics bool) string {
 		if has == "" {
 			has = "nothing"
 		}
-		return fmt.Sprintf("is for %s %s, and it is %s", c.name, strings.Join(c.values, ", "), has)
+		return fmt.Sprintf("requires %s %s, and the client has %s", c.name, strings.Join(c.values, ", "), has)
 	}
 	if filled, err := who.fill(pattern, topics, r.deny); err != nil {
 		return err.Error()
 	} else if len(filled) > 0 {
-		return fmt.Sprintf("that is %s here", strings.Join(filled[:min(len(filled), 3)], ", "))
+		return fmt.Sprintf("that expands to %s", strings.Join(filled[:min(len(filled), 3)], ", "))
 	}
 	return ""
 }
@@ -122,7 +113,7 @@ func missing(c *auth.Client, a auth.Action, name string) string {
 		name = strings.Join(levels, "/")
 	}
 	if c.Identity == "" {
-		return fmt.Sprintf("{allow: %s, %s: %q} (for everybody: this client has no identity)", a, about, name)
+		return fmt.Sprintf("{allow: %s, %s: %q} (for all clients, because this client has no identity)", a, about, name)
 	}
 	return fmt.Sprintf("{allow: %s, %s: %q}", a, about, name)
 }

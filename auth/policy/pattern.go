@@ -68,15 +68,15 @@ func checkTopic(pattern string) error {
 	case plain == "":
 		return errors.New("a topic is empty")
 	case len(pattern) > patternBytesMax:
-		return fmt.Errorf("a topic has %d bytes, at most %d", len(pattern), patternBytesMax)
+		return fmt.Errorf("a topic is %d bytes, the limit is %d", len(pattern), patternBytesMax)
 	case len(levels) > levelsMax:
-		return fmt.Errorf("topic %s has %d levels: no topic has more than %d", pattern, len(levels), levelsMax)
+		return fmt.Errorf("topic %s has %d levels, the limit is %d", pattern, len(levels), levelsMax)
 	case strings.HasPrefix(plain, "$share/"):
-		return fmt.Errorf("topic %s never matches: a shared subscription is judged by the filter behind its group", pattern)
+		return fmt.Errorf("topic %s never matches: a shared subscription is checked against the filter after its group name", pattern)
 	}
 	for i, level := range levels {
 		if strings.ContainsAny(level, "+#") && level != "+" && (level != "#" || i+1 < len(levels)) {
-			return fmt.Errorf("topic %s never matches: + stands for a whole level, and # for all that follow, at the end; * is any text", pattern)
+			return fmt.Errorf("topic %s never matches: + must be a whole level and # the whole last level; use * to match any text", pattern)
 		}
 	}
 	return nil

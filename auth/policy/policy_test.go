@@ -72,30 +72,30 @@ func FuzzACoveredFilterHasOnlyCoveredTopics(f *testing.F) {
 
 func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                   "0 documents",
+		"":                   "0 YAML documents",
 		"rules: [":           "quotes",
-		"dryrun: true":       "line 1: unknown field dryrun, the nearest is dry_run",
-		"dry_run: maybe":     "line 1: dry_run is true or false",
-		"rules: {a: b}":      "line 1: rules are a list",
-		"rules:\n  - topics": "line 2: want fields",
-		"rules:\n  - allow: publish\n    topic: a":                                 "line 3: unknown field topic, the nearest is topics",
-		"rules:\n  - allow: publsh\n    topics: a":                                 "line 2: unknown action publsh, the nearest is publish",
+		"dryrun: true":       "line 1: unknown field dryrun, the closest match is dry_run",
+		"dry_run: maybe":     "line 1: dry_run must be true, false or auto",
+		"rules: {a: b}":      "line 1: rules must be a list",
+		"rules:\n  - topics": "line 2: want a mapping",
+		"rules:\n  - allow: publish\n    topic: a":                                 "line 3: unknown field topic, the closest match is topics",
+		"rules:\n  - allow: publsh\n    topics: a":                                 "line 2: unknown action publsh, the closest match is publish",
 		"rules:\n  - allow: publish\n    topics: [a, a/#/b]":                       "line 3: topic a/#/b never matches",
 		"rules:\n  - allow: publish\n    topics: a+":                               "line 3: topic a+ never matches",
 		"rules:\n  - allow: subscribe\n    topics: $share/g/a":                     "line 3: topic $share/g/a never matches",
 		"rules:\n  - allow: publish\n    topics: a/${thing}":                       "line 3: unknown variable thing",
 		"rules:\n  - allow: publish\n    topics: a/${device":                       "without }",
-		"rules:\n  - allow: publish\n    topics: a/${attributes.site}":             "only operators set",
+		"rules:\n  - allow: publish\n    topics: a/${attributes.site}":             "only operators can set",
 		"rules:\n  - allow: publish\n    topics: a\n    for: {site: x}":            "line 4: unknown variable site",
-		"rules:\n  - allow: publish\n    topics: a\n    for: {address: office}":    "line 4: \"office\" is no address",
-		"rules:\n  - allow: publish\n    deny: publish\n    topics: a":             "line 2: a rule has either allow or deny",
-		"rules:\n  - allow: connect":                                               "line 2: connect and clients belong together",
-		"rules:\n  - allow: publish\n    clients: a":                               "line 2: connect and clients belong together",
-		"rules:\n  - allow: publish":                                               "line 2: topics belong to",
+		"rules:\n  - allow: publish\n    topics: a\n    for: {address: office}":    "line 4: invalid address \"office\"",
+		"rules:\n  - allow: publish\n    deny: publish\n    topics: a":             "line 2: a rule must have either allow or deny",
+		"rules:\n  - allow: connect":                                               "line 2: connect and clients must be used together",
+		"rules:\n  - allow: publish\n    clients: a":                               "line 2: connect and clients must be used together",
+		"rules:\n  - allow: publish":                                               "line 2: topics must be used together with",
 		"rules:\n  - allow: []\n    topics: a":                                     "line 2: the list is empty",
 		"rules:\n  - allow: publish\n    topics:":                                  "line 3: topics has no value",
 		"rules: " + strings.Repeat("[", 60_000):                                    "nested too deep",
-		strings.Repeat("#", TextBytesMax+1):                                        "at most",
+		strings.Repeat("#", TextBytesMax+1):                                        "the limit is",
 		"rules:\n  - allow: publish\n    topics: a+\n  - deny: all\n    topics: a": "line 4: unknown action all",
 	} {
 		if err := Check(map[string]string{"p": text}, "p"); err == nil || !strings.Contains(err.Error(), want) {
@@ -144,14 +144,14 @@ func TestRulesDecide(t *testing.T) {
 		name   string
 		by     string // "" is nobody
 	}{
-		{device, auth.Connect, "pump-7", "its own"},
+		{device, auth.Connect, "pump-7", "built-in rule"},
 		{device, auth.Connect, "pump-8", ""},
-		{device, auth.Publish, "devices/pump-7/telemetry", "its own"},
-		{device, auth.Retain, "devices/pump-7/status", "its own"},
+		{device, auth.Publish, "devices/pump-7/telemetry", "built-in rule"},
+		{device, auth.Retain, "devices/pump-7/status", "built-in rule"},
 		{device, auth.Publish, "devices/pump-8/telemetry", ""},
 		{device, auth.Publish, "gateways/pump-7/telemetry", ""},
 		{device, auth.Publish, "devices/pump-7/secret", "site, line 12"},
-		{device, auth.Subscribe, "devices/pump-7/#", "its own"},
+		{device, auth.Subscribe, "devices/pump-7/#", "built-in rule"},
 		{device, auth.Receive, "devices/pump-7/secret", "site, line 12"},
 		{device, auth.Subscribe, "devices/+/commands", ""},
 		{device, auth.Subscribe, "#", ""},
@@ -175,7 +175,7 @@ func TestRulesDecide(t *testing.T) {
 		{thief, auth.Publish, "vault", "site, line 14"},
 		{subject("", "pump-7", nil), auth.Publish, "devices/pump-7/telemetry", ""},
 		{subject("", "pump-7", nil), auth.Connect, "pump-7", ""},
-		{subject("spiffe://a/b", "", nil), auth.Connect, "spiffe://a/b", "its own"},
+		{subject("spiffe://a/b", "", nil), auth.Connect, "spiffe://a/b", "built-in rule"},
 		{subject("*", "", nil), auth.Connect, "pump-7", ""},
 	} {
 		v := judge(s.grants(c.who), c.action, c.name)
@@ -219,7 +219,7 @@ func TestTheMissingRuleHelps(t *testing.T) {
 		t.Errorf("a variable without a value is not named: %+v", x)
 	}
 	x = explain(t, site, subject("pump-7", "", map[string]string{"fleet.group": "pumps"}), auth.Publish, "gateways/pump-7/telemetry")
-	if len(x.Near) != 1 || !strings.Contains(x.Near[0], "is for fleet.group gateways, and it is pumps") {
+	if len(x.Near) != 1 || !strings.Contains(x.Near[0], "requires fleet.group gateways, and the client has pumps") {
 		t.Errorf("a condition is not named: %+v", x)
 	}
 }

@@ -55,7 +55,7 @@ func Question(identity, client, address, action, topic string) (who auth.Client,
 	}
 	if address != "" {
 		if who.Address, err = netip.ParseAddr(address); err != nil {
-			return who, a, fmt.Errorf("%q is no address: use 10.1.2.3", address)
+			return who, a, fmt.Errorf("invalid address %q: use the form 10.1.2.3", address)
 		}
 	}
 	return who, a, nil

@@ -14,10 +14,10 @@ type Refusal struct {
 	Client   string `json:"client_id"`
 	Identity string `json:"identity,omitempty"`
 	Action   string `json:"action" enum:"connect,publish,retain,subscribe,receive"`
-	Topic    string `json:"topic,omitempty" doc:"or filter"`
-	DryRun   bool   `json:"dry_run" doc:"it was allowed, and will not be when the documents that run dry are in force, or, without any, when logins are required"`
-	Rule     string `json:"rule,omitempty" doc:"that denies it" example:"site, line 12"`
-	Missing  string `json:"missing,omitempty" doc:"the rule that would allow it"`
+	Topic    string `json:"topic,omitempty" doc:"topic or topic filter"`
+	DryRun   bool   `json:"dry_run" doc:"the action was allowed, but will be denied once dry-run policies are enforced or, without policies, once logins are required"`
+	Rule     string `json:"rule,omitempty" doc:"rule that denies the action" example:"site, line 12"`
+	Missing  string `json:"missing,omitempty" doc:"rule that would allow the action"`
 	Count    uint64 `json:"count"`
 	Last     int64  `json:"last" doc:"microseconds since 1970"`
 }

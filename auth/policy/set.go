@@ -21,17 +21,17 @@ type Set struct {
 
 // own is what every client has, and all that it has without a rule. No rule denies.
 var own = []*rule{
-	{document: "its own", actions: words["connect"], who: []condition{{name: "identity", values: []string{"*"}}}, clients: []string{"${identity}"}},
-	{document: "its own", actions: words["publish"] | words["retain"] | words["subscribe"], topics: []string{"devices/${device}/#", "$aws/things/${device}/#"}},
-	{document: "its own", actions: words["publish"] | words["subscribe"], topics: []string{"$aws/commands/things/${device}/#", "$aws/commands/clients/${device}/#"}},
+	{document: "built-in rule", actions: words["connect"], who: []condition{{name: "identity", values: []string{"*"}}}, clients: []string{"${identity}"}},
+	{document: "built-in rule", actions: words["publish"] | words["retain"] | words["subscribe"], topics: []string{"devices/${device}/#", "$aws/things/${device}/#"}},
+	{document: "built-in rule", actions: words["publish"] | words["subscribe"], topics: []string{"$aws/commands/things/${device}/#", "$aws/commands/clients/${device}/#"}},
 	// Whose telemetry it is there, is judged besides.
-	{document: "its own", actions: words["publish"], who: []condition{{name: "device", values: []string{"*"}}}, topics: []string{"$aws/rules/#"}},
+	{document: "built-in rule", actions: words["publish"], who: []condition{{name: "device", values: []string{"*"}}}, topics: []string{"$aws/rules/#"}},
 	// To renew its certificate. Answers go to nobody but who has asked.
-	{document: "its own", actions: words["publish"] | words["subscribe"], who: []condition{{name: "device", values: []string{"*"}}}, topics: []string{"$aws/certificates/create-from-csr/#"}},
+	{document: "built-in rule", actions: words["publish"] | words["subscribe"], who: []condition{{name: "device", values: []string{"*"}}}, topics: []string{"$aws/certificates/create-from-csr/#"}},
 }
 
 // anyID is what a client also has while there is no document. The login keeps it from the ids of other devices.
-var anyID = &rule{document: "its own", actions: words["connect"], who: []condition{{name: "identity", values: []string{"*"}}}, clients: []string{"*"}}
+var anyID = &rule{document: "built-in rule", actions: words["connect"], who: []condition{{name: "identity", values: []string{"*"}}}, clients: []string{"*"}}
 
 // Without is what clients may do while there is no document.
 type Without int
@@ -93,7 +93,7 @@ func (s *Set) ordered() *Set {
 }
 
 // alone is the name of documents that hold for one connection.
-const alone = "the policies of its login"
+const alone = "login policies"
 
 // compileAlone makes a set of documents that are all that a connection may do.
 func compileAlone(texts []string) (*Set, error) {
@@ -202,14 +202,14 @@ func (s *Subject) fill(pattern string, topics, deny bool) (out []string, missing
 	for _, v := range values {
 		if strings.ContainsAny(v, unsafe) {
 			if !deny {
-				missing = fmt.Errorf("${%s} is %q, which has one of %s and could mean more than itself", name, v, unsafe)
+				missing = fmt.Errorf("${%s} is %q, which contains one of %s and could match other topics", name, v, unsafe)
 				continue
 			}
 			v = "*"
 		}
 		for _, tail := range tails {
 			if len(out) == fillsMax {
-				return out, fmt.Errorf("${%s} makes more than %d topics", name, fillsMax)
+				return out, fmt.Errorf("${%s} expands to more than %d topics", name, fillsMax)
 			}
 			out = append(out, before+v+tail)
 		}

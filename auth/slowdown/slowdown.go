@@ -110,13 +110,13 @@ func (s *Slowdown) reserve(addr netip.Addr, now time.Time) *rate.Reservation {
 	}
 	if o.rate.TokensAt(now) < 1 && now.Sub(o.said) > sayEvery {
 		o.said = now
-		s.logger.Warn(s.what+" come from one address again and again: they are answered slowly", "remote", from.Addr())
+		s.logger.Warn(s.what+" received repeatedly from one address, throttling responses", "remote", from.Addr())
 	}
 	return o.rate.ReserveN(now, 1)
 }
 
 // ErrBusy is for who should come again later.
-var ErrBusy = errors.New("too many wait for this already")
+var ErrBusy = errors.New("too many requests are waiting")
 
 // Gate lets some in at a time.
 type Gate struct {

@@ -109,7 +109,7 @@ func (t *Tokens) Secret(accessKeyID string) (string, error) {
 	id, ok := strings.CutPrefix(accessKeyID, accessKeyPrefix)
 	switch k := (*t.byID.Load())[id]; {
 	case !ok || k == nil || k.Sealed == nil:
-		return "", fmt.Errorf("%w; keys of an AWS account are not valid here, sluice token create --aws makes one that is", ErrUnknown)
+		return "", fmt.Errorf("%w; AWS account keys are not valid here, create a key with sluice token create --aws", ErrUnknown)
 	case k.secret == "":
 		return "", fmt.Errorf("cannot use the access key: %w", ErrSealed)
 	default:
@@ -163,7 +163,7 @@ func (t *Tokens) resealAll(ctx context.Context, docs Documents) (done bool) {
 func (t *Tokens) KeyTroubles() (out []string) {
 	for _, k := range *t.byID.Load() {
 		if k.Sealed != nil && k.secret == "" {
-			out = append(out, fmt.Sprintf("the AWS access key of the token %s does not work: %v", k.name, ErrSealed))
+			out = append(out, fmt.Sprintf("the AWS access key of token %s is unusable: %v", k.name, ErrSealed))
 		}
 	}
 	slices.Sort(out)

@@ -57,7 +57,7 @@ func Make(role auth.Role, life time.Duration, now time.Time) (secret string, t T
 		return "", t, err
 	}
 	if life < lifeMin || life > lifeMax {
-		return "", t, errors.New("a token is valid for 1m to 3660d: choose a time within that")
+		return "", t, errors.New("invalid token lifetime: use 1m to 3660d")
 	}
 	now = now.UTC().Truncate(time.Second)
 	proof := rand.Text()
@@ -67,7 +67,7 @@ func Make(role auth.Role, life time.Duration, now time.Time) (secret string, t T
 
 func checkRole(role auth.Role) error {
 	if role == auth.None || !slices.Contains(auth.Roles, role) {
-		return fmt.Errorf("%q is no role: use telemetry, viewer, operator or admin", role)
+		return fmt.Errorf("invalid role %q: use telemetry, viewer, operator or admin", role)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func Parse(text string) (t Token, err error) {
 		return t, fmt.Errorf("read token: %w", err)
 	}
 	if len(t.ID) != idSize || len(t.Hash) != hex.EncodedLen(sha256.Size) || t.Expires.IsZero() {
-		return t, errors.New("a part of the token is missing")
+		return t, errors.New("the token is incomplete")
 	}
 	return t, checkRole(t.Role)
 }
@@ -120,7 +120,7 @@ func Check(texts map[string]string, name string) error {
 	}
 	for other, text := range texts {
 		if o, err := Parse(text); err == nil && other != name && o.ID == t.ID {
-			return fmt.Errorf("the token %s has the same id: make another one", other)
+			return fmt.Errorf("token %s has the same id: create a new token", other)
 		}
 	}
 	return nil

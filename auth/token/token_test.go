@@ -50,7 +50,7 @@ func TestTokensAreFoundUntilTheyEnd(t *testing.T) {
 			t.Errorf("%q: %+v, %v", bad, who, err)
 		}
 	}
-	if _, err := tokens.Find(alice, now.Add(2*time.Hour)); err == nil || errors.Is(err, ErrUnknown) || !strings.Contains(err.Error(), "alice has expired") {
+	if _, err := tokens.Find(alice, now.Add(2*time.Hour)); err == nil || errors.Is(err, ErrUnknown) || !strings.Contains(err.Error(), "alice expired at") {
 		t.Errorf("after its end: %v", err)
 	}
 	_ = tokens.Set(nil)

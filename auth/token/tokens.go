@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 // ErrUnknown is for a token that was never made, or was revoked.
-var ErrUnknown = errors.New("the token is not known: it may have been revoked, or is of another cluster")
+var ErrUnknown = errors.New("unknown token: it may have been revoked or belong to another cluster")
 
 // OwnFile is the node's own token in its data directory.
 const OwnFile = "admin.token"
@@ -42,13 +42,10 @@ func Open(dir string) (*Tokens, error) {
 	t.byID.Store(&map[string]*known{})
 	path := filepath.Join(dir, OwnFile)
 	if err == nil {
-		err = os.WriteFile(path+".tmp", []byte(secret+"\n"), 0o600)
-	}
-	if err == nil {
-		err = os.Rename(path+".tmp", path)
+		err = vfs.ReplaceFileUnsynced(path, []byte(secret+"\n"), 0o600) // every start writes a new one
 	}
 	if err != nil {
-		return t, fmt.Errorf("write the node's own token: %w", err)
+		return t, fmt.Errorf("write the node's admin token: %w", err)
 	}
 	return t, nil
 }
@@ -95,7 +92,7 @@ func (t *Tokens) Find(secret string, now time.Time) (auth.Principal, error) {
 		return auth.Principal{}, ErrUnknown
 	}
 	if !now.Before(k.Expires) {
-		return auth.Principal{}, fmt.Errorf("the token %s has expired at %s: ask an administrator for another one", k.name, k.Expires.Format(time.RFC3339))
+		return auth.Principal{}, fmt.Errorf("token %s expired at %s: ask an administrator for a new one", k.name, k.Expires.Format(time.RFC3339))
 	}
 	if today := day(now); k.used.Load() == nil || *k.used.Load() != today {
 		k.used.Store(&today)
@@ -152,7 +149,7 @@ func (t *Tokens) Troubles(now time.Time) (out []string) {
 		if k.Used < day(now.Add(-usedLately)) || k.Expires.Sub(k.Created) < lifeLong || k.Expires.Sub(now) > expiresSoon {
 			continue
 		}
-		out = append(out, fmt.Sprintf("the token %s is in use, and valid until %s: make another one with sluice token create, then revoke it", k.name, k.Expires.Format(time.RFC3339)))
+		out = append(out, fmt.Sprintf("token %s is in use and valid only until %s: create a replacement with sluice token create, then revoke the old token", k.name, k.Expires.Format(time.RFC3339)))
 	}
 	slices.Sort(out)
 	return out

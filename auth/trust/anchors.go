@@ -29,7 +29,7 @@ type Claim struct {
 }
 
 // ErrStranger is for a certificate of no authority that is registered.
-var ErrStranger = errors.New("the certificate is of no registered authority")
+var ErrStranger = errors.New("the certificate was not issued by a registered CA")
 
 // Use puts documents in force. What is wrong with some does not keep the others out.
 func (a *Anchors) Use(texts map[string]string) error {
@@ -38,7 +38,7 @@ func (a *Anchors) Use(texts map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		one, err := read(name, texts[name])
 		if err != nil {
-			errs = append(errs, fmt.Errorf("authority %s: %w", name, err))
+			errs = append(errs, fmt.Errorf("CA %s: %w", name, err))
 			continue
 		}
 		next.all = append(next.all, one)
@@ -131,7 +131,7 @@ func (a *Anchors) Identify(shown []*x509.Certificate, now time.Time) (Claim, err
 		return claim, nil
 	}
 	if claim.Device, err = x.rule.device(shown[0]); err != nil {
-		return Claim{}, fmt.Errorf("authority %s: %w", x.name, err)
+		return Claim{}, fmt.Errorf("CA %s: %w", x.name, err)
 	}
 	return claim, nil
 }
@@ -152,9 +152,9 @@ func (s *set) explain(shown []*x509.Certificate, now time.Time, err error) error
 				continue
 			}
 			if now.After(x.certificate.NotAfter) {
-				return fmt.Errorf("authority %s has expired at %s: it lets no new devices in", x.name, x.certificate.NotAfter.Format(time.DateTime))
+				return fmt.Errorf("CA %s expired at %s: it cannot register new devices", x.name, x.certificate.NotAfter.Format(time.DateTime))
 			}
-			return fmt.Errorf("authority %s has signed the certificate, but it does not count: %w", x.name, err)
+			return fmt.Errorf("the certificate is signed by CA %s but is invalid: %w", x.name, err)
 		}
 	}
 	return ErrStranger
@@ -168,12 +168,12 @@ func (a *Anchors) Troubles(now time.Time) (out []string) {
 	for _, x := range a.get().all {
 		switch end := x.certificate.NotAfter; {
 		case now.After(end):
-			out = append(out, fmt.Sprintf("authority %s of devices has expired at %s, and lets no new devices in: sluice ca add the next one, then sluice ca remove %s", x.name, end.Format(time.DateTime), x.name))
+			out = append(out, fmt.Sprintf("device CA %s has expired (%s) and cannot register new devices: add its replacement with sluice ca add, then run sluice ca remove %s", x.name, end.Format(time.DateTime), x.name))
 		case now.Add(expiresSoon).After(end):
-			out = append(out, fmt.Sprintf("authority %s of devices expires at %s: sluice ca add the next one beside it", x.name, end.Format(time.DateTime)))
+			out = append(out, fmt.Sprintf("device CA %s expires at %s: add its replacement with sluice ca add", x.name, end.Format(time.DateTime)))
 		}
 		if l := x.Revoked; l != nil && !l.Next.IsZero() && now.After(l.Next) {
-			out = append(out, fmt.Sprintf("the revocation list of authority %s was to be replaced at %s, and stays in force: sluice ca revoked %s FILE gives the cluster a new one", x.name, l.Next.Format(time.DateTime), x.name))
+			out = append(out, fmt.Sprintf("the revocation list of CA %s was due for an update at %s and is still enforced: upload a new one with sluice ca revoked %s FILE", x.name, l.Next.Format(time.DateTime), x.name))
 		}
 	}
 	return out

@@ -19,15 +19,15 @@ const Max = 64
 // Authority is one as operators register it.
 type Authority struct {
 	Certificate string `json:"certificate" doc:"X.509 in PEM"`
-	Device      string `json:"device,omitempty" doc:"rule that makes a device id of what a certificate says" example:"lamp-{serialNumber}"`
-	Template    string `json:"template,omitempty" doc:"provisioning template that makes the device instead"`
+	Device      string `json:"device,omitempty" doc:"rule that derives the device id from certificate fields" example:"lamp-{serialNumber}"`
+	Template    string `json:"template,omitempty" doc:"provisioning template used instead of a rule"`
 	Revoked     *List  `json:"revoked,omitempty"`
 }
 
 // List is what a revocation list says.
 type List struct {
 	Updated time.Time `json:"updated"`
-	Next    time.Time `json:"next,omitzero" doc:"when the authority wanted to issue another"`
+	Next    time.Time `json:"next,omitzero" doc:"time at which the next revocation list is due"`
 	Serials []byte    `json:"serials"` // of certificates, each behind its length
 }
 
@@ -45,7 +45,7 @@ func Check(texts map[string]string, name string) error {
 	a, err := read(name, texts[name])
 	for other, text := range texts {
 		if b, _ := read(other, text); err == nil && other != name && b.certificate != nil && b.certificate.Equal(a.certificate) {
-			err = fmt.Errorf("the same certificate is registered as %s: it has one rule", other)
+			err = fmt.Errorf("this certificate is already registered as %s: a CA can have only one rule", other)
 		}
 	}
 	return err
@@ -54,20 +54,20 @@ func Check(texts map[string]string, name string) error {
 func read(name, text string) (a *anchor, err error) {
 	a = &anchor{name: name}
 	if err := json.Unmarshal([]byte(text), &a.Authority); err != nil {
-		return a, fmt.Errorf("the authority cannot be read: %w", err)
+		return a, fmt.Errorf("invalid CA: %w", err)
 	}
 	if a.certificate, err = parseCertificate([]byte(a.Certificate)); err != nil {
 		return a, err
 	}
 	c := a.certificate
 	if !c.BasicConstraintsValid || !c.IsCA {
-		return a, fmt.Errorf("the certificate of %q is not that of an authority (it lacks CA:TRUE): a single device is registered with sluice device register", c.Subject)
+		return a, fmt.Errorf("the certificate of %q is not a CA certificate (it lacks CA:TRUE): to register a single device, use sluice device register", c.Subject)
 	}
 	if c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0 {
-		return a, fmt.Errorf("the certificate of %q may not sign others (key usage)", c.Subject)
+		return a, fmt.Errorf("the key usage of certificate %q does not allow signing certificates", c.Subject)
 	}
 	if (a.Device == "") == (a.Template == "") {
-		return a, errors.New("say how a certificate becomes a device: with a rule, or with a provisioning template")
+		return a, errors.New("specify either a device id rule or a provisioning template")
 	}
 	if a.Template == "" {
 		if a.rule, err = parseRule(a.Device); err != nil {
@@ -79,7 +79,7 @@ func read(name, text string) (a *anchor, err error) {
 		for rest := a.Revoked.Serials; len(rest) > 0; {
 			n := int(rest[0])
 			if n >= len(rest) {
-				return a, errors.New("the list of revoked certificates is cut off")
+				return a, errors.New("the revocation list is truncated")
 			}
 			a.revoked[string(rest[1:n+1])], rest = true, rest[n+1:]
 		}
@@ -91,13 +91,13 @@ func parseCertificate(text []byte) (*x509.Certificate, error) {
 	block, rest := pem.Decode(text)
 	switch {
 	case block == nil || block.Type != "CERTIFICATE":
-		return nil, errors.New("this is no certificate in PEM: the text begins with -----BEGIN CERTIFICATE-----")
+		return nil, errors.New("not a PEM certificate: it must begin with -----BEGIN CERTIFICATE-----")
 	case bytes.Contains(rest, []byte("-----BEGIN")):
-		return nil, errors.New("there is more than one certificate: register each authority by itself, the one that signs the devices is enough")
+		return nil, errors.New("found more than one certificate: register each CA separately; only the CA that issues device certificates is needed")
 	}
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("the certificate cannot be read: %w", err)
+		return nil, fmt.Errorf("invalid certificate: %w", err)
 	}
 	return c, nil
 }
@@ -116,18 +116,18 @@ func Revoke(text string, crl []byte) (string, int, error) {
 	}
 	list, err := x509.ParseRevocationList(crl)
 	if err != nil {
-		return "", 0, fmt.Errorf("this is no revocation list (CRL): %w", err)
+		return "", 0, fmt.Errorf("invalid revocation list (CRL): %w", err)
 	}
 	if err := list.CheckSignatureFrom(a.certificate); err != nil {
-		return "", 0, fmt.Errorf("the revocation list is of %q, not of this authority (%q): register the one that has signed it: %w", list.Issuer, a.certificate.Subject, err)
+		return "", 0, fmt.Errorf("the revocation list was issued by %q, not by this CA (%q): register the CA that signed it: %w", list.Issuer, a.certificate.Subject, err)
 	}
 	for _, x := range list.Extensions {
 		if x.Id.String() == "2.5.29.27" {
-			return "", 0, errors.New("this list has only what has changed since another (a delta CRL): take the whole one")
+			return "", 0, errors.New("a delta CRL is not supported: provide the full list")
 		}
 	}
 	if a.Revoked != nil && list.ThisUpdate.Before(a.Revoked.Updated) {
-		return "", 0, fmt.Errorf("the revocation list is of %s, and the one in force is newer, of %s", list.ThisUpdate.Format(time.DateTime), a.Revoked.Updated.Format(time.DateTime))
+		return "", 0, fmt.Errorf("the revocation list is dated %s, but the current one is newer (%s)", list.ThisUpdate.Format(time.DateTime), a.Revoked.Updated.Format(time.DateTime))
 	}
 	out := List{Updated: list.ThisUpdate, Next: list.NextUpdate, Serials: []byte{}}
 	for _, x := range list.RevokedCertificateEntries {
@@ -189,13 +189,13 @@ func ParseChain(text []byte) (out []*x509.Certificate, err error) {
 		if block.Type == "CERTIFICATE" {
 			c, err := x509.ParseCertificate(block.Bytes)
 			if err != nil {
-				return nil, fmt.Errorf("the certificate cannot be read: %w", err)
+				return nil, fmt.Errorf("invalid certificate: %w", err)
 			}
 			out = append(out, c)
 		}
 	}
 	if len(out) == 0 {
-		return nil, errors.New("there is no certificate in PEM")
+		return nil, errors.New("no PEM certificate found")
 	}
 	return out, nil
 }

@@ -85,26 +85,26 @@ func parseRule(text string) (r rule, err error) {
 		}
 		if open > 0 {
 			if !validPart(rest[:open]) {
-				return r, fmt.Errorf("%q cannot be part of a device id, which has letters, digits and . _ : @ = ~ -", rest[:open])
+				return r, fmt.Errorf("%q cannot be part of a device id: use letters, digits and . _ : @ = ~ -", rest[:open])
 			}
 			r.parts, variable, rest = append(r.parts, part{text: rest[:open]}), false, rest[open:]
 			continue
 		}
 		end := strings.IndexByte(rest, '}')
 		if rest[0] == '}' || end < 0 {
-			return r, errors.New("a brace is left over: write a variable as {CN}")
+			return r, errors.New("unmatched brace: write a variable as {CN}")
 		}
 		p, err := parseVariable(rest[1:end])
 		if err != nil {
 			return r, err
 		}
 		if variable {
-			return r, fmt.Errorf("put a text before {%s}: two devices could get the same id otherwise", rest[1:end])
+			return r, fmt.Errorf("add a separator before {%s}: otherwise two devices could get the same id", rest[1:end])
 		}
 		r.parts, variable, rest = append(r.parts, p), true, rest[end+1:]
 	}
 	if len(r.parts) == 0 || len(r.parts) == 1 && !variable {
-		return r, errors.New("the rule has no variable: all devices would be one; write lamp-{serialNumber} for example")
+		return r, errors.New("the rule has no variable, so all devices would get the same id: use a rule such as lamp-{serialNumber}")
 	}
 	if first := r.parts[0].text; first != "" && !telemetry.ValidDeviceID(first) {
 		return r, fmt.Errorf("a device id cannot begin with %q", first[:1])
@@ -123,7 +123,7 @@ func parseVariable(text string) (p part, err error) {
 	}
 	p.name = strings.ToLower(name)
 	if variables[p.name] == nil {
-		return p, fmt.Errorf("{%s} is nothing that a certificate has, the nearest is {%s}", text, nearest.Name(p.name, maps.Keys(variables)))
+		return p, fmt.Errorf("unknown certificate field {%s}, the closest match is {%s}", text, nearest.Name(p.name, maps.Keys(variables)))
 	}
 	return p, nil
 }
@@ -143,7 +143,7 @@ func (r *rule) device(c *x509.Certificate) (string, error) {
 		id.WriteString(values[p.index])
 	}
 	if !telemetry.ValidDeviceID(id.String()) {
-		return "", fmt.Errorf("the rule %s makes %.150q of the certificate, which is no device id: it has letters, digits and . _ : @ = ~ -, at most %d", r.text, id.String(), telemetry.DeviceIDBytesMax)
+		return "", fmt.Errorf("rule %s produces the invalid device id %.150q: an id has letters, digits and . _ : @ = ~ -, at most %d characters", r.text, id.String(), telemetry.DeviceIDBytesMax)
 	}
 	return id.String(), nil
 }

@@ -75,10 +75,10 @@ func TestRulesMakeDeviceIDs(t *testing.T) {
 		"{serialNumber}": "S7", "lamp-{serial}": "lamp-0a1b", "{OU[2]}:{SERIALNUMBER}": "hall-4:S7", "{dns}": "lamp-7.example",
 		"{email}": "lamp-7@example.com", "{uri_name}": "lamp-7",
 		// The certificate gives none.
-		"{CN}": "!no device id", "{uri}": "!no device id", "{OU[3]}": "!has no {ou[3]}", "{UID}": "!has no {uid}",
+		"{CN}": "!invalid device id", "{uri}": "!invalid device id", "{OU[3]}": "!has no {ou[3]}", "{UID}": "!has no {uid}",
 		// No certificate gives one.
-		"lamp": "!no variable", "": "!no variable", "a b{serial}": "!cannot be part", "{seral}": "!nearest is {serial}", "{serial": "!brace",
-		"serial}": "!brace", "{OU}{serial}": "!text before", "{OU[0]}": "!second of several", ".{serial}": "!cannot begin", "{}": "!nothing",
+		"lamp": "!no variable", "": "!no variable", "a b{serial}": "!cannot be part", "{seral}": "!closest match is {serial}", "{serial": "!brace",
+		"serial}": "!brace", "{OU}{serial}": "!separator before", "{OU[0]}": "!second of several", ".{serial}": "!cannot begin", "{}": "!unknown certificate field",
 		strings.Repeat("x", 200) + "{serial}": "!cannot be part",
 	} {
 		r, err := parseRule(rule)
@@ -113,19 +113,19 @@ func TestAuthoritiesNameDevices(t *testing.T) {
 			t.Errorf("%s: %+v, %v; want %q", what, claim, err, want)
 		}
 	}
-	check("before any is registered", "!no registered authority", ofLine, line)
+	check("before any is registered", "!not issued by a registered CA", ofLine, line)
 	if err := a.Use(texts); err != nil {
 		t.Fatal(err)
 	}
 	check("direct", "lamp-7", issue(t, root, 12, lamp))
 	check("of the one with the same name", "twin-7", issue(t, twin, 12, lamp))
 	check("with its intermediate", "lamp-7", ofLine, line)
-	check("without it", "!no registered authority", ofLine)
-	check("a stranger's", "!no registered authority", issue(t, issue(t, nil, 1, authority("factory")), 12, lamp))
+	check("without it", "!not issued by a registered CA", ofLine)
+	check("a stranger's", "!not issued by a registered CA", issue(t, issue(t, nil, 1, authority("factory")), 12, lamp))
 	check("without what the rule needs", "!has no {serialnumber}", issue(t, root, 13, func(*x509.Certificate) {}))
 	check("of a server", "!key usage", server)
-	check("of an authority that has expired", "!old has expired", issue(t, old, 12, lamp))
-	if said := strings.Join(a.Troubles(time.Now()), "\n"); !strings.Contains(said, "old of devices has expired") {
+	check("of an authority that has expired", "!old expired", issue(t, old, 12, lamp))
+	if said := strings.Join(a.Troubles(time.Now()), "\n"); !strings.Contains(said, "device CA old has expired") {
 		t.Errorf("alarms: %s", said)
 	}
 	texts["line"] = line.document(t, "line-{serialNumber}")
@@ -159,7 +159,7 @@ func TestAuthoritiesNameDevices(t *testing.T) {
 			t.Errorf("number 12 of %s: revoked by %q, want %q", by.Subject, got, want)
 		}
 	}
-	if said := strings.Join(a.Troubles(time.Now()), "\n"); !strings.Contains(said, "revocation list of authority factory") {
+	if said := strings.Join(a.Troubles(time.Now()), "\n"); !strings.Contains(said, "revocation list of CA factory") {
 		t.Errorf("alarms: %s", said)
 	}
 }
@@ -167,10 +167,10 @@ func TestAuthoritiesNameDevices(t *testing.T) {
 func TestNoAuthorityThatCannotServe(t *testing.T) {
 	root := issue(t, nil, 1, authority("factory"))
 	for want, text := range map[string]string{
-		"not that of an authority": issue(t, nil, 1, lamp).document(t, "{serial}"),
-		"no certificate in PEM":    `{"certificate":"x"}`,
-		"no variable":              root.document(t, "lamp"),
-		"registered as first":      root.document(t, "{serial}"),
+		"not a CA certificate":  issue(t, nil, 1, lamp).document(t, "{serial}"),
+		"not a PEM certificate": `{"certificate":"x"}`,
+		"no variable":           root.document(t, "lamp"),
+		"registered as first":   root.document(t, "{serial}"),
 	} {
 		texts := map[string]string{"first": root.document(t, "{serial}"), "new": text}
 		if err := Check(texts, "new"); err == nil || !strings.Contains(err.Error(), want) {

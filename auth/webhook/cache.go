@@ -141,14 +141,14 @@ func (h *health) note(err error, now time.Time) {
 	}
 	if err == nil || errors.As(err, new(answerError)) {
 		if h.failed = 0; before >= failedMax {
-			h.logger.Info("the webhook of device logins answers again")
+			h.logger.Info("authentication webhook recovered")
 		}
 		return
 	}
 	h.failed++
 	h.last = now
 	if h.failed == failedMax {
-		h.logger.Warn("the webhook of device logins is away: clients that it has let in lately come in, others are told to try again", "err", h.why)
+		h.logger.Warn("authentication webhook unavailable; accepting recently authenticated clients and asking others to retry", "err", h.why)
 	}
 }
 
@@ -160,5 +160,5 @@ func (f *Function) Troubles() []string {
 	if h.why == "" {
 		return nil
 	}
-	return []string{fmt.Sprintf("mqtt.auth.webhook fails, and clients that are not remembered are told to try again: %s", h.why)}
+	return []string{fmt.Sprintf("mqtt.auth.webhook is failing, and clients without a cached result are asked to retry: %s", h.why)}
 }

@@ -39,11 +39,11 @@ func (c *Config) Validate() error {
 	u, err := url.Parse(strings.ReplaceAll(c.URL, "{name}", marker))
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
-		return errors.New("url is no https URL, such as https://auth.example.net/{name}")
+		return errors.New("url must be an https URL, such as https://auth.example.net/{name}")
 	case u.Scheme == "http" && !c.PlainHTTP && !loopback(u.Hostname()):
-		return errors.New("url must begin with https: passwords are sent there, and anybody on the way could let clients in; plain_http allows it")
+		return errors.New("url must begin with https, or passwords could be read and responses forged in transit; set plain_http to override")
 	case strings.Contains(u.User.String()+u.Host, marker):
-		return errors.New("{name} belongs behind the host: clients choose it")
+		return errors.New("{name} must come after the host, because clients control its value")
 	}
 	if c.PublicKey != "" {
 		_, err = readKeys(c.PublicKey)
@@ -66,11 +66,11 @@ func readKeys(path string) (out []*rsa.PublicKey, err error) {
 		if rsaKey, ok := key.(*rsa.PublicKey); ok {
 			out = append(out, rsaKey)
 		} else {
-			return nil, fmt.Errorf("public_key: %s has a block that is no public RSA key: openssl rsa -pubout makes one: %w", path, errors.Join(err))
+			return nil, fmt.Errorf("public_key: %s contains a block that is not an RSA public key: create one with openssl rsa -pubout: %w", path, errors.Join(err))
 		}
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("public_key: %s has no public key in PEM", path)
+		return nil, fmt.Errorf("public_key: %s contains no PEM public key", path)
 	}
 	return out, nil
 }
@@ -106,7 +106,7 @@ func New(logger *slog.Logger, cfg Config) (*Function, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = atOnce
 	f.client = &http.Client{Transport: transport, Timeout: askMax, CheckRedirect: func(*http.Request, []*http.Request) error {
-		return errors.New("it answers with another address: set that one")
+		return errors.New("redirects are not followed: configure the final URL")
 	}}
 	return f, nil
 }
@@ -132,11 +132,11 @@ type Answer struct {
 
 var (
 	// ErrAway is for a client of which nothing can be known now.
-	ErrAway = errors.New("the webhook does not answer")
+	ErrAway = errors.New("the webhook is unavailable")
 	// ErrRefused is for one that the function does not let in.
-	ErrRefused = errors.New("the webhook does not let the client in")
+	ErrRefused = errors.New("the webhook rejected the client")
 	// ErrSignature is for a token that nobody has signed who may.
-	ErrSignature = errors.New("the signature of the token is missing or wrong")
+	ErrSignature = errors.New("the token signature is missing or invalid")
 )
 
 // request and response are those of AWS.
@@ -182,7 +182,7 @@ func (f *Function) Ask(ctx context.Context, l *Login) (Answer, error) {
 	params := l.parameters(f.cfg.TokenKey)
 	name := params[nameKey]
 	if !validName(name) {
-		return Answer{}, fmt.Errorf("%.150q is no name of an authoriser: %w", name, ErrRefused)
+		return Answer{}, fmt.Errorf("invalid authoriser name %.150q: %w", name, ErrRefused)
 	}
 	token := params[f.cfg.TokenKey]
 	if f.keys != nil && !f.signed(token, params[signatureKey]) {
@@ -195,7 +195,7 @@ func (f *Function) Ask(ctx context.Context, l *Login) (Answer, error) {
 		return known.answer, known.err
 	}
 	if !f.health.try(time.Now()) {
-		return f.stale(known, errors.New("it has not for a while"))
+		return f.stale(known, errors.New("backing off after repeated failures"))
 	}
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
@@ -281,16 +281,16 @@ func (f *Function) post(ctx context.Context, name string, r *request) (out respo
 	text, err := io.ReadAll(io.LimitReader(res.Body, answerBytesMax+1))
 	switch {
 	case err != nil:
-		return out, fmt.Errorf("read its answer: %w", err)
+		return out, fmt.Errorf("read response: %w", err)
 	case res.StatusCode == http.StatusUnauthorized, res.StatusCode == http.StatusForbidden:
 		return response{}, nil
 	case res.StatusCode != http.StatusOK:
-		return out, answerError("it answers " + res.Status)
+		return out, answerError("server returned " + res.Status)
 	case len(text) > answerBytesMax:
-		return out, answerError(fmt.Sprintf("its answer has more than %d bytes", answerBytesMax))
+		return out, answerError(fmt.Sprintf("response exceeds %d bytes", answerBytesMax))
 	}
 	if err := json.Unmarshal(text, &out); err != nil {
-		return out, answerError("its answer is not that of a custom authoriser: " + err.Error())
+		return out, answerError("invalid custom authoriser response: " + err.Error())
 	}
 	return out, nil
 }

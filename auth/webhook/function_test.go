@@ -188,8 +188,8 @@ func (f function) RoundTrip(r *http.Request) (*http.Response, error) { return f(
 
 func TestPasswordsGoWhereNobodyListens(t *testing.T) {
 	for text, fault := range map[string]string{
-		"https://auth.example/{name}": "", "http://127.0.0.1:9/": "", "http://localhost/x": "", "http://auth.example": "plain_http", "ftp://auth.example": "no https URL",
-		"https://{name}.example/": "behind the host", "https://{name}@auth.example/": "behind the host", "auth.example": "no https URL", "": "no https URL",
+		"https://auth.example/{name}": "", "http://127.0.0.1:9/": "", "http://localhost/x": "", "http://auth.example": "plain_http", "ftp://auth.example": "must be an https URL",
+		"https://{name}.example/": "after the host", "https://{name}@auth.example/": "after the host", "auth.example": "must be an https URL", "": "must be an https URL",
 	} {
 		c := Config{URL: text}
 		if err := c.Validate(); (fault == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), fault) {

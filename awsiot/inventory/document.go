@@ -49,7 +49,7 @@ func (inv *Inventory) document(a about, raw json.RawMessage) error {
 		}
 		for _, item := range items {
 			if item[0] != '{' && item[0] != '[' {
-				return fmt.Errorf("%.40s is no list of the tool: save what it prints, without --query", item)
+				return fmt.Errorf("%.40s is not an AWS CLI listing: save the full output, without --query", item)
 			}
 			if err := inv.document(a, item); err != nil {
 				return err
@@ -59,7 +59,7 @@ func (inv *Inventory) document(a about, raw json.RawMessage) error {
 	}
 	var d document
 	if err := json.Unmarshal(raw, &d); err != nil {
-		return fmt.Errorf("this is not what the aws tool prints: %w", err)
+		return fmt.Errorf("not AWS CLI output: %w", err)
 	}
 	kind, err := inv.take(a, &d, raw)
 	if err != nil {
@@ -72,7 +72,7 @@ func (inv *Inventory) document(a about, raw json.RawMessage) error {
 	return nil
 }
 
-var errNoSubject = errors.New("the list does not say what it is about: name the file after it, as sluice aws script does")
+var errNoSubject = errors.New("cannot tell which resource this list belongs to: name the file after the resource, as sluice aws script does")
 
 // take puts a document into the inventory, and names the list that it is a page of.
 func (inv *Inventory) take(a about, d *document, raw json.RawMessage) (list string, err error) {
@@ -138,7 +138,7 @@ func (inv *Inventory) take(a about, d *document, raw json.RawMessage) (list stri
 	case d.ThingName != "":
 		return "thing", inv.describe(raw)
 	}
-	return "", fmt.Errorf("this is none of the lists of things, certificates, policies and groups: it has %s", members(raw))
+	return "", fmt.Errorf("not a list of things, certificates, policies or groups: found %s", members(raw))
 }
 
 func members(raw json.RawMessage) string {
@@ -151,7 +151,7 @@ func members(raw json.RawMessage) string {
 func (inv *Inventory) describe(raw json.RawMessage) error {
 	var t thingItem
 	if err := json.Unmarshal(raw, &t); err != nil {
-		return fmt.Errorf("a thing cannot be read: %w", err)
+		return fmt.Errorf("invalid thing: %w", err)
 	}
 	if t.ThingName == "" {
 		return errors.New("a thing has no name")
@@ -181,7 +181,7 @@ func (inv *Inventory) things(a about, d *document) (list string, err error) {
 	for _, raw := range d.Things {
 		var name string
 		if err := json.Unmarshal(raw, &name); err != nil {
-			return "", fmt.Errorf("a thing cannot be read: %w", err)
+			return "", fmt.Errorf("invalid thing: %w", err)
 		}
 		if id := certificateID.FindString(on); id != "" {
 			inv.attach(name, "arn:aws:iot:::cert/"+id)

@@ -81,7 +81,7 @@ func (inv *Inventory) note(what, format string, args ...any) {
 func (inv *Inventory) attach(thing, principal string) {
 	id := certificateID.FindString(principal)
 	if id == "" || !strings.Contains(principal, "cert/") {
-		inv.note("principals that are no certificates: such clients need a token or a password", "%s of %s", principal, thing)
+		inv.note("principals that are not certificates: these clients need a token or a password", "%s of %s", principal, thing)
 		return
 	}
 	if t, c := inv.thing(thing), inv.certificate(id); !t.has[id] {
@@ -97,7 +97,7 @@ func (inv *Inventory) target(policy, arn string) {
 		key = "/" + group
 	}
 	if key == "" {
-		inv.note("policies of others than certificates and groups", "%s of %s", policy, arn)
+		inv.note("policy targets other than certificates and groups", "%s of %s", policy, arn)
 		return
 	}
 	if inv.targets[policy] == nil {
@@ -110,7 +110,7 @@ func (inv *Inventory) target(policy, arn string) {
 func (inv *Inventory) unfinished() (errs []error) {
 	for _, list := range slices.Sorted(maps.Keys(inv.pages)) {
 		if p := inv.pages[list]; !p.last {
-			errs = append(errs, fmt.Errorf("%s: the list of %s goes on, it ends with a token for the next page: save that, too, or all at once without --max-items and --no-paginate", p.file, list))
+			errs = append(errs, fmt.Errorf("%s: the list of %s is incomplete and ends with a pagination token: save the remaining pages, or rerun without --max-items and --no-paginate", p.file, list))
 		}
 	}
 	return errs
@@ -148,9 +148,9 @@ func (inv *Inventory) devices() (out []Device) {
 			d.add(inv, id)
 			d.policies = inv.policiesOf(&d, nil)
 			out = append(out, d)
-			inv.note("certificates without a thing: their devices are called by the certificateId", "%s", id)
+			inv.note("certificates without a thing: the certificateId is used as the device id", "%s", id)
 		} else if len(c.things) > 1 {
-			inv.note("certificates of several things: each of these can log in as any other of them", "%s: %s", id, strings.Join(c.things, ", "))
+			inv.note("certificates shared by several things: each thing can log in as any of the others", "%s: %s", id, strings.Join(c.things, ", "))
 		}
 	}
 	slices.SortFunc(out, func(a, b Device) int { return cmp.Compare(a.Name, b.Name) })
@@ -163,7 +163,7 @@ func (d *Device) set(inv *Inventory, name, value string) {
 		return
 	}
 	if old, taken := d.Attributes[name]; taken {
-		inv.note("attributes that another one takes the place of", "%s=%s of %s", name, old, d.Name)
+		inv.note("attributes overridden by another attribute", "%s=%s of %s", name, old, d.Name)
 	}
 	d.Attributes[name] = value
 }
@@ -173,26 +173,26 @@ func (d *Device) add(inv *Inventory, id string) {
 	case "ACTIVE":
 		d.Certificates = append(d.Certificates, id)
 	case "":
-		inv.note("certificates that list-certificates does not have: they are taken to be active", "%s of %s", id, d.Name)
+		inv.note("certificates missing from list-certificates: assumed to be active", "%s of %s", id, d.Name)
 		d.Certificates = append(d.Certificates, id)
 	default:
 		d.Closed = append(d.Closed, id)
-		inv.note("certificates that may not log in", "%s of %s is %s", id, d.Name, status)
+		inv.note("certificates that are not active", "%s of %s is %s", id, d.Name, status)
 	}
 }
 
 // look notes what is special about a thing.
 func (inv *Inventory) look(t *Thing, d *Device) {
 	if !t.listed {
-		inv.note("things that list-things does not have: they have no attributes", "%s", t.Name)
+		inv.note("things missing from list-things: imported without attributes", "%s", t.Name)
 	}
 	if _, asked := inv.asked[t.Name]; !asked && len(t.has) == 0 {
-		inv.note("things whose certificates nobody has saved: list-thing-principals", "%s", t.Name)
+		inv.note("things whose certificates were not exported: run list-thing-principals", "%s", t.Name)
 	} else if len(t.has) == 0 {
-		inv.note("things without a certificate: give them a credential of their own", "%s", t.Name)
+		inv.note("things without a certificate: register a credential for each", "%s", t.Name)
 	}
 	if t.clientID != "" && t.clientID != t.Name {
-		inv.note("things with another client id than their name", "%s connects as %s", t.Name, t.clientID)
+		inv.note("things whose client id differs from their name", "%s connects as %s", t.Name, t.clientID)
 	}
 	if t.billing != "" {
 		inv.note("billing groups", "%s of %s", t.billing, t.Name)

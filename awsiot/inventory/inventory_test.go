@@ -80,13 +80,13 @@ func TestAFleetIsTranslated(t *testing.T) {
 		t.Errorf("its policy:\n%s", text)
 	}
 	for _, want := range []Note{
-		{"certificates of several things: each of these can log in as any other of them", idA + ": lamp:1, lamp:2"},
-		{"certificates that may not log in", idB + " of lamp:2 is INACTIVE"},
-		{"certificates without a thing: their devices are called by the certificateId", idC},
-		{"policies whose text nobody has saved: get-policy", "unsaved"},
+		{"certificates shared by several things: each thing can log in as any of the others", idA + ": lamp:1, lamp:2"},
+		{"certificates that are not active", idB + " of lamp:2 is INACTIVE"},
+		{"certificates without a thing: the certificateId is used as the device id", idC},
+		{"policies whose document was not exported: run get-policy", "unsaved"},
 		{"billing groups", "lighting of lamp:2"},
-		{"things without a certificate: give them a credential of their own", "lamp:3"},
-		{"principals that are no certificates: such clients need a token or a password", "eu-west-1:0f0e of lamp:2"},
+		{"things without a certificate: register a credential for each", "lamp:3"},
+		{"principals that are not certificates: these clients need a token or a password", "eu-west-1:0f0e of lamp:2"},
 	} {
 		if i := slices.IndexFunc(p.Notes, func(n Note) bool { return n.What == want.What }); i < 0 || p.Notes[i].Name != want.Name {
 			t.Errorf("no note %+v in %+v", want, p.Notes)
@@ -139,15 +139,15 @@ func TestListsAsPeopleSaveThem(t *testing.T) {
 		}
 	}
 	for want, text := range map[string]string{
-		"YAML":                        "things:\n- attributes: {}\n  thingName: lamp\n",
-		"text output":                 "THINGS\tarn\tlamp\t1\n",
-		"a table":                     "-----\n| ListThings |\n",
-		"ends or breaks":              things[:100],
-		"goes on":                     `{"things":[{"thingName":"a"}],"nextToken":"abc"}`,
-		"empty":                       " \n",
-		"the tool has failed":         "\nAn error occurred (AccessDeniedException) when calling the ListThings operation: no\n",
-		"none of the lists":           `{"jobs":[]}`,
-		"does not say what it is abo": `{"things":["a"]}`,
+		"YAML":                       "things:\n- attributes: {}\n  thingName: lamp\n",
+		"text output":                "THINGS\tarn\tlamp\t1\n",
+		"a table":                    "-----\n| ListThings |\n",
+		"invalid or truncated":       things[:100],
+		"is incomplete":              `{"things":[{"thingName":"a"}],"nextToken":"abc"}`,
+		"empty":                      " \n",
+		"the AWS CLI failed":         "\nAn error occurred (AccessDeniedException) when calling the ListThings operation: no\n",
+		"not a list of things":       `{"jobs":[]}`,
+		"cannot tell which resource": `{"things":["a"]}`,
 	} {
 		if _, err := Read(save(t, map[string]string{"things.json": text, "other.json": `{"certificates":[]}`})); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "things.json") {
 			t.Errorf("%q: %v, want it to say %q", text, err, want)

@@ -38,7 +38,7 @@ func (inv *Inventory) ScopedPlan(enforce bool, forAll func(policy string) bool) 
 		}
 		text, left, err := policy.FromAWSFor(who, []byte(g.document), !enforce, true)
 		for _, what := range left {
-			inv.note("parts of policies that are left out", "%s: %s", g.name, what)
+			inv.note("policy elements that are skipped", "%s: %s", g.name, what)
 		}
 		if err != nil {
 			inv.note("policies that are not imported", "%s: %s", g.name, strings.ReplaceAll(err.Error(), "\n", "; "))
@@ -89,14 +89,14 @@ func (inv *Inventory) grouped(devices []Device) (out []*group) {
 	}
 	for name := range inv.listed {
 		if inv.policies[name] == nil {
-			inv.note("policies whose text nobody has saved: get-policy", "%s", name)
+			inv.note("policies whose document was not exported: run get-policy", "%s", name)
 		}
 	}
 	byDocument := map[string]*group{}
 	for _, name := range slices.Sorted(maps.Keys(inv.policies)) {
 		of := users[name]
 		if len(of) == 0 {
-			inv.note("policies that no certificate and no group of things has", "%s", name)
+			inv.note("policies not attached to any certificate or thing group", "%s", name)
 			continue
 		}
 		text := inner(inv.policies[name])
@@ -144,13 +144,13 @@ func general(text, thing string) string {
 // check takes away what a device cannot have here.
 func (d *Device) check(inv *Inventory) {
 	if !telemetry.ValidDeviceID(d.Name) {
-		inv.note("things whose names are no device ids", "%s", d.Name)
+		inv.note("things whose names are not valid device ids", "%s", d.Name)
 	}
 	var list []telemetry.Attribute
 	for k, v := range d.Attributes {
 		one := telemetry.Attribute{Key: k, Value: v}
 		if err := telemetry.CheckAttributes([]telemetry.Attribute{one}); err != nil {
-			inv.note("attributes that are left out", "%s: %v", d.Name, err)
+			inv.note("attributes that are skipped", "%s: %v", d.Name, err)
 			delete(d.Attributes, k)
 			continue
 		}
@@ -158,7 +158,7 @@ func (d *Device) check(inv *Inventory) {
 	}
 	slices.SortFunc(list, func(a, b telemetry.Attribute) int { return cmp.Compare(a.Key, b.Key) })
 	if err := telemetry.CheckAttributes(list); err != nil {
-		inv.note("attributes that are left out", "all of %s: %v", d.Name, err)
+		inv.note("attributes that are skipped", "all of %s: %v", d.Name, err)
 		d.Attributes = nil
 	}
 }

@@ -50,7 +50,7 @@ func Read(path string) (*Inventory, error) {
 		return nil, err
 	}
 	if files == 0 {
-		return nil, fmt.Errorf("%s has no lists: sluice aws script prints the commands that save them", path)
+		return nil, fmt.Errorf("%s contains no exported lists: sluice aws script prints the export commands", path)
 	}
 	errs = append(errs, inv.unfinished()...)
 	return inv, errors.Join(errs...)
@@ -72,9 +72,9 @@ func (inv *Inventory) file(name string, b []byte) error {
 		case errors.Is(err, io.EOF) && n > 0:
 			return nil
 		case errors.Is(err, io.EOF):
-			return errors.New("the file is empty: the command that wrote it has failed, run it again")
+			return errors.New("the file is empty: the command that wrote it failed, run it again")
 		case err != nil:
-			return fmt.Errorf("the JSON ends or breaks at byte %d: save the list again: %w", dec.InputOffset(), err)
+			return fmt.Errorf("invalid or truncated JSON at byte %d: export the list again: %w", dec.InputOffset(), err)
 		}
 		if err := inv.document(about{name}, raw); err != nil {
 			return err
@@ -101,16 +101,16 @@ func otherForm(text []byte) error {
 		return nil
 	}
 	line, _, _ := bytes.Cut(text, []byte("\n"))
-	form := "no JSON"
+	form := "not JSON"
 	switch {
 	case bytes.HasPrefix(text, []byte("---")) && bytes.ContainsAny(text, "|+"):
 		form = "a table"
 	case yamlKey.Match(line):
 		form = "YAML"
 	case bytes.Contains(line, []byte("\t")):
-		form = "the tool's text output"
+		form = "AWS CLI text output"
 	case bytes.Contains(line, []byte("An error occurred")), bytes.Contains(line, []byte("Unable to locate credentials")):
-		return fmt.Errorf("the tool has failed: %.200s", line)
+		return fmt.Errorf("the AWS CLI failed: %.200s", line)
 	}
 	return fmt.Errorf("this is %s (%.40q): save it again with --output json", form, line)
 }

@@ -1,7 +1,7 @@
 package host
 
 import (
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -11,7 +11,7 @@ import (
 // yet: they are empty, and may not have started. The error is for a moment at which no backup can be made.
 func layout(st *meta.State) (transfer.Layout, error) {
 	if z := st.Resize; z != nil && z.Phase != meta.Preparing && st.Feature < feature.ResizeBackups {
-		return transfer.Layout{}, conflict("the number of shards is changing from %d to %d: try again when `sluice shards resize` has ended", z.From, z.To)
+		return transfer.Layout{}, conflict("the number of shards is changing from %d to %d: try again when `sluice shards resize` has finished", z.From, z.To)
 	}
 	groups := uint32(len(st.Table))
 	for groups > st.Shards && st.Seeds[telemetry.ShardID(groups-1)] != nil {
@@ -23,7 +23,7 @@ func layout(st *meta.State) (transfer.Layout, error) {
 // initSpec begins a cluster with a layout.
 func initSpec(l transfer.Layout) (meta.InitSpec, error) {
 	if l.Groups < l.Shards {
-		return meta.InitSpec{}, conflict("the backup has %d of its %d shards: choose another one", l.Groups, l.Shards)
+		return meta.InitSpec{}, conflict("the backup contains only %d of its %d shards: choose another backup", l.Groups, l.Shards)
 	}
 	return meta.InitSpec{Shards: l.Shards, Past: meta.Past{Merged: l.Groups - l.Shards, Resizes: l.Resizes, Earlier: l.Earlier}}, nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth/nodecert"
-	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/firmware"
@@ -33,12 +33,12 @@ const syncMax = 5 * time.Second
 // Describe implements api.Backups.
 func (s *Service) Describe(ctx context.Context, known uint64) (d transfer.Description, err error) {
 	if st := s.Meta.State(); !st.Initialized() || Pending(st) {
-		return d, conflict("there is no cluster to back up: this node belongs to none yet, or it is being restored")
+		return d, conflict("no cluster to back up: this node has not joined one yet, or a restore is in progress")
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncMax)
 	defer cancel()
 	if err := s.Meta.Sync(ctx); err != nil {
-		return d, unavailable(fmt.Errorf("read the settings of the cluster: %w", err))
+		return d, unavailable(fmt.Errorf("read cluster settings: %w", err))
 	}
 	st := s.Meta.State()
 	d.Cluster = transfer.Cluster{ID: st.ClusterID, Origin: Origin(st), Database: s.Files == nil, Feature: st.Feature, Version: s.Version, SettingsVersion: 1}
@@ -85,7 +85,7 @@ func firmwareOf(st *meta.State) map[string]blob.Ref {
 func (s *Service) ReadFirmware(ctx context.Context, sum string, w io.Writer) error {
 	ref, ok := firmwareOf(s.Meta.State())[sum]
 	if !ok {
-		return fmt.Errorf("there is no firmware with the SHA-256 %s: %w", sum, api.ErrNotFound)
+		return fmt.Errorf("no firmware with SHA-256 %s: %w", sum, api.ErrNotFound)
 	}
 	r := s.Firmware.Open(ctx, ref)
 	defer r.Close()
@@ -123,7 +123,7 @@ func (s *Service) ReadLog(ctx context.Context, q transfer.LogRequest) (transfer.
 func (s *Service) askLeader(ctx context.Context, q transfer.LogRequest) (_ transfer.Log, peer string, err error) {
 	switch st := s.Meta.State(); {
 	case st.ClusterID != q.Cluster:
-		return transfer.Log{}, "", conflict("this node is not of cluster %s, with which the backup began", q.Cluster)
+		return transfer.Log{}, "", conflict("this node does not belong to cluster %s, on which the backup started", q.Cluster)
 	case int(q.Shard) >= len(st.Table):
 		return transfer.Log{}, "", fmt.Errorf("there is no shard %d: %w", q.Shard, api.ErrInvalid)
 	}
@@ -137,7 +137,7 @@ func (s *Service) askLeader(ctx context.Context, q transfer.LogRequest) (_ trans
 		if err = errors.New("it has no leader"); peer != "" {
 			var failed error
 			if a, failed = logMethod.Ask(ctx, s.Nodes, peer, q); errors.Is(failed, noderpc.ErrUnknown) {
-				return a.Log, "", conflict("node %s runs an earlier version, which makes no backups: upgrade it", nameOf(peer))
+				return a.Log, "", conflict("node %s runs an earlier version that does not support backups: upgrade it", nameOf(peer))
 			} else if failed != nil {
 				err = fmt.Errorf("node %s: %w", nameOf(peer), failed)
 			}

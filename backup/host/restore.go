@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/auth/token"
-	"github.com/sluice-iot/sluice/backup/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
@@ -33,7 +33,7 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 		p.Done = true
 		return p, nil
 	case st.Initialized() && !Pending(st):
-		return p, conflict("these nodes are cluster %s, and a restore needs empty ones: start nodes with empty data directories, and do not run `sluice cluster init`", st.ClusterID)
+		return p, conflict("these nodes already form cluster %s, and a restore needs empty nodes: start them with empty data directories, and do not run `sluice cluster init`", st.ClusterID)
 	}
 	spec, err := s.possible(st, q)
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 	p.Nodes = max(p.Nodes, len(spec.Nodes))
 	if s.Database != nil {
 		if p.Stored, err = postgres.StoredOf(ctx, *s.Database, q.Of.ID, q.Of.Groups); err != nil {
-			return p, unavailable(fmt.Errorf("the database has to say which rows it has: %w", err))
+			return p, unavailable(fmt.Errorf("check which rows the database contains: %w", err))
 		}
 	}
 	if q.Check {
@@ -69,20 +69,20 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 func (s *Service) possible(st *meta.State, q *transfer.Restore) (spec meta.InitSpec, err error) {
 	switch {
 	case q.Backup == "" || q.Of.Origin == "":
-		return spec, fmt.Errorf("the request names no backup: use sluice backup restore: %w", api.ErrInvalid)
+		return spec, fmt.Errorf("the request specifies no backup: use sluice backup restore: %w", api.ErrInvalid)
 	case q.Of.Feature > meta.FeatureLevel:
-		return spec, conflict("the backup is of version %s, which is newer than these nodes (%s): upgrade them", q.Of.Version, s.Version)
+		return spec, conflict("the backup was created by version %s, which is newer than these nodes (%s): upgrade them", q.Of.Version, s.Version)
 	case q.Of.Database && s.Database == nil:
-		return spec, conflict("the cluster of the backup had its rows in a database: set store.database on these nodes to it, or to its copy")
+		return spec, conflict("the backed-up cluster stored its rows in a database: set store.database on these nodes to that database or a copy of it")
 	case !q.Of.Database && s.Database != nil:
-		return spec, conflict("the cluster of the backup had its rows in files: start these nodes without store.database")
+		return spec, conflict("the backed-up cluster stored its rows in files: start these nodes without store.database")
 	}
 	if _, _, err := s.authorityFor(q.Authority, q.Secret); err != nil {
 		return spec, err
 	}
 	if st.Initialized() {
 		if l, _ := layout(st); !l.Equal(q.Of.Layout) || Origin(st) != q.Of.Origin {
-			return spec, conflict("these nodes have begun with backup %s, which is of another cluster or has other shards: restore that one, or empty their data directories", recordOf(st).Backup)
+			return spec, conflict("these nodes have started restoring backup %s, which is from another cluster or has different shards: restore that backup, or empty their data directories", recordOf(st).Backup)
 		}
 		return spec, nil
 	}
@@ -110,7 +110,7 @@ func (s *Service) authorityFor(text, secret string) (sealed string, both bool, e
 		a, err = authority.Open(text, []byte(secret))
 	}
 	if err != nil {
-		return "", false, conflict("%w: give the old cluster's with --secret-file; or use --without-authority, and then the certificates that it has issued count no more", err)
+		return "", false, conflict("%w: pass the old cluster's secret with --secret-file, or use --without-authority, which invalidates the certificates issued by its CA", err)
 	}
 	if own, err := s.Authority.Authority(); err == nil {
 		a, both = a.Succeed(own)
@@ -132,7 +132,7 @@ func replicasOf(st *meta.State, id telemetry.ShardID) ([]string, error) {
 	all := foundersOf(st, id)
 	left := slices.DeleteFunc(slices.Clone(all), func(peer string) bool { _, ok := st.ByPeer(peer); return !ok })
 	if 2*len(left) <= len(all) {
-		return nil, conflict("most nodes of shard %d were replaced during the restore: empty the data directories of all nodes, and begin again", id)
+		return nil, conflict("most nodes of shard %d were replaced during the restore: empty the data directories of all nodes and start over", id)
 	}
 	return left, nil
 }
@@ -160,7 +160,7 @@ func (s *Service) staged(ctx context.Context, backup string) ([]transfer.Staged,
 	st, have := s.Meta.State(), map[string]map[telemetry.ShardID]transfer.Staged{}
 	for _, a := range stagedMethod.AskAll(ctx, s.Nodes, s.Meta.Peers(), backup) {
 		if a.Err != nil {
-			return nil, fmt.Errorf("a restore needs all nodes, and %s does not take part: %w", nameOf(a.Peer), a.Err)
+			return nil, fmt.Errorf("a restore needs all nodes, but %s is not participating: %w", nameOf(a.Peer), a.Err)
 		}
 		have[a.Peer] = a.Value
 	}
@@ -211,7 +211,7 @@ func (s *Service) write(ctx context.Context, do string, to transfer.Target, body
 			return fmt.Errorf("%w: %w", err, api.ErrInvalid)
 		}
 		if err := postgres.BeginAt(ctx, *s.Database, st.ClusterID, to.Shard, seed.Stored); err != nil {
-			return unavailable(fmt.Errorf("note in the database where shard %d begins: %w", to.Shard, err))
+			return unavailable(fmt.Errorf("record the starting position of shard %d in the database: %w", to.Shard, err))
 		}
 		body = io.MultiReader(&head, body)
 	}
@@ -271,10 +271,10 @@ func (s *Service) finish(ctx context.Context, q *transfer.Finish, r *record) (no
 	}
 	docs := s.Meta.State().Settings[kind]
 	if _, err := s.restoring(q.Backup); err != nil {
-		return nil, conflict("another restore has begun meanwhile")
+		return nil, conflict("another restore has started in the meantime")
 	}
 	r.Done = time.Now().UTC()
-	s.logger.Info("cluster is restored", "backup", q.Backup)
+	s.logger.Info("cluster restored", "backup", q.Backup)
 	return notes, s.Meta.Propose(ctx, meta.SetDocument{Kind: kind, Expect: docs.Version, Name: recordDocument, Text: r.text()})
 }
 
@@ -286,14 +286,14 @@ func (s *Service) adapt(q *transfer.Finish) (notes []string, err error) {
 			return nil, err
 		}
 		if both {
-			notes = append(notes, "the nodes now show certificates of the backup's authority, so use its ca.pem; `sluice cert authority replace finish` ends the trust in the one that they had")
+			notes = append(notes, "the nodes now present certificates from the backup's CA, so use its ca.pem; run `sluice cert authority replace finish` to stop trusting their previous CA")
 		}
 	}
 	keyring, tokens := token.Keyring(append(s.Authority.Secrets(), q.Secret)), q.Settings[token.Kind]
 	for _, name := range slices.Sorted(maps.Keys(tokens)) {
 		var failed error
 		if tokens[name], failed = keyring.Reseal(tokens[name]); errors.Is(failed, token.ErrSealed) {
-			notes = append(notes, fmt.Sprintf("the AWS access key of the token %s does not work: %v", name, failed))
+			notes = append(notes, fmt.Sprintf("the AWS access key of token %s is unusable: %v", name, failed))
 		}
 	}
 	artefacts := q.Settings[firmware.ArtefactsKind]

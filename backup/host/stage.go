@@ -10,7 +10,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/shard"
@@ -55,7 +55,7 @@ func foundersOf(st *meta.State, id telemetry.ShardID) (peers []string) {
 func (s *Service) restoring(backup string) (*meta.State, error) {
 	st := s.Meta.State()
 	if r := recordOf(st); !s.waiting.Load() || r == nil || r.Backup != backup || !r.Done.IsZero() {
-		return nil, fmt.Errorf("it does not wait for backup %s", backup)
+		return nil, fmt.Errorf("the node is not restoring backup %s", backup)
 	}
 	return st, nil
 }
@@ -69,7 +69,7 @@ func (s *Service) stagedHere(_ context.Context, backup string) (map[telemetry.Sh
 		return nil, err
 	}
 	if (s.Files == nil) != (recordOf(st).Database) {
-		return nil, errors.New("it has another kind of store than the others: set store.database on all nodes or on none")
+		return nil, errors.New("the node uses a different store type than the others: set store.database on all nodes or on none")
 	}
 	out := map[telemetry.ShardID]transfer.Staged{}
 	for i := range st.Table {
@@ -97,14 +97,14 @@ func (s *Service) stage(o *order, in *transfer.Reader) error {
 		return err
 	}
 	if int(o.Shard) >= len(st.Table) || !slices.Contains(foundersOf(st, o.Shard), s.Self) {
-		return fmt.Errorf("it has no replica of shard %d", o.Shard)
+		return fmt.Errorf("the node has no replica of shard %d", o.Shard)
 	}
 	if _, busy := s.busy.LoadOrStore(o.Shard, true); busy {
-		return fmt.Errorf("it is still taking shard %d from another attempt", o.Shard)
+		return fmt.Errorf("the node is still receiving shard %d from another attempt", o.Shard)
 	}
 	defer s.busy.Delete(o.Shard)
 	if err := s.beginStaging(o); err != nil {
-		return fmt.Errorf("make room for shard %d: %w", o.Shard, err)
+		return fmt.Errorf("clear previous data of shard %d: %w", o.Shard, err)
 	}
 	if o.Do == writeFiles {
 		return s.stageFiles(o.Shard, in)
@@ -114,7 +114,7 @@ func (s *Service) stage(o *order, in *transfer.Reader) error {
 		return err
 	}
 	if have := s.filesUpTo(o.Shard); s.Files != nil && have < seed.Durable {
-		return fmt.Errorf("it has the files of shard %d up to entry %d, the snapshot needs them up to %d", o.Shard, have, seed.Durable)
+		return fmt.Errorf("the node has the files of shard %d up to entry %d, but the snapshot needs them up to %d", o.Shard, have, seed.Durable)
 	}
 	err = s.Shards.Seed(shard.Seed{Shard: o.Shard, Peers: foundersOf(st, o.Shard), Index: seed.Index, Term: seed.Term, Digest: seed.Digest}, in)
 	if err != nil {
@@ -140,7 +140,7 @@ func (s *Service) stageFiles(id telemetry.ShardID, in *transfer.Reader) error {
 		case !in.Next(&seg):
 			return in.Err()
 		case s.Files == nil || seg.Shard != id:
-			return fmt.Errorf("a file of shard %d does not belong here", seg.Shard)
+			return fmt.Errorf("unexpected file for shard %d", seg.Shard)
 		case seg.To <= s.filesUpTo(id): // from an earlier attempt, and perhaps compacted since
 		default:
 			if err := s.Files.Install(context.Background(), seg, io.LimitReader(in, seg.Bytes)); err != nil {

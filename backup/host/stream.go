@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/backup/transfer"
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/store/parquet"
 )
@@ -91,7 +91,7 @@ func (s *Service) serveStream(_ string, _ uint32, header []byte, conn io.ReadWri
 		err = fmt.Errorf("node %s: %w", nameOf(s.Self), err)
 	}
 	if err := out.End(err); err != nil {
-		s.logger.Warn("a transfer for a backup has failed", "what", o.Do, "shard", o.Shard, "err", err)
+		s.logger.Warn("backup transfer failed", "what", o.Do, "shard", o.Shard, "err", err)
 	}
 }
 
@@ -157,7 +157,7 @@ type watched struct {
 func (w *watched) Read(p []byte) (int, error) {
 	n, err := w.Reader.Read(p)
 	if err != nil && err != io.EOF {
-		w.err = fmt.Errorf("the request has broken off: %w", err)
+		w.err = fmt.Errorf("request interrupted: %w", err)
 	}
 	return n, err
 }

@@ -94,7 +94,7 @@ func TestEveryProblemIsNamedBeforeAnythingStarts(t *testing.T) {
 	cfg.Mosquitto, cfg.NATSServer = filepath.Join(t.TempDir(), "none"), "no-nats-server"
 	cfg.Username = map[string]string{"c": "ada"}
 	_, err := cfg.plan()
-	for _, want := range []string{"apt-get install mosquitto", "go install github.com/nats-io", `called "a"`, "--target b=nowhere", "--loads 500,7", `--username names "c"`} {
+	for _, want := range []string{"apt-get install mosquitto", "go install github.com/nats-io", `duplicate system name "a"`, "--target b=nowhere", "--loads 500,7", `--username refers to "c"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q in it", err, want)
 		}

@@ -17,24 +17,24 @@ import (
 
 // Config of a comparison; its fields are the flags of sluice bench compare.
 type Config struct {
-	Systems  []string      `default:"sluice,mosquitto,nats,nats-fsync" enum:"sluice,mosquitto,nats,nats-fsync,floor" help:"What is started here; nats-fsync syncs before it acknowledges, and floor does nothing else."`
-	Loads    []string      `default:"idle,500,2000,10000,50x16,4000,2000-after" help:"Nothing; messages per second; 50 connections with 16 in flight each; 4,000 in flight; 2,000 per second right after that."`
-	Duration time.Duration `default:"8s" help:"Of each load."`
-	Rounds   int           `default:"3" help:"How often each system is started and measured; figures are medians."`
-	Rival    string        `placeholder:"NAME" help:"The system that ratios refer to; empty: nats, or else the last one."`
+	Systems  []string      `default:"sluice,mosquitto,nats,nats-fsync" enum:"sluice,mosquitto,nats,nats-fsync,floor" help:"Systems to start; nats-fsync syncs before acknowledging, and floor is a baseline that only replicates and syncs."`
+	Loads    []string      `default:"idle,500,2000,10000,50x16,4000,2000-after" help:"Loads to run: idle; a rate in messages/s; 50 connections with 16 in flight; 4,000 in flight; 2,000/s right after full load."`
+	Duration time.Duration `default:"8s" help:"Duration of each load."`
+	Rounds   int           `default:"3" help:"Number of runs per system; results are medians."`
+	Rival    string        `placeholder:"NAME" help:"Baseline system for ratios; default: nats, or the last system."`
 	bench.Setup
-	Profiles string `type:"existingdir" placeholder:"DIR" help:"Write a CPU profile of every node of Sluice under every load, which costs them a little."`
+	Profiles string `type:"existingdir" placeholder:"DIR" help:"Write a CPU profile of each Sluice node under each load; adds slight overhead."`
 
-	Binaries   []string `name:"binary" sep:"none" placeholder:"[NAME=]PATH" help:"Another sluice executable to measure beside this one; may be repeated."`
-	Mosquitto  string   `default:"mosquitto" placeholder:"PATH" help:"The program; a bare name is looked for beside sluice, on PATH and in /usr/sbin."`
+	Binaries   []string `name:"binary" sep:"none" placeholder:"[NAME=]PATH" help:"Additional sluice executable to measure; may be repeated."`
+	Mosquitto  string   `default:"mosquitto" placeholder:"PATH" help:"Executable; a bare name is looked up next to sluice, on PATH and in /usr/sbin."`
 	NATSServer string   `name:"nats-server" default:"nats-server" placeholder:"PATH" help:"Likewise."`
 	Floor      string   `default:"floor" placeholder:"PATH" help:"Likewise."`
 
-	Targets      []string          `name:"target" sep:"none" placeholder:"NAME=HOST:PORT,..." help:"A running broker, EMQX for example, with the addresses of its nodes; may be repeated."`
-	Username     map[string]string `mapsep:"none" placeholder:"NAME=USER" help:"To log in to a target."`
-	PasswordFile map[string]string `mapsep:"none" placeholder:"NAME=FILE" help:"File with the password of that user."`
-	AckMeans     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"What an acknowledgement of a target means, for the report."`
-	PIDs         map[string]string `name:"pids" mapsep:"none" placeholder:"NAME=PID,..." help:"Processes of a target on this machine, for its CPU and memory."`
+	Targets      []string          `name:"target" sep:"none" placeholder:"NAME=HOST:PORT,..." help:"A running broker, such as EMQX, with its node addresses; may be repeated."`
+	Username     map[string]string `mapsep:"none" placeholder:"NAME=USER" help:"User name for a target."`
+	PasswordFile map[string]string `mapsep:"none" placeholder:"NAME=FILE" help:"File containing that user's password."`
+	AckMeans     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Description of a target's acknowledgement guarantee, for the report."`
+	PIDs         map[string]string `name:"pids" mapsep:"none" placeholder:"NAME=PID,..." help:"Local process ids of a target, for measuring its CPU and memory."`
 }
 
 // plan is a configuration that has been checked.
@@ -58,7 +58,7 @@ func (c *Config) plan() (p plan, err error) {
 		case err != nil:
 			errs = append(errs, err)
 		case slices.Contains(names, s.Name):
-			errs = append(errs, fmt.Errorf("two systems are called %q: give each a name of its own", s.Name))
+			errs = append(errs, fmt.Errorf("duplicate system name %q", s.Name))
 		default:
 			p.systems, names = append(p.systems, s), append(names, s.Name)
 		}
@@ -93,7 +93,7 @@ func (c *Config) plan() (p plan, err error) {
 func rivalAmong(names []string, wanted string) (string, error) {
 	switch {
 	case len(names) == 0:
-		return "", errors.New("nothing to measure: name a system or a target")
+		return "", errors.New("nothing to measure: specify a system or a target")
 	case slices.Contains(names, wanted):
 		return wanted, nil
 	case wanted != "":
@@ -109,7 +109,7 @@ func (c *Config) strayNames() (err error) {
 	for flag, of := range map[string]map[string]string{"username": c.Username, "password-file": c.PasswordFile, "ack-means": c.AckMeans, "pids": c.PIDs} {
 		for name := range of {
 			if !slices.ContainsFunc(c.Targets, func(t string) bool { return strings.HasPrefix(t, name+"=") }) {
-				err = errors.Join(err, fmt.Errorf("--%s names %q, which no --target does", flag, name))
+				err = errors.Join(err, fmt.Errorf("--%s refers to %q, which is not a --target", flag, name))
 			}
 		}
 	}
@@ -141,7 +141,7 @@ func (c *Config) target(spec string) (*system, error) {
 			_, err = bench.CPUOf(pid)
 		}
 		if err != nil || pid < 1 {
-			return nil, fmt.Errorf("--pids of %s: %q is no process of this machine", name, text)
+			return nil, fmt.Errorf("--pids of %s: %q is not a local process", name, text)
 		}
 		s.pids = append(s.pids, pid)
 	}
@@ -159,5 +159,5 @@ func findProgram(name, howToGet string) (string, error) {
 			return filepath.Abs(path)
 		}
 	}
-	return "", fmt.Errorf("program %s is missing: %s", name, howToGet)
+	return "", fmt.Errorf("program %s not found: %s", name, howToGet)
 }

@@ -17,12 +17,12 @@ const floorNodes = 3
 
 // floorSystem is the yardstick of package floor.
 func floorSystem(program string) (*system, error) {
-	path, err := findProgram(program, "get it with make bench-rivals or go build ./bench/floor/cmd/floor, and name it with --floor")
+	path, err := findProgram(program, "build it with make bench-rivals or go build ./bench/floor/cmd/floor, and pass it with --floor")
 	if err != nil {
 		return nil, err
 	}
 	return &system{
-		System: System{Name: "floor", Version: "a yardstick and no broker, three nodes", AckMeans: "synced to the disks of 2 of 3 nodes; not looked at",
+		System: System{Name: "floor", Version: "a baseline, not a broker; three nodes", AckMeans: "synced to the disks of 2 of 3 nodes; not parsed",
 			Checked: "count in both logs", promise: "every message is acknowledged, and counted in two logs"},
 		start: func(ctx context.Context, dir string) (*server, error) { return startFloor(ctx, path, dir) },
 	}, nil
@@ -59,6 +59,6 @@ func checkFloor(dirs []string, sent uint64) report.Check {
 		own, copied = own+o, copied+c
 	}
 	check.Passed = own == sent && copied == sent
-	check.Detail = fmt.Sprintf("%d sent, %d in the logs of their nodes, %d in those of the next ones", sent, own, copied)
+	check.Detail = fmt.Sprintf("%d sent, %d in the logs of the receiving nodes, %d in those of their replicas", sent, own, copied)
 	return check
 }

@@ -4,9 +4,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestFloorHasWhatItAcknowledgesInTwoLogs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	cfg := config()
 	cfg.Systems, cfg.Floor, cfg.Dir = []string{"floor"}, filepath.Join(t.TempDir(), "floor"), t.TempDir()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // load is what the connections do: QoS 1, a device each, messages of about 200 bytes with four readings.
@@ -50,7 +51,7 @@ func loadsNamed(names []string) (out []load, err error) {
 		}
 	}
 	if len(out) == 0 || slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(known, n) }) {
-		return nil, fmt.Errorf("--loads %s: use some of %s", strings.Join(names, ","), strings.Join(known, ","))
+		return nil, fmt.Errorf("invalid --loads %s: choose from %s", strings.Join(names, ","), strings.Join(known, ","))
 	}
 	return out, nil
 }
@@ -88,8 +89,8 @@ func (t *turn) publish(ctx context.Context, l bench.Load) (*bench.Result, error)
 		t.results = append(t.results, res)
 		t.tally.Add(res)
 		if err != nil || res.Acked < res.Published {
-			first, _, _ := strings.Cut(fmt.Sprint(errors.Join(err, errors.New("no answer in time"))), "\n") // connections break alike
-			err = fmt.Errorf("%d of %d publishes are not acknowledged: %s", res.Published-res.Acked, res.Published, first)
+			first, _, _ := strings.Cut(fmt.Sprint(errors.Join(err, errors.New("timeout"))), "\n") // connections break alike
+			err = fmt.Errorf("%d of %d publishes were not acknowledged: %s", res.Published-res.Acked, res.Published, first)
 		}
 	}
 	return res, err
@@ -97,8 +98,8 @@ func (t *turn) publish(ctx context.Context, l bench.Load) (*bench.Result, error)
 
 func (t *turn) measure(ctx context.Context, l load) (s Sample, err error) {
 	if l.window == 0 {
-		pause(ctx, min(idleAfter, t.cfg.Duration))
-		_, err = t.watch(ctx, l, &s, func() { pause(ctx, t.cfg.Duration) })
+		retry.Wait(ctx, min(idleAfter, t.cfg.Duration))
+		_, err = t.watch(ctx, l, &s, func() { retry.Wait(ctx, t.cfg.Duration) })
 		return s, err
 	}
 	before := bench.Load{Rate: l.rate, Window: l.window, Duration: warmUp}
@@ -114,7 +115,7 @@ func (t *turn) measure(ctx context.Context, l load) (s Sample, err error) {
 		if err != nil || !l.afterFull || t.server.cluster == nil || s.Flushed > 0 || time.Now().After(end) {
 			return s, err
 		}
-		t.say(l.title + ": the store took nothing in meanwhile, once more")
+		t.say(l.title + ": no flush during the measurement, repeating")
 	}
 }
 
@@ -177,12 +178,4 @@ func (t *turn) profile(ctx context.Context, l load) func() error {
 		wg.Go(func() { errs[i] = bench.SaveProfile(ctx, n, t.cfg.Duration, path) })
 	}
 	return func() error { wg.Wait(); return errors.Join(errs...) }
-}
-
-// pause ends early with ctx.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

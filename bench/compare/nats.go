@@ -13,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -33,15 +34,15 @@ mqtt { listen: %q, stream_replicas: 3 }
 `
 
 func nats(name, program string, fsync bool) (*system, error) {
-	path, err := findProgram(program, "get it for "+name+" with make bench-rivals or go install github.com/nats-io/nats-server/v2@v2.15.3, name it with --nats-server, or leave it out of --systems")
+	path, err := findProgram(program, "install it for "+name+" with make bench-rivals or go install github.com/nats-io/nats-server/v2@v2.15.3, pass it with --nats-server, or omit it from --systems")
 	if err != nil {
 		return nil, err
 	}
 	s := &system{System: System{Name: name, Version: versionOf(path, "--version") + ", three nodes",
-		AckMeans: "written on 2 of 3 nodes, not synced; dropped, as nobody subscribes", Checked: "count in the stream on all three nodes",
+		AckMeans: "written on 2 of 3 nodes, not synced; dropped (no subscribers)", Checked: "count in the stream on all three nodes",
 		promise: "every message is acknowledged, and counted once by each of three replicas"}}
 	if fsync {
-		s.AckMeans = "synced to the disks of 2 of 3 nodes; dropped, as nobody subscribes"
+		s.AckMeans = "synced to the disks of 2 of 3 nodes; dropped (no subscribers)"
 	}
 	s.start = func(ctx context.Context, dir string) (*server, error) { return startNATS(ctx, path, dir, fsync) }
 	return s, nil
@@ -72,7 +73,7 @@ func startNATS(ctx context.Context, program, dir string, fsync bool) (*server, e
 		s.addrs, monitors, configs = append(s.addrs, at(mqtt, i)), append(monitors, at(monitor, i)), append(configs, data+".conf")
 	}
 	s.check = func(ctx context.Context, t *turn) report.Checks {
-		for end := time.Now().Add(natsCatchUp); ; pause(ctx, poll) {
+		for end := time.Now().Add(natsCatchUp); ; retry.Wait(ctx, poll) {
 			if checks := checkNATS(ctx, monitors, t.tally.Acked, fsync); checks.Err() == nil || ctx.Err() != nil || time.Now().After(end) {
 				return checks
 			}

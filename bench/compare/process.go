@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -38,10 +40,10 @@ func startProcesses(ctx context.Context, s *server, program string, configs ...s
 		s.pids = append(s.pids, cmd.Process.Pid)
 		reaped.Go(func() {
 			err := cmd.Wait()
-			kill(errors.Join(fmt.Errorf("%s has ended: %s", filepath.Base(program), lastLine(log.Name())), err))
+			kill(errors.Join(fmt.Errorf("%s exited: %s", filepath.Base(program), lastLine(log.Name())), err))
 		})
 	}
-	for end := time.Now().Add(startMax); ; pause(alive, poll) {
+	for end := time.Now().Add(startMax); ; retry.Wait(alive, poll) {
 		err := s.greet(alive)
 		if err == nil {
 			return s, nil
@@ -50,7 +52,7 @@ func startProcesses(ctx context.Context, s *server, program string, configs ...s
 			return nil, errors.Join(cause, s.stop())
 		}
 		if time.Now().After(end) {
-			return nil, errors.Join(fmt.Errorf("no client gets in within %v: %w", startMax, err), s.stop())
+			return nil, errors.Join(fmt.Errorf("no client could connect within %v: %w", startMax, err), s.stop())
 		}
 	}
 }

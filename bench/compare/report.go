@@ -16,9 +16,9 @@ func (res *Result) Report() *report.Report {
 		rounds = fmt.Sprintf("medians of %d rounds", res.Rounds)
 	}
 	r := &report.Report{Title: "MQTT brokers under the same loads", Summary: fmt.Sprintf("One generator sent the same messages to each system in turn: "+
-		"%d connections, about 200 bytes a message, each to be acknowledged (QoS 1), %v a load, %s. "+
-		"An acknowledgement promises more in some systems than in others, so read speed together with the first table.", connections, res.Duration, rounds)}
-	who := r.Table("What is compared", "system", "version", "an acknowledgement means", "checked by", "verdict")
+		"%d connections, about 200 bytes per message at QoS 1, %v per load, %s. "+
+		"Acknowledgement guarantees differ between systems; see the first table when comparing speed.", connections, res.Duration, rounds)}
+	who := r.Table("Systems compared", "system", "version", "an acknowledgement means", "checked by", "verdict")
 	for _, s := range res.Systems {
 		check := s.verdict()
 		r.Checks = append(r.Checks, check)
@@ -30,9 +30,9 @@ func (res *Result) Report() *report.Report {
 		of     func(load) bool
 		figure func(*Sample) float64
 	}{
-		{report.Bars{Title: "Messages a second at full load: more is better"}, load.full, rate},
-		{report.Bars{Title: "Time within which 99 of 100 messages are acknowledged: less is better", Unit: "ms", PerGroup: true}, load.steady, p99},
-		{report.Bars{Title: "CPU time of all nodes for a message: less is better", Unit: "us", PerGroup: true}, load.busy, cpu},
+		{report.Bars{Title: "Messages per second at full load (higher is better)"}, load.full, rate},
+		{report.Bars{Title: "p99 acknowledgement latency (lower is better)", Unit: "ms", PerGroup: true}, load.steady, p99},
+		{report.Bars{Title: "CPU time per message, all nodes (lower is better)", Unit: "us", PerGroup: true}, load.busy, cpu},
 	} {
 		res.each(func(l load, s *System, m *Measure) {
 			if v := p.figure(&m.Sample); p.of(l) && v > 0 {
@@ -86,7 +86,7 @@ func (s *System) verdict() report.Check {
 		last = nil
 		for _, c := range checks {
 			if last = append(last, c.Detail); !c.Passed {
-				failed = append(failed, fmt.Sprintf("Round %d, not so: %s (%s).", round+1, c.Name, c.Detail))
+				failed = append(failed, fmt.Sprintf("Round %d failed: %s (%s).", round+1, c.Name, c.Detail))
 			}
 		}
 	}
@@ -120,12 +120,12 @@ func (res *Result) headlines(r *report.Report) {
 		}
 		switch l.name {
 		case "idle":
-			say(core, " %", "of a core is what "+s.Name+" takes with nothing to do")
+			say(core, " %", "of a core used by "+s.Name+" when idle")
 		case "2000":
-			say(p99, " ms", "until "+s.Name+" has acknowledged 99 of 100 messages, at 2,000 a second")
+			say(p99, " ms", "p99 acknowledgement latency of "+s.Name+" at 2,000 messages per second")
 		case "4000":
-			say(rate, "", "messages a second are what "+s.Name+" takes at full load")
-			say(memory, " MiB", "of memory are what "+s.Name+" holds after that")
+			say(rate, "", "messages per second acknowledged by "+s.Name+" at full load")
+			say(memory, " MiB", "of memory used by "+s.Name+" after full load")
 		}
 	})
 }
@@ -138,7 +138,7 @@ func (res *Result) timelines(r *report.Report) {
 			return
 		}
 		if title := "Second by second: " + l.title; plot == nil || plot.Title != title {
-			plot = &report.Lines{Title: title, Note: "The last round.", X: "seconds", Y: "p99 of the acknowledgement, ms", Log: true}
+			plot = &report.Lines{Title: title, Note: "The last round.", X: "seconds", Y: "p99 acknowledgement latency, ms", Log: true}
 			r.Add(plot)
 		}
 		line := report.Series{Name: s.Name}
@@ -151,8 +151,8 @@ func (res *Result) timelines(r *report.Report) {
 }
 
 func (res *Result) table(r *report.Report) {
-	t := r.Table("All figures", "load", "system", ">acked/s", ">p50 ms", ">p99 ms", ">CPU us/message", ">% of a core", ">MiB after", ">flushed", ">range of the rounds")
-	t.Note = "CPU and memory: all processes of a system. Flushed: messages that Sluice moved from its log to its store meanwhile."
+	t := r.Table("All results", "load", "system", ">acked/s", ">p50 ms", ">p99 ms", ">CPU us/message", ">% of a core", ">MiB after", ">flushed", ">range of the rounds")
+	t.Note = "CPU and memory: all processes of a system. Flushed: messages that Sluice moved from its log to its store during the load."
 	res.each(func(l load, s *System, m *Measure) {
 		figure, unit := core, " %"
 		if l.steady() {
@@ -173,8 +173,8 @@ func (res *Result) table(r *report.Report) {
 }
 
 func (res *Result) ratios(r *report.Report) {
-	t := &report.Table{Title: "As multiples of " + res.Rival, Columns: []string{"load", "system", ">acked/s", ">p50", ">p99", ">CPU", ">memory"},
-		Note: "More is better for acked/s, less for the others."}
+	t := &report.Table{Title: "Relative to " + res.Rival, Columns: []string{"load", "system", ">acked/s", ">p50", ">p99", ">CPU", ">memory"},
+		Note: "Higher is better for acked/s, lower for the others."}
 	res.each(func(l load, s *System, m *Measure) {
 		o := res.rival(s, l)
 		if o == nil {

@@ -74,7 +74,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 				return nil, fmt.Errorf("%s: %w", s.Name, err)
 			}
 			if err != nil {
-				checks = append(checks, report.Check{Name: "It starts and stops", Detail: err.Error()})
+				checks = append(checks, report.Check{Name: "The system starts and stops", Detail: err.Error()})
 			}
 			s.Checks = append(s.Checks, checks)
 		}
@@ -160,5 +160,5 @@ func (s *Sample) String() string {
 	if s.Rate == 0 {
 		return cost
 	}
-	return fmt.Sprintf("%s/s, p50 %s ms, p99 %s ms, %s us of CPU a message, %s", known(s.Rate), known(s.P50), known(s.P99), known(s.CPU), cost)
+	return fmt.Sprintf("%s/s, p50 %s ms, p99 %s ms, %s us of CPU per message, %s", known(s.Rate), known(s.P50), known(s.P99), known(s.CPU), cost)
 }

@@ -54,7 +54,7 @@ func (c *Config) sluice(spec string) (*system, error) {
 	}
 	setup := c.Setup
 	var err error
-	if setup.Binary, err = findProgram(path, "name a sluice executable"); err != nil {
+	if setup.Binary, err = findProgram(path, "specify a sluice executable"); err != nil {
 		return nil, err
 	}
 	return &system{
@@ -79,7 +79,7 @@ func (c *Config) sluice(spec string) (*system, error) {
 }
 
 const (
-	checkedBySubscriber = "1,000 more messages at a subscriber"
+	checkedBySubscriber = "1,000 extra messages delivered to a subscriber"
 	promiseToSubscriber = "every message is acknowledged, and a sample is delivered exactly once"
 	deliveryPatience    = 20 * time.Second
 )
@@ -99,13 +99,13 @@ log_type warning
 `
 
 func mosquitto(program string) (*system, error) {
-	path, err := findProgram(program, "get it with make bench-rivals or apt-get install mosquitto, name it with --mosquitto, or leave it out of --systems")
+	path, err := findProgram(program, "install it with make bench-rivals or apt-get install mosquitto, pass it with --mosquitto, or omit it from --systems")
 	if err != nil {
 		return nil, err
 	}
 	return &system{
 		System: System{Name: "mosquitto", Version: versionOf(path, "-h") + ", one process",
-			AckMeans: "seen by one process; dropped, as nobody subscribes", Checked: checkedBySubscriber, promise: promiseToSubscriber},
+			AckMeans: "received by one process; dropped (no subscribers)", Checked: checkedBySubscriber, promise: promiseToSubscriber},
 		start: func(ctx context.Context, dir string) (*server, error) {
 			port, err := devcluster.FreePorts(1)
 			if err != nil {
@@ -129,7 +129,7 @@ func target(name, ackMeans string, s *server) *system {
 		start: func(context.Context, string) (*server, error) { return s, nil },
 		reach: func(ctx context.Context) error {
 			if err := s.greet(ctx); err != nil {
-				return fmt.Errorf("%w: a target must let MQTT 3.1.1 clients in without TLS; see --username and --password-file", err)
+				return fmt.Errorf("%w: a target must accept MQTT 3.1.1 clients without TLS; see --username and --password-file", err)
 			}
 			return nil
 		},

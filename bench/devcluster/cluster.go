@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 // Options of a cluster.
@@ -59,10 +61,10 @@ func (o *Options) Validate() error {
 		errs = append(errs, fmt.Errorf("nodes is %d: use 1 to %d", o.Nodes, nodesMax))
 	}
 	if len(o.Hosts) > 0 && len(o.Hosts) != o.Nodes {
-		errs = append(errs, fmt.Errorf("hosts has %d addresses for %d nodes: give one each, or none", len(o.Hosts), o.Nodes))
+		errs = append(errs, fmt.Errorf("hosts has %d addresses for %d nodes: specify one per node, or none", len(o.Hosts), o.Nodes))
 	}
 	if len(o.Zones) == 0 {
-		errs = append(errs, errors.New("zones is empty: name at least one, a,b,c for example"))
+		errs = append(errs, errors.New("zones is empty: specify at least one, such as a,b,c"))
 	}
 	for _, p := range []struct {
 		name string
@@ -73,7 +75,7 @@ func (o *Options) Validate() error {
 		}
 	}
 	if apart := o.HTTPPort - o.MQTTPort; len(o.Hosts) == 0 && max(apart, -apart) < o.Nodes {
-		errs = append(errs, fmt.Errorf("mqtt-port %d and http-port %d are too close: each node has the next port of both, so %d nodes need them at least %d apart", o.MQTTPort, o.HTTPPort, o.Nodes, o.Nodes))
+		errs = append(errs, fmt.Errorf("mqtt-port %d and http-port %d are too close: nodes use consecutive ports, so %d nodes need them at least %d apart", o.MQTTPort, o.HTTPPort, o.Nodes, o.Nodes))
 	}
 	return errors.Join(errs...)
 }
@@ -170,7 +172,7 @@ func (c *Cluster) claimPorts() (release func(), err error) {
 			l, err := net.Listen("tcp", loopback(p.port))
 			if err != nil {
 				release()
-				return nil, fmt.Errorf("port %d is in use: stop what listens there, or choose others with %s: %w", p.port, p.flag, err)
+				return nil, fmt.Errorf("port %d is in use: stop the process listening on it, or choose other ports with %s: %w", p.port, p.flag, err)
 			}
 			claimed = append(claimed, l)
 		}
@@ -307,10 +309,7 @@ func (c *Cluster) save() error {
 		return fmt.Errorf("encode dev.json: %w", err)
 	}
 	path := filepath.Join(c.opt.Dir, "dev.json")
-	if err := os.WriteFile(path+".tmp", append(b, '\n'), 0o644); err != nil {
-		return fmt.Errorf("write dev.json: %w", err)
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
+	if err := vfs.ReplaceFileUnsynced(path, append(b, '\n'), 0o644); err != nil {
 		return fmt.Errorf("write dev.json: %w", err)
 	}
 	return nil

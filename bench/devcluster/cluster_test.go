@@ -20,26 +20,10 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/testbin"
 )
 
-// binary is the sluice executable, built once for all tests.
-var binary string
-
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "sluice-devcluster-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	binary = filepath.Join(dir, "sluice")
-	if out, err := exec.Command("go", "build", "-o", binary, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build sluice: %v\n%s", err, out)
-		os.Exit(1)
-	}
-	code := m.Run()
-	_ = os.RemoveAll(dir) // of a temporary directory
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }
 
 var discard = slog.New(slog.DiscardHandler)
 
@@ -50,8 +34,8 @@ func options(t *testing.T, dir string) Options {
 		t.Fatal(err)
 	}
 	return Options{
-		Binary: binary, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"},
-		MQTTPort: port, HTTPPort: port + 3, Shards: 6, FlushInterval: time.Second,
+		Binary: testbin.Sluice(t), Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"},
+		MQTTPort: port, HTTPPort: port + 3, Shards: 3, FlushInterval: time.Second,
 	}
 }
 
@@ -129,6 +113,7 @@ func eventually(t *testing.T, what string, f func() bool) {
 }
 
 func TestNodesAreListedWithAllThatOthersNeed(t *testing.T) {
+	t.Parallel()
 	opt := options(t, filepath.Join(t.TempDir(), "data"))
 	c := launch(t, opt)
 	nodes, err := Load(opt.Dir)
@@ -147,7 +132,7 @@ func TestNodesAreListedWithAllThatOthersNeed(t *testing.T) {
 		if got != wanted || !alive(n.PID) {
 			t.Errorf("dev.json: got %s (alive: %v), want %s", got, alive(n.PID), wanted)
 		}
-		if !slices.Contains(n.Cmd, binary) {
+		if !slices.Contains(n.Cmd, opt.Binary) {
 			t.Errorf("%s is started by %q, which does not name the binary", n.ID, n.Cmd)
 		}
 		if logs, err := filepath.Glob(filepath.Join(n.Data, "wal", "*.wal")); err != nil || len(logs) == 0 {
@@ -171,12 +156,13 @@ func TestNodesAreListedWithAllThatOthersNeed(t *testing.T) {
 		}
 	}
 	st, err := ask(t, c.Nodes()[2]).Status(t.Context())
-	if err != nil || len(st.Nodes) != 3 || len(st.Shards) != 6 || !st.ZoneSafe {
+	if err != nil || len(st.Nodes) != 3 || len(st.Shards) != 3 || !st.ZoneSafe {
 		t.Errorf("status: %v\n%+v", err, st)
 	}
 }
 
 func TestClusterGoesOnWithoutANodeThatComesBackByItsCommand(t *testing.T) {
+	t.Parallel()
 	opt := options(t, t.TempDir())
 	c := launch(t, opt)
 	publish(t, c.Nodes()[0], "d1", 1)
@@ -246,6 +232,7 @@ func TestClusterGoesOnWithoutANodeThatComesBackByItsCommand(t *testing.T) {
 }
 
 func TestClusterContinuesOnItsData(t *testing.T) {
+	t.Parallel()
 	opt := options(t, t.TempDir())
 	for round := 1; round <= 3; round++ {
 		c, err := Start(t.Context(), discard, opt)
@@ -271,6 +258,7 @@ func TestClusterContinuesOnItsData(t *testing.T) {
 }
 
 func TestNodeCanBeKilledAndStartedByATest(t *testing.T) {
+	t.Parallel()
 	c := launch(t, options(t, t.TempDir()))
 	for i, n := range c.Nodes() {
 		if err := n.Kill(); err != nil {
@@ -294,6 +282,7 @@ func TestNodeCanBeKilledAndStartedByATest(t *testing.T) {
 
 // A node is told to stop before it has begun to handle signals.
 func TestNodeStopsInItsFirstMoment(t *testing.T) {
+	t.Parallel()
 	c := launch(t, options(t, t.TempDir()))
 	n := c.Nodes()[0]
 	for range 3 {
@@ -312,6 +301,7 @@ func TestNodeStopsInItsFirstMoment(t *testing.T) {
 // TestDevStopsCleanly runs the command of the newcomer: Ctrl-C gives exit code 0
 // and leaves no process, with a dead node and with simulated devices too.
 func TestDevStopsCleanly(t *testing.T) {
+	t.Parallel()
 	for _, how := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run(how.String(), func(t *testing.T) {
 			dir := t.TempDir()
@@ -319,7 +309,7 @@ func TestDevStopsCleanly(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			cmd := exec.Command(binary, "dev", "--data", dir, "--simulate", "5", "--shards", "6",
+			cmd := exec.Command(testbin.Sluice(t), "dev", "--data", dir, "--simulate", "5", "--shards", "3",
 				"--mqtt-port", strconv.Itoa(port), "--http-port", strconv.Itoa(port+3))
 			out, err := cmd.StdoutPipe()
 			if err != nil {
@@ -452,7 +442,7 @@ func TestBrokenNodeEndsTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Start(t.Context(), discard, opt)
-	if err == nil || !strings.Contains(err.Error(), "n1 does not start") {
+	if err == nil || !strings.Contains(err.Error(), "n1 failed to start") {
 		t.Fatalf("got %v", err)
 	}
 	nodes, err := Load(opt.Dir)

@@ -122,7 +122,7 @@ func (n *Node) terminate(within time.Duration) error {
 	select {
 	case <-n.done:
 	case <-time.After(within):
-		return errors.Join(fmt.Errorf("%s has not stopped within %v, killed", n.ID, within), n.Kill())
+		return errors.Join(fmt.Errorf("%s did not stop within %v and was killed", n.ID, within), n.Kill())
 	}
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()

@@ -44,7 +44,7 @@ func MemoryOf(pid int) (int64, error) {
 	_, rest, _ := strings.Cut(string(b), "VmRSS:")
 	f := strings.Fields(rest)
 	if len(f) == 0 {
-		return 0, fmt.Errorf("process %d has no memory: it has ended", pid)
+		return 0, fmt.Errorf("process %d has exited", pid)
 	}
 	kib, err := strconv.ParseInt(f[0], 10, 64)
 	if err != nil {

@@ -41,7 +41,7 @@ func FreePorts(n int) (int, error) {
 			return first, nil
 		}
 	}
-	return 0, errors.New("no free ports in a row: close some listeners between 20000 and 32000")
+	return 0, errors.New("no consecutive free ports: close some listeners between 20000 and 32000")
 }
 
 // hold takes blocks for this process. Where the system has no sockets that end with

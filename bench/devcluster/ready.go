@@ -60,11 +60,11 @@ func (c *Cluster) initialise(ctx context.Context) error {
 			return nil
 		}
 		if dead := c.firstDead(); dead != nil {
-			return fmt.Errorf("%s does not start: %s", dead.ID, dead.lastWords())
+			return fmt.Errorf("%s failed to start: %s", dead.ID, dead.lastWords())
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("nodes do not find each other within %v, see %s/n*.log: %w", startMax, c.opt.Dir, ctx.Err())
+			return fmt.Errorf("nodes did not discover each other within %v, see %s/n*.log: %w", startMax, c.opt.Dir, ctx.Err())
 		case <-time.After(poll):
 		}
 	}
@@ -96,7 +96,7 @@ func (n *Node) lastWords() string {
 		return err.Error()
 	}
 	defer func() { _ = f.Close() }() // read only
-	last := "(it said nothing)"
+	last := "(no output)"
 	for sc := bufio.NewScanner(f); sc.Scan(); {
 		last = sc.Text()
 	}
@@ -123,7 +123,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 			return nil
 		}
 		if !n.Running() {
-			return fmt.Errorf("%s has ended: %s", n.ID, n.lastWords())
+			return fmt.Errorf("%s exited: %s", n.ID, n.lastWords())
 		}
 		select {
 		case <-ctx.Done():
@@ -231,7 +231,7 @@ func (n *Node) terminateForeign(within time.Duration) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s (pid %d) has not stopped within %v", n.ID, pid, within)
+	return fmt.Errorf("%s (pid %d) did not stop within %v", n.ID, pid, within)
 }
 
 // lockHolder reads the pid in the data directory's lock file, and whether the

@@ -63,7 +63,7 @@ func (c *Cluster) trust(n *NodeInfo, cfg map[string]any) error {
 	}
 	dir, err := a.Node(telemetry.NodeID(n.ID), nil, nodeLife, nil)
 	if err != nil && !errors.Is(err, nodecert.ErrExists) {
-		return fmt.Errorf("make the certificate of %s: %w", n.ID, err)
+		return fmt.Errorf("create certificate for %s: %w", n.ID, err)
 	}
 	n.CA = a.CA()
 	if own := nodecert.Dir(filepath.Join(n.Data, nodecert.InData)).CA(); exists(own) { // the authority may have been replaced

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 // Wall clocks that are wrong, each node's by another amount, and jump; monotonic
@@ -38,10 +39,7 @@ func (r *Run) clockPath(i int) string { return filepath.Join(r.dir, "clock-"+str
 // setClock makes a node's clock wrong.
 func (r *Run) setClock(i int, off time.Duration) error {
 	path := r.clockPath(i)
-	if err := os.WriteFile(path+".tmp", []byte(strconv.FormatInt(off.Milliseconds(), 10)), 0o600); err != nil {
-		return fmt.Errorf("move the clock of node %d: %w", i, err)
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
+	if err := vfs.ReplaceFileUnsynced(path, []byte(strconv.FormatInt(off.Milliseconds(), 10)), 0o600); err != nil {
 		return fmt.Errorf("move the clock of node %d: %w", i, err)
 	}
 	return nil
@@ -54,7 +52,7 @@ func wrongClocks(ctx context.Context, r *Run) error {
 			return err
 		}
 	}
-	sleep(ctx, away)
+	retry.Wait(ctx, away)
 	r.lasts(ctx)
 	for k := range clockJumps {
 		off := time.Duration(r.rng.Int64N(int64(2*clockMost))) - clockMost
@@ -73,9 +71,9 @@ func wrongClocks(ctx context.Context, r *Run) error {
 				return err
 			}
 		}
-		sleep(ctx, r.upTo(time.Second))
+		retry.Wait(ctx, r.upTo(time.Second))
 	}
-	sleep(ctx, away)
+	retry.Wait(ctx, away)
 	for i := range nodesCount {
 		if err := r.setClock(i, 0); err != nil {
 			return err
@@ -159,7 +157,7 @@ func (r *Run) alarmed(ctx context.Context, node int, what string, want bool) err
 			return err
 		}
 		var st api.Status
-		for end := time.Now().Add(alarmMax); ; sleep(ctx, 100*time.Millisecond) {
+		for end := time.Now().Add(alarmMax); ; retry.Wait(ctx, 100*time.Millisecond) {
 			st, err = cl.Status(ctx)
 			if err == nil && want == slices.ContainsFunc(st.Alarms, func(a string) bool { return strings.HasPrefix(a, about) && strings.Contains(a, what) }) {
 				break

@@ -10,6 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Commands to devices, in every run beside the telemetry: whoever sends one goes from
@@ -78,7 +81,7 @@ func (c *commands) topic(d *Commands) string { return "devices/" + d.Device + "/
 // send publishes the commands of one device, in order, once the device listens.
 func (c *commands) send(ctx context.Context, d *Commands, at int) {
 	for !c.subscribed() && ctx.Err() == nil {
-		sleep(ctx, commandPause)
+		retry.Wait(ctx, commandPause)
 	}
 	end, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -91,7 +94,7 @@ func (c *commands) send(ctx context.Context, d *Commands, at int) {
 			open = c.sendOn(ctx, end, l, d, open)
 			l.close()
 		}
-		sleep(end, commandPause)
+		retry.Wait(end, commandPause)
 	}
 }
 
@@ -122,9 +125,9 @@ func (c *commands) sendOn(ctx, end context.Context, l *link, d *Commands, open [
 		switch {
 		case err != nil:
 			return open
-		case ok && p.kind == kindPuback:
+		case ok && p.Type == mqtt.Puback:
 			late = time.Now().Add(commandPatience)
-			open = c.acknowledged(d, open, p.id)
+			open = c.acknowledged(d, open, p.ID)
 		case !ok && len(open) > 0 && time.Now().After(late):
 			return open
 		}
@@ -152,7 +155,7 @@ func (c *commands) receive(ctx context.Context, d *Commands, at int, rng *rand.R
 	for ; ctx.Err() == nil; at++ {
 		l, present, err := dialLink(ctx, c.addrs[at%len(c.addrs)], d.Device, false)
 		if err != nil {
-			sleep(ctx, commandPause)
+			retry.Wait(ctx, commandPause)
 			continue
 		}
 		if known && !present {
@@ -176,7 +179,7 @@ func (c *commands) listen(l *link, d *Commands) bool {
 		return false
 	}
 	p, ok, err := l.read(time.Now().Add(linkMax))
-	if !ok || err != nil || p.kind != kindSuback || p.refused {
+	if !ok || err != nil || p.Type != mqtt.Suback || p.Refusal != 0 {
 		return false
 	}
 	c.mu.Lock()
@@ -188,19 +191,19 @@ func (c *commands) listen(l *link, d *Commands) bool {
 // take waits a moment for a command, notes it, and acknowledges it.
 func (c *commands) take(l *link, d *Commands) error {
 	p, ok, err := l.read(time.Now().Add(200 * time.Millisecond))
-	if !ok || err != nil || p.kind != kindPublish {
+	if !ok || err != nil || p.Type != mqtt.Publish {
 		return err
 	}
 	c.mu.Lock()
-	text, own := strings.CutPrefix(p.payload, d.Device+" ")
+	text, own := strings.CutPrefix(p.Payload, d.Device+" ")
 	seq, err := strconv.ParseUint(text, 10, 64)
-	if !own || err != nil || p.topic != c.topic(d) {
-		d.Foreign = append(d.Foreign, p.topic+": "+p.payload)
+	if !own || err != nil || p.Topic != c.topic(d) {
+		d.Foreign = append(d.Foreign, p.Topic+": "+p.Payload)
 	} else {
 		d.Got = append(d.Got, seq)
 	}
 	c.mu.Unlock()
-	return l.ack(p.id)
+	return l.ack(p.ID)
 }
 
 // stop ends the senders, waits until what they were acknowledged has arrived, or for
@@ -209,7 +212,7 @@ func (c *commands) stop(ctx context.Context, patience time.Time) []Commands {
 	c.cancel()
 	c.sent.Wait()
 	for !c.arrived() && time.Now().Before(patience) && ctx.Err() == nil {
-		sleep(ctx, commandPause)
+		retry.Wait(ctx, commandPause)
 	}
 	c.leave()
 	c.done.Wait()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/wal"
 )
 
@@ -78,7 +79,7 @@ func (r *Run) startDamaged(ctx context.Context, victim int) (before int, err err
 // notices waits until a node has said that it is damaged.
 func (r *Run) notices(ctx context.Context, node, from int) error {
 	n := r.Cluster.Nodes()[node]
-	for end := time.Now().Add(damageWithin); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, 50*time.Millisecond) {
+	for end := time.Now().Add(damageWithin); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 50*time.Millisecond) {
 		text, err := r.said(node, from)
 		if err != nil {
 			return err
@@ -114,7 +115,7 @@ func (r *Run) rebuilt(ctx context.Context) error {
 			r.note = fmt.Sprintf("rebuilt from its peers after %v", time.Since(began).Round(100*time.Millisecond))
 			return nil
 		}
-		sleep(ctx, 200*time.Millisecond)
+		retry.Wait(ctx, 200*time.Millisecond)
 	}
 	return fmt.Errorf("not rebuilt after %v: %s", rebuiltMax, why)
 }
@@ -174,7 +175,7 @@ func wipe(ctx context.Context, r *Run) error {
 	if err := os.RemoveAll(n.Data); err != nil {
 		return fmt.Errorf("delete data directory: %w", err)
 	}
-	sleep(ctx, r.upTo(away))
+	retry.Wait(ctx, r.upTo(away))
 	if err := n.Start(); err != nil {
 		return err
 	}
@@ -266,7 +267,7 @@ const snapshotsWithin = 4 * time.Minute
 // before it begins the next one.
 func (r *Run) snapshots(ctx context.Context, n *devcluster.Node) (string, error) {
 	first := map[string]int{} // index of the first one that was seen, by the shard's directory
-	for end := time.Now().Add(snapshotsWithin); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, 200*time.Millisecond) {
+	for end := time.Now().Add(snapshotsWithin); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 200*time.Millisecond) {
 		found, err := filepath.Glob(filepath.Join(n.Data, "shards", "*", "snapshots", "*", "meta.sum"))
 		if err != nil {
 			return "", fmt.Errorf("look for snapshots: %w", err)

@@ -25,7 +25,7 @@
 //	C8  goroutines, descriptors and memory return to their earlier numbers
 //	C9  the log applied again, without a fault, gives the states that the replicas
 //	    have and the scores that are stored
-//	C10 the metric that docs/operations/monitoring.md names for the fault has moved
+//	C10 the metric that docs/guides/monitoring.md names for the fault has moved
 //	C11 no command of QoS 1 that was acknowledged is lost, none comes to another
 //	    device, none overtakes an earlier one, and no durable session is gone
 //	C12 subscriptions were made and dropped on every node while the fault lasted;

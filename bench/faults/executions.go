@@ -12,6 +12,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Commands with an id and a result, while the node that leads most is killed, twice. Each is sent to two nodes, and again
@@ -66,7 +68,7 @@ func killUnderCommands(ctx context.Context, r *Run) error {
 		})
 	}
 	for round := 0; round < 2 && errs[executors] == nil; round++ {
-		sleep(ctx, time.Second+r.upTo(time.Second))
+		retry.Wait(ctx, time.Second+r.upTo(time.Second))
 		errs[executors] = errors.Join(killMost(ctx, r), r.ready(ctx))
 	}
 	stop()
@@ -99,7 +101,7 @@ func insist(ctx context.Context, nodes []*client.Client, at int, ask func(contex
 		if answer := (*client.Error)(nil); err == nil || ctx.Err() != nil || errors.As(err, &answer) && !errors.Is(err, api.ErrUnavailable) {
 			return err
 		}
-		sleep(ctx, executionPause)
+		retry.Wait(ctx, executionPause)
 	}
 }
 
@@ -129,7 +131,7 @@ func (x *executor) send(ctx, more context.Context, nodes []*client.Client) error
 		if err := insist(ctx, nodes, x.sent+1, send); err != nil {
 			return fmt.Errorf("%s: send command %s again: %w", x.id, id, err)
 		}
-		sleep(more, executionPause)
+		retry.Wait(more, executionPause)
 	}
 	return nil
 }
@@ -142,7 +144,7 @@ func (x *executor) live(ctx context.Context, brokers []string, at int) {
 			unanswered = x.serve(ctx, l, unanswered)
 			l.close()
 		}
-		sleep(ctx, executionPause)
+		retry.Wait(ctx, executionPause)
 	}
 }
 
@@ -158,15 +160,15 @@ func (x *executor) serve(ctx context.Context, l *link, unanswered []int) []int {
 	for err = errors.Join(err, l.subscribe(1, topics+"+/request/#")); err == nil && ctx.Err() == nil; {
 		p, ok, failed := l.read(time.Now().Add(200 * time.Millisecond))
 		switch err = failed; {
-		case ok && p.kind == kindPuback:
-			unanswered = slices.DeleteFunc(unanswered, func(n int) bool { return n+2 == int(p.id) })
-		case ok && p.kind == kindPublish && strings.HasSuffix(p.topic, "/request"):
-			n, _ := strconv.Atoi(p.payload) // anything else is 0, out of order
+		case ok && p.Type == mqtt.Puback:
+			unanswered = slices.DeleteFunc(unanswered, func(n int) bool { return n+2 == int(p.ID) })
+		case ok && p.Type == mqtt.Publish && strings.HasSuffix(p.Topic, "/request"):
+			n, _ := strconv.Atoi(p.Payload) // anything else is 0, out of order
 			x.mu.Lock()
 			x.done = append(x.done, n)
 			x.mu.Unlock()
 			unanswered = append(unanswered, n)
-			err = errors.Join(l.ack(p.id), report(n))
+			err = errors.Join(l.ack(p.ID), report(n))
 		}
 	}
 	return unanswered
@@ -175,7 +177,7 @@ func (x *executor) serve(ctx context.Context, l *link, unanswered []int) []int {
 // judge waits until no command of the device is open, and compares what was sent, what was done and what the cluster says.
 func (x *executor) judge(ctx context.Context, cl *client.Client) (again int, _ error) {
 	var list []api.Command
-	for end := time.Now().Add(commandArrive); ; sleep(ctx, 100*time.Millisecond) {
+	for end := time.Now().Add(commandArrive); ; retry.Wait(ctx, 100*time.Millisecond) {
 		list = nil
 		for c, err := range cl.Commands(ctx, client.CommandsQuery{Device: x.id}) {
 			if err != nil {

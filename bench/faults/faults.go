@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/faults/disk"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // All is the table of faults, in its order.
@@ -73,7 +74,10 @@ const (
 
 // smallSnapshots makes every shard have snapshots within seconds, and a log that
 // does not reach back behind them.
-var smallSnapshots = []string{"SLUICE_WAL_SNAPSHOT_KIB=16", "SLUICE_WAL_TRAILING_ENTRIES=16"}
+var smallSnapshots = []string{"SLUICE_WAL_SNAPSHOT_KIB=16", "SLUICE_WAL_TRAILING_ENTRIES=16", "SLUICE_WAL_REPLAY_TIME=10ms"}
+
+// wholeLogs avoids early snapshots, because the checks replay each log from its first entry.
+var wholeLogs = []string{"SLUICE_WAL_REPLAY_TIME=0s"}
 
 // smallSegments makes a log have several segments within seconds.
 var smallSegments = []string{"SLUICE_WAL_SEGMENT_MIB=1"}
@@ -102,7 +106,7 @@ func (r *Run) killOne(ctx context.Context, node int) error {
 	if err := r.kill(node); err != nil {
 		return err
 	}
-	sleep(ctx, away+r.upTo(away))
+	retry.Wait(ctx, away+r.upTo(away))
 	r.lasts(ctx)
 	return r.startNodes(node)
 }
@@ -129,12 +133,12 @@ func powerLossBesidePause(ctx context.Context, r *Run) error {
 	if err := r.Cluster.Nodes()[paused].Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	sleep(ctx, 500*time.Millisecond) // the other two go on acknowledging
+	retry.Wait(ctx, 500*time.Millisecond) // the other two go on acknowledging
 	r.strikes()
 	err := r.powerLoss(nil, victim)
 	r.lasts(ctx)
 	err = errors.Join(err, r.startNodes(victim))
-	sleep(ctx, r.upTo(away))
+	retry.Wait(ctx, r.upTo(away))
 	return errors.Join(err, r.Cluster.Nodes()[paused].Signal(syscall.SIGCONT))
 }
 
@@ -152,7 +156,7 @@ func powerLossOfAll(ctx context.Context, r *Run) error {
 		if err := r.ready(ctx); err != nil {
 			return err
 		}
-		sleep(ctx, away)
+		retry.Wait(ctx, away)
 	}
 	return nil
 }
@@ -169,11 +173,11 @@ func pauseLeader(ctx context.Context, r *Run) error {
 	if err := n.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	sleep(ctx, pauseLong)
+	retry.Wait(ctx, pauseLong)
 	r.lasts(ctx)
 	// What waits in its sockets is read before it hears of its successor.
 	r.readers.crowd(ctx, n, r.fleet.mqtt, crowdMax)
-	sleep(ctx, time.Second)
+	retry.Wait(ctx, time.Second)
 	return n.Signal(syscall.SIGCONT)
 }
 
@@ -213,7 +217,7 @@ func slowSync(ctx context.Context, r *Run) error {
 	r.strikes()
 	r.Disks[most].Inject(disk.Fault{Op: disk.OpSync, Delay: 200 * time.Millisecond})
 	began := time.Now()
-	sleep(ctx, slowFor)
+	retry.Wait(ctx, slowFor)
 	r.lasts(ctx)
 	leads, shards, err := r.ledBy(ctx, most)
 	r.Disks[most].Heal()
@@ -235,19 +239,19 @@ func killDatabase(ctx context.Context, r *Run) error {
 	if err := r.db.server.Kill(); err != nil {
 		return err
 	}
-	sleep(ctx, away+r.upTo(away))
+	retry.Wait(ctx, away+r.upTo(away))
 	r.lasts(ctx)
 	if err := r.db.server.Restart(); err != nil {
 		return err
 	}
-	sleep(ctx, away)
+	retry.Wait(ctx, away)
 	return r.db.server.Restart() // in order this time
 }
 
 func pauseDatabase(ctx context.Context, r *Run) error {
 	r.strikes()
 	r.db.server.Pause()
-	sleep(ctx, 20*time.Second)
+	retry.Wait(ctx, 20*time.Second)
 	r.lasts(ctx)
 	r.db.server.Resume()
 	return nil
@@ -280,7 +284,7 @@ func scatterAll(ctx context.Context, r *Run) error {
 		for _, s := range r.fleet.mqtt {
 			s.Switch()
 		}
-		sleep(ctx, time.Second)
+		retry.Wait(ctx, time.Second)
 	}
 	return nil
 }
@@ -294,7 +298,7 @@ func cutDatabase(ctx context.Context, r *Run) error {
 	r.strikes()
 	r.db.proxy.arm(cutsWanted)
 	defer func() { r.note = fmt.Sprintf("%d connections cut", r.db.proxy.happened()) }()
-	for end := time.Now().Add(cutsMax); r.db.proxy.happened() < cutsWanted; sleep(ctx, 50*time.Millisecond) {
+	for end := time.Now().Add(cutsMax); r.db.proxy.happened() < cutsWanted; retry.Wait(ctx, 50*time.Millisecond) {
 		if time.Now().After(end) {
 			return fmt.Errorf("only %d of %d connections were cut in the middle of COPY within %v", r.db.proxy.happened(), cutsWanted, cutsMax)
 		}

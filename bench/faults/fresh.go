@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // A read that begins after a message was acknowledged must show it, whichever
@@ -52,7 +53,7 @@ func (r *readers) run(ctx context.Context, n *devcluster.Node, devices []*bench.
 		if s := devices[i%len(devices)]; !s.NoTime {
 			r.read(ctx, n, cl, s)
 		}
-		sleep(ctx, readPause)
+		retry.Wait(ctx, readPause)
 	}
 }
 

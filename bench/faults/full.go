@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // A full disk: what does not fit is refused, what is there stays, and nothing
@@ -36,13 +37,13 @@ func fullDisk(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	if err := r.alarmed(ctx, victim, "served by way of the other nodes", true); err != nil {
+	if err := r.alarmed(ctx, victim, "served through the other nodes", true); err != nil {
 		return err
 	}
 	if err := r.takes(ctx, victim); err != nil {
 		return fmt.Errorf("clients of %s, whose disk is full, are not served: %w", n.ID, err)
 	}
-	sleep(ctx, away)
+	retry.Wait(ctx, away)
 	led, shards, err := r.ledBy(ctx, victim)
 	if err != nil {
 		return err
@@ -60,7 +61,7 @@ func fullDisk(ctx context.Context, r *Run) error {
 	if err := n.WaitReady(ctx); err != nil {
 		return fmt.Errorf("after the disk has room again: %w", err)
 	}
-	sleep(ctx, away) // until those who waited for the disk have their answers
+	retry.Wait(ctx, away) // until those who waited for the disk have their answers
 	slowest := r.fleet.probes.latency(began, time.Now(), 1)
 	if r.cfg.JudgeTimes && slowest > waitedForDisk {
 		return fmt.Errorf("an acknowledgement took %v while a disk was full, %v is allowed", slowest, waitedForDisk)
@@ -80,14 +81,14 @@ func fullDisks(ctx context.Context, r *Run) error {
 		return err
 	}
 	for i := range nodesCount {
-		if err := r.alarmed(ctx, i, "refuses telemetry", true); err != nil {
+		if err := r.alarmed(ctx, i, "rejecting telemetry", true); err != nil {
 			return err
 		}
 	}
 	if r.takes(ctx, 0) == nil {
 		return errors.New("a message is acknowledged although there is no room in a quorum")
 	}
-	sleep(ctx, away)
+	retry.Wait(ctx, away)
 	r.lasts(ctx)
 	for _, d := range r.Disks {
 		d.SetFull(false)
@@ -147,7 +148,7 @@ func (r *Run) saysFull(ctx context.Context, node int) error {
 		if !n.Running() {
 			return fmt.Errorf("%s has ended because its disk is full", n.ID)
 		}
-		sleep(ctx, 100*time.Millisecond)
+		retry.Wait(ctx, 100*time.Millisecond)
 	}
 	if last == nil {
 		return fmt.Errorf("%s is still ready %v after its disk was full", n.ID, fullWithin)

@@ -14,9 +14,11 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/jobs"
-	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -61,14 +63,14 @@ func (w *worker) run(ctx context.Context, addrs []string, at int) {
 	for known := false; ctx.Err() == nil; at++ {
 		l, present, err := dialLink(ctx, addrs[at%len(addrs)], w.id, false)
 		if err != nil {
-			sleep(ctx, commandPause)
+			retry.Wait(ctx, commandPause)
 			continue
 		}
 		if known && !present {
 			w.wrong = append(w.wrong, "its session is gone")
 		}
 		if !known && l.subscribe(1, "$aws/things/"+w.id+"/jobs/notify-next") == nil {
-			if p, _, _ := l.read(time.Now().Add(linkMax)); p.kind == kindSuback && !p.refused {
+			if p, _, _ := l.read(time.Now().Add(linkMax)); p.Type == mqtt.Suback && p.Refusal == 0 {
 				known = true
 				close(w.ready)
 			}
@@ -96,17 +98,17 @@ func (w *worker) serve(ctx context.Context, l *link) error {
 		switch {
 		case err != nil:
 			return err
-		case p.kind != kindPublish:
+		case p.Type != mqtt.Publish:
 			if !asked.IsZero() && time.Since(asked) > jobPatience {
 				return context.DeadlineExceeded
 			}
-		case strings.HasSuffix(p.topic, "/notify-next"):
-			w.hear(p.payload)
-			if err := l.ack(p.id); err != nil {
+		case strings.HasSuffix(p.Topic, "/notify-next"):
+			w.hear(p.Payload)
+			if err := l.ack(p.ID); err != nil {
 				return err
 			}
-		case asked.IsZero() || p.topic != w.updates[0][0]+"/accepted":
-			w.wrong = append(w.wrong, "it got "+p.topic+" "+p.payload)
+		case asked.IsZero() || p.Topic != w.updates[0][0]+"/accepted":
+			w.wrong = append(w.wrong, "it got "+p.Topic+" "+p.Payload)
 			return errors.ErrUnsupported
 		default:
 			w.updates, asked = w.updates[1:], time.Time{}
@@ -171,7 +173,7 @@ func anyNode(ctx context.Context, nodes []*devcluster.Node, ask func(context.Con
 		if err == nil || errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrNotFound) {
 			return err
 		}
-		sleep(ctx, commandPause)
+		retry.Wait(ctx, commandPause)
 	}
 	return errors.Join(err, ctx.Err())
 }

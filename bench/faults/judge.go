@@ -15,15 +15,17 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/shard/rpc"
 )
 
 const (
-	flushedMax  = 4 * time.Minute // until the backlog of a fault is in the store
-	readMax     = 5 * time.Minute // of everything through one node
-	digestsMax  = 3 * time.Minute // until all replicas are at one index
-	brokenMax   = 5 * time.Second // for any of these once the cluster has not come back
-	resourceMax = 2 * time.Minute // until a node has given back what the fault took
+	flushedMax  = 4 * time.Minute  // until the backlog of a fault is in the store
+	readMax     = 5 * time.Minute  // of everything through one node
+	digestsMax  = 3 * time.Minute  // until all replicas are at one index
+	metricsMax  = 30 * time.Second // for a scrape that a check depends on, on a busy machine
+	brokenMax   = 5 * time.Second  // for any of these once the cluster has not come back
+	resourceMax = 2 * time.Minute  // until a node has given back what the fault took
 )
 
 // patience is how long a check may wait for a cluster that is as it should be.
@@ -88,7 +90,7 @@ func (r *Run) history(ctx context.Context, res *Result, h *History) {
 // flushed waits until no message is pending.
 func (r *Run) flushed(ctx context.Context) error {
 	var last error
-	for end := r.patience(flushedMax); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, 200*time.Millisecond) {
+	for end := r.patience(flushedMax); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 200*time.Millisecond) {
 		cl, err := r.anyNode()
 		if err != nil {
 			return err
@@ -158,7 +160,7 @@ func (r *Run) ledger(ctx context.Context, res *Result) {
 // digests compares the states of all replicas of every shard at one index (C5).
 func (r *Run) digests(ctx context.Context, res *Result) {
 	var why string
-	for end := r.patience(digestsMax); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, 300*time.Millisecond) {
+	for end := r.patience(digestsMax); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 300*time.Millisecond) {
 		shards := map[uint32][]replica{}
 		running := 0
 		why = ""
@@ -269,7 +271,7 @@ func (r *Run) mismatches(ctx context.Context, res *Result) {
 
 // metricsOf sums the samples of every metric of a node.
 func metricsOf(ctx context.Context, n *devcluster.Node) (map[string]float64, error) {
-	series, err := seriesOf(ctx, n)
+	series, err := seriesOf(ctx, n, metricsMax)
 	if err != nil {
 		return nil, err
 	}
@@ -322,7 +324,7 @@ func (r *Run) givenBack(ctx context.Context, res *Result) {
 		before[b.node] = b
 	}
 	var why string
-	for end := r.patience(resourceMax); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, 500*time.Millisecond) {
+	for end := r.patience(resourceMax); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 500*time.Millisecond) {
 		now, err := r.resources(ctx)
 		if err != nil {
 			why = err.Error()

@@ -78,15 +78,23 @@ func readShard(g *wal.Group, again *replay) (ShardLog, error) {
 		if err := b.Decode(e.Data); err != nil {
 			return s, fmt.Errorf("decode entry %d: %w", i, err)
 		}
-		for m := range b.Messages {
-			if m < len(again.outcomes) && again.outcomes[m] == telemetry.Duplicate {
-				continue // its first occurrence may be in a shard that the device was in before
+		for k, part := range b.Parts {
+			if res := &again.results[k]; appliedAt(res, i) {
+				s.addMessages(&b, b.Messages[part.Messages.From:part.Messages.To], res.Outcomes)
 			}
-			device, seq := sequenceOf(&b, &b.Messages[m])
-			s.Devices[device] = append(s.Devices[device], seq)
 		}
 	}
 	return s, nil
+}
+
+func (s *ShardLog) addMessages(b *block.Block, messages []block.Entry, outcomes []telemetry.Outcome) {
+	for m := range messages {
+		if m < len(outcomes) && outcomes[m] == telemetry.Duplicate {
+			continue // its first occurrence may be in a shard that the device was in before
+		}
+		device, seq := sequenceOf(b, &messages[m])
+		s.Devices[device] = append(s.Devices[device], seq)
+	}
 }
 
 // sequenceOf tells which message of which device an entry of a block is.

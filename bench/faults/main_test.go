@@ -4,34 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/faults/disk"
 	"github.com/sluice-iot/sluice/bench/faults/zones"
+	"github.com/sluice-iot/sluice/internal/testbin"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
-// sluice is the executable, built once for all tests.
-var sluice string
-
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "sluice-faults-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	sluice = filepath.Join(dir, "sluice")
-	out, err := exec.Command("go", "build", "-o", sluice, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput()
-	if err != nil {
-		fmt.Fprintf(os.Stderr, "build sluice: %v\n%s", err, out)
-		os.Exit(1)
-	}
-	code := m.Run()
-	_ = os.RemoveAll(dir) // of a temporary directory
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }
 
 // subset is what fits into every run of the tests: one fault of each kind. make
 // faults runs all of them.
@@ -43,9 +26,7 @@ const subsetSeed = 11
 var smallLoad = Load{Timed: 8, Untimed: 4, Posters: 2, Probes: 3}
 
 func TestFaultsLoseNothingAndStoreNothingTwice(t *testing.T) {
-	if testing.Short() {
-		t.Skip("faults take minutes")
-	}
+	testenv.Long(t)
 	for _, f := range All() {
 		if !contains(subset, f.ID) {
 			continue
@@ -67,9 +48,9 @@ func contains(list []string, s string) bool {
 
 func survive(t *testing.T, f *Fault, seed uint64) {
 	t.Helper()
-	res, err := Do(t.Context(), Config{Binary: sluice, Dir: t.TempDir(), Seed: seed, Load: smallLoad, Progress: t.Output()}, f)
+	res, err := Do(t.Context(), Config{Binary: testbin.Sluice(t), Dir: t.TempDir(), Seed: seed, Load: smallLoad, Progress: t.Output()}, f)
 	if errors.Is(err, disk.ErrUnavailable) || errors.Is(err, zones.ErrUnavailable) {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -83,16 +64,10 @@ func survive(t *testing.T, f *Fault, seed uint64) {
 // TestAckBeforeFsyncIsNoticed is the part of make mutations that every run of
 // the tests can afford: without it, no loss would also mean no sight.
 func TestAckBeforeFsyncIsNoticed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the program again")
-	}
-	broken := filepath.Join(t.TempDir(), "sluice")
-	if out, err := exec.Command("go", "build", "-tags", "mutations", "-o", broken, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput(); err != nil {
-		t.Fatalf("build sluice with mutations: %v\n%s", err, out)
-	}
+	broken := testbin.Mutations(t)
 	got, err := Catch(t.Context(), Config{Binary: broken, Dir: t.TempDir(), Seed: subsetSeed, Load: smallLoad, Progress: t.Output()}, Mutations()[0])
 	if errors.Is(err, disk.ErrUnavailable) {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -137,7 +138,7 @@ func (r *Run) evict(ctx context.Context, n *devcluster.Node) error {
 	r.members.Unlock()
 	var err error
 	// It has to be known as dead first, and a leader of the meta group to exist.
-	for end := time.Now().Add(rebuiltMax); time.Now().Before(end); sleep(ctx, 300*time.Millisecond) {
+	for end := time.Now().Add(rebuiltMax); time.Now().Before(end); retry.Wait(ctx, 300*time.Millisecond) {
 		err = r.asking(ctx, n, func(ctx context.Context, cl *client.Client) error { return cl.Evict(ctx, telemetry.NodeID(n.ID)) })
 		if err == nil || ctx.Err() != nil {
 			break
@@ -217,7 +218,7 @@ func (r *Run) accountFor(ctx context.Context, before map[string]bool, what strin
 // placed waits until the table, all voters and all leaders are as they should be.
 func (r *Run) placed(ctx context.Context, what string, ok func(st *api.Status, holds map[string]int) bool) error {
 	last := ""
-	for end := time.Now().Add(placedMax); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, 250*time.Millisecond) {
+	for end := time.Now().Add(placedMax); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 250*time.Millisecond) {
 		st, err := r.status(ctx)
 		if err != nil {
 			last = err.Error()

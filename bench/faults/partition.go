@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Partitions, with a network namespace per node. Clients reach every node
@@ -31,9 +32,9 @@ func (r *Run) cutOff(node int) {
 
 // silent reports an error if a node that is cut off acknowledges anything.
 func (r *Run) silent(ctx context.Context, node int, length time.Duration) error {
-	sleep(ctx, quorumGone)
+	retry.Wait(ctx, quorumGone)
 	lone := r.fleet.lone(fmt.Sprintf("lone-%d", node), r.Cluster.Nodes()[node].MQTT)
-	sleep(ctx, length)
+	retry.Wait(ctx, length)
 	return acknowledgedAlone(lone, r.Cluster.Nodes()[node].ID)
 }
 
@@ -67,7 +68,7 @@ func loseZone(ctx context.Context, r *Run) error {
 	r.cutOff(node)
 	err = r.silent(ctx, node, away)
 	err = errors.Join(err, r.kill(node))
-	sleep(ctx, r.upTo(away))
+	retry.Wait(ctx, r.upTo(away))
 	r.lasts(ctx)
 	r.Zones.Heal()
 	return errors.Join(err, r.startNodes(node))
@@ -79,7 +80,7 @@ func breakRing(ctx context.Context, r *Run) error {
 	r.strikes()
 	r.Zones.Cut(a, b)
 	r.Zones.Cut(b, a)
-	sleep(ctx, partitionLong)
+	retry.Wait(ctx, partitionLong)
 	r.lasts(ctx)
 	r.note = fmt.Sprintf("%d packets dropped", r.Zones.Dropped())
 	r.Zones.Heal()
@@ -93,7 +94,7 @@ func oneWay(ctx context.Context, r *Run) error {
 	}
 	r.strikes()
 	r.Zones.Cut(from, (from+1+r.rng.IntN(nodesCount-1))%nodesCount)
-	sleep(ctx, partitionLong)
+	retry.Wait(ctx, partitionLong)
 	r.lasts(ctx)
 	r.note = fmt.Sprintf("%d packets dropped", r.Zones.Dropped())
 	r.Zones.Heal()
@@ -116,15 +117,15 @@ func roughLinks(ctx context.Context, r *Run) error {
 		}
 		for _, l := range links {
 			r.Zones.Cut(l[0], l[1])
-			sleep(ctx, r.upTo(500*time.Millisecond))
+			retry.Wait(ctx, r.upTo(500*time.Millisecond))
 		}
 		r.rng.Shuffle(len(links), func(i, k int) { links[i], links[k] = links[k], links[i] })
 		for _, l := range links {
-			sleep(ctx, r.upTo(time.Second))
+			retry.Wait(ctx, r.upTo(time.Second))
 			r.Zones.Join(l[0], l[1])
 		}
 	}
-	sleep(ctx, away)
+	retry.Wait(ctx, away)
 	r.lasts(ctx)
 	r.note = fmt.Sprintf("%d packets dropped", r.Zones.Dropped())
 	r.Zones.Heal()

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Compare-and-set on the attributes of a few devices through every node, with
@@ -81,7 +82,7 @@ func startRegistersOf(ctx context.Context, nodes []*devcluster.Node, seed uint64
 func (r *registers) run(ctx context.Context, nodes []*devcluster.Node, id int, rng *rand.Rand) {
 	tags := map[int]Operation{} // the last read of each register
 	etags := map[int]string{}
-	for at, seq := id, 0; ctx.Err() == nil; sleep(ctx, registerPause) {
+	for at, seq := id, 0; ctx.Err() == nil; retry.Wait(ctx, registerPause) {
 		cl, err := nodes[at%len(nodes)].Client()
 		if err != nil {
 			return

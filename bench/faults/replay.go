@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/raft"
@@ -23,7 +24,7 @@ type replay struct {
 	first    uint64 // index of the first entry seen, 0 for none
 	last     uint64 // of the latest that is committed
 	digested bool
-	outcomes []telemetry.Outcome // of the block that was applied last; none: all are new
+	results  []readings.Result // of the parts of the latest entry
 	history  *History
 	res      *Result
 }
@@ -79,12 +80,22 @@ func (p *replay) apply(e *raft.Log, commit uint64) (admitted bool, err error) {
 		return false, nil
 	}
 	entry := append([]byte(nil), e.Data...)
-	res, ok := p.machine.ApplyAt(e.Index, e.Term, entry).(readings.Result)
-	p.outcomes = res.Outcomes
-	admitted = ok && res.Status == readings.StatusApplied && res.Index == e.Index
+	switch answer := p.machine.ApplyAt(e.Index, e.Term, entry).(type) {
+	case readings.Result:
+		p.results = []readings.Result{answer}
+	case []readings.Result:
+		p.results = answer
+	default:
+		p.results = nil
+	}
+	admitted = slices.ContainsFunc(p.results, func(res readings.Result) bool { return appliedAt(&res, e.Index) })
 	return admitted, p.machine.EachScore(e.Index, func(b *block.Block, m *block.Entry, rd *block.Reading, score float32) {
 		p.scores[reading{strings.Clone(b.Devices[m.Device]), strings.Clone(b.Sensors[rd.Sensor]), m.Time, rd.Value.Float64()}] = score
 	})
+}
+
+func appliedAt(res *readings.Result, index uint64) bool {
+	return res.Status == readings.StatusApplied && res.Index == index
 }
 
 // digest compares the states once the replay is where the replicas were.

@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Shards are split and merged again and again, so that devices also return to where they have been, and nodes are killed in
@@ -77,7 +78,7 @@ func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all b
 		if err := r.kill(victims...); err != nil {
 			return true, err
 		}
-		sleep(ctx, r.upTo(away))
+		retry.Wait(ctx, r.upTo(away))
 		if err := errors.Join(r.startNodes(victims...), r.ready(ctx)); err != nil {
 			return true, err
 		}
@@ -93,7 +94,7 @@ func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all b
 
 // beginResize asks until it is not refused for a node that is away, or for replicas that move.
 func (r *Run) beginResize(ctx context.Context, to int) (err error) {
-	for ; ctx.Err() == nil; sleep(ctx, scrapeEvery) {
+	for ; ctx.Err() == nil; retry.Wait(ctx, scrapeEvery) {
 		err = anyNode(ctx, r.nodes(), func(ctx context.Context, cl *client.Client) error { return cl.Resize(ctx, to) })
 		if !errors.Is(err, api.ErrConflict) {
 			return err
@@ -105,12 +106,12 @@ func (r *Run) beginResize(ctx context.Context, to int) (err error) {
 // followResize waits until the change is in a phase, or has ended.
 func (r *Run) followResize(ctx context.Context, phase meta.Phase) (s api.Sharding, err error) {
 	err = anyNode(ctx, r.nodes(), func(ctx context.Context, cl *client.Client) (err error) {
-		for ; ; sleep(ctx, phaseLook) {
+		for ; ; retry.Wait(ctx, phaseLook) {
 			if s, err = cl.Sharding(ctx, 0); err != nil || s.Resize == nil || s.Resize.Phase == string(phase) {
 				return err
 			}
 			if phase == meta.Ended {
-				sleep(ctx, commandPause)
+				retry.Wait(ctx, commandPause)
 			}
 		}
 	})
@@ -133,7 +134,7 @@ func duringResizes(strike func(context.Context, *Run) error) func(context.Contex
 			if err = r.beginResize(ctx, shardCounts[changes%len(shardCounts)]); err == nil {
 				_, err = r.followResize(ctx, meta.Ended)
 			}
-			sleep(ctx, time.Duration(2+changes)*time.Second/4) // ever longer, so that the other one gets its work done
+			retry.Wait(ctx, time.Duration(2+changes)*time.Second/4) // ever longer, so that the other one gets its work done
 		}
 		err = errors.Join(err, <-struck)
 		r.note += fmt.Sprintf("; %d changes of the number of shards", changes)

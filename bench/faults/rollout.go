@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -96,7 +97,7 @@ func (x *rollouts) prepare(ctx context.Context) error {
 		cfg.MQTT = append(cfg.MQTT, n.MQTT)
 	}
 	for x.fleet = otafleet.Start(ctx, cfg); !x.fleet.Warm() && ctx.Err() == nil; {
-		sleep(ctx, 50*time.Millisecond)
+		retry.Wait(ctx, 50*time.Millisecond)
 	}
 	return nil
 }
@@ -118,12 +119,12 @@ func (x *rollouts) play(ctx context.Context, version, want string, stages int) e
 		victim := slices.IndexFunc(x.Cluster.Nodes(), func(n *devcluster.Node) bool { return n.ID == now.Node })
 		if victim >= 0 && now.Stage >= struck && struck < stages {
 			struck, x.kills = now.Stage+1, x.kills+1
-			sleep(ctx, x.upTo(200*time.Millisecond))
+			retry.Wait(ctx, x.upTo(200*time.Millisecond))
 			if err = x.killOne(ctx, victim); err == nil {
 				err = x.ready(ctx)
 			}
 		}
-		sleep(ctx, 50*time.Millisecond)
+		retry.Wait(ctx, 50*time.Millisecond)
 		_ = anyNode(ctx, x.nodes(), func(ctx context.Context, cl *client.Client) error { // it is asked again
 			next, err := cl.Rollout(ctx, now.ID)
 			if err == nil {

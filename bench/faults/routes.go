@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Subscriptions that are made and dropped on every node while the fault lasts, on both
@@ -100,7 +102,7 @@ func (r *routes) stop() {
 
 func (c *churner) churn(ctx context.Context) {
 	filters := filterNames()
-	for ; ctx.Err() == nil; sleep(ctx, routePause) {
+	for ; ctx.Err() == nil; retry.Wait(ctx, routePause) {
 		if c.l == nil && !c.connect(ctx, c.at) {
 			continue
 		}
@@ -148,15 +150,15 @@ func (c *churner) change(ctx context.Context, filter string, on bool) bool {
 	c.lastID++
 	id := c.lastID
 	c.state[filter] = routeUnknown
-	kind, want := byte(kindSuback), routeOn
+	kind, want := mqtt.Suback, routeOn
 	err := error(nil)
 	if on {
 		err = c.l.subscribe(id, filter)
 	} else {
-		kind, want = kindUnsuback, routeOff
+		kind, want = mqtt.Unsuback, routeOff
 		err = c.l.unsubscribe(id, filter)
 	}
-	if err == nil && c.await(ctx, routeAnswer, func(p inbound) bool { return p.kind == kind && p.id == id && !p.refused }) {
+	if err == nil && c.await(ctx, routeAnswer, func(p mqtt.Packet) bool { return p.Type == kind && p.ID == id && p.Refusal == 0 }) {
 		c.state[filter] = want
 		return true
 	}
@@ -166,47 +168,47 @@ func (c *churner) change(ctx context.Context, filter string, on bool) bool {
 
 // await reads until a packet of a kind comes, and takes in messages meanwhile; false
 // when it does not come in time or the connection breaks.
-func (c *churner) await(ctx context.Context, most time.Duration, ok func(inbound) bool) bool {
+func (c *churner) await(ctx context.Context, most time.Duration, ok func(mqtt.Packet) bool) bool {
 	for end := time.Now().Add(most); ctx.Err() == nil && time.Now().Before(end); {
 		p, some, err := c.l.read(time.Now().Add(routePause))
 		switch {
 		case err != nil:
 			return false
 		case !some:
-		case p.kind == kindPublish:
+		case p.Type == mqtt.Publish:
 			if c.take(p) != nil {
 				return false
 			}
 		case ok(p):
 			return true
 		}
-		if some && p.kind == kindPublish && ok(p) {
+		if some && p.Type == mqtt.Publish && ok(p) {
 			return true
 		}
 	}
 	return false
 }
 
-func (c *churner) take(p inbound) error {
+func (c *churner) take(p mqtt.Packet) error {
 	c.mu.Lock()
-	if p.topic == routeEnd {
-		c.ends[p.payload] = true
+	if p.Topic == routeEnd {
+		c.ends[p.Payload] = true
 	} else {
-		c.got[p.payload]++
+		c.got[p.Payload]++
 	}
 	c.mu.Unlock()
-	return c.l.ack(p.id)
+	return c.l.ack(p.ID)
 }
 
 // settle makes certain what is not known, and nothing else: what was answered during
 // the fault stands.
 func (c *churner) settle(ctx context.Context) error {
-	for at, end := c.at, time.Now().Add(routeSettle); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, routePause) {
+	for at, end := c.at, time.Now().Add(routeSettle); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, routePause) {
 		if c.l == nil && !c.connect(ctx, at) {
 			at++ // its home may be gone for good
 			continue
 		}
-		certain := c.l.ping() == nil && c.await(ctx, routeAnswer, func(p inbound) bool { return p.kind == kindPingresp })
+		certain := c.l.ping() == nil && c.await(ctx, routeAnswer, func(p mqtt.Packet) bool { return p.Type == mqtt.Pingresp })
 		if !certain {
 			c.drop()
 			continue
@@ -223,12 +225,12 @@ func (c *churner) settle(ctx context.Context) error {
 
 // listen takes in messages until the last of every publisher has come.
 func (c *churner) listen(ctx context.Context, publishers int) {
-	all := func(inbound) bool {
+	all := func(mqtt.Packet) bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return len(c.ends) >= publishers
 	}
-	if !all(inbound{}) && !c.await(ctx, routeSettle, all) {
+	if !all(mqtt.Packet{}) && !c.await(ctx, routeSettle, all) {
 		c.void = true
 	}
 }
@@ -284,8 +286,8 @@ func publishProbes(ctx context.Context, n *devcluster.Node) (list []probe, err e
 		if err != nil {
 			return nil, fmt.Errorf("%d of %d publishes are acknowledged: %w", len(acked), len(list), err)
 		}
-		if ok && p.kind == kindPuback {
-			acked[p.id] = true
+		if ok && p.Type == mqtt.Puback {
+			acked[p.ID] = true
 		}
 	}
 	for i := range list {
@@ -385,7 +387,7 @@ func (r *routes) compare(probes []probe, res *Result) {
 
 // indexes waits until the numbers of filters that the nodes know are right.
 func (r *Run) indexes(ctx context.Context, right func([]float64) bool) (values []float64, err error) {
-	for end := r.patience(routeSettle); ; sleep(ctx, scrapeEvery) {
+	for end := r.patience(routeSettle); ; retry.Wait(ctx, scrapeEvery) {
 		values, err = nil, nil
 		for _, n := range r.nodes() {
 			if !n.Running() {

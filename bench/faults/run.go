@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/faults/disk"
 	"github.com/sluice-iot/sluice/bench/faults/zones"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Config says how faults are run.
@@ -68,7 +69,7 @@ type Fault struct {
 	Clocks    bool          // needs nodes whose clocks can be wrong
 	Environ   []string      // for its nodes
 	// Metric is the beginning of the series that has to move (C10), as
-	// docs/operations/monitoring.md names it; with Above, the mean of a histogram in seconds
+	// docs/guides/monitoring.md names it; with Above, the mean of a histogram in seconds
 	// that has to be exceeded. "" is none.
 	Metric string
 	Above  float64
@@ -160,7 +161,7 @@ func (r *Run) start(ctx context.Context) error {
 	}
 	opt := devcluster.Options{
 		Binary: r.cfg.Binary, Dir: r.dir, Nodes: nodesCount, Zones: []string{"a", "b", "c"}, MQTTPort: port, HTTPPort: port + nodesCount,
-		Shards: shardsCount, FlushInterval: flushInterval, Debug: true, Environ: append(append([]string(nil), r.cfg.Environ...), r.fault.Environ...),
+		Shards: shardsCount, FlushInterval: flushInterval, Debug: true, Environ: slices.Concat(wholeLogs, r.cfg.Environ, r.fault.Environ),
 	}
 	if r.fault.Zones {
 		if r.Zones, err = zones.New(nodesCount); err != nil {
@@ -211,14 +212,14 @@ func (r *Run) start(ctx context.Context) error {
 
 // drive lets the load run, the fault strike and the cluster recover.
 func (r *Run) drive(ctx context.Context, res *Result) {
-	sleep(ctx, warmUp+baselineSpan)
+	retry.Wait(ctx, warmUp+baselineSpan)
 	baseline := func() float64 {
 		now := time.Now()
 		return r.fleet.meter.rate(now.Add(-baselineSpan), now)
 	}
 	res.Baseline = baseline()
 	for end := r.patience(readyMax); res.Baseline == 0 && time.Now().Before(end) && ctx.Err() == nil; res.Baseline = baseline() {
-		sleep(ctx, meterSlot) // clients are still connecting
+		retry.Wait(ctx, meterSlot) // clients are still connecting
 	}
 	if res.Baseline == 0 {
 		res.fail("C7", "nothing is acknowledged before the fault")
@@ -230,7 +231,7 @@ func (r *Run) drive(ctx context.Context, res *Result) {
 	}
 	r.first = first
 	for end := r.patience(readyMax); !r.orders.subscribed() && time.Now().Before(end) && ctx.Err() == nil; {
-		sleep(ctx, commandPause)
+		retry.Wait(ctx, commandPause)
 	}
 	if r.cfg.JudgeRoutes && !r.startChurn(ctx, res) {
 		return
@@ -264,7 +265,7 @@ func (r *Run) drive(ctx context.Context, res *Result) {
 	}
 	res.Slowest = r.fleet.probes.latency(r.struck, time.Now(), 1)
 	r.judgeAlerts(ctx, res)
-	sleep(ctx, time.Second)
+	retry.Wait(ctx, time.Second)
 }
 
 // startChurn begins to change subscriptions once every device hears its commands, and
@@ -290,7 +291,7 @@ func (r *Run) visible(ctx context.Context, res *Result) {
 	if r.fault.Metric == "" {
 		return
 	}
-	for end := time.Now().Add(visibleMax); !r.watch.saw(r.fault.Metric, r.fault.Above); sleep(ctx, scrapeEvery) {
+	for end := time.Now().Add(visibleMax); !r.watch.saw(r.fault.Metric, r.fault.Above); retry.Wait(ctx, scrapeEvery) {
 		if time.Now().After(end) {
 			res.fail("C10", "%s has not moved; what has: %v", r.fault.Metric, r.watch.tell("sluice_"))
 			return
@@ -312,7 +313,7 @@ func (r *Run) recover(ctx context.Context, res *Result) {
 	if !r.cfg.JudgeTimes {
 		fraction = rateShared
 	}
-	for end := time.Now().Add(backMax); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, meterSlot) {
+	for end := time.Now().Add(backMax); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, meterSlot) {
 		if d, ok := r.fleet.meter.back(r.struck, fraction*res.Baseline, rateWindow, rateCalm); ok {
 			if res.Back = d; r.cfg.JudgeTimes && res.Late() {
 				res.fail("C7", "90 %% of the rate came back after %v, %v are allowed", d.Round(10*time.Millisecond), res.Bound)
@@ -509,17 +510,10 @@ func (r *Run) upTo(d time.Duration) time.Duration { return time.Duration(r.rng.I
 // ended waits until a node's process has ended by itself.
 func (r *Run) ended(ctx context.Context, node int, within time.Duration) error {
 	n := r.Cluster.Nodes()[node]
-	for end := time.Now().Add(within); time.Now().Before(end); sleep(ctx, 10*time.Millisecond) {
+	for end := time.Now().Add(within); time.Now().Before(end); retry.Wait(ctx, 10*time.Millisecond) {
 		if !n.Running() {
 			return nil
 		}
 	}
 	return fmt.Errorf("%s still runs after %v", n.ID, within)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Shadows while the node that leads most is killed. Writers update them as fast as they are acknowledged, and send again
@@ -104,11 +106,11 @@ func (r *Run) shadowRound(ctx context.Context, addrs []string, round int) (updat
 			writers.Go(func() { t.write(ctx, writing, addrs, w, i+w) })
 		}
 	}
-	sleep(ctx, time.Second+r.upTo(time.Second))
+	retry.Wait(ctx, time.Second+r.upTo(time.Second))
 	if err := errors.Join(r.killOne(ctx, victim), r.ready(ctx)); err != nil {
 		return 0, err
 	}
-	sleep(ctx, time.Second)
+	retry.Wait(ctx, time.Second)
 	stop()
 	writers.Wait()
 	end := time.Now().Add(shadowArrive)
@@ -138,11 +140,11 @@ func (t *shadowThing) write(ctx, writing context.Context, addrs []string, w, at 
 			if again = true; err != nil {
 				break
 			}
-			if p, ok, _ := l.read(time.Now().Add(commandPatience)); !ok || p.kind != kindPuback {
+			if p, ok, _ := l.read(time.Now().Add(commandPatience)); !ok || p.Type != mqtt.Puback {
 				break
 			}
 			t.acked[w], again = seq+1, false
-			sleep(writing, shadowPause)
+			retry.Wait(writing, shadowPause)
 		}
 		if l != nil {
 			l.close()
@@ -150,7 +152,7 @@ func (t *shadowThing) write(ctx, writing context.Context, addrs []string, w, at 
 		if !again && writing.Err() != nil {
 			return
 		}
-		sleep(ctx, commandPause)
+		retry.Wait(ctx, commandPause)
 	}
 }
 
@@ -161,7 +163,7 @@ func (v *shadowView) subscribe(ctx context.Context, addr string, t *shadowThing)
 	}
 	for _, end := range []string{"/delta", "/accepted"} {
 		err = errors.Join(err, l.subscribe(1, t.topic()+end))
-		if p, ok, closed := l.read(time.Now().Add(linkMax)); err != nil || !ok || p.kind != kindSuback || p.refused {
+		if p, ok, closed := l.read(time.Now().Add(linkMax)); err != nil || !ok || p.Type != mqtt.Suback || p.Refusal != 0 {
 			l.close()
 			return nil, errors.Join(fmt.Errorf("%s is not subscribed to %s before the fault: it got %+v", v.client, end, p), err, closed)
 		}
@@ -182,7 +184,7 @@ func (v *shadowView) watch(ctx context.Context, l *link, addrs []string, at int)
 			v.fail(fmt.Errorf("its connection to a node that stays has ended: %w", err))
 			return
 		}
-		for present := false; err != nil && ctx.Err() == nil; sleep(ctx, commandPause) {
+		for present := false; err != nil && ctx.Err() == nil; retry.Wait(ctx, commandPause) {
 			at++
 			if l, present, err = dialLink(ctx, addrs[at%len(addrs)], v.client, false); err == nil && !present {
 				v.fail(errors.New("its session is gone"))
@@ -199,20 +201,20 @@ func (v *shadowView) fail(err error) {
 
 func (v *shadowView) take(l *link) error {
 	p, ok, err := l.read(time.Now().Add(200 * time.Millisecond))
-	if !ok || p.kind != kindPublish {
+	if !ok || p.Type != mqtt.Publish {
 		return err
 	}
 	var m struct {
 		Version     uint64
 		ClientToken string
 	}
-	if err := json.Unmarshal([]byte(p.payload), &m); err != nil {
+	if err := json.Unmarshal([]byte(p.Payload), &m); err != nil {
 		v.fail(err)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	event := 2 * m.Version
-	if strings.HasSuffix(p.topic, "/accepted") {
+	if strings.HasSuffix(p.Topic, "/accepted") {
 		event++
 	}
 	first, known := v.tokens[event]
@@ -221,10 +223,10 @@ func (v *shadowView) take(l *link) error {
 		v.tokens[event], v.events = m.ClientToken, append(v.events, event)
 	case first != m.ClientToken:
 		v.broken = errors.Join(v.broken, fmt.Errorf("version %d is that of update %s and of %s", m.Version, first, m.ClientToken))
-	case event%2 == 0 && !p.dup: // accepted is also the answer to an update that is sent again
+	case event%2 == 0 && !p.Dup: // accepted is also the answer to an update that is sent again
 		v.broken = errors.Join(v.broken, fmt.Errorf("the delta of version %d came twice", m.Version))
 	}
-	return l.ack(p.id)
+	return l.ack(p.ID)
 }
 
 // judge waits until the subscribers have all that was acknowledged, and returns how many updates that is.
@@ -243,7 +245,7 @@ func (t *shadowThing) judge(ctx context.Context, r *Run, end time.Time) (int, er
 	}
 	for _, v := range t.views {
 		for v.count() < 2*updates && time.Now().Before(end) && ctx.Err() == nil {
-			sleep(ctx, commandPause)
+			retry.Wait(ctx, commandPause)
 		}
 		if err := v.judge(updates); err != nil {
 			return updates, fmt.Errorf("subscriber %s: %w", v.client, err)

@@ -10,11 +10,12 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Whoever operates a cluster sees a fault in its metrics or not at all. The
 // watch reads those of every node all the time, as a monitoring system would,
-// and says whether the one that docs/operations/monitoring.md names for a fault has moved
+// and says whether the one that docs/guides/monitoring.md names for a fault has moved
 // (C10).
 
 const (
@@ -40,7 +41,7 @@ type series struct {
 func startWatch(ctx context.Context, nodes func() []*devcluster.Node) *watch {
 	w := &watch{nodes: map[string]*series{}}
 	w.done.Go(func() {
-		for ; ctx.Err() == nil; sleep(ctx, scrapeEvery) {
+		for ; ctx.Err() == nil; retry.Wait(ctx, scrapeEvery) {
 			var one sync.WaitGroup
 			for _, n := range nodes() {
 				one.Go(func() { w.scrape(ctx, n) })
@@ -52,7 +53,7 @@ func startWatch(ctx context.Context, nodes func() []*devcluster.Node) *watch {
 }
 
 func (w *watch) scrape(ctx context.Context, n *devcluster.Node) {
-	now, err := seriesOf(ctx, n)
+	now, err := seriesOf(ctx, n, scrapeMax)
 	if ctx.Err() != nil {
 		return
 	}
@@ -134,8 +135,8 @@ func (w *watch) tell(prefix string) []string {
 }
 
 // seriesOf reads the metrics of a node by name and labels.
-func seriesOf(ctx context.Context, n *devcluster.Node) (map[string]float64, error) {
-	ctx, cancel := context.WithTimeout(ctx, scrapeMax)
+func seriesOf(ctx context.Context, n *devcluster.Node, timeout time.Duration) (map[string]float64, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cl, err := client.New(client.Config{URL: "http://" + n.HTTP, Retries: -1})
 	if err != nil {

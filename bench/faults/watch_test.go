@@ -39,7 +39,7 @@ func TestWatchSeesWhatHasMovedSinceTheFault(t *testing.T) {
 }
 
 func TestNodeThatLedBeforeItSetTheDamageAsideIsFound(t *testing.T) {
-	aside := "level=INFO msg=\"damaged replica set aside, it is being rebuilt\" shard=3\n"
+	aside := "level=INFO msg=\"damaged replica set aside, rebuilding it\" shard=3\n"
 	led := "level=INFO msg=\"leading shard\" shard=3 term=4\n"
 	other := "level=INFO msg=\"leading shard\" shard=30 term=4\n"
 	for text, fine := range map[string]bool{other + aside + led: true, led + aside: false, other: false} {

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestVerdictTellsChangesFromNoise(t *testing.T) {
@@ -53,6 +55,7 @@ func work(steps map[string]int) string {
 }
 
 func TestGuardNoticesASlowedStageThatHasMoved(t *testing.T) {
+	testenv.Long(t)
 	repository, tmp := t.TempDir(), t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	for _, v := range os.Environ() { // under a hook of git, they would name the project's own repository
@@ -95,7 +98,7 @@ func TestGuardNoticesASlowedStageThatHasMoved(t *testing.T) {
 		t.Errorf("with a stage that the working tree lacks: %v", err)
 	}
 	cfg.base = "v99"
-	if err := guard(t.Context(), cfg, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), `"v99" is no revision`) {
+	if err := guard(t.Context(), cfg, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), `unknown revision "v99"`) {
 		t.Errorf("with an unknown base: %v", err)
 	}
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {

@@ -46,8 +46,8 @@ const roundsFactor = 3
 func main() {
 	base := flag.String("base", lastRelease, "revision to compare the working tree with")
 	only := flag.String("only", "", "regular expression: only stages whose name matches")
-	rounds := flag.Int("rounds", 9, "runs of each stage in each tree; up to three times as many while it is not decided")
-	tolerance := flag.Float64("tolerance", 10, "per cent of CPU that a stage may gain")
+	rounds := flag.Int("rounds", 9, "runs per stage and tree; up to three times as many if the result is inconclusive")
+	tolerance := flag.Float64("tolerance", 10, "allowed CPU increase per stage, in percent")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	chosen, err := choose(stages, *only)
@@ -74,7 +74,7 @@ func choose(all []stage, only string) ([]stage, error) {
 		return !re.MatchString(s.name)
 	})
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("no stage matches %q: there are %q", only, names)
+		return nil, fmt.Errorf("no stage matches %q; available: %q", only, names)
 	}
 	return chosen, nil
 }

@@ -85,7 +85,7 @@ func (b *benchmark) measure(ctx context.Context) (ns float64, err error) {
 		return 0, fmt.Errorf("%s has no %s in %q", b.tree, b.metric, strings.Join(result, " "))
 	}
 	if !(ns > 0) {
-		return 0, fmt.Errorf("%d iterations of Benchmark%s take no time in %s: give the stage more", b.ops, b.benchmark, b.tree)
+		return 0, fmt.Errorf("%d iterations of Benchmark%s take no measurable time in %s: increase the iterations", b.ops, b.benchmark, b.tree)
 	}
 	return ns, nil
 }
@@ -106,7 +106,7 @@ func (b *benchmark) run(ctx context.Context, ops int) (result []string, cpu time
 			return words, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
 		}
 	}
-	return nil, 0, fmt.Errorf("%w: Benchmark%s gives no result", errAbsent, b.benchmark)
+	return nil, 0, fmt.Errorf("%w: Benchmark%s produced no result", errAbsent, b.benchmark)
 }
 
 // referenceSteps take about 10 ms.

@@ -29,7 +29,7 @@ type tree struct {
 func unpack(ctx context.Context, repository, revision, dir string) error {
 	commit, err := output(ctx, repository, "git", "rev-parse", "--verify", "--quiet", "--end-of-options", revision+"^{commit}")
 	if err != nil {
-		return fmt.Errorf("%q is no revision of this repository (a shallow clone needs git fetch --unshallow): %w", revision, err)
+		return fmt.Errorf("unknown revision %q (a shallow clone needs git fetch --unshallow): %w", revision, err)
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err

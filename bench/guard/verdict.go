@@ -121,7 +121,7 @@ func tell(w io.Writer, cfg config, found []finding) error {
 	case len(names[slower]) > 0:
 		return errSlower
 	case len(names[faster])+len(names[notSlower]) == 0:
-		return errors.New("no stage could be judged")
+		return errors.New("no stage had a conclusive result")
 	}
 	_, err := fmt.Fprintf(w, "%d of %d stages take at most %g %% more than in %s, and none is found to be slower.\n", len(names[faster])+len(names[notSlower]), len(found), 100*cfg.tolerance, cfg.base)
 	return err

@@ -30,7 +30,7 @@ type Audit struct {
 func (r *run) audit(ctx context.Context) (*Audit, error) {
 	r.enter(phaseEnd)
 	r.fleet.drain()
-	if err := r.await(ctx, "all that was sent is acknowledged", func() bool { return r.fleet.running.Load() == 0 }); err != nil {
+	if err := r.await(ctx, "wait for all acknowledgements", func() bool { return r.fleet.running.Load() == 0 }); err != nil {
 		return nil, err
 	}
 	c := r.fleet.count()
@@ -54,7 +54,7 @@ func (r *run) audit(ctx context.Context) (*Audit, error) {
 	return a, nil
 }
 
-var errUnwritten = errors.New("a node has not written all that the ledger calls flushed")
+var errUnwritten = errors.New("a node has not written all rows that the ledger reports as flushed")
 
 // count reads the ledger, and the nodes' rows as of that ledger.
 func (r *run) count(ctx context.Context, a *Audit) error {

@@ -11,19 +11,19 @@ import (
 
 // Config of a run; its fields are the flags of sluice bench million.
 type Config struct {
-	Devices          int           `json:"devices" default:"1000000" help:"Devices, with four sensors each."`
-	Interval         time.Duration `json:"interval_ns" default:"10s" help:"Between two messages of a device."`
-	Duration         time.Duration `json:"duration_ns" default:"10m" help:"Of the steady phase, which begins when every device is known."`
-	Direct           int           `json:"direct" default:"-1" help:"Devices with a connection of their own; -1: one in 200, and 5000 at most."`
-	GatewayDevices   int           `json:"gateway_devices" default:"1000" help:"Devices behind one gateway."`
-	Batch            int           `json:"batch" default:"100" help:"Messages in one publish of a gateway."`
-	Window           int           `json:"window" default:"16" help:"Publishes that a connection has in flight at most."`
-	Faults           []string      `json:"faults" default:"reconnect,node,power" placeholder:"NAME,..." help:"After the steady phase: reconnect (all connections are dropped), node (kill -9 of one), power (kill -9 of all); or none."`
-	Reference        time.Duration `json:"reference_ns" default:"10m" help:"How long the same load runs on a small fleet first, for the ratio of the cost; --duration at most, 0s: not at all."`
-	ReferenceDevices int           `json:"reference_devices" default:"1000" help:"Devices of that fleet."`
-	Sample           int           `json:"sample" default:"1000" help:"Devices whose rows are read back and compared."`
-	MemoryGiB        float64       `json:"memory_gib" name:"memory-gib" default:"12" help:"The verdict fails if the nodes together ever hold more resident memory."`
-	Patience         time.Duration `json:"patience_ns" default:"10m" help:"How long the cluster may take to catch up, each time."`
+	Devices          int           `json:"devices" default:"1000000" help:"Number of devices, each with four sensors."`
+	Interval         time.Duration `json:"interval_ns" default:"10s" help:"Interval between a device's messages."`
+	Duration         time.Duration `json:"duration_ns" default:"10m" help:"Duration of the steady phase, which starts once every device has published."`
+	Direct           int           `json:"direct" default:"-1" help:"Number of directly connected devices; -1 means one in 200, up to 5000."`
+	GatewayDevices   int           `json:"gateway_devices" default:"1000" help:"Devices per gateway."`
+	Batch            int           `json:"batch" default:"100" help:"Messages per gateway publish."`
+	Window           int           `json:"window" default:"16" help:"Maximum publishes in flight per connection."`
+	Faults           []string      `json:"faults" default:"reconnect,node,power" placeholder:"NAME,..." help:"Faults after the steady phase: reconnect (drop all connections), node (kill -9 one node), power (kill -9 all), or none."`
+	Reference        time.Duration `json:"reference_ns" default:"10m" help:"Duration of a reference run with the same load on a small fleet, for the cost ratio; capped at --duration, 0s to skip."`
+	ReferenceDevices int           `json:"reference_devices" default:"1000" help:"Number of devices in the reference run."`
+	Sample           int           `json:"sample" default:"1000" help:"Number of devices whose rows are read back and compared."`
+	MemoryGiB        float64       `json:"memory_gib" name:"memory-gib" default:"12" help:"Fail if the total resident memory of all nodes exceeds this many GiB."`
+	Patience         time.Duration `json:"patience_ns" default:"10m" help:"Timeout for each catch-up phase."`
 	bench.Setup      `json:"-"`
 }
 
@@ -70,7 +70,7 @@ func (c *Config) Validate() error {
 	}
 	for _, f := range c.Faults {
 		if !slices.Contains([]string{faultsNone, faultReconnect, faultNode, faultPower}, f) {
-			errs = append(errs, fmt.Errorf("--faults has %q: use reconnect, node, power, or none", f))
+			errs = append(errs, fmt.Errorf("invalid --faults value %q: use reconnect, node, power, or none", f))
 		}
 	}
 	if len(errs) == 0 && c.Reference > 0 && c.referenceShape().interval < intervalMin {

@@ -46,10 +46,10 @@ func (r *run) steps(name string) []fault {
 	case faultNode:
 		return []fault{
 			{"node lost", "kill -9 of one node; its clients move to the others", func() error { return r.each(last, kill) }},
-			{"node returns", "it is started again, and catches up under load", func() error { return r.each(last, start) }},
+			{"node returns", "the node restarts and catches up under load", func() error { return r.each(last, start) }},
 		}
 	case faultPower:
-		return []fault{{"power", "kill -9 of all nodes, which are started at once; the page cache survives", func() error {
+		return []fault{{"power", "kill -9 of all nodes, which restart immediately; the page cache survives", func() error {
 			if err := r.each(all, kill); err != nil {
 				return err
 			}
@@ -69,7 +69,7 @@ func (r *run) faults(ctx context.Context, res *Result) error {
 		return nil
 	}
 	r.enter("before faults")
-	if err := r.await(ctx, "the fleet catches up before the faults", func() bool { return r.fleet.count().lateness <= latenessMax }); err != nil {
+	if err := r.await(ctx, "wait for the fleet to catch up before the faults", func() bool { return r.fleet.count().lateness <= latenessMax }); err != nil {
 		return err
 	}
 	for _, f := range steps {
@@ -96,7 +96,7 @@ func (r *run) recover(ctx context.Context, f fault) (Recovery, error) {
 		r.doubt()
 		ready := time.Since(r.fleet.start)
 		rec.Ready = (ready - at).Seconds()
-		err = r.await(ctx, f.name+": the fleet and the stores catch up", func() bool {
+		err = r.await(ctx, f.name+": wait for the fleet and the stores to catch up", func() bool {
 			s := r.since(ready)
 			last := s[max(0, len(s)-calmSamples):]
 			return len(last) == calmSamples && !slices.ContainsFunc(last, r.fleet.behind) && !slices.ContainsFunc(last, r.cfg.storeBehind)

@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"strconv"
 	"time"
+
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
 // sensors of every device, with the decimals of their values.
@@ -95,13 +97,7 @@ type encoder struct {
 // publish appends publish n of a connection to the packets: MQTT 3.1.1, QoS 1.
 func (e *encoder) publish(c *schedule, start, n int64, dup bool) {
 	e.body(c, start, n)
-	head := byte(0x32)
-	if dup {
-		head |= 0x08
-	}
-	b := binary.AppendUvarint(append(e.packets, head), uint64(2+len(c.topic)+2+len(e.payload))) // MQTT's variable length is a uvarint
-	b = append(binary.BigEndian.AppendUint16(b, uint16(len(c.topic))), c.topic...)
-	e.packets = append(binary.BigEndian.AppendUint16(b, packetID(n)), e.payload...)
+	e.packets = mqtt.V311.AppendPublish(e.packets, packetID(n), c.topic, e.payload, dup)
 }
 
 func packetID(n int64) uint16 { return uint16(n%0xffff) + 1 }

@@ -12,20 +12,20 @@ func (r *Result) Report() *report.Report {
 	c := &r.Config
 	out := &report.Report{
 		Title: report.Count(c.Devices) + " devices",
-		Summary: fmt.Sprintf("Each reports %d sensors every %v to three nodes: %s over a connection of their own, the others through %s gateways, up to %d messages in a publish. "+
-			"Messages are due whatever the cluster does, and latency counts from then. Nodes and generator share one machine.",
+		Summary: fmt.Sprintf("Each reports %d sensors every %v to three nodes: %s directly, the others through %s gateways, with up to %d messages per publish. "+
+			"The load is open-loop: latency is measured from each message's scheduled time. Nodes and generator share one machine.",
 			len(sensors), c.Interval, report.Count(c.Direct), report.Count(r.Gateways), c.Batch),
 		Checks: r.Checks,
 	}
 	if s := r.Steady; s != nil {
-		out.Figure(report.Number(s.Acknowledged), "messages a second acknowledged, of "+report.Number(s.Offered)+" offered")
-		out.Figure(report.Number(s.P99)+" ms", "until the acknowledgement, for 99 of 100 messages")
-		out.Figure(report.Number(s.CPU)+" us", "of CPU for a message, in all nodes")
+		out.Figure(report.Number(s.Acknowledged), "messages per second acknowledged, of "+report.Number(s.Offered)+" offered")
+		out.Figure(report.Number(s.P99)+" ms", "p99 acknowledgement latency")
+		out.Figure(report.Number(s.CPU)+" us", "of CPU per message, all nodes")
 	}
 	if r.CostRatio > 0 {
-		out.Figure(fmt.Sprintf("%.2f times", r.CostRatio), "the cost of a message among "+report.Count(r.Reference.Devices)+" devices")
+		out.Figure(fmt.Sprintf("%.2f times", r.CostRatio), "the cost per message with "+report.Count(r.Reference.Devices)+" devices")
 	}
-	out.Figure(size(r.MemoryPeak), "of memory in all nodes, at the peak")
+	out.Figure(size(r.MemoryPeak), "peak memory, all nodes")
 	r.addSteady(out)
 	r.addRecoveries(out)
 	r.addPlots(out)
@@ -62,7 +62,7 @@ func (r *Result) addSteady(out *report.Report) {
 	add("CPU us per message, generator", func(s *Steady) any { return s.GeneratorCPU })
 	add("CPU us per message, all nodes", func(s *Steady) any { return s.CPU })
 	for i, stage := range r.Steady.Stages {
-		add("of it "+stage.Name, func(s *Steady) any { return fmt.Sprintf("%.2f", s.Stages[i].CPU) })
+		add("of which "+stage.Name, func(s *Steady) any { return fmt.Sprintf("%.2f", s.Stages[i].CPU) })
 	}
 }
 
@@ -77,8 +77,8 @@ func (r *Result) addRecoveries(out *report.Report) {
 		return fmt.Sprintf("%.1f", s)
 	}
 	t := out.Table("Faults", "fault", ">nodes ready", ">all connected", ">rate back", ">caught up", ">stored", ">p99 ms", ">sent again", "what happens")
-	t.Note = "Seconds since the fault, from samples a second apart. Caught up: what became due meanwhile is acknowledged as well. " +
-		"Stored: no node lacks more than one and a half flushes of every shard in its files."
+	t.Note = "Seconds since the fault, sampled once per second. Caught up: messages scheduled during the fault are acknowledged too. " +
+		"Stored: no node's files lag by more than one and a half flushes per shard."
 	for _, f := range r.Recoveries {
 		t.Row(f.Fault, seconds(f.Ready), seconds(f.Connected), seconds(f.RateBack), seconds(f.CaughtUp), seconds(f.Stored), f.P99, f.Resent, f.What)
 	}
@@ -110,9 +110,9 @@ func (r *Result) addPlots(out *report.Report) {
 	}
 	plot("Rate", "messages/s", false,
 		line("acknowledged", func(s *Second) float64 { return s.Acknowledged }), line("offered", func(s *Second) float64 { return s.Offered }))
-	plot("Time until the acknowledgement", "ms", true,
+	plot("Acknowledgement latency", "ms", true,
 		line("p50", func(s *Second) float64 { return s.P50 }), line("p99", func(s *Second) float64 { return s.P99 }))
-	plot("In the log and not yet in the store", "messages", false, line("unflushed", func(s *Second) float64 { return float64(s.Backlog) }))
+	plot("Unflushed backlog", "messages", false, line("unflushed", func(s *Second) float64 { return float64(s.Backlog) }))
 	plot("Memory and disk of all nodes", "GiB", false,
 		line("resident memory", func(s *Second) float64 { return float64(s.Memory) / gib }), line("disk", func(s *Second) float64 { return float64(s.Disk) / gib }))
 }

@@ -17,7 +17,7 @@ const (
 	gib = 1 << 30
 )
 
-// What a run is expected to take, from docs/operations/sizing.md. They are low rather than high: they refuse what
+// What a run is expected to take, from docs/guides/sizing.md. They are low rather than high: they refuse what
 // cannot work, and the reserves stop what turns out not to.
 const (
 	nodes            = 3
@@ -67,7 +67,7 @@ func (have resources) suffice(need resources, dir string) error {
 		errs = append(errs, fmt.Errorf("the run needs at least %s of disk and %s are free in %s: use another --data, a shorter --duration or a longer --interval", size(need.disk), size(have.disk), dir))
 	}
 	if have.files < need.files {
-		errs = append(errs, fmt.Errorf("the run needs %d open files and may have %d: raise ulimit -n, or use fewer --direct or more --gateway-devices", need.files, have.files))
+		errs = append(errs, fmt.Errorf("the run needs %d open files and the limit is %d: raise ulimit -n, or use fewer --direct or more --gateway-devices", need.files, have.files))
 	}
 	return errors.Join(errs...)
 }
@@ -76,9 +76,9 @@ func (have resources) suffice(need resources, dir string) error {
 func (have resources) exhausted() error {
 	switch {
 	case have.memory < memoryReserve:
-		return fmt.Errorf("stopped before the memory runs out, %s are left: use fewer --devices", size(have.memory))
+		return fmt.Errorf("stopped because memory is low (%s left): use fewer --devices", size(have.memory))
 	case have.disk < diskReserve:
-		return fmt.Errorf("stopped before the disk is full, %s are left: use another --data or a shorter --duration", size(have.disk))
+		return fmt.Errorf("stopped because disk space is low (%s left): use another --data or a shorter --duration", size(have.disk))
 	}
 	return nil
 }

@@ -120,7 +120,7 @@ func (r *run) with(ctx context.Context, s shape, do func(context.Context) error)
 	defer fail(nil)
 	wg.Go(func() { fail(r.guard(ctx)) })
 	r.fleet.connect(ctx, &wg, fail)
-	if err = r.await(ctx, "all clients are connected", func() bool { return r.fleet.connected() == s.connections() }); err == nil {
+	if err = r.await(ctx, "wait for all clients to connect", func() bool { return r.fleet.connected() == s.connections() }); err == nil {
 		r.fleet.begin()
 		wg.Go(func() { r.sample(ctx) })
 		wg.Go(func() { r.poll(ctx) })
@@ -139,7 +139,7 @@ func (r *run) each(nodes []*devcluster.Node, do func(*devcluster.Node) error) (e
 	return err
 }
 
-var errPatience = errors.New("not within --patience")
+var errPatience = errors.New("exceeded --patience")
 
 const lookEvery = 100 * time.Millisecond
 
@@ -187,7 +187,7 @@ func (r *run) scenario(ctx context.Context, res *Result) (err error) {
 
 // steady waits until every device is known, and measures for d.
 func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
-	if err := r.await(ctx, "every device has sent a message", r.fleet.known); err != nil {
+	if err := r.await(ctx, "wait for every device's first message", r.fleet.known); err != nil {
 		return nil, err
 	}
 	before := r.enter(phaseSteady)

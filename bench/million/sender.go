@@ -2,27 +2,27 @@ package million
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
 	connectMax = 10 * time.Second // until the CONNACK; then the next node is tried
 	backoffMin = 100 * time.Millisecond
 	backoffMax = 2 * time.Second
-	ackBytes   = 4
 )
 
 // errProtocol is an answer that no fault explains. It ends the run.
-var errProtocol = errors.New("unexpected answer")
+var errProtocol = errors.New("unexpected response")
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
@@ -56,7 +56,7 @@ func (s *sender) run(ctx context.Context) error {
 		if sleep(ctx, rand.N(pause)) != nil {
 			break
 		}
-		pause = min(2*pause, backoffMax)
+		pause = retry.Next(pause, backoffMin, backoffMax)
 	}
 	return nil
 }
@@ -70,17 +70,8 @@ func (s *sender) connect(ctx context.Context, addr string) (*net.TCPConn, error)
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // ends the wait below
-	body := []byte{0, 4, 'M', 'Q', 'T', 'T', 4, 0, 0, 0}        // no clean session, no keep-alive
-	body = append(binary.BigEndian.AppendUint16(body, uint16(len(s.client))), s.client...)
-	var ack [ackBytes]byte
 	if err = conn.SetDeadline(time.Now().Add(connectMax)); err == nil {
-		_, err = conn.Write(append([]byte{0x10, byte(len(body))}, body...))
-	}
-	if err == nil {
-		_, err = io.ReadFull(conn, ack[:])
-	}
-	if err == nil && (ack[0] != 0x20 || ack[3] != 0) {
-		err = fmt.Errorf("%s answers CONNECT with % x", addr, ack)
+		_, err = mqtt.V311.Request(conn, mqtt.V311.Connect(mqtt.Options{ClientID: s.client}), mqtt.Connack)
 	}
 	if err = errors.Join(err, conn.SetDeadline(time.Time{})); err != nil {
 		return nil, errors.Join(err, conn.Close())
@@ -100,7 +91,7 @@ func (s *sender) serve(ctx context.Context, conn *net.TCPConn) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	var acks [16 * ackBytes]byte
+	var acks [16 * mqtt.PubackBytes]byte
 	next, held := s.acked.Load(), 0
 	for {
 		var err error
@@ -153,10 +144,10 @@ func (s *sender) write(conn net.Conn, next int64) (int64, error) {
 
 // settle counts the whole PUBACKs in b and returns the rest; written is the first publish that cannot have one.
 func (s *sender) settle(b []byte, written int64) ([]byte, error) {
-	for ; len(b) >= ackBytes; b = b[ackBytes:] {
+	for ; len(b) >= mqtt.PubackBytes; b = b[mqtt.PubackBytes:] {
 		n := s.acked.Load()
-		if b[0] != 0x40 || b[1] != 2 || n == written || binary.BigEndian.Uint16(b[2:]) != packetID(n) {
-			return nil, fmt.Errorf("%w % x with %d publishes in flight, want the PUBACK of packet %d", errProtocol, b[:ackBytes], written-n, packetID(n))
+		if id, ok := mqtt.ParsePuback(b); !ok || n == written || id != packetID(n) {
+			return nil, fmt.Errorf("%w % x with %d publishes in flight, want the PUBACK of packet %d", errProtocol, b[:mqtt.PubackBytes], written-n, packetID(n))
 		}
 		s.fleet.latency.record(time.Since(s.fleet.start)-s.at(n), s.messages(n+1)-s.messages(n))
 		s.acked.Store(n + 1)
@@ -179,11 +170,8 @@ func (s *sender) drop() {
 	}
 }
 
+// sleep returns the cause of a cancellation, which is the failure that ended the run.
 func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
+	retry.Wait(ctx, d)
+	return context.Cause(ctx)
 }

@@ -11,7 +11,7 @@ import (
 
 // judge gives the verdict; stopped is why the run did not reach its end, or nil.
 func (r *Result) judge(stopped error) {
-	complete := report.Check{Name: "The run reaches its end", Passed: true, Detail: fmt.Sprintf("faults after which the fleet caught up: %d", len(r.Recoveries))}
+	complete := report.Check{Name: "The run completes", Passed: true, Detail: fmt.Sprintf("faults after which the fleet caught up: %d", len(r.Recoveries))}
 	if stopped != nil {
 		complete.Passed, complete.Detail = false, strings.ReplaceAll(stopped.Error(), "\n", "; ")
 	}
@@ -42,7 +42,7 @@ func (a *Audit) checks() report.Checks {
 		},
 		{
 			Name: "Nothing is stored twice", Passed: held <= want && most <= a.flushedRows() && a.Twice == 0 && a.Foreign == 0,
-			Detail: fmt.Sprintf("%s; %d messages were sent again, %d found to be duplicates; the sample has %d rows twice and %d that were never sent", ledger, a.Resent, a.Ledger.Duplicate, a.Twice, a.Foreign),
+			Detail: fmt.Sprintf("%s; %d messages were resent, %d detected as duplicates; the sample has %d duplicate rows and %d that were never sent", ledger, a.Resent, a.Ledger.Duplicate, a.Twice, a.Foreign),
 		},
 	}
 }
@@ -64,7 +64,7 @@ func thirds(series []Second, value func(Second) float64) (first, last []float64)
 // checkLateness passes if the fleet is not behind for most of the last third: a stall that is made up for is in the
 // latency, and what is not made up for stays.
 func checkLateness(steady []Second) report.Check {
-	c := report.Check{Name: "No queue grows at the devices", Detail: "no sample in the steady phase"}
+	c := report.Check{Name: "Device queues do not grow", Detail: "no sample in the steady phase"}
 	if _, last := thirds(steady, func(s Second) float64 { return s.Lateness }); len(last) > 0 {
 		slices.Sort(last)
 		median := last[len(last)/2]
@@ -82,7 +82,7 @@ func (c *Config) sawtooth() float64 {
 
 // checkBacklog passes if the unflushed messages grow by no more than the height of their sawtooth.
 func checkBacklog(steady []Second, sawtooth float64) report.Check {
-	c := report.Check{Name: "No queue grows before the store", Detail: "for a third of the steady phase, some node never answered"}
+	c := report.Check{Name: "The unflushed backlog does not grow", Detail: "a node was unreachable for a third of the steady phase"}
 	if first, last := thirds(steady, func(s Second) float64 { return float64(s.Backlog) }); len(first) > 0 && len(last) > 0 {
 		c.Passed = mean(last)-mean(first) <= sawtooth
 		c.Detail = fmt.Sprintf("%.0f messages were unflushed on average in the first third of the steady phase and %.0f in the last; they may grow by %.0f, one flush of every shard", mean(first), mean(last), sawtooth)

@@ -27,8 +27,8 @@ func sound(t *testing.T, rows func([]api.Reading) []api.Reading) *Result {
 
 func TestVerdictFailsWhereItShould(t *testing.T) {
 	const (
-		end, lost, twice = "The run reaches its end", "Nothing is lost", "Nothing is stored twice"
-		devices, store   = "No queue grows at the devices", "No queue grows before the store"
+		end, lost, twice = "The run completes", "Nothing is lost", "Nothing is stored twice"
+		devices, store   = "Device queues do not grow", "The unflushed backlog does not grow"
 		memory           = "Memory stays within its bound"
 	)
 	series := func(change func(i int, s *Second)) func(*Result) {

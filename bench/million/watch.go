@@ -167,7 +167,7 @@ func (r *run) guard(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case n := <-r.cluster.Exited():
-			return fmt.Errorf("node %s has ended by itself: with --data its log is kept", n.ID)
+			return fmt.Errorf("node %s exited unexpectedly: use --data to keep its log", n.ID)
 		case <-time.After(guardEvery):
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/publisher"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Pauses between two writes of a kind. They grow during a step, so that a slow machine does not get more work.
@@ -114,7 +115,7 @@ func (r *run) startLoad(ctx context.Context) error {
 }
 
 func (w *writer) loop(ctx context.Context, stop <-chan struct{}, write func(*writer, context.Context) error) error {
-	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+	for pause := pauseMin; ; pause = retry.Next(pause, pauseMin, pauseMax) {
 		woken := false
 		select {
 		case <-stop:

@@ -22,6 +22,8 @@ type Config struct {
 	Dir      string // an empty directory for data, backups and logs
 	// Database is the URL of an empty database. By default the run starts a server, and only then can it stop or replace it.
 	Database string
+	// Environ is added to the environment of the nodes.
+	Environ []string
 	// Recordings replace the generated readings.
 	Recordings []Recording
 	// Timeout bounds every wait for a condition; 0 is two minutes.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,38 +18,20 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testbin"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
-var (
-	buildDir string
-	// interrupted ends the runs at Ctrl-C, which does not reach the nodes and the database.
-	interrupted context.Context
-)
+// interrupted ends the runs at Ctrl-C, which does not reach the nodes and the database.
+var interrupted context.Context
 
 func TestMain(m *testing.M) {
-	var err error
-	if buildDir, err = os.MkdirTemp("", "sluice-model-build-"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	defer os.RemoveAll(buildDir)
 	var stop context.CancelFunc
 	interrupted, stop = signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	m.Run()
+	code := testbin.Run(m.Run)
+	stop()
+	os.Exit(code)
 }
-
-// binary returns MODEL_BINARY, or builds the working tree.
-var binary = sync.OnceValues(func() (string, error) {
-	if path := os.Getenv("MODEL_BINARY"); path != "" {
-		return path, nil
-	}
-	path := filepath.Join(buildDir, "sluice")
-	if out, err := exec.Command("go", "build", "-o", path, "github.com/sluice-iot/sluice/cmd/sluice").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build sluice: %w\n%s", err, out)
-	}
-	return path, nil
-})
 
 // previousRelease returns MODEL_PREVIOUS, or builds the previous release from the history.
 var previousRelease = sync.OnceValues(func() (string, error) {
@@ -63,16 +44,20 @@ var previousRelease = sync.OnceValues(func() (string, error) {
 
 func configure(t *testing.T, plan Plan) Config {
 	t.Helper()
+	testenv.Long(t)
 	if interrupted.Err() != nil {
 		t.Fatal("interrupted")
 	}
 	cfg := Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	var err error
 	if _, err := pgtest.Find(); err != nil && plan.Postgres {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
-	if cfg.Binary, err = binary(); err != nil {
-		t.Fatal(err)
+	if cfg.Binary = os.Getenv("MODEL_BINARY"); cfg.Binary == "" {
+		cfg.Binary = testbin.Sluice(t)
+		if !plan.Previous { // restarts then begin from snapshots, which must not prevent a refill
+			cfg.Environ = []string{"SLUICE_WAL_SNAPSHOT_KIB=16", "SLUICE_WAL_REPLAY_TIME=10ms"}
+		}
 	}
 	if plan.Previous {
 		var exit *exec.ExitError

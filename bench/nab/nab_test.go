@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // dataDir is the benchmark's folder in the shared test data: SLUICE_DATA, or
@@ -50,6 +52,7 @@ func loadCorpus(t testing.TB) *Corpus {
 // The published figure is what the published threshold earns; the benchmark's own
 // search for it climbed a hill and missed the best one once (numenta, low FP).
 func TestScorerReproducesPublishedResults(t *testing.T) {
+	testenv.Long(t)
 	published, err := OpenPublished(dataDir(t))
 	if err != nil {
 		t.Skip(err)
@@ -87,6 +90,7 @@ func TestScorerReproducesPublishedResults(t *testing.T) {
 // The floor is below what was measured when it was written, so that a change
 // that costs detection is noticed; it is no goal to tune for.
 func TestFrozenDefaultsOnTheBenchmark(t *testing.T) {
+	testenv.Long(t)
 	c := loadCorpus(t)
 	scores := c.Scores()
 	sheet, err := c.Prepare(scores)

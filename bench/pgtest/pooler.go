@@ -13,12 +13,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // Pool starts PgBouncer with a pool_mode (session, transaction, statement) in front of a
 // database of this server and returns the URL that goes through it. Few
 // sessions of the server make clients meet what others have left. It ends with the test, which is
-// skipped where PgBouncer is not installed.
+// skipped (in CI: fails) where PgBouncer is not installed.
 func (s *Server) Pool(tb testing.TB, database, mode string, sessions int) string {
 	tb.Helper()
 	bin, err := exec.LookPath("pgbouncer")
@@ -26,7 +28,7 @@ func (s *Server) Pool(tb testing.TB, database, mode string, sessions int) string
 		bin = "/usr/sbin/pgbouncer" // not in everybody's PATH
 	}
 	if _, err := os.Stat(bin); err != nil {
-		tb.Skip("PgBouncer is not installed: run deploy/test-deps.sh")
+		testenv.Missing(tb, "PgBouncer is not installed: run deploy/test-deps.sh")
 	}
 	u, err := url.Parse(database)
 	if err != nil {

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // Options of a Server. The zero value is a server that is quick to start.
@@ -29,6 +31,10 @@ type Options struct {
 	Durable bool
 	// Settings are lines of postgresql.conf, "max_connections = 50".
 	Settings []string
+	// FromTemplate copies the data directory instead of running initdb, which
+	// takes a tenth of the CPU time. All such servers of a process have the
+	// same system identifier, so Sluice regards them as replicas of each other.
+	FromTemplate bool
 }
 
 // Server is a running PostgreSQL server.
@@ -72,12 +78,13 @@ func compareVersions(a, b string) int {
 	return v(a) - v(b)
 }
 
-// Start starts a server that ends with the test; it skips the test where
-// PostgreSQL is not installed.
+// Start starts a server that ends with the test. It skips the test under -short.
+// If PostgreSQL is not installed, the test is skipped, or fails if CI is set.
 func Start(tb testing.TB, o Options) *Server {
 	tb.Helper()
+	testenv.Long(tb)
 	if _, err := Find(); err != nil {
-		tb.Skip(err)
+		testenv.Missing(tb, "%v", err)
 	}
 	s, err := New(o)
 	if err != nil {
@@ -119,11 +126,12 @@ func (s *Server) init(o Options) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
-	defer cancel()
-	cmd := s.command(ctx, "initdb", "--pgdata", s.data(), "--username", "postgres", "--auth", "trust", "--encoding", "UTF8", "--locale", "C.UTF-8", "--no-sync")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb: %w: %s", err, bytes.TrimSpace(out))
+	create := s.initdb
+	if o.FromTemplate {
+		create = s.initFromTemplate
+	}
+	if err := create(); err != nil {
+		return err
 	}
 	var err error
 	if s.port, err = freePort(); err != nil {
@@ -132,6 +140,7 @@ func (s *Server) init(o Options) error {
 	onOff := map[bool]string{true: "on", false: "off"}
 	lines := append([]string{
 		"listen_addresses = '127.0.0.1'", "port = " + strconv.Itoa(s.port), "unix_socket_directories = ''",
+		"dynamic_shared_memory_type = mmap", // in the data directory; a killed server would leak files in /dev/shm
 		"fsync = " + onOff[o.Durable], "shared_buffers = 64MB", "max_wal_size = 1GB", "logging_collector = off", "timezone = 'Asia/Kathmandu'",
 	}, o.Settings...)
 	f, err := os.OpenFile(filepath.Join(s.data(), "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
@@ -141,6 +150,16 @@ func (s *Server) init(o Options) error {
 	_, err = f.WriteString(strings.Join(lines, "\n") + "\n")
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("configure the server: %w", err)
+	}
+	return nil
+}
+
+func (s *Server) initdb() error {
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	defer cancel()
+	cmd := s.command(ctx, "initdb", "--pgdata", s.data(), "--username", "postgres", "--auth", "trust", "--encoding", "UTF8", "--locale", "C.UTF-8", "--no-sync")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("initdb: %w: %s", err, bytes.TrimSpace(out))
 	}
 	return nil
 }

@@ -11,28 +11,29 @@ import (
 
 // Config is a fleet, and what a cluster for it may be made of.
 type Config struct {
-	Devices    Count `json:"devices" required:"" group:"Fleet" placeholder:"1M" help:"Devices that report: 50000, 50k, 1M, 1_000_000."`
-	Interval   Span  `json:"interval_seconds" default:"10s" group:"Fleet" help:"Between two messages of a device."`
-	Sensors    int   `json:"sensors" default:"4" group:"Fleet" help:"Readings in a message."`
+	Devices    Count `json:"devices" required:"" group:"Fleet" placeholder:"1M" help:"Number of devices: 50000, 50k, 1M, 1_000_000."`
+	Interval   Span  `json:"interval_seconds" default:"10s" group:"Fleet" help:"Interval between a device's messages."`
+	Sensors    int   `json:"sensors" default:"4" group:"Fleet" help:"Readings per message."`
 	Retention  Span  `json:"retention_seconds" default:"90d" group:"Fleet" help:"How long readings are kept: 36h, 90d, 6w, 18mo, 1y."`
-	Direct     Share `json:"direct_share" default:"5%" group:"Fleet" help:"Share of the devices with a connection of their own; the others are behind gateways."`
-	PerGateway Count `json:"devices_per_gateway" default:"100" group:"Fleet" help:"Devices behind a gateway."`
+	Direct     Share `json:"direct_share" default:"5%" group:"Fleet" help:"Share of devices that connect directly; the others use gateways."`
+	PerGateway Count `json:"devices_per_gateway" default:"100" group:"Fleet" help:"Devices per gateway."`
 	TLS        bool  `json:"tls" name:"tls" group:"Fleet" help:"Devices and gateways connect with TLS."`
 
-	Replicas   int    `json:"replicas" default:"3" group:"Cluster" help:"Copies of each shard."`
-	Zones      int    `json:"zones" default:"3" group:"Cluster" help:"Zones, each with the same number of nodes."`
-	Shards     int    `json:"shards,omitempty" group:"Cluster" placeholder:"N" help:"Shards, if they are given; default: 16 for each node."`
-	Store      string `json:"store" default:"embedded" enum:"embedded,postgres" group:"Cluster" help:"embedded or postgres."`
-	Outage     Span   `json:"outage_seconds" default:"4h" group:"Cluster" help:"Longest outage of the database that the logs have room for."`
-	NodeCores  int    `json:"node_cores_max" default:"16" group:"Cluster" help:"Most cores that a node may have."`
-	NodeMemory Bytes  `json:"node_memory_bytes_max" default:"64GiB" group:"Cluster" help:"Most memory that a node may have."`
-	NodeDisk   Bytes  `json:"node_disk_bytes_max" default:"16TiB" group:"Cluster" help:"Most disk that a node may have."`
-	Sample     Count  `json:"sample" default:"10M" group:"Cluster" help:"Most device ids that are hashed onto shards; they stand for the rest."`
+	Replicas      int    `json:"replicas" default:"3" group:"Cluster" help:"Replication factor."`
+	Zones         int    `json:"zones" default:"3" group:"Cluster" help:"Number of zones, each with the same number of nodes."`
+	Shards        int    `json:"shards,omitempty" group:"Cluster" placeholder:"N" help:"Number of shards; default: 16 per node."`
+	Store         string `json:"store" default:"embedded" enum:"embedded,postgres" group:"Cluster" help:"Store type: embedded or postgres."`
+	Outage        Span   `json:"outage_seconds" default:"4h" group:"Cluster" help:"Longest database outage that the logs must buffer."`
+	LatencyBudget Span   `json:"latency_budget_seconds" default:"4ms" group:"Cluster" help:"wal.latency_budget of the nodes."`
+	NodeCores     int    `json:"node_cores_max" default:"16" group:"Cluster" help:"Maximum cores per node."`
+	NodeMemory    Bytes  `json:"node_memory_bytes_max" default:"64GiB" group:"Cluster" help:"Maximum memory per node."`
+	NodeDisk      Bytes  `json:"node_disk_bytes_max" default:"16TiB" group:"Cluster" help:"Maximum disk size per node."`
+	Sample        Count  `json:"sample" default:"10M" group:"Cluster" help:"Maximum number of device ids to sample for the shard distribution."`
 
-	PriceCore      float64 `json:"price_core,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Of a core for a month."`
-	PriceMemory    float64 `json:"price_memory,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Of a GiB of memory for a month."`
-	PriceDisk      float64 `json:"price_disk,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Of a GiB of disk for a month."`
-	PriceCrossZone float64 `json:"price_cross_zone,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Of a GiB from one zone to another, both sides together."`
+	PriceCore      float64 `json:"price_core,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per core per month."`
+	PriceMemory    float64 `json:"price_memory,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per GiB of memory per month."`
+	PriceDisk      float64 `json:"price_disk,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per GiB of disk per month."`
+	PriceCrossZone float64 `json:"price_cross_zone,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per GiB of cross-zone traffic, egress plus ingress."`
 
 	Seed uint64 `json:"-" kong:"-"` // of the ids of devices and nodes
 }
@@ -57,7 +58,7 @@ func (c Config) Validate() error {
 	check(c.Devices >= 1 && c.Devices <= devicesMax, "devices", c.Devices, "1 to %v", Count(devicesMax))
 	check(c.Interval >= 0.001 && c.Interval <= 366*day, "interval", c.Interval, "1ms to 1y")
 	check(c.Sensors >= 1 && c.Sensors <= sensorsMax, "sensors", c.Sensors, "1 to %d", sensorsMax)
-	check(c.Retention >= 3600 && c.Retention <= Span(retentionMax.Seconds()), "retention", c.Retention, "1h to 100y (where readings are kept for ever, the time that the disks shall last)")
+	check(c.Retention >= 3600 && c.Retention <= Span(retentionMax.Seconds()), "retention", c.Retention, "1h to 100y (for unlimited retention, how long the disks should last)")
 	check(c.Direct >= 0 && c.Direct <= 1, "direct", c.Direct, "0%% to 100%%, or 0 to 1")
 	check(c.PerGateway >= 1, "per-gateway", c.PerGateway, "at least 1")
 	check(c.Replicas >= 1 && c.Replicas <= meta.ReplicasMax, "replicas", c.Replicas, "1 to %d", meta.ReplicasMax)
@@ -65,6 +66,7 @@ func (c Config) Validate() error {
 	check(c.Shards >= 0 && c.Shards <= shardsMax, "shards", c.Shards, "1 to %d", shardsMax)
 	check(c.Store == "embedded" || c.database(), "store", c.Store, "embedded or postgres")
 	check(c.Outage >= 0 && c.Outage <= 366*day, "outage", c.Outage, "0 to 1y")
+	check(c.LatencyBudget == 0 || c.LatencyBudget >= 0.001 && c.LatencyBudget <= 0.5, "latency-budget", c.LatencyBudget, "1ms to 500ms")
 	check(c.NodeCores >= coresMin, "node-cores", c.NodeCores, "at least %d", coresMin)
 	check(c.NodeMemory >= gib, "node-memory", c.NodeMemory, "at least 1GiB")
 	check(c.NodeDisk >= gib, "node-disk", c.NodeDisk, "at least 1GiB")

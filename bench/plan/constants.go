@@ -10,7 +10,7 @@ type Constant struct {
 
 // Constants are all that a plan knows about this version from measurements. Unless a name says otherwise, a message has
 // four sensors and comes every 10 s, and a cluster has three nodes. Times are medians on the slower machine of
-// docs/benchmarks.md, a Xeon at 2 GHz.
+// docs/reference/benchmarks.md, a Xeon at 2 GHz.
 var Constants []Constant
 
 func measured(value float64, unit, name, command string) float64 {
@@ -20,6 +20,7 @@ func measured(value float64, unit, name, command string) float64 {
 
 const (
 	byIngest      = "sluice bench ingest"
+	byScale       = "sluice bench scale"
 	byConnections = "go test -run x -bench IdleConnection -benchtime 9000x ./broker"
 	byTransport   = "sluice dev --simulate 200 and 0: sluice_mux_sent_bytes_total + 52 x sluice_mux_writes_total"
 	byTimescale   = "TEST_DATABASE_URL=... go test -v -run BytesPerReading ./store/postgres"
@@ -29,14 +30,17 @@ const (
 // CPU.
 var (
 	cpuSmallBlocks  = measured(56.1, "us", "CPU of all nodes per message, 50 x 16, with the flush of the next load", byIngest)
-	smallBlock      = measured(21.7, "messages", "a block, 50 x 16", byIngest)
+	smallBlock      = measured(21.7, "messages", "block size, 50 x 16", byIngest)
 	cpuLargeBlocks  = measured(35.3, "us", "CPU of all nodes per message, 4,000 in flight", byIngest)
-	largeBlock      = measured(118, "messages", "a block, 4,000 in flight", byIngest)
+	largeBlock      = measured(118, "messages", "block size, 4,000 in flight", byIngest)
 	cpuOrigin       = measured(6.8, "us", "of that CPU: broker, parse, gather and encode", byIngest)
-	gatherBusy      = measured(32, "ms", "from block to block of a node and shard, 50 x 16", byIngest)
-	cpuFleetFactor  = measured(1.45, "times", "CPU per message among a million devices, of that among 50, without blocks and compaction", "sluice bench million --interval 40s")
+	gatherBusy      = measured(32, "ms", "interval between blocks per node and shard, 50 x 16", byIngest)
+	cpuSocket       = measured(33, "us", "broker CPU per message with one in flight per connection", byScale)
+	cpuMergedBlock  = measured(150, "us", "CPU of all nodes per block that shares an entry, fitted to 9 nodes", byScale)
+	mergeShare      = measured(0.5, "times", "share of the other nodes' blocks that join an entry, fitted to 9 nodes", byScale)
+	cpuFleetFactor  = measured(1.45, "times", "CPU per message with a million devices relative to 50, without blocks and compaction", "sluice bench million --interval 40s")
 	cpuApply        = measured(6.2, "us", "CPU to apply a message in a shard with 100,000 devices", "go test -run x -bench ApplyFleet ./shard/machine")
-	cpuCompaction   = measured(518, "ns", "CPU of a compaction per reading, 60 of a series in a file", "go test -run x -cpu 1 -bench Compact ./store/parquet")
+	cpuCompaction   = measured(518, "ns", "compaction CPU per reading, 60 readings per series and file", "go test -run x -cpu 1 -bench Compact ./store/parquet")
 	cpuIdle         = measured(0.18, "cores", "CPU of all nodes with 256 idle shards", "sluice bench idle")
 	cpuConnect      = measured(365, "us", "CPU of all nodes per CONNECT, durable session", "sluice bench connections --all")
 	cpuTLSHandshake = measured(1870, "us", "CPU per TLS 1.3 handshake with a client's certificate", "go test -run x -bench TLSConnect -benchtime 300x ./broker")
@@ -58,7 +62,7 @@ var (
 	logBlock         = measured(227, "B", "log of a block with one message", byTest)
 	logMessage       = measured(9.3, "B", "each further message, up to 16; later ones take less", byTest)
 	logReading       = measured(2.03, "B", "each further sensor of a message", byTest)
-	snapshotShare    = measured(0.64, "times", "snapshot of a device, of its memory", byTest)
+	snapshotShare    = measured(0.44, "times", "snapshot size of a device relative to its memory", byTest)
 	storedReading    = measured(3.64, "B", "a reading in the embedded store", byTest)
 	storedSeries     = measured(4.2, "B", "a series in each file of the embedded store", byTest)
 	databaseReading  = measured(116, "B", "a reading in PostgreSQL with its indexes, not compressed", byTest)
@@ -67,6 +71,6 @@ var (
 	timescaleBucket  = measured(189, "B", "a minute or hour of a sensor in TimescaleDB, not compressed", byTimescale)
 	columnBucket     = measured(33, "B", "a minute or hour of a sensor in TimescaleDB, compressed", byTimescale)
 	databaseRate     = measured(268_200, "rows/s", "one connection into PostgreSQL", "go test -run x -bench FlushToDatabase -benchtime 12x ./shard/flush")
-	wireBlock        = measured(170, "B", "framing of a block on its way to another node, with the answer", byTransport)
+	wireBlock        = measured(170, "B", "framing of a block sent to another node, including the response", byTransport)
 	wireIdle         = measured(480, "B/s", "heartbeats of a follower", byTransport)
 )

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/blocktest"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/store/postgres"
@@ -158,7 +159,7 @@ func liveHeap() float64 {
 func footprint(t *testing.T, devices, sensors int, every Span, messages int) (memory, snapshot float64) {
 	for i, sign := range []float64{-1, 1} {
 		m := newFleet(devices*(i+1), sensors, every).replica(t, messages, nil)
-		s := m.Snapshot()
+		s := m.Checkpoint(0)
 		size, err := s.Write(io.Discard)
 		if err != nil {
 			t.Fatal(err)
@@ -173,6 +174,7 @@ func footprint(t *testing.T, devices, sensors int, every Span, messages int) (me
 }
 
 func TestConstantsOfMemory(t *testing.T) {
+	testenv.Long(t)
 	usual, snapshot := footprint(t, 256, 4, 10, warmUp)
 	large, _ := footprint(t, 64, 16, 10, warmUp)
 	fast, _ := footprint(t, 32, 4, 0.1, 1500)

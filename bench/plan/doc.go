@@ -5,7 +5,7 @@
 // shards spread over the nodes is not calculated: telemetry.ShardOf and package placement are run at the planned size,
 // and the fullest node decides. Gossip needs simulated time, and so runs in this package's tests (`make bench-gossip`).
 //
-// A plan is a function of its Config. It starts no process and measures nothing on this machine; docs/operations/sizing.md
+// A plan is a function of its Config. It starts no process and measures nothing on this machine; docs/guides/sizing.md
 // says what it leaves out.
 //
 //	p, err := plan.Make(ctx, cfg)

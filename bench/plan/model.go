@@ -1,6 +1,11 @@
 package plan
 
-import "math"
+import (
+	"cmp"
+	"math"
+
+	"github.com/sluice-iot/sluice/internal/capacity"
+)
 
 // layout is a cluster, and how much of the whole its fullest node has.
 type layout struct {
@@ -81,6 +86,36 @@ func (c Config) blocks(l layout, gather float64) float64 {
 	return max(-turns*math.Expm1(-c.messages()/turns), c.messages()/full)
 }
 
+// batching is how many blocks the receiving nodes send per second, and how many entries the leaders make of them.
+type batching struct{ blocks, entries float64 }
+
+// batching is that of nodes that gather messages for so many seconds.
+func (c Config) batching(l layout, gather float64) batching {
+	blocks, delay := c.blocks(l, gather), gather
+	if l.nodes <= mergeNodesMin {
+		delay = float64(c.LatencyBudget) / 2
+	}
+	if c.messages()/blocks > mergeBlockMessagesMax {
+		return batching{blocks, blocks}
+	}
+	others := blocks / float64(l.shards) * delay * (1 - 1/float64(l.nodes))
+	return batching{blocks, max(blocks/(1+mergeShare*others), c.messages()/blockMessagesMax)}
+}
+
+// gatherMin and gatherMax are the gathering times of a cluster with unlimited CPU, and of a busy one.
+func (c Config) gatherMin() float64 { return cmp.Or(float64(c.LatencyBudget)/2, lingerSeconds) }
+func (c Config) gatherMax() float64 { return max(c.gatherMin(), gatherBusy/1e3) }
+
+// cpu is in seconds of all nodes per second.
+func (b batching) cpu() float64 {
+	return b.entries*cpuPerBlock() + (b.blocks-b.entries)*cpuMergedBlock/1e6
+}
+
+// log is what the entries of a second take in one log.
+func (c Config) log(b batching) float64 {
+	return logBytes(c.messages(), b.entries, c.Sensors) + (b.blocks-b.entries)*logPartBytes
+}
+
 // work is the load in messages of the measured size. A smaller message is not taken for cheaper.
 func (c Config) work() float64 { return c.messages() * max(1, float64(c.Sensors)/measuredSensors) }
 
@@ -98,9 +133,9 @@ func (c Config) cores(l layout) Parts {
 	// A leader does more for a block than its followers, and after the loss of a zone a node leads more shards.
 	leading := float64(l.nodes) / c.survivors(l)
 	parts := Parts{
-		{"clients: broker, parse, encode", work * cpuOrigin / 1e6 / c.survivors(l)},
+		{"clients: broker, parse, encode", (work*cpuOrigin + c.messages()*float64(c.Direct)*cpuSocket) / 1e6 / c.survivors(l)},
 		{"messages: apply, detectors, flush", work * l.share * (cpuPerMessage() - cpuOrigin/1e6) / measuredReplicas},
-		{"blocks: Raft, log, transport", c.blocks(l, gatherBusy/1e3) * l.share * leading * cpuPerBlock() / measuredReplicas},
+		{"blocks: Raft, log, transport", c.batching(l, c.gatherMax()).cpu() * l.share * leading / measuredReplicas},
 		{"heartbeats", float64(l.groups) * cpuIdle / (measuredIdleShards * measuredReplicas)},
 	}
 	if !c.database() {
@@ -109,14 +144,18 @@ func (c Config) cores(l layout) Parts {
 	return parts
 }
 
-// blocksMost is how many blocks a second nodes with so many cores can make. Bytes are planned for that.
-func (c Config) blocksMost(l layout, cores float64) float64 {
-	most := c.blocks(l, lingerSeconds)
-	if cpuPerBlock() == 0 {
-		return most
+// finestBatching is the most blocks and entries that nodes with so many cores can make. Bytes are planned for that.
+func (c Config) finestBatching(l layout, cores float64) batching {
+	low, high := c.gatherMin(), c.gatherMax()
+	budget := c.batching(l, high).cpu() + max(0, cores-c.cores(l).Sum())*measuredReplicas/l.share
+	for high-low > 1e-6 {
+		if middle := (low + high) / 2; c.batching(l, middle).cpu() > budget {
+			low = middle
+		} else {
+			high = middle
+		}
 	}
-	spare := max(0, cores-c.cores(l).Sum())
-	return min(most, c.blocks(l, gatherBusy/1e3)+spare/(l.share*cpuPerBlock()/measuredReplicas))
+	return c.batching(l, high)
 }
 
 func (c Config) memory(l layout, log float64) Parts {
@@ -178,10 +217,13 @@ func (c Config) timescale() Parts {
 func (c Config) node(l layout) Node {
 	n := Node{Connections: math.Ceil(c.connections() / c.survivors(l)), Groups: l.groups, CoresUsed: c.cores(l)}
 	n.Cores = max(coresMin, math.Ceil(n.CoresUsed.Sum()/cpuUsedMax))
-	blocks := c.blocksMost(l, n.Cores)
-	log := logBytes(c.messages(), blocks, c.Sensors)
-	n.MemoryUsed, n.DiskUsed = c.memory(l, log), c.disk(l, log, blocks)
-	n.Memory = Bytes(math.Ceil(n.MemoryUsed.Sum()/memoryUsedMax/gib) * gib)
+	b := c.finestBatching(l, n.Cores)
+	n.MemoryUsed, n.DiskUsed = c.memory(l, c.log(b)), c.disk(l, c.log(b), b.entries)
+	memory := n.MemoryUsed.Sum() / memoryUsedMax
+	if limit := n.Connections / connectionsUsedMax; limit > float64(capacity.Connections(0)) {
+		memory = max(memory, limit*capacity.ConnectionBytes) // so that the default connection limit suffices
+	}
+	n.Memory = Bytes(math.Ceil(memory/gib) * gib)
 	n.Disk = Bytes(math.Ceil(n.DiskUsed.Sum()/diskUsedMax/gib) * gib)
 	return n
 }
@@ -194,14 +236,14 @@ type Network struct {
 	BetweenZones Bytes `json:"between_zones"` // of the last two
 }
 
-// network counts a block once on its way to the leader, which may be anywhere, and once for each follower.
-func (c Config) network(l layout, blocks, followersElsewhere float64) Network {
+// network counts a block once on its way to the leader, which may be anywhere, and an entry once for each follower.
+func (c Config) network(l layout, b batching, followersElsewhere float64) Network {
 	each := publishBytes + float64(c.Sensors)*publishSensorBytes
 	if c.TLS {
 		each += tlsRecordBytes
 	}
-	hop := logBytes(c.messages(), blocks, c.Sensors) + blocks*wireBlock
-	follower := hop + float64(l.shards)*wireIdle
+	hop := logBytes(c.messages(), b.blocks, c.Sensors) + b.blocks*wireBlock
+	follower := c.log(b) + b.entries*wireBlock + float64(l.shards)*wireIdle
 	elsewhere := 1 - 1/float64(c.Zones)
 	n := Network{Clients: Bytes(c.messages() * each), Nodes: Bytes(hop*(1-1/float64(l.nodes)) + follower*float64(c.Replicas-1))}
 	if c.database() {

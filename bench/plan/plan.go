@@ -50,7 +50,7 @@ func Make(ctx context.Context, c Config) (*Plan, error) {
 		return nil, err
 	}
 	if least := c.shardsMin(); least > shardsMax {
-		return nil, fmt.Errorf("no cluster carries this fleet: it needs %v shards, and a cluster has at most %v; divide the fleet among several", Count(least), Count(shardsMax))
+		return nil, fmt.Errorf("this fleet is too large for one cluster: it needs %v shards, and a cluster has at most %v; divide the fleet among several clusters", Count(least), Count(shardsMax))
 	} else if c.Shards > 0 && c.Shards < least {
 		return nil, fmt.Errorf("--shards is %d: use at least %d, because a shard applies its messages on one core and has at most %v sessions", c.Shards, least, Count(sessionsMax))
 	}
@@ -86,7 +86,7 @@ func Make(ctx context.Context, c Config) (*Plan, error) {
 		}
 		return c.plan(l, s, over), nil
 	}
-	return nil, fmt.Errorf("no cluster carries this fleet: it has at most %d nodes, and each would still need %s; allow larger nodes, more shards or more devices behind gateways, or divide the fleet among several clusters",
+	return nil, fmt.Errorf("this fleet is too large for one cluster: with the maximum of %d nodes, each would still need %s; allow larger nodes, more shards or more devices behind gateways, or divide the fleet among several clusters",
 		nodesMax, strings.Join(over, " and "))
 }
 
@@ -119,8 +119,8 @@ func (c Config) exceeded(n Node) (over []string) {
 	if n.Disk > c.NodeDisk {
 		over = append(over, fmt.Sprintf("%v of disk (--node-disk is %v)", n.Disk, c.NodeDisk))
 	}
-	if n.Connections > connectionsUsedMax*connectionsMax {
-		over = append(over, fmt.Sprintf("%v connections (a node of any size takes %v, and is planned with %v)", Count(n.Connections), Count(connectionsMax), Count(connectionsUsedMax*connectionsMax)))
+	if n.Connections > connectionsMax {
+		over = append(over, fmt.Sprintf("%v connections (a node has been tested with %v)", Count(n.Connections), Count(connectionsMax)))
 	}
 	if n.Groups > groupsMax {
 		over = append(over, fmt.Sprintf("%d replicas (a node should hold at most %d)", n.Groups, groupsMax))
@@ -133,9 +133,9 @@ func (c Config) plan(l layout, s Spread, decidedBy []string) *Plan {
 		Config: c, Messages: c.messages(), Readings: c.readings(), Connections: c.connections(),
 		Nodes: l.nodes, Shards: l.shards, DecidedBy: append([]string{}, decidedBy...), Node: c.node(l), Spread: s, Constants: Constants,
 	}
-	blocks := c.blocksMost(l, p.Node.Cores)
-	p.MessagesPerBlock = [2]float64{p.Messages / blocks, p.Messages / c.blocks(l, gatherBusy/1e3)}
-	p.Network = c.network(l, blocks, s.FollowersElsewhere)
+	finest, busy := c.finestBatching(l, p.Node.Cores), c.batching(l, c.gatherMax())
+	p.MessagesPerBlock = [2]float64{p.Messages / finest.blocks, p.Messages / busy.blocks}
+	p.Network = c.network(l, finest, s.FollowersElsewhere)
 	if c.zoneSafe() {
 		p.ReconnectSeconds = c.reconnect(l, p.Node)
 	}
@@ -176,13 +176,13 @@ func (p *Plan) warn() {
 			p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 		}
 	}
-	add(p.Spread.LossWithoutQuorum > 0, "The loss of a zone stops %d of %d shards. To survive it takes at least three replicas, fewer than half of them in a zone.", p.Spread.LossWithoutQuorum, p.Shards)
-	add(c.Shards == 0 && p.Shards < shardsPerNode*p.Nodes, "A cluster has at most %v shards: fewer than %d for each node, and with every further node they spread less evenly.", Count(shardsMax), shardsPerNode)
+	add(p.Spread.LossWithoutQuorum > 0, "The loss of a zone stops %d of %d shards. Surviving it requires at least three replicas, with fewer than half in any one zone.", p.Spread.LossWithoutQuorum, p.Shards)
+	add(c.Shards == 0 && p.Shards < shardsPerNode*p.Nodes, "A cluster has at most %v shards. That is fewer than %d per node, and each additional node makes the distribution less even.", Count(shardsMax), shardsPerNode)
 	add(p.Spread.ReplicasPerNode.Min == 0, "%d shards leave nodes without a replica.", p.Shards)
-	add(p.Nodes > nodesTested, "%d nodes are more than the %d that placement is tested with. Gossip admits %v: make bench-gossip NODES=%d simulates it. No cluster of this size has been run.", p.Nodes, nodesTested, Count(nodesMax), p.Nodes)
-	add(p.Nodes > 2*c.Zones && p.MessagesPerBlock[1] < 2, "Every node sends to every shard, so most messages travel in a block of their own. Several smaller clusters need less CPU and network.")
+	add(p.Nodes > nodesTested, "%d nodes exceed the %d that placement is tested with. Gossip supports %v: make bench-gossip NODES=%d simulates it. No cluster of this size has been run.", p.Nodes, nodesTested, Count(nodesMax), p.Nodes)
+	add(p.Nodes > 2*c.Zones && p.MessagesPerBlock[1] < 2, "Every node sends to every shard, so most messages travel in a block of their own. A higher --latency-budget, or several smaller clusters, need less CPU and network.")
 	if l, cores, ok := c.withFewShards(); ok && c.Shards == 0 && p.Nodes > 2*c.Zones {
-		add(cores < 0.75*float64(p.Nodes)*p.Node.Cores, "With --shards %d, blocks are fuller and about %d nodes with %v cores together do. That leaves less room to grow, and makes moves and restarts of a shard longer.", l.shards, l.nodes, Count(cores))
+		add(cores < 0.75*float64(p.Nodes)*p.Node.Cores, "With --shards %d, blocks are fuller and about %d nodes with %v cores in total are enough. That leaves less room to grow, and makes shard moves and restarts slower.", l.shards, l.nodes, Count(cores))
 	}
-	add(c.database() && p.Readings > databaseRate, "The database has to take %v rows a second, %.1f times what one connection was measured to. Try yours with sluice bench lag.", Count(p.Readings), p.Readings/databaseRate)
+	add(c.database() && p.Readings > databaseRate, "The database must ingest %v rows per second, %.1f times the measured rate of one connection. Test yours with sluice bench lag.", Count(p.Readings), p.Readings/databaseRate)
 }

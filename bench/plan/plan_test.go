@@ -13,9 +13,10 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/capacity"
 )
 
-// None of these tests depends on the value of a constant.
+// Only the comparison with a measured run depends on the values of the constants.
 
 func configOf(flags string) (c Config, err error) {
 	_, err = kong.Must(&c).Parse(strings.Fields("--sample 100k " + flags))
@@ -72,14 +73,14 @@ func TestWhatCannotBePlannedIsRefusedWithTheReason(t *testing.T) {
 		"--devices 0":                                      "--devices is 0: use 1 to",
 		"--devices=-5":                                     "--devices is -5",
 		"--devices 1 --interval 0":                         "--interval is 0s",
-		"--devices 1 --retention 0":                        "kept for ever",
+		"--devices 1 --retention 0":                        "for unlimited retention",
 		"--devices 1 --retention=-1y":                      "--retention is -365d",
 		"--devices 1 --direct 5":                           "--direct is 500%",
 		"--devices 1 --zones 0 --replicas 8":               "--replicas is 8: use 1 to 7\n--zones is 0",
 		"--devices 1 --per-gateway 0":                      "--per-gateway is 0",
 		"--devices 1 --price-disk NaN":                     "--price-disk is NaN",
 		"--devices 1 --sensors 0":                          "--sensors is 0",
-		"--devices 100M --direct 100%":                     "connections (a node of any size takes 50,000",
+		"--devices 1B --direct 100% --interval 1d":         "connections (a node has been tested with 500,000",
 		"--devices 10M --retention 100y --node-disk 1TiB":  "of disk (--node-disk is 1 TiB)",
 		"--devices 10B --interval 1ms":                     "shards, and a cluster has at most 4,096",
 		"--devices 3M --interval 1d --direct 1 --shards 3": "--shards is 3: use at least 4",
@@ -107,7 +108,7 @@ func TestPlansKeepToTheLimits(t *testing.T) {
 		if err := (meta.InitSpec{Shards: uint32(p.Shards), Replicas: c.Replicas}).Validate(); err != nil {
 			t.Errorf("%s: cluster init would say: %v", flags, err)
 		}
-		if p.Nodes%c.Zones != 0 || p.Nodes < c.Replicas || n.Cores > float64(c.NodeCores) || n.Memory > c.NodeMemory || n.Disk > c.NodeDisk || n.Groups > groupsMax || n.Connections > connectionsMax {
+		if p.Nodes%c.Zones != 0 || p.Nodes < c.Replicas || n.Cores > float64(c.NodeCores) || n.Memory > c.NodeMemory || n.Disk > c.NodeDisk || n.Groups > groupsMax || n.Connections > float64(capacity.Connections(int64(n.Memory))) {
 			t.Errorf("%s: %d nodes of %+v", flags, p.Nodes, n)
 		}
 		for _, part := range append(append(n.CoresUsed, n.MemoryUsed...), n.DiskUsed...) {
@@ -136,15 +137,15 @@ const sleepy = "--interval 1d --node-cores 64 --direct 100% "
 
 func TestTheOtherZonesHaveRoomForTheClientsOfALostOne(t *testing.T) {
 	for flags, want := range map[string]int{
-		"--devices 90000": 3, "--devices 90001": 6, "--devices 1M": 36, // 45,000 on each of two thirds of the nodes
-		"--devices 135000 --zones 4":    4,
-		"--devices 135000 --replicas 1": 3, // it stops with the zone anyway
+		"--devices 1M": 3, "--devices 1000001": 6, "--devices 12M": 36, // 500,000 on each of two thirds of the nodes
+		"--devices 1.5M --zones 4":    4,
+		"--devices 1.5M --replicas 1": 3, // it stops with the zone anyway
 	} {
 		if p := mustPlan(t, sleepy+flags); p.Nodes != want {
 			t.Errorf("%s: %d nodes, want %d (%q)", flags, p.Nodes, want, p.DecidedBy)
 		}
 	}
-	if p := mustPlan(t, sleepy+"--devices 90001"); len(p.DecidedBy) != 1 || !strings.HasPrefix(p.DecidedBy[0], "45,001 connections") {
+	if p := mustPlan(t, sleepy+"--devices 1000001"); len(p.DecidedBy) != 1 || !strings.HasPrefix(p.DecidedBy[0], "500,001 connections") {
 		t.Errorf("decided by %q", p.DecidedBy)
 	}
 	if p := mustPlan(t, sleepy+"--devices 1k --zones 4"); p.Node.Groups != p.Shards || p.Spread.ReplicasPerNode.Max >= float64(p.Shards) {
@@ -175,9 +176,25 @@ func TestCPUOfTheMeasuredLoadIsWhatWasMeasured(t *testing.T) {
 	}
 }
 
+// The figures are those of sluice bench scale in docs/reference/benchmarks.md, with 52 bytes of TCP/IP per write.
+func TestModelAgreesWithTheRunOnNineNodes(t *testing.T) {
+	c := Config{Devices: 3000, Interval: 3000.0 / 13_060, Sensors: 4, Direct: 1, Replicas: 3, Zones: 3}
+	l := layout{nodes: 9, shards: 72, groups: 24, share: 1.0 / 3}
+	b := c.batching(l, 0.193) // gives the measured 3.96 messages per block
+	for name, x := range map[string][2]float64{
+		"messages per entry": {c.messages() / b.entries, 20.6},
+		"bytes per message":  {float64(c.network(l, b, 2).Nodes) / c.messages(), 167 + 52*0.352},
+		"CPU us per message": {(cpuPerMessage()+b.cpu()/c.messages())*1e6 + cpuSocket, 105},
+	} {
+		if math.Abs(x[0]/x[1]-1) > 0.2 {
+			t.Errorf("%s: %.1f, measured %.1f", name, x[0], x[1])
+		}
+	}
+}
+
 func TestAdviceOnShardsHolds(t *testing.T) {
 	setCPU(t)
-	const fleet = "--devices 10M --retention 1d "
+	const fleet = "--devices 100M --retention 1d "
 	p := mustPlan(t, fleet)
 	var shards int
 	for _, w := range p.Warnings {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/capacity"
 )
 
 // Report is the plan for people.
@@ -14,7 +15,7 @@ func (p *Plan) Report() *report.Report {
 	c := p.Config
 	r := &report.Report{
 		Title: fmt.Sprintf("A cluster for %v devices", c.Devices),
-		Summary: fmt.Sprintf("Each device sends %d readings every %v, which are kept for %v. The sizes are calculated from measurements of this version on a small cluster; try them with your own messages before you buy.",
+		Summary: fmt.Sprintf("Each device sends %d readings every %v, which are kept for %v. Sizes are extrapolated from measurements of this version on a small cluster; test with your own messages before buying hardware.",
 			c.Sensors, c.Interval, c.Retention),
 	}
 	p.addCluster(r)
@@ -30,12 +31,12 @@ func (p *Plan) Report() *report.Report {
 		}
 	}
 	r.Figure(report.Count(p.Nodes), fmt.Sprintf("%s in %d %s, with %v shards", plural("node", p.Nodes), c.Zones, plural("zone", c.Zones), Count(p.Shards)))
-	r.Figure(Count(p.Node.Cores).String(), "cores in each")
-	r.Figure(p.Node.Memory.String(), "of memory in each")
-	r.Figure(p.Node.Disk.String(), "of disk in each")
-	r.Figure((p.Network.BetweenZones * month).String(), "a month between zones")
+	r.Figure(Count(p.Node.Cores).String(), "cores per node")
+	r.Figure(p.Node.Memory.String(), "of memory per node")
+	r.Figure(p.Node.Disk.String(), "of disk per node")
+	r.Figure((p.Network.BetweenZones * month).String(), "of cross-zone traffic per month")
 	if total > 0 {
-		r.Figure(report.Number(total), "a month for what you gave a price")
+		r.Figure(report.Number(total), "per month for the priced resources")
 	}
 	return r
 }
@@ -51,13 +52,13 @@ func (p *Plan) addCluster(r *report.Report) {
 	c := p.Config
 	t := r.Table("Fleet and cluster", "what", ">planned", "")
 	t.Row("devices", c.Devices, fmt.Sprintf("%d %s every %v, kept for %v", c.Sensors, plural("reading", c.Sensors), c.Interval, c.Retention))
-	t.Row("messages a second", p.Messages, report.Number(p.Readings)+" readings")
-	clients := fmt.Sprintf("%v of the devices, and a gateway for %v of the others", c.Direct, c.PerGateway)
+	t.Row("messages per second", p.Messages, report.Number(p.Readings)+" readings")
+	clients := fmt.Sprintf("%v of the devices, plus one gateway per %v others", c.Direct, c.PerGateway)
 	if c.TLS {
 		clients += "; TLS"
 	}
 	t.Row("connections", Count(p.Connections), clients)
-	why := "the fewest for these replicas and zones"
+	why := "the minimum for these replicas and zones"
 	if len(p.DecidedBy) > 0 {
 		why = "with fewer, each would need " + strings.Join(p.DecidedBy, " and ")
 	}
@@ -71,14 +72,14 @@ func (p *Plan) addCluster(r *report.Report) {
 }
 
 func (p *Plan) addNode(r *report.Report) {
-	n, title := p.Node, "The fullest node"
+	n, title := p.Node, "Most loaded node"
 	if p.Config.zoneSafe() {
 		title += ", after the loss of a zone"
 	}
 	t := r.Table(title, "resource", ">has", ">uses", "for")
-	bars := &report.Bars{Title: "What a node's resources go to", Unit: "% of what it has"}
+	bars := &report.Bars{Title: "Node resource usage", Unit: "% of capacity"}
 	add := func(name string, has float64, parts Parts, text func(float64) string) {
-		t.Row(name, text(has), text(parts.Sum()), fmt.Sprintf("%.0f %% of it:", 100*parts.Sum()/has))
+		t.Row(name, text(has), text(parts.Sum()), fmt.Sprintf("%.0f %% used:", 100*parts.Sum()/has))
 		for _, part := range parts {
 			t.Row("", "", text(part.Value), "  "+part.Name)
 			bars.Add(name, part.Name, 100*part.Value/has)
@@ -88,33 +89,33 @@ func (p *Plan) addNode(r *report.Report) {
 	add("cores", n.Cores, n.CoresUsed, func(v float64) string { return strings.TrimSuffix(fmt.Sprintf("%.2f", v), ".00") })
 	add("memory", float64(n.Memory), n.MemoryUsed, size)
 	add("disk", float64(n.Disk), n.DiskUsed, size)
-	t.Row("connections", connectionsMax, Count(n.Connections))
+	t.Row("connections", capacity.Connections(int64(n.Memory)), Count(n.Connections))
 	t.Row("replicas", groupsMax, n.Groups)
-	t.Note = "A core is one of the machine that the constants were measured on. Queries, subscribers and the encryption of traffic are not counted."
+	t.Note = "Cores are those of the machine that the constants were measured on. Queries, subscribers and traffic encryption are not included."
 	r.Add(bars)
 }
 
 func (p *Plan) addNetwork(r *report.Report) {
-	t := r.Table("Network of the whole cluster", "traffic", ">Mbit/s", ">a month")
+	t := r.Table("Cluster network traffic", "traffic", ">Mbit/s", ">a month")
 	row := func(name string, b Bytes) { t.Row(name, float64(b)*8/1e6, b*month) }
 	row("clients", p.Network.Clients)
 	row("between nodes", p.Network.Nodes)
 	if p.Config.database() {
 		row("to the database", p.Network.Database)
 	}
-	row("between zones, clients not counted", p.Network.BetweenZones)
-	t.Note = fmt.Sprintf("Upper bounds, for %s messages in a block: a cluster spends free cores on more and smaller blocks. Without free cores a block has %s.",
+	row("between zones, excluding clients", p.Network.BetweenZones)
+	t.Note = fmt.Sprintf("Upper bounds, for %s messages per block: with spare CPU, a cluster sends more and smaller blocks. Without spare CPU a block has %s.",
 		report.Number(p.MessagesPerBlock[0]), report.Number(p.MessagesPerBlock[1]))
 }
 
 // addMonth returns the sum of what has a price.
 func (p *Plan) addMonth(r *report.Report) (total float64) {
-	t := r.Table("A month of 730 hours, once the store is full", "cost driver", ">quantity", "unit", ">price", ">cost")
-	bars := &report.Bars{Title: "Cost of a month", Unit: "in the currency of the prices"}
+	t := r.Table("Monthly usage (730 hours) at full retention", "cost driver", ">quantity", "unit", ">price", ">cost")
+	bars := &report.Bars{Title: "Monthly cost", Unit: "in the currency of the prices"}
 	for _, c := range p.Month {
 		if c.Price == 0 {
 			t.Row(c.Name, Count(math.Ceil(c.Quantity)), c.Unit, "-", "-")
-			t.Note = "Your prices go into --price-core, --price-memory, --price-disk and --price-cross-zone."
+			t.Note = "Set your prices with --price-core, --price-memory, --price-disk and --price-cross-zone."
 			continue
 		}
 		t.Row(c.Name, Count(math.Ceil(c.Quantity)), c.Unit, fmt.Sprint(c.Price), c.Cost)
@@ -134,14 +135,14 @@ func (p *Plan) addSpread(r *report.Report) {
 	if s.Hashed < c.Devices {
 		ids = fmt.Sprintf("a sample of %v ids (--sample), which is less even than the fleet", s.Hashed)
 	}
-	t := r.Table("Placement, by the code that runs, with "+ids, "what", ">least", ">mean", ">most", ">most / mean")
+	t := r.Table("Placement computed by the production code for "+ids, "what", ">least", ">mean", ">most", ">most / mean")
 	row := func(name string, v Range) {
 		t.Row(name, Count(math.Round(v.Min)), v.Mean, Count(math.Round(v.Max)), fmt.Sprintf("%.3f", v.Max/v.Mean))
 	}
-	row("devices of a shard", s.DevicesPerShard)
-	row("devices of a node", s.DevicesPerNode)
-	row("replicas of a node", s.ReplicasPerNode)
-	row("leaders of a node", s.LeadersPerNode)
+	row("devices per shard", s.DevicesPerShard)
+	row("devices per node", s.DevicesPerNode)
+	row("replicas per node", s.ReplicasPerNode)
+	row("leaders per node", s.LeadersPerNode)
 
 	t = r.Table("Changes", "when", "then")
 	t.Row("each zone gets one more node", fmt.Sprintf("%v of %v replicas are copied; the new nodes' fair share is %s", Count(s.GrowthMoves), Count(p.Shards*c.Replicas), report.Number(s.GrowthMovesIdeal)))
@@ -149,7 +150,7 @@ func (p *Plan) addSpread(r *report.Report) {
 		t.Row("a zone is lost", fmt.Sprintf("%v shards have no quorum", Count(s.LossWithoutQuorum)))
 		return
 	}
-	t.Row("a zone is lost", fmt.Sprintf("every shard keeps a quorum, %v elect a leader; the free cores let its clients in again in %.1f s at best", Count(s.LossElections), p.ReconnectSeconds))
+	t.Row("a zone is lost", fmt.Sprintf("every shard keeps a quorum, %v elect a leader; with the spare cores, its clients reconnect in %.1f s at best", Count(s.LossElections), p.ReconnectSeconds))
 	if s.EvictionMoves == 0 {
 		return // no other node could take a replica
 	}

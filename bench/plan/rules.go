@@ -10,42 +10,45 @@ const (
 	month = 730 * 3600 // a twelfth of a year, as clouds bill it
 )
 
-// Limits of the product (docs/operations/limits.md).
+// Limits of the product (docs/reference/limits.md).
 const (
 	shardsMax      = 4096
-	nodesMax       = 1024 // members of gossip
-	nodesTested    = 99   // by the tests of placement
-	groupsMax      = 256  // replicas on a node: advice, not enforced
-	connectionsMax = 50_000
+	nodesMax       = 1024    // members of gossip
+	nodesTested    = 99      // by the tests of placement
+	groupsMax      = 256     // replicas on a node: advice, not enforced
+	connectionsMax = 500_000 // by make bench-connections; the limit is a setting
 	sessionsMax    = 1 << 20 // of a shard
 	sensorsMax     = 1024
 )
 
-// Rules and defaults of the product (docs/operations/sizing.md).
+// Rules and defaults of the product (docs/guides/sizing.md).
 const (
-	shardsPerNode     = 16
-	lingerSeconds     = 0.002 // a busy node closes the blocks of all shards at most so often
-	blockMessagesMax  = 512
-	blockBytesMax     = 64 * kib
-	windowMessagesMin = 64 // dedup window: these, or those of windowSeconds
-	windowMessagesMax = 16_384
-	windowSeconds     = 120
-	unflushedBytesMax = 12 * mib // of a replica
-	flushSeconds      = 60
-	garbageBytes      = 512 * mib // between two collections, or twice what has pointers
-	logBytesMin       = 256 * mib // segments allocated at the start
-	snapshotLogBytes  = 16 * mib
-	databaseLogBytes  = 64 * mib // in its place, with a database
-	chunkSeconds      = 7 * day  // store.chunk, and store.compress_after
-	minuteSeconds     = 7 * day  // store.minute_retention as the manual advises it, in chunks of a day
-	hourChunkSeconds  = 28 * day
-	snapshotRatio     = 10
-	trailingEntries   = 8192
-	retainSeconds     = 900 // flush.retain
-	segmentSlack      = 1.5 // segments that are only partly in use
-	fileRowsMax       = 8 << 20
-	filesPerDayMin    = 2
-	compactions       = 4 // of each row
+	shardsPerNode         = 16
+	lingerSeconds         = 0.002 // a busy node closes the blocks of all shards at most so often
+	mergeNodesMin         = 3     // up to here, leaders wait no longer than the latency budget
+	mergeBlockMessagesMax = 64
+	logPartBytes          = 23 // origin, epoch, sequence and count of a merged block
+	blockMessagesMax      = 512
+	blockBytesMax         = 64 * kib
+	windowMessagesMin     = 64 // dedup window: these, or those of windowSeconds
+	windowMessagesMax     = 16_384
+	windowSeconds         = 120
+	unflushedBytesMax     = 12 * mib // of a replica
+	flushSeconds          = 60
+	garbageBytes          = 512 * mib // between two collections, or twice what has pointers
+	logBytesMin           = 256 * mib // segments allocated at the start
+	snapshotLogBytes      = 16 * mib
+	databaseLogBytes      = 64 * mib // in its place, with a database
+	chunkSeconds          = 7 * day  // store.chunk, and store.compress_after
+	minuteSeconds         = 7 * day  // store.minute_retention as the manual advises it, in chunks of a day
+	hourChunkSeconds      = 28 * day
+	snapshotRatio         = 10
+	trailingEntries       = 8192
+	retainSeconds         = 900 // flush.retain
+	segmentSlack          = 1.5 // segments that are only partly in use
+	fileRowsMax           = 8 << 20
+	filesPerDayMin        = 2
+	compactions           = 4 // of each row
 	// copyRowBytes is a row in binary COPY with names of 14 and 9 bytes: 2 + 7 x 4 + 8 + 14 + 9 + 8 + 4 + 8 + 2.
 	copyRowBytes = 83
 	// A publish of the documented form is a payload of 213 B with four sensors, topic, MQTT, TCP/IP and the PUBACK.

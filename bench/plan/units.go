@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/report"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/duration"
 )
 
 // quantity is a number, whose digits may be in groups, and a unit. A comma is never a decimal one: 1,5M does not match.
@@ -36,7 +36,7 @@ var dottedThousands = regexp.MustCompile(`\.\d{3}\s*$`)
 func (c *Count) UnmarshalText(text []byte) error {
 	n, ok := parse(text, map[string]float64{"": 1, "k": 1e3, "m": 1e6, "million": 1e6, "b": 1e9, "g": 1e9, "billion": 1e9})
 	if !ok || math.Abs(n-math.Round(n)) > 1e-4 || dottedThousands.Match(text) {
-		return fmt.Errorf("%q is no count: use 1000000, 1_000_000, 1M or 2.5k", text)
+		return fmt.Errorf("invalid count %q: use 1000000, 1_000_000, 1M or 2.5k", text)
 	}
 	*c = Count(math.Round(n))
 	return nil
@@ -54,9 +54,9 @@ func (s *Span) UnmarshalText(text []byte) error {
 		"w": 7 * day, "week": 7 * day, "weeks": 7 * day, "mo": month, "month": month, "months": month, "y": 12 * month, "year": 12 * month, "years": 12 * month,
 	})
 	if !ok {
-		d, err := clock.ParseDuration(string(text)) // not in either case: 3M may be meant as months
+		d, err := duration.Parse(string(text)) // not in either case: 3M may be meant as months
 		if err != nil {
-			return fmt.Errorf("%q is no length of time: use 500ms, 10s, 15m, 12h, 90d, 6w, 18mo or 1y", text)
+			return fmt.Errorf("invalid duration %q: use 500ms, 10s, 15m, 12h, 90d, 6w, 18mo or 1y", text)
 		}
 		n = d.Seconds()
 	}
@@ -79,7 +79,7 @@ type Share float64
 func (s *Share) UnmarshalText(text []byte) error {
 	n, ok := parse(text, map[string]float64{"": 100, "%": 1})
 	if !ok {
-		return fmt.Errorf("%q is no share: use 5%% or 0.05", text)
+		return fmt.Errorf("invalid share %q: use 5%% or 0.05", text)
 	}
 	*s = Share(n / 100)
 	return nil
@@ -99,7 +99,7 @@ func (b *Bytes) UnmarshalText(text []byte) error {
 	}
 	n, ok := parse(text, units)
 	if !ok {
-		return fmt.Errorf("%q is no size: use 64GiB or 2TB", text)
+		return fmt.Errorf("invalid size %q: use 64GiB or 2TB", text)
 	}
 	*b = Bytes(n)
 	return nil

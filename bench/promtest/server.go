@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 // Speed makes the scrape of every second one of every 30 s, as the chart has it.
@@ -130,11 +131,7 @@ func faster(rules []byte, speed int) []byte {
 
 // write replaces a file at once.
 func (s *Server) write(name string, content []byte) error {
-	path := filepath.Join(s.cfg.Dir, name)
-	if err := os.WriteFile(path+".tmp", content, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
+	return vfs.ReplaceFileUnsynced(filepath.Join(s.cfg.Dir, name), content, 0o600)
 }
 
 // Scrape replaces the targets by these host:port, which Prometheus follows within some seconds. All get a label node that is

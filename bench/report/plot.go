@@ -191,7 +191,7 @@ func (b *Bars) view() blockView {
 	}
 	note := b.Note
 	if b.PerGroup && len(groups) > 1 {
-		note = strings.TrimSpace(note + " Each group has a scale of its own.")
+		note = strings.TrimSpace(note + " Each group has its own scale.")
 	}
 	return blockView{Title: b.Title, Note: note, Bars: groups}
 }

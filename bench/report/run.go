@@ -46,7 +46,7 @@ func (r Run) Doubts() (out []string) {
 		out = append(out, "The machine was busy when this run began: measured times and rates may be worse than on a quiet one.")
 	}
 	if r.Stolen > stolenMax {
-		out = append(out, fmt.Sprintf("Other virtual machines got %.0f %% of this one's CPU time during the run: measured times and rates are worse than on a quiet one.", 100*r.Stolen))
+		out = append(out, fmt.Sprintf("CPU steal time was %.0f %% during the run: measured times and rates are worse than on a quiet machine.", 100*r.Stolen))
 	}
 	return out
 }

@@ -8,7 +8,7 @@ import (
 func TestARunSaysWhatAHypervisorTookFromIt(t *testing.T) {
 	before := parseTicks(" 5000 10 1000 3000 100 0 90 800 40 0")
 	for line, want := range map[string]string{
-		"5600 10 1100 3150 100 0 100 940 640 0": "got 14 % of this one's CPU time",
+		"5600 10 1100 3150 100 0 100 940 640 0": "CPU steal time was 14 %",
 		"5600 10 1100 3280 100 0 100 810 640 0": "",
 		"":                                      "", // another system
 	} {
@@ -18,7 +18,7 @@ func TestARunSaysWhatAHypervisorTookFromIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		said := strings.Join(r.Run.Doubts(), "")
-		if (said == "") != (want == "") || !strings.Contains(said, want) || strings.Contains(page.String(), "virtual machines") != (want != "") {
+		if (said == "") != (want == "") || !strings.Contains(said, want) || strings.Contains(page.String(), "CPU steal time") != (want != "") {
 			t.Errorf("after %q it says %q, want %q, and the same in the page", line, said, want)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -53,12 +54,19 @@ const (
 	healMax       = 60 * time.Second // simulated: until everybody acknowledges again
 )
 
-func TestThreeHostsLoseNothingWhateverStrikes(t *testing.T) { simulate(t, 3, 3, 2, seeds(t, 1, 4)) }
+func TestThreeHostsLoseNothingWhateverStrikes(t *testing.T) {
+	testenv.Long(t)
+	simulate(t, 3, 3, 2, seeds(t, 1, 4))
+}
 
-func TestFiveHostsLoseNothingWhateverStrikes(t *testing.T) { simulate(t, 5, 3, 3, seeds(t, 101, 2)) }
+func TestFiveHostsLoseNothingWhateverStrikes(t *testing.T) {
+	testenv.Long(t)
+	simulate(t, 5, 3, 3, seeds(t, 101, 2))
+}
 
 // With five replicas two may be rebuilt at once, while a third has heard of neither.
 func TestFiveReplicasLoseNothingWhateverStrikes(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, 5, 5, 1, seeds(t, 201, 2))
 }
 
@@ -114,6 +122,7 @@ func hour(t *testing.T, seed uint64, hosts, replicas int, shards uint32) {
 // A judge that finds nothing must find something where there is something: disks
 // that say they have synced and have not lose acknowledged messages.
 func TestDisksThatLieAreNoticed(t *testing.T) {
+	testenv.Long(t)
 	for _, c := range []struct {
 		name string
 		op   vfs.OpKind

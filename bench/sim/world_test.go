@@ -201,7 +201,8 @@ func (n *node) tryStart() error {
 	}, n.w)
 	n.must(err)
 	n.host, err = shard.OpenHost(quiet(), nil, shard.HostConfig{
-		Self: n.peer, Dir: filepath.Join(dir, "shards"),
+		MergeDelay: 2 * time.Millisecond,
+		Self:       n.peer, Dir: filepath.Join(dir, "shards"),
 		Flush:  flush.Config{Interval: 2 * time.Second, RowsMax: 2000, AtOnce: 2},
 		Limits: shard.Limits{SnapshotLogBytes: 48 << 10, TrailingLogs: 16}, Clock: &n.clock,
 	}, shard.Deps{

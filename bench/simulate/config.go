@@ -52,7 +52,7 @@ const (
 func (c *Config) Validate() error {
 	var errs []error
 	if len(c.Brokers) == 0 {
-		errs = append(errs, errors.New("brokers is empty: give at least one host:port"))
+		errs = append(errs, errors.New("brokers is empty: specify at least one host:port"))
 	}
 	if c.Devices < 1 || c.Devices > devicesMax {
 		errs = append(errs, fmt.Errorf("devices is %d: use 1 to %d", c.Devices, devicesMax))
@@ -64,7 +64,7 @@ func (c *Config) Validate() error {
 		errs = append(errs, fmt.Errorf("connections is %d: use 1 to %d", c.ConnectionsMax, connectionsMax))
 	}
 	if id := deviceID(c.prefix(), devicesMax); !telemetry.ValidDeviceID(id) {
-		errs = append(errs, fmt.Errorf("prefix %q makes device ids like %q: use letters, digits and . _ : @ = ~ -, and none of . @ = ~ first", c.Prefix, id))
+		errs = append(errs, fmt.Errorf("prefix %q produces invalid device ids such as %q: use letters, digits and . _ : @ = ~ -, and do not start with . @ = ~", c.Prefix, id))
 	}
 	return errors.Join(errs...)
 }

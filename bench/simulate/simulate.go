@@ -82,7 +82,7 @@ func New(logger *slog.Logger, cfg Config) (*Simulator, error) {
 // under way. It may be called once.
 func (s *Simulator) Run(ctx context.Context) error {
 	if s.began.Swap(true) {
-		return errors.New("simulation has run already")
+		return errors.New("simulation has already run")
 	}
 	run := newRunID()
 	for i, c := range s.conns {

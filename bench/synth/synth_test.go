@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestASeedIsOneDevice(t *testing.T) {
@@ -54,6 +55,7 @@ func TestAFaultStaysInItsRows(t *testing.T) {
 // The floor is below what was measured when it was written, so that a change
 // that costs detection or cries wolf is noticed.
 func TestFrozenDefaultsOnGeneratedTelemetry(t *testing.T) {
+	testenv.Long(t)
 	recall, alarms, months := 0.0, 0, 0.0
 	for _, r := range Evaluate(anomaly.DefaultParams(), 500, 12) {
 		t.Logf("%-16s recall %.2f, delay %.0f messages, %.2f false alarms per device-month", r.Fault, r.Recall, r.DelayRows, r.Rate)
@@ -131,6 +133,7 @@ func TestRecordingsAreLabelled(t *testing.T) {
 
 // The floors are below what was measured when they were written.
 func TestFrozenDefaultsOnRecordings(t *testing.T) {
+	testenv.Long(t)
 	precision, recall, alarms := 0.0, 0.0, 0.0
 	for _, r := range EvaluateRecordings(anomaly.DefaultParams(), 500, 8) {
 		t.Logf("%+v", r)

@@ -56,7 +56,7 @@ func New() (*Poller, error) {
 func (p *Poller) Socket(nc *net.TCPConn, ready func()) (*Socket, error) {
 	raw, err := nc.SyscallConn()
 	if err != nil {
-		return nil, fmt.Errorf("reach descriptor: %w", err)
+		return nil, fmt.Errorf("get file descriptor: %w", err)
 	}
 	return &Socket{poller: p, raw: raw, ready: ready}, nil
 }

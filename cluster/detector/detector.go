@@ -48,7 +48,7 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("window %v is shorter than the slack %v", c.Window, c.Slack))
 	}
 	if c.Tick < time.Millisecond || c.Slack < c.Tick {
-		errs = append(errs, fmt.Errorf("tick %v and slack %v: use at least 1ms, the slack not shorter than the tick", c.Tick, c.Slack))
+		errs = append(errs, fmt.Errorf("tick %v and slack %v: both must be at least 1ms, and the slack must not be shorter than the tick", c.Tick, c.Slack))
 	}
 	if c.PeersMax < 1 {
 		errs = append(errs, fmt.Errorf("peers max is %d, less than 1", c.PeersMax))
@@ -178,7 +178,7 @@ func (d *Detector) tick(now time.Time, rest time.Duration) {
 	d.mu.Unlock()
 	if paused {
 		d.metrics.paused.Inc()
-		d.logger.Warn("this process was paused, signals about peers wait for a moment")
+		d.logger.Warn("process was paused, briefly suspending failure detection")
 	}
 	for _, e := range events {
 		d.tell(e, subs)
@@ -199,9 +199,9 @@ func (d *Detector) judge(o observation) {
 func (d *Detector) tell(e Event, subs []func(Event)) {
 	if e.Down {
 		d.metrics.downs.Inc()
-		d.logger.Warn("peer is gone", "peer", e.Peer, "first", e.First.String(), "second", e.Second.String())
+		d.logger.Warn("peer is down", "peer", e.Peer, "first", e.First.String(), "second", e.Second.String())
 	} else {
-		d.logger.Info("peer is back", "peer", e.Peer)
+		d.logger.Info("peer is up again", "peer", e.Peer)
 	}
 	for _, f := range subs {
 		f(e)

@@ -165,13 +165,17 @@ func TestAQuietMachineIsAskedWhetherItIsThere(t *testing.T) {
 				}
 				defer func() { _ = d.Close() }()
 				var events []detector.Event
-				d.Subscribe(func(e detector.Event) { events = append(events, e) })
+				received := make(chan detector.Event, 16)
+				d.Subscribe(func(e detector.Event) { received <- e })
 				began := time.Now()
 				d.Observe("n1.00000001", detector.Quiet)
 				d.Observe("n1.00000001", detector.Suspected)
 				for len(events) == 0 && time.Since(began) < time.Second {
 					time.Sleep(10 * time.Millisecond)
 					synctest.Wait()
+					for len(received) > 0 {
+						events = append(events, <-received)
+					}
 				}
 				switch {
 				case c.want == detector.Connected && len(events) > 0:

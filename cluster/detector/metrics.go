@@ -17,7 +17,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	m := &metrics{
 		signals: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "sluice_detector_signals_total",
-			Help: "Signals about peers by kind.",
+			Help: "Failure detector signals about peers, by kind.",
 		}, []string{"signal"}),
 		dropped: f.NewCounter(prometheus.CounterOpts{
 			Name: "sluice_detector_signals_dropped_total",
@@ -25,11 +25,11 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}),
 		downs: f.NewCounter(prometheus.CounterOpts{
 			Name: "sluice_detector_downs_total",
-			Help: "Times a peer was held for gone.",
+			Help: "Times a peer was declared down.",
 		}),
 		paused: f.NewCounter(prometheus.CounterOpts{
 			Name: "sluice_detector_pauses_total",
-			Help: "Times this process stood still long enough to void the signals.",
+			Help: "Times this process was paused long enough to invalidate failure detector signals.",
 		}),
 	}
 	for s := range signals {

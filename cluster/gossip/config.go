@@ -82,7 +82,7 @@ func (c Config) Validate() error {
 	if a, err := resolve(c.Advertise); err != nil {
 		errs = append(errs, fmt.Errorf("advertised address: %w", err))
 	} else if a.IP.IsUnspecified() {
-		errs = append(errs, fmt.Errorf("advertised address %s cannot be reached by others: set it to one that can", c.Advertise))
+		errs = append(errs, fmt.Errorf("advertised address %s cannot be reached by other nodes: set a routable address", c.Advertise))
 	}
 	if len(c.Secret) < SecretBytesMin {
 		errs = append(errs, fmt.Errorf("secret of %d bytes: use at least %d", len(c.Secret), SecretBytesMin))
@@ -94,7 +94,7 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("addresses, zone and ids take %d bytes, %d are allowed: shorten them", n, memberlist.MetaMaxSize))
 	}
 	if c.ProbeInterval < 50*time.Millisecond || c.ProbeTimeout < 10*time.Millisecond || c.ProbeTimeout > c.ProbeInterval {
-		errs = append(errs, fmt.Errorf("probe interval %v and timeout %v: use at least 50ms and 10ms, the timeout not longer than the interval", c.ProbeInterval, c.ProbeTimeout))
+		errs = append(errs, fmt.Errorf("probe interval %v and timeout %v: use at least 50ms and 10ms, and a timeout no longer than the interval", c.ProbeInterval, c.ProbeTimeout))
 	}
 	return errors.Join(errs...)
 }
@@ -115,7 +115,7 @@ func resolve(addr string) (*net.TCPAddr, error) {
 		return nil, err
 	}
 	if a.IP == nil {
-		return nil, fmt.Errorf("%q names no host", addr)
+		return nil, fmt.Errorf("%q has no host", addr)
 	}
 	return a, nil
 }

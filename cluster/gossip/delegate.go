@@ -68,7 +68,7 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 // port before the old one is declared dead, or two processes with one node id.
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	d.g.twins.note(existing.Name, existing.Address(), other.Address(), time.Now())
-	d.g.logger.Warn("two addresses claim one node id: a restart on another port, or two nodes configured alike",
+	d.g.logger.Warn("two addresses claim the same node id: a node restarted on another port, or two nodes share a configuration",
 		"member", existing.Name, "known", existing.Address(), "new", other.Address())
 }
 
@@ -90,15 +90,15 @@ func (g *Gossip) admit(n *memberlist.Node) error {
 		return err
 	}
 	if string(m.Node) != n.Name {
-		return fmt.Errorf("member %q calls itself %s", n.Name, m.Peer)
+		return fmt.Errorf("member %q identifies itself as %s", n.Name, m.Peer)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.self.ClusterID != "" && m.ClusterID != "" && m.ClusterID != g.self.ClusterID {
-		return fmt.Errorf("node %s is of cluster %s, this one is of %s: correct the seeds", m.Node, m.ClusterID, g.self.ClusterID)
+		return fmt.Errorf("node %s belongs to cluster %s, this one to %s: correct the seeds", m.Node, m.ClusterID, g.self.ClusterID)
 	}
 	if _, known := g.members[m.Node]; !known && len(g.members) >= membersMax {
-		return fmt.Errorf("node %s is one more than %d members", m.Node, membersMax)
+		return fmt.Errorf("node %s exceeds the limit of %d members", m.Node, membersMax)
 	}
 	return nil
 }

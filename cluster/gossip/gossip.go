@@ -181,7 +181,7 @@ func (g *Gossip) Update(self Member) error {
 	if err := g.list.UpdateNode(leaveTimeout); err != nil {
 		// The new alive message is queued and travels with the next state
 		// exchange at the latest.
-		g.logger.Debug("gossip update is still under way", "err", err)
+		g.logger.Debug("gossip update still in progress", "err", err)
 	}
 	return nil
 }

@@ -355,7 +355,7 @@ func TestLibraryLogsThroughSlog(t *testing.T) {
 	_ = g.Close()
 	mu.Lock()
 	defer mu.Unlock()
-	if !strings.Contains(out.String(), "gossip library reports") {
+	if !strings.Contains(out.String(), "gossip library message") {
 		t.Errorf("log: %s", out.String())
 	}
 }

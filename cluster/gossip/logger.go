@@ -25,18 +25,18 @@ func (w lineWriter) Write(line []byte) (int, error) {
 	switch string(level) {
 	case "[ERR", "[ERROR":
 		if len(from) > 0 && bytes.Contains(text, []byte(errOtherKey)) {
-			w.logger.Warn("somebody with another cluster.secret wants to join: use the same on every node", "addr", string(from))
+			w.logger.Warn("rejected a node with a different cluster.secret: use the same secret on every node", "addr", string(from))
 			break
 		}
 		if len(from) > 0 {
-			w.logger.Warn("gossip library reports", "text", string(text), "addr", string(from))
+			w.logger.Warn("gossip library message", "text", string(text), "addr", string(from))
 			break
 		}
-		w.logger.Warn("gossip library reports", "text", string(text))
+		w.logger.Warn("gossip library message", "text", string(text))
 	case "[WARN":
-		w.logger.Info("gossip library reports", "text", string(text))
+		w.logger.Info("gossip library message", "text", string(text))
 	default:
-		w.logger.Debug("gossip library reports", "text", string(text))
+		w.logger.Debug("gossip library message", "text", string(text))
 	}
 	return len(line), nil
 }

@@ -83,7 +83,7 @@ func decodeMember(b []byte) (Member, error) {
 	var f [7]string
 	for i := range f {
 		if f[i] = r.String(); r.Err() != nil && i < 6 { // an earlier program says no version
-			return Member{}, fmt.Errorf("%w: field %d is cut off", errMeta, i)
+			return Member{}, fmt.Errorf("%w: field %d is truncated", errMeta, i)
 		}
 	}
 	m := Member{Peer: f[0], Zone: telemetry.Zone(f[1]), Mux: f[2], MQTT: f[3], HTTP: f[4], ClusterID: f[5], Version: f[6]}

@@ -20,7 +20,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		members: [2]*prometheus.GaugeVec{
 			f.NewGaugeVec(prometheus.GaugeOpts{
 				Name: "sluice_gossip_members",
-				Help: "Members by state, this node not counted.",
+				Help: "Members by state, excluding this node.",
 			}, []string{"state"}),
 			f.NewGaugeVec(prometheus.GaugeOpts{
 				Name: "sluice_gossip_members_count",
@@ -29,7 +29,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		},
 		pings: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "sluice_gossip_pings_total",
-			Help: "Direct pings of silent members by result: answered, lost.",
+			Help: "Direct pings to unresponsive members, by result: answered, lost.",
 		}, []string{"result"}),
 		joins: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "sluice_gossip_seed_contacts_total",
@@ -37,7 +37,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}, []string{"result"}),
 		paused: f.NewCounter(prometheus.CounterOpts{
 			Name: "sluice_gossip_pauses_total",
-			Help: "Times this process was paused long enough to void its suspicions.",
+			Help: "Times this process was paused long enough to invalidate its suspicions of other members.",
 		}),
 	}
 	obs.Begin(m.pings, "answered", "lost")

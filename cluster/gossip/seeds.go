@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -40,7 +41,7 @@ type seedError struct {
 // joinSeeds contacts every seed, again and again.
 func (g *Gossip) joinSeeds(ctx context.Context) {
 	told := map[string]string{}
-	for pause := joinPauseMin; ; pause = min(2*pause, joinPauseMax) {
+	for pause := joinPauseMin; ; pause = retry.Next(pause, joinPauseMin, joinPauseMax) {
 		reached := 0
 		var failed []seedError
 		for _, seed := range g.cfg.Seeds {
@@ -63,7 +64,7 @@ func (g *Gossip) joinSeeds(ctx context.Context) {
 			trouble = append(trouble, f.seed+": "+f.why)
 			if told[f.seed] != f.why {
 				told[f.seed] = f.why
-				g.logger.Warn("seed cannot be reached, trying on", "seed", f.seed, "err", f.why)
+				g.logger.Warn("seed unreachable, retrying", "seed", f.seed, "err", f.why)
 			}
 		}
 		if reached > 0 {
@@ -104,7 +105,7 @@ func (g *Gossip) joinSeed(ctx context.Context, seed string) *seedError {
 	}
 	if err == nil && g.addr.IP.IsLoopback() && !addrs[0].Addr().IsLoopback() {
 		g.metrics.joins.WithLabelValues("failed").Inc()
-		return &seedError{seed, fmt.Sprintf("this node calls itself %s, where that one cannot answer: name an address of its network in cluster.gossip or cluster.advertise (/etc/hosts often gives a machine's own name to loopback)", g.addr.IP), true}
+		return &seedError{seed, fmt.Sprintf("this node advertises %s, which the seed cannot reach: set a routable address in cluster.gossip or cluster.advertise (/etc/hosts often maps a machine's own name to loopback)", g.addr.IP), true}
 	}
 	if err == nil {
 		var texts []string
@@ -118,7 +119,7 @@ func (g *Gossip) joinSeed(ctx context.Context, seed string) *seedError {
 		return nil
 	}
 	g.metrics.joins.WithLabelValues("failed").Inc()
-	g.logger.Debug("seed cannot be reached", "seed", seed, "err", err)
+	g.logger.Debug("seed unreachable", "seed", seed, "err", err)
 	why, sure := explain(err)
 	return &seedError{seed, why, sure}
 }
@@ -130,7 +131,7 @@ func (g *Gossip) addresses(ctx context.Context, seed string) ([]netip.AddrPort, 
 		return nil, err
 	}
 	if host == "" {
-		return nil, fmt.Errorf("%q names no host", seed)
+		return nil, fmt.Errorf("%q has no host", seed)
 	}
 	port, err := net.DefaultResolver.LookupPort(ctx, "tcp", service)
 	if err != nil {
@@ -175,21 +176,21 @@ func explain(err error) (why string, sure bool) {
 	}
 	switch {
 	case errors.As(err, new(*net.DNSError)):
-		return fmt.Sprintf("its name does not resolve on this machine (%v): correct the seed, or the name server", err), false
+		return fmt.Sprintf("its name does not resolve on this machine (%v): check the seed address and DNS", err), false
 	case has(errOtherKey):
-		return "it has another cluster.secret: use the same on every node", true
+		return "it has a different cluster.secret: use the same secret on every node", true
 	case has(errOtherCluster):
 		_, reason, _ := strings.Cut(text, "node ")
 		return "node " + reason, true
 	case has(errNotEncrypted):
-		return "another program answers there: name the address in cluster.gossip of a node, which is not the one in cluster.listen", true
+		return "another service is listening there: use a node's cluster.gossip address, not its cluster.listen address", true
 	case has("connection refused"):
-		return "nothing listens there: start that node, or correct the seed; if it runs, its cluster.gossip is another address, perhaps loopback", false
+		return "nothing is listening there: start that node, or correct the seed; if it is running, its cluster.gossip is a different address, possibly loopback", false
 	case has("dial tcp"):
 		_, why, _ := strings.Cut(text, "dial tcp")
-		return fmt.Sprintf("no way there (dial tcp%s): is the machine up, and does a firewall let TCP and UDP pass?", why), false
+		return fmt.Sprintf("unreachable (dial tcp%s): check that the machine is up and that firewalls allow TCP and UDP", why), false
 	case has("EOF", "reset by peer", "i/o timeout", "larger than limit", "invalid msgType"):
-		return "what answers there does not speak gossip: name the address in cluster.gossip of a node", false
+		return "the service there does not speak gossip: use a node's cluster.gossip address", false
 	}
 	return text, false
 }

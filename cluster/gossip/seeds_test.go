@@ -37,13 +37,13 @@ func TestCausesOfSeedsThatCannotBeReached(t *testing.T) {
 		self              gossip.Member
 		secret, seed, why string
 	}{
-		"secret":        {self(1), "another one of sixteen bytes", node.Addr().String(), "it has another cluster.secret"},
-		"cluster":       {stranger, string(secret), node.Addr().String(), "node n0 is of cluster C1, this one is of C2: correct the seeds"},
-		"program":       {self(1), string(secret), web.Listener.Addr().String(), "another program answers there"},
-		"mute program":  {self(1), string(secret), mute.Addr().String(), "what answers there does not speak gossip"},
-		"nobody":        {self(1), string(secret), freeAddr(t), "nothing listens there"},
+		"secret":        {self(1), "another one of sixteen bytes", node.Addr().String(), "it has a different cluster.secret"},
+		"cluster":       {stranger, string(secret), node.Addr().String(), "node n0 belongs to cluster C1, this one to C2: correct the seeds"},
+		"program":       {self(1), string(secret), web.Listener.Addr().String(), "another service is listening there"},
+		"mute program":  {self(1), string(secret), mute.Addr().String(), "the service there does not speak gossip"},
+		"nobody":        {self(1), string(secret), freeAddr(t), "nothing is listening there"},
 		"name":          {self(1), string(secret), "nowhere.invalid:7401", "its name does not resolve on this machine"},
-		"other machine": {self(1), string(secret), "192.0.2.1:7401", "this node calls itself 127.0.0.1"},
+		"other machine": {self(1), string(secret), "192.0.2.1:7401", "this node advertises 127.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -52,7 +52,7 @@ func (t *twins) lasting(now time.Time) (out []string) {
 		case now.Sub(c.last) > twinsGone:
 			delete(t.by, id)
 		case c.last.Sub(c.since) > twinsAfter:
-			out = append(out, fmt.Sprintf("two nodes run as %s, at %s and %s: stop the copy, and give it a node.id and an empty data directory of its own", id, c.at[0], c.at[1]))
+			out = append(out, fmt.Sprintf("two nodes are running as %s, at %s and %s: stop the duplicate, and give it its own node.id and an empty data directory", id, c.at[0], c.at[1]))
 		}
 	}
 	return out

@@ -18,7 +18,7 @@ func TestTwoNodesWithOneIDAreNamedUnlikeARestart(t *testing.T) {
 	if said := hear("b:1", "a:1", twinsAfter-time.Second); said != "" {
 		t.Errorf("of a restart it says %q", said)
 	}
-	if said := hear("a:1", "b:1", 5*time.Second); !strings.Contains(said, "run as n2, at a:1 and b:1") {
+	if said := hear("a:1", "b:1", 5*time.Second); !strings.Contains(said, "running as n2, at a:1 and b:1") {
 		t.Errorf("of a copy it says %q", said)
 	}
 	if now = now.Add(2 * twinsGone); len(both.lasting(now)) > 0 {

@@ -233,7 +233,7 @@ func applyReplicas(s *State, c SetReplicas) (*State, result) {
 func applyStore(s *State, c SetStore) (*State, result) {
 	switch {
 	case c.Store == "":
-		return s, refuse(codeInvalid, "no store is named")
+		return s, refuse(codeInvalid, "no store specified")
 	case s.Store == c.Store:
 		return s, result{}
 	case s.Store != c.Expect:

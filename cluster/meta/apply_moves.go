@@ -21,10 +21,10 @@ func applyReplace(s *State, c ReplaceNode) (*State, result) {
 	}
 	id, inc, err := cluster.SplitPeer(c.Old)
 	if err != nil || id != c.Node.ID {
-		return s, refuse(codeInvalid, "%s cannot take the place of %q", c.Node.Peer(), c.Old)
+		return s, refuse(codeInvalid, "%s cannot replace %q", c.Node.Peer(), c.Old)
 	}
 	if !ok || now.Incarnation != inc {
-		return s, refuse(codeIncarnation, "node %s is not %s any more", id, c.Old)
+		return s, refuse(codeIncarnation, "node %s is no longer %s", id, c.Old)
 	}
 	next := s.clone()
 	next.Evicted[c.Old] = true
@@ -39,7 +39,7 @@ func applyStartMove(s *State, c StartMove) (*State, result) {
 		if now == c.Move {
 			return s, result{} // a repeat
 		}
-		return s, refuse(codeMove, "shard %d moves from %q to %q", c.Shard, now.From, now.To)
+		return s, refuse(codeMove, "shard %d is moving from %q to %q", c.Shard, now.From, now.To)
 	}
 	if r := s.validMove(c.Shard, c.Move); r.Code != codeOK {
 		return s, r
@@ -58,7 +58,7 @@ func (s *State) validMove(shard telemetry.ShardID, m Move) result {
 	p := s.Table[shard]
 	switch _, known := s.Nodes[m.To]; {
 	case m.From == "" && m.To == "":
-		return refuse(codeInvalid, "a move of shard %d from nowhere to nowhere", shard)
+		return refuse(codeInvalid, "move of shard %d has neither source nor destination", shard)
 	case m.From != "" && !p.Has(m.From), m.To != "" && p.Has(m.To):
 		return refuse(codeMove, "shard %d is on %v", shard, p.Replicas)
 	case m.To != "" && !known:
@@ -74,7 +74,7 @@ func applyEndMove(s *State, c EndMove) (*State, result) {
 		if moved(s, c) {
 			return s, result{} // a repeat
 		}
-		return s, refuse(codeMove, "shard %d does not move from %q to %q", c.Shard, c.From, c.To)
+		return s, refuse(codeMove, "shard %d is not moving from %q to %q", c.Shard, c.From, c.To)
 	}
 	next := s.clone()
 	delete(next.Moves, c.Shard)

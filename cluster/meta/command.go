@@ -165,13 +165,13 @@ func encodeCommand(c Command) ([]byte, error) {
 
 func decodeCommand(b []byte) (Command, error) {
 	if len(b) < entryHeaderBytes {
-		return nil, fmt.Errorf("decode meta entry: %d bytes, the header has %d", len(b), entryHeaderBytes)
+		return nil, fmt.Errorf("decode meta entry: %d bytes, the header needs %d", len(b), entryHeaderBytes)
 	}
 	if err := format.Check("meta entry", b[0], entryVersion, entryVersion); err != nil {
 		return nil, err
 	}
 	if ns := binary.LittleEndian.Uint32(b[2:]); ns != 0 {
-		return nil, fmt.Errorf("decode meta entry: namespace %d, this program knows 0", ns)
+		return nil, fmt.Errorf("decode meta entry: unsupported namespace %d, expected 0", ns)
 	}
 	body := b[entryHeaderBytes:]
 	switch kind(b[1]) {

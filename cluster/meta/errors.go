@@ -12,14 +12,14 @@ import (
 var (
 	ErrNotInitialized = errors.New("cluster is not initialised: run init once on one node")
 	ErrInitialized    = errors.New("cluster is already initialised")
-	ErrVersion        = errors.New("table has changed meanwhile: read it again")
+	ErrVersion        = errors.New("the table was changed concurrently: read it again")
 	ErrUnknownNode    = errors.New("node is not registered")
-	ErrIncarnation    = errors.New("node id is registered with another data directory: evict the old one, or restore its directory")
+	ErrIncarnation    = errors.New("node id is registered with another data directory: evict the old node, or restore its directory")
 	ErrEvicted        = errors.New("this data directory was evicted from the cluster: start the node with an empty one")
-	ErrInvalid        = errors.New("command is not valid")
-	ErrMove           = errors.New("shard is placed or moving otherwise: read the table again")
+	ErrInvalid        = errors.New("invalid command")
+	ErrMove           = errors.New("the shard's placement or move has changed: read the table again")
 	// ErrFeature is gone once the upgrade is finished.
-	ErrFeature = errors.New("this needs a higher feature level than the cluster has: " + feature.Remedy)
+	ErrFeature = errors.New("this operation requires a higher cluster feature level: " + feature.Remedy)
 	// ErrAlive may be gone after a while.
 	ErrAlive = errors.New("the incarnation to be replaced is still running: stop it, or correct the node id")
 )

@@ -144,9 +144,9 @@ func unfinished(s *State, levels map[string]uint32) error {
 			why = append(why, fmt.Sprintf(format, strings.Join(nodes, ", ")))
 		}
 	}
-	tell(older, "an older release runs on %s: upgrade them first (`sluice cluster upgrade nodes`)")
-	tell(newer, "a newer release runs on %s than on the node that was asked: upgrade all nodes to it first (`sluice cluster upgrade nodes`)")
-	tell(away, "no answer from %s: start them with the new release, or evict them (`sluice nodes evict`)")
+	tell(older, "an older release is running on %s: upgrade these nodes first (`sluice cluster upgrade nodes`)")
+	tell(newer, "a newer release is running on %s than on the node that handled this request: upgrade all nodes to it first (`sluice cluster upgrade nodes`)")
+	tell(away, "no response from %s: start these nodes with the new release, or evict them (`sluice nodes evict`)")
 	if len(why) == 0 {
 		return nil
 	}

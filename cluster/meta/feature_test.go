@@ -25,9 +25,9 @@ func TestTheLevelRisesOnlyWhenAnOperatorFinishesTheUpgrade(t *testing.T) {
 			t.Fatalf("the level is %d", got)
 		}
 	}
-	refused("an older release runs on n2")
+	refused("an older release is running on n2")
 	w.setLevel(late, meta.FeatureLevel+1)
-	refused("a newer release runs on n2")
+	refused("a newer release is running on n2")
 	w.setLevel(late, meta.FeatureLevel)
 	for range 5 { // the leader looks at its members after every change
 		if _, err := ns[0].NextEpoch(within(t, 30*time.Second)); err != nil {
@@ -35,7 +35,7 @@ func TestTheLevelRisesOnlyWhenAnOperatorFinishesTheUpgrade(t *testing.T) {
 		}
 	}
 	ns[2].stop()
-	refused("no answer from n2")
+	refused("no response from n2")
 	if err := ns[1].Propose(within(t, 30*time.Second), meta.Evict{Peer: late}); err != nil {
 		t.Fatal(err)
 	}

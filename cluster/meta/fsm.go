@@ -136,13 +136,13 @@ func encodeSnapshot(s *State) ([]byte, error) {
 
 func decodeSnapshot(b []byte) (*State, error) {
 	if len(b) < snapshotHeaderBytes {
-		return nil, fmt.Errorf("decode meta snapshot: %d bytes, the header has %d", len(b), snapshotHeaderBytes)
+		return nil, fmt.Errorf("decode meta snapshot: %d bytes, the header needs %d", len(b), snapshotHeaderBytes)
 	}
 	if err := format.Check("meta snapshot", b[0], snapshotVersion, snapshotVersion); err != nil {
 		return nil, err
 	}
 	if ns := binary.LittleEndian.Uint32(b[1:]); ns != 0 {
-		return nil, fmt.Errorf("decode meta snapshot: namespace %d, this program knows 0", ns)
+		return nil, fmt.Errorf("decode meta snapshot: unsupported namespace %d, expected 0", ns)
 	}
 	var s State
 	if err := json.Unmarshal(b[snapshotHeaderBytes:], &s); err != nil {

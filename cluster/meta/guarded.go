@@ -73,7 +73,7 @@ func applyGuarded(s *State, g Guarded) (*State, result) {
 	case g.Expect != s.Decisions:
 		return s, refuse(codeVersion, "%d decisions were made, expected %d", s.Decisions, g.Expect)
 	case g.Table != 0 && (g.Table != s.TableVersion || len(s.Moves) > 0):
-		return s, refuse(codeVersion, "replicas have begun to move")
+		return s, refuse(codeVersion, "replicas have started moving")
 	}
 	next := s
 	for _, c := range g.Commands {

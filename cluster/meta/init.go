@@ -64,7 +64,7 @@ func (m *Meta) Init(ctx context.Context, spec InitSpec) error {
 		return fmt.Errorf("initialise cluster: %w", err)
 	}
 	if spec.Settings != nil && feature < FeatureLevel {
-		return fmt.Errorf("initialise cluster: some node does not answer, or runs an earlier version: %w", ErrFeature)
+		return fmt.Errorf("initialise cluster: a node is unreachable or runs an earlier version: %w", ErrFeature)
 	}
 	if spec.ClusterID == "" {
 		spec.ClusterID = rand.Text()
@@ -125,7 +125,7 @@ func (m *Meta) checkInit(ctx context.Context, spec InitSpec) (feature uint32, er
 		return 0, err
 	}
 	if m.cfg.ClusterID != "" {
-		return 0, fmt.Errorf("%w (this data directory is of cluster %s)", ErrInitialized, m.cfg.ClusterID)
+		return 0, fmt.Errorf("%w (this data directory belongs to cluster %s)", ErrInitialized, m.cfg.ClusterID)
 	}
 	if id := m.State().ClusterID; id != "" {
 		return 0, fmt.Errorf("%w (as %s)", ErrInitialized, id)
@@ -140,7 +140,7 @@ func (m *Meta) checkInit(ctx context.Context, spec InitSpec) (feature uint32, er
 		}
 		s, err := m.askStatus(ctx, n.Peer())
 		if err == nil && s.ClusterID != "" {
-			return 0, fmt.Errorf("%w (node %s is of cluster %s)", ErrInitialized, n.ID, s.ClusterID)
+			return 0, fmt.Errorf("%w (node %s belongs to cluster %s)", ErrInitialized, n.ID, s.ClusterID)
 		}
 		if err == nil { // an older one that is late is refused when it registers
 			feature = min(feature, s.Feature)
@@ -159,7 +159,7 @@ func (m *Meta) bootstrap() error {
 		if members := m.Members(); len(members) == 1 && members[0] == m.cfg.Peer {
 			return nil
 		}
-		return fmt.Errorf("%w (this node holds state of a meta group)", ErrInitialized)
+		return fmt.Errorf("%w (this node already has meta group state)", ErrInitialized)
 	}
 	if err != nil {
 		return fmt.Errorf("bootstrap meta group: %w", err)
@@ -186,7 +186,7 @@ func (m *Meta) Join(ctx context.Context, self Node, progress func(error)) error 
 	for {
 		r, err := m.propose(ctx, RegisterNode{Node: self})
 		if errors.Is(err, ErrIncarnation) && r.Registered != "" {
-			m.logger.Warn("node id belongs to an earlier data directory: taking its place", "old", r.Registered, "peer", m.cfg.Peer)
+			m.logger.Warn("node id is registered with an earlier data directory, replacing it", "old", r.Registered, "peer", m.cfg.Peer)
 			_, err = m.propose(ctx, ReplaceNode{Node: self, Old: r.Registered})
 		}
 		if err == nil {
@@ -227,7 +227,7 @@ func (m *Meta) askStatus(ctx context.Context, peer string) (status, error) {
 		return status{}, err
 	}
 	if r.Status == nil {
-		return status{}, fmt.Errorf("ask %s: answered without a status", peer)
+		return status{}, fmt.Errorf("query %s: response has no status", peer)
 	}
 	return *r.Status, nil
 }

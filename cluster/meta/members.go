@@ -54,7 +54,7 @@ func (m *Meta) keepMembers(ctx context.Context) {
 				w.said = ""
 			} else if ctx.Err() == nil && m.IsLeader() && err.Error() != w.said {
 				w.said = err.Error()
-				m.logger.Warn("members of the meta group differ from the registry", "err", err)
+				m.logger.Warn("meta group membership differs from the node registry", "err", err)
 			}
 		}
 		timer.Reset(next)
@@ -76,7 +76,7 @@ func (m *Meta) keepMembers(ctx context.Context) {
 func (m *Meta) reconcile(ctx context.Context, w *membership) (complete bool, err error) {
 	r := m.raft()
 	if err := r.CatchUp(ctx); err != nil { // before, State may lack commits of earlier leaders
-		return true, fmt.Errorf("wait for own log: %w", err)
+		return true, fmt.Errorf("wait for local log: %w", err)
 	}
 	for m.IsLeader() && m.State().Initialized() {
 		f := r.GetConfiguration()
@@ -91,7 +91,7 @@ func (m *Meta) reconcile(ctx context.Context, w *membership) (complete bool, err
 			return true, fmt.Errorf("%s %s: %w", change.act, change.peer, err)
 		}
 		m.metrics.members.Inc()
-		m.logger.Info("member of the meta group changed", "peer", change.peer, "change", string(change.act))
+		m.logger.Info("meta group membership changed", "peer", change.peer, "change", string(change.act))
 	}
 	return true, nil
 }

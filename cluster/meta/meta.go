@@ -112,7 +112,7 @@ func (m *Meta) shut(r *raftgroup.Replica) bool {
 		return false
 	}
 	if err := r.Close(); err != nil {
-		m.logger.Error("close the meta group to open it again", "err", err)
+		m.logger.Error("cannot close the meta group for reopening", "err", err)
 	}
 	return true
 }

@@ -22,7 +22,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}, []string{"result"}),
 		forwards: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "sluice_meta_forwarded_requests_total",
-			Help: "Requests of other nodes by result: served, busy.",
+			Help: "Requests from other nodes by result: served, busy.",
 		}, []string{"result"}),
 		changes: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "sluice_meta_leader_changes_total",
@@ -34,7 +34,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}),
 		members: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "sluice_meta_membership_changes_total",
-			Help: "Changes of raft's members made by this node as leader.",
+			Help: "Raft membership changes made by this node as leader.",
 		}),
 	}
 	obs.Begin(m.proposals, "committed", "refused", "abandoned")
@@ -51,8 +51,8 @@ func (m *Meta) showLevels(reg prometheus.Registerer) {
 		return
 	}
 	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "sluice_meta_feature_level", Help: "The feature level that the cluster has reached; 0 before this node knows a cluster.",
+		Name: "sluice_meta_feature_level", Help: "Feature level of the cluster; 0 until this node has joined one.",
 	}, func() float64 { return float64(m.State().Feature) }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "sluice_meta_feature_level_known", Help: "The highest feature level that this node's program understands.",
+		Name: "sluice_meta_feature_level_known", Help: "Highest feature level supported by this node.",
 	}, func() float64 { return FeatureLevel }))
 }

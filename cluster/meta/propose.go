@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -51,7 +52,7 @@ func (m *Meta) NextEpochAt(ctx context.Context, now time.Time) (uint64, error) {
 func (m *Meta) nextEpoch(ctx context.Context, floor uint64) (uint64, error) {
 	r, err := m.propose(ctx, nextEpoch{Peer: m.cfg.Peer, Min: floor})
 	if err != nil {
-		return 0, fmt.Errorf("draw origin epoch: %w", err)
+		return 0, fmt.Errorf("allocate origin epoch: %w", err)
 	}
 	return r.Epoch, nil
 }
@@ -65,7 +66,7 @@ func (m *Meta) propose(ctx context.Context, c Command) (result, error) {
 		return result{}, err
 	}
 	var last error
-	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
+	for pause := retryPause; ; pause = retry.Next(pause, retryPause, retryPauseMax) {
 		r, err := m.attempt(ctx, entry)
 		if err == nil && r.Code > codeNotInitialized {
 			m.metrics.proposals.WithLabelValues("refused").Inc()
@@ -132,7 +133,7 @@ func (m *Meta) applyHere(ctx context.Context, entry []byte) (result, error) {
 	}
 	r, ok := f.Response().(result)
 	if !ok {
-		return result{}, fmt.Errorf("apply to meta group: unexpected answer %T", f.Response())
+		return result{}, fmt.Errorf("apply to meta group: unexpected response %T", f.Response())
 	}
 	return r, nil
 }
@@ -156,7 +157,7 @@ func (m *Meta) judge(ctx context.Context, entry []byte) result {
 			break
 		}
 		if its, err := m.askStatus(ctx, c.Node.Peer()); err == nil && its.Feature < min(s.Feature, FeatureLevel) {
-			return refuse(codeInvalid, "node %s runs an earlier version than the cluster needs: its program knows feature level %d, the cluster is newer and at level %d, from which there is no way back: start it with the release of the other nodes", c.Node.ID, its.Feature, s.Feature)
+			return refuse(codeInvalid, "node %s runs an earlier version than the cluster needs: it supports feature level %d, but the cluster is newer, at level %d, and cannot be downgraded: start it with the same release as the other nodes", c.Node.ID, its.Feature, s.Feature)
 		}
 	case ReplaceNode:
 		if m.deps.Alive != nil && s.Nodes[c.Node.ID].Peer() == c.Old && m.deps.Alive(c.Old) {
@@ -197,7 +198,7 @@ func (m *Meta) ask(ctx context.Context, peer string, op byte, hops byte, body []
 	}
 	var r result
 	if err := json.Unmarshal(b[1:], &r); err != nil {
-		return result{}, fmt.Errorf("decode answer of %s: %w", peer, err)
+		return result{}, fmt.Errorf("decode response from %s: %w", peer, err)
 	}
 	return r, nil
 }
@@ -241,7 +242,7 @@ func (m *Meta) latest(ctx context.Context) (uint64, error) {
 		err = r.err()
 	}
 	if err == nil && r.Status == nil {
-		err = fmt.Errorf("%s answered without a status", leader)
+		err = fmt.Errorf("response from %s has no status", leader)
 	}
 	if err != nil {
 		return 0, err

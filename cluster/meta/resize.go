@@ -89,7 +89,7 @@ func applyBeginResize(s *State, c BeginResize) (*State, result) {
 	case c.From != s.Shards:
 		return s, refuse(codeVersion, "there are %d shards, expected %d", s.Shards, c.From)
 	case c.To == 0 || c.To > ShardsMax || c.To == c.From || len(c.Added) != max(0, int(c.To)-len(s.Table)):
-		return s, refuse(codeInvalid, "%d shards in place of %d, with %d added to a table of %d", c.To, c.From, len(c.Added), len(s.Table))
+		return s, refuse(codeInvalid, "%d shards instead of %d, with %d added to a table of %d", c.To, c.From, len(c.Added), len(s.Table))
 	}
 	next := s.clone()
 	next.Seeds = map[telemetry.ShardID][]string{}
@@ -114,7 +114,7 @@ var steps = map[Phase][]Phase{Preparing: {Pausing}, Pausing: {Copying, Undoing},
 
 func applyStepResize(s *State, c StepResize) (*State, result) {
 	if s.Resize == nil || s.Resize.Attempt != c.Attempt || s.Resize.Phase != c.From {
-		return s, refuse(codeVersion, "attempt %d to resize is not %s", c.Attempt, c.From)
+		return s, refuse(codeVersion, "resize attempt %d is not in phase %s", c.Attempt, c.From)
 	}
 	if !slices.Contains(steps[c.From], c.To) {
 		return s, refuse(codeInvalid, "%q does not follow %q", c.To, c.From)
@@ -152,7 +152,7 @@ func applyCancelResize(s *State) (*State, result) {
 	next.Version++
 	switch z.Phase {
 	case Switching:
-		return s, refuse(codeVersion, "the cluster has %d shards already, and only they can go on: resize it again afterwards", z.To)
+		return s, refuse(codeVersion, "the cluster has already switched to %d shards: let the resize finish, then resize it again", z.To)
 	case Preparing:
 		next.Resize = nil
 	default:

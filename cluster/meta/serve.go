@@ -88,7 +88,7 @@ func encodeResult(r result) ([]byte, error) {
 
 func (m *Meta) answer(ctx context.Context, q request) result {
 	if len(q.body) < 3 {
-		return refuse(codeInvalid, "request is cut short")
+		return refuse(codeInvalid, "request is truncated")
 	}
 	if err := format.CheckMessage("the request", q.body[0], wireVersion); err != nil {
 		return refuse(codeInvalid, "%v", err)
@@ -157,9 +157,9 @@ func (m *Meta) askRaft(ctx context.Context, peer string, request []byte) ([]byte
 
 func checkAnswer(peer string, b []byte) error {
 	if len(b) == 0 {
-		return fmt.Errorf("the answer of %s is empty", peer)
+		return fmt.Errorf("empty response from %s", peer)
 	}
-	return format.CheckMessage("the answer of "+peer, b[0], wireVersion)
+	return format.CheckMessage("the response from "+peer, b[0], wireVersion)
 }
 
 func (m *Meta) status() status {

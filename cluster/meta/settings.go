@@ -48,13 +48,13 @@ func applyDocument(s *State, c SetDocument) (*State, result) {
 	case c.Expect != docs.Version:
 		return s, refuse(codeVersion, "version of the %s is %d, expected %d", c.Kind, docs.Version, c.Expect)
 	case c.Kind == "" || c.Name == "" || max(len(c.Kind), len(c.Name)) > documentNameBytesMax:
-		return s, refuse(codeInvalid, "the name of a setting has 1 to %d bytes", documentNameBytesMax)
+		return s, refuse(codeInvalid, "a setting name must be 1 to %d bytes", documentNameBytesMax)
 	case len(c.Text) > DocumentBytesMax:
-		return s, refuse(codeInvalid, "%s %s has %d bytes, at most %d", c.Kind, c.Name, len(c.Text), DocumentBytesMax)
+		return s, refuse(codeInvalid, "%s %s has %d bytes, at most %d are allowed", c.Kind, c.Name, len(c.Text), DocumentBytesMax)
 	case !exists && number >= documentsMax:
-		return s, refuse(codeInvalid, "there are %d settings, which is the most: remove some", number)
+		return s, refuse(codeInvalid, "the limit of %d settings has been reached: remove some", number)
 	case len(c.Text) > len(old) && bytes > documentsBytesMax:
-		return s, refuse(codeInvalid, "all settings together would have %d bytes, at most %d: remove some", bytes, documentsBytesMax)
+		return s, refuse(codeInvalid, "settings would total %d bytes, the limit is %d: remove some", bytes, documentsBytesMax)
 	}
 	next := s.clone()
 	texts := map[string]string{}

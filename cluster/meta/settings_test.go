@@ -5,6 +5,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestDocumentsChangeFromTheVersionThatWasSeen(t *testing.T) {
@@ -41,6 +43,7 @@ func TestDocumentsChangeFromTheVersionThatWasSeen(t *testing.T) {
 }
 
 func TestDocumentsAreBoundedTogether(t *testing.T) {
+	testenv.Long(t)
 	s := someState(t).clone()
 	s.Settings = nil
 	fill := func(text string) (r result, n int) {

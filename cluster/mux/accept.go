@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -27,8 +29,8 @@ func (m *Mux) accept() {
 			return
 		}
 		if err != nil {
-			pause = min(max(2*pause, 5*time.Millisecond), acceptPauseMax)
-			m.logger.Error("accept of a peer went wrong", "err", err, "dur", pause)
+			pause = retry.Next(pause, 5*time.Millisecond, acceptPauseMax)
+			m.logger.Error("cannot accept peer connection", "err", err, "dur", pause)
 			select {
 			case <-time.After(pause):
 			case <-m.done:
@@ -73,7 +75,7 @@ func (m *Mux) welcomed(nc net.Conn) {
 		if refused := (*RefusedError)(nil); errors.As(err, &refused) {
 			m.logger.Warn("refused a connection", "addr", plain.RemoteAddr().String(), "err", err)
 		} else {
-			m.logger.Debug("handshake broke off", "addr", plain.RemoteAddr().String(), "err", err)
+			m.logger.Debug("handshake interrupted", "addr", plain.RemoteAddr().String(), "err", err)
 		}
 		return
 	}
@@ -119,5 +121,5 @@ func (m *Mux) serveInbound(c *conn) {
 		return
 	}
 	c.fail(c.read())
-	m.logger.Debug("peer's connection ended", "peer", c.peer, "err", c.reason())
+	m.logger.Debug("inbound peer connection closed", "peer", c.peer, "err", c.reason())
 }

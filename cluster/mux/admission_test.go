@@ -7,6 +7,7 @@ import (
 )
 
 func TestAdmissionDecidesInBothDirectionsAlsoWithLegacyPeers(t *testing.T) {
+	t.Parallel()
 	for _, legacy := range []bool{false, true} {
 		var open atomic.Bool
 		admit := func(c *Contact) (uint64, error) {

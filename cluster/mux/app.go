@@ -69,7 +69,7 @@ func (r *replier) reply(body []byte, err error) {
 	m := r.c.m
 	r.c.served.Add(-1)
 	if len(body) > m.cfg.FrameBytesMax-headerBytes {
-		err = fmt.Errorf("answer of %d bytes: %w", len(body), ErrTooLarge)
+		err = fmt.Errorf("response of %d bytes: %w", len(body), ErrTooLarge)
 	}
 	if s, text := errorStatus(err); s != statusOK {
 		r.c.refuse(r.h, s, text)

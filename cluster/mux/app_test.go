@@ -10,6 +10,7 @@ import (
 )
 
 func TestCallReachesHandlerAndErrorsTravel(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	b.Handle(64, func(from string, group uint32, body []byte, reply func([]byte, error)) {
@@ -44,6 +45,7 @@ func TestCallReachesHandlerAndErrorsTravel(t *testing.T) {
 }
 
 func TestCallGivesUpWithItsContext(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	got := make(chan func([]byte, error), 1)
@@ -67,6 +69,7 @@ func TestCallGivesUpWithItsContext(t *testing.T) {
 }
 
 func TestBodiesOfAllSizesArriveWhole(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	roomy := func(c *Config) { c.FrameBytesMax, c.BulkPendingBytes = 4<<20, 16<<20 } // all bodies may wait at once
 	a, b := newTestMux(t, d, peerID(0), roomy), newTestMux(t, d, peerID(1), roomy)

@@ -44,6 +44,8 @@ type Config struct {
 
 	// Vitals is what every answer to a ping says of this node; nil: nothing. It must not block.
 	Vitals func() Vitals
+	// CrossZone reports whether a peer is in another zone, for a metric; nil: none is. It must not block.
+	CrossZone func(peer string) bool
 
 	// PingInterval is the time between pings, default 500 ms. Raft deadlines
 	// are checked as often, and heartbeats go with them: see Transport.KeepAlive.

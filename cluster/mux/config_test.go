@@ -10,6 +10,7 @@ import (
 )
 
 func TestValidateNamesEveryProblem(t *testing.T) {
+	t.Parallel()
 	err := Config{Self: "n0", Secret: []byte("short"), SilentAfter: time.Millisecond, MaxInflight: 1000, FrameBytesMax: 10, RPCTimeout: -1}.Validate()
 	if err == nil {
 		t.Fatal("no error")
@@ -22,6 +23,7 @@ func TestValidateNamesEveryProblem(t *testing.T) {
 }
 
 func TestParsePeerAcceptsOnlyNodeAndIncarnation(t *testing.T) {
+	t.Parallel()
 	if node, incarnation, err := ParsePeer("rack.7.5f3a9c1e"); err != nil || node != "rack.7" || incarnation != 0x5f3a9c1e {
 		t.Errorf("got %q %x %v", node, incarnation, err)
 	}
@@ -33,6 +35,7 @@ func TestParsePeerAcceptsOnlyNodeAndIncarnation(t *testing.T) {
 }
 
 func TestPortInUseIsAClearError(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +48,7 @@ func TestPortInUseIsAClearError(t *testing.T) {
 }
 
 func TestMetricsCountAndPeersLeaveThem(t *testing.T) {
+	t.Parallel()
 	d, reg := newDirectory(), prometheus.NewPedanticRegistry()
 	m, err := New(nil, reg, Config{Self: peerID(0), Listen: "127.0.0.1:0", Secret: testSecret, ForgetAfter: time.Millisecond, PingInterval: 10 * time.Millisecond}, d)
 	if err != nil {

@@ -126,7 +126,7 @@ func (c *conn) limit(cl class) int {
 
 // errDead is the inside of ErrNotConnected when a connection ended before the
 // request was queued on it.
-var errDead = fmt.Errorf("connection just ended: %w", ErrNotConnected)
+var errDead = fmt.Errorf("connection just closed: %w", ErrNotConnected)
 
 // request queues f and registers cl under a new id (a nil cl wants no answer).
 // With wait it waits for room until cl's deadline, else a full queue is ErrBusy.
@@ -158,7 +158,7 @@ func (c *conn) enqueue(h header, f *frame, cl *call, wait bool) (retry bool, err
 	for c.dead == nil && q.full(len(f.buf), c.limit(f.class)) {
 		if !wait || cl != nil && cl.deadline != 0 && c.m.now() >= cl.deadline {
 			c.m.metrics.busy.WithLabelValues("write queue").Inc()
-			return false, fmt.Errorf("send to %s: %d bytes wait: %w", c.peer, q.bytes, ErrBusy)
+			return false, fmt.Errorf("send to %s: %d bytes queued: %w", c.peer, q.bytes, ErrBusy)
 		}
 		c.space.Wait() // the pulse wakes it too, for the deadline
 	}
@@ -171,7 +171,7 @@ func (c *conn) enqueue(h header, f *frame, cl *call, wait bool) (retry bool, err
 		}
 		if len(c.calls) >= pendingCallsMax {
 			c.m.metrics.busy.WithLabelValues("calls").Inc()
-			return false, fmt.Errorf("send to %s: %d calls wait: %w", c.peer, len(c.calls), ErrBusy)
+			return false, fmt.Errorf("send to %s: %d calls pending: %w", c.peer, len(c.calls), ErrBusy)
 		}
 		cl.request = h.request
 		cl.conn.Store(c)
@@ -196,7 +196,7 @@ func (c *conn) respond(h header, f *frame) {
 	if q.full(len(f.buf), c.limit(f.class)) {
 		c.mu.Unlock()
 		c.m.frames.put(f)
-		c.fail(fmt.Errorf("peer does not read its answers: %w", ErrBusy))
+		c.fail(fmt.Errorf("peer is not reading responses: %w", ErrBusy))
 		return
 	}
 	c.push(q, f)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestPendingCallsFailExactlyOnceWhenThePeerDies(t *testing.T) {
+	t.Parallel()
 	const calls = 1000
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
@@ -44,6 +45,7 @@ func TestPendingCallsFailExactlyOnceWhenThePeerDies(t *testing.T) {
 }
 
 func TestCallSucceedsSoonAfterThePeerIsBackAtANewAddress(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	b.Handle(64, echo)
@@ -72,6 +74,7 @@ func TestCallSucceedsSoonAfterThePeerIsBackAtANewAddress(t *testing.T) {
 }
 
 func TestSlowReaderCostsABoundAndThenItsConnection(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a := newTestMux(t, d, peerID(0), func(c *Config) {
 		c.BulkPendingBytes, c.WriteTimeout, c.DeadAfter = 1<<20, 500*time.Millisecond, time.Minute
@@ -155,6 +158,7 @@ func rawFrame(h header, body []byte) []byte {
 }
 
 func TestControlPassesRaftPassesBulkAndNobodyStarves(t *testing.T) {
+	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0))
 	c, theirs := pipeConn(t, m, true)
 	send := func(kind Kind, n int) {
@@ -200,6 +204,7 @@ func TestControlPassesRaftPassesBulkAndNobodyStarves(t *testing.T) {
 }
 
 func TestFrameForAnotherIncarnationIsDropped(t *testing.T) {
+	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0))
 	var served atomic.Int32
 	m.Handle(64, func(_ string, _ uint32, _ []byte, reply func([]byte, error)) { served.Add(1); reply(nil, nil) })
@@ -223,6 +228,7 @@ func TestFrameForAnotherIncarnationIsDropped(t *testing.T) {
 }
 
 func TestMalformedFramesEndTheConnection(t *testing.T) {
+	t.Parallel()
 	good := rawFrame(header{kind: 64, incarnation: 1, request: 1}, []byte("body"))
 	alter := func(at int, b byte) []byte {
 		f := bytes.Clone(good)
@@ -258,6 +264,7 @@ func TestMalformedFramesEndTheConnection(t *testing.T) {
 }
 
 func TestPeerThatReadsNoAnswersIsCutOff(t *testing.T) {
+	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0), func(c *Config) { c.BulkPendingBytes = 256 << 10 })
 	c, _ := pipeConn(t, m, false)
 	m.spawn(c.write)
@@ -275,6 +282,7 @@ func TestPeerThatReadsNoAnswersIsCutOff(t *testing.T) {
 }
 
 func TestRequestIDsSkipThoseThatStillWait(t *testing.T) {
+	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0))
 	c, _ := pipeConn(t, m, true)
 	send := func() *call {

@@ -8,14 +8,14 @@ import (
 // What a request can end with; branch with errors.Is. The comment says whether
 // the peer may have executed the request.
 var (
-	ErrNotConnected   = errors.New("peer is not connected")       // not executed
-	ErrBusy           = errors.New("too much is waiting already") // not executed
-	ErrNoGroup        = errors.New("group does not run there")    // not executed
-	ErrNoHandler      = errors.New("kind has no handler there")   // not executed
-	ErrTooLarge       = errors.New("frame is too large")          // not executed
-	ErrConnectionLost = errors.New("connection lost")             // unknown
-	ErrTimeout        = errors.New("no answer in time")           // unknown
-	ErrClosed         = errors.New("transport is closed")         // unknown
+	ErrNotConnected   = errors.New("peer is not connected")                   // not executed
+	ErrBusy           = errors.New("queue is full")                           // not executed
+	ErrNoGroup        = errors.New("group is not running on the peer")        // not executed
+	ErrNoHandler      = errors.New("peer has no handler for this frame kind") // not executed
+	ErrTooLarge       = errors.New("frame is too large")                      // not executed
+	ErrConnectionLost = errors.New("connection lost")                         // unknown
+	ErrTimeout        = errors.New("timeout")                                 // unknown
+	ErrClosed         = errors.New("transport is closed")                     // unknown
 	ErrSuperseded     = errors.New("superseded by a newer snapshot")
 )
 

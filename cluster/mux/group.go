@@ -213,7 +213,7 @@ func (t *Transport) end() {
 }
 
 // errElse: a request is for another incarnation of the peer or of its replica.
-var errElse = errors.New("it runs as another incarnation")
+var errElse = errors.New("peer is running as another incarnation")
 
 // decode reads a request of peer that is for this incarnation of the replica.
 func (t *Transport) decode(kind Kind, body, peer []byte) (raft.WithRPCHeader, error) {
@@ -226,7 +226,7 @@ func (t *Transport) decode(kind Kind, body, peer []byte) (raft.WithRPCHeader, er
 		return nil, err
 	}
 	if id := request.GetRPCHeader().ID; !bytes.Equal(id, peer) && serverid.Peer(raft.ServerID(id)) != string(peer) {
-		return nil, fmt.Errorf("raft server %q speaks on the connection of %s", id, peer)
+		return nil, fmt.Errorf("request from raft server %q on the connection of %s", id, peer)
 	}
 	return request, nil
 }

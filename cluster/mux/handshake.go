@@ -73,7 +73,7 @@ func decodeHello(b []byte) (h hello, err error) {
 		if v > handshakeVersion {
 			older = "this node"
 		}
-		return h, fmt.Errorf("handshake version %d, this node speaks %d: %s runs an earlier release that cannot work with the other, stop it and start it with the release of the others", v, handshakeVersion, older)
+		return h, fmt.Errorf("handshake version %d, this node speaks %d: %s runs an earlier release that is incompatible, restart it with the same release as the other nodes", v, handshakeVersion, older)
 	}
 	h.purpose = purpose(c.Byte())
 	h.dialer, h.target, h.cluster = c.String(), c.String(), c.String()
@@ -186,22 +186,22 @@ func (m *Mux) greet(nc net.Conn, target string, why purpose) (r remote, err erro
 	h := hello{purpose: why, dialer: m.cfg.Self, target: target, cluster: m.clusterID(), nonce: m.newNonce()}
 	first := h.encode()
 	if err := writeMessage(nc, first); err != nil {
-		return r, fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("handshake with %s: %w", target, err)
 	}
 	second, err := readReply(nc, target)
 	if err != nil {
 		if refused := (*RefusedError)(nil); errors.As(err, &refused) {
 			refused.Evicted = false // whoever says so has proven nothing yet
 		}
-		return r, fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("handshake with %s: %w", target, err)
 	}
 	c, signed, proof, err := decodeChallenge(second)
 	if err != nil {
-		return r, fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("handshake with %s: %w", target, err)
 	}
 	binding, err := channelBinding(nc)
 	if err != nil {
-		return r, fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("handshake with %s: %w", target, err)
 	}
 	secret := m.cfg.behind(proof, "acceptor", first, signed, binding)
 	if reason := m.judgeChallenge(&c, target, secret); reason != "" {
@@ -217,7 +217,7 @@ func (m *Mux) greet(nc net.Conn, target string, why purpose) (r remote, err erro
 		return err
 	})
 	if err != nil {
-		return r, fmt.Errorf("greet %s: %w", target, err)
+		return r, fmt.Errorf("handshake with %s: %w", target, err)
 	}
 	return r, nil
 }
@@ -227,7 +227,7 @@ func (m *Mux) judgeChallenge(c *challenge, target string, secret []byte) (reason
 	case secret == nil:
 		return "wrong secret: the two nodes have different cluster secrets"
 	case c.acceptor != target:
-		return fmt.Sprintf("wrong peer: %s answers instead of %s", c.acceptor, target)
+		return fmt.Sprintf("wrong peer: reached %s instead of %s", c.acceptor, target)
 	case clustersDiffer(c.cluster, m.clusterID()):
 		return fmt.Sprintf("wrong cluster: peer belongs to %s, this node to %s", c.cluster, m.clusterID())
 	}
@@ -257,16 +257,16 @@ func (m *Mux) welcome(nc net.Conn) (hello, error) {
 	c := challenge{acceptor: m.cfg.Self, cluster: m.clusterID(), nonce: m.newNonce()}
 	binding, err := channelBinding(nc)
 	if err != nil {
-		return h, fmt.Errorf("welcome %s: %w", h.dialer, err)
+		return h, fmt.Errorf("accept handshake from %s: %w", h.dialer, err)
 	}
 	signed := c.encode()
 	second := slices.Concat(signed, prove(m.cfg.Secret, "acceptor", first, signed, binding))
 	if err := writeMessage(nc, second); err != nil {
-		return h, fmt.Errorf("welcome %s: %w", h.dialer, err)
+		return h, fmt.Errorf("accept handshake from %s: %w", h.dialer, err)
 	}
 	proof, err := readReply(nc, h.dialer)
 	if err != nil {
-		return h, fmt.Errorf("welcome %s: %w", h.dialer, err)
+		return h, fmt.Errorf("accept handshake from %s: %w", h.dialer, err)
 	}
 	if m.cfg.behind(proof[1:], "dialer", first, second, binding) == nil {
 		reason := "wrong secret: the two nodes have different cluster secrets"
@@ -280,7 +280,7 @@ func (m *Mux) welcome(nc net.Conn) (hello, error) {
 	}
 	h.process, err = m.admit(&Contact{Peer: h.dialer, nc: nc}, h.nonce, func() error { return writeMessage(nc, []byte{verdictOK}) })
 	if err != nil {
-		return h, fmt.Errorf("welcome %s: %w", h.dialer, err)
+		return h, fmt.Errorf("accept handshake from %s: %w", h.dialer, err)
 	}
 	return h, nil
 }
@@ -342,7 +342,7 @@ func (m *Mux) connect(ctx context.Context, addr, target string, why purpose) (nc
 		r, err = m.greet(nc, target, why)
 	}
 	if !stop() && err == nil {
-		err = fmt.Errorf("greet %s: %w", target, context.Cause(ctx))
+		err = fmt.Errorf("handshake with %s: %w", target, context.Cause(ctx))
 	}
 	if err != nil {
 		_ = raw.Close()

@@ -31,6 +31,7 @@ func eventsOf(m *Mux, kind EventKind) <-chan Event {
 }
 
 func TestHandshakeRefusesWithAReason(t *testing.T) {
+	t.Parallel()
 	cases := map[string]struct {
 		a, b   func(*Config)
 		reason string
@@ -69,6 +70,7 @@ func TestHandshakeRefusesWithAReason(t *testing.T) {
 
 // TestTheSecretChangesNodeByNode: at any time, some nodes are a step ahead of the others.
 func TestTheSecretChangesNodeByNode(t *testing.T) {
+	t.Parallel()
 	before, after := testSecret, []byte("the secret of tomorrow")
 	steps := []struct{ secret, other []byte }{{before, nil}, {before, after}, {after, before}, {after, nil}}
 	for i := range steps[1:] {
@@ -89,6 +91,7 @@ func TestTheSecretChangesNodeByNode(t *testing.T) {
 }
 
 func TestClusterIDCountsOnlyWhenBothHaveOne(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a := newTestMux(t, d, peerID(0))
 	b := newTestMux(t, d, peerID(1), func(c *Config) { c.ClusterID = "blue" })
@@ -117,6 +120,7 @@ func TestClusterIDCountsOnlyWhenBothHaveOne(t *testing.T) {
 }
 
 func TestStrangersAreCutOff(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a := newTestMux(t, d, peerID(0), func(c *Config) { c.DialTimeout = 300 * time.Millisecond })
 	b := newTestMux(t, d, peerID(1), func(c *Config) { c.DialTimeout = 5 * time.Second })
@@ -183,6 +187,7 @@ func certified(t *testing.T, a *tlstest.Authority, node string) func(*Config) {
 }
 
 func TestMutualTLSBindsCertificateToNode(t *testing.T) {
+	t.Parallel()
 	ca, d := tlstest.New(t), newDirectory()
 	patient := func(c *Config) { c.DialTimeout, c.QuickDial = 10*time.Second, 10*time.Second }
 	a := newTestMux(t, d, peerID(0), certified(t, ca, "n0"), patient)
@@ -201,6 +206,7 @@ func TestMutualTLSBindsCertificateToNode(t *testing.T) {
 }
 
 func TestWhyTwoNodesHaveNoTLSSessionIsTold(t *testing.T) {
+	t.Parallel()
 	ca, other, d := tlstest.New(t), tlstest.New(t), newDirectory()
 	patient := func(c *Config) { c.DialTimeout, c.QuickDial = 10*time.Second, 10*time.Second }
 	newTestMux(t, d, peerID(0), certified(t, ca, "n0"), patient)
@@ -223,6 +229,7 @@ func TestWhyTwoNodesHaveNoTLSSessionIsTold(t *testing.T) {
 
 // TestCertificateThatOthersDoNotAcceptIsTold: its owner trusts the others.
 func TestCertificateThatOthersDoNotAcceptIsTold(t *testing.T) {
+	t.Parallel()
 	ca, d := tlstest.New(t), newDirectory()
 	patient := func(c *Config) { c.DialTimeout, c.QuickDial = 10*time.Second, 10*time.Second }
 	newTestMux(t, d, peerID(0), certified(t, ca, "n0"), patient)
@@ -242,6 +249,7 @@ func TestCertificateThatOthersDoNotAcceptIsTold(t *testing.T) {
 
 // TestExpiredCertificateOfAPeerIsAFewLines: nodes try again for as long as it lasts.
 func TestExpiredCertificateOfAPeerIsAFewLines(t *testing.T) {
+	t.Parallel()
 	ca, d := tlstest.New(t), newDirectory()
 	var said bytes.Buffer
 	log := obs.NewLog(&said, obs.Text, slog.LevelInfo)
@@ -280,6 +288,7 @@ func TestExpiredCertificateOfAPeerIsAFewLines(t *testing.T) {
 }
 
 func TestEvictedPeerIsCutOffAndTold(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	d.set(peerID(0), a.Addr().String())

@@ -58,6 +58,7 @@ func testLogger() *slog.Logger {
 func newTestMux(t testing.TB, d *directory, self string, change ...func(*Config)) *Mux {
 	t.Helper()
 	cfg := Config{Self: self, Listen: "127.0.0.1:0", Secret: testSecret}
+	cfg.DialTimeout, cfg.QuickDial = 4*time.Second, 4*time.Second // the first call must not fail on a busy machine
 	for _, f := range change {
 		f(&cfg)
 	}

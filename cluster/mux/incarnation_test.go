@@ -57,6 +57,7 @@ func connected(t *testing.T, m *Mux, peer string) {
 // members still send to the one that was here before, and whatever of it was delayed,
 // changes neither term nor vote nor log of the one that is here now.
 func TestMessagesForAnotherIncarnationOfAReplicaNeverReachIt(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	r := &replica{fsm: &recorder{}, store: raft.NewInmemStore(), snaps: raft.NewInmemSnapshotStore()}
@@ -94,6 +95,7 @@ func TestMessagesForAnotherIncarnationOfAReplicaNeverReachIt(t *testing.T) {
 // TestRequestThatWaitedForAnotherIncarnationIsNotItsSuccessors: it came while the one
 // before was still open, and raft had not taken it.
 func TestRequestThatWaitedForAnotherIncarnationIsNotItsSuccessors(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	old := b.Group(1) // whose raft never comes

@@ -53,6 +53,7 @@ func linked() (self, peer *raft.InmemTransport) {
 // TestRaftJudgesACandidateWithoutAnIDByItsLog is why serveRaft takes the id out of a request
 // for a vote.
 func TestRaftJudgesACandidateWithoutAnIDByItsLog(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		self, peer := linked()
 		startRaft(t, self, "self", playedPeer)
@@ -82,6 +83,7 @@ func TestRaftJudgesACandidateWithoutAnIDByItsLog(t *testing.T) {
 // TestRaftStandsWhoeverTellsItTo is what Campaign relies on: the request comes from no leader, and
 // the election that follows has no pre-vote and is not refused by those who know a leader.
 func TestRaftStandsWhoeverTellsItTo(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		self, peer := linked()
 		r := startRaft(t, self, "self", playedPeer)
@@ -133,6 +135,7 @@ func (s *shortener) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, args *r
 // TestRaftGoesOnBehindTheEntriesThatWereSent is what AppendEntries relies on when it cuts
 // args.Entries: raft must neither count the others as replicated nor leave them out.
 func TestRaftGoesOnBehindTheEntriesThatWereSent(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		self, peer := linked()
 		trans := &shortener{InmemTransport: self}

@@ -12,6 +12,7 @@ import (
 type metrics struct {
 	framesIn, framesOut prometheus.Counter
 	bytesIn, bytesOut   prometheus.Counter
+	crossZone           prometheus.Counter
 	writes              prometheus.Counter
 	dialFailures        prometheus.Counter
 	connects            *prometheus.CounterVec // peer
@@ -42,19 +43,20 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		framesOut:     counter("frames_sent_total", "Frames written to all connections."),
 		bytesIn:       counter("received_bytes_total", "Bytes read from all connections, streams excluded."),
 		bytesOut:      counter("sent_bytes_total", "Bytes written to all connections, streams excluded."),
-		writes:        counter("writes_total", "Write system calls; frames sent per write is how well they gather."),
-		dialFailures:  counter("dial_failures_total", "Attempts to connect that failed."),
+		crossZone:     counter("cross_zone_sent_bytes_total", "Bytes sent to nodes in other zones, including streams, excluding TLS and TCP/IP overhead."),
+		writes:        counter("writes_total", "Write system calls. Frames sent per write shows how well frames are batched."),
+		dialFailures:  counter("dial_failures_total", "Failed connection attempts."),
 		connects:      counters("connects_total", "Connections made to a peer; all but the first are reconnects.", "peer"),
-		refused:       counter("refused_total", "Connections of others that our handshake refused."),
-		busy:          counters("busy_total", "Requests refused because something is full.", "where"),
+		refused:       counter("refused_total", "Inbound connections rejected during the handshake."),
+		busy:          counters("busy_total", "Requests rejected because a queue or limit was exhausted.", "where"),
 		dropped:       counters("dropped_total", "Frames and events dropped.", "why"),
-		events:        counters("events_total", "Events about peers.", "kind"),
+		events:        counters("events_total", "Peer connection events.", "kind"),
 		snapshots:     counters("snapshots_total", "Raft snapshots sent and received, by result.", "direction", "result"),
 		snapshotBytes: counters("snapshot_bytes_total", "Bytes of raft snapshots sent and received.", "direction"),
 		connections:   gauge("connections", "Connections that are up, both directions, streams excluded."),
 		streams:       gauge("streams", "Streams that are open, both directions."),
 		rtt: f.NewGaugeVec(prometheus.GaugeOpts{Name: "sluice_mux_round_trip_seconds",
-			Help: "Smoothed round trip of pings."}, []string{"peer"}),
+			Help: "Smoothed round-trip time of pings."}, []string{"peer"}),
 	}
 	obs.Begin(m.busy, "handshakes", "write queue", "calls", "handlers", "peer", "group", "streams")
 	obs.Begin(m.dropped, "incarnation", "late answer", "replica", "malformed", "event")
@@ -66,6 +68,13 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 	obs.Begin(m.snapshotBytes, "sent", "received")
 	return m
+}
+
+// countCrossZone counts bytes that were sent to a peer, if it is in another zone.
+func (m *Mux) countCrossZone(peer string, bytes int) {
+	if m.cfg.CrossZone != nil && m.cfg.CrossZone(peer) {
+		m.metrics.crossZone.Add(float64(bytes))
+	}
 }
 
 // forget drops the series of a peer.

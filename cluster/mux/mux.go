@@ -315,7 +315,7 @@ func (m *Mux) register(c *conn) bool {
 		c.fail(&RefusedError{Peer: c.peer, Reason: "the peer was evicted from the cluster"})
 	}
 	if old != nil {
-		old.fail(errors.New("peer has made a new connection"))
+		old.fail(errors.New("peer opened a new connection"))
 	}
 	return true
 }
@@ -372,7 +372,7 @@ func (m *Mux) Close() error {
 	m.events.close()
 	m.wg.Wait()
 	if err != nil {
-		return fmt.Errorf("close listener for peers: %w", err)
+		return fmt.Errorf("close peer listener: %w", err)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // oneSided is told when one end begins with TLS and the other one does not.
-const oneSided = "one of the two nodes has cluster.tls and the other one has not: set it on all nodes or on none"
+const oneSided = "only one of the two nodes has cluster.tls: set it on all nodes or on none"
 
 // errCallerEncrypts is what a node without TLS reads from one that has it.
 var errCallerEncrypts = errors.New(oneSided)
@@ -34,7 +34,7 @@ func tlsReason(err error) string {
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return oneSided
 	case notAccepted(err):
-		return "the other node does not accept this node's certificate (" + err.Error() + "): sluice config validate looks for the reason"
+		return "the other node does not accept this node's certificate (" + err.Error() + "): run sluice config validate to find the cause"
 	}
 	return "tls: " + err.Error()
 }

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // peersMax bounds the peers we keep a connection to: incarnations of a cluster
@@ -138,7 +139,7 @@ func (p *peer) run() {
 	for p.pause(backoff) {
 		c, err := p.attempt()
 		if err != nil {
-			backoff = min(max(2*backoff, p.m.cfg.RedialMin), p.m.cfg.RedialMax)
+			backoff = retry.Next(backoff, p.m.cfg.RedialMin, p.m.cfg.RedialMax)
 			if p.failed(err) {
 				backoff = 0
 			}
@@ -163,7 +164,7 @@ func (p *peer) run() {
 // pause waits until the next attempt is due: after the backoff (0.5 to 1.5 times,
 // so that nodes do not dial in step) or when a call begins one. false: no more.
 func (p *peer) pause(backoff time.Duration) bool {
-	timer := time.NewTimer(backoff/2 + time.Duration(rand.Int64N(int64(backoff)+1)))
+	timer := time.NewTimer(retry.Spread(backoff))
 	defer timer.Stop()
 	select {
 	case <-p.m.done:

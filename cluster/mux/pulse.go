@@ -9,7 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/tick"
 )
 
-var errSilent = errors.New("peer is silent")
+var errSilent = errors.New("peer is not responding")
 
 // looksPerPing is how often silence is judged between two pings, once an answer is overdue: a peer is
 // announced a twentieth of a second after SilentAfter, not at the next ping.
@@ -86,7 +86,7 @@ func (m *Mux) judge(c *conn, now int64) {
 	case quiet > m.cfg.SilentAfter:
 		c.quiet.Store(true)
 		if !c.silent.Swap(true) {
-			m.logger.Warn("peer is silent", "peer", c.peer, "dur", quiet)
+			m.logger.Warn("peer is not responding", "peer", c.peer, "dur", quiet)
 			m.emit(Event{Peer: c.peer, Kind: Silent})
 		}
 	case quiet > m.cfg.QuietAfter:

@@ -8,12 +8,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestEightGroupsReplicateOverOneConnectionPerPair(t *testing.T) {
+	t.Parallel()
 	const groups, entries = 8, 50
 	rc := newRaftCluster(t, 3, groups)
 	for g := uint32(1); g <= groups; g++ {
@@ -43,6 +47,7 @@ func TestEightGroupsReplicateOverOneConnectionPerPair(t *testing.T) {
 }
 
 func TestPokedFollowerLeadsAtOnce(t *testing.T) {
+	t.Parallel()
 	rc := newRaftCluster(t, 3, 1)
 	l := rc.leader(t, 1)
 	if err := rc.replicas[l][1].Apply([]byte("x"), 5*time.Second).Error(); err != nil {
@@ -92,6 +97,7 @@ func lagging(t *testing.T, size int, change ...func(*Config)) *raftCluster {
 // TestHeartbeatsGoOnWhile64MiBAreInstalled has real rafts; how long a heartbeat
 // takes meanwhile is what BenchmarkHeartbeat measures.
 func TestHeartbeatsGoOnWhile64MiBAreInstalled(t *testing.T) {
+	testenv.Long(t)
 	const size = 64 << 20
 	rc := lagging(t, size, func(c *Config) { c.SnapshotBytesPerSecond = size }) // longer than a heartbeat waits for company
 	leader := rc.leader(t, 1, 2)
@@ -165,6 +171,7 @@ func company(t testing.TB, from, to *Mux) (stop func()) {
 }
 
 func TestSnapshotRateIsLimited(t *testing.T) {
+	t.Parallel()
 	rc := lagging(t, 2<<20, func(c *Config) { c.SnapshotBytesPerSecond = 4 << 20 })
 	start := time.Now()
 	rc.replicas[2][1] = startReplica(t, rc.muxes[2], 1, nil)
@@ -180,6 +187,7 @@ func TestSnapshotRateIsLimited(t *testing.T) {
 }
 
 func TestRestartedNodeCatchesUpAtANewAddress(t *testing.T) {
+	t.Parallel()
 	const groups = 8
 	rc := newRaftCluster(t, 3, groups)
 	rc.apply(t, "before")
@@ -207,6 +215,7 @@ func TestRestartedNodeCatchesUpAtANewAddress(t *testing.T) {
 // TestReplicaThatAbstainsIsNotHeardInElections: neither of the two that are left is
 // elected while one of them abstains, whichever stands, and raft is told nothing.
 func TestReplicaThatAbstainsIsNotHeardInElections(t *testing.T) {
+	t.Parallel()
 	rc := newRaftCluster(t, 3, 1)
 	rc.apply(t, "first")
 	l := rc.leader(t, 1)
@@ -247,8 +256,16 @@ func TestReplicaThatAbstainsIsNotHeardInElections(t *testing.T) {
 // log when it comes back. An append without entries must not make it commit that, and raft commits
 // all that it has up to the leader's commit index.
 func TestQuestionsToALateReplicaCommitNothing(t *testing.T) {
-	d := newDirectory()
-	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
+	t.Parallel()
+	synctest.Test(t, probeLateReplica)
+}
+
+// probeLateReplica needs simulated time: the replica must start after the first append has failed.
+func probeLateReplica(t *testing.T) {
+	n := newSimNet()
+	a, b := newSimMux(t, n, peerID(0)), newSimMux(t, n, peerID(1))
+	defer a.Close()
+	defer b.Close()
 	b.Handle(64, echo)
 	if _, err := a.Call(t.Context(), peerID(1), 64, 0, nil); err != nil { // a connection, and no replica
 		t.Fatal(err)

@@ -240,7 +240,7 @@ func decodeRequest(kind Kind, b, peer []byte) (raft.WithRPCHeader, error) {
 		}
 		return r, c.end()
 	}
-	return nil, fmt.Errorf("kind %d is no raft request", kind)
+	return nil, fmt.Errorf("kind %d is not a raft request", kind)
 }
 
 // encodeResponse appends raft's answer to b.
@@ -262,7 +262,7 @@ func encodeResponse(b []byte, response any, self []byte) ([]byte, error) {
 		b = appendRPCHeader(b, bit(r.Success, boolFirst), &r.RPCHeader, nil, self)
 		return binary.AppendUvarint(b, r.Term), nil
 	}
-	return b, fmt.Errorf("raft answered with %T", response)
+	return b, fmt.Errorf("unexpected raft response %T", response)
 }
 
 // decodeResponse fills response from b, which may be reused afterwards.

@@ -58,6 +58,7 @@ var requestKinds = map[Kind]raft.WithRPCHeader{
 }
 
 func TestEveryFieldOfRaftRequestsSurvives(t *testing.T) {
+	t.Parallel()
 	for kind, request := range requestKinds {
 		seed := 0
 		fill(t, reflect.ValueOf(request).Elem(), &seed)
@@ -73,6 +74,7 @@ func TestEveryFieldOfRaftRequestsSurvives(t *testing.T) {
 }
 
 func TestEveryFieldOfRaftResponsesSurvives(t *testing.T) {
+	t.Parallel()
 	for _, response := range []any{new(raft.AppendEntriesResponse), new(raft.RequestVoteResponse), new(raft.RequestPreVoteResponse),
 		new(raft.TimeoutNowResponse), new(raft.InstallSnapshotResponse)} {
 		seed := 0
@@ -93,6 +95,7 @@ func TestEveryFieldOfRaftResponsesSurvives(t *testing.T) {
 }
 
 func TestOwnPeerIDCostsNoBytes(t *testing.T) {
+	t.Parallel()
 	h := raft.RPCHeader{ProtocolVersion: 3, ID: testPeer, Addr: testPeer}
 	a := &raft.AppendEntriesRequest{RPCHeader: h, Term: 5, Leader: testPeer}
 	b := encodeRequest(nil, a, testPeer)

@@ -25,7 +25,7 @@ func (t tap) Read(p []byte) (int, error) {
 }
 
 // errSpoke ends a connection whose peer breaks the protocol.
-var errSpoke = errors.New("peer breaks the protocol")
+var errSpoke = errors.New("protocol violation by peer")
 
 // read runs until the connection ends and returns why.
 func (c *conn) read() error {
@@ -98,7 +98,7 @@ func (c *conn) dispatch(h header, body []byte, owned bool) error {
 		return nil
 	}
 	if h.response != c.dialed {
-		return fmt.Errorf("frame of kind %d goes the wrong way: %w", h.kind, errSpoke)
+		return fmt.Errorf("frame of kind %d sent in the wrong direction: %w", h.kind, errSpoke)
 	}
 	if h.response {
 		return c.answered(h, body, owned)

@@ -122,6 +122,7 @@ func newSimMux(t *testing.T, n *simNet, self string, change ...func(*Config)) *M
 }
 
 func TestSilenceIsAnnouncedThenClosedThenHealed(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newSimNet()
 		a, b := newSimMux(t, n, peerID(0)), newSimMux(t, n, peerID(1))
@@ -191,6 +192,7 @@ func TestSilenceIsAnnouncedThenClosedThenHealed(t *testing.T) {
 }
 
 func TestShortSilenceEndsWithUp(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newSimNet()
 		a, b := newSimMux(t, n, peerID(0)), newSimMux(t, n, peerID(1))
@@ -217,6 +219,7 @@ func TestShortSilenceEndsWithUp(t *testing.T) {
 }
 
 func TestForgottenPeerIsDialedAgainOnDemand(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newSimNet()
 		a := newSimMux(t, n, peerID(0))
@@ -291,6 +294,7 @@ func (s *simRaft) close(t *testing.T) {
 
 // Raft itself runs in the bubble: a fail-over of simulated seconds.
 func TestRaftFailsOverInSimulatedTime(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimRaft(t)
 		defer s.close(t)
@@ -315,6 +319,7 @@ func TestRaftFailsOverInSimulatedTime(t *testing.T) {
 // Without AppendHold raft's own backoff made a follower wait for 6 to 8 s after
 // an outage of 20 s or more.
 func TestFollowerCatchesUpAtOnceAfterALongOutage(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimRaft(t, func(c *Config) { c.AppendHold = 30 * time.Second })
 		leader := s.leader(-1)
@@ -351,6 +356,7 @@ func TestFollowerCatchesUpAtOnceAfterALongOutage(t *testing.T) {
 // its replicas run. Raft's own backoff left them behind for as long again, so that the death of
 // a second node in that time stopped the group for seconds.
 func TestFollowerCatchesUpAtOnceWhenItsReplicaOpensLate(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimRaft(t)
 		defer s.close(t)
@@ -380,6 +386,7 @@ func TestFollowerCatchesUpAtOnceWhenItsReplicaOpensLate(t *testing.T) {
 // company, no longer than a tick each way, and for nobody once something
 // else is sent.
 func TestHeartbeatsOfManyGroupsShareWrites(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const groups = 50
 		n := newSimNet()
@@ -440,6 +447,7 @@ func TestHeartbeatsOfManyGroupsShareWrites(t *testing.T) {
 // leader dies before that one hears of it: the two are a majority, and the one
 // that lags has to vote for a server that it knows as a non-voter.
 func TestVoterThatALaggardDoesNotKnowAsOneIsElected(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimRaft(t)
 		defer s.close(t)
@@ -474,6 +482,7 @@ func TestVoterThatALaggardDoesNotKnowAsOneIsElected(t *testing.T) {
 }
 
 func TestCallsToAQuietPeerThatIsGivenUpFailAtOnce(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newSimNet()
 		a, b := newSimMux(t, n, peerID(0)), newSimMux(t, n, peerID(1))

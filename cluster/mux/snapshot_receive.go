@@ -321,13 +321,13 @@ func (m *Mux) admitSnapshot(peer string, h header, first []byte) (*Transport, *i
 }
 
 // errKnown: all that a snapshot holds is committed here.
-var errKnown = errors.New("snapshot holds nothing new")
+var errKnown = errors.New("snapshot contains no new entries")
 
 // answerKnown tells the sender of a snapshot that holds nothing new that the
 // replica has it, without having read it.
 func (m *Mux) answerKnown(s *Stream, h header, r *raft.InstallSnapshotRequest) {
 	m.metrics.snapshots.WithLabelValues("received", "known").Inc()
-	m.logger.Info("a snapshot holds nothing new", "peer", string(r.ID), "group", h.group, "index", r.LastLogIndex)
+	m.logger.Info("received snapshot contains no new entries", "peer", string(r.ID), "group", h.group, "index", r.LastLogIndex)
 	answer, err := encodeResponse(nil, &raft.InstallSnapshotResponse{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: m.self, Addr: m.self}, Term: r.Term, Success: true,
 	}, m.self)

@@ -105,7 +105,7 @@ type outgoing struct {
 }
 
 // errBroken marks what a new connection may mend.
-var errBroken = errors.New("stream broke")
+var errBroken = errors.New("stream interrupted")
 
 // run sends, again where the follower is after a broken connection, until there
 // is an answer.
@@ -186,7 +186,7 @@ func (o *outgoing) open() (*Stream, int64, error) {
 	}
 	if c.end() != nil || have > o.read || have < base {
 		_ = s.Close()
-		return nil, 0, fmt.Errorf("follower goes on from byte %d of %d: %w", have, o.read, errSpoke)
+		return nil, 0, fmt.Errorf("follower resumes at byte %d of %d: %w", have, o.read, errSpoke)
 	}
 	return s, have, nil
 }
@@ -244,7 +244,7 @@ func (o *outgoing) copy(s *Stream, have int64) error {
 		b := o.piece(have)
 		if l := o.t.m.limiter; l != nil {
 			if err := l.WaitN(context.Background(), len(b)); err != nil {
-				return fmt.Errorf("limit the rate: %w", err)
+				return fmt.Errorf("wait for rate limiter: %w", err)
 			}
 		}
 		if _, err := s.Write(b); err != nil {

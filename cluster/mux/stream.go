@@ -69,7 +69,7 @@ func (m *Mux) openStream(ctx context.Context, peer string, kind Kind, group uint
 	if err != nil {
 		return nil, nil, fmt.Errorf("open stream: %w: %w", ErrNotConnected, err)
 	}
-	s, ok := m.newStream(nc)
+	s, ok := m.newStream(nc, peer)
 	if !ok {
 		return nil, nil, fmt.Errorf("open stream to %s: %w", peer, ErrClosed)
 	}
@@ -90,18 +90,19 @@ func (m *Mux) openStream(ctx context.Context, peer string, kind Kind, group uint
 type Stream struct {
 	m    *Mux
 	nc   net.Conn
+	peer string
 	once sync.Once
 	free func() // takes it off the Mux
 }
 
 // newStream adopts nc; false after Close.
-func (m *Mux) newStream(nc net.Conn) (*Stream, bool) {
+func (m *Mux) newStream(nc net.Conn, peer string) (*Stream, bool) {
 	release, ok := m.adopt(nc)
 	if !ok {
 		return nil, false
 	}
 	m.metrics.streams.Inc()
-	return &Stream{m: m, nc: nc, free: release}, true
+	return &Stream{m: m, nc: nc, peer: peer, free: release}, true
 }
 
 // Read implements io.Reader.
@@ -118,6 +119,7 @@ func (s *Stream) Write(p []byte) (n int, err error) {
 		k, err = s.nc.Write(p[:min(len(p), writeChunk)])
 		n, p = n+k, p[k:]
 	}
+	s.m.countCrossZone(s.peer, n)
 	return n, err
 }
 
@@ -184,14 +186,14 @@ func (s *Stream) readFrame(bytesMax int) (h header, body []byte, err error) {
 func (m *Mux) serveStream(nc net.Conn, peer string) {
 	defer m.streams.Add(-1)
 	over := m.streams.Add(1) > streamsMax
-	s, ok := m.newStream(nc)
+	s, ok := m.newStream(nc, peer)
 	if !ok {
 		return
 	}
 	defer func() { _ = s.Close() }()
 	h, first, err := s.readFrame(streamHeaderBytesMax + headerBytes)
 	if err != nil || h.response {
-		m.logger.Debug("stream did not begin", "peer", peer, "err", err)
+		m.logger.Debug("cannot start stream", "peer", peer, "err", err)
 		return
 	}
 	_, h.incarnation, _ = ParsePeer(peer)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestStreamCarriesHeaderAndBytesBothWays(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	b.HandleStream(70, func(from string, group uint32, header []byte, s io.ReadWriteCloser) {
@@ -56,6 +57,7 @@ func TestStreamCarriesHeaderAndBytesBothWays(t *testing.T) {
 }
 
 func TestCloseEndsStreamsAndWaitsForTheirHandlers(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	var ended sync.WaitGroup
@@ -80,6 +82,7 @@ func TestCloseEndsStreamsAndWaitsForTheirHandlers(t *testing.T) {
 }
 
 func TestStreamOnWhichNothingMovesEnds(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a := newTestMux(t, d, peerID(0), func(c *Config) { c.StreamStall = 100 * time.Millisecond })
 	b := newTestMux(t, d, peerID(1))
@@ -113,6 +116,7 @@ func install(rpc raft.RPC) (int64, error) {
 }
 
 func TestNewerSnapshotEndsTheOlderOne(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	from, to := a.Group(1), b.Group(1)
@@ -148,6 +152,7 @@ func TestNewerSnapshotEndsTheOlderOne(t *testing.T) {
 }
 
 func TestDelayedDuplicateOfASnapshotIsRefused(t *testing.T) {
+	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0))
 	var all installs
 	current := func(from string, session, seq, term uint64) (*incoming, error) {
@@ -206,6 +211,7 @@ func (c *fragile) Write(p []byte) (int, error) {
 }
 
 func TestBrokenSnapshotGoesOnWhereItWas(t *testing.T) {
+	t.Parallel()
 	// A connection that breaks loses what is in its buffers, so each one must live
 	// for more than a window, or nothing that was sent need ever have arrived.
 	const size, life = 24 << 20, 4 * ackBytes
@@ -246,6 +252,7 @@ func TestBrokenSnapshotGoesOnWhereItWas(t *testing.T) {
 }
 
 func TestBytesOfAConnectionThatWasReplacedDoNotCount(t *testing.T) {
+	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0))
 	stream := func() (*Stream, net.Conn) {
 		here, there := net.Pipe()
@@ -281,6 +288,7 @@ func TestBytesOfAConnectionThatWasReplacedDoNotCount(t *testing.T) {
 }
 
 func TestSnapshotOfADeadSenderIsGivenUpAtOnce(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	eventually(t, "a connection", func() bool { a.Connect(peerID(1)); return b.hears(peerID(0)) })
@@ -307,6 +315,7 @@ func TestSnapshotOfADeadSenderIsGivenUpAtOnce(t *testing.T) {
 }
 
 func TestGateRefusesBeforeRaftSeesIt(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	target := raft.ServerAddress(peerID(1))
@@ -357,6 +366,7 @@ func TestGateRefusesBeforeRaftSeesIt(t *testing.T) {
 // TestKnownSnapshotIsAnsweredAndNotInstalled sends what the follower has, in one
 // piece and as a duplicate that comes late, and then something newer.
 func TestKnownSnapshotIsAnsweredAndNotInstalled(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	target := raft.ServerAddress(peerID(1))
@@ -390,6 +400,7 @@ func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 // TestHeartbeatsPassAStalledSnapshot stalls a snapshot in the middle and raft with
 // it, and sends heartbeats, of its group and of others, and votes of others.
 func TestHeartbeatsPassAStalledSnapshot(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	target := raft.ServerAddress(peerID(1))
@@ -455,6 +466,7 @@ func TestHeartbeatsPassAStalledSnapshot(t *testing.T) {
 }
 
 func TestFullGroupAnswersBusyAndClosingItAnswersTheRest(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	a, b := newTestMux(t, d, peerID(0)), newTestMux(t, d, peerID(1))
 	to := b.Group(1) // whose raft never comes
@@ -484,6 +496,7 @@ func TestFullGroupAnswersBusyAndClosingItAnswersTheRest(t *testing.T) {
 }
 
 func TestAppendLargerThanAFrameIsCut(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	small := func(c *Config) { c.FrameBytesMax = frameBytesMaxMin }
 	a, b := newTestMux(t, d, peerID(0), small), newTestMux(t, d, peerID(1), small)

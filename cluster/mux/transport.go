@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/internal/serverid"
 )
 
@@ -107,7 +108,7 @@ func (t *Transport) persist(target string, try func() error) error {
 	err = fmt.Errorf("reach %s: %w", target, ErrNotConnected)
 	end := time.NewTimer(t.m.cfg.AppendHold)
 	defer end.Stop()
-	for pause := persistPauseMin; ; pause = min(2*pause, persistPauseMax) {
+	for pause := persistPauseMin; ; pause = retry.Next(pause, persistPauseMin, persistPauseMax) {
 		select {
 		case <-p.connected():
 		case <-end.C:

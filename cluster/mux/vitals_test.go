@@ -7,6 +7,7 @@ import (
 )
 
 func TestPeersHearEachOthersVitals(t *testing.T) {
+	t.Parallel()
 	d := newDirectory()
 	m := newTestMux(t, d, peerID(0))
 	told := Vitals{Clock: 1_767_225_600_000_000, State: 5}
@@ -25,6 +26,7 @@ func TestPeersHearEachOthersVitals(t *testing.T) {
 
 // TestPingsOfOlderVersions have 8 bytes, and their answers are what they were sent.
 func TestPingsOfOlderVersions(t *testing.T) {
+	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0), func(c *Config) { c.Vitals = func() Vitals { return Vitals{Clock: 1, State: 1} } })
 	c, theirs := pipeConn(t, m, false)
 	m.spawn(c.write)

@@ -7,7 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/wire"
 )
 
-var errTrailing = errors.New("message has bytes behind its end")
+var errTrailing = errors.New("message has trailing bytes")
 
 // cursor reads the fields of a message. Byte fields alias it.
 type cursor struct{ wire.Reader }

@@ -97,6 +97,7 @@ func (c *conn) written(batch []*frame) {
 	}
 	c.m.metrics.framesOut.Add(float64(len(batch)))
 	c.m.metrics.bytesOut.Add(float64(total))
+	c.m.countCrossZone(c.peer, total)
 }
 
 // gatherer turns a batch into few writes.

@@ -22,7 +22,7 @@ const (
 const runningMax = 64
 
 // ErrUnknown is for a request that the other node does not know.
-var ErrUnknown = errors.New("an earlier version runs there, which does not know this request: upgrade that node")
+var ErrUnknown = errors.New("the node runs an earlier version that does not support this request: upgrade that node")
 
 // unknownText says so between nodes.
 const unknownText = "method not known"
@@ -129,7 +129,7 @@ func (m Method[Q, A]) Ask(ctx context.Context, n *Nodes, peer string, q Q) (a A,
 		return a, err
 	}
 	if err := json.Unmarshal(response, &a); err != nil {
-		return a, fmt.Errorf("decode response of %s to %s: %w", peer, m.Name, err)
+		return a, fmt.Errorf("decode response from %s to %s: %w", peer, m.Name, err)
 	}
 	return a, nil
 }
@@ -140,7 +140,7 @@ func (n *Nodes) call(ctx context.Context, peer, name string, bulk bool, request 
 		h, ok := n.methods[name]
 		n.mu.RUnlock()
 		if !ok {
-			return nil, fmt.Errorf("this node is starting, and does not answer %s yet", name)
+			return nil, fmt.Errorf("this node is starting and cannot serve %s yet", name)
 		}
 		return h(ctx, request)
 	}
@@ -171,7 +171,7 @@ func (m Method[Q, A]) AskAll(ctx context.Context, n *Nodes, peers []string, q Q)
 		wg.Go(func() {
 			a, err := m.Ask(ctx, n, peer, q)
 			if err != nil {
-				n.logger.Debug("a node does not answer", "method", m.Name, "peer", peer, "err", err)
+				n.logger.Debug("request to node failed", "method", m.Name, "peer", peer, "err", err)
 			}
 			out[i] = Answer[A]{peer, a, err}
 		})

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Raft's own timers are long, so that a busy CPU never causes an election. Campaigns make the
@@ -48,7 +50,7 @@ func (rt *Runtime) PeerDown(peer string) {
 		}
 		wait := time.Duration(r.rank(peer)) * Stagger
 		rt.Go(func() {
-			if !pause(r.ctx, wait) {
+			if !retry.Wait(r.ctx, wait) {
 				return
 			}
 			alive := r.LastContact().After(told) || rt.deps.Alive != nil && rt.deps.Alive(r.spec.Group) // it was not dead after all
@@ -86,7 +88,7 @@ func (r *Replica) reachesQuorum() bool {
 		if votes > len(voters)/2 {
 			return true
 		}
-		if !pause(r.ctx, reachEvery) {
+		if !retry.Wait(r.ctx, reachEvery) {
 			return false
 		}
 	}
@@ -171,7 +173,7 @@ func (rt *Runtime) leaders(ctx context.Context, lost []*Replica) map[uint32][]st
 // request has made it forget the dead leader, so nothing else would make it campaign for most of a
 // second.
 func (r *Replica) overtake(req raft.RequestVoteRequest) {
-	if !pause(r.ctx, overtakeAfter+time.Duration(r.rank(string(req.Addr)))*overtakeStagger) {
+	if !retry.Wait(r.ctx, overtakeAfter+time.Duration(r.rank(string(req.Addr)))*overtakeStagger) {
 		return
 	}
 	if r.Leader() != "" || r.State() != raft.Follower || r.CurrentTerm() != req.Term || !r.aheadOf(req.LastLogTerm, req.LastLogIndex) {

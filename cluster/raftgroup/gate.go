@@ -18,7 +18,7 @@ import (
 // it the group might stay without a leader for ever.
 
 // errGate answers who asks for the vote of a corrupt replica.
-var errGate = errors.New("the replica takes part in no election until it is repaired")
+var errGate = errors.New("the replica is excluded from elections until it is repaired")
 
 // Corrupt is what is corrupt in the replica and not repaired yet; nil: nothing.
 func (r *Replica) Corrupt() error {
@@ -44,9 +44,9 @@ func (r *Replica) gate() error {
 	r.mu.Unlock()
 	switch {
 	case why != nil && !said:
-		r.logger.Warn("replica gives no vote and stands in no election until it is repaired", "err", why)
+		r.logger.Warn("replica excluded from voting and elections until it is repaired", "err", why)
 	case why == nil && said:
-		r.logger.Info("replica is repaired and takes part in elections again")
+		r.logger.Info("replica repaired, taking part in elections again")
 	}
 	if why == nil || silence >= r.rt.cfg.GateMax || r.alone() {
 		return nil

@@ -21,7 +21,7 @@ func (rt *Runtime) rekey(ctx context.Context) {
 			continue
 		}
 		if err := store.Rekey(r.takeSnapshot); err != nil && r.ctx.Err() == nil {
-			r.logger.Warn("snapshot is not under the current encryption key yet, retrying", "err", err)
+			r.logger.Warn("snapshot is not encrypted with the current key yet, retrying", "err", err)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Two things leave a raft instance that is of no use any more, and only a new one helps:
@@ -46,7 +48,7 @@ func (r *Replica) Took(err error) {
 	case first == nil || first.term != term:
 		r.refusing.Store(&refusal{term, time.Now()})
 	case time.Since(first.at) >= transferMax:
-		r.Reopen("a transfer of the leadership does not end, and no entry is taken")
+		r.Reopen("a leadership transfer is stuck and blocks new entries")
 	}
 }
 
@@ -80,7 +82,7 @@ func (r *Replica) offered(req *raft.InstallSnapshotRequest) (known bool) {
 // installed implements Transport.OnSnapshot.
 func (r *Replica) installed(req *raft.InstallSnapshotRequest) {
 	if r.logEnd.replaced(req) {
-		r.Reopen("a snapshot has replaced its log, which reached as far")
+		r.Reopen("a snapshot replaced a log that already reached its index")
 	}
 }
 
@@ -94,14 +96,14 @@ func (r *Replica) Reopen(why string) {
 		if !r.spec.Shut(r) {
 			return
 		}
-		r.logger.Warn("replica is opened again", "reason", why)
-		for wait := reopenPause; ; wait = min(2*wait, reopenPauseMax) {
+		r.logger.Warn("reopening replica", "reason", why)
+		for wait := reopenPause; ; wait = retry.Next(wait, reopenPause, reopenPauseMax) {
 			err := r.spec.Reopen()
 			if err == nil {
 				return
 			}
-			r.logger.Error("replica cannot be opened again, trying again", "dur", wait, "err", err)
-			if !pause(r.rt.ctx, wait) {
+			r.logger.Error("cannot reopen replica, retrying", "dur", wait, "err", err)
+			if !retry.Wait(r.rt.ctx, wait) {
 				return
 			}
 		}

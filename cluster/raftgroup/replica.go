@@ -139,7 +139,10 @@ func (r *Replica) start() (err error) {
 	if k, ok := r.trans.(keeper); ok {
 		k.KeepAlive(r.Raft, rc.LeaderLeaseTimeout)
 	}
-	r.election = election{term: r.CurrentTerm()}
+	term := r.CurrentTerm()
+	r.mu.Lock()
+	r.election = election{term: term}
+	r.mu.Unlock()
 	r.opened.Store(true)
 	r.observe()
 	return nil

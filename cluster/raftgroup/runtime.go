@@ -186,18 +186,8 @@ func (rt *Runtime) all() []*Replica {
 	return out
 }
 
-// pause waits; false when ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 // ErrNotLeader answers what only a leader can do.
-var ErrNotLeader = errors.New("the replica does not lead its group")
+var ErrNotLeader = errors.New("the replica is not the leader of its group")
 
 // ErrClosed answers whoever waits for a raft that ends.
 var ErrClosed = errors.New("the replica is closed")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 )
 
@@ -55,7 +56,7 @@ func CorruptSnapshot(ctx context.Context, dir string, scrub Scrub) (name string,
 
 func (c Scrub) wait(ctx context.Context, bytes int) error {
 	if c.BytesPerSecond > 0 && bytes > 0 {
-		pause(ctx, time.Duration(float64(bytes)/float64(c.BytesPerSecond)*float64(time.Second)))
+		retry.Wait(ctx, time.Duration(float64(bytes)/float64(c.BytesPerSecond)*float64(time.Second)))
 	}
 	return ctx.Err()
 }
@@ -65,7 +66,7 @@ func (c Scrub) repeat(ctx context.Context, look func(context.Context) (content b
 	if c.Every <= 0 {
 		return
 	}
-	for next := c.Every; pause(ctx, next); {
+	for next := c.Every; retry.Wait(ctx, next); {
 		if next = c.Every; !look(ctx) {
 			next = min(c.Every, scrubRetry)
 		}
@@ -97,14 +98,14 @@ func (r *Replica) Scrub(ctx context.Context) bool {
 	case err == nil:
 		r.setCorrupt(nil)
 	case ctx.Err() == nil && !errors.Is(err, fs.ErrNotExist): // of descriptors, for example
-		r.logger.Warn("snapshot not read back", "err", err)
+		r.logger.Warn("cannot verify snapshot", "err", err)
 	}
 	return true
 }
 
 func (r *Replica) replaceSnapshot(c *CorruptError) bool {
 	if r.setCorrupt(c) {
-		r.logger.Error("snapshot is damaged: another one is taken of the state in memory", "err", c)
+		r.logger.Error("snapshot is damaged, taking a new one from the in-memory state", "err", c)
 		if r.rt.deps.OnCorrupt != nil {
 			r.rt.deps.OnCorrupt(c)
 		}
@@ -117,14 +118,14 @@ func (r *Replica) replaceSnapshot(c *CorruptError) bool {
 		var name string
 		if name, err = CorruptSnapshot(r.ctx, r.spec.Dir, Scrub{}); name == "" && err == nil {
 			r.setCorrupt(nil)
-			r.logger.Info("damaged snapshot replaced by one of the state in memory", "snapshot", c.Snapshot)
+			r.logger.Info("damaged snapshot replaced from the in-memory state", "snapshot", c.Snapshot)
 			return true
 		}
 	}
 	if r.ctx.Err() != nil {
 		return true // it is another replica's by now
 	}
-	r.logger.Error("damaged snapshot not replaced, trying again", "snapshot", c.Snapshot, "err", err)
+	r.logger.Error("cannot replace damaged snapshot, retrying", "snapshot", c.Snapshot, "err", err)
 	return false
 }
 

@@ -65,12 +65,12 @@ func CheckSnapshots(logger *slog.Logger, dir string, log raft.LogStore, spared f
 	}
 	first, last, err := ends(log)
 	if err != nil {
-		return "", fmt.Errorf("look for what is behind snapshot %s: %w", names[0].id, err)
+		return "", fmt.Errorf("read log range after snapshot %s: %w", names[0].id, err)
 	}
 	if first > upTo+1 || damage != nil && (first == 0 || last < reach) {
-		return names[0].id, errors.Join(damage, fmt.Errorf("the log has entries %d to %d, and the snapshots are good up to %d", first, last, upTo))
+		return names[0].id, errors.Join(damage, fmt.Errorf("the log has entries %d to %d, but valid snapshots only reach %d", first, last, upTo))
 	}
-	logger.Warn("latest snapshot cannot be used, the log reaches back to the one before", "dir", dir, "snapshot", names[0].id, "err", damage)
+	logger.Warn("latest snapshot is unusable, using the previous snapshot and the log", "dir", dir, "snapshot", names[0].id, "err", damage)
 	if damage != nil {
 		spared(damaged[0], damage)
 	}

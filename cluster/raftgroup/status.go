@@ -56,11 +56,11 @@ func (rt *Runtime) ask(ctx context.Context, peer string, groups ...uint32) ([]st
 	}
 	b, err := rt.deps.Ask(ctx, peer, b)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s about raft groups: %w", peer, err)
+		return nil, fmt.Errorf("query raft groups of %s: %w", peer, err)
 	}
 	a := wire.NewReader(b)
-	if err := format.CheckMessage("its answer", a.Byte(), wireVersion); err != nil {
-		return nil, fmt.Errorf("ask %s about raft groups: %w", peer, err)
+	if err := format.CheckMessage("its response", a.Byte(), wireVersion); err != nil {
+		return nil, fmt.Errorf("query raft groups of %s: %w", peer, err)
 	}
 	var out []status
 	for a.Len() > 0 && a.Err() == nil {

@@ -24,7 +24,7 @@ const (
 )
 
 // errNobody answers a transfer without a replica that could take the leadership.
-var errNobody = errors.New("no other voter can take it")
+var errNobody = errors.New("no other voter can take over")
 
 // server is a peer's member of the group.
 func (r *Replica) server(peer string) (raft.Server, error) {
@@ -33,7 +33,7 @@ func (r *Replica) server(peer string) (raft.Server, error) {
 			return srv, nil
 		}
 	}
-	return raft.Server{}, fmt.Errorf("%s is no member of %s", peer, r.spec.Name)
+	return raft.Server{}, fmt.Errorf("%s is not a member of %s", peer, r.spec.Name)
 }
 
 // TransferTo gives the leadership to a peer. It does nothing where the replica does not lead.
@@ -99,7 +99,7 @@ func (rt *Runtime) leaveDisk() (calm bool) {
 	}
 	if bad := rt.deps.BadDisk(); bad != rt.badDisk.Load() {
 		rt.badDisk.Store(bad)
-		rt.logger.Warn("leaders avoid a node whose disk is slow or full", "bad", bad)
+		rt.logger.Warn("disk health changed; leaders avoid a node whose disk is slow or full", "bad", bad)
 	}
 	if rt.badDisk.Load() {
 		rt.relieve(func(*Replica) bool { return true })
@@ -143,7 +143,7 @@ func (r *Replica) relieve() {
 			give = r.appoint
 		}
 		if err := give(context.WithoutCancel(r.ctx), p); err != nil { // raft answers while it runs
-			r.logger.Debug("leadership stays on a bad disk", "peer", p, "err", err)
+			r.logger.Debug("cannot move leadership away from a slow or full disk", "peer", p, "err", err)
 			continue
 		}
 		return

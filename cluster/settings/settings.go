@@ -119,9 +119,9 @@ func (s *Settings) check(kind string, old map[string]string, name, text string) 
 		var err error
 		switch _, exists := old[name]; {
 		case len(text) > k.BytesMax:
-			err = fmt.Errorf("%s %s has %d bytes, at most %d", kind, name, len(text), k.BytesMax)
+			err = fmt.Errorf("%s %s has %d bytes, at most %d are allowed", kind, name, len(text), k.BytesMax)
 		case !exists && len(texts) > k.Max:
-			err = fmt.Errorf("there are %d %s, which is the most: remove one, or put some together", k.Max, kind)
+			err = fmt.Errorf("the limit of %d %s has been reached: remove or merge some", k.Max, kind)
 		default:
 			err = k.Check(texts, name)
 		}
@@ -130,7 +130,7 @@ func (s *Settings) check(kind string, old map[string]string, name, text string) 
 		}
 		return nil
 	}
-	return fmt.Errorf("settings of an unknown kind: %q", kind)
+	return fmt.Errorf("unknown settings kind %q", kind)
 }
 
 // Run puts the documents of the cluster in force whenever they change, until ctx ends.
@@ -158,9 +158,9 @@ func (s *Settings) Follow() {
 		k.wrong.Store(&err)
 		k.version.Store(docs.Version)
 		if err != nil {
-			s.logger.Error("some settings are not in force", "kind", k.Name, "version", docs.Version, "err", err)
+			s.logger.Error("some settings could not be applied", "kind", k.Name, "version", docs.Version, "err", err)
 		} else {
-			s.logger.Info("settings have changed", "kind", k.Name, "version", docs.Version, "documents", len(docs.Texts))
+			s.logger.Info("settings changed", "kind", k.Name, "version", docs.Version, "documents", len(docs.Texts))
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (s *Settings) InForce() map[string]uint64 {
 func (s *Settings) Troubles() (out []string) {
 	for _, k := range s.kinds {
 		if err := k.wrong.Load(); err != nil && *err != nil {
-			out = append(out, fmt.Sprintf("it cannot read all %s, and does without those: %s: correct them, or start the node with the version of the others", k.Name, obs.OneLine((*err).Error())))
+			out = append(out, fmt.Sprintf("cannot read some %s and ignores them: %s: correct them, or run the same version as the other nodes", k.Name, obs.OneLine((*err).Error())))
 		}
 	}
 	return out

@@ -58,7 +58,7 @@ func TestChangesAreCheckedBesideTheLatestDocuments(t *testing.T) {
 		{"b", "1", "a says the same"}, // which this node has not heard of
 		{"b", "123456789", "at most 8"},
 		{"b", "2", ""},
-		{"c", "3", "which is the most"},
+		{"c", "3", "has been reached: remove or merge some"},
 		{"a", "3", ""},
 	} {
 		before := g.now.Version

@@ -37,8 +37,12 @@ func TestLossesAreSaidBeforeTheyAreAccepted(t *testing.T) {
 	defer srv.Close()
 	run := func(code int, want []string, args ...string) (stdout, stderr string) {
 		t.Helper()
+		mu.Lock()
 		accepted = nil
+		mu.Unlock()
 		stdout, stderr, got := sluice(t, "", append([]string{"shards", "accept-loss", "--api", srv.URL}, args...)...)
+		mu.Lock()
+		defer mu.Unlock()
 		for i, id := range want {
 			want[i] = "/api/v1/shards/" + id + "/accept-loss"
 		}
@@ -51,16 +55,16 @@ func TestLossesAreSaidBeforeTheyAreAccepted(t *testing.T) {
 		t.Errorf("without a shard it says\n%s", out)
 	}
 	out, errs := run(1, []string{"1", "2", "3", "5"}, "--all")
-	if said, goes := strings.Index(out, "shard 5: entry 8"), strings.Index(out, "shard 1 goes on"); said < 0 || goes < said {
+	if said, goes := strings.Index(out, "shard 5: entry 8"), strings.Index(out, "shard 1 resumed"); said < 0 || goes < said {
 		t.Errorf("accepted before all was said:\n%s", out)
 	}
-	if !strings.Contains(out, "shard 2 has its rows again") || !strings.Contains(errs, "shard 3") {
+	if !strings.Contains(out, "shard 2 has recovered its rows") || !strings.Contains(errs, "shard 3") {
 		t.Errorf("--all says\n%s%s", out, errs)
 	}
 	run(0, []string{"5"}, "5")
 	run(1, nil, "5", "--all")
 	shards = `{"id":0,"replicas":[]}`
-	if out, _ := run(0, nil, "--all"); !strings.Contains(out, "no shard has lost") {
+	if out, _ := run(0, nil, "--all"); !strings.Contains(out, "no shard has unrecoverable rows") {
 		t.Errorf("without a loss it says\n%s", out)
 	}
 }

@@ -1,6 +1,6 @@
-// Command sluice is the whole of Sluice in one binary: a node (package node), a
-// local cluster for development (package devcluster), and the commands of operators
-// and users, which ask a node (package api/client) or need none: detect, wal, bench.
-// Every command is a struct with its flags, which kong fills, and a Run that it calls, in
-// the file of its name.
+// Command sluice runs a node, a local development cluster, and the client and offline tools.
+//
+// A command is a struct whose fields are its flags, filled by kong, with a Run method. Each section
+// of the help page has a package internal/*cmd; commands.go lists the top-level commands. The tests
+// in this directory exercise the whole command line, and unit tests are next to their code.
 package main

@@ -20,6 +20,8 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/bench/apitest"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // asked are arguments with which each command asks the API for all that it can ask. A new command has its line here.
@@ -95,6 +97,7 @@ func (b brokerless) Status(ctx context.Context) (api.Status, error) {
 
 // TestCommandsNameTheRoleThatTheyNeed: no less is enough, and no more is needed.
 func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
+	testenv.Long(t)
 	cluster, err := apitest.New()
 	if err != nil {
 		t.Fatal(err)
@@ -160,22 +163,22 @@ func TestTheTokenComesFromTheFirstPlaceThatHasOne(t *testing.T) {
 		}
 		return path
 	}
-	expect := func(a apiFlag, want, wantErr string) {
+	expect := func(a connect.APIFlags, want, wantErr string) {
 		t.Helper()
-		if got, err := a.token(); got != want || (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
+		if got, err := a.Token(); got != want || (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("%q, %v; want %q, %q", got, err, want, wantErr)
 		}
 	}
-	expect(apiFlag{}, "", "")
+	expect(connect.APIFlags{}, "", "")
 	write(".config/sluice/token", "", 0o600) // as the shell leaves it for sluice token create ... > FILE
-	expect(apiFlag{}, "", "")
+	expect(connect.APIFlags{}, "", "")
 	own := write(".config/sluice/token", "own\n", 0o600)
-	expect(apiFlag{}, "own", "")
+	expect(connect.APIFlags{}, "own", "")
 	t.Setenv("SLUICE_TOKEN", "variable")
-	expect(apiFlag{}, "variable", "")
-	expect(apiFlag{TokenFile: write("named", " named \n", 0o600)}, "named", "")
-	expect(apiFlag{TokenFile: write("empty", "\n", 0o600)}, "", "holds no token")
-	expect(apiFlag{TokenFile: filepath.Join(home, "none")}, "", "no such file")
+	expect(connect.APIFlags{}, "variable", "")
+	expect(connect.APIFlags{TokenFile: write("named", " named \n", 0o600)}, "named", "")
+	expect(connect.APIFlags{TokenFile: write("empty", "\n", 0o600)}, "", "contains no token")
+	expect(connect.APIFlags{TokenFile: filepath.Join(home, "none")}, "", "no such file")
 
 	t.Setenv("SLUICE_TOKEN", "")
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

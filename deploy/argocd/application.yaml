@@ -1,4 +1,4 @@
-# Sluice from a git repository that has this chart and your values: docs/operations/kubernetes.md#argo-cd.
+# Sluice from a git repository that has this chart and your values: docs/getting-started/kubernetes.md#argo-cd.
 # Set repoURL, then: kubectl apply -f deploy/argocd/application.yaml
 apiVersion: argoproj.io/v1alpha1
 kind: Application

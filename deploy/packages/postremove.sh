@@ -4,6 +4,6 @@ set -e
 case $1 in
 remove | purge | 0)
 	[ ! -d /run/systemd/system ] || systemctl daemon-reload || true
-	echo "sluice: /var/lib/sluice, /etc/sluice and the user stay: they have acknowledged data, and the keys to it"
+	echo "sluice: /var/lib/sluice, /etc/sluice and the sluice user were kept: the directories contain acknowledged data and its keys"
 	;;
 esac

@@ -23,7 +23,7 @@ package_version() {
 	fi
 	[[ $VERSION != *-dirty ]] || suffix+=+dirty
 	[[ $version =~ ^v?([0-9]+\.[0-9]+\.[0-9]+)(-([0-9A-Za-z.]+))?$ ]] ||
-		{ echo "$VERSION is no version for a package: tag the commit as v1.2.3 or v1.2.3-rc.1, or say VERSION=v1.2.3" >&2; exit 1; }
+		{ echo "$VERSION is not a valid package version: tag the commit as v1.2.3 or v1.2.3-rc.1, or set VERSION=v1.2.3" >&2; exit 1; }
 	echo "${BASH_REMATCH[1]}${BASH_REMATCH[3]:+~}${BASH_REMATCH[3]}$suffix"
 }
 
@@ -52,5 +52,5 @@ sbom)
 	GOPROXY=off GOSUMDB=off cyclonedx-gomod bin -json -std -licenses -noserial -notimestamp -version "$VERSION" -output "$BINARY.cdx.json" "$BINARY"
 	echo "$BINARY.cdx.json"
 	;;
-*) echo "release.sh makes binary, image, packages or sbom, not $1" >&2; exit 2 ;;
+*) echo "unknown target $1: use binary, image, packages or sbom" >&2; exit 2 ;;
 esac

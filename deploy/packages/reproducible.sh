@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-[ -z "$(git status --porcelain)" ] || echo "what is not committed is not part of this" >&2
+[ -z "$(git status --porcelain)" ] || echo "uncommitted changes are not included in this check" >&2
 
 # build DIRECTORY UMASK VARIABLE=VALUE...
 build() (
@@ -21,4 +21,4 @@ build "$work/a" 022 TZ=UTC LC_ALL=C >"$work/first"
 build "$work/some other/place" 077 TZ=Asia/Kathmandu LC_ALL=C.UTF-8 GOCACHE="$work/cache" GOAMD64=v2 CGO_ENABLED=1 GOFLAGS=-tags=mutations >"$work/second"
 diff "$work/first" "$work/second" || { echo "NOT REPRODUCIBLE: these files differ between two builds" >&2; exit 1; }
 cat "$work/first"
-echo "the same bytes in both builds"
+echo "both builds are identical"

@@ -23,16 +23,16 @@ export GOTOOLCHAIN GOOS=linux CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false'
 about=$(timeout 60 govulncheck -db "$db" -version 2>&1) || true
 updated=$(sed -n 's/^DB updated: \([0-9-]*\).*/\1/p' <<<"$about")
 [[ $updated == 2* ]] ||
-	unchecked "the vulnerability database $db cannot be read. Without access to it, unpack a copy of https://vuln.go.dev/vulndb.zip and say VULNDB=DIRECTORY"
+	unchecked "the vulnerability database $db cannot be read. Without access to it, unpack a copy of https://vuln.go.dev/vulndb.zip and set VULNDB=DIRECTORY"
 [ "$(date -d "$updated" +%s)" -ge "$(date -d "$days_max days ago" +%s)" ] ||
-	unchecked "the vulnerability database $db is of $updated, more than $days_max days ago: get a new copy, or say VULNDB_DAYS=N"
-echo "database $db of $updated"
+	unchecked "the vulnerability database $db was last updated on $updated, more than $days_max days ago: get a new copy, or set VULNDB_DAYS=N"
+echo "database $db, updated $updated"
 
 # By imports, not by calls: commands are run by reflection, which a call graph that begins at main does not follow.
 what=(-scan package ./cmd/sluice)
 [ -z "${BINARY:-}" ] || what=(-mode binary "$BINARY")
 govulncheck -db "$db" "${what[@]}" || {
 	[ $? = 3 ] || unchecked "govulncheck has failed, see above"
-	echo "VULNERABLE: docs/runbooks/advisory.md goes on from here" >&2
+	echo "VULNERABLE: see docs/runbooks/advisory.md" >&2
 	exit 3
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 
@@ -39,7 +40,7 @@ func Open(log io.Writer) (*Pod, error) {
 	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
 	namespace, err := os.ReadFile(filepath.Join(account, "namespace"))
 	if host == "" || err != nil {
-		return nil, errors.New("this is no pod with a service account: the command is for the pods of the Helm chart")
+		return nil, errors.New("not running in a pod with a service account: this command is for the pods of the Helm chart")
 	}
 	conf, err := tlsfiles.Client(filepath.Join(account, "ca.crt"), "", "")
 	if err != nil {
@@ -57,7 +58,7 @@ type refusal struct {
 	Message string `json:"message"`
 }
 
-func (r *refusal) Error() string { return fmt.Sprintf("Kubernetes answers %d: %s", r.Code, r.Message) }
+func (r *refusal) Error() string { return fmt.Sprintf("Kubernetes returned %d: %s", r.Code, r.Message) }
 
 // code is the HTTP status of a refusal, 0 for any other error.
 func code(err error) int {
@@ -74,7 +75,7 @@ const attempts = 3
 func (p *Pod) call(ctx context.Context, method, path string, in, out any) (err error) {
 	for i := 1; ; i++ {
 		err = p.callOnce(ctx, method, path, in, out)
-		if c := code(err); err == nil || i == attempts || c != 0 && c < http.StatusInternalServerError && c != http.StatusTooManyRequests || !sleep(ctx, p.pause) {
+		if c := code(err); err == nil || i == attempts || c != 0 && c < http.StatusInternalServerError && c != http.StatusTooManyRequests || !retry.Wait(ctx, p.pause) {
 			return err
 		}
 	}
@@ -123,16 +124,6 @@ func (p *Pod) statefulSet(ctx context.Context, name string) (s statefulSet, err 
 	return s, err
 }
 
-// sleep reports whether ctx has lasted.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 func (p *Pod) say(format string, args ...any) { fmt.Fprintf(p.Log, format+"\n", args...) }
 
 // until tries until f succeeds or ctx ends, and says each new reason to wait.
@@ -150,7 +141,7 @@ func (p *Pod) until(ctx context.Context, f func() error) error {
 			said = err.Error()
 			p.say("waiting: %s", said)
 		}
-		if !sleep(ctx, p.pause) {
+		if !retry.Wait(ctx, p.pause) {
 			return err
 		}
 	}

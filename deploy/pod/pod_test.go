@@ -119,9 +119,9 @@ func TestAPodLeavesOnlyIfItIsNotWantedAndCanBeSpared(t *testing.T) {
 		"restart":            {"abca", "s-3", wanted(4), false, "", ""},
 		"scale in":           {"abca", "s-3", wanted(3), false, "drain evict", ""},
 		"behind a dead one":  {"abcaB", "s-3", wanted(3), false, "drain evict", ""},
-		"not its turn":       {"abcab", "s-3", wanted(3), false, "drain", "s-4 leaves first"},
+		"not its turn":       {"abcab", "s-3", wanted(3), false, "drain", "s-4 must leave first"},
 		"replicas stay":      {"abca", "s-3", wanted(3), true, "drain", "1 replicas have yet to move"},
-		"too few nodes":      {"abc", "s-2", wanted(2), false, "", "2 nodes cannot keep 3 copies"},
+		"too few nodes":      {"abc", "s-2", wanted(2), false, "", "2 nodes cannot hold 3 replicas"},
 		"last of its zone":   {"abac", "s-3", wanted(3), false, "", "the other nodes are in 2 of 3 zones"},
 		"paused":             {"Abc", "s-2", wanted(0), false, "", ""},
 		"uninstalled":        {"Abc", "s-2", http.StatusUnauthorized, false, "", ""},
@@ -215,8 +215,8 @@ func TestTheSecretIsMadeOnceAndNotWhileNodesRun(t *testing.T) {
 		{nil, nil, 1, ""},
 		{nil, `{"status": {"replicas": 3}}`, 1, ""},
 		{`{}`, nil, 0, ""},
-		{nil, `{"status": {"readyReplicas": 1}}`, 0, "gone while nodes run"},
-		{http.StatusInternalServerError, nil, 0, "look for Secret"},
+		{nil, `{"status": {"readyReplicas": 1}}`, 0, "is missing, and the running nodes would reject"},
+		{http.StatusInternalServerError, nil, 0, "get Secret"},
 	} {
 		p, posted := open(t, map[string]any{"GET secrets/x": c.secret, "GET statefulsets/s": c.set, "POST iot/secrets": `{}`})
 		wants(t, p.Secret(t.Context(), "x", "s"), c.err)

@@ -62,7 +62,7 @@ func (p *Pod) Prepare(ctx context.Context, s Start, c Cluster) error {
 
 func (p *Pod) zone(ctx context.Context, s Start) (string, error) {
 	if s.Zone != "" {
-		p.say("zone %s, by the label of the pod", s.Zone)
+		p.say("zone %s, from the pod's label", s.Zone)
 		return s.Zone, nil
 	}
 	var machine struct {
@@ -70,17 +70,17 @@ func (p *Pod) zone(ctx context.Context, s Start) (string, error) {
 	}
 	err := p.call(ctx, http.MethodGet, "/api/v1/nodes/"+s.Machine, nil, &machine)
 	if code(err) == http.StatusForbidden {
-		return "", fmt.Errorf("the pod has no label %s, and may not read that of Node %s: set zones.readNodes, or have Kubernetes copy the label to pods (PodTopologyLabelsAdmission)", s.ZoneKey, s.Machine)
+		return "", fmt.Errorf("the pod has no label %s and no permission to read it from Node %s: set zones.readNodes, or have Kubernetes copy the label to pods (PodTopologyLabelsAdmission)", s.ZoneKey, s.Machine)
 	}
 	if err != nil {
 		return "", fmt.Errorf("read the zone of Node %s: %w", s.Machine, err)
 	}
 	if zone := machine.Metadata.Labels[s.ZoneKey]; zone != "" {
-		p.say("zone %s, by the label of Node %s", zone, s.Machine)
+		p.say("zone %s, from the label of Node %s", zone, s.Machine)
 		return zone, nil
 	}
 	if s.Default == "" {
-		return "", fmt.Errorf("the Node %s has no label %s: give it one, name another in zones.key, or set zones.minimum to 1", s.Machine, s.ZoneKey)
+		return "", fmt.Errorf("the Node %s has no label %s: add it, set another label in zones.key, or set zones.minimum to 1", s.Machine, s.ZoneKey)
 	}
 	p.say("zone %s: Node %s has no label %s", s.Default, s.Machine, s.ZoneKey)
 	return s.Default, nil
@@ -101,16 +101,16 @@ func (p *Pod) forgetIfLeft(ctx context.Context, s Start, c Cluster) error {
 	var st api.Status
 	err = p.until(ctx, func() (err error) {
 		if st, err = c.Status(ctx); err == nil && (st.ClusterID != string(id) || len(st.Shards) == 0) {
-			err = fmt.Errorf("node %s does not speak for cluster %s", st.Node, id)
+			err = fmt.Errorf("node %s cannot report the status of cluster %s", st.Node, id)
 		}
 		return err
 	})
 	if err != nil { // the others may need this node's vote to be a cluster again
-		p.say("nobody says whether this node has left the cluster, so it starts with its data. If it is refused, delete the pod")
+		p.say("cannot determine whether this node has left the cluster, so it starts with its data. If it is rejected, delete the pod")
 		return nil
 	}
 	if !slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return string(n.ID) == s.Name }) {
-		p.say("this node has left the cluster: it begins anew")
+		p.say("this node has left the cluster: starting as a new node")
 		if err := os.RemoveAll(filepath.Join(s.Volume, dataDir)); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -33,16 +34,16 @@ const zonesSafe = 3
 func (p *Pod) Stop(ctx context.Context, e End, c Cluster) error {
 	set, number, ok := ordinal(e.Name)
 	if !ok {
-		return fmt.Errorf("%q is no pod of a StatefulSet", e.Name)
+		return fmt.Errorf("%q is not a StatefulSet pod", e.Name)
 	}
 	began := time.Now()
-	defer func() { sleep(ctx, e.Linger-time.Since(began)) }()
+	defer func() { retry.Wait(ctx, e.Linger-time.Since(began)) }()
 	s, err := p.statefulSet(ctx, set)
 	switch refused := code(err); {
 	case refused == http.StatusNotFound || refused == http.StatusUnauthorized || refused == http.StatusForbidden || err == nil && s.Spec.Replicas == 0:
 		return nil // all nodes stop: the release is uninstalled, or paused
 	case err != nil:
-		p.say("this node stays a member, since it is not known whether it is still wanted: %v", err)
+		p.say("this node stays a member: cannot determine whether the StatefulSet was scaled in: %v", err)
 	case number >= s.Spec.Replicas:
 		if err = p.leave(ctx, e, c); err == nil {
 			return nil
@@ -70,7 +71,7 @@ func (p *Pod) awaitQuorum(ctx context.Context, e End, c Cluster) error {
 		defer cancel()
 		st, err := c.Status(ctx)
 		if err != nil {
-			p.say("this node does not answer, so nothing is waited for: %v", err)
+			p.say("this node is not responding, stopping without waiting: %v", err)
 			return nil
 		}
 		return needed(&st, telemetry.NodeID(e.Name))
@@ -140,7 +141,7 @@ func (p *Pod) leave(ctx context.Context, e End, c Cluster) error {
 			return nil // it has never been a member
 		}
 		if i < 0 || len(st.Shards) == 0 {
-			return errors.New("the node has yet to hear from its cluster")
+			return errors.New("the node has not reached its cluster yet")
 		}
 		if stays = enoughStay(&st, set, wanted); stays != nil {
 			return nil
@@ -154,11 +155,11 @@ func (p *Pod) leave(ctx context.Context, e End, c Cluster) error {
 			return err
 		}
 		// Whoever went before has left the meta group by then: several voters that end at once would take its quorum along.
-		sleep(ctx, e.Linger)
+		retry.Wait(ctx, e.Linger)
 		if err := mark(filepath.Join(e.Volume, leftFile), st.ClusterID); err != nil {
 			return err
 		}
-		p.say("%s has no replica any more, and leaves the cluster", self)
+		p.say("%s has no replicas left and is leaving the cluster", self)
 		return c.Evict(ctx, self)
 	})
 	return errors.Join(err, stays)
@@ -184,7 +185,7 @@ func enoughStay(st *api.Status, set string, wanted int) error {
 		}
 	}
 	if nodes < st.Replicas {
-		return fmt.Errorf("%d nodes cannot keep %d copies of each shard: scale out again", nodes, st.Replicas)
+		return fmt.Errorf("%d nodes cannot hold %d replicas of each shard: scale out again", nodes, st.Replicas)
 	}
 	if len(zones) < min(len(zonesNow), zonesSafe) {
 		return fmt.Errorf("the other nodes are in %d of %d zones: scale out again", len(zones), len(zonesNow))
@@ -204,7 +205,7 @@ func turn(st *api.Status, set string, number int) error {
 		return fmt.Errorf("%d replicas have yet to move from %s to other nodes", held, self)
 	}
 	if before := surplus(st, set, number+1); len(before) > 0 {
-		return fmt.Errorf("%s leaves first", before[len(before)-1])
+		return fmt.Errorf("%s must leave first", before[len(before)-1])
 	}
 	return nil
 }

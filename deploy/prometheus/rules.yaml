@@ -1,4 +1,4 @@
-# Recording and alert rules for Sluice: docs/operations/monitoring.md. Prometheus 2.34 or later, a scrape at least every minute.
+# Recording and alert rules for Sluice: docs/guides/monitoring.md. Prometheus 2.34 or later, a scrape at least every minute.
 #
 # Load them once. They find every cluster that this Prometheus scrapes by sluice_node_info, whatever job and labels its targets have.
 # They are one group because each rule reads what those above it have just written. An alert that another one explains stays
@@ -109,7 +109,7 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: No node of the cluster answers Prometheus.
+          summary: Prometheus cannot scrape any node of the cluster.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/down.md
 
       # A leader that is not scraped is not counted, so then the replicas have to miss one, too.
@@ -122,7 +122,7 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} shards have no leader: their devices get no acknowledgements."
+          summary: "{{ $value }} shards have no leader: messages from their devices are not acknowledged."
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/quorum-lost.md
 
       # A zone of one node is a lost node at first: that is how a reboot looks.
@@ -134,7 +134,7 @@ groups:
         for: 4m
         labels: {severity: critical}
         annotations:
-          summary: "Zone {{ $labels.zone }} is lost: one more failure stops shards."
+          summary: "Zone {{ $labels.zone }} is down: one more failure will make shards unavailable."
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/zone-lost.md
 
       - alert: SluiceNodeLost
@@ -145,7 +145,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The other nodes do not hear of {{ $labels.node }}.
+          summary: The other nodes cannot reach {{ $labels.node }}.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/node-lost.md
 
       # Not by process_start_time_seconds, which also changes when the clock is set.
@@ -166,7 +166,7 @@ groups:
         for: 4m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} connections between running nodes are down, or take more than 250 ms."
+          summary: "{{ $value }} connections between running nodes are down or have a round-trip time above 250 ms."
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/network-degraded.md
 
       - alert: SluiceDatabaseDown
@@ -177,7 +177,7 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} nodes cannot use the database: rows wait in the log, queries fail."
+          summary: "{{ $value }} nodes cannot use the database: rows are buffered in the log and queries fail."
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/database-down.md
 
       # With a long flush interval, an hour at most, a burst rightly waits although nothing else comes.
@@ -190,7 +190,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} messages wait for the store, which is more than ten minutes behind and does not catch up."
+          summary: "{{ $value | humanize }} messages are waiting for the store, which is more than ten minutes behind and not catching up."
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/backlog-growing.md
 
       # The first cause that applies. "fast": the last hour has taken a quarter of what is left.
@@ -209,7 +209,7 @@ groups:
           severity: '{{ if eq $labels.cause "full" }}critical{{ else }}warning{{ end }}'
         annotations:
           summary: >-
-            The disk of {{ $labels.node }} {{ if eq $labels.cause "full" }}has no room for the log{{ else if eq $labels.cause "inodes" }}has hardly any inodes
+            The disk of {{ $labels.node }} {{ if eq $labels.cause "full" }}has no space for the log{{ else if eq $labels.cause "inodes" }}has almost no inodes
             left{{ else if eq $labels.cause "fast" }}will be full within four hours{{ else }}is {{ $value | humanizePercentage }} used{{ end }}.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/disk-filling.md
 
@@ -232,7 +232,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The clock of the machine of {{ $labels.node }} is off by {{ $value | humanizeDuration }}.
+          summary: The system clock of {{ $labels.node }} is off by {{ $value | humanizeDuration }}.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/clock-skew.md
 
       - alert: SluiceCertificateExpiring
@@ -257,7 +257,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The nodes run {{ $value }} releases, and none has changed for 15 minutes.
+          summary: The nodes are running {{ $value }} different versions, and the upgrade has made no progress for 15 minutes.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/failed-deployment.md
 
       - alert: SluiceHighErrorRate
@@ -271,8 +271,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            {{ $value | humanizePercentage }} of the {{ if eq $labels.kind "mqtt" }}MQTT publishes{{ else if eq $labels.kind "http" }}messages over
-            HTTP{{ else }}HTTP requests{{ end }} fail.
+            {{ $value | humanizePercentage }} of {{ if eq $labels.kind "mqtt" }}MQTT publishes{{ else if eq $labels.kind "http" }}messages over
+            HTTP{{ else }}HTTP requests{{ end }} are failing.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/high-error-rate.md
 
       # A slow disk counts although leaders leave it: with one more, or a lost node, everybody waits for it.
@@ -289,7 +289,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ if eq $labels.step "ack" }}The slowest 1 % of the acknowledgements{{ else }}Syncs of the log{{ end }} on {{ $labels.node }} take {{ $value | humanizeDuration }}.
+            {{ if eq $labels.step "ack" }}The p99 acknowledgement latency{{ else }}The log sync latency{{ end }} on {{ $labels.node }} is {{ $value | humanizeDuration }}.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/high-latency.md
 
       # Nodes of a release without sluice_node_info are no news during an upgrade.
@@ -299,7 +299,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} runs, but Prometheus does not scrape it: most alerts cannot fire for it."
+          summary: "{{ $labels.node }} is running, but Prometheus does not scrape it: most alerts cannot fire for it."
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/metrics-missing.md
 
       # Whatever else a node has to say: archive, webhook, settings, a twin.

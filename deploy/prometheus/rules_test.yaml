@@ -24,7 +24,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster_id: other, severity: critical}
             exp_annotations:
-              summary: No node of the cluster answers Prometheus.
+              summary: Prometheus cannot scrape any node of the cluster.
               runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/down.md
 
   - name: a node that is all of its zone is a lost node, and later a lost zone; a reboot is nothing
@@ -132,7 +132,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster_id: c, kind: mqtt, severity: critical}
             exp_annotations:
-              summary: 20% of the MQTT publishes fail.
+              summary: 20% of MQTT publishes are failing.
               runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/high-error-rate.md
 
   - name: one device that is refused now and then in an idle cluster is no alert

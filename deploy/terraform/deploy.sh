@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# One environment of environments/ on AWS; docs/operations/aws.md is the manual.
+# Deploys an environment from environments/ on AWS. See docs/getting-started/aws.md.
 #
 #     deploy.sh validate ENV         check its variables and the configuration of its nodes, without AWS
 #     deploy.sh plan ENV             show what would change; exit 2 if anything would
@@ -8,12 +8,12 @@
 #     deploy.sh sluice ENV ARG...    run a sluice command against it, as admin
 #     deploy.sh terraform ENV ARG... run a terraform command with its state and variables
 #
-# ENV may also be the path of a .tfvars file. From the environment:
+# ENV may also be the path of a .tfvars file. Environment variables:
 #
-#     BINARY        what the nodes are to run        SLUICE    the same for this machine
-#     YES=1         do not ask                       REPLACE   nodes to replace though they are up to date, or "all"
-#     WAIT          seconds to wait for the cluster  UNSAFE=1  replace nodes without asking the cluster
-#     STATE_BUCKET  default: sluice-state-ACCOUNT-REGION, made if it is missing
+#     BINARY        sluice binary for the nodes      SLUICE    sluice binary for this machine
+#     YES=1         skip confirmation prompts        REPLACE   nodes to replace even if they are up to date, or "all"
+#     WAIT          seconds to wait for the cluster  UNSAFE=1  replace nodes without checking cluster health
+#     STATE_BUCKET  default: sluice-state-ACCOUNT-REGION, created if missing
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)
@@ -30,7 +30,7 @@ fail() {
 
 need() {
 	for tool in "$@"; do
-		command -v "$tool" >/dev/null || fail "$tool is missing: see docs/operations/aws.md for what to install"
+		command -v "$tool" >/dev/null || fail "$tool is missing: see docs/getting-started/aws.md for what to install"
 	done
 }
 
@@ -43,7 +43,7 @@ render() {
 	"${offline[@]}" apply -auto-approve -no-color "$state" -var-file="$vars" >"$work/offline.log" || fail "$vars is not valid"
 	# Terraform only warns of a mistyped name, and deploys the default.
 	if grep -q 'Value for undeclared variable' "$work/offline.log"; then
-		fail "$vars has $(tr '\n' ' ' <"$work/offline.log" | grep -o 'variable named "[^"]*"' | paste -sd , -), which variables.tf does not know"
+		fail "$vars has $(tr '\n' ' ' <"$work/offline.log" | grep -o 'variable named "[^"]*"' | paste -sd , -), which variables.tf does not declare"
 	fi
 	"${offline[@]}" output -json "$state" >"$work/rendered.json"
 }
@@ -68,12 +68,12 @@ open_state() {
 	AWS_REGION=$(rendered region)
 	export AWS_REGION AWS_DEFAULT_REGION=$AWS_REGION TF_DATA_DIR=${TF_DATA_DIR:-$here/.terraform/$(rendered name)-$AWS_REGION}
 	account=$(aws sts get-caller-identity --query Account --output text) || fail "log in to AWS, or set AWS_PROFILE"
-	case $(rendered account) in null | "$account") ;; *) fail "these credentials are of account $account, and $vars names $(rendered account)" ;; esac
+	case $(rendered account) in null | "$account") ;; *) fail "these credentials are for account $account, but $vars specifies $(rendered account)" ;; esac
 	bucket=${STATE_BUCKET:-sluice-state-$account-$AWS_REGION}
 	if ! aws s3api head-bucket --bucket "$bucket" --expected-bucket-owner "$account" >/dev/null 2>"$work/error"; then
-		grep -q 404 "$work/error" || fail "bucket $bucket for the state: $(tr -d '\n' <"$work/error"); STATE_BUCKET names another"
-		[ "${1:-}" = create ] || fail "nothing is deployed in $AWS_REGION of account $account: there is no bucket $bucket"
-		confirm "Make the bucket $bucket for Terraform's state?"
+		grep -q 404 "$work/error" || fail "state bucket $bucket: $(tr -d '\n' <"$work/error"); set STATE_BUCKET to use another"
+		[ "${1:-}" = create ] || fail "nothing is deployed in $AWS_REGION of account $account: bucket $bucket not found"
+		confirm "Create bucket $bucket for the Terraform state?"
 		[ "$AWS_REGION" = us-east-1 ] || where=(--create-bucket-configuration "LocationConstraint=$AWS_REGION")
 		aws s3api create-bucket --bucket "$bucket" ${where[@]+"${where[@]}"} >/dev/null
 		aws s3api put-bucket-versioning --bucket "$bucket" --versioning-configuration Status=Enabled
@@ -82,11 +82,11 @@ open_state() {
 }
 
 use_binary() {
-	[ -f "$BINARY" ] || fail "there is no binary $BINARY: make deploy builds it"
+	[ -f "$BINARY" ] || fail "binary $BINARY not found: make deploy builds it"
 	case $(od -An -N20 -tx1 "$BINARY" | tr -d ' \n') in # the ELF header
 	7f454c46*3e00) export TF_VAR_architecture=x86_64 ;;
 	7f454c46*b700) export TF_VAR_architecture=arm64 ;;
-	*) fail "$BINARY is no program for Linux on amd64 or arm64" ;;
+	*) fail "$BINARY is not a Linux binary for amd64 or arm64" ;;
 	esac
 	cp "$BINARY" "$work/sluice" # a build may replace it before the last node is done
 	export TF_VAR_binary=$work/sluice
@@ -95,9 +95,9 @@ use_binary() {
 confirm() {
 	local answer
 	[ "${YES:-}" != 1 ] || return 0
-	[ -t 0 ] || fail "$1 There is no terminal to ask: say YES=1"
+	[ -t 0 ] || fail "$1 Cannot prompt without a terminal: set YES=1 to confirm"
 	read -rp "$1 [yes/no] " answer
-	[ "$answer" = yes ] || fail "nothing more is changed"
+	[ "$answer" = yes ] || fail "aborted, no further changes made"
 }
 
 # plan NODES [ARG...]: makes a plan that deletes nothing which has data or which devices know, but for the addresses of
@@ -109,7 +109,7 @@ plan() {
 	lost=$(jq -r --arg allowed "$1" '[.resource_changes[]
 		| select(.type | test("^aws_(instance|ebs_volume|db_instance|s3_bucket|kms_key|secretsmanager_secret|lb)$"))
 		| select((.change.actions | index("delete")) and (.address | test($allowed) | not)) | .address] | join(", ")' "$work/plan.json")
-	[ -z "$lost" ] || fail "refused, because this would delete $lost. Take the change back, or deploy another environment and restore a backup there"
+	[ -z "$lost" ] || fail "refused, because this would delete $lost. Revert the change, or deploy another environment and restore a backup there"
 }
 
 # connect: lets $SLUICE reach the cluster, once the first node has made the tokens.
@@ -127,20 +127,20 @@ connect() {
 # troubles [NODE]: prints why the cluster is not whole, leaving NODE aside. A replica that keeps up is a few entries behind.
 troubles() {
 	"$SLUICE" status --json >"$work/status.json" 2>"$work/error" || true # alarms are no reason to wait
-	[ -s "$work/status.json" ] || { echo "no answer: $(tr '\n' ' ' <"$work/error")" && return; }
+	[ -s "$work/status.json" ] || { echo "no response: $(tr '\n' ' ' <"$work/error")" && return; }
 	jq -r --arg aside "${1:-}" --argjson wanted "$(output -c '.nodes.value | keys')" '(.shards | length) as $shards | [
-		(select($shards == 0) | "the cluster is not created yet"),
+		(select($shards == 0) | "the cluster has not been created yet"),
 		($wanted - [.nodes[].id, $aside] | .[] | "\(.) has not joined"),
 		(.nodes[] | select(.id != $aside) |
 			if .state != "alive" then "\(.id) is \(.state)"
-			elif .lag == null then "\(.id) does not answer"
-			elif .lag > 32 * $shards then "\(.id) catches up"
+			elif .lag == null then "\(.id) is not responding"
+			elif .lag > 32 * $shards then "\(.id) is catching up"
 			else empty end),
 		(select(any(.shards[]; .leader == "")) | "shards have no leader"),
 		(select(any(.shards[]; [.replicas[] | select(.node == $aside or .role != "nonvoter" and .incarnation > 0)] | length < 3))
 			| "shards have fewer than three voting replicas"),
 		(select($aside != "" and (.moves | length) > 0) | "replicas are moving")
-	] | join(", ")' "$work/status.json" || echo "its status is not understood"
+	] | join(", ")' "$work/status.json" || echo "cannot parse the cluster status"
 }
 
 # await_cluster [NODE]: until the cluster is whole, NODE aside.
@@ -156,7 +156,7 @@ await_cluster() {
 		sleep 3
 	done
 	output '.nodes.value | to_entries[] | "  \(.key): aws ec2 get-console-output --latest --output text --instance-id \(.value.instance)"' >&2
-	fail "stopped after $WAIT s, and no other node is touched: $why. The commands above show how the nodes booted. Correct the cause and deploy again; REPLACE=NODE gives a node a new instance"
+	fail "timeout after $WAIT s, no other node will be changed: $why. The commands above show how the nodes booted. Correct the cause and deploy again; REPLACE=NODE gives a node a new instance"
 }
 
 # set_idle_timeouts: the interfaces of Nitro v6 instances forget an idle connection after 350 s. They get the timeout of the
@@ -165,7 +165,7 @@ set_idle_timeouts() {
 	local interface
 	for interface in $(output '.nodes.value[].interface // empty'); do
 		aws ec2 modify-network-interface-attribute --network-interface-id "$interface" --connection-tracking-specification TcpEstablishedTimeout=1800 >/dev/null ||
-			say "the idle timeout of $interface is not set: keep mqtt.tcp_keep_alive below 350 s"
+			say "cannot set the idle timeout of $interface: keep mqtt.tcp_keep_alive below 350 s"
 	done
 }
 
@@ -206,13 +206,13 @@ remove() {
 		# shellcheck disable=SC2086 # several
 		if "$SLUICE" nodes remove $members; then return 0; fi
 	done
-	fail "$* could not leave the cluster, and no instance is touched. Correct the cause above and deploy again"
+	fail "$* could not leave the cluster; no instance was changed. Correct the cause above and deploy again"
 }
 
 apply() {
 	local node leaving turn named=${REPLACE:-}
 	for node in ${named//,/ }; do
-		rendered 'configs | keys[], "all"' | grep -qxF -- "$node" || fail "REPLACE names $node, which is no node of $vars"
+		rendered 'configs | keys[], "all"' | grep -qxF -- "$node" || fail "REPLACE lists $node, which is not a node in $vars"
 	done
 	tf output -json >"$work/outputs.json"
 	# shellcheck disable=SC2016 # jq's variable
@@ -220,7 +220,7 @@ apply() {
 	plan "\\[\"(${leaving// /|})\"\\]"
 	if [ "$(output '.database.value == "" and (.nodes.value | length) > 0')" = true ] &&
 		jq -e 'any(.resource_changes[]; .type == "aws_db_instance")' "$work/plan.json" >/dev/null; then
-		fail "refused, because $(rendered name) has its rows in the embedded store and cannot change to a database. Take database out, or deploy another environment"
+		fail "refused, because $(rendered name) has its rows in the embedded store and cannot change to a database. Remove the database variable, or deploy another environment"
 	fi
 	confirm "Apply this${leaving:+, remove $leaving}, and replace stale instances one at a time?"
 	# shellcheck disable=SC2086 # several
@@ -231,7 +231,7 @@ apply() {
 	turn=$(in_turn)
 	for node in $turn; do replace "$node"; done
 	if [ "$(rendered initialize)" = false ]; then
-		say "the nodes wait for a restore, if they have had none"
+		say "initialize is false: the nodes are waiting for a restore, unless already restored"
 		return
 	fi
 	await_cluster
@@ -257,7 +257,7 @@ case $2 in
 *.tfvars) vars=$(cd "$(dirname "$2")" && pwd)/${2##*/} ;;
 *) vars=$here/environments/$2.tfvars ;;
 esac
-[ -f "$vars" ] || fail "there is no environment \"$2\": name one of $(cd "$here/environments" && echo *.tfvars | sed 's/\.tfvars//g'), or add a file there"
+[ -f "$vars" ] || fail "unknown environment \"$2\": use one of $(cd "$here/environments" && echo *.tfvars | sed 's/\.tfvars//g'), or add a file to environments/"
 shift 2
 need terraform jq "$SLUICE"
 work=$(mktemp -d)
@@ -292,5 +292,5 @@ terraform)
 	for subcommand in plan apply import console; do export "TF_CLI_ARGS_$subcommand=-var-file='$vars'"; done
 	TF_INPUT=1 tf "$@"
 	;;
-*) fail "there is no command $command: use validate, plan, apply, destroy, sluice or terraform" ;;
+*) fail "unknown command $command: use validate, plan, apply, destroy, sluice or terraform" ;;
 esac

@@ -81,7 +81,7 @@ resource "aws_route_table_association" "nodes" {
 }
 
 # Buckets of this region are reached without the NAT gateways, which are paid by the byte. A gateway endpoint serves only its
-# own region: with backup.region, backups pass a NAT gateway (docs/operations/aws.md#cost-of-backups-in-another-region).
+# own region: with backup.region, backups pass a NAT gateway (docs/getting-started/aws.md#cost-of-backups-in-another-region).
 resource "aws_vpc_endpoint" "s3" {
   vpc_id          = aws_vpc.this.id
   service_name    = "com.amazonaws.${var.region}.s3"

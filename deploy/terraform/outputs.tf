@@ -4,7 +4,7 @@ output "balancer" {
 }
 
 output "nodes" {
-  description = "The nodes. One is stale when its instance was made with another release, image or configuration."
+  description = "The nodes. A node is stale if its instance has an outdated release, image or configuration."
   value = {
     for id, node in local.nodes : id => merge(node, {
       instance  = aws_instance.node[id].id

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, which the names of its resources begin with."
+  description = "Cluster name, used as the prefix of resource names."
   type        = string
 
   validation {
@@ -14,7 +14,7 @@ variable "region" {
 }
 
 variable "account" {
-  description = "If set, credentials of another AWS account are refused."
+  description = "Expected AWS account ID. If set, credentials for other accounts are rejected."
   type        = string
   default     = null
 }
@@ -34,7 +34,7 @@ variable "zones" {
 }
 
 variable "cidr" {
-  description = "Addresses of the new VPC."
+  description = "CIDR block of the new VPC."
   type        = string
   default     = "10.40.0.0/16"
 
@@ -45,13 +45,13 @@ variable "cidr" {
 }
 
 variable "public" {
-  description = "Whether the load balancer has addresses in the internet."
+  description = "Whether the load balancer is internet-facing."
   type        = bool
   default     = true
 }
 
 variable "client_cidrs" {
-  description = "Who reaches the load balancer: devices, people, and the machine that deploys."
+  description = "Networks allowed to reach the load balancer. Include devices, users and the deploying machine."
   type        = list(string)
 
   validation {
@@ -61,7 +61,7 @@ variable "client_cidrs" {
 }
 
 variable "monitoring_cidrs" {
-  description = "Who reaches port 8080 of each node, for /metrics, and the database."
+  description = "Networks allowed to reach the database and port 8080 (/metrics) of each node."
   type        = list(string)
   default     = []
 
@@ -72,7 +72,7 @@ variable "monitoring_cidrs" {
 }
 
 variable "dns_name" {
-  description = "Your own name for the load balancer. Certificates get it; the DNS record is yours to make."
+  description = "Custom host name of the load balancer, added to the certificates. You must create the DNS record."
   type        = string
   default     = null
 
@@ -94,7 +94,7 @@ variable "nodes_per_zone" {
 }
 
 variable "shards" {
-  description = "Shards that the cluster is created with."
+  description = "Initial number of shards."
   type        = number
   default     = 64
 
@@ -111,13 +111,13 @@ variable "initialize" {
 }
 
 variable "instance_type" {
-  description = "EC2 instance type of the Nitro system."
+  description = "Nitro-based EC2 instance type."
   type        = string
   default     = "m7i.large"
 }
 
 variable "ami" {
-  description = "An image of Amazon Linux 2023; by default the latest one."
+  description = "Amazon Linux 2023 AMI. Defaults to the latest."
   type        = string
   default     = null
 }
@@ -138,7 +138,7 @@ variable "volume" {
 }
 
 variable "database" {
-  description = "RDS for PostgreSQL, with a standby in another zone. null is the embedded store, with its archive in S3."
+  description = "Multi-AZ RDS for PostgreSQL. null selects the embedded store with an S3 archive."
   type = object({
     instance_class = optional(string, "db.m7g.large")
     version        = optional(string, "17")
@@ -151,7 +151,7 @@ variable "database" {
 }
 
 variable "backup" {
-  description = "How often the first node backs the cluster up, how long backups stay, and the region of their bucket."
+  description = "Backup interval, retention and bucket region."
   type = object({
     every  = optional(string, "1m")
     keep   = optional(string, "30d")
@@ -166,7 +166,7 @@ variable "backup" {
 }
 
 variable "settings" {
-  description = "More configuration of all nodes, by dotted key. Lists have commas."
+  description = "Additional node configuration, by dotted key. Lists are comma-separated."
   type        = map(string)
   default     = {}
 
@@ -176,7 +176,7 @@ variable "settings" {
   }
   validation {
     condition     = !anytrue([for key in keys(var.settings) : can(regex("(secret|secret_key|access_key|_token|encryption.key|store.database)$", key))])
-    error_message = "settings has a secret, which user data and state would show: put it into the cluster's secret in Secrets Manager (docs/operations/aws.md)."
+    error_message = "settings has a secret, which user data and state would show: put it into the cluster's secret in Secrets Manager (docs/getting-started/aws.md)."
   }
   validation {
     condition = !anytrue([
@@ -188,19 +188,19 @@ variable "settings" {
 }
 
 variable "protect" {
-  description = "Refuse to destroy the cluster, and keep a last snapshot of a volume or database that is deleted."
+  description = "Enable deletion protection, and take final snapshots of deleted volumes and databases."
   type        = bool
   default     = true
 }
 
 variable "s3_endpoint" {
-  description = "Where nodes reach S3, if not at the usual address of the region: a FIPS endpoint for example."
+  description = "Custom S3 endpoint for the nodes, such as a FIPS endpoint."
   type        = string
   default     = null
 }
 
 variable "tags" {
-  description = "Tags of all resources."
+  description = "Tags applied to all resources."
   type        = map(string)
   default     = {}
 }

@@ -80,10 +80,10 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 			return s.post(at, list), nil
 		}
 	default:
-		return nil, format.Unknown("operation %d on anomalies", op)
+		return nil, format.Unknown("anomaly operation %d", op)
 	}
 	if r.Err() != nil {
-		return nil, fmt.Errorf("decode request about anomalies: %w", r.Err())
+		return nil, fmt.Errorf("decode anomaly request: %w", r.Err())
 	}
 	return nil, do()
 }

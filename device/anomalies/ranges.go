@@ -100,9 +100,9 @@ func (r *ranges) decode(w *wire.Reader) error {
 func (x *Range) Validate() error {
 	switch {
 	case x.Sensor == "" || len(x.Sensor) > 128:
-		return fmt.Errorf("%w: the name of a sensor has 1 to 128 bytes", device.ErrInvalid)
+		return fmt.Errorf("%w: a sensor name must be 1 to 128 bytes", device.ErrInvalid)
 	case !(x.Min < x.Max) || x.Min-x.Min != 0 || x.Max-x.Max != 0:
-		return fmt.Errorf("%w: the range %v to %v of %s is empty: min must be below max, both numbers", device.ErrInvalid, x.Min, x.Max, x.Sensor)
+		return fmt.Errorf("%w: the range %v to %v of %s is empty: min and max must be numbers, with min below max", device.ErrInvalid, x.Min, x.Max, x.Sensor)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (s *State) setRange(x Range, set bool) error {
 			return err
 		}
 		if s.ranges.set >= rangesMax && !(known && s.ranges.has(n)) {
-			return fmt.Errorf("%w: %d sensors have a range already, clear one first", device.ErrInvalid, rangesMax)
+			return fmt.Errorf("%w: %d sensors already have a range, clear one first", device.ErrInvalid, rangesMax)
 		}
 	} else if !known {
 		return nil

@@ -135,7 +135,7 @@ func (s *State) PrefetchSeries(first, n uint32) { s.series.prefetch(first, n) }
 func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 	var f Filter
 	if err := json.Unmarshal(request, &f); err != nil {
-		return nil, fmt.Errorf("decode question for anomalies: %w", err)
+		return nil, fmt.Errorf("decode anomaly query: %w", err)
 	}
 	return json.Marshal(s.list(lock, f))
 }
@@ -211,7 +211,7 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 	if err != nil {
 		return err
 	}
-	if err := r.Records("what is known of devices", s.watches.Len(), s.ReadDevice); err != nil {
+	if err := r.Records("per-device anomaly state", s.watches.Len(), s.ReadDevice); err != nil {
 		return err
 	}
 	return r.Records("detectors", s.devices.Series.Len(), s.ReadSeries)

@@ -46,7 +46,7 @@ func ReadFleet(response []byte, into map[string]Fleet) error {
 		into[id] = f
 	}
 	if r.Err() != nil {
-		return fmt.Errorf("read attributes of many devices: %w", r.Err())
+		return fmt.Errorf("read fleet attributes: %w", r.Err())
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (s *State) fleet(lock sync.Locker, request []byte) ([]byte, error) {
 		n -= min(n, lockedMax)
 	}
 	if r.Err() != nil {
-		return nil, fmt.Errorf("%w: attributes of many devices: %w", device.ErrInvalid, r.Err())
+		return nil, fmt.Errorf("%w: fleet attributes: %w", device.ErrInvalid, r.Err())
 	}
 	return append(wire.AppendUint(nil, uint64(changed)), out...), nil
 }

@@ -22,7 +22,7 @@ func Regroup(id, was, group string, member bool, received int64) (*Put, error) {
 	case !member:
 		groups = slices.DeleteFunc(groups, func(name string) bool { return name == group })
 	case len(groups) >= GroupsMax:
-		return nil, fmt.Errorf("%w: device %s is in %d groups, which is the most", device.ErrInvalid, id, len(groups))
+		return nil, fmt.Errorf("%w: device %s is in %d groups, which is the limit", device.ErrInvalid, id, len(groups))
 	default:
 		groups = append(groups, group)
 	}

@@ -128,7 +128,7 @@ func decodePut(body []byte) (*Put, error) {
 		p.groupsWere = &were
 	}
 	if r.Err() == nil && flags&^putConditions != 0 {
-		return nil, fmt.Errorf("preconditions %#x are of a later version: upgrade this node", flags)
+		return nil, fmt.Errorf("preconditions %#x require a later version: upgrade this node", flags)
 	}
 	if r.Err() != nil {
 		return nil, r.Err()
@@ -139,13 +139,13 @@ func decodePut(body []byte) (*Put, error) {
 // Check sorts the attributes and refuses what the state must not hold.
 func (p *Put) Check() error {
 	if !telemetry.ValidDeviceID(p.Device) {
-		return fmt.Errorf("%q is not a device id", p.Device)
+		return fmt.Errorf("invalid device id %q", p.Device)
 	}
 	if len(p.Match.Revisions) > tagsMax || len(p.NoneMatch.Revisions) > tagsMax {
-		return fmt.Errorf("a precondition has more than %d entity tags: compare with the one that was read", tagsMax)
+		return fmt.Errorf("a precondition has more than %d entity tags: send only the one you read", tagsMax)
 	}
 	if p.groupsWere != nil && slices.ContainsFunc(p.Attributes, func(a telemetry.Attribute) bool { return a.Key != telemetry.FleetGroup }) {
-		return fmt.Errorf("a change of groups has other attributes than %s", telemetry.FleetGroup)
+		return fmt.Errorf("a group change contains attributes other than %s", telemetry.FleetGroup)
 	}
 	slices.SortFunc(p.Attributes, func(a, b telemetry.Attribute) int { return strings.Compare(a.Key, b.Key) })
 	return telemetry.CheckAttributes(p.Attributes)
@@ -155,7 +155,7 @@ func (p *Put) Check() error {
 func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	p, err := decodePut(request)
 	if err != nil {
-		return nil, fmt.Errorf("decode put of attributes: %w", err)
+		return nil, fmt.Errorf("decode attribute update: %w", err)
 	}
 	return s.put(at, p).encode(), nil
 }

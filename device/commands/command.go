@@ -90,19 +90,19 @@ func ValidName(s string) bool {
 }
 
 // NameRule is ValidName in words.
-const NameRule = "1 to 64 of A-Z a-z 0-9 _ -"
+const NameRule = "1 to 64 characters from A-Z a-z 0-9 _ -"
 
 // Check returns a device.ErrInvalid that names what is wrong.
 func (s *Spec) Check() error {
 	switch {
 	case !ValidName(s.ID):
-		return fmt.Errorf("%.80q is no id of a command: use %s: %w", s.ID, NameRule, device.ErrInvalid)
+		return fmt.Errorf("invalid command id %.80q: use %s: %w", s.ID, NameRule, device.ErrInvalid)
 	case s.Name != "" && !ValidName(s.Name):
-		return fmt.Errorf("%.80q is no name of a command: use %s: %w", s.Name, NameRule, device.ErrInvalid)
+		return fmt.Errorf("invalid command name %.80q: use %s: %w", s.Name, NameRule, device.ErrInvalid)
 	case len(s.Payload) > PayloadBytesMax:
-		return fmt.Errorf("the payload has %d bytes, and a command may have %d: send where to fetch it: %w", len(s.Payload), PayloadBytesMax, device.ErrInvalid)
+		return fmt.Errorf("the payload is %d bytes, the limit for a command is %d: send a download URL instead: %w", len(s.Payload), PayloadBytesMax, device.ErrInvalid)
 	case len(s.ContentType) > contentTypeBytesMax || strings.ContainsFunc(s.ContentType, func(c rune) bool { return c < ' ' || c > '~' }):
-		return fmt.Errorf("%.140q is no content type: use up to %d characters of ASCII, such as application/json: %w", s.ContentType, contentTypeBytesMax, device.ErrInvalid)
+		return fmt.Errorf("invalid content type %.140q: use up to %d ASCII characters, such as application/json: %w", s.ContentType, contentTypeBytesMax, device.ErrInvalid)
 	}
 	return nil
 }

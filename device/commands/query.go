@@ -91,10 +91,10 @@ func (s *State) Query(lock sync.Locker, question []byte) (response []byte, _ err
 			response = []byte{1}
 		}
 	default:
-		return nil, fmt.Errorf("%w: %w", format.Unknown("question %d about commands", what), device.ErrInvalid)
+		return nil, fmt.Errorf("%w: %w", format.Unknown("command query %d", what), device.ErrInvalid)
 	}
 	if r.Err() != nil {
-		return nil, malformed("a question about commands")
+		return nil, malformed("a command query")
 	}
 	return response, nil
 }

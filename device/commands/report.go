@@ -34,7 +34,7 @@ func ReadReported(response []byte) (Refusal, error) {
 func (s *State) report(at device.At, r *wire.Reader) ([]byte, error) {
 	p := Report{r.String(), r.String(), readStatus(r), r.String(), r.String(), own(r.Blob())}
 	if r.Err() != nil || !p.Status.Reportable() || len(p.Code) > CodeBytesMax || len(p.Reason) > ReasonBytesMax || len(p.Result) > ResultBytesMax {
-		return nil, malformed("a report of a command")
+		return nil, malformed("a command report")
 	}
 	refusal := s.record(at, &p)
 	return wire.AppendString(wire.AppendString(nil, refusal.Code), refusal.Message), nil
@@ -56,11 +56,11 @@ func (s *State) record(at device.At, p *Report) Refusal {
 	case c.Reported && c.Status == p.Status && c.Code == p.Code && c.Reason == p.Reason && (p.Result == nil || bytes.Equal(c.Result, p.Result)):
 		return Refusal{} // a repeat
 	case c.Status.Ended() && p.Status == InProgress:
-		return Refusal{"InvalidStateTransition", fmt.Sprintf("command %s is %s and cannot become IN_PROGRESS: do not begin it", c.ID, c.Status)}
+		return Refusal{"InvalidStateTransition", fmt.Sprintf("command %s is %s and cannot become IN_PROGRESS: do not execute it", c.ID, c.Status)}
 	case c.Reported || c.Status == Canceled && c.Attempts == 0:
-		return Refusal{"TerminalStateReached", fmt.Sprintf("command %s is %s, and stays so", c.ID, c.Status)}
+		return Refusal{"TerminalStateReached", fmt.Sprintf("command %s is %s, which is final", c.ID, c.Status)}
 	case !fits:
-		return Refusal{"RequestThrottled", fmt.Sprintf("there is no room for a result of %d bytes: report again later, or without it", len(p.Result))}
+		return Refusal{"RequestThrottled", fmt.Sprintf("no space for a result of %d bytes: report again later, or without the result", len(p.Result))}
 	}
 	if c.Acknowledged == 0 {
 		c.Acknowledged = at.Now

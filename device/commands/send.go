@@ -73,7 +73,7 @@ func (s *State) send(at device.At, r *wire.Reader) ([]byte, error) {
 	}
 	for _, id := range devices {
 		if !telemetry.ValidDeviceID(id) {
-			return nil, fmt.Errorf("%.140q is not a device id: %w", id, device.ErrInvalid)
+			return nil, fmt.Errorf("invalid device id %.140q: %w", id, device.ErrInvalid)
 		}
 	}
 	s.byID.AscendGreaterOrEqual(&Command{Spec: spec}, func(first *Command) bool {

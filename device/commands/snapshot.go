@@ -50,11 +50,11 @@ func (s *State) Restore(_ uint64, r device.Reader) error {
 			number = uint64(len(specs))
 		}
 		if number > uint64(len(specs)) {
-			return errors.New("it names a payload that is not there")
+			return errors.New("reference to a missing payload")
 		}
 		c := readCommand(in, specs[number-1])
 		if s.byID.Has(c) || s.byDevice.Has(c) {
-			return errors.New("it is there twice")
+			return errors.New("duplicate entry")
 		}
 		s.put(c)
 		return nil

@@ -178,12 +178,12 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	case opBatch:
 		return s.batch(at, r)
 	default:
-		return nil, fmt.Errorf("%w: %w", format.Unknown("operation %d on commands", op), device.ErrInvalid)
+		return nil, fmt.Errorf("%w: %w", format.Unknown("command operation %d", op), device.ErrInvalid)
 	}
 }
 
 func malformed(what string) error {
-	return fmt.Errorf("decode %s: it is cut short or beyond a limit: %w", what, device.ErrInvalid)
+	return fmt.Errorf("decode %s: truncated or over a limit: %w", what, device.ErrInvalid)
 }
 
 // Empty implements device.Sparse.

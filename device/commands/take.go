@@ -98,7 +98,7 @@ func (c *Command) takeable() bool { return c.Status == Waiting || c.Status == Se
 func (s *State) take(at device.At, r *wire.Reader) ([]byte, error) {
 	t, ok := readTake(r)
 	if !ok {
-		return nil, malformed("what a connection takes")
+		return nil, malformed("a command delivery request")
 	}
 	for _, x := range t.Settled {
 		if c, ok := s.byDevice.Get(&Command{Device: t.Device, Seq: x.Seq}); ok {

@@ -151,7 +151,7 @@ func (s *Accounts) Query(lock sync.Locker, request []byte) ([]byte, error) {
 		defer lock.Unlock()
 		return json.Marshal(s.brought())
 	}
-	return nil, format.Unknown("question about credentials")
+	return nil, format.Unknown("credentials query")
 }
 
 // public is an account without what belongs to its secrets.
@@ -244,7 +244,7 @@ func (v *view) Write(w device.Writer) error {
 // Restore implements device.Component.
 func (s *Accounts) Restore(_ uint64, r device.Reader) error {
 	var accounts, devices uint64
-	err := r.Section("numbers of accounts", func(in *wire.Reader) error {
+	err := r.Section("account counters", func(in *wire.Reader) error {
 		accounts, devices = in.Uint(), in.Uint()
 		for range in.Count(4) {
 			s.leaving = append(s.leaving, Leaving{Device: in.String(), Key: in.Uint(), Number: in.Uint(), Since: in.Int()})
@@ -265,7 +265,7 @@ func (s *Accounts) Restore(_ uint64, r device.Reader) error {
 	if err != nil {
 		return err
 	}
-	return s.devices.read(r, "devices of digests", uint32(devices), func(row string) error {
+	return s.devices.read(r, "digest index", uint32(devices), func(row string) error {
 		if len(row) <= digestKeyBytes {
 			return wire.ErrShort
 		}

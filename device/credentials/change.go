@@ -59,13 +59,13 @@ const (
 
 var outcomeErrors = map[Outcome]error{
 	Missing:   fmt.Errorf("the device has no such credential: %w", device.ErrNotFound),
-	Full:      fmt.Errorf("the device has %d credentials, which is the most: revoke one: %w", credentialsMax, device.ErrInvalid),
-	Protected: fmt.Errorf("the device has credentials, and this is none of them: %w", device.ErrInvalid),
-	Invalid:   fmt.Errorf("the change cannot be understood: %w", device.ErrInvalid),
+	Full:      fmt.Errorf("the device has %d credentials, which is the limit: revoke one: %w", credentialsMax, device.ErrInvalid),
+	Protected: fmt.Errorf("the credential does not match any of the device's credentials: %w", device.ErrInvalid),
+	Invalid:   fmt.Errorf("malformed change: %w", device.ErrInvalid),
 	InUse:     fmt.Errorf("the device has credentials that are in use: %w", device.ErrInvalid),
-	Closed:    fmt.Errorf("the device, or its credential, may not log in any more: %w", device.ErrInvalid),
-	Elsewhere: fmt.Errorf("the certificate is of another device: %w", device.ErrInvalid),
-	Spent:     fmt.Errorf("the claim has brought in as many devices as it may: %w", device.ErrInvalid),
+	Closed:    fmt.Errorf("the device or its credential is no longer allowed to log in: %w", device.ErrInvalid),
+	Elsewhere: fmt.Errorf("the certificate belongs to another device: %w", device.ErrInvalid),
+	Spent:     fmt.Errorf("the claim has reached its device limit: %w", device.ErrInvalid),
 }
 
 // Err is nil for Done.
@@ -73,7 +73,7 @@ func (o Outcome) Err() error {
 	if err, ok := outcomeErrors[o]; ok || o == Done {
 		return err
 	}
-	return format.Unknown("outcome %d of a change of credentials", o)
+	return format.Unknown("credential change outcome %d", o)
 }
 
 // Result is the response to a change.
@@ -109,7 +109,7 @@ func (s *Accounts) Apply(at device.At, request []byte) ([]byte, error) {
 		changes[i] = Change{Act(r.Byte()), r.String(), readCredential(r)}
 	}
 	if r.Err() != nil {
-		return nil, fmt.Errorf("decode changes of credentials: %w", r.Err())
+		return nil, fmt.Errorf("decode credential changes: %w", r.Err())
 	}
 	out := wire.AppendUint(nil, uint64(len(changes)))
 	for i := range changes {

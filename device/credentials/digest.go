@@ -38,7 +38,7 @@ func (d *Digest) UnmarshalText(b []byte) error {
 func ParseFingerprint(s string) (d Digest, err error) {
 	b, err := hex.DecodeString(strings.ReplaceAll(strings.TrimSpace(s), ":", ""))
 	if err != nil || len(b) != len(d) {
-		return d, fmt.Errorf("%.80q is no fingerprint: it is the SHA-256 of the certificate, 64 hexadecimal digits", s)
+		return d, fmt.Errorf("invalid fingerprint %.80q: use the SHA-256 of the certificate, 64 hexadecimal digits", s)
 	}
 	return Digest(b), nil
 }
@@ -92,27 +92,27 @@ const keyBytesMax = 1100
 func OfPublicKey(text []byte) (c Credential, err error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return c, errors.New("the public key is not PEM: it begins with -----BEGIN PUBLIC KEY-----")
+		return c, errors.New("the public key is not PEM: it must begin with -----BEGIN PUBLIC KEY-----")
 	}
 	der := block.Bytes
 	if block.Type == "CERTIFICATE" { // in which some tools put it
 		x, err := x509.ParseCertificate(der)
 		if err != nil {
-			return c, fmt.Errorf("the certificate of the public key cannot be read: %w", err)
+			return c, fmt.Errorf("parse the certificate containing the public key: %w", err)
 		}
 		der = x.RawSubjectPublicKeyInfo
 	}
 	switch key, err := x509.ParsePKIXPublicKey(der); k := key.(type) {
 	case *ecdsa.PublicKey:
 		if k.Curve != elliptic.P256() {
-			return c, fmt.Errorf("the public key is on %s: use P-256 (prime256v1)", k.Curve.Params().Name)
+			return c, fmt.Errorf("the public key uses curve %s: use P-256 (prime256v1)", k.Curve.Params().Name)
 		}
 	case *rsa.PublicKey:
 		if k.N.BitLen() < 2048 || len(der) > keyBytesMax {
 			return c, fmt.Errorf("the public key has %d bits: use 2048 to 8192", k.N.BitLen())
 		}
 	default:
-		return c, fmt.Errorf("this is no public key for ES256 or RS256: openssl ec -pubout makes one of a private key: %w", errors.Join(err))
+		return c, fmt.Errorf("not an ES256 or RS256 public key (openssl ec -pubout derives one from a private key): %w", errors.Join(err))
 	}
 	return Credential{Shown: Shown{PublicKey, sha256.Sum256(der)}, Key: der}, nil
 }

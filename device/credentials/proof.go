@@ -50,7 +50,7 @@ const (
 	First    Verdict = 3 // accepted, with a credential that is pending: Use says so
 )
 
-var errVerdict = errors.New("verdict on a login cannot be read")
+var errVerdict = errors.New("malformed login verdict")
 
 // ReadVerdict reads the response to Check.
 func ReadVerdict(response []byte) (Verdict, error) {

@@ -23,7 +23,7 @@
 //	           | "fleet." name | "group"                     attributes.fleet.NAME, attributes.fleet.group
 //	value      = string | number | time
 //	string     = '"' { character | '\"' | '\\' } '"'
-//	time       = string with RFC 3339 | duration as -15m, -1h, -7d: before now
+//	time       = string with RFC 3339 | duration as -15m, -7d, -1d12h: before now
 //
 // Words are lower case. An attribute is text; compared with a number (without
 // quotes) it is read as one, and one that is no number, or absent, fulfils no

@@ -46,5 +46,5 @@ func checkState(t token) error {
 	if slices.Contains(States, t.text) {
 		return nil
 	}
-	return &Error{At: t.at + 1, Text: "a state is one of " + strings.Join(States, ", ")}
+	return &Error{At: t.at + 1, Text: "state must be one of " + strings.Join(States, ", ")}
 }

@@ -46,7 +46,7 @@ func (l *lexer) next() token {
 		if l.at < len(l.text) && l.text[l.at] == '=' {
 			l.at++
 		} else if c == '!' {
-			return token{tokenBad, `"!" is not known: write != or not`, at}
+			return token{tokenBad, `unknown operator "!": use != or not`, at}
 		}
 		return token{tokenSymbol, l.text[at:l.at], at}
 	case wordByte(c):
@@ -56,7 +56,7 @@ func (l *lexer) next() token {
 		return token{tokenWord, l.text[at:l.at], at}
 	default:
 		r, _ := utf8.DecodeRuneInString(l.text[at:])
-		return token{tokenBad, fmt.Sprintf("%q has no meaning here: texts stand in double quotes", r), at}
+		return token{tokenBad, fmt.Sprintf("unexpected %q: strings must be in double quotes", r), at}
 	}
 }
 
@@ -76,10 +76,10 @@ func (l *lexer) quoted() token {
 			l.at++
 			b.WriteByte(l.text[l.at])
 		case c == '\\':
-			return token{tokenBad, `a backslash stands before " or \ only`, l.at}
+			return token{tokenBad, `a backslash can only escape " or \`, l.at}
 		default:
 			b.WriteByte(c)
 		}
 	}
-	return token{tokenBad, "the text that begins here has no closing quote", at}
+	return token{tokenBad, "string has no closing quote", at}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -15,13 +16,17 @@ import (
 // evaluates one expression in several places passes the same.
 func Parse(text string, now time.Time) (*Expression, error) {
 	p := parser{lexer: lexer{text: text}, now: now}
-	if len(text) > textBytesMax {
-		return nil, &Error{At: textBytesMax + 1, Text: fmt.Sprintf("an expression has at most %d bytes", textBytesMax)}
+	return p.parse()
+}
+
+func (p *parser) parse() (*Expression, error) {
+	if len(p.text) > textBytesMax {
+		return nil, &Error{At: textBytesMax + 1, Text: fmt.Sprintf("an expression can have at most %d bytes", textBytesMax)}
 	}
 	p.advance()
 	root, err := p.expression(0)
 	if err == nil && p.token.kind != tokenEnd {
-		err = p.expected(`"and", "or" or the end`)
+		err = p.expected(`"and", "or" or end of input`)
 	}
 	if err != nil {
 		return nil, err
@@ -35,6 +40,7 @@ type parser struct {
 	now        time.Time
 	conditions int
 	uses       uses
+	durations  []durationToken
 }
 
 func (p *parser) advance() { p.token = p.next() }
@@ -45,9 +51,9 @@ func (p *parser) expected(what string) error {
 	}
 	have := strconv.Quote(p.token.text)
 	if p.token.kind == tokenEnd {
-		have = "the end"
+		have = "end of input"
 	}
-	return &Error{At: p.token.at + 1, Text: fmt.Sprintf("found %s where %s belongs", have, what)}
+	return &Error{At: p.token.at + 1, Text: fmt.Sprintf("found %s, expected %s", have, what)}
 }
 
 // word takes a word of the language if it is next.
@@ -69,7 +75,7 @@ func (p *parser) symbol(s string) bool {
 
 func (p *parser) expression(depth int) (node, error) {
 	if depth > depthMax {
-		return nil, &Error{At: p.token.at + 1, Text: fmt.Sprintf("parentheses and nots are nested more than %d deep", depthMax)}
+		return nil, &Error{At: p.token.at + 1, Text: fmt.Sprintf("parentheses and negations are nested more than %d deep", depthMax)}
 	}
 	return chain(p, "or", func() (node, error) {
 		return chain(p, "and", func() (node, error) { return p.factor(depth) }, func(n []node) node { return allOf(n) })
@@ -111,7 +117,7 @@ func (p *parser) factor(depth int) (node, error) {
 		return n, err
 	}
 	if p.conditions++; p.conditions > conditionsMax {
-		return nil, &Error{At: p.token.at + 1, Text: fmt.Sprintf("an expression has at most %d conditions", conditionsMax)}
+		return nil, &Error{At: p.token.at + 1, Text: fmt.Sprintf("an expression can have at most %d conditions", conditionsMax)}
 	}
 	return p.condition()
 }
@@ -124,7 +130,7 @@ func (p *parser) condition() (node, error) {
 	case p.word("exists"):
 		f, err := p.field()
 		if err == nil && f.kind != fieldAttribute {
-			err = &Error{At: p.token.at + 1, Text: "exists is for attributes: write exists attributes.NAME"}
+			err = &Error{At: p.token.at + 1, Text: "exists applies only to attributes: use exists attributes.NAME"}
 		}
 		return exists{f.key}, err
 	}
@@ -190,7 +196,7 @@ func (p *parser) field() (field, error) {
 			p.advance()
 		}
 		if key == "" {
-			return field{}, p.expected("the name of an attribute behind attributes.")
+			return field{}, p.expected("an attribute name after attributes.")
 		}
 		return field{kind: fieldAttribute, key: key, list: strings.HasPrefix(key, telemetry.FleetPrefix)}, nil
 	}
@@ -198,10 +204,10 @@ func (p *parser) field() (field, error) {
 
 func (p *parser) like(f field) (node, error) {
 	if f.kind != fieldID && f.kind != fieldAttribute {
-		return nil, &Error{At: p.token.at + 1, Text: "like is for texts: id and attributes"}
+		return nil, &Error{At: p.token.at + 1, Text: "like applies only to strings: id and attributes"}
 	}
 	if p.token.kind != tokenString {
-		return nil, p.expected(`a pattern in quotes, as "pump-*"`)
+		return nil, p.expected(`a quoted pattern, such as "pump-*"`)
 	}
 	pieces := strings.Split(p.token.text, "*")
 	p.advance()
@@ -219,7 +225,7 @@ func (p *parser) list(f field) (node, error) {
 			return nil, err
 		}
 		if n.values = append(n.values, v); len(n.values) > conditionsMax {
-			return nil, &Error{At: p.token.at + 1, Text: fmt.Sprintf("a list has at most %d values", conditionsMax)}
+			return nil, &Error{At: p.token.at + 1, Text: fmt.Sprintf("a list can have at most %d values", conditionsMax)}
 		}
 		if p.symbol(",") {
 			continue
@@ -239,19 +245,20 @@ func (p *parser) value(f field) (value, error) {
 	case seen && t.kind == tokenString:
 		at, err := time.Parse(time.RFC3339Nano, t.text)
 		if err != nil {
-			return value{}, &Error{At: t.at + 1, Text: fmt.Sprintf("%q is no time: write 2026-01-23T15:24:46Z, or -1h for an hour before now", t.text)}
+			return value{}, &Error{At: t.at + 1, Text: fmt.Sprintf("invalid time %q: use 2026-01-23T15:24:46Z, or -1h for an hour ago", t.text)}
 		}
 		p.advance()
 		return value{number: float64(at.UnixMicro()), numeric: true}, nil
 	case seen && t.kind == tokenWord && strings.HasPrefix(t.text, "-"):
-		d, err := ago(t.text[1:])
-		if err != nil {
-			return value{}, &Error{At: t.at + 1, Text: fmt.Sprintf("%q is no length of time: write -15m, -1h or -7d", t.text)}
+		d, err := duration.Parse(t.text[1:])
+		if err != nil || d < 0 {
+			return value{}, &Error{At: t.at + 1, Text: fmt.Sprintf("invalid duration %q: use -15m, -1h or -7d", t.text)}
 		}
+		p.durations = append(p.durations, durationToken{t, d})
 		p.advance()
 		return value{number: float64(p.now.Add(-d).UnixMicro()), numeric: true}, nil
 	case seen:
-		return value{}, p.expected(`a time in quotes, or -1h for an hour before now,`)
+		return value{}, p.expected(`a quoted time, or -1h for an hour ago`)
 	case f.kind == fieldState && t.kind == tokenString:
 		p.advance()
 		return value{text: t.text}, checkState(t)
@@ -268,21 +275,8 @@ func (p *parser) value(f field) (value, error) {
 	case fieldSeverity, fieldMeasure:
 		return value{}, p.expected("a number")
 	case fieldID, fieldState:
-		return value{}, p.expected("a text in quotes")
+		return value{}, p.expected("a quoted string")
 	default:
-		return value{}, p.expected("a text in quotes or a number")
+		return value{}, p.expected("a quoted string or a number")
 	}
-}
-
-// ago reads a duration, with days.
-func ago(s string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return time.Duration(n) * 24 * time.Hour, err
-	}
-	d, err := time.ParseDuration(s)
-	if err == nil && d < 0 {
-		err = strconv.ErrRange
-	}
-	return d, err
 }

@@ -20,7 +20,7 @@ type Search []string
 func ParseSearch(text string) (Search, error) {
 	words := strings.Fields(strings.ToLower(text))
 	if len(text) > searchBytesMax || len(words) > searchWordsMax || !utf8.ValidString(text) {
-		return nil, fmt.Errorf("a search is at most %d words and %d bytes of UTF-8: use fewer, or an expression", searchWordsMax, searchBytesMax)
+		return nil, fmt.Errorf("a search is limited to %d words and %d bytes of UTF-8: shorten it, or use an expression", searchWordsMax, searchBytesMax)
 	}
 	return words, nil
 }

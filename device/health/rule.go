@@ -37,17 +37,17 @@ func (r *Rule) Check() error {
 	e, err := filter.Parse(r.Where, time.Time{})
 	switch {
 	case !telemetry.ValidDeviceID(r.Name):
-		return fmt.Errorf("rule %.140q: a name has 1 to 128 letters, digits and . _ : @ = ~ -", r.Name)
+		return fmt.Errorf("rule %.140q: the name must be 1 to 128 letters, digits and . _ : @ = ~ -", r.Name)
 	case err != nil:
 		return err
 	case e.UsesAnomalies():
-		return errors.New("a rule cannot look at anomaly or severity: its own anomaly would keep it open")
+		return errors.New("a rule cannot use anomaly or severity: its own anomaly would keep it open")
 	case e.UsesState():
-		return errors.New("a rule cannot look at state: it is for active devices alone")
+		return errors.New("a rule cannot use state: rules apply only to active devices")
 	case !(r.Severity >= 1 && r.Severity <= 100):
-		return fmt.Errorf("severity is %v: it is 1 to 100", r.Severity)
+		return fmt.Errorf("severity is %v: must be 1 to 100", r.Severity)
 	case r.ClearAfter < 0 || r.ClearAfter > clearAfterMax:
-		return fmt.Errorf("the time after which it clears is %d s: it is 0 to 30 days", r.ClearAfter)
+		return fmt.Errorf("the clear delay is %d s: must be 0 to 30 days", r.ClearAfter)
 	}
 	return nil
 }

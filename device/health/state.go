@@ -169,12 +169,12 @@ func (v *view) Write(w device.Writer) error {
 // Restore implements device.Component.
 func (s *State) Restore(_ uint64, r device.Reader) error {
 	var chunks [parts]uint64
-	err := r.Section("rules that hold", func(in *wire.Reader) error {
+	err := r.Section("matching rules", func(in *wire.Reader) error {
 		chunks = [...]uint64{in.Uint(), in.Uint()}
 		for in.Err() == nil && in.Len() > 0 {
 			dev, x := in.Uint(), raised{in.String(), in.Uint()}
 			if dev >= uint64(s.devices.Devices.Len()) {
-				return fmt.Errorf("rule %q holds for device number %d: %w", x.rule, dev, wire.ErrShort)
+				return fmt.Errorf("rule %q matches device number %d: %w", x.rule, dev, wire.ErrShort)
 			}
 			s.note(uint32(dev), x)
 		}

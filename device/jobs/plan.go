@@ -30,8 +30,8 @@ type Definition struct {
 // without any, or they have moved on to something else since.
 type After struct {
 	Job    string  `json:"job"`
-	Failed bool    `json:"failed,omitempty" doc:"those on which it has failed or timed out, in place of all that have begun it"`
-	Before *string `json:"before,omitempty" doc:"only those whose confirming attribute had this value when it was queued"`
+	Failed bool    `json:"failed,omitempty" doc:"target the devices on which that job failed or timed out, instead of all that started it"`
+	Before *string `json:"before,omitempty" doc:"target only devices whose confirming attribute had this value when that job was queued"`
 }
 
 // Confirm makes success depend on what a device reports of itself, and not on what it says of the job.
@@ -132,7 +132,7 @@ func (s *State) follow(at device.At, p *Plan) (Tally, error) {
 
 func newJob(number uint64, d *Definition) (j *job, err error) {
 	if !json.Valid([]byte(d.Document)) {
-		return nil, fmt.Errorf("the document of job %s is no JSON: %w", d.ID, device.ErrInvalid)
+		return nil, fmt.Errorf("the document of job %s is not valid JSON: %w", d.ID, device.ErrInvalid)
 	}
 	j = &job{number: number, Definition: d, document: unique.Make(d.Document)}
 	d.Document = j.document.Value()

@@ -101,7 +101,7 @@ func Refuse(code, format string, args ...any) Answer {
 func (r *Request) Check() Answer {
 	switch {
 	case r.Op == Update && r.Job == Next:
-		return Refuse(InvalidRequest, "$next cannot be updated: start-next begins the next job, and an update names the jobId of its answer")
+		return Refuse(InvalidRequest, "$next cannot be updated: start the next job with start-next, then update the jobId it returns")
 	case r.Op == Update && !slices.Contains([]Status{InProgress, Succeeded, Failed, Rejected}, r.Status):
 		return Refuse(InvalidRequest, "status has to be IN_PROGRESS, SUCCEEDED, FAILED or REJECTED")
 	case r.StepMinutes < -1 || r.StepMinutes > StepMinutesMax:
@@ -137,7 +137,7 @@ func (s *State) named(r *Request) (*execution, Answer) {
 	}
 	switch {
 	case e == nil || e.queued == 0:
-		return nil, Refuse(ResourceNotFound, "%s has no job %s: jobs/get lists those that it has", r.Device, r.Job)
+		return nil, Refuse(ResourceNotFound, "%s has no job %s: jobs/get lists its jobs", r.Device, r.Job)
 	case r.Number != 0 && r.Number != int(e.number):
 		return nil, Refuse(ResourceNotFound, "job %s has no executionNumber %d on %s: the latest is %d", r.Job, r.Number, r.Device, e.number)
 	}
@@ -155,7 +155,7 @@ func (s *State) read(r *Request) (a Answer) {
 		}
 		return a
 	case r.Op != Describe:
-		return Refuse(InvalidRequest, "operation %d is no question", r.Op)
+		return Refuse(InvalidRequest, "operation %d is not a query", r.Op)
 	case r.Job == Next:
 		if first := queue(s.queues, r.Device, r.Namespace, 1); len(first) > 0 {
 			return r.answer(first[0])
@@ -187,7 +187,7 @@ func (s *State) change(at device.At, r *Request) Answer {
 	case Update:
 		return s.update(at, r)
 	}
-	return Refuse(InvalidRequest, "operation %d changes nothing", r.Op)
+	return Refuse(InvalidRequest, "operation %d is not an update", r.Op)
 }
 
 func (s *State) update(at device.At, r *Request) Answer {
@@ -205,7 +205,7 @@ func (s *State) update(at device.At, r *Request) Answer {
 			refusal.Refusal.Message += ": " + why
 		}
 	case r.ExpectedVersion != 0 && r.ExpectedVersion != int64(e.version):
-		refusal = Refuse(VersionMismatch, "expectedVersion is %d, and the execution has version %d", r.ExpectedVersion, e.version)
+		refusal = Refuse(VersionMismatch, "expectedVersion is %d, but the execution has version %d", r.ExpectedVersion, e.version)
 	}
 	switch {
 	case r.repeats(e, refusal.Refusal != nil):

@@ -132,7 +132,7 @@ func (s *State) restoreJob(r device.Reader) error {
 			return err
 		}
 		if s.byID[j.ID] != nil || len(s.jobs) > 0 && s.jobs[len(s.jobs)-1].number >= number {
-			return fmt.Errorf("%s is there twice, or out of order", j.ID)
+			return fmt.Errorf("%s is duplicated or out of order", j.ID)
 		}
 		j.control = Control{Revision: in.Uint(), Hold: in.Bool(), Stop: Stop(in.Byte()), Granted: int(in.Uint())}
 		j.credit, j.cursor, j.after, j.resolved = int(in.Uint()), targets.Cursor(in.Uint()), in.String(), in.Bool()

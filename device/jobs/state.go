@@ -105,7 +105,7 @@ func propose(op byte, v any) []byte { return encode(device.Request(Kind, feature
 func serve[In, Out any](body []byte, do func(*In) (Out, error)) ([]byte, error) {
 	var in In
 	if err := json.Unmarshal(body, &in); err != nil {
-		return nil, fmt.Errorf("%w: decode request about jobs: %w", device.ErrInvalid, err)
+		return nil, fmt.Errorf("%w: decode job request: %w", device.ErrInvalid, err)
 	}
 	out, err := do(&in)
 	if err != nil {
@@ -114,7 +114,7 @@ func serve[In, Out any](body []byte, do func(*In) (Out, error)) ([]byte, error) 
 	return marshal(out)
 }
 
-var errOperation = fmt.Errorf("%w: %w", device.ErrInvalid, format.Unknown("request about jobs"))
+var errOperation = fmt.Errorf("%w: %w", device.ErrInvalid, format.Unknown("job request"))
 
 // Apply implements device.Component. Every request is harmless to apply twice.
 func (s *State) Apply(at device.At, request []byte) ([]byte, error) {

@@ -37,7 +37,7 @@ func (s Status) String() string {
 func ParseStatus(name string) (Status, error) {
 	i := slices.Index(statusNames, name)
 	if i < 0 {
-		return 0, fmt.Errorf("status %.40q is not known: use one of %s", name, strings.Join(statusNames[1:], ", "))
+		return 0, fmt.Errorf("unknown status %.40q: use one of %s", name, strings.Join(statusNames[1:], ", "))
 	}
 	return Status(i), nil
 }
@@ -70,11 +70,11 @@ func (s Status) ForDevice() Status {
 
 // Counts are the devices of a job by the status of their latest attempt.
 type Counts struct {
-	Waiting    int `json:"waiting" doc:"for their turn in the rollout"`
-	Held       int `json:"held" doc:"were queued, and are hidden while the job is paused or its window is closed"`
+	Waiting    int `json:"waiting" doc:"executions waiting for their turn in the rollout"`
+	Held       int `json:"held" doc:"queued executions hidden from devices while the job is paused or its window is closed"`
 	Queued     int `json:"queued"`
 	InProgress int `json:"in_progress"`
-	Confirming int `json:"confirming" doc:"have said SUCCEEDED, and do not report the attribute that confirms it yet"`
+	Confirming int `json:"confirming" doc:"executions whose device reported SUCCEEDED but not yet the confirming attribute"`
 	Succeeded  int `json:"succeeded"`
 	Failed     int `json:"failed"`
 	Rejected   int `json:"rejected"`
@@ -121,14 +121,14 @@ const (
 )
 
 var causeTexts = [...]string{
-	byTimer:          "the timer of the job ran out",
-	byStepTimer:      "the step timer that the device had set ran out",
-	bySilence:        "the device said nothing about it for 24 hours",
-	byNoConfirmation: "the device said SUCCEEDED, and did not report the attribute that confirms it",
-	byJob:            "the job was canceled, or its time was over",
+	byTimer:          "the job's timeout expired",
+	byStepTimer:      "the step timeout set by the device expired",
+	bySilence:        "the device sent no update for 24 hours",
+	byNoConfirmation: "the device reported SUCCEEDED but not the confirming attribute",
+	byJob:            "the job was canceled or reached its end time",
 	byOperator:       "an operator canceled it for this device",
-	byLeaving:        "the device is no target any more",
+	byLeaving:        "the device is no longer a target",
 	byRetirement:     "the device was retired",
-	byAttribute:      "the device reports the attribute that confirms it",
-	byHavingIt:       "the device had the attribute that confirms it already, and was not told",
+	byAttribute:      "the device reports the confirming attribute",
+	byHavingIt:       "the device already had the confirming attribute and was not notified",
 }

@@ -54,7 +54,7 @@ func (s *State) Tick(at device.At, _ int64) {
 type Retries struct {
 	Failed   int `json:"failed,omitempty"`
 	TimedOut int `json:"timed_out,omitempty"`
-	All      int `json:"all,omitempty" doc:"of both together, in place of the others"`
+	All      int `json:"all,omitempty" doc:"combined retry limit for failures and timeouts, instead of the separate limits"`
 }
 
 // fail replaces an execution by one that has failed or timed out, and that by the next attempt if there is one.

@@ -33,11 +33,11 @@ func (c *Change) Check() error {
 	case len(c.Devices) > DevicesMax:
 		return fmt.Errorf("%w: %d devices in one change, at most %d", device.ErrInvalid, len(c.Devices), DevicesMax)
 	case len(c.Reason) > ReasonBytesMax || !utf8.ValidString(c.Reason) || strings.ContainsFunc(c.Reason, unicode.IsControl):
-		return fmt.Errorf("%w: a reason is one line of at most %d bytes, this has %d", device.ErrInvalid, ReasonBytesMax, len(c.Reason))
+		return fmt.Errorf("%w: the reason must be one line of at most %d bytes, got %d", device.ErrInvalid, ReasonBytesMax, len(c.Reason))
 	}
 	for _, id := range c.Devices {
 		if !telemetry.ValidDeviceID(id) {
-			return fmt.Errorf("%w: %.140q is not a device id", device.ErrInvalid, id)
+			return fmt.Errorf("%w: invalid device id %.140q", device.ErrInvalid, id)
 		}
 	}
 	return nil
@@ -88,7 +88,7 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		c.Devices = append(c.Devices, r.String())
 	}
 	if r.Err() != nil {
-		return nil, fmt.Errorf("decode change of states: %w", r.Err())
+		return nil, fmt.Errorf("decode state change: %w", r.Err())
 	}
 	if err := c.Check(); err != nil {
 		return nil, err

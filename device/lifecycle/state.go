@@ -33,7 +33,7 @@ func ParseStage(name string) (Stage, error) {
 	if i := slices.Index(filter.States, name); i > int(Made) {
 		return Stage(i), nil
 	}
-	return 0, fmt.Errorf("%w: %.40q is no state to set: use %s; a device is made by its credentials or attributes", device.ErrInvalid, name, strings.Join(filter.States[Active:], ", "))
+	return 0, fmt.Errorf("%w: cannot set state %.40q: use %s; to create a device, give it credentials or attributes", device.ErrInvalid, name, strings.Join(filter.States[Active:], ", "))
 }
 
 // Record is what an operator has decided of a device.
@@ -100,7 +100,7 @@ func (s *State) Forget(_ device.At, id string, _ bool) {
 
 // Query implements device.Component. States are told with their devices.
 func (s *State) Query(sync.Locker, []byte) ([]byte, error) {
-	return nil, format.Unknown("question about the lifecycle")
+	return nil, format.Unknown("lifecycle query")
 }
 
 // Empty implements device.Sparse.

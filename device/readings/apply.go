@@ -1,6 +1,8 @@
 package readings
 
 import (
+	"slices"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/sluice-iot/sluice/device"
@@ -16,6 +18,8 @@ type Applied struct {
 	Marks    []Mark                  // one per reading of the block, in its order, then changes of attributes
 	Again    bool                    // some of the rows may be repeats, see Mark.Again
 	Block    *block.Block            // decoded, until the next one is applied
+	// Outcomes has one for each message of the block; nil if all were applied. It is Unknown for a part that was skipped.
+	Outcomes []telemetry.Outcome
 }
 
 // scratch is memory reused from block to block.
@@ -43,71 +47,83 @@ func (s *State) ApplyBlock(at device.At, data []byte) (res Result, p Applied, ok
 	if res, ok := s.origins.admit(h.Origin, h.Epoch, h.Seq); !ok {
 		return res, p, false
 	}
-	a := answer{Result: Result{Status: StatusApplied, Index: at.Index}}
 	b := &s.scratch.block
-	if err := b.Decode(data); err != nil || !s.numbers(b) {
-		// Nobody can read this block. Every replica decides to skip it, so that the
-		// blocks behind it can pass.
-		a.Status = StatusInvalid
-	} else {
-		a.Outcomes, ok = s.applyMessages(at, b, &p), true
-		p.Block = b
-		if n := len(b.Messages); n > 0 {
-			a.received = b.Messages[n-1].Received
-		}
+	if err := b.Decode(data); err != nil {
+		return s.reject(at, &block.Part{Origin: h.Origin, Epoch: h.Epoch, Seq: h.Seq}), p, false
 	}
-	s.origins.record(h.Origin, h.Epoch, h.Seq, a)
-	return a.Result, p, ok
+	s.beginBlock(b, &p)
+	res = s.applyPart(at, b, &b.Parts[0], &p)
+	s.endBlock(&p)
+	return res, p, p.Block != nil
 }
 
-// numbers converts the block's values to float64, and reports whether the block keeps to
+// reject skips an invalid block for good, so that the blocks behind it can pass.
+func (s *State) reject(at device.At, part *block.Part) Result {
+	a := answer{Result: Result{Status: StatusInvalid, Index: at.Index}}
+	s.origins.record(part.Origin, part.Epoch, part.Seq, a)
+	return a.Result
+}
+
+// numbers converts the values of a part to float64, and reports whether the part keeps to
 // the bounds that the state relies on. No entry may crash a replica, because it would
 // crash all of them, after every restart.
-func (s *State) numbers(b *block.Block) bool {
-	for i := range b.Messages {
-		if r := b.Messages[i].Readings; r.To-r.From > telemetry.SensorsMax {
+func (s *State) numbers(b *block.Block, part *block.Part) bool {
+	for i := part.Messages.From; i < part.Messages.To; i++ {
+		r := b.Messages[i].Readings
+		if r.To-r.From > telemetry.SensorsMax {
 			return false
 		}
-	}
-	numbers := s.scratch.numbers[:0]
-	for i := range b.Readings {
-		x := b.Readings[i].Value.Float64()
-		if x-x != 0 {
-			return false // not finite: no scanner lets one pass, and no detector could forget it
+		for k := r.From; k < r.To; k++ {
+			x := b.Readings[k].Value.Float64()
+			if x-x != 0 {
+				return false // not finite: no scanner lets one pass, and no detector could forget it
+			}
+			s.scratch.numbers[k] = x
 		}
-		numbers = append(numbers, x)
 	}
-	s.scratch.numbers = numbers
 	return true
 }
 
-func (s *State) applyMessages(at device.At, b *block.Block, p *Applied) []telemetry.Outcome {
+func (s *State) beginBlock(b *block.Block, p *Applied) {
 	s.mapDictionaries(b)
 	s.attributes.Begin(b)
 	p.Marks = make([]Mark, len(b.Readings))
 	s.scratch.changes = s.scratch.changes[:0]
-	var outcomes []telemetry.Outcome
+	s.scratch.numbers = slices.Grow(s.scratch.numbers[:0], len(b.Readings))[:len(b.Readings)]
 	s.scratch.ahead.begin(b, s.devices)
-	for i := range b.Messages {
-		s.scratch.ahead.to(b.Messages[i].Device, s)
-		o := s.applyMessage(at, i, b, p)
-		if o == telemetry.Applied {
-			s.Counts.Applied++
-			p.Messages[LaneOf(&b.Messages[i])]++
-		} else if outcomes == nil {
-			outcomes = make([]telemetry.Outcome, len(b.Messages))
-			for k := range i {
-				outcomes[k] = telemetry.Applied
-			}
-		}
-		if outcomes != nil {
-			outcomes[i] = o
-		}
-	}
+}
+
+func (s *State) endBlock(p *Applied) {
 	if s.history {
 		p.Marks = append(p.Marks, s.scratch.changes...)
 	}
-	return outcomes
+}
+
+// applyPart applies a part that is next in the sequence of its origin.
+func (s *State) applyPart(at device.At, b *block.Block, part *block.Part, p *Applied) Result {
+	if !s.numbers(b, part) {
+		p.skip(b, part)
+		return s.reject(at, part)
+	}
+	p.Block = b
+	a, allApplied := answer{Result: Result{Status: StatusApplied, Index: at.Index}}, true
+	for i := part.Messages.From; i < part.Messages.To; i++ {
+		e := &b.Messages[i]
+		a.received = e.Received
+		s.scratch.ahead.to(e.Device, s)
+		if o := s.applyMessage(at, part.Origin, int(i), b, p); o == telemetry.Applied {
+			s.Counts.Applied++
+			p.Messages[LaneOf(e)]++
+		} else {
+			allApplied = false
+			p.setOutcome(b, i, o)
+		}
+	}
+	if !allApplied {
+		a.Outcomes = p.Outcomes[part.Messages.From:part.Messages.To]
+	}
+	s.origins.record(part.Origin, part.Epoch, part.Seq, a)
+	return a.Result
 }
 
 // mapDictionaries prepares the resolution of the block's names, each when it is
@@ -137,9 +153,9 @@ func refill[T any](s []T, n int, v T) []T {
 	return s
 }
 
-func (s *State) applyMessage(at device.At, pos int, b *block.Block, p *Applied) telemetry.Outcome {
+func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Block, p *Applied) telemetry.Outcome {
 	e := &b.Messages[pos]
-	if e.Dup != (telemetry.DupKey{}) && s.dups.repeats(e.Dup, e.Retry, arrival{b.Origin, at.Index, e.Received}, s.origins) && !mutate.On(mutate.NoDedup) {
+	if e.Dup != (telemetry.DupKey{}) && s.dups.repeats(e.Dup, e.Retry, arrival{origin, at.Index, e.Received}, s.origins) && !mutate.On(mutate.NoDedup) {
 		return s.repeated(e, p)
 	}
 	if e.Quarantined >= 0 {

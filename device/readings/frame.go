@@ -15,7 +15,7 @@ import (
 //
 // and a message, in bits: 1, which columns it has (if the frame is masked), the fields, and zeros up to a whole byte. The
 // lowest bit of flags is 0. The fields are the time, the delay until receipt, and one for each column. The shape says of
-// which sensor a column is.
+// which sensor a column is. Snapshots store these bytes, so a change needs a successor of VersionNative.
 type frame struct {
 	masked  bool     // some messages lack some columns
 	each    uint8    // bytes of each of the numbers

@@ -121,9 +121,8 @@ func (o origins) clock(peer string, index uint64) int64 {
 func (o origins) forgetOldest() {
 	var oldest string
 	for peer, w := range o {
-		// Index order makes the choice independent of map order; two origins
-		// never share the index of their last block.
-		if oldest == "" || w.used < o[oldest].used {
+		// The choice must not depend on map order. Origins of a merged block share an index.
+		if oldest == "" || w.used < o[oldest].used || w.used == o[oldest].used && peer < oldest {
 			oldest = peer
 		}
 	}

@@ -2,6 +2,7 @@ package readings
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -126,6 +127,13 @@ func TestPackedWindowDecidesAsAFlatOneDoes(t *testing.T) {
 				restored.decode(&c, wire.NewReader(w.append(nil, &scan{}, c.shapes)), sensors)
 				restored.passed = w.passed
 				w = restored
+			case 196, 197, 198, 199: // a native snapshot
+				in := wire.NewReader(w.appendNative(appendShapes(nil, c.shapes)))
+				before := w
+				c, w = codec{coarse: c.coarse}, window{}
+				if err := errors.Join(c.readShapes(in), w.readNative(&c, in), in.Err()); err != nil || w.readings != before.readings {
+					t.Fatalf("seed %d step %d: %d readings, want %d: %v", seed, step, w.readings, before.readings, err)
+				}
 			case 1:
 				if a, b := w.putBack(&c, now-second), flat.putBack(now-second, shared); a != b {
 					t.Fatalf("seed %d step %d: %d was received last, want %d", seed, step, a, b)

@@ -80,7 +80,7 @@ func New(shard telemetry.ShardID, history bool, devices *device.Registry, attrib
 
 // Apply implements device.Component: blocks come by ApplyBlock, and there is nothing else.
 func (s *State) Apply(device.At, []byte) ([]byte, error) {
-	return nil, format.Unknown("request about readings")
+	return nil, format.Unknown("readings request")
 }
 
 // Query implements device.Component: it answers with the [Counts] as JSON.
@@ -159,7 +159,9 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	for _, n := range s.Counts.all() {
 		b = wire.AppendUint(b, *n)
 	}
-	return &view{s, b, s.dups.clone(), s.windows.View(), s.codec.shapes, s.level >= feature.Times}, 1
+	// Only reading version 1 discards unused shapes.
+	native := s.codec.taken <= shapesMax-windowCountMask
+	return &view{s, b, s.dups.clone(), s.windows.View(), s.codec.shapes, s.level >= feature.Times, native}, 1
 }
 
 type view struct {
@@ -169,6 +171,7 @@ type view struct {
 	windows device.ColumnView[window]
 	shapes  [][]uint64
 	passed  bool // all replicas agree on what has left the windows
+	native  bool // VersionNative can be used
 }
 
 // Release implements device.View.
@@ -190,7 +193,7 @@ func (v *view) Write(w device.Writer) error {
 }
 
 // Restore implements device.Component.
-func (s *State) Restore(_ uint64, r device.Reader) error {
+func (s *State) Restore(version uint64, r device.Reader) error {
 	err := r.Section("origins and counts", func(in *wire.Reader) error {
 		s.ReadOrigins(in)
 		s.ReadCounts(in)
@@ -198,6 +201,9 @@ func (s *State) Restore(_ uint64, r device.Reader) error {
 	})
 	if err != nil {
 		return err
+	}
+	if version == VersionNative {
+		return s.restoreNative(r)
 	}
 	return r.Records("windows", s.windows.Len(), func(in *wire.Reader, dev uint32) error { return s.ReadWindow(in, dev, true) })
 }

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/sluice-iot/sluice/internal/wire"
@@ -60,7 +59,7 @@ func (st *State) op(b []byte) (Status, []byte) {
 		return st.whole(r, func() (Status, []byte) { st.gone(node, epoch); return StatusOK, nil })
 	case opWillSent:
 		for range r.Count(1) {
-			st.sent(r.Uint())
+			st.wills.remove(r.Uint())
 		}
 		return StatusOK, nil
 	case opTick:
@@ -151,23 +150,4 @@ func (st *State) ownerOf(node string, epoch uint64) Owner {
 		}
 	}
 	return Owner{node, epoch}
-}
-
-// sent takes away a will that reached its subscribers. They are in the order of their
-// numbers and sent in about that order: what is in front moves, when a whole fleet is
-// lost that is little.
-func (st *State) sent(id uint64) {
-	at, ok := slices.BinarySearchFunc(st.wills, id, func(w Will, id uint64) int { return cmp.Compare(w.ID, id) })
-	if !ok {
-		return
-	}
-	client := st.wills[at].Client
-	if st.owed[client]--; st.owed[client] == 0 {
-		delete(st.owed, client)
-	}
-	copy(st.wills[1:], st.wills[:at])
-	st.wills[0] = Will{}
-	if st.wills = st.wills[1:]; len(st.wills) == 0 {
-		st.wills = nil
-	}
 }

@@ -15,8 +15,7 @@ func (st *State) due(s *state) {
 	if m.Expires > 0 { // an interval that begins now
 		m.Expires += st.now
 	}
-	st.wills = append(st.wills, Will{st.nextWill, s.client, m})
-	st.owed[s.client]++
+	st.wills.add(Will{st.nextWill, s.client, m})
 	st.nextWill++
 	st.effects.Wills = true
 	s.will = ""

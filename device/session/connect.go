@@ -51,6 +51,7 @@ func (st *State) connect(c *Connect, own bool) (Status, []byte) {
 		}
 		s = &state{client: c.Client, identity: c.Identity, first: 1}
 		st.sessions[c.Client] = s
+		st.ordered.ReplaceOrInsert(s)
 	} else {
 		out.Present = true
 		st.dropOutdated(s)
@@ -67,7 +68,7 @@ func (st *State) connect(c *Connect, own bool) (Status, []byte) {
 	}
 	st.own(s)
 	st.arm(s)
-	out.Epoch, out.First, out.Last, out.Sent, out.WillDue = s.epoch, s.first, s.last(), s.sent, st.owed[c.Client] > 0
+	out.Epoch, out.First, out.Last, out.Sent, out.WillDue = s.epoch, s.first, s.last(), s.sent, len(st.wills.byClient[c.Client]) > 0
 	for _, x := range s.received {
 		out.Received = append(out.Received, x.id)
 	}
@@ -150,6 +151,7 @@ func (st *State) end(s *state) {
 	}
 	delete(st.backlog, s)
 	delete(st.sessions, s.client)
+	st.ordered.Delete(s)
 }
 
 // Drop ends the session of a client, if it has one, with everything that waits for it.

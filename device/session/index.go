@@ -7,15 +7,15 @@ import "strings"
 // stands under it; the others form a tree by level. The zero value is ready to use.
 type Index[V comparable] struct {
 	single map[string]V
-	exact  map[string][]V // two and more
+	exact  map[string]multiset[V] // two and more
 	tree   node[V]
 	n      int
 }
 
 type node[V comparable] struct {
 	children map[string]*node[V] // by level; "+" is the single-level wildcard
-	here     []V                 // filters that end at this level
-	rest     []V                 // filters that end in /# below this level
+	here     multiset[V]         // filters that end at this level
+	rest     multiset[V]         // filters that end in /# below this level
 }
 
 // Len is the number of values, each counted once per filter.
@@ -32,7 +32,7 @@ func (x *Index[V]) Add(filter string, v V) {
 	for {
 		level, rest, more := strings.Cut(filter, "/")
 		if level == "#" {
-			at.rest = append(at.rest, v)
+			at.rest.add(v)
 			return
 		}
 		next := at.children[level]
@@ -45,7 +45,7 @@ func (x *Index[V]) Add(filter string, v V) {
 		}
 		at = next
 		if !more {
-			at.here = append(at.here, v)
+			at.here.add(v)
 			return
 		}
 		filter = rest
@@ -54,17 +54,18 @@ func (x *Index[V]) Add(filter string, v V) {
 
 func (x *Index[V]) addExact(filter string, v V) {
 	if x.single == nil {
-		x.single, x.exact = map[string]V{}, map[string][]V{}
+		x.single, x.exact = map[string]V{}, map[string]multiset[V]{}
 	}
-	list := x.exact[filter]
+	set := x.exact[filter]
 	if first, ok := x.single[filter]; ok {
-		list = []V{first}
+		set.add(first)
 		delete(x.single, filter)
-	} else if len(list) == 0 {
+	} else if set.empty() {
 		x.single[filter] = v
 		return
 	}
-	x.exact[filter] = append(list, v)
+	set.add(v)
+	x.exact[filter] = set
 }
 
 // Remove takes v away from filter once; what is not there is not missed.
@@ -87,15 +88,17 @@ func (x *Index[V]) removeExact(filter string, v V) bool {
 		}
 		return only == v
 	}
-	list, ok := without(x.exact[filter], v)
+	set := x.exact[filter]
 	switch {
-	case !ok:
+	case !set.remove(v):
 		return false
-	case len(list) == 1:
-		x.single[filter] = list[0]
+	case set.empty():
+		delete(x.exact, filter)
+	case len(set.list) == 1 && set.counts == nil:
+		x.single[filter] = set.list[0]
 		delete(x.exact, filter)
 	default:
-		x.exact[filter] = list
+		x.exact[filter] = set
 	}
 	return true
 }
@@ -106,15 +109,15 @@ func (x *Index[V]) Has(filter string) bool {
 		return x.tree.has(filter)
 	}
 	_, ok := x.single[filter]
-	return ok || len(x.exact[filter]) > 0
+	_, several := x.exact[filter]
+	return ok || several
 }
 
 // remove returns whether v was found; empty nodes below go away.
 func (at *node[V]) remove(filter string, v V) (ok bool) {
 	level, rest, more := strings.Cut(filter, "/")
 	if level == "#" {
-		at.rest, ok = without(at.rest, v)
-		return ok
+		return at.rest.remove(v)
 	}
 	next := at.children[level]
 	switch {
@@ -123,9 +126,9 @@ func (at *node[V]) remove(filter string, v V) (ok bool) {
 	case more:
 		ok = next.remove(rest, v)
 	default:
-		next.here, ok = without(next.here, v)
+		ok = next.here.remove(v)
 	}
-	if len(next.children)+len(next.here)+len(next.rest) == 0 {
+	if len(next.children) == 0 && next.here.empty() && next.rest.empty() {
 		delete(at.children, level)
 	}
 	return ok
@@ -157,11 +160,11 @@ func (x *Index[V]) Filters(fn func(filter string)) {
 
 // filters does so below a node; prefix is its filter and a slash, nothing for the root.
 func (at *node[V]) filters(prefix string, fn func(string)) {
-	if len(at.rest) > 0 {
+	if !at.rest.empty() {
 		fn(prefix + "#")
 	}
 	for level, next := range at.children {
-		if len(next.here) > 0 {
+		if !next.here.empty() {
 			fn(prefix + level)
 		}
 		next.filters(prefix+level+"/", fn)
@@ -174,17 +177,15 @@ func (x *Index[V]) Match(topic string, fn func(V)) {
 	if v, ok := x.single[topic]; ok {
 		fn(v)
 	}
-	for _, v := range x.exact[topic] {
-		fn(v)
+	if set, ok := x.exact[topic]; ok {
+		set.each(fn)
 	}
 	x.tree.match(topic, strings.HasPrefix(topic, "$"), fn)
 }
 
 func (at *node[V]) match(topic string, system bool, fn func(V)) {
 	if !system {
-		for _, v := range at.rest { // # also matches the level it stands below
-			fn(v)
-		}
+		at.rest.each(fn) // # also matches the level it stands below
 	}
 	level, rest, more := strings.Cut(topic, "/")
 	for _, name := range [...]string{level, "+"} {
@@ -197,12 +198,8 @@ func (at *node[V]) match(topic string, system bool, fn func(V)) {
 		case more:
 			next.match(rest, false, fn)
 		default:
-			for _, v := range next.here {
-				fn(v)
-			}
-			for _, v := range next.rest {
-				fn(v)
-			}
+			next.here.each(fn)
+			next.rest.each(fn)
 		}
 	}
 }
@@ -239,11 +236,11 @@ func (at *node[V]) has(filter string) bool {
 	for at != nil {
 		level, rest, more := strings.Cut(filter, "/")
 		if level == "#" {
-			return len(at.rest) > 0
+			return !at.rest.empty()
 		}
 		at = at.children[level]
 		if !more {
-			return at != nil && len(at.here) > 0
+			return at != nil && !at.here.empty()
 		}
 		filter = rest
 	}

@@ -1,6 +1,9 @@
 package session
 
-import "strings"
+import (
+	"iter"
+	"strings"
+)
 
 // Info is what an operator wants to know of a session.
 type Info struct {
@@ -53,6 +56,28 @@ func (st *State) Clients(q *Selection) []string {
 		}
 	}
 	return out
+}
+
+// from iterates over the sessions in order, starting at a client ID.
+func (st *State) from(client string) iter.Seq[*state] {
+	return func(yield func(*state) bool) { st.ordered.AscendGreaterOrEqual(&state{client: client}, yield) }
+}
+
+// scan examines up to n sessions, starting at a client ID, and returns the IDs that q names. next is where to
+// continue, or "" at the end.
+func (st *State) scan(q *Selection, start string, n int) (ids []string, next string) {
+	for s := range st.from(start) {
+		if !strings.HasPrefix(s.client, q.Prefix) {
+			break
+		}
+		if n--; n < 0 {
+			return ids, s.client
+		}
+		if q.Named(s.client) {
+			ids = append(ids, s.client)
+		}
+	}
+	return ids, ""
 }
 
 // Describe appends the sessions of some clients as far as they are selected.

@@ -47,9 +47,9 @@ const (
 var (
 	ErrFenced   = errors.New("the session has another owner")
 	ErrIdentity = errors.New("the client id belongs to another identity")
-	ErrFull     = errors.New("the shard has no room for it")
-	ErrInvalid  = errors.New("operation not understood")
-	ErrUnproven = errors.New("the client has not proven that the client id is its own")
+	ErrFull     = errors.New("the shard is at capacity")
+	ErrInvalid  = errors.New("invalid session operation")
+	ErrUnproven = errors.New("the client id does not match the credential")
 	ErrBarred   = errors.New("the device is suspended or retired")
 )
 

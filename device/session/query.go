@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/sluice-iot/sluice/device"
@@ -33,7 +32,7 @@ const clientsAtOnce = 256
 // Query implements device.Component.
 func (c *Component) Query(lock sync.Locker, request []byte) ([]byte, error) {
 	if len(request) == 0 {
-		return nil, errors.New("empty question about sessions")
+		return nil, errors.New("empty session query")
 	}
 	r := wire.NewReader(request[1:])
 	switch request[0] {
@@ -58,25 +57,27 @@ func (c *Component) Query(lock sync.Locker, request []byte) ([]byte, error) {
 	case queryClients:
 		var q Selection
 		if err := json.Unmarshal(r.Rest(), &q); err != nil {
-			return nil, fmt.Errorf("decode question for sessions: %w", err)
+			return nil, fmt.Errorf("decode session query: %w", err)
 		}
 		return json.Marshal(c.selected(lock, &q))
 	}
-	return nil, format.Unknown("question %q about sessions", request[0])
+	return nil, format.Unknown("session query %q", request[0])
 }
 
 // selected are the sessions that a question selects, in the order of their client ids.
 func (c *Component) selected(lock sync.Locker, q *Selection) (out []Info) {
-	ids := q.IDs
-	if ids == nil {
+	rest, next := q.IDs, max(q.After, q.Prefix)
+	for more := true; more; {
+		var ids []string
 		lock.Lock()
-		ids = c.Clients(q)
-		lock.Unlock()
-		slices.Sort(ids)
-	}
-	for part := range slices.Chunk(ids, clientsAtOnce) {
-		lock.Lock()
-		out = c.Describe(out, part, q)
+		if q.IDs == nil {
+			ids, next = c.scan(q, next, clientsAtOnce)
+			more = next != ""
+		} else {
+			n := min(len(rest), clientsAtOnce)
+			ids, rest, more = rest[:n], rest[n:], n < len(rest)
+		}
+		out = c.Describe(out, ids, q)
 		lock.Unlock()
 		if q.Limit > 0 && len(out) >= q.Limit {
 			return out[:q.Limit]
@@ -94,7 +95,7 @@ func (c *Component) readKept(lock sync.Locker, r *wire.Reader) ([]byte, error) {
 		pages[i] = Page{Filter: r.String(), After: r.String(), Bytes: int(min(r.Uint(), 1<<30)), Always: r.Bool()}
 	}
 	if r.Err() != nil {
-		return nil, fmt.Errorf("decode question for retained messages: %w", r.Err())
+		return nil, fmt.Errorf("decode retained message query: %w", r.Err())
 	}
 	lock.Lock()
 	kept := c.Kept()

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -33,12 +32,10 @@ func (st *State) retain(m *Message) bool {
 // Clear removes what is retained on the topics of a device, and the last will that it has there.
 func (st *State) Clear(device string) {
 	topic := "devices/" + device
-	for st.owed[device] > 0 {
-		i := slices.IndexFunc(st.wills, func(w Will) bool { return w.Client == device && strings.HasPrefix(w.Message.Topic, topic+"/") })
-		if i < 0 {
-			break
+	for _, w := range st.wills.of(device) {
+		if strings.HasPrefix(w.Message.Topic, topic+"/") {
+			st.wills.remove(w.ID)
 		}
-		st.sent(st.wills[i].ID)
 	}
 	var all []*Message
 	st.retained.match(topic+"/#", "", func(m *Message) bool { all = append(all, m); return true })

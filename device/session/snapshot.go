@@ -126,7 +126,7 @@ func DecodeItems(r *wire.Reader) (items []Item) {
 // Decode reads what Append wrote into a new state.
 func Decode(r *wire.Reader) (*State, error) {
 	st := New()
-	if err := format.Check("state of sessions", r.Byte(), stateVersion, stateVersion); err != nil {
+	if err := format.Check("session state", r.Byte(), stateVersion, stateVersion); err != nil {
 		return nil, err
 	}
 	st.now, st.serial = r.Int(), r.Uint()
@@ -167,8 +167,7 @@ func Decode(r *wire.Reader) (*State, error) {
 	for range r.Count(3) {
 		w := Will{ID: r.Uint(), Client: r.String(), Message: at()}
 		if w.Message != nil {
-			st.wills = append(st.wills, w)
-			st.owed[w.Client]++
+			st.wills.add(w)
 		}
 	}
 	for range r.Count(4) {
@@ -234,6 +233,7 @@ func decodeSession(r *wire.Reader, at func() *Message) *state {
 // adopt puts a decoded session into the tables that follow from it.
 func (st *State) adopt(s *state) {
 	st.sessions[s.client] = s
+	st.ordered.ReplaceOrInsert(s)
 	s.owner = st.ownerOf(s.owner.Node, s.owner.Epoch)
 	for _, v := range s.subs {
 		st.enlist(v)

@@ -4,6 +4,8 @@ import (
 	"container/heap"
 	"maps"
 	"slices"
+
+	"github.com/google/btree"
 )
 
 // Bounds of one shard. They are the same on every replica, so they are no
@@ -17,6 +19,9 @@ const (
 	keysMax          = 1 << 16   // of QoS 2 publishes, remembered to recognise a repeat
 )
 
+// treeDegree gives B-tree nodes of up to 63 items.
+const treeDegree = 32
+
 // State is the sessions, queues, retained messages and wills of one shard. See the
 // package comment.
 type State struct {
@@ -28,6 +33,7 @@ type State struct {
 
 	now      int64
 	sessions map[string]*state
+	ordered  *btree.BTreeG[*state] // the same sessions by client ID, for listing
 	index    Index[*sub]
 	groups   map[string]*group
 	retained topics
@@ -35,8 +41,7 @@ type State struct {
 	origins  map[string]*origin
 	keys     []uint64 // of QoS 2 publishes, oldest first
 	known    map[uint64]struct{}
-	wills    []Will         // due, oldest first
-	owed     map[string]int // how many of them are of a client
+	wills    willQueue
 	nextWill uint64
 	serial   uint64 // the last epoch of a session or number of a publish; unique, so that a later session of a client is never taken for an earlier one
 	drops    Drops
@@ -197,7 +202,8 @@ func (e *Effects) DropUnnumbered() {
 // New returns an empty state.
 func New() *State {
 	return &State{sessions: map[string]*state{}, groups: map[string]*group{}, retained: newTopics(),
-		origins: map[string]*origin{}, known: map[uint64]struct{}{}, owed: map[string]int{}, owners: map[Owner]int{}, givenUp: map[string]GivenUp{}, backlog: map[*state]struct{}{}, nextWill: 1}
+		ordered: btree.NewG(treeDegree, func(a, b *state) bool { return a.client < b.client }),
+		origins: map[string]*origin{}, known: map[uint64]struct{}{}, wills: newWillQueue(), owners: map[Owner]int{}, givenUp: map[string]GivenUp{}, backlog: map[*state]struct{}{}, nextWill: 1}
 }
 
 // TakeEffects returns what has happened since the last call.
@@ -231,17 +237,6 @@ func (st *State) Owners() []Owner {
 // GivenUp lists the processes that were given up, one for each node.
 func (st *State) GivenUp() []GivenUp { return slices.Collect(maps.Values(st.givenUp)) }
 
-// Wills lists the wills that are due.
-func (st *State) Wills() []Will { return slices.Clone(st.wills) }
-
-// Owed is the oldest will of a client among those that are due.
-func (st *State) Owed(client string) (w Will, owed bool) {
-	if st.owed[client] == 0 {
-		return Will{}, false
-	}
-	return st.wills[slices.IndexFunc(st.wills, func(w Will) bool { return w.Client == client })], true
-}
-
 // Counts are the state's figures.
 type Counts struct {
 	Sessions, Connected, Queued, QueuedBytes, Retained, RetainedBytes, Wills int
@@ -250,7 +245,7 @@ type Counts struct {
 
 // Counts returns the figures of this moment.
 func (st *State) Counts() Counts {
-	c := Counts{Sessions: len(st.sessions), Retained: st.retained.len(), RetainedBytes: st.kept, Wills: len(st.wills), Drops: st.drops}
+	c := Counts{Sessions: len(st.sessions), Retained: st.retained.len(), RetainedBytes: st.kept, Wills: st.wills.len(), Drops: st.drops}
 	for _, n := range st.owners {
 		c.Connected += n
 	}

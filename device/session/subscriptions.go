@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/internal/wire"
 )
@@ -67,13 +68,8 @@ func (st *State) enlist(v *sub) {
 		g = &group{}
 		st.groups[v.Filter] = g
 	}
-	g.members = append(g.members, v)
-	slices.SortFunc(g.members, func(a, b *sub) int { // the same order after a snapshot
-		if a.s.client < b.s.client {
-			return -1
-		}
-		return 1
-	})
+	at, _ := slices.BinarySearchFunc(g.members, v.s.client, func(m *sub, client string) int { return strings.Compare(m.s.client, client) })
+	g.members = slices.Insert(g.members, at, v) // the same order after a snapshot
 }
 
 func (st *State) drop(s *state, filter string) {

@@ -46,7 +46,7 @@ func (c *Component) Take(from device.Component, m *device.Move) {
 	}
 	// A view has copies of these.
 	st.origins, st.keys, st.known, st.givenUp = other.origins, other.keys, other.known, other.givenUp
-	st.wills, st.owed, st.nextWill = other.wills, other.owed, other.nextWill
+	st.wills, st.nextWill = other.wills, other.nextWill
 	st.drops, st.effects, st.noticed = other.drops, other.effects, other.noticed
 }
 

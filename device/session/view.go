@@ -3,7 +3,6 @@ package session
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/sluice-iot/sluice/internal/wire"
@@ -16,7 +15,7 @@ import (
 type View struct {
 	st      *State
 	head    []byte
-	list    []*state // all sessions, sorted by Append
+	list    []*state // all sessions, by client ID
 	topics  topics
 	wills   []Will
 	origins []byte
@@ -43,9 +42,9 @@ const (
 // View takes one; the caller holds the lock of the state.
 func (st *State) View() *View {
 	v := &View{st: st, head: wire.AppendUint(wire.AppendInt([]byte{stateVersion}, st.now), st.serial), serial: st.serial,
-		list: make([]*state, 0, len(st.sessions)), topics: st.retained.clone(), wills: slices.Clone(st.wills),
+		list: make([]*state, 0, len(st.sessions)), topics: st.retained.clone(), wills: st.Wills(),
 		groups: st.appendGroups(nil), origins: st.appendOrigins(nil), keys: slices.Clone(st.keys), nextWill: st.nextWill, step: viewStep, kept: map[*state]*state{}}
-	for _, s := range st.sessions {
+	for s := range st.from("") {
 		v.list = append(v.list, s)
 	}
 	v.tail = wire.AppendUint(wire.AppendUint(wire.AppendUint(st.appendGivenUp(nil), st.drops.Full), st.drops.Aged), st.drops.Expired)
@@ -89,7 +88,6 @@ func (s *state) copy() *state {
 // at a time.
 func (v *View) Append(dst []byte, lock sync.Locker) []byte {
 	ids := numbers{of: map[*Message]uint64{}}
-	slices.SortFunc(v.list, func(a, b *state) int { return strings.Compare(a.client, b.client) })
 	sessions := wire.AppendUint(nil, uint64(len(v.list)))
 	for rest := v.list; len(rest) > 0; {
 		sessions = slices.Grow(sessions, viewStep<<8)

@@ -1,8 +1,8 @@
 // Package shadow keeps device shadows as AWS IoT Core has them: for each thing a classic document and named ones, with what is
-// desired of the device and what it reports, a time for each field, and a version. docs/shadows.md is the manual.
+// desired of the device and what it reports, a time for each field, and a version. docs/guides/shadows.md is the manual.
 //
 // [State] is the component that every replica of the thing's shard has. [Service] reaches it from any node, for MQTT
-// (package awsiot/shadows) and for HTTP alike.
+// (package shadows) and for HTTP alike.
 //
 // # What it owns
 //

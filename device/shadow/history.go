@@ -34,10 +34,10 @@ func (s *Service) record(ctx context.Context, r *request, o outcome) error {
 	s.deps.Ingest(&telemetry.Publish{Device: r.id.Thing, Payload: payload, Received: clock.Micros(time.Now()), QoS: 1}, func(res telemetry.Result) { got <- res })
 	select {
 	case <-ctx.Done():
-		return fmt.Errorf("the shadow of %s is updated, its history perhaps not: %w", r.id.Thing, ctx.Err())
+		return fmt.Errorf("the shadow of %s was updated, but its history may not have been: %w", r.id.Thing, ctx.Err())
 	case res := <-got:
 		if res.Unknown > 0 {
-			return fmt.Errorf("the shadow of %s is updated, its history perhaps not: %s: %w", r.id.Thing, res.Reason, store.ErrUnavailable)
+			return fmt.Errorf("the shadow of %s was updated, but its history may not have been: %s: %w", r.id.Thing, res.Reason, store.ErrUnavailable)
 		}
 		return nil // what is refused is in the ledger
 	}

@@ -178,12 +178,12 @@ func (r *records) restore(from device.Reader) error {
 	for last := ""; err == nil && left > 0; {
 		err = from.Section("shadows", func(in *wire.Reader) error {
 			if in.Len() == 0 {
-				return errors.New("they end too early")
+				return errors.New("records are truncated")
 			}
 			for ; in.Len() > 0 && left > 0; left-- {
 				key, record := in.String(), in.Blob()
 				if key <= last || len(record) == 0 || len(record) > segmentBytesMax {
-					return fmt.Errorf("%q of %d bytes behind %q", key, len(record), last)
+					return fmt.Errorf("%q of %d bytes after %q", key, len(record), last)
 				}
 				r.append(key, record)
 				last = key

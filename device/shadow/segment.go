@@ -19,7 +19,7 @@ const (
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errFrame   = errors.New("it is not what was written there")
+	errFrame   = errors.New("data read differs from data written")
 )
 
 // segment is frames in a file without a name, and the latest of them in memory. The file is never synced and ends with the
@@ -103,7 +103,7 @@ func (s *segment) frame(at, size uint32) (key string, record []byte, err error) 
 		err = errFrame
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("read a shadow from a temporary file in %s, which the next start makes anew: %w", s.dir, err)
+		return "", nil, fmt.Errorf("read shadow from a temporary file in %s (recreated on restart): %w", s.dir, err)
 	}
 	in := wire.NewReader(b[frameHead:])
 	return in.String(), in.Rest(), nil

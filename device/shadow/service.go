@@ -48,7 +48,7 @@ type Service struct {
 // NewService returns one. reg may be nil.
 func NewService(reg prometheus.Registerer, cfg Config, deps Deps) *Service {
 	s := &Service{cfg, deps, promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
-		Name: "sluice_shadow_requests_total", Help: "Requests for shadows that this node has taken, by what became of them.",
+		Name: "sluice_shadow_requests_total", Help: "Shadow requests received by this node, by outcome.",
 	}, []string{"operation", "outcome"})}
 	for _, op := range []Operation{Get, Update, Delete} {
 		s.requests.WithLabelValues(op.String(), "accepted")

@@ -38,7 +38,7 @@ func New(dir string, notify device.Notify) *State {
 func (s *State) Apply(at device.At, body []byte) ([]byte, error) {
 	r, err := decodeRequest(body)
 	if err != nil {
-		return nil, fmt.Errorf("decode request for a shadow: %w: %w", err, device.ErrInvalid)
+		return nil, fmt.Errorf("decode shadow request: %w: %w", err, device.ErrInvalid)
 	}
 	o := outcome{rejected: r.rejected, at: at.Now}
 	switch {
@@ -212,7 +212,7 @@ func (s *State) Query(lock sync.Locker, body []byte) ([]byte, error) {
 	in := wire.NewReader(body)
 	what, id, n := in.Byte(), ID{in.String(), in.String()}, in.Uint()
 	if in.Err() != nil || what < askRecord || what > askDiffers {
-		return nil, fmt.Errorf("question %d about a shadow: %w", what, device.ErrInvalid)
+		return nil, fmt.Errorf("shadow query %d: %w", what, device.ErrInvalid)
 	}
 	lock.Lock()
 	defer lock.Unlock()

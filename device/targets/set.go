@@ -28,7 +28,7 @@ type Set struct {
 // Empty reports whether the set names nothing.
 func (s Set) Empty() bool { return len(s.IDs)+len(s.Groups) == 0 && s.Where == "" }
 
-// Check sorts the names, drops repeats, and says what is wrong, as a device.ErrInvalid.
+// Check sorts the names, drops duplicates and makes the expression portable. Its error is a device.ErrInvalid.
 func (s *Set) Check() error {
 	if err := s.check(); err != nil {
 		return fmt.Errorf("%w: targets: %w", device.ErrInvalid, err)
@@ -40,15 +40,15 @@ func (s *Set) check() error {
 	s.IDs, s.Groups = ascending(s.IDs), ascending(s.Groups)
 	switch {
 	case s.Empty():
-		return fmt.Errorf("there are none: name ids, groups or a where expression (%s is all devices)", `id like "*"`)
+		return fmt.Errorf("none specified: give ids, groups or a where expression (%s selects all devices)", `id like "*"`)
 	case len(s.IDs) > IDsMax:
-		return fmt.Errorf("%d ids, at most %d: make a group of them", len(s.IDs), IDsMax)
+		return fmt.Errorf("%d ids, at most %d: use a group instead", len(s.IDs), IDsMax)
 	case len(s.Groups) > GroupsMax:
 		return fmt.Errorf("%d groups, at most %d", len(s.Groups), GroupsMax)
 	}
 	for _, id := range s.IDs {
 		if !telemetry.ValidDeviceID(id) {
-			return fmt.Errorf("%.140q is not a device id", id)
+			return fmt.Errorf("invalid device id %.140q", id)
 		}
 	}
 	for _, name := range s.Groups {
@@ -56,6 +56,7 @@ func (s *Set) check() error {
 			return err
 		}
 	}
+	s.Where = filter.Portable(s.Where)
 	_, err := s.Compile(0)
 	return err
 }

@@ -20,9 +20,9 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 		many[i] = fmt.Sprint("d", i)
 	}
 	for want, s := range map[string]Set{
-		"there are none":     {},
-		"not a device id":    {IDs: []string{"a/b"}},
-		"no name of a group": {Groups: []string{"a,b"}},
+		"none specified":     {},
+		"invalid device id":  {IDs: []string{"a/b"}},
+		"invalid group name": {Groups: []string{"a,b"}},
 		"character 9":        {Where: `state = "gone"`},
 		"at most 100000":     {IDs: many},
 		"at most 64":         {Groups: many[:GroupsMax+1]},

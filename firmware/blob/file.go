@@ -27,8 +27,8 @@ const (
 
 var (
 	// ErrMismatch is wrapped where the bytes are not those of their Ref.
-	ErrMismatch = errors.New("this is not the file")
-	errDamaged  = errors.New("the copy is damaged")
+	ErrMismatch = errors.New("file does not match its manifest")
+	errDamaged  = errors.New("the copy is corrupt")
 	castagnoli  = crc32.MakeTable(crc32.Castagnoli)
 )
 
@@ -82,7 +82,7 @@ func fill(f vfs.File, ref Ref, body io.Reader) error {
 	for number := int64(0); number*chunkBytes < ref.Size; number++ {
 		chunk := buf[:min(chunkBytes, ref.Size-number*chunkBytes)]
 		if n, err := io.ReadFull(body, chunk); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return fmt.Errorf("%w: it ends after %d of %d bytes", ErrMismatch, number*chunkBytes+int64(n), ref.Size)
+			return fmt.Errorf("%w: truncated after %d of %d bytes", ErrMismatch, number*chunkBytes+int64(n), ref.Size)
 		} else if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func fill(f vfs.File, ref Ref, body io.Reader) error {
 		}
 	}
 	if n, _ := io.ReadFull(body, buf[:1]); n > 0 {
-		return fmt.Errorf("%w: it has more than %d bytes", ErrMismatch, ref.Size)
+		return fmt.Errorf("%w: larger than %d bytes", ErrMismatch, ref.Size)
 	}
 	if got := hex.EncodeToString(hash.Sum(nil)); got != ref.SHA256 {
 		return fmt.Errorf("%w: its SHA-256 is %s, not %s", ErrMismatch, got, ref.SHA256)
@@ -112,7 +112,7 @@ func readChunk(f vfs.File, ref Ref, number int64, buf []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: read chunk %d: %w", errDamaged, number, err)
 	}
 	if binary.LittleEndian.Uint32(buf[size:]) != checksum(buf[:size], number) {
-		return nil, fmt.Errorf("%w: chunk %d has a wrong checksum", errDamaged, number)
+		return nil, fmt.Errorf("%w: checksum mismatch in chunk %d", errDamaged, number)
 	}
 	return buf[:size], nil
 }

@@ -120,7 +120,7 @@ func (r *Reader) loadLocal(from int64) (chunk []byte, err error) {
 	return chunk, err
 }
 
-var errNoCopy = errors.New("it has no copy")
+var errNoCopy = errors.New("node has no copy")
 
 func (r *Reader) loadPeers(from int64) ([]byte, error) {
 	nodes := slices.DeleteFunc(r.s.peers.Nodes(), func(n Node) bool { return n.Self || !n.Reachable })
@@ -137,11 +137,11 @@ func (r *Reader) loadPeers(from int64) ([]byte, error) {
 			r.peer = n.Peer
 			return b, nil
 		} else if err == nil {
-			err = fmt.Errorf("it sends %d bytes, not %d", len(b), size)
+			err = fmt.Errorf("received %d bytes, expected %d", len(b), size)
 		}
 		said = append(said, fmt.Sprintf("%s: %v", n.Name, err))
 	}
-	return nil, fmt.Errorf("no node that can be reached has the file (%s): %w", strings.Join(said, "; "), store.ErrUnavailable)
+	return nil, fmt.Errorf("no reachable node has the file (%s): %w", strings.Join(said, "; "), store.ErrUnavailable)
 }
 
 // Piece asks a node for pieceBytes of its copy, or for the rest.
@@ -153,7 +153,7 @@ type Piece struct {
 // Piece answers another node.
 func (s *Store) Piece(ctx context.Context, p Piece) ([]byte, error) {
 	if p.From < 0 || p.From >= p.Ref.Size {
-		return nil, fmt.Errorf("there is nothing at %d of %d bytes", p.From, p.Ref.Size)
+		return nil, fmt.Errorf("offset %d is outside the file of %d bytes", p.From, p.Ref.Size)
 	}
 	r := &Reader{s: s, ctx: ctx, ref: p.Ref, local: true}
 	defer r.Close()

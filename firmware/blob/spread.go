@@ -30,7 +30,7 @@ func (s *Store) Put(ctx context.Context, ref Ref, body io.Reader) (Ref, error) {
 	r := &Reader{s: s, ctx: ctx, ref: ref, local: true}
 	defer r.Close()
 	if err := s.bucket.Put(ctx, s.key(ref), io.NewSectionReader(r, 0, ref.Size), ref.Size); err != nil {
-		return ref, fmt.Errorf("put %s into the bucket: %w: %w", s.key(ref), err, store.ErrUnavailable)
+		return ref, fmt.Errorf("upload %s to the bucket: %w: %w", s.key(ref), err, store.ErrUnavailable)
 	}
 	return ref, nil
 }
@@ -51,7 +51,7 @@ func (s *Store) spread(ctx context.Context, ref Ref) error {
 			continue
 		}
 		if !n.Reachable {
-			said = append(said, n.Name+" cannot be reached")
+			said = append(said, n.Name+" is unreachable")
 		} else if err := s.peers.Fetch(ctx, n.Peer, ref); err != nil {
 			said = append(said, fmt.Sprintf("%s: %v", n.Name, err))
 		} else {
@@ -61,7 +61,7 @@ func (s *Store) spread(ctx context.Context, ref Ref) error {
 	if 2*len(covered) > len(zones) && copies >= min(2, len(nodes)) {
 		return nil
 	}
-	return fmt.Errorf("it is on %d of %d nodes, in %d of %d zones, which is not safe (%s): %w", copies, len(nodes), len(covered), len(zones), strings.Join(said, "; "), store.ErrUnavailable)
+	return fmt.Errorf("too few copies: stored on %d of %d nodes, in %d of %d zones (%s): %w", copies, len(nodes), len(covered), len(zones), strings.Join(said, "; "), store.ErrUnavailable)
 }
 
 // Holders names, for each file, the nodes that answer and have a copy.

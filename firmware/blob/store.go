@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
@@ -160,7 +161,7 @@ func (s *Store) cache(sum string) {
 // Fetch returns when this node has a copy.
 func (s *Store) Fetch(ctx context.Context, ref Ref) error {
 	if len(ref.SHA256) != 64 || strings.ContainsAny(ref.SHA256, "./\\") {
-		return fmt.Errorf("%q is no SHA-256", ref.SHA256)
+		return fmt.Errorf("invalid SHA-256 %q", ref.SHA256)
 	}
 	s.cache(ref.SHA256)
 	if s.has(ref.SHA256) && s.verify(ctx, ref) == nil { // whoever uploads it again may do so because it is damaged
@@ -191,7 +192,7 @@ func (s *Store) fetch(ctx context.Context, ref Ref) error {
 // discard removes a copy that cannot be read.
 func (s *Store) discard(ref Ref, why error) {
 	if s.remove(ref.SHA256, func() bool { return true }) {
-		s.logger.Warn("a firmware file is damaged, and is fetched again", "sha256", ref.SHA256, "err", why)
+		s.logger.Warn("firmware file is corrupt, fetching it again", "sha256", ref.SHA256, "err", why)
 		s.signal()
 	}
 }
@@ -210,7 +211,7 @@ func (s *Store) remove(sum string, due func() bool) bool {
 		return false
 	}
 	if err := s.fs.Remove(s.path(sum)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.logger.Warn("remove a firmware file", "sha256", sum, "err", err)
+		s.logger.Warn("cannot remove firmware file", "sha256", sum, "err", err)
 	}
 	return true
 }
@@ -235,7 +236,7 @@ func (s *Store) Held() (sums []string) {
 
 // Run keeps the directory as it is wanted, until ctx ends.
 func (s *Store) Run(ctx context.Context) {
-	retry := retryMin
+	delay := retryMin
 	for {
 		missing, next := s.sweep(time.Now())
 		failed := false
@@ -246,9 +247,9 @@ func (s *Store) Run(ctx context.Context) {
 			}
 		}
 		if failed {
-			next, retry = time.Now().Add(retry), min(2*retry, retryMax)
+			next, delay = time.Now().Add(delay), retry.Next(delay, retryMin, retryMax)
 		} else {
-			retry = retryMin
+			delay = retryMin
 		}
 		var due <-chan time.Time
 		if !next.IsZero() {
@@ -314,7 +315,7 @@ func (s *Store) Troubles(now time.Time) (out []string) {
 	defer s.mu.Unlock()
 	for sum, l := range s.lacking {
 		if now.Sub(l.since) >= troubleAfter {
-			out = append(out, fmt.Sprintf("it gets no copy of the firmware with the SHA-256 %s: %v; if no node has one, upload it again", sum, l.why))
+			out = append(out, fmt.Sprintf("cannot fetch the firmware with SHA-256 %s: %v; if no node has a copy, upload it again", sum, l.why))
 		}
 	}
 	if slices.Sort(out); len(out) > 1 {

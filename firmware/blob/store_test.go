@@ -111,7 +111,7 @@ func TestPutSurvivesTheLossOfAZoneOrIsRefused(t *testing.T) {
 func TestAnotherFileLeavesNothing(t *testing.T) {
 	b, ref := content(chunkBytes + 1)
 	n := newNodes(t, "a", nil)
-	for want, body := range map[string][]byte{"ends after": b[:chunkBytes], "more than": append(b[:len(b):len(b)], 0), "its SHA-256 is": append([]byte{^b[0]}, b[1:]...)} {
+	for want, body := range map[string][]byte{"truncated after": b[:chunkBytes], "larger than": append(b[:len(b):len(b)], 0), "its SHA-256 is": append([]byte{^b[0]}, b[1:]...)} {
 		_, err := n.stores[0].Put(t.Context(), ref, bytes.NewReader(body))
 		if names, _ := n.disks[0].List("fw"); !errors.Is(err, ErrMismatch) || !strings.Contains(err.Error(), want) || len(names) > 0 {
 			t.Errorf("%v, files %v; want %q and none", err, names, want)

@@ -12,9 +12,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/firmware/actions"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/firmware/hawkbit/actions"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -131,7 +131,7 @@ func (s *Service) Poll(ctx context.Context, c Caller) (out Base, err error) {
 }
 
 func noAction(c Caller, action string) error {
-	return firmware.Errorf(device.ErrNotFound, "%s has no action %.20s now: poll for the present one", c.Device, action)
+	return firmware.Errorf(device.ErrNotFound, "%s has no current action %.20s: poll for the current action", c.Device, action)
 }
 
 // Deployment says what an action installs. From then on the device has begun.
@@ -183,7 +183,7 @@ func (f *Feedback) status() (to executions.Status, closes bool, err error) {
 	case "proceeding", "scheduled", "resumed", "download", "downloaded", "rejected": // the last is "not now"
 		return executions.InProgress, false, nil
 	}
-	return 0, false, firmware.Errorf(device.ErrInvalid, "status.execution is %.40q: use proceeding, scheduled, resumed, download, downloaded, rejected, canceled or closed", f.Status.Execution)
+	return 0, false, firmware.Errorf(device.ErrInvalid, "invalid status.execution %.40q: use proceeding, scheduled, resumed, download, downloaded, rejected, canceled or closed", f.Status.Execution)
 }
 
 func (f *Feedback) details() map[string]string {
@@ -254,7 +254,7 @@ func (s *Service) Describe(ctx context.Context, c Caller, d *ConfigData, publish
 		return err
 	}
 	if mode := strings.ToLower(d.Mode); mode != "" && mode != "merge" && mode != "replace" {
-		return firmware.Errorf(device.ErrInvalid, "mode %.20q: a device adds and changes attributes, and only an operator removes them", d.Mode)
+		return firmware.Errorf(device.ErrInvalid, "unsupported mode %.20q: devices can add and change attributes, but only operators can remove them", d.Mode)
 	}
 	if len(d.Data) > 0 {
 		payload, _ := json.Marshal(map[string]any{"sensors": struct{}{}, "metadata": d.Data}) // texts

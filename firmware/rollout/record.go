@@ -10,66 +10,14 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/firmware/cohort"
-	"github.com/sluice-iot/sluice/firmware/watch"
 )
 
 // The records among the settings of the cluster.
 const (
-	Kind           = "firmware-rollouts"
-	RecordsMax     = 200 // then the oldest one that has ended makes room
-	RecordBytesMax = 128 << 10
-	runningMax     = 32
+	runningMax = 32
 )
-
-// The states of a record.
-const (
-	Running   = "running"
-	Halting   = "halting" // its job is being canceled, and those for the way back are being made
-	Halted    = "halted"
-	Completed = "completed"
-	Canceled  = "canceled"
-)
-
-// What is shown in place of them, by how the jobs are.
-const (
-	Paused      = "paused"       // running, and its job is paused
-	Held        = "held"         // running, and an operator has to decide
-	RollingBack = "rolling_back" // halted, and devices are on their way back
-	RolledBack  = "rolled_back"  // halted, and all are back
-)
-
-// Record is what the cluster remembers of a rollout.
-type Record struct {
-	Plan
-	Targets    string         `json:"targets" doc:"in words; its job has them"`
-	From       map[string]int `json:"from,omitempty" doc:"devices by the version that they ran at first"`
-	State      string         `json:"state" enum:"running,paused,held,halting,halted,rolling_back,rolled_back,completed,canceled"`
-	Reason     string         `json:"reason,omitempty" doc:"why it has ended, or what it waits for"`
-	Stage      int            `json:"stage" doc:"which of the stages, from 0"`
-	StageBegan time.Time      `json:"stage_began"`
-	Created    time.Time      `json:"created"`
-	Ended      time.Time      `json:"ended,omitzero" required:"false"`
-
-	Census   cohort.Census   `json:"census" doc:"now, or when it ended"`
-	Suspects []watch.Suspect `json:"suspects,omitempty" doc:"up to ten devices that speak against the firmware"`
-	Back     []Way           `json:"back,omitempty"`
-	// Settled says that nothing is left to do for it.
-	Settled bool `json:"settled,omitempty"`
-}
-
-// Way is how the devices that ran a version before get back.
-type Way struct {
-	From    string `json:"from" doc:"the version that they ran"`
-	To      string `json:"to,omitempty" doc:"the one that they get; none: the cluster has no firmware for them"`
-	Job     string `json:"job,omitempty"`
-	Devices int    `json:"devices"`
-	Done    int    `json:"done" doc:"report it again"`
-	Failed  int    `json:"failed"`
-}
-
-func (r *Record) active() bool { return r.State == Running || r.State == Halting }
 
 func parse(text string) (*Record, error) {
 	r := new(Record)
@@ -77,7 +25,7 @@ func parse(text string) (*Record, error) {
 		return nil, err
 	}
 	if r.TolerancePercent == nil || r.FailuresPercent == nil || r.Stage < 0 || r.Stage >= len(r.Stages) {
-		return nil, errors.New("it is not complete")
+		return nil, errors.New("incomplete rollout record")
 	}
 	return r, nil
 }
@@ -127,7 +75,7 @@ func (s *Service) records(ctx context.Context) []*Record {
 }
 
 func notFound(id string) error {
-	return firmware.Errorf(device.ErrNotFound, "there is no rollout %.80s: sluice firmware rollout list shows them", id)
+	return firmware.Errorf(device.ErrNotFound, "rollout %.80s not found: see sluice firmware rollout list", id)
 }
 
 func (s *Service) record(ctx context.Context, id string) (*Record, error) {
@@ -157,7 +105,7 @@ func (s *Service) change(ctx context.Context, id string, edit func(*Record) erro
 }
 
 // errOvertaken says that somebody else has decided meanwhile.
-var errOvertaken = conflict("the rollout has changed meanwhile: look at it again")
+var errOvertaken = conflict("the rollout was modified concurrently: check its state and retry")
 
 // decide is change, if the record is still the one that was judged.
 func (s *Service) decide(ctx context.Context, judged *Record, edit func(*Record)) (*Record, error) {
@@ -170,18 +118,18 @@ func (s *Service) decide(ctx context.Context, judged *Record, edit func(*Record)
 	})
 }
 
-// end takes the record into a state in which nothing more is rolled out. report may be nil.
-func (r *Record) end(state, reason string, report *watch.Report, now time.Time) {
+// endRollout takes the record into a state in which nothing more is rolled out. report may be nil.
+func endRollout(r *Record, state, reason string, report *watch.Report, now time.Time) {
 	r.State, r.Reason, r.Ended, r.Settled = state, reason, now, false
 	if report != nil {
 		r.Census, r.Suspects = report.Census, report.Suspects
 	}
 }
 
-// pass ends the present stage.
-func (r *Record) pass(report *watch.Report, now time.Time) {
+// passStage ends the present stage.
+func passStage(r *Record, report *watch.Report, now time.Time) {
 	if r.Stage == len(r.Stages)-1 {
-		r.end(Completed, "", report, now)
+		endRollout(r, Completed, "", report, now)
 	} else {
 		r.Stage, r.StageBegan = r.Stage+1, now
 	}
@@ -197,7 +145,7 @@ func (s *Service) Artefact(job string) *firmware.Artefact {
 func (s *Service) Installs(job string) (a *firmware.Artefact, attribute string) {
 	for _, r := range s.known() {
 		if r.ID == job {
-			return s.Library.Known(r.name()), r.Attribute
+			return s.Library.Known(r.Name()), r.Attribute
 		}
 		for _, way := range r.Back {
 			if way.Job == job {

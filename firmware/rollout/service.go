@@ -15,9 +15,9 @@ import (
 
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/firmware/watch"
 	"github.com/sluice-iot/sluice/jobs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -73,10 +73,10 @@ func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microseco
 
 // Start begins a rollout, and returns when its first devices have the job.
 func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
-	if err := q.complete(); err != nil {
+	if err := completePlan(&q.Plan); err != nil {
 		return Rollout{}, err
 	}
-	a, err := s.usable(ctx, q.name())
+	a, err := s.usable(ctx, q.Name())
 	if err == nil && q.Fallback != "" {
 		_, err = s.usable(ctx, q.Model+"/"+q.Fallback)
 	}
@@ -95,16 +95,16 @@ func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
 	if err := s.admit(ctx, r, q.Beside); err != nil {
 		return Rollout{}, err
 	}
-	spec := r.job(r.ID, "firmware "+r.name(), a)
+	spec := jobSpec(&r.Plan, r.ID, "firmware "+r.Name(), a)
 	spec.Targets, spec.Rate.PerMinute = q.Targets, q.PerMinute
-	spec.Stages, _ = r.stages() // they were checked
+	spec.Stages, _ = jobStages(&r.Plan) // they were checked
 	if err := spec.Check(); err != nil {
 		return Rollout{}, err
 	}
 	err = s.Documents.Change(ctx, Kind, r.ID, func(old string) (string, error) {
 		text, err := json.Marshal(r)
 		if old != "" && old != string(text) {
-			return "", conflict("there is a rollout %s already", r.ID)
+			return "", conflict("rollout %s already exists", r.ID)
 		}
 		return string(text), err
 	})
@@ -118,7 +118,7 @@ func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
 	if errors.Is(err, device.ErrInvalid) || errors.Is(err, jobs.ErrConflict) {
 		return Rollout{}, errors.Join(err, s.forget(ctx, r.ID))
 	} else if err != nil {
-		return Rollout{}, fmt.Errorf("rollout %s may have begun, sluice firmware rollout show tells: %w", r.ID, err)
+		return Rollout{}, fmt.Errorf("rollout %s may have started, check with sluice firmware rollout show: %w", r.ID, err)
 	}
 	return s.Get(ctx, r.ID)
 }
@@ -141,11 +141,11 @@ func (s *Service) survey(ctx context.Context, r *Record, set *targets.Set) error
 	case err != nil:
 		return err
 	case found.Devices == 0:
-		return conflict("no device is among the targets (%s): sluice device list shows what devices report, and --device names any", r.Targets)
+		return conflict("no devices match the targets (%s): check their attributes with sluice device list, or select them with --device", r.Targets)
 	case found.Foreign > 0:
-		return conflict("%d of the %d targets are no %q (%s): select only those with attributes.model = %[3]q", found.Foreign, found.Devices, r.Model, found.Example)
+		return conflict("%d of the %d targets are not model %q (%s): restrict the targets with attributes.model = %[3]q", found.Foreign, found.Devices, r.Model, found.Example)
 	case found.Running == found.Devices:
-		return conflict("all %d targets report %s = %q already", found.Devices, r.Attribute, r.Version)
+		return conflict("all %d targets already report %s = %q", found.Devices, r.Attribute, r.Version)
 	}
 	r.From = found.From
 	return nil
@@ -165,27 +165,27 @@ func (s *Service) admit(ctx context.Context, r *Record, beside bool) (err error)
 		return err == nil
 	}
 	if r.ID == "" {
-		r.ID = r.newID(taken)
+		r.ID = newID(&r.Plan, taken)
 	} else if taken(r.ID) {
-		return conflict("there is a rollout or a job %s already: choose another id", r.ID)
+		return conflict("a rollout or job %s already exists: choose another id", r.ID)
 	}
 	if err != nil {
 		return err
 	}
 	var oldest *Record
 	for _, o := range records {
-		if !o.active() {
+		if !o.Active() {
 			oldest = o
 		} else if running++; o.Model == r.Model && !beside {
-			return conflict("rollout %s of the same model is under way: cancel it or roll it back, or give --beside if this one is for other devices", o.ID)
+			return conflict("rollout %s for the same model is in progress: cancel it or roll it back, or pass --beside if this one targets other devices", o.ID)
 		}
 	}
 	if running >= runningMax {
-		return conflict("%d rollouts are under way, which is the most: cancel one, or wait", running)
+		return conflict("limit of %d concurrent rollouts reached: cancel one, or wait", running)
 	}
 	for _, o := range records {
-		if o.State == Halted && o.name() == r.name() { // its way back would take in the devices of this one
-			if err := s.closeWays(ctx, o, "the version is rolled out again"); err != nil {
+		if o.State == Halted && o.Name() == r.Name() { // its way back would take in the devices of this one
+			if err := s.closeWays(ctx, o, "the version is being rolled out again"); err != nil {
 				return err
 			}
 		}
@@ -223,12 +223,14 @@ func (s *Service) Resume(ctx context.Context, id string) error {
 
 // Advance ends the present stage on the word of an operator.
 func (s *Service) Advance(ctx context.Context, id string) error {
-	return s.order(ctx, id, func(r *Record, report *watch.Report) { r.pass(report, s.now()) })
+	return s.order(ctx, id, func(r *Record, report *watch.Report) { passStage(r, report, s.now()) })
 }
 
 // Cancel gives the firmware to no further device, for good. Those that have it keep it.
 func (s *Service) Cancel(ctx context.Context, id string) error {
-	return s.order(ctx, id, func(r *Record, report *watch.Report) { r.end(Canceled, "canceled by an operator", report, s.now()) })
+	return s.order(ctx, id, func(r *Record, report *watch.Report) {
+		endRollout(r, Canceled, "canceled by an operator", report, s.now())
+	})
 }
 
 func (s *Service) order(ctx context.Context, id string, edit func(*Record, *watch.Report)) error {
@@ -264,7 +266,7 @@ func (s *Service) RollBack(ctx context.Context, id, fallback string) error {
 		return err
 	}
 	if fallback == r.Version {
-		return invalid("the fallback is the version that is rolled back: name an earlier one")
+		return invalid("the fallback is the version being rolled back: specify an earlier one")
 	} else if fallback != "" {
 		if _, err := s.usable(ctx, r.Model+"/"+fallback); err != nil {
 			return err
@@ -272,7 +274,7 @@ func (s *Service) RollBack(ctx context.Context, id, fallback string) error {
 	}
 	for _, later := range s.records(ctx) {
 		if later.Model == r.Model && later.Created.After(cmp.Or(r.Ended, s.now())) && later.State != Halted {
-			return conflict("rollout %s of the same model has begun since, and its devices would go back as well: roll that back first, or roll the old version out", later.ID)
+			return conflict("a later rollout %s targets the same model, and its devices would also be rolled back: roll it back first, or start a rollout of the old version", later.ID)
 		}
 	}
 	report := s.lastLook(ctx, r)
@@ -280,7 +282,7 @@ func (s *Service) RollBack(ctx context.Context, id, fallback string) error {
 		if r.State != Halted && r.State != Halting {
 			r.Reason = "rolled back by an operator"
 		}
-		r.end(Halting, r.Reason, report, s.now())
+		endRollout(r, Halting, r.Reason, report, s.now())
 		r.NoBack, r.Fallback = false, cmp.Or(fallback, r.Fallback)
 		return nil
 	})
@@ -296,7 +298,7 @@ func (s *Service) Delete(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if r.active() {
+	if r.Active() {
 		return conflict("rollout %s is %s: cancel it or roll it back first", id, r.State)
 	}
 	for _, way := range append(r.Back, Way{Job: id}) {
@@ -324,18 +326,18 @@ func (s *Service) Needed(ctx context.Context, name string) string {
 		return err == nil && j.Progress.Open() > 0 || err != nil && !errors.Is(err, device.ErrNotFound)
 	}
 	for _, r := range s.records(ctx) {
-		if r.name() == name && (r.active() || open(r.ID)) {
-			return fmt.Sprintf("rollout %s, which devices wait for: cancel or delete that first", r.ID)
+		if r.Name() == name && (r.Active() || open(r.ID)) {
+			return fmt.Sprintf("rollout %s, which has pending devices: cancel or delete it first", r.ID)
 		}
-		back := r.active() && name == r.Model+"/"+r.Fallback
+		back := r.Active() && name == r.Model+"/"+r.Fallback
 		for version := range r.From {
-			back = back || r.active() && name == r.Model+"/"+version
+			back = back || r.Active() && name == r.Model+"/"+version
 		}
 		for _, way := range r.Back {
 			back = back || name == r.Model+"/"+way.To && open(way.Job)
 		}
 		if back {
-			return fmt.Sprintf("rollout %s, as its way back: wait for its end, or delete that first", r.ID)
+			return fmt.Sprintf("rollout %s as a rollback version: wait for it to finish, or delete it first", r.ID)
 		}
 	}
 	return ""

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/firmware/watch"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -38,7 +38,7 @@ func (s *Service) ask(ctx context.Context, r *Record, set *targets.Set, at time.
 	n := s.Count()
 	reports := make([]watch.Report, n)
 	err := s.eachShard(ctx, n, func(ctx context.Context, id telemetry.ShardID) error {
-		q := watch.Question{Job: r.ID, Model: r.Model, Attribute: r.Attribute, Version: r.Version, Rules: r.rules(r.StageBegan), Now: at.UnixMicro()}
+		q := watch.Question{Job: r.ID, Model: r.Model, Attribute: r.Attribute, Version: r.Version, Rules: cohortRules(&r.Plan, r.StageBegan), Now: at.UnixMicro()}
 		if set != nil {
 			if q.Targets = new(set.For(id, n)); q.Targets.Empty() {
 				return nil

@@ -8,19 +8,9 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/firmware/cohort"
+	"github.com/sluice-iot/sluice/device/firmware/cohort"
 	"github.com/sluice-iot/sluice/jobs"
 )
-
-// Rollout is one as it is now.
-type Rollout struct {
-	Record
-	Node     string        `json:"node,omitempty" doc:"that decides on it now"`
-	Devices  int           `json:"devices"`
-	Running  int           `json:"running" doc:"devices that report the version now"`
-	Progress jobs.Progress `json:"progress" doc:"of its job"`
-	Notes    []string      `json:"notes,omitempty" doc:"what its job waits for, and what the rollout cannot see or undo"`
-}
 
 // List returns all rollouts, the newest first. Of those that have ended for good and need nobody it has only the record.
 func (s *Service) List(ctx context.Context) ([]Rollout, error) {
@@ -28,7 +18,7 @@ func (s *Service) List(ctx context.Context) ([]Rollout, error) {
 	for _, r := range s.records(ctx) {
 		one := Rollout{Record: *r}
 		var err error
-		if r.active() {
+		if r.Active() {
 			err = s.describe(ctx, &one)
 		} else if r.State == Halted {
 			err = s.describeWays(ctx, &one)
@@ -55,7 +45,7 @@ func (s *Service) Get(ctx context.Context, id string) (Rollout, error) {
 func (s *Service) describe(ctx context.Context, out *Rollout) error {
 	job, err := s.Jobs.Get(ctx, out.ID)
 	if errors.Is(err, device.ErrNotFound) {
-		out.Notes = append(out.Notes, "it has no job")
+		out.Notes = append(out.Notes, "the rollout has no job")
 		return nil
 	} else if err != nil {
 		return err
@@ -78,27 +68,27 @@ func (s *Service) describe(ctx context.Context, out *Rollout) error {
 		out.State = Paused
 	case v.Outcome == cohort.Doubt:
 		out.State = Held
-	case v.Outcome == cohort.Pass && out.waitsForOperator():
-		out.State, out.Reason = Held, "the stage has passed, and waits for an operator"
+	case v.Outcome == cohort.Pass && out.WaitsForOperator():
+		out.State, out.Reason = Held, "the stage has passed and is waiting for operator approval"
 	}
 	if c := &out.Census; c.Fresh.Blind+c.Earlier.Blind > 0 {
-		out.Notes = append(out.Notes, fmt.Sprintf("%d updated devices cannot turn anomalous: they send no readings, or their detectors still warm up", c.Fresh.Blind+c.Earlier.Blind))
+		out.Notes = append(out.Notes, fmt.Sprintf("%d updated devices cannot be checked for anomalies: they send no readings, or their detectors are still warming up", c.Fresh.Blind+c.Earlier.Blind))
 	}
 	would := out.Record
 	s.findWays(&would, out.From)
 	for _, way := range would.Back {
 		if way.Job == "" && !out.NoBack {
-			out.Notes = append(out.Notes, way.missing())
+			out.Notes = append(out.Notes, missingFirmware(&way))
 		}
 	}
 	return nil
 }
 
-func (w *Way) missing() string {
+func missingFirmware(w *Way) string {
 	if w.From == "" {
-		return fmt.Sprintf("no way back for %d devices that had reported no version: name a fallback", w.Devices)
+		return fmt.Sprintf("cannot roll back %d devices that reported no previous version: specify a fallback", w.Devices)
 	}
-	return fmt.Sprintf("no way back for %d devices that ran %q: upload that version, or name a fallback", w.Devices, w.From)
+	return fmt.Sprintf("cannot roll back %d devices that ran %q: upload that version, or specify a fallback", w.Devices, w.From)
 }
 
 // describeWays tells how far the devices of a halted rollout are on their way back.
@@ -107,12 +97,12 @@ func (s *Service) describeWays(ctx context.Context, out *Rollout) error {
 	for i := range out.Back {
 		way := &out.Back[i]
 		if way.Job == "" {
-			states[Halted], out.Notes = true, append(out.Notes, way.missing()+"; then roll it back again")
+			states[Halted], out.Notes = true, append(out.Notes, missingFirmware(way)+"; then roll it back again")
 			continue
 		}
 		job, err := s.Jobs.Get(ctx, way.Job)
 		if errors.Is(err, device.ErrNotFound) {
-			states[Halted], out.Notes = true, append(out.Notes, "job "+way.Job+" is gone")
+			states[Halted], out.Notes = true, append(out.Notes, "job "+way.Job+" no longer exists")
 			continue
 		} else if err != nil {
 			return err
@@ -129,7 +119,7 @@ func (s *Service) describeWays(ctx context.Context, out *Rollout) error {
 		}
 	}
 	if states[RolledBack] && !states[RollingBack] && out.Running > 0 {
-		out.Notes = append(out.Notes, fmt.Sprintf("%d devices report version %s all the same: roll the old one out to them", out.Running, out.Version))
+		out.Notes = append(out.Notes, fmt.Sprintf("%d devices still report version %s: start a rollout of the old version for them", out.Running, out.Version))
 	}
 	if states[RollingBack] {
 		out.State = RollingBack

@@ -15,8 +15,8 @@ import (
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/firmware/cohort"
-	"github.com/sluice-iot/sluice/firmware/watch"
+	"github.com/sluice-iot/sluice/device/firmware/cohort"
+	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/jobs"
 )
 
@@ -110,12 +110,12 @@ func (s *Service) step(ctx context.Context, r *Record, l *lookout) error {
 		return nil
 	case errors.Is(err, device.ErrNotFound):
 		return s.conclude(ctx, r, "cancel-rollout", func(r *Record) {
-			r.end(Canceled, "its job was never made, or has been deleted: start it again", nil, at)
+			endRollout(r, Canceled, "its job was never created or has been deleted: start the rollout again", nil, at)
 		})
 	case err != nil:
 		return err
 	case job.Status == jobs.Canceled || job.Status == jobs.Deleting:
-		return s.conclude(ctx, r, "cancel-rollout", func(r *Record) { r.end(Canceled, "its job was canceled", nil, at) })
+		return s.conclude(ctx, r, "cancel-rollout", func(r *Record) { endRollout(r, Canceled, "its job was canceled", nil, at) })
 	case job.Stage > r.Stage && r.Stage < len(r.Stages)-1: // an operator has advanced the job itself
 		return s.conclude(ctx, r, "advance-rollout", func(r *Record) { r.Stage++ })
 	case job.Stage < r.Stage && job.Status != jobs.Completed:
@@ -136,30 +136,28 @@ func (s *Service) step(ctx context.Context, r *Record, l *lookout) error {
 	case v.Outcome == cohort.Halt && v.Silence && at.Sub(l.since) < time.Duration(r.SilenceSeconds)*time.Second:
 		// Devices that could not reach the cluster get as much time as for a restart.
 	case v.Outcome == cohort.Halt:
-		return s.conclude(ctx, r, "halt-rollout", func(r *Record) { r.end(Halting, v.Reason, report, at) })
+		return s.conclude(ctx, r, "halt-rollout", func(r *Record) { endRollout(r, Halting, v.Reason, report, at) })
 	case v.Outcome == cohort.Doubt:
 		l.trouble = v.Reason
-	case v.Outcome == cohort.Pass && !r.waitsForOperator():
-		return s.conclude(ctx, r, "advance-rollout", func(r *Record) { r.pass(report, at) })
+	case v.Outcome == cohort.Pass && !r.WaitsForOperator():
+		return s.conclude(ctx, r, "advance-rollout", func(r *Record) { passStage(r, report, at) })
 	}
 	return nil
 }
 
-func (r *Record) waitsForOperator() bool { return r.Manual && r.Stage < len(r.Stages)-1 }
-
 // judge says what a running rollout should do.
 func (s *Service) judge(r *Record, job *jobs.Job, report *watch.Report) cohort.Verdict {
-	if a := s.Library.Known(r.name()); a != nil && a.Trusted() != nil {
-		return cohort.Verdict{Outcome: cohort.Halt, Reason: "the key that has signed the firmware is no longer trusted"}
+	if a := s.Library.Known(r.Name()); a != nil && a.Trusted() != nil {
+		return cohort.Verdict{Outcome: cohort.Halt, Reason: "the key that signed the firmware is no longer trusted"}
 	}
-	rules := r.rules(r.StageBegan)
+	rules := cohortRules(&r.Plan, r.StageBegan)
 	switch v := cohort.Judge(&report.Census, &rules); {
 	case v.Outcome == cohort.Halt:
 		return v
 	case job.Status == jobs.Paused:
 		return cohort.Verdict{Outcome: cohort.Wait, Reason: "until it is resumed"}
 	case v.Outcome == cohort.Pass && job.Status != jobs.Completed && (!job.StageReleased || job.Stage < r.Stage):
-		return cohort.Verdict{Outcome: cohort.Wait, Reason: "not all devices of the stage have been told yet"}
+		return cohort.Verdict{Outcome: cohort.Wait, Reason: "not all devices in the stage have been notified yet"}
 	default:
 		return v
 	}
@@ -171,7 +169,7 @@ func (s *Service) conclude(ctx context.Context, judged *Record, action string, e
 	if err != nil {
 		return err
 	}
-	s.logger.Info("a rollout has changed", "rollout", r.ID, "state", r.State, "stage", r.Stage+1, "reason", r.Reason)
+	s.logger.Info("rollout state changed", "rollout", r.ID, "state", r.State, "stage", r.Stage+1, "reason", r.Reason)
 	s.Audit(audit.Act{Who: auth.Principal{Name: "rollout"}, Action: action, Target: r.ID, Details: map[string]string{
 		"state": r.State, "stage": strconv.Itoa(r.Stage + 1), "reason": r.Reason,
 	}}, nil)
@@ -192,7 +190,7 @@ func (s *Service) carryOut(ctx context.Context, r *Record) (err error) {
 	case Running:
 		return done(s.Jobs.Advance(ctx, r.ID, r.Stage))
 	case Canceled:
-		err = done(s.Jobs.Cancel(ctx, r.ID, "its rollout is canceled", false))
+		err = done(s.Jobs.Cancel(ctx, r.ID, "its rollout was canceled", false))
 	case Halting:
 		err = s.takeBack(ctx, r)
 	}
@@ -215,7 +213,7 @@ func (s *Service) carryOut(ctx context.Context, r *Record) (err error) {
 
 // takeBack stops the job of a rollout, and makes one for each version that its devices ran before.
 func (s *Service) takeBack(ctx context.Context, r *Record) error {
-	if err := done(s.Jobs.Cancel(ctx, r.ID, "its rollout is halted", true)); err != nil || r.NoBack {
+	if err := done(s.Jobs.Cancel(ctx, r.ID, "its rollout was halted", true)); err != nil || r.NoBack {
 		return err
 	}
 	report, err := s.ask(ctx, r, nil, s.now())
@@ -233,11 +231,11 @@ func (s *Service) takeBack(ctx context.Context, r *Record) error {
 		if a == nil {
 			continue
 		}
-		spec := r.job(way.Job, fmt.Sprintf("back from firmware %s to %s", r.name(), way.To), a)
+		spec := jobSpec(&r.Plan, way.Job, fmt.Sprintf("rollback from firmware %s to %s", r.Name(), way.To), a)
 		// A device may install without a word, and show it only after the halt.
 		spec.After, spec.Continuous, spec.Retries.All = &jobs.After{Job: r.ID, Before: &way.From}, true, backRetries
 		if _, err := s.Jobs.Create(ctx, spec); err != nil && !errors.Is(err, jobs.ErrExists) {
-			return fmt.Errorf("make the job that leads back to %s: %w", way.To, err)
+			return fmt.Errorf("create rollback job for %s: %w", way.To, err)
 		}
 	}
 	return nil
@@ -255,7 +253,7 @@ func (s *Service) settle(ctx context.Context, r *Record, at time.Time) error {
 			return done(err)
 		}
 	}
-	if err := s.closeWays(ctx, r, "no device is on its way back any more"); err != nil {
+	if err := s.closeWays(ctx, r, "no device rollbacks are pending"); err != nil {
 		return err
 	}
 	_, err := s.decide(ctx, r, func(r *Record) { r.Settled = true })
@@ -311,10 +309,10 @@ func (s *Service) Troubles(at time.Time) (out []string) {
 		switch l := s.lookout[r.ID]; {
 		case l != nil && !l.failing.IsZero():
 			if at.Sub(l.failing) > troubleAfter {
-				out = append(out, fmt.Sprintf("rollout %s is neither watched nor moved: %s", r.ID, l.trouble))
+				out = append(out, fmt.Sprintf("cannot monitor or advance rollout %s: %s", r.ID, l.trouble))
 			}
 		case l != nil && l.trouble != "" && r.State == Running:
-			out = append(out, fmt.Sprintf("rollout %[1]s is held: %s: sluice firmware rollout advance %[1]s goes on, rollback takes it back", r.ID, l.trouble))
+			out = append(out, fmt.Sprintf("rollout %[1]s is held: %s: continue with sluice firmware rollout advance %[1]s, or revert with rollback", r.ID, l.trouble))
 		case (r.State == Halted || r.State == Halting) && at.Sub(r.Ended) < haltedFor:
 			out = append(out, fmt.Sprintf("rollout %[1]s was halted: %s: see sluice firmware rollout show %[1]s", r.ID, r.Reason))
 		}

@@ -13,10 +13,10 @@ import (
 
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/firmware/cohort"
+	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
-	"github.com/sluice-iot/sluice/firmware/cohort"
-	"github.com/sluice-iot/sluice/firmware/watch"
 	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/jobs"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -161,7 +161,7 @@ func TestSilenceCountsOnlyWhileTheClusterHasListened(t *testing.T) {
 	w.run(t, s, 50)
 	w.left = 0
 	w.run(t, s, 1)
-	if got := s.Troubles(time.Now().Add(time.Minute)); len(got) != 1 || !strings.Contains(got[0], "neither watched nor moved") {
+	if got := s.Troubles(time.Now().Add(time.Minute)); len(got) != 1 || !strings.Contains(got[0], "cannot monitor or advance") {
 		t.Errorf("during the outage: %q", got)
 	}
 	w.left = 1 << 30
@@ -196,11 +196,11 @@ func TestAHaltedRolloutComesToRest(t *testing.T) {
 func TestStages(t *testing.T) {
 	for text, want := range map[string]string{
 		"all": "[]", "100%": "[]", "5,0.5%,25%": "[{5 0} {0 0.5} {0 25}]", "1,all": "[{1 0}]",
-		"all,5": "it is a number", "0": "it is a number", "-1": "it is a number", "1.5": "it is a number", "101%": "it is a number", "5,5": "no larger", "NaN%": "it is a number",
+		"all,5": "use a device count", "0": "use a device count", "-1": "use a device count", "1.5": "use a device count", "101%": "use a device count", "5,5": "not larger", "NaN%": "use a device count",
 	} {
 		p := Plan{Stages: strings.Split(text, ",")}
-		err := p.complete()
-		stages, _ := p.stages()
+		err := completePlan(&p)
+		stages, _ := jobStages(&p)
 		if got := fmt.Sprint(stages, err); !strings.Contains(got, want) || (err == nil) != (want[0] == '[') {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}

@@ -66,13 +66,13 @@ func parse(f format, payload []byte) (q request, no *rejection) {
 	}
 	if len(payload) > 0 {
 		if err := f.unmarshal(payload, &members); err != nil {
-			return q, reject(f.invalid, "the request is no map with text as its keys: %v", err)
+			return q, reject(f.invalid, "the request must be a map with string keys: %v", err)
 		}
 	}
 	if token, given := members["c"]; given && token != nil {
 		text, ok := token.(string)
 		if !ok || len(text) > tokenBytesMax {
-			return q, reject("InvalidRequest", "the client token c is text of at most %d bytes", tokenBytesMax)
+			return q, reject("InvalidRequest", "the client token c must be a string of at most %d bytes", tokenBytesMax)
 		}
 		q.token = text
 	}
@@ -84,7 +84,7 @@ func parse(f format, payload []byte) (q request, no *rejection) {
 			if code == "" {
 				code = "InvalidRequest"
 			}
-			return q, reject(code, "%s is not a whole number from 0 to %d", name, math.MaxInt32)
+			return q, reject(code, "%s must be an integer from 0 to %d", name, math.MaxInt32)
 		}
 	}
 	switch b := members["b"].(type) {
@@ -96,10 +96,10 @@ func parse(f format, payload []byte) (q request, no *rejection) {
 	case string:
 		var err error
 		if q.bitmap, err = hex.DecodeString(strings.TrimPrefix(b, "0x")); err != nil {
-			return q, reject("InvalidRequest", "the bitmap b is not pairs of hexadecimal digits")
+			return q, reject("InvalidRequest", "the bitmap b must consist of pairs of hexadecimal digits")
 		}
 	default:
-		return q, reject("InvalidRequest", "the bitmap b is text in JSON, and bytes in CBOR")
+		return q, reject("InvalidRequest", "the bitmap b must be a string in JSON or a byte string in CBOR")
 	}
 	return q, nil
 }
@@ -132,19 +132,19 @@ func (q *request) blocks(fileBytes int64) (list []int64, no *rejection) {
 	case q.version != absent && q.version != version:
 		return nil, reject("VersionMismatch", "the stream has version %d, not %d", version, q.version)
 	case q.file == absent || q.size == absent:
-		return nil, reject("InvalidRequest", "the file id f and the block size l are needed")
+		return nil, reject("InvalidRequest", "the file id f and the block size l are required")
 	case q.file != fileID:
-		return nil, reject("ResourceNotFound", "the stream has no file %d: its only one is %d", q.file, fileID)
+		return nil, reject("ResourceNotFound", "the stream has no file %d: its only file is %d", q.file, fileID)
 	case q.size < blockBytesMin || q.size > blockBytesMax:
-		return nil, reject("BlockSizeOutOfBounds", "the block size is %d, and has to be %d to %d", q.size, blockBytesMin, blockBytesMax)
+		return nil, reject("BlockSizeOutOfBounds", "invalid block size %d: must be %d to %d", q.size, blockBytesMin, blockBytesMax)
 	case q.number > blocksMax:
-		return nil, reject("BlockCountLimitExceeded", "%d blocks are asked for, at most %d", q.number, blocksMax)
+		return nil, reject("BlockCountLimitExceeded", "%d blocks requested, the limit is %d", q.number, blocksMax)
 	case len(q.bitmap) > bitmapBytesMax:
-		return nil, reject("BlockBitmapLimitExceeded", "the bitmap has %d bytes, at most %d", len(q.bitmap), bitmapBytesMax)
+		return nil, reject("BlockBitmapLimitExceeded", "the bitmap is %d bytes, the limit is %d", len(q.bitmap), bitmapBytesMax)
 	}
 	first, all, most := max(q.offset, 0), (fileBytes+q.size-1)/q.size, answerBytesMax/q.size
 	if first >= all {
-		return nil, reject("OffsetOutOfBounds", "the offset is %d, and the file has %d blocks of %d bytes", first, all, q.size)
+		return nil, reject("OffsetOutOfBounds", "offset %d is out of range: the file has %d blocks of %d bytes", first, all, q.size)
 	}
 	if q.number > 0 {
 		most = min(most, q.number)
@@ -158,7 +158,7 @@ func (q *request) blocks(fileBytes int64) (list []int64, no *rejection) {
 		}
 	}
 	if len(list) == 0 {
-		return nil, reject("InvalidRequest", "the bitmap asks for no block of the file: its lowest bit is the block at the offset")
+		return nil, reject("InvalidRequest", "the bitmap selects no block of the file: its lowest bit is the block at the offset")
 	}
 	return list, nil
 }

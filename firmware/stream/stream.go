@@ -59,10 +59,10 @@ func find(ctx context.Context, library *firmware.Library, r *awsiot.Request) (*f
 		if err == nil {
 			return a, nil
 		} else if !errors.Is(err, firmware.ErrNotAssigned) {
-			return nil, reject("InternalError", "%v: ask again", err)
+			return nil, reject("InternalError", "%v: retry the request", err)
 		}
 	}
-	return nil, reject("ResourceNotFound", "there is no stream %s, its firmware is no longer trusted, or no current job of this thing names it", stream)
+	return nil, reject("ResourceNotFound", "stream %s does not exist, its firmware is no longer trusted, or no current job of this thing refers to it", stream)
 }
 
 // answer sends the messages that answer a request, on topics below that of the stream.
@@ -76,7 +76,7 @@ func answer(ctx context.Context, library *firmware.Library, lookup func() (*firm
 	}
 	if !known {
 		f = formats["json"]
-		say("rejected", reject("InvalidTopic", "the topic ends with json or cbor"))
+		say("rejected", reject("InvalidTopic", "the topic must end with json or cbor"))
 		return err
 	}
 	q, no := parse(f, payload)
@@ -109,7 +109,7 @@ func sendBlocks(ctx context.Context, library *firmware.Library, a *firmware.Arte
 	for _, i := range list {
 		b := buf[:min(q.size, a.Size-i*q.size)]
 		if _, err := r.ReadAt(b, i*q.size); err != nil {
-			return reject("InternalError", "the file cannot be read now: ask again") // why is among the alarms of the node
+			return reject("InternalError", "the file is temporarily unavailable: retry the request") // why is among the alarms of the node
 		}
 		say("data", block{q.token, fileID, len(b), i, b})
 	}

@@ -109,8 +109,8 @@ func (c *Control) Run(ctx context.Context, shards Shards, others Others) {
 		c.log.Press(s.Level != backlog.OK)
 		if s.Level != before {
 			text := map[backlog.Level]string{
-				backlog.OK: "the log has room again", backlog.Alarm: "the log takes 80 % of its disk budget or more",
-				backlog.Refuse: "the log takes 90 % of its disk budget: intake is refused",
+				backlog.OK: "the log has free space again", backlog.Alarm: "the log uses 80 % or more of its disk budget",
+				backlog.Refuse: "the log uses 90 % of its disk budget: rejecting telemetry",
 			}[s.Level]
 			c.logger.Warn(text, "bytes", s.Used, "budget", s.Budget, "backlog_messages", s.Messages)
 			before = s.Level
@@ -140,9 +140,9 @@ func (c *Control) Space() (s Space) {
 func (c *Control) noRoom() string {
 	switch {
 	case c.log.Full():
-		return "the node's disk has no room for the log"
+		return "the node's disk has no space for the log"
 	case c.Refusing():
-		return "the node's log takes 90 % of its disk budget: bring the store back or give it more room"
+		return "the node's log uses 90 % of its disk budget: bring the store back online or give the log more space"
 	}
 	return ""
 }
@@ -153,7 +153,7 @@ func (c *Control) Refusal() string {
 	case why != "" && !c.others.Load():
 		return why
 	case why == "" && c.alone.Load():
-		return "most of the nodes have no room for the log"
+		return "most nodes have no space for the log"
 	}
 	return ""
 }
@@ -162,11 +162,11 @@ func (c *Control) Refusal() string {
 func (c *Control) Ready() error {
 	for _, why := range []string{c.noRoom(), c.Refusal()} {
 		if why != "" {
-			return fmt.Errorf("%s; intake resumes by itself", why)
+			return fmt.Errorf("%s; ingestion resumes automatically", why)
 		}
 	}
 	if c.wasFull() != "" {
-		return errors.New("the node's disk had no room for the log until a moment ago")
+		return errors.New("the node's disk had no space for the log until a moment ago")
 	}
 	return nil
 }
@@ -212,13 +212,13 @@ func (c *Control) whyFull() string {
 	free, inodes := c.free(), backlog.Inodes(c.cfg.Data)
 	switch {
 	case free < 0:
-		return "its disk is full: free some space, or give it a larger one"
+		return "its disk is full: free some space or enlarge the disk"
 	case free < c.cfg.SegmentBytes:
-		return fmt.Sprintf("its disk is full, with %d MiB left: free some space, or give it a larger one", free>>20)
+		return fmt.Sprintf("its disk is full, with %d MiB left: free some space or enlarge the disk", free>>20)
 	case inodes >= 0 && inodes < inodesNear:
-		return "its disk has no inodes left: delete files that nobody needs"
+		return "its disk has no inodes left: delete unneeded files"
 	}
-	return "its disk gives the log no more room although it has some: raise the quota"
+	return "its log cannot grow although the disk has free space: raise the quota"
 }
 
 // wasFull says why the log has no room, or had none a moment ago; "" if it had.
@@ -234,18 +234,18 @@ func (c *Control) Alarms() (out []string) {
 	u := c.log.Usage()
 	room, inodes := c.free()+u.Bytes-u.InUse, backlog.Inodes(c.cfg.Data)
 	if why := c.Refusal(); why != "" && c.noRoom() == "" {
-		out = append(out, "it refuses telemetry, because "+why)
+		out = append(out, "rejecting telemetry because "+why)
 	}
 	if why := c.wasFull(); why != "" {
-		what := "; its clients are served by way of the other nodes"
+		what := "; its clients are served through the other nodes"
 		if c.Refusal() != "" {
-			what = "; it refuses telemetry until then"
+			what = "; rejecting telemetry until then"
 		}
 		out = append(out, why+what)
 	} else if c.free() >= 0 && room < segmentsNear*c.cfg.SegmentBytes && c.State().Level == backlog.OK {
-		out = append(out, fmt.Sprintf("its disk is nearly full, with room for %d MiB of log: free some space, or give it a larger one", room>>20))
+		out = append(out, fmt.Sprintf("its disk is nearly full, with space for %d MiB of log: free some space or enlarge the disk", room>>20))
 	} else if inodes >= 0 && inodes < inodesNear {
-		out = append(out, fmt.Sprintf("its disk has %d inodes left: delete files that nobody needs", inodes))
+		out = append(out, fmt.Sprintf("its disk has %d inodes left: delete unneeded files", inodes))
 	}
 	return out
 }

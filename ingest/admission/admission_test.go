@@ -26,10 +26,10 @@ func TestTelemetryIsTakenWhileSomebodyCanCommitIt(t *testing.T) {
 	for says, want := range map[string]string{
 		"---": "", "-N-": "", "-?-": "", "-??": "",
 		"N--": "", // the others commit what its clients send
-		"N-L": "the node's disk has no room",
-		"N-?": "the node's disk has no room",
-		"-NN": "most of the nodes have no room",
-		"NNN": "the node's disk has no room",
+		"N-L": "the node's disk has no space",
+		"N-?": "the node's disk has no space",
+		"-NN": "most nodes have no space",
+		"NNN": "the node's disk has no space",
 		"-LL": "", // they take no telemetry of their clients, and replicate
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,16 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Level says what the fill of the disk calls for.
-type Level string
-
-// The levels.
-const (
-	OK     Level = "ok"
-	Alarm  Level = "alarm"  // somebody should look: bring the store back, or make room
-	Refuse Level = "refuse" // what is new is refused, so that what is acknowledged keeps its room
-)
-
 // Shares of the budget where a level begins and where it ends.
 const (
 	alarmFrom, alarmBelow   = 0.80, 0.78
@@ -41,7 +31,7 @@ type Config struct {
 func (c *Config) Validate() error {
 	var errs []error
 	if c.BytesMax < 0 {
-		errs = append(errs, fmt.Errorf("bytes_max is %d: use 0 for what the file system has, or a positive number", c.BytesMax))
+		errs = append(errs, fmt.Errorf("bytes_max is %d: use a positive number, or 0 for all available space", c.BytesMax))
 	}
 	if c.Window <= 0 {
 		errs = append(errs, fmt.Errorf("window is %v: use a positive duration, a minute for example", c.Window))
@@ -55,26 +45,6 @@ type Sample struct {
 	Free     int64  // bytes that the file system would still give; < 0: not known
 	Waiting  int64  // bytes of log whose rows the store does not hold
 	Messages uint64 // that wait
-}
-
-// State is what follows from the samples.
-type State struct {
-	Level    Level   `json:"level" enum:"ok,alarm,refuse"`
-	Used     int64   `json:"log_bytes" doc:"disk that the log takes"`
-	Budget   int64   `json:"budget_bytes" doc:"disk that it may take: wal.max_mib, or what the file system has"`
-	Waiting  int64   `json:"backlog_bytes" doc:"log whose rows the store does not hold yet"`
-	Messages uint64  `json:"backlog_messages" doc:"of the shards that the node leads"`
-	Rate     float64 `json:"growth_bytes_per_second" doc:"of the backlog"`
-	// HoursLeft is until intake is refused; negative: the backlog does not grow.
-	HoursLeft float64 `json:"hours_left" doc:"at the present rate, until intake is refused; negative: the backlog does not grow"`
-}
-
-// Share is the part of the budget in use, 0..1.
-func (s *State) Share() float64 {
-	if s.Budget <= 0 {
-		return 0
-	}
-	return float64(s.Used) / float64(s.Budget)
 }
 
 // Meter follows one node. All methods may be called from any goroutine.
@@ -173,12 +143,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		return f.NewGauge(prometheus.GaugeOpts{Name: "sluice_backlog_" + name, Help: help})
 	}
 	return &metrics{
-		used:     gauge("log_bytes", "Disk that the log takes, prepared files left out."),
-		budget:   gauge("budget_bytes", "Disk that the log may take: wal.max_mib, or what the file system has."),
-		waiting:  gauge("waiting_bytes", "Log of this node's replicas whose rows the store does not hold yet."),
-		messages: gauge("waiting_messages", "Messages of the shards led here that the store does not hold yet."),
-		left:     gauge("left_seconds", "Until intake is refused at the present growth; +Inf while the backlog does not grow."),
-		refusing: gauge("refusing", "1 while intake is refused because the log takes 90 % of its budget."),
+		used:     gauge("log_bytes", "Disk space used by the log, excluding preallocated files."),
+		budget:   gauge("budget_bytes", "Disk space the log may use: wal.max_mib, or the space available on the file system."),
+		waiting:  gauge("waiting_bytes", "Size of the log entries on this node that are not yet flushed to the store."),
+		messages: gauge("waiting_messages", "Messages not yet flushed to the store, in the shards led by this node."),
+		left:     gauge("left_seconds", "Time until telemetry is rejected at the current growth rate; +Inf if the backlog is not growing."),
+		refusing: gauge("refusing", "1 while telemetry is rejected because the log uses 90 % of its budget."),
 	}
 }
 

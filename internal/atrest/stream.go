@@ -139,7 +139,7 @@ func (k *Keyring) NewReader(r io.Reader, size int64) (io.Reader, int64, error) {
 		return in, size, nil
 	}
 	if v := header[len(magic)]; v != version {
-		return nil, 0, fmt.Errorf("encrypted with format %d, and this program knows only %d: use a later release", v, version)
+		return nil, 0, fmt.Errorf("encrypted with format %d, but this program supports only %d: use a later release", v, version)
 	}
 	key, err := k.find(id)
 	if err != nil {

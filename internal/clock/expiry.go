@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 // ErrUnknown is returned while the node has reason to distrust its machine's clock and no majority has confirmed a time.
-var ErrUnknown = errors.New("this node cannot check expiry: the clock of its machine is wrong, and no majority of the nodes has confirmed the time since it started")
+var ErrUnknown = errors.New("this node cannot check expiry: its system clock is wrong, and no majority of the nodes has confirmed the time since it started")
 
 // confirmTimeout is how long after its start a node waits for a majority to confirm the time, before it
 // relies on a plausible clock of its own.
@@ -88,10 +90,7 @@ func readCheckpoint(path string) (cp checkpoint) {
 func (cp checkpoint) write(path string) error {
 	text, err := json.Marshal(cp)
 	if err == nil {
-		err = os.WriteFile(path+".tmp", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(path+".tmp", path)
+		err = vfs.ReplaceFileUnsynced(path, text, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("save the agreed time: %w", err)

@@ -46,7 +46,7 @@ type Keeper struct {
 func Keep(logger *slog.Logger, reg prometheus.Registerer, c *Clock, dir string) *Keeper {
 	return &Keeper{logger: logger, follower: Follow(c, lastWritten(dir)), sleep: NewSleep(), offset: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 		Name: "sluice_node_clock_offset_seconds",
-		Help: "By how much the machine's clock is ahead of the time that the nodes agree on, or of another node's clock if they do not. Beyond 2 s it is not used.",
+		Help: "Offset of the system clock from the agreed cluster time, or from another node's clock if there is no agreement; positive if ahead. Beyond 2 s the system clock is not used.",
 	})}
 }
 
@@ -117,7 +117,7 @@ func (k *Keeper) save(last *checkpoint, age time.Duration) {
 	}
 	*last = cp
 	if err := cp.write(k.path); err != nil {
-		k.logger.Debug("the agreed time is not saved", "err", err) // a full or failing disk has its own alarm
+		k.logger.Debug("cannot save the agreed time", "err", err) // a full or failing disk has its own alarm
 	}
 }
 
@@ -138,18 +138,18 @@ func (k *Keeper) step(others Others) {
 	k.offset.Set(s.Offset.Seconds())
 	switch {
 	case s.Wrong && !before.Wrong:
-		k.logger.Warn("the clock of this machine is wrong and is not used", "offset", s.Offset, "unset", s.Unset)
+		k.logger.Warn("the system clock is wrong and is not used", "offset", s.Offset, "unset", s.Unset)
 	case !s.Wrong && before.Wrong:
-		k.logger.Info("the clock of this machine is right again", "offset", s.Offset)
+		k.logger.Info("the system clock is correct again", "offset", s.Offset)
 	}
 	switch {
 	case s.Split && !before.Split:
-		k.logger.Warn("the clocks of the nodes differ, and no majority agrees on a time", "offset", s.Offset)
+		k.logger.Warn("node clocks differ, and no majority agrees on a time", "offset", s.Offset)
 	case !s.Split && before.Split:
 		k.logger.Info("a majority of the nodes agrees on the time again")
 	}
 	if s.Moved != 0 {
-		k.logger.Warn("the time has moved", "by", s.Moved)
+		k.logger.Warn("time jump detected", "by", s.Moved)
 	}
 }
 
@@ -159,11 +159,11 @@ func (k *Keeper) Alarm() string {
 	switch {
 	case s == nil:
 	case s.Unset:
-		return "the clock of its machine has not been set and is not used: run an NTP client there"
+		return "its system clock has not been set and is not used: run an NTP client on that machine"
 	case s.Wrong:
-		return fmt.Sprintf("the clock of its machine is %s and is not used: set it, and run an NTP client there", apart(s.Offset))
+		return fmt.Sprintf("its system clock is %s and is not used: correct it, and run an NTP client on that machine", apart(s.Offset))
 	case s.Split:
-		return fmt.Sprintf("its clock is %s when compared with another node's, and no majority agrees on a time: set the wrong one, and run an NTP client on every machine", apart(s.Offset))
+		return fmt.Sprintf("its clock is %s compared with another node's, and no majority agrees on a time: correct the wrong clock, and run an NTP client on every machine", apart(s.Offset))
 	}
 	return ""
 }

@@ -32,8 +32,12 @@ const (
 	Fingerprints  = 9 // a deletion identifies the latest messages of its device, and other old ones go to quarantine
 	SeriesOrder   = 9 // the series of a device are in the order of their numbers, as after reading a snapshot
 
+	Scale         = 10
+	MergedBlocks  = Scale // a leader commits the blocks of several nodes as one entry
+	FastSnapshots = Scale // snapshots have packed deduplication windows, and recently stored blocks
+
 	// Latest is the highest that this program knows.
-	Latest = Lineage
+	Latest = Scale
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -46,10 +50,11 @@ const (
 
 // brings tells operators what they gain by a level.
 var brings = map[uint32]string{
-	Packed:     "detectors in half the memory",
+	Packed:     "compact detector state",
 	Management: "shadows, commands, jobs, firmware and groups",
-	Operations: "splitting and merging shards, pausing moves, search of devices, findings of other programs",
+	Operations: "splitting and merging shards, pausing moves, device search, external findings",
 	Lineage:    "detection of rolled-back disks and diverged databases, encrypted snapshots, access keys for AWS clients",
+	Scale:      "less CPU time and network traffic per message, faster restarts",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
@@ -70,5 +75,5 @@ func Require(reached, need uint32, what string) error {
 	if reached >= need {
 		return nil
 	}
-	return fmt.Errorf("the cluster is at feature level %d, and needs %d for %s: %s", reached, need, what, Remedy)
+	return fmt.Errorf("the cluster is at feature level %d, but needs %d for %s: %s", reached, need, what, Remedy)
 }

@@ -83,7 +83,7 @@ func (f *Fence) Admit(c *Contact) (process uint64, err error) {
 			in, err = receive(c)
 		}
 		if err != nil {
-			return 0, fmt.Errorf("compare starts with %s: %w", c.Peer, err)
+			return 0, fmt.Errorf("compare start records with %s: %w", c.Peer, err)
 		}
 	}
 	if !c.Dialed {
@@ -180,9 +180,9 @@ func (f *Fence) evaluate(peer string, in, out *message) {
 	case in.Rival != nil: // its mark is that of the other process, and says nothing about this one yet
 		if in.Rival.Alive && f.state != duplicate {
 			f.state = duplicate
-			f.alarm = fmt.Sprintf("node %s runs twice, at %s and at %s, and the process at %[3]s is refused: stop it. To use it as another node, give it its own node.id and an empty data directory",
+			f.alarm = fmt.Sprintf("node %s is running twice, at %s and at %s, and the process at %[3]s is refused: stop it. To use it as another node, give it its own node.id and an empty data directory",
 				f.cfg.Node, in.Rival.Addr, f.cfg.Addr)
-			f.logger.Error("another process runs with a copy of this data directory; this one is refused", "other", in.Rival.Addr, "addr", f.cfg.Addr, "reported_by", peer)
+			f.logger.Error("another process is running with a copy of this data directory; this one is refused", "other", in.Rival.Addr, "addr", f.cfg.Addr, "reported_by", peer)
 		}
 	case in.Overrule:
 		f.marks.remove(peer)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -42,7 +44,7 @@ func (e *StaleError) Error() string {
 	if e.Diverged {
 		return "the cluster has continued from an older copy of another node's data directory, without entries that this node may have"
 	}
-	return "its peers know a later state of this node: the data directory is an older copy"
+	return "its peers have seen a later state of this node: the data directory is an older copy"
 }
 
 // Cluster is how a starting node reaches its peers.
@@ -73,7 +75,7 @@ type waiter struct {
 // The error is a *StaleError, ErrRetry, or that of ctx.
 func (f *Fence) Await(ctx context.Context, c Cluster) (resumed bool, err error) {
 	w := &waiter{Fence: f, Cluster: c, began: time.Now(), rivalSeen: time.Now()}
-	for pause := probePauseMin; ; pause = min(2*pause, probePauseMax) {
+	for pause := probePauseMin; ; pause = retry.Next(pause, probePauseMin, probePauseMax) {
 		f.mu.Lock()
 		now, resumed := f.state, !f.resumedAt.IsZero()
 		f.mu.Unlock()
@@ -169,9 +171,9 @@ func (w *waiter) decideStale(own *View, now time.Time) error {
 		return cause
 	}
 	missing, turn, actives := w.attendance(latest.Members)
-	w.alarm = fmt.Sprintf("node %s does not vote: %v. It keeps its data, and is rebuilt when the other nodes have a quorum", w.cfg.Node, cause)
+	w.alarm = fmt.Sprintf("node %s does not vote: %v. It keeps its data and will be rebuilt when the other nodes have a quorum", w.cfg.Node, cause)
 	if len(missing) > 0 {
-		w.alarm += fmt.Sprintf(": start %s. If they are lost for good, stop this node and run `sluice cluster recover` on the others", strings.Join(missing, ", "))
+		w.alarm += fmt.Sprintf(": start %s. If they are permanently lost, stop this node and run `sluice cluster recover` on the others", strings.Join(missing, ", "))
 	}
 	if len(missing) > 0 || !turn {
 		w.present, w.needed = time.Time{}, time.Time{}

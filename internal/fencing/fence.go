@@ -138,7 +138,7 @@ func (f *Fence) write(key string, value []byte, unsaved *bool) {
 		return
 	}
 	if err := f.deps.Store.Set([]byte(key), value); err != nil {
-		f.logger.Warn("record the starts of nodes in the log", "err", err)
+		f.logger.Warn("cannot record node starts in the log", "err", err)
 		f.mu.Lock()
 		*unsaved = true
 		f.mu.Unlock()

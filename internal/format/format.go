@@ -6,7 +6,7 @@ import (
 )
 
 // ErrVersion is matched by the errors of this package. It marks what is sound, but of another release.
-var ErrVersion = errors.New("format of another release")
+var ErrVersion = errors.New("unsupported format version")
 
 type versionError string
 
@@ -30,7 +30,7 @@ func Check[N Number](what string, found, oldest, newest N) error {
 	}
 	remedy := "a newer release wrote it: start that release, or a later one"
 	if found < oldest {
-		remedy = "an older release wrote it, and this one cannot take over from it: start that release"
+		remedy = "an older release wrote it, and this release cannot upgrade it: start that release"
 	}
 	return versionError(fmt.Sprintf("%s has format version %d, this program reads %s: %s", what, found, reads, remedy))
 }
@@ -50,5 +50,5 @@ func CheckMessage[N Number](what string, found, spoken N) error {
 
 // Unknown refuses a kind, a request or a part that only a later release can have made.
 func Unknown(format string, args ...any) error {
-	return versionError(fmt.Sprintf(format, args...) + " is not known to this version: it is of a newer release, upgrade the node that reads it")
+	return versionError(fmt.Sprintf(format, args...) + " is not known to this version: it comes from a newer release, upgrade the node that reads it")
 }

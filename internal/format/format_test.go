@@ -18,7 +18,7 @@ func TestARefusalSaysWhichSideIsNewer(t *testing.T) {
 		{CheckMessage("a frame", 2, 2), ""},
 		{CheckMessage("a frame", 3, 2), "the sender runs the newer release, upgrade the receiver"},
 		{CheckMessage("a frame", 1, 2), "the receiver runs the newer release, upgrade the sender"},
-		{Unknown("kind %d", 9), "kind 9 is not known to this version: it is of a newer release"},
+		{Unknown("kind %d", 9), "kind 9 is not known to this version: it comes from a newer release"},
 	} {
 		if (c.err == nil) != (c.want == "") || c.err != nil && (!strings.Contains(c.err.Error(), c.want) || !errors.Is(c.err, ErrVersion)) {
 			t.Errorf("%v, want %q", c.err, c.want)

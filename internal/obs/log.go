@@ -21,7 +21,7 @@ const (
 // Validate names the formats that there are.
 func (f Format) Validate() error {
 	if f != Text && f != JSON {
-		return fmt.Errorf("%q is not a format: use %s or %s", string(f), Text, JSON)
+		return fmt.Errorf("invalid format %q: use %s or %s", string(f), Text, JSON)
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func (f Format) Validate() error {
 func ParseLevel(text string) (slog.Level, error) {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(text)); err != nil {
-		return 0, fmt.Errorf("%q is not a level: use debug, info, warn or error", text)
+		return 0, fmt.Errorf("invalid level %q: use debug, info, warn or error", text)
 	}
 	return l, nil
 }

@@ -59,7 +59,7 @@ func TestOutageOfADatabaseIsAFewLines(t *testing.T) {
 		}
 	}
 	equal(t, got[atOnceMax:atOnceMax+2], `level=WARN msg=flush node=n0 shards=8-63 err="rows of shard 63: refused" dur=63ns repeats=56`, `level=WARN msg=flush node=n0 shards=0-63 err="rows of shard 63: refused" dur=63ns repeats=192`)
-	equal(t, got[len(got)-1:], fmt.Sprintf(`level=INFO msg="not repeated any more" text=flush node=n0 shards=0-63 err="rows of shard 63: refused" dur=63ns repeats=%d`, 2*60*40*64-atOnceMax))
+	equal(t, got[len(got)-1:], fmt.Sprintf(`level=INFO msg="no longer repeating" text=flush node=n0 shards=0-63 err="rows of shard 63: refused" dur=63ns repeats=%d`, 2*60*40*64-atOnceMax))
 }
 
 func TestWhatDiffersIsWrittenAtOnce(t *testing.T) {

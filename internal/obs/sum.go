@@ -347,7 +347,7 @@ func (e *sum) end(now time.Time) {
 	}
 	attrs := append([]slog.Attr{slog.String("text", e.msg)}, summed(e.attrs, e.everyone)...)
 	attrs = append(attrs, slog.Int("repeats", e.told+e.waiting), slog.Time("since", e.since), slog.Time("last", e.at))
-	_ = e.out.Handle(context.Background(), record(now, slog.LevelInfo, "not repeated any more", attrs))
+	_ = e.out.Handle(context.Background(), record(now, slog.LevelInfo, "no longer repeating", attrs))
 }
 
 // close tells everything that waits.

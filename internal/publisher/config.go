@@ -59,7 +59,7 @@ const (
 func (c *Config) Validate() error {
 	var errs []error
 	if len(c.Brokers) == 0 && c.Relay == nil {
-		errs = append(errs, errors.New("brokers is empty: give at least one host:port"))
+		errs = append(errs, errors.New("brokers is empty: specify at least one host:port"))
 	}
 	for _, b := range c.Brokers {
 		if host, port, err := net.SplitHostPort(b); err != nil || host == "" || port == "" {

@@ -5,12 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"sync/atomic"
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // link is one accepted connection.
@@ -47,7 +48,7 @@ func (p *Publisher) run(ctx context.Context) {
 		if failures%len(p.cfg.Brokers) != 0 {
 			continue
 		}
-		if !pause(ctx, min(retryMax, retryMin<<min(failures/len(p.cfg.Brokers)-1, 10))) {
+		if !pause(ctx, retry.Delay(failures/len(p.cfg.Brokers)-1, retryMin, retryMax)) {
 			return
 		}
 	}
@@ -56,14 +57,7 @@ func (p *Publisher) run(ctx context.Context) {
 // pause waits for d, give or take half, and reports whether ctx still lives:
 // thousands of clients of a dead node must not come back in step.
 func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d/2 + rand.N(d))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return retry.Wait(ctx, retry.Spread(d))
 }
 
 // connect dials one broker and introduces itself.
@@ -111,7 +105,7 @@ func (p *Publisher) introduce(conn net.Conn) (*link, error) {
 		return nil, fmt.Errorf("answered CONNECT with %s: is this an MQTT broker?", answer.PacketType())
 	}
 	if ack.ReasonCode >= reasonFailure {
-		return nil, fmt.Errorf("refused with reason 0x%02x %s", ack.ReasonCode, ack.Properties.ReasonString)
+		return nil, fmt.Errorf("rejected with reason 0x%02x %s", ack.ReasonCode, ack.Properties.ReasonString)
 	}
 	if n := ack.Properties.ReceiveMaximum; n != nil && *n > 0 {
 		l.window = int(*n)
@@ -240,7 +234,7 @@ func (p *Publisher) tick(l *link, now time.Time) (time.Time, error) {
 	p.mu.Unlock()
 	if !oldest.IsZero() {
 		if now.Sub(oldest) >= p.cfg.AckTimeout {
-			return next, fmt.Errorf("broker %s has not answered a publish for %v", l.conn.RemoteAddr(), p.cfg.AckTimeout)
+			return next, fmt.Errorf("broker %s has not acknowledged a publish for %v", l.conn.RemoteAddr(), p.cfg.AckTimeout)
 		}
 		sooner(oldest.Add(p.cfg.AckTimeout))
 	}
@@ -265,7 +259,7 @@ func (p *Publisher) ping(l *link, now time.Time, sooner func(time.Time)) error {
 	}
 	if !l.pinged.IsZero() {
 		if now.Sub(l.pinged) >= p.cfg.AckTimeout {
-			return fmt.Errorf("broker %s does not answer pings", l.conn.RemoteAddr())
+			return fmt.Errorf("broker %s is not responding to pings", l.conn.RemoteAddr())
 		}
 		sooner(l.pinged.Add(p.cfg.AckTimeout))
 		return nil
@@ -291,7 +285,7 @@ func (p *Publisher) read(l *link) error {
 	for {
 		packet, err := packets.ReadPacket(l.r)
 		if err != nil {
-			return fmt.Errorf("connection to broker %s ended: %w", l.conn.RemoteAddr(), err)
+			return fmt.Errorf("connection to broker %s closed: %w", l.conn.RemoteAddr(), err)
 		}
 		l.lastRead.Store(time.Now().UnixNano())
 		switch c := packet.Content.(type) {
@@ -301,7 +295,7 @@ func (p *Publisher) read(l *link) error {
 			}
 			p.poke() // the window has room
 		case *packets.Disconnect:
-			return fmt.Errorf("broker %s said good-bye with reason 0x%02x %s", l.conn.RemoteAddr(), c.ReasonCode, c.Properties.ReasonString)
+			return fmt.Errorf("broker %s sent DISCONNECT with reason 0x%02x %s", l.conn.RemoteAddr(), c.ReasonCode, c.Properties.ReasonString)
 		case *packets.Pingresp:
 		default:
 			return fmt.Errorf("broker %s sent %s to a client that only publishes", l.conn.RemoteAddr(), packet.PacketType())

@@ -18,11 +18,11 @@ import (
 var ErrClosed = errors.New("publisher is closed")
 
 // ErrFull says that the window is full.
-var ErrFull = errors.New("window of unanswered publishes is full")
+var ErrFull = errors.New("window of unacknowledged publishes is full")
 
 // ErrTooLarge ends a publish that is larger than the broker takes; it was not
 // sent.
-var ErrTooLarge = errors.New("publish is larger than the broker takes")
+var ErrTooLarge = errors.New("publish exceeds the broker's maximum packet size")
 
 // Reason codes of PUBACK that callers tell apart.
 const (
@@ -282,7 +282,7 @@ func (p *Publisher) answer(id uint16, reason byte, text string) error {
 	}
 	if at < 0 {
 		p.mu.Unlock()
-		return fmt.Errorf("broker acknowledged packet id %d, which is not under way", id)
+		return fmt.Errorf("broker acknowledged packet id %d, which is not in flight", id)
 	}
 	p.remove(at)
 	p.sent--

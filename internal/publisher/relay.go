@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // Message is one publish of a batch.
@@ -46,7 +48,7 @@ func (p *Publisher) runRelay(ctx context.Context) {
 				failures = 0
 			}
 		}
-		if p.down(err); !pause(ctx, min(retryMax, retryMin<<min(failures, 10))) {
+		if p.down(err); !pause(ctx, retry.Delay(failures, retryMin, retryMax)) {
 			return
 		}
 	}

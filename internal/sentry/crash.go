@@ -31,18 +31,18 @@ func (r *Reporter) WatchCrashes(ctx context.Context, dir string) error {
 		return err
 	} else if report != "" {
 		if err := os.Rename(name, r.unsent); err != nil {
-			return fmt.Errorf("keep the last crash: %w", err)
+			return fmt.Errorf("save the last crash report: %w", err)
 		}
 	}
 	r.sendCrash(ctx)
 	// For appending, so that a second process, which the lock of the directory is about to stop, leaves the file usable.
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_APPEND, 0o600)
 	if err != nil {
-		return fmt.Errorf("open the file for crashes: %w", err)
+		return fmt.Errorf("open crash file: %w", err)
 	}
 	_, err = f.WriteString(r.cfg.Version + "\n")
 	if err = errors.Join(err, debug.SetCrashOutput(f, debug.CrashOptions{}), f.Close()); err != nil {
-		return fmt.Errorf("prepare the file for crashes: %w", err)
+		return fmt.Errorf("prepare crash file: %w", err)
 	}
 	return nil
 }
@@ -53,13 +53,13 @@ func readCrash(name string) (version, report string, at time.Time, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", "", at, nil
 	} else if err != nil {
-		return "", "", at, fmt.Errorf("read the last crash: %w", err)
+		return "", "", at, fmt.Errorf("read the last crash report: %w", err)
 	}
 	defer func() { _ = f.Close() }() // only read
 	text, err := io.ReadAll(io.LimitReader(f, crashBytesMax))
 	info, statErr := f.Stat()
 	if err = errors.Join(err, statErr); err != nil {
-		return "", "", at, fmt.Errorf("read the last crash: %w", err)
+		return "", "", at, fmt.Errorf("read the last crash report: %w", err)
 	}
 	version, report, _ = strings.Cut(string(text), "\n")
 	return version, strings.TrimSpace(report), info.ModTime(), nil
@@ -72,11 +72,11 @@ func (r *Reporter) sendCrash(ctx context.Context) {
 		if !r.send(ctx, r.crashEvent(report, version, at)) {
 			return
 		}
-		r.logger.Info("a crash of this node is reported", "at", at)
+		r.logger.Info("crash report sent", "at", at)
 		err = os.Remove(r.unsent)
 	}
 	if err != nil {
-		r.logger.Warn("the file of a crash stays", "err", err)
+		r.logger.Warn("cannot remove crash file", "err", err)
 	}
 	r.unsent = ""
 }

@@ -93,7 +93,7 @@ func (r *Reporter) crashEvent(report, version string, at time.Time) *sentrygo.Ev
 	head, _, _ := strings.Cut("\n"+report, "\ngoroutine ")
 	kind, cause, ok := strings.Cut(strings.TrimSpace(head), ": ")
 	if !ok || strings.Contains(kind, "\n") { // of a fatal error the runtime writes the first line only to stderr
-		kind, cause = "fatal error", "the runtime has ended the process: the log of the node says why"
+		kind, cause = "fatal error", "the runtime terminated the process: see the node's log"
 	}
 	e.Exception = []sentrygo.Exception{{
 		Type: r.clean(kind, tagBytesMax), Value: r.clean(cause, textBytesMax), Stacktrace: stacktrace(report),

@@ -41,7 +41,7 @@ type Config struct {
 // CheckDSN says what is wrong with a DSN, without repeating it.
 func CheckDSN(dsn string) error {
 	if _, err := sentrygo.NewDsn(dsn); err != nil {
-		return errors.New("is no DSN: use https://KEY@HOST/PROJECT, from the client keys of the project")
+		return errors.New("invalid DSN: use https://KEY@HOST/PROJECT from the project's client keys")
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func New(logger *slog.Logger, cfg Config) (*Reporter, error) {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 		reports: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "sluice_errors_reports_total", Help: "Errors and crashes that the server of errors.dsn has taken (sent), has not taken (failed), or that were too many (dropped).",
+			Name: "sluice_errors_reports_total", Help: "Error and crash reports for errors.dsn, by result: sent, failed, or dropped because there were too many.",
 		}, []string{obs.KeyOutcome}),
 	}
 	for _, outcome := range []string{"sent", "failed", "dropped"} {
@@ -130,7 +130,7 @@ func (r *Reporter) Run(ctx context.Context) {
 func (r *Reporter) send(ctx context.Context, e *sentrygo.Event) bool {
 	if err := r.post(ctx, e); err != nil {
 		r.reports.WithLabelValues("failed").Inc()
-		r.logger.Warn("an error is not reported: see errors.dsn", "err", err) // as an error it would be reported
+		r.logger.Warn("cannot send error report: check errors.dsn", "err", err) // as an error it would be reported
 		return false
 	}
 	r.reports.WithLabelValues("sent").Inc()
@@ -141,7 +141,7 @@ func (r *Reporter) send(ctx context.Context, e *sentrygo.Event) bool {
 func (r *Reporter) post(ctx context.Context, e *sentrygo.Event) error {
 	host := r.dsn.GetHost()
 	if time.Now().Before(r.paused) {
-		return fmt.Errorf("%s has asked for a pause", host)
+		return fmt.Errorf("rate limited by %s", host)
 	}
 	event, err := json.Marshal(e)
 	if err != nil {
@@ -150,7 +150,7 @@ func (r *Reporter) post(ctx context.Context, e *sentrygo.Event) error {
 	body := fmt.Appendf(nil, "{\"event_id\":%q,\"sent_at\":%q}\n{\"type\":\"event\",\"length\":%d}\n%s\n", e.EventID, time.Now().UTC().Format(time.RFC3339Nano), len(event), event)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.dsn.GetAPIURL().String(), bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("make a request to %s: %w", host, err)
+		return fmt.Errorf("create request to %s: %w", host, err)
 	}
 	auth := "Sentry sentry_version=7, sentry_client=sluice/" + r.cfg.Version + ", sentry_key=" + r.dsn.GetPublicKey()
 	if secret := r.dsn.GetSecretKey(); secret != "" {
@@ -171,7 +171,7 @@ func (r *Reporter) post(ctx context.Context, e *sentrygo.Event) error {
 		r.paused = time.Now().Add(pause)
 	}
 	if res.StatusCode/100 != 2 {
-		return fmt.Errorf("%s answers %d %s", host, res.StatusCode, http.StatusText(res.StatusCode))
+		return fmt.Errorf("%s returned %d %s", host, res.StatusCode, http.StatusText(res.StatusCode))
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func Parse(id raft.ServerID) (peer string, incarnation uint32, err error) {
 	}
 	n, err := strconv.ParseUint(number, 10, 32)
 	if err != nil || Of(peer, uint32(n)) != id {
-		return "", 0, fmt.Errorf("server id %q is not <peer id> or <peer id>~<incarnation from 2 on>", id)
+		return "", 0, fmt.Errorf("server id %q is not <peer id> or <peer id>~<incarnation of 2 or more>", id)
 	}
 	return peer, uint32(n), nil
 }

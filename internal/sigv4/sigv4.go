@@ -109,7 +109,7 @@ func (s *Signature) Verify(r *http.Request, secret string, now time.Time) error 
 	}
 	stamp := date.UTC().Format(timeLayout)
 	if day, _, _ := strings.Cut(stamp, "T"); day != s.scope[0] {
-		return errors.New("the day in the credential scope is not that of X-Amz-Date")
+		return errors.New("the day in the credential scope does not match X-Amz-Date")
 	}
 	request, err := s.canonicalRequest(r, p.sum)
 	if err != nil {

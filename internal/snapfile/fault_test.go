@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/bench/faults/disk"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func mount(t *testing.T) (*disk.Disk, string) {
@@ -21,7 +22,7 @@ func mount(t *testing.T) (*disk.Disk, string) {
 	at := filepath.Join(dir, "mnt")
 	d, err := disk.Mount(filepath.Join(dir, "backing"), at)
 	if errors.Is(err, disk.ErrUnavailable) {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -105,6 +106,8 @@ func check(t *testing.T, dir string, strike func(), heal func()) (done bool) {
 }
 
 func TestPowerLossAtEveryOperationLeavesASnapshot(t *testing.T) {
+	testenv.Long(t)
+	mount(t) // without FUSE, skip the test as a whole: the loop depends on its subtests
 	for n := 0; ; n++ {
 		over := true
 		for seed := range uint64(4) {
@@ -137,6 +140,8 @@ func TestPowerLossAtEveryOperationLeavesASnapshot(t *testing.T) {
 }
 
 func TestFaultAtEveryWriteAndSyncLeavesASnapshot(t *testing.T) {
+	testenv.Long(t)
+	mount(t) // without FUSE, skip the test as a whole: the loop depends on its subtests
 	for _, f := range []disk.Fault{
 		{Op: disk.OpWrite, Errno: syscall.EIO}, {Op: disk.OpWrite, Errno: syscall.ENOSPC}, {Op: disk.OpSync, Errno: syscall.EIO},
 	} {

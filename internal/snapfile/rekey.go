@@ -28,7 +28,7 @@ func (s *Store) Rekey(take func() error) error {
 	latest, stale, err := s.stale()
 	if len(stale) > 0 && stale[0] == latest {
 		if err := take(); err != nil {
-			return fmt.Errorf("take a snapshot under the current key: %w", err)
+			return fmt.Errorf("take a snapshot with the current key: %w", err)
 		}
 		latest, stale, err = s.stale()
 	}

@@ -29,11 +29,11 @@ type Store struct {
 // Open makes the directory, durably, and keeps the latest retain snapshots in it. keys is atrest.Of the group's log.
 func Open(dir string, retain int, logger hclog.Logger, keys *atrest.Keyring) (*Store, error) {
 	if retain < 2 {
-		return nil, fmt.Errorf("open snapshots: %d are to be kept, want at least 2: one that is being made needs one to fall back on", retain)
+		return nil, fmt.Errorf("open snapshots: retain count is %d, want at least 2 so that there is a fallback while one is written", retain)
 	}
 	dir = filepath.Join(dir, subdir)
 	if err := (vfs.OS{}).MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("make snapshot directory: %w", err)
+		return nil, fmt.Errorf("create snapshot directory: %w", err)
 	}
 	files, err := raft.NewFileSnapshotStoreWithLogger(filepath.Dir(dir), retain, logger)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, fmt.Errorf("open snapshot: %w", err)
 	}
 	if string(sum) != sumOf(meta) {
-		return nil, nil, fmt.Errorf("snapshot %s is damaged: %s has not the checksum in %s", id, metaFile, sumFile)
+		return nil, nil, fmt.Errorf("snapshot %s is damaged: %s does not match the checksum in %s", id, metaFile, sumFile)
 	}
 	m, file, err := s.FileSnapshotStore.Open(id)
 	if err != nil {

@@ -33,7 +33,7 @@ func Verify(dir, id string, pace func(bytes int) error) error {
 		return fmt.Errorf("verify snapshot: %w", err)
 	}
 	if string(sum) != sumOf(meta) {
-		return fmt.Errorf("%s has not the checksum in %s", metaFile, sumFile)
+		return fmt.Errorf("%s does not match the checksum in %s", metaFile, sumFile)
 	}
 	var want struct{ CRC []byte }
 	if err := json.Unmarshal(meta, &want); err != nil {
@@ -63,7 +63,7 @@ func verifyState(path string, want []byte, pace func(bytes int) error) error {
 		}
 	}
 	if !bytes.Equal(sum.Sum(nil), want) {
-		return fmt.Errorf("%s has not the checksum in %s", stateFile, metaFile)
+		return fmt.Errorf("%s does not match the checksum in %s", stateFile, metaFile)
 	}
 	return nil
 }

@@ -32,6 +32,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 const (
@@ -78,7 +79,7 @@ func Open(path string, secrets ...string) (*Keys, error) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read keys of session tickets: %w", err)
+		return nil, fmt.Errorf("read session ticket keys: %w", err)
 	}
 	_ = json.Unmarshal(text, &k.keys) // nothing depends on old ones: clients do a whole handshake then
 	return k, k.Turn(clock.Now())
@@ -122,13 +123,10 @@ func (one key) good(now time.Time) bool {
 func (k *Keys) saveLocked() error {
 	text, err := json.Marshal(k.keys)
 	if err == nil {
-		err = os.WriteFile(k.path+".tmp", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(k.path+".tmp", k.path)
+		err = vfs.ReplaceFileUnsynced(k.path, text, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("keep keys of session tickets: %w", err)
+		return fmt.Errorf("save session ticket keys: %w", err)
 	}
 	return nil
 }
@@ -139,7 +137,7 @@ func (k *Keys) Sealed() ([]byte, error) {
 	defer k.mu.Unlock()
 	text, err := json.Marshal(k.keys)
 	if err != nil {
-		return nil, fmt.Errorf("encode keys of session tickets: %w", err)
+		return nil, fmt.Errorf("encode session ticket keys: %w", err)
 	}
 	return k.seal[0].Seal(nil, nil, text, nil), nil
 }
@@ -147,16 +145,16 @@ func (k *Keys) Sealed() ([]byte, error) {
 // Learn takes over what another node has sealed.
 func (k *Keys) Learn(sealed []byte, now time.Time) error {
 	var text []byte
-	err := errors.New("there is no secret")
+	err := errors.New("no secret is configured")
 	for i := 0; err != nil && i < len(k.seal); i++ {
 		text, err = k.seal[i].Open(nil, nil, sealed, nil)
 	}
 	if err != nil {
-		return fmt.Errorf("keys of session tickets are sealed with another secret: %w", err)
+		return fmt.Errorf("session ticket keys are encrypted with a different secret: %w", err)
 	}
 	var theirs []key
 	if err := json.Unmarshal(text, &theirs); err != nil {
-		return fmt.Errorf("decode keys of session tickets: %w", err)
+		return fmt.Errorf("decode session ticket keys: %w", err)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -37,7 +37,7 @@ func (f Files) Check(now time.Time, use Use) (out []Problem) {
 		problem("key", "%v", err)
 	} else if chain != nil {
 		if _, err := tls.X509KeyPair(certPEM, keyPEM); err != nil {
-			problem("key", "%s is not the key of %s (%v): name the two files that were made together", f.Key, f.Cert, err)
+			problem("key", "%s is not the key of %s (%v): use a matching certificate and key", f.Key, f.Cert, err)
 		}
 	}
 	var authorities []*x509.Certificate
@@ -54,24 +54,24 @@ func (f Files) Check(now time.Time, use Use) (out []Problem) {
 		problem("cert", "%s", text)
 	}
 	if !usableBy(leaf, x509.ExtKeyUsageServerAuth) {
-		problem("cert", "%s is not for servers: issue it with extendedKeyUsage serverAuth%s", f.Cert, map[bool]string{true: " and clientAuth"}[use.Client])
+		problem("cert", "%s is not a server certificate: issue it with extendedKeyUsage serverAuth%s", f.Cert, map[bool]string{true: " and clientAuth"}[use.Client])
 	}
 	for _, host := range use.Hosts {
 		if err := leaf.VerifyHostname(host); err != nil {
-			problem("cert", "%s does not name %s, which others connect to (%v): issue it with that name or address in subjectAltName", f.Cert, host, err)
+			problem("cert", "%s is not valid for %s, which others connect to (%v): issue it with that name or address in subjectAltName", f.Cert, host, err)
 		}
 	}
 	if !use.Client {
 		return out
 	}
 	if !usableBy(leaf, x509.ExtKeyUsageClientAuth) {
-		problem("cert", "%s is not for clients, and nodes connect to each other: issue it with extendedKeyUsage serverAuth and clientAuth", f.Cert)
+		problem("cert", "%s is not a client certificate, which mTLS between nodes requires: issue it with extendedKeyUsage serverAuth and clientAuth", f.Cert)
 	}
 	if authorities != nil {
 		if !signed(leaf, chain[1:], authorities) {
-			problem("client_ca", "no authority in %s has signed %s: name the file of the one that has, or put the certificates between them behind the first one in %s", f.ClientCA, f.Cert, f.Cert)
+			problem("client_ca", "no CA in %s has signed %s: use the file of the issuing CA, or append the intermediate certificates to %s", f.ClientCA, f.Cert, f.Cert)
 		} else if end := latest(authorities); end.Before(now) {
-			problem("client_ca", "the authorities in %s have expired, the last one at %s: make a new one, and certificates that it signs", f.ClientCA, stamp(end))
+			problem("client_ca", "the CA certificates in %s have expired, the last one at %s: create a new CA and reissue the certificates", f.ClientCA, stamp(end))
 		}
 	}
 	return out
@@ -82,9 +82,9 @@ func validity(path string, chain []*x509.Certificate, now time.Time) string {
 	from, until := period(chain)
 	switch {
 	case now.Before(from):
-		return fmt.Sprintf("%s is valid from %s on, and it is %s here: set the clock of this machine, or issue the certificate again", path, stamp(from), stamp(now))
+		return fmt.Sprintf("%s is not valid before %s, and the local clock shows %s: correct the clock, or reissue the certificate", path, stamp(from), stamp(now))
 	case now.After(until):
-		return fmt.Sprintf("%s has expired at %s: renew it", path, stamp(until))
+		return fmt.Sprintf("%s expired at %s: renew it", path, stamp(until))
 	}
 	return ""
 }
@@ -141,12 +141,12 @@ func certificates(path string) (chain []*x509.Certificate, text []byte, err erro
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, nil, fmt.Errorf("%s holds a certificate that cannot be read (%w): issue it again", path, err)
+			return nil, nil, fmt.Errorf("%s contains an invalid certificate (%w): reissue it", path, err)
 		}
 		chain = append(chain, c)
 	}
 	if chain == nil {
-		return nil, nil, fmt.Errorf("%s holds no PEM certificate: look for -----BEGIN CERTIFICATE-----", path)
+		return nil, nil, fmt.Errorf("%s contains no PEM certificate: expected -----BEGIN CERTIFICATE-----", path)
 	}
 	return chain, text, nil
 }
@@ -155,11 +155,11 @@ func read(path string) ([]byte, error) {
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s is not there: correct the path, or put the file there", path)
+		return nil, fmt.Errorf("%s does not exist: correct the path, or create the file", path)
 	case errors.Is(err, fs.ErrPermission):
-		return nil, fmt.Errorf("%s may not be read by this user: give the user that runs sluice access to it", path)
+		return nil, fmt.Errorf("%s is not readable by this user: give the user that runs sluice access to it", path)
 	case err != nil:
-		return nil, fmt.Errorf("%w: name a PEM file", err)
+		return nil, fmt.Errorf("%w: specify a PEM file", err)
 	}
 	return b, nil
 }

@@ -16,7 +16,7 @@ func TestCertificatesBetweenOwnerAndAuthorityAreFollowed(t *testing.T) {
 	between.Issue("n0", 3, "")
 	files := Files{Cert: between.Path("n0.pem"), Key: between.Path("n0.key"), ClientCA: root.Path("ca.pem")}
 	use := Use{Client: true, Hosts: []string{"n0"}}
-	if p := files.Check(time.Now(), use); len(p) != 1 || p[0].Setting != "client_ca" || !strings.Contains(p[0].Text, "put the certificates between them behind the first one") {
+	if p := files.Check(time.Now(), use); len(p) != 1 || p[0].Setting != "client_ca" || !strings.Contains(p[0].Text, "append the intermediate certificates") {
 		t.Errorf("without the one between them: %v", p)
 	}
 	owner, err := os.ReadFile(files.Cert)
@@ -37,7 +37,7 @@ func TestCertificatesBetweenOwnerAndAuthorityAreFollowed(t *testing.T) {
 	if p := files.Check(time.Now(), use); len(p) != 1 || p[0].Setting != "client_ca" {
 		t.Errorf("another authority: %v", p)
 	}
-	if p := files.Check(time.Now().Add(2*time.Hour), Use{}); len(p) != 1 || !strings.Contains(p[0].Text, "has expired at") {
+	if p := files.Check(time.Now().Add(2*time.Hour), Use{}); len(p) != 1 || !strings.Contains(p[0].Text, "expired at") {
 		t.Errorf("two hours later: %v", p)
 	}
 }

@@ -57,7 +57,7 @@ func (e Expiry) Warning(now time.Time) string {
 	left := e.Until.Sub(now)
 	switch {
 	case left <= 0:
-		return fmt.Sprintf("%s has expired at %s: renew it", e.File, stamp(e.Until))
+		return fmt.Sprintf("%s expired at %s: renew it", e.File, stamp(e.Until))
 	case now.After(e.due()):
 		return fmt.Sprintf("%s expires in %s, at %s: renew it", e.File, rough(left), stamp(e.Until))
 	}

@@ -122,11 +122,11 @@ func withRSAKeyExchange() (ids []uint16) {
 func authorities(path string) (*x509.CertPool, error) {
 	pem, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("load authorities of certificates: %w", err)
+		return nil, fmt.Errorf("load CA certificates: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("load authorities of certificates: %s holds no PEM certificate", path)
+		return nil, fmt.Errorf("load CA certificates: %s contains no PEM certificate", path)
 	}
 	return pool, nil
 }
@@ -202,10 +202,10 @@ func (r *reloader) current(now time.Time) *tls.Config {
 		fresh, err = r.files.load()
 	}
 	if err != nil {
-		r.logger.Error("TLS files changed and are not usable: the old ones stay in force", "err", err)
+		r.logger.Error("changed TLS files are invalid, keeping the previous ones", "err", err)
 		return r.config
 	}
 	r.config, r.stamp = fresh, stamp
-	r.logger.Info("TLS files loaded again", "cert", r.files.Cert)
+	r.logger.Info("TLS files reloaded", "cert", r.files.Cert)
 	return r.config
 }

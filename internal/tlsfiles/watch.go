@@ -33,11 +33,11 @@ func (w *Watch) Run(ctx context.Context, logger *slog.Logger, reg prometheus.Reg
 	}
 	expiry := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "sluice_node_certificate_expiry_timestamp_seconds",
-		Help: "When the certificate of a setting expires, in Unix time; or the last of its authorities, if that is earlier.",
+		Help: "Expiry of the certificate of a setting, or of its last CA certificate if earlier, in Unix time.",
 	}, []string{"setting"})
 	due := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "sluice_node_certificate_renewal_timestamp_seconds",
-		Help: "By when it should have been renewed, in Unix time: 30 days before it expires, or a third of its life if that is less.",
+		Help: "Renewal deadline of the certificate, in Unix time: 30 days before expiry, or a third of its lifetime if that is shorter.",
 	}, []string{"setting"})
 	reg.MustRegister(expiry, due)
 	tick := time.NewTicker(watchEvery)
@@ -47,13 +47,13 @@ func (w *Watch) Run(ctx context.Context, logger *slog.Logger, reg prometheus.Reg
 		for setting, f := range files {
 			e, err := f.Expiry()
 			if err != nil {
-				warnings = append(warnings, setting+": "+err.Error()+"; what was read before stays in force")
+				warnings = append(warnings, setting+": "+err.Error()+"; the previously loaded files remain in use")
 				continue
 			}
 			expiry.WithLabelValues(setting).Set(float64(e.Until.Unix()))
 			due.WithLabelValues(setting).Set(float64(e.due().Unix()))
 			if text := e.Warning(clock.Now()); text != "" {
-				warnings = append(warnings, setting+": "+text+"; the new file is read without a restart")
+				warnings = append(warnings, setting+": "+text+"; the new file is loaded without a restart")
 			}
 		}
 		slices.Sort(warnings)

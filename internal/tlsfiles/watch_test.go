@@ -30,8 +30,8 @@ func TestCertificateWarnsUntilItIsRenewed(t *testing.T) {
 		}{
 			{func() {}, "n0.pem expires in 10 days, at "},
 			{func() { issue(40 * 24 * time.Hour) }, ""},
-			{func() { issue(-time.Minute) }, "n0.pem has expired at "},
-			{func() { a.Write("n0.pem", "GARBAGE", nil) }, "n0.pem holds no PEM certificate"},
+			{func() { issue(-time.Minute) }, "n0.pem expired at "},
+			{func() { a.Write("n0.pem", "GARBAGE", nil) }, "n0.pem contains no PEM certificate"},
 			{func() { issue(40 * 24 * time.Hour) }, ""},
 		} {
 			step.change()

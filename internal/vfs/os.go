@@ -79,7 +79,7 @@ func (o OS) mkdir(dir string) (made bool, err error) {
 		return err == nil, err
 	}
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		return false, fmt.Errorf("make directory %s: a file has that name", dir)
+		return false, fmt.Errorf("create directory %s: a file with that name exists", dir)
 	}
 	return false, nil
 }

@@ -36,7 +36,7 @@ type config map[string]any
 func parseConfig(payload []byte) (config, error) {
 	var c map[string]any
 	if err := json.Unmarshal(payload, &c); err != nil || c == nil {
-		return nil, errors.New("it is no JSON object")
+		return nil, errors.New("not a JSON object")
 	}
 	return expand(c), nil
 }

@@ -113,11 +113,11 @@ func (t *translation) state(e *entity, topic, template, name string) error {
 		return err
 	}
 	if strings.ContainsAny(topic, "{}+#") {
-		return fmt.Errorf("state topic %s has a sign that means something else in a rule", topic)
+		return fmt.Errorf("state topic %s contains a character that is reserved in rules", topic)
 	}
 	device := t.device(e)
 	if strings.ContainsAny(device, "{}") {
-		return fmt.Errorf("the name of device %s has a sign that means something else in a rule", device)
+		return fmt.Errorf("device name %s contains a character that is reserved in rules", device)
 	}
 	t.describe(device, e.part("device"))
 	r := t.rules[topic]
@@ -126,7 +126,7 @@ func (t *translation) state(e *entity, topic, template, name string) error {
 		r = &rule{device: device, json: x.json}
 		t.rules[topic] = r
 	case r.device != device:
-		return fmt.Errorf("state topic %s has values of device %s, too, and a rule has one device", topic, r.device)
+		return fmt.Errorf("state topic %s is shared with device %s, but a rule supports only one device", topic, r.device)
 	case r.json != x.json:
 		return fmt.Errorf("state topic %s is JSON for one entity and not for another", topic)
 	}

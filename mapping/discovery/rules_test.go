@@ -21,16 +21,16 @@ func TestTemplates(t *testing.T) {
 		"{{ 100 - value_json.x }}":                                      "x -1 100",
 		"{{ 0.5 * (value_json.x + 2) }}":                                "x 0.5 1",
 		"{{- value_json.x -}}":                                          "x 1 0",
-		"{{ 5 }}":                                                       "names no value",
-		"{{ value_json.a + value_json.b }}":                             "adds two",
-		"{{ 5 / value_json.a }}":                                        "more than multiply",
-		"{{ value_json.a / 0 }}":                                        "more than multiply",
+		"{{ 5 }}":                                                       "no value is referenced",
+		"{{ value_json.a + value_json.b }}":                             "adding two",
+		"{{ 5 / value_json.a }}":                                        "only scaling by a constant",
+		"{{ value_json.a / 0 }}":                                        "only scaling by a constant",
 		"{{ value_json.t | timestamp_local }}":                          "filter timestamp_local",
-		"{{ 'ON' if value_json.x else 'OFF' }}":                         "'ON' is not understood",
-		"{{ value_json.x == 3 }}":                                       "= is not understood",
+		"{{ 'ON' if value_json.x else 'OFF' }}":                         "unsupported syntax 'ON'",
+		"{{ value_json.x == 3 }}":                                       "unsupported syntax =",
 		"{% if value %}1{% endif %}":                                    "more than one",
-		"{{ value_json. }}":                                             "name is missing",
-		"{{ (value }}":                                                  ") is expected",
+		"{{ value_json. }}":                                             "missing name",
+		"{{ (value }}":                                                  "expected )",
 	} {
 		x, err := parseTemplate(template)
 		got := strings.Join(x.path, ".") + " " + number(x.scale) + " " + number(x.offset)
@@ -86,10 +86,10 @@ func TestRules(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s%v", text, want, err)
 	}
 	wantLeft := []string{
-		"homeassistant/device/tank/config age: template {{ as_timestamp(now()) - value_json.t }}: as_timestamp is not understood",
-		"homeassistant/sensor/broken/x/config: it is no JSON object",
-		"homeassistant/sensor/other/level/config: state topic tank/state has values of device Tank, too, and a rule has one device",
-		"state topic devices/own/telemetry: mapping discovered: line 2: topic devices/own/telemetry: it is for telemetry in the form of Sluice, which needs no rule",
+		"homeassistant/device/tank/config age: template {{ as_timestamp(now()) - value_json.t }}: unsupported syntax as_timestamp",
+		"homeassistant/sensor/broken/x/config: not a JSON object",
+		"homeassistant/sensor/other/level/config: state topic tank/state is shared with device Tank, but a rule supports only one device",
+		"state topic devices/own/telemetry: mapping discovered: line 2: topic devices/own/telemetry is reserved for native Sluice telemetry, which needs no rule",
 	}
 	if !slices.Equal(left, wantLeft) {
 		t.Errorf("left out\n%s\nwant\n%s", strings.Join(left, "\n"), strings.Join(wantLeft, "\n"))

@@ -29,7 +29,7 @@ func parseTemplate(text string) (e expression, err error) {
 	inner, begins := strings.CutPrefix(strings.TrimSpace(text), "{{")
 	inner, ends := strings.CutSuffix(inner, "}}")
 	if !begins || !ends || strings.Contains(inner, "{{") {
-		return e, errors.New("it is more than one expression")
+		return e, errors.New("more than one expression")
 	}
 	p := templateParser{}
 	for _, m := range tokens.FindAllStringSubmatch(strings.Trim(inner, "-"), -1) {
@@ -39,10 +39,10 @@ func parseTemplate(text string) (e expression, err error) {
 		return e, err
 	}
 	if rest := p.peek(); rest != "" {
-		return e, fmt.Errorf("%s is not understood", rest)
+		return e, fmt.Errorf("unsupported syntax %s", rest)
 	}
 	if !e.named {
-		return e, errors.New("it names no value")
+		return e, errors.New("no value is referenced")
 	}
 	return e, nil
 }
@@ -75,7 +75,7 @@ func (p *templateParser) take(t string) bool {
 
 func (p *templateParser) expect(t string) error {
 	if !p.take(t) {
-		return fmt.Errorf("%s is not understood, %s is expected", p.peek(), t)
+		return fmt.Errorf("unexpected %s, expected %s", p.peek(), t)
 	}
 	return nil
 }
@@ -92,7 +92,7 @@ func (p *templateParser) sum() (expression, error) {
 			b.scale, b.offset = -b.scale, -b.offset
 		}
 		if a.named && b.named {
-			return a, errors.New("it adds two values")
+			return a, errors.New("adding two values is not supported")
 		}
 		if b.named {
 			a, b = b, a
@@ -114,7 +114,7 @@ func (p *templateParser) product() (expression, error) {
 			a, b = b, a
 		}
 		if b.named || divide && b.offset == 0 {
-			return a, errors.New("it does more than multiply by a number")
+			return a, errors.New("only scaling by a constant is supported")
 		}
 		by := b.offset
 		if divide {
@@ -132,7 +132,7 @@ func (p *templateParser) filtered() (expression, error) {
 	e, err := p.primary()
 	for err == nil && p.take("|") {
 		if name := p.next(); !slices.Contains(harmless, name) {
-			return e, fmt.Errorf("filter %s is not understood", name)
+			return e, fmt.Errorf("unsupported filter %s", name)
 		}
 		if p.take("(") {
 			err = p.arguments()
@@ -146,7 +146,7 @@ func (p *templateParser) arguments() error {
 	for depth := 1; depth > 0; {
 		switch p.next() {
 		case "":
-			return errors.New("a ) is missing")
+			return errors.New("missing )")
 		case "(":
 			depth++
 		case ")":
@@ -176,7 +176,7 @@ func (p *templateParser) primary() (e expression, err error) {
 		return e, err
 	default:
 		if e.offset, err = strconv.ParseFloat(t, 64); err != nil {
-			return e, fmt.Errorf("%s is not understood", t)
+			return e, fmt.Errorf("unsupported syntax %s", t)
 		}
 		return e, nil
 	}
@@ -200,7 +200,7 @@ func (p *templateParser) path() (path []string, err error) {
 		}
 		step = strings.Trim(step, `'"`)
 		if err != nil || step == "" {
-			return nil, errors.Join(err, errors.New("a name is missing"))
+			return nil, errors.Join(err, errors.New("missing name"))
 		}
 		path = append(path, step)
 	}

@@ -76,7 +76,7 @@ func (c *Control) inherited(ctx context.Context) (*Settings, error) {
 	}
 	for _, s := range shards {
 		if s.Has == nil {
-			return nil, fmt.Errorf("nothing has been changed, because the settings that all shards have from an earlier release are to be taken over first: %w", s.Err)
+			return nil, fmt.Errorf("nothing has been changed: the per-shard settings of an earlier release must be migrated first: %w", s.Err)
 		}
 	}
 	return Merge(shards), nil
@@ -91,7 +91,7 @@ func (c *Control) Inherit(ctx context.Context, logger *slog.Logger, responsible 
 	for c.Documents.Texts(ctx, Kind)[Document] == "" {
 		if responsible() {
 			if err := c.change(ctx, func(*Settings) {}); err != nil {
-				logger.Debug("settings of the detectors not taken over from the shards yet", "err", err)
+				logger.Debug("detector settings not migrated from the shards yet", "err", err)
 			}
 		}
 		select {
@@ -129,7 +129,7 @@ func (c *Control) Read(ctx context.Context) (*Settings, []Behind, error) {
 		}
 		if text == "" { // nothing is taken over yet
 			if want = Merge(shards); want == nil {
-				return nil, nil, fmt.Errorf("no shard has a leader that answers: %w", store.ErrUnavailable)
+				return nil, nil, fmt.Errorf("no shard has a reachable leader: %w", store.ErrUnavailable)
 			}
 			return want, nil, nil
 		}
@@ -153,7 +153,7 @@ func (s *Settings) behind(shards []Shard) (out []Behind, soon bool) {
 		}
 		soon = soon || sh.Soon
 		if sh.Err == nil {
-			sh.Err = fmt.Errorf("the leader of shard %d has not put them in force yet", id)
+			sh.Err = fmt.Errorf("the leader of shard %d has not applied the settings yet", id)
 		}
 		out = append(out, Behind{telemetry.ShardID(id), sh.Err})
 	}

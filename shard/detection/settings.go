@@ -55,7 +55,7 @@ func Parse(text string) (*Settings, error) {
 	s := &Settings{}
 	if text != "" {
 		if err := json.Unmarshal([]byte(text), s); err != nil {
-			return nil, fmt.Errorf("read the settings of the detectors: %w", err)
+			return nil, fmt.Errorf("read detector settings: %w", err)
 		}
 	}
 	if s.Ranges == nil {
@@ -104,7 +104,7 @@ func (s *Settings) validate() error {
 		}
 	}
 	if len(s.Ranges) > rangesMax {
-		return fmt.Errorf("%w: %d sensors have a range already, which is the most: clear one first", device.ErrInvalid, rangesMax)
+		return fmt.Errorf("%w: %d sensors already have a range, which is the limit: clear one first", device.ErrInvalid, rangesMax)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func validAlarms(perMonth float64) error {
 
 func validRange(r *anomalies.Range) error {
 	if !utf8.ValidString(r.Sensor) { // JSON would change it
-		return fmt.Errorf("%w: the name of a sensor, %q, is not UTF-8", device.ErrInvalid, r.Sensor)
+		return fmt.Errorf("%w: sensor name %q is not valid UTF-8", device.ErrInvalid, r.Sensor)
 	}
 	return r.Validate()
 }

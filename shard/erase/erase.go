@@ -146,7 +146,7 @@ func (f *Follower) set(ctx context.Context, id telemetry.ShardID, s Shard, now S
 	f.mu.Unlock()
 	s.Erased(now.Followed)
 	if now.Trouble != "" && now.Trouble != was.Trouble {
-		f.logger.Warn("rows of deleted devices stay in the store, trying again", "shard", id, "err", now.Trouble)
+		f.logger.Warn("cannot remove rows of deleted devices from the store, retrying", "shard", id, "err", now.Trouble)
 	}
 }
 
@@ -163,7 +163,7 @@ func (f *Follower) Troubles() []string {
 	var out []string
 	for _, why := range slices.Sorted(maps.Keys(shards)) {
 		slices.Sort(shards[why])
-		out = append(out, fmt.Sprintf("rows of deleted devices stay in the store (shard %s), and in no answer: %s", strings.Join(shards[why], ", "), why))
+		out = append(out, fmt.Sprintf("rows of deleted devices are still in the store (shard %s), but hidden from queries: %s", strings.Join(shards[why], ", "), why))
 	}
 	return out
 }

@@ -5,12 +5,28 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
 )
+
+// fakes guards the state of fakeStore and fakeShard. The test holds it except while it sleeps.
+var fakes sync.Mutex
+
+func lock() (unlock func()) {
+	fakes.Lock()
+	return fakes.Unlock
+}
+
+func sleep(d time.Duration) {
+	fakes.Unlock()
+	defer fakes.Lock()
+	time.Sleep(d)
+	synctest.Wait()
+}
 
 // fakeStore follows when it can.
 type fakeStore struct {
@@ -22,11 +38,13 @@ type fakeStore struct {
 }
 
 func (s *fakeStore) Followed(context.Context, telemetry.ShardID) (uint64, error) {
+	defer lock()()
 	return s.followed, nil
 }
 
 func (s *fakeStore) Delete(_ context.Context, _ telemetry.ShardID, list []telemetry.Deletion, upTo uint64) error {
 	time.Sleep(s.took)
+	defer lock()()
 	s.rounds++
 	if s.err != nil {
 		return s.err
@@ -44,11 +62,24 @@ type fakeShard struct {
 	follower       bool
 }
 
-func (s *fakeShard) LatestDeletion() uint64 { return s.list[len(s.list)-1].Index }
-func (s *fakeShard) Stored() uint64         { return s.stored }
-func (s *fakeShard) Writes() bool           { return !s.follower }
-func (s *fakeShard) Erased(upTo uint64)     { s.erased = upTo }
+func (s *fakeShard) LatestDeletion() uint64 {
+	defer lock()()
+	return s.list[len(s.list)-1].Index
+}
+
+func (s *fakeShard) Stored() uint64 {
+	defer lock()()
+	return s.stored
+}
+
+func (s *fakeShard) Writes() bool { return !s.follower }
+func (s *fakeShard) Erased(upTo uint64) {
+	defer lock()()
+	s.erased = upTo
+}
+
 func (s *fakeShard) Deletions(behind uint64) []telemetry.Deletion {
+	defer lock()()
 	return slices.DeleteFunc(slices.Clone(s.list), func(d telemetry.Deletion) bool { return d.Index <= behind })
 }
 
@@ -58,18 +89,19 @@ func TestStoreFollowsOnceOlderRowsAreInItAndAgainAfterARestore(t *testing.T) {
 		f := New(slog.New(slog.DiscardHandler), store, RestFiles, func() map[telemetry.ShardID]Shard { return map[telemetry.ShardID]Shard{7: shard} })
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
+		defer lock()()
 		go f.Run(ctx)
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		if store.rounds > 0 {
 			t.Fatal("rows are deleted before all of them are there")
 		}
 		shard.stored, store.err = 10, errors.New("the disk is full")
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		if all := f.Troubles(); len(all) != 1 || f.State(7).Followed != 0 {
 			t.Errorf("troubles are %q", all)
 		}
 		store.err = nil
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		if !slices.Equal(store.deleted, []string{"a"}) || shard.erased != 10 || len(f.Troubles()) > 0 {
 			t.Errorf("deleted are %v up to %d", store.deleted, shard.erased)
 		}
@@ -77,14 +109,14 @@ func TestStoreFollowsOnceOlderRowsAreInItAndAgainAfterARestore(t *testing.T) {
 		for i := range uint64(100) { // they trickle in
 			shard.list = append(shard.list, telemetry.Deletion{Device: "b", Index: 11 + i})
 			shard.stored = 11 + i
-			time.Sleep(time.Second)
+			sleep(time.Second)
 		}
 		if n := store.rounds - rounds; n == 0 || n > 11 {
 			t.Errorf("%d rounds of a second in 100 seconds", n)
 		}
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		store.deleted, store.followed = nil, 10 // from a backup
-		time.Sleep(2 * time.Minute)
+		sleep(2 * time.Minute)
 		if len(store.deleted) != 100 {
 			t.Errorf("after a restore %d devices are deleted again, want 100", len(store.deleted))
 		}

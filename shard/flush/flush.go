@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -266,7 +266,7 @@ func (f *Flusher) Lead(ctx context.Context, now time.Time) {
 	}
 	f.mu.Unlock()
 	if _, err := f.replica.Call(ctx, e.Encode()); err != nil {
-		f.logger.Debug("flush not decided", "err", err)
+		f.logger.Debug("cannot commit flush decision", "err", err)
 		return
 	}
 	f.since = time.Time{}
@@ -297,10 +297,10 @@ func (f *Flusher) runLocal(ctx context.Context) {
 	}
 }
 
-func (f *Flusher) pause(ctx context.Context, retry *time.Duration, err error) {
+func (f *Flusher) pause(ctx context.Context, delay *time.Duration, err error) {
 	f.node.metrics.errors.Inc()
-	f.logger.Warn("flush: the log keeps the rows, trying again", "err", err)
-	*retry = min(max(2**retry, 100*time.Millisecond), flushRetryMax)
+	f.logger.Warn("flush failed, rows remain in the log, retrying", "err", err)
+	*delay = retry.Next(*delay, 100*time.Millisecond, flushRetryMax)
 	var back chan struct{} // nil for an error of this shard alone: the success of others says nothing about it
 	if errors.Is(err, errNoAnswer) {
 		back = *f.node.back.Load()
@@ -308,7 +308,7 @@ func (f *Flusher) pause(ctx context.Context, retry *time.Duration, err error) {
 	select {
 	case <-ctx.Done():
 	case <-back:
-	case <-time.After(*retry/2 + rand.N(*retry/2)): // the lanes of a node wait for different times, and the first one wakes the others
+	case <-time.After(retry.Jitter(*delay)): // the lanes of a node wait for different times, and the first one wakes the others
 	}
 }
 

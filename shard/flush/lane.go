@@ -110,7 +110,7 @@ func (f *Flusher) flushLane(ctx context.Context, l *lane) error {
 
 // errNoAnswer wraps errors of a database that does not even tell its watermarks. The cause is
 // not in this shard, so another one may find out that the database is back.
-var errNoAnswer = errors.New("the database is still away")
+var errNoAnswer = errors.New("database still unreachable")
 
 // answers asks a database that has failed for its watermarks, before another batch is gathered.
 // With a long backlog a batch is 100,000 rows read from the log. While the database is away,
@@ -242,7 +242,7 @@ func (f *Flusher) flushRange(ctx context.Context, l *lane, term uint64, r span) 
 	at.To[l.lane] = r.to
 	if r.gapEnd > 0 {
 		f.node.metrics.gaps.Inc()
-		f.logger.Info("the database is behind: what is new goes first", "backlog_from", r.from, "backlog_to", r.gapEnd)
+		f.logger.Info("the database is lagging: writing new rows first", "backlog_from", r.from, "backlog_to", r.gapEnd)
 		at.Gap = telemetry.Gap{From: r.from, To: r.gapEnd}
 	}
 	return f.record(ctx, l, at, repeats)
@@ -354,11 +354,11 @@ func (f *Flusher) look(ctx context.Context, l *lane, cause error) error {
 	known := f.machine.Progress().Watermarks // before the database is asked: it may only have more
 	have, err := f.node.shared.Watermarks(ctx, f.id)
 	if err != nil {
-		return fmt.Errorf("look at the watermarks of shard %d: %w", f.id, err)
+		return fmt.Errorf("check the watermarks of shard %d: %w", f.id, err)
 	}
 	if l.news(known, have) || f.refills(l) {
 		if have, err = f.node.shared.Confirm(ctx, f.id); err != nil {
-			return fmt.Errorf("the log waits for the standbys: %w", err)
+			return fmt.Errorf("log truncation is waiting for the standbys: %w", err)
 		}
 	}
 	last, readings := f.machine.Progress().Applied, l.readings()

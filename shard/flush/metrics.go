@@ -26,12 +26,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return &metrics{
 		rows:             f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_rows_total", Help: "Rows written to the store by this node."}),
 		seconds:          f.NewHistogram(prometheus.HistogramOpts{Name: "sluice_shard_flush_duration_seconds", Help: "Time from the first row gathered to the batch durable in the store.", Buckets: prometheus.ExponentialBuckets(0.002, 2, 14)}),
-		errors:           f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_errors_total", Help: "Flushes that failed and are tried again."}),
-		late:             f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_late_rows_total", Help: "Of the rows written, those of the late lane."}),
-		backlog:          f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_backlog_rows_total", Help: "Of the rows written, those of the backlog lane."}),
-		gaps:             f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_gaps_total", Help: "Times that a live lane left what waited to the backlog lane."}),
-		fallbacks:        f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_database_fallbacks_total", Help: "Times that the database was found without rows it had committed."}),
-		repeats:          f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_repeats_total", Help: "Readings that were not written because an equal one was stored already, counted by the leader of their shard."}),
+		errors:           f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_errors_total", Help: "Failed flushes. They are retried."}),
+		late:             f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_late_rows_total", Help: "Rows written through the late lane."}),
+		backlog:          f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_backlog_rows_total", Help: "Rows written through the backlog lane."}),
+		gaps:             f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_gaps_total", Help: "Times a live lane handed its pending rows to the backlog lane."}),
+		fallbacks:        f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_database_fallbacks_total", Help: "Times the database was found to have lost committed rows."}),
+		repeats:          f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_flush_repeats_total", Help: "Readings skipped as duplicates of stored readings, counted by the leader of their shard."}),
 		digestMismatches: f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_digest_mismatches_total", Help: "Ranges whose rows differ from the leader's. Anything above 0 is a defect."}),
 	}
 }

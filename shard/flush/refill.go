@@ -44,14 +44,14 @@ type LostError struct {
 func (e *LostError) Error() string {
 	hint := ""
 	if e.From == 0 {
-		hint = " as docs/operations/backup.md says (TimescaleDB needs timescaledb_pre_restore())"
+		hint = " as described in docs/guides/backup.md (TimescaleDB needs timescaledb_pre_restore())"
 	}
-	return fmt.Sprintf("the database has lost what entries %d to %d of shard %d brought (%s lane, received before %s), and the log no longer has them: restore the database%s, or accept the loss with `sluice shards accept-loss %d`",
+	return fmt.Sprintf("the database has lost the rows of entries %d to %d of shard %d (%s lane, received before %s), and the log no longer has them: restore the database%s, or accept the loss with `sluice shards accept-loss %d`",
 		e.From+1, e.To, e.Shard, e.Lane, e.Before.UTC().Format(time.RFC3339Nano), hint, e.Shard)
 }
 
 // errTrimmed says that the log has let go of entries while they were read for a refill.
-var errTrimmed = errors.New("the log no longer has what the refill needs")
+var errTrimmed = errors.New("the log no longer has the entries needed for the refill")
 
 // trimmed takes note of what the log still has: all behind kept. What it has let go of since the
 // last look is lost, and an operator has not accepted that. more reports that there is some.
@@ -90,7 +90,7 @@ func (f *Flusher) fallBack(l *lane, fallen fallback) bool {
 	}
 	f.mu.Unlock()
 	f.node.metrics.fallbacks.Inc()
-	f.logger.Error("the database has lost rows that it had committed, writing them again from the log",
+	f.logger.Error("the database has lost committed rows, rewriting them from the log",
 		"lane", l.lane, "have", fallen.have, "committed", fallen.target, "lost_entries", lost)
 	for i := range f.lanes {
 		f.lanes[i].wake()
@@ -192,7 +192,7 @@ func (f *Flusher) refilled(l *lane, to, at uint64) {
 	}
 	f.mu.Unlock()
 	if done {
-		f.logger.Info("the database has again what it had", "lane", l.lane, "committed", at)
+		f.logger.Info("lost database rows rewritten", "lane", l.lane, "committed", at)
 		f.Wake()
 	}
 }

@@ -47,7 +47,7 @@ func (f *Flusher) known(from, to uint64, now time.Time) (machine.RowNumbers, uin
 		f.mu.Lock()
 		f.search.silent = true
 		f.mu.Unlock()
-		f.logger.Warn("the files here do not tell what is stored already: what was sent again may be stored twice", "from", s.from, "to", s.to)
+		f.logger.Warn("cannot check local files for duplicates: resent readings may be stored twice", "from", s.from, "to", s.to)
 		return nil, s.to, true
 	case s.to > 0 && s.from == from:
 		return nil, 0, false

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/bench/blocktest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query"
 	"github.com/sluice-iot/sluice/store"
@@ -140,6 +141,7 @@ func (c *trio) restart(i, from int) {
 // TestWhatIsSentAgainCountsOnce: in readings, in buckets and in the files, whatever is flushed, restarted or
 // compacted in between, and the same in those of all replicas.
 func TestWhatIsSentAgainCountsOnce(t *testing.T) {
+	testenv.Long(t)
 	for seed := range uint64(3) {
 		c, rnd := newTrio(t), rand.New(rand.NewPCG(seed, 1))
 		devices := []*blocktest.Forgetful{blocktest.NewForgetful("pump", seed), blocktest.NewForgetful("valve", seed+100)}

@@ -59,7 +59,7 @@ func (f *Flusher) sources(batch *telemetry.Batch, blocks []*machine.Block, want 
 			return failed
 		}
 		if err != nil {
-			return fmt.Errorf("find the messages of refused rows: %w", err)
+			return fmt.Errorf("find the messages of rejected rows: %w", err)
 		}
 	}
 	return nil

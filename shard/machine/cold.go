@@ -127,7 +127,7 @@ func (r *run) bytes() []byte {
 	}
 	b := make([]byte, r.size)
 	if _, err := r.book.ReadAt(b, r.at); err != nil {
-		panic(fmt.Sprintf("shard: read what is known of the waiting blocks %d to %d: %v", r.first, r.last, err))
+		panic(fmt.Sprintf("shard: read metadata of pending blocks %d to %d: %v", r.first, r.last, err))
 	}
 	return b
 }
@@ -256,4 +256,23 @@ func (p *pending) crowded(n int) uint64 {
 		}
 	}
 	return 0
+}
+
+// retainedFrom returns the index after which the stored blocks that are still here have at most so many rows.
+// A run that crosses the limit is included.
+func (p *pending) retainedFrom(rows int) uint64 {
+	for _, b := range slices.Backward(p.blocks[:p.after(p.durable)]) {
+		if rows -= b.AllRows(); rows < 0 {
+			return b.index
+		}
+	}
+	for _, r := range slices.Backward(p.cold) {
+		if r.first > p.durable {
+			continue
+		}
+		if rows -= int(r.rows[telemetry.LaneLive] + r.rows[telemetry.LaneLate]); rows < 0 {
+			return max(p.kept, r.first-1)
+		}
+	}
+	return p.kept
 }

@@ -1,23 +1,23 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/audit/chain"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/device/firmware/actions"
+	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/firmware/hawkbit/actions"
-	"github.com/sluice-iot/sluice/firmware/watch"
-	"github.com/sluice-iot/sluice/jobs/catalog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -68,7 +68,7 @@ func newState(cfg *Config) *state {
 		{Devices, "devices", 3, devices{s}},
 		{attributes.Kind, "attributes", 1, s.attributes},
 		{anomalies.Kind, "anomalies", anomalies.Version, s.anomalies},
-		{readings.Kind, "readings", 1, s.readings},
+		{readings.Kind, "readings", readings.VersionNative, s.readings},
 		{quarantine.Kind, "quarantine", 1, s.quarantine},
 		{session.Kind, "sessions", 1, s.sessions},
 		{credentials.Kind, "credentials", 1, s.credentials},

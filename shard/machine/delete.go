@@ -51,7 +51,7 @@ func (d devices) Apply(at device.At, request []byte) ([]byte, error) {
 	for i := range ids {
 		ids[i] = r.String()
 		if r.Err() == nil && !telemetry.ValidDeviceID(ids[i]) {
-			return nil, fmt.Errorf("%q is not a device id: %w", ids[i], device.ErrInvalid)
+			return nil, fmt.Errorf("invalid device id %q: %w", ids[i], device.ErrInvalid)
 		}
 	}
 	if r.Err() != nil || len(ids) > DeletesMax {

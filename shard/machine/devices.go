@@ -92,7 +92,7 @@ func (d devices) Query(lock sync.Locker, request []byte) ([]byte, error) {
 	}
 	var q DeviceQuery
 	if err := json.Unmarshal(request, &q); err != nil {
-		return nil, fmt.Errorf("decode question for devices: %w", err)
+		return nil, fmt.Errorf("decode device query: %w", err)
 	}
 	if q.Deleted {
 		return json.Marshal(d.deletions(lock, &q))

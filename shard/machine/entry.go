@@ -65,11 +65,11 @@ func controlBody(data []byte) (*wire.Reader, error) {
 	kind, version, ns := r.Byte()&^controlBit, r.Byte(), r.Uint()
 	switch {
 	case r.Err() != nil:
-		return nil, fmt.Errorf("decode head of entry: %w", r.Err())
+		return nil, fmt.Errorf("decode entry header: %w", r.Err())
 	case version == 0 || version > max(controlVersion, latestVersion[EntryKind(kind)]):
 		return nil, format.Check(fmt.Sprintf("entry of kind %d", kind), version, 1, max(controlVersion, latestVersion[EntryKind(kind)]))
 	case ns != device.Namespace:
-		return nil, fmt.Errorf("entry of kind %d is of namespace %d, which this node does not serve", kind, ns)
+		return nil, fmt.Errorf("entry of kind %d is for namespace %d, which this node does not serve", kind, ns)
 	}
 	return r, nil
 }

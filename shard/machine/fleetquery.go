@@ -52,7 +52,7 @@ func (s *state) queryFleet(lock sync.Locker, request []byte) (out []byte, err er
 	case askVitals:
 		tell = func(id string) { v := s.fleet.Vitals(id); out = v.Append(out) }
 	default:
-		return nil, format.Unknown("question about devices")
+		return nil, format.Unknown("device query")
 	}
 	r := wire.NewReader(request[1:])
 	now := r.Int()

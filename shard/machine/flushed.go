@@ -22,7 +22,7 @@ func (p *pending) flushed(lane telemetry.Lane, to uint64, gap telemetry.Gap) (me
 	case ok && now == old:
 		return 0, nil
 	case !ok:
-		return 0, fmt.Errorf("%w: up to %d but for %d to %d, where %d but for %d to %d is stored: that would be two gaps",
+		return 0, fmt.Errorf("%w: flushed up to %d except %d to %d, but stored up to %d except %d to %d: that would leave two gaps",
 			errFlushStale, to, gap.From, gap.To, old.To[lane], old.Gap.From, old.Gap.To)
 	}
 	p.watermarks = now

@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -68,6 +70,38 @@ func (f *reporting) apply(b testing.TB, m *Machine, seq *uint64, from, to int) (
 	return cpu
 }
 
+// BenchmarkSnapshot compares the CPU time and size per device of the two kinds of snapshot.
+func BenchmarkSnapshot(b *testing.B) {
+	f := reporting{devices: 5000, every: 10 * second, sensors: 4, rnd: rand.New(rand.NewPCG(1, 2))}
+	m, seq := upToDate(machineOn(nowhere{})), uint64(0)
+	f.apply(b, m, &seq, 0, 80)
+	for _, c := range []struct {
+		name string
+		take func() *Snapshot
+	}{{"canonical", m.Snapshot}, {"checkpoint", func() *Snapshot { return m.Checkpoint(0) }}} {
+		b.Run(c.name, func(b *testing.B) {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			var write, read time.Duration
+			var file bytes.Buffer
+			for b.Loop() {
+				began, s := cpuTime(b, unix.RUSAGE_THREAD), c.take()
+				size, writeErr := s.Write(&file)
+				s.Release()
+				written := cpuTime(b, unix.RUSAGE_THREAD)
+				_, err := machineOn(nowhere{}).Restore(&file, func(uint64) {})
+				if err := errors.Join(writeErr, err); err != nil {
+					b.Fatal(err)
+				}
+				write, read = write+written-began, read+cpuTime(b, unix.RUSAGE_THREAD)-written
+				b.ReportMetric(float64(size.Whole)/float64(f.devices), "B/device")
+			}
+			b.ReportMetric(float64(write)/float64(b.N*f.devices), "write-ns/device")
+			b.ReportMetric(float64(read)/float64(b.N*f.devices), "read-ns/device")
+		})
+	}
+}
+
 // BenchmarkApplySteady is the CPU time of a message of a fleet that has reported for a while, whatever else the machine
 // does.
 func BenchmarkApplySteady(b *testing.B) {
@@ -91,7 +125,7 @@ func BenchmarkApplySteady(b *testing.B) {
 }
 
 // BenchmarkMemoryOfDevice is what a device takes in a replica once it has reported for a while: the table in
-// docs/operations/sizing.md.
+// docs/guides/sizing.md.
 func BenchmarkMemoryOfDevice(b *testing.B) {
 	for _, c := range []struct {
 		sensors, messages int

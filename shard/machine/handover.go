@@ -15,7 +15,7 @@ import (
 )
 
 // When the number of shards changes, each is sealed, gets a parcel from each shard that has something for it, and then
-// either switches to the new number or is opened as it was. All of this is in its log. cluster/reshard/DESIGN.md has the whole.
+// either switches to the new number or is opened as it was. All of this is in its log. internal/control/reshard/DESIGN.md has the whole.
 
 // Handover is the kind of the component that does that.
 const Handover device.Kind = 24
@@ -166,7 +166,7 @@ func (m *Machine) applyHandover(at device.At, request []byte) ([]byte, error) {
 	h := m.handover
 	switch {
 	case r.Err() != nil || !z.valid() || op < opSeal || op > opOpen:
-		return nil, fmt.Errorf("decode request %d about the number of shards: %w", op, device.ErrInvalid)
+		return nil, fmt.Errorf("decode resize request %d: %w", op, device.ErrInvalid)
 	case op == opDeliver:
 		return h.deliver(z, source, piece)
 	case z.Attempt <= h.ended || z.Attempt < h.sealed.Attempt:
@@ -217,7 +217,7 @@ func (h *handover) deliver(z Resize, source telemetry.ShardID, piece Piece) ([]b
 		p.data = append(p.data, piece.Data...)
 	}
 	if n := uint64(len(p.data)); n > p.size || p.whole() && xxhash.Sum64(p.data) != p.sum {
-		return nil, fmt.Errorf("the parcel of shard %d is not what it has sent: %w", source, device.ErrInvalid)
+		return nil, fmt.Errorf("the handover data from shard %d is corrupt: %w", source, device.ErrInvalid)
 	}
 	if h.inbox == nil {
 		h.inbox = map[telemetry.ShardID]parcel{}
@@ -226,7 +226,7 @@ func (h *handover) deliver(z Resize, source telemetry.ShardID, piece Piece) ([]b
 	return wire.AppendUint(nil, uint64(len(p.data))), nil
 }
 
-var errNotSealed = fmt.Errorf("the shard is not sealed for this change of the number of shards: %w", device.ErrInvalid)
+var errNotSealed = fmt.Errorf("the shard is not sealed for this resize: %w", device.ErrInvalid)
 
 // switchOver puts a new state in the place of the present one, of what stays and what has come. A shard that is not sealed
 // has been through `cluster recover` since it was, and has to go on with what it has.
@@ -244,7 +244,7 @@ func (m *Machine) switchOver(z Resize, earlier []uint32) error {
 	for _, source := range slices.Sorted(maps.Keys(h.inbox)) {
 		arrived, err := m.unpack(id, h.inbox[source].data)
 		if err != nil {
-			return fmt.Errorf("parcel of shard %d: %w", source, err)
+			return fmt.Errorf("handover data from shard %d: %w", source, err)
 		}
 		all := func(string) bool { return true }
 		fresh.take(arrived, device.Move{Has: all, Home: all, Common: true, Index: old.index})
@@ -292,7 +292,7 @@ func (s *state) take(from *state, m device.Move) {
 func (m *Machine) adopt(at device.At, r *wire.Reader) error {
 	counts := readCounts(r)
 	if r.Err() != nil || len(counts) < 2 {
-		return fmt.Errorf("decode the numbers of shards: %w", device.ErrInvalid)
+		return fmt.Errorf("decode shard counts: %w", device.ErrInvalid)
 	}
 	if h := m.handover; h.count == 0 && !h.isSealed() {
 		m.raise(feature.Operations)
@@ -317,7 +317,7 @@ func (m *Machine) erase(at device.At, id string) error {
 	case h.isSealed(), h.count == 0: // its leader is about to propose Adopt
 		return ErrSealed
 	case !telemetry.ValidDeviceID(id) || telemetry.ShardOf(id, h.count) == m.shard:
-		return fmt.Errorf("%q is no device that has left shard %d: %w", id, m.shard, device.ErrInvalid)
+		return fmt.Errorf("%q is not a device that has left shard %d: %w", id, m.shard, device.ErrInvalid)
 	}
 	d := telemetry.Deletion{Device: id, Index: at.Index, At: at.Now, Received: min(max(h.newest, h.adopted), at.Now+aheadMax)}
 	if old := m.devices.Deleted.Of(id); old != nil {

@@ -13,7 +13,7 @@ import (
 
 // The handover is a component for its part of a snapshot. Its requests and questions are the machine's.
 
-var errOfMachine = errors.New("the machine hands over")
+var errOfMachine = errors.New("handover requests are handled by the state machine")
 
 // Apply implements device.Component.
 func (h *handover) Apply(device.At, []byte) ([]byte, error) { return nil, errOfMachine }

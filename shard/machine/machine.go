@@ -3,6 +3,7 @@ package machine
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
@@ -27,6 +28,8 @@ type Machine struct {
 
 	marksMax int // in memory, of all pending blocks
 	spiller  spiller
+
+	applyCost atomic.Int64 // see ApplyCost
 
 	sealPending bool // see ApplyUnflushed
 }
@@ -75,12 +78,13 @@ type Entry struct {
 }
 
 // Apply applies entries in their order, under one lock, and puts the answer to each
-// into answers, which has the same length. The answer to a block is a readings.Result, to a
-// request its response as bytes, or an error; others are answered with an error or nil. It
+// into answers, which has the same length. The answer to a block is a readings.Result, to a merged
+// block a slice of them or an error, to a request its response as bytes, or an error; others are answered with an error or nil. It
 // returns the anomaly events and the effects on sessions.
 func (m *Machine) Apply(entries []Entry, answers []any) ([]anomalies.Event, session.Effects) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.applyCost.Add(int64(len(entries)) * int64(entryCost))
 	for i := range entries {
 		e := &entries[i]
 		if e.Own {
@@ -242,7 +246,7 @@ func (e *KindError) Error() string {
 // applyFlush takes the decision that (from, to] is written by every replica.
 func (m *Machine) applyFlush(e FlushEntry) error {
 	if e.To >= m.index {
-		return fmt.Errorf("flush up to %d is decided by entry %d, which is not behind it: %w", e.To, m.index, errFlushStale)
+		return fmt.Errorf("flush up to %d is decided by entry %d, which does not come after it: %w", e.To, m.index, errFlushStale)
 	}
 	if err := m.pending.decide(e.From, e.To); err != nil {
 		return err
@@ -259,7 +263,7 @@ func (m *Machine) applyFlush(e FlushEntry) error {
 // applyFlushed takes note of what the shared database holds of a lane.
 func (m *Machine) applyFlushed(lane telemetry.Lane, to uint64, gap telemetry.Gap, known uint64) error {
 	if to >= m.index {
-		return fmt.Errorf("flush up to %d is reported by entry %d, which is not behind it: %w", to, m.index, errFlushStale)
+		return fmt.Errorf("flush up to %d is reported by entry %d, which does not come after it: %w", to, m.index, errFlushStale)
 	}
 	messages, err := m.pending.flushed(lane, to, gap)
 	if err != nil {

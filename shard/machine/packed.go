@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -24,12 +25,41 @@ func newUnpacker(r io.Reader) (*zstd.Decoder, error) {
 	return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(packedWindow))
 }
 
+// packer compresses the sections of a snapshot.
+type packer interface {
+	io.WriteCloser
+	Flush() error
+}
+
+// fastBlock is the unit of S2 compression: a few sections, which stay in the CPU cache.
+const fastBlock = 256 << 10
+
+// packerFor returns the compressor that belongs to a magic.
+func packerFor(magic string, w io.Writer) (packer, error) {
+	if magic == checkpointMagic {
+		return s2.NewWriter(w, s2.WriterConcurrency(1), s2.WriterBlockSize(fastBlock)), nil
+	}
+	return newPacker(w)
+}
+
+// unpackerFor reads the output of packerFor.
+func unpackerFor(magic string, r io.Reader) (io.ReadCloser, error) {
+	if magic == checkpointMagic {
+		return io.NopCloser(s2.NewReader(r, s2.ReaderMaxBlockSize(fastBlock))), nil
+	}
+	z, err := newUnpacker(r)
+	if err != nil {
+		return nil, err
+	}
+	return z.IOReadCloser(), nil
+}
+
 // atEnd verifies that a packed snapshot ends where it should, its checksum
 // included.
 func atEnd(r io.Reader) error {
 	switch n, err := io.ReadFull(r, make([]byte, 1)); {
 	case n > 0:
-		return fmt.Errorf("snapshot goes on behind its last section")
+		return fmt.Errorf("snapshot has trailing data after its last section")
 	case err != io.EOF:
 		return fmt.Errorf("end of snapshot: %w", err)
 	}

@@ -102,7 +102,7 @@ func (m *Machine) queryHandover(request []byte) ([]byte, error) {
 	}
 	target, offset := telemetry.ShardID(r.Uint()), r.Uint()
 	if what != askParcel || r.Err() != nil || !z.valid() {
-		return nil, fmt.Errorf("question %d about the number of shards: %w", what, device.ErrInvalid)
+		return nil, fmt.Errorf("resize query %d: %w", what, device.ErrInvalid)
 	}
 	p, err := m.parcel(z, target)
 	if err != nil {
@@ -157,12 +157,12 @@ func (m *Machine) parcel(z Resize, target telemetry.ShardID) (parcel, error) {
 	}
 	var plain bytes.Buffer
 	if err := leaving.view(new(sync.Mutex)).write(device.Writer{W: &plain}); err != nil {
-		return p, fmt.Errorf("write the parcel for shard %d: %w", target, err)
+		return p, fmt.Errorf("write handover data for shard %d: %w", target, err)
 	}
 	p.data = parcelPacker().EncodeAll(plain.Bytes(), nil)
 	p.size, p.sum = uint64(len(p.data)), xxhash.Sum64(p.data)
 	if _, err := m.unpack(target, p.data); err != nil { // now the change can still be given up
-		return p, fmt.Errorf("the parcel for shard %d cannot be read: %w", target, err)
+		return p, fmt.Errorf("read handover data for shard %d: %w", target, err)
 	}
 	return p, nil
 }
@@ -205,7 +205,7 @@ func (m *Machine) unpack(target telemetry.ShardID, data []byte) (*state, error) 
 		return nil, err
 	}
 	if !s.anomalies.Packed() {
-		return nil, fmt.Errorf("it is of feature level %d", s.level)
+		return nil, fmt.Errorf("unexpected feature level %d", s.level)
 	}
 	return s, atEnd(z)
 }

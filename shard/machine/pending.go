@@ -187,7 +187,7 @@ func (p *pending) surplus(i int) bool {
 // restoreBlock adds a block of a snapshot; only those above a lane's watermark
 // count towards its next flush.
 func (p *pending) restoreBlock(b *Block) error {
-	if b.index <= max(p.durable, p.newest()) {
+	if b.index <= max(p.kept, p.newest()) {
 		return fmt.Errorf("pending block %d is out of order", b.index)
 	}
 	p.add(b)
@@ -296,7 +296,7 @@ func (p *pending) trim(to uint64) {
 // head is the part that append writes, as it is now: a decided range does not
 // change any more.
 func (p *pending) head() pending {
-	return pending{durable: p.durable, watermarks: p.watermarks, decided: slices.Clone(p.decided)}
+	return pending{durable: p.durable, kept: p.durable, watermarks: p.watermarks, decided: slices.Clone(p.decided)}
 }
 
 // append writes everything but the blocks, which the snapshot streams.
@@ -319,6 +319,9 @@ func (p *pending) append(b []byte) ([]byte, error) {
 		b = wire.AppendUint(b, d.CompareTo)
 		b = append(b, d.Compare[:]...)
 	}
+	if p.kept < p.durable {
+		b = wire.AppendUint(b, p.kept)
+	}
 	return b, nil
 }
 
@@ -336,6 +339,9 @@ func (p *pending) decode(r *wire.Reader) error {
 		}
 		p.decided = append(p.decided, d)
 		from = d.To
+	}
+	if r.Len() > 0 {
+		p.kept = min(r.Uint(), p.durable)
 	}
 	switch {
 	case r.Err() != nil:

@@ -93,7 +93,7 @@ func TestOlderSnapshotDoesNotTakeTheStateBack(t *testing.T) {
 	old := r.snapshotBytes()
 	r.block(message("d1", epoch2026+1, 2))
 	digest := r.digest()
-	if _, err := r.Restore(bytes.NewReader(old), func(uint64) {}); err == nil || !strings.Contains(err.Error(), "applied here already") {
+	if _, err := r.Restore(bytes.NewReader(old), func(uint64) {}); err == nil || !strings.Contains(err.Error(), "is already applied") {
 		t.Fatalf("restore of an older snapshot: %v", err)
 	}
 	if r.digest() != digest {

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
 // plant sends the messages from..to-1, one a minute, of a device with three sensors, which has a fault now and then, and of
@@ -74,7 +75,7 @@ func TestReplicasAgreeAcrossThePackingOfDetectors(t *testing.T) {
 }
 
 // TestRecordedLevelsGiveTheSameState replays logs and compares the state with the snapshot that was taken behind them: at level 5
-// by release 8fc0f7b, with which this one may share a shard, and at level 6, on amd64. The files are as in
+// by release 8fc0f7b, with which this one may share a shard, and at levels 6 and 10, on amd64. The files are as in
 // TestEarlierLogsAndSnapshotsGiveTheSameState; RECORD_LEVEL=1 writes that of the latest level.
 func TestRecordedLevelsGiveTheSameState(t *testing.T) {
 	name := func(level uint32) string {
@@ -83,12 +84,12 @@ func TestRecordedLevelsGiveTheSameState(t *testing.T) {
 	if os.Getenv("RECORD_LEVEL") != "" {
 		recordLevel(t, name(FeatureLevel))
 	}
-	for _, level := range []uint32{feature.Packed - 1, feature.Packed} {
+	for _, level := range []uint32{feature.Packed - 1, feature.Packed, feature.Scale} {
 		r, snap := replayRecorded(t, name(level))
 		if r.level != level || restoreMachine(t, snap).digest() != r.digest() {
 			t.Errorf("level %d: the snapshot and its log give different states", level)
 		}
-		if !bytes.Equal(unpacked(t, r.snapshotBytes()), unpacked(t, snap)) {
+		if level < feature.FastSnapshots && !bytes.Equal(unpacked(t, r.snapshotBytes()), unpacked(t, snap)) {
 			t.Errorf("level %d: a snapshot has other bytes than it had", level)
 		}
 	}
@@ -99,6 +100,10 @@ func recordLevel(t *testing.T, name string) {
 	plant(r, 0, 300)
 	r.entry(FeatureEntry(FeatureLevel))
 	plant(r, 300, 900)
+	part := func(origin string) []byte {
+		return encode(t, block.Header{Origin: origin, Epoch: 1, Seq: 1, Shard: 3}, message(origin, epoch2026, 1))
+	}
+	r.entry(merge(t, part("a"), part("b")))
 	b := binary.LittleEndian.AppendUint32(nil, uint32(r.next))
 	for i := range r.next {
 		b = append(binary.LittleEndian.AppendUint32(b, uint32(len(r.log[i+1]))), r.log[i+1]...)
@@ -107,7 +112,7 @@ func recordLevel(t *testing.T, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(name, z.EncodeAll(append(b, r.snapshotBytes()...), nil), 0o644); err != nil {
+	if err := os.WriteFile(name, z.EncodeAll(append(b, checkpointOf(t, r.Machine)...), nil), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/format"
 	"github.com/sluice-iot/sluice/internal/wire"
 )
@@ -14,6 +15,9 @@ import (
 // A snapshot is: magic, then, compressed, sections of length and bytes: a head, the parts of the
 // components, the bookkeeping of the pending part, every pending block, and an empty section.
 const snapshotMagic = "SLSNAP\x00\x07"
+
+// checkpointMagic begins a snapshot that is compressed with S2 instead of zstd, which is several times faster.
+const checkpointMagic = "SLSNAP\x00\x08"
 
 // Size is what a snapshot takes, packed.
 type Size struct {
@@ -23,6 +27,7 @@ type Size struct {
 
 // Snapshot is the machine at one index.
 type Snapshot struct {
+	magic   string
 	state   *view
 	pending pending // without its blocks
 	blocks  Blocks  // immutable but for data, which mu guards
@@ -35,17 +40,37 @@ type Snapshot struct {
 func (m *Machine) Snapshot() *Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &Snapshot{
-		state:   m.view(&m.mu),
-		pending: m.pending.head(),
-		blocks:  m.pending.between(m.pending.durable, math.MaxUint64).clone(),
-		machine: m,
-		at:      m.progress(),
+	return m.snapshot(snapshotMagic, m.view(&m.mu), m.pending.durable)
+}
+
+// Checkpoint is Snapshot for a replica's own restart and for its followers. From feature.FastSnapshots on, it is faster to
+// write and read, but not canonical. It also has the latest retained blocks after an index, which must not be trimmed until
+// it is written.
+func (m *Machine) Checkpoint(after uint64) *Snapshot {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.level < feature.FastSnapshots {
+		return m.snapshot(snapshotMagic, m.view(&m.mu), m.pending.durable)
 	}
+	return m.snapshot(checkpointMagic, m.newView(&m.mu, true), max(m.pending.retainedFrom(checkpointRowsMax), min(after, m.pending.durable)))
+}
+
+// checkpointRowsMax bounds the stored rows in a Checkpoint, with which a restarted replica can refill a database:
+// about 10 MB, and a minute of 100,000 messages/s in 24 shards.
+const checkpointRowsMax = 1 << 20
+
+// snapshot includes the blocks after an index. mu is held.
+func (m *Machine) snapshot(magic string, state *view, from uint64) *Snapshot {
+	s := &Snapshot{magic: magic, state: state, pending: m.pending.head(), blocks: m.pending.between(from, math.MaxUint64).clone(), machine: m, at: m.progress()}
+	s.pending.kept = from
+	return s
 }
 
 // Progress is that of the machine when the snapshot was taken.
 func (s *Snapshot) Progress() Progress { return s.at }
+
+// BlocksAfter returns the index after which the snapshot has all blocks.
+func (s *Snapshot) BlocksAfter() uint64 { return s.pending.kept }
 
 // Release ends the snapshot; nothing is written of it afterwards.
 func (s *Snapshot) Release() {
@@ -54,7 +79,7 @@ func (s *Snapshot) Release() {
 	s.state.release()
 }
 
-// Write writes the snapshot, while the machine goes on. Equal states give equal bytes.
+// Write writes the snapshot, while the machine goes on. Equal states give equal bytes, except in a Checkpoint.
 func (s *Snapshot) Write(w io.Writer) (Size, error) {
 	size, err := s.write(w)
 	if err != nil {
@@ -65,10 +90,10 @@ func (s *Snapshot) Write(w io.Writer) (Size, error) {
 
 func (s *Snapshot) write(w io.Writer) (size Size, err error) {
 	out := &countingWriter{w: w}
-	if _, err := io.WriteString(out, snapshotMagic); err != nil {
+	if _, err := io.WriteString(out, s.magic); err != nil {
 		return size, err
 	}
-	z, err := newPacker(out)
+	z, err := packerFor(s.magic, out)
 	if err != nil {
 		return size, err
 	}
@@ -148,7 +173,7 @@ func (m *Machine) replace(fresh *state, r io.Reader, restored func(uint64)) (siz
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if fresh.index < m.index {
-		return size, fmt.Errorf("it ends at entry %d, but %d is applied here already", fresh.index, m.index)
+		return size, fmt.Errorf("it ends at entry %d, but entry %d is already applied", fresh.index, m.index)
 	}
 	if o := m.cfg.Observer; o != nil {
 		o.Restored()
@@ -170,20 +195,20 @@ func (s *state) restore(r io.Reader, log Log, behindState func()) error {
 	}
 	read := s.restoreParts
 	switch string(magic) {
-	case snapshotMagic:
+	case snapshotMagic, checkpointMagic:
 	case snapshotMagic5, snapshotMagic6:
 		read = s.restoreEarlier
 	default:
 		if v := len(magic) - 1; string(magic[:v]) == snapshotMagic[:v] {
-			return format.Check("the snapshot", magic[v], snapshotMagic5[v], snapshotMagic[v])
+			return format.Check("the snapshot", magic[v], snapshotMagic5[v], checkpointMagic[v])
 		}
 		return fmt.Errorf("not a shard snapshot: it begins with %q", magic)
 	}
-	z, err := newUnpacker(r)
+	z, err := unpackerFor(string(magic), r)
 	if err != nil {
 		return fmt.Errorf("unpack: %w", err)
 	}
-	defer z.Close()
+	defer func() { _ = z.Close() }() // only frees memory
 	if err := read(z); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package machine
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/device/readings"
@@ -37,7 +38,7 @@ func (s *spill) append(index uint64, data []byte) (f *spillFile, offset int64, e
 	if n := len(s.files); n == 0 || s.files[n-1].size >= spillBytesMax {
 		file, err := atrest.CreateTemp(s.dir, "marks-*.tmp")
 		if err != nil {
-			return nil, 0, fmt.Errorf("make a file for pending blocks: %w", err)
+			return nil, 0, fmt.Errorf("create file for pending blocks: %w", err)
 		}
 		s.files = append(s.files, &spillFile{TempFile: file})
 	}
@@ -74,9 +75,10 @@ func (s *spill) bytes() (n int64) {
 	return n
 }
 
-// spiller has the files for what does not fit into memory. It belongs to the goroutine that
-// calls Spill.
+// spiller has the files for what does not fit into memory.
 type spiller struct {
+	mu      sync.Mutex // held by Spill and Close, before the machine's lock
+	closed  bool
 	marks   spill
 	books   spill        // runs of blocks
 	updates spill        // of decided ranges
@@ -87,6 +89,11 @@ type spiller struct {
 // packs the bookkeeping of their blocks, and moves that to disk as well if there is much of
 // it, as it does the updates of decided ranges. What cannot be written stays in memory. One goroutine calls it now and then.
 func (m *Machine) Spill() error {
+	m.spiller.mu.Lock()
+	defer m.spiller.mu.Unlock()
+	if m.spiller.closed {
+		return nil
+	}
 	m.mu.Lock()
 	over := m.pending.marks - m.marksMax
 	kept := m.pending.kept
@@ -162,9 +169,12 @@ func (m *Machine) spillMarks(blocks []*Block) (err error) {
 // SpilledBytes is the size of these files.
 func (m *Machine) SpilledBytes() int64 { return m.spiller.bytes.Load() }
 
-// Close lets go of the files. It comes last: nobody calls Spill or reads pending
-// blocks any more.
+// Close lets go of the files. It comes last: nobody reads pending blocks any more.
+// A replica whose shutdown has timed out may still call Spill, which then does nothing.
 func (m *Machine) Close() {
+	m.spiller.mu.Lock()
+	defer m.spiller.mu.Unlock()
+	m.spiller.closed = true
 	m.spiller.marks.close()
 	m.spiller.updates.close()
 	m.spiller.books.files = nil // a list of blocks has no way to fail

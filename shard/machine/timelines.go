@@ -97,7 +97,7 @@ type timelines struct {
 	forks   lineage.Forks
 }
 
-var errNoRequests = errors.New("the history of the log takes no requests")
+var errNoRequests = errors.New("the log history accepts no requests")
 
 // Apply implements device.Component.
 func (t *timelines) Apply(device.At, []byte) ([]byte, error) { return nil, errNoRequests }

@@ -24,7 +24,10 @@ type view struct {
 }
 
 // view needs the lock, which is given to those who need it to write; release ends it.
-func (s *state) view(lock sync.Locker) *view {
+func (s *state) view(lock sync.Locker) *view { return s.newView(lock, false) }
+
+// newView is view. With native, it prefers the encodings of device.NativeView.
+func (s *state) newView(lock sync.Locker, native bool) *view {
 	b := wire.AppendUint(wire.AppendUint(nil, device.Namespace), uint64(s.shard))
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(s.level)), s.index), s.term)
 	b = s.once.append(wire.AppendInt(b, s.now))
@@ -36,6 +39,11 @@ func (s *state) view(lock sync.Locker) *view {
 	b = wire.AppendUint(b, uint64(len(written)))
 	for _, c := range written {
 		part, version := c.View(lock, s.level)
+		if n, ok := part.(device.NativeView); ok && native {
+			if nativePart, nativeVersion, ok := n.Native(); ok {
+				part, version = nativePart, nativeVersion
+			}
+		}
 		b = wire.AppendUint(wire.AppendString(b, c.name), version)
 		v.parts, v.names = append(v.parts, part), append(v.names, c.name)
 	}
@@ -50,7 +58,7 @@ func (v *view) release() {
 	}
 }
 
-// write writes the state, canonically: equal states give equal bytes.
+// write writes the state. Unless the view is native, equal states give equal bytes.
 func (v *view) write(w device.Writer) error {
 	if err := w.Section(v.head); err != nil {
 		return err
@@ -123,7 +131,7 @@ func (s *state) restoreParts(from io.Reader) error {
 			return fmt.Errorf("read the end of %s: %w", p.name, err)
 		}
 		if len(rest) > 0 {
-			return fmt.Errorf("%s go on for %d bytes behind their end", p.name, len(rest))
+			return fmt.Errorf("section %s has %d trailing bytes", p.name, len(rest))
 		}
 	}
 	return nil
@@ -141,7 +149,7 @@ func (s *state) named(name string) *component {
 // checkShard reads whose snapshot it is.
 func (s *state) checkShard(in *wire.Reader) error {
 	if ns, shard := in.Uint(), telemetry.ShardID(in.Uint()); in.Err() == nil && (ns != device.Namespace || shard != s.shard) {
-		return fmt.Errorf("snapshot is of namespace %d, shard %d, want namespace %d, shard %d", ns, shard, device.Namespace, s.shard)
+		return fmt.Errorf("snapshot is for namespace %d, shard %d, want namespace %d, shard %d", ns, shard, device.Namespace, s.shard)
 	}
 	return in.Err()
 }

@@ -27,7 +27,7 @@ func (r *Reader) earlier(device string) []telemetry.ShardID {
 }
 
 func errEarlier(id telemetry.ShardID, err error) error {
-	return fmt.Errorf("read the rows that shard %d has from before the number of shards changed: %w", id, err)
+	return fmt.Errorf("read the rows that shard %d stored before a resize: %w", id, err)
 }
 
 // withEarlier adds their answers to that of this shard.

@@ -67,7 +67,7 @@ func (r *Reader) required(ctx context.Context, device string) (*store.Required, 
 			if w, err = others.Flushed(ctx, id); errors.Is(err, errors.ErrUnsupported) {
 				continue
 			} else if err != nil {
-				return nil, fmt.Errorf("ask shard %d, which had the device before a resize: %w", id, err)
+				return nil, fmt.Errorf("query shard %d, which had the device before a resize: %w", id, err)
 			}
 			r.flushed.put(attempt, id, w)
 		}

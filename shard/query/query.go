@@ -66,7 +66,7 @@ func (r *Reader) deletion(device string) (d telemetry.Deletion, followed bool) {
 const sharedTries = 8
 
 // errAhead says that the database got rows while it was asked, and that the blocks with them are gone.
-var errAhead = fmt.Errorf("the database moves on faster than it answers: %w", store.ErrUnavailable)
+var errAhead = fmt.Errorf("the database kept advancing during the query: %w", store.ErrUnavailable)
 
 // ask asks the store that there is, and returns what it holds, how far that goes, and the
 // blocks that it lacks.

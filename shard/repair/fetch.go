@@ -91,7 +91,7 @@ func (s *Store) verify(ctx context.Context) {
 			}
 			s.logger.Warn("segment of an earlier incarnation is damaged", "shard", id, "err", err)
 			if err := s.SetAside(ctx, seg, err); err != nil {
-				s.logger.Error("set aside damaged segment", "shard", id, "err", err)
+				s.logger.Error("cannot set aside damaged segment", "shard", id, "err", err)
 				return
 			}
 		}
@@ -119,7 +119,7 @@ func (s *Store) fetch(ctx context.Context, id telemetry.ShardID, r parquet.Range
 			s.host.Fetched(n)
 		}
 		if err != nil {
-			s.logger.Warn("fetch segments", "shard", id, "peer", peer, "err", err)
+			s.logger.Warn("cannot fetch segments", "shard", id, "peer", peer, "err", err)
 			errs = append(errs, fmt.Errorf("%s: %w", peer, err))
 			continue
 		}
@@ -169,7 +169,7 @@ func readSegmentHead(r io.Reader) (seg parquet.Segment, err error) {
 	}
 	n := binary.LittleEndian.Uint32(size[:])
 	if n > segmentHeadMax {
-		return seg, fmt.Errorf("segment description of %d bytes is over the bound of %d", n, segmentHeadMax)
+		return seg, fmt.Errorf("segment description of %d bytes exceeds the limit of %d", n, segmentHeadMax)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {

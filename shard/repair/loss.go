@@ -75,7 +75,7 @@ func (s *Store) Lost(id telemetry.ShardID) string {
 		return fmt.Sprintf("%s, and queries that need them fail: %s", what, obs.OneLine(gone.err.Error()))
 	}
 	return fmt.Sprintf("%s, nor on any other node, and queries that need them fail: if store.database was set on a node for a while, they are in that database, "+
-		"and naming it on all nodes brings them back (see \"Rows in two stores\" in docs/operations/database.md); or accept the loss with `sluice shards accept-loss %d`", what, id)
+		"and configuring it on all nodes brings them back (see \"Rows in two stores\" in docs/guides/database.md); or accept the loss with `sluice shards accept-loss %d`", what, id)
 }
 
 // AcceptLoss implements flush.Losses.
@@ -97,7 +97,7 @@ func (s *Store) giveUp(ctx context.Context, id telemetry.ShardID) error {
 	upTo := s.host.Stored()[id]
 	for _, r := range s.Missing(id, upTo) {
 		if err := s.fetch(ctx, id, r); err != nil {
-			return fmt.Errorf("%w: a node that may have the rows has to be asked first: %w", store.ErrUnavailable, err)
+			return fmt.Errorf("%w: a node that may have the rows must be checked first: %w", store.ErrUnavailable, err)
 		}
 	}
 	missing := s.Missing(id, upTo)
@@ -109,9 +109,9 @@ func (s *Store) giveUp(ctx context.Context, id telemetry.ShardID) error {
 	}
 	for _, r := range missing {
 		if _, err := s.Write(ctx, &telemetry.Batch{Shard: id, From: r.From, To: r.To}); err != nil {
-			return fmt.Errorf("give up the rows of entries %d to %d of shard %d: %w", r.From+1, r.To, id, err)
+			return fmt.Errorf("mark the rows of entries %d to %d of shard %d as lost: %w", r.From+1, r.To, id, err)
 		}
-		s.logger.Warn("rows are given up, as an operator has decided: no replica has them", "shard", id, "from", r.From, "to", r.To)
+		s.logger.Warn("operator accepted the loss of rows that no replica has", "shard", id, "from", r.From, "to", r.To)
 	}
 	s.looked(id, nil, nil, time.Now())
 	return nil
@@ -125,7 +125,7 @@ func (s *Store) nobodyBehind(ctx context.Context, id telemetry.ShardID, upTo uin
 	}
 	for _, peer := range s.peers.Replicas(id) {
 		if durable[peer] < upTo {
-			return fmt.Errorf("%w: %s is behind, and may still have the rows in its log", store.ErrUnavailable, peer)
+			return fmt.Errorf("%w: %s is lagging and may still have the rows in its log", store.ErrUnavailable, peer)
 		}
 	}
 	return nil

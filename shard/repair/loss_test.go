@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,6 +61,7 @@ func TestRowsThatNobodyHasAreSaidOnceThatLasts(t *testing.T) {
 
 // others are the nodes beside the one whose store is repaired, and its shards.
 type others struct {
+	mu      sync.Mutex        // guards stores
 	stores  map[string]*Store // nil: not connected
 	durable map[string]uint64
 	stored  uint64 // by n0
@@ -67,7 +69,11 @@ type others struct {
 }
 
 func (c *others) Replicas(telemetry.ShardID) []string { return []string{"n1.0123abcd", "n2.0123abcd"} }
-func (c *others) Connected(peer string) bool          { return c.stores[peer] != nil }
+func (c *others) Connected(peer string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stores[peer] != nil
+}
 func (c *others) Stored() map[telemetry.ShardID]uint64 {
 	return map[telemetry.ShardID]uint64{3: c.stored}
 }
@@ -117,10 +123,12 @@ func TestRowsComeFromAnyReplicaAndAreGivenUpOnlyWhenNoneCanHaveThem(t *testing.T
 		if err := s.AcceptLoss(3); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "n2 may have them") {
 			t.Errorf("given up while n2 is away: %v", err)
 		}
+		c.mu.Lock()
 		c.stores["n2.0123abcd"] = n2
 		c.durable["n2.0123abcd"] = 20
+		c.mu.Unlock()
 		missing(parquet.Range{From: 20, To: 30})
-		if err := s.AcceptLoss(3); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "n2.0123abcd is behind") {
+		if err := s.AcceptLoss(3); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "n2.0123abcd is lagging") {
 			t.Errorf("given up while n2 has yet to write them: %v", err)
 		}
 		c.durable["n2.0123abcd"] = 40

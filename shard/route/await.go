@@ -12,7 +12,7 @@ import (
 
 // ErrNotReached answers for a write that the log does not hold: it was
 // acknowledged by another cluster, or by this one before it lost its data.
-var ErrNotReached = errors.New("the write is not in this cluster")
+var ErrNotReached = errors.New("write not found in this cluster")
 
 // Await makes sure that later questions see these acknowledged writes: those to the device's
 // shard, or all of them if device is "". A leader has applied everything acknowledged before it

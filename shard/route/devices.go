@@ -107,7 +107,7 @@ type OutcomeUnknownError struct {
 }
 
 func (e *OutcomeUnknownError) Error() string {
-	return fmt.Sprintf("whether the attributes of device %q were stored is not known: read them before the next attempt", e.Device)
+	return fmt.Sprintf("the attributes of device %q may or may not have been stored: read them before retrying", e.Device)
 }
 
 // Unwrap gives the last attempt's error.

@@ -42,7 +42,7 @@ func (r *Router) postFindings(ctx context.Context, home telemetry.ShardID, list 
 		return err
 	}
 	if len(response) != len(part) {
-		return fmt.Errorf("shard %d answers %d findings with %d outcomes", home, len(part), len(response))
+		return fmt.Errorf("shard %d was sent %d findings but returned %d outcomes", home, len(part), len(response))
 	}
 	for i, place := range places {
 		out[place] = anomalies.Outcome(response[i])

@@ -45,9 +45,9 @@ func (r *Router) leaderless(id telemetry.ShardID, err error) error {
 		}
 		return &leaderlessError{fmt.Sprintf("shard %d has no leader: %d of %d replicas %s reachable, %s", id, of-len(away), of, is, silent(away))}
 	case errors.As(err, &nl):
-		return &leaderlessError{fmt.Sprintf("shard %d has no leader, although a quorum of its replicas is reachable: an election may be under way", id)}
+		return &leaderlessError{fmt.Sprintf("shard %d has no leader, although a quorum of its replicas is reachable: an election may be in progress", id)}
 	}
-	return fmt.Errorf("ask shard %d: %w: %w", id, err, store.ErrUnavailable)
+	return fmt.Errorf("query shard %d: %w: %w", id, err, store.ErrUnavailable)
 }
 
 // shardsNamed bounds the shards that an error lists.
@@ -67,7 +67,7 @@ func (r *Router) severalLeaderless(ids []telemetry.ShardID) error {
 	if len(ids) > shardsNamed {
 		names = append(names, "...")
 	}
-	why := "an election may be under way"
+	why := "an election may be in progress"
 	if len(away) > 0 {
 		slices.Sort(away)
 		why = silent(slices.Compact(away))
@@ -85,10 +85,10 @@ func silent(peers []string) string {
 		}
 	}
 	if len(names) == 1 {
-		return "node " + names[0] + " does not answer: start it"
+		return "node " + names[0] + " is unreachable: start it"
 	}
 	last := len(names) - 1
-	return "nodes " + strings.Join(names[:last], ", ") + " and " + names[last] + " do not answer: start them"
+	return "nodes " + strings.Join(names[:last], ", ") + " and " + names[last] + " are unreachable: start them"
 }
 
 // away lists the peers with a replica of a shard that this node does not reach.

@@ -11,7 +11,7 @@ import (
 
 // ErrMoved ends a proposal whose leader had not answered when another leader became known. Its
 // outcome is unknown. It must be sent again under the same number.
-var ErrMoved = errors.New("another leader is known by now")
+var ErrMoved = errors.New("the leader has changed")
 
 // underway has the proposals that a router has sent to other nodes and that are not answered. If
 // a leader hangs, or only this node no longer reaches it, its connection stays open for seconds.
@@ -74,7 +74,7 @@ func (u *underway) look() {
 	u.mu.Unlock()
 	for _, s := range calls {
 		if now := u.leader(s.shard); now != "" && now != s.peer && u.settle(s) {
-			s.done(nil, fmt.Errorf("shard %d was led by %s and is by %s: %w", s.shard, s.peer, now, ErrMoved))
+			s.done(nil, fmt.Errorf("leadership of shard %d moved from %s to %s: %w", s.shard, s.peer, now, ErrMoved))
 		}
 	}
 	u.mu.Lock()

@@ -61,7 +61,7 @@ func (r *Router) queryAll(ctx context.Context, kind device.Kind, request []byte,
 		}
 		if looking.over(time.Now(), quorum) || ctx.Err() != nil {
 			if len(missing) == 0 {
-				return nil, fmt.Errorf("leaders change all the time: %w", store.ErrUnavailable)
+				return nil, fmt.Errorf("too many leader changes: %w", store.ErrUnavailable)
 			}
 			return nil, r.severalLeaderless(missing)
 		}

@@ -152,7 +152,7 @@ func (q *retainedQueue) ask(ctx context.Context, page session.Page, do func(cont
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err == nil && len(answers) == 0 {
-		err = errors.New("answer about retained messages is empty")
+		err = errors.New("empty response to retained message query")
 	}
 	rest := q.settle(batch, answers, err, ctx.Err() != nil)
 	q.waiting = append(rest, q.waiting...)

@@ -51,10 +51,10 @@ func TestQuestionsWithoutALeaderAreAnsweredInTime(t *testing.T) {
 		wait     time.Duration
 		one, all string
 	}{
-		{[]string{here, up, down1}, leaderWait, "an election may be under way", "an election may be under way"},
-		{[]string{here, down1, down2}, quorumWait, "has no leader: 1 of 3 replicas is reachable, nodes n2 and n3 do not answer", "4 of 4 shards have no leader (0, 1, 2, 3): nodes n2 and n3 do not answer"},
-		{[]string{here, down1}, quorumWait, "has no leader: 1 of 2 replicas is reachable, node n2 does not answer", "(0, 1, 2, 3): node n2 does not answer"},
-		{[]string{down1}, quorumWait, "has no leader: 0 of 1 replicas are reachable, node n2 does not answer", "node n2 does not answer"},
+		{[]string{here, up, down1}, leaderWait, "an election may be in progress", "an election may be in progress"},
+		{[]string{here, down1, down2}, quorumWait, "has no leader: 1 of 3 replicas is reachable, nodes n2 and n3 are unreachable", "4 of 4 shards have no leader (0, 1, 2, 3): nodes n2 and n3 are unreachable"},
+		{[]string{here, down1}, quorumWait, "has no leader: 1 of 2 replicas is reachable, node n2 is unreachable", "(0, 1, 2, 3): node n2 is unreachable"},
+		{[]string{down1}, quorumWait, "has no leader: 0 of 1 replicas are reachable, node n2 is unreachable", "node n2 is unreachable"},
 	} {
 		for name, question := range questions {
 			synctest.Test(t, func(t *testing.T) {

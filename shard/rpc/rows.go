@@ -104,10 +104,10 @@ func DecodeAggregate(b []byte) (store.Aggregate, error) {
 		q.After = &store.Bucket{Start: r.Int(), Sensor: r.String()}
 	}
 	if r.Err() != nil {
-		return q, fmt.Errorf("decode question for buckets: %w", r.Err())
+		return q, fmt.Errorf("decode aggregate query: %w", r.Err())
 	}
 	if limit == 0 || limit > math.MaxInt32 || q.StepMicros <= 0 {
-		return q, fmt.Errorf("question for %d buckets of %d microseconds, want 1 to %d and more than 0", limit, q.StepMicros, math.MaxInt32)
+		return q, fmt.Errorf("query for %d buckets of %d microseconds, want 1 to %d buckets and a positive step", limit, q.StepMicros, math.MaxInt32)
 	}
 	q.Limit = int(limit)
 	return q, nil

@@ -58,7 +58,7 @@ var (
 	// ErrBusy answers a proposal when too many wait already.
 	ErrBusy = errors.New("shard has too many proposals waiting")
 	// ErrUncertain answers a proposal that may take effect, or not: it has to be sent again.
-	ErrUncertain = errors.New("whether the request was committed is not known")
+	ErrUncertain = errors.New("the request may or may not have been committed")
 	// ErrVersion answers a request that the other node, or some node of the cluster, does not know yet.
 	ErrVersion error = versionError{}
 )
@@ -66,7 +66,7 @@ var (
 type versionError struct{}
 
 func (versionError) Error() string {
-	return "a node of an earlier version does not know this request, or the cluster's feature level is too low for it: " + feature.Remedy
+	return "a node runs an earlier version that does not support this request, or the cluster's feature level is too low for it: " + feature.Remedy
 }
 
 // Is makes errors.Is(err, store.ErrUnavailable) true.

@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	adviceKeys   = "correct archive.access_key and archive.secret_key, or the credentials of the environment"
+	adviceKeys   = "correct archive.access_key and archive.secret_key, or the credentials in the environment"
 	adviceRegion = "correct archive.region and archive.endpoint"
-	adviceHeader = "name the headers that the bucket demands in archive.headers"
+	adviceHeader = "set the headers that the bucket requires in archive.headers"
 )
 
 var advice = map[string]string{
-	"AccessDenied":                 "allow these credentials s3:ListBucket, s3:PutObject and s3:AbortMultipartUpload there; if a policy of the bucket demands headers, name them in archive.headers",
+	"AccessDenied":                 "grant these credentials s3:ListBucket, s3:PutObject and s3:AbortMultipartUpload; if a bucket policy requires headers, set them in archive.headers",
 	"InvalidAccessKeyId":           adviceKeys,
 	"SignatureDoesNotMatch":        adviceKeys,
 	"InvalidToken":                 adviceKeys,
 	"ExpiredToken":                 adviceKeys,
 	"NoSuchBucket":                 "create the bucket, or correct archive.bucket",
-	"RequestTimeTooSkewed":         "set the clock of this node",
+	"RequestTimeTooSkewed":         "correct the clock of this node",
 	"PermanentRedirect":            adviceRegion,
 	"AuthorizationHeaderMalformed": adviceRegion,
 	"InvalidRequest":               adviceHeader,
 	"InvalidArgument":              adviceHeader,
-	"NotImplemented":               "see whether the store supports uploads in parts, and what archive.headers asks for",
-	"QuotaExceeded":                "make room in the store",
-	"XMinioStorageFull":            "make room in the store",
+	"NotImplemented":               "check that the object store supports multipart uploads and the options in archive.headers",
+	"QuotaExceeded":                "free some space in the object store",
+	"XMinioStorageFull":            "free some space in the object store",
 }
 
 // Advice is what an operator can do about an error of a bucket.
@@ -37,10 +37,10 @@ func Advice(err error) string {
 		if a, ok := advice[answer.Code]; ok {
 			return a
 		}
-		return "see the logs of the store"
+		return "see the logs of the object store"
 	}
 	if n := net.Error(nil); errors.As(err, &n) {
-		return "see that this node can reach it"
+		return "check that this node can reach the object store"
 	}
-	return "correct that"
+	return "fix this error"
 }

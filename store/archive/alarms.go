@@ -13,22 +13,22 @@ func Alarms(a *Archiver, h *Hold, now time.Time) (out []string) {
 	alarm := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	if a != nil {
 		if t := a.Trouble(); t.Err != nil {
-			alarm("copies to the archive fail since %s: %s; %s; %s", stamp(t.Since), obs.OneLine(t.Err.Error()), Advice(t.Err), untilLoss(h, t.Loss, now))
+			alarm("uploads to the archive have been failing since %s: %s; %s; %s", stamp(t.Since), obs.OneLine(t.Err.Error()), Advice(t.Err), untilLoss(h, t.Loss, now))
 		}
 	}
 	if h == nil {
 		return out
 	}
 	if held := h.State(); held.Late(now) {
-		what := fmt.Sprintf("the archive lacks rows of %d shards, %.1f MiB, that store.retention has ended since %s", held.Shards, float64(held.Bytes)/(1<<20), stamp(held.Since))
+		what := fmt.Sprintf("the archive lacks rows of %d shards (%.1f MiB) that have been past store.retention since %s", held.Shards, float64(held.Bytes)/(1<<20), stamp(held.Since))
 		if held.Short {
-			alarm("%s; there is no room to keep them: the oldest go without a copy", what)
+			alarm("%s; there is no space to keep them: the oldest are deleted without a copy", what)
 		} else {
-			alarm("%s; they stay until it has them, from %s on they go without a copy (%s left)", what, stamp(held.Until), left(held.Until.Sub(now)))
+			alarm("%s; they are kept until archived, but from %s they will be deleted without a copy (%s left)", what, stamp(held.Until), left(held.Until.Sub(now)))
 		}
 	}
 	if l := h.Lost(now); l.Rows > 0 {
-		alarm("%d rows, received until %s, were deleted without a copy in the archive, the last of them at %s", l.Rows, stamp(l.Received), stamp(l.At))
+		alarm("%d rows, received up to %s, were deleted without a copy in the archive, most recently at %s", l.Rows, stamp(l.Received), stamp(l.At))
 	}
 	return out
 }
@@ -39,11 +39,11 @@ func untilLoss(h *Hold, loss, now time.Time) string {
 	case h == nil:
 		return "no rows are lost, store.retention keeps them all"
 	case loss.IsZero():
-		return "no rows are in danger yet"
+		return "no rows are at risk yet"
 	case !loss.After(now):
 		return "rows are being deleted without a copy"
 	}
-	return fmt.Sprintf("the first rows are deleted without a copy at %s (%s left)", stamp(loss), left(loss.Sub(now)))
+	return fmt.Sprintf("the first rows will be deleted without a copy at %s (%s left)", stamp(loss), left(loss.Sub(now)))
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

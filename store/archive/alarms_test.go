@@ -19,7 +19,7 @@ func TestARefusalIsAnAlarm(t *testing.T) {
 		t.Fatal("a refusal is no error")
 	}
 	got := strings.Join(Alarms(r.Archiver, nil, hours(1)), "\n")
-	for _, want := range []string{"copies to the archive fail since 2", "AccessDenied: explicit deny in a resource-based policy; allow these credentials", "no rows are lost"} {
+	for _, want := range []string{"uploads to the archive have been failing since 2", "AccessDenied: explicit deny in a resource-based policy; grant these credentials", "no rows are lost"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in the alarm: %s", want, got)
 		}
@@ -43,13 +43,13 @@ func TestRowsWithoutACopyAreAnAlarm(t *testing.T) {
 	seg := parquet.Segment{Shard: 1, To: 9, Rows: 70, Bytes: 3 << 20, MaxReceived: now.Add(-48 * time.Hour).UnixMicro()}
 	h.Step(now, []parquet.Overdue{{Segment: seg, Due: now.Add(-24 * time.Hour)}})
 	got := Alarms(nil, h, now)
-	if len(got) != 1 || !strings.Contains(got[0], "the archive lacks rows of 1 shards, 3.0 MiB") || !strings.HasSuffix(got[0], "(696.0 h left)") {
+	if len(got) != 1 || !strings.Contains(got[0], "the archive lacks rows of 1 shards (3.0 MiB)") || !strings.HasSuffix(got[0], "(696.0 h left)") {
 		t.Errorf("waiting rows: %q, want 720 h less 24", got)
 	}
 	h.Step(now, nil)
 	h.learn(1, nil)
 	h.Expired([]parquet.Segment{seg})
-	if got = Alarms(nil, h, time.Now()); len(got) != 1 || !strings.HasPrefix(got[0], "70 rows, received until") {
+	if got = Alarms(nil, h, time.Now()); len(got) != 1 || !strings.HasPrefix(got[0], "70 rows, received up to") {
 		t.Errorf("rows that are gone: %q", got)
 	}
 }

@@ -83,7 +83,7 @@ type Trouble struct {
 // New returns an Archiver; reg may be nil.
 func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, files Files, bucket Bucket) (*Archiver, error) {
 	if cfg.Leads == nil || cfg.Prefix == nil {
-		return nil, errors.New("archive: nobody tells which shards are led here, or where files go")
+		return nil, errors.New("archive: Config.Leads and Config.Prefix are required")
 	}
 	if cfg.Every == 0 {
 		cfg.Every = everyDefault
@@ -121,11 +121,11 @@ func (a *Archiver) Run(ctx context.Context) {
 			a.metrics.failures.Inc()
 			if err = a.Trouble().Err; err.Error() != told { // every shard and round may say the same
 				told = err.Error()
-				a.log.Warn("archive: the files stay here, trying again", "err", err, "advice", Advice(err))
+				a.log.Warn("archive: upload failed, files are kept locally, retrying", "err", err, "advice", Advice(err))
 			}
 		} else if told != "" {
 			told = ""
-			a.log.Info("archive: it takes copies again")
+			a.log.Info("archive: uploads resumed")
 		}
 		if !a.tried {
 			pause = min(pause, stepEvery) // somebody is setting it up, and waits for the alarm to go
@@ -190,7 +190,7 @@ func (a *Archiver) try(ctx context.Context, prefix string) error {
 		return fmt.Errorf("list %s: %w", prefix, err)
 	}
 	if err := a.bucket.Try(ctx, key); err != nil {
-		return fmt.Errorf("put into %s: %w", prefix, err)
+		return fmt.Errorf("upload to %s: %w", prefix, err)
 	}
 	a.tried = true
 	return nil
@@ -244,7 +244,7 @@ func (a *Archiver) showLoss(now time.Time) {
 }
 
 // errDeposed ends a round: another node copies the shard from now on.
-var errDeposed = errors.New("this node does not lead the shard any more")
+var errDeposed = errors.New("this node no longer leads the shard")
 
 func (a *Archiver) shard(ctx context.Context, prefix string, shard telemetry.ShardID, now time.Time) error {
 	upTo := a.files.Settled(shard, now)
@@ -285,7 +285,7 @@ func (a *Archiver) expired(seg *parquet.Segment) {
 	}
 	a.gone[seg.Shard] = seg.To
 	a.metrics.expired.Inc()
-	a.log.Error("archive: rows have expired before they were copied and are not in it", "shard", seg.Shard, "from", seg.From, "to", seg.To,
+	a.log.Error("archive: rows expired before they were archived", "shard", seg.Shard, "from", seg.From, "to", seg.To,
 		"received", time.UnixMicro(seg.MaxReceived).UTC())
 }
 

@@ -37,7 +37,7 @@ func (a *Archiver) list(ctx context.Context, prefix string, shard telemetry.Shar
 			if err := a.bucket.Put(ctx, dir+continuedName, strings.NewReader(next), int64(len(next))); err != nil {
 				return "", nil, fmt.Errorf("put %s: %w", dir+continuedName, err)
 			}
-			a.log.Error("archive: it has rows that the log lacks, so the disks were rolled back; its objects are kept, and copies continue in another folder",
+			a.log.Error("archive: found rows that the log lacks, so the disks were rolled back; existing objects are kept, and uploads continue in another folder",
 				"shard", shard, "path", next)
 		default:
 			a.compared[shard] = a.compared[shard] || leads

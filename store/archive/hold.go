@@ -76,7 +76,7 @@ type Hold struct {
 // NewHold returns a Hold that knows of no copies yet; reg may be nil.
 func NewHold(logger *slog.Logger, reg prometheus.Registerer, cfg HoldConfig) (*Hold, error) {
 	if cfg.Max < 0 || cfg.BytesMax < 0 {
-		return nil, fmt.Errorf("hold for the archive for %v and %d bytes: neither may be negative", cfg.Max, cfg.BytesMax)
+		return nil, fmt.Errorf("archive hold of %v and %d bytes: neither may be negative", cfg.Max, cfg.BytesMax)
 	}
 	return &Hold{log: logger, metrics: newHoldMetrics(reg), cfg: cfg, copied: map[telemetry.ShardID][]parquet.Range{}, wanted: map[telemetry.ShardID]bool{}}, nil
 }
@@ -107,7 +107,7 @@ func (h *Hold) Expired(segs []parquet.Segment) {
 			h.lost.Received = received
 		}
 		h.metrics.lostRows.Add(float64(seg.Rows))
-		h.log.Error("archive: rows are removed that are not in it, because it was away for too long", "shard", seg.Shard,
+		h.log.Error("archive: unavailable for too long, deleting rows that were not archived", "shard", seg.Shard,
 			"from", seg.From, "to", seg.To, "rows", seg.Rows, "received", time.UnixMicro(seg.MaxReceived).UTC())
 	}
 }
@@ -230,10 +230,10 @@ func (h *Hold) tell(now time.Time, before *Held) {
 		h.metrics.heldSeconds.Set(max(0, now.Sub(h.held.Since).Seconds()))
 	}
 	if late && (!wasLate || h.held.Short != before.Short) {
-		h.log.Warn("archive: rows stay beyond their retention until it has them", "bytes", h.held.Bytes, "shards", h.held.Shards,
+		h.log.Warn("archive: keeping rows past their retention until they are archived", "bytes", h.held.Bytes, "shards", h.held.Shards,
 			"since", h.held.Since.UTC(), "until", h.held.Until.UTC(), "no_room", h.held.Short)
 	}
 	if !late && wasLate {
-		h.log.Info("archive: no rows stay beyond their retention any more")
+		h.log.Info("archive: no longer keeping rows past their retention")
 	}
 }

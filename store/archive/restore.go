@@ -117,7 +117,7 @@ func Messages(ctx context.Context, logger *slog.Logger, src Source, o *Object, b
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
 	if list := files.Segments(o.Shard); len(list) != 1 || list[0].To != o.To {
-		return done, fmt.Errorf("read %s: it is damaged or no segment of its name", o.Key)
+		return done, fmt.Errorf("read %s: the segment is damaged or does not match its name", o.Key)
 	}
 	out := newMessageWriter(w)
 	err = files.Each(ctx, o.Shard, func(b *telemetry.Batch) error {

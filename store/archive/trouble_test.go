@@ -19,7 +19,7 @@ func TestARefusalIsTroubleBeforeTheFirstCopy(t *testing.T) {
 		refuses func(r *http.Request) bool
 	}{
 		{"list", func(r *http.Request) bool { return r.Method == http.MethodGet }},
-		{"put", func(r *http.Request) bool { return r.Method != http.MethodGet }},
+		{"upload", func(r *http.Request) bool { return r.Method != http.MethodGet }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var allowed atomic.Bool

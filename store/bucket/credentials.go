@@ -98,9 +98,9 @@ func (f *finder) find(cc *credentials.CredContext) (credentials.Value, error) {
 	if containerURI() != "" {
 		return f.fromContainer(cc)
 	}
-	place := "no keys are configured, and the machine's role"
+	place := "no keys are configured; instance role"
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		place = fmt.Sprintf("no keys are configured (shared credentials file: %v), and the machine's role", err)
+		place = fmt.Sprintf("no keys are configured (shared credentials file: %v); instance role", err)
 	}
 	return f.fromMachine(cc, place)
 }
@@ -131,7 +131,7 @@ func (f *finder) fromContainer(cc *credentials.CredContext) (credentials.Value, 
 
 func (f *finder) fromMachine(cc *credentials.CredContext, place string) (credentials.Value, error) {
 	if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		return credentials.Value{}, errors.New("there are none: set its access_key and secret_key, or give this process a role or the AWS_* variables")
+		return credentials.Value{}, errors.New("none found: set its access_key and secret_key, or give this process an IAM role or the AWS_* variables")
 	}
 	role := f.iam()
 	role.Endpoint = strings.TrimSuffix(os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "/")

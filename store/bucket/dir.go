@@ -9,6 +9,8 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 // Dir keeps objects as the files below a directory, which only their owner may read.
@@ -52,20 +54,7 @@ func (d Dir) Put(_ context.Context, key string, body io.Reader, size int64) erro
 	if err := makeFolder(filepath.Clean(folder)); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Clean(folder), name+".*.tmp")
-	if err != nil {
-		return err
-	}
-	if _, err = io.CopyN(f, body, size); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), folder+name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return syncFolder(filepath.Clean(folder))
+	return vfs.ReplaceFileFrom(folder+name, body, size)
 }
 
 // Remove deletes an object, if there is one.
@@ -88,13 +77,5 @@ func makeFolder(name string) error {
 	if err := os.Mkdir(name, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncFolder(parent)
-}
-
-func syncFolder(name string) error {
-	f, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return vfs.OS{}.SyncDir(parent)
 }

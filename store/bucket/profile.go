@@ -102,7 +102,7 @@ func (f *finder) source(cc *credentials.CredContext, all profiles, chain []strin
 	case kind == "EcsContainer":
 		return f.fromContainer(cc)
 	case kind == "Ec2InstanceMetadata":
-		return f.fromMachine(cc, "the machine's role")
+		return f.fromMachine(cc, "instance role")
 	case kind != "":
 		return v, fmt.Errorf("invalid credential_source %q: use Environment, EcsContainer or Ec2InstanceMetadata", kind)
 	case all[next]["role_arn"] == "" || all[next]["aws_access_key_id"] != "": // keys end a chain, also those of the profile itself

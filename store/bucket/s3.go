@@ -43,16 +43,16 @@ func (c *Config) Validate() error {
 		errs = append(errs, errors.New("endpoint is not https://HOST[:PORT]"))
 	}
 	if c.Bucket == "" {
-		errs = append(errs, errors.New("bucket is empty: name one that exists"))
+		errs = append(errs, errors.New("bucket is empty: specify an existing bucket"))
 	}
 	if (c.AccessKey == "") != (c.SecretKey == "") {
-		errs = append(errs, errors.New("access key or secret key is empty: set both, or neither to use the credentials of the environment"))
+		errs = append(errs, errors.New("access key or secret key is empty: set both, or neither to use credentials from the environment"))
 	}
 	if _, err := parseHeaders(c.Headers); err != nil {
 		errs = append(errs, err)
 	}
 	if _, ok := lookups[c.Addressing]; !ok {
-		errs = append(errs, fmt.Errorf("addressing %q is none: use auto, path or virtual", c.Addressing))
+		errs = append(errs, fmt.Errorf("invalid addressing %q: use auto, path or virtual", c.Addressing))
 	}
 	return errors.Join(errs...)
 }
@@ -78,7 +78,7 @@ func New(cfg Config) (*S3, error) {
 	}
 	transport, err := minio.DefaultTransport(u.Scheme == "https")
 	if err != nil {
-		return nil, fmt.Errorf("make S3 transport: %w", err)
+		return nil, fmt.Errorf("create S3 transport: %w", err)
 	}
 	s := &S3{idle: transport.CloseIdleConnections, bucket: cfg.Bucket, mediaType: cfg.MediaType}
 	keys := credentials.NewStaticV4(cfg.AccessKey, cfg.SecretKey, "")
@@ -97,7 +97,7 @@ func New(cfg Config) (*S3, error) {
 		Creds: keys, Secure: u.Scheme == "https", Region: cfg.Region, Transport: way, BucketLookup: lookups[cfg.Addressing],
 	})
 	if err != nil {
-		return nil, fmt.Errorf("make S3 client: %w", err)
+		return nil, fmt.Errorf("create S3 client: %w", err)
 	}
 	return s, nil
 }

@@ -14,7 +14,7 @@ import (
 // It ends with the last bucket asked for; memory is that of Read and the buckets.
 func (s *Store) Aggregate(ctx context.Context, shard telemetry.ShardID, upTo uint64, q store.Aggregate, fresh []store.Point) (buckets []store.Bucket, covered uint64, err error) {
 	if q.Limit <= 0 || q.StepMicros <= 0 {
-		return nil, 0, fmt.Errorf("question for %d buckets of %d microseconds: both must be above 0", q.Limit, q.StepMicros)
+		return nil, 0, fmt.Errorf("query for %d buckets of %d microseconds: both must be positive", q.Limit, q.StepMicros)
 	}
 	points := store.Query{Device: q.Device, Sensor: q.Sensor, From: q.From, To: q.To, Limit: 1, Since: q.Since}
 	if q.After != nil {

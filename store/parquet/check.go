@@ -19,19 +19,19 @@ func check(b *telemetry.Batch, namespace uint32) (Segment, error) {
 		return bad("the range is empty")
 	}
 	if i := unsorted(b.Devices); i >= 0 {
-		return bad("device %d (%q) is not above its predecessor", i, b.Devices[i])
+		return bad("device %d (%q) is out of order", i, b.Devices[i])
 	}
 	if i := unsorted(b.Sensors); i >= 0 {
-		return bad("sensor %d (%q) is not above its predecessor", i, b.Sensors[i])
+		return bad("sensor %d (%q) is out of order", i, b.Sensors[i])
 	}
 	for i := 1; i < len(b.Updates); i++ {
 		if b.Updates[i-1].Device >= b.Updates[i].Device {
-			return bad("update %d (%q) is not above its predecessor", i, b.Updates[i].Device)
+			return bad("update %d (%q) is out of order", i, b.Updates[i].Device)
 		}
 	}
 	for i := 1; i < len(b.Anomalies); i++ {
 		if b.Anomalies[i-1].ID >= b.Anomalies[i].ID {
-			return bad("anomaly %d (%q) is not above its predecessor", i, b.Anomalies[i].ID)
+			return bad("anomaly %d (%q) is out of order", i, b.Anomalies[i].ID)
 		}
 	}
 	seg := Segment{Shard: b.Shard, From: b.From, To: b.To, Rows: uint64(len(b.Rows)), Messages: b.Messages, Parts: 1}
@@ -85,7 +85,7 @@ func checkRows(b *telemetry.Batch, seg *Segment) string {
 		devices, last = r.Device, r
 	}
 	if int(devices)+1 != len(b.Devices) || sensors != len(b.Sensors) {
-		return fmt.Sprintf("dictionaries of %d devices and %d sensors, used are %d and %d", len(b.Devices), len(b.Sensors), devices+1, sensors)
+		return fmt.Sprintf("dictionaries have %d devices and %d sensors, but %d and %d are used", len(b.Devices), len(b.Sensors), devices+1, sensors)
 	}
 	return ""
 }

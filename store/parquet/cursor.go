@@ -53,7 +53,7 @@ func (c *cursor) ready(ctx context.Context) (ok bool, err error) {
 			return false, nil
 		case c.page+1 >= len(c.file.groups[c.group].pages):
 			if c.left > 0 || len(c.runs) > 0 {
-				return false, errors.New("the parts' rows are more than the row group's")
+				return false, errors.New("the parts have more rows than the row group")
 			}
 			c.group, c.page = c.group+1, -1
 		default:

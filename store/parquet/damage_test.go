@@ -80,7 +80,7 @@ func TestOpenSetsDamagedFilesAside(t *testing.T) {
 	if got := s.Segments(1); !slices.Equal(got, segs[:1]) {
 		t.Errorf("segments are %+v", got)
 	}
-	if got := s.Missing(1, 4); !slices.Equal(got, []Range{{1, 4}}) {
+	if got := s.Missing(1, 4); !slices.Equal(got, []Range{{From: 1, To: 4}}) {
 		t.Errorf("missing is %v", got)
 	}
 	want := []string{
@@ -136,7 +136,7 @@ func TestOverlappingFilesDoNotBothCount(t *testing.T) {
 	}
 	s.Close()
 	other := newStore(t)
-	for _, r := range []Range{{2, 3}, {9, 12}} {
+	for _, r := range []Range{{From: 2, To: 3}, {From: 9, To: 12}} {
 		seg, err := other.Write(t.Context(), fleet(1, r.From, r.To, 1, 1, t0))
 		if err != nil {
 			t.Fatal(err)
@@ -188,7 +188,7 @@ func TestInstallTakesAPeersSegment(t *testing.T) {
 	if err := to.SetAside(t.Context(), seg, errors.New("test")); err != nil {
 		t.Fatalf("set aside: %v", err)
 	}
-	if got := to.Missing(2, 9); !slices.Equal(got, []Range{{0, 9}}) {
+	if got := to.Missing(2, 9); !slices.Equal(got, []Range{{From: 0, To: 9}}) {
 		t.Errorf("missing is %v", got)
 	}
 	if _, _, err := to.Open(2, 5, 9); !errors.Is(err, ErrNotFound) {

@@ -44,7 +44,7 @@ const plainBytesMax = 256 << 20
 func newZstdDecoder() (*zstd.Decoder, error) {
 	z, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(plainBytesMax))
 	if err != nil {
-		return nil, fmt.Errorf("make zstd decoder: %w", err)
+		return nil, fmt.Errorf("create zstd decoder: %w", err)
 	}
 	return z, nil
 }
@@ -219,7 +219,7 @@ func (d *decoder) dictionary(s *segmentFile, g *rowGroup, c column) (entries int
 		return 0, err
 	}
 	if h.Type != format.DictionaryPage || !h.DictionaryPageHeader.Valid || h.DictionaryPageHeader.V.NumValues < 0 {
-		return 0, fmt.Errorf("page type %v is no dictionary", h.Type)
+		return 0, fmt.Errorf("page type %v is not a dictionary", h.Type)
 	}
 	return int(h.DictionaryPageHeader.V.NumValues), nil
 }
@@ -235,12 +235,12 @@ func (d *decoder) strings(s *segmentFile, g *rowGroup, c column) (_ []string, er
 	list := make([]string, 0, max(0, min(n, len(all)/4)))
 	for at := 0; at < len(all); {
 		if at+4 > len(all) {
-			return nil, errors.New("dictionary ends inside of an entry")
+			return nil, errors.New("dictionary entry is truncated")
 		}
 		size := int(binary.LittleEndian.Uint32(d.plain[at:]))
 		at += 4
 		if size < 0 || size > len(all)-at {
-			return nil, errors.New("dictionary ends inside of an entry")
+			return nil, errors.New("dictionary entry is truncated")
 		}
 		list = append(list, all[at:at+size])
 		at += size

@@ -82,7 +82,7 @@ func (s *Store) writeFollowed(shard telemetry.ShardID, upTo uint64) error {
 		err = s.fs.SyncDir(s.dir(shard))
 	}
 	if err != nil {
-		return fmt.Errorf("note which deletions shard %d has followed: %w", shard, err)
+		return fmt.Errorf("record the deletions applied to shard %d: %w", shard, err)
 	}
 	s.setFollowed(shard, upTo)
 	return nil
@@ -133,7 +133,7 @@ func (s *Store) Delete(ctx context.Context, shard telemetry.ShardID, list []tele
 			}
 			continue
 		case err != nil:
-			return fmt.Errorf("take deleted devices out of segment %v of shard %d: %w", seg.Range(), shard, err)
+			return fmt.Errorf("remove deleted devices from segment %v of shard %d: %w", seg.Range(), shard, err)
 		}
 		clean[now], rows = true, rows+seg.Rows-now.Rows
 	}

@@ -61,7 +61,7 @@ func newEncoder() (*encoder, error) {
 	fast, err1 := level(zstd.SpeedFastest)
 	strong, err2 := level(zstd.SpeedDefault)
 	if err := errors.Join(err1, err2); err != nil {
-		return nil, fmt.Errorf("make zstd encoders: %w", err)
+		return nil, fmt.Errorf("create zstd encoders: %w", err)
 	}
 	return &encoder{fast: fast, strong: strong}, nil
 }

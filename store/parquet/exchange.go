@@ -57,7 +57,7 @@ func (s *Store) Install(ctx context.Context, seg Segment, r io.Reader) error {
 		return s.installExpired(&seg)
 	}
 	if seg.From >= seg.To || seg.Bytes <= 0 {
-		return fmt.Errorf("install segment %v of shard %d with %d bytes: no such file can be", seg.Range(), seg.Shard, seg.Bytes)
+		return fmt.Errorf("install segment %v of shard %d with %d bytes: invalid range or size", seg.Range(), seg.Shard, seg.Bytes)
 	}
 	if err := s.unfollow(&seg); err != nil {
 		return err

@@ -51,7 +51,7 @@ func (s *Store) readExpired(f vfs.File, shard telemetry.ShardID, r Range) (Segme
 		return Segment{}, format.Check("it", version, expiredVersion, expiredVersion)
 	}
 	if err != nil || n != 6 {
-		return Segment{}, errors.New("it is no record of an expired range")
+		return Segment{}, errors.New("not an expired-range record")
 	}
 	if string(b) != string(expiredLine(s.cfg.Namespace, &seg)) {
 		return Segment{}, fmt.Errorf("it is not the record of namespace %d shard %d range %v", s.cfg.Namespace, shard, r)
@@ -164,7 +164,7 @@ func (s *Store) writeExpired(seg *Segment) error {
 func (s *Store) installExpired(seg *Segment) error {
 	window := s.cfg.window().Microseconds()
 	if s.cfg.Retention == 0 || (seg.MaxReceived/window)*window+s.cfg.Retention.Microseconds() > s.now().UnixMicro() {
-		return fmt.Errorf("range %v of shard %d has expired on the peer, with rows received until %s, but not by the retention of %v here: set store.retention alike on all nodes",
+		return fmt.Errorf("range %v of shard %d (rows received up to %s) has expired on the peer, but not under the local retention of %v: set the same store.retention on all nodes",
 			seg.Range(), seg.Shard, time.UnixMicro(seg.MaxReceived).UTC().Format(time.RFC3339), s.cfg.Retention)
 	}
 	own := Segment{Shard: seg.Shard, From: seg.From, To: seg.To, MaxReceived: seg.MaxReceived, Expired: true}
@@ -193,5 +193,3 @@ func (s *Store) probeExpired(shard telemetry.ShardID, r Range) (Segment, error) 
 	}
 	return seg, err
 }
-
-func (r Range) contains(o Range) bool { return r.From <= o.From && o.To <= r.To }

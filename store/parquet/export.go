@@ -38,7 +38,7 @@ func (s *Store) exportOne(ctx context.Context, seg *Segment, want Range, send fu
 		clipped.From, clipped.To, clipped.Bytes = max(seg.From, want.From), min(seg.To, want.To), 0
 		return send(clipped, nil)
 	}
-	if want.contains(seg.Range()) {
+	if want.Contains(seg.Range()) {
 		raw, err := s.openRaw(ctx, seg)
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (s *Store) extract(ctx context.Context, seg *Segment, f *segmentFile, want 
 		return s.corrupt(seg, err)
 	}
 	for lo := 0; lo < len(t.parts); {
-		if !want.contains(Range{From: t.parts[lo].From, To: t.parts[lo].To}) {
+		if !want.Contains(Range{From: t.parts[lo].From, To: t.parts[lo].To}) {
 			lo++
 			continue
 		}

@@ -56,7 +56,7 @@ func readFooter(f vfs.File) (*format.FileMetaData, *metadata, int64, error) {
 		return nil, nil, 0, fmt.Errorf("size: %w", err)
 	}
 	if size < int64(len(magic))+tailBytes {
-		return nil, nil, size, fmt.Errorf("%d bytes are no Parquet file", size)
+		return nil, nil, size, fmt.Errorf("%d bytes is too short for a Parquet file", size)
 	}
 	end := make([]byte, min(size, footerGuessBytes))
 	if _, err := f.ReadAt(end, size-int64(len(end))); err != nil {
@@ -194,7 +194,7 @@ func (s *segmentFile) loadBounds(g *rowGroup, md *format.RowGroup, scratch *[]by
 				p.minSensor, p.maxSensor = text(least), text(most)
 			default:
 				if len(least) != 8 || len(most) != 8 {
-					return errors.New("column index of time has a bound that is no time")
+					return errors.New("column index of time has an invalid bound")
 				}
 				p.minTime, p.maxTime = int64(le64(least)), int64(le64(most))
 			}
@@ -272,7 +272,7 @@ func (s *segmentFile) verifyBlocks(ctx context.Context, pace func(context.Contex
 			return err
 		}
 		if at == 0 && string(b[:len(magic)]) != magic {
-			return errors.New("file does not begin as Parquet")
+			return errors.New("file does not begin with the Parquet magic bytes")
 		}
 	}
 	return nil

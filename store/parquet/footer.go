@@ -173,7 +173,7 @@ func sealAt(footer []byte) (int, error) {
 // footerLength reads the last bytes of a file of the given size.
 func footerLength(tail []byte, size int64) (int64, error) {
 	if len(tail) != tailBytes || string(tail[4:]) != magic {
-		return 0, errors.New("file does not end as Parquet")
+		return 0, errors.New("file does not end with the Parquet magic bytes")
 	}
 	n := int64(binary.LittleEndian.Uint32(tail))
 	if n > footerBytesMax || n+tailBytes+int64(len(magic)) > size {
@@ -189,7 +189,7 @@ func parseFooter(footer []byte, body int64) (*format.FileMetaData, *metadata, er
 		return nil, nil, err
 	}
 	if have := string(footer[at : at+sealDigits]); have != seal(footer, at) {
-		return nil, nil, fmt.Errorf("footer's checksum is %s, its bytes give %s", have, seal(footer, at))
+		return nil, nil, fmt.Errorf("footer checksum is %s, computed %s", have, seal(footer, at))
 	}
 	f := new(format.FileMetaData)
 	if err := thrift.Unmarshal(new(thrift.CompactProtocol), footer, f); err != nil {
@@ -200,7 +200,7 @@ func parseFooter(footer []byte, body int64) (*format.FileMetaData, *metadata, er
 		return nil, nil, err
 	}
 	if f.NumRows < 0 || int64(len(m.Blocks)) != (body+blockBytes-1)/blockBytes {
-		return nil, nil, fmt.Errorf("footer names %d rows and %d blocks for a body of %d bytes", f.NumRows, len(m.Blocks), body)
+		return nil, nil, fmt.Errorf("footer declares %d rows and %d blocks for a body of %d bytes", f.NumRows, len(m.Blocks), body)
 	}
 	if m.ExtraBytes < 0 || m.ExtraOffset < 0 || m.ExtraRawBytes < 0 || m.ExtraOffset+m.ExtraBytes > body {
 		return nil, nil, errors.New("device updates lie outside of the file")

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // storeOfBatches has flushed, compacted and large files. It returns their folder, and their
@@ -53,6 +55,9 @@ func sameRows(t *testing.T, got [][]any, want []string) {
 // foreign runs a program that prints lines of JSON.
 func foreign(t *testing.T, dir, program string, args ...string) *json.Decoder {
 	t.Helper()
+	if _, err := exec.LookPath(program); err != nil {
+		testenv.Missing(t, "%v", err)
+	}
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	out, err := cmd.Output()
@@ -69,9 +74,10 @@ func equalRows(a, b [][]any) bool {
 // TestDuckDBReadsAStoreAsItIs: flushed and compacted files, by the names and types
 // that FORMAT.md gives, with the units in their metadata.
 func TestDuckDBReadsAStoreAsItIs(t *testing.T) {
+	testenv.Long(t)
 	const place = "testdata/duckdb"
 	if _, err := os.Stat(place + "/node_modules"); err != nil {
-		t.Skip("DuckDB is not installed: make test-deps installs it")
+		testenv.Missing(t, "DuckDB is not installed: make test-deps installs it")
 	}
 	dir, rows := storeOfBatches(t)
 	files := "'" + filepath.Join(dir, "*", "*.parquet") + "'"
@@ -99,13 +105,14 @@ func TestDuckDBReadsAStoreAsItIs(t *testing.T) {
 }
 
 func TestPandasReadsAStoreAsItIs(t *testing.T) {
+	testenv.Long(t)
 	const place = "testdata/pandas"
 	python, err := filepath.Abs(place + "/env/bin/python")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(python); err != nil {
-		t.Skip("pandas is not installed: make test-deps installs it")
+		testenv.Missing(t, "pandas is not installed: make test-deps installs it")
 	}
 	dir, rows := storeOfBatches(t)
 	files, err := filepath.Glob(filepath.Join(dir, "*", "*.parquet"))

@@ -68,7 +68,7 @@ func (x *index) replace(old []Segment, seg Segment) {
 // covering returns the segment that holds all of a range.
 func (x *index) covering(shard telemetry.ShardID, r Range) (Segment, bool) {
 	have, same, overlaps := x.find(shard, r)
-	return have, (same || overlaps) && have.Range().contains(r)
+	return have, (same || overlaps) && have.Range().Contains(r)
 }
 
 func (x *index) drop(shard telemetry.ShardID) []Segment {

@@ -32,7 +32,7 @@ func (s *Store) Known(ctx context.Context, b *telemetry.Batch) ([]bool, error) {
 			err = fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("look for rows of shard %d that are stored: %w", b.Shard, err)
+			return nil, fmt.Errorf("look up stored rows of shard %d: %w", b.Shard, err)
 		}
 		return known, nil
 	}

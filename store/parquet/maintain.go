@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -44,10 +45,10 @@ func (s *Store) Maintain(ctx context.Context, load func() background.Load, faile
 				failed(err)
 				return
 			case err != nil:
-				s.log.Warn("store maintenance: trying again", "shard", shard, "err", err)
+				s.log.Warn("store maintenance failed, retrying", "shard", shard, "err", err)
 			}
 		}
-		if !more && sleep(ctx, maintainEvery) {
+		if !more && retry.Wait(ctx, maintainEvery) {
 			work = background.BeginWithin(ctx, maintainWithin)
 		}
 	}
@@ -80,15 +81,6 @@ func (s *Store) mayCompact(shard telemetry.ShardID, load background.Load) bool {
 	return len(list)-first >= load.Patience()*compactFilesMin
 }
 
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 // scrub reads one file after the other whole. What is damaged is set aside, so
 // that it is fetched from a peer while there is one that has it.
 func (s *Store) scrub(ctx context.Context, load func() background.Load) {
@@ -108,7 +100,7 @@ func (s *Store) scrub(ctx context.Context, load func() background.Load) {
 					continue
 				}
 				for load() == background.Replaying {
-					if !sleep(ctx, maintainEvery) {
+					if !retry.Wait(ctx, maintainEvery) {
 						return
 					}
 				}
@@ -119,13 +111,13 @@ func (s *Store) scrub(ctx context.Context, load func() background.Load) {
 				}
 				if ok {
 					present[key] = s.now()
-				} else if err != nil && !sleep(ctx, maintainEvery) {
+				} else if err != nil && !retry.Wait(ctx, maintainEvery) {
 					return
 				}
 			}
 		}
 		clean = present // files that are gone are forgotten
-		if !worked && !sleep(ctx, min(maintainEvery, s.cfg.ScrubEvery)) {
+		if !worked && !retry.Wait(ctx, min(maintainEvery, s.cfg.ScrubEvery)) {
 			return
 		}
 	}

@@ -346,7 +346,7 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 	shard, ns := m.inputs[0].Shard, m.store.cfg.Namespace
 	meta := metadata{Namespace: ns, Segment: Segment{Shard: shard, From: m.parts[0].From, To: m.parts[len(m.parts)-1].To, Parts: len(m.parts)}}
 	for i := range m.parts {
-		meta.add(&m.parts[i])
+		addPart(&meta.Segment, &m.parts[i])
 	}
 	for i := range m.inputs {
 		meta.Erased = max(meta.Erased, m.inputs[i].Erased)

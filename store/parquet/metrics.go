@@ -49,18 +49,18 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		writeBytes:    counter("written_bytes_total", "Bytes of files written by flushes."),
 		writeSeconds:  seconds("write_seconds", "Time to make one segment durable."),
 		writeFailures: counter("write_failures_total", "Segments that could not be written or installed."),
-		installs:      counter("installed_total", "Segments taken from other replicas."),
+		installs:      counter("installed_total", "Segments fetched from other replicas."),
 		readSeconds:   seconds("read_seconds", "Time to answer one query."),
-		readFiles:     counter("read_files_total", "Segment files that queries looked into."),
+		readFiles:     counter("read_files_total", "Segment files read by queries."),
 		readPages:     counter("read_pages_total", "Pages of rows that queries decoded."),
 		readPoints:    counter("read_points_total", "Points that queries returned."),
 
 		compactions:     counter("compactions_total", "Compactions of several segment files into one."),
 		compactRows:     counter("compacted_rows_total", "Rows written by compactions."),
-		compactFailures: counter("compaction_failures_total", "Compactions that failed; they are tried again."),
-		compactSeconds:  seconds("compaction_seconds", "Time of one compaction, waits for its share of the disk included."),
+		compactFailures: counter("compaction_failures_total", "Failed compactions. They are retried."),
+		compactSeconds:  seconds("compaction_seconds", "Duration of one compaction, including I/O throttling."),
 		removed:         counter("removed_total", "Segment files removed after compaction or retention replaced them."),
 		expiredRows:     counter("expired_rows_total", "Rows removed by retention."),
-		scrubs:          counter("scrubbed_total", "Segment files read whole in search of damage."),
+		scrubs:          counter("scrubbed_total", "Segment files fully scanned for corruption."),
 	}
 }

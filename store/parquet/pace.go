@@ -19,7 +19,7 @@ func (p pace) wait(ctx context.Context, n int64) error {
 	for n > 0 {
 		step := min(n, int64(p.limiter.Burst()))
 		if err := p.limiter.WaitN(ctx, int(step)); err != nil {
-			return fmt.Errorf("wait for the disk's turn: %w", err)
+			return fmt.Errorf("wait for the disk rate limiter: %w", err)
 		}
 		n -= step
 	}

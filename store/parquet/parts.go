@@ -136,7 +136,7 @@ func (t *partsTable) check(s *segmentFile) error {
 	sum := Segment{Shard: m.Shard, From: t.parts[0].From, To: t.parts[len(t.parts)-1].To, Parts: m.Parts, Bytes: m.Bytes, Erased: m.Erased}
 	sum.Digest = partsDigest(m.Namespace, m.Shard, t.parts)
 	for i := range t.parts {
-		sum.add(&t.parts[i])
+		addPart(&sum, &t.parts[i])
 	}
 	if sum != m.Segment {
 		return fmt.Errorf("its parts give %+v, expected %+v", sum, m.Segment)
@@ -144,8 +144,8 @@ func (t *partsTable) check(s *segmentFile) error {
 	return nil
 }
 
-// add counts a part in.
-func (s *Segment) add(p *part) {
+// addPart counts a part in.
+func addPart(s *Segment, p *part) {
 	if p.Rows > 0 {
 		if s.Rows == 0 {
 			s.MinTime, s.MaxTime, s.MaxReceived = p.MinTime, p.MaxTime, p.MaxReceived

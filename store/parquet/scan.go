@@ -153,7 +153,7 @@ func (s *Store) adopt(shard telemetry.ShardID, found []Segment) error {
 
 // replaces reports whether all that seg holds is a part of have.
 func (s *Store) replaces(have, seg *Segment) (bool, error) {
-	if !have.Range().contains(seg.Range()) {
+	if !have.Range().Contains(seg.Range()) {
 		return false, nil
 	}
 	if have.Expired || seg.Expired {

@@ -101,12 +101,12 @@ func (d *decoder) deviceRows(s *segmentFile, g *rowGroup, page int, device strin
 func search(dict []byte, want string) (number int32, ok bool, err error) {
 	for at := 0; at < len(dict); number++ {
 		if at+4 > len(dict) {
-			return 0, false, errors.New("dictionary ends inside of an entry")
+			return 0, false, errors.New("dictionary entry is truncated")
 		}
 		n := int(binary.LittleEndian.Uint32(dict[at:]))
 		at += 4
 		if n < 0 || n > len(dict)-at {
-			return 0, false, errors.New("dictionary ends inside of an entry")
+			return 0, false, errors.New("dictionary entry is truncated")
 		}
 		switch bytes.Compare(dict[at:at+n], []byte(want)) {
 		case 0:

@@ -180,7 +180,7 @@ func TestReopenFindsSegmentsAndGaps(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
 	s := open(t, dir)
 	var want []Segment
-	for _, r := range []Range{{0, 4}, {4, 9}, {20, 21}, {9, 12}} {
+	for _, r := range []Range{{From: 0, To: 4}, {From: 4, To: 9}, {From: 20, To: 21}, {From: 9, To: 12}} {
 		seg, err := s.Write(t.Context(), fleet(3, r.From, r.To, 2, int(r.To), t0+int64(r.From)*1e6))
 		if err != nil {
 			t.Fatalf("write %v: %v", r, err)
@@ -193,13 +193,13 @@ func TestReopenFindsSegmentsAndGaps(t *testing.T) {
 		if got := s.Segments(3); !slices.Equal(got, want) {
 			t.Errorf("segments are %+v, want %+v", got, want)
 		}
-		if got := s.Missing(3, 30); !slices.Equal(got, []Range{{12, 20}, {21, 30}}) {
+		if got := s.Missing(3, 30); !slices.Equal(got, []Range{{From: 12, To: 20}, {From: 21, To: 30}}) {
 			t.Errorf("missing up to 30 is %v", got)
 		}
 		if got := s.Missing(3, 12); got != nil {
 			t.Errorf("missing up to 12 is %v", got)
 		}
-		if got := s.Missing(4, 1); !slices.Equal(got, []Range{{0, 1}}) {
+		if got := s.Missing(4, 1); !slices.Equal(got, []Range{{From: 0, To: 1}}) {
 			t.Errorf("missing of a shard without files is %v", got)
 		}
 		if u := s.Usage(); u.Segments != 4 || u.Shards != 1 || u.Rows != want[0].Rows+want[1].Rows+want[2].Rows+want[3].Rows {

@@ -57,7 +57,7 @@ func (s *Store) existing(seg *Segment) (Segment, bool, error) {
 	if !same && !overlaps {
 		return Segment{}, false, nil
 	}
-	if !have.Range().contains(seg.Range()) {
+	if !have.Range().Contains(seg.Range()) {
 		return Segment{}, false, &OverlapError{Shard: seg.Shard, Range: seg.Range(), Have: have.Range()}
 	}
 	if have.Expired { // nothing to compare with, and nothing to keep

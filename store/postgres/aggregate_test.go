@@ -98,6 +98,7 @@ func askAggregates(t *testing.T, db *DB, batches ...*telemetry.Batch) {
 }
 
 func TestAggregateOfPlainTable(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	a, b := hourly(5, 0, 40, t0), hourly(5, 40, 90, t0+2*hour+7_000_000)
@@ -119,6 +120,7 @@ func TestAggregateOfPlainTable(t *testing.T) {
 // TestPageOfBucketsReadsWhatItShows: a page of the first days does not wait for what
 // somebody does to a later week.
 func TestPageOfBucketsReadsWhatItShows(t *testing.T) {
+	t.Parallel()
 	url := plainServer(t).Database(t)
 	cfg := config(url)
 	cfg.LockTimeout = 100 * time.Millisecond
@@ -159,6 +161,7 @@ func hourly(shard telemetry.ShardID, from, to uint64, begin int64) *telemetry.Ba
 }
 
 func TestRetentionDropsPartitions(t *testing.T) {
+	t.Parallel()
 	url := plainServer(t).Database(t)
 	cfg := config(url)
 	cfg.Retention = 30 * day
@@ -184,6 +187,7 @@ func TestRetentionDropsPartitions(t *testing.T) {
 }
 
 func TestRetentionRemovesChangesOfAttributes(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	cfg := config(url)
 	cfg.Retention = 30 * day
@@ -205,6 +209,7 @@ func TestRetentionRemovesChangesOfAttributes(t *testing.T) {
 }
 
 func TestHistoryOfAttributes(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	change := func(position uint64, at int64, k, v string) telemetry.Change {
@@ -229,6 +234,7 @@ func TestHistoryOfAttributes(t *testing.T) {
 // TestRefusedChangeOfAnAttribute: it becomes a dead letter, the others are stored, and it can
 // be replayed.
 func TestRefusedChangeOfAnAttribute(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))

@@ -70,7 +70,7 @@ func (db *DB) watch(now time.Time) {
 func (db *DB) findReadings(ctx context.Context, c *conn, l layout, now time.Time) (there bool, err error) {
 	there, err = db.compare(ctx, c, l, now)
 	if err != nil && ctx.Err() == nil {
-		db.logger.Warn("cannot tell whether telemetry still has its readings, trying again", "err", explain(err))
+		db.logger.Warn("cannot check whether the telemetry table still has its readings, retrying", "err", explain(err))
 	}
 	if c.IsClosed() {
 		return false, err
@@ -99,7 +99,7 @@ func (db *DB) compare(ctx context.Context, c *conn, l layout, now time.Time) (th
 		return false, err
 	}
 	if gone && db.cfg.Mixed != nil && db.cfg.Mixed() {
-		db.logger.Error("telemetry has none of the readings that the watermarks claim: it was emptied, or restored without timescaledb_pre_restore(). It is refilled when all nodes run this version: finish the upgrade")
+		db.logger.Error("table telemetry has none of the readings that the watermarks record: it was emptied, or restored without timescaledb_pre_restore(). It will be refilled when all nodes run this version: finish the upgrade")
 		return false, nil
 	}
 	if gone {
@@ -113,7 +113,7 @@ func (db *DB) compare(ctx context.Context, c *conn, l layout, now time.Time) (th
 		return false, err // the older note stays: the table may have been emptied just now
 	}
 	if _, err := c.Exec(ctx, renewCanary, cluster, int64(db.cfg.Namespace), laneCanary, next.received, next.measured); err != nil {
-		return false, fmt.Errorf("note that telemetry has readings: %w", err)
+		return false, fmt.Errorf("record that telemetry has readings: %w", err)
 	}
 	return true, nil
 }
@@ -128,7 +128,7 @@ func (db *DB) keeps(ctx context.Context, c *conn, l layout) (time.Duration, erro
 	var seconds *float64
 	if err := c.QueryRow(ctx, `select extract(epoch from min((config ->> 'drop_after')::interval))::float8 from timescaledb_information.jobs
 		where proc_name = 'policy_retention' and hypertable_schema = current_schema() and hypertable_name = 'telemetry'`).Scan(&seconds); err != nil {
-		return 0, fmt.Errorf("look for the retention of telemetry: %w", err)
+		return 0, fmt.Errorf("read the retention of telemetry: %w", err)
 	}
 	if seconds != nil {
 		if job := time.Duration(*seconds * float64(time.Second)); keep == 0 || job < keep {
@@ -140,7 +140,7 @@ func (db *DB) keeps(ctx context.Context, c *conn, l layout) (time.Duration, erro
 
 func (y canary) alive(ctx context.Context, q querier) (there bool, err error) {
 	if err := q.QueryRow(ctx, selectAlive, y.received, y.measured).Scan(&there); err != nil {
-		return false, fmt.Errorf("look for readings: %w", err)
+		return false, fmt.Errorf("check for readings: %w", err)
 	}
 	return there, nil
 }
@@ -154,7 +154,7 @@ func (db *DB) readingsGone(ctx context.Context, q querier, cluster string, now t
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("read what telemetry had: %w", err)
+		return false, fmt.Errorf("read the last known state of telemetry: %w", err)
 	}
 	if had.received == 0 || keep > 0 && had.measured <= clock.Micros(now.Add(-keep)) {
 		return false, nil
@@ -179,13 +179,13 @@ func (db *DB) takeBack(ctx context.Context, c *conn, cluster string, now time.Ti
 	}
 	if err != nil {
 		_, e := c.Exec(ctx, "rollback")
-		return errors.Join(fmt.Errorf("take the watermarks back: %w", err), e)
+		return errors.Join(fmt.Errorf("reset watermarks: %w", err), e)
 	}
 	if err := c.commit(ctx); err != nil {
 		return err
 	}
 	if gone {
-		db.logger.Error("telemetry has none of the readings that the watermarks claim: it was emptied, or restored without timescaledb_pre_restore(). All shards write again what their logs still have; the alarms name what is missing, see docs/operations/backup.md")
+		db.logger.Error("table telemetry has none of the readings that the watermarks record: it was emptied, or restored without timescaledb_pre_restore(). All shards are rewriting the rows still in their logs; alarms report the missing rows, see docs/guides/backup.md")
 	}
 	return nil
 }

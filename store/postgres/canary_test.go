@@ -27,6 +27,7 @@ func look(t *testing.T, db *DB, now time.Time) {
 // TestWatermarksGoBackWithTheReadings, and with nothing else: not when a device is removed, a
 // retention has done its work, or there never were any readings.
 func TestWatermarksGoBackWithTheReadings(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	for _, tt := range []struct {
 		name      string
@@ -85,6 +86,7 @@ func TestWatermarksGoBackWithTheReadings(t *testing.T) {
 // TestWatermarksStayWhileOldNodesLead, because these would write again what was stored since the
 // table was emptied.
 func TestWatermarksStayWhileOldNodesLead(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	cfg := config(url)

@@ -68,7 +68,7 @@ func (r *room) takes(t int64) bool {
 func (r *room) refuse(t int64, line int) error {
 	return &pgconn.PgError{
 		Severity: "ERROR", Code: codeTimeRange, Where: fmt.Sprintf("COPY telemetry, line %d", line),
-		Message: fmt.Sprintf("the time %s is far from the present, and telemetry has as many chunks as the server can lock at once (%d): correct the device's clock; for a true time, drop chunks of wrong ones, or raise max_locks_per_transaction or store.chunk, and replay this",
+		Message: fmt.Sprintf("the time %s is far from the present, and telemetry already has as many chunks as the server can lock at once (%d): correct the device's clock; if the time is correct, drop chunks with wrong times or raise max_locks_per_transaction or store.chunk, then replay this row",
 			timeText(t), r.most),
 	}
 }

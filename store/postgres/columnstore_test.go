@@ -95,6 +95,7 @@ func toVersion10(t *testing.T, url string) {
 }
 
 func TestMigrationCompressesAggregatesAndKeepsMinutes(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	toVersion10(t, url)
 	now := time.Now().Truncate(time.Hour)
@@ -139,6 +140,7 @@ func TestMigrationCompressesAggregatesAndKeepsMinutes(t *testing.T) {
 }
 
 func TestLongerRetentionBringsMinutesBack(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	db, now := openOne(t, cfg), time.Now().Truncate(time.Hour)
@@ -161,6 +163,7 @@ func TestLongerRetentionBringsMinutesBack(t *testing.T) {
 
 // Aggregates are all that is left of expired readings.
 func TestAggregatesOfExpiredReadingsSurvive(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.MinuteRetention = 100 * day // few chunks
@@ -203,6 +206,7 @@ func TestAggregatesOfExpiredReadingsSurvive(t *testing.T) {
 }
 
 func TestDeletionLeavesTheAggregatesOfOthersValid(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.CompressAfter, cfg.MinuteRetention, cfg.Chunk = time.Hour, 100*day, 2*day
@@ -263,6 +267,7 @@ func TestQueryBesideAConversionIsRight(t *testing.T) {
 
 // Bursts lie years apart, before 1970 and in the future.
 func TestPagesCrossGapsInBothDirections(t *testing.T) {
+	t.Parallel()
 	db := open(t, config(server(t).Database(t)))
 	var batches []*telemetry.Batch
 	for i, begin := range []int64{-5e6, t0 - 900*24*hour, t0, t0 + 10*minute, time.Now().UnixMicro() - 5e6, time.Now().UnixMicro() + 100*24*hour} {
@@ -292,6 +297,7 @@ func TestPagesCrossGapsInBothDirections(t *testing.T) {
 
 // So many other readings lie between the moments that all three passes are needed.
 func TestRepeatsAreFoundAmongManyReadings(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db, begin := openOne(t, config(url)), time.UnixMicro(t0)
 	fillHistory(t, url, 1, begin, begin.Add(time.Hour), 100*time.Millisecond)

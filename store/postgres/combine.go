@@ -140,7 +140,7 @@ func (db *DB) Write(ctx context.Context, b *telemetry.Batch) error {
 
 func (db *DB) write(ctx context.Context, b *telemetry.Batch) error {
 	if b.Namespace != db.cfg.Namespace {
-		return fmt.Errorf("batch of namespace %d, but the database is that of namespace %d", b.Namespace, db.cfg.Namespace)
+		return fmt.Errorf("batch is for namespace %d, but the database belongs to namespace %d", b.Namespace, db.cfg.Namespace)
 	}
 	if b.To <= b.From {
 		return fmt.Errorf("batch ends at %d but begins at %d", b.To, b.From)

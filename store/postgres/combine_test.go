@@ -63,6 +63,7 @@ func commits(t *testing.T, url string) int64 {
 // TestSmallBatchesShareATransaction, and one that must not go in leaves the
 // others alone.
 func TestSmallBatchesShareATransaction(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	cfg := config(url)
 	cfg.Conns = 2 // one for writes
@@ -114,6 +115,7 @@ func TestSmallBatchesShareATransaction(t *testing.T) {
 // TestASmallGroupWaitsWhileOthersJoin, until it is large enough, nobody comes any
 // more, another group has taken all, or it has waited for long.
 func TestASmallGroupWaitsWhileOthersJoin(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name   string
 		rows   []int // of the batch that comes while the group waits; -1: all are taken
@@ -154,6 +156,7 @@ func TestASmallGroupWaitsWhileOthersJoin(t *testing.T) {
 
 // TestChangesOfAttributesCountTowardsAGroup, which is bounded so that a transaction stays short.
 func TestChangesOfAttributesCountTowardsAGroup(t *testing.T) {
+	t.Parallel()
 	var c combiner
 	for i := range 3 {
 		c.add(&request{batch: &telemetry.Batch{Shard: telemetry.ShardID(i), Rows: make([]telemetry.Row, 1), Changes: make([]telemetry.Change, groupRowsMax/2-1)}})
@@ -165,6 +168,7 @@ func TestChangesOfAttributesCountTowardsAGroup(t *testing.T) {
 
 // The row that one shard refuses is searched for among its own alone.
 func TestRefusedRowOfOneShard(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	cfg := config(url)
@@ -191,6 +195,7 @@ func TestRefusedRowOfOneShard(t *testing.T) {
 // TestGroupThatTakesTooLongIsWrittenInParts: a server that cannot take all batches
 // of a group within the statement timeout takes them one by one.
 func TestGroupThatTakesTooLongIsWrittenInParts(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	cfg := config(url)
@@ -218,6 +223,7 @@ func TestGroupThatTakesTooLongIsWrittenInParts(t *testing.T) {
 
 // TestLanesHaveWatermarksOfTheirOwn, in the same shard and at the same time.
 func TestLanesHaveWatermarksOfTheirOwn(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	live, late := fleet(1, 0, 10, 3, 3, t0), fleet(1, 0, 30, 3, 3, t0-86_400_000_000)
@@ -241,6 +247,7 @@ func TestLanesHaveWatermarksOfTheirOwn(t *testing.T) {
 
 // TestCallerThatGivesUpTakesNobodyAlong: the transaction goes on for the others.
 func TestCallerThatGivesUpTakesNobodyAlong(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	cfg := config(url)
 	cfg.Conns = 2

@@ -167,7 +167,7 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("minute retention %v: must not be longer than the aggregate retention, %v", c.MinuteRetention, c.AggregateRetention))
 	}
 	if c.Retention > 0 && c.CompressAfter >= c.Retention {
-		errs = append(errs, fmt.Errorf("compress after %v: readings are dropped after %v already", c.CompressAfter, c.Retention))
+		errs = append(errs, fmt.Errorf("compress after %v: readings are already dropped after %v", c.CompressAfter, c.Retention))
 	}
 	return errors.Join(errs...)
 }

@@ -14,7 +14,7 @@ import (
 // errUnconfirmed is a commit that this server has and a synchronous standby perhaps not.
 // PostgreSQL ends the wait for the standby at a timeout or a cancel request, keeps the
 // transaction, and answers with success and a warning.
-var errUnconfirmed = errors.New("the server has committed, but no synchronous standby has confirmed it: look at the standbys and at synchronous_standby_names")
+var errUnconfirmed = errors.New("the server has committed, but no synchronous standby has confirmed it: check the standbys and synchronous_standby_names")
 
 // unconfirmed is the key of a connection's data under which noticed leaves its mark.
 const unconfirmed = "sluice unconfirmed"
@@ -37,7 +37,7 @@ func (c *conn) commit(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("commit: %w", err)
 	case tag.String() != "COMMIT":
-		return fmt.Errorf("commit: the server answered %s", tag)
+		return fmt.Errorf("commit: the server returned %s", tag)
 	case data[unconfirmed] != nil:
 		return errUnconfirmed
 	}

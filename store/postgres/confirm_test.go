@@ -30,7 +30,8 @@ func giveUp(t *testing.T, s *pgtest.Server, how string, outcome <-chan error) er
 // a cancel request ends its wait, or nothing at all when the backend is terminated, and the rows
 // are there to be seen.
 func TestACommitWithoutItsStandbyIsNoSuccess(t *testing.T) {
-	s := pgtest.Start(t, pgtest.Options{})
+	t.Parallel()
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	standby := s.Standby(t, true)
 	s.Exec(t, s.URL("postgres"), "alter role all set client_min_messages = error")

@@ -236,7 +236,7 @@ func (db *DB) release(c *conn, kind chan struct{}, err error) {
 func (db *DB) releaseHeld(c *conn, err error) {
 	defer func() { <-db.slots }()
 	if leaked(err) && db.sessions.Swap(sessionsProved) != sessionsProved {
-		db.logger.Warn("sessions of the database are shared with others: no prepared statements and no settings of sessions are used from now on", "err", err)
+		db.logger.Warn("database sessions are shared with other clients: disabling prepared statements and session settings", "err", err)
 	}
 	if leaked(err) {
 		db.discard(c)

@@ -58,7 +58,7 @@ func (r *rowReader) Read(p []byte) (int, error) {
 		for ; part.next < part.end; part.next++ {
 			row := &b.Rows[part.next]
 			if int(row.Device) >= len(b.Devices) || int(row.Sensor) >= len(b.Sensors) {
-				return 0, fmt.Errorf("row %d of the batch names no device or sensor of its dictionaries", part.next)
+				return 0, fmt.Errorf("row %d of the batch refers to a device or sensor missing from its dictionaries", part.next)
 			}
 			device, sensor := b.Devices[row.Device], b.Sensors[row.Sensor]
 			if len(out)+rowFixed+len(device)+len(sensor) > len(p) {

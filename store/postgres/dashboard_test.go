@@ -30,6 +30,7 @@ func TestDashboardQueriesRun(t *testing.T) {
 // TestDashboardQueriesRunOnTimescale reads a hypertable and its continuous
 // aggregates, before a refresh and after it.
 func TestDashboardQueriesRunOnTimescale(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.Conns = 1
@@ -64,7 +65,7 @@ func runDashboard(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	defer conn.Close(context.Background())
-	empty := map[string]bool{"fleet: Refused rows": true, "device: Refused rows": true}
+	empty := map[string]bool{"fleet: Rejected rows": true, "device: Rejected rows": true}
 	for _, span := range []time.Duration{time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour} {
 		from := time.UnixMicro(t0).Add(-span / 2)
 		values := dashtest.Values{From: from, To: from.Add(span), Device: "sensor-00007", Sensors: []string{"temperature", "humidity"}}
@@ -105,6 +106,7 @@ func runDashboard(t *testing.T, url string) {
 
 // Only long periods and expired minutes are read from the hours, and no reading counts twice.
 func TestDashboardsChooseTheAggregate(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.MinuteRetention = 100 * day
@@ -119,7 +121,7 @@ func TestDashboardsChooseTheAggregate(t *testing.T) {
 	check := func(span time.Duration, intervals int64) {
 		t.Helper()
 		values := dashtest.Values{From: begin, To: begin.Add(span), Device: "sensor-00000", Sensors: []string{"humidity"}}
-		want := map[string]int64{"device: Readings": 6 * 72 * 4, "fleet: Readings": 6 * 72 * 4, "device: Readings of $device": intervals, "device: Lowest and highest": 2 * intervals}
+		want := map[string]int64{"device: Readings": 6 * 72 * 4, "fleet: Readings": 6 * 72 * 4, "device: Readings of $device": intervals, "device: Minimum and maximum": 2 * intervals}
 		for _, q := range dashtest.Queries(t, "../../deploy/grafana/dashboards") {
 			n, ok := want[q.Name]
 			if !ok {

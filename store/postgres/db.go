@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -221,7 +222,7 @@ func (db *DB) keep() {
 		case <-db.wake:
 		case <-time.After(pause):
 		}
-		pause = min(max(2*pause, retryMin), retryMax)
+		pause = retry.Next(pause, retryMin, retryMax)
 		if err := db.prepare(db.ctx); err != nil && db.ctx.Err() == nil {
 			db.m.connectErrors.Inc()
 			_ = db.unready(err) // it has logged it; waiting callers get it
@@ -306,7 +307,7 @@ func (db *DB) unready(err error) error {
 	db.mu.Unlock()
 	db.m.up.Set(0)
 	if news {
-		db.logger.Warn("database is not available, the log keeps the rows", "err", err)
+		db.logger.Warn("database is not available, rows are buffered in the log", "err", err)
 	}
 	return err
 }

@@ -102,7 +102,7 @@ func (db *DB) letters(ctx context.Context, sql string, args ...any) (letters []D
 type RefusedError struct{ SQLState, Reason string }
 
 func (e *RefusedError) Error() string {
-	return fmt.Sprintf("the database refuses it still: %s (SQLSTATE %s)", e.Reason, e.SQLState)
+	return fmt.Sprintf("the database still rejects it: %s (SQLSTATE %s)", e.Reason, e.SQLState)
 }
 
 // ReplayDeadLetter stores the row of a dead letter and removes the letter, in one
@@ -203,7 +203,7 @@ func replay(kind, cluster string, b []byte) (sql string, args []any, err error) 
 	}
 	var r content
 	if err := json.Unmarshal(b, &r); err != nil {
-		return "", nil, fmt.Errorf("decode the letter's content: %w", err)
+		return "", nil, fmt.Errorf("decode dead letter content: %w", err)
 	}
 	if kind == kindDevice {
 		return `insert into devices as d (device_id, attributes, first_seen, last_seen) values ($1, $2, $3, $4)
@@ -217,7 +217,7 @@ func replay(kind, cluster string, b []byte) (sql string, args []any, err error) 
 	}
 	bits, err := strconv.ParseUint(r.Bits, 16, 64)
 	if err != nil {
-		return "", nil, fmt.Errorf("decode the letter's value: %w", err)
+		return "", nil, fmt.Errorf("decode dead letter value: %w", err)
 	}
 	value := math.Float64frombits(bits)
 	if kind == kindReading {

@@ -17,6 +17,7 @@ import (
 // TestDeadLettersAreListedReplayedAndDropped: what a constraint kept out goes in,
 // bit for bit, when it is gone.
 func TestDeadLettersAreListedReplayedAndDropped(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))
@@ -85,6 +86,7 @@ func TestDeadLettersAreListedReplayedAndDropped(t *testing.T) {
 }
 
 func TestRecordOfLostRowsHasNothingToReplay(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	write(t, db, &telemetry.Batch{Shard: 4, From: 0, To: 9, Term: 1, Lost: true})
@@ -172,6 +174,7 @@ func shown(t *testing.T, l DeadLetter) (m shownMessage) {
 // TestALetterHoldsTheMessage as it was published: its id, readings that were
 // stored, digits, a truth value, attributes, and nothing of other messages.
 func TestALetterHoldsTheMessage(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))
@@ -205,6 +208,7 @@ func TestALetterHoldsTheMessage(t *testing.T) {
 // TestEveryLetterOfALongMessageFindsIt: it is stored once, listed once a page, and
 // there for as long as one of its letters is.
 func TestEveryLetterOfALongMessageFindsIt(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))
@@ -263,6 +267,7 @@ func TestEveryLetterOfALongMessageFindsIt(t *testing.T) {
 // TestABatchThatFindsNoMessagesIsTriedAgain: its rows are stored when they can be
 // told whole, never half.
 func TestABatchThatFindsNoMessagesIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))

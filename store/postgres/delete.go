@@ -81,7 +81,7 @@ func (db *DB) Followed(ctx context.Context, shard telemetry.ShardID) (upTo uint6
 		return err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("read which deletions the database has followed: %w", explain(err))
+		return 0, fmt.Errorf("read the deletions applied to the database: %w", explain(err))
 	}
 	return upTo, nil
 }

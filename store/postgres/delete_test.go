@@ -76,6 +76,7 @@ func deletedFrom(t *testing.T, db *DB, url string, old, young *telemetry.Batch, 
 }
 
 func TestDeletedDeviceLeavesTheDatabase(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	old, young, d := deletable(t, db)
@@ -95,6 +96,7 @@ func TestDeletedDeviceLeavesTheDatabase(t *testing.T) {
 
 // The database must not believe that it was emptied, and ask for all rows again.
 func TestLastDeviceMayBeDeleted(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	b := fleet(5, 0, 100, 1, 50, time.Now().UnixMicro()-3600e6)
@@ -115,6 +117,7 @@ func TestLastDeviceMayBeDeleted(t *testing.T) {
 
 // Rows in the columnstore, and what is materialised of them, go as well.
 func TestDeletedDeviceLeavesCompressedChunksAndAggregates(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.Conns = 1
@@ -150,6 +153,7 @@ func TestDeletedDeviceLeavesCompressedChunksAndAggregates(t *testing.T) {
 
 // A list that takes longer than the database stays up must come to an end all the same.
 func TestADeletionGoesOnWhereItWasInterrupted(t *testing.T) {
+	t.Parallel()
 	db := open(t, config(server(t).Database(t)))
 	write(t, db, fleet(5, 0, 9, 1, 10, time.Now().UnixMicro()-3600e6))
 	list := []telemetry.Deletion{{Device: "no text \x00", Index: 5000}}
@@ -168,6 +172,7 @@ func TestADeletionGoesOnWhereItWasInterrupted(t *testing.T) {
 
 // A device has moved from shard 4, with a long log, to shard 5, and is deleted and registered again there.
 func TestDeletionDoesNotCompareTheLogsOfShards(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db, now := open(t, config(url)), time.Now().UnixMicro()
 	const ahead = 50_000_000
@@ -195,6 +200,7 @@ func TestDeletionDoesNotCompareTheLogsOfShards(t *testing.T) {
 }
 
 func TestDeletionRemovesFindings(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db, now := open(t, config(url)), time.Now().UnixMicro()
 	b := fleet(5, 0, 200, 3, 1, now)

@@ -118,28 +118,28 @@ func explain(err error) error {
 	code := sqlState(err)
 	switch code {
 	case codePrivilege:
-		err = fmt.Errorf("%w: grant the role what docs/operations/database.md lists for a writer, or let the node be the owner of the tables", err)
+		err = fmt.Errorf("%w: grant the role the writer privileges listed in docs/guides/database.md, or make it the owner of the tables", err)
 	case codeReadOnly:
-		err = fmt.Errorf("%w: the server is a standby, name the primary or add target_session_attrs=read-write to the URL", err)
+		err = fmt.Errorf("%w: the server is a standby, connect to the primary or add target_session_attrs=read-write to the URL", err)
 	case codeUndefined, codeUndefinedCol, codeBadBinary:
-		err = fmt.Errorf("%w: the tables are not those of the migrations, restore them or use an empty database", err)
+		err = fmt.Errorf("%w: the tables do not match the migrations, restore them or use an empty database", err)
 	case codeStatement:
-		err = fmt.Errorf("%w: the server needs more than a minute for a batch, look at its load, its locks and triggers on its tables, or lower flush.rows_max", err)
+		err = fmt.Errorf("%w: the server needs more than a minute for a batch, check its load, locks and table triggers, or lower flush.rows_max", err)
 	case codePassword, codeAuthorization:
-		err = fmt.Errorf("%w: the server does not let this role in, look at its name and password in store.database and at the server's pg_hba.conf", err)
+		err = fmt.Errorf("%w: authentication failed, check the role name and password in store.database and the server's pg_hba.conf", err)
 	case codeNoDatabase:
-		err = fmt.Errorf("%w: create the database, or name the right one in store.database", err)
+		err = fmt.Errorf("%w: create the database, or correct its name in store.database", err)
 	case codeProtocol: // of a pooler, which does not do what a server does
-		err = fmt.Errorf("%w: the pooler in front of the database must keep transactions together, use pool_mode = transaction or session, or connect directly", err)
+		err = fmt.Errorf("%w: the connection pooler must support transactions, use pool_mode = transaction or session, or connect directly", err)
 	case codeConnections:
-		err = fmt.Errorf("%w: the server has no connection left, raise its max_connections (or the role's CONNECTION LIMIT) or lower store.connections of the nodes", err)
+		err = fmt.Errorf("%w: the server has no connections left, raise its max_connections (or the role's CONNECTION LIMIT) or lower store.connections on the nodes", err)
 	case codeDiskFull:
-		err = fmt.Errorf("%w: the server's disk is full, make room there", err)
+		err = fmt.Errorf("%w: the server's disk is full, free some space", err)
 	case codeMemory:
-		err = fmt.Errorf("%w: the server is out of memory, lower flush.rows_max or give it more", err)
+		err = fmt.Errorf("%w: the server is out of memory, lower flush.rows_max or add memory", err)
 	default:
 		if strings.HasPrefix(code, classResources) {
-			err = fmt.Errorf("%w: the server has no room or connection left", err)
+			err = fmt.Errorf("%w: the server is out of resources", err)
 		}
 	}
 	if passing(err) {

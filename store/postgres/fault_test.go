@@ -48,6 +48,7 @@ func settle(t *testing.T, db *DB, b *telemetry.Batch, err error) (stored bool) {
 // both directions: all of the batch is stored or nothing, and the watermark
 // tells which.
 func TestConnectionCutAnywhere(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	p := pgtest.NewProxy(t, s.Addr())
@@ -113,6 +114,7 @@ func TestConnectionCutAnywhere(t *testing.T) {
 // TestTwoLeadersOneWins lets several writers that believe they lead write the
 // same shard at once, over and over.
 func TestTwoLeadersOneWins(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	const writers = 3
 	var dbs []*DB
@@ -153,7 +155,8 @@ func TestTwoLeadersOneWins(t *testing.T) {
 // TestServerKilledWhileShardsWrite kills the whole server again and again while
 // shards write and readers read.
 func TestServerKilledWhileShardsWrite(t *testing.T) {
-	s := pgtest.Start(t, pgtest.Options{})
+	t.Parallel()
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	db := open(t, config(url))
 	ctx, stop := context.WithCancel(context.Background())
@@ -213,7 +216,8 @@ func TestServerKilledWhileShardsWrite(t *testing.T) {
 }
 
 func TestDatabaseDownAtOpen(t *testing.T) {
-	s := pgtest.Start(t, pgtest.Options{})
+	t.Parallel()
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	if err := s.Stop(); err != nil {
 		t.Fatal(err)
@@ -242,7 +246,8 @@ func TestDatabaseDownAtOpen(t *testing.T) {
 // TestPausedServerIsWaitedFor: a server that stands still for a while fails
 // nothing.
 func TestPausedServerIsWaitedFor(t *testing.T) {
-	s := pgtest.Start(t, pgtest.Options{})
+	t.Parallel()
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	db := open(t, config(s.Database(t)))
 	write(t, db, fleet(1, 0, 3, 2, 2, t0))
 	s.Pause()
@@ -267,6 +272,7 @@ func TestPausedServerIsWaitedFor(t *testing.T) {
 // TestPausedLeaderLosesItsLock: a predecessor that was stopped between its last
 // statement and its commit keeps nobody waiting for ever.
 func TestPausedLeaderLosesItsLock(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	cfg := config(url)
 	cfg.IdleTimeout = 300 * time.Millisecond
@@ -300,7 +306,8 @@ func TestPausedLeaderLosesItsLock(t *testing.T) {
 }
 
 func TestCloseEndsWhatIsUnderWay(t *testing.T) {
-	s := pgtest.Start(t, pgtest.Options{})
+	t.Parallel()
+	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	db := open(t, config(s.Database(t)))
 	write(t, db, fleet(1, 0, 3, 2, 2, t0))
 	s.Pause()
@@ -369,6 +376,7 @@ func TestDeadlockIsTriedAgain(t *testing.T) {
 // TestSerializationFailureIsTriedAgain in a database whose transactions are
 // serializable: two leaders write the same shard, over and over.
 func TestSerializationFailureIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	write(t, open(t, config(url)), fleet(99, 0, 1, 1, 1, t0))
@@ -411,6 +419,7 @@ func TestSerializationFailureIsTriedAgain(t *testing.T) {
 // TestStatementTimeoutUndoesTheBatch, and the next attempt finds the watermark
 // where it was.
 func TestStatementTimeoutUndoesTheBatch(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	cfg := config(url)

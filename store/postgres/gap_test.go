@@ -34,6 +34,7 @@ func part(shard telemetry.ShardID, lane telemetry.Lane, from, to, gapEnd uint64)
 // TestGapIsLeftAndDrained: the live edge goes in first, what it has left out
 // follows, each in one transaction with what says so, and nothing else moves them.
 func TestGapIsLeftAndDrained(t *testing.T) {
+	t.Parallel()
 	const live, backlog = telemetry.LaneLive, telemetry.LaneBacklog
 	url := server(t).Database(t)
 	db := open(t, config(url))
@@ -95,6 +96,7 @@ func TestGapIsLeftAndDrained(t *testing.T) {
 // TestGapOfTwoLeaders: of those that believe they lead, one leaves a gap, and one
 // writes each part of it.
 func TestGapOfTwoLeaders(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	dbs := []*DB{open(t, config(url)), open(t, config(url))}
 	rows := 0
@@ -144,6 +146,7 @@ func TestGapOfTwoLeaders(t *testing.T) {
 // TestRowsWithoutAGapAreWhatTheyWere: the tables of an earlier version, whose
 // watermarks have no end of a gap, are migrated and go on.
 func TestRowsWithoutAGapAreWhatTheyWere(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -74,8 +75,9 @@ func server(tb testing.TB) *pgtest.Server {
 // plainServer is the PostgreSQL of this machine, for tests that depend on partitions.
 func plainServer(tb testing.TB) *pgtest.Server {
 	tb.Helper()
+	testenv.Long(tb)
 	if _, err := pgtest.Find(); err != nil {
-		tb.Skip(err)
+		testenv.Missing(tb, "%v", err)
 	}
 	local.Do(func() { local.server, local.err = pgtest.New(pgtest.Options{}) })
 	if local.err != nil {

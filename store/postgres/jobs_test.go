@@ -65,6 +65,7 @@ func session(t *testing.T, url string, statements ...string) *pgx.Conn {
 
 // The single session of wasm changes its mode under an open connection, as a pooler's may.
 func TestSessionInRestoreModeIsRefused(t *testing.T) {
+	t.Parallel()
 	url := wasm(t)
 	cfg := config(url)
 	cfg.Conns = 1
@@ -130,7 +131,7 @@ func TestRowsInTheParentTableRaiseAnAlarm(t *testing.T) {
 	if v := testutil.ToFloat64(db.m.stranded); v != 1 {
 		t.Errorf("the metric is %v", v)
 	}
-	manual, err := os.ReadFile("../../docs/operations/database.md")
+	manual, err := os.ReadFile("../../docs/guides/database.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,6 +146,7 @@ func TestRowsInTheParentTableRaiseAnAlarm(t *testing.T) {
 }
 
 func TestJobStates(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		job   job
@@ -172,6 +174,7 @@ func TestJobStates(t *testing.T) {
 }
 
 func TestJobsThatDoNotRunRaiseAlarms(t *testing.T) {
+	t.Parallel()
 	url := timescale(t) // without a scheduler
 	cfg := config(url)
 	cfg.Conns, cfg.CompressAfter = 1, 7*day

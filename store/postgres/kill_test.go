@@ -31,7 +31,7 @@ const (
 func TestWriterProcess(t *testing.T) {
 	url := os.Getenv(writerURL)
 	if url == "" {
-		t.Skip("runs as a process of its own")
+		t.Skip("helper process of the tests that kill a writer")
 	}
 	from, err := strconv.ParseUint(os.Getenv(writerFrom), 10, 64)
 	if err != nil {
@@ -77,6 +77,7 @@ func laneBatch(kind string, from uint64) *telemetry.Batch {
 // begin to the commit; the next leader reads the watermark and goes on. Every row
 // is there once.
 func TestWriterKilledAtEveryMessageOfItsTransaction(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{plainBatch, gapBatch, backlogBatch} {
 		t.Run(kind, func(t *testing.T) { killWriter(t, kind) })
 	}

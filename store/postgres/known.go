@@ -189,7 +189,7 @@ func (db *DB) unstored(ctx context.Context, c *conn, device string, points []sto
 			there[reading{i, sensor, math.Float64bits(value)}] = true
 		})
 		if err != nil {
-			return nil, fmt.Errorf("look for readings that were sent again: %w", err)
+			return nil, fmt.Errorf("check for duplicate readings: %w", err)
 		}
 		for i, p := range part {
 			if !there[of[i]] {

@@ -26,11 +26,11 @@ func (db *DB) maintain(now time.Time) {
 	db.mu.Unlock()
 	if ours {
 		if err := db.lookAfterPartitions(db.ctx, now); err != nil && db.ctx.Err() == nil {
-			db.logger.Warn("partitions or chunks are not looked after, trying again", "err", explain(err), "in", maintainEvery)
+			db.logger.Warn("partition or chunk maintenance failed, retrying", "err", explain(err), "in", maintainEvery)
 		}
 	}
 	if err := db.expireChanges(db.ctx, now); err != nil && db.ctx.Err() == nil {
-		db.logger.Warn("old changes of attributes are not removed, trying again", "err", explain(err), "in", maintainEvery)
+		db.logger.Warn("cannot remove old attribute changes, retrying", "err", explain(err), "in", maintainEvery)
 	}
 }
 
@@ -49,7 +49,7 @@ func (db *DB) expireChanges(ctx context.Context, now time.Time) (err error) {
 		err := c.QueryRow(bounded, "select changes_expire($1, $2)", now.Add(-db.cfg.Retention), expireMax).Scan(&gone)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("remove changes of attributes older than %v: %w", db.cfg.Retention, err)
+			return fmt.Errorf("remove attribute changes older than %v: %w", db.cfg.Retention, err)
 		}
 	}
 	return nil
@@ -82,7 +82,7 @@ func (db *DB) lookAfterPartitions(ctx context.Context, now time.Time) (err error
 			return nil
 		}
 		db.m.partitionsDropped.Inc()
-		db.logger.Info("readings beyond the retention dropped", "partition", *gone, "retention", db.cfg.Retention)
+		db.logger.Info("dropped readings past their retention", "partition", *gone, "retention", db.cfg.Retention)
 		if partitioned {
 			if err := db.partitions.load(ctx, c); err != nil {
 				return err

@@ -50,27 +50,27 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		})
 	}
 	m := &metrics{
-		up:            gauge("up", "1 while the database is reachable and its schema is ours."),
+		up:            gauge("up", "1 while the database is reachable and has the expected schema."),
 		connections:   gauge("connections", "Open connections to the database."),
-		connects:      counter("connects_total", "Connections made."),
+		connects:      counter("connects_total", "Connections opened."),
 		connectErrors: counter("connect_failures_total", "Attempts to connect or migrate that failed."),
 		writes:        counter("writes_total", "Transactions committed."),
 		writeBatches: f.NewHistogram(prometheus.HistogramOpts{
-			Name: prefix + "write_batches", Help: "Batches of shards in one transaction.", Buckets: prometheus.ExponentialBuckets(1, 2, 7),
+			Name: prefix + "write_batches", Help: "Shard batches per transaction.", Buckets: prometheus.ExponentialBuckets(1, 2, 7),
 		}),
 		copyRows: f.NewHistogram(prometheus.HistogramOpts{
 			Name: prefix + "copy_rows", Help: "Rows in one COPY.", Buckets: prometheus.ExponentialBuckets(10, 4, 9), // to 655,360
 		}),
-		writeRows:    counter("written_rows_total", "Rows committed, without those refused."),
+		writeRows:    counter("written_rows_total", "Rows committed, excluding rejected rows."),
 		writeErrors:  counter("write_failures_total", "Attempts to commit a batch that failed."),
-		writeRetries: counter("write_retries_total", "Transactions repeated at once: serialization failure, deadlock, refused rows."),
+		writeRetries: counter("write_retries_total", "Transactions retried immediately after a serialization failure, a deadlock or rejected rows."),
 		writeSeconds: seconds("write_seconds", "Time to commit one transaction."),
-		conflicts:    counter("watermark_conflicts_total", "Batches refused because the watermark was elsewhere."),
+		conflicts:    counter("watermark_conflicts_total", "Batches rejected because of a watermark mismatch."),
 		deadLetters: f.NewCounterVec(prometheus.CounterOpts{
-			Name: prefix + "dead_letters_total", Help: "Rows that the database refused, by kind.",
+			Name: prefix + "dead_letters_total", Help: "Rows rejected by the database, by kind.",
 		}, []string{"kind"}),
-		partitions:        counter("partitions_created_total", "Partitions made (plain PostgreSQL)."),
-		unpartitioned:     counter("partitions_refused_total", "Times without a partition of their own: the default one takes their rows."),
+		partitions:        counter("partitions_created_total", "Partitions created (plain PostgreSQL)."),
+		unpartitioned:     counter("partitions_refused_total", "Time ranges without their own partition, whose rows go to the default partition."),
 		partitionsDropped: counter("partitions_dropped_total", "Partitions dropped because they were beyond the retention (plain PostgreSQL)."),
 		readSeconds:       seconds("read_seconds", "Time to answer one query."),
 		readPoints:        counter("read_points_total", "Points that queries returned."),

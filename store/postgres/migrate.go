@@ -106,7 +106,7 @@ func (db *DB) prepare(ctx context.Context) error {
 	if err == nil && version < schemaVersion {
 		db.discard(c)
 		if db.cfg.ManualMigrations {
-			return fmt.Errorf("schema version is %d, this program is newer and needs %d: migrate as the owner of the tables (sluice database migrate)", version, schemaVersion)
+			return fmt.Errorf("schema version is %d, but this program is newer and needs %d: migrate as the owner of the tables (sluice database migrate)", version, schemaVersion)
 		}
 		if err := db.migrate(ctx); err != nil {
 			return err
@@ -125,7 +125,7 @@ func (db *DB) prepare(ctx context.Context) error {
 	if err == nil {
 		err = db.settle(ctx, c, l)
 		if errors.Is(err, errPolicies) && !passing(err) {
-			db.logger.Warn("TimescaleDB's jobs or chunks are not what the configuration says: run sluice database migrate as the owner of the tables", "err", err)
+			db.logger.Warn("TimescaleDB's jobs or chunks do not match the configuration: run sluice database migrate as the owner of the tables", "err", err)
 			err = nil
 		}
 	}
@@ -165,7 +165,7 @@ func (db *DB) settle(ctx context.Context, c *conn, l layout) error {
 }
 
 // errPolicies marks what a node can do without, and an owner who migrates cannot.
-var errPolicies = errors.New("make TimescaleDB's jobs what the configuration says")
+var errPolicies = errors.New("configure TimescaleDB's jobs")
 
 // examine refuses servers that cannot work and returns the version of the
 // schema, 0 when there is none.
@@ -185,7 +185,7 @@ func (db *DB) examine(ctx context.Context, c *conn) (version int, err error) {
 	case encoding != "UTF8":
 		return 0, fmt.Errorf("the database is encoded as %s: create it with encoding 'UTF8'", encoding)
 	case standby:
-		return 0, errors.New("the server is a standby: name the primary or add target_session_attrs=read-write to the URL")
+		return 0, errors.New("the server is a standby: connect to the primary or add target_session_attrs=read-write to the URL")
 	case !there:
 		return 0, nil
 	}
@@ -204,10 +204,10 @@ func (db *DB) inspect(ctx context.Context, c *conn) (layout, error) {
 	err := c.QueryRow(ctx, `select relkind::text, exists (select from pg_trigger t where t.tgrelid = r.oid and t.tgname = 'ts_insert_blocker')
 		from pg_class r where oid = to_regclass('telemetry')`).Scan(&kind, &hypertable)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return 0, errors.New("table telemetry is missing although the schema version is there: restore it, or use an empty database")
+		return 0, errors.New("table telemetry is missing although a schema version is recorded: restore it, or use an empty database")
 	}
 	if err != nil {
-		return 0, fmt.Errorf("look at table telemetry: %w", err)
+		return 0, fmt.Errorf("inspect table telemetry: %w", err)
 	}
 	switch {
 	case kind == "p":
@@ -243,15 +243,15 @@ func (db *DB) announce(l layout, version int) {
 		db.logger.Info("database is ready", "telemetry", "hypertable")
 		switch {
 		case apache:
-			db.logger.Warn("this TimescaleDB is the Apache edition: readings are not compressed (store.compress_after), and minutes and hours are computed when they are asked for (store.aggregate_retention, store.aggregate_refresh); the nodes drop old chunks themselves")
+			db.logger.Warn("this TimescaleDB is the Apache edition: readings are not compressed (store.compress_after), and minute and hour aggregates are computed at query time (store.aggregate_retention, store.aggregate_refresh); the nodes drop old chunks themselves")
 		case !aggregates:
-			db.logger.Warn("no continuous aggregates to be used here: the tables were made without them (by the Apache edition), or the role may not read telemetry_1m and telemetry_1h (docs/operations/database.md); aggregates are computed from the readings")
+			db.logger.Warn("no continuous aggregates are available: the tables were created without them (by the Apache edition), or the role cannot read telemetry_1m and telemetry_1h (docs/guides/database.md); aggregates are computed from the readings")
 		}
 	case layoutPartitioned:
 		db.logger.Info("database is ready", "telemetry", "partitioned table")
-		db.logger.Warn("TimescaleDB is not installed in this database: no compression, aggregates are computed when they are asked for; plain partitions hold the readings")
+		db.logger.Warn("TimescaleDB is not installed in this database: readings are stored uncompressed in plain partitions, and aggregates are computed at query time")
 	default:
-		db.logger.Info("database is ready", "telemetry", "table or view of the user")
+		db.logger.Info("database is ready", "telemetry", "user-defined table or view")
 	}
 	if version > schemaVersion {
 		db.logger.Warn("the schema is newer than this program: a newer release has migrated it, upgrade this node", "have", version, "known", schemaVersion)
@@ -313,7 +313,7 @@ func (db *DB) migrateOne(ctx context.Context, tx pgx.Tx, table string, next func
 	}
 	// No to_regclass here: it may remember from before the lock that there is no such table.
 	if _, err := tx.Exec(ctx, fmt.Sprintf("create table if not exists %[1]s (version int4 not null); insert into %[1]s select 0 where not exists (select from %[1]s)", table)); err != nil {
-		return false, fmt.Errorf("make the schema version: %w", err)
+		return false, fmt.Errorf("create the schema version table: %w", err)
 	}
 	version := 0
 	if err := tx.QueryRow(ctx, "select version from "+table).Scan(&version); err != nil {
@@ -342,7 +342,7 @@ func (db *DB) templateData(ctx context.Context, c *pgx.Conn) (map[string]any, er
 		return nil, fmt.Errorf("find the schema: %w", err)
 	}
 	if schema == nil {
-		return nil, errors.New("the search_path names no schema that exists: create it, or correct search_path in the URL")
+		return nil, errors.New("the search_path contains no existing schema: create it, or correct search_path in the URL")
 	}
 	if !identifier.MatchString(*schema) {
 		return nil, fmt.Errorf("schema %q: use a name of lower case letters, digits and underscores", *schema)
@@ -377,7 +377,7 @@ func (db *DB) timescale(ctx context.Context, c *pgx.Conn) (string, error) {
 	if schema, _, err = extension(ctx, c); err != nil || schema != "" {
 		return schema, err // made by us, or by another node meanwhile
 	}
-	db.logger.Warn("TimescaleDB is available but cannot be used, plain partitions take its place: load it (shared_preload_libraries) and let a superuser run CREATE EXTENSION timescaledb before the tables are made", "err", failed)
+	db.logger.Warn("TimescaleDB is available but cannot be used, falling back to plain partitions: load it (shared_preload_libraries) and run CREATE EXTENSION timescaledb as a superuser before the tables are created", "err", failed)
 	return "", nil
 }
 
@@ -398,7 +398,7 @@ func extension(ctx context.Context, c *pgx.Conn) (schema string, available bool,
 		coalesce((select quote_ident(n.nspname) from pg_extension e join pg_namespace n on n.oid = e.extnamespace where e.extname = 'timescaledb'), ''),
 		exists (select from pg_available_extensions where name = 'timescaledb')`).Scan(&schema, &available)
 	if err != nil {
-		return "", false, fmt.Errorf("look for TimescaleDB: %w", err)
+		return "", false, fmt.Errorf("check for TimescaleDB: %w", err)
 	}
 	return schema, available, nil
 }

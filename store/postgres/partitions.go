@@ -192,7 +192,7 @@ func (db *DB) makePartition(ctx context.Context, c *conn, g gap) (passes bool, e
 		select telemetry_partition($1, $2) from wait`, lower, time.UnixMicro(g.to).UTC(),
 		strconv.FormatInt(min(attachWait, db.cfg.LockTimeout).Milliseconds(), 10)).Scan(&result)
 	if err != nil && sqlState(err) == "" {
-		return false, fmt.Errorf("make partition of %s: %w", lower.Format(time.DateOnly), err)
+		return false, fmt.Errorf("create partition for %s: %w", lower.Format(time.DateOnly), err)
 	}
 	if err != nil {
 		result = explain(err).Error()
@@ -204,7 +204,7 @@ func (db *DB) makePartition(ctx context.Context, c *conn, g gap) (passes bool, e
 	case "there": // another node was faster
 	default:
 		db.m.unpartitioned.Inc()
-		db.logger.Warn("no partition of its own for this time, the default partition takes the rows",
+		db.logger.Warn("no partition for this time range, using the default partition",
 			"from", lower.Format(time.DateOnly), "reason", result)
 	}
 	return passing(err), nil

@@ -51,7 +51,7 @@ func (db *DB) columnstore(ctx context.Context, c *conn, l layout) (there, ranges
 		[]string{aggregateViews[0].Name, aggregateViews[1].Name}).Scan(&n, &ranges)
 	switch {
 	case err != nil && sqlState(err) == "":
-		return false, false, fmt.Errorf("look for continuous aggregates: %w", err)
+		return false, false, fmt.Errorf("check for continuous aggregates: %w", err)
 	case err != nil:
 		return false, false, nil //nolint:nilerr // a TimescaleDB of another kind: everything works without
 	}
@@ -204,11 +204,11 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 			return err
 		}
 		if _, err := tx.Exec(ctx, noteExpired, enforced(db.cfg.Retention)); err != nil {
-			return fmt.Errorf("note which readings have expired: %w", err)
+			return fmt.Errorf("record which readings have expired: %w", err)
 		}
 		h := history{release: c.timescale}
 		if err := tx.QueryRow(ctx, selectHistory, aggregateViews[0].Name, db.cfg.Chunk).Scan(&h.keepMinutes, &h.complete, &h.longChunk); err != nil {
-			return fmt.Errorf("look at the aggregates: %w", err)
+			return fmt.Errorf("inspect aggregates: %w", err)
 		}
 		if err := db.applyJobSettings(ctx, tx, c.timescale); err != nil {
 			return err
@@ -238,10 +238,10 @@ func (db *DB) applyChunk(ctx context.Context, tx pgx.Tx, rel string, length time
 			select materialization_hypertable_schema, materialization_hypertable_name
 			from timescaledb_information.continuous_aggregates where view_schema = current_schema() and view_name = $1)`, rel, length)
 	if err != nil {
-		return fmt.Errorf("set the length of chunks of %s: %w", rel, err)
+		return fmt.Errorf("set the chunk interval of %s: %w", rel, err)
 	}
 	if tag.RowsAffected() > 0 {
-		db.logger.Info("the next chunks of telemetry have another length", "table", rel, "chunk", length)
+		db.logger.Info("chunk interval changed for new telemetry chunks", "table", rel, "chunk", length)
 	}
 	return nil
 }
@@ -269,7 +269,7 @@ func (p *policy) apply(ctx context.Context, tx pgx.Tx) error {
 		p.proc, p.rel, keys, wants, p.every.Seconds(), cmp.Or(p.config, "{}")).Scan(&same)
 	there := err == nil
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return fmt.Errorf("look at the job: %w", err)
+		return fmt.Errorf("inspect the job: %w", err)
 	}
 	if there && same && p.on || !there && !p.on {
 		return nil

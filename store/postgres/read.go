@@ -128,11 +128,11 @@ func appendPoints(ctx context.Context, c *conn, q store.Query, points []store.Po
 // decodePoint decodes the columns of selection in their binary format.
 func decodePoint(format int16, v [][]byte, names map[string]string) (store.Point, error) {
 	if format != pgx.BinaryFormatCode {
-		return store.Point{}, errors.New("the server answers in text: remove default_query_exec_mode=simple_protocol from the URL")
+		return store.Point{}, errors.New("the server returned text format: remove default_query_exec_mode=simple_protocol from the URL")
 	}
 	for i, size := range [...]int{8, 8, -1, 8, 4, 2} {
 		if v[i] == nil || size >= 0 && len(v[i]) != size {
-			return store.Point{}, fmt.Errorf("column %d of telemetry has another type than the migrations gave it, or is null", i+1)
+			return store.Point{}, fmt.Errorf("column %d of telemetry is null or does not have the type created by the migrations", i+1)
 		}
 	}
 	be := binary.BigEndian

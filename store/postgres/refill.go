@@ -43,7 +43,7 @@ func (w *writer) leaveOut(ctx context.Context) error {
 		}
 		b, err := w.missing(ctx, r.batch, all)
 		if err != nil {
-			return fmt.Errorf("look for rows that are stored: %w", err)
+			return fmt.Errorf("look up stored rows: %w", err)
 		}
 		if !b.Refill {
 			r.known += len(r.batch.Rows) - len(b.Rows)

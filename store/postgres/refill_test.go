@@ -12,6 +12,7 @@ import (
 // TestARefillBringsOnlyWhatIsMissing: of readings and changes, in a table that has some of them.
 // A refused reading still finds the message that it came in.
 func TestARefillBringsOnlyWhatIsMissing(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))

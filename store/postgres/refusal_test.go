@@ -12,6 +12,7 @@ import (
 // TestRefusedRowsAreFound: what constraints, domains and triggers of the user
 // refuse goes to dead_letters, everything else is stored, the watermark moves.
 func TestRefusedRowsAreFound(t *testing.T) {
+	t.Parallel()
 	const plausible = "alter table telemetry add constraint plausible check (value < 1000)"
 	const trigger = `create function refuse() returns trigger language plpgsql as $$ begin
 		if new.value >= 1000 then raise exception 'zu groß: %', new.value; end if; return new; end $$`
@@ -65,6 +66,7 @@ func TestRefusedRowsAreFound(t *testing.T) {
 }
 
 func TestRefusedDevicesAndAnomalies(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))
@@ -89,6 +91,7 @@ func TestRefusedDevicesAndAnomalies(t *testing.T) {
 // TestTextThatNoDatabaseTakes: the parser lets none of it through, but one row
 // of it must not stop a shard.
 func TestTextThatNoDatabaseTakes(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	b := fleet(1, 0, 1, 2, 10, t0)

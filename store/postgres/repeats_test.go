@@ -83,6 +83,7 @@ func (l *leader) send(ms []telemetry.Message) {
 // TestWhatIsSentAgainIsOneRow: whichever lane each of the readings takes, and whatever waits for its turn when the
 // question comes.
 func TestWhatIsSentAgainIsOneRow(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	for seed := range uint64(2) {
 		url := s.Database(t)

@@ -20,6 +20,7 @@ import (
 )
 
 func TestNodesMigrateAtOnce(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	var wg sync.WaitGroup
 	errs := make([]error, 5)
@@ -37,6 +38,7 @@ func TestNodesMigrateAtOnce(t *testing.T) {
 
 // TestHistoryOfAnEarlierSchemaStays when its table gets the column position.
 func TestHistoryOfAnEarlierSchemaStays(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	if err := Migrate(t.Context(), quiet(), Config{URL: url}); err != nil {
@@ -55,6 +57,7 @@ func TestHistoryOfAnEarlierSchemaStays(t *testing.T) {
 }
 
 func TestPartitionsFollowTheReadings(t *testing.T) {
+	t.Parallel()
 	url := plainServer(t).Database(t)
 	db := open(t, config(url))
 	const week = 7 * 24 * 3600 * 1_000_000
@@ -85,6 +88,7 @@ func TestPartitionsFollowTheReadings(t *testing.T) {
 // TestPartitionsAreBounded: senseless times fill the default partition, not the
 // catalogue, and the present still gets partitions.
 func TestPartitionsAreBounded(t *testing.T) {
+	t.Parallel()
 	var p partitions
 	p.count = partitionsMax - 10
 	const chunk = int64(7 * 24 * 3600 * 1_000_000)
@@ -149,6 +153,7 @@ func TestPartitionWaitsForNoDump(t *testing.T) {
 // TestPartitionsOfAnotherLength: after Config.Chunk has changed, new partitions
 // take what the old ones leave, and the default one takes nothing.
 func TestPartitionsOfAnotherLength(t *testing.T) {
+	t.Parallel()
 	url := plainServer(t).Database(t)
 	const hours = 3600 * 1_000_000
 	monday := firstMonday + floorDiv(t0-firstMonday, 168*hours)*168*hours
@@ -195,13 +200,13 @@ func grants(t *testing.T) []string {
 	if len(out) < 6 {
 		t.Fatalf("only %q in doc.go", out)
 	}
-	manual, err := os.ReadFile("../../docs/operations/database.md")
+	manual, err := os.ReadFile("../../docs/guides/database.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range out {
 		if statement, _, _ := strings.Cut(s, ";"); !strings.Contains(string(manual), "    "+statement+";") {
-			t.Errorf("docs/operations/database.md lacks %q", statement)
+			t.Errorf("docs/guides/database.md lacks %q", statement)
 		}
 	}
 	return out
@@ -256,6 +261,7 @@ func TestLeastPrivilege(t *testing.T) {
 // TestDatabaseReplacedByAnEmptyOne: the schema is made again, and the watermark
 // tells that rows are missing.
 func TestDatabaseReplacedByAnEmptyOne(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	db := open(t, config(url))
@@ -270,6 +276,7 @@ func TestDatabaseReplacedByAnEmptyOne(t *testing.T) {
 }
 
 func TestSchemaOfItsOwn(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	url := s.Database(t)
 	s.Exec(t, url, "create schema plant_7")
@@ -284,12 +291,13 @@ func TestSchemaOfItsOwn(t *testing.T) {
 }
 
 func TestServersThatCannotWork(t *testing.T) {
+	t.Parallel()
 	s := server(t)
 	s.Exec(t, s.URL("postgres"), "drop database if exists latin1", "create database latin1 encoding 'LATIN1' locale 'C' template template0")
 	for url, want := range map[string]string{
 		s.URL("latin1"):  "create it with encoding 'UTF8'",
 		s.URL("nothing"): "does not exist",
-		s.URL("postgres") + "&search_path=nowhere": "search_path names no schema",
+		s.URL("postgres") + "&search_path=nowhere": "search_path contains no existing schema",
 		"postgres://127.0.0.1:1/x":                 "connection refused",
 	} {
 		db := open(t, config(url))
@@ -301,6 +309,7 @@ func TestServersThatCannotWork(t *testing.T) {
 }
 
 func TestBadConfigurationIsRefused(t *testing.T) {
+	t.Parallel()
 	for _, url := range []string{"", "postgres://user@host:port/x", "postgres://h/db?sslmode=perhaps", "mysql://x y", "postgres://u:sesame@h:99999999/x"} {
 		_, err := Open(quiet(), nil, config(url))
 		if err == nil {
@@ -318,6 +327,7 @@ func TestBadConfigurationIsRefused(t *testing.T) {
 }
 
 func TestClusterIdMayComeLater(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	var mu sync.Mutex
 	id := ""
@@ -339,6 +349,7 @@ func TestClusterIdMayComeLater(t *testing.T) {
 
 // TestNoticesAreSaidOnce: one line names what plain PostgreSQL lacks.
 func TestNoticesAreSaidOnce(t *testing.T) {
+	t.Parallel()
 	var log bytes.Buffer
 	reg := prometheus.NewRegistry()
 	db, err := Open(slog.New(slog.NewTextHandler(&log, nil)), reg, config(plainServer(t).Database(t)))

@@ -93,7 +93,7 @@ func (db *DB) connect(ctx context.Context) (*conn, error) {
 		next := sessionsOurs
 		if shared {
 			next = sessionsShared
-			db.logger.Info("a pooler is between this node and the database: no prepared statements and no settings of sessions are used")
+			db.logger.Info("connection pooler detected: disabling prepared statements and session settings")
 		}
 		db.sessions.CompareAndSwap(known, next)
 	}
@@ -111,7 +111,7 @@ func (db *DB) greet(ctx context.Context, c *conn) (shared bool, err error) {
 		}
 	}
 	if err != nil {
-		return false, fmt.Errorf("ask the database who it is: %w", err)
+		return false, fmt.Errorf("identify the database: %w", err)
 	}
 	row := answer[0].Rows[0]
 	c.searchPath, c.identity = string(row[1]), string(row[2])
@@ -148,7 +148,7 @@ func Identity(ctx context.Context, cfg Config) (string, error) {
 }
 
 // errOther ends the use of connections after one has led somewhere else.
-var errOther = errors.New("another database answers at this address")
+var errOther = errors.New("a different database is running at this address")
 
 // dial makes a connection whose statements have our limits.
 func (db *DB) dial(ctx context.Context) (*conn, error) {

@@ -222,7 +222,7 @@ func bits(f float64) string {
 // lostLetter records that a range's rows are gone for good.
 func lostLetter(b *telemetry.Batch) letter {
 	l := newLetter(kindLost, "", map[string]any{"lane": b.Lane.String()})
-	l.batch, l.reason = b, "the database had lost these rows and the log no longer had them; an operator has accepted that"
+	l.batch, l.reason = b, "the database lost these rows and the log no longer had them; an operator accepted the loss"
 	return l
 }
 

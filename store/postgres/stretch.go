@@ -103,21 +103,21 @@ func (s *stretch) look(ctx context.Context, c *conn) error {
 	}
 	rows, err := c.Query(ctx, fmt.Sprintf(selectHoles, ranges), s.view, s.lo, s.hi)
 	if err != nil {
-		return fmt.Errorf("look what %s lacks: %w", s.view, err)
+		return fmt.Errorf("find stale ranges of %s: %w", s.view, err)
 	}
 	found, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (g gap, err error) {
 		err = r.Scan(&g.from, &g.to)
 		return gap{floorDiv(g.from, s.step) * s.step, (floorDiv(g.to, s.step) + 1) * s.step}, err
 	})
 	if err != nil {
-		return fmt.Errorf("look what %s lacks: %w", s.view, err)
+		return fmt.Errorf("find stale ranges of %s: %w", s.view, err)
 	}
 	if s.holes = joined(found); len(s.holes) == 0 {
 		return nil
 	}
 	var before *time.Time
 	if err := c.QueryRow(ctx, "select max(expired_before) from "+versionTable).Scan(&before); err != nil {
-		return fmt.Errorf("look which readings have expired: %w", err)
+		return fmt.Errorf("check which readings have expired: %w", err)
 	}
 	if before != nil {
 		s.expired = max(s.expired, before.UnixMicro())

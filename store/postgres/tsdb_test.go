@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -62,15 +63,17 @@ func runJobs(tb testing.TB, url string, kinds ...string) {
 // session: a DB uses one connection, and is closed before anyone else asks.
 func wasm(t *testing.T, environment ...string) string {
 	t.Helper()
+	testenv.Long(t)
 	const dir = "testdata/tsdb"
 	if _, err := os.Stat(dir + "/node_modules"); err != nil {
-		t.Skip("TimescaleDB as WebAssembly is not installed: run deploy/test-deps.sh")
+		testenv.Missing(t, "TimescaleDB as WebAssembly is not installed: run deploy/test-deps.sh")
 	}
 	node, err := exec.LookPath("node")
 	if err != nil {
-		t.Skip("Node.js is not installed: run deploy/test-deps.sh")
+		testenv.Missing(t, "Node.js is not installed: run deploy/test-deps.sh")
 	}
-	cmd := exec.CommandContext(t.Context(), node, "server.mjs")
+	// The optimizing compiler costs more CPU time than it saves in a test.
+	cmd := exec.CommandContext(t.Context(), node, "--liftoff-only", "server.mjs")
 	cmd.Dir, cmd.Stderr, cmd.Env = dir, os.Stderr, append(os.Environ(), environment...)
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -99,6 +102,7 @@ func wasm(t *testing.T, environment ...string) string {
 // TestTimescaleApacheEdition has no jobs, no columnstore and no continuous aggregates: the nodes
 // drop old chunks, the buckets are computed, and one line names what is not there.
 func TestTimescaleApacheEdition(t *testing.T) {
+	t.Parallel()
 	url := wasm(t, "LICENSE=apache")
 	ask[int](t, url, "create extension if not exists timescaledb")
 	if license := one[string](t, url, "show timescaledb.license"); license != "apache" {
@@ -132,6 +136,7 @@ func TestTimescaleApacheEdition(t *testing.T) {
 }
 
 func TestTimescaleHoldsAHypertable(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.Conns = 1
@@ -167,6 +172,7 @@ func TestTimescaleHoldsAHypertable(t *testing.T) {
 // jobs; buckets are exact before a refresh, after it, and while late readings
 // wait for the next one.
 func TestTimescaleKeepsAggregatesAndPolicies(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.Conns, cfg.Retention, cfg.CompressAfter = 1, 90*day, 7*day
@@ -220,6 +226,7 @@ func TestTimescaleKeepsAggregatesAndPolicies(t *testing.T) {
 // TestTimescaleBucketsAreExactDuringARefresh, or after one that was interrupted: it
 // has taken the late readings out of the lists of invalidations, and the view lacks them.
 func TestTimescaleBucketsAreExactDuringARefresh(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.Conns = 1
@@ -241,6 +248,7 @@ func TestTimescaleBucketsAreExactDuringARefresh(t *testing.T) {
 // TestTimescaleWithoutItsReadings: a dump restored without timescaledb_pre_restore() leaves the
 // watermarks whole. What a retention policy has dropped is no such loss, whoever has made it.
 func TestTimescaleWithoutItsReadings(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.Conns = 1
@@ -328,6 +336,7 @@ func changePolicies(t *testing.T, url string, cfg Config) {
 // TestTimescaleAnswersWhatOneRetentionHasLeft: buckets come from the aggregates
 // where the readings are gone, and from the readings where the aggregates are.
 func TestTimescaleAnswersWhatOneRetentionHasLeft(t *testing.T) {
+	t.Parallel()
 	const week = 7 * 24 * hour
 	url := timescale(t)
 	cfg := config(url)
@@ -372,6 +381,7 @@ func TestTimescaleAnswersWhatOneRetentionHasLeft(t *testing.T) {
 // TestTimescaleLeastPrivilege follows doc.go as TestLeastPrivilege does. The one
 // session takes the role of whoever is at work.
 func TestTimescaleLeastPrivilege(t *testing.T) {
+	t.Parallel()
 	url := wasm(t)
 	ask[int](t, url, "create extension if not exists timescaledb cascade")
 	for _, role := range []string{"sluice_owner", "sluice_writer", "sluice_reader"} {
@@ -449,6 +459,7 @@ func timescaleRefusesARow(t *testing.T, url string, db *DB) {
 // TestDirectCompressNeedsATableWithoutAggregates is why COPY does not use it: once TimescaleDB
 // compresses directly beside a continuous aggregate, it should be measured.
 func TestDirectCompressNeedsATableWithoutAggregates(t *testing.T) {
+	t.Parallel()
 	url := wasm(t)
 	cfg := config(url)
 	cfg.Conns = 1
@@ -476,9 +487,11 @@ func TestDirectCompressNeedsATableWithoutAggregates(t *testing.T) {
 // another week, the chunks stay so few that all readings of any device can be asked
 // for. The others are dead letters, which can be replayed once there is room.
 func TestTimescaleRandomClockMakesNoEndOfChunks(t *testing.T) {
+	t.Parallel()
 	url := timescale(t)
 	cfg := config(url)
 	cfg.Conns = 1
+	cfg.StatementTimeout = 10 * time.Minute // one statement creates hundreds of chunks
 	db := open(t, cfg)
 	const week = 7 * 24 * hour
 	good := fleet(5, 0, 1, 3, 3, t0)

@@ -8,6 +8,7 @@ import (
 
 // TestRowsOfEarlierVersionsCanBeRemoved by the statement of FORMAT.md, if they are there twice.
 func TestRowsOfEarlierVersionsCanBeRemoved(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("FORMAT.md")
 	if err != nil {
 		t.Fatal(err)

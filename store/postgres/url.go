@@ -14,11 +14,11 @@ import (
 // in two, and its end came out in errors as the name of a host.
 
 // errURL says what a URL should look like, and nothing of what is in it.
-var errURL = errors.New("write it as postgres://user:password@host/database, and in user, password and database the characters : / ? # [ ] @ & % as %3A %2F %3F %23 %5B %5D %40 %26 %25, a space as %20")
+var errURL = errors.New("use the form postgres://user:password@host/database; in user, password and database, encode : / ? # [ ] @ & % as %3A %2F %3F %23 %5B %5D %40 %26 %25, a space as %20")
 
 // errParameter takes the place of the server's answer, which repeats what it does not know: maybe
 // a part of a password.
-var errParameter = errors.New("the server, or a pooler before it, refuses a parameter of the database's URL: give it to the role instead (alter role NAME set search_path = SCHEMA); or it is a part of a password with & or a space in it: write %26 and %20")
+var errParameter = errors.New("the server or its pooler rejects a parameter of the database URL: set it on the role instead (alter role NAME set search_path = SCHEMA); if it is part of a password containing & or a space, write %26 and %20")
 
 // hostsOnly is the part in front of a database or parameters.
 var hostsOnly = regexp.MustCompile(`^(?:[\w.%-]*|\[[0-9A-Fa-f:.]+(?:%[\w.%-]+)?\])(?::\d*)?(?:,(?:[\w.%-]*|\[[0-9A-Fa-f:.]+(?:%[\w.%-]+)?\])(?::\d*)?)*$`)

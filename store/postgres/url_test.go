@@ -11,6 +11,7 @@ import (
 // TestPasswordStaysWhole: a password that was written into the URL as it is either works, or is
 // refused; no piece of it becomes a host, a parameter or a word of an error, and none is shown.
 func TestPasswordStaysWhole(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		// Words of lower-case letters do not occur in what we say.
 		password := strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"qzx", "jqv", "7", "@", "/", "#", "%", ":", "?", "&", "=", "+", " ", "[", "]", "%40", "%zz", "`", "'", "://", ","}), 1, 9).Draw(t, "password"), "")
@@ -43,6 +44,7 @@ func TestPasswordStaysWhole(t *testing.T) {
 }
 
 func TestURLsThatWorkedGoOnWorking(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]string{
 		"postgres://u:p@h:5433/d?search_path=x":                    "u p h d x",
 		"postgresql://h/d?user=u&password=p%26q":                   "u p&q h d ",

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/mutate"
+	"github.com/sluice-iot/sluice/internal/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -67,13 +67,7 @@ func answerAll(group []*request, err error) {
 
 // pause waits 5 to 10 ms after the first attempt, twice as long after each other.
 func pause(ctx context.Context, attempt int) error {
-	d := 5 * time.Millisecond << (attempt - 1)
-	select {
-	case <-time.After(d + rand.N(d)):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return retry.Sleep(ctx, retry.Jitter(retry.Delay(attempt-1, 10*time.Millisecond, retryMax)))
 }
 
 func (db *DB) committed(w *writer, took time.Duration) {
@@ -99,7 +93,7 @@ func (db *DB) committed(w *writer, took time.Duration) {
 	}
 	if len(w.letters) > 0 {
 		b := w.letters[0].batch
-		db.logger.Warn("the database refused rows, or has lost some: they are in dead_letters", "shard", b.Shard, "rows", len(w.letters),
+		db.logger.Warn("the database rejected or lost rows: see dead_letters", "shard", b.Shard, "rows", len(w.letters),
 			"from", b.From, "to", b.To, "err", w.letters[0].reason)
 	}
 }
@@ -273,7 +267,7 @@ func (w *writer) copyRows(ctx context.Context, lo, hi int) error {
 	}
 	if n := tag.RowsAffected(); n != int64(hi-lo) {
 		// A trigger that drops rows would otherwise go unnoticed for ever.
-		w.db.logger.Warn("the database took fewer rows than it was given: a trigger drops them", "shard", w.requests[0].batch.Shard, "given", hi-lo, "taken", n)
+		w.db.logger.Warn("the database stored fewer rows than were sent: a trigger is dropping them", "shard", w.requests[0].batch.Shard, "given", hi-lo, "taken", n)
 	}
 	return nil
 }

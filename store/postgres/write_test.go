@@ -11,6 +11,7 @@ import (
 )
 
 func TestWriteAndReadBack(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	first, second := fleet(5, 0, 40, 20, 30, t0), fleet(5, 40, 90, 20, 30, t0+30_000_000)
@@ -51,6 +52,7 @@ func TestWriteAndReadBack(t *testing.T) {
 // TestRepeatedWriteStoresNothing: the answer to a write may be lost, and then
 // the leader or its successor writes the same range again.
 func TestRepeatedWriteStoresNothing(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	b := fleet(1, 0, 10, 3, 5, t0)
@@ -74,6 +76,7 @@ func TestRepeatedWriteStoresNothing(t *testing.T) {
 }
 
 func TestLowerTermIsRefused(t *testing.T) {
+	t.Parallel()
 	db := open(t, config(server(t).Database(t)))
 	b := fleet(1, 0, 10, 1, 1, t0)
 	b.Term = 7
@@ -89,6 +92,7 @@ func TestLowerTermIsRefused(t *testing.T) {
 
 // TestValuesRoundTrip writes every kind of double, time and text there is.
 func TestValuesRoundTrip(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	values := []float64{0, math.Copysign(0, -1), 1, -1, math.MaxFloat64, -math.MaxFloat64, math.SmallestNonzeroFloat64, -math.SmallestNonzeroFloat64,
@@ -126,6 +130,7 @@ func TestValuesRoundTrip(t *testing.T) {
 // TestRepeatedReadingsComeOnce: repeats that came too late to be recognised are rows,
 // but no points, in either order and on whichever page.
 func TestRepeatedReadingsComeOnce(t *testing.T) {
+	t.Parallel()
 	db := open(t, config(server(t).Database(t)))
 	first, again := fleet(1, 0, 10, 2, 8, t0), fleet(1, 10, 20, 2, 8, t0)
 	for i := range again.Rows {
@@ -160,6 +165,7 @@ func pages(t *testing.T, db *DB, q store.Query, want []store.Point, limit int) {
 }
 
 func TestEmptyBatchMovesTheWatermark(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	write(t, db, &telemetry.Batch{Shard: 3, From: 0, To: 5, Term: 1, Updates: []telemetry.DeviceUpdate{{Device: "d", FirstSeen: 5, LastSeen: 9}}})
@@ -173,6 +179,7 @@ func TestEmptyBatchMovesTheWatermark(t *testing.T) {
 }
 
 func TestDevicesAndAnomaliesKeepTheirLastState(t *testing.T) {
+	t.Parallel()
 	url := server(t).Database(t)
 	db := open(t, config(url))
 	b := &telemetry.Batch{Shard: 3, From: 0, To: 5, Term: 1,

@@ -10,10 +10,11 @@ import (
 )
 
 // Block is a decoded block. The zero value is ready for Decode. All strings and
-// byte slices in it, except Origin, point into memory that the next Decode
+// byte slices in it, except origins, point into memory that the next Decode
 // overwrites: use Clone or strings.Clone for what must live longer.
 type Block struct {
-	Header
+	Header              // without Origin, Epoch and Seq if the block is merged
+	Parts      []Part   // exactly one, unless the block is merged
 	Devices    []string // distinct
 	Sensors    []string // distinct; a few may have no reading
 	Keys       []string // of attributes, distinct
@@ -27,6 +28,7 @@ type Block struct {
 	format  []byte // and those that are made from numbers
 	decoder *zstd.Decoder
 	series  seriesDecoder
+	origins map[string]string // see intern
 
 	// Scratch of Decode; the first three are per message.
 	device, flags, receive []int64
@@ -98,7 +100,7 @@ func (b *Block) Message(i int, m *telemetry.Message) {
 // Clone returns a copy that shares no memory with b.
 func (b *Block) Clone() *Block {
 	c := &Block{
-		Header: b.Header, Devices: cloneStrings(b.Devices), Sensors: cloneStrings(b.Sensors),
+		Header: b.Header, Parts: slices.Clone(b.Parts), Devices: cloneStrings(b.Devices), Sensors: cloneStrings(b.Sensors),
 		Keys: cloneStrings(b.Keys), Values: cloneStrings(b.Values), Messages: slices.Clone(b.Messages),
 		Readings: slices.Clone(b.Readings), Attributes: slices.Clone(b.Attributes),
 	}

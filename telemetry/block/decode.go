@@ -38,8 +38,7 @@ func (b *Block) Names(data []byte, device string) (bool, error) {
 // open checks the block, reads its header and finds its columns.
 func (b *Block) open(data []byte, columns *[columnQuarantine + 1][]byte) error {
 	r := newReader(data)
-	h, origin, err := r.header()
-	if err != nil {
+	if err := b.readHeader(r); err != nil {
 		return err
 	}
 	if r.Len() < 4 {
@@ -49,14 +48,9 @@ func (b *Block) open(data []byte, columns *[columnQuarantine + 1][]byte) error {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return fmt.Errorf("%w: checksum", ErrCorrupt)
 	}
-	if b.Origin != string(origin) {
-		b.Origin = string(origin)
-	}
-	h.Origin = b.Origin
-	b.Header = h
 	r = newReader(r.Bytes(r.Len() - 4))
 	if !r.directory(columns) {
-		return fmt.Errorf("%w: directory of columns", ErrCorrupt)
+		return fmt.Errorf("%w: column directory", ErrCorrupt)
 	}
 	return nil
 }

@@ -59,9 +59,12 @@ func (b *Builder) Append(dst []byte, h Header) ([]byte, error) {
 	if err := b.check(&h); err != nil {
 		return dst, err
 	}
-	from := len(dst)
 	h.Messages = uint32(b.Len())
-	dst = h.append(dst)
+	return b.appendColumns(h.append(dst), len(dst))
+}
+
+// appendColumns completes a block whose header is dst[from:].
+func (b *Builder) appendColumns(dst []byte, from int) ([]byte, error) {
 	s := &b.scratch
 	b.numberDevices()
 	numbered := b.splitDevices()

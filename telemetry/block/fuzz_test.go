@@ -22,6 +22,11 @@ func FuzzDecode(f *testing.F) {
 	mixed[1].Nulls, mixed[1].Dup, mixed[1].Readings[0].Value = 3, telemetry.DupKey{1}, telemetry.Value{Kind: telemetry.KindInt64, Mantissa: 7}
 	data := encode(f, b, mixed)
 	f.Add(data[:len(data)-4])
+	merged, err := NewMerger().Merge(nil, [][]byte{data, data})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(merged[:len(merged)-4])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		data := binary.LittleEndian.AppendUint32(body[:len(body):len(body)], crc32.Checksum(body, castagnoli))
 		var d Block

@@ -30,8 +30,8 @@ const (
 // Errors of this package.
 var (
 	ErrCorrupt  = errors.New("block is corrupt")
-	ErrVersion  = errors.New("block has a format version that this program does not know")
-	ErrTooLarge = errors.New("block is over a limit")
+	ErrVersion  = errors.New("unsupported block format version")
+	ErrTooLarge = errors.New("block exceeds a limit")
 )
 
 // Header is the uncompressed beginning of a block: who sent it and as which.
@@ -44,10 +44,15 @@ type Header struct {
 	Messages  uint32 // set by Append
 }
 
-func (h *Header) append(dst []byte) []byte {
-	dst = append(dst, EntryKind, Version)
+func (h *Header) append(dst []byte) []byte { return h.appendIdentity(h.appendShard(dst, Version)) }
+
+func (h *Header) appendShard(dst []byte, version byte) []byte {
+	dst = append(dst, EntryKind, version)
 	dst = binary.AppendUvarint(dst, uint64(h.Namespace))
-	dst = binary.AppendUvarint(dst, uint64(h.Shard))
+	return binary.AppendUvarint(dst, uint64(h.Shard))
+}
+
+func (h *Header) appendIdentity(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, h.Epoch)
 	dst = binary.AppendUvarint(dst, h.Seq)
 	dst = binary.AppendUvarint(dst, uint64(h.Messages))
@@ -56,7 +61,7 @@ func (h *Header) append(dst []byte) []byte {
 }
 
 // ParseHeader reads the header alone; the rest of data is not looked at and not
-// verified. Origin is the only allocation.
+// verified. Origin is the only allocation. A merged block has no single header: the error is ErrVersion.
 func ParseHeader(data []byte) (Header, error) {
 	r := newReader(data)
 	h, origin, err := r.header()
@@ -69,24 +74,35 @@ func ParseHeader(data []byte) (Header, error) {
 
 // header reads all but Origin, which it returns as part of the input.
 func (r *reader) header() (Header, []byte, error) {
-	if r.Len() < 2 || r.Byte() != EntryKind {
-		return Header{}, nil, fmt.Errorf("%w: it does not begin like a block", ErrCorrupt)
+	if IsMerged(r.Rest()) {
+		return Header{}, nil, fmt.Errorf("%w: the block is merged", ErrVersion)
 	}
-	if v := r.Byte(); v != Version {
-		return Header{}, nil, fmt.Errorf("%w: %w", ErrVersion, format.Check("it", v, Version, Version))
+	h, err := r.shard()
+	if err != nil {
+		return Header{}, nil, err
 	}
-	h := Header{
-		Namespace: uint32(r.uvarint(1<<32 - 1)),
-		Shard:     telemetry.ShardID(r.uvarint(1<<32 - 1)),
-		Epoch:     r.uvarint(1<<64 - 1),
-		Seq:       r.uvarint(1<<64 - 1),
-		Messages:  uint32(r.uvarint(MessagesMax)),
-	}
-	origin := r.Bytes(int(r.Byte()))
+	origin := r.identity(&h)
 	if r.Err() != nil {
 		return Header{}, nil, fmt.Errorf("%w: header", ErrCorrupt)
 	}
 	return h, origin, nil
+}
+
+// shard reads the output of appendShard.
+func (r *reader) shard() (Header, error) {
+	if r.Len() < 2 || r.Byte() != EntryKind {
+		return Header{}, fmt.Errorf("%w: wrong magic bytes", ErrCorrupt)
+	}
+	if v := r.Byte(); v != Version && v != VersionMerged {
+		return Header{}, fmt.Errorf("%w: %w", ErrVersion, format.Check("it", v, Version, VersionMerged))
+	}
+	return Header{Namespace: uint32(r.uvarint(1<<32 - 1)), Shard: telemetry.ShardID(r.uvarint(1<<32 - 1))}, nil
+}
+
+// identity reads the output of appendIdentity. The origin is part of the input.
+func (r *reader) identity(h *Header) (origin []byte) {
+	h.Epoch, h.Seq, h.Messages = r.uvarint(1<<64-1), r.uvarint(1<<64-1), uint32(r.uvarint(MessagesMax))
+	return r.Bytes(int(r.Byte()))
 }
 
 // Renumber returns a copy of a block with another Seq. data must come from Append.

@@ -26,7 +26,7 @@ func appendText(dst, text []byte, encoder **zstd.Encoder) ([]byte, error) {
 			e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 				zstd.WithEncoderCRC(false), zstd.WithAllLitEntropyCompression(true), zstd.WithLowerEncoderMem(true))
 			if err != nil {
-				return nil, fmt.Errorf("make compressor: %w", err)
+				return nil, fmt.Errorf("create compressor: %w", err)
 			}
 			*encoder = e
 		}
@@ -61,7 +61,7 @@ func readText(body, buf []byte, decoder **zstd.Decoder) ([]byte, error) {
 		if *decoder == nil {
 			d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(TextBytesMax))
 			if err != nil {
-				return nil, fmt.Errorf("make decompressor: %w", err)
+				return nil, fmt.Errorf("create decompressor: %w", err)
 			}
 			*decoder = d
 		}

@@ -26,7 +26,7 @@ var precisions = map[string]time.Duration{
 func ParsePrecision(s string) (Precision, error) {
 	p, ok := precisions[s]
 	if !ok {
-		return 0, fmt.Errorf("precision %q is not known: use ns, us, ms, s, m or h", s)
+		return 0, fmt.Errorf("unknown precision %q: use ns, us, ms, s, m or h", s)
 	}
 	return Precision(p), nil
 }

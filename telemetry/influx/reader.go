@@ -196,7 +196,7 @@ func (r *Reader) parse(text []byte) error {
 		r.namer.Label(key, value)
 	}
 	if key := r.namer.Repeated(); key != "" {
-		return fmt.Errorf("tag %q is there twice", key)
+		return fmt.Errorf("duplicate tag %q", key)
 	}
 	r.fields = r.fields[:0]
 	for {
@@ -217,7 +217,7 @@ func (r *Reader) parse(text []byte) error {
 	if stamp != nil {
 		t, err := strconv.ParseInt(string(stamp), 10, 64)
 		if err != nil {
-			return fmt.Errorf("time %q is no whole number of 64 bits", stamp)
+			return fmt.Errorf("time %q is not a 64-bit integer", stamp)
 		}
 		if at, err = r.precision.micros(t); err != nil {
 			return err

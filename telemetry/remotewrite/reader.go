@@ -80,8 +80,8 @@ func NewReader(request []byte, version Version, rule series.Rule) *Reader {
 
 // Errors of Next, for which a request will never be accepted.
 var (
-	ErrMalformed = errors.New("the request is not the protobuf message that its Content-Type names")
-	ErrTooWide   = fmt.Errorf("more than %d symbols or %d labels of one series", symbolsMax, labelsMax)
+	ErrMalformed = errors.New("the request body is not the protobuf message specified by its Content-Type")
+	ErrTooWide   = fmt.Errorf("more than %d symbols, or more than %d labels in one series", symbolsMax, labelsMax)
 )
 
 // Rejected lists what was not acceptable so far, the first 100.
@@ -217,11 +217,11 @@ func (r *Reader) series(b []byte) error {
 	}
 	metric := r.name("")
 	if len(metric) == 0 {
-		r.reject(values, "it has no label __name__")
+		r.reject(values, "missing label __name__")
 		return nil
 	}
 	if key := r.namer.Repeated(); key != "" {
-		r.reject(values, "%s has the label %s twice", metric, key)
+		r.reject(values, "%s has duplicate label %s", metric, key)
 		return nil
 	}
 	return fields(b, func(num protowire.Number, _ uint64, value []byte) error {

@@ -34,10 +34,10 @@ func JSON(b *telemetry.Builder, device string, pack []byte, received int64) erro
 	d.UseNumber()
 	var records []record
 	if err := d.Decode(&records); err != nil {
-		return fmt.Errorf("no SenML, which is an array of records: %w", err)
+		return fmt.Errorf("invalid SenML, expected an array of records: %w", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("no SenML: something follows the array of records")
+		return errors.New("invalid SenML: trailing data after the array of records")
 	}
 	return resolve(b, device, records, received)
 }
@@ -46,7 +46,7 @@ func JSON(b *telemetry.Builder, device string, pack []byte, received int64) erro
 func CBOR(b *telemetry.Builder, device string, pack []byte, received int64) error {
 	var maps []map[any]any
 	if err := cbor.Unmarshal(pack, &maps); err != nil {
-		return fmt.Errorf("no SenML in CBOR, which is an array of maps: %w", err)
+		return fmt.Errorf("invalid SenML CBOR, expected an array of maps: %w", err)
 	}
 	records := make([]record, len(maps))
 	for i, m := range maps {
@@ -77,10 +77,10 @@ func labelOf(key any) (string, error) {
 	case uint64:
 		n = int64(min(k, math.MaxInt64))
 	default:
-		return "", fmt.Errorf("a label is a %T, not a number or a text", key)
+		return "", fmt.Errorf("a label is a %T, not a number or a string", key)
 	}
 	if n < firstLabel || n >= int64(len(labels))+firstLabel {
-		return "", fmt.Errorf("there is no label %d", n)
+		return "", fmt.Errorf("unknown label %d", n)
 	}
 	return labels[n-firstLabel], nil
 }

@@ -17,7 +17,7 @@ func (r *resolver) place(base, name string) (device, sensor string, err error) {
 	device, sensor = split(base, name)
 	switch {
 	case r.device == "" && device == "":
-		return "", "", fmt.Errorf("name %q names no device: put the device into bn, as in \"bn\":\"sensor-001:\"", base+name)
+		return "", "", fmt.Errorf("name %q does not identify a device: put the device in bn, as in \"bn\":\"sensor-001:\"", base+name)
 	case r.device == "":
 		device = telemetry.DeviceIDOf(device)
 		if !telemetry.ValidDeviceID(device) {
@@ -27,7 +27,7 @@ func (r *resolver) place(base, name string) (device, sensor string, err error) {
 	case device == "" || device == r.device:
 	case strings.HasPrefix(device, urn):
 		if r.urn != "" && r.urn != device {
-			return "", "", fmt.Errorf("the topic stands for device %s alone, but the pack is about %s and %s: use a topic without a device", r.device, r.urn, device)
+			return "", "", fmt.Errorf("the topic is for device %s only, but the pack contains %s and %s: use a topic without a device", r.device, r.urn, device)
 		}
 		r.urn = device
 	case sensor == "":

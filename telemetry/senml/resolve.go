@@ -94,7 +94,7 @@ func (r *resolver) add(fields record) error {
 func (r *resolver) rebase(f *reader) {
 	var version float64
 	if f.number("bver", &version) && version > versionMax {
-		f.fail("bver is %g: versions up to %d are known", version, versionMax)
+		f.fail("bver is %g: versions up to %d are supported", version, versionMax)
 	}
 	f.text("bn", &r.base.name)
 	f.text("bu", &r.base.unit)
@@ -103,7 +103,7 @@ func (r *resolver) rebase(f *reader) {
 	r.base.hasSum = f.number("bs", &r.base.sum) || r.base.hasSum
 	for label := range f.record {
 		if strings.HasSuffix(label, "_") {
-			f.fail("field %q must be understood by whoever reads the pack, and is not known", label)
+			f.fail("unsupported must-understand field %q", label)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func moment(seconds float64, now int64) (int64, error) {
 	us := int64(math.Round(seconds * 1e6))
 	switch {
 	case !(math.Abs(seconds) < timeMax):
-		return 0, fmt.Errorf("time %g is too far away: SenML counts in seconds", seconds)
+		return 0, fmt.Errorf("time %g is out of range: SenML times are in seconds", seconds)
 	case seconds >= absoluteMin:
 		return us, nil
 	case us == 0:
@@ -142,7 +142,7 @@ func (r *reader) text(label string, into *string) bool {
 	}
 	text, ok := v.(string)
 	if !ok {
-		r.fail("%s is no text", label)
+		r.fail("%s is not a string", label)
 	}
 	*into = text
 	return true
@@ -155,7 +155,7 @@ func (r *reader) number(label string, into *float64) bool {
 	}
 	f, _, ok := number(v)
 	if !ok {
-		r.fail("%s is no number", label)
+		r.fail("%s is not a number", label)
 	}
 	*into = f
 	return true
@@ -183,7 +183,7 @@ func (r *reader) value(base float64) (out value) {
 			continue
 		}
 		if out.kind != none {
-			r.fail("several values: give each a record")
+			r.fail("several values: use one record per value")
 		}
 		out = value{kind: attribute}
 		switch label {
@@ -205,7 +205,7 @@ func (r *reader) value(base float64) (out value) {
 			out.text, ok = data(v)
 		}
 		if !ok {
-			r.fail("%s has a value of another kind: v is a number, vb true or false, vs a text, vd data", label)
+			r.fail("%s has the wrong type: v must be a number, vb a boolean, vs a string, vd data", label)
 		}
 	}
 	return out

@@ -56,16 +56,16 @@ func TestPacks(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	for pack, want := range map[string]string{
 		`{"n":"a","v":1}`:                                            "an array of records",
-		`[{"bn":"m:","n":"a","v":1}] x`:                              "follows the array",
-		`[{"bn":"m:","n":"a","v":1,"wait_":1}]`:                      `record 1: field "wait_" must be understood`,
+		`[{"bn":"m:","n":"a","v":1}] x`:                              "trailing data after the array",
+		`[{"bn":"m:","n":"a","v":1,"wait_":1}]`:                      `record 1: unsupported must-understand field "wait_"`,
 		`[{"bn":"m:","bver":11,"n":"a","v":1}]`:                      "versions up to 10",
 		`[{"bn":"m:","n":"a","v":1},{"n":"b"}]`:                      "record 2: no value",
 		`[{"bn":"m:","n":"a","v":1,"vb":true}]`:                      "several values",
-		`[{"bn":"m:","n":"a","v":"1"}]`:                              "of another kind",
-		`[{"bn":"m:","n":"a","v":1e999}]`:                            "of another kind",
-		`[{"bn":"m:","n":7,"v":1}]`:                                  "n is no text",
-		`[{"bn":"m:","n":"a","t":1769181900000,"v":1}]`:              "counts in seconds",
-		`[{"n":"temperature","v":1}]`:                                "names no device",
+		`[{"bn":"m:","n":"a","v":"1"}]`:                              "has the wrong type",
+		`[{"bn":"m:","n":"a","v":1e999}]`:                            "has the wrong type",
+		`[{"bn":"m:","n":7,"v":1}]`:                                  "n is not a string",
+		`[{"bn":"m:","n":"a","t":1769181900000,"v":1}]`:              "times are in seconds",
+		`[{"n":"temperature","v":1}]`:                                "does not identify a device",
 		`[{"bn":"` + strings.Repeat("m", 129) + `:","n":"a","v":1}]`: "too long",
 	} {
 		var b telemetry.Builder
@@ -75,7 +75,7 @@ func TestRefusals(t *testing.T) {
 	}
 	var b telemetry.Builder
 	two := `[{"bn":"urn:dev:mac:0024befffe804ff1:","n":"a","v":1},{"bn":"urn:dev:mac:0024befffe804ff2:","n":"a","v":1}]`
-	if err := JSON(&b, "gw", []byte(two), received); err == nil || !strings.Contains(err.Error(), "gw alone") {
+	if err := JSON(&b, "gw", []byte(two), received); err == nil || !strings.Contains(err.Error(), "gw only") {
 		t.Errorf("two devices on the topic of one: %v", err)
 	}
 }

@@ -282,7 +282,7 @@ func (d *device) completeOne(m *metric) error {
 // unknown is why a payload cannot be read.
 func (d *device) unknown(what string) error {
 	if d.full {
-		return fmt.Errorf("%s is not known: this node remembers the metrics of as many edge nodes as it may, connect some to other nodes", what)
+		return fmt.Errorf("%s is unknown: this node has reached its limit of tracked edge nodes, connect some to other nodes", what)
 	}
-	return fmt.Errorf("%s is not known: the birth that says it did not arrive on this connection, and the edge node was asked to repeat it", what)
+	return fmt.Errorf("%s is unknown: the birth message that defines it did not arrive on this connection, so a rebirth was requested", what)
 }

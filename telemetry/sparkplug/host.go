@@ -58,17 +58,17 @@ func (h *Host) Decode(m *Message, out *telemetry.Builder) error {
 		if a.kind == "NCMD" || a.kind == "DCMD" {
 			return nil
 		}
-		return fmt.Errorf("topic %s: there is no message type %s", m.Topic, a.kind)
+		return fmt.Errorf("topic %s: unknown message type %s", m.Topic, a.kind)
 	}
 	id := m.Device
 	if id == "" {
 		if id = a.id(); !telemetry.ValidDeviceID(id) {
-			return fmt.Errorf("device id %s, made of the topic, is too long or has an empty part", id)
+			return fmt.Errorf("device id %s, derived from the topic, is too long or has an empty part", id)
 		}
 	}
 	p, err := parsePayload(m.Payload)
 	if err != nil {
-		return fmt.Errorf("no Sparkplug B payload: %w", err)
+		return fmt.Errorf("invalid Sparkplug B payload: %w", err)
 	}
 	if a.kind == "NDEATH" && m.Received != 0 {
 		h.dropStale(&a)

@@ -90,7 +90,7 @@ func TestUnknownAliasesAskForABirth(t *testing.T) {
 	}
 	refuse := func(when string, births int) {
 		t.Helper()
-		if err := decode("DDATA", "edge"); err == nil || !strings.Contains(err.Error(), "alias 10 is not known") || b.Count() > 0 || *count != births {
+		if err := decode("DDATA", "edge"); err == nil || !strings.Contains(err.Error(), "alias 10 is unknown") || b.Count() > 0 || *count != births {
 			t.Errorf("%s: error %v, %d messages, %d births asked for, want %d", when, err, b.Count(), *count, births)
 		}
 	}
@@ -203,9 +203,9 @@ func TestTopics(t *testing.T) {
 		"spBv1.0/g/NDATA":                             "not of the form",
 		"spBv1.0/g/NDATA/e/d":                         "not of the form",
 		"spBv1.0/g/DDATA/e":                           "not of the form",
-		"spBv1.0/g/NEWS/e":                            "no message type NEWS",
+		"spBv1.0/g/NEWS/e":                            "unknown message type NEWS",
 		"spBv1.0/g/NDATA/" + strings.Repeat("e", 128): "too long",
-		"spBv1.0/g/NDATA/e":                           "no Sparkplug B payload",
+		"spBv1.0/g/NDATA/e":                           "invalid Sparkplug B payload",
 	} {
 		var b telemetry.Builder
 		err := h.Decode(&Message{Topic: topic, Payload: []byte("{}"), Received: received}, &b)
@@ -236,7 +236,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	before := h.bytes
 	h.bytes = bytesMax // as if there were many
-	if err := born("second", received+second); err == nil || !strings.Contains(err.Error(), "as it may") {
+	if err := born("second", received+second); err == nil || !strings.Contains(err.Error(), "reached its limit") {
 		t.Errorf("no room: %v", err)
 	}
 	if err := born("third", received+2*silentMax); err != nil {

@@ -53,7 +53,7 @@ type Exporter struct {
 // New returns an Exporter for a valid configuration. It sends nothing before Run.
 func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config) *Exporter {
 	spans := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "sluice_trace_spans_total", Help: "Spans that the collector has taken (sent), has not taken (failed), or that found no room on their way (dropped).",
+		Name: "sluice_trace_spans_total", Help: "Spans exported to the collector, by result: sent, failed, or dropped because the queue was full.",
 	}, []string{obs.KeyOutcome})
 	reg.MustRegister(spans)
 	return &Exporter{
@@ -185,7 +185,7 @@ func (e *Exporter) send(ctx context.Context) {
 		var err error
 		if lost, err = e.post(ctx); err != nil {
 			e.down = lost == n
-			e.logger.Warn("spans are lost: see trace.endpoint and trace.headers", "err", err)
+			e.logger.Warn("cannot export spans: check trace.endpoint and trace.headers", "err", err)
 		}
 	}
 	e.sent.Add(float64(n - lost))

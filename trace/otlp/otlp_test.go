@@ -89,7 +89,7 @@ func TestWhatACollectorDoesNotTakeIsCountedAndSaid(t *testing.T) {
 		said      string
 	}{
 		"wrong token": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }, 4, "401"},
-		"web page":    {func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>") }, 4, "no collector"},
+		"web page":    {func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>") }, 4, "not a collector"},
 		"redirect":    {func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/login", http.StatusFound) }, 4, "302"},
 		"no HTTP":     {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 4, "4318"},
 		"some":        {func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("\x0a\x07\x08\x01\x12\x03old")) }, 1, "old"},

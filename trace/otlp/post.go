@@ -15,6 +15,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
@@ -36,7 +38,7 @@ type Config struct {
 func (c *Config) Validate() error {
 	var errs []error
 	if u, err := url.Parse(c.Endpoint); err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
-		errs = append(errs, errors.New("endpoint is no http or https URL: use that of OTLP over HTTP, such as http://collector:4318"))
+		errs = append(errs, errors.New("endpoint is not an http or https URL: use the OTLP/HTTP endpoint, such as http://collector:4318"))
 	}
 	for i, h := range c.Headers {
 		if name, value, ok := strings.Cut(h, "="); !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
@@ -61,7 +63,7 @@ func (e *Exporter) post(ctx context.Context) (lost int, err error) {
 		return len(e.batch), fmt.Errorf("encode spans: %w", err)
 	}
 	if !e.wait(ctx, 0) {
-		return len(e.batch), fmt.Errorf("the collector has asked for no requests until %s", e.notBefore.UTC().Format(time.RFC3339))
+		return len(e.batch), fmt.Errorf("rate limited by the collector until %s", e.notBefore.UTC().Format(time.RFC3339))
 	}
 	answer, again, err := e.attempt(ctx, body)
 	if again && e.wait(ctx, retryAfter) {
@@ -72,7 +74,7 @@ func (e *Exporter) post(ctx context.Context) (lost int, err error) {
 	}
 	partial := field(answer, 1)
 	if n, _ := protowire.ConsumeVarint(field(partial, 1)); n > 0 {
-		return int(min(n, uint64(len(e.batch)))), fmt.Errorf("the collector rejects some: %q", field(partial, 2))
+		return int(min(n, uint64(len(e.batch)))), fmt.Errorf("the collector rejected some spans: %q", field(partial, 2))
 	}
 	return 0, nil
 }
@@ -82,12 +84,7 @@ func (e *Exporter) wait(ctx context.Context, pause time.Duration) bool {
 	if pause = max(pause, time.Until(e.notBefore)); pause == 0 || pause > throttleWaitMax {
 		return pause == 0
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(pause):
-		return true
-	}
+	return retry.Wait(ctx, pause)
 }
 
 // parseRetryAfter reads seconds or a date; anything else is no delay.
@@ -105,7 +102,7 @@ func parseRetryAfter(text string, now time.Time) time.Duration {
 func (e *Exporter) attempt(ctx context.Context, body []byte) (answer []byte, again bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.cfg.Endpoint, bytes.NewReader(body))
 	if err != nil {
-		return nil, false, errors.New("the endpoint is no URL")
+		return nil, false, errors.New("invalid endpoint URL")
 	}
 	if req.URL.Path == "" || req.URL.Path == "/" {
 		req.URL.Path = "/v1/traces"
@@ -126,10 +123,10 @@ func (e *Exporter) attempt(ctx context.Context, body []byte) (answer []byte, aga
 		again, e.notBefore = true, now.Add(parseRetryAfter(res.Header.Get("Retry-After"), now))
 	}
 	if res.StatusCode/100 != 2 {
-		return nil, again, fmt.Errorf("%s answers %d %s", req.URL.Host, res.StatusCode, http.StatusText(res.StatusCode))
+		return nil, again, fmt.Errorf("%s returned %d %s", req.URL.Host, res.StatusCode, http.StatusText(res.StatusCode))
 	}
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
-		return nil, false, fmt.Errorf("%s answers with a web page: it is no collector", req.URL.Host)
+		return nil, false, fmt.Errorf("%s returned a web page: it is not a collector", req.URL.Host)
 	}
 	answer, _ = io.ReadAll(io.LimitReader(res.Body, answerBytesMax)) // the status has said that it has them
 	return answer, false, nil

@@ -41,11 +41,11 @@ async function getText(url, unwanted) {
 		response = await fetch(url, {headers: {'Sluice-Refresh': '1'}, redirect: 'manual', signal});
 		text = await response.text();
 	} catch {
-		throw new Failure(`Node ${node} does not answer`, 0);
+		throw new Failure(`Node ${node} is unreachable`, 0);
 	}
 	if (response.ok) return text;
-	if (response.type === 'opaqueredirect') throw new Failure('A proxy wants a login', 401);
-	if (response.headers.get('Content-Type') !== 'application/problem+json') throw new Failure(`Node ${node} does not answer: a proxy says ${response.status}`, 0);
+	if (response.type === 'opaqueredirect') throw new Failure('A proxy requires authentication', 401);
+	if (response.headers.get('Content-Type') !== 'application/problem+json') throw new Failure(`Node ${node} is unreachable: a proxy returned ${response.status}`, 0);
 	throw new Failure(JSON.parse(text).detail, response.status);
 }
 
@@ -81,8 +81,8 @@ function show() {
 	const banner = document.getElementById('trouble');
 	if (!trouble) return banner?.replaceChildren();
 	const {failure, since} = trouble;
-	const what = isRefusal(failure.status) ? 'Your login has ended' : failure.message[0].toUpperCase() + failure.message.slice(1);
-	const sentence = `${what}. What you see is from ${local(since)}.`;
+	const what = isRefusal(failure.status) ? 'Your session has ended' : failure.message[0].toUpperCase() + failure.message.slice(1);
+	const sentence = `${what}. Showing data from ${local(since)}.`;
 	if (banner?.firstChild?.textContent === sentence) return; // a screen reader would read it again
 	const others = [...document.querySelectorAll('#nodes a:not([aria-current])')].slice(0, 4);
 	const ways = isRefusal(failure.status) ? [link('Log in', location.pathname + location.search)]
@@ -113,7 +113,7 @@ export function every(task, firstMs = 0) {
 	const run = async () => {
 		if (paused || document.hidden) return void resting.add(run);
 		const began = performance.now();
-		const slow = setTimeout(() => troubles.has(task) || report(new Failure(`Node ${node} is slow to answer, or gone`, 0)), silentMs);
+		const slow = setTimeout(() => troubles.has(task) || report(new Failure(`Node ${node} is slow or unreachable`, 0)), silentMs);
 		let wait = beatMs;
 		try {
 			await task();

@@ -162,15 +162,15 @@ class Plot {
 		const caption = this.#part('figcaption');
 		caption.classList.toggle('failed', Boolean(problem));
 		caption.textContent = [
-			problem && `Not all could be read: ${problem}.`,
-			rows.length === 0 && !problem && 'No readings in this time.',
+			problem && `Some data could not be loaded: ${problem}.`,
+			rows.length === 0 && !problem && 'No readings in this period.',
 			rows.length > 0 && `${rows.length.toLocaleString('en')} ${rows.length === 1 ? 'reading' : 'readings'} from ${Math.min(...values)} to ${Math.max(...values)}, ` +
 				`${rows.filter(outside).length} outside the band; ${shown} ${shown === 1 ? 'anomaly' : 'anomalies'}.`,
-			rows.length > steps / 2 && this.#step > 0 && 'Where they are dense, the lowest, the highest and the most surprising ones are shown.',
-			learning !== null && learning === rows.at(-1)?.[0] && 'The detector is still learning: it raises nothing during the first 200 readings.',
-			learning !== null && learning >= this.#range[0] && learning !== rows.at(-1)?.[0] && `Until ${local(new Date(learning))} the detector was learning; its band is wide for a while then.`,
-			!whole && 'The band is learned from the latest part of the history, and may differ from the one that raised anomalies.',
-			this.#busy && 'Reading on…',
+			rows.length > steps / 2 && this.#step > 0 && 'Dense data is downsampled to the lowest, highest and most anomalous readings.',
+			learning !== null && learning === rows.at(-1)?.[0] && 'The detector is still learning: it raises no anomalies during the first 200 readings.',
+			learning !== null && learning >= this.#range[0] && learning !== rows.at(-1)?.[0] && `The detector was learning until ${local(new Date(learning))}; the band stays wide for a while afterwards.`,
+			!whole && 'The band is computed from recent history only and may differ from the one used for detection.',
+			this.#busy && 'Loading more…',
 		].filter(Boolean).join(' ');
 	}
 
@@ -181,7 +181,7 @@ class Plot {
 		const told = row ?? (anomaly ? rows.find((r) => r[0] >= from) : undefined) ?? rows.at(-1), line = this.#part('.plot-reading');
 		if (!told) return line.replaceChildren();
 		const [time, value, expected, low, high, score] = told, near = (/** @type {number} */ v) => written(v, ((high ?? 0) - (low ?? 0)) / 10 || 1e-15);
-		const band = expected === null || low === null || high === null ? 'nothing expected yet' : `expected ${near(expected)} (${near(low)} to ${near(high)})`;
+		const band = expected === null || low === null || high === null ? 'no forecast yet' : `expected ${near(expected)} (${near(low)} to ${near(high)})`;
 		const text = `${local(new Date(time))}: ${value}, ${band}${outside(told) ? ', outside' : ''}, score ${score.toFixed(2)}`;
 		if (line.textContent !== text) line.textContent = text;
 	}

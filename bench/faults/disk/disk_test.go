@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -21,9 +23,10 @@ func mount(t *testing.T) (*Disk, string) {
 	t.Helper()
 	dir := t.TempDir()
 	at := filepath.Join(dir, "mnt")
+	testenv.Long(t)
 	d, err := Mount(filepath.Join(dir, "backing"), at)
 	if errors.Is(err, ErrUnavailable) {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -260,9 +263,10 @@ func TestPowerGoesAfterSoManyChanges(t *testing.T) {
 
 func TestCloseEndsAMountThatIsInUse(t *testing.T) {
 	dir := t.TempDir()
+	testenv.Long(t)
 	d, err := Mount(filepath.Join(dir, "backing"), filepath.Join(dir, "mnt"))
 	if errors.Is(err, ErrUnavailable) {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
 	must(t, err)
 	f, err := os.Create(filepath.Join(dir, "mnt", "f"))

@@ -12,15 +12,18 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func network(t *testing.T, count int) *Net {
 	t.Helper()
+	testenv.Long(t)
 	n, err := New(count)
 	if errors.Is(err, ErrUnavailable) {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)

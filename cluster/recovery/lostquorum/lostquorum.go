@@ -90,7 +90,7 @@ func (r *Replica) readSnapshot(snaps raft.SnapshotStore, restore func(io.Reader)
 func (r *Replica) dropReplaced(log Log) error {
 	first, err := log.FirstIndex()
 	if err != nil {
-		return fmt.Errorf("read begin of the log: %w", err)
+		return fmt.Errorf("read start of the log: %w", err)
 	}
 	last, err := log.LastIndex()
 	if err != nil || last == 0 || last >= r.Snapshot {

@@ -91,7 +91,7 @@ var reference = regexp.MustCompile(`^([a-zA-Z0-9.-]+(?::\d+)?/)?[a-z0-9][a-z0-9.
 func (im *image) archive() ([]byte, error) {
 	name := reference.FindStringSubmatch(im.name)
 	if name == nil {
-		return nil, fmt.Errorf("%q is no name of an image: write it in lower case and with a tag, as registry.example.net/sluice:1.2.3", im.name)
+		return nil, fmt.Errorf("invalid image name %q: use lower case and a tag, such as registry.example.net/sluice:1.2.3", im.name)
 	}
 	files, err := im.files()
 	if err != nil {

@@ -59,7 +59,7 @@ func TestIndexLeadsToTheProgramAndTheAuthorities(t *testing.T) {
 
 func TestWhatNoEngineCouldRunIsRefused(t *testing.T) {
 	for _, name := range []string{"sluice", "localhost:5000/sluice", "example.net/Sluice:1", "sluice:1.2.3+4"} {
-		if _, err := (&image{name: name}).archive(); err == nil || !strings.Contains(err.Error(), "with a tag") {
+		if _, err := (&image{name: name}).archive(); err == nil || !strings.Contains(err.Error(), "use lower case and a tag") {
 			t.Errorf("name %s: %v", name, err)
 		}
 	}

@@ -15,7 +15,7 @@ func main() {
 	var im image
 	binary := flag.String("binary", "", "static sluice binary for Linux")
 	out := flag.String("out", "", "archive to write")
-	epoch := flag.Int64("time", 0, "time of the image and its files, in seconds since 1970")
+	epoch := flag.Int64("time", 0, "timestamp of the image and its files, in Unix seconds")
 	filesOnly := flag.Bool("files", false, "write only the files of the image, as a tar archive")
 	flag.StringVar(&im.name, "name", "localhost/sluice:dev", "NAME:TAG of the image")
 	flag.StringVar(&im.version, "version", "", "version, for the labels")
@@ -30,7 +30,7 @@ func main() {
 
 func (im *image) write(binary, out string, filesOnly bool) (err error) {
 	if binary == "" || out == "" {
-		return errors.New("name the program and the archive: -binary FILE -out FILE")
+		return errors.New("the binary and the archive are required: -binary FILE -out FILE")
 	}
 	if im.program, err = os.ReadFile(binary); err != nil {
 		return err
@@ -53,11 +53,11 @@ func (im *image) write(binary, out string, filesOnly bool) (err error) {
 func architecture(program []byte) (string, error) {
 	f, err := elf.NewFile(bytes.NewReader(program))
 	if err != nil {
-		return "", fmt.Errorf("no program for Linux (%w): build it with GOOS=linux", err)
+		return "", fmt.Errorf("not a Linux binary (%w): build it with GOOS=linux", err)
 	}
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {
-			return "", errors.New("it needs shared libraries, and the image has none: build it with CGO_ENABLED=0")
+			return "", errors.New("the binary needs shared libraries, which the image lacks: build it with CGO_ENABLED=0")
 		}
 	}
 	info, err := buildinfo.Read(bytes.NewReader(program))
@@ -69,5 +69,5 @@ func architecture(program []byte) (string, error) {
 			return s.Value, nil
 		}
 	}
-	return "", errors.New("it does not say which architecture it is for")
+	return "", errors.New("cannot determine the architecture of the binary")
 }

@@ -151,7 +151,7 @@ func (o *operator) brokenReleaseStopsOneNode() {
 			o.release("broken", "/bin/false")
 			o.succeeds(o.script("terraform", "apply", "-auto-approve"))
 			o.stopped("")
-			o.refused("no other node is touched")(o.make("deploy", "WAIT=15"))
+			o.refused("no other node will be changed")(o.make("deploy", "WAIT=15"))
 			o.stopped("n0")
 		}()
 		o.deploy("n0")

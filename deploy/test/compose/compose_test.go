@@ -69,7 +69,7 @@ func TestDrillStackLosesNothing(t *testing.T) {
 	fleet := engine.Publish(t, brokers...)
 
 	t.Log("logs arrive by Loki's push API")
-	answers(t, "http://127.0.0.1:3100/pushed", `{"service":"n0"}`, `{"service":"n1"}`, `{"service":"n2"}`, `{"service":"timescaledb"}`, "node serves")
+	answers(t, "http://127.0.0.1:3100/pushed", `{"service":"n0"}`, `{"service":"n1"}`, `{"service":"n2"}`, `{"service":"timescaledb"}`, "node is serving")
 
 	t.Log("zone b is killed, and comes back")
 	s.compose(t, "kill", "n1")

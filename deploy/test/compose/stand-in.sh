@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # stand-in.sh SERVICE IMAGE: makes an image of that name from a program on this machine, so that compose.yaml runs without a
-# registry. User, entry point and paths are those of the published image; docs/operations/install.md says what differs.
+# registry. User, entry point and paths are those of the published image; docs/getting-started/install.md says what differs.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(mktemp -d)

@@ -39,7 +39,7 @@ func Top(t *testing.T) Shell {
 func Require(t *testing.T) {
 	t.Helper()
 	if os.Getenv("ENGINE_WORK") == "" {
-		t.Fatal("this test runs behind deploy/test/engine/run.sh: use its target in deploy/packages.mk")
+		t.Fatal("this test must run under deploy/test/engine/run.sh: use its target in deploy/packages.mk")
 	}
 }
 

@@ -26,15 +26,15 @@ func TestChartRefusesBadValuesByName(t *testing.T) {
 	for values, want := range map[string]string{
 		"replica: 3":             "'replica' not allowed",
 		"replicas: three":        "/replicas",
-		"replicas: 2":            "2 replicas cannot be in 3 zones",
+		"replicas: 2":            "2 replicas cannot span 3 zones",
 		"shards: 0":              "/shards",
 		"volume: {size: 50}":     "/volume/size",
 		"api: {anonymous: root}": "/api/anonymous",
 		"database: {secret: 'postgres://u:p@db/sluice'}":   "/database/secret",
-		"config: {store: {database: 'postgres://db'}}":     "name that in database.secret",
-		"prometheusRule: {enabled: true, without: [Typo]}": "there is no alert Typo",
-		"config: {node: {zone: a}}":                        "config.node is not for here",
-		"config: {http: {tls: {client_auth: required}}}":   "probes of Kubernetes have no certificate",
+		"config: {store: {database: 'postgres://db'}}":     "reference that in database.secret",
+		"prometheusRule: {enabled: true, without: [Typo]}": "unknown alert Typo",
+		"config: {node: {zone: a}}":                        "config.node must not be set",
+		"config: {http: {tls: {client_auth: required}}}":   "Kubernetes probes have no client certificate",
 	} {
 		if out, err := render(values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q\n%.200s", values, err, want, out)

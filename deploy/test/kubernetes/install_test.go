@@ -17,7 +17,7 @@ func TestInstallToTheFirstRow(t *testing.T) {
 	r := newRelease(t)
 	began := time.Now()
 	notes := r.helm(t)
-	_, commands, _ := strings.Cut(notes, "A first row:\n")
+	_, commands, _ := strings.Cut(notes, "Write and query a first reading:\n")
 	lines := strings.Split(commands, "\n")
 	run(t, "", "sh", "-c", lines[0])
 	if out := run(t, "", "sh", "-c", lines[1]); !strings.Contains(out, "21.5") {

@@ -4,21 +4,12 @@ set -euo pipefail
 cd "$(dirname "$0")/../../.."
 what=$1 only=${2:-} here=deploy/test/kubernetes
 
-cannot=
-if [ "$(uname -s)" != Linux ]; then
-	cannot="this is no Linux"
-elif [ "$(id -u)" != 0 ]; then
-	cannot="this is not root"
-elif ! unshare --mount --net --pid --fork --mount-proc true 2>/dev/null; then
-	cannot="unshare may not make mount, network and process namespaces (a container without --privileged?)"
-fi
-if [ -n "$cannot" ]; then
+if ! deploy/test/require.sh "Helm installation in real pods" namespaces; then
 	if [ "$what" = quick ]; then
 		tools=$(deploy/tools.sh helm)
 		PATH=$tools:$PATH go test -tags deploy -count 1 -run Chart ./$here
 	fi
-	echo "NOT RUN: nothing was installed in real pods. Kubelets cannot run here: $cannot." >&2
-	[ "$what" = quick ] && [ -z "${SLUICE_NEED_KUBELETS:-}" ]
+	[ "$what" = quick ] && [ -z "${CI:-}${SLUICE_NEED_KUBELETS:-}" ]
 	exit
 fi
 

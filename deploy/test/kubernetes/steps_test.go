@@ -43,7 +43,7 @@ func (r *release) scales(t *testing.T) {
 	before := pods(t)
 	r.helm(t, "--set", "replicas=6")
 	r.whole(t, 6)
-	if _, err := r.tryHelm("--set", "replicas=2,zones.minimum=2"); err == nil || !strings.Contains(err.Error(), "2 nodes cannot keep three copies") {
+	if _, err := r.tryHelm("--set", "replicas=2,zones.minimum=2"); err == nil || !strings.Contains(err.Error(), "2 nodes cannot hold three replicas") {
 		t.Errorf("scaling in to 2: %v", err)
 	}
 	r.helm(t)

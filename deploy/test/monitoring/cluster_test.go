@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/promtest"
 	"github.com/sluice-iot/sluice/bench/simulate"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testbin"
 )
 
 const (
@@ -30,34 +30,11 @@ const (
 	day        = 24 * time.Hour
 )
 
-var (
-	programs string   // directory
-	building sync.Map // a mutex for each version
-)
+func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }
 
-func TestMain(m *testing.M) {
-	var err error
-	if programs, err = os.MkdirTemp("", "sluice-monitoring-"); err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(programs)
-	m.Run()
-}
-
-// program builds sluice once for each version.
-func program(t *testing.T, version string, flags ...string) string {
+func program(t *testing.T, version string) string {
 	t.Helper()
-	mu, _ := building.LoadOrStore(version, new(sync.Mutex))
-	mu.(*sync.Mutex).Lock()
-	defer mu.(*sync.Mutex).Unlock()
-	path := filepath.Join(programs, version, "sluice")
-	if _, err := os.Stat(path); err != nil {
-		flags = append([]string{"build", "-o", path, "-ldflags", "-s -w -X main.version=" + version}, flags...)
-		if out, err := exec.Command("go", append(flags, "github.com/sluice-iot/sluice/cmd/sluice")...).CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-	}
-	return path
+	return testbin.Variant{Version: version}.Path(t)
 }
 
 func must(t *testing.T, err error) {

@@ -66,10 +66,10 @@ func TestEveryAlertHasItsRunbookItsDrillAndItsUnitTest(t *testing.T) {
 	all := alerts(t)
 	for page, alert := range all {
 		for file, want := range map[string]string{
-			runbooks + page + ".md":                  "`" + alert + "`",
-			runbooks + "README.md":                   "(" + page + ".md)",
-			runbooks + "../operations/monitoring.md": "[`" + alert + "`](../runbooks/" + page + ".md)",
-			"../../prometheus/rules_test.yaml":       `alertname="` + alert + `"`,
+			runbooks + page + ".md":              "`" + alert + "`",
+			runbooks + "README.md":               "(" + page + ".md)",
+			runbooks + "../guides/monitoring.md": "[`" + alert + "`](../runbooks/" + page + ".md)",
+			"../../prometheus/rules_test.yaml":   `alertname="` + alert + `"`,
 		} {
 			if !strings.Contains(read(t, file), want) {
 				t.Errorf("%s lacks %s", file, want)

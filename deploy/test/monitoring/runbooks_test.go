@@ -24,6 +24,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/faults/zones"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/testbin"
 	"github.com/sluice-iot/sluice/wal"
 )
 
@@ -43,11 +44,11 @@ func nodeLost(d *drill) {
 	d.start()
 	d.kill(3)
 	d.paged(`node="n3", zone="c"`)
-	d.run("Look", "node n3 (zone c) is dead", "running: false")
-	d.remedy("Start it", 4)
+	d.run("Diagnosis", "node n3 (zone c) is dead", "running: false")
+	d.remedy("Start the service", 4)
 	d.kill(2)
 	d.paged(`node="n2"`)
-	d.remedy("It is gone for good", 3)
+	d.remedy("Evict a lost node", 3)
 }
 
 func zoneLost(d *drill) {
@@ -55,7 +56,7 @@ func zoneLost(d *drill) {
 	d.start()
 	d.kill(2, 3)
 	d.paged(`zone="c"`)
-	d.run("Look", "node n2 (zone c) is dead", "node n3 (zone c) is dead", `zone="c"} => 0`)
+	d.run("Diagnosis", "node n2 (zone c) is dead", "node n3 (zone c) is dead", `zone="c"} => 0`)
 	d.remedy("Start its nodes", 4)
 }
 
@@ -63,7 +64,7 @@ func quorumLost(d *drill) {
 	d.start()
 	d.kill(0, 1)
 	d.paged("")
-	d.run("Look", "4 of 4 shards have no leader", "no quorum")
+	d.run("Diagnosis", "4 of 4 shards have no leader", "no quorum")
 	d.remedy("Start the missing nodes", 3)
 }
 
@@ -71,7 +72,7 @@ func down(d *drill) {
 	d.start()
 	d.kill(0, 1, 2)
 	d.paged(`cluster_id!=""`)
-	d.run("Look", "connection refused", "exit code 1")
+	d.run("Diagnosis", "connection refused", "exit code 1")
 	d.remedy("Start all nodes", 3)
 }
 
@@ -84,8 +85,8 @@ func nodeRestarting(d *drill) {
 		must(d.T, d.prom.Await(d.Context(), fmt.Sprint("changes(sluice_node_start_timestamp_seconds[1h]) > ", i)))
 	}
 	d.paged(`node="n3"`)
-	d.run("Look", "=> 4")
-	d.remedy("Take it out", 3)
+	d.run("Diagnosis", "=> 4")
+	d.remedy("Remove the node", 3)
 }
 
 func (d *drill) withDatabase() *pgtest.Server {
@@ -101,8 +102,8 @@ func databaseDown(d *drill) {
 	d.on("systemctl restart postgresql", func(*devcluster.Node) (string, error) { return "", server.Restart() })
 	must(d.T, server.Kill())
 	d.paged("")
-	d.run("Look", "database: store unavailable", "backlog n0", "no response")
-	d.remedy("Start it", 3, "last_flush")
+	d.run("Diagnosis", "database: store unavailable", "backlog n0", "no response")
+	d.remedy("Start the service", 3, "last_flush")
 }
 
 func backlogGrowing(d *drill) {
@@ -114,7 +115,7 @@ func backlogGrowing(d *drill) {
 	must(d.T, err)
 	d.paged("")
 	pid := fmt.Sprint(db.PgConn().PID())
-	d.run("Look", "backlog n0", pid, "forgotten", "(1 row)")
+	d.run("Diagnosis", "backlog n0", pid, "forgotten", "(1 row)")
 	d.export("PID=" + pid)
 	d.remedy("End the session", 3)
 }
@@ -129,8 +130,8 @@ func diskFilling(d *drill) {
 	_, err = d.try(`mkdir "$DIR/damaged-1" && fallocate -l $(($(df --output=avail -k "$DIR" | sed 1d) - 65536))KiB "$DIR/damaged-1/wal"`)
 	must(d.T, err)
 	d.paged(`node="n1", severity="warning"`)
-	d.run("Look", "damaged-1", "backlog n1")
-	d.remedy("Delete what was set aside", 3, "damaged-1")
+	d.run("Diagnosis", "damaged-1", "backlog n1")
+	d.remedy("Delete corrupt files", 3, "damaged-1")
 }
 
 func unmount(t *testing.T, dir string) {
@@ -152,7 +153,7 @@ func dataDamaged(d *drill) {
 	_, err = f.WriteAt(make([]byte, 4096), 8192)
 	must(d.T, errors.Join(err, f.Close(), n.Start()))
 	d.paged(`node="n1", kind="log"`)
-	d.run("Look", "damage n1")
+	d.run("Diagnosis", "damage n1")
 	d.remedy("Keep the node", 3)
 }
 
@@ -165,8 +166,8 @@ func highErrorRate(d *drill) {
 	_, err := d.try("sluice policy put site " + bad)
 	must(d.T, err)
 	d.paged(`kind="mqtt"`)
-	d.run("Look", `outcome="refused"`, `reason="not_authorized"`, "devices/", "site")
-	d.remedy("Put a policy back", 3)
+	d.run("Diagnosis", `outcome="refused"`, `reason="not_authorized"`, "devices/", "site")
+	d.remedy("Restore a policy", 3)
 }
 
 func highLatency(d *drill) {
@@ -187,12 +188,12 @@ func highLatency(d *drill) {
 	d.on("systemctl stop backup", func(n *devcluster.Node) (string, error) { disks[n.ID].Heal(); return "", nil })
 	d.export("UNIT=backup")
 	d.paged(`step="ack"`)
-	d.run("Look", "node:sluice_sync_seconds:mean{", "load average")
-	d.remedy("Something else uses the disks", 4)
+	d.run("Diagnosis", "node:sluice_sync_seconds:mean{", "load average")
+	d.remedy("Stop competing disk activity", 4)
 
 	disks["n3"].Inject(disk.Fault{Op: disk.OpSync, Suffix: ".wal", Delay: 200 * time.Millisecond})
 	d.paged(`step="sync", node="n3"`)
-	d.remedy("One node is slow", 3)
+	d.remedy("Remove a slow node", 3)
 }
 
 // A package is a file with the name of a program.
@@ -215,7 +216,7 @@ func failedDeployment(d *drill) {
 	fails := func(version string) {
 		d.Helper()
 		eventually(d.T, func() error { // a rollout that has lost the node that it asked keeps others out for a minute
-			out, err := d.try("RELEASE=" + version + "\n" + strings.Replace(sections(d.T, d.page)["Go on"], "--exec", "--timeout 30s --exec", 1))
+			out, err := d.try("RELEASE=" + version + "\n" + strings.Replace(sections(d.T, d.page)["Resume the upgrade"], "--exec", "--timeout 30s --exec", 1))
 			if err == nil {
 				d.Fatalf("the rollout has not failed:\n%s", out)
 			} else if !strings.Contains(out, "nodes are done") {
@@ -229,17 +230,17 @@ func failedDeployment(d *drill) {
 	must(d.T, d.prom.AwaitFiring(d.Context(), "SluiceNodeLost"))
 	d.others = []string{"SluiceNodeLost", "SluiceZoneLost", "SluiceNodeRestarting"} // n0 is all of its zone, and starts four times
 	must(d.T, d.prom.AwaitFiring(d.Context(), "SluiceZoneLost"))
-	d.remedy("Go back", 3, "all 3 nodes run v1")
+	d.remedy("Roll back", 3, "all 3 nodes run v1")
 
 	refuses.Store(true)
 	fails("v2")
 	d.paged("")
-	d.run("Look", "v2 on n0", "v1 on n1, n2")
-	d.remedy("Go back", 3, "all 3 nodes run v1")
+	d.run("Diagnosis", "v2 on n0", "v1 on n1, n2")
+	d.remedy("Roll back", 3, "all 3 nodes run v1")
 	fails("v2")
 	d.paged("")
 	refuses.Store(false)
-	d.remedy("Go on", 3, "all 3 nodes run v2")
+	d.remedy("Resume the upgrade", 3, "all 3 nodes run v2")
 }
 
 func clockSkew(d *drill) {
@@ -247,7 +248,7 @@ func clockSkew(d *drill) {
 	set := func(ms string) error {
 		return errors.Join(os.WriteFile(file+".new", []byte(ms), 0o600), os.Rename(file+".new", file))
 	}
-	d.opt.Binary = program(d.T, "clocks", "-tags", "mutations")
+	d.opt.Binary = testbin.Mutations(d.T)
 	d.opt.Prefix = func(i int) []string {
 		if i != 2 {
 			return nil
@@ -267,8 +268,8 @@ func clockSkew(d *drill) {
 	d.start()
 	must(d.T, set("-600000"))
 	d.paged(`node="n2"`)
-	d.run("Look", "node n2: the clock of its machine is 10 min behind")
-	d.remedy("Set it", 3)
+	d.run("Diagnosis", "node n2: its system clock is 10 min behind")
+	d.remedy("Set the clock", 3)
 }
 
 func certificateExpiring(d *drill) {
@@ -280,8 +281,8 @@ func certificateExpiring(d *drill) {
 	d.paged(`node="n0", setting="mqtt.tls", severity="warning"`)
 	cert, key = issue(d.T, 365*day)
 	d.export("CERT=/etc/sluice/mqtt.pem", "KEY=/etc/sluice/mqtt.key", "NEW_CERT="+cert, "NEW_KEY="+key)
-	d.run("Look", "mqtt.pem expires in 4 days", "notAfter=")
-	d.remedy("Put the new one in place", 3)
+	d.run("Diagnosis", "mqtt.pem expires in 4 days", "notAfter=")
+	d.remedy("Install the new certificate", 3)
 }
 
 func networkDegraded(d *drill) {
@@ -295,8 +296,8 @@ func networkDegraded(d *drill) {
 	must(d.T, err)
 	d.paged("")
 	d.export("NODE=n0")
-	d.run("Look", `member="n1", node="n0"} => +Inf`, "blackhole "+network.Host(1))
-	d.remedy("Take a route back", 3)
+	d.run("Diagnosis", `member="n1", node="n0"} => +Inf`, "blackhole "+network.Host(1))
+	d.remedy("Remove an incorrect route", 3)
 }
 
 func metricsMissing(d *drill) {
@@ -304,7 +305,7 @@ func metricsMissing(d *drill) {
 	must(d.T, d.prom.Scrape(d.nodes[0].HTTP, d.nodes[1].HTTP))
 	d.paged(`node="n2"`)
 	d.export("TARGETS=" + d.prom.Targets)
-	d.run("Look", `node="n2"`, d.nodes[1].HTTP+"/metrics")
+	d.run("Diagnosis", `node="n2"`, d.nodes[1].HTTP+"/metrics")
 	d.remedy("Add the target", 3)
 }
 
@@ -320,6 +321,6 @@ func statusAlarm(d *drill) {
 	d.start()
 	d.raiseAnomaly(d.T)
 	d.paged("")
-	d.run("Look", "were given up")
-	d.remedy("Anomaly events were given up", 3, "out of physical range")
+	d.run("Diagnosis", "could not be delivered")
+	d.remedy("Recover undelivered webhook events", 3, "out of physical range")
 }

@@ -77,7 +77,7 @@ func TestLifeOfAPackage(t *testing.T) {
 			t.Log("a data directory elsewhere")
 			m.sh(t, "systemctl stop sluice; mv /var/lib/sluice /srv/sluice; sed -i s,/var/lib/sluice,/srv/sluice, /etc/sluice/sluice.yaml; systemctl start sluice")
 			m.until(t, "journalctl -u sluice | grep -i 'read-only file system'")
-			m.sh(t, commands(t, "operations/install.md", "Data on another disk"))
+			m.sh(t, commands(t, "getting-started/install.md", "Data on another disk"))
 			m.until(t, hasTheReading)
 
 			t.Log("removed, it stops; installed again, it has its data")

@@ -56,7 +56,7 @@ func TestRunbookFromAdvisoryToFix(t *testing.T) {
 	engine.Has(t, step("3. Build the release"), module+"@"+fixed)
 	step("4. Roll it out")
 	allRun("v1.4.1")
-	step("The way back")
+	step("Roll back")
 	allRun("v1.4.0")
 	step("4. Roll it out")
 	engine.Has(t, step("5. Confirm"), "No vulnerabilities found")
@@ -88,7 +88,7 @@ func install(t *testing.T, operator engine.Shell, release string, nodes []*machi
 		m.put(t, release+".deb", "/root/sluice-amd64.deb")
 		m.put(t, fmt.Sprint(home, "/cluster/n", i), "/root/n0")
 		m.sh(t, "cd /root; mkdir -m 750 /etc/sluice; echo SLUICE_MQTT_LISTEN=0.0.0.0:1883 >/etc/sluice/sluice.env\n"+ // the fleet has no TLS
-			commands(t, "operations/install.md", "Packages"))
+			commands(t, "getting-started/install.md", "Packages"))
 	}
 	url := "https://" + nodes[0].address + ":8080"
 	nodes[0].until(t, "test -s /var/lib/sluice/admin.token")

@@ -114,7 +114,7 @@ func TestGoInstallFromGitKnowsItsRevision(t *testing.T) {
 		"GOFLAGS=-trimpath -modcacherw", "CGO_ENABLED=0", // for the build cache
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+origin.Dir+".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/sluice-iot/sluice")
 
-	sh.Run(t, "sh", "-ec", commands(t, "operations/install.md", "go install"))
+	sh.Run(t, "sh", "-ec", commands(t, "getting-started/install.md", "go install"))
 	engine.Has(t, sh.Run(t, bin+"/sluice", "version"), "sluice 1.4.1-0.", revision)
 	engine.Has(t, sh.Run(t, bin+"/sluice", "version", "--json"), `"revision": "`+revision)
 	sh.Run(t, "go", "install", "github.com/sluice-iot/sluice/cmd/sluice@latest")

@@ -70,8 +70,8 @@ assert jobs.start_next_pending_job_execution(thingName="lamp")["execution"]["sta
 done = jobs.update_job_execution(thingName="lamp", jobId="reboot", status="SUCCEEDED", includeJobExecutionState=True)
 assert done["executionState"]["status"] == "SUCCEEDED", done
 
-refused("ForbiddenException", "needs the role operator", viewer.publish, topic="devices/lamp/commands", payload="viewer")
-refused("ForbiddenException", "needs the role operator", viewer.delete_thing_shadow, thingName="lamp")
+refused("ForbiddenException", "requires the role operator", viewer.publish, topic="devices/lamp/commands", payload="viewer")
+refused("ForbiddenException", "requires the role operator", viewer.delete_thing_shadow, thingName="lamp")
 refused("UnauthorizedException", "does not match", client(secret=VIEWER_SECRET).get_thing_shadow, thingName="lamp")
 refused("UnauthorizedException", "token create --aws", client(key="AKIAEXAMPLEEXAMPLE00").list_retained_messages)
 refused("ResourceNotFoundException", "does not implement", client("iot").list_things)

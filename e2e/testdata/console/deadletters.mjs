@@ -23,14 +23,14 @@ check('a page of another site cannot post to an open cluster; its own corrects a
 	}
 
 	assert.equal(await page.getByLabel('Value').inputValue(), '7000');
-	await page.getByRole('button', {name: 'Replay as it came'}).click();
+	await page.getByRole('button', {name: 'Replay unchanged'}).click();
 	await page.getByRole('alert').getByText('plausible').waitFor();
 	await page.getByRole('button', {name: 'Replay with these corrections'}).click();
-	await page.getByRole('alert').getByText('so the letter stays').waitFor();
+	await page.getByRole('alert').getByText('so the dead letter was kept').waitFor();
 	await look(page, 'deadletter');
 	await page.getByLabel('Value').fill('70.25');
 	await page.getByLabel('Value').press('Enter');
-	await page.getByText('is replaced by the corrected reading').waitFor();
+	await page.getByText('was replaced by the corrected reading').waitFor();
 });
 
 await run();

@@ -98,7 +98,7 @@ check('a new reading comes into plot and values by itself', async () => {
 
 check('an operator changes shadow, commands and credentials', async () => {
 	const page = await open('/devices/oven-0', {role: 'operator'});
-	await page.getByText('Change what is desired').click();
+	await page.getByText('Edit desired state').click();
 	await page.getByLabel('Fields to merge').fill('{"mode": "full", "serial": 12345678901234567}');
 	await go(page, () => page.getByRole('button', {name: 'Update shadow'}).click());
 	await sees(page.locator('#shadow'), '"serial": 12345678901234567');
@@ -106,7 +106,7 @@ check('an operator changes shadow, commands and credentials', async () => {
 	await page.getByLabel('Name').fill('reboot');
 	await look(page, 'device');
 	await go(page, () => page.getByRole('button', {name: 'Send', exact: true}).click());
-	await go(page, () => page.getByRole('button', {name: 'Take back reboot'}).click());
+	await go(page, () => page.getByRole('button', {name: 'Cancel reboot'}).click());
 	await sees(page.getByRole('row', {name: /reboot/}), /canceled/i);
 	page.once('dialog', (d) => d.accept());
 	await go(page, () => page.getByRole('button', {name: /^Revoke/}).click());
@@ -132,9 +132,9 @@ check('odd text stays text, and odd numbers are drawn', async () => {
 
 check('what is not there says so', async () => {
 	const page = await open('/devices/oven-9', {role: 'viewer', javaScript: false});
-	await sees(page, 'No device of this id is known');
+	await sees(page, 'Device not found');
 	for (const [path, text] of [['/devices/oven-boxed', 'no telemetry yet'], ['/devices/oven-0?sensor=cold', 'such as heat, power'], ['/devices/oven-0?period=long', '6h or 7d'],
-		['/devices/a%20b', 'No device can be named'], ['/anomalies/7-7-7', 'no longer among'], ['/devices?q=nothing-like-it', 'No device is found']]) {
+		['/devices/a%20b', 'Invalid device id'], ['/anomalies/7-7-7', 'no longer among'], ['/devices?q=nothing-like-it', 'No matching devices']]) {
 		await page.goto(path);
 		await sees(page, text);
 	}
@@ -146,12 +146,12 @@ check('the inbox shows a reading in its plot among peers, and takes an operator\
 	await caption(page, /to 20\d.* [1-9] outside the band/);
 	await sees(page, /4 in model ov-2, \d with an open anomaly/);
 	await page.getByRole('row', {name: /oven-2/}).waitFor();
-	await go(page, () => page.getByRole('button', {name: 'Begin maintenance'}).press('Enter'));
+	await go(page, () => page.getByRole('button', {name: 'Start maintenance'}).press('Enter'));
 	await sees(page, 'in maintenance until');
 	await go(page, () => page.getByRole('button', {name: 'End maintenance'}).press('Enter'));
-	await go(page, () => page.getByRole('button', {name: 'This was normal'}).press('Enter'));
-	await sees(page.locator('#incident'), 'was normal');
-	assert.equal(await page.getByRole('button', {name: /This was normal|End maintenance/}).count(), 0);
+	await go(page, () => page.getByRole('button', {name: 'Mark as normal'}).press('Enter'));
+	await sees(page.locator('#incident'), 'marked normal');
+	assert.equal(await page.getByRole('button', {name: /Mark as normal|End maintenance/}).count(), 0);
 });
 
 check('findings of other programs stand in the inbox, also on a phone', async () => {

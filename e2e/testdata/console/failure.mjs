@@ -6,7 +6,7 @@ check('a page says that its node is gone, and another node takes the login and s
 	await page.getByRole('button', {name: 'Live', exact: true}).waitFor();
 	await page.locator('#nodes a', {hasText: 'n1'}).waitFor({state: 'attached'});
 	await ask('kill');
-	await page.getByRole('alert').getByText('Node n2 does not answer. What you see is from').waitFor();
+	await page.getByRole('alert').getByText('Node n2 is unreachable. Showing data from').waitFor();
 	await page.getByRole('button', {name: 'Not live'}).waitFor();
 	if (process.env.CONSOLE_SCREENSHOTS) await look(page, 'gone');
 
@@ -18,8 +18,8 @@ check('a page says that its node is gone, and another node takes the login and s
 	await alarm.getByText('sluice nodes evict n2').waitFor();
 	assert.match(await alarm.getByRole('link').getAttribute('href'), /runbooks\/node-lost\.md$/);
 	await look(other, 'alarm');
-	await other.getByRole('link', {name: 'Copies and rates'}).click();
-	await other.getByText('2 of 3 copies').first().waitFor();
+	await other.getByRole('link', {name: 'Shard details'}).click();
+	await other.getByText('2 of 3 replicas').first().waitFor();
 	await look(other, 'shards');
 	await other.close();
 

@@ -10,23 +10,23 @@ check('a login by keyboard leads to the page that was asked for, and a logout en
 	await heading(page, 'Log in');
 	await page.getByLabel('Token').fill('sluice_wrong');
 	await page.keyboard.press('Enter');
-	await page.getByRole('alert').getByText('The token is not known').waitFor();
+	await page.getByRole('alert').getByText('Unknown token').waitFor();
 	await look(page, 'login');
 	await page.getByLabel('Token').fill(` ${tokens.viewer} `);
 	await page.keyboard.press('Enter');
-	await heading(page, 'Data that did not make it');
+	await heading(page, 'Rejected data');
 	assert.equal(page.url(), `${urls[0]}/quarantine?device=boiler-2`);
 	assert.ok(!(await menu(page)).includes('Audit'));
 	assert.equal(await page.evaluate(() => document.cookie), '');
 
 	await page.waitForLoadState();
 	await page.keyboard.press('Tab');
-	assert.equal(await focused(page), 'Skip to the content');
+	assert.equal(await focused(page), 'Skip to content');
 	await page.keyboard.press('/');
 	assert.equal(await focused(page), 'device');
 
 	await page.goto('/audit');
-	await page.getByText('This needs the role admin, and viewer has the role viewer').waitFor();
+	await page.getByText('This requires the role admin, but viewer has the role viewer').waitFor();
 	await page.locator('summary', {hasText: 'viewer'}).press('Enter');
 	await page.getByRole('button', {name: 'Log out'}).press('Enter');
 	await page.getByText('You are logged out.').waitFor();
@@ -37,19 +37,19 @@ check('a login by keyboard leads to the page that was asked for, and a logout en
 check('the Overview is live, keeps the focus, pauses, and says when its token is revoked', async () => {
 	const page = await open('/', {role: 'leaver'});
 	await page.getByText('3 of 3 nodes up in 3 zones').waitFor();
-	await page.getByRole('link', {name: 'Inbox'}).focus();
+	await page.getByRole('link', {name: 'All anomalies'}).focus();
 	await ask('publish');
 	await page.getByRole('link', {name: 'newcomer'}).waitFor();
-	assert.equal(await focused(page), 'Inbox');
+	assert.equal(await focused(page), 'All anomalies');
 	await page.locator('#rate dd', {hasText: /^(0\.)?[1-9]/}).waitFor();
 	await page.locator('#latency dd', {hasText: /^[\d.]+ (µs|ms|s)/}).waitFor();
 	await page.getByRole('button', {name: 'Live'}).click();
 	await look(page, 'overview');
 	await ask('revoke');
 	await page.getByRole('button', {name: 'Paused'}).click();
-	await page.getByRole('alert').getByText('Your login has ended').waitFor();
+	await page.getByRole('alert').getByText('Your session has ended').waitFor();
 	await page.getByRole('link', {name: 'Log in'}).click();
-	await page.getByText('Your login does not count here any more').waitFor();
+	await page.getByText('Your session is no longer valid').waitFor();
 });
 
 check('what a device sent stays text, and is corrected and replayed', async () => {
@@ -60,29 +60,29 @@ check('what a device sent stays text, and is corrected and replayed', async () =
 	await page.getByRole('row', {name: /<img/}).getByRole('link', {name: 'Correct'}).click();
 	await page.getByLabel('Payload').fill('{"sensors": </textarea>');
 	await page.getByRole('button', {name: 'Replay with these corrections'}).click();
-	await page.getByRole('alert').getByText('It is still not accepted').waitFor();
+	await page.getByRole('alert').getByText('The message was rejected again').waitFor();
 	assert.equal(await page.getByLabel('Payload').inputValue(), '{"sensors": </textarea>');
 	await look(page, 'quarantined');
 	await page.getByLabel('Payload').fill('{"device_id":"boiler-2",\n"sensors":{"flow":61.5}}');
 	await page.getByRole('button', {name: 'Replay with these corrections'}).click();
-	await page.getByText('is replayed: 1 message accepted').waitFor();
+	await page.getByText('was replayed: 1 message accepted').waitFor();
 	assert.equal(await page.getByText('<img').count(), 0);
 
 	await page.getByRole('row', {name: /\\xff/}).getByRole('link', {name: 'Correct'}).click();
-	await page.getByRole('heading', {name: 'It is not UTF-8'}).waitFor();
+	await page.getByRole('heading', {name: 'Binary payload'}).waitFor();
 	await page.waitForLoadState();
 	for (const answer of ['dismiss', 'accept']) {
 		const asked = page.waitForEvent('dialog').then((dialog) => dialog[answer]());
 		await Promise.all([asked, page.getByRole('button', {name: 'Drop'}).click()]);
 	}
-	await page.getByText('is dropped').waitFor();
+	await page.getByText('was dropped').waitFor();
 });
 
 check('a job shows its progress, and is paused without JavaScript', async () => {
 	const page = await open('/jobs');
 	await page.getByRole('img', {name: '0 of 12 devices finished'}).waitFor();
 	await ask('work');
-	await page.getByText('5 of 12 succeeded, 1 did not').waitFor();
+	await page.getByText('5 of 12 succeeded, 1 unsuccessful').waitFor();
 	await look(page, 'jobs');
 	await page.getByRole('link', {name: 'calibrate'}).click();
 	await page.getByRole('link', {name: 'failed 1'}).click();
@@ -101,13 +101,13 @@ check('what was done in the console is in the audit log, under the name of who d
 	await page.goto('/audit');
 	await page.waitForFunction(() => !document.querySelector('time').textContent.includes('UTC'));
 	await look(page, 'audit');
-	await page.getByRole('link', {name: 'Check the hashes'}).click();
-	await page.getByText('as written').first().waitFor();
+	await page.getByRole('link', {name: 'Verify hashes'}).click();
+	await page.getByText('verified').first().waitFor();
 });
 
 check('an unknown address says what there is, a wait shows, and a theme stays', async () => {
 	const page = await open('/Job/calibrate/');
-	await heading(page, 'No such page');
+	await heading(page, 'Page not found');
 	await look(page, 'unknown');
 	await page.getByRole('button', {name: 'Dark theme'}).click();
 

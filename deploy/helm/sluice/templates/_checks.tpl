@@ -3,21 +3,21 @@
 {{- $name := include "sluice.name" . -}}
 {{- $replicas := int .Values.replicas -}}
 {{- if not (or .Values.image.tag .Values.image.digest) -}}
-  {{- fail "image.tag is empty: name the version to run, or set image.digest" -}}
+  {{- fail "image.tag is empty: set it to the version to run, or set image.digest" -}}
 {{- end -}}
 {{- if not .Values.image.repository -}}
-  {{- fail "image.repository is empty: push the image of make image to your registry, and name it there" -}}
+  {{- fail "image.repository is empty: build the image with make image, push it to your registry, and set its repository here" -}}
 {{- end -}}
 {{- if or (gt (len $name) 47) (not (regexMatch "^[a-z][a-z0-9-]*$" $name)) -}}
-  {{- fail (printf "%s cannot name a Service and a Job: give the release a name of at most 40 letters, digits and dashes that begins with a letter" $name) -}}
+  {{- fail (printf "%s is not a valid Service and Job name: use a release name of at most 40 letters, digits and dashes that begins with a letter" $name) -}}
 {{- end -}}
 {{- if and $replicas (lt $replicas (int .Values.zones.minimum)) -}}
-  {{- fail (printf "%d replicas cannot be in %d zones: raise replicas, or for a trial set zones.minimum to 1" $replicas (int .Values.zones.minimum)) -}}
+  {{- fail (printf "%d replicas cannot span %d zones: raise replicas, or for a trial set zones.minimum to 1" $replicas (int .Values.zones.minimum)) -}}
 {{- end -}}
 
 {{- $pod := "the chart sets it for each pod" -}}
 {{- $port := "the chart sets it: see tls, service and devicesService" -}}
-{{- $secret := "it would be in a ConfigMap: put it into a Secret, and name that in" -}}
+{{- $secret := "it would be exposed in a ConfigMap: put it in a Secret and reference that in" -}}
 {{- range $key, $why := dict "node" $pod "cluster.listen" $pod "cluster.gossip" $pod "cluster.advertise" $pod "cluster.gossip_advertise" $pod "cluster.seeds" $pod
     "mqtt.advertise" $pod "http.advertise" $pod "mqtt.listen" $port "mqtt.tls.listen" $port "http.listen" $port
     "cluster.tls" "use tls.secret" "http.tls.cert" "use tls.secret" "mqtt.tls.cert" "use tls.secret or tls.devicesSecret" "http.auth.anonymous" "use api.anonymous"
@@ -30,17 +30,17 @@
   {{- range splitList "." $key -}}
     {{- if and $found (kindIs "map" $at) (hasKey $at .) }}{{ $at = get $at . }}{{ else }}{{ $found = false }}{{ end -}}
   {{- end -}}
-  {{- if $found }}{{ fail (printf "config.%s is not for here, %s" $key $why) }}{{ end -}}
+  {{- if $found }}{{ fail (printf "config.%s must not be set, %s" $key $why) }}{{ end -}}
 {{- end -}}
 {{- if eq (dig "http" "tls" "client_auth" "" .Values.config) "required" -}}
-  {{- fail "config.http.tls.client_auth is required, and the probes of Kubernetes have no certificate: use optional, with api.anonymous none" -}}
+  {{- fail "config.http.tls.client_auth is set to required, but Kubernetes probes have no client certificate: use optional, with api.anonymous none" -}}
 {{- end -}}
 
 {{- /* Scaling in takes the pods with the highest numbers. Where Helm may not look (Argo CD), they refuse to leave. */ -}}
 {{- $now := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int -}}
 {{- if and $replicas (lt $replicas $now) -}}
   {{- if lt $replicas (min $now 3) -}}
-    {{- fail (printf "%d nodes cannot keep three copies of each shard: keep 3. To pause the cluster, set replicas to 0" $replicas) -}}
+    {{- fail (printf "%d nodes cannot hold three replicas of each shard: keep at least 3. To pause the cluster, set replicas to 0" $replicas) -}}
   {{- end -}}
   {{- $all := dict -}}
   {{- $left := dict -}}

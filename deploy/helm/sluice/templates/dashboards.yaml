@@ -11,6 +11,6 @@ data:
   {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}
   sluice-{{ base $path }}: {{ $.Files.Get $path | toJson }}
   {{- else }}
-  {{- fail "files/dashboards is a link to deploy/grafana/dashboards: use a checkout with links, or a chart made by helm package" }}
+  {{- fail "files/dashboards is a symlink to deploy/grafana/dashboards: use a checkout with symlinks, or a chart built by helm package" }}
   {{- end }}
 {{- end }}

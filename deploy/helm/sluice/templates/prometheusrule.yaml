@@ -1,5 +1,5 @@
 {{- if .Values.prometheusRule.enabled -}}
-{{- $group := (.Files.Get "files/rules.yaml" | fromYaml).groups | required "files/rules.yaml is a link to deploy/prometheus/rules.yaml: use a checkout with links, or a chart made by helm package" | first -}}
+{{- $group := (.Files.Get "files/rules.yaml" | fromYaml).groups | required "files/rules.yaml is a symlink to deploy/prometheus/rules.yaml: use a checkout with symlinks, or a chart built by helm package" | first -}}
 {{- $rules := list -}}
 {{- $alerts := list -}}
 {{- range $group.rules -}}
@@ -7,7 +7,7 @@
 {{- if not (has .alert $.Values.prometheusRule.without) }}{{ $rules = append $rules . }}{{ end -}}
 {{- end -}}
 {{- range .Values.prometheusRule.without -}}
-{{- if not (has . $alerts) }}{{ fail (printf "prometheusRule.without: there is no alert %s, only %s" . (compact $alerts | join ", ")) }}{{ end -}}
+{{- if not (has . $alerts) }}{{ fail (printf "prometheusRule.without: unknown alert %s, valid names are %s" . (compact $alerts | join ", ")) }}{{ end -}}
 {{- end -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

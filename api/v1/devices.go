@@ -1,0 +1,32 @@
+package v1
+
+// DeviceBucket is one bucket of an answer about several devices.
+type DeviceBucket struct {
+	DeviceID string `json:"device_id" example:"pump-7"`
+	Bucket
+}
+
+// DeviceBucketList answers GET /api/v1/readings with a step.
+type DeviceBucketList struct {
+	Buckets []DeviceBucket `json:"buckets" nullable:"false"`
+	Unknown []string       `json:"unknown,omitempty" doc:"requested devices that have never been seen; first page only"`
+	Next    string         `json:"next,omitempty" doc:"cursor for the next page; absent on the last page"`
+}
+
+const (
+	// DevicesMax is how many devices a question may name: as many as a URL carries.
+	DevicesMax = 1000
+)
+
+// DeviceReading is one reading of an answer about several devices.
+type DeviceReading struct {
+	DeviceID string `json:"device_id" example:"pump-7"`
+	Reading
+}
+
+// DeviceReadingList answers GET /api/v1/latest and, without a step, GET /api/v1/readings.
+type DeviceReadingList struct {
+	Readings []DeviceReading `json:"readings" nullable:"false"`
+	Unknown  []string        `json:"unknown,omitempty" doc:"requested devices that have never been seen"`
+	Next     string          `json:"next,omitempty" doc:"cursor for the next page; absent on the last page"`
+}

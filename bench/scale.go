@@ -1,0 +1,210 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/retry"
+)
+
+// ScaleConfig configures the scale scenario: the same directly connected devices on clusters of different sizes.
+// Setup.Shards counts per node.
+type ScaleConfig struct {
+	Nodes       []int         `default:"3,9" placeholder:"N,..." help:"Cluster sizes to compare."`
+	Connections int           `default:"3000" help:"Number of devices, each with its own connection and one message in flight."`
+	Rate        float64       `default:"0" help:"Messages per second; 0 for no limit."`
+	Duration    time.Duration `default:"10s" help:"Duration of each load."`
+	Rounds      int           `default:"3" help:"Runs per cluster size. Sizes alternate, and the run with the median CPU time is reported."`
+	Setup
+}
+
+// ScaleResult has one run for each cluster size, and the checks of all runs.
+type ScaleResult struct {
+	Sizes  []ScaleRun    `json:"sizes"`
+	Checks report.Checks `json:"-"`
+}
+
+// ScaleRun is the cost of the load on one cluster. Network bytes exclude TCP/IP headers.
+type ScaleRun struct {
+	Nodes          int                `json:"nodes"`
+	Shards         uint32             `json:"shards"`
+	Rate           float64            `json:"acknowledged_per_second"`
+	P50            float64            `json:"p50_ms"`
+	P99            float64            `json:"p99_ms"`
+	CPU            float64            `json:"cpu_us_per_message"` // of all nodes
+	NodeBytes      float64            `json:"bytes_between_nodes_per_message"`
+	CrossZoneBytes float64            `json:"bytes_between_zones_per_message"`
+	Writes         float64            `json:"network_writes_per_message"`
+	BlockMessages  float64            `json:"messages_per_block"`
+	EntryMessages  float64            `json:"messages_per_entry"`
+	Stages         map[string]float64 `json:"cpu_share_by_stage"`
+}
+
+// RunScale runs the scenario.
+func RunScale(ctx context.Context, cfg ScaleConfig) (*ScaleResult, error) {
+	res, runs := &ScaleResult{}, make([][]ScaleRun, len(cfg.Nodes))
+	for round := range cfg.Rounds {
+		for i, nodes := range cfg.Nodes {
+			name := fmt.Sprintf("round %d, %d nodes", round+1, nodes)
+			dir := cfg.Dir
+			if dir != "" {
+				dir = filepath.Join(dir, "run-"+strconv.Itoa(round*len(cfg.Nodes)+i+1))
+			}
+			run, checks, err := cfg.run(ctx, nodes, dir)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", name, err)
+			}
+			fmt.Fprintf(cfg.Progress, "%s: %.0f messages/s, %.0f us of CPU each\n", name, run.Rate, run.CPU)
+			for _, check := range checks {
+				check.Name += " (" + name + ")"
+				res.Checks = append(res.Checks, check)
+			}
+			runs[i] = append(runs[i], run)
+		}
+	}
+	for _, rounds := range runs {
+		slices.SortFunc(rounds, func(a, b ScaleRun) int { return cmp.Compare(a.CPU, b.CPU) })
+		res.Sizes = append(res.Sizes, rounds[len(rounds)/2])
+	}
+	return res, nil
+}
+
+func (cfg *ScaleConfig) run(ctx context.Context, nodes int, dir string) (run ScaleRun, checks report.Checks, err error) {
+	run = ScaleRun{Nodes: nodes, Shards: cfg.Shards * uint32(nodes)}
+	environ := []string{"SLUICE_WAL_SEGMENT_MIB=8"} // all nodes preallocate their segments on one disk
+	c, stop, err := freshCluster(ctx, dir, devcluster.Options{Binary: cfg.Binary, Nodes: nodes, Shards: run.Shards, Debug: true, Environ: environ})
+	if err != nil {
+		return run, nil, err
+	}
+	defer func() { err = errors.Join(err, stop()) }()
+	var acked atomic.Uint64
+	res, err := Run(ctx, Load{
+		Addrs: addrs(c), Connections: cfg.Connections, Window: 1, Rate: cfg.Rate, Duration: scaleWarmUp + cfg.Duration, Seed: cfg.Seed,
+		Acked:  func(string, uint64) { acked.Add(1) },
+		Around: func(publish func()) error { return run.measure(ctx, c, publish, &acked, cfg.Duration, dir) },
+	})
+	if err != nil {
+		return run, nil, err
+	}
+	run.P50, run.P99 = quantile(res.Latency, 50), quantile(res.Latency, 99)
+	var tally Tally
+	tally.Add(res)
+	res.acked = res.acked[:min(len(res.acked), scaleSample)]
+	return run, report.Checks{tally.Answered(), tally.Ledger(ctx, c), ReadBack(ctx, c, []*Result{res})}, nil
+}
+
+const (
+	scaleWarmUp = 4 * time.Second // until the nodes know all leaders, and their batch delays have settled
+	scaleSample = 200             // devices that are read back; the ledger covers all
+)
+
+// measure runs the load. CPU time and rate exclude the warm-up and the scrapes; the counters cover the whole load.
+func (run *ScaleRun) measure(ctx context.Context, c *devcluster.Cluster, publish func(), acked *atomic.Uint64, d time.Duration, dir string) error {
+	var before, after scaleCounters
+	if err := before.read(ctx, c); err != nil {
+		return err
+	}
+	var cost *Cost
+	var running errgroup.Group
+	running.Go(func() (err error) {
+		cost, err = MeasureCost(ctx, c, scaleWarmUp+d+time.Second, dir)
+		return err
+	})
+	running.Go(func() error {
+		slept := retry.Sleep(ctx, scaleWarmUp)
+		from, fromErr := clusterCPU(c)
+		began, first := time.Now(), acked.Load()
+		slept = cmp.Or(slept, retry.Sleep(ctx, d))
+		to, toErr := clusterCPU(c)
+		messages := float64(max(acked.Load()-first, 1))
+		run.Rate, run.CPU = messages/time.Since(began).Seconds(), (to-from).Seconds()*1e6/messages
+		return cmp.Or(slept, fromErr, toErr)
+	})
+	publish()
+	if err := errors.Join(after.read(ctx, c), running.Wait()); err != nil {
+		return err
+	}
+	run.fill(float64(max(acked.Load(), 1)), &before, &after, cost.Stages)
+	return nil
+}
+
+func clusterCPU(c *devcluster.Cluster) (total time.Duration, err error) {
+	for _, n := range c.Nodes() {
+		cpu, err := CPUOf(n.PID)
+		if err != nil {
+			return 0, err
+		}
+		total += cpu
+	}
+	return total, nil
+}
+
+// scaleCounters are totals over all nodes.
+type scaleCounters struct {
+	bytes, crossZone, writes, blocks, entries float64
+}
+
+func (s *scaleCounters) read(ctx context.Context, c *devcluster.Cluster) error {
+	for _, n := range c.Nodes() {
+		v, err := scrape(ctx, n, "sluice_mux_sent_bytes_total", "sluice_mux_cross_zone_sent_bytes_total", "sluice_mux_writes_total",
+			"sluice_ingest_blocks_total", "sluice_shard_proposed_entries_total")
+		if err != nil {
+			return err
+		}
+		*s = scaleCounters{s.bytes + v[0], s.crossZone + v[1], s.writes + v[2], s.blocks + v[3], s.entries + v[4]}
+	}
+	return nil
+}
+
+func (run *ScaleRun) fill(messages float64, before, after *scaleCounters, stages []StageShare) {
+	run.NodeBytes = (after.bytes - before.bytes) / messages
+	run.CrossZoneBytes = (after.crossZone - before.crossZone) / messages
+	run.Writes = (after.writes - before.writes) / messages
+	run.BlockMessages = messages / max(after.blocks-before.blocks, 1)
+	run.EntryMessages = messages / max(after.entries-before.entries, 1)
+	run.Stages = map[string]float64{}
+	for _, s := range stages {
+		run.Stages[s.Name] = s.Share
+	}
+}
+
+// Report formats the result.
+func (res *ScaleResult) Report() *report.Report {
+	r := &report.Report{
+		Title: "Scale", Checks: res.Checks,
+		Summary: "Cost per message of directly connected devices as the cluster grows. Network bytes exclude TCP/IP headers.",
+	}
+	cpu := &report.Bars{Title: "CPU time per message, all nodes", Unit: "us"}
+	r.Add(cpu)
+	sizes := r.Table("Clusters", ">nodes", ">shards", ">acked/s", ">p50 ms", ">p99 ms", ">us/msg", ">B/msg", ">cross-zone B/msg", ">writes/msg", ">msg/block", ">msg/entry")
+	stages := r.Table("CPU of all nodes by stage, us per message", "stage")
+	for _, stage := range stageOrder {
+		stages.Row(stage)
+	}
+	for _, s := range res.Sizes {
+		name := fmt.Sprintf("%d nodes", s.Nodes)
+		cpu.Add("", name, s.CPU)
+		sizes.Row(s.Nodes, int(s.Shards), s.Rate, s.P50, s.P99, s.CPU, s.NodeBytes, s.CrossZoneBytes, s.Writes, s.BlockMessages, s.EntryMessages)
+		stages.Columns = append(stages.Columns, ">"+name)
+		for i, stage := range stageOrder {
+			stages.Rows[i] = append(stages.Rows[i], report.Number(s.Stages[stage]*s.CPU))
+		}
+	}
+	first, last := res.Sizes[0], res.Sizes[len(res.Sizes)-1]
+	if len(res.Sizes) > 1 {
+		r.Figure(report.Number(last.CPU/first.CPU), fmt.Sprintf("CPU per message on %d nodes relative to %d", last.Nodes, first.Nodes))
+	}
+	r.Figure(report.Number(last.CrossZoneBytes), fmt.Sprintf("bytes between zones per message on %d nodes", last.Nodes))
+	return r
+}

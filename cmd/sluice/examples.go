@@ -1,0 +1,111 @@
+package main
+
+import "github.com/sluice-iot/sluice/cmd/sluice/internal/cmdline"
+
+// examples end the help of common commands. TestExamplesParse checks them.
+var examples = cmdline.Examples{
+	"dev": {
+		`sluice dev`,
+		`sluice dev --simulate 100`,
+		`sluice dev --nodes 1 --data ./demo`,
+	},
+	"node": {
+		`sluice node --config /etc/sluice/sluice.yaml`,
+		`sluice node --config node.yaml --set mqtt.listen=127.0.0.1:1883`,
+	},
+	"config validate": {
+		`sluice config validate /etc/sluice/sluice.yaml`,
+	},
+	"status": {
+		`sluice status`,
+		`sluice status --api https://n0.example.com:8080 --api-ca ca.pem --json`,
+	},
+	"cluster init": {
+		`sluice cluster init --shards 24 --token-file admin.token`,
+	},
+	"drain": {
+		`sluice drain n2`,
+		`sluice drain n2 --cancel`,
+	},
+	"log level": {
+		`sluice log level debug --for 10m`,
+	},
+	"query": {
+		`sluice query pump-7 --from -1h`,
+		`sluice query pump-7 --sensor temperature --sensor pressure --order desc`,
+		`sluice query pump-7 --from 2026-01-01 --step 1d --tz Europe/Berlin --agg max`,
+		`sluice query --where 'group = "pumps"' --limit 0 --format csv > pumps.csv`,
+	},
+	"simulate": {
+		`sluice simulate --devices 100 --interval 1s --duration 5m`,
+	},
+	"trace": {
+		`sluice trace pump-7 --from -10m`,
+	},
+	"anomalies list": {
+		`sluice anomalies list --device pump-7 --from -7d`,
+		`sluice anomalies list --follow`,
+	},
+	"anomalies maintenance": {
+		`sluice anomalies maintenance pump-7 --for 2h`,
+		`sluice anomalies maintenance pump-7 --clear`,
+	},
+	"anomalies range": {
+		`sluice anomalies range temperature --min -40 --max 125`,
+	},
+	"detect": {
+		`sluice detect readings.csv`,
+		`sluice detect readings.csv --value temperature --range temperature=-40:125`,
+	},
+	"mapping set": {
+		`sluice mapping set --ready zigbee2mqtt`,
+	},
+	"device list": {
+		`sluice device list`,
+		`sluice device list --where 'attributes.model = "x1" and last_seen < -1h'`,
+	},
+	"device show": {
+		`sluice device show pump-7 --json`,
+	},
+	"device latest": {
+		`sluice device latest pump-7 pump-8`,
+		`sluice device latest --sensor temperature --sensor humidity --format csv`,
+	},
+	"device attributes set": {
+		`sluice device attributes set pump-7 site=oslo floor=2`,
+		`sluice device attributes set pump-7 --remove floor`,
+	},
+	"shadow get": {
+		`sluice shadow get lamp-1`,
+	},
+	"shadow update": {
+		`sluice shadow update lamp-1 --desired '{"on":true}'`,
+	},
+	"command send": {
+		`sluice command send lamp-1 '{"action":"reboot"}' --wait 10s`,
+	},
+	"firmware upload": {
+		`sluice firmware upload lamp 1.2.0 lamp.bin --key release.key`,
+	},
+	"firmware rollout start": {
+		`sluice firmware rollout start lamp 1.2.0 --stages 10,10%,all --watch 30m`,
+	},
+	"retained list": {
+		`sluice retained list 'home/#'`,
+	},
+	"token create": {
+		`sluice token create dashboard --role viewer --expires 30d`,
+	},
+	"policy test": {
+		`sluice policy test lamp-1 publish home/lamp-1/state`,
+	},
+	"audit list": {
+		`sluice audit list --since -7d`,
+	},
+	"backup create": {
+		`sluice backup create /mnt/backups --key-file backup.key --keep 30d`,
+	},
+	"backup restore": {
+		`sluice backup restore /mnt/backups --key-file backup.key --before -2h`,
+	},
+}

@@ -1,0 +1,2 @@
+// Package buildinfo holds the version and revision of the running binary.
+package buildinfo

@@ -1,0 +1,368 @@
+package datacmd
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/importreport"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// detection is a file with what the detector says of it. The file is read twice, for its devices, sensors and the
+// order of its times, and to score it: nothing grows with its rows.
+type detection struct {
+	src      *datafile.File
+	sensors  []string
+	devices  []string
+	sensor   map[string]int
+	device   map[string]int
+	ranges   []*anomalies.Range // of the sensors, nil where none is known
+	rows     int64
+	late     int  // rows older than one before them
+	unwound  bool // see unwinder
+	progress *progress.Meter
+
+	readings, series int
+	judged           bool // a row was behind the warm-up
+	found            []telemetry.Anomaly
+	plotted          *panels // nil for none
+}
+
+// detectRow is a line of the file; sensors are in the order of their names in
+// detection.sensors.
+type detectRow struct {
+	number int64 // in the file, from 0
+	line   int64
+	time   int64 // as the file has it
+	shift  int64 // for the detector, see unwinder
+	device int
+	bad    string
+	lost   bool      // no time: nothing of it could be used
+	values []float64 // NaN is no value
+
+	verdicts []anomaly.Verdict // of the values, as long as values
+	shares   []float64
+	told     string // the shares in words, where an alert is told
+	joint    anomaly.DeviceVerdict
+	top      int // sensor, -1 for none
+}
+
+// read finds out what the file has.
+func (c *DetectCmd) read() (*detection, error) {
+	opt, err := c.options(c.Value)
+	if err != nil {
+		return nil, err
+	}
+	opt.Judge, opt.Spool = true, true
+	src, err := datafile.Open(opt)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range src.Notes {
+		fmt.Fprintln(output.Stderr, n)
+	}
+	f := &detection{src: src, sensor: map[string]int{}, device: map[string]int{}}
+	f.progress = progress.Start(c.JSON, "reading the file")
+	defer f.progress.Stop()
+	if err := f.survey(c.Time != datafile.NoTime); err != nil {
+		src.Close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// progressRows are read between two updates of the progress.
+const progressRows = 4096
+
+// survey numbers devices and sensors, reports what is bad, and looks whether the rows are in the order of time.
+func (f *detection) survey(wanted bool) error {
+	report := &importreport.Lines{W: f.progress, Unit: f.src.Unit(), What: "with skipped data"}
+	var plain, wound order
+	var clock unwinder
+	relative, counted := true, false
+	err := f.each(func(r *detectRow, row *datafile.Row) error {
+		for _, b := range row.Bad {
+			report.Bad(row.Line, b)
+		}
+		if f.rows++; f.rows%progressRows == 0 {
+			f.progress.Set(0, 0, output.Count(f.rows)+" rows")
+		}
+		counted, relative = !row.Timed, relative && r.time <= relativeMax
+		if !r.lost {
+			plain.add(r.time, r.line)
+			wound.add(r.time+clock.shiftOf(r.time), r.line)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	f.progress.Stop()
+	report.End()
+	if counted && wanted {
+		fmt.Fprintln(output.Stderr, "no time column found, assuming one line per minute: specify the column with --time and its format with --time-layout")
+	}
+	if len(f.devices) == 1 && relative && clock.runs > 0 {
+		f.unwound, plain = true, wound
+		fmt.Fprintf(output.Stderr, "timestamps restart: reading the file as %s consecutive runs\n", output.Count(clock.runs+1))
+	}
+	if f.late = plain.late; f.late > 0 {
+		fmt.Fprintf(output.Stderr, "%s lines are out of order, starting at line %d: scoring in time order\n", output.Count(f.late), plain.first)
+	}
+	return nil
+}
+
+// order counts the rows that are older than one before them.
+type order struct {
+	any   bool
+	at    int64
+	late  int
+	first int64 // line
+}
+
+func (o *order) add(at, line int64) {
+	if o.any && at < o.at {
+		if o.late++; o.late == 1 {
+			o.first = line
+		}
+	}
+	if !o.any || at > o.at {
+		o.any, o.at = true, at
+	}
+}
+
+// relativeMax is the end of times that count from the start of something, in microseconds: a year.
+const relativeMax = 365 * 24 * 3600 * 1_000_000
+
+// unwinder lets a clock that counts from a start go on where it begins again, as in a file of several
+// runs: they would be read as one at the same time.
+type unwinder struct {
+	begun                    bool
+	first, last, step, shift int64
+	runs                     int // behind the first one
+}
+
+func (u *unwinder) shiftOf(t int64) int64 {
+	switch {
+	case !u.begun:
+		u.begun, u.first = true, t
+	case t > u.last:
+		u.step = t - u.last
+	case t < u.last && t <= u.first && u.step > 0:
+		u.shift += u.last - t + u.step
+		u.runs++
+	}
+	u.last = t
+	return u.shift
+}
+
+// countedStep is the time that a line without one is given, microseconds.
+const countedStep = 60 * 1_000_000
+
+// each reads all rows in the order of the file. What do is given is overwritten by the next one.
+func (f *detection) each(do func(*detectRow, *datafile.Row) error) error {
+	rows, err := f.src.Rows()
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var row datafile.Row
+	var r detectRow
+	var clock unwinder
+	for n := int64(0); ; {
+		if err := rows.Next(&row); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if row.Blank {
+			continue
+		}
+		if row.Err != nil {
+			row.Bad = append(row.Bad[:0], row.Err.Error())
+		}
+		if !row.Timed {
+			row.Time = n * countedStep
+		}
+		r = detectRow{number: n, line: row.Line, time: row.Time, bad: strings.Join(row.Bad, "; "), lost: len(row.Bad) > 0 && len(row.Values) == 0, top: -1, values: r.values[:0], verdicts: r.verdicts}
+		f.fill(&r, &row)
+		if f.unwound && !r.lost {
+			r.shift = clock.shiftOf(r.time)
+		}
+		if err := do(&r, &row); err != nil {
+			return err
+		}
+		n++
+	}
+}
+
+// fill gives a row its device and its values, and both their numbers.
+func (f *detection) fill(r *detectRow, row *datafile.Row) {
+	if !r.lost {
+		dev, ok := f.device[row.Device]
+		if !ok {
+			dev = len(f.devices)
+			id := strings.Clone(row.Device)
+			f.device[id] = dev
+			f.devices = append(f.devices, id)
+		}
+		r.device = dev
+	}
+	for i := range row.Values {
+		v := &row.Values[i]
+		k, ok := f.sensor[v.Sensor]
+		if !ok {
+			k = len(f.sensors)
+			f.sensor[v.Sensor] = k
+			f.sensors = append(f.sensors, v.Sensor)
+		}
+		for len(r.values) <= k {
+			r.values = append(r.values, math.NaN())
+		}
+		r.values[k] = v.Float()
+	}
+}
+
+// at is the time of the row for the detector.
+func (r *detectRow) at() int64 { return r.time + r.shift }
+
+// scorer has the state of the devices.
+type scorer struct {
+	d       *anomaly.Detector
+	states  [][]anomaly.State
+	known   []int
+	devices []anomaly.DeviceState
+	open    []*telemetry.Anomaly
+	row     anomaly.Row
+	scored  int64
+}
+
+// detect scores every row as a shard scores a message, and prints each in the order of the file with what form
+// makes, if it is there.
+func (f *detection) detect(p anomaly.Params, out *bufio.Writer, form func(*bufio.Writer) func(*detectRow) error) error {
+	n := len(f.devices)
+	s := &scorer{anomaly.New(p), make([][]anomaly.State, n), make([]int, n), make([]anomaly.DeviceState, n), make([]*telemetry.Anomaly, n), anomaly.Row{}, 0}
+	if form == nil {
+		form = func(*bufio.Writer) func(*detectRow) error { return func(*detectRow) error { return nil } }
+	}
+	var err error
+	if f.late > 0 {
+		err = f.reorder(s, out, form)
+	} else {
+		show := form(out)
+		err = f.each(func(r *detectRow, _ *datafile.Row) error {
+			if !r.lost {
+				f.score(s, r)
+			}
+			return show(r)
+		})
+	}
+	if err != nil {
+		return err
+	}
+	for _, o := range s.open {
+		if o != nil {
+			f.found = append(f.found, *o)
+		}
+	}
+	for _, n := range s.known {
+		f.series += n
+	}
+	slices.SortStableFunc(f.found, func(a, b telemetry.Anomaly) int {
+		return cmp.Or(cmp.Compare(a.Opened, b.Opened), strings.Compare(a.Device, b.Device))
+	})
+	return nil
+}
+
+func (f *detection) score(s *scorer, r *detectRow) {
+	if s.scored++; s.scored%progressRows == 0 {
+		f.progress.Set(s.scored, f.rows, output.Count(s.scored)+" rows")
+	}
+	if s.states[r.device] == nil {
+		s.states[r.device] = make([]anomaly.State, len(f.sensors))
+	}
+	f.step(s.d, r, s.states[r.device], &s.known[r.device], &s.devices[r.device], &s.row)
+	f.follow(r, &s.open[r.device])
+	if f.plotted != nil {
+		f.plotted.add(r, len(f.sensors))
+	}
+}
+
+// step is one message. A device's sensors are told apart from their first value
+// on, before anything of the row is scored.
+func (f *detection) step(d *anomaly.Detector, r *detectRow, states []anomaly.State, known *int, dev *anomaly.DeviceState, row *anomaly.Row) {
+	fresh := 0
+	for k, x := range r.values {
+		if x == x && states[k].Readings() == 0 {
+			fresh++
+		}
+	}
+	if fresh > 0 {
+		*known += fresh
+		for k := range states {
+			states[k].SetSensors(*known)
+		}
+	}
+	row.Reset()
+	r.verdicts = append(r.verdicts[:0], make([]anomaly.Verdict, len(r.values))...)
+	var members []int
+	for k, x := range r.values {
+		if x != x {
+			continue
+		}
+		f.readings++
+		r.verdicts[k] = *d.Add(row, &states[k], r.at(), x)
+		members = append(members, k)
+		f.exceed(row, k, x)
+	}
+	r.joint = d.Finish(dev, row, r.at())
+	f.judged = f.judged || !r.joint.Warmup
+	if row.Len() != len(members) || r.joint.Top < 0 {
+		return // no sensor stands out
+	}
+	r.top = members[r.joint.Top]
+	if r.joint.Alert == anomaly.Opened || r.joint.Alert == anomaly.Updated {
+		r.told = anomalies.SharesOf(row, func(i int) string { return f.sensors[members[i]] })
+	}
+	if len(members) > 1 && r.joint.Score > 0 {
+		r.shares = make([]float64, len(r.values))
+		for i, k := range members {
+			r.shares[k] = row.Share(i)
+		}
+	}
+}
+
+// follow moves the device's anomaly along.
+func (f *detection) follow(r *detectRow, open **telemetry.Anomaly) {
+	v := &r.joint
+	if v.Alert == anomaly.Opened {
+		*open = &telemetry.Anomaly{Device: f.devices[r.device], Opened: r.at()}
+	}
+	o := *open
+	if o == nil {
+		return
+	}
+	switch v.Alert {
+	case anomaly.Opened, anomaly.Updated:
+		o.Severity, o.Cause, o.Shares = max(o.Severity, 100*float64(v.Score)), v.Cause.String(), r.told
+		if r.top >= 0 {
+			o.Sensor, o.Value, o.Expected = f.sensors[r.top], r.values[r.top], r.verdicts[r.top].Expected
+			o.Low, o.High = f.band(r)
+		}
+	case anomaly.Closed:
+		o.Closed = r.at()
+		f.found = append(f.found, *o)
+		*open = nil
+	}
+}

@@ -1,0 +1,182 @@
+package datacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
+)
+
+// QueryCmd is the command "sluice query".
+type QueryCmd struct {
+	connect.APIFlags
+	Device []string `arg:"" optional:"" help:"Device ids. With several devices, each reading includes its device id."`
+	Where  string   `placeholder:"EXPRESSION" help:"Select devices by filter instead of by id, such as attributes.model = \"x1\"."`
+	Sensor []string `sep:"none" placeholder:"NAME" help:"Only this sensor; may be repeated."`
+	From   string   `placeholder:"TIME" help:"Start time: RFC 3339, a date, Unix seconds or milliseconds, or 2h for two hours ago."`
+	To     string   `placeholder:"TIME" help:"End time (exclusive)."`
+	Limit  int      `default:"1000" help:"Maximum number of readings or buckets; 0 for all."`
+	Order  string   `default:"asc" enum:"asc,desc" help:"Sort order: asc (oldest first) or desc (newest first)."`
+	Step   string   `placeholder:"LENGTH" help:"Aggregate readings into buckets of this size: 30s, 1m, 1h, 1d, 1w, 1mo."`
+	TZ     string   `name:"tz" placeholder:"ZONE" help:"Time zone for aligning 1d, 1w and 1mo buckets, such as Europe/Berlin."`
+	Agg    string   `placeholder:"LIST" help:"Aggregates per bucket: avg,min,max,last,count; default: all."`
+	listing.FormatFlag
+
+	zone *time.Location // TZ, UTC without
+}
+
+// Run executes the command.
+func (c *QueryCmd) Run(ctx context.Context) error {
+	q, err := c.question()
+	if err != nil {
+		return err
+	}
+	now := time.Now()
+	if q.From, err = flagvalue.TimeIn("from", c.From, now, c.zone); err != nil {
+		return err
+	}
+	if q.To, err = flagvalue.TimeIn("to", c.To, now, c.zone); err != nil {
+		return err
+	}
+	if c.Limit < 0 {
+		return errors.New("--limit must not be negative: use 0 for all readings")
+	}
+	if c.Limit > 0 && c.Limit < api.ReadingsLimitMax {
+		q.Page = min(c.Limit+1, listing.PageMax) // one more tells whether there are more
+	}
+	more := false
+	err = listing.BufferedAs(c.Selected(), func(w io.Writer) error {
+		return c.With(func(cl *client.Client) (err error) {
+			more, err = c.print(ctx, cl, q, w)
+			return err
+		})
+	})
+	if err == nil && more {
+		then := ", --from continues"
+		if c.several() {
+			then = "" // with the other devices
+		}
+		fmt.Fprintf(output.Stderr, "output truncated: --limit 0 shows all%s\n", then)
+	}
+	return err
+}
+
+// question is what does not depend on the present time.
+func (c *QueryCmd) question() (client.ReadingsQuery, error) {
+	q := client.ReadingsQuery{Devices: c.Device, Where: c.Where, Sensors: c.Sensor, Desc: c.Order == "desc"}
+	switch {
+	case len(c.Device) == 0 && c.Where == "":
+		return q, errors.New("expected \"<device>\": specify one or more device ids, or --where")
+	case len(c.Device) > 0 && c.Where != "":
+		return q, flagvalue.ErrSelection
+	case !c.several():
+		q.Device = c.Device[0]
+	}
+	var err error
+	if c.zone, err = time.LoadLocation(c.TZ); err != nil {
+		return q, fmt.Errorf("invalid --tz %s: use a time zone name such as Europe/Berlin", c.TZ)
+	}
+	if c.Step == "" {
+		switch {
+		case c.Agg != "":
+			return q, errors.New("--agg needs a step: add --step 1m, for example")
+		case c.TZ != "":
+			return q, errors.New("--tz needs a step: add --step 1d, for example")
+		}
+		return q, nil
+	}
+	if api.ByCalendar(c.Step, c.TZ) {
+		q.Calendar, q.TimeZone = c.Step, c.TZ
+	} else if q.Step, err = api.ParseStep(c.Step); err != nil {
+		return q, fmt.Errorf("--step: %w", err)
+	}
+	if q.Desc {
+		return q, errors.New("--order desc cannot be combined with --step: buckets are always in ascending order")
+	}
+	q.Agg = api.Aggregates()
+	if c.Agg != "" {
+		q.Agg = strings.Split(c.Agg, ",")
+	}
+	return q, nil
+}
+
+// several reports whether the answer tells the device of each row. For one device it never did.
+func (c *QueryCmd) several() bool { return len(c.Device) != 1 || c.Where != "" }
+
+// print reports whether there is more than the limit.
+func (c *QueryCmd) print(ctx context.Context, cl *client.Client, q client.ReadingsQuery, w io.Writer) (more bool, err error) {
+	switch buckets := len(q.Agg) > 0; {
+	case buckets && c.several():
+		columns := listing.OfDevice(func(b *api.DeviceBucket) string { return b.DeviceID }, func(b *api.DeviceBucket) *api.Bucket { return &b.Bucket }, c.bucketColumns(q.Agg))
+		return printRows(ctx, c, cl, w, "buckets", columns, cl.DevicesBuckets(ctx, q))
+	case buckets:
+		return printRows(ctx, c, cl, w, "buckets", c.bucketColumns(q.Agg), cl.Buckets(ctx, q))
+	case c.several():
+		return printRows(ctx, c, cl, w, "readings", view.DeviceReadingColumns, cl.DevicesReadings(ctx, q))
+	}
+	return printRows(ctx, c, cl, w, "readings", view.ReadingColumns, cl.Readings(ctx, q))
+}
+
+// printRows prints up to the limit. It ends what it has begun to print before it reports devices
+// that are not known.
+func printRows[T any](ctx context.Context, c *QueryCmd, cl *client.Client, w io.Writer, name string, columns []listing.Column[T], rows iter.Seq2[T, error]) (more bool, err error) {
+	item, end := listing.Printer(w, c.Selected(), name, columns)
+	n := 0
+	for r, err := range progress.Counted(c.Selected() == "json" || !progress.IntoFile(), "reading "+name, rows) {
+		var unknown *client.UnknownDevicesError
+		if errors.As(err, &unknown) && n > 0 {
+			return false, errors.Join(end(), err)
+		}
+		if err != nil {
+			return false, err
+		}
+		if c.Limit > 0 && n == c.Limit {
+			more = true
+			break
+		}
+		n++
+		if err := item(&r); err != nil {
+			return false, err
+		}
+	}
+	if n == 0 {
+		if err := c.nothing(ctx, cl); err != nil {
+			return false, err
+		}
+	}
+	return more, end()
+}
+
+// nothing says why an answer is empty: nothing in this time is an answer, no such device is
+// an error.
+func (c *QueryCmd) nothing(ctx context.Context, cl *client.Client) error {
+	if c.several() {
+		fmt.Fprintln(output.Stderr, "no readings match")
+		return nil
+	}
+	d, err := cl.Device(ctx, c.Device[0])
+	if errors.Is(err, api.ErrNotFound) {
+		return fmt.Errorf("device %q not found: see sluice device list", c.Device[0])
+	}
+	if err != nil {
+		return err
+	}
+	sensors := make([]string, len(d.Latest))
+	for i := range d.Latest {
+		sensors[i] = d.Latest[i].Sensor
+	}
+	fmt.Fprintf(output.Stderr, "no readings match: the device was last seen at %s, with the sensors %s\n", d.LastSeen, strings.Join(sensors, ", "))
+	return nil
+}

@@ -1,0 +1,187 @@
+package devicecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+)
+
+type registerCmd struct {
+	connect.APIFlags
+	ID          string `arg:"" help:"Device id."`
+	Certificate string `group:"Credential, one of these:" placeholder:"FILE" xor:"how" required:"" help:"Device certificate (PEM), from any issuer."`
+	Fingerprint string `group:"Credential, one of these:" placeholder:"HEX" xor:"how" required:"" help:"SHA-256 fingerprint of the certificate (certificateId in AWS)."`
+	Token       bool   `group:"Credential, one of these:" xor:"how" required:"" help:"Generate and print a token for the device to use as its MQTT password."`
+	Password    string `group:"Credential, one of these:" name:"password-file" placeholder:"FILE" xor:"how" required:"" help:"File containing a password; - for standard input."`
+	PublicKey   string `group:"Credential, one of these:" placeholder:"FILE" xor:"how" required:"" help:"Public key (PEM) of a device that signs JWTs with ES256 or RS256."`
+
+	Expires time.Duration `placeholder:"DURATION" help:"Validity period, such as 720h; default: no expiry."`
+	Note    string        `placeholder:"TEXT" help:"Free-text note."`
+	JSON    bool          `name:"json" help:"Print JSON."`
+}
+
+// Help is shown with --help.
+func (registerCmd) Help() string {
+	return `Credentials are checked once authentication is enabled with sluice device logins.
+
+A device can have several credentials, so they can be rotated without downtime.
+
+  sluice device register lamp-1 --certificate lamp-1.pem
+  sluice device register lamp-2 --token`
+}
+
+// Run implements kong.
+func (c *registerCmd) Run(ctx context.Context) error {
+	if c.Expires < 0 {
+		return errors.New("--expires must not be negative")
+	}
+	r := api.Registration{Device: c.ID, Fingerprint: c.Fingerprint, Token: c.Token, Note: c.Note}
+	if c.Expires > 0 {
+		end := api.Time(time.Now().Add(c.Expires).UnixMicro())
+		r.Expires = &end
+	}
+	for path, into := range map[string]*string{c.Certificate: &r.Certificate, c.Password: &r.Password, c.PublicKey: &r.PublicKey} {
+		if path == "" {
+			continue
+		}
+		text, err := flagvalue.ReadText(path)
+		if err != nil {
+			return err
+		}
+		if *into = strings.TrimRight(text, "\r\n"); *into == "" {
+			return fmt.Errorf("%s is empty", path)
+		}
+	}
+	return c.With(func(cl *client.Client) error {
+		out, err := cl.Register(ctx, []api.Registration{r})
+		if err != nil {
+			return err
+		}
+		if out[0].Error != "" {
+			return errors.New(out[0].Error)
+		}
+		if c.JSON {
+			return output.JSON(output.Stdout, out[0])
+		}
+		if c.Token {
+			fmt.Fprintln(output.Stderr, "token (not shown again):")
+			_, err = fmt.Fprintln(output.Stdout, out[0].Token)
+		} else {
+			_, err = fmt.Fprintf(output.Stdout, "%s has %s\n", c.ID, out[0].Credential)
+		}
+		return err
+	})
+}
+
+type deviceCredentialsCmd struct {
+	connect.APIFlags
+	ID      string `arg:"" optional:"" help:"Device id; default: all registered devices."`
+	Expires string `placeholder:"TIME" help:"Show only devices with no credential valid beyond this period, such as 30d."`
+	Limit   int    `default:"1000" help:"Maximum number of devices; 0 for all."`
+	JSON    bool   `name:"json" help:"Print JSON, one device per line."`
+}
+
+// Run implements kong.
+func (c *deviceCredentialsCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		var ends time.Time
+		if c.Expires != "" {
+			var err error
+			if ends, err = flagvalue.ParseFutureTime(c.Expires, time.Now(), time.UTC); err != nil {
+				return fmt.Errorf("--expires: %w", err)
+			}
+		}
+		all := cl.AllCredentials(ctx, ends)
+		if c.ID != "" {
+			all = func(yield func(api.DeviceCredentials, error) bool) { yield(cl.Credentials(ctx, c.ID)) }
+		}
+		t := output.NewTable(output.Stdout, "DEVICE", "STATE", "CREDENTIAL", "METHOD", "ADDED", "EXPIRES", "NOTE")
+		if c.JSON {
+			return listing.UpTo(c.Limit, all, func(d *api.DeviceCredentials) error { return output.JSONLine(output.Stdout, *d) })
+		}
+		err := listing.UpTo(c.Limit, all, func(d *api.DeviceCredentials) error {
+			if len(d.Credentials) == 0 {
+				t.Row(d.Device, d.State, "none", "", "", "", "")
+			}
+			for i := range d.Credentials {
+				t.Row(credentialRow(d, &d.Credentials[i])...)
+			}
+			return t.Err
+		})
+		return errors.Join(err, t.Flush())
+	})
+}
+
+func credentialRow(d *api.DeviceCredentials, c *api.Credential) []string {
+	state, end := d.State, "never"
+	switch {
+	case c.Revoked:
+		state = "revoked"
+	case c.Learned && d.State == "enabled":
+		state = "learned"
+	}
+	if c.Expires != nil {
+		end = c.Expires.String()
+	}
+	return []string{d.Device, state, c.Name, c.Method, c.Added.String(), end, output.Printable(c.Note)}
+}
+
+type revokeCmd struct {
+	connect.APIFlags
+	ID         string `arg:"" help:"Device id."`
+	Credential string `arg:"" help:"Credential name or name prefix, as shown by sluice device credentials."`
+}
+
+// Run implements kong.
+func (c *revokeCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		if err := cl.Revoke(ctx, c.ID, c.Credential); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintln(output.Stdout, "revoked")
+		return err
+	})
+}
+
+// devicesFlag is for what is done with one device after the other.
+type devicesFlag struct {
+	connect.APIFlags
+	IDs []string `arg:"" name:"id" help:"Device ids."`
+}
+
+func (c *devicesFlag) each(ctx context.Context, done string, do func(*client.Client, context.Context, string) error) error {
+	return c.With(func(cl *client.Client) error {
+		for _, id := range slices.Compact(c.IDs) {
+			if err := do(cl, ctx, id); err != nil {
+				return fmt.Errorf("%s: %w", id, err)
+			}
+			fmt.Fprintf(output.Stdout, "%s %s\n", id, done)
+		}
+		return nil
+	})
+}
+
+type (
+	enableCmd  struct{ devicesFlag }
+	disableCmd struct{ devicesFlag }
+)
+
+// Run implements kong.
+func (c *enableCmd) Run(ctx context.Context) error {
+	return c.each(ctx, "is enabled", (*client.Client).EnableDevice)
+}
+
+// Run implements kong.
+func (c *disableCmd) Run(ctx context.Context) error {
+	return c.each(ctx, "is disabled", (*client.Client).DisableDevice)
+}

@@ -1,0 +1,2 @@
+// Package listing streams lists of any length as a table, CSV or JSON.
+package listing

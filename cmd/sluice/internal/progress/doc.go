@@ -1,0 +1,2 @@
+// Package progress reports the progress of long operations on standard error.
+package progress

@@ -1,0 +1,98 @@
+package securitycmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+)
+
+// TokenCmd is the command "sluice token".
+type TokenCmd struct {
+	Create tokenCreateCmd `cmd:"" role:"admin" help:"Create an API token and print it. It is shown only once."`
+	List   tokenListCmd   `cmd:"" role:"admin" help:"List tokens with their roles and time of last use."`
+	Revoke tokenRevokeCmd `cmd:"" role:"admin" help:"Revoke tokens on all nodes."`
+}
+
+type tokenCreateCmd struct {
+	connect.APIFlags
+	Name    string `arg:"" help:"Name of the user or program that will use the token."`
+	Role    string `required:"" enum:"telemetry,viewer,operator,admin" help:"Role: telemetry (can only send telemetry), viewer, operator or admin."`
+	Expires string `default:"90d" help:"Validity period, 1m to 3660d."`
+	AWS     bool   `name:"aws" help:"Create an access key for boto3, the AWS CLI and other AWS SDKs, and print it as environment variables."`
+}
+
+// Help implements kong.
+func (tokenCreateCmd) Help() string {
+	return "Create the first token on a node, as a user who can read its data directory: --token-file DATA/admin.token"
+}
+
+// Run implements kong.
+func (c *tokenCreateCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		t, err := cl.CreateToken(ctx, api.TokenRequest{Name: c.Name, Role: auth.Role(c.Role), Expires: c.Expires, AWS: c.AWS})
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(output.Stderr, "token for %s, role %s, valid until %s. It is not shown again:\n", t.Name, t.Role, t.Expires)
+		if c.AWS {
+			fmt.Fprintf(output.Stdout, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", t.AccessKeyID, t.Secret)
+		} else {
+			fmt.Fprintln(output.Stdout, t.Secret)
+		}
+		return nil
+	})
+}
+
+type tokenListCmd struct{ connect.APIFlags }
+
+// Run implements kong.
+func (c *tokenListCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		list, err := cl.Tokens(ctx)
+		if err != nil {
+			return err
+		}
+		columns := []string{"TOKEN", "ROLE", "EXPIRES", "LAST USED"}
+		if slices.ContainsFunc(list, func(t api.Token) bool { return t.AccessKeyID != "" }) {
+			columns = append(columns, "AWS ACCESS KEY")
+		}
+		t := output.NewTable(output.Stdout, columns...)
+		for _, one := range list {
+			expires, used := one.Expires.String(), one.LastUsed
+			if int64(one.Expires) <= time.Now().UnixMicro() {
+				expires += " (expired)"
+			}
+			if used == "" {
+				used = "never"
+			}
+			t.Row([]string{one.Name, string(one.Role), expires, used, cmp.Or(one.AccessKeyID, "-")}[:len(columns)]...)
+		}
+		return t.Flush()
+	})
+}
+
+type tokenRevokeCmd struct {
+	connect.APIFlags
+	Name []string `arg:"" help:"Names of the tokens."`
+}
+
+// Run implements kong.
+func (c *tokenRevokeCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		for _, name := range c.Name {
+			if err := cl.RevokeToken(ctx, name); err != nil {
+				return err
+			}
+			fmt.Fprintln(output.Stdout, name, "revoked")
+		}
+		return nil
+	})
+}

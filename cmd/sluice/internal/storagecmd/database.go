@@ -1,0 +1,44 @@
+package storagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/node"
+)
+
+// DatabaseCmd is the command "sluice database".
+type DatabaseCmd struct {
+	Migrate databaseMigrateCmd `cmd:"" help:"Create or update the tables and TimescaleDB jobs as their owner; for use with store.manual_migrations."`
+}
+
+type databaseMigrateCmd struct {
+	File     string `arg:"" type:"path" help:"Configuration file (YAML) of a node."`
+	Database string `help:"postgres:// URL for the role that owns the tables; default: store.database."`
+}
+
+func (c *databaseMigrateCmd) Run(ctx context.Context) error {
+	cfg, err := node.LoadConfig(c.File, os.Environ(), nil)
+	if err != nil {
+		return err
+	}
+	if c.Database != "" {
+		cfg.Store.Database = c.Database
+	}
+	if cfg.Store.Database == "" {
+		return errors.New("no database configured: set store.database, or pass the owner's URL with --database")
+	}
+	_, err = progress.Working(false, "migrating the database", func() (any, error) {
+		return nil, node.Migrate(ctx, slog.New(slog.NewTextHandler(os.Stderr, nil)), cfg)
+	})
+	if err != nil {
+		return fmt.Errorf("database: %w", err)
+	}
+	fmt.Fprintln(output.Stdout, "the database is up to date")
+	return nil
+}

@@ -1,0 +1,3 @@
+// Package storagecmd implements the commands for storage and backups: backup, archive, database and
+// wal.
+package storagecmd

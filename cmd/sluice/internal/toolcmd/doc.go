@@ -1,0 +1,2 @@
+// Package toolcmd implements the commands bench and version.
+package toolcmd

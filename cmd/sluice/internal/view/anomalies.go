@@ -1,0 +1,48 @@
+package view
+
+import (
+	"io"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/device/anomalies"
+)
+
+// AnomalyTable returns a table with the columns of AnomalyRow.
+func AnomalyTable(w io.Writer) *output.Table {
+	return output.NewTable(w, "OPENED", "CLOSED", "DEVICE", "SENSOR", "CAUSE", ">SEVERITY", ">VALUE", ">EXPECTED", "BAND")
+}
+
+// AnomalyRow returns the cells of an anomaly.
+func AnomalyRow(a *api.Anomaly) []string {
+	closed := "open"
+	if a.Closed != nil {
+		closed = a.Closed.String()
+	}
+	expected, band := Brief(a.Expected), Brief(a.Low)+" to "+Brief(a.High)
+	if a.Source == "" && strings.HasPrefix(a.Cause, anomalies.RulePrefix) {
+		expected, band = "-", "-"
+	} else if band == "- to -" {
+		band = "-"
+	}
+	return []string{a.Opened.String(), closed, a.DeviceID, output.Printable(a.Sensor), CauseOf(a), strconv.FormatFloat(float64(a.Severity), 'f', 0, 64), Brief(a.Value), expected, band}
+}
+
+// Brief is a number for the eye.
+func Brief(f api.Float) string {
+	if math.IsNaN(float64(f)) {
+		return "-"
+	}
+	return strconv.FormatFloat(float64(f), 'g', 5, 64)
+}
+
+// CauseOf has the source of a finding in front.
+func CauseOf(a *api.Anomaly) string {
+	if a.Source == "" {
+		return a.Cause
+	}
+	return "[" + a.Source + "] " + output.Printable(a.Cause)
+}

@@ -1,0 +1,2 @@
+// Package view formats the API objects that more than one command group prints.
+package view

@@ -1,0 +1,127 @@
+package cohort
+
+// Rules say how a stage is judged. Times are microseconds.
+type Rules struct {
+	Began   int64 // of the stage
+	Watch   int64 // for so long a device has to do well after its update
+	Silence int64 // no shorter pause is silence
+	Timeout int64 // a device that has not begun after so long is not waited for
+	// Tolerance is the share of the updated devices that may be anomalous, or silent, beyond that of the others.
+	Tolerance float64
+	Failures  float64 // share of the updates that may fail
+}
+
+// Phase is how far a device is.
+type Phase byte
+
+// The phases.
+const (
+	Waiting    Phase = iota // it has not been told
+	Queued                  // it has been told
+	Installing              // it has begun
+	Claimed                 // it says that it has succeeded, but does not report the version
+	Updated                 // it reports the version
+	Failed                  // it says so, its time is over, or it has gone back to its old version by itself
+)
+
+// Device is what is known of one. Times are microseconds, 0 for never.
+type Device struct {
+	Phase   Phase
+	Told    int64 // when it was queued
+	Began   int64 // to install
+	Done    int64 // when it claimed success, or reported the version
+	Heard   int64 // its latest telemetry
+	Gap     int64 // its longest usual pause; 0: it sends no readings, and is never silent
+	Anomaly int64 // the latest
+	Blind   bool  // its detectors give no scores, or not yet
+}
+
+// Cohort counts devices of one kind.
+type Cohort struct {
+	Devices   int `json:"devices"`
+	Anomalous int `json:"anomalous" doc:"devices with an anomaly during this stage and since their update"`
+	Silent    int `json:"silent"`
+	Blind     int `json:"blind" doc:"devices on which anomalies cannot be detected: they have no sensors, or their detectors are still warming up"`
+}
+
+func (c Cohort) plus(d Cohort) Cohort {
+	return Cohort{c.Devices + d.Devices, c.Anomalous + d.Anomalous, c.Silent + d.Silent, c.Blind + d.Blind}
+}
+
+// Census counts the devices of a rollout at one moment.
+type Census struct {
+	Fresh   Cohort `json:"fresh" doc:"devices updated in this stage, or reporting that they were"`
+	Earlier Cohort `json:"earlier" doc:"devices updated in earlier stages"`
+	Control Cohort `json:"control" doc:"control group: devices waiting for the update that were not silent when the stage began"`
+
+	// Every device that has been told is one of these, or silent.
+	Proven  int `json:"proven" doc:"devices that report the version and were still reporting at the end of their observation period"`
+	Pending int `json:"pending" doc:"devices that are about to install, installing or under observation"`
+	Absent  int `json:"absent" doc:"devices the rollout does not wait for: not started and silent or overdue, or silent since an earlier stage"`
+	Failed  int `json:"failed" doc:"devices that failed, timed out or rolled back on their own"`
+	Told    int `json:"told"`
+}
+
+// Add takes in the census of other devices.
+func (c *Census) Add(d *Census) {
+	c.Fresh, c.Earlier, c.Control = c.Fresh.plus(d.Fresh), c.Earlier.plus(d.Earlier), c.Control.plus(d.Control)
+	c.Proven, c.Pending, c.Absent, c.Failed, c.Told = c.Proven+d.Proven, c.Pending+d.Pending, c.Absent+d.Absent, c.Failed+d.Failed, c.Told+d.Told
+}
+
+// silentGaps of its longest usual pauses make a device silent, as for the anomaly "missing data".
+const silentGaps = 3
+
+// silent reports whether the device had said nothing for too long at a time. A restart has all of that time again.
+func (d *Device) silent(r *Rules, at int64) bool {
+	return d.Gap > 0 && at-max(d.Heard, d.Done) > max(silentGaps*d.Gap, r.Silence)
+}
+
+// Count adds a device, and reports whether it speaks against the firmware.
+func (c *Census) Count(d *Device, r *Rules, now int64) (suspect bool) {
+	silent := d.silent(r, now)
+	if d.Phase == Updated && d.Done < r.Began && d.silent(r, r.Began) { // an earlier stage has passed with it
+		c.Told, c.Absent = c.Told+1, c.Absent+1
+		return false
+	}
+	one := func(since int64) Cohort {
+		return Cohort{Devices: 1, Anomalous: count(d.Anomaly != 0 && d.Anomaly >= since), Silent: count(silent), Blind: count(d.Blind)}
+	}
+	if d.Phase <= Queued && !d.silent(r, r.Began) { // one that has been dead for months would excuse any firmware
+		c.Control = c.Control.plus(one(r.Began))
+	}
+	if d.Phase != Waiting {
+		c.Told++
+	}
+	switch d.Phase {
+	case Queued:
+		absent := silent || now-d.Told > r.Timeout
+		c.Absent, c.Pending = c.Absent+count(absent), c.Pending+count(!absent)
+	case Installing:
+		c.Pending++
+	case Failed:
+		c.Failed++
+		return true
+	case Claimed, Updated:
+		it := one(max(r.Began, d.Began))
+		if d.Done >= r.Began {
+			c.Fresh = c.Fresh.plus(it)
+		} else {
+			c.Earlier = c.Earlier.plus(it)
+		}
+		heard := d.Heard
+		if d.Gap == 0 {
+			heard = now
+		}
+		proven := d.Phase == Updated && heard-d.Done >= r.Watch
+		c.Proven, c.Pending = c.Proven+count(!silent && proven), c.Pending+count(!silent && !proven)
+		return it.Anomalous+it.Silent > 0
+	}
+	return false
+}
+
+func count(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

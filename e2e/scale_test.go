@@ -1,0 +1,61 @@
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"os/exec"
+	"testing"
+
+	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/bench/devcluster"
+)
+
+// merging makes leaders merge blocks even under a light load.
+func merging(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_WAL_LATENCY_BUDGET=50ms") }
+
+func TestMergedEntriesAndEarlySnapshotsSurviveTheKillOfAllNodes(t *testing.T) {
+	t.Parallel()
+	c := start(t, withShards(1), func(o *devcluster.Options) {
+		o.Environ = append(o.Environ, "SLUICE_WAL_LATENCY_BUDGET=200ms", "SLUICE_WAL_REPLAY_TIME=10ms")
+	})
+	total := func(name string) (sum float64) {
+		for _, n := range c.Nodes() {
+			sum += metric(t, n, name)
+		}
+		return sum
+	}
+	fleet, stop := publish(t, c)
+	for _, n := range c.Nodes() {
+		eventually(t, n.ID+" has a snapshot", func() bool { return len(snapshotsOf(t, n)) > 0 })
+	}
+	eventually(t, "there are fewer entries than blocks", func() bool {
+		return total("sluice_ingest_blocks_total") > total("sluice_shard_proposed_entries_total")+20
+	})
+	killAll(t, c)
+	for _, n := range c.Nodes() {
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, n := range c.Nodes() {
+		threeVote(t, n)
+	}
+	goesOn(t, fleet)
+	stop()
+	judge(t, c, fleet)
+	ledgerAddsUp(t, c, fleet)
+}
+
+func TestBenchScaleSeparatesCrossZoneTraffic(t *testing.T) {
+	t.Parallel()
+	out, err := exec.CommandContext(t.Context(), binary, "bench", "scale", "--json", "--nodes", "4", "--shards", "1", "--rounds", "1",
+		"--connections", "12", "--rate", "50", "--duration", "1s").Output()
+	var res bench.ScaleResult
+	if err := errors.Join(err, json.Unmarshal(out, &res)); err != nil || len(res.Sizes) != 1 {
+		t.Fatalf("%v: %s", err, out)
+	}
+	// Two of the four nodes share a zone.
+	if s := res.Sizes[0]; s.CPU <= 0 || s.EntryMessages <= 0 || s.CrossZoneBytes <= 0 || s.CrossZoneBytes >= s.NodeBytes {
+		t.Errorf("%+v", s)
+	}
+}

@@ -1,0 +1,54 @@
+package shadows
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/sluice-iot/sluice/awsiot"
+	"github.com/sluice-iot/sluice/device/shadow"
+	"github.com/sluice-iot/sluice/shard/rpc"
+)
+
+const (
+	classic = "$aws/things/{thing}/shadow"
+	named   = classic + "/name/{name}"
+)
+
+// Serve registers the topics.
+func Serve(aws *awsiot.Service, shadows *shadow.Service) {
+	for _, prefix := range []string{classic, named} {
+		for _, op := range []shadow.Operation{shadow.Get, shadow.Update, shadow.Delete} {
+			topic := prefix + "/" + op.String()
+			aws.Handle(topic, func(ctx context.Context, r *awsiot.Request) error { return answer(ctx, shadows, op, r) })
+			aws.Announce(topic + "/accepted")
+			aws.Announce(topic + "/rejected")
+		}
+		aws.Announce(prefix + "/update/documents")
+		aws.Announce(prefix + "/update/delta")
+		aws.OnSubscribe(prefix+"/update/delta", func(ctx context.Context, s *awsiot.Subscription) error {
+			id := shadow.ID{Thing: s.Value("thing"), Name: s.Value("name")}
+			if err := shadows.Remind(ctx, id, prefix == named && id.Name == "", s.Client.ID); !errors.Is(err, rpc.ErrVersion) {
+				return err
+			}
+			return nil // a cluster that is being upgraded has no shadows yet
+		})
+	}
+}
+
+func answer(ctx context.Context, shadows *shadow.Service, op shadow.Operation, r *awsiot.Request) error {
+	c := &shadow.Call{Operation: op, ID: shadow.ID{Thing: r.Value("thing"), Name: r.Value("name")}, Payload: r.Payload, Published: true, Client: r.Client.ID}
+	c.Packet, c.Again = r.Packet()
+	if c.Writer = "client " + cmp.Or(r.Client.ID, "without a name"); r.Client.Identity != "" {
+		c.Writer = "device " + r.Client.Identity
+	}
+	_, err := shadows.Do(ctx, c)
+	switch {
+	case errors.Is(err, rpc.ErrVersion):
+		return r.Reject(shadow.Rejection(c, &shadow.Error{Code: http.StatusServiceUnavailable, Message: "Service unavailable: " + rpc.ErrVersion.Error()}))
+	case errors.As(err, new(*shadow.Error)):
+		return nil // the shard has published it
+	}
+	return err
+}

@@ -1,0 +1,105 @@
+package shard
+
+import (
+	"context"
+	"runtime"
+	"sort"
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/feature"
+)
+
+const (
+	// The CPU time of a snapshot, on the scale of machine.ApplyCost (BenchmarkSnapshot there). State that compresses well
+	// costs up to three times as much per byte, which replayRatio allows for.
+	snapshotFixedCost = 5 * time.Millisecond
+	snapshotByteCost  = 6 * time.Nanosecond
+	// replayRatio is how much replay a snapshot must save, in multiples of that estimate.
+	replayRatio = 4
+	// The stored blocks in a snapshot take at most retainedLogBytes, and about retainedBytes with their marks.
+	retainedLogBytes = 4 << 20
+	retainedBytes    = 10 << 20
+)
+
+// replayDebt is the CPU time that a replica would need to replay its log, and to make that unnecessary.
+type replayDebt struct{ replay, snapshot time.Duration }
+
+func (s *Shard) replayDebt() replayDebt {
+	bytes := s.snapshotCost()
+	if !s.embedded {
+		bytes = min(s.fsm.wholeBytes.Load(), bytes+retainedBytes)
+	}
+	return replayDebt{s.machine.ApplyCost() - time.Duration(s.fsm.coveredCost.Load()), snapshotFixedCost + time.Duration(bytes)*snapshotByteCost}
+}
+
+// replayTime estimates how long the replicas need together. Each replays on one core.
+func replayTime(debts []replayDebt, cores int) time.Duration {
+	var sum, longest time.Duration
+	for _, d := range debts {
+		sum, longest = sum+d.replay, max(longest, d.replay)
+	}
+	return max(longest, sum/time.Duration(cores))
+}
+
+// nextSnapshot picks the replica with the longest replay among those for which a snapshot pays; -1 if there is none or
+// the target is met. One at a time staggers the replicas, whose logs grow alike.
+func nextSnapshot(debts []replayDebt, cores int, target time.Duration, load background.Load) int {
+	patience, next := time.Duration(load.Patience()), -1
+	if load == background.Replaying || replayTime(debts, cores) <= patience*target {
+		return -1
+	}
+	// A large replica that has to wait must not cause a stream of snapshots of the small ones.
+	share := target * time.Duration(min(cores, len(debts))) / time.Duration(len(debts))
+	for i, d := range debts {
+		if d.replay >= patience*max(share, replayRatio*d.snapshot) && (next < 0 || d.replay > debts[next].replay) {
+			next = i
+		}
+	}
+	return next
+}
+
+// boundReplay takes snapshots until HostConfig.ReplayTime is met, or the next snapshotCheck is due.
+func (h *Host) boundReplay(ctx context.Context) {
+	// Below that level, snapshots are slow and shorten the time for which a database can be refilled.
+	enabled := h.cfg.ReplayTime > 0 && h.deps.Feature != nil && h.deps.Feature() >= feature.FastSnapshots
+	all, cores, began := h.all(), runtime.GOMAXPROCS(0), time.Now()
+	debts := make([]replayDebt, len(all))
+	for i, s := range all {
+		debts[i] = s.replayDebt()
+	}
+	h.metrics.replay.Set(replayTime(debts, cores).Seconds())
+	for enabled && ctx.Err() == nil && time.Since(began) < snapshotCheck {
+		i := nextSnapshot(debts, cores, h.cfg.ReplayTime, h.Load())
+		if i < 0 {
+			return
+		}
+		s := all[i]
+		s.fsm.work.Store(background.Within(replayRatio * debts[i].snapshot))
+		s.takeSnapshot(s.trailForReplay())
+		s.fsm.work.Store(nil)
+		debts[i].replay = 0 // after a failure, the next check tries again
+	}
+}
+
+// trailForReplay is the number of entries to keep before a snapshot that only shortens the replay. Followers and backups
+// need the log for as long as without it.
+func (s *Shard) trailForReplay() uint64 {
+	last := s.fsm.index.Load()
+	return max(s.limits.TrailingLogs, last-s.indexBefore(last, max(s.limits.SnapshotLogBytes, s.snapshotCost())))
+}
+
+// retainFrom is the index after which a snapshot includes the blocks that a database has stored.
+func (s *Shard) retainFrom() uint64 {
+	durable := s.machine.Progress().Durable
+	if s.embedded {
+		return durable
+	}
+	return s.indexBefore(durable, retainedLogBytes)
+}
+
+// indexBefore returns the lowest index that is at most so many bytes of log before another.
+func (s *Shard) indexBefore(index uint64, bytes int64) uint64 {
+	limit := s.log.BytesSince(index) + bytes
+	return uint64(sort.Search(int(index), func(i int) bool { return s.log.BytesSince(uint64(i)) <= limit }))
+}
