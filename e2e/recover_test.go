@@ -473,6 +473,12 @@ func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 		})
 	}
 	for _, n := range survivors {
+		eventually(t, n.ID+" has applied the evictions", func() bool {
+			st, err := status(t, n)
+			return err == nil && len(st.Nodes) == len(survivors)
+		})
+	}
+	for _, n := range survivors {
 		if err := n.Kill(); err != nil {
 			t.Fatal(err)
 		}

@@ -29,6 +29,7 @@ type Operator struct {
 	Meta interface {
 		Voters() []string
 		Propose(context.Context, meta.Command) error
+		Sync(context.Context) error
 		Init(context.Context, meta.InitSpec) error
 	}
 	Members   func() []gossip.Member // that are known, this one included
@@ -37,7 +38,8 @@ type Operator struct {
 
 // Decide commits an operator's command in the meta group, or says within seconds why that
 // is not possible. Nothing is proposed while there is no quorum, so that it has no effect
-// later, when nobody expects it any more.
+// later, when nobody expects it any more. It then waits for this node's replica, so that the
+// operator's next request to this node sees the change.
 func (o *Operator) Decide(ctx context.Context, c meta.Command) error {
 	if err := o.AwaitQuorum(ctx); err != nil {
 		return err
@@ -46,6 +48,8 @@ func (o *Operator) Decide(ctx context.Context, c meta.Command) error {
 	defer cancel()
 	err := o.Meta.Propose(ctx, c)
 	switch {
+	case err == nil:
+		_ = o.Meta.Sync(ctx) // the command is committed even if this replica lags past the timeout
 	case errors.Is(err, context.DeadlineExceeded):
 		why := o.NoQuorum()
 		if why == "" {

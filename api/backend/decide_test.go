@@ -18,6 +18,7 @@ import (
 type metaGroup struct {
 	commits  bool
 	proposed int
+	lag      time.Duration // of the local replica
 	made     meta.InitSpec
 }
 
@@ -29,6 +30,15 @@ func (g *metaGroup) Propose(ctx context.Context, _ meta.Command) error {
 	}
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+func (g *metaGroup) Sync(ctx context.Context) error {
+	select {
+	case <-time.After(g.lag):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (g *metaGroup) Init(_ context.Context, spec meta.InitSpec) error {
@@ -64,6 +74,18 @@ func TestAnOperatorHearsWithinSecondsWhetherACommandTakesEffect(t *testing.T) {
 			}
 			if took := time.Since(began); took > decideCut+decideMax || group.proposed != c.proposed {
 				t.Errorf("%s: after %v, proposed %d times, want %d", name, took, group.proposed, c.proposed)
+			}
+		})
+	}
+}
+
+func TestDecideWaitsForTheLocalReplica(t *testing.T) {
+	for lag, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: decideMax} {
+		synctest.Test(t, func(t *testing.T) {
+			o := Operator{Meta: &metaGroup{commits: true, lag: lag}, Connected: func(string) bool { return true }}
+			began := time.Now()
+			if err := o.Decide(t.Context(), meta.SetReplicas{Replicas: 3}); err != nil || time.Since(began) != want {
+				t.Errorf("lag %v: %v after %v, want success after %v", lag, err, time.Since(began), want)
 			}
 		})
 	}
