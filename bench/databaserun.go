@@ -71,11 +71,16 @@ func (o *databaseRun) judge(ctx context.Context) (c counted, err error) {
 	return c, nil
 }
 
-// connect reaches the database and makes sure that nothing is in it.
-func (o *databaseRun) connect(ctx context.Context) error {
-	db, err := pgx.Connect(ctx, o.url)
+func (o *databaseRun) connect(ctx context.Context) (err error) {
+	o.db, err = ConnectEmpty(ctx, o.url)
+	return err
+}
+
+// ConnectEmpty connects to a database that no cluster has used.
+func ConnectEmpty(ctx context.Context, url string) (*pgx.Conn, error) {
+	db, err := pgx.Connect(ctx, url)
 	if err != nil {
-		return fmt.Errorf("connect to the database: %w", err)
+		return nil, fmt.Errorf("connect to the database: %w", err)
 	}
 	var used bool
 	err = db.QueryRow(ctx, "select to_regclass('telemetry') is not null").Scan(&used)
@@ -83,10 +88,9 @@ func (o *databaseRun) connect(ctx context.Context) error {
 		err = errors.New("the database already has a telemetry table: use an empty database")
 	}
 	if err != nil {
-		return errors.Join(err, db.Close(context.WithoutCancel(ctx)))
+		return nil, errors.Join(err, db.Close(context.WithoutCancel(ctx)))
 	}
-	o.db = db
-	return nil
+	return db, nil
 }
 
 func (o *databaseRun) say(format string, args ...any) {

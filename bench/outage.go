@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -69,11 +67,12 @@ const (
 // under the same load throughout.
 func RunOutage(ctx context.Context, cfg OutageConfig) (out *Outage, err error) {
 	o := &outageRun{cfg: cfg, out: &Outage{For: cfg.For, Rate: cfg.Rate}, databaseRun: databaseRun{url: cfg.Database, progress: cfg.Progress, seed: cfg.Seed}}
-	nodesURL, err := o.relay()
+	proxy, nodesURL, err := relay.ForDatabase(o.cfg.Database)
 	if err != nil {
 		return nil, err
 	}
-	defer o.relayed.Close()
+	defer proxy.Close()
+	o.relayed = proxy
 	if err = o.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -96,24 +95,6 @@ type outageRun struct {
 	cfg         OutageConfig
 	out         *Outage
 	relayed     *relay.Relay
-}
-
-// relay puts a relay between the nodes and the database.
-func (o *outageRun) relay() (string, error) {
-	u, err := url.Parse(o.cfg.Database)
-	if err != nil || u.Hostname() == "" || u.Scheme != "postgres" && u.Scheme != "postgresql" {
-		return "", errors.New("invalid database URL: specify an empty database as postgres://USER@HOST:PORT/NAME")
-	}
-	port := u.Port()
-	if port == "" {
-		port = "5432"
-	}
-	o.relayed = &relay.Relay{Target: net.JoinHostPort(u.Hostname(), port)}
-	if err := o.relayed.Listen(); err != nil {
-		return "", err
-	}
-	u.Host = o.relayed.Addr()
-	return u.String(), nil
 }
 
 func (o *outageRun) run(ctx context.Context) error {

@@ -18,7 +18,7 @@ import (
 // Config of a comparison; its fields are the flags of sluice bench compare.
 type Config struct {
 	Systems  []string      `default:"sluice,mosquitto,nats,nats-fsync" enum:"sluice,mosquitto,nats,nats-fsync,floor" help:"Systems to start; nats-fsync syncs before acknowledging, and floor is a baseline that only replicates and syncs."`
-	Loads    []string      `default:"idle,500,2000,10000,50x16,4000,2000-after" help:"Loads to run: idle; a rate in messages/s; 50 connections with 16 in flight; 4,000 in flight; 2,000/s right after full load."`
+	Loads    []string      `default:"idle,500,2000,10000,50x16,3000x1,4000,2000-after" help:"Loads to run: idle; a rate in messages/s; connections x messages in flight; 4,000 in flight; 2,000/s right after full load."`
 	Duration time.Duration `default:"8s" help:"Duration of each load."`
 	Rounds   int           `default:"3" help:"Number of runs per system; results are medians."`
 	Rival    string        `placeholder:"NAME" help:"Baseline system for ratios; default: nats, or the last system."`

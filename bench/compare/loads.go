@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ type load struct {
 	name, title string
 	rate        float64 // messages per second; 0: whenever the window allows
 	window      int     // of each connection; 0: nobody connects
+	connections int     // 0: the default
 	afterFull   bool    // begins at the end of the heaviest load, while a store is busy with that
 }
 
@@ -39,6 +41,7 @@ var loads = []load{
 	{name: "2000", title: "2,000/s", rate: 2000, window: fullWindow},
 	{name: "10000", title: "10,000/s", rate: 10_000, window: fullWindow},
 	{name: "50x16", title: "50 x 16 in flight", window: 16},
+	{name: "3000x1", title: "3,000 x 1 in flight", window: 1, connections: 3000},
 	{name: "4000", title: "4,000 in flight", window: fullWindow},
 	{name: "2000-after", title: "2,000/s after full load", rate: 2000, window: fullWindow, afterFull: true},
 }
@@ -82,7 +85,7 @@ type turn struct {
 
 // publish runs a load on devices that nothing has used yet, and keeps what the checks need.
 func (t *turn) publish(ctx context.Context, l bench.Load) (*bench.Result, error) {
-	l.Addrs, l.Login, l.Connections, l.Seed = t.server.addrs, t.server.login, connections, t.cfg.Seed
+	l.Addrs, l.Login, l.Connections, l.Seed = t.server.addrs, t.server.login, cmp.Or(l.Connections, connections), t.cfg.Seed
 	l.Prefix = fmt.Sprintf("%s%x", t.prefix, len(t.results))
 	res, err := bench.Run(ctx, l)
 	if res != nil {
@@ -123,7 +126,7 @@ func (t *turn) measure(ctx context.Context, l load) (s Sample, err error) {
 func (t *turn) stretch(ctx context.Context, l load) (s Sample, err error) {
 	var timeline bench.Timeline
 	var cpu time.Duration
-	measured := bench.Load{Rate: l.rate, Window: l.window, Duration: t.cfg.Duration, Around: func(publish func()) (err error) {
+	measured := bench.Load{Connections: l.connections, Rate: l.rate, Window: l.window, Duration: t.cfg.Duration, Around: func(publish func()) (err error) {
 		cpu, err = t.watch(ctx, l, &s, func() { timeline.Began = time.Now(); publish() })
 		return err
 	}}

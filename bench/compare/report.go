@@ -16,7 +16,7 @@ func (res *Result) Report() *report.Report {
 		rounds = fmt.Sprintf("medians of %d rounds", res.Rounds)
 	}
 	r := &report.Report{Title: "MQTT brokers under the same loads", Summary: fmt.Sprintf("One generator sent the same messages to each system in turn: "+
-		"%d connections, about 200 bytes per message at QoS 1, %v per load, %s. "+
+		"%d connections unless stated, about 200 bytes per message at QoS 1, %v per load, %s. "+
 		"Acknowledgement guarantees differ between systems; see the first table when comparing speed.", connections, res.Duration, rounds)}
 	who := r.Table("Systems compared", "system", "version", "an acknowledgement means", "checked by", "verdict")
 	for _, s := range res.Systems {

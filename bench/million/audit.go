@@ -18,6 +18,7 @@ type Audit struct {
 	Resent       int64            `json:"sent_again"`
 	Ledger       api.LedgerCounts `json:"ledger"`
 	Stored       []int64          `json:"rows_in_files"` // of each node
+	Tables       *Tables          `json:"rows_in_database,omitempty"`
 
 	Devices int   `json:"sampled_devices"`
 	Rows    int64 `json:"rows_expected"` // of their acknowledged messages
@@ -58,6 +59,9 @@ var errUnwritten = errors.New("a node has not written all rows that the ledger r
 
 // count reads the ledger, and the nodes' rows as of that ledger.
 func (r *run) count(ctx context.Context, a *Audit) error {
+	if r.db != nil {
+		return r.countInDatabase(ctx, a)
+	}
 	before, err := r.clients[0].Ledger(ctx)
 	if err != nil {
 		return err
@@ -72,15 +76,15 @@ func (r *run) count(ctx context.Context, a *Audit) error {
 	if before.Totals != after.Totals {
 		return errors.New("the ledger keeps changing")
 	}
-	if slices.Min(a.Stored) < a.flushedRows() {
+	if slices.Min(a.Stored) < flushedRows(a.Ledger) {
 		return errUnwritten
 	}
 	return nil
 }
 
-// flushedRows is how many the ledger says that the files of a node have.
-func (a *Audit) flushedRows() int64 {
-	return int64(a.Ledger.Flushed)*int64(len(sensors)) - int64(a.Ledger.Repeats)
+// flushedRows is how many the ledger says that the store has.
+func flushedRows(l api.LedgerCounts) int64 {
+	return int64(l.Flushed)*int64(len(sensors)) - int64(l.Repeats)
 }
 
 // ask repeats a question until it is answered.

@@ -18,7 +18,9 @@ type Config struct {
 	GatewayDevices   int           `json:"gateway_devices" default:"1000" help:"Devices per gateway."`
 	Batch            int           `json:"batch" default:"100" help:"Messages per gateway publish."`
 	Window           int           `json:"window" default:"16" help:"Maximum publishes in flight per connection."`
-	Faults           []string      `json:"faults" default:"reconnect,node,power" placeholder:"NAME,..." help:"Faults after the steady phase: reconnect (drop all connections), node (kill -9 one node), power (kill -9 all), or none."`
+	Faults           []string      `json:"faults" default:"reconnect,database,node,power" placeholder:"NAME,..." help:"Faults: reconnect (drop all connections), database (restart it, if any), node (kill -9 one), power (kill -9 all), or none."`
+	Database         string        `json:"-" placeholder:"URL" help:"postgres:// URL of an empty database to use as the store; a bare COPY then replaces the reference run."`
+	DatabaseRestart  string        `json:"-" placeholder:"COMMAND" help:"Shell command that restarts the database server; by default, a proxy simulates the restart."`
 	Reference        time.Duration `json:"reference_ns" default:"10m" help:"Duration of a reference run with the same load on a small fleet, for the cost ratio; capped at --duration, 0s to skip."`
 	ReferenceDevices int           `json:"reference_devices" default:"1000" help:"Number of devices in the reference run."`
 	Sample           int           `json:"sample" default:"1000" help:"Number of devices whose rows are read back and compared."`
@@ -38,7 +40,19 @@ const (
 	faultReconnect = "reconnect"
 	faultNode      = "node"
 	faultPower     = "power"
+	faultDatabase  = "database"
 )
+
+var allFaults = []string{faultReconnect, faultDatabase, faultNode, faultPower}
+
+// dropInapplicable removes the defaults that do not apply to the store.
+func (c *Config) dropInapplicable() {
+	if c.Database != "" {
+		c.Reference = 0
+	} else if slices.Equal(c.Faults, allFaults) {
+		c.Faults = []string{faultReconnect, faultNode, faultPower}
+	}
+}
 
 // Validate returns every problem at once.
 func (c *Config) Validate() error {
@@ -69,11 +83,14 @@ func (c *Config) Validate() error {
 		errs = append(errs, fmt.Errorf("--memory-gib is %v: use a positive number", c.MemoryGiB))
 	}
 	for _, f := range c.Faults {
-		if !slices.Contains([]string{faultsNone, faultReconnect, faultNode, faultPower}, f) {
-			errs = append(errs, fmt.Errorf("invalid --faults value %q: use reconnect, node, power, or none", f))
+		if f != faultsNone && !slices.Contains(allFaults, f) {
+			errs = append(errs, fmt.Errorf("invalid --faults value %q: use reconnect, database, node, power, or none", f))
 		}
 	}
-	if len(errs) == 0 && c.Reference > 0 && c.referenceShape().interval < intervalMin {
+	if c.Database == "" && (c.DatabaseRestart != "" || slices.Contains(c.Faults, faultDatabase) && !slices.Equal(c.Faults, allFaults)) {
+		errs = append(errs, errors.New("a database restart requires --database"))
+	}
+	if len(errs) == 0 && c.Reference > 0 && c.Database == "" && c.referenceShape().interval < intervalMin {
 		errs = append(errs, fmt.Errorf("%d devices cannot send %.0f messages per second: use more --reference-devices, or --reference 0s", c.ReferenceDevices, c.shape().rate()))
 	}
 	return errors.Join(errs...)

@@ -6,9 +6,10 @@
 //   - the reference: the same messages and publishes per second from a small fleet, on a cluster of its own
 //   - first messages, in which the cluster gets to know every device
 //   - the steady phase, in which cost, latency and queues are measured
-//   - faults under the same load: all connections are dropped; a node is killed and later started again; all nodes are
+//   - faults under the same load: all connections are dropped; the database, if any, restarts; a node is killed and later started again; all nodes are
 //     killed and started. Killed means SIGKILL, so the page cache survives; package faults has disks that lose it
 //   - the verdict: the ledger against the acknowledgements, and the rows of a sample against what was generated
+//   - with a database, instead of the reference: a bare COPY into the same table
 //
 // # The generator
 //

@@ -36,13 +36,15 @@ type fault struct {
 	strike     func() error
 }
 
-func (r *run) steps(name string) []fault {
+func (r *run) steps(ctx context.Context, name string) []fault {
 	all := r.cluster.Nodes()
 	last := all[len(all)-1:]
 	kill, start := (*devcluster.Node).Kill, (*devcluster.Node).Start
 	switch name {
 	case faultReconnect:
 		return []fault{{"reconnect", "all connections are reset at once", func() error { r.fleet.drop(); return nil }}}
+	case faultDatabase:
+		return []fault{r.databaseFault(ctx)}
 	case faultNode:
 		return []fault{
 			{"node lost", "kill -9 of one node; its clients move to the others", func() error { return r.each(last, kill) }},
@@ -63,7 +65,7 @@ func (r *run) steps(name string) []fault {
 func (r *run) faults(ctx context.Context, res *Result) error {
 	var steps []fault
 	for _, name := range r.cfg.Faults {
-		steps = append(steps, r.steps(name)...)
+		steps = append(steps, r.steps(ctx, name)...)
 	}
 	if len(steps) == 0 {
 		return nil

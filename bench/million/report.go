@@ -27,6 +27,7 @@ func (r *Result) Report() *report.Report {
 	}
 	out.Figure(size(r.MemoryPeak), "peak memory, all nodes")
 	r.addSteady(out)
+	r.addDatabase(out)
 	r.addRecoveries(out)
 	r.addPlots(out)
 	return out
@@ -66,6 +67,22 @@ func (r *Result) addSteady(out *report.Report) {
 	}
 }
 
+func (r *Result) addDatabase(out *report.Report) {
+	b, s := r.BareCopy, r.Steady
+	if b == nil {
+		return
+	}
+	t := out.Table("Database", "", ">Sluice, steady phase", ">bare COPY")
+	t.Row("readings/s", s.DatabaseRows, b.Rate)
+	t.Note = "The bare COPY runs alone at full speed and writes only the telemetry table. Sluice also writes devices and device_changes."
+	if b.Ratio == 0 {
+		t.Note += " CPU time is not compared, because the server's processes are not visible on this machine."
+		return
+	}
+	t.Row("server CPU us per reading", s.DatabaseCPU, b.ServerCPU)
+	out.Figure(fmt.Sprintf("%.0f %%", 100*b.Ratio), "of the readings that a bare COPY stores with the same server CPU time")
+}
+
 func (r *Result) addRecoveries(out *report.Report) {
 	if len(r.Recoveries) == 0 {
 		return
@@ -78,7 +95,7 @@ func (r *Result) addRecoveries(out *report.Report) {
 	}
 	t := out.Table("Faults", "fault", ">nodes ready", ">all connected", ">rate back", ">caught up", ">stored", ">p99 ms", ">sent again", "what happens")
 	t.Note = "Seconds since the fault, sampled once per second. Caught up: messages scheduled during the fault are acknowledged too. " +
-		"Stored: no node's files lag by more than one and a half flushes per shard."
+		fmt.Sprintf("Stored: no node's files lag by more than one and a half flushes per shard, or the database by %v.", databaseLag*3/2)
 	for _, f := range r.Recoveries {
 		t.Row(f.Fault, seconds(f.Ready), seconds(f.Connected), seconds(f.RateBack), seconds(f.CaughtUp), seconds(f.Stored), f.P99, f.Resent, f.What)
 	}

@@ -77,3 +77,22 @@ func TestValidateNamesEveryBadFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestDatabaseRestartRequiresADatabase(t *testing.T) {
+	for _, c := range []struct {
+		faults            []string
+		database, command string
+		valid             bool
+	}{
+		{faults: allFaults, valid: true},
+		{faults: allFaults, command: "true"},
+		{faults: []string{faultDatabase}},
+		{faults: []string{faultDatabase}, database: "postgres:///empty", valid: true},
+	} {
+		cfg := million()
+		cfg.Faults, cfg.Database, cfg.DatabaseRestart = c.faults, c.database, c.command
+		if err := cfg.Validate(); (err == nil) != c.valid {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

@@ -10,6 +10,7 @@ type Result struct {
 	Steady     *Steady       `json:"steady"`
 	Reference  *Steady       `json:"reference"`
 	CostRatio  float64       `json:"cpu_over_reference,omitempty"`
+	BareCopy   *BareCopy     `json:"bare_copy,omitempty"`
 	Recoveries []Recovery    `json:"recoveries"`
 	MemoryPeak int64         `json:"resident_bytes_peak"` // of all nodes together, in any phase
 	Audit      *Audit        `json:"audit"`
@@ -32,6 +33,9 @@ type Steady struct {
 	BlockMessages float64 `json:"messages_per_block"`
 	LogBytes      float64 `json:"log_bytes_per_message"` // on one replica
 	Memory        int64   `json:"resident_bytes"`        // of all nodes, at the end
+
+	DatabaseRows float64 `json:"database_rows_per_second,omitempty"` // of the telemetry table
+	DatabaseCPU  float64 `json:"database_cpu_us_per_row,omitempty"`  // includes the other tables; absent for a remote server
 }
 
 // Stage is a part of the CPU time of a message, by the nodes' profiles.

@@ -27,6 +27,7 @@ func runOn(ctx context.Context, cfg Config, dir string, available func() (resour
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	cfg.dropInapplicable()
 	have, err := available()
 	if err != nil {
 		return nil, err
@@ -51,9 +52,19 @@ func runOn(ctx context.Context, cfg Config, dir string, available func() (resour
 		}
 	}
 	r := &run{cfg: &cfg, name: "fleet", available: available}
+	if cfg.Database != "" {
+		if r.db, err = openDatabase(ctx, &cfg); err != nil {
+			return nil, err
+		}
+		defer r.db.close()
+	}
 	err = r.with(ctx, s, func(ctx context.Context) error { return r.scenario(ctx, res) })
 	if err != nil && len(r.series) == 0 {
 		return nil, err
+	}
+	if r.db != nil && err == nil {
+		fmt.Fprintln(cfg.Progress, "measuring a bare COPY")
+		res.BareCopy, err = r.db.bareCopy(ctx, s, res.Steady)
 	}
 	res.Series, res.MemoryPeak = r.series, r.peak.Load()
 	if res.Reference != nil && res.Steady != nil && res.Reference.CPU > 0 {
@@ -71,6 +82,7 @@ type run struct {
 	cluster   *devcluster.Cluster
 	clients   []*client.Client // of each node
 	fleet     *fleet
+	db        *database // nil with the embedded store
 
 	processes sync.Mutex // over starting, killing and the process ids
 
@@ -95,7 +107,11 @@ func (r *run) with(ctx context.Context, s shape, do func(context.Context) error)
 	fmt.Fprintf(r.cfg.Progress, "%s: %d devices, %d of them direct, %d gateways, %.0f messages/s; starting %d nodes\n", r.name, s.devices, s.direct, s.gateways(), s.rate(), nodes)
 	setup := r.cfg.Setup
 	setup.Dir = r.dir()
-	c, stop, err := setup.Cluster(ctx)
+	var environ []string
+	if r.db != nil {
+		environ = []string{"SLUICE_STORE_DATABASE=" + r.db.nodesURL}
+	}
+	c, stop, err := setup.Cluster(ctx, environ...)
 	if err != nil {
 		return err
 	}
@@ -190,12 +206,20 @@ func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 	if err := r.await(ctx, "wait for every device's first message", r.fleet.known); err != nil {
 		return nil, err
 	}
+	dbBefore, err := r.databaseWork(ctx)
+	if err != nil {
+		return nil, err
+	}
 	before := r.enter(phaseSteady)
 	cost, err := bench.MeasureCost(ctx, r.cluster, d, r.dir())
 	if err != nil {
 		return nil, err
 	}
 	after := r.fleet.count()
+	dbAfter, err := r.databaseWork(ctx)
+	if err != nil {
+		return nil, err
+	}
 	acked, seconds := float64(max(after.acked-before.acked, 1)), (after.at - before.at).Seconds()
 	perMessage := func(cpu time.Duration) float64 { return cpu.Seconds() * 1e6 / acked }
 	s := &Steady{
@@ -204,6 +228,9 @@ func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 		Latency: r.fleet.latency.take(r.fleet.latency.phase),
 		CPU:     perMessage(cost.Nodes), GeneratorCPU: perMessage(cost.Own), Cores: cost.Nodes.Seconds() / seconds,
 		BlockMessages: acked / max(cost.Blocks, 1), LogBytes: cost.LogBytes / nodes / acked, Memory: r.memory.Load(),
+	}
+	if rows := float64(dbAfter.rows - dbBefore.rows); rows > 0 {
+		s.DatabaseRows, s.DatabaseCPU = rows/seconds, (dbAfter.cpu-dbBefore.cpu).Seconds()*1e6/rows
 	}
 	for _, stage := range cost.Stages {
 		s.Stages = append(s.Stages, Stage{Name: stage.Name, CPU: stage.Share * s.CPU})

@@ -18,6 +18,9 @@ func (r *Result) judge(stopped error) {
 	r.Checks = report.Checks{complete}
 	if r.Audit != nil {
 		r.Checks = append(r.Checks, r.Audit.checks()...)
+		if t := r.Audit.Tables; t != nil {
+			r.Checks = append(r.Checks, t.check())
+		}
 	}
 	if r.Steady != nil {
 		steady := slices.DeleteFunc(slices.Clone(r.Series), func(s Second) bool { return s.Phase != phaseSteady })
@@ -33,17 +36,33 @@ func (r *Result) judge(stopped error) {
 func (a *Audit) checks() report.Checks {
 	const each = int64(len(sensors))
 	held, want := int64(a.Ledger.Applied)*each-int64(a.Ledger.Repeats), a.Acknowledged*each
-	least, most := slices.Min(a.Stored), slices.Max(a.Stored)
-	ledger := fmt.Sprintf("%d readings were acknowledged and the ledger has %d, %d of them flushed; each node's files have %d to %d", want, held, a.flushedRows(), least, most)
+	least, most, stored := a.storedRows()
+	ledger := fmt.Sprintf("%d readings were acknowledged and the ledger has %d, %d of them flushed; %s", want, held, flushedRows(a.Ledger), stored)
 	return report.Checks{
 		{
-			Name: "Nothing is lost", Passed: held >= want && least >= a.flushedRows() && a.Missing == 0 && a.Rows > 0,
+			Name: "Nothing is lost", Passed: held >= want && least >= flushedRows(a.Ledger) && a.Missing == 0 && a.Rows > 0,
 			Detail: fmt.Sprintf("%s; %d of the %d rows of %d sampled devices are missing", ledger, a.Missing, a.Rows, a.Devices),
 		},
 		{
-			Name: "Nothing is stored twice", Passed: held <= want && most <= a.flushedRows() && a.Twice == 0 && a.Foreign == 0,
+			Name: "Nothing is stored twice", Passed: held <= want && most <= flushedRows(a.Ledger) && a.Twice == 0 && a.Foreign == 0,
 			Detail: fmt.Sprintf("%s; %d messages were resent, %d detected as duplicates; the sample has %d duplicate rows and %d that were never sent", ledger, a.Resent, a.Ledger.Duplicate, a.Twice, a.Foreign),
 		},
+	}
+}
+
+// storedRows returns the row counts of the smallest and the largest copy of the store.
+func (a *Audit) storedRows() (least, most int64, description string) {
+	if t := a.Tables; t != nil {
+		return t.Readings, t.Readings, fmt.Sprintf("the database has %d", t.Readings)
+	}
+	least, most = slices.Min(a.Stored), slices.Max(a.Stored)
+	return least, most, fmt.Sprintf("each node's files have %d to %d", least, most)
+}
+
+func (t *Tables) check() report.Check {
+	return report.Check{
+		Name: "The database has every device and attribute change", Passed: t.Devices == t.DevicesExpected && t.Changes == t.ChangesExpected,
+		Detail: fmt.Sprintf("%d of %d devices, %d of %d changes", t.Devices, t.DevicesExpected, t.Changes, t.ChangesExpected),
 	}
 }
 
@@ -74,8 +93,11 @@ func checkLateness(steady []Second) report.Check {
 	return c
 }
 
-// sawtooth is how many messages wait for the store without anything being wrong: one flush of every shard.
+// sawtooth is how many messages wait for the store without anything being wrong: with files, one flush of every shard.
 func (c *Config) sawtooth() float64 {
+	if c.Database != "" {
+		return c.shape().rate() * databaseLag.Seconds()
+	}
 	shards := int(c.Shards)
 	return float64(shards * flush.RowsOfFile(c.Devices/shards) / len(sensors))
 }
@@ -85,7 +107,7 @@ func checkBacklog(steady []Second, sawtooth float64) report.Check {
 	c := report.Check{Name: "The unflushed backlog does not grow", Detail: "a node was unreachable for a third of the steady phase"}
 	if first, last := thirds(steady, func(s Second) float64 { return float64(s.Backlog) }); len(first) > 0 && len(last) > 0 {
 		c.Passed = mean(last)-mean(first) <= sawtooth
-		c.Detail = fmt.Sprintf("%.0f messages were unflushed on average in the first third of the steady phase and %.0f in the last; they may grow by %.0f, one flush of every shard", mean(first), mean(last), sawtooth)
+		c.Detail = fmt.Sprintf("%.0f messages were unflushed on average in the first third of the steady phase and %.0f in the last; they may grow by %.0f", mean(first), mean(last), sawtooth)
 	}
 	return c
 }

@@ -30,7 +30,11 @@ func TestVerdictFailsWhereItShould(t *testing.T) {
 		end, lost, twice = "The run completes", "Nothing is lost", "Nothing is stored twice"
 		devices, store   = "Device queues do not grow", "The unflushed backlog does not grow"
 		memory           = "Memory stays within its bound"
+		tables           = "The database has every device and attribute change"
 	)
+	inDatabase := func(t Tables) func(*Result) {
+		return func(r *Result) { r.Audit.Stored, r.Audit.Tables = nil, &t }
+	}
 	series := func(change func(i int, s *Second)) func(*Result) {
 		return func(r *Result) {
 			for i := range r.Series {
@@ -56,6 +60,11 @@ func TestVerdictFailsWhereItShould(t *testing.T) {
 		"a repeat found late":    {change: func(r *Result) { r.Audit.Ledger = api.LedgerCounts{Applied: 1001, Flushed: 901, Repeats: 4} }},
 		"a replica lacks a row":  {change: func(r *Result) { r.Audit.Stored[1]-- }, want: []string{lost}},
 		"a replica has one more": {change: func(r *Result) { r.Audit.Stored[2]++ }, want: []string{twice}},
+		"a complete database":    {change: inDatabase(Tables{Readings: 3600})},
+		"a table lacks a row":    {change: inDatabase(Tables{Readings: 3599}), want: []string{lost}},
+		"a table has one more":   {change: inDatabase(Tables{Readings: 3601}), want: []string{twice}},
+		"a device missing":       {change: inDatabase(Tables{Readings: 3600, DevicesExpected: 1}), want: []string{tables}},
+		"a change doubled":       {change: inDatabase(Tables{Readings: 3600, Changes: 2, ChangesExpected: 1}), want: []string{tables}},
 		"a byte too much":        {change: func(r *Result) { r.MemoryPeak++ }, want: []string{memory}},
 		"stopped":                {change: func(r *Result) { r.Audit = nil }, stopped: errors.New("no memory"), want: []string{end}},
 		"2 % too slow":           {change: series(func(i int, s *Second) { s.Lateness = 0.02 * float64(i) }), want: []string{devices}},

@@ -20,7 +20,7 @@ type Second struct {
 	Latency
 	Lateness  float64 `json:"lateness_s"` // age of the oldest message that is due and not acknowledged
 	Connected int     `json:"connected"`
-	Backlog   int64   `json:"unflushed_messages"` // acknowledged, and not in the files of every node that runs; -1: one does not answer
+	Backlog   int64   `json:"unflushed_messages"` // acknowledged, and not in the database or the files of every node that runs; -1: one does not answer
 	Memory    int64   `json:"resident_bytes"`     // of all nodes
 	Disk      int64   `json:"disk_bytes"`         // of all nodes
 }
@@ -90,10 +90,8 @@ func (r *run) since(at time.Duration) []Second {
 // poll keeps what is slow to ask for up to date, until ctx ends.
 func (r *run) poll(ctx context.Context) {
 	for pause := sampleEvery; sleep(ctx, pause) == nil; {
-		began, backlog := r.fleet.count().at, int64(-1)
-		if rows, _ := r.stored(ctx); len(rows) > 0 && len(rows) >= r.running() { // the one that is silent is the one that lags
-			backlog = max(0, r.fleet.count().acked-slices.Min(rows)/int64(len(sensors)))
-		}
+		began := r.fleet.count().at
+		backlog := r.unflushed(ctx)
 		r.mu.Lock()
 		if pause = sampleEvery; r.phase == phaseSteady {
 			pause = min(max(pause, r.cfg.Duration/polls), answerMax)
@@ -108,6 +106,20 @@ func (r *run) poll(ctx context.Context) {
 		}
 		r.disk.Store(disk)
 	}
+}
+
+// unflushed measures Second.Backlog.
+func (r *run) unflushed(ctx context.Context) int64 {
+	if r.db != nil {
+		ctx, cancel := context.WithTimeout(ctx, answerMax)
+		defer cancel()
+		if ledger, err := r.clients[0].Ledger(ctx); err == nil {
+			return int64(ledger.Totals.Pending)
+		}
+	} else if rows, _ := r.stored(ctx); len(rows) > 0 && len(rows) >= r.running() { // the one that is silent is the one that lags
+		return max(0, r.fleet.count().acked-slices.Min(rows)/int64(len(sensors)))
+	}
+	return -1
 }
 
 // doubt makes the backlog unknown until a poll has begun from now on.
