@@ -179,12 +179,18 @@ func TestEventsNobodyTakesAreDeadLetters(t *testing.T) {
 	r := newReceiver(t)
 	r.setDown(true)
 	c := start(t, withWebhook(r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=2"))
-	leader, other := leaderOf(t, c, "boiler-2")
+	_, other := leaderOf(t, c, "boiler-2")
+	total := func(name string) (sum float64) { // leadership may move before the event is sent
+		for _, n := range c.Nodes() {
+			sum += metric(t, n, name)
+		}
+		return sum
+	}
 	succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125")
 	post(t, other, reading("boiler-2", 0, 999))
 	await(t, "two attempts", func() bool { n, _ := r.of("boiler-2"); return n == 2 })
-	await(t, "a dead letter", func() bool { return metric(t, leader, "sluice_webhook_dead_letters_total") == 1 })
-	if got := metric(t, leader, "sluice_webhook_events_total"); got != 0 {
+	await(t, "a dead letter", func() bool { return total("sluice_webhook_dead_letters_total") == 1 })
+	if got := total("sluice_webhook_events_total"); got != 0 {
 		t.Errorf("%v events were taken", got)
 	}
 }

@@ -187,6 +187,7 @@ func TestAnomalyRowsAreThoseOfAFileWhoeverDiesAndMoves(t *testing.T) {
 	succeeds(t, other, "anomalies", "range", "amps", "--min=0", "--max=100")
 	scoresAsAFileDoes(t, other)
 	p.post(t, leader, 0, pressWorse)
+	awaitFlushed(t, c) // the tables may not exist before the first flush
 	begun := db.holds("open", p, pressWorse)
 	if n := len(begun); n == 0 || begun[n-1].Closed != nil {
 		t.Fatalf("the file has %+v, want one that is open", begun)

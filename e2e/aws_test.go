@@ -193,9 +193,15 @@ func TestDevicesPublishOverHTTPSWithTheirCertificates(t *testing.T) {
 func TestPresenceOutlivesANode(t *testing.T) {
 	t.Parallel()
 	c := start(t, withShards(6)) // separate shards for app and lamp
+	threeVoteInMeta(t, c)
 	app := dialMQTT(t, c.Nodes()[2], mqttOptions{id: "app"})
 	app.subscribe("$aws/events/presence/disconnected/lamp", 1)
 	dialMQTT(t, c.Nodes()[0], mqttOptions{id: "lamp", clean: true, brief: true})
+	cl := clientOf(t, c.Nodes()[2])
+	eventually(t, "the shard knows the connection", func() bool { // a clean client is admitted even if its shard does not answer
+		lamp, err := cl.MQTTClient(t.Context(), "lamp")
+		return err == nil && lamp.Connected
+	})
 	if err := c.Nodes()[0].Kill(); err != nil {
 		t.Fatal(err)
 	}

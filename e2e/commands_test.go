@@ -115,7 +115,9 @@ func (x *commanded) mosquitto(t *testing.T) {
 	if got := app.received(); !strings.Contains(got[0], `"status":"CREATED"`) || !strings.Contains(got[1], `"status":"SUCCEEDED"`) || got[2] != "as ever" {
 		t.Errorf("the application has %q", got)
 	}
-	wants(t, "the audit log", succeeds(t, x.nodes[0], "audit", "list"), "send-command")
+	eventually(t, "the audit log has send-command", func() bool {
+		return strings.Contains(succeeds(t, x.nodes[0], "audit", "list"), "send-command")
+	})
 }
 
 func (x *commanded) away(t *testing.T) {

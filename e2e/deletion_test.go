@@ -128,7 +128,11 @@ func TestDeletedDataIsGoneEverywhereWhateverDies(t *testing.T) {
 				if _, err := db.Exec(t.Context(), "begin; truncate telemetry; update flush_watermarks set last_index = 0, until = case when lane = 2 then 0 end; commit"); err != nil {
 					t.Fatal(err)
 				}
-				eventually(t, "the rows are there again", func() bool { return count("select count(*) from telemetry where device_id = 'stays'") == 63 })
+				eventually(t, "the rows are there again", func() bool { // each shard refills on its own
+					return count("select count(*) from telemetry where device_id = 'stays'") == 63 &&
+						count("select count(*) from telemetry where device_id <> 'gone'") >= 63*(companions-1) &&
+						count("select count(*) from telemetry where device_id = 'gone'") >= 3
+				})
 				awaitErased(t, other, "gone")
 				counts("after a refill")
 				same("after a refill", other)

@@ -42,9 +42,7 @@ func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 		return len(files)
 	}
 	everybodyVotes(t, n[0])
-	eventually(t, "all nodes vote in the meta group", func() bool {
-		return strings.Count(logOf(t, n[0])+logOf(t, n[1])+logOf(t, n[2]), "change=promote") >= 2
-	})
+	threeVoteInMeta(t, c)
 	must(n[1].Kill(), n[2].Kill(), os.CopyFS(snapshot, os.DirFS(n[2].Data)), n[2].Start())
 	send(n[2], "abandoned", 20)
 	eventually(t, "n0 has flushed", func() bool { return segments(n[0].Data) > 0 })

@@ -224,7 +224,7 @@ func TestOthersVouchForDevices(t *testing.T) {
 	check("JWT of yesterday", false, 0, "lamp-1", "-u", "unused", "-P", token("lamp-1", -time.Hour), "-t", "devices/lamp-1/telemetry")
 	check("JWT for too long", false, 0, "lamp-1", "-u", "unused", "-P", token("lamp-1", 48*time.Hour), "-t", "devices/lamp-1/telemetry")
 	began := time.Now()
-	sub := exec.CommandContext(t.Context(), "mosquitto_sub", "-h", "localhost", "-p", ports[0], "--cafile", ca.Path("ca.pem"), "-V", "5", "-i", "brief", "-u", "x", "-P", token("brief", 5*time.Second), "-t", "x", "-W", "60", "-d")
+	sub := exec.CommandContext(t.Context(), "mosquitto_sub", "-h", "localhost", "-p", ports[0], "--cafile", ca.Path("ca.pem"), "-V", "5", "-i", "brief", "-u", "x", "-P", token("brief", 12*time.Second), "-t", "x", "-W", "60", "-d")
 	if out, _ := sub.CombinedOutput(); time.Since(began) > 50*time.Second || !strings.Contains(string(out), "DISCONNECT") {
 		t.Errorf("the connection goes on after its token, for %v:\n%s", time.Since(began), out)
 	}
