@@ -73,7 +73,7 @@ func TestOutageFillsTheLogAndLosesNothing(t *testing.T) {
 	if !alarmed {
 		t.Error("intake is refused, and there was no alarm before")
 	}
-	wants(t, "status of a full log", succeeds(t, c.Nodes()[1], "status"), "of its disk budget: new messages are rejected", "backlog n0 ", "database: ")
+	eventuallyPrints(t, c.Nodes()[1], "status", "of its disk budget: new messages are rejected", "backlog n0 ", "database: ")
 	if err := server.Restart(); err != nil {
 		t.Fatal(err)
 	}

@@ -96,7 +96,7 @@ func TestAClosedAPIAsksForTokensOnEveryNode(t *testing.T) {
 func TestAnOpenAPISaysSo(t *testing.T) {
 	c := start(t)
 	t.Setenv("HOME", t.TempDir())
-	wants(t, "status", succeeds(t, c.Nodes()[0], "status"), "note: the HTTP API is open", "http.auth.anonymous", "(n0, n1, n2)")
+	eventuallyPrints(t, c.Nodes()[0], "status", "note: the HTTP API is open", "http.auth.anonymous", "(n0, n1, n2)")
 	cl, err := client.New(client.Config{URL: "http://" + c.Nodes()[1].HTTP, Token: "anything"})
 	if err != nil {
 		t.Fatal(err)

@@ -334,5 +334,5 @@ Resources:
 		t.Errorf("a certificate without a serial number: %q", why)
 	}
 	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "SerialNumber is missing", "sluice template put")
-	wants(t, "audit log", succeeds(t, n, "audit", "--action", "enroll-certificate"), "lamp-7", "authority/factory")
+	eventuallyPrints(t, n, "audit --action enroll-certificate", "lamp-7", "authority/factory")
 }

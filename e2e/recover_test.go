@@ -274,6 +274,17 @@ func startEmpty(t *testing.T, nodes ...*devcluster.Node) {
 	}
 }
 
+// allNodesReady waits for the running nodes. threeVote does not imply it, because the status shows
+// a replica as a voter while its node is unregistered or does not answer.
+func allNodesReady(t *testing.T, c *devcluster.Cluster) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := c.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // threeVote waits until, as a node sees it, every shard has a leader and three voters. Alarms do
 // not matter: on a busy machine disks are slow.
 func threeVote(t *testing.T, n *devcluster.Node) {
@@ -341,6 +352,7 @@ func TestClusterGoesOnFromItsLastDiskTwice(t *testing.T) {
 			goesOn(t, fleet)
 		}
 		startEmpty(t, lost...)
+		allNodesReady(t, c)
 		for _, n := range c.Nodes() {
 			threeVote(t, n)
 		}
@@ -429,7 +441,15 @@ func TestTwoOfFiveDisksGoOnTogether(t *testing.T) {
 					t.Fatal(err)
 				}
 				first := slices.Concat(survivors[:1], without(c, survivors[0]))
-				t.Logf("\n%s", say(t, recovery(t, survivors[0], nil, named(first), accept, "--confirm")))
+				// A node that does not answer within 2 s is assumed to have its replicas, and nothing is recovered.
+				eventually(t, "the empty nodes answer in time", func() bool {
+					out, err := recovery(t, survivors[0], nil, named(first), accept, "--confirm").CombinedOutput()
+					if err != nil && !strings.Contains(string(out), "is not lost: a survivor has a replica") {
+						t.Fatalf("accept the loss: %v\n%s", err, out)
+					}
+					t.Logf("\n%s", out)
+					return err == nil
+				})
 				if err := survivors[0].Start(); err != nil {
 					t.Fatal(err)
 				}
@@ -469,7 +489,12 @@ func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 	for _, n := range lost {
 		eventually(t, n.ID+" is evicted", func() bool {
 			_, _, code := try(t, "nodes", "evict", n.ID, "--force", "--api", "http://"+survivors[0].HTTP)
-			return code == 0
+			if code == 0 {
+				return true
+			}
+			// An attempt that timed out may have committed. Later ones then fail with "not found".
+			st, err := status(t, survivors[0])
+			return err == nil && !slices.ContainsFunc(st.Nodes, func(x api.Node) bool { return string(x.ID) == n.ID })
 		})
 	}
 	for _, n := range survivors {
@@ -492,6 +517,7 @@ func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 	startEmpty(t, lost...)
 	threeVote(t, survivors[0])
 	stop()
+	allNodesReady(t, c)
 	l.judge(t, c.Nodes()...)
 }
 
@@ -511,6 +537,7 @@ func TestClusterWithADatabaseGoesOnFromADiskThatLagsBehind(t *testing.T) {
 	fleet, stop := publishEvery(t, c, recoveryPause, 8)
 	l := &ledger{fleet: fleet, keys: keys, url: url}
 	flushes(t, c)
+	awaitMetaVoters(t, c)
 	survivor := c.Nodes()[0]
 	if err := survivor.Kill(); err != nil {
 		t.Fatal(err)
@@ -528,6 +555,7 @@ func TestClusterWithADatabaseGoesOnFromADiskThatLagsBehind(t *testing.T) {
 	goesOn(t, fleet)
 	l.judge(t, survivor)
 	startEmpty(t, without(c, survivor)...)
+	allNodesReady(t, c)
 	for _, n := range c.Nodes() {
 		threeVote(t, n)
 	}

@@ -431,10 +431,7 @@ func reported(t *testing.T, kind, what string, victim, other *devcluster.Node) {
 			return i >= 0 && slices.ContainsFunc(st.Nodes[i].Damages, func(d api.Damage) bool { return d.Kind == kind && strings.Contains(d.What, what) })
 		})
 	}
-	out, stderr, code := try(t, "status", "--api", "http://"+other.HTTP)
-	if code != 0 || !strings.Contains(out, "damage "+victim.ID) {
-		t.Errorf("sluice status: exit code %d, %s, no damage in\n%s", code, stderr, out)
-	}
+	eventuallyPrints(t, other, "status", "damage "+victim.ID)
 }
 
 func noAlarms(t *testing.T, n *devcluster.Node) {

@@ -107,6 +107,7 @@ func TestNodeWithADamagedLogIsRebuiltAndNeverLeadsMeanwhile(t *testing.T) {
 func TestNodeWhoseLogIsGoneIsRebuilt(t *testing.T) {
 	t.Parallel()
 	c := start(t)
+	awaitMetaVoters(t, c)
 	post(t, c.Nodes()[0], `{"device_id":"d","sensors":{"temperature":1}}`)
 	n := c.Nodes()[0]
 	if err := n.Kill(); err != nil {
@@ -161,6 +162,33 @@ const eventuallyMax = 3 * time.Minute
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	poll(t, what, 100*time.Millisecond, eventuallyMax, ok)
+}
+
+// eventuallyPrints repeats a read-only command until its output has all the parts.
+func eventuallyPrints(t *testing.T, n *devcluster.Node, command string, parts ...string) {
+	t.Helper()
+	var stdout, stderr string
+	code, ok := 0, false
+	defer func() {
+		if !ok {
+			t.Logf("sluice %s: exit code %d, stderr %q, stdout\n%s", command, code, stderr, stdout)
+		}
+	}()
+	eventually(t, fmt.Sprintf("sluice %s on %s succeeds and prints %q", command, n.ID, parts), func() bool {
+		stdout, stderr, code = try(t, append(strings.Fields(command), "--api", "http://"+n.HTTP)...)
+		ok = code == 0 && progressLine.ReplaceAllString(stderr, "") == "" &&
+			!slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(stdout, part) })
+		return ok
+	})
+}
+
+// awaitMetaVoters waits until all nodes of a new three-node cluster know that it has a quorum without n0.
+// The meta group starts with n0 as its only voter, and readiness does not wait for the others' promotion.
+func awaitMetaVoters(t *testing.T, c *devcluster.Cluster) {
+	t.Helper()
+	for _, n := range c.Nodes() {
+		eventuallyPrints(t, n, "nodes ok-to-stop n0")
+	}
 }
 
 // everybodyVotes waits until a node that was just started is part of the cluster

@@ -308,15 +308,17 @@ func TestEveryKindOfClientMayDoWhatTheTableSays(t *testing.T) {
 	if len(answers) != 1 {
 		t.Errorf("refusals differ: %v", answers)
 	}
-	took := map[string]time.Duration{}
-	for _, kind := range []string{"unknown", "wrong"} {
-		var all []time.Duration
-		kinds[kind].from = byte(len(took) + 2)
-		for range 9 {
+	samples := map[string][]time.Duration{}
+	for range 9 { // interleaved, so that a change in the machine's load affects both alike
+		for i, kind := range []string{"unknown", "wrong"} {
+			kinds[kind].from = byte(i + 2)
 			began := time.Now()
 			kinds[kind].enter(t, kinds[kind].id, nil, nil)
-			all = append(all, time.Since(began))
+			samples[kind] = append(samples[kind], time.Since(began))
 		}
+	}
+	took := map[string]time.Duration{}
+	for kind, all := range samples {
 		slices.Sort(all)
 		took[kind] = all[len(all)/2]
 	}

@@ -132,7 +132,7 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 	eventually(t, "its process ends", func() bool { return !leaver.Running() })
 	load.judge(other)
 
-	succeeds(t, other, "nodes", "ok-to-stop", "n2")
+	eventuallyPrints(t, other, "nodes ok-to-stop n2")
 	if err := c.Nodes()[2].Kill(); err != nil {
 		t.Fatal(err)
 	}

@@ -104,6 +104,7 @@ func TestOnePortServesEverything(t *testing.T) {
 		t.Errorf("CONNACK is %x, %v", got, err)
 	}
 	time.Sleep(3 * time.Second) // it gives its goroutine back
+	_ = ws.SetReadDeadline(time.Now().Add(10 * time.Second))
 	if err := ws.WriteMessage(websocket.BinaryMessage, []byte{0xc0, 0}); err != nil {
 		t.Fatal(err)
 	}

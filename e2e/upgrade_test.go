@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,12 +48,16 @@ func TestAnUpgradeLocksNobodyOut(t *testing.T) {
 
 	notes := func() string {
 		var st api.Status
-		if err := json.Unmarshal([]byte(succeeds(t, n, "status", "--json")), &st); err != nil {
-			t.Fatal(err)
-		}
-		if len(st.Alarms) > 0 {
-			t.Errorf("alarms: %q", st.Alarms)
-		}
+		eventually(t, "all nodes report, without alarms", func() bool { // a stalled node is left out, or suspected
+			st = api.Status{}
+			if err := json.Unmarshal([]byte(succeeds(t, n, "status", "--json")), &st); err != nil {
+				t.Fatal(err)
+			}
+			if len(st.Alarms) > 0 {
+				t.Logf("alarms: %q", st.Alarms)
+			}
+			return len(st.Alarms) == 0 && !slices.ContainsFunc(st.Nodes, func(x api.Node) bool { return x.Backlog == nil })
+		})
 		return strings.Join(st.Notices, "\n")
 	}
 	wants(t, "what is open", notes(), "the HTTP API is open", "sluice token create", "MQTT is open", "sluice device logins learn", "(n0, n1, n2)")
