@@ -23,7 +23,6 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/internal/identity/devices"
 )
 
 // testDevicesAreRegisteredOnAnyNode: what one node is told, the others know at once.
@@ -127,9 +126,6 @@ func TestDevicesLogInWithWhatTheyHave(t *testing.T) {
 
 	check("off: without anything", true, 0, plain("lamp-1"))
 	succeeds(t, n, "device", "logins", "learn")
-	for _, node := range c.Nodes() {
-		eventually(t, node.ID+" is in learn mode", func() bool { return strings.Contains(logOf(t, node), "kind="+devices.Settings) })
-	}
 	eventually(t, "all nodes learn", func() bool {
 		return publishes(t, ports[2], with("lamp", "lamp-1")...) == "" && strings.Contains(succeeds(t, n, "device", "credentials"), "learned")
 	})

@@ -94,5 +94,8 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 	if m == devices.Off {
 		text = ""
 	}
-	return b.Documents.Change(ctx, devices.Settings, devices.Settings, func(string) (string, error) { return text, nil })
+	if err := b.Documents.Change(ctx, devices.Settings, devices.Settings, func(string) (string, error) { return text, nil }); err != nil {
+		return err
+	}
+	return b.inForce(ctx, devices.Settings)
 }

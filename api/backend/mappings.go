@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/cluster/meta"
@@ -57,34 +55,4 @@ func refused(err error) error {
 		return kindError{err, api.ErrInvalid}
 	}
 	return err
-}
-
-// inForceMax is how long a change waits for the nodes to follow; they do so within milliseconds.
-const inForceMax = 5 * time.Second
-
-// inForce returns when every node that answers uses the settings of a kind which the cluster has now.
-func (b *Backend) inForce(ctx context.Context, kind string) error {
-	ctx, cancel := context.WithTimeout(ctx, inForceMax)
-	defer cancel()
-	want, err := b.Documents.Version(ctx, kind)
-	if err != nil {
-		return &api.UnavailableError{Reason: "the change is committed, but this node has not applied it yet", Err: err}
-	}
-	for {
-		var behind []string
-		for id, r := range b.Reports(ctx) {
-			if r.InForce[kind] < want {
-				behind = append(behind, string(id))
-			}
-		}
-		if len(behind) == 0 {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			slices.Sort(behind)
-			return &api.UnavailableError{Reason: "the change is committed, but these nodes have not applied it yet: " + strings.Join(behind, ", ")}
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
 }
