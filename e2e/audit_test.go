@@ -189,7 +189,6 @@ func tamper(t *testing.T, n *devcluster.Node, file string) {
 func TestActsAreRecordedWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	c := start(t, withShards(4))
-	threeVoteInMeta(t, c)
 	last := c.Nodes()[0]
 	for _, n := range c.Nodes()[1:] {
 		if err := n.Kill(); err != nil {

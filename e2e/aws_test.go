@@ -193,7 +193,6 @@ func TestDevicesPublishOverHTTPSWithTheirCertificates(t *testing.T) {
 func TestPresenceOutlivesANode(t *testing.T) {
 	t.Parallel()
 	c := start(t, withShards(6)) // separate shards for app and lamp
-	threeVoteInMeta(t, c)
 	app := dialMQTT(t, c.Nodes()[2], mqttOptions{id: "app"})
 	app.subscribe("$aws/events/presence/disconnected/lamp", 1)
 	dialMQTT(t, c.Nodes()[0], mqttOptions{id: "lamp", clean: true, brief: true})

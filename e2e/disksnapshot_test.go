@@ -42,7 +42,6 @@ func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 		return len(files)
 	}
 	everybodyVotes(t, n[0])
-	threeVoteInMeta(t, c)
 	must(n[1].Kill(), n[2].Kill(), os.CopyFS(snapshot, os.DirFS(n[2].Data)), n[2].Start())
 	send(n[2], "abandoned", 20)
 	eventually(t, "n0 has flushed", func() bool { return segments(n[0].Data) > 0 })

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -12,16 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
-
-// threeVoteInMeta waits until all three nodes of a new cluster vote in the meta group. The group starts
-// with one voter, and readiness does not wait for the others to be promoted.
-func threeVoteInMeta(t *testing.T, c *devcluster.Cluster) {
-	t.Helper()
-	n, promoted := c.Nodes(), regexp.MustCompile(`meta group membership changed.*change=promote`)
-	eventually(t, "all nodes vote in the meta group", func() bool {
-		return len(promoted.FindAllString(logOf(t, n[0])+logOf(t, n[1])+logOf(t, n[2]), -1)) >= 2
-	})
-}
 
 // TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin is how Kubernetes starts one: the first
 // node creates the cluster before the others are there. Under load they are given their
@@ -52,7 +41,7 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 		return !short && st.ZoneSafe && len(st.Moves) == 0 && len(st.Alarms) == 0
 	})
 	t.Logf("the shards went from one copy to three under load in %v", time.Since(began))
-	threeVoteInMeta(t, c)
+	awaitMetaVoters(t, c)
 	if err := first.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +65,6 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	c := start(t, withShards(24)) // timeouts per shard would add up
-	threeVoteInMeta(t, c)
 	last := c.Nodes()[0]
 	post(t, last, `{"device_id":"d1","timestamp":1800000000,"sensors":{"t":1}}`)
 	for _, n := range c.Nodes()[1:] {

@@ -172,7 +172,6 @@ func TestRecoveredClusterStoresResentReadingsOnce(t *testing.T) {
 	t.Parallel()
 	r := newLineageRig(t)
 	c := start(t, r.options, func(o *devcluster.Options) { o.Nodes, o.Shards = 3, 1 })
-	threeVoteInMeta(t, c)
 	survivor, other := c.Nodes()[0], c.Nodes()[1]
 	r.send(survivor, 1, 0, 10)
 	if err := survivor.Kill(); err != nil {

@@ -88,7 +88,27 @@ func start(t testing.TB, change ...func(*devcluster.Options)) *devcluster.Cluste
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatalf("wait for cluster: %v", err)
 	}
+	if opt.Nodes >= 3 && opt.Binary == binary { // earlier releases lack the metric
+		awaitMetaVoters(t, c)
+	}
 	return c
+}
+
+// awaitMetaVoters waits until the meta group tolerates the loss of a node. It starts with one voter, and readiness does
+// not wait for the promotion of the others.
+func awaitMetaVoters(t testing.TB, c *devcluster.Cluster) {
+	t.Helper()
+	for _, n := range c.Nodes() {
+		cl, err := n.Client()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		poll(t, n.ID+" knows three voters of the meta group", 50*time.Millisecond, time.Minute, func() bool {
+			metrics, err := devcluster.Metrics(t.Context(), cl)
+			return err == nil && metrics["sluice_meta_voters"] >= 3
+		})
+	}
 }
 
 // showShards shows the shards of a failed test as a running node sees them.
@@ -122,7 +142,7 @@ func keepLogs(t testing.TB, dir string) {
 
 // poll calls ok until it returns true. It pauses longer after a slow call, such as
 // one that starts a process, to leave the CPU to the nodes.
-func poll(t *testing.T, what string, interval, timeout time.Duration, ok func() bool) {
+func poll(t testing.TB, what string, interval, timeout time.Duration, ok func() bool) {
 	t.Helper()
 	const pauseMax = 500 * time.Millisecond
 	for deadline := time.Now().Add(timeout); ; {

@@ -24,7 +24,6 @@ func TestProbesMeanDifferentThings(t *testing.T) {
 	}
 	wants(t, "a second init", succeeds(t, n, "cluster", "init", "--wait-for", "3"), "already exists: nothing changed", "it has 3 shards")
 
-	awaitMetaVoters(t, c)
 	for _, other := range others {
 		if err := other.Kill(); err != nil {
 			t.Fatal(err)

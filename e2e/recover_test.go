@@ -537,7 +537,6 @@ func TestClusterWithADatabaseGoesOnFromADiskThatLagsBehind(t *testing.T) {
 	fleet, stop := publishEvery(t, c, recoveryPause, 8)
 	l := &ledger{fleet: fleet, keys: keys, url: url}
 	flushes(t, c)
-	awaitMetaVoters(t, c)
 	survivor := c.Nodes()[0]
 	if err := survivor.Kill(); err != nil {
 		t.Fatal(err)

@@ -107,7 +107,6 @@ func TestNodeWithADamagedLogIsRebuiltAndNeverLeadsMeanwhile(t *testing.T) {
 func TestNodeWhoseLogIsGoneIsRebuilt(t *testing.T) {
 	t.Parallel()
 	c := start(t)
-	awaitMetaVoters(t, c)
 	post(t, c.Nodes()[0], `{"device_id":"d","sensors":{"temperature":1}}`)
 	n := c.Nodes()[0]
 	if err := n.Kill(); err != nil {
@@ -180,15 +179,6 @@ func eventuallyPrints(t *testing.T, n *devcluster.Node, command string, parts ..
 			!slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(stdout, part) })
 		return ok
 	})
-}
-
-// awaitMetaVoters waits until all nodes of a new three-node cluster know that it has a quorum without n0.
-// The meta group starts with n0 as its only voter, and readiness does not wait for the others' promotion.
-func awaitMetaVoters(t *testing.T, c *devcluster.Cluster) {
-	t.Helper()
-	for _, n := range c.Nodes() {
-		eventuallyPrints(t, n, "nodes ok-to-stop n0")
-	}
 }
 
 // everybodyVotes waits until a node that was just started is part of the cluster

@@ -76,7 +76,7 @@ func Open(logger *slog.Logger, reg prometheus.Registerer, cfg Config, deps Deps)
 		m.groups.Close()
 		return nil, err
 	}
-	m.showLevels(reg)
+	m.registerGauges(reg)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
 	m.wg.Go(func() { m.groups.Run(ctx) })

@@ -45,8 +45,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return m
 }
 
-// showLevels lets monitoring see an upgrade that nobody has finished.
-func (m *Meta) showLevels(reg prometheus.Registerer) {
+// registerGauges lets monitoring see an unfinished upgrade, and a group with too few voters.
+func (m *Meta) registerGauges(reg prometheus.Registerer) {
 	if reg == nil {
 		return
 	}
@@ -54,5 +54,7 @@ func (m *Meta) showLevels(reg prometheus.Registerer) {
 		Name: "sluice_meta_feature_level", Help: "Feature level of the cluster; 0 until this node has joined one.",
 	}, func() float64 { return float64(m.State().Feature) }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "sluice_meta_feature_level_known", Help: "Highest feature level supported by this node.",
-	}, func() float64 { return FeatureLevel }))
+	}, func() float64 { return FeatureLevel }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "sluice_meta_voters", Help: "Voters of the meta group, as known to this node. With fewer than 3, it tolerates no failure.",
+	}, func() float64 { return float64(len(m.Voters())) }))
 }
