@@ -53,9 +53,9 @@ func (c copies) letGo() {
 func TestLeadershipChangesDuringACopy(t *testing.T) {
 	t.Run("handed over", func(t *testing.T) {
 		changeWhileCopying(t, 2, func(n *testNode) {
-			if sh, ok := n.host.Shard(0); ok {
-				_ = sh.raft.Transfer(t.Context()) // tried again
-			}
+			// Another node becomes the preferred one. After a mere transfer, it could hand back before it has flushed.
+			others := slices.DeleteFunc(n.c.peers(), func(peer string) bool { return peer == n.peer })
+			n.c.place(append(others, n.peer), nil)
 		})
 	})
 	t.Run("died", func(t *testing.T) { changeWhileCopying(t, 1, (*testNode).kill) })
