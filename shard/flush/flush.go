@@ -196,12 +196,20 @@ type writtenRange struct {
 	digest [16]byte
 }
 
-// Applied tells that entries were applied. Most are blocks, which give the flusher of a local store nothing to do. It does not block.
+// Applied tells that entries were applied. Most are blocks, which give a follower and a local store nothing to do. It does not block.
 func (f *Flusher) Applied() {
+	if f.node.shared != nil {
+		for i := range f.lanes {
+			if l := &f.lanes[i]; l.leading.Load() { // Lead wakes the lanes of a new leader
+				l.wake()
+			}
+		}
+		return
+	}
 	f.mu.Lock()
 	searching := f.search.to > 0 && !f.search.done
 	f.mu.Unlock()
-	if f.node.shared != nil || searching || f.machine.Progress().Decided > 0 {
+	if searching || f.machine.Progress().Decided > 0 {
 		f.Wake()
 	}
 }

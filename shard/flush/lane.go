@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -21,10 +22,11 @@ const (
 )
 
 // lane is what the leader knows about one lane of a shared database. Its fields belong to its
-// goroutine, except signal and those that mu guards.
+// goroutine, except signal, leading and those that mu guards.
 type lane struct {
 	lane    telemetry.Lane
 	signal  chan struct{}
+	leading atomic.Bool   // at the lane's last pass
 	since   time.Time     // when the rows now pending began to wait
 	retry   time.Duration // pause after an error
 	checked time.Time     // when the database was last heard to have what it should
@@ -75,6 +77,7 @@ func (f *Flusher) flushLane(ctx context.Context, l *lane) error {
 	}
 	for ctx.Err() == nil {
 		term := f.replica.Leading()
+		l.leading.Store(term > 0)
 		if term == 0 {
 			f.forget(l)
 			l.caughtUp = time.Time{}
