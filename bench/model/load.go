@@ -21,22 +21,23 @@ const (
 
 // load writes in the background, with one goroutine for each kind.
 type load struct {
-	publisher *publisher.Publisher
-	writers   []*writer
-	pause     chan struct{}      // closed to end the writers after their current write
-	abort     context.CancelFunc // ends them at once
-	wg        sync.WaitGroup
+	publishers []*publisher.Publisher // one prefers each node
+	writers    []*writer
+	pause      chan struct{}      // closed to end the writers after their current write
+	abort      context.CancelFunc // ends them at once
+	wg         sync.WaitGroup
 }
 
 // writer is the argument of a kind's write function.
 type writer struct {
 	*run
-	publisher *publisher.Publisher
-	rng       *rand.Rand
-	wake      chan struct{} // asks for a write now
-	written   chan struct{} // answers wake
-	done      chan struct{} // closed when the writer has ended
-	err       error         // set before done is closed
+	publisher  *publisher.Publisher
+	publishers []*publisher.Publisher // of the load, including publisher
+	rng        *rand.Rand
+	wake       chan struct{} // asks for a write now
+	written    chan struct{} // answers wake
+	done       chan struct{} // closed when the writer has ended
+	err        error         // set before done is closed
 }
 
 // online returns the devices that write. After the loss of a cluster, half of them stay offline until the next resend, so that
@@ -76,11 +77,8 @@ func (r *run) setAll(ctx context.Context, keys []key, value string, do request) 
 	return nil
 }
 
-func (r *run) newPublisher() (*publisher.Publisher, error) {
-	var brokers []string
-	for range r.members() {
-		brokers = append(brokers, r.anyNode().MQTT)
-	}
+func (r *run) newPublisher(preferred string) (*publisher.Publisher, error) {
+	brokers := []string{preferred}
 	for _, n := range r.members() { // including those that are down
 		brokers = append(brokers, n.MQTT)
 	}
@@ -90,18 +88,24 @@ func (r *run) newPublisher() (*publisher.Publisher, error) {
 }
 
 func (r *run) startLoad(ctx context.Context) error {
-	p, err := r.newPublisher()
-	if err != nil {
-		return err
-	}
-	l := &load{publisher: p, pause: make(chan struct{})}
+	l := &load{pause: make(chan struct{})}
 	ctx, l.abort = context.WithCancel(ctx)
+	r.load = l
+	for _, n := range r.members() {
+		p, err := r.newPublisher(n.MQTT)
+		if err != nil {
+			r.abortLoad()
+			return err
+		}
+		l.publishers = append(l.publishers, p)
+	}
+	p := l.publishers[len(r.plan.Steps)%len(l.publishers)]
 	for i, k := range kindsOf(r.plan.Postgres) {
 		if k.write == nil {
 			continue
 		}
 		w := &writer{
-			run: r, publisher: p, rng: rand.New(rand.NewPCG(r.plan.Seed, uint64(len(r.plan.Steps)<<8+i))),
+			run: r, publisher: p, publishers: l.publishers, rng: rand.New(rand.NewPCG(r.plan.Seed, uint64(len(r.plan.Steps)<<8+i))),
 			wake: make(chan struct{}, 1), written: make(chan struct{}, 1), done: make(chan struct{}),
 		}
 		l.writers = append(l.writers, w)
@@ -110,7 +114,6 @@ func (r *run) startLoad(ctx context.Context) error {
 			w.err = w.loop(ctx, l.pause, k.write)
 		})
 	}
-	r.load = l
 	return nil
 }
 
@@ -174,7 +177,9 @@ func (r *run) abortLoad() {
 	if r.load != nil {
 		r.load.abort()
 		r.load.wg.Wait()
-		_ = r.load.publisher.Close() // the nodes may be gone
+		for _, p := range r.load.publishers {
+			_ = p.Close() // the nodes may be gone
+		}
 		r.load = nil
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
@@ -86,16 +87,27 @@ func (w *writer) writeReadings(ctx context.Context) error {
 	for _, d := range w.online() {
 		messages = append(messages, w.newMessage(readingKind, d, "v"))
 	}
-	err := w.publish(ctx, w.publisher, messages, true)
-	if err == nil {
-		w.replayed.Add(1) // a part that a crash interrupts is published again
+	if err := w.publish(ctx, w.publisher, messages, true); err != nil {
+		return err
 	}
-	return err
+	w.replayed.Add(1) // a part that a crash interrupts is published again
+	return w.writeThroughAllNodes(ctx)
+}
+
+// writeThroughAllNodes sends blocks to one shard at the same moment, so that its leader merges them.
+func (w *writer) writeThroughAllNodes(ctx context.Context) error {
+	var all errgroup.Group
+	device := w.device()
+	for i, p := range w.publishers {
+		m := w.newMessage(readingKind, device, fmt.Sprint("v", i))
+		all.Go(func() error { return w.publish(ctx, p, []message{m}, true) })
+	}
+	return all.Wait()
 }
 
 // resend lets every device send its buffer again: stored readings stay single, lost ones return, deleted ones do not.
 func (r *run) resend(ctx context.Context, _ int) error {
-	p, err := r.newPublisher()
+	p, err := r.newPublisher(r.anyNode().MQTT)
 	if err != nil {
 		return err
 	}

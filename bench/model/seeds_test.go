@@ -55,8 +55,8 @@ func configure(t *testing.T, plan Plan) Config {
 	}
 	if cfg.Binary = os.Getenv("MODEL_BINARY"); cfg.Binary == "" {
 		cfg.Binary = testbin.Sluice(t)
-		if !plan.Previous { // restarts then begin from snapshots, which must not prevent a refill
-			cfg.Environ = []string{"SLUICE_WAL_SNAPSHOT_KIB=16", "SLUICE_WAL_REPLAY_TIME=10ms"}
+		if !plan.Previous { // blocks are merged, and restarts begin from snapshots, which must not prevent a refill
+			cfg.Environ = []string{"SLUICE_WAL_SNAPSHOT_KIB=16", "SLUICE_WAL_REPLAY_TIME=10ms", "SLUICE_WAL_LATENCY_BUDGET=50ms"}
 		}
 	}
 	if plan.Previous {
