@@ -42,9 +42,7 @@ func TestReplicaWhoseRowsHaveRottedGivesNoVoteUntilTheyAreBack(t *testing.T) {
 		}
 		return damaged.abstentions() >= 5
 	})
-	if got := testutil.ToFloat64(damaged.host.metrics.abstaining[0]); got != 1 {
-		t.Errorf("%v replicas are said to abstain, want 1", got)
-	}
+	eventually(t, "one replica is said to abstain", func() bool { return testutil.ToFloat64(damaged.host.metrics.abstaining[0]) == 1 })
 	damaged.corruptRows.Store(false)
 	p.publish(3)
 	p.check(damaged)

@@ -44,11 +44,12 @@ func TestFollowerInstalledFromASnapshotLeadsWithEveryRow(t *testing.T) {
 		return true
 	})
 	p.check(other)
+	p.publish(1) // an entry behind the snapshot: installing one leaves the log empty
 	down.start()
-	s, _ := down.host.Shard(0)
 	eventually(t, "the node is installed and has caught up", func() bool {
-		st, ref := s.Status(false), other.status(0)
-		return st.Applied > last && st.Applied >= ref.Applied
+		st, ref := down.status(0), other.status(0)
+		_, first := down.entries(0)
+		return st.Applied > last && st.Applied >= ref.Applied && first != 0
 	})
 	if first, _ := down.log.Group(rpc.GroupOf(0)).FirstIndex(); first <= last {
 		t.Fatalf("its log begins at %d, so it was not installed from a snapshot", first)

@@ -389,6 +389,7 @@ func TestReplicaIsNotPromotedBeforeItHasTheSnapshot(t *testing.T) {
 	c.publisher(0).publish(3)
 	l := c.awaitLeader(0)
 	s := l.host.all()[0]
+	eventually(t, "the leader is connected to all voters", func() bool { return l.host.bears(s) })
 	s.takeSnapshot(s.limits.TrailingLogs)
 	other := c.nodes[(slices.Index(c.nodes, l)+1)%3]
 	for applied, want := range map[uint64]bool{0: false, s.snapIndex.Load(): true} {

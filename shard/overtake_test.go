@@ -74,6 +74,9 @@ func TestTheLoserOfAnElectionFollowsTheWinner(t *testing.T) {
 		if s.raft.CurrentTerm() != term || s.raft.State() == raft.Leader {
 			continue // somebody else stood
 		}
+		if w := winner.host.all()[0].raft; w.CurrentTerm() != term || w.State() != raft.Leader {
+			continue // the loser stood in a later term, and has unseated the winner
+		}
 		if !heard {
 			t.Fatal("the loser did not hear of the winner until its election timed out")
 		}
