@@ -221,6 +221,18 @@ func (n *node) stop() {
 	n.Meta = nil
 }
 
+// handOver tries until a transfer succeeds: raft gives one up after an election timeout.
+func (n *node) handOver() {
+	n.t.Helper()
+	eventually(n.t, "the leadership is handed over", func() bool {
+		err := n.HandOver(within(n.t, 5*time.Second))
+		if err != nil {
+			n.t.Log(err)
+		}
+		return err == nil
+	})
+}
+
 func specs(ns []*node) []meta.Node {
 	var all []meta.Node
 	for _, n := range ns {

@@ -471,9 +471,7 @@ func TestEpochsAreNeverHandedOutTwice(t *testing.T) {
 		if i == 10 {
 			leader := leaderOf(t, ns)
 			if leader == ns[2] {
-				if err := leader.HandOver(within(t, 5*time.Second)); err != nil {
-					t.Fatal(err)
-				}
+				leader.handOver()
 			}
 		}
 		e, err := ns[2].NextEpoch(within(t, 10*time.Second))
@@ -491,9 +489,7 @@ func TestHandOverMovesTheLeadership(t *testing.T) {
 	ns := newWire().nodes(t, 3)
 	initialised(t, ns, 3)
 	old := leaderOf(t, ns)
-	if err := old.HandOver(within(t, 5*time.Second)); err != nil {
-		t.Fatal(err)
-	}
+	old.handOver()
 	if now := leaderOf(t, ns); now == old {
 		t.Errorf("%s still leads", old.spec.ID)
 	}
@@ -611,10 +607,10 @@ func TestVotersFollowTheNodesThatCome(t *testing.T) {
 	if err := ns[0].Init(within(t, 10*time.Second), meta.InitSpec{Shards: 4, Replicas: 3, Nodes: specs(ns[:1])}); err != nil {
 		t.Fatal(err)
 	}
+	ns[1].stop() // first, or it may become the second of two voters and take the quorum with it
 	if err := ns[0].Propose(within(t, 5*time.Second), meta.RegisterNode{Node: ns[1].spec}); err != nil {
 		t.Fatal(err)
 	}
-	ns[1].stop()
 	for _, n := range ns[2:] {
 		if err := n.Join(within(t, 10*time.Second), n.spec, func(error) {}); err != nil {
 			t.Fatal(err)
