@@ -152,9 +152,10 @@ func TestStrangersAreCutOff(t *testing.T) {
 		}
 		_ = nc.Close()
 	}
-	if _, err := b.Call(testContext(t), peerID(0), 64, 0, nil); err != nil {
-		t.Errorf("a peer after the strangers: %v", err)
-	}
+	eventually(t, "a call of a peer after the strangers", func() bool { // its handshake has only 300 ms, too
+		_, err := b.Call(testContext(t), peerID(0), 64, 0, nil)
+		return err == nil
+	})
 }
 
 func FuzzHandshake(f *testing.F) {

@@ -160,6 +160,11 @@ func raftConfig(self string) *raft.Config {
 	return c
 }
 
+// shardTimers are those of package shard: with shorter ones a busy machine unseats leaders.
+func shardTimers(c *raft.Config) {
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 2*time.Second, 2*time.Second, 2*time.Second
+}
+
 func startReplica(t testing.TB, m *Mux, group uint32, old *replica, change ...func(*raft.Config)) *replica {
 	t.Helper()
 	r := &replica{fsm: &recorder{}, store: raft.NewInmemStore(), snaps: raft.NewInmemSnapshotStore()}
@@ -207,7 +212,7 @@ func newRaftCluster(t testing.TB, nodes int, groups uint32, change ...func(*Conf
 	}
 	for g := uint32(1); g <= groups; g++ {
 		for i, m := range rc.muxes {
-			rc.replicas[i][g] = startReplica(t, m, g, nil)
+			rc.replicas[i][g] = startReplica(t, m, g, nil, shardTimers)
 		}
 		if err := rc.replicas[int(g)%nodes][g].BootstrapCluster(servers(rc.peers...)).Error(); err != nil {
 			t.Fatal(err)

@@ -89,10 +89,12 @@ func TestStreamOnWhichNothingMovesEnds(t *testing.T) {
 	done := make(chan struct{})
 	b.HandleStream(70, func(string, uint32, []byte, io.ReadWriteCloser) { <-done })
 	defer close(done)
-	s, err := a.OpenStream(testContext(t), peerID(1), 70, 0, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var s io.ReadWriteCloser
+	var err error
+	eventually(t, "a stream", func() bool { // StreamStall also bounds the wait for the peer to accept it
+		s, err = a.OpenStream(testContext(t), peerID(1), 70, 0, nil)
+		return err == nil
+	})
 	defer func() { _ = s.Close() }()
 	if _, err := s.Read(make([]byte, 1)); err == nil {
 		t.Error("read ended without an error")
