@@ -4,6 +4,7 @@
 //
 //	collector.Bound(512 << 20)
 //	go collector.Release(ctx)
+//	go collector.UseHugePages(ctx)
 package collector
 
 import (

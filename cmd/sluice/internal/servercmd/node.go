@@ -86,5 +86,6 @@ func (c *NodeCmd) Run(ctx context.Context) error {
 	tick.Slacken()
 	collector.Bound(garbageMax)
 	go collector.Release(ctx)
+	go collector.UseHugePages(ctx)
 	return node.Run(ctx, log, buildinfo.Version, cfg)
 }
