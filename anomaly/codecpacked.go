@@ -62,6 +62,21 @@ func (c *packedCoder) u16(v *uint16) {
 	c.at += 2
 }
 
+// u16s keeps its position in a register, which a loop over u16 cannot.
+func (c *packedCoder) u16s(v []uint16) {
+	b := c.b[c.at:]
+	c.at += 2 * len(v)
+	if c.decode {
+		for i := range v {
+			v[i] = binary.LittleEndian.Uint16(b[2*i:])
+		}
+		return
+	}
+	for i, u := range v {
+		binary.LittleEndian.PutUint16(b[2*i:], u)
+	}
+}
+
 func (c *packedCoder) u32(v *uint32) {
 	if c.decode {
 		*v = binary.LittleEndian.Uint32(c.b[c.at:])
@@ -117,12 +132,8 @@ func (c *packedCoder) walk(p *Packed) {
 	for j := range p.ex {
 		c.u16((*uint16)(&p.ex[j]))
 	}
-	for i := range p.profile {
-		c.u16(&p.profile[i])
-	}
-	for i := range p.week {
-		c.u16(&p.week[i])
-	}
+	c.u16s(p.profile[:])
+	c.u16s(p.week[:])
 	for _, u := range [...]*uint8{&p.exponent, &p.moves, &p.cycles, &votes, &p.round, &p.of, &p.known, &p.number} {
 		c.u8(u)
 	}

@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// The CPU time of a snapshot, on the scale of machine.ApplyCost (BenchmarkSnapshot there). State that compresses well
-	// costs up to three times as much per byte, which replayRatio allows for.
-	snapshotFixedCost = 5 * time.Millisecond
-	snapshotByteCost  = 6 * time.Nanosecond
+	// The CPU time of a snapshot, on the scale of machine.ApplyCost (BenchmarkSnapshot there). State that compresses well,
+	// as that of new devices does, costs more than its bytes suggest.
+	snapshotFixedCost  = 5 * time.Millisecond
+	snapshotByteCost   = 6 * time.Nanosecond
+	snapshotDeviceCost = 4 * time.Microsecond
 	// replayRatio is how much replay a snapshot must save, in multiples of that estimate.
 	replayRatio = 4
 	// The stored blocks in a snapshot take at most retainedLogBytes, and about retainedBytes with their marks.
@@ -30,7 +31,8 @@ func (s *Shard) replayDebt() replayDebt {
 	if !s.embedded {
 		bytes = min(s.fsm.wholeBytes.Load(), bytes+retainedBytes)
 	}
-	return replayDebt{s.machine.ApplyCost() - time.Duration(s.fsm.coveredCost.Load()), snapshotFixedCost + time.Duration(bytes)*snapshotByteCost}
+	cost := max(time.Duration(bytes)*snapshotByteCost, time.Duration(s.machine.Progress().Devices)*snapshotDeviceCost)
+	return replayDebt{s.machine.ApplyCost() - time.Duration(s.fsm.coveredCost.Load()), snapshotFixedCost + cost}
 }
 
 // replayTime estimates how long the replicas need together. Each replays on one core.
