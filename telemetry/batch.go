@@ -12,6 +12,7 @@ const (
 	QualityBad         Quality = 1 << 4 // the source reported the value as bad, stale or uncertain, see Key
 	QualityText        Quality = 1 << 5 // a text state, see Key
 	QualityClockUnset  Quality = 1 << 6 // the device sent a time near 1970; QualityReceiptTime is set too
+	QualityImported    Quality = 1 << 7 // imported history that causes no notifications; set only while the feed has consumers
 
 	// QualityMarked has the bits of readings that queries return only on request, and that are never aggregated or scored.
 	QualityMarked = QualityBad | QualityText

@@ -75,6 +75,7 @@ type Message struct {
 	Dup        DupKey // set when NoTime and QoS > 0 or an idempotency key was given
 	Backfill   Backfill
 	ClockUnset bool // NoTime is set because the device sent a time near 1970; Time may be before Received
+	Derived    bool // a model computed it: it is no sign of life, and the built-in detectors ignore it
 
 	// Marked has the text states and the values that are not good, named by their Key. The log has them among Readings.
 	Marked []Reading

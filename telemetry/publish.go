@@ -26,6 +26,10 @@ type Publish struct {
 	// rules by which Payload was made have changed meanwhile.
 	Source []byte
 
+	// Derived, if not nil, replaces Payload with the outputs of a model. Its Device, Time, Backfill, Readings and Marked
+	// are used, and must be valid.
+	Derived *Message
+
 	// Unread are the parts of Source that gave no message. They go to quarantine one by one.
 	Unread []Unread
 
@@ -50,6 +54,13 @@ func (p *Publish) Messages(s *Scanner, dst []Message) ([]Message, error) {
 		return p.Whole(dst), nil
 	}
 	from := len(dst)
+	if d := p.Derived; d != nil {
+		dst = next(dst, d.Device, p.Received)
+		m := &dst[from]
+		m.Time, m.Backfill, m.Derived = d.Time, d.Backfill, true
+		m.Readings, m.Marked = append(m.Readings, d.Readings...), append(m.Marked, d.Marked...)
+		return dst, nil
+	}
 	dst, err := s.Parse(p.Device, p.Payload, p.Received, dst)
 	if err != nil {
 		return dst, err

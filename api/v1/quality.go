@@ -9,7 +9,7 @@ import (
 )
 
 // qualityNames has the name of each quality bit, starting with the lowest.
-var qualityNames = [...]string{"receipt-time", "future", "warm-up", "bool", "bad", "text", "clock-unset"}
+var qualityNames = [...]string{"receipt-time", "future", "warm-up", "bool", "bad", "text", "clock-unset", "imported"}
 
 // QualityNames returns the names of the bits in q, separated by commas.
 func QualityNames(q telemetry.Quality) string {

@@ -160,7 +160,7 @@ type Reading struct {
 	Sensor  string            `json:"sensor" example:"temperature"`
 	Value   Float             `json:"value" example:"21.52"`
 	Score   float32           `json:"score" example:"0.13"`
-	Quality telemetry.Quality `json:"quality,omitempty" doc:"bit set: 1 receive time used, 2 future timestamp, 4 detector warming up, 8 boolean, 16 bad quality, 32 text, 64 device clock not set"`
+	Quality telemetry.Quality `json:"quality,omitempty" doc:"bit set: 1 receive time used, 2 future timestamp, 4 detector warming up, 8 boolean, 16 bad quality, 32 text, 64 device clock not set, 128 imported while the feed had consumers"`
 
 	Text     *string          `json:"text,omitempty" doc:"text state; value is null"`
 	Status   telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain" doc:"quality reported by the source; absent if good"`

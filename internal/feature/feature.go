@@ -43,8 +43,11 @@ const (
 
 	Prediction = 13 // lasting and slow faults, forecast rules and trained models
 
+	Edge    = 14   // edge agents
+	Derived = Edge // blocks flag the outputs of models, rows flag imported history, and findings can be quiet
+
 	// Latest is the highest that this program knows.
-	Latest = Prediction
+	Latest = Edge
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -65,6 +68,7 @@ var brings = map[uint32]string{
 	Marks:      "history of text states, quality marks, devices without a clock, imports without notifications, deleting time ranges",
 	Analytics:  "alert rules, notifications, retention rules, hourly rollups, the feed and its connectors",
 	Prediction: "alerts for lasting and slow faults, forecast rules, trained models",
+	Edge:       "edge agents",
 }
 
 // Between lists what a cluster gains on its way from one level to another.

@@ -47,6 +47,7 @@ type Entry struct {
 	NoTime, Retry  bool             // as in telemetry.Message
 	ClockUnset     bool             // likewise
 	Quiet          bool             // imported history that must cause no notifications
+	Derived        bool             // the outputs of a model
 	Dup            telemetry.DupKey // zero if there is none
 }
 
@@ -85,7 +86,7 @@ func (b *Block) Message(i int, m *telemetry.Message) {
 	e := &b.Messages[i]
 	*m = telemetry.Message{
 		Device: b.Devices[e.Device], Time: e.Time, Received: e.Received, Nulls: e.Nulls,
-		NoTime: e.NoTime, Retry: e.Retry, ClockUnset: e.ClockUnset, Dup: e.Dup, Readings: m.Readings[:0], Attributes: m.Attributes[:0],
+		NoTime: e.NoTime, Retry: e.Retry, ClockUnset: e.ClockUnset, Derived: e.Derived, Dup: e.Dup, Readings: m.Readings[:0], Attributes: m.Attributes[:0],
 	}
 	if e.Quiet {
 		m.Backfill = telemetry.BackfillQuiet

@@ -16,7 +16,8 @@ const (
 	flagTime        = 1 << 5 // Time is stored; else it is Received, or 0 in quarantine
 	flagClockUnset  = 1 << 6 // Message.ClockUnset
 	flagQuiet       = 1 << 7 // Message.Backfill is BackfillQuiet
-	messageFlags    = 1<<8 - 1
+	flagDerived     = 1 << 8 // Message.Derived
+	messageFlags    = 1<<9 - 1
 )
 
 // Builder collects the messages of one block, column by column.
@@ -91,7 +92,7 @@ func (b *Builder) Add(m *telemetry.Message) int {
 		b.size += len(m.Device) + nameBytes
 	}
 	flags := int64(flagTime)
-	if m.NoTime || m.Retry || m.Nulls != 0 || m.Dup != (telemetry.DupKey{}) || m.Reason != "" || m.Backfill != telemetry.Live {
+	if m.NoTime || m.Retry || m.Nulls != 0 || m.Dup != (telemetry.DupKey{}) || m.Reason != "" || m.Backfill != telemetry.Live || m.Derived {
 		flags = b.addExtras(m)
 	}
 	b.flags.add(position, flags)
@@ -116,6 +117,9 @@ func (b *Builder) addExtras(m *telemetry.Message) int64 {
 	}
 	if m.Backfill == telemetry.BackfillQuiet {
 		flags |= flagQuiet
+	}
+	if m.Derived {
+		flags |= flagDerived
 	}
 	if m.Retry {
 		flags |= flagRetry

@@ -237,7 +237,7 @@ func (b *Block) readMessages(body []byte) bool {
 	for i := range b.Messages {
 		e, f := &b.Messages[i], b.flags[i]
 		*e = Entry{Device: uint32(b.device[i]), Received: b.receive[i], Quarantined: -1, NoTime: f&flagNoTime != 0, Retry: f&flagRetry != 0}
-		e.ClockUnset, e.Quiet = f&flagClockUnset != 0, f&flagQuiet != 0
+		e.ClockUnset, e.Quiet, e.Derived = f&flagClockUnset != 0, f&flagQuiet != 0, f&flagDerived != 0
 		switch {
 		case f&flagTime == 0:
 			e.Time = e.Received
