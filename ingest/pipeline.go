@@ -2,7 +2,6 @@ package ingest
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,9 +10,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/internal/gate"
+	"github.com/sluice-iot/sluice/internal/stamp"
 	"github.com/sluice-iot/sluice/internal/tick"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -98,7 +97,7 @@ type Pipeline struct {
 	pending  atomic.Int64 // publishes without an outcome
 	refused  atomic.Uint64
 	draining atomic.Bool
-	clock    atomic.Int64 // the latest time given by tick
+	stamper  stamp.Stamper
 	pace     *pace
 	watched  atomic.Int64 // unix ms when stalled shards were last looked for
 }
@@ -115,6 +114,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 		return nil, fmt.Errorf("configure ingest: %w", err)
 	}
 	p := &Pipeline{logger: logger, metrics: newMetrics(reg), cfg: cfg, router: router, started: time.Now(), pace: newPace(cfg.Target, cfg.Shards)}
+	p.stamper.Level = cfg.Level
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
 	p.beat = tick.NewGroup(func() time.Duration { return p.pace.beat(cfg.Linger) }, (*queue).close)
 	p.registerGauges(reg)
@@ -150,8 +150,7 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	}
 	ps := p.parsers.Get().(*parser)
 	defer p.parsers.Put(ps)
-	msgs, err := pub.Messages(ps.scanner, ps.messages[:0])
-	ps.messages = msgs
+	msgs, err := p.parse(ps, pub)
 	t := &publication{pipeline: p, size: size, done: done, open: len(msgs), token: pub.Token, began: began}
 	switch {
 	case err != nil:
@@ -167,8 +166,6 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 		return
 	}
 	t.via, t.span = trace.ViaOf(pub), p.cfg.Trace.Begin(pub)
-	p.mark(pub, msgs)
-	p.identify(pub, msgs)
 	for i := range msgs {
 		if t.result.Reason == "" {
 			t.result.Reason = msgs[i].Reason
@@ -187,6 +184,16 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	}
 }
 
+func (p *Pipeline) parse(ps *parser, pub *telemetry.Publish) (msgs []telemetry.Message, err error) {
+	if pub.Parsed != nil {
+		return pub.Parsed, nil
+	}
+	if ps.messages, err = pub.Messages(ps.scanner, ps.messages[:0]); err == nil {
+		p.stamper.Stamp(pub, ps.messages)
+	}
+	return ps.messages, err
+}
+
 // of is the queue of a message: that of its device, or of its topic if the device is not
 // known.
 func (h *homes) of(pub *telemetry.Publish, m *telemetry.Message) *queue {
@@ -195,75 +202,6 @@ func (h *homes) of(pub *telemetry.Publish, m *telemetry.Message) *queue {
 		key = pub.Topic
 	}
 	return h.queues[telemetry.ShardOf(key, h.count)]
-}
-
-// identify gives messages without a time of their own, and quarantined ones, the
-// key by which a redelivery is recognised, and quarantined ones their topic.
-func (p *Pipeline) identify(pub *telemetry.Publish, msgs []telemetry.Message) {
-	for i := range msgs {
-		m := &msgs[i]
-		if m.Reason != "" {
-			m.Topic = pub.Topic
-		}
-		own := !m.NoTime && m.Reason == "" && pub.Source == nil // times made of the receive time, as in SenML, differ in a repeat
-		if m.NoTime && !m.ClockUnset && pub.Time != 0 {
-			m.Time, m.NoTime = pub.Time+int64(i), false
-		} else if m.NoTime && !m.ClockUnset {
-			// Only their time distinguishes such messages, so two that were received in
-			// the same microsecond must get different ones.
-			m.Received = p.tick(m.Received)
-			m.Time = m.Received
-		}
-		overHTTP := pub.Topic == ""
-		if own || pub.Client == "" || pub.QoS == 0 && !overHTTP {
-			continue
-		}
-		m.Retry = pub.Dup
-		m.Dup = dupKey(pub, i)
-	}
-}
-
-// tick returns a time for a message that has none, and a different one for each: the time of
-// its receipt, or the microsecond after the last one that was given. If the clock was put back by
-// more than tickMax, the times go back with it.
-func (p *Pipeline) tick(received int64) int64 {
-	for {
-		last := p.clock.Load()
-		next := max(received, last+1)
-		if next-received > tickMax {
-			next = received
-		}
-		if p.clock.CompareAndSwap(last, next) {
-			return next
-		}
-	}
-}
-
-// tickMax is how far ahead of their receipt messages may be dated, us. Clocks are put back by so
-// much without anybody noticing.
-const tickMax = 4 * 1_000_000
-
-// dupKey hashes what a redelivered publish repeats: client id, packet id, number and
-// payload; the position tells the elements of an array apart. With a number, an equal
-// publish that uses the packet id after this one is complete has another key.
-func dupKey(pub *telemetry.Publish, position int) telemetry.DupKey {
-	h := xxh3.HashString128(pub.Client)
-	var buf [28]byte
-	b := buf[:20]
-	binary.LittleEndian.PutUint64(b, h.Lo)
-	binary.LittleEndian.PutUint64(b[8:], h.Hi)
-	binary.LittleEndian.PutUint16(b[16:], pub.PacketID)
-	binary.LittleEndian.PutUint16(b[18:], uint16(position))
-	if pub.Number > 0 {
-		b = binary.LittleEndian.AppendUint64(b, pub.Number)
-	}
-	seed, sent := xxh3.Hash(b), pub.Payload
-	if pub.Source != nil {
-		sent = pub.Source
-	}
-	k := telemetry.DupKey(xxh3.Hash128Seed(sent, seed).Bytes())
-	k[0] |= 1 // never the zero key, which means none
-	return k
 }
 
 // Refused is how many messages this node has refused since it started.

@@ -76,6 +76,8 @@ type Message struct {
 	Backfill   Backfill
 	ClockUnset bool // NoTime is set because the device sent a time near 1970; Time may be before Received
 	Derived    bool // a model computed it: it is no sign of life, and the built-in detectors ignore it
+	Relayed    bool // an edge agent forwarded it, so silence afterwards may be an outage of the site
+	Monitored  bool // the edge agent raises its alerts
 
 	// Marked has the text states and the values that are not good, named by their Key. The log has them among Readings.
 	Marked []Reading

@@ -30,6 +30,9 @@ type Publish struct {
 	// are used, and must be valid.
 	Derived *Message
 
+	// Parsed, if not nil, replaces Payload with valid messages from an edge agent. They enter the log unchanged.
+	Parsed []Message
+
 	// Unread are the parts of Source that gave no message. They go to quarantine one by one.
 	Unread []Unread
 
@@ -89,7 +92,12 @@ func (p *Publish) Messages(s *Scanner, dst []Message) ([]Message, error) {
 const PublishOverhead = 512
 
 // Cost is what the publish counts against bounds of what is in flight, in bytes.
-func (p *Publish) Cost() int64 { return int64(len(p.Payload)) + PublishOverhead }
+func (p *Publish) Cost() int64 {
+	return int64(len(p.Payload)+len(p.Parsed)*parsedBytes) + PublishOverhead
+}
+
+// parsedBytes is the memory of a parsed message with a few readings.
+const parsedBytes = 320
 
 // Result is what became of all messages of one Publish.
 type Result struct {

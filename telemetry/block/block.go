@@ -48,6 +48,8 @@ type Entry struct {
 	ClockUnset     bool             // likewise
 	Quiet          bool             // imported history that must cause no notifications
 	Derived        bool             // the outputs of a model
+	Relayed        bool             // as in telemetry.Message
+	Monitored      bool             // likewise
 	Dup            telemetry.DupKey // zero if there is none
 }
 
@@ -87,6 +89,7 @@ func (b *Block) Message(i int, m *telemetry.Message) {
 	*m = telemetry.Message{
 		Device: b.Devices[e.Device], Time: e.Time, Received: e.Received, Nulls: e.Nulls,
 		NoTime: e.NoTime, Retry: e.Retry, ClockUnset: e.ClockUnset, Derived: e.Derived, Dup: e.Dup, Readings: m.Readings[:0], Attributes: m.Attributes[:0],
+		Relayed: e.Relayed, Monitored: e.Monitored,
 	}
 	if e.Quiet {
 		m.Backfill = telemetry.BackfillQuiet

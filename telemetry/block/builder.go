@@ -8,16 +8,18 @@ import (
 
 // Flags of a message in the format.
 const (
-	flagNoTime      = 1 << 0 // Message.NoTime
-	flagRetry       = 1 << 1 // Message.Retry
-	flagDup         = 1 << 2 // a Dup key is stored
-	flagNulls       = 1 << 3 // Nulls is stored
-	flagQuarantined = 1 << 4 // reason, topic and payload are stored
-	flagTime        = 1 << 5 // Time is stored; else it is Received, or 0 in quarantine
-	flagClockUnset  = 1 << 6 // Message.ClockUnset
-	flagQuiet       = 1 << 7 // Message.Backfill is BackfillQuiet
-	flagDerived     = 1 << 8 // Message.Derived
-	messageFlags    = 1<<9 - 1
+	flagNoTime      = 1 << 0  // Message.NoTime
+	flagRetry       = 1 << 1  // Message.Retry
+	flagDup         = 1 << 2  // a Dup key is stored
+	flagNulls       = 1 << 3  // Nulls is stored
+	flagQuarantined = 1 << 4  // reason, topic and payload are stored
+	flagTime        = 1 << 5  // Time is stored; else it is Received, or 0 in quarantine
+	flagClockUnset  = 1 << 6  // Message.ClockUnset
+	flagQuiet       = 1 << 7  // Message.Backfill is BackfillQuiet
+	flagDerived     = 1 << 8  // Message.Derived
+	flagRelayed     = 1 << 9  // Message.Relayed
+	flagMonitored   = 1 << 10 // Message.Monitored
+	messageFlags    = 1<<11 - 1
 )
 
 // Builder collects the messages of one block, column by column.
@@ -92,7 +94,7 @@ func (b *Builder) Add(m *telemetry.Message) int {
 		b.size += len(m.Device) + nameBytes
 	}
 	flags := int64(flagTime)
-	if m.NoTime || m.Retry || m.Nulls != 0 || m.Dup != (telemetry.DupKey{}) || m.Reason != "" || m.Backfill != telemetry.Live || m.Derived {
+	if m.NoTime || m.Retry || m.Nulls != 0 || m.Dup != (telemetry.DupKey{}) || m.Reason != "" || m.Backfill != telemetry.Live || m.Derived || m.Relayed || m.Monitored {
 		flags = b.addExtras(m)
 	}
 	b.flags.add(position, flags)
@@ -120,6 +122,12 @@ func (b *Builder) addExtras(m *telemetry.Message) int64 {
 	}
 	if m.Derived {
 		flags |= flagDerived
+	}
+	if m.Relayed {
+		flags |= flagRelayed
+	}
+	if m.Monitored {
+		flags |= flagMonitored
 	}
 	if m.Retry {
 		flags |= flagRetry

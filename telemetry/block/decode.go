@@ -238,6 +238,7 @@ func (b *Block) readMessages(body []byte) bool {
 		e, f := &b.Messages[i], b.flags[i]
 		*e = Entry{Device: uint32(b.device[i]), Received: b.receive[i], Quarantined: -1, NoTime: f&flagNoTime != 0, Retry: f&flagRetry != 0}
 		e.ClockUnset, e.Quiet, e.Derived = f&flagClockUnset != 0, f&flagQuiet != 0, f&flagDerived != 0
+		e.Relayed, e.Monitored = f&flagRelayed != 0, f&flagMonitored != 0
 		switch {
 		case f&flagTime == 0:
 			e.Time = e.Received

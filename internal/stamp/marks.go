@@ -1,4 +1,4 @@
-package ingest
+package stamp
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 )
 
 // mark prepares text states, bad values, history and unset clocks for the log.
-func (p *Pipeline) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
+func (s *Stamper) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 	needed := false
 	for i := range msgs {
 		m := &msgs[i]
@@ -18,7 +18,7 @@ func (p *Pipeline) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 	if !needed {
 		return
 	}
-	if p.cfg.Level == nil || p.cfg.Level() < feature.Marks {
+	if s.Level == nil || s.Level() < feature.Marks {
 		for i := range msgs {
 			dropMarks(&msgs[i])
 		}
@@ -28,7 +28,7 @@ func (p *Pipeline) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 		msgs[i].Readings = append(msgs[i].Readings, msgs[i].Marked...)
 	}
 	if !strings.HasPrefix(pub.Client, telemetry.ImportClientPrefix) {
-		p.placeUptimes(msgs)
+		s.placeUptimes(msgs)
 	}
 }
 
@@ -54,7 +54,7 @@ const lookBackMax = 24 * 3600 * 1_000_000
 
 // placeUptimes replaces times since boot. A device's last message in the publish gets the receive time, and earlier ones
 // keep their distance from it. The length of a reboot between two messages is unknown, so only their order is kept.
-func (p *Pipeline) placeUptimes(msgs []telemetry.Message) {
+func (s *Stamper) placeUptimes(msgs []telemetry.Message) {
 	type anchor struct{ uptime, time int64 }
 	following := map[string]anchor{}
 	for i := len(msgs) - 1; i >= 0; i-- {
@@ -65,7 +65,7 @@ func (p *Pipeline) placeUptimes(msgs []telemetry.Message) {
 		uptime := m.Time
 		switch next, ok := following[m.Device]; {
 		case !ok:
-			m.Received = p.tick(m.Received)
+			m.Received = s.tick(m.Received)
 			m.Time = m.Received
 		case next.uptime < uptime || next.time-(next.uptime-uptime) < m.Received-lookBackMax:
 			m.Time = next.time - 1

@@ -1,4 +1,4 @@
-package ingest
+package stamp
 
 import (
 	"sync"
@@ -9,7 +9,7 @@ import (
 // receipt alone, so no two of a node may share one.
 func TestMessagesReceivedInTheSameMicrosecondGetTimesOfTheirOwn(t *testing.T) {
 	const goroutines, each, received = 8, 1000, 1_769_181_886_000_000
-	p := &Pipeline{}
+	p := &Stamper{}
 	var mu sync.Mutex
 	seen := map[int64]bool{}
 	var wg sync.WaitGroup
