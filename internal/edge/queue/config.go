@@ -1,0 +1,34 @@
+package queue
+
+import "github.com/sluice-iot/sluice/internal/edge"
+
+// The values of Config.WhenFull.
+const (
+	Block      = "block"
+	DropOldest = "drop_oldest"
+)
+
+// sizeMin holds the log's reserved segments, the journal and a backlog.
+const sizeMin = 1 << 20
+
+// Config is the section "queue" of the configuration.
+type Config struct {
+	// MaxSize limits the files of the queue.
+	MaxSize edge.Size `yaml:"max_size"`
+	// WhenFull is Block or DropOldest.
+	WhenFull string `yaml:"when_full"`
+}
+
+// DefaultConfig returns the defaults.
+func DefaultConfig() Config { return Config{MaxSize: 1 << 30, WhenFull: Block} }
+
+// Validate returns all invalid settings.
+func (c Config) Validate() (errs edge.FieldErrors) {
+	if c.MaxSize < sizeMin {
+		errs.Addf("max_size", "is %d bytes, but must be at least 1MiB", c.MaxSize)
+	}
+	if c.WhenFull != Block && c.WhenFull != DropOldest {
+		errs.Addf("when_full", "is %q, but must be %s or %s", c.WhenFull, Block, DropOldest)
+	}
+	return errs
+}
