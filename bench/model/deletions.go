@@ -11,13 +11,23 @@ import (
 // deletionKind is the record of a deletion, which outlives the device.
 const deletionKind = "deletion"
 
-// deleteDevice deletes a device with its data and registers it again. It does not wait until the rows are erased.
+// deleteDevice deletes a device and a pair of tanks with their data, and registers them again. It does not wait until the rows are erased.
 func (r *run) deleteDevice(ctx context.Context, i int) error {
 	// The model needs to know which writes precede the deletion.
 	if err := r.pauseLoad(); err != nil {
 		return err
 	}
-	device := devices[i]
+	if r.hasMarks() {
+		for _, t := range tanks[i%2*2:][:2] {
+			if err := r.deleteAndRegister(ctx, t.id); err != nil {
+				return err
+			}
+		}
+	}
+	return r.deleteAndRegister(ctx, devices[i])
+}
+
+func (r *run) deleteAndRegister(ctx context.Context, device string) error {
 	err := r.set(ctx, key{kind: deletionKind, name: device}, present, func(ctx context.Context, cl *client.Client) error {
 		return cl.DeleteDeviceData(ctx, device)
 	})

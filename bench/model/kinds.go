@@ -29,6 +29,7 @@ var kinds = []kind{
 	{name: readingKind, write: (*writer).writeReadings, api: (*run).readReadings, sql: selectReadings, linearizable: true},
 	{name: stateKind, write: (*writer).writeState, api: (*run).readStates, linearizable: true},
 	{name: ruleKind, api: (*run).readRuleAlerts},
+	{name: lastingKind, api: (*run).readTankAlerts},
 	{name: letterKind, write: (*writer).writeLetter, api: (*run).readLetters, sql: selectLetters, needsSQL: true},
 	{name: anomalyKind, write: (*writer).writeAnomaly, api: (*run).readAnomalies},
 	{name: anomalyRowKind, sql: selectAnomalies, needsSQL: true},

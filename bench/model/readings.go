@@ -165,7 +165,8 @@ func (r *run) readReadings(ctx context.Context, cl *client.Client, into observed
 }
 
 func selectReadings(ctx context.Context, conn *pgx.Conn, into observed) error {
-	return errors.Join(selectRows(ctx, conn, readingKind, "sensor <> $1 and sensor not like '"+trainedName+"%'", into), selectMarked(ctx, conn, into))
+	const modelled = "sensor <> $1 and sensor not like '" + trainedName + "%' and sensor not like '" + tankPrefix + "%'"
+	return errors.Join(selectRows(ctx, conn, readingKind, modelled, into), selectMarked(ctx, conn, into))
 }
 
 // selectRows adds the rows of telemetry that meet a condition, in which $1 is refusedSensor.

@@ -100,6 +100,9 @@ func (r *run) perform(ctx context.Context, plan Plan) error {
 	if err := r.start(ctx); err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
+	if err := r.startTanks(ctx); err != nil {
+		return fmt.Errorf("send the history of the tanks: %w", err)
+	}
 	drawer, steps := newDrawer(plan.Seed), plan.Steps
 	for drawn := 0; drawn <= plan.Draw; drawn++ {
 		if drawn > 0 {
@@ -114,6 +117,9 @@ func (r *run) perform(ctx context.Context, plan Plan) error {
 	}
 	if err := r.step(ctx, Step{Action: "check"}); err != nil {
 		return fmt.Errorf("final check: %w", err)
+	}
+	if err := r.finishTanks(ctx); err != nil {
+		return fmt.Errorf("check the learned state of the tanks: %w", err)
 	}
 	return nil
 }

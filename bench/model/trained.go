@@ -36,7 +36,7 @@ var trainedFile = sync.OnceValues(func() ([]byte, error) {
 
 // unmodelled reports whether the readings of a sensor are checked in a way of their own.
 func unmodelled(sensor string) bool {
-	return sensor == refusedSensor || sensor == latestSensor || strings.HasPrefix(sensor, trainedName)
+	return sensor == refusedSensor || sensor == latestSensor || strings.HasPrefix(sensor, trainedName) || strings.HasPrefix(sensor, tankPrefix)
 }
 
 func assignTrained(ctx context.Context, cl *client.Client) error {
