@@ -290,3 +290,18 @@ func TestAnyInputGivesAnOrderedForecastOrAReason(t *testing.T) {
 		t.Errorf("only %d forecasts were checked", forecasts)
 	}
 }
+
+func TestDailyTotalOfADeviceThatIsOffAtNightAndAtWeekendsIsACycle(t *testing.T) {
+	total := func(h float64) float64 { return math.Mod(h, 24) - 7 }
+	off := func(micros int64) bool {
+		h := hoursOf(micros)
+		days := int(h / 24)
+		return days%7 >= 5 || total(h) < float64(days%3)/3 || total(h) > 10
+	}
+	readings := slices.DeleteFunc(sample(10*time.Minute, 23*day, total), func(x Reading) bool { return off(x.Time) })
+	f := mustCompute(t, readings, Options{Horizon: 2 * day})
+	f.Points = slices.DeleteFunc(f.Points, func(p Point) bool { return off(p.Time) })
+	if e := meanError(f, total); f.Kind != Gauge || e > 0.5 {
+		t.Errorf("%s forecast with a mean error of %.2f, want a gauge and at most 0.5", f.Kind, e)
+	}
+}

@@ -3,6 +3,7 @@ package forecast
 import (
 	"math"
 	"slices"
+	"time"
 )
 
 const (
@@ -10,6 +11,8 @@ const (
 	refillShare = 0.15
 	// cyclesMax is how many resets per horizon make them a cycle to forecast, like that of a compressor.
 	cyclesMax = 4
+	// dailySlack is the variation in the time of a daily reset, such as that of a solar inverter that starts at dawn.
+	dailySlack = time.Hour
 )
 
 // shape is what classify has found.
@@ -89,8 +92,13 @@ func (g *grid) cyclic(jumps []jump, at []int, o Options) bool {
 		gaps = append(gaps, float64(at[jumps[i].to]-at[jumps[i-1].to]))
 	}
 	slices.Sort(gaps)
-	daily := func(q float64) bool { return math.Abs(quantile(gaps, q)-float64(day)/float64(g.step)) <= 1 }
-	return quantile(gaps, 0.5)*cyclesMax < float64(o.Horizon/g.step) || daily(0.25) && daily(0.75)
+	daily := 0 // not all need be: a device may be off at weekends
+	for _, gap := range gaps {
+		if math.Abs(gap*float64(g.step)-float64(day)) <= float64(max(g.step, dailySlack)) {
+			daily++
+		}
+	}
+	return quantile(gaps, 0.5)*cyclesMax < float64(o.Horizon/g.step) || 2*daily > len(gaps)
 }
 
 func falls(y []float64) (n int) {
