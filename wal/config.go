@@ -85,6 +85,25 @@ type Config struct {
 	// Keyring is handed on to the owners of the groups, for their snapshots. The log does not use it.
 	Keyring *atrest.Keyring
 
+	// Salvage is for a log without replicas, whose groups are queues that only delete
+	// prefixes. Open skips damage and lists it in Salvaged. Lost entries keep their
+	// indexes, and GetLog returns a *CorruptError for them. It cannot be combined with
+	// encryption, and the log can only be opened with Salvage from then on.
+	Salvage bool
+
+	// Embedded is for a small machine with flash storage: buffers are small, markers
+	// are written only by Open and Close and after five idle minutes, and entries are
+	// relocated in bulk.
+	Embedded bool
+
+	// BytesMax limits the files while the live entries are within Capacity; 0 is no
+	// limit. It must hold eight segments. With a limit, SegmentBytes is the smallest
+	// size of a segment: larger ones keep the number of files at about 512.
+	BytesMax int64
+
+	// StableBytesMax limits a key plus its value in Group.Set. 4 KiB by default.
+	StableBytesMax int64
+
 	// OnDamage, if set, is called once per damaged segment, from a reader or from
 	// a goroutine of the log: it must not wait for the log, and not close it.
 	OnDamage func(*CorruptError)
@@ -110,6 +129,9 @@ func (c *Config) Validate() error {
 	if c.Encrypt && len(c.Keys) == 0 {
 		errs = append(errs, errors.New("wal: Encrypt is set but Keys is empty: provide an operator key"))
 	}
+	if c.Salvage && len(c.Keys) > 0 {
+		errs = append(errs, errors.New("wal: Salvage cannot be combined with Keys"))
+	}
 	if c.CacheBytes < 0 {
 		errs = append(errs, fmt.Errorf("wal: CacheBytes is negative: %d", c.CacheBytes))
 	}
@@ -131,6 +153,17 @@ func (c *Config) Validate() error {
 // lingerMax keeps a configuration from turning every acknowledgement into a wait.
 const lingerMax = 10 * time.Millisecond
 
+// embeddedBufferBytes is read, zeroed or relocated at once with Config.Embedded.
+const embeddedBufferBytes = 64 << 10
+
+// bufferBytes returns the size of a buffer that has usual bytes on a server.
+func (c *Config) bufferBytes(usual int64) int64 {
+	if c.Embedded {
+		return embeddedBufferBytes
+	}
+	return usual
+}
+
 func (c Config) withDefaults() Config {
 	def := func(v *int64, d int64) {
 		if *v == 0 {
@@ -138,6 +171,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	def(&c.SegmentBytes, DefaultSegmentBytes)
+	def(&c.StableBytesMax, stableBytesMax)
 	def(&c.CacheBytes, DefaultCacheBytes)
 	def(&c.IndexBytes, DefaultIndexBytes)
 	def(&c.ScrubBytesPerSecond, DefaultScrubPerSec)

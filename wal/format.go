@@ -60,6 +60,7 @@ const (
 	typeMarker     recordType = 8  // proves that the commit before it was synced
 	typeSeal       recordType = 9  // last record of a full segment
 	typeRemove     recordType = 10 // the group is gone
+	typeBounds     recordType = 11 // ranges of all groups, with Config.Salvage
 )
 
 // Flags of a record, in the upper half of its kind; 4 is not used.

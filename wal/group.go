@@ -80,6 +80,17 @@ func (g *Group) Retained() (first, last uint64) {
 	return g.state.first, g.state.last
 }
 
+// Bounds is Retained for a queue: without entries, last is the last deleted index
+// and first is last+1.
+func (g *Group) Bounds() (first, last uint64) {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	if g.state.last == 0 {
+		return g.state.asked + 1, g.state.asked
+	}
+	return g.state.first, g.state.last
+}
+
 // GetLog reads an entry. Its Data and Extensions are shared with the cache, in
 // pieces of up to 4 MiB: they must not be changed, and who keeps them for long
 // should copy them. The error is raft.ErrLogNotFound below the first entry,
@@ -152,6 +163,9 @@ func (g *Group) StoreLogs(logs []*raft.Log) error {
 			return fmt.Errorf("store entry %d of group %d, %d bytes, at most %d: %w", l.Index, g.id, n, limit, ErrTooLarge)
 		}
 		req.bulk = req.bulk || l.Type == raft.LogCommand && len(l.Data) > smallEntryBytes
+	}
+	if err := g.log.janitor.enforceLimit(); err != nil {
+		return err
 	}
 	return g.log.do(req)
 }
@@ -242,10 +256,10 @@ func (g *Group) GetCommitIndex() (uint64, error) {
 	return min(g.state.commit, last), g.log.readable()
 }
 
-// Set stores a value under a key, at most 4 KiB together.
+// Set stores a value under a key, at most Config.StableBytesMax together.
 func (g *Group) Set(key, value []byte) error {
-	if n := len(key) + len(value); n > stableBytesMax {
-		return fmt.Errorf("set %q of group %d: %d bytes exceeds the limit of %d", key, g.id, n, stableBytesMax)
+	if n := len(key) + len(value); int64(n) > g.log.cfg.StableBytesMax {
+		return fmt.Errorf("set %q of group %d: %d bytes exceeds the limit of %d", key, g.id, n, g.log.cfg.StableBytesMax)
 	}
 	req := newRequest(opStable, g)
 	req.body = stableBody(key, value)

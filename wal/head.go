@@ -17,6 +17,10 @@ func (l *Log) mark(want proof) {
 	if want == markedFar {
 		pad = (pageBytes - (w.off+size)%pageBytes) % pageBytes
 	}
+	if l.cfg.Salvage {
+		r.typ, r.body = typeBounds, l.bounds()
+		size += int64(align(len(r.body)))
+	}
 	if w.off+size+pad+2*w.head.sealBytes() > w.head.bytes {
 		// No room: the checkpoint of the next segment proves it as well. A full
 		// disk leaves the last commit unproven, which costs nothing but certainty.
@@ -37,7 +41,7 @@ func (l *Log) mark(want proof) {
 // room makes sure that n bytes and a seal fit behind the head's end, and that they
 // are encrypted as they should be.
 func (l *Log) room(n int64) error {
-	for l.w.off+n+l.w.head.sealBytes() > l.w.head.bytes || !l.current(l.w.head) {
+	for l.w.off+n+l.w.head.sealBytes() > l.w.head.bytes || !l.current(l.w.head) || l.oversized(l.w.head) {
 		if err := l.rotate(); err != nil {
 			return err
 		}

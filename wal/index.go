@@ -1,7 +1,9 @@
 package wal
 
+import "slices"
+
 // location is where the record of one entry is. The zero location is a hole,
-// which exists only while a log is being opened.
+// which exists only while a log is being opened, or for an entry that salvage lost.
 type location struct {
 	segment uint32 // sequence of the segment; 2^32 segments of 64 MiB are 256 EiB
 	offset  uint32
@@ -189,6 +191,9 @@ func (x *index) dropRange(from, to uint64, drop func(location)) {
 			i = end + 1
 			continue
 		}
+		if s.shelved == nil && *s.chunks == [slabChunks]*chunk{} {
+			i = end + 1 // only holes
+		}
 		for ; i <= end; i++ {
 			if old := x.set(i, location{}); old != (location{}) {
 				drop(old)
@@ -256,13 +261,16 @@ func (x *index) bytesFrom(from uint64, got fetched) (sum int64, miss coldChunk, 
 	return sum, miss, true
 }
 
-// hole returns the first entry without a location. What is on the shelf has none.
+// hole returns the first entry without a location. On the shelf, it is the first of its slab.
 func (x *index) hole() (uint64, bool) {
 	if x.last == 0 {
 		return 0, false
 	}
 	for n, s := range x.slabs {
 		if s.shelved != nil {
+			if slices.Contains(s.shelved.spans, span{}) {
+				return s.shelved.base, true
+			}
 			continue
 		}
 		for k, c := range s.chunks {

@@ -81,8 +81,8 @@ func (j *janitor) maintain() error {
 	j.recycle()
 	defer func() { j.l.shelve(j.l.sortedGroups()) }()
 	sealed := j.sealed() // what is sealed meanwhile waits for the next time
-	for {
-		victim := j.victim(sealed)
+	for bulk := false; ; bulk = j.l.cfg.Embedded {
+		victim := j.victim(sealed, bulk)
 		if victim == nil {
 			return nil
 		}
@@ -125,7 +125,7 @@ func (l *Log) doAll(reqs []*request) error {
 // recycle hands segments without live entries to the preparer.
 func (j *janitor) recycle() {
 	for _, s := range j.sealed() {
-		if s.live.Load() != 0 {
+		if s.live.Load() > 0 {
 			continue
 		}
 		j.l.smu.Lock()
@@ -134,6 +134,7 @@ func (j *janitor) recycle() {
 		j.l.smu.Unlock()
 		s.use.Lock() // readers that found it before are done
 		old := &segment{segmentHeader: s.segmentHeader, name: s.name, f: s.f}
+		old.rotten.Store(j.l.cfg.Salvage && s.rotten.Load()) // then the file is not reused
 		s.f = nil
 		s.use.Unlock()
 		j.l.metrics.recycled.Inc()
@@ -153,15 +154,19 @@ func (j *janitor) sealed() []*segment {
 	return out
 }
 
-// victim picks one of candidates to rewrite, nil if none is worth it.
-func (j *janitor) victim(candidates []*segment) *segment {
+// victim picks one of candidates to rewrite, nil if none is worth it. With bulk,
+// rewriting has begun and goes on, so that old entries fill segments of their own.
+func (j *janitor) victim(candidates []*segment, bulk bool) *segment {
 	var live, dead int64
 	sealed := j.sealed()
 	for _, s := range sealed {
 		live += s.live.Load()
 		dead += s.dead()
 	}
-	limit := max(deadSegmentsMax*j.l.cfg.SegmentBytes, live/2)
+	limit := max(deadSegmentsMax*j.l.segmentBytes(), live/2)
+	if bulk {
+		limit /= 4
+	}
 	if j.l.Full() || j.pressed.Load() {
 		limit = 0 // then every segment counts
 	}
@@ -170,12 +175,14 @@ func (j *janitor) victim(candidates []*segment) *segment {
 	}
 	var best *segment
 	for _, s := range candidates {
-		if s.share() <= 0.5 && !s.rotten.Load() && slices.Contains(sealed, s) && (best == nil || s.share() < best.share()) {
+		if s.share() <= 0.5 && j.movable(s) && slices.Contains(sealed, s) && (best == nil || s.share() < best.share()) {
 			best = s
 		}
 	}
 	return best
 }
+
+func (j *janitor) movable(s *segment) bool { return j.l.cfg.Salvage || !s.rotten.Load() }
 
 // rewrite moves the live entries of a sealed segment to the head.
 func (j *janitor) rewrite(s *segment) error {
@@ -189,24 +196,24 @@ func (j *janitor) rewrite(s *segment) error {
 		req, size = newRequest(opMove, nil), 0
 		return err
 	}
-	t, err := s.scan(func(off int64, raw []byte, r *record) error {
+	err := j.scan(s, func(off int64, raw []byte, r *record) error {
 		m, ok, err := j.move(s, off, raw, r)
 		if err != nil || !ok {
 			return err
 		}
 		req.moves = append(req.moves, m)
-		if size += len(raw); size < moveBytesMax {
+		if size += len(raw); int64(size) < j.l.cfg.bufferBytes(moveBytesMax) {
 			return nil
 		}
 		return flush()
 	})
-	if err == nil && !t.sealed {
-		err = s.corrupt(t.off, "records end before the seal", t.why)
-	}
 	if err == nil {
 		err = flush()
 	}
-	if err == nil && s.live.Load() != 0 {
+	if err == nil && j.l.cfg.Salvage && s.live.Swap(0) > 0 {
+		j.l.damaged(s, s.corrupt(headerBytes, "unreadable entries were not relocated", nil))
+	}
+	if err == nil && s.live.Load() > 0 {
 		err = fmt.Errorf("segment %s still has %d live bytes", s.name, s.live.Load())
 	}
 	if err != nil {
@@ -214,6 +221,23 @@ func (j *janitor) rewrite(s *segment) error {
 		return fmt.Errorf("rewrite segment %s: %w", s.name, err)
 	}
 	return nil
+}
+
+// scan visits the records of a sealed segment.
+func (j *janitor) scan(s *segment, visit visitor) error {
+	if j.l.cfg.Salvage {
+		return j.l.newSalvageScanner(s).each(headerBytes, func(off int64, raw []byte, r *record) error {
+			if err := visit(off, raw, r); !errors.As(err, new(*CorruptError)) {
+				return err
+			}
+			return nil
+		})
+	}
+	t, err := s.scan(visit)
+	if err == nil && !t.sealed {
+		return s.corrupt(t.off, "records end before the seal", t.why)
+	}
+	return err
 }
 
 // move makes the copy of a record if it is a live entry.

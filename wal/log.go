@@ -40,6 +40,9 @@ type Log struct {
 	failed chan struct{}
 	down   atomic.Bool // err is set or closed; spares readers the lock
 
+	bytesMax atomic.Int64 // see Config.BytesMax
+	salvaged []string     // written by Open only
+
 	latency  *latency
 	position atomic.Uint64 // see Position
 
@@ -88,6 +91,10 @@ func Open(logger *slog.Logger, reg prometheus.Registerer, cfg Config) (*Log, err
 		stop: make(chan struct{}), written: make(chan struct{}),
 	}
 	l.shelf = &shelf{fs: cfg.FS, dir: cfg.Dir, metrics: m, lost: l.lostIndex}
+	l.bytesMax.Store(cfg.BytesMax)
+	if cfg.Salvage {
+		l.patience = 0
+	}
 	l.w.patience = cfg.Linger
 	l.w.plan.over = l.overhead()
 	l.janitor = newJanitor(l)

@@ -12,9 +12,11 @@ func (g *Group) lookup(index uint64) (loc location, seg *segment, ok bool, err e
 		}
 		loc, miss, found := g.index.find(index, got)
 		if found {
-			seg := g.log.segment(loc.segment)
-			seg.use.RLock() // before g.mu is released: the segment is live now
+			seg := g.log.acquire(loc.segment) // before g.mu is released: the segment is live now
 			g.mu.RUnlock()
+			if seg == nil {
+				return location{}, nil, false, errLost
+			}
 			return loc, seg, true, nil
 		}
 		g.mu.RUnlock()
@@ -22,6 +24,20 @@ func (g *Group) lookup(index uint64) (loc location, seg *segment, ok bool, err e
 			return location{}, nil, false, err
 		}
 	}
+}
+
+// acquire returns a segment with use held for reading, or nil if salvage gave it up.
+func (l *Log) acquire(id uint32) *segment {
+	s := l.segment(id)
+	if s == nil {
+		return nil
+	}
+	s.use.RLock()
+	if s.f == nil {
+		s.use.RUnlock()
+		return nil
+	}
+	return s
 }
 
 // fetch reads a chunk from the shelf. What was released meanwhile is not looked at.
@@ -106,6 +122,7 @@ func (g *Group) shelve(keep int) error {
 		g.mu.RUnlock()
 		moved := 0
 		for i := range old {
+			old[i].sparse = g.log.cfg.Salvage
 			sh, err := g.log.shelf.put(g.id, &old[i])
 			if err != nil {
 				return err

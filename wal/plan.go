@@ -97,6 +97,9 @@ func (l *Log) afford(req *request) error {
 	if head := l.w.head; l.w.off+l.w.plan.bytes+total+head.sealBytes() <= head.bytes && l.current(head) {
 		return nil
 	}
+	if l.bytesMax.Load() > 0 {
+		keep = 1 // waiting for the whole reserve could exceed the limit
+	}
 	return l.prep.await(segments + keep)
 }
 

@@ -44,6 +44,7 @@ type preparer struct {
 	begun   *segment   // of reuse, renamed by an attempt that found no space
 	next    uint64     // sequence of the next segment to prepare
 	want    int        // how many to have ready
+	awaited int        // how many the writer waits for
 	full    bool
 	stopped bool
 }
@@ -74,6 +75,8 @@ func (p *preparer) take() (*segment, error) {
 func (p *preparer) await(n int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.awaited = n
+	defer func() { p.awaited = 0 }()
 	for len(p.ready) < n {
 		switch {
 		case p.stopped:
@@ -179,6 +182,7 @@ func (p *preparer) run() {
 // step does one piece of work and reports whether there may be more.
 func (p *preparer) step() (more bool, err error) {
 	failed := p.l.Err() != nil // then the disk is left alone
+	size, headroom := p.l.segmentBytes(), p.l.headroom()
 	p.mu.Lock()
 	if p.stopped || failed {
 		p.mu.Unlock()
@@ -189,11 +193,14 @@ func (p *preparer) step() (more bool, err error) {
 	surplus := len(p.ready) + len(p.reuse) - p.want - p.l.cfg.SpareSegments
 	if len(p.reuse) > 0 {
 		old = p.nextOld()
-		if old.bytes != p.l.cfg.SegmentBytes || surplus > 0 {
+		if old.bytes != size || surplus > 0 || headroom < 0 && !short || old.rotten.Load() {
 			p.reuse, p.begun = removeSegment(p.reuse, old), nil
 			p.mu.Unlock()
 			return true, p.discard(old)
 		}
+	}
+	if old == nil && headroom < size && !p.full {
+		short = len(p.ready) < max(1, p.awaited)
 	}
 	seq := p.next
 	p.mu.Unlock()
@@ -211,6 +218,10 @@ func (p *preparer) step() (more bool, err error) {
 		p.setFull(true)
 		p.begun = old
 		return false, nil
+	}
+	if old != nil && p.vanished(err) {
+		old.rotten.Store(true)
+		return true, nil
 	}
 	if errors.Is(err, ErrClosed) {
 		return false, nil
@@ -259,6 +270,11 @@ func (p *preparer) setFull(full bool) {
 	p.l.metrics.full.Set(v)
 }
 
+// vanished reports whether err is about a deleted file, which salvage tolerates.
+func (p *preparer) vanished(err error) bool {
+	return p.l.cfg.Salvage && errors.Is(err, fs.ErrNotExist)
+}
+
 func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
@@ -269,7 +285,7 @@ func isNoSpace(err error) bool {
 func (p *preparer) make(old *segment, seq uint64) (*segment, error) {
 	s := &segment{name: segmentName(seq)}
 	s.segmentHeader = segmentHeader{
-		seq: seq, bytes: p.l.cfg.SegmentBytes, created: now(), logID: p.id, node: p.l.cfg.Node, cluster: p.l.cfg.Cluster,
+		seq: seq, bytes: p.l.segmentBytes(), created: now(), logID: p.id, node: p.l.cfg.Node, cluster: p.l.cfg.Cluster,
 	}
 	s.key = newSegmentKey(s.logID, s.seq)
 	if p.l.cfg.Encrypt {
@@ -283,7 +299,7 @@ func (p *preparer) make(old *segment, seq uint64) (*segment, error) {
 	var err error
 	if old != nil {
 		err = p.retitle(old, spare)
-		s.f = old.f
+		s.f, s.bytes = old.f, old.bytes
 	} else {
 		err = p.create(s, spare)
 	}
@@ -325,7 +341,7 @@ func (p *preparer) create(s *segment, spare string) (err error) {
 			_ = p.l.fs.Remove(spare)
 		}
 	}()
-	zeros := make([]byte, min(fillBytes, s.bytes))
+	zeros := make([]byte, min(p.l.cfg.bufferBytes(fillBytes), s.bytes))
 	for off := int64(0); off < s.bytes; off += int64(len(zeros)) {
 		zeros = zeros[:min(int64(len(zeros)), s.bytes-off)]
 		if p.isStopped() { // Close does not wait for the rest
@@ -366,7 +382,7 @@ func (p *preparer) discard(s *segment) error {
 	if err := s.f.Close(); err != nil {
 		return fmt.Errorf("close recycled log segment %s: %w", s.name, err)
 	}
-	if err := p.l.fs.Remove(filepath.Join(p.l.dir, s.name)); err != nil {
+	if err := p.l.fs.Remove(filepath.Join(p.l.dir, s.name)); err != nil && !p.vanished(err) {
 		return fmt.Errorf("delete recycled log segment %s: %w", s.name, err)
 	}
 	return p.l.fs.SyncDir(p.l.dir)

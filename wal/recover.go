@@ -248,7 +248,11 @@ func (l *Log) recover() error {
 	p := &replay{fs: l.fs, dir: l.dir, log: l, keys: l.cfg.Keys}
 	l.prep = newPreparer(l, [16]byte{}, 1, nil)
 	l.shelf.segment = func(id uint32) *segment { return p.byID[id] }
-	err := p.load()
+	load := p.load
+	if l.cfg.Salvage {
+		load = p.salvage
+	}
+	err := load()
 	l.shelf.segment = l.segment
 	l.groups = p.groups
 	for i, s := range p.segs {
@@ -280,6 +284,9 @@ func (l *Log) recover() error {
 	for _, g := range l.groups {
 		g.floor.Store(g.state.floor)
 		g.commit.Store(g.state.commit)
+	}
+	if l.cfg.Salvage {
+		return l.resumeSalvaged(p)
 	}
 	return l.resume(p)
 }
@@ -379,7 +386,7 @@ func (l *Log) settle() error {
 
 // erase zeroes the good records behind a cut, so that they never come back.
 func (l *Log) erase(s *segment, off, n int64) error {
-	zeros := make([]byte, min(n, fillBytes))
+	zeros := make([]byte, min(n, l.cfg.bufferBytes(fillBytes)))
 	for end := off + n; off < end; off += int64(len(zeros)) {
 		zeros = zeros[:min(int64(len(zeros)), end-off)]
 		if _, err := s.f.WriteAt(zeros, off); err != nil {

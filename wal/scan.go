@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,10 +13,11 @@ const windowBytes = 1 << 20
 
 // window reads a segment front to back through a buffer.
 type window struct {
-	s    *segment
-	buf  []byte
-	base int64  // file offset of buf[0]
-	open []byte // the latest record in the clear, of an encrypted segment
+	s     *segment
+	buf   []byte
+	base  int64  // file offset of buf[0]
+	open  []byte // the latest record in the clear, of an encrypted segment
+	ahead int    // bytes to read at once; 0 is windowBytes
 }
 
 // bytes returns n bytes at off; they are valid until the next call. The range
@@ -24,7 +26,7 @@ func (w *window) bytes(off int64, n int) ([]byte, error) {
 	if off >= w.base && off+int64(n) <= w.base+int64(len(w.buf)) {
 		return w.buf[off-w.base:][:n], nil
 	}
-	want := int64(max(n, windowBytes))
+	want := int64(max(n, cmp.Or(w.ahead, windowBytes)))
 	if rest := w.s.bytes - off; want > rest {
 		want = rest
 	}

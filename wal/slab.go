@@ -106,6 +106,7 @@ type candidate struct {
 	slab   *slab
 	base   uint64
 	chunks [slabChunks]chunk
+	sparse bool // may have holes, which count as a span of segment 0
 }
 
 // candidates are up to n slabs that have been whole and packed for long: all but
@@ -158,7 +159,7 @@ func (c *candidate) encode(group, serial uint32) ([]byte, *shelved) {
 	for k := range c.chunks {
 		p := c.chunks[k].packed
 		for _, loc := range p.unpack() {
-			if loc == (location{}) {
+			if loc == (location{}) && !c.sparse {
 				return nil, nil
 			}
 			sh.spans = addSpan(sh.spans, loc)

@@ -31,6 +31,10 @@ const (
 	// hence not after every commit.
 	farMarkerDelay = time.Second
 
+	// embeddedMarkerDelay replaces both delays with Config.Embedded. A log that is
+	// written once a minute gets no markers.
+	embeddedMarkerDelay = 5 * time.Minute
+
 	pageBytes = 4096
 )
 
@@ -102,14 +106,18 @@ func (p *plan) add(it item) {
 func (l *Log) run() {
 	defer close(l.written)
 	l.w.began = time.Now()
-	idle := time.NewTimer(markerDelay)
+	delay := markerDelay
+	if l.cfg.Embedded {
+		delay = embeddedMarkerDelay
+	}
+	idle := time.NewTimer(delay)
 	defer idle.Stop()
 	for {
 		select {
 		case <-l.wake:
 		case <-idle.C:
 			l.evict()
-			if l.w.marked == unproven {
+			if l.w.marked == unproven && !l.cfg.Embedded {
 				l.mark(markedNear)
 				idle.Reset(farMarkerDelay)
 			} else {
@@ -127,7 +135,7 @@ func (l *Log) run() {
 			l.mark(markedFar)
 			return
 		}
-		idle.Reset(markerDelay)
+		idle.Reset(delay)
 	}
 }
 
@@ -261,10 +269,11 @@ func (l *Log) commitPlan() error {
 	if len(p.items) == 0 {
 		return nil
 	}
-	if err := l.room(p.bytes); err != nil {
+	buf, err := l.beginCommit(p.bytes)
+	if err != nil {
 		return err
 	}
-	buf := make([]byte, 0, p.bytes)
+	lead := len(buf)
 	for i := range p.items {
 		at := len(buf)
 		buf = l.encode(buf, &p.items[i], i == len(p.items)-1)
@@ -288,7 +297,24 @@ func (l *Log) commitPlan() error {
 	if slices.ContainsFunc(p.items, func(it item) bool { return it.log != nil }) {
 		l.position.Store(l.w.commit)
 	}
-	return l.publish(buf, start)
+	return l.publish(buf[lead:], start+int64(lead))
+}
+
+// beginCommit makes room for n bytes of records and returns the buffer to append them to.
+func (l *Log) beginCommit(n int64) ([]byte, error) {
+	var bounds []byte
+	if l.cfg.Salvage {
+		bounds = l.bounds()
+		n += int64(align(recordHeaderMax + len(bounds)))
+	}
+	if err := l.room(n); err != nil {
+		return nil, err
+	}
+	buf := make([]byte, 0, n)
+	if l.cfg.Salvage {
+		buf = appendRecord(buf, l.w.head.key, &record{typ: typeBounds, commit: l.w.commit + 1, body: bounds})
+	}
+	return buf, nil
 }
 
 func (l *Log) encode(buf []byte, it *item, last bool) []byte {

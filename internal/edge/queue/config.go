@@ -9,7 +9,7 @@ const (
 )
 
 // sizeMin holds the log's reserved segments, the journal and a backlog.
-const sizeMin = 1 << 20
+const sizeMin = 8 << 20
 
 // Config is the section "queue" of the configuration.
 type Config struct {
@@ -25,7 +25,7 @@ func DefaultConfig() Config { return Config{MaxSize: 1 << 30, WhenFull: Block} }
 // Validate returns all invalid settings.
 func (c Config) Validate() (errs edge.FieldErrors) {
 	if c.MaxSize < sizeMin {
-		errs.Addf("max_size", "is %d bytes, but must be at least 1MiB", c.MaxSize)
+		errs.Addf("max_size", "is %d bytes, but must be at least 8MiB", c.MaxSize)
 	}
 	if c.WhenFull != Block && c.WhenFull != DropOldest {
 		errs.Addf("when_full", "is %q, but must be %s or %s", c.WhenFull, Block, DropOldest)
