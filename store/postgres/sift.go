@@ -188,12 +188,12 @@ func (w *writer) changeLetter(i int) letter {
 
 func (w *writer) anomalyLetter(i int) letter {
 	a := &w.anomalies[i]
-	shares, _ := a.Description()
+	shares, detail := descriptionOf(a)
 	return newLetter(kindAnomaly, a.Device, map[string]any{
 		"id": a.ID, "device_id": a.Device, "sensor": a.Sensor, "opened_us": a.Opened, "closed_us": a.Closed,
 		"severity": number(a.Severity), "cause": a.Cause, "value": number(a.Value), "value_bits": bits(a.Value),
 		"expected": number(a.Expected), "low": number(a.Low), "high": number(a.High),
-		"shares": shares, "wave": a.Wave, "normal": a.Normal,
+		"shares": shares, "detail": detail, "wave": a.Wave, "normal": a.Normal,
 	})
 }
 

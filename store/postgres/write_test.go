@@ -208,3 +208,22 @@ func TestDevicesAndAnomaliesKeepTheirLastState(t *testing.T) {
 		t.Fatalf("anomalies: %q, want %q", got, want)
 	}
 }
+
+func TestAnomaliesOfEveryKindHaveTheirDetail(t *testing.T) {
+	url := server(t).Database(t)
+	db := open(t, config(url))
+	b := &telemetry.Batch{Shard: 3, Term: 1, Anomalies: []telemetry.Anomaly{
+		{ID: "3-4-0", Device: "d", Opened: t0},
+		{ID: "3-4-r0", Device: "d", Opened: t0, Shares: "s is 9"},
+		{ID: "model.m:ab", Device: "d", Opened: t0, Shares: "s is 9 (expected 1)"},
+	}}
+	for _, detail := range []string{"mean 8", "mean 9"} {
+		b.From, b.To = b.To, b.To+5
+		b.Anomalies[0].Describe("s 0.71", detail)
+		write(t, db, b)
+		got := ask[string](t, url, `select shares || '|' || detail from anomalies order by id`)
+		if want := []string{"s 0.71|" + detail, "|s is 9", "|s is 9 (expected 1)"}; !slices.Equal(got, want) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+}
