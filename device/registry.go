@@ -42,7 +42,7 @@ type Series struct {
 	Device, Sensor, next uint32
 	Known                bool // a reading has moved the latest value
 	Quality              telemetry.Quality
-	score                uint16 // in scoreSteps
+	score                uint16 // in scoreSteps, or scoreDerived
 	Time                 int64
 	Value                float64
 }
@@ -58,12 +58,23 @@ func Period(time int64) int64 { return time >> periodShift }
 // scoreSteps is the number of steps from 0 to 1 that the detectors' scores come in.
 const scoreSteps = 1024
 
+// scoreDerived marks a derived series, which has no score. A separate field would add 8 bytes to every series.
+const scoreDerived = 1 << 15
+
+// Derived reports whether a model's output created the series. The built-in detectors ignore it.
+func (s *Series) Derived() bool { return s.score == scoreDerived }
+
+// MarkDerived marks a new series permanently.
+func (s *Series) MarkDerived() { s.score = scoreDerived }
+
 // Score is that of the latest reading.
-func (s *Series) Score() float32 { return float32(s.score) / scoreSteps }
+func (s *Series) Score() float32 { return float32(s.score&^scoreDerived) / scoreSteps }
 
 // SetScore takes a score of a detector.
 func (s *Series) SetScore(score float32) {
-	s.score = uint16(score * scoreSteps)
+	if !s.Derived() {
+		s.score = uint16(score * scoreSteps)
+	}
 }
 
 // Registry has the devices and series of one shard, and the names of sensors and attributes.
@@ -385,7 +396,11 @@ func (v *registryView) Write(w Writer) error {
 		s := v.series.At(i)
 		b = wire.AppendUint(wire.AppendUint(b, uint64(s.Device)), uint64(s.Sensor))
 		b = append(wire.AppendBool(b, s.Known), byte(s.Quality))
-		b = wire.AppendFloat(b, float64(s.Score()))
+		score := float64(s.Score())
+		if s.Derived() {
+			score = -1
+		}
+		b = wire.AppendFloat(b, score)
 		return wire.AppendFloat(wire.AppendInt(b, s.Time), s.Value)
 	}, v.series.Pass)
 	if err != nil || v.version == 1 {
@@ -469,6 +484,8 @@ func (g *Registry) ReadSeries(in *wire.Reader) (uint32, error) {
 	s.Known, s.Quality = in.Bool(), telemetry.Quality(in.Byte())
 	if score := in.Float(); score > 0 {
 		s.SetScore(float32(min(score, 1)))
+	} else if score < 0 {
+		s.MarkDerived()
 	}
 	s.Time, s.Value = in.Int(), in.Float()
 	return i, in.Err()

@@ -12,14 +12,15 @@ import (
 // What operators say about anomalies, and what a leader does for them, comes as a request that
 // begins with an operation. All of them are harmless to repeat.
 const (
-	controlMaintain = 1
-	controlNormal   = 2
-	controlTarget   = 3
-	controlRange    = 4
-	controlConfirm  = 5
-	controlJoin     = 6
-	controlJoined   = 7
-	controlPost     = 8
+	controlMaintain  = 1
+	controlNormal    = 2
+	controlTarget    = 3
+	controlRange     = 4
+	controlConfirm   = 5
+	controlJoin      = 6
+	controlJoined    = 7
+	controlPost      = 8
+	controlPostQuiet = 9
 )
 
 func control(operation byte) []byte { return append(device.Request(Kind, 0), operation) }
@@ -77,10 +78,10 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	case controlJoined:
 		number, index, group := r.Uint(), r.Uint(), r.String()
 		do = func() error { s.joined(at, number, index, group); return nil }
-	case controlPost:
+	case controlPost, controlPostQuiet:
 		list := ReadList(r)
 		if r.Err() == nil {
-			return s.post(at, list), nil
+			return s.post(at, list, op == controlPostQuiet), nil
 		}
 	default:
 		return nil, format.Unknown("anomaly operation %d", op)

@@ -98,19 +98,24 @@ func Post(list []telemetry.Anomaly) []byte {
 	return AppendList(append(device.Request(Kind, feature.Operations), controlPost), list)
 }
 
-func (s *State) post(at device.At, list []telemetry.Anomaly) []byte {
+// PostQuiet is Post for findings in imported history. Receivers are never notified of the findings that it opens.
+func PostQuiet(list []telemetry.Anomaly) []byte {
+	return AppendList(append(device.Request(Kind, feature.Derived), controlPostQuiet), list)
+}
+
+func (s *State) post(at device.At, list []telemetry.Anomaly, quiet bool) []byte {
 	response := make([]byte, len(list))
 	for i := range list {
 		if n, ok := s.findings.list.search(&list[i]); ok {
 			response[i] = byte(s.updateFinding(at, s.findings.list[n], &list[i]))
 		} else {
-			response[i] = byte(s.openFinding(at, &list[i]))
+			response[i] = byte(s.openFinding(at, &list[i], quiet))
 		}
 	}
 	return response
 }
 
-func (s *State) openFinding(at device.At, f *telemetry.Anomaly) Outcome {
+func (s *State) openFinding(at device.At, f *telemetry.Anomaly, quiet bool) Outcome {
 	dev, known := s.devices.Find(f.Device)
 	switch {
 	case !known:
@@ -124,7 +129,7 @@ func (s *State) openFinding(at device.At, f *telemetry.Anomaly) Outcome {
 	case !s.findings.trim(max(FindingsMax, len(s.findings.list)) - 1): // merged shards may have more
 		return FindingUnstored
 	}
-	a := &alert{Anomaly: *f}
+	a := &alert{Anomaly: *f, quiet: quiet}
 	a.Closed = 0
 	s.findings.add(a)
 	s.changed(at, a, anomaly.Opened)
@@ -211,11 +216,14 @@ func (f *findings) take(from *findings, m *device.Move) {
 	f.horizon = max(f.horizon, from.horizon)
 	for _, a := range from.list {
 		if m.Has(a.Device) {
-			f.add(&alert{Anomaly: a.Anomaly, changed: m.Changed(a.changed)})
+			f.add(&alert{Anomaly: a.Anomaly, changed: m.Changed(a.changed), quiet: a.quiet})
 		}
 	}
 	f.trim(FindingsMax)
 }
+
+// quietEncoded flags a quiet finding in the index of its change in a snapshot.
+const quietEncoded = 1 << 63
 
 // append appends nothing until there has been a finding or more data follows, so that the release before reads the snapshot.
 func (f *findings) append(b []byte, more bool) []byte {
@@ -224,7 +232,11 @@ func (f *findings) append(b []byte, more bool) []byte {
 	}
 	b = wire.AppendUint(wire.AppendInt(b, f.horizon), uint64(len(f.list)))
 	for _, a := range f.list {
-		b = appendAnomaly(wire.AppendUint(b, a.changed), &a.Anomaly)
+		changed := a.changed
+		if a.quiet {
+			changed |= quietEncoded
+		}
+		b = appendAnomaly(wire.AppendUint(b, changed), &a.Anomaly)
 	}
 	return b
 }
@@ -235,6 +247,7 @@ func (f *findings) decode(r *wire.Reader) {
 	}
 	f.horizon = r.Int()
 	for range r.Count(50) {
-		f.add(&alert{changed: r.Uint(), Anomaly: decodeAnomaly(r)})
+		changed := r.Uint()
+		f.add(&alert{changed: changed &^ quietEncoded, quiet: changed&quietEncoded != 0, Anomaly: decodeAnomaly(r)})
 	}
 }

@@ -166,8 +166,14 @@ func (s *State) Add(n uint32, time int64, x float64) (v *anomaly.Verdict, first 
 // SetSensors tells the detectors of a device how many sensors it has. They share one budget of false
 // alarms, so all of them have to learn of a new sensor at the same place in the log.
 func (s *State) SetSensors(dev uint32) {
+	sensors := 0
 	for n := range s.devices.EachSeries(dev) {
-		s.series.at(n).SetSensors(int(s.devices.Sensors(dev)))
+		if !s.devices.Series.Peek(n).Derived() {
+			sensors++
+		}
+	}
+	for n := range s.devices.EachSeries(dev) {
+		s.series.at(n).SetSensors(sensors)
 	}
 }
 

@@ -65,7 +65,9 @@ type deviceSensors struct {
 // AppendSensors implements anomaly.Sensors.
 func (d *deviceSensors) AppendSensors(dst []anomaly.Sensor) []anomaly.Sensor {
 	for n := range d.s.devices.EachSeries(d.dev) {
-		dst = append(dst, d.s.sensor(n))
+		if !d.s.devices.Series.Peek(n).Derived() {
+			dst = append(dst, d.s.sensor(n))
+		}
 	}
 	return dst
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/mutate"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -179,7 +180,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	if dev == device.None {
 		id, hash, known := b.Devices[e.Device], s.scratch.ahead.hashes[e.Device], false
 		if dev, known = s.devices.FindHashed(id, hash); !known {
-			if s.Barred(id) {
+			if e.Derived || s.Barred(id) {
 				return s.repeated(e, p)
 			}
 			dev = s.devices.AddHashed(id, hash, e.Received)
@@ -193,12 +194,15 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		return telemetry.Duplicate
 	}
 	s.devices.Changed(at.Index, dev)
-	if e.Quiet {
+	switch {
+	case e.Derived: // the device has sent nothing
+	case e.Quiet:
 		s.anomalies.HeardHistory(dev)
-	} else {
+		s.devices.Seen(dev, e.Received)
+	default:
 		s.anomalies.Heard(at, dev, s.devices.Devices.Peek(dev).LastSeen, e.Received, LaneOf(e) == telemetry.LaneLate)
+		s.devices.Seen(dev, e.Received)
 	}
-	s.devices.Seen(dev, e.Received)
 	s.attributes.Observe(at, dev, e, b, s.changed)
 	s.applyReadings(at, pos, dev, again, e, b, p)
 	if s.Tombstones.MayCover(e.Received) {
@@ -284,7 +288,10 @@ func LaneOf(e *block.Entry) telemetry.Lane {
 }
 
 // qualityOf returns the bits that all rows of a message have.
-func qualityOf(e *block.Entry) (q telemetry.Quality) {
+func (s *State) qualityOf(at *device.At, e *block.Entry) (q telemetry.Quality) {
+	if e.Quiet && at.Level >= feature.Derived && s.HasConsumers() {
+		q |= telemetry.QualityImported
+	}
 	if e.NoTime {
 		q |= telemetry.QualityReceiptTime
 	}
@@ -300,7 +307,7 @@ func qualityOf(e *block.Entry) (q telemetry.Quality) {
 // applyReadings scores what is new and moves the latest values. again says that the window no longer knows
 // whether the message is a repeat.
 func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *block.Entry, b *block.Block, p *Applied) {
-	base := qualityOf(e)
+	base := s.qualityOf(&at, e)
 	future := base&telemetry.QualityFuture != 0
 	if !future {
 		s.findSeries(dev, e, b, p)
@@ -331,11 +338,14 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 		if future {
 			continue
 		}
-		if n := s.scratch.series[i]; n == device.None {
+		switch n, x := s.scratch.series[i], s.scratch.numbers[int(e.Readings.From)+i]; {
+		case n == device.None:
 			k.Quality |= telemetry.QualityWarmup
-		} else if s.score(&at, n, e.Time, s.scratch.numbers[int(e.Readings.From)+i], k) {
+		case e.Derived || s.devices.Series.Peek(n).Derived():
+			s.moveLatest(&at, n, e.Time, x, k)
+		case s.score(&at, n, e.Time, x, k):
 			latest, series = k, n
-		} else {
+		default:
 			late = append(late, k)
 		}
 	}
@@ -376,6 +386,12 @@ func (s *State) score(at *device.At, n uint32, time int64, x float64, k *Mark) b
 	if v.Warmup {
 		k.Quality |= telemetry.QualityWarmup
 	}
+	s.moveLatest(at, n, time, x, k)
+	return first
+}
+
+// moveLatest makes a reading the latest value of its series, unless that is newer.
+func (s *State) moveLatest(at *device.At, n uint32, time int64, x float64, k *Mark) {
 	if r := s.devices.Series.At(n); !r.Known || time >= r.Time {
 		if !r.Known || device.Period(time) != device.Period(r.Time) {
 			s.Sample(*at, n, time, x)
@@ -385,9 +401,8 @@ func (s *State) score(at *device.At, n uint32, time int64, x float64, k *Mark) b
 			s.Observer.Number(r, x)
 		}
 		r.Known, r.Time, r.Value, r.Quality = true, time, x, k.Quality
-		r.SetScore(v.Score)
+		r.SetScore(k.Score)
 	}
-	return first
 }
 
 // findSeries resolves the series of a message's new readings before any of them is scored, so that the
@@ -400,6 +415,10 @@ func (s *State) findSeries(dev uint32, e *block.Entry, b *block.Block, p *Applie
 			m = append(m, s.seriesOf(dev, b, b.Readings[i].Sensor))
 		} else {
 			m = append(m, device.None)
+		}
+		if e.Derived && s.devices.Sensors(dev) > before { // the series is new
+			s.devices.Series.At(m[len(m)-1]).MarkDerived()
+			before++
 		}
 	}
 	s.scratch.series = m

@@ -52,6 +52,8 @@ type State struct {
 	Barred func(id string) bool
 	// Sample gets the first reading of a series in each period of its device's time, before that is the latest one.
 	Sample func(at device.At, series uint32, time int64, x float64)
+	// HasConsumers reports whether the feed is being read. Only then do rows get telemetry.QualityImported.
+	HasConsumers func() bool
 	// Observer may be nil.
 	Observer Observer
 	// States and Tombstones have their own parts in a snapshot.
@@ -81,6 +83,7 @@ func New(shard telemetry.ShardID, history bool, devices *device.Registry, attrib
 	s := &State{shard: shard, history: history, devices: devices, attributes: attributes, anomalies: anomalies, quarantine: quarantine, origins: origins{}, Barred: func(string) bool { return false }}
 	s.changed = func(n uint32) { s.scratch.changes = append(s.scratch.changes, Change(n)) }
 	s.Sample = func(device.At, uint32, int64, float64) {}
+	s.HasConsumers = func() bool { return false }
 	s.States, s.Tombstones = states.New(devices), &tombstones.Set{}
 	devices.PerDevice(&s.windows)
 	return s

@@ -69,6 +69,7 @@ func newState(cfg *Config) *state {
 	s.newRules(queues)
 	s.pending.retain = cfg.Retain
 	s.feed = feed.New()
+	s.readings.HasConsumers = func() bool { return s.feed.Since > 0 }
 	rollouts := watch.New(s.devices, s.fleet, s.jobs)
 	s.anomalies.Listener = rollouts
 	alerts := alertlog.New(s.anomalies, s.groupsOf)

@@ -13,6 +13,17 @@ import (
 // PostFindings brings findings to the shards of their devices, and returns what became of each. After an error some
 // shards may have theirs; repeating it is harmless.
 func (r *Router) PostFindings(ctx context.Context, list []telemetry.Anomaly) ([]anomalies.Outcome, error) {
+	return r.postToShards(ctx, anomalies.Post, list)
+}
+
+// PostQuietFindings is PostFindings for imported history; see anomalies.PostQuiet.
+func (r *Router) PostQuietFindings(ctx context.Context, list []telemetry.Anomaly) ([]anomalies.Outcome, error) {
+	return r.postToShards(ctx, anomalies.PostQuiet, list)
+}
+
+type findingsEncoder func([]telemetry.Anomaly) []byte
+
+func (r *Router) postToShards(ctx context.Context, encode findingsEncoder, list []telemetry.Anomaly) ([]anomalies.Outcome, error) {
 	out := make([]anomalies.Outcome, len(list))
 	_, err := r.fence.change(ctx, func(ctx context.Context) ([]byte, error) { // the number of shards stays meanwhile
 		places := map[telemetry.ShardID][]int{}
@@ -25,19 +36,19 @@ func (r *Router) PostFindings(ctx context.Context, list []telemetry.Anomaly) ([]
 		}
 		var all errgroup.Group
 		for home, of := range places {
-			all.Go(func() error { return r.postFindings(ctx, home, list, of, out) })
+			all.Go(func() error { return r.postFindings(ctx, home, encode, list, of, out) })
 		}
 		return nil, all.Wait()
 	})
 	return out, err
 }
 
-func (r *Router) postFindings(ctx context.Context, home telemetry.ShardID, list []telemetry.Anomaly, places []int, out []anomalies.Outcome) error {
+func (r *Router) postFindings(ctx context.Context, home telemetry.ShardID, encode findingsEncoder, list []telemetry.Anomaly, places []int, out []anomalies.Outcome) error {
 	part := make([]telemetry.Anomaly, len(places))
 	for i, place := range places {
 		part[i] = list[place]
 	}
-	response, err := r.Call(ctx, home, anomalies.Post(part))
+	response, err := r.Call(ctx, home, encode(part))
 	if err != nil {
 		return err
 	}

@@ -194,7 +194,7 @@ func (s *State) listen(d *cohort.Device, id string) {
 	v := s.fleet.Vitals(id)
 	d.Heard, d.Gap = v.LastSeen, max(v.Gap, 1) // one that has sent once has to be heard again, too
 	for n := range s.devices.EachSeries(dev) {
-		if series := s.devices.Series.Peek(n); series.Known && series.Quality&telemetry.QualityWarmup == 0 {
+		if series := s.devices.Series.Peek(n); series.Known && !series.Derived() && series.Quality&telemetry.QualityWarmup == 0 {
 			d.Blind = false
 			return
 		}

@@ -60,6 +60,7 @@ type Model struct {
 	Features *Features
 	Outputs  []string // without the discarded ones
 
+	labels   [][]string // of Outputs; see Label
 	graph    *onnx.Model
 	detector *baseline.Model
 }
@@ -76,6 +77,9 @@ func Load(data []byte, spec Spec) (*Model, error) {
 	m := &Model{Kind: KindONNX, Spec: spec, graph: graph}
 	m.Spec.Missing = cmp.Or(spec.Missing, graph.Metadata()["sluice.missing"], MissingHold)
 	if err := cmp.Or(m.nameFeatures(), m.nameOutputs()); err != nil {
+		return nil, err
+	}
+	if err := m.findLabels(); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -139,7 +143,7 @@ func (m *Model) nameOutputs() error {
 		}
 	}
 	if len(m.Outputs) == 0 {
-		return errors.New("the model has no numeric output, or all are discarded")
+		return errors.New("all outputs of the model are discarded")
 	}
 	m.Spec.Outputs = names
 	return nil
@@ -147,7 +151,7 @@ func (m *Model) nameOutputs() error {
 
 // Result is what a model makes of a row.
 type Result struct {
-	Values  []float64        // of Model.Outputs; [Alerts.Observe] sets OutputAlert
+	Values  []float64        // of Model.Outputs; [Alerts.Observe] sets OutputAlert, and [Model.Label] decodes texts
 	Verdict *baseline.Result // only from a detector
 }
 

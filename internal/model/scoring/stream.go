@@ -13,6 +13,7 @@ type Row struct {
 	Time     int64
 	Received int64       // of the row's earliest reading
 	Window   [][]float64 // the features of the latest rows, ending with this one; read-only
+	Imported bool        // all of its readings have telemetry.QualityImported
 }
 
 // Values returns the features of the row itself.
@@ -34,6 +35,7 @@ type Stream struct {
 	time, received int64
 	reported       int  // sensors with a reading in the current row
 	open           bool // the current row has not ended
+	imported       bool
 }
 
 // NewStream returns a Stream without history.
@@ -61,7 +63,7 @@ func (s *Stream) Add(p *store.Point, ended func()) {
 	}
 	if p.Time > s.time {
 		s.Flush(ended)
-		s.time, s.received, s.reported, s.open = p.Time, p.Received, 0, true
+		s.time, s.received, s.reported, s.open, s.imported = p.Time, p.Received, 0, true, true
 	}
 	i := s.features.index[p.Sensor]
 	h, need := &s.sensors[i], s.features.needs[i]
@@ -73,6 +75,7 @@ func (s *Stream) Add(p *store.Point, ended func()) {
 		h.first = append(h.first, p.Value)
 	}
 	s.received = min(s.received, p.Received)
+	s.imported = s.imported && p.Quality&telemetry.QualityImported != 0
 	if s.reported++; s.reported == len(s.sensors) {
 		s.Flush(ended)
 	}
@@ -100,9 +103,9 @@ func (s *Stream) Flush(ended func()) {
 // Row returns the row that has just ended.
 func (s *Stream) Row() Row {
 	if s.features.window == 1 {
-		return Row{s.time, s.received, [][]float64{s.values()}}
+		return Row{s.time, s.received, [][]float64{s.values()}, s.imported}
 	}
-	return Row{s.time, s.received, s.rows}
+	return Row{s.time, s.received, s.rows, s.imported}
 }
 
 func (s *Stream) values() []float64 {

@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -17,7 +18,7 @@ import (
 
 // alert posts the anomalies of a detector, and completes its results.
 func (w *worker) alert(ctx context.Context, devices []*device) error {
-	var findings []telemetry.Anomaly
+	var quiet, notifying []telemetry.Anomaly
 	for _, d := range devices {
 		late := 0
 		for late < len(d.rows) && d.rows[late].Time < d.lastOutput {
@@ -32,10 +33,27 @@ func (w *worker) alert(ctx context.Context, devices []*device) error {
 			return err
 		}
 		for _, a := range slices.Concat(past, live) {
-			findings = append(findings, *a)
+			if d.importedAt(a.Opened) && w.Level() >= feature.Derived {
+				quiet = append(quiet, *a)
+			} else {
+				notifying = append(notifying, *a)
+			}
 		}
 	}
-	outcomes, err := w.post(ctx, findings)
+	if err := w.report(ctx, w.Shards.PostQuietFindings, quiet); err != nil {
+		return err
+	}
+	return w.report(ctx, w.Shards.PostFindings, notifying)
+}
+
+// importedAt reports whether the batch has an imported row at a time. The shard knows whether an earlier anomaly is quiet.
+func (d *device) importedAt(time int64) bool {
+	return slices.ContainsFunc(d.rows, func(r scoring.Row) bool { return r.Time == time && r.Imported })
+}
+
+// report posts findings, and records refusals in the model's status.
+func (w *worker) report(ctx context.Context, send findingsSender, findings []telemetry.Anomaly) error {
+	outcomes, err := post(ctx, send, findings)
 	for i, outcome := range outcomes {
 		if outcome == anomalies.FindingTooMany || outcome == anomalies.FindingTooOld {
 			w.manager.metrics.errors.WithLabelValues(w.name).Inc()
@@ -45,8 +63,14 @@ func (w *worker) alert(ctx context.Context, devices []*device) error {
 	return err
 }
 
-func observe(a *scoring.Alerts, rows []scoring.Row, results []scoring.Result) (changed []*telemetry.Anomaly) {
+// observe returns the anomalies that the rows change. imported describes the preceding row. An anomaly closes where imported
+// history ends, so that a fault that continues in live data opens one that notifies.
+func observe(a *scoring.Alerts, imported bool, rows []scoring.Row, results []scoring.Result) (changed []*telemetry.Anomaly) {
 	for i := range rows {
+		if imported && !rows[i].Imported && a.Open != nil {
+			changed = append(changed, a.Close(rows[i].Time))
+		}
+		imported = rows[i].Imported
 		if c := a.Observe(rows[i].Time, &results[i]); c != nil {
 			changed = append(changed, c)
 		}
@@ -66,7 +90,7 @@ func (w *worker) observeLate(ctx context.Context, d *device, n int) ([]*telemetr
 	}
 	reported := len(before) > 0 && before[0].Value == 1
 	a := &scoring.Alerts{Model: w.name, Device: d.ID, Active: reported, Silent: reported}
-	changed := observe(a, d.rows[:n], d.results)
+	changed := observe(a, false, d.rows[:n], d.results)
 	if open := a.Close(d.rows[n-1].Time); open != nil {
 		changed = append(changed, open)
 	}
@@ -79,8 +103,9 @@ func (w *worker) observeLive(ctx context.Context, d *device, from int) ([]*telem
 	if from == len(d.rows) {
 		return nil, nil
 	}
-	a := &scoring.Alerts{Model: w.name, Device: d.ID}
+	a, imported := &scoring.Alerts{Model: w.name, Device: d.ID}, false
 	if state := alertState(w.name, d.Device); state != nil && state.Value == 1 {
+		imported = state.Quality&telemetry.QualityImported != 0
 		last, err := w.lastAnomaly(ctx, d)
 		if err != nil {
 			return nil, fmt.Errorf("look up the anomalies of %s: %w", d.ID, err)
@@ -93,7 +118,7 @@ func (w *worker) observeLive(ctx context.Context, d *device, from int) ([]*telem
 			a.Open, last.Closed = last, 0
 		}
 	}
-	return observe(a, d.rows[from:], d.results[from:]), nil
+	return observe(a, imported, d.rows[from:], d.results[from:]), nil
 }
 
 func alertState(model string, d *machine.Device) *machine.Latest {
@@ -119,11 +144,13 @@ func (w *worker) lastAnomaly(ctx context.Context, d *device) (*telemetry.Anomaly
 	return &found[0], err
 }
 
-func (d *Deps) post(ctx context.Context, findings []telemetry.Anomaly) (outcomes []anomalies.Outcome, err error) {
+type findingsSender func(context.Context, []telemetry.Anomaly) ([]anomalies.Outcome, error)
+
+func post(ctx context.Context, send findingsSender, findings []telemetry.Anomaly) (outcomes []anomalies.Outcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for part := range slices.Chunk(findings, v1.FindingsMax) {
-		results, err := d.Shards.PostFindings(ctx, part)
+		results, err := send(ctx, part)
 		if err == nil && slices.Contains(results, anomalies.FindingUnstored) {
 			err = errors.New("the findings of a shard are waiting for a flush")
 		}
@@ -158,7 +185,7 @@ func (d *Deps) closeAbandoned(ctx context.Context, model string) error {
 		if err != nil {
 			return err
 		}
-		if _, err := d.post(ctx, abandoned(model, doc, devices)); err != nil || len(open) < q.Limit {
+		if _, err := post(ctx, d.Shards.PostFindings, abandoned(model, doc, devices)); err != nil || len(open) < q.Limit {
 			return err
 		}
 		q.AfterTime, q.AfterID = open[len(open)-1].Opened, open[len(open)-1].ID

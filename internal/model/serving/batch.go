@@ -113,7 +113,9 @@ func (w *worker) lookUp(ctx context.Context, inputs map[string][]store.Point) (d
 	return devices, err
 }
 
-func (w *worker) isOutput(sensor string) bool { return slices.Contains(w.series, sensor) }
+func (w *worker) isOutput(sensor string) bool {
+	return slices.Contains(w.series, telemetry.SensorOf(sensor))
+}
 
 // describe omits the devices that do not exist.
 func (d *Deps) describe(ctx context.Context, ids []string) (devices []machine.Device, err error) {

@@ -30,6 +30,7 @@ type Shards interface {
 	Devices(context.Context, machine.DeviceQuery) ([]machine.Device, error)
 	Anomalies(context.Context, anomalies.Filter) ([]telemetry.Anomaly, error)
 	PostFindings(context.Context, []telemetry.Anomaly) ([]anomalies.Outcome, error)
+	PostQuietFindings(context.Context, []telemetry.Anomaly) ([]anomalies.Outcome, error)
 }
 
 // Feed is the stream of accepted readings. It is implemented by *consumers.Service.

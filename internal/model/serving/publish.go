@@ -65,24 +65,28 @@ func (w *worker) publish(ctx context.Context, devices []*device) error {
 // message returns the finite outputs of a row, or nil if there are none. It reports whether all outputs are among them.
 func (w *worker) message(d *device, i int, now int64) (pub *telemetry.Publish, complete bool) {
 	row, finite := &d.rows[i], 0
-	b := telemetry.Builder{Backfill: telemetry.BackfillNotify} // the time is stored as given, even near 1970
-	if d.Imported {
-		b.Backfill = telemetry.BackfillQuiet
+	m := &telemetry.Message{Device: d.ID, Time: row.Time, Backfill: telemetry.BackfillNotify} // the time is stored as given, even near 1970
+	if row.Imported {
+		m.Backfill = telemetry.BackfillQuiet
 	}
-	b.Begin(d.ID, row.Time)
 	for k, x := range d.results[i].Values {
 		if math.IsNaN(x) || math.IsInf(x, 0) {
 			w.status.note(fmt.Errorf("output %s is %v for %s at %v", d.model.Outputs[k], x, d.ID, v1.Time(row.Time)))
 			continue
 		}
-		b.Reading(scoring.Series(w.name, d.model.Outputs[k]), telemetry.FloatValue(x))
+		key := telemetry.Key{Sensor: scoring.Series(w.name, d.model.Outputs[k])}
+		if key.Text, key.IsText = d.model.Label(k, x); key.IsText {
+			m.Marked = append(m.Marked, telemetry.Reading{Sensor: key.String(), Value: telemetry.Value{Kind: telemetry.KindInt64, Mantissa: 1}})
+		} else {
+			m.Readings = append(m.Readings, telemetry.Reading{Sensor: key.Sensor, Value: telemetry.FloatValue(x)})
+		}
 		finite++
 	}
 	if finite == 0 {
 		return nil, false
 	}
-	// With a receive time before the device's last one, an output is no sign of life, and a deletion of the device covers it.
-	pub = &telemetry.Publish{Payload: b.Payload(), Received: max(d.LastSeen-1, now-backdateMax.Microseconds()), QoS: 1}
+	// With a receive time before the device's last one, an output is covered by a deletion of the device.
+	pub = &telemetry.Publish{Derived: m, Received: max(d.LastSeen-1, now-backdateMax.Microseconds()), QoS: 1}
 	if now-row.Time < keyedAgeMax.Microseconds() {
 		pub.Client, pub.Dup = consumerOf(w.name), true
 		pub.Source = fmt.Appendf(nil, "%s %d %d", d.ID, row.Time, row.Received) // a row that is deleted and sent again has another key

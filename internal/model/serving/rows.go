@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/background"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const replayPointsMax = 20_000 // per read of the store
@@ -29,7 +30,9 @@ func (c *collector) inBatch(time int64) bool {
 // ended keeps a row of the batch, and an incomplete row of an earlier batch that a reading of the time next ends.
 func (c *collector) ended(next int64) {
 	if t := c.stream.Time(); c.inBatch(t) || t > c.lastOutput && c.inBatch(next) {
-		c.rows = append(c.rows, c.stream.Row())
+		row := c.stream.Row()
+		row.Imported = row.Imported || c.Imported // readings from before the first feed consumer have no flag
+		c.rows = append(c.rows, row)
 	}
 }
 
@@ -74,7 +77,7 @@ func (w *worker) formRows(ctx context.Context, d *device, t *track) (err error) 
 // replay takes the readings from the store instead of the feed. It jumps over long ranges without a time of the batch.
 func (w *worker) replay(ctx context.Context, c *collector) (err error) {
 	last := c.times[len(c.times)-1]
-	q := store.Query{Device: c.ID, To: last + 1, Limit: replayPointsMax}
+	q := store.Query{Device: c.ID, To: last + 1, Limit: replayPointsMax, Include: telemetry.QualityText} // a label may be the only output
 	jump := c.stream == nil || c.stream.Time() > c.times[0]
 	if !jump {
 		q.From = c.stream.Time()

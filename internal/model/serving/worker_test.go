@@ -18,6 +18,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/model/baseline"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -36,7 +37,8 @@ type shard struct {
 	points   []store.Point // sorted
 	feed     []store.Record
 	findings []telemetry.Anomaly
-	calls    int // until the crash; negative for none
+	quiet    []string // IDs of findings
+	calls    int      // until the crash; negative for none
 }
 
 func (s *shard) crashed() bool {
@@ -64,8 +66,12 @@ func (s *shard) publish(pub *telemetry.Publish, done func(telemetry.Result)) {
 		done(telemetry.Result{Unknown: 1})
 		return
 	}
+	var quality telemetry.Quality
+	if messages[0].Backfill == telemetry.BackfillQuiet {
+		quality = telemetry.QualityImported
+	}
 	for _, r := range messages[0].Readings {
-		s.store(store.Point{Time: messages[0].Time, Sensor: r.Sensor, Value: r.Value.Float64()})
+		s.store(store.Point{Time: messages[0].Time, Sensor: r.Sensor, Value: r.Value.Float64(), Quality: quality})
 	}
 	done(telemetry.Result{Applied: 1})
 }
@@ -91,7 +97,7 @@ func (s *shard) Devices(context.Context, machine.DeviceQuery) ([]machine.Device,
 	d := machine.Device{ID: "d", Open: slices.DeleteFunc(slices.Clone(s.findings), func(a telemetry.Anomaly) bool { return a.Closed != 0 })}
 	for _, p := range slices.Backward(s.points) {
 		if !slices.ContainsFunc(d.Latest, func(l machine.Latest) bool { return l.Sensor == p.Sensor }) {
-			d.Latest = append(d.Latest, machine.Latest{Sensor: p.Sensor, Time: p.Time, Value: p.Value})
+			d.Latest = append(d.Latest, machine.Latest{Sensor: p.Sensor, Time: p.Time, Value: p.Value, Quality: p.Quality})
 		}
 	}
 	return []machine.Device{d}, nil
@@ -115,6 +121,15 @@ func (s *shard) PostFindings(_ context.Context, list []telemetry.Anomaly) ([]ano
 		}
 	}
 	return make([]anomalies.Outcome, len(list)), nil
+}
+
+func (s *shard) PostQuietFindings(ctx context.Context, list []telemetry.Anomaly) ([]anomalies.Outcome, error) {
+	known := len(s.findings)
+	outcomes, err := s.PostFindings(ctx, list)
+	for _, a := range s.findings[known:] {
+		s.quiet = append(s.quiet, a.ID)
+	}
+	return outcomes, err
 }
 
 // outputs returns the stored values of a series by time.
@@ -163,7 +178,7 @@ func (r *rig) restart() {
 	doc := &document{name: "m", Kind: scoring.KindDetector, Assignments: []v1.ModelAssignment{{Version: 1}}}
 	_ = doc.add(doc.Kind, version{ModelVersion: v1.ModelVersion{ModelSpec: v1.ModelSpec(detector().Spec)}})
 	r.text, _ = doc.text()
-	w := newWorker(r.manager, &Deps{Settings: r.shard, Shards: r.shard, Publish: r.publish}, "m", nil)
+	w := newWorker(r.manager, &Deps{Settings: r.shard, Shards: r.shard, Publish: r.publish, Level: func() uint32 { return feature.Latest }}, "m", nil)
 	w.text, w.doc, w.series, w.models = r.text, doc, doc.series(), map[int]*scoring.Model{1: detector()}
 	r.worker, r.position, r.calls = w, r.committed, -1
 }
@@ -233,7 +248,7 @@ func TestCrashesDoNotChangeTheResultsOfOrderedReadings(t *testing.T) {
 		}
 		results, _ := detector().Run(context.Background(), rows)
 		var want []telemetry.Anomaly
-		for _, a := range observe(&scoring.Alerts{Model: "m", Device: "d"}, rows, results) {
+		for _, a := range observe(&scoring.Alerts{Model: "m", Device: "d"}, false, rows, results) {
 			want = append(want, *a)
 		}
 
@@ -284,6 +299,21 @@ func TestEveryRowIsScoredOnceInAnyOrder(t *testing.T) {
 		r.worker.sweep(context.Background())
 		if len(r.findings) == 0 || slices.ContainsFunc(r.findings, func(a telemetry.Anomaly) bool { return a.Closed == 0 }) {
 			t.Fatalf("after the recovery, the anomalies are %q; want some, all closed", describeAnomalies(r.findings))
+		}
+	})
+}
+
+func TestImportedFaultsAreQuietUntilLiveRowsContinueThem(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
+		r, points := newRig(), recording(random, false)
+		for i := range 2 * 75 {
+			points[i].Quality = telemetry.QualityImported
+		}
+		r.play(random, points)
+		f := r.findings
+		if len(f) != 3 || !slices.Equal(r.quiet, []string{f[0].ID, f[1].ID}) || f[1].Closed != minute(75) || f[2].Opened != minute(75) || f[2].Closed != 0 {
+			t.Fatalf("the anomalies are %q, of which %d are quiet; want two quiet ones, and one from row 75", describeAnomalies(f), len(r.quiet))
 		}
 	})
 }

@@ -55,18 +55,25 @@ func newCSV(columns []string) csvRows {
 }
 
 func (c csvRows) write(device string, time int64, values []float64, texts ...string) error {
-	cells := []string{v1.Time(time).String(), spreadsheet.Protect(device)}
+	var cells []string
 	for _, x := range values {
-		if math.IsNaN(x) {
-			cells = append(cells, "")
-		} else {
-			cells = append(cells, output.Number(x))
-		}
+		cells = append(cells, csvNumber(x))
 	}
 	for _, text := range texts {
 		cells = append(cells, spreadsheet.Protect(text))
 	}
-	return c.w.Write(cells)
+	return c.writeCells(device, time, cells)
+}
+
+func (c csvRows) writeCells(device string, time int64, cells []string) error {
+	return c.w.Write(append([]string{v1.Time(time).String(), spreadsheet.Protect(device)}, cells...))
+}
+
+func csvNumber(x float64) string {
+	if math.IsNaN(x) {
+		return ""
+	}
+	return output.Number(x)
 }
 
 func (c csvRows) flush() error {

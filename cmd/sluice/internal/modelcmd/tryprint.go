@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
+	"github.com/sluice-iot/sluice/internal/spreadsheet"
 )
 
 // printer prints the results of a trial.
@@ -47,10 +48,24 @@ func sensorsOf(r *scoring.Result) (sensors []string) {
 	return sensors
 }
 
+// cells formats the outputs of a row.
+func (t *trial) cells(r *scoring.Result, number func(float64) string, text func(string) string) (cells []string) {
+	for i, x := range r.Values {
+		if label, ok := t.model.Label(i, x); ok {
+			cells = append(cells, text(label))
+		} else {
+			cells = append(cells, number(x))
+		}
+	}
+	return cells
+}
+
 func (t *trial) csvPrinter() printer {
 	if t.model.Kind != scoring.KindDetector {
 		w := newCSV(t.model.Outputs)
-		return printer{func(device string, time int64, r *scoring.Result) error { return w.write(device, time, r.Values) }, w.flush}
+		return printer{func(device string, time int64, r *scoring.Result) error {
+			return w.writeCells(device, time, t.cells(r, csvNumber, spreadsheet.Protect))
+		}, w.flush}
 	}
 	w := newCSV(slices.Concat(t.model.Outputs, []string{"sensors"}))
 	return printer{func(device string, time int64, r *scoring.Result) error {
@@ -65,25 +80,25 @@ func (t *trial) tablePrinter() printer {
 	}
 	table := output.NewTable(output.Stdout, titles...)
 	return printer{func(device string, time int64, r *scoring.Result) error {
-		cells := []string{v1.Time(time).String(), device}
-		for _, x := range r.Values {
-			cells = append(cells, strconv.FormatFloat(x, 'g', 7, 64))
-		}
-		table.Row(cells...)
+		cells := t.cells(r, func(x float64) string { return strconv.FormatFloat(x, 'g', 7, 64) }, func(label string) string { return label })
+		table.Row(append([]string{v1.Time(time).String(), device}, cells...)...)
 		return table.Err
 	}, table.Flush}
 }
 
 func (t *trial) printRowJSON(device string, time int64, r *scoring.Result) error {
-	outputs := map[string]v1.Float{}
+	outputs := map[string]any{}
 	for i, name := range t.model.Outputs {
 		outputs[name] = v1.Float(r.Values[i])
+		if label, ok := t.model.Label(i, r.Values[i]); ok {
+			outputs[name] = label
+		}
 	}
 	return output.JSONLine(output.Stdout, struct {
-		Time    v1.Time             `json:"time"`
-		Device  string              `json:"device_id"`
-		Outputs map[string]v1.Float `json:"outputs"`
-		Sensors []string            `json:"sensors,omitempty"`
+		Time    v1.Time        `json:"time"`
+		Device  string         `json:"device_id"`
+		Outputs map[string]any `json:"outputs"`
+		Sensors []string       `json:"sensors,omitempty"`
 	}{v1.Time(time), device, outputs, sensorsOf(r)})
 }
 
