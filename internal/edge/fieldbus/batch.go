@@ -1,0 +1,110 @@
+package fieldbus
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+const (
+	batchBytes    = 64 << 10        // keeps the memory small, and payloads far below their limit
+	valueOverhead = 64              // bytes of JSON around a value that has its own message
+	stallAfter    = 5 * time.Second // longer than a sync on a slow SD card
+)
+
+var errStalled = errors.New("reading is paused because the agent's queue is full or its disk is slow")
+
+// Value is a text, or a number or boolean in JSON.
+type Value struct {
+	Data   string
+	IsText bool
+}
+
+// Placeholder returns the value of a bad reading that has none. A null would not be stored.
+func Placeholder() Value { return Value{Data: "0"} }
+
+// Text returns a string from a device as a value. It ends at the first NUL.
+func Text(s string) Value {
+	s, _, _ = strings.Cut(s, "\x00")
+	return Value{Data: s, IsText: true}
+}
+
+// Reading is a value of a sensor.
+type Reading struct {
+	Device, Sensor string
+	Time           int64 // microseconds since the epoch, or telemetry.NoTime
+	Value          Value
+	Status         telemetry.Status
+	Unit           string // "" leaves the attribute unchanged
+}
+
+// Batch collects readings and stores them. It belongs to one goroutine.
+type Batch struct {
+	intake   edge.Intake
+	problems *Problems
+	moments  telemetry.Moments
+	builder  telemetry.Builder
+	bytes    int
+}
+
+// NewBatch returns an empty batch that reports back-pressure and refusals to problems.
+func NewBatch(intake edge.Intake, problems *Problems) *Batch {
+	return &Batch{intake: intake, problems: problems}
+}
+
+// Add appends a reading.
+func (b *Batch) Add(r Reading) {
+	b.bytes += len(r.Device) + len(r.Sensor) + len(r.Value.Data) + valueOverhead
+	if r.Value.IsText {
+		b.moments.State(r.Device, r.Time, r.Sensor, r.Value.Data, r.Status)
+	} else {
+		b.moments.Qualified(r.Device, r.Time, r.Sensor, r.Value.Data, r.Unit, r.Status)
+	}
+}
+
+// Full reports whether the batch should be flushed before it grows further.
+func (b *Batch) Full() bool { return b.bytes >= batchBytes }
+
+// Flush empties the batch and reports whether its readings are synced to disk. It blocks while the queue is full.
+func (b *Batch) Flush(ctx context.Context) bool {
+	if b.bytes == 0 {
+		return true
+	}
+	b.builder.Reset()
+	b.moments.AppendTo(&b.builder)
+	b.moments, b.bytes = telemetry.Moments{}, 0
+
+	defer b.watchStall()()
+	done := make(chan telemetry.Result, 1)
+	b.intake.Publish(ctx, &telemetry.Publish{Payload: b.builder.Payload()}, func(r telemetry.Result) { done <- r })
+	select {
+	case <-ctx.Done():
+		return false
+	case r := <-done:
+		stored := r.Refusal == telemetry.RefusalNone && r.Refused+r.Quarantined+r.Unknown == 0
+		if ctx.Err() == nil && (!stored || r.Note != "") {
+			b.problems.Event("data not stored", cmp.Or(r.Reason, r.Note, "the queue is unavailable"))
+		}
+		return stored
+	}
+}
+
+// watchStall reports back-pressure from stallAfter on, until the result is called.
+func (b *Batch) watchStall() (stop func()) {
+	reported := make(chan struct{})
+	timer := time.AfterFunc(stallAfter, func() {
+		b.problems.Set("back-pressure", errStalled)
+		close(reported)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-reported
+			b.problems.Set("back-pressure", nil)
+		}
+	}
+}

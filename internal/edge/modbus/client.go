@@ -1,0 +1,186 @@
+package modbus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	mb "github.com/simonvetter/modbus"
+
+	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
+	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+const (
+	reconnectMin = 250 * time.Millisecond
+	backoffMax   = 30 * time.Second
+	lateTimeouts = 4 // an unresponsive unit is left alone for this many timeouts, so that a late response is discarded
+	overrunsMax  = 5 // fewer can be caused by the timeout of another unit
+)
+
+// Client polls one server or serial line.
+type Client struct {
+	line     *line
+	units    []*unit
+	batch    *fieldbus.Batch
+	problems *fieldbus.Problems
+}
+
+// New returns a client that is not yet connected. Modbus keeps no files, so the directory is unused.
+func New(logger *slog.Logger, cfg Config, _ string, intake edge.Intake) (*Client, error) {
+	units, errs := cfg.compile()
+	if len(errs) > 0 {
+		return nil, fmt.Errorf("configure Modbus: %s: %s", errs[0].Path, errs[0].Message)
+	}
+	l, err := newLine(logger, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("configure Modbus: %w", err)
+	}
+	problems := fieldbus.NewProblems(logger, "modbus "+l.target)
+	return &Client{line: l, units: units, batch: fieldbus.NewBatch(intake, problems), problems: problems}, nil
+}
+
+// Problems returns the current faults. It is safe for concurrent use.
+func (c *Client) Problems() []string { return c.problems.List() }
+
+// Run polls until ctx ends. A request or connection attempt in progress is completed first.
+func (c *Client) Run(ctx context.Context) {
+	defer c.line.close()
+	var backoff time.Duration
+	c.restartAt(time.Now())
+	for ctx.Err() == nil {
+		if err := c.pollDue(ctx); err == nil {
+			backoff = 0
+		} else {
+			backoff = retry.Next(backoff, reconnectMin, backoffMax)
+			c.restartAt(time.Now().Add(backoff))
+		}
+		next := slices.MinFunc(c.units, func(a, b *unit) int { return a.due.Compare(b.due) })
+		retry.Wait(ctx, time.Until(next.due))
+	}
+}
+
+func (c *Client) restartAt(t time.Time) {
+	for _, u := range c.units {
+		u.due = t
+	}
+}
+
+// pollDue returns an error if the line cannot be opened or ctx has ended.
+func (c *Client) pollDue(ctx context.Context) error {
+	for _, u := range dueUnits(c.units, time.Now()) {
+		if u.backoff > 0 {
+			c.line.discardInput()
+		}
+		values, err := c.poll(ctx, u)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		c.store(ctx, u, values)
+		if failure, ok := errors.AsType[openError](err); ok {
+			c.failLine(ctx, failure.error)
+			return err
+		}
+		c.problems.Set("connection", nil)
+		c.conclude(u, len(values) > 0, err)
+	}
+	return nil
+}
+
+func (c *Client) failLine(ctx context.Context, err error) {
+	c.problems.Set("connection", err)
+	for _, u := range c.units {
+		c.problems.Set(u.subject, nil)
+		c.store(ctx, u, nil)
+	}
+}
+
+// conclude reports the result of a poll and schedules the next.
+func (c *Client) conclude(u *unit, responded bool, err error) {
+	if err != nil || u.backoff > 0 { // the subject is shared if a device is listed several times
+		c.problems.Set(u.subject, c.line.explain(err))
+	}
+	if err == nil || responded {
+		u.backoff = 0
+	}
+	if err != nil {
+		first := lateTimeouts * c.line.timeout
+		u.backoff = retry.Next(u.backoff, first, max(first, backoffMax))
+	}
+	if u.schedule(time.Now()); u.overruns >= overrunsMax {
+		c.problems.Event("interval of "+u.device, "polls take longer than the interval; raise interval or max_gap")
+	}
+}
+
+// poll returns the good values of a unit. It stops at the first request without a valid response.
+func (c *Client) poll(ctx context.Context, u *unit) (map[*point]fieldbus.Value, error) {
+	values := make(map[*point]fieldbus.Value, len(u.points))
+	recovered := false
+	for i := 0; i < len(u.requests); i++ {
+		r := u.requests[i]
+		data, err := c.line.read(ctx, u.id, r)
+		switch {
+		case err == nil:
+			recovered = recovered || r[0].rejected
+			c.decode(r, data, values)
+		case !isRejection(err):
+			u.postpone(i)
+			return values, err
+		case len(r) > 1:
+			u.split(i)
+			i--
+		default:
+			c.reject(r[0], err)
+		}
+	}
+	if recovered { // a device may reject everything while it starts
+		u.plan()
+	}
+	return values, nil
+}
+
+func (c *Client) decode(r request, data []byte, values map[*point]fieldbus.Value) {
+	for _, p := range r {
+		v, err := p.decode(data[2*(p.address-r[0].address):])
+		if err == nil {
+			values[p] = v
+		}
+		p.rejected = false
+		c.problems.Set(p.subject, err)
+	}
+}
+
+func (c *Client) reject(p *point, err error) {
+	if err == mb.ErrIllegalDataAddress {
+		err = fmt.Errorf("%w; %s", err, p.addressHint())
+	}
+	p.rejected = true
+	c.problems.Set(p.subject, fmt.Errorf("read %s address %d: %w", p.table, p.address, err))
+}
+
+// store writes the values, and one bad reading for each point that has ceased to have a value.
+func (c *Client) store(ctx context.Context, u *unit, values map[*point]fieldbus.Value) {
+	for _, p := range u.points {
+		v, good := values[p]
+		r := fieldbus.Reading{Device: u.device, Sensor: p.name, Time: telemetry.NoTime, Value: v}
+		switch {
+		case !good && p.stored == outcomeBad:
+			continue
+		case !good:
+			p.stored, r.Value, r.Status = outcomeBad, fieldbus.Placeholder(), telemetry.StatusBad
+		case p.stored != outcomeGood:
+			p.stored, r.Unit = outcomeGood, p.unit
+		}
+		c.batch.Add(r)
+	}
+	if !c.batch.Flush(ctx) {
+		for _, p := range u.points {
+			p.stored = outcomeNone
+		}
+	}
+}
