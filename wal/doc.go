@@ -39,7 +39,8 @@
 // configurations, small entries and truncation. Damage found by Open, GetLog,
 // Verify or the scrubber is a *CorruptError, and so is a sector that cannot be
 // read; a torn tail of the last, never acknowledged group commit is cut by Open
-// and logged. FORMAT.md has the bytes, DESIGN.md the reasons.
+// and logged. With Config.Salvage, Open skips damage instead.
+// FORMAT.md has the bytes, DESIGN.md the reasons.
 //
 // # What it does not do
 //

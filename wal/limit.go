@@ -48,10 +48,10 @@ func (l *Log) oversized(s *segment) bool {
 	return l.bytesMax.Load() > 0 && s.bytes > l.segmentBytes() && !l.Full()
 }
 
-// headroom returns the bytes by which the files may grow.
+// headroom returns the bytes by which the files may grow. Only the preparer calls it.
 func (l *Log) headroom() int64 {
 	if limit := l.bytesMax.Load(); limit > 0 {
-		return limit - l.Usage().Bytes
+		return limit - l.prep.fileBytes
 	}
 	return math.MaxInt64
 }

@@ -104,6 +104,7 @@ func Open(logger *slog.Logger, reg prometheus.Registerer, cfg Config) (*Log, err
 		_ = lock.Close()
 		return nil, err
 	}
+	l.prep.fileBytes = l.Usage().Bytes
 	l.wg.Go(l.prep.run)
 	l.wg.Go(l.janitor.run)
 	l.wg.Go(l.scrub.run)

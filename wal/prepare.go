@@ -37,6 +37,8 @@ type preparer struct {
 	id   [16]byte // of the log
 	wake chan struct{}
 
+	fileBytes int64 // of all segments; Usage omits those that are changing hands
+
 	mu      sync.Mutex
 	changed *sync.Cond
 	ready   []*segment // in order of sequence
@@ -196,6 +198,7 @@ func (p *preparer) step() (more bool, err error) {
 		if old.bytes != size || surplus > 0 || headroom < 0 && !short || old.rotten.Load() {
 			p.reuse, p.begun = removeSegment(p.reuse, old), nil
 			p.mu.Unlock()
+			p.fileBytes -= old.bytes
 			return true, p.discard(old)
 		}
 	}
@@ -234,6 +237,8 @@ func (p *preparer) step() (more bool, err error) {
 	p.next++
 	if old != nil {
 		p.reuse, p.begun = removeSegment(p.reuse, old), nil
+	} else {
+		p.fileBytes += s.bytes
 	}
 	if p.full && len(p.ready) > reserveSegments {
 		p.l.logger.Info("disk has free space again, ingestion resumed", "dir", p.l.dir)
@@ -247,6 +252,11 @@ func (p *preparer) step() (more bool, err error) {
 func (p *preparer) nextOld() *segment {
 	if p.begun != nil {
 		return p.begun
+	}
+	for _, s := range p.reuse {
+		if s.rotten.Load() {
+			return s // to be deleted
+		}
 	}
 	return p.reuse[len(p.reuse)-1]
 }

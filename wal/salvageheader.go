@@ -57,7 +57,7 @@ func (p *replay) salvageHeader(s *segment, seq uint64) error {
 }
 
 // commonLogID returns the most frequent log id. If all headers are lost, it derives one
-// from the first record of the oldest segment.
+// from the first good record of the oldest segment.
 func (p *replay) commonLogID() (id [16]byte, err error) {
 	count := map[[16]byte]int{}
 	for _, s := range p.segs {
@@ -71,12 +71,25 @@ func (p *replay) commonLogID() (id [16]byte, err error) {
 	if len(count) > 0 || len(p.segs) == 0 {
 		return id, nil
 	}
-	var key [4]byte
-	oldest := p.segs[0]
-	if _, err := (&zeroFillFile{File: oldest.f}).ReadAt(key[:], headerBytes); err != nil {
-		return id, fmt.Errorf("read log segment %s: %w", oldest.name, err)
+	key, err := p.log.newSalvageScanner(p.segs[0]).findKey()
+	return logIDFor(key, p.segs[0].seq), err
+}
+
+// findKey returns the key of the first record that verifies with the key it begins with.
+// Without such a record, any key will do.
+func (c *salvageScanner) findKey() (segmentKey, error) {
+	var r record
+	for off := int64(headerBytes); c.s.bytes-off >= recordHeaderMin; off += recordAlign {
+		head, err := c.bytes(off, recordHeaderMin)
+		if err != nil {
+			return 0, err
+		}
+		c.s.key = segmentKey(binary.LittleEndian.Uint32(head))
+		if _, err := c.read(off, &r); !isBadRecord(err) {
+			return c.s.key, err
+		}
 	}
-	return logIDFor(segmentKey(binary.LittleEndian.Uint32(key[:])), oldest.seq), nil
+	return 1, nil
 }
 
 // logIDFor returns a log id that gives segment seq the key, by running the CRC backwards.
