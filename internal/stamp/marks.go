@@ -13,7 +13,7 @@ func (s *Stamper) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 	needed := false
 	for i := range msgs {
 		m := &msgs[i]
-		m.Derived = m.Derived && p.cfg.Level != nil && p.cfg.Level() >= feature.Derived
+		m.Derived = m.Derived && s.Level != nil && s.Level() >= feature.Derived
 		needed = needed || len(m.Marked) > 0 || m.Backfill != telemetry.Live || m.HasUptime()
 	}
 	if !needed {
