@@ -13,10 +13,10 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
-	"github.com/goccy/go-yaml/token"
 
 	"github.com/sluice-iot/sluice/internal/nearest"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/yamldoc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -30,8 +30,8 @@ func parse(file, text string) ([]*rule, error) {
 		return nil, fmt.Errorf("the rules are %d bytes, the limit is %d: split them into several mappings", len(text), TextBytesMax)
 	}
 	tokens := lexer.Tokenize(text)
-	if line := tooDeep(tokens); line > 0 {
-		return nil, fmt.Errorf("line %d: the document is nested more than %d levels deep", line, depthMax)
+	if line := yamldoc.TooDeep(tokens); line > 0 {
+		return nil, fmt.Errorf("line %d: the document is nested more than %d levels deep", line, yamldoc.DepthMax)
 	}
 	f, err := parser.Parse(tokens, 0)
 	if err != nil {
@@ -63,31 +63,6 @@ func parse(file, text string) ([]*rule, error) {
 		p.wrong(body, "no rules found")
 	}
 	return rules, errors.Join(p.errs...)
-}
-
-// depthMax is far above what rules need. The time of the parser grows with the square of the depth.
-const depthMax = 100
-
-// tooDeep is the line where brackets, or dashes of one line, are nested more than depthMax deep; 0: nowhere.
-func tooDeep(tokens token.Tokens) int {
-	brackets, dashes, line := 0, 0, 0
-	for _, t := range tokens {
-		if t.Position.Line != line {
-			dashes, line = 0, t.Position.Line
-		}
-		switch t.Type {
-		case token.MappingStartType, token.SequenceStartType:
-			brackets++
-		case token.MappingEndType, token.SequenceEndType:
-			brackets--
-		case token.SequenceEntryType, token.MappingKeyType:
-			dashes++
-		}
-		if brackets+dashes > depthMax {
-			return line
-		}
-	}
-	return 0
 }
 
 // reader turns YAML into rules and gathers what is wrong with them.
