@@ -1,0 +1,142 @@
+package managed
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/duration"
+	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+)
+
+const noConnection = "the new uplink settings did not reach the cluster"
+
+var errStore = errors.New("store the settings")
+
+// try validates a version, applies it and begins its trial. The caller holds the lock and commits.
+func (m *Manager) try(part manifest.Part, files manifest.Files) error {
+	digest, storeErr := m.store.put(files)
+	before, next := m.state.Histories[part], replaced(m.running, part, digest)
+	fail := func(outcome string, err error) error {
+		m.state.Histories[part] = before
+		m.recordFailure(part, digest, outcome, err)
+		return err
+	}
+	settings, err := m.build(next, part)
+	if err != nil {
+		return fail(manifest.Refused, err)
+	}
+	v := version{Digest: digest}
+	if part == manifest.Analytics {
+		if v.Models = settings.modelsDigest(); v.Models != "" && v.Models == m.state.BadModels.Digest {
+			return fail(manifest.RolledBack, errors.New(m.state.BadModels.Cause))
+		}
+	}
+	if digest != before.latest().Digest {
+		m.addVersion(part, v, settings)
+	}
+	if storeErr == nil {
+		storeErr = m.save() // before Apply, which may crash
+	}
+	if storeErr != nil && part != localFile { // the local file may be the remedy for a full disk
+		return fail(manifest.Refused, fmt.Errorf("%w: %w", errStore, storeErr))
+	}
+	if err := m.apply(next, settings); err != nil {
+		err = fail(manifest.RolledBack, err)
+		if m.apply(m.running, m.settings) != nil {
+			m.applyErr = m.activate()
+		}
+		return err
+	}
+	delete(m.state.Failures, part)
+	m.startTimer(part)
+	m.logger.Info("settings applied", "part", partNames[part], "digest", digest)
+	return nil
+}
+
+func replaced(versions manifest.Digests, part manifest.Part, digest string) manifest.Digests {
+	versions = maps.Clone(versions)
+	versions[part] = digest
+	return versions
+}
+
+func (m *Manager) addVersion(part manifest.Part, v version, s Settings) {
+	h := m.state.Histories[part]
+	// During an outage, the previous uplink settings are no better than the new ones.
+	v.Reconnect = h.latest().Reconnect || m.connected && m.changesUplink(s)
+	m.state.Histories[part], m.state.Kills = h.with(v), 0
+}
+
+func (m *Manager) changesUplink(s Settings) bool {
+	return !reflect.DeepEqual(s.Config.Uplink, m.settings.Config.Uplink)
+}
+
+func (m *Manager) apply(versions manifest.Digests, s Settings) error {
+	if err := m.deps.Apply(s); err != nil {
+		return err
+	}
+	if m.changesUplink(s) {
+		m.uplinks++
+	}
+	m.running, m.settings, m.applyErr = versions, s, nil
+	return nil
+}
+
+// startTimer schedules the end of a part's trial, if it has one.
+func (m *Manager) startTimer(part manifest.Part) {
+	if timer := m.timers[part]; timer != nil {
+		timer.Stop()
+	}
+	if !m.state.Histories[part].onTrial() {
+		return
+	}
+	timeout := m.settings.Config.RollbackTimeout.Duration
+	var timer *time.Timer
+	timer = time.AfterFunc(timeout, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.open && m.timers[part] == timer {
+			m.endTrial(part, timeout)
+			m.commit()
+		}
+	})
+	m.timers[part] = timer
+}
+
+func (m *Manager) endTrial(part manifest.Part, timeout time.Duration) {
+	latest := m.state.Histories[part].latest()
+	if !latest.Reconnect {
+		m.state.Histories[part] = history{latest}
+		return
+	}
+	m.rollBack(part, fmt.Errorf("%s within %s (rollback_timeout)", noConnection, duration.Format(timeout)))
+	m.applyErr = m.activate()
+	m.startTimer(part)
+	offer(m.changed, struct{}{})
+}
+
+// rollBack removes the latest version of a part that is on trial from the state.
+func (m *Manager) rollBack(part manifest.Part, cause error) {
+	h := m.state.Histories[part]
+	rest := h[:len(h)-1]
+	if h.hasNewModels() {
+		m.state.BadModels = manifest.Failure{Digest: h.latest().Models, State: manifest.RolledBack, Cause: cause.Error()}
+		if rest.latest().Models == h.latest().Models {
+			rest = h[:1]
+		}
+	}
+	m.state.Histories[part] = rest
+	m.recordFailure(part, h.latest().Digest, manifest.RolledBack, cause)
+}
+
+// remoteTrials lists the parts that a crash can roll back. Without its device list, the agent would accept all devices.
+func (m *Manager) remoteTrials() (parts []manifest.Part) {
+	for _, part := range manifest.Parts {
+		if part != manifest.Devices && m.state.Histories[part].onTrial() {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
