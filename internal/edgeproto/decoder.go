@@ -76,7 +76,7 @@ func (d *Decoder) Decode(batch []byte, yield func(*Message)) (err error) {
 			return fmt.Errorf("%w: message %d is malformed", ErrInvalid, n)
 		}
 		fields += len(m.Readings) + len(m.Attributes)
-		if n > batchMessages || fields > valuesMax || len(body) > bodyBytesMax || d.bytes > historyBytesMax {
+		if n > BatchMessages || fields > valuesMax || len(body) > bodyBytesMax || d.bytes > historyBytesMax {
 			return fmt.Errorf("%w: it exceeds a size limit", ErrInvalid)
 		}
 		yield(m)

@@ -13,7 +13,7 @@ import (
 
 // A batch is full at the first of these sizes. Larger ones compress no better, and cost more if a record is damaged.
 const (
-	batchMessages = 2048
+	BatchMessages = 2048
 	batchValues   = 32 << 10 // readings and attributes
 	batchBytes    = 64 << 10
 )
@@ -55,7 +55,7 @@ func (e *Encoder) Len() int { return e.messages }
 
 // Full reports whether the current batch must be finished before the next Add.
 func (e *Encoder) Full() bool {
-	return e.messages >= batchMessages || e.fields >= batchValues || len(e.body) >= batchBytes
+	return e.messages >= BatchMessages || e.fields >= batchValues || len(e.body) >= batchBytes
 }
 
 // Add appends a message to the current batch. It keeps no reference to m.

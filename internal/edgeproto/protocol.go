@@ -23,7 +23,7 @@ type Status struct {
 	// Instance is random for each process. Two instances that alternate are clones of one site.
 	Instance string `json:"instance"`
 
-	Backlog       uint64 `json:"backlog,omitempty"` // messages that the cluster has not acknowledged; batches update it
+	Backlog       uint64 `json:"backlog"` // messages that the cluster has not acknowledged; batches update it
 	QueueBytes    int64  `json:"queue_bytes,omitempty"`
 	QueueBytesMax int64  `json:"queue_bytes_max"`
 

@@ -1,6 +1,10 @@
 package queue
 
-import "github.com/sluice-iot/sluice/internal/edge"
+import (
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/edge"
+)
 
 // The values of Config.WhenFull.
 const (
@@ -17,6 +21,8 @@ type Config struct {
 	MaxSize edge.Size `yaml:"max_size"`
 	// WhenFull is Block or DropOldest.
 	WhenFull string `yaml:"when_full"`
+	// CommitDelay is the least time between two syncs of the journal. It trades latency for flash wear.
+	CommitDelay edge.Duration `yaml:"commit_delay"`
 }
 
 // DefaultConfig returns the defaults.
@@ -29,6 +35,9 @@ func (c Config) Validate() (errs edge.FieldErrors) {
 	}
 	if c.WhenFull != Block && c.WhenFull != DropOldest {
 		errs.Addf("when_full", "is %q, but must be %s or %s", c.WhenFull, Block, DropOldest)
+	}
+	if c.CommitDelay.Duration < 0 || c.CommitDelay.Duration > 5*time.Second {
+		errs.Addf("commit_delay", "is %v, but must be from 0s to 5s", c.CommitDelay)
 	}
 	return errs
 }

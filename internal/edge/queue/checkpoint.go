@@ -1,0 +1,99 @@
+package queue
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/vfs"
+)
+
+const snapshotHeaderBytes = 20
+
+func (w *worker) snapshotPath() string { return filepath.Join(w.deps.Dir, "processor.snapshot") }
+
+// recover restores the processor, and replays the records whose output is already in the Outbox.
+func (w *worker) recover(ctx context.Context) error {
+	w.sealed, w.alerted, w.journalBytes = w.outbox.state.Sealed, w.outbox.state.Alerted, w.log.Bytes(laneJournal)
+	first, last := w.log.Bounds(laneJournal)
+	if err := w.restore(); err != nil {
+		w.position = cursor{Index: w.sealed}
+		if !errors.Is(err, fs.ErrNotExist) {
+			w.outbox.lose(edgeproto.LossDamaged, "the detectors must learn again: "+err.Error(), cursor{}, cursor{})
+		}
+	}
+	if w.position.Index > last { // the snapshot would hide new records from the next process
+		w.outbox.lose(edgeproto.LossDamaged, "the newest records or all files of the queue are missing", cursor{}, cursor{})
+		w.position = w.journal.position()
+		if err := w.writeSnapshot(); err != nil {
+			return err
+		}
+	}
+	w.position.Index = max(w.position.Index, first-1)
+	for w.position.Index < max(w.sealed, w.alerted) {
+		if err := w.step(ctx); err != nil {
+			return err
+		}
+	}
+	w.accounted.Store(w.position.Total - uint64(w.encoder.Len()))
+	w.journal.written.notify()
+	return nil
+}
+
+func (w *worker) restore() error {
+	data, err := os.ReadFile(w.snapshotPath())
+	if err != nil {
+		return err
+	}
+	if len(data) < snapshotHeaderBytes || binary.LittleEndian.Uint32(data) != crc32.ChecksumIEEE(data[4:]) {
+		return errors.New("their snapshot has an invalid checksum")
+	}
+	w.position = cursor{Index: binary.LittleEndian.Uint64(data[4:]), Total: binary.LittleEndian.Uint64(data[12:])}
+	w.snapshotBytes = len(data)
+	return w.deps.Processor.Restore(data[snapshotHeaderBytes:])
+}
+
+func (w *worker) writeSnapshot() error {
+	data := w.deps.Processor.Snapshot(make([]byte, snapshotHeaderBytes, snapshotHeaderBytes+w.snapshotBytes/8*9))
+	w.snapshotBytes = len(data)
+	binary.LittleEndian.PutUint64(data[4:], w.position.Index)
+	binary.LittleEndian.PutUint64(data[12:], w.position.Total)
+	binary.LittleEndian.PutUint32(data, crc32.ChecksumIEEE(data[4:]))
+	return vfs.ReplaceFile(w.snapshotPath(), data, 0o600)
+}
+
+// checkpoint seals the output and stores the processor. Forwarding continues even if the disk has no room for the snapshot.
+func (w *worker) checkpoint(ctx context.Context) error {
+	if err := w.seal(ctx); err != nil || w.bypassed.Load() {
+		return err
+	}
+	err := w.writeSnapshot()
+	if w.snapshotFailed.Store(err != nil); err != nil {
+		w.logger.Error("cannot save the state of the detectors", "err", err)
+	}
+	return nil
+}
+
+// compact trims the journal after a checkpoint. The latest quarter stays, for its keys and its time.
+func (w *worker) compact(ctx context.Context) error {
+	if err := w.checkpoint(ctx); err != nil {
+		return err
+	}
+	first, _ := w.log.Bounds(laneJournal)
+	through, kept := w.position.Index, int64(0)
+	for ; through >= first && kept < w.space.checkpointBytes()/4; through-- {
+		data, _ := w.log.Read(laneJournal, through) // a damaged record is no longer needed
+		kept += int64(len(data)) + recordOverhead/2
+	}
+	w.journalBytes = 0
+	if err := w.log.Trim(laneJournal, through); err != nil {
+		return fmt.Errorf("trim the journal: %w", err)
+	}
+	return nil
+}

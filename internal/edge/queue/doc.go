@@ -1,0 +1,15 @@
+// Package queue is the edge agent's store-and-forward queue. It has three stages over one disklog.Log:
+//
+//   - The journal syncs incoming messages before they are acknowledged.
+//   - The worker passes them through an edge.Processor, and seals the results into compressed batches.
+//   - The Outbox holds batches and events until the cluster acknowledges them.
+//
+// Invariants:
+//
+//   - trimmed journal <= snapshot of the processor <= sealed position <= end of the journal.
+//   - A record leaves the Outbox only by an acknowledgement, or with a Loss that is stored in the same write.
+//   - Nothing is sent until the corrections of the clock are final and durable.
+//   - Memory does not depend on the length of the queue.
+//
+// An I/O error other than a full disk ends Run, and the process must exit. FORMAT.md describes the records.
+package queue
