@@ -1,0 +1,138 @@
+package uplink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/eclipse/paho.golang/packets"
+
+	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/edge/queue"
+	"github.com/sluice-iot/sluice/internal/edgeproto"
+)
+
+// The window bounds the backlog that is ahead of an alert, and the data that a broken connection wastes. With a round
+// trip of 100 ms it still carries 60,000 messages a second.
+const (
+	windowBytes     = 32 << 10
+	windowPublishes = 64
+)
+
+// sender sends the queue over one connection.
+type sender struct {
+	queue  *queue.Queue
+	client *client
+
+	decoder edgeproto.Decoder
+	encoder edgeproto.Encoder
+	aliased bool
+	flights []flight
+	bytes   int // in flights
+}
+
+// flight is an unacknowledged publish.
+type flight struct {
+	result  <-chan error
+	bytes   int
+	item    *queue.Item // if this is its last publish
+	failure error       // of reading the item
+}
+
+// run sends events only after eventDelay.
+func (s *sender) run(ctx context.Context, eventDelay time.Duration) error {
+	events, delayOver := eventDelay == 0, time.After(eventDelay)
+	for {
+		var result <-chan error
+		if len(s.flights) > 0 {
+			result = s.flights[0].result
+		}
+		if len(result) == 0 && s.bytes < windowBytes && len(s.flights) < windowPublishes {
+			item, err := s.queue.Next(events)
+			if err != nil {
+				return err
+			}
+			if item != nil {
+				s.send(ctx, item)
+				continue
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.queue.Ready():
+		case <-delayOver:
+			events = true
+		case outcome := <-result:
+			if err := s.settle(outcome); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (s *sender) send(ctx context.Context, item *queue.Item) {
+	var failure error
+	if item.IsBatch() {
+		failure = item.Messages(&s.decoder, func(m *edgeproto.Message) {
+			if s.encoder.Full() {
+				s.sendBatch(ctx, item.Backlog)
+			}
+			s.encoder.Add(m)
+		})
+		s.sendBatch(ctx, item.Backlog)
+	} else if m, err := item.Packet(); err == nil {
+		s.publish(ctx, toPublish(m))
+	} else {
+		failure = err
+		s.sendBatch(ctx, item.Backlog) // an empty one keeps the order of settlement
+	}
+	last := &s.flights[len(s.flights)-1]
+	last.item, last.failure = item, failure
+}
+
+func (s *sender) sendBatch(ctx context.Context, backlog uint64) {
+	for batch := s.encoder.Finish(nil); len(batch) > 0; {
+		p := toPublish(&edge.Packet{})
+		p.Payload, batch = edgeproto.AppendFrame(nil, batch, backlog)
+		if !s.aliased {
+			p.Topic = edgeproto.TopicBatch
+		}
+		if s.aliased = s.client.aliases; s.aliased {
+			p.Properties.TopicAlias = new(uint16(1))
+		}
+		s.publish(ctx, p)
+	}
+}
+
+func (s *sender) publish(ctx context.Context, p *packets.Publish) {
+	s.flights = append(s.flights, flight{result: s.client.begin(ctx, p, &p.PacketID), bytes: len(p.Payload)})
+	s.bytes += len(p.Payload)
+}
+
+// settle takes the outcome of the oldest flight. A batch is never given up: the cluster quarantines invalid messages.
+func (s *sender) settle(outcome error) error {
+	f := s.flights[0]
+	if outcome != nil {
+		if !s.waitsForEvent() || !permanent(outcome) {
+			return fmt.Errorf("send queued data: %w", outcome)
+		}
+		f.failure = outcome
+	}
+	if f.item != nil {
+		s.queue.Settle(f.item, f.failure)
+	}
+	s.flights[0] = flight{}
+	s.flights, s.bytes = s.flights[1:], s.bytes-f.bytes
+	return nil
+}
+
+func (s *sender) waitsForEvent() bool {
+	return len(s.flights) > 0 && s.flights[0].item != nil && !s.flights[0].item.IsBatch()
+}
+
+func permanent(err error) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && r.code != packets.PubackQuotaExceeded && r.code != packets.PubackUnspecifiedError
+}

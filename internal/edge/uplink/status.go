@@ -1,0 +1,94 @@
+package uplink
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/edge/queue"
+	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/retry"
+)
+
+const (
+	statusPoll = time.Second
+	// statusInterval keeps a clock that drifts by 50 ppm within about a second.
+	statusInterval = 6 * time.Hour
+	// A flapping problem causes a burst of reports, and then one in each changeInterval.
+	changeInterval = 5 * time.Minute
+	changeBurst    = 10
+)
+
+// reporter sends the status over one connection, and takes the time from the replies.
+type reporter struct {
+	queue   *queue.Queue
+	client  *client
+	status  func() edgeproto.Status
+	replies chan reply
+
+	last     edgeproto.Status
+	lastTime time.Time
+}
+
+type reply struct {
+	edgeproto.Reply
+	received time.Time
+}
+
+func (r *reporter) receive(payload []byte) {
+	answer := reply{received: time.Now()}
+	if json.Unmarshal(payload, &answer.Reply) == nil && len(r.replies) == 0 {
+		r.replies <- answer
+	}
+}
+
+func (r *reporter) send(ctx context.Context) error {
+	r.last, r.lastTime = r.status(), time.Now()
+	if _, confirmed := r.queue.Time(); !confirmed {
+		r.last.Losses = nil // their times are not repaired yet
+	}
+	payload, err := json.Marshal(r.last)
+	if err == nil {
+		err = r.client.Publish(ctx, &edge.Packet{Topic: edgeproto.TopicStatus, Payload: payload})
+	}
+	if err != nil {
+		return fmt.Errorf("send the status: %w", err)
+	}
+	select {
+	case answer := <-r.replies:
+		// The reply leaves last and is small, so the delay is mostly before it.
+		return r.queue.ConfirmTime(time.UnixMicro(answer.Time).Add(time.Since(answer.received)), answer.received.Sub(r.lastTime))
+	case <-time.After(r.client.timeout):
+		return errors.New("the cluster did not reply to the status")
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *reporter) run(ctx context.Context) error {
+	changes := rate.NewLimiter(rate.Every(changeInterval), changeBurst)
+	for {
+		_, confirmed := r.queue.Time()
+		if !confirmed || time.Since(r.lastTime) > statusInterval || r.changed() && changes.Allow() {
+			if err := r.send(ctx); err != nil {
+				return err
+			}
+		}
+		if !retry.Wait(ctx, statusPoll) {
+			return nil
+		}
+	}
+}
+
+func (r *reporter) changed() bool {
+	now := r.status()
+	drained := now.Backlog == 0 && r.last.Backlog > 0 // the reported messages may have been reduced to no batch
+	usage := max(now.QueueBytes-r.last.QueueBytes, r.last.QueueBytes-now.QueueBytes) > now.QueueBytesMax/4
+	return drained || usage || !slices.Equal(now.Losses, r.last.Losses) || !slices.Equal(now.Problems, r.last.Problems)
+}
