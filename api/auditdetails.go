@@ -86,7 +86,7 @@ func auditDetails(body any) map[string]string {
 	case *LeaveRequest:
 		return map[string]string{"nodes": joined(r.Nodes)}
 	}
-	return nil
+	return siteDetails(body)
 }
 
 func joined(nodes []telemetry.NodeID) string {

@@ -47,6 +47,8 @@ type Backend struct {
 
 	Fleet Fleet // nil: devices have no groups, states and health
 
+	// Sites manages edge sites; nil omits their routes.
+	Sites Sites
 	// Provisioning and Entry are for devices without credentials; nil: as Credentials.
 	Provisioning Provisioning
 	Entry        Entry

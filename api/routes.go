@@ -82,6 +82,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.feedRoutes()
 	s.dashboardRoutes()
 	s.provisioningRoutes(mux)
+	s.siteRoutes()
 	s.provisionRoutes(mux)
 	s.plainRoutes(mux)
 

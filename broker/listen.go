@@ -293,11 +293,12 @@ const probesMax = 127
 // left alone, and cost the node work that grows with the connections.
 func (c *conn) probe() {
 	config, idle := probes, c.b.cfg.TCPKeepAlive
+	_, metered := c.rights.(Uplink)
 	switch {
 	case c.keepAlive == 0:
 		config.Idle = min(config.Idle, cmp.Or(idle, config.Idle))
-	case idle == 0 || c.keepAlive <= idle:
-		return
+	case idle == 0 || c.keepAlive <= idle || metered:
+		config = net.KeepAliveConfig{Idle: -1, Interval: -1, Count: -1} // net.Listen enables probes by default
 	default:
 		config = net.KeepAliveConfig{Enable: true, Idle: idle, Interval: max(idle, 3*c.keepAlive/2/probesMax), Count: probesMax}
 	}

@@ -32,6 +32,7 @@ type publish struct {
 	paid     bool         // waits, and has its share of the bytes in flight
 	foreign  bool         // telemetry by a rule of the operator's, see Mapper
 	request  bool         // for Reserved
+	deferred bool         // see Request.Defer
 }
 
 type publishState uint8

@@ -140,6 +140,9 @@ func (c *conn) readPackets(now time.Duration) error {
 		rest := copy(in, in[used:])
 		if used > 0 {
 			c.seen = c.b.elapsed()
+			if u, ok := c.rights.(Uplink); ok {
+				u.Heard()
+			}
 			c.b.traffic.bytesIn.Add(int64(used))
 			c.b.traffic.packetsIn.Add(int64(c.handled))
 			c.handled = 0

@@ -156,7 +156,10 @@ func (b *Broker) work(q *requestQueue, partition string) {
 			since = p.at
 		}
 		err := b.serveInOrder(q.lost, p, since)
-		if partition, failed = next, err != nil; !failed {
+		if partition, failed = next, err != nil; p.deferred {
+			continue
+		}
+		if !failed {
 			q.conn.progressed()
 		}
 		p.published(err)
@@ -204,4 +207,8 @@ func (b *Broker) serveRequest(ctx context.Context, p *publish, since time.Time) 
 		b.lateCommit.Store(int64(time.Since(b.started)))
 	}
 	return err
+}
+
+func (r *Refusal) code() packets.Code {
+	return packets.Code{Code: r.Code, Reason: clip(r.Reason, reasonBytesMax)}
 }

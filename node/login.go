@@ -18,6 +18,7 @@ func (n *node) openLogin() error {
 	if err := n.vouchers(&cfg); err != nil {
 		return fmt.Errorf("mqtt.auth: %w", err)
 	}
+	cfg.IsSite = n.isSite
 	cfg.Provision = func(ctx context.Context, of *trust.Claim, c *broker.Credentials) (string, error) {
 		from, _, _ := net.SplitHostPort(c.Remote.String())
 		leaf := c.TLS.PeerCertificates[0]

@@ -54,6 +54,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/model/serving"
 	"github.com/sluice-iot/sluice/internal/notify"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/sites"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/internal/tickets"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
@@ -124,6 +125,7 @@ type node struct {
 	feed         *consumers.Service
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
+	sites        *sites.Service
 	commands     *commands.Service  // to devices
 	policies     *policy.Authorizer // by the policies
 	aws          *awsiot.Service    // of devices built for AWS IoT Core
@@ -383,6 +385,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.addAlarms()
 	n.registerHealth()
 	n.openBackend()
+	n.openSites()
 	watch.Go(func() { n.admission.Run(ctx, n.host, n.otherSpaces) })
 	if n.stores.files != nil {
 		n.serveSegments()
@@ -409,6 +412,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Notifications = n.notifier
 	parts.Connectors = n.connectorService()
 	parts.Models = n.modelService()
+	parts.Sites, parts.Entry = n.sites, sites.Entry{Service: n.provision, Sites: n.sites}
 	parts.Probes = &probes{node: n}
 	parts.Shadows, parts.Backups = n.shadows, n.backups
 	parts.Firmware, parts.Rollouts, parts.HawkBit = n.updates.library, n.updates.rollouts, n.updates.hawkBit
@@ -534,6 +538,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.expeller().Run(ctx) })
 	following.Go(func() { n.shareTickets(ctx) })
 	following.Go(func() { n.login.Run(ctx) })
+	following.Go(func() { n.sites.Run(ctx) })
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
 		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: n.cfg.WAL.batchDelay(),
@@ -571,7 +576,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	cfg.ClusterID = n.identity.ClusterID() // serving begins after the cluster is joined
 	n.mapper.Send, n.mapper.Connected, n.mapper.Online = n.tellDevice, n.hasClient, n.onlineDevices
 	cfg.Mailboxes = n.commands
-	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies}, gatedReserved{n.aws, &n.resizing.requests}
+	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies, n.sites}, gatedReserved{n.aws, &n.resizing.requests}
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, gatedReserved{n.aws, &n.resizing.requests}.Subscribed
 	var in broker.Ingest = n.intake
 	if n.cfg.MQTT.CommitTarget > 0 {

@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/model/serving"
 	"github.com/sluice-iot/sluice/internal/notify"
 	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/internal/sites"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/shard/detection"
 )
@@ -29,6 +30,7 @@ import (
 func (n *node) openSettings() {
 	n.connectors = connector.NewManager(n.logger, n.registry)
 	n.models = serving.NewManager(n.logger, n.registry, n.keepModelFiles)
+	n.sites = sites.New(n.logger, n.registry)
 	n.mapper = mapping.New(n.registry)
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	n.mapper.Level = func() uint32 { return max(recorded, n.meta.State().Feature) }
@@ -49,13 +51,16 @@ func (n *node) openSettings() {
 		n.retentionKind(),
 		notify.ReceiversKind(n.settingsKeys()), notify.SilencesKind(),
 		n.connectors.Kind(v1.ConnectorSink), n.connectors.Kind(v1.ConnectorSource),
-		n.models.Kind(),
+		n.models.Kind(), n.sites.Kind(),
 		n.authorityKind(), invitationsKind(),
 	)...)
 }
 
 // authorizer is the one of the broker.
-type authorizer struct{ *policy.Authorizer }
+type authorizer struct {
+	*policy.Authorizer
+	sites *sites.Service
+}
 
 func (a authorizer) Open(ctx context.Context, c auth.Client) (broker.Rights, error) {
 	if c.Claim != "" {
@@ -65,7 +70,7 @@ func (a authorizer) Open(ctx context.Context, c auth.Client) (broker.Rights, err
 	if err != nil {
 		return nil, err
 	}
-	return r, nil
+	return a.sites.Rights(&c, r), nil
 }
 
 // useLogins puts in force what is asked of MQTT clients. Once that is a credential, each has what is its own, unless policies

@@ -128,11 +128,11 @@ func (n *node) sharedEndpoint() (e broker.Endpoint, err error) {
 	if web.ClientAuth == tlsfiles.ClientAuthNone || web.ClientAuth == "" {
 		devices = tlsfiles.Anybody(forWeb, n.asksClients)
 	}
-	e = broker.Endpoint{Listen: n.cfg.Shared.Listen, HTTP: n.shared.take, WebSocket: n.cfg.MQTT.webSocket(), TLS: n.tickets.Config(tlsfiles.Shared(
-		tlsfiles.Service{Protocols: mqttProtocols, Config: tlsfiles.Anybody(forMQTT, n.asksClients)},
+	e = broker.Endpoint{Listen: n.cfg.Shared.Listen, HTTP: n.shared.take, WebSocket: n.cfg.MQTT.webSocket(), TLS: n.tickets.Config(n.presentRoot(tlsfiles.Shared(
+		tlsfiles.Service{Protocols: mqttProtocols, Config: tlsfiles.Anybody(forMQTT, func() bool { return n.sites.Any() || n.asksClients() })},
 		tlsfiles.Service{Protocols: []string{"x-amzn-http-ca"}, Config: devices},
 		tlsfiles.Service{Protocols: httpProtocols, Config: forWeb},
-	))}
+	)))}
 	e.ProxyFrom, err = n.cfg.MQTT.proxies()
 	return e, err
 }

@@ -16,10 +16,15 @@ var scanners = sync.Pool{New: func() any { return telemetry.NewScanner() }}
 // which publishes the messages after their commit and then calls done. If that is uncertain, so is the result: the
 // sender retries, and the duplicate is published again.
 func (h *Hub) Announce(p *telemetry.Publish, done func(telemetry.Result)) func(telemetry.Result) {
+	return h.AnnounceFunc(func() []*session.Message { return messagesOf(p) }, done)
+}
+
+// AnnounceFunc is Announce for the messages that build returns. It calls build only if there are subscribers.
+func (h *Hub) AnnounceFunc(build func() []*session.Message, done func(telemetry.Result)) func(telemetry.Result) {
 	if !h.Wanted() {
 		return done
 	}
-	messages := messagesOf(p)
+	messages := build()
 	if len(messages) == 0 {
 		return done
 	}

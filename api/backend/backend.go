@@ -108,9 +108,11 @@ type Deps struct {
 	Login     *devices.Login
 	Authority *authority.Keeper
 	Provision *provision.Service
-	Admits    func() error // why a new node could not talk to this one
-	MQTT      func() *MQTT // nil until this node serves it
-	Log       *obs.Log     // of this process; nil: it is not the node's
+	// Deleted removes the settings that belong to a deleted device. It may be nil.
+	Deleted func(ctx context.Context, device string) error
+	Admits  func() error // why a new node could not talk to this one
+	MQTT    func() *MQTT // nil until this node serves it
+	Log     *obs.Log     // of this process; nil: it is not the node's
 }
 
 // Backend answers the API for the whole cluster.

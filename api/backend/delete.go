@@ -39,6 +39,9 @@ func (b *Backend) DeleteDevice(ctx context.Context, id string, data bool) error 
 		}
 	}
 	response, err := b.Shards.Once(ctx, telemetry.ShardOf(id, n), device.ID{}, machine.Delete([]string{id}, data))
+	if err == nil && b.Deleted != nil {
+		err = b.Deleted(ctx, id)
+	}
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,9 @@ func (b *Backend) inForce(ctx context.Context, kind string) error {
 	return b.awaitVersion(ctx, kind, want)
 }
 
+// AwaitSettings waits until all reachable nodes use the latest documents of a kind.
+func (b *Backend) AwaitSettings(ctx context.Context, kind string) error { return b.inForce(ctx, kind) }
+
 func (b *Backend) awaitVersion(ctx context.Context, kind string, want uint64) error {
 	for {
 		behind := b.lagging(ctx, kind, want)

@@ -231,12 +231,7 @@ func (r *Rights) Allow(action auth.Action, name string) bool {
 	if r.unbound(set) {
 		return true
 	}
-	v := r.view.Load()
-	if known := r.known.Load(); v == nil || v.set != set || v.known != known {
-		v = set.beside(r.alone).view(&r.client, known)
-		v.set = set
-		r.view.Store(v)
-	}
+	v := r.viewOf(set)
 	if action == auth.Connect && r.client.Assigned {
 		name = r.client.Identity // an id that the broker has chosen is as good as the client's own
 	}
@@ -260,6 +255,35 @@ func (r *Rights) Allow(action auth.Action, name string) bool {
 		r.held = append(r.held, n)
 	}
 	return now
+}
+
+func (r *Rights) viewOf(set *Set) *view {
+	v := r.view.Load()
+	if known := r.known.Load(); v == nil || v.set != set || v.known != known {
+		v = set.beside(r.alone).view(&r.client, known)
+		v.set = set
+		r.view.Store(v)
+	}
+	return v
+}
+
+// Denies reports whether a deny rule applies, for a client that needs no allow rule. It notes refusals as Allow does.
+func (r *Rights) Denies(action auth.Action, name string) bool {
+	set := r.authorizer.set.Load()
+	if len(set.rules) == 0 || !set.rules[0].deny {
+		return false
+	}
+	d := r.viewOf(set).judge(action, name)
+	if d.then == nil || !d.then.deny {
+		return false
+	}
+	if d.now == nil || !d.now.deny { // a dry run
+		if !r.client.Tentative {
+			r.note(&noted{action, name, d.then, true})
+		}
+		return false
+	}
+	return !r.Allow(action, name)
 }
 
 // Confirm says that the client is who it claims to be. Until then, one goroutine alone has the Rights, and nothing that is

@@ -1,6 +1,7 @@
 package devcluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -45,6 +46,9 @@ type Options struct {
 	Debug  bool // every node serves profiles on a free port, see NodeInfo
 	// Secure is TLS on all ports, with certificates of an authority of the cluster's own, and an API that wants tokens.
 	Secure bool
+	// Edge adds a CA and the shared port, which edge agents need. Node i listens on SharedPort+i, or on a free port if that is 0.
+	Edge       bool
+	SharedPort int
 	// Standby leaves the nodes empty, for a restore: Start returns when they know each other.
 	Standby bool
 }
@@ -53,6 +57,20 @@ const (
 	nodesMax   = 9  // keeps a laptop usable
 	segmentMiB = 16 // a new log prepares four segments; smaller ones make the first start quicker
 )
+
+// namedPort is a port of node 0 with the name of its flag.
+type namedPort struct {
+	name string
+	port int
+}
+
+func (o *Options) ports() []namedPort {
+	ports := []namedPort{{"mqtt-port", o.MQTTPort}, {"http-port", o.HTTPPort}}
+	if o.Edge && o.SharedPort != 0 {
+		ports = append(ports, namedPort{"shared-port", o.SharedPort})
+	}
+	return ports
+}
 
 // Validate returns every problem at once.
 func (o *Options) Validate() error {
@@ -66,10 +84,7 @@ func (o *Options) Validate() error {
 	if len(o.Zones) == 0 {
 		errs = append(errs, errors.New("zones is empty: specify at least one, such as a,b,c"))
 	}
-	for _, p := range []struct {
-		name string
-		port int
-	}{{"mqtt-port", o.MQTTPort}, {"http-port", o.HTTPPort}} {
+	for _, p := range o.ports() {
 		if p.port < 1 || p.port+o.Nodes > 65536 {
 			errs = append(errs, fmt.Errorf("%s is %d: use 1 to %d", p.name, p.port, 65536-o.Nodes))
 		}
@@ -93,6 +108,8 @@ type NodeInfo struct {
 	Debug string `json:"debug,omitempty"`
 	// CA is the file of the authority whose certificates the node shows, if Options.Secure asked for TLS.
 	CA string `json:"ca,omitempty"`
+	// Shared is host:port of the shared port, if Options.Edge asked for it.
+	Shared string `json:"shared,omitempty"`
 }
 
 type devFile struct {
@@ -165,14 +182,12 @@ func (c *Cluster) claimPorts() (release func(), err error) {
 		return release, nil // their ports are not ours to try
 	}
 	for i := range c.opt.Nodes {
-		for _, p := range []struct {
-			flag string
-			port int
-		}{{"--mqtt-port", c.opt.MQTTPort + i}, {"--http-port", c.opt.HTTPPort + i}} {
+		for _, p := range c.opt.ports() {
+			p.port += i
 			l, err := net.Listen("tcp", loopback(p.port))
 			if err != nil {
 				release()
-				return nil, fmt.Errorf("port %d is in use: stop the process listening on it, or choose other ports with %s: %w", p.port, p.flag, err)
+				return nil, fmt.Errorf("port %d is in use: stop the process listening on it, or choose other ports with --%s: %w", p.port, p.name, err)
 			}
 			claimed = append(claimed, l)
 		}
@@ -200,7 +215,7 @@ func (o *Options) segmentMiB() int {
 
 // configure writes one configuration file per node.
 func (c *Cluster) configure() error {
-	first, err := FreePorts(3 * c.opt.Nodes)
+	first, err := FreePorts(4 * c.opt.Nodes)
 	if err != nil {
 		return err
 	}
@@ -212,6 +227,7 @@ func (c *Cluster) configure() error {
 		at := addresses{
 			mqtt: c.addr(i, c.opt.MQTTPort+i), http: c.addr(i, c.opt.HTTPPort+i),
 			mux: c.addr(i, first+i), gossip: c.addr(i, gossip+i), debug: loopback(debug + i),
+			shared: c.addr(i, cmp.Or(c.opt.SharedPort, debug+c.opt.Nodes)+i),
 		}
 		if _, err := c.configureNode(c.opt.Zones[i%len(c.opt.Zones)], at); err != nil {
 			return err
@@ -221,7 +237,7 @@ func (c *Cluster) configure() error {
 }
 
 // addresses of one node.
-type addresses struct{ mqtt, http, mux, gossip, debug string }
+type addresses struct{ mqtt, http, mux, gossip, debug, shared string }
 
 // configureNode writes the configuration of the next node and adds it.
 func (c *Cluster) configureNode(zone string, at addresses) (*Node, error) {
@@ -234,6 +250,10 @@ func (c *Cluster) configureNode(zone string, at addresses) (*Node, error) {
 		"mqtt":    map[string]any{"listen": info.MQTT},
 		"http":    map[string]any{"listen": info.HTTP},
 		"wal":     map[string]any{"segment_mib": c.opt.segmentMiB(), "max_mib": c.opt.LogMaxMiB},
+	}
+	if c.opt.Edge {
+		info.Shared = at.shared
+		cfg["shared"] = map[string]any{"listen": at.shared}
 	}
 	if err := c.trust(&info, cfg); err != nil {
 		return nil, err
@@ -270,13 +290,13 @@ func (c *Cluster) configureNode(zone string, at addresses) (*Node, error) {
 
 // Add starts one more node, on free ports. It is not for use beside other methods.
 func (c *Cluster) Add(zone string) (*Node, error) {
-	p, err := FreePorts(5)
+	p, err := FreePorts(6)
 	if err != nil {
 		return nil, err
 	}
 	i := len(c.nodes)
 	n, err := c.configureNode(zone, addresses{
-		mqtt: c.addr(i, p), http: c.addr(i, p+1), mux: c.addr(i, p+2), gossip: c.addr(i, p+3), debug: loopback(p + 4),
+		mqtt: c.addr(i, p), http: c.addr(i, p+1), mux: c.addr(i, p+2), gossip: c.addr(i, p+3), debug: loopback(p + 4), shared: c.addr(i, p+5),
 	})
 	if err != nil {
 		return nil, err

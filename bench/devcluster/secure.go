@@ -55,6 +55,10 @@ func (c *Cluster) trust(n *NodeInfo, cfg map[string]any) error {
 	if !c.opt.Secure {
 		secret, err := c.secret()
 		between["secret"] = secret
+		if err != nil || !c.opt.Edge {
+			return err
+		}
+		between["credentials"], err = c.edgeCredentials(n, secret)
 		return err
 	}
 	a, err := c.Authority()
@@ -73,4 +77,21 @@ func (c *Cluster) trust(n *NodeInfo, cfg map[string]any) error {
 	cfg["mqtt"] = map[string]any{"listen": "", "tls": map[string]any{"listen": n.MQTT}}
 	cfg["http"] = map[string]any{"listen": n.HTTP, "tls": map[string]any{"enabled": true}, "auth": map[string]any{"anonymous": "none"}}
 	return nil
+}
+
+// edgeCredentials gives a node of an open cluster a CA and a certificate. The CA is sealed with the cluster's secret, so an
+// existing cluster can adopt it.
+func (c *Cluster) edgeCredentials(n *NodeInfo, secret string) (string, error) {
+	dir := filepath.Join(c.opt.Dir, "edge-authority")
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "secret"), []byte(secret+"\n"), 0o600)); err != nil {
+		return "", fmt.Errorf("create the CA for edge agents: %w", err)
+	}
+	a, err := nodecert.OpenOffline(dir, time.Now())
+	if err != nil {
+		return "", err
+	}
+	if dir, err = a.Node(telemetry.NodeID(n.ID), c.opt.Hosts, nodeLife, nil); err != nil && !errors.Is(err, nodecert.ErrExists) {
+		return "", fmt.Errorf("create certificate for %s: %w", n.ID, err)
+	}
+	return dir, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/controlcmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/datacmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/devicecmd"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/edgecmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/feedcmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/modelcmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/notifycmd"
@@ -60,6 +61,7 @@ type cli struct {
 	Group    devicecmd.GroupCmd    `cmd:"" help:"Manage device groups."`
 	Template devicecmd.TemplateCmd `cmd:"" help:"Manage provisioning templates."`
 	Claim    devicecmd.ClaimCmd    `cmd:"" help:"Manage claim credentials for provisioning."`
+	Edge     edgecmd.EdgeCmd       `cmd:"" help:"Enroll, monitor and configure edge sites."`
 	AWS      devicecmd.AWSCmd      `cmd:"" name:"aws" help:"Migrate devices from AWS IoT Core."`
 
 	Shadow   controlcmd.ShadowCmd   `cmd:"" section:"Device control and MQTT" help:"Manage device shadows (digital twins)."`

@@ -44,12 +44,17 @@ func (e *Expeller) Handle() {
 // end closes the connections that are on this node.
 func (e *Expeller) end(list []credentials.Leaving) int {
 	b := e.Broker()
-	if b == nil || e.Login.Mode() == Off {
+	if b == nil {
 		return 0
 	}
 	keys := map[string][]uint64{}
 	for _, x := range list {
-		keys[x.Device] = append(keys[x.Device], x.Key)
+		if e.Login.Mode() != Off || e.Login.isSite(x.Device) {
+			keys[x.Device] = append(keys[x.Device], x.Key)
+		}
+	}
+	if len(keys) == 0 {
+		return 0
 	}
 	return b.Expel(func(id broker.Identity) bool {
 		of, ok := keys[id.Name]

@@ -69,7 +69,9 @@ type LoginConfig struct {
 	// Names takes the identity from such a certificate. While the mode is off, it decides alone.
 	Names broker.CertificateIdentity
 	// Closed says that nobody connects over TLS without a certificate of an authority that the node trusts, while the mode is off.
-	Closed   bool
+	Closed bool
+	// IsSite reports whether an ID belongs to an edge site; nil: none does.
+	IsSite   func(id string) bool
 	Tokens   TokensConfig
 	Function FunctionConfig
 	// Provision makes a device of the certificate that a client shows, by the provisioning template of the authority that
@@ -126,6 +128,9 @@ func (l *Login) identify(ctx context.Context, c *broker.Credentials, suspect boo
 		if _, err := clock.Agreed(ctx); err != nil {
 			return broker.Identity{}, refuse(err.Error(), "", "correct the clock of this machine").as(broker.ErrUnavailable)
 		}
+	}
+	if l.isSite(c.Client) {
+		return l.site(ctx, c, &w)
 	}
 	if mode == Off {
 		return l.unasked(ctx, c)

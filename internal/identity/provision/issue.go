@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ecdsa"
@@ -126,7 +127,7 @@ func (s *Service) renew(ctx context.Context, who Caller, request []byte) (out Is
 	if got >= renewalsMax {
 		return out, busy("%s was issued %d certificates within a minute: connect with the latest one, or try again in a minute", who.Device, got)
 	}
-	out, own, err := s.issue(ctx, &Template{Life: who.Life}, who.Device, request)
+	out, own, err := s.issue(ctx, &Template{Life: cmp.Or(s.siteLife(who.Device), who.Life)}, who.Device, request)
 	if err != nil {
 		return out, err
 	}

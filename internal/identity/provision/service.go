@@ -50,6 +50,8 @@ type Deps struct {
 	Audit     *audit.Log
 	// Revoked names the authority whose revocation list has one of these certificates, "" if none has.
 	Revoked func([]*x509.Certificate) string
+	// SiteLife returns the certificate lifetime of an edge site, and 0 for other devices. It may be nil.
+	SiteLife func(id string) time.Duration
 }
 
 // Service brings devices in.

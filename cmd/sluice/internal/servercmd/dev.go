@@ -29,6 +29,9 @@ type DevCmd struct {
 	Shards   uint32        `default:"24" help:"Number of shards for a new cluster."`
 	Secure   bool          `help:"Enable TLS on all ports using the cluster CA, and require credentials from devices and users. MQTT then uses port 8883."`
 	Flush    time.Duration `default:"0" help:"Flush interval; 0 means 10s, or 1s with a database."`
+
+	Edge       bool `help:"Accept edge agents: create a CA and open the shared port."`
+	SharedPort int  `default:"8443" help:"Shared port of the first node with --edge; further nodes use consecutive ports."`
 }
 
 // devFlush is the flush interval of a local cluster with the embedded store: who
@@ -69,7 +72,7 @@ func (c *DevCmd) Run(ctx context.Context) error {
 	}
 	cl, err := devcluster.Start(ctx, logger, devcluster.Options{
 		Binary: binary, Dir: c.Data, Nodes: c.Nodes, Zones: c.Zones, MQTTPort: c.MQTTPort, HTTPPort: c.HTTPPort,
-		Shards: c.Shards, Database: c.Database, FlushInterval: c.Flush, Secure: c.Secure,
+		Shards: c.Shards, Database: c.Database, FlushInterval: c.Flush, Secure: c.Secure, Edge: c.Edge, SharedPort: c.SharedPort,
 	})
 	if err != nil {
 		if ctx.Err() != nil {
@@ -132,6 +135,9 @@ func (c *DevCmd) banner(w io.Writer, cl *devcluster.Cluster) {
 	fmt.Fprintf(&b, "\nsluice %s: %d nodes on this machine, data in %s\n\n", buildinfo.Version, len(cl.Nodes()), c.Data)
 	for _, n := range cl.Nodes() {
 		fmt.Fprintf(&b, "  %s  zone %s  %s://%s  %s\n", n.ID, n.Zone, map[bool]string{false: "mqtt", true: "mqtts"}[c.Secure], n.MQTT, n.URL())
+	}
+	if n := cl.Nodes()[0]; c.Edge {
+		fmt.Fprintf(&b, "\nedge     %s edge create plant1 --devices 'plant1-*' --api %s\n", quoted(n.Cmd[:1]), n.URL())
 	}
 	if c.Secure {
 		_, _ = io.WriteString(w, b.String())

@@ -1,0 +1,26 @@
+package broker
+
+// Uplink is implemented by the Rights of a client on a metered link. Such a client gets no TCP keep-alive probes.
+type Uplink interface {
+	// Heard is called when packets arrive, including pings. It does not block.
+	Heard()
+}
+
+// Rights returns the value that the Authorizer opened for the connection. It may carry state of that connection.
+func (r *Request) Rights() Rights { return r.publish.conn.rights }
+
+// Disconnect closes the connection of a client that Hears. Like Send, it may be called after Serve has returned.
+func (r *Request) Disconnect(why *Refusal) { r.publish.conn.fail(why.code()) }
+
+// Defer lets the next request start before this one is complete. Serve must then return nil, and the acknowledgement
+// waits for one call of done, which does not block. An error withholds it. Defer requires a client that Hears.
+func (r *Request) Defer() (done func(error)) {
+	p := r.publish
+	p.deferred = true
+	return func(err error) {
+		if err == nil {
+			p.conn.progressed()
+		}
+		p.published(err)
+	}
+}

@@ -1,0 +1,2 @@
+// Package edgecmd implements "sluice edge", which manages the sites of edge agents.
+package edgecmd
