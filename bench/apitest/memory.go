@@ -488,6 +488,7 @@ func (c *Cluster) Everything() api.Backend {
 		entry     = api.Entry
 	)
 	b := c.Backend()
+	b.Sites = struct{ api.Sites }{}
 	b.Fleet = struct {
 		api.Fleet
 		api.Rules

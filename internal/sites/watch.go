@@ -183,9 +183,8 @@ func (w *watcher) post(ctx context.Context, cause string, a alert, closed int64)
 	none := math.NaN()
 	finding := telemetry.Anomaly{
 		ID: telemetry.FindingID(Source, w.id, cause, a.Opened), Device: w.id, Opened: a.Opened, Closed: closed, Cause: cause,
-		Severity: severity, Value: none, Expected: none, Low: none, High: none,
+		Severity: severity, Value: none, Expected: none, Low: none, High: none, Shares: a.Detail,
 	}
-	finding.Describe("", a.Detail)
 	outcomes, err := w.service.deps.Shards.PostFindings(ctx, []telemetry.Anomaly{finding})
 	if err != nil {
 		return fmt.Errorf("post the alert %s of site %s: %w", cause, w.id, err)
