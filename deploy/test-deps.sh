@@ -16,6 +16,7 @@ command -v gcc >/dev/null || want+=(gcc libc6-dev) # for the race detector
 command -v mosquitto_pub >/dev/null || want+=(mosquitto-clients)
 /usr/bin/python3 -c 'import paho.mqtt.client' 2>/dev/null || want+=(python3-paho-mqtt)
 /usr/bin/python3 -c 'import boto3' 2>/dev/null || want+=(python3-boto3)
+/usr/bin/python3 -c 'import pymodbus, serial_asyncio' 2>/dev/null || want+=(python3-pymodbus python3-serial-asyncio)
 [ -x /usr/bin/aws ] || want+=(awscli)
 command -v kcat >/dev/null || want+=(kcat)
 command -v tmux >/dev/null || want+=(tmux)
@@ -55,7 +56,7 @@ if ! command -v nats-server >/dev/null && can_install nats-server apt; then
 fi
 
 if can_install "the npm packages" nodejs; then
-	deploy/test/npm-install.sh store/postgres/testdata/tsdb store/parquet/testdata/duckdb e2e/testdata/{clients,aws,console}
+	deploy/test/npm-install.sh store/postgres/testdata/tsdb store/parquet/testdata/duckdb e2e/testdata/{clients,aws,console} internal/edge/opcua/testdata/server
 fi
 
 install_pandas() {

@@ -17,7 +17,7 @@ const (
 	stallAfter    = 5 * time.Second // longer than a sync on a slow SD card
 )
 
-var errStalled = errors.New("reading is paused because the agent's queue is full or its disk is slow")
+var errStalled = errors.New("no values are collected because the agent's queue is full or its disk is slow")
 
 // Value is a text, or a number or boolean in JSON.
 type Value struct {
@@ -71,7 +71,13 @@ func (b *Batch) Add(r Reading) {
 func (b *Batch) Full() bool { return b.bytes >= batchBytes }
 
 // Flush empties the batch and reports whether its readings are synced to disk. It blocks while the queue is full.
-func (b *Batch) Flush(ctx context.Context) bool {
+func (b *Batch) Flush(ctx context.Context) bool { return b.flush(ctx, false) }
+
+// FlushOrDiscard is Flush for polled readings. The queue dates them when it admits them, so they are discarded if they
+// have to wait for more than a few seconds.
+func (b *Batch) FlushOrDiscard(ctx context.Context) bool { return b.flush(ctx, true) }
+
+func (b *Batch) flush(ctx context.Context, discard bool) bool {
 	if b.bytes == 0 {
 		return true
 	}
@@ -79,32 +85,44 @@ func (b *Batch) Flush(ctx context.Context) bool {
 	b.moments.AppendTo(&b.builder)
 	b.moments, b.bytes = telemetry.Moments{}, 0
 
-	defer b.watchStall()()
+	admission, cancel := context.WithCancel(ctx)
+	defer cancel()
 	done := make(chan telemetry.Result, 1)
-	b.intake.Publish(ctx, &telemetry.Publish{Payload: b.builder.Payload()}, func(r telemetry.Result) { done <- r })
-	select {
-	case <-ctx.Done():
-		return false
-	case r := <-done:
-		stored := r.Refusal == telemetry.RefusalNone && r.Refused+r.Quarantined+r.Unknown == 0
-		if ctx.Err() == nil && (!stored || r.Note != "") {
-			b.problems.Event("data not stored", cmp.Or(r.Reason, r.Note, "the queue is unavailable"))
+	stop := after(stallAfter, func() {
+		b.problems.Set("back-pressure", errStalled)
+		if discard {
+			cancel()
 		}
-		return stored
+	})
+	b.intake.Publish(admission, &telemetry.Publish{Payload: b.builder.Payload()}, func(r telemetry.Result) { done <- r })
+	r := telemetry.Result{Unknown: 1}
+	select {
+	case r = <-done:
+	case <-ctx.Done():
 	}
+	stop()
+
+	stored := r.Refusal == telemetry.RefusalNone && r.Refused+r.Quarantined+r.Unknown == 0
+	if !stored && admission.Err() != nil {
+		return false
+	}
+	b.problems.Set("back-pressure", nil)
+	if !stored || r.Note != "" {
+		b.problems.Event("data not stored", cmp.Or(r.Reason, r.Note, "the queue is unavailable"))
+	}
+	return stored
 }
 
-// watchStall reports back-pressure from stallAfter on, until the result is called.
-func (b *Batch) watchStall() (stop func()) {
-	reported := make(chan struct{})
-	timer := time.AfterFunc(stallAfter, func() {
-		b.problems.Set("back-pressure", errStalled)
-		close(reported)
+// after is time.AfterFunc with a stop function that waits for a call in progress.
+func after(d time.Duration, f func()) (stop func()) {
+	returned := make(chan struct{})
+	timer := time.AfterFunc(d, func() {
+		defer close(returned)
+		f()
 	})
 	return func() {
 		if !timer.Stop() {
-			<-reported
-			b.problems.Set("back-pressure", nil)
+			<-returned
 		}
 	}
 }

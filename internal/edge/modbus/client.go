@@ -128,6 +128,9 @@ func (c *Client) poll(ctx context.Context, u *unit) (map[*point]fieldbus.Value, 
 		case err == nil:
 			recovered = recovered || r[0].rejected
 			c.decode(r, data, values)
+		case err == mb.ErrRequestTimedOut && i > 0:
+			u.postpone(i)
+			return values, fmt.Errorf("no response for %s address %d; check the address, request_delay and max_registers", r[0].table, r[0].address)
 		case !isRejection(err):
 			u.postpone(i)
 			return values, err
@@ -178,7 +181,7 @@ func (c *Client) store(ctx context.Context, u *unit, values map[*point]fieldbus.
 		}
 		c.batch.Add(r)
 	}
-	if !c.batch.Flush(ctx) {
+	if !c.batch.FlushOrDiscard(ctx) {
 		for _, p := range u.points {
 			p.stored = outcomeNone
 		}

@@ -7,14 +7,8 @@ import (
 	"strings"
 )
 
-// Literal is a number as it was written. Manuals pad addresses with zeros, which YAML would read as octal.
+// Literal is a number as it was written. Manuals pad addresses with zeros, which must not be read as octal.
 type Literal string
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (l *Literal) UnmarshalText(text []byte) error {
-	*l = Literal(strings.TrimSpace(string(text)))
-	return nil
-}
 
 // unsigned parses a decimal or hexadecimal integer.
 func (l Literal) unsigned(bits int) (uint64, bool) {

@@ -25,6 +25,7 @@ type item struct {
 	*Sensor
 	device, subject string
 	monitored       bool   // in the current subscription
+	id              uint32 // of the monitored item
 	last            change // zero until one is stored
 	elements        int    // of the last value; 0 for a scalar
 	unitSent        bool
@@ -49,6 +50,7 @@ func (c *Client) store(ctx context.Context, notifications []*ua.MonitoredItemNot
 		}
 		it := &c.items[n.ClientHandle-1]
 		c.problems.Set(it.subject, it.add(c.batch, n.Value))
+		c.noteRemoval(it, n.Value.Status&codeMask)
 		if c.batch.Full() {
 			c.flush(ctx)
 		}
@@ -69,7 +71,7 @@ func (it *item) add(batch *fieldbus.Batch, v *ua.DataValue) error {
 	values, problem := convert(v.Value)
 	r := fieldbus.Reading{Device: it.device, Time: timeOf(v), Status: telemetry.StatusOfOPCUA(uint32(v.Status))}
 	switch {
-	case problem == errNull:
+	case problem == errNull, len(values) == 0 && r.Status == telemetry.StatusBad:
 		values = slices.Repeat([]fieldbus.Value{missing}, max(it.elements, 1))
 	case problem != nil:
 		return fmt.Errorf("not stored: %w", problem)
@@ -94,7 +96,7 @@ func (it *item) add(batch *fieldbus.Batch, v *ua.DataValue) error {
 }
 
 func (it *item) addValues(batch *fieldbus.Batch, common fieldbus.Reading, values []fieldbus.Value) {
-	if !it.unitSent && len(values) > 0 {
+	if !it.unitSent && len(values) > 0 && common.Status == telemetry.StatusGood {
 		common.Unit, it.unitSent = it.Unit, true
 	}
 	for i, value := range values {

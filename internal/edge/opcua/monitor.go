@@ -24,6 +24,9 @@ func (c *Client) monitorPending(ctx context.Context, ch *channel) error {
 	if len(pending) == 0 {
 		return nil
 	}
+	if err := c.deleteOrphans(ctx, ch); err != nil {
+		return err
+	}
 	namespaces, err := readNamespaces(ctx, ch)
 	if err != nil {
 		return err
@@ -42,6 +45,26 @@ func (c *Client) monitorPending(ctx context.Context, ch *channel) error {
 			return err
 		}
 	}
+	return nil
+}
+
+// noteRemoval makes an item pending if its node is gone. Loading a program into a controller replaces its nodes, and not
+// every server attaches existing items to the new ones.
+func (c *Client) noteRemoval(it *item, code ua.StatusCode) {
+	if s := c.session.subscription; it.monitored && (code == ua.StatusBadNodeIDUnknown || code == ua.StatusBadNodeIDInvalid) {
+		it.monitored, s.orphans = false, append(s.orphans, it.id)
+	}
+}
+
+func (c *Client) deleteOrphans(ctx context.Context, ch *channel) error {
+	s := c.session.subscription
+	for ids := range slices.Chunk(s.orphans, itemsPerRequest) {
+		req := &ua.DeleteMonitoredItemsRequest{SubscriptionID: s.id, MonitoredItemIDs: ids}
+		if _, err := call[*ua.DeleteMonitoredItemsResponse](ctx, ch, req); err != nil {
+			return err
+		}
+	}
+	s.orphans = nil
 	return nil
 }
 
@@ -103,7 +126,7 @@ func (c *Client) noteResult(it *item, result *ua.MonitoredItemCreateResult) {
 		c.problems.Set(it.subject, fmt.Errorf("monitor %s: %w", it.Node, statusError(result.StatusCode)))
 		return
 	}
-	c.problems.Set(it.subject, nil)
+	it.id = result.MonitoredItemID
 	if result.RevisedQueueSize <= 1 {
 		c.problems.Event("queue_size", "the server keeps only the latest value of a node, and cannot report lost changes")
 	}

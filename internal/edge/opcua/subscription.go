@@ -21,7 +21,8 @@ type subscription struct {
 	keepAlive time.Duration // longest silence of a healthy server
 	next      uint32        // expected sequence number; 0 before the first message, because servers differ in their first number
 	acks      []*ua.SubscriptionAcknowledgement
-	inDoubt   bool // it must be replaced instead of resumed
+	orphans   []uint32 // monitored items whose nodes were removed
+	inDoubt   bool     // it must be replaced instead of resumed
 }
 
 func (c *Client) subscribe(ctx context.Context, ch *channel) (*subscription, error) {
