@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 )
 
 // Handler does what a device asks, and sends the answer. It may take its time until ctx ends. The device's publish is
@@ -90,15 +91,10 @@ func (r *Request) answer(what string, answer any) error {
 	return nil
 }
 
-const rulesPrefix = "$aws/rules/"
-
 // Topic implements broker.Reserved.
 func (s *Service) Topic(topic string) (as string, known bool) {
-	if rest, ok := strings.CutPrefix(topic, rulesPrefix); ok {
-		rule, as, _ := strings.Cut(rest, "/")
-		if rule != "" && as != "" && as[0] != '$' {
-			return as, true
-		}
+	if as := mqttingest.BasicIngest(topic); as != "" {
+		return as, true
 	}
 	if s.find(topic) != nil {
 		return "", true

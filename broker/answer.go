@@ -2,12 +2,12 @@ package broker
 
 import (
 	"encoding/binary"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -25,14 +25,13 @@ const (
 // between, or adds up to nothing, is not answered, so that the client sends it
 // again and deduplication sorts it out.
 func judge(r *telemetry.Result) (answer, packets.Code, int) {
-	stored := r.Applied + r.Duplicate
-	switch {
-	case r.Unknown > 0 || r.Refused > 0 && stored+r.Quarantined > 0 || stored+r.Quarantined+r.Refused == 0:
+	switch code, known := mqttingest.ReasonCode(r); {
+	case !known:
 		return answerNever, packets.CodeSuccess, outcomeUnknown
 	case r.Refused > 0:
-		return answerCode, refusalCode(r), outcomeRefused
-	case stored == 0:
-		return answerCode, packets.Code{Code: packets.ErrPayloadFormatInvalid.Code, Reason: r.Reason}, outcomeQuarantined
+		return answerCode, code, outcomeRefused
+	case code != packets.CodeSuccess:
+		return answerCode, code, outcomeQuarantined
 	case r.Quarantined > 0:
 		return answerSuccess, packets.CodeSuccess, outcomeMixed
 	case r.Applied > 0:
@@ -54,31 +53,10 @@ func (p *publish) outcome() (answer, packets.Code, int) {
 	if p.plain && what == answerSuccess {
 		outcome = outcomeLocal
 		if !p.request && p.special.Unwanted && !p.special.Retain {
-			code = p.unwanted()
+			code = mqttingest.NoSubscribers(p.Topic)
 		}
 	}
 	return what, code, outcome
-}
-
-// codeUnwanted is for what may have been meant as telemetry: a typing error in the topic
-// would go unnoticed for ever.
-var codeUnwanted = packets.Code{Code: packets.CodeNoMatchingSubscribers.Code, Reason: "no matching subscribers; publish telemetry to devices/ID/telemetry or gateways/ID/telemetry"}
-
-func (p *publish) unwanted() packets.Code {
-	if strings.HasPrefix(p.Topic, "devices/") || strings.HasPrefix(p.Topic, "gateways/") {
-		return codeUnwanted
-	}
-	return packets.Code{Code: codeUnwanted.Code}
-}
-
-func refusalCode(r *telemetry.Result) packets.Code {
-	switch r.Refusal {
-	case telemetry.RefusalTopic:
-		return packets.Code{Code: packets.ErrTopicNameInvalid.Code, Reason: r.Reason}
-	case telemetry.RefusalDenied:
-		return packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: r.Reason}
-	}
-	return packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: r.Reason} // too large included: 0x95 is no ack code
 }
 
 // answerLocked answers the publish at the head of the FIFO; false means that it

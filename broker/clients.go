@@ -11,6 +11,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 )
 
 // Connection is what a node knows of a client that is connected to it, beside its session.
@@ -162,8 +163,8 @@ func CheckFilter(filter string) error {
 	switch {
 	case strings.HasPrefix(filter, "$"):
 		return fmt.Errorf("filter %q begins with $: these topics have no retained messages", filter)
-	case !validFilter(filter):
-		return fmt.Errorf("invalid topic filter %q: + must be a whole level and # the whole last level; at most %d levels and %d bytes", filter, topicLevelsMax, topicBytesMax)
+	case !mqttingest.ValidFilter(filter):
+		return fmt.Errorf("invalid topic filter %q: + must be a whole level and # the whole last level; at most %d levels and %d bytes", filter, mqttingest.TopicLevelsMax, mqttingest.TopicBytesMax)
 	}
 	return nil
 }

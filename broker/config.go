@@ -176,8 +176,6 @@ type Config struct {
 
 const (
 	clientIDBytesMax = 256   // longer than any certificate name in use; ids are map keys
-	topicLevelsMax   = 32    // the topic index walks level by level: this bounds its recursion
-	topicBytesMax    = 1024  // topics are copied into every queue; telemetry's are below 160
 	windowMax        = 65535 // packet ids and the receive maximum are 16 bits
 	deliverWindow    = 256   // QoS 1 and 2 messages on the wire to one subscriber, below its own receive maximum
 	reasonBytesMax   = 256   // a reason string is for a person; it must not grow an ack

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -107,9 +108,9 @@ func (b *Broker) ingestTopic(topic string) (as string) {
 func unacceptable(topic string) string {
 	switch {
 	case telemetry.ParseTopic(topic).Kind == telemetry.TopicInvalid:
-		return codeBadDevice.Reason
-	case !validTopic(topic):
-		return codeBadTopic.Reason
+		return mqttingest.CodeBadDevice.Reason
+	case !mqttingest.ValidTopic(topic):
+		return mqttingest.CodeBadTopic.Reason
 	}
 	return ""
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -222,7 +223,7 @@ func (b *Broker) spread(ctx context.Context, m *session.Message) error {
 		return errors.Join(ErrOutcomeUnknown, ctx.Err())
 	case err := <-got:
 		if errors.Is(err, session.ErrFull) {
-			return refusal(codeRetainedFull)
+			return refusal(mqttingest.CodeRetainedFull)
 		} else if err != nil {
 			return errors.Join(ErrOutcomeUnknown, err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -141,16 +142,16 @@ func (c *conn) classify(p *publish) {
 	topic := telemetry.ParseTopic(p.Topic)
 	switch {
 	case topic.Kind == telemetry.TopicInvalid:
-		p.decline(codeBadDevice)
+		p.decline(mqttingest.CodeBadDevice)
 	case strings.HasPrefix(p.Topic, "$"):
 		c.reserve(p)
-	case !validTopic(p.Topic):
-		p.decline(codeBadTopic)
+	case !mqttingest.ValidTopic(p.Topic):
+		p.decline(mqttingest.CodeBadTopic)
 	case !c.mayPublish(p.Topic, p.retain()):
 		c.deny(p, false)
 	case c.oversize != nil || len(p.Payload) > c.b.cfg.PayloadBytesMax:
 		p.Device, _ = c.peek(p)
-		p.decline(codeTooLarge) // 0x95 is not among the codes of an ack
+		p.decline(mqttingest.CodeTooLarge) // 0x95 is not among the codes of an ack
 	case p.retain() && len(p.Payload) == 0: // it clears, and is no telemetry
 		p.plain = true
 	case topic.Kind == telemetry.TopicOther:
@@ -167,10 +168,6 @@ var (
 	// codeServersTopic refuses a topic of the server. Its name says everything, and a reason
 	// string is for what the code does not say.
 	codeServersTopic = packets.Code{Code: packets.ErrTopicNameInvalid.Code}
-	codeBadDevice    = packets.Code{Code: packets.ErrTopicNameInvalid.Code, Reason: telemetry.ErrDeviceID.Error()}
-	codeBadTopic     = packets.Code{Code: packets.ErrTopicNameInvalid.Code, Reason: "topic has more than 32 levels or 1024 bytes"}
-	codeTooLarge     = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: "payload too large"}
-	codeRetainedFull = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: "too many retained messages"}
 )
 
 // refuse makes p a publish that will be answered with code in its turn and goes
@@ -206,8 +203,7 @@ func (c *conn) deny(p *publish, declared bool) {
 
 // declined does what decline does for a publish that was refused behind the broker, and reports whether it has.
 func (p *publish) declined(r *telemetry.Result) bool {
-	if p.QoS == 0 || p.conn.version == 5 || p.Quarantine != "" || r.Reason == "" ||
-		r.Refused == 0 || r.Refusal == telemetry.RefusalQuota || r.Applied+r.Duplicate+r.Quarantined+r.Unknown > 0 {
+	if p.QoS == 0 || p.conn.version == 5 || p.Quarantine != "" || !mqttingest.PermanentlyRefused(r) {
 		return false
 	}
 	if p.Source != nil { // a replay maps it again
@@ -372,7 +368,7 @@ func (p *publish) published(err error) {
 	case err == nil:
 		p.done(telemetry.Result{Applied: 1})
 	case errors.Is(err, session.ErrFull):
-		p.done(telemetry.Result{Refused: 1, Reason: codeRetainedFull.Reason})
+		p.done(telemetry.Result{Refused: 1, Reason: mqttingest.CodeRetainedFull.Reason})
 	default:
 		p.done(telemetry.Result{Unknown: 1, Reason: err.Error()})
 	}

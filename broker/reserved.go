@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -93,7 +94,7 @@ func (r *Request) Send(topic string, payload []byte) {
 func (r *Request) Store(ctx context.Context, device string, payload []byte) error {
 	p := *r.publish
 	if !telemetry.ValidDeviceID(device) {
-		return refusal(codeBadDevice)
+		return refusal(mqttingest.CodeBadDevice)
 	}
 	p.Device, p.Topic, p.Payload, p.Source = device, "devices/"+device+"/telemetry", payload, r.Payload
 	if p.conn.mayWrite != nil && !p.conn.mayWrite(device) {
@@ -117,7 +118,7 @@ type Refusal struct {
 func (r *Refusal) Error() string { return r.Reason }
 
 // noMapping begins the reason why basic ingest is quarantined.
-const noMapping = "no telemetry mapping matches topic "
+const noMapping = mqttingest.NoMapping
 
 // reserve decides what a publish on a reserved topic is.
 func (c *conn) reserve(p *publish) {
@@ -126,7 +127,7 @@ func (c *conn) reserve(p *publish) {
 		as, known = c.b.cfg.Reserved.Topic(p.Topic)
 	}
 	switch {
-	case !known || strings.ContainsAny(p.Topic, "+#") || !validSize(p.Topic):
+	case !known || strings.ContainsAny(p.Topic, "+#") || !mqttingest.ValidSize(p.Topic):
 		p.refuse(codeServersTopic)
 		return
 	case !c.mayPublish(p.Topic, false):
@@ -140,7 +141,7 @@ func (c *conn) reserve(p *publish) {
 	case c.oversize != nil || len(p.Payload) > c.b.cfg.PayloadBytesMax:
 		p.Topic = cmp.Or(as, p.Topic)
 		p.Device, _ = c.peek(p)
-		p.decline(codeTooLarge)
+		p.decline(mqttingest.CodeTooLarge)
 		return
 	case as == "":
 		p.special = nil
@@ -151,7 +152,7 @@ func (c *conn) reserve(p *publish) {
 	p.Topic = as
 	switch topic := telemetry.ParseTopic(as); {
 	case topic.Kind == telemetry.TopicInvalid:
-		p.decline(codeBadDevice)
+		p.decline(mqttingest.CodeBadDevice)
 	case topic.Kind == telemetry.TopicDevice && c.mayWrite != nil && !c.mayWrite(topic.ID):
 		c.deny(p, true)
 	case topic.Kind == telemetry.TopicDevice:

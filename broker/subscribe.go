@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 )
 
 // handleSubscribe answers SUBSCRIBE when every node knows the new filters, and then
@@ -124,7 +125,7 @@ func (c *conn) subscribe(sub session.Subscription) (packets.Code, grant) {
 	switch {
 	case !valid, bell != "" && filter != sub.Filter: // who listens to a mailbox shares it anyway
 		return packets.ErrTopicFilterInvalid, grant{}
-	case !validFilter(filter), c.b.unknown(filter), filter != sub.Filter && c.b.answers(filter): // a group asks nothing
+	case !mqttingest.ValidFilter(filter), c.b.unknown(filter), filter != sub.Filter && c.b.answers(filter): // a group asks nothing
 		return packets.ErrTopicFilterInvalid, grant{}
 	case !c.rights.Allow(auth.Subscribe, filter):
 		return packets.ErrNotAuthorized, grant{}
@@ -211,31 +212,3 @@ const (
 	sharePrefix = "$share/"
 	sysPrefix   = "$SYS/"
 )
-
-// validTopic reports whether a client may publish to topic.
-func validTopic(topic string) bool {
-	return topic != "" && topic[0] != '$' && !strings.ContainsAny(topic, "+#") && validSize(topic)
-}
-
-// validFilter reports whether filter is a topic filter: a wildcard fills its level,
-// # is the last.
-func validFilter(filter string) bool {
-	if filter == "" || !validSize(filter) {
-		return false
-	}
-	for rest, more := filter, true; more; {
-		var level string
-		level, rest, more = strings.Cut(rest, "/")
-		if level == "+" || level == "#" && !more {
-			continue
-		}
-		if strings.ContainsAny(level, "+#") {
-			return false
-		}
-	}
-	return true
-}
-
-func validSize(s string) bool {
-	return len(s) <= topicBytesMax && strings.Count(s, "/") < topicLevelsMax
-}

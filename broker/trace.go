@@ -6,6 +6,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
 )
@@ -24,7 +25,7 @@ func traceParent(pk *packets.Packet) string {
 func (p *publish) traceAnswer(code packets.Code) {
 	rec := p.conn.b.cfg.Trace
 	switch {
-	case code == codeUnwanted:
+	case code == mqttingest.CodeUnwanted:
 		if strings.HasSuffix(p.Topic, "/commands") { // to a device, not from it
 			return
 		}
