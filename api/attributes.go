@@ -18,6 +18,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -114,11 +115,11 @@ func (s *Server) putAttributes(w http.ResponseWriter, r *http.Request, p *params
 	if err := p.err(); err != nil {
 		return err
 	}
-	key, err := idempotencyKey(r.Header)
+	key, err := httpingest.IdempotencyKey(r.Header)
 	if err != nil {
 		return err
 	}
-	if lines, err := bodyIsLines(r.Header); err != nil || lines {
+	if lines, err := httpingest.BodyIsLines(r.Header); err != nil || lines {
 		return newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/json", r.Header.Get("Content-Type"))
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, attributesBodyBytesMax+1))

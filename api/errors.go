@@ -3,11 +3,13 @@ package api
 import (
 	"fmt"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 )
 
 // RetryAfterDefault is what a 503 without a better estimate suggests: about the
 // time of an election without the failure detector's help.
-const RetryAfterDefault = 2 * time.Second
+const RetryAfterDefault = reply.RetryAfterDefault
 
 // ReadyButError is what Cluster.Ready returns of a node that takes publishes although something
 // is wrong. To call it not ready would stop a rolling change that mends it.

@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/bom"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -80,7 +81,7 @@ func (s *Server) postFindings(w http.ResponseWriter, r *http.Request, p *params)
 }
 
 func (s *Server) findingsBody(r *http.Request) ([]byte, error) {
-	plain, done, err := decompress(r.Body, r.Header.Get("Content-Encoding"))
+	plain, done, err := httpingest.Decompress(r.Body, r.Header.Get("Content-Encoding"))
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
+	"github.com/sluice-iot/sluice/internal/httpingest"
 	"github.com/sluice-iot/sluice/internal/sigv4"
 )
 
@@ -57,7 +58,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, pattern string, 
 	}
 	if form, ok := s.forms[pattern]; ok {
 		maps.Copy(w.Header(), p.GetHeaders())
-		writeInflux(w, p.Status, form(p.Status, p.Detail))
+		httpingest.WriteInflux(w, p.Status, form(p.Status, p.Detail))
 		return
 	}
 	writeProblem(w, p)

@@ -69,7 +69,11 @@ func (m *metrics) request(route string, status int, took time.Duration) {
 	m.duration.WithLabelValues(route).Observe(took.Seconds())
 }
 
-func (m *metrics) outcomes(c *Counts) {
+func (m *metrics) Received(bytes int64)      { m.received.Add(float64(bytes)) }
+func (m *metrics) Replayed()                 { m.replayed.Inc() }
+func (m *metrics) Unread(kind string, n int) { m.unread.WithLabelValues(kind).Add(float64(n)) }
+
+func (m *metrics) Outcomes(c *Counts) {
 	for _, o := range []struct {
 		outcome telemetry.Outcome
 		n       int

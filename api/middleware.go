@@ -2,12 +2,12 @@ package api
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"runtime/debug"
 	"time"
 
 	"github.com/sluice-iot/sluice/audit"
+	"github.com/sluice-iot/sluice/internal/httpingest"
 	"github.com/sluice-iot/sluice/internal/sigv4"
 )
 
@@ -19,8 +19,6 @@ type info struct {
 	entry *audit.Entry // of an act that is recorded
 	user  string       // who does such an act
 	res   *response
-
-	traceParent string // the header
 }
 
 type infoKey struct{}
@@ -46,11 +44,9 @@ func (s *Server) observe(next http.Handler) http.Handler {
 		begin := time.Now()
 		rc := http.NewResponseController(w)
 		res := &response{ResponseWriter: w, rc: rc, timeout: s.cfg.ProgressTimeout}
-		in := &info{route: noRoute, res: res, traceParent: r.Header.Get("Traceparent")}
+		in := &info{route: noRoute, res: res}
 		r = r.WithContext(context.WithValue(r.Context(), infoKey{}, in))
-		if r.Body != nil && r.Body != http.NoBody {
-			r.Body = &progressBody{ReadCloser: r.Body, rc: rc, timeout: s.cfg.ProgressTimeout}
-		}
+		httpingest.RequireProgress(r, rc, s.cfg.ProgressTimeout)
 		defer func() {
 			cause := recover()
 			if cause != nil && cause != http.ErrAbortHandler {
@@ -114,24 +110,6 @@ func (w *response) Write(b []byte) (int, error) {
 
 // Unwrap lets http.ResponseController find the connection.
 func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-// progressBody does the same for reading. The deadline is taken off at the end:
-// net/http watches the connection from then on, and a passing deadline would
-// look to it like a client that went away.
-type progressBody struct {
-	io.ReadCloser
-	rc      *http.ResponseController
-	timeout time.Duration
-}
-
-func (b *progressBody) Read(p []byte) (int, error) {
-	_ = b.rc.SetReadDeadline(time.Now().Add(b.timeout)) // unsupported only under test recorders
-	n, err := b.ReadCloser.Read(p)
-	if err != nil {
-		_ = b.rc.SetReadDeadline(time.Time{})
-	}
-	return n, err
-}
 
 // router finds the route and answers for the routes that do not exist, which
 // http.ServeMux does in plain text.

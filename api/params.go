@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -36,11 +36,6 @@ func (p *params) Resolve(ctx huma.Context) []error {
 // typing error must not silently select everything.
 func (p *params) open(u *url.URL, path func(string) string, op *huma.Operation) {
 	p.path = path
-	query, err := url.ParseQuery(u.RawQuery)
-	if err != nil {
-		p.problem("the query string is malformed (%v): escape %%, ; and + in values", err)
-	}
-	p.query = query
 	var known, repeatable []string
 	for _, d := range op.Parameters {
 		if d.In == "query" {
@@ -50,17 +45,7 @@ func (p *params) open(u *url.URL, path func(string) string, op *huma.Operation) 
 			}
 		}
 	}
-	for _, name := range sortedKeys(query) {
-		if !slices.Contains(known, name) {
-			if len(known) == 0 {
-				p.problem("unknown parameter %q: omit it", name)
-			} else {
-				p.problem("unknown parameter %q: use %s", name, strings.Join(known, ", "))
-			}
-		} else if len(query[name]) > 1 && !slices.Contains(repeatable, name) {
-			p.problem("parameter %s appears %d times: specify it once", name, len(query[name]))
-		}
-	}
+	p.query, p.problems = httpingest.ParseQuery(u, known, repeatable)
 }
 
 func (p *params) problem(format string, args ...any) {
@@ -207,15 +192,6 @@ func (p *params) position() *Position {
 		return nil
 	}
 	return &pos
-}
-
-func sortedKeys(v url.Values) []string {
-	keys := make([]string, 0, len(v))
-	for k := range v {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }
 
 // Documentation of the parameters; it is also the list of those that are known.

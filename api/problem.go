@@ -2,34 +2,28 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/sluice-iot/sluice/internal/httpingest"
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 	"github.com/sluice-iot/sluice/store"
 )
 
-// statusClientClosed is nginx's number for a client that went away; nobody but
-// the metrics sees it.
-const statusClientClosed = 499
+const statusClientClosed = reply.StatusClientClosed
 
 func newProblem(status int, format string, args ...any) *Problem {
-	title := http.StatusText(status)
-	if status == statusClientClosed {
-		title = "Client Closed Request"
-	}
-	return &Problem{Title: title, Status: status, Detail: fmt.Sprintf(format, args...)}
+	return reply.Problemf(status, format, args...)
 }
 
 // invalid is an ErrInvalid whose text is all that the user needs.
-func invalid(format string, args ...any) error {
-	return newProblem(http.StatusBadRequest, format, args...)
-}
+func invalid(format string, args ...any) error { return reply.Invalidf(format, args...) }
+
+func writeProblem(w http.ResponseWriter, p *Problem) { reply.WriteProblem(w, p) }
 
 // problemOf finds the problem for an error of the backend. known is false for an
 // error that is nobody's fault but ours and must be logged.
@@ -47,7 +41,7 @@ func problemOf(err error) (p *Problem, known bool) {
 		return newProblem(http.StatusConflict, "%s", withoutKind(err, ErrConflict)), true
 	case errors.As(err, &unavailable):
 		return unavailableProblem(err, unavailable.RetryAfter), true
-	case errors.Is(err, ErrUnavailable), errors.Is(err, store.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, ErrUnavailable), errors.Is(err, httpingest.ErrBusy), errors.Is(err, store.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return unavailableProblem(err, 0), true
 	case errors.Is(err, context.Canceled):
 		return newProblem(statusClientClosed, "the client disconnected"), true
@@ -81,21 +75,6 @@ func (s *Server) problem(ctx context.Context, err error) *Problem {
 // fail answers a plain handler's request with the problem for err.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	writeProblem(w, s.problem(r.Context(), err))
-}
-
-func writeProblem(w http.ResponseWriter, p *Problem) {
-	h := w.Header()
-	for k, v := range p.GetHeaders() {
-		h[k] = v
-	}
-	h.Set("Content-Type", ProblemContentType)
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Cache-Control", "no-store")
-	h.Del("Link")
-	w.WriteHeader(p.Status)
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(p) // the client is gone if this fails, nobody to tell
 }
 
 // humaProblems turns the errors that huma makes by itself (a body that is not

@@ -51,17 +51,17 @@ func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks
 			out.Acks[i] = PublishAck{Code: codeInvalidTopic, Reason: "invalid topic: use devices/ID/telemetry or gateways/ID/telemetry"}
 			continue
 		case len(p.Payload) > s.cfg.MessageBytesMax:
-			out.Acks[i] = PublishAck{Code: codeTooLarge, Reason: s.tooLong("", p.Payload, "")}
+			out.Acks[i] = PublishAck{Code: codeTooLarge, Reason: s.ingest.TooLong("", p.Payload, "")}
 			continue
 		case topic.Kind == telemetry.TopicDevice:
 			pub.Device = topic.ID
 		}
-		if err := s.inflight.Acquire(ctx, weight); err != nil {
+		if err := s.ingest.Inflight().Acquire(ctx, weight); err != nil {
 			return out, errOutcomeUnknown("too many messages are in flight")
 		}
 		open++
 		s.backend.Ingest.Publish(pub, func(r telemetry.Result) {
-			s.inflight.Release(weight)
+			s.ingest.Inflight().Release(weight)
 			outcomes <- outcome{i, r}
 		})
 	}

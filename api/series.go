@@ -1,19 +1,78 @@
 package api
 
 import (
-	"cmp"
+	"fmt"
 	"net/http"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
-
-	"github.com/sluice-iot/sluice/telemetry/series"
 )
 
-// payloads makes a splitter of a reader that turns another protocol into telemetry.
-type payloads func(dst []byte) (payload []byte, number int, err error)
+func (s *Server) influxRoutes(mux *http.ServeMux) {
+	texts := func(names ...string) (list []*huma.Param) {
+		for _, name := range names {
+			list = append(list, queryParam(name, "accepted but ignored", stringSchema()))
+		}
+		return list
+	}
+	precision := queryParam("precision", "timestamp precision: ns, us, ms, s, m or h", &huma.Schema{Type: huma.TypeString, Default: "ns"})
+	write := func(id, path, summary, database string, unused []*huma.Param) {
+		s.ingestRoute(mux, huma.Operation{
+			OperationID: id, Method: http.MethodPost, Path: path, Summary: summary,
+			Description: "Returns 204 when all points are durable. A 400 response lists the invalid lines; all other lines are durable. After a 503, resend the same body: duplicates are detected.",
+			Parameters: append(append(unused, precision, queryParam(database, "device id for points without a device tag", stringSchema()),
+				&huma.Param{Name: "Idempotency-Key", In: "header", Description: "deduplicates retries of points without a timestamp", Schema: stringSchema()}), seriesParams()...),
+			RequestBody: &huma.RequestBody{Description: "InfluxDB line protocol; gzip and zstd are supported", Content: map[string]*huma.MediaType{"text/plain": {}}},
+			Responses:   map[string]*huma.Response{"204": {Description: "All points are durable"}},
+		})
+	}
+	write("influx-write", "/write", "Write points (InfluxDB 1 API)", "db", texts("rp", "consistency", "u", "p"))
+	write("influx-write-2", "/api/v2/write", "Write points (InfluxDB 2 API)", "bucket", texts("org", "orgID", "consistency"))
+	s.influx3Route(mux, texts("org", "no_sync"))
 
-func (p payloads) next(buf []byte) ([]byte, int, error) { return p(buf) }
+	empty := func(id, path, summary string, status int, query ...*huma.Param) {
+		s.ingestRoute(mux, huma.Operation{
+			OperationID: id, Method: http.MethodGet, Path: path, Summary: summary, Parameters: query,
+			Responses: map[string]*huma.Response{fmt.Sprint(status): {Description: "The node is running; /readyz reports whether it accepts writes"}},
+		})
+	}
+	empty("influx-ping", "/ping", "Ping (InfluxDB API)", http.StatusNoContent,
+		append(texts("wait_for_leader", "u", "p"), queryParam("verbose", "true returns the version as JSON", stringSchema()))...)
+	empty("influx-health", "/health", "Health check (InfluxDB 2 API)", http.StatusOK)
+	for _, method := range []string{http.MethodGet, http.MethodPost} {
+		s.ingestRoute(mux, huma.Operation{
+			OperationID: "influx-query-" + strings.ToLower(method), Method: method, Path: "/query", Summary: "Accept CREATE DATABASE from InfluxDB 1 clients",
+			Description: "No database is created, because each point identifies its device. Other statements return an error.",
+			Parameters:  append(texts("db", "rp", "u", "p", "epoch", "pretty", "chunked", "chunk_size", "params"), queryParam("q", "statements; also accepted as a form field", stringSchema())),
+			Responses:   map[string]*huma.Response{"200": {Description: "A result for each statement"}},
+		})
+	}
+}
+
+func (s *Server) influx3Route(mux *http.ServeMux, unused []*huma.Param) {
+	const path = "/api/v3/write_lp"
+	s.ingestRoute(mux, huma.Operation{
+		OperationID: "influx-write-3", Method: http.MethodPost, Path: path, Summary: "Write points (InfluxDB 3 API)",
+		Description: "Returns 204 when all points are durable. A 400 response lists the invalid lines; all other lines are durable unless accept_partial is false. After a 503, resend the same body: duplicates are detected.",
+		Parameters: append(append(unused,
+			queryParam("db", "device id for points without a device tag", stringSchema()),
+			queryParam("precision", "timestamp precision: auto, second, millisecond, microsecond or nanosecond", &huma.Schema{Type: huma.TypeString, Default: "auto"}),
+			queryParam("accept_partial", "if false, store nothing when any line is invalid", &huma.Schema{Type: huma.TypeBoolean, Default: true}),
+			&huma.Param{Name: "Idempotency-Key", In: "header", Description: "deduplicates retries of points without a timestamp", Schema: stringSchema()}), seriesParams()...),
+		RequestBody: &huma.RequestBody{Description: "InfluxDB line protocol; gzip and zstd are supported", Content: map[string]*huma.MediaType{"text/plain": {}}},
+		Responses:   map[string]*huma.Response{"204": {Description: "All points are durable"}},
+	})
+}
+
+func (s *Server) remoteWriteRoutes(mux *http.ServeMux) {
+	s.ingestRoute(mux, huma.Operation{
+		OperationID: "remote-write", Method: http.MethodPost, Path: "/api/v1/write", Summary: "Write samples (Prometheus remote write 1.0 or 2.0)",
+		Description: "Returns 204 when all samples are durable. A 400 response lists the rejected series; all other series are durable. After a 503, resend the same request: duplicates are detected.",
+		Parameters:  seriesParams(),
+		RequestBody: &huma.RequestBody{Description: "protobuf, compressed with snappy", Content: map[string]*huma.MediaType{"application/x-protobuf": {}}},
+		Responses:   map[string]*huma.Response{"204": {Description: "All samples are durable"}},
+	})
+}
 
 // seriesParams are the settings of routes whose clients name series by labels. Clients that cannot
 // add a parameter to the URL send them as headers.
@@ -23,40 +82,4 @@ func seriesParams() []*huma.Param {
 		queryParam("device", "device id for series without a device tag. Also accepted as header Sluice-Device", stringSchema()),
 		queryParam("attribute_tags", "tags or labels that are constant per device; stored as attributes and excluded from sensor names. Also accepted as header Sluice-Attribute-Tags", stringSchema()),
 	}
-}
-
-// seriesRule reads them; device and labels are what holds without.
-func seriesRule(r *http.Request, p *params, device string, labels []string) series.Rule {
-	setting := func(name, header string) string {
-		return cmp.Or(p.query.Get(name), strings.Join(r.Header.Values(header), ","))
-	}
-	list := func(text string) (names []string) {
-		for name := range strings.SplitSeq(text, ",") {
-			if name = strings.TrimSpace(name); name != "" {
-				names = append(names, name)
-			}
-		}
-		return names
-	}
-	rule := series.Rule{
-		DeviceLabels: list(setting("device_tag", "Sluice-Device-Tag")),
-		Device:       cmp.Or(setting("device", "Sluice-Device"), device),
-		Attributes:   list(setting("attribute_tags", "Sluice-Attribute-Tags")),
-	}
-	if len(rule.DeviceLabels) == 0 {
-		rule.DeviceLabels = labels
-	}
-	return rule
-}
-
-// retryable is a problem for clients that drop what any 4xx answers: what may be accepted later is a
-// 503 for them.
-func retryable(p *Problem) *Problem {
-	if p.Status == http.StatusTooManyRequests || p.Status == http.StatusRequestTimeout {
-		q := newProblem(http.StatusServiceUnavailable, "%s", p.Detail)
-		q.RetryAfter = cmp.Or(p.RetryAfter, RetryAfterDefault)
-		q.Counts = p.Counts
-		return q
-	}
-	return p
 }

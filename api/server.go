@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/httpingest"
 )
 
 const (
@@ -30,19 +31,17 @@ type Server struct {
 	backend Backend
 	metrics *metrics
 	handler http.Handler
+	ingest  *httpingest.Server
 	pages   Pages // nil: there are none
 	huma    huma.API
 	openapi []byte
-	roles   map[string]auth.Role       // that the routes need, by pattern
-	acts    map[string]*huma.Operation // that are recorded, by pattern
-	forms   map[string]influxAnswer    // of refusals, where it is not that of a Problem
+	roles   map[string]auth.Role            // that the routes need, by pattern
+	acts    map[string]*huma.Operation      // that are recorded, by pattern
+	forms   map[string]httpingest.ErrorForm // of refusals, where it is not that of a Problem
 
-	inflight *semaphore.Weighted // bytes of messages that wait for their commit
-	reads    *semaphore.Weighted // queries that hold a page
-	exports  *semaphore.Weighted
-	streams  *semaphore.Weighted // event streams
-	answers  *answers            // of requests with an Idempotency-Key
-	lines    sync.Pool           // *line
+	reads   *semaphore.Weighted // queries that hold a page
+	exports *semaphore.Weighted
+	streams *semaphore.Weighted // event streams
 
 	closing   chan struct{} // closed when Serve begins to stop: streams end, /readyz fails
 	closeOnce sync.Once
@@ -58,13 +57,11 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Bac
 		backend.Gatherer = prometheus.DefaultGatherer
 	}
 	s := &Server{logger: logger, cfg: cfg.withDefaults(), backend: backend, metrics: newMetrics(reg), closing: make(chan struct{}),
-		roles: map[string]auth.Role{}, acts: map[string]*huma.Operation{}, forms: map[string]influxAnswer{}}
-	s.inflight = semaphore.NewWeighted(s.cfg.InflightBytesMax)
+		roles: map[string]auth.Role{}, acts: map[string]*huma.Operation{}, forms: map[string]httpingest.ErrorForm{}}
 	s.reads = semaphore.NewWeighted(int64(s.cfg.ReadsMax))
 	s.exports = semaphore.NewWeighted(exportsMax)
 	s.streams = semaphore.NewWeighted(int64(s.cfg.StreamsMax))
-	s.answers = newAnswers(answersBytesMax)
-	s.lines.New = func() any { return newLine() }
+	s.ingest = s.newIngest()
 
 	mux := http.NewServeMux()
 	if err := s.routes(mux); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/httpingest"
 )
 
 const (
@@ -165,7 +166,7 @@ func (s *Server) readShadowCall(r *http.Request, p *params, c *shadow.Call) (err
 	} else if tags.Given {
 		p.problem(`If-Match for a shadow must be a single version, as returned in ETag: "17"`)
 	}
-	if c.Key, err = idempotencyKey(r.Header); err != nil {
+	if c.Key, err = httpingest.IdempotencyKey(r.Header); err != nil {
 		return err
 	}
 	if c.Payload, err = io.ReadAll(io.LimitReader(r.Body, shadowBodyBytesMax+1)); err != nil {

@@ -137,7 +137,7 @@ func (s *Server) readTopicMessage(r *http.Request, p *params) (m *TopicMessage, 
 	case err != nil:
 		return nil, invalid("the payload was truncated")
 	case len(m.Payload) > s.cfg.MessageBytesMax:
-		s.tooLong(m.Topic, m.Payload, r.Header.Get("Traceparent"))
+		s.ingest.TooLong(m.Topic, m.Payload, r.Header.Get("Traceparent"))
 		return nil, newProblem(http.StatusRequestEntityTooLarge, "the payload is too large")
 	}
 	return m, nil

@@ -2,15 +2,12 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -58,25 +55,4 @@ func (s *Server) traceRoutes() {
 		out.Messages, out.Refusals, out.Nodes, out.Warnings = notNil(out.Messages), notNil(out.Refusals), notNil(out.Nodes), notNil(out.Warnings)
 		return out, err
 	})
-}
-
-// tracedLinesMax is how many messages of a request get spans because its traceparent asks for them: an import has millions.
-const tracedLinesMax = 100
-
-// unsampled is a traceparent without the flag that asks for spans.
-func unsampled(parent string) string {
-	const flags = len("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-")
-	if len(parent) < flags+2 {
-		return parent
-	}
-	return parent[:flags] + "00" + parent[flags+2:]
-}
-
-// tooLong notes a message by its beginning, and returns why it is refused.
-func (s *Server) tooLong(topic string, head []byte, parent string) string {
-	reason := fmt.Sprintf("message exceeds %d bytes: split it", s.cfg.MessageBytesMax)
-	if t := s.backend.Traces; t != nil {
-		t.TraceRefusal(&telemetry.Publish{Topic: topic, Payload: head, Received: clock.Micros(time.Now()), Token: true, TraceParent: parent}, reason)
-	}
-	return reason
 }

@@ -2,12 +2,9 @@ package v1
 
 import (
 	"errors"
-	"math"
-	"net/http"
-	"strconv"
-	"time"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 )
 
 // Errors a Backend returns, wrapped with what it was doing; everything else is
@@ -23,34 +20,13 @@ var (
 )
 
 // ProblemContentType marks every answer that is not a success (RFC 9457).
-const ProblemContentType = "application/problem+json"
+const ProblemContentType = reply.ProblemContentType
 
-// Problem is an RFC 9457 problem. Its type is always "about:blank" and therefore
-// absent: Title is the text of Status, Detail says what is wrong and what to do.
-type Problem struct {
-	Title  string `json:"title"`
-	Status int    `json:"status"`
-	Detail string `json:"detail"`
-	// Counts says what became of the messages of POST /api/v1/telemetry.
-	*Counts
+// Problem is an RFC 9457 problem, with Title, Status and Detail. It includes the Counts of a write request.
+type Problem = reply.Problem
 
-	// RetryAfter is sent as the Retry-After header, unless it is 0.
-	RetryAfter time.Duration `json:"-"`
-}
+// Counts is the response to POST /api/v1/telemetry: the number of messages with each outcome.
+type Counts = reply.Counts
 
-func (p *Problem) Error() string { return p.Detail }
-
-// GetStatus makes a Problem an error that huma answers with as it is.
-func (p *Problem) GetStatus() int { return p.Status }
-
-// GetHeaders adds Retry-After where it is known.
-func (p *Problem) GetHeaders() http.Header {
-	if p.RetryAfter <= 0 {
-		return nil
-	}
-	seconds := int64(math.Ceil(p.RetryAfter.Seconds()))
-	return http.Header{"Retry-After": {strconv.FormatInt(seconds, 10)}}
-}
-
-// ContentType names the media type for huma.
-func (p *Problem) ContentType(string) string { return ProblemContentType }
+// LineError gives the Reason why a Line, counted from 1, was not applied in full.
+type LineError = reply.LineError

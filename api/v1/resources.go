@@ -272,31 +272,6 @@ func (Quarantined) Schema(r huma.Registry) *huma.Schema {
 	return huma.SchemaFromType(r, reflect.TypeFor[quarantinedJSON]())
 }
 
-// Counts answers POST /api/v1/telemetry, in messages. Refused and Unknown are
-// absent when 0; Unknown comes only inside a 503.
-type Counts struct {
-	Received      int         `json:"received"`
-	Applied       int         `json:"applied"`
-	Duplicate     int         `json:"duplicate"`
-	Quarantined   int         `json:"quarantined"`
-	Refused       int         `json:"refused,omitempty"`
-	Unknown       int         `json:"unknown,omitempty" doc:"messages that may not be durable and should be resent"`
-	Errors        []LineError `json:"errors" nullable:"false"`
-	ErrorsOmitted int         `json:"errors_omitted,omitempty" doc:"number of additional errors not listed"`
-	Warnings      []LineError `json:"warnings,omitempty" doc:"content skipped in otherwise accepted lines; first warning per line, for up to 1,000 lines"`
-	Token         string      `json:"token,omitempty" doc:"read-your-writes token: a query with after_write=token includes these messages on any node"`
-
-	// Refusals counts Refused by cause. The server derives the HTTP status from it, and does not send it.
-	Refusals [telemetry.RefusalTooLarge + 1]int `json:"-"`
-}
-
-// LineError says why a line (counted from 1; in an array the element), or a part of
-// it, has not been applied.
-type LineError struct {
-	Line   int    `json:"line"`
-	Reason string `json:"reason"`
-}
-
 // ReadingList answers GET /api/v1/devices/{id}/readings.
 type ReadingList struct {
 	Readings []Reading `json:"readings" nullable:"false"`

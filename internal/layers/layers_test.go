@@ -150,7 +150,7 @@ func TestClientImportsNoServerCode(t *testing.T) {
 	packages := strings.Fields(`api/client api/transfer api/v1 auth store telemetry ingest/backlog/fill
 		jobs/jobspec firmware/manifest firmware/rolloutspec
 		device device/audit/chain device/filter device/firmware/cohort device/firmware/watch device/jobs device/targets
-		internal/duration internal/feature internal/format internal/prefetch internal/retry internal/wire`)
+		internal/duration internal/feature internal/format internal/httpingest/reply internal/prefetch internal/retry internal/wire`)
 	modules := strings.Fields(`github.com/cespare/xxhash github.com/danielgtaylor/huma github.com/google/btree
 		github.com/klauspost/compress github.com/netresearch/go-cron`)
 	chains := readGraph(t).dependencies("api/client")

@@ -1,4 +1,4 @@
-package api
+package httpingest
 
 import (
 	"errors"
@@ -9,14 +9,13 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 )
 
 // zstdWindowBytesMax bounds what one compressed request makes us allocate; 8 MiB
 // is what RFC 9659 asks decoders of Content-Encoding to support.
 const zstdWindowBytesMax = 8 << 20
-
-// errBodyTooLong ends a body at Config.BodyBytesMax.
-var errBodyTooLong = errors.New("body exceeds the size limit")
 
 // encodingError is a compressed body that does not decompress.
 type encodingError struct{ err error }
@@ -24,10 +23,10 @@ type encodingError struct{ err error }
 func (e *encodingError) Error() string { return e.err.Error() }
 func (e *encodingError) Unwrap() error { return e.err }
 
-// bodyIsLines decides from Content-Type whether a body is one message per line
+// BodyIsLines decides from Content-Type whether a body is one message per line
 // or JSON. A body without a type is taken as JSON, which reads lines too; so is
 // one with the type that curl, wget and fetch give to what has none of its own.
-func bodyIsLines(h http.Header) (bool, error) {
+func BodyIsLines(h http.Header) (bool, error) {
 	text := h.Get("Content-Type")
 	if text == "" {
 		return false, nil
@@ -42,11 +41,11 @@ func bodyIsLines(h http.Header) (bool, error) {
 	case "application/json", "application/x-www-form-urlencoded", "text/plain":
 		return false, nil
 	}
-	return false, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/x-ndjson for one message per line, or application/json", text)
+	return false, reply.Problemf(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/x-ndjson for one message per line, or application/json", text)
 }
 
-// decompress undoes Content-Encoding. close gives back what it holds.
-func decompress(body io.Reader, encoding string) (r io.Reader, close func(), err error) {
+// Decompress undoes Content-Encoding. close gives back what it holds.
+func Decompress(body io.Reader, encoding string) (r io.Reader, close func(), err error) {
 	switch strings.ToLower(strings.TrimSpace(encoding)) {
 	case "", "identity":
 		return body, func() {}, nil
@@ -60,7 +59,7 @@ func decompress(body io.Reader, encoding string) (r io.Reader, close func(), err
 		}
 		return &taggedReader{z}, z.Close, nil
 	}
-	return nil, nil, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Encoding %q: use gzip, zstd or none", encoding)
+	return nil, nil, reply.Problemf(http.StatusUnsupportedMediaType, "unsupported Content-Encoding %q: use gzip, zstd or none", encoding)
 }
 
 // lazyGzip opens the stream at the first read: gzip.NewReader reads a header,
@@ -105,16 +104,25 @@ func tagged(err error) error {
 	return &encodingError{err}
 }
 
-// cappedReader counts what passes and stops with errBodyTooLong.
+// cappedReader counts what passes and stops with a bodyTooLongError.
 type cappedReader struct {
-	r    io.Reader
-	left int64
-	n    int64
+	r     io.Reader
+	limit int64
+	left  int64
+	n     int64
 }
+
+func newCappedReader(r io.Reader, limit int64) *cappedReader {
+	return &cappedReader{r: r, limit: limit, left: limit}
+}
+
+type bodyTooLongError struct{ limit int64 }
+
+func (*bodyTooLongError) Error() string { return "body exceeds the size limit" }
 
 func (c *cappedReader) Read(p []byte) (int, error) {
 	if c.left < 0 {
-		return 0, errBodyTooLong
+		return 0, &bodyTooLongError{c.limit}
 	}
 	if int64(len(p)) > c.left+1 {
 		p = p[:c.left+1] // one byte more tells "exactly the limit" from "over it"
@@ -122,7 +130,7 @@ func (c *cappedReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.n += int64(n)
 	if c.left -= int64(n); c.left < 0 {
-		return n - 1, errBodyTooLong
+		return n - 1, &bodyTooLongError{c.limit}
 	}
 	return n, err
 }

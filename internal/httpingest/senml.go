@@ -1,12 +1,10 @@
-package api
+package httpingest
 
 import (
 	"io"
 	"mime"
 	"net/http"
-	"time"
 
-	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/senml"
 )
@@ -19,16 +17,19 @@ func (s *Server) bodySplitter(h http.Header) (func(io.Reader) splitter, error) {
 		read = senml.CBOR
 	case senml.TypeJSON, senml.TypeStreamJSON:
 	default:
-		lines, err := bodyIsLines(h)
-		return func(r io.Reader) splitter { return newSplitter(r, lines, s.cfg.MessageBytesMax) }, err
+		lines, err := BodyIsLines(h)
+		return func(r io.Reader) splitter { return newSplitter(r, lines, s.cfg.MessageBytesMax, s.cfg.ReadBufferBytes) }, err
 	}
-	return func(r io.Reader) splitter { return &senmlSplitter{body: r, read: read, max: s.cfg.MessageBytesMax} }, nil
+	return func(r io.Reader) splitter {
+		return &senmlSplitter{body: r, read: read, now: s.backend.Now, max: s.cfg.MessageBytesMax}
+	}, nil
 }
 
 // senmlSplitter takes a pack as one message, because a record counts on those before it.
 type senmlSplitter struct {
 	body io.Reader
 	read func(b *telemetry.Builder, device string, pack []byte, received int64) error
+	now  func() int64
 	max  int
 	done bool
 }
@@ -49,7 +50,7 @@ func (s *senmlSplitter) next(buf []byte) ([]byte, int, error) {
 		return nil, 0, io.EOF
 	}
 	var b telemetry.Builder
-	if err := s.read(&b, "", pack, clock.Micros(time.Now())); err != nil {
+	if err := s.read(&b, "", pack, s.now()); err != nil {
 		return nil, 0, &envelopeError{"SenML: " + err.Error()}
 	}
 	if b.Count() == 0 {

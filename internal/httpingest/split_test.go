@@ -1,4 +1,4 @@
-package api
+package httpingest
 
 import (
 	"bytes"
@@ -12,6 +12,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+const splitBufferBytes = 64 << 10
+
 type piece struct {
 	number  int
 	message string
@@ -20,7 +22,7 @@ type piece struct {
 
 // cut runs a splitter to its end; the error is nil for io.EOF.
 func cut(r io.Reader, lines bool, limit int) (all []piece, err error) {
-	s := newSplitter(r, lines, limit)
+	s := newSplitter(r, lines, limit, splitBufferBytes)
 	for {
 		message, number, err := s.next(nil)
 		switch {

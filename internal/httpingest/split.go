@@ -1,4 +1,4 @@
-package api
+package httpingest
 
 import (
 	"bufio"
@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"io"
 )
-
-// splitBufferBytes is read from a body at a time; a few hundred messages fit.
-const splitBufferBytes = 64 << 10
 
 // splitter cuts a body into messages without judging them: what is inside one
 // is the parser's business, so that a bad message costs only itself.
@@ -30,8 +27,8 @@ func (e *envelopeError) Error() string { return e.text }
 
 var utf8BOM = []byte{0xEF, 0xBB, 0xBF}
 
-func newSplitter(r io.Reader, lines bool, messageBytesMax int) splitter {
-	b := bufio.NewReaderSize(r, splitBufferBytes)
+func newSplitter(r io.Reader, lines bool, messageBytesMax, bufferBytes int) splitter {
+	b := bufio.NewReaderSize(r, bufferBytes)
 	if start, _ := b.Peek(len(utf8BOM)); bytes.Equal(start, utf8BOM) {
 		_, _ = b.Discard(len(utf8BOM)) // they are buffered
 	}

@@ -1,4 +1,4 @@
-package api
+package httpingest
 
 import (
 	"bytes"
@@ -8,10 +8,9 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/danielgtaylor/huma/v2"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry/influx"
 )
 
@@ -32,23 +31,6 @@ type influx3Line struct {
 	Message string `json:"error_message"`
 }
 
-func (s *Server) influx3Route(mux *http.ServeMux, unused []*huma.Param) {
-	const path = "/api/v3/write_lp"
-	v3 := &influx3{s: s, memory: semaphore.NewWeighted(2 * s.cfg.BodyBytesMax)}
-	s.forms["POST "+path] = influxAnswer1
-	s.plain(mux, auth.Telemetry, huma.Operation{
-		OperationID: "influx-write-3", Method: http.MethodPost, Path: path, Summary: "Write points (InfluxDB 3 API)",
-		Description: "Returns 204 when all points are durable. A 400 response lists the invalid lines; all other lines are durable unless accept_partial is false. After a 503, resend the same body: duplicates are detected.",
-		Parameters: append(append(unused,
-			queryParam("db", "device id for points without a device tag", stringSchema()),
-			queryParam("precision", "timestamp precision: auto, second, millisecond, microsecond or nanosecond", &huma.Schema{Type: huma.TypeString, Default: "auto"}),
-			queryParam("accept_partial", "if false, store nothing when any line is invalid", &huma.Schema{Type: huma.TypeBoolean, Default: true}),
-			&huma.Param{Name: "Idempotency-Key", In: "header", Description: "deduplicates retries of points without a timestamp", Schema: stringSchema()}), seriesParams()...),
-		RequestBody: &huma.RequestBody{Description: "InfluxDB line protocol; gzip and zstd are supported", Content: map[string]*huma.MediaType{"text/plain": {}}},
-		Responses:   map[string]*huma.Response{"204": {Description: "All points are durable"}},
-	}, v3.post)
-}
-
 func (v *influx3) post(w http.ResponseWriter, r *http.Request, p *params) error {
 	partial, err := strconv.ParseBool(cmp.Or(p.query.Get("accept_partial"), "true"))
 	if err != nil {
@@ -59,7 +41,7 @@ func (v *influx3) post(w http.ResponseWriter, r *http.Request, p *params) error 
 	if !partial && err == nil {
 		release, err := v.reserve(r)
 		if err != nil {
-			v.s.answerInflux(w, r, Counts{}, nil, err, influxAnswer1)
+			v.s.answerInflux(w, r, reply.Counts{}, nil, err, influxAnswer1)
 			return nil
 		}
 		defer release()
@@ -85,14 +67,14 @@ func (v *influx3) post(w http.ResponseWriter, r *http.Request, p *params) error 
 
 // reserve waits for the memory that the body of a request may take.
 func (v *influx3) reserve(r *http.Request) (release func(), err error) {
-	size := v.s.cfg.BodyBytesMax
+	size := v.s.cfg.WholeBytesMax
 	if r.ContentLength >= 0 && r.Header.Get("Content-Encoding") == "" {
 		size = min(size, r.ContentLength)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), v.s.cfg.CommitTimeout)
 	defer cancel()
 	if v.memory.Acquire(ctx, size) != nil {
-		return nil, &UnavailableError{Reason: "too many concurrent requests"}
+		return nil, ErrBusy
 	}
 	return func() { v.memory.Release(size) }, nil
 }
@@ -100,16 +82,16 @@ func (v *influx3) reserve(r *http.Request) (release func(), err error) {
 // parseAll reads a body, and returns it again if all of its lines are points.
 func (v *influx3) parseAll(body io.Reader, parse func(io.Reader) *influx.Reader) (io.Reader, []influx.Rejection, error) {
 	var whole bytes.Buffer
-	reader := parse(io.TeeReader(body, &whole))
+	reader := parse(io.TeeReader(newCappedReader(body, v.s.cfg.WholeBytesMax), &whole))
 	var payload []byte
 	var err error
 	for line := 0; err != io.EOF; {
 		if payload, line, err = reader.Next(payload[:0]); err != nil && err != io.EOF {
-			return nil, nil, v.s.bodyError(err, line)
+			return nil, nil, v.s.BodyError(err, line)
 		}
 	}
 	if rejected, n := reader.Rejected(); n > 0 {
-		return nil, rejected, invalid("parsing failed for write_lp endpoint: nothing is stored, because accept_partial is false; line %d: %s", rejected[0].Line, rejected[0].Reason)
+		return nil, rejected, reply.Invalidf("parsing failed for write_lp endpoint: nothing is stored, because accept_partial is false; line %d: %s", rejected[0].Line, rejected[0].Reason)
 	}
 	return &whole, nil, nil
 }

@@ -1,10 +1,11 @@
-package api
+package httpingest
 
 import (
 	"fmt"
 	"io"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestClocklessMessagesOfABodyAreOnePublish(t *testing.T) {
@@ -28,7 +29,7 @@ func TestClocklessMessagesOfABodyAreOnePublish(t *testing.T) {
 		{"[A,B,A]", 150, "1:[A,B] 3:[A] ", 1},
 		{"[A,B]", 10, "1:A 2:B ", 0},
 	} {
-		j := clocklessJoiner{from: newSplitter(strings.NewReader(expand(c.body)), false, 1000), tally: newTally(), bytesMax: c.bytesMax}
+		j := clocklessJoiner{from: newSplitter(strings.NewReader(expand(c.body)), false, 1000, 4096), now: time.Now().UnixMicro(), tally: newTally(), bytesMax: c.bytesMax}
 		got := ""
 		message, number, err := j.next(nil)
 		for ; err == nil; message, number, err = j.next(message[:0]) {

@@ -1,18 +1,18 @@
-package api
+package httpingest
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 )
 
 const (
 	keyBytesMax = 255
-	// answersBytesMax bounds the answers kept for repeats: about 40,000 without
-	// errors, which covers minutes of any client's retries.
-	answersBytesMax = 16 << 20
 	// answerBytes is what an answer without errors costs, map entry included.
 	answerBytes = 400
 )
@@ -32,7 +32,7 @@ type answers struct {
 type answer struct {
 	done   bool // otherwise the first request is still under way
 	body   xxh3.Uint128
-	counts Counts
+	counts reply.Counts
 	size   int
 }
 
@@ -51,15 +51,15 @@ func (a *answers) begin(key string) (known answer, first bool, err error) {
 	} else if e.done {
 		return *e, false, nil
 	}
-	p := newProblem(http.StatusConflict, "a request with this Idempotency-Key is still in progress: wait for it to finish, then retry")
-	p.RetryAfter = RetryAfterDefault
+	p := reply.Problemf(http.StatusConflict, "a request with this Idempotency-Key is still in progress: wait for it to finish, then retry")
+	p.RetryAfter = reply.RetryAfterDefault
 	return answer{}, false, p
 }
 
 // finish keeps the answer for repeats and lets the oldest go.
-func (a *answers) finish(key string, body xxh3.Uint128, counts Counts) {
+func (a *answers) finish(key string, body xxh3.Uint128, counts reply.Counts) {
 	size := answerBytes + 2*len(key)
-	for _, e := range counts.Errors {
+	for _, e := range slices.Concat(counts.Errors, counts.Warnings) {
 		size += 32 + len(e.Reason)
 	}
 	a.mu.Lock()
@@ -81,8 +81,8 @@ func (a *answers) forget(key string) {
 	delete(a.byKey, key)
 }
 
-// idempotencyKey reads the header; the draft standard's quotes may be missing.
-func idempotencyKey(h http.Header) (string, error) {
+// IdempotencyKey reads the header; the draft standard's quotes may be missing.
+func IdempotencyKey(h http.Header) (string, error) {
 	values := h.Values("Idempotency-Key")
 	if len(values) == 0 {
 		return "", nil
@@ -93,7 +93,7 @@ func idempotencyKey(h http.Header) (string, error) {
 	}
 	bad := strings.IndexFunc(key, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '#' }) >= 0
 	if len(values) > 1 || key == "" || len(key) > keyBytesMax || bad {
-		return "", invalid("Idempotency-Key must be a single value of 1 to %d printable ASCII characters without spaces, quotes or #: use a UUID", keyBytesMax)
+		return "", reply.Invalidf("Idempotency-Key must be a single value of 1 to %d printable ASCII characters without spaces, quotes or #: use a UUID", keyBytesMax)
 	}
 	return key, nil
 }

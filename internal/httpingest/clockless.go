@@ -1,13 +1,11 @@
-package api
+package httpingest
 
 import (
 	"bytes"
 	"errors"
 	"io"
 	"sync"
-	"time"
 
-	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -16,6 +14,7 @@ import (
 type clocklessJoiner struct {
 	from     splitter
 	tally    *tally
+	now      int64
 	bytesMax int // of one array
 
 	array []byte // without its closing bracket
@@ -41,7 +40,7 @@ func (j *clocklessJoiner) next(buf []byte) ([]byte, int, error) {
 			return message, number, err
 		}
 		own := message[len(buf):]
-		note, ok := hasUptime(own)
+		note, ok := hasUptime(own, j.now)
 		if !ok || len(own)+len("[]") > j.bytesMax {
 			return message, number, nil
 		}
@@ -73,13 +72,13 @@ func (j *clocklessJoiner) take() (array []byte, first int) {
 }
 
 // hasUptime reports whether a payload is one valid message with a time since boot, and returns its note.
-func hasUptime(payload []byte) (note string, ok bool) {
+func hasUptime(payload []byte, now int64) (note string, ok bool) {
 	if !mayHaveUptime(payload) {
 		return "", false
 	}
 	scanner := clocklessScanners.Get().(*telemetry.Scanner)
 	defer clocklessScanners.Put(scanner)
-	msgs, err := scanner.Parse("", payload, clock.Micros(time.Now()), nil)
+	msgs, err := scanner.Parse("", payload, now, nil)
 	if err != nil || !msgs[0].HasUptime() {
 		return "", false
 	}

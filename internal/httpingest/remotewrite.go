@@ -1,4 +1,4 @@
-package api
+package httpingest
 
 import (
 	"bytes"
@@ -11,11 +11,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/klauspost/compress/s2"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry/remotewrite"
 )
 
@@ -31,17 +30,6 @@ type remoteWrite struct {
 	memory *semaphore.Weighted
 }
 
-func (s *Server) remoteWriteRoutes(mux *http.ServeMux) {
-	rw := &remoteWrite{s: s, memory: semaphore.NewWeighted(2 * s.cfg.BodyBytesMax)}
-	s.plain(mux, auth.Telemetry, huma.Operation{
-		OperationID: "remote-write", Method: http.MethodPost, Path: "/api/v1/write", Summary: "Write samples (Prometheus remote write 1.0 or 2.0)",
-		Description: "Returns 204 when all samples are durable. A 400 response lists the rejected series; all other series are durable. After a 503, resend the same request: duplicates are detected.",
-		Parameters:  seriesParams(),
-		RequestBody: &huma.RequestBody{Description: "protobuf, compressed with snappy", Content: map[string]*huma.MediaType{"application/x-protobuf": {}}},
-		Responses:   map[string]*huma.Response{"204": {Description: "All samples are durable"}},
-	}, rw.post)
-}
-
 func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) error {
 	if err := p.err(); err != nil {
 		return err
@@ -52,7 +40,7 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	}
 	request, release, err := rw.read(r)
 	if err != nil {
-		var p *Problem
+		var p *reply.Problem
 		if errors.As(err, &p) {
 			return retryable(p)
 		}
@@ -60,10 +48,10 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	}
 	defer release()
 	s := rw.s
-	s.metrics.received.Add(float64(len(request)))
+	s.metrics.Received(int64(len(request)))
 	reader := remotewrite.NewReader(request, version, seriesRule(r, p, "prometheus", prometheusLabels))
 	var malformed error
-	counts, err := s.publish(r.Context(), payloads(func(dst []byte) ([]byte, int, error) {
+	counts, err := s.publish(r, payloads(func(dst []byte) ([]byte, int, error) {
 		payload, number, err := reader.Next(dst)
 		if err != nil && err != io.EOF {
 			malformed, err = fmt.Errorf("series %d: %w", number, err), io.EOF
@@ -72,14 +60,14 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	}), "")
 	rw.count(&reader.Stats)
 	if v := verdict(&counts); err != nil || v == http.StatusServiceUnavailable || v == http.StatusTooManyRequests {
-		return retryable(s.problem(r.Context(), s.answer(r.Context(), w, counts, err)))
+		return retryable(s.backend.Problem(r.Context(), s.answer(r.Context(), w, counts, err)))
 	}
 	written(w.Header(), reader.Accepted, &counts)
 	if malformed != nil {
-		return invalid("%v; the Written headers count the samples stored before the error", malformed)
+		return reply.Invalidf("%v; the Written headers count the samples stored before the error", malformed)
 	}
 	if reader.Stats.Rejected+counts.Quarantined+counts.Refused > 0 {
-		return invalid("%s", rejectedSeries(reader, &counts))
+		return reply.Invalidf("%s", rejectedSeries(reader, &counts))
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
@@ -88,7 +76,7 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 // remoteWriteVersion reads the headers that say what a body is.
 func remoteWriteVersion(h http.Header) (remotewrite.Version, error) {
 	if e := h.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "snappy") {
-		return 0, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Encoding %q: use snappy", e)
+		return 0, reply.Problemf(http.StatusUnsupportedMediaType, "unsupported Content-Encoding %q: use snappy", e)
 	}
 	text := h.Get("Content-Type")
 	media, parameters, err := mime.ParseMediaType(text)
@@ -101,15 +89,15 @@ func remoteWriteVersion(h http.Header) (remotewrite.Version, error) {
 			return remotewrite.V2, nil
 		}
 	}
-	return 0, newProblem(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/x-protobuf with proto=prometheus.WriteRequest or proto=io.prometheus.write.v2.Request; only stateless mode is supported", text)
+	return 0, reply.Problemf(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/x-protobuf with proto=prometheus.WriteRequest or proto=io.prometheus.write.v2.Request; only stateless mode is supported", text)
 }
 
 // read returns the decompressed request; release ends its use.
 func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), err error) {
 	s := rw.s
-	most := s.cfg.BodyBytesMax
+	most := s.cfg.WholeBytesMax
 	if r.ContentLength > most {
-		return nil, nil, s.bodyTooLong()
+		return nil, nil, bodyTooLong(most)
 	}
 	weight := r.ContentLength
 	if weight < 0 {
@@ -119,37 +107,37 @@ func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), er
 	head := make([]byte, 10)
 	n, err := io.ReadFull(r.Body, head)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && err != io.EOF {
-		return nil, nil, s.bodyError(err, 0)
+		return nil, nil, s.BodyError(err, 0)
 	}
 	size, err := s2.DecodedLen(head[:n])
 	if err != nil {
-		return nil, nil, invalid("cannot decompress the request body: use the snappy block format")
+		return nil, nil, reply.Invalidf("cannot decompress the request body: use the snappy block format")
 	}
 	if int64(size) > most {
-		return nil, nil, s.bodyTooLong()
+		return nil, nil, bodyTooLong(most)
 	}
 	weight += int64(size)
 	wait, cancel := context.WithTimeout(r.Context(), s.cfg.CommitTimeout)
 	defer cancel()
 	if rw.memory.Acquire(wait, weight) != nil {
-		return nil, nil, &UnavailableError{Reason: "too many concurrent requests"}
+		return nil, nil, ErrBusy
 	}
 	release = func() { rw.memory.Release(weight) }
 	packed := bytes.NewBuffer(make([]byte, 0, max(r.ContentLength, 0)+bytes.MinRead))
 	packed.Write(head[:n])
-	if _, err = packed.ReadFrom(&cappedReader{r: r.Body, left: most - int64(n)}); err == nil {
+	if _, err = packed.ReadFrom(&cappedReader{r: r.Body, limit: most, left: most - int64(n)}); err == nil {
 		if request, err = s2.Decode(nil, packed.Bytes()); err == nil {
 			return request, release, nil
 		}
 		err = &encodingError{err}
 	}
 	release()
-	return nil, nil, s.bodyError(err, 0)
+	return nil, nil, s.BodyError(err, 0)
 }
 
 // written tells senders of version 2 what was taken; those of version 1 do not look.
 // The cluster reports messages, not samples: if it stores only some, each of the others counts as one sample or histogram.
-func written(h http.Header, accepted remotewrite.Accepted, c *Counts) {
+func written(h http.Header, accepted remotewrite.Accepted, c *reply.Counts) {
 	notStored := c.Quarantined + c.Refused
 	if notStored > 0 && c.Applied+c.Duplicate == 0 {
 		accepted = remotewrite.Accepted{}
@@ -167,12 +155,12 @@ func (rw *remoteWrite) count(stats *remotewrite.Stats) {
 		"exemplar": stats.Exemplars, "histogram_buckets": stats.Histograms, "stale": stats.Stale, "not_finite": stats.NotFinite, "rejected": stats.Rejected,
 	} {
 		if n > 0 {
-			rw.s.metrics.unread.WithLabelValues(kind).Add(float64(n))
+			rw.s.metrics.Unread(kind, n)
 		}
 	}
 }
 
-func rejectedSeries(reader *remotewrite.Reader, c *Counts) string {
+func rejectedSeries(reader *remotewrite.Reader, c *reply.Counts) string {
 	var parts []string
 	for _, e := range reader.Rejected() {
 		parts = append(parts, fmt.Sprintf("series %d: %s", e.Series, e.Reason))

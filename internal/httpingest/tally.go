@@ -1,4 +1,4 @@
-package api
+package httpingest
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,7 +22,7 @@ const (
 // tally counts the outcomes of one request.
 type tally struct {
 	mu       sync.Mutex
-	counts   Counts
+	counts   reply.Counts
 	open     int
 	writes   []telemetry.Write
 	settled  bool          // the answer is being written, what comes later is too late
@@ -97,7 +98,7 @@ func (t *tally) add(number int, r *telemetry.Result) {
 		c.Refusals[r.Refusal] += r.Refused
 	}
 	if r.Note != "" && len(c.Warnings) < lineErrorsMax {
-		c.Warnings = append(c.Warnings, LineError{Line: number, Reason: r.Note})
+		c.Warnings = append(c.Warnings, reply.LineError{Line: number, Reason: r.Note})
 	}
 	if r.Reason == "" && r.Quarantined+r.Refused == 0 {
 		return
@@ -106,7 +107,7 @@ func (t *tally) add(number int, r *telemetry.Result) {
 		c.ErrorsOmitted++
 		return
 	}
-	c.Errors = append(c.Errors, LineError{Line: number, Reason: cmp.Or(r.Reason, "not accepted")})
+	c.Errors = append(c.Errors, reply.LineError{Line: number, Reason: cmp.Or(r.Reason, "not accepted")})
 }
 
 func (t *tally) openCount() int {
@@ -131,18 +132,18 @@ func (t *tally) wait(done <-chan struct{}, timeout *time.Timer, limit time.Durat
 
 // settle closes the tally; what is still open becomes unknown. The token is the
 // cluster's.
-func (t *tally) settle(cluster string) Counts {
+func (t *tally) settle(cluster string) reply.Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.settled = true
 	t.counts.Received += t.open
 	t.counts.Unknown += t.open
-	for _, list := range [...][]LineError{t.counts.Errors, t.counts.Warnings} {
-		slices.SortFunc(list, func(a, b LineError) int { return cmp.Compare(a.Line, b.Line) })
+	for _, list := range [...][]reply.LineError{t.counts.Errors, t.counts.Warnings} {
+		slices.SortFunc(list, func(a, b reply.LineError) int { return cmp.Compare(a.Line, b.Line) })
 	}
 	t.counts.Token = telemetry.WriteToken(cluster, t.writes)
 	if t.counts.Errors == nil {
-		t.counts.Errors = []LineError{}
+		t.counts.Errors = []reply.LineError{}
 	}
 	return t.counts
 }
