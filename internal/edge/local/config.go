@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -151,18 +152,8 @@ func (c Client) validateRights(errs *edge.FieldErrors, path string) {
 
 func validateFilters(errs *edge.FieldErrors, path string, filters []string) {
 	for i, filter := range filters {
-		if !validFilter(filter) || filter[0] == '$' {
+		if !mqttingest.ValidFilter(filter) || filter[0] == '$' {
 			errs.Addf(fmt.Sprintf("%s[%d]", path, i), "invalid topic filter %q: + and a final # must be whole levels, and $ topics are reserved", filter)
 		}
 	}
-}
-
-func validFilter(filter string) bool {
-	levels := strings.Split(filter, "/")
-	for i, level := range levels {
-		if strings.ContainsAny(level, "+#") && level != "+" && (level != "#" || i < len(levels)-1) {
-			return false
-		}
-	}
-	return filter != ""
 }

@@ -1,0 +1,173 @@
+package local
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/internal/edge/relay"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// quarantineBytesMax of an oversized payload are kept. A replay would need all of it, and the uplink may be metered.
+const quarantineBytesMax = 4 << 10
+
+var codeReserved = withReason(packets.ErrTopicNameInvalid, "clients of the agent cannot publish to this reserved topic")
+
+// publish is a PUBLISH or a will, from its receipt to its acknowledgement.
+type publish struct {
+	*message
+	packetID uint16
+	dup      bool
+	oversize bool
+	will     bool
+	reserved reservation
+
+	result    chan telemetry.Result // nil unless it went to Intake.Publish
+	refusal   packets.Code
+	mapped    bool // the client did not declare it to be telemetry, so an unreadable payload is not its fault
+	forwarded bool
+	failed    bool // it may not be stored
+	repeated  bool // a QoS 2 publish that has been handled
+}
+
+// ingestTopic is the topic without the prefix of basic ingest.
+func (p *publish) ingestTopic() string { return cmp.Or(mqttingest.BasicIngest(p.Topic), p.Topic) }
+
+func (c *conn) receive(pk *packets.Packet) {
+	m := newMessage(pk.TopicName, pk.Payload, &pk.Properties)
+	m.qos, m.Retain, m.origin = pk.FixedHeader.Qos, pk.FixedHeader.Retain, c.client.ID
+	c.enqueue(&publish{message: m, packetID: pk.PacketID, dup: pk.FixedHeader.Dup, reserved: c.reserved,
+		oversize: c.excess > 0 || len(pk.Payload) > payloadBytesMax})
+	c.reserved = reservation{}
+}
+
+func (c *conn) enqueue(p *publish) {
+	p.created = time.Now()
+	c.pending.Add(1)
+	c.submits.push(p)
+}
+
+// checkTopic returns the refusal of any publish to a topic, or the zero Code.
+func checkTopic(r rights, topic string) packets.Code {
+	as := cmp.Or(mqttingest.BasicIngest(topic), topic)
+	switch {
+	case telemetry.ParseTopic(as).Kind == telemetry.TopicInvalid:
+		return mqttingest.CodeBadDevice
+	case !mqttingest.ValidSize(topic):
+		return mqttingest.CodeBadTopic
+	case topic == "" || strings.ContainsAny(topic, "+#"):
+		return packets.ErrTopicNameInvalid
+	case as[0] == '$' && !relay.IsRequest(as):
+		return codeReserved
+	}
+	if denial := r.publishDenial(as); denial != "" {
+		return withReason(packets.ErrNotAuthorized, denial)
+	}
+	return packets.Code{}
+}
+
+// submit starts to store a publish. It does not wait for the sync of telemetry, which the following publishes share.
+func (c *conn) submit(ctx context.Context, p *publish) {
+	defer c.answers.push(p)
+	c.awaitPrevious()
+	if p.repeated = p.qos == 2 && !p.will && c.markReceived(p.packetID, true); p.repeated {
+		return
+	}
+	r := c.b.auth.rights(c.session.user)
+	code := checkTopic(r, p.Topic)
+	if code.Code == 0 && p.oversize {
+		code = mqttingest.CodeTooLarge
+	}
+	if code.Code != 0 {
+		c.decline(ctx, p, code)
+	} else if t := c.telemetryOf(p); c.prepare(p, t) {
+		t.May = r.actsFor
+		c.store(ctx, p, t)
+	} else if p.Topic[0] == '$' || relay.MatchesAny(r.forward, p.Topic) && relay.Device(p.Topic) == "" {
+		c.forward(ctx, p)
+	}
+}
+
+func (c *conn) telemetryOf(p *publish) *telemetry.Publish {
+	t := &telemetry.Publish{Client: p.origin, Topic: p.ingestTopic(), Payload: p.Payload, Received: c.b.intake.Now(), PacketID: p.packetID, QoS: p.qos, Dup: p.dup}
+	if topic := telemetry.ParseTopic(t.Topic); topic.Kind == telemetry.TopicDevice {
+		t.Device = topic.ID
+	}
+	return t
+}
+
+// prepare applies the mappings, and reports whether t is telemetry.
+func (c *conn) prepare(p *publish, t *telemetry.Publish) bool {
+	basicIngest := t.Topic != p.Topic
+	switch {
+	case t.Topic[0] == '$' || p.Retain && len(p.Payload) == 0 && !basicIngest:
+		return false
+	case telemetry.ParseTopic(t.Topic).Kind != telemetry.TopicOther:
+		return true
+	}
+	if p.mapped = c.b.mapper.Map(t, c.username()); !p.mapped && basicIngest {
+		t.Quarantine, p.mapped = mqttingest.NoMapping+t.Topic, true
+	}
+	return p.mapped
+}
+
+func (c *conn) username() string {
+	return cmp.Or(c.session.user.name, string(c.client.Properties.Username))
+}
+
+func (c *conn) store(ctx context.Context, p *publish, t *telemetry.Publish) {
+	result := make(chan telemetry.Result, 1)
+	p.result = result
+	c.b.intake.Publish(ctx, t, func(r telemetry.Result) { result <- r })
+}
+
+func (c *conn) forward(ctx context.Context, p *publish) {
+	if p.Topic[0] == '$' {
+		p.Retain = false
+		c.b.noteRequest(p.message)
+	}
+	p.forwarded = true
+	if err := c.b.intake.Forward(ctx, &p.Packet); err != nil {
+		p.refusal, p.failed = withReason(packets.ErrServerBusy, err.Error()), true
+	}
+}
+
+// decline refuses a publish permanently. MQTT 3.1.1 has no negative acknowledgement, and a disconnected client would send
+// it again forever. As in the cluster, it is quarantined and acknowledged, except for a denied one that is not telemetry.
+func (c *conn) decline(ctx context.Context, p *publish, code packets.Code) {
+	p.refusal, p.result = code, nil
+	if !p.will && (p.qos == 0 || c.version == 5) || code == codeReserved {
+		return
+	}
+	t := c.telemetryOf(p)
+	if p.oversize {
+		t.Payload = t.Payload[:min(len(t.Payload), quarantineBytesMax)]
+	}
+	if telemetry.ParseTopic(t.Topic).Kind == telemetry.TopicOther {
+		var mapped bool
+		if t.Device, mapped = c.b.mapper.Peek(t, c.username()); !mapped && t.Topic == p.Topic && code.Code == packets.ErrNotAuthorized.Code {
+			return
+		}
+	}
+	if !c.b.auth.policy.Load().hasDevice(t.Device) {
+		t.Device = "" // the cluster would refuse it
+	}
+	t.Quarantine = code.Reason
+	c.store(ctx, p, t)
+}
+
+// markReceived records whether a QoS 2 publish awaits its PUBREL, and returns the previous state.
+func (c *conn) markReceived(id uint16, received bool) bool {
+	c.b.mu.Lock()
+	defer c.b.mu.Unlock()
+	previous := c.session.received[id]
+	if delete(c.session.received, id); received {
+		c.session.received[id] = true
+	}
+	return previous
+}
