@@ -31,6 +31,8 @@ type Client struct {
 	problems *fieldbus.Problems
 	items    []item   // the client handle is the index + 1
 	session  *session // nil if there is none to resume
+
+	checkSizes bool // before monitoring; it costs a request per node, so it is off until a response was too large
 }
 
 // New returns a client that is not yet connected. If it needs a certificate and dir has none, New generates one, so
@@ -95,6 +97,7 @@ func (c *Client) serve(ctx context.Context) error {
 		}
 	}
 	err = c.runSession(ctx, ch)
+	c.checkSizes = c.checkSizes || isTooLarge(err)
 	if ctx.Err() != nil || isRefusal(err) || c.session.subscription == nil {
 		if ctx.Err() == nil && c.session.subscription != nil {
 			c.problems.Event("data gap", "the subscription ended; changes until its renewal are missing")

@@ -37,6 +37,7 @@ func TestNodeOPCUA(t *testing.T) {
 	if !fieldbustest.Eventually(func() bool { return p.Do(t, "sessions") == "0" }) {
 		t.Error("the client left its session open")
 	}
+	t.Run("oversize", p.oversize)
 	t.Run("status", p.status)
 	t.Run("security", p.security)
 	t.Run("untrusted client", p.untrustedClient)
@@ -104,6 +105,17 @@ func (p *plant) types(t *testing.T) {
 		"d/Waveform: not stored: the array has more than 256", `no namespace "urn:typo"`)
 	if len(c.Problems()) != 5 {
 		t.Errorf("problems are %q, want no others", c.Problems())
+	}
+}
+
+// Spectrum exceeds a limit of the decoder, and Image the size of a response.
+func (p *plant) oversize(t *testing.T) {
+	for _, name := range []string{"Spectrum", "Image"} {
+		c, in := p.run(t, Config{SecurityMode: "None"}, name, "Double", "String", "Array")
+		in.Await(t, "d/Double", at(21.5, 0))
+		in.Await(t, "d/String", at(`"0012"`, 0))
+		in.Await(t, "d/Array.0", at(1.5, 0))
+		fieldbustest.AwaitProblems(t, c, "sensor d/"+name)
 	}
 }
 

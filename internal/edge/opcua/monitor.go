@@ -32,13 +32,9 @@ func (c *Client) monitorPending(ctx context.Context, ch *channel) error {
 		return err
 	}
 	for indexes := range slices.Chunk(pending, itemsPerRequest) {
-		var requests []*ua.MonitoredItemCreateRequest
-		for _, i := range indexes {
-			if req, err := c.itemRequest(i, namespaces); err != nil {
-				c.problems.Set(c.items[i].subject, err)
-			} else {
-				requests = append(requests, req)
-			}
+		requests, err := c.itemRequests(ctx, ch, indexes, namespaces)
+		if err != nil {
+			return err
 		}
 		if err := c.monitor(ctx, ch, requests); err != nil {
 			c.session.subscription.inDoubt = true // the items may exist, and creating them again would duplicate their values
@@ -82,6 +78,24 @@ func readNamespaces(ctx context.Context, ch *channel) ([]string, error) {
 	}
 	namespaces, _ := res.Results[0].Value.Value().([]string)
 	return namespaces, nil
+}
+
+// itemRequests omits and reports the items that cannot be monitored.
+func (c *Client) itemRequests(ctx context.Context, ch *channel, indexes []int, namespaces []string) (requests []*ua.MonitoredItemCreateRequest, _ error) {
+	for _, i := range indexes {
+		req, err := c.itemRequest(i, namespaces)
+		if err == nil && c.checkSizes {
+			if err = checkSize(ctx, ch, *req.ItemToMonitor); err != nil && err != errOversize && !isRefusal(err) {
+				return nil, err
+			}
+		}
+		if err != nil {
+			c.problems.Set(c.items[i].subject, err)
+			continue
+		}
+		requests = append(requests, req)
+	}
+	return requests, nil
 }
 
 func (c *Client) itemRequest(index int, namespaces []string) (*ua.MonitoredItemCreateRequest, error) {

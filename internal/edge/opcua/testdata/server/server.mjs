@@ -41,6 +41,8 @@ for (const [dataType, value] of Object.entries({
 set('Array', {dataType: 'Double', arrayType: VariantArrayType.Array, value: [1.5, NaN]});
 set('Matrix', {dataType: 'Byte', arrayType: VariantArrayType.Matrix, dimensions: [2, 2], value: [1, 2, 3, 4]});
 set('Waveform', {dataType: 'Double', arrayType: VariantArrayType.Array, value: new Float64Array(10_000)});
+set('Spectrum', {dataType: 'Byte', arrayType: VariantArrayType.Array, value: new Uint8Array(70_000)});
+set('Image', {dataType: 'ByteString', value: Buffer.alloc(3 << 20)});
 
 const commands = {
 	async set(name, value, second, status) {
