@@ -21,6 +21,6 @@ func (a *Anomaly) Description() (shares, detail string) {
 	return a.Shares, ""
 }
 
-// Past reports whether the anomaly was found in a backlog: in readings that arrived after newer ones. The last part of its id
-// then begins with a p.
-func (a *Anomaly) Past() bool { return a.Source() == "" && strings.Contains(a.ID, "-p") }
+// Past reports whether the anomaly was found in a backlog: in readings that arrived after newer ones, or by an edge agent
+// during an outage. The last part of its id then begins with a p.
+func (a *Anomaly) Past() bool { return strings.Contains(a.ID[len(a.Source()):], "-p") }

@@ -106,7 +106,7 @@ func (s *State) Backlog(at device.At, pos int, dev uint32, e *block.Entry, again
 		s.closePast(at, b, 0)
 	}
 	switch a := s.alerts.at(b.open[0]); {
-	case v.Alert == anomaly.Opened && !s.suppressed(dev, e.Received) && !s.alerts.covers(b.device, e.Time):
+	case v.Alert == anomaly.Opened && !e.Monitored && !s.suppressed(dev, e.Received) && !s.alerts.covers(b.device, e.Time):
 		b.open[0] = s.alerts.open(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-p%d", s.shard, at.Index, pos), Device: b.device, Opened: e.Time})
 		a = s.alerts.at(b.open[0])
 		a.quiet = e.Quiet

@@ -34,6 +34,11 @@ func Maintain(id string, until int64) []byte {
 // Normal says that an anomaly was none.
 func Normal(id string) []byte { return wire.AppendString(control(controlNormal), id) }
 
+// ChangesDevice reports whether the body of a request is that of Maintain or Normal.
+func ChangesDevice(body []byte) bool {
+	return len(body) > 0 && (body[0] == controlMaintain || body[0] == controlNormal)
+}
+
 // Target sets the false alarms that a device may raise in 30 days.
 func Target(perMonth float64) []byte { return wire.AppendFloat(control(controlTarget), perMonth) }
 

@@ -239,7 +239,7 @@ func (s *State) suppressed(dev uint32, received int64) bool {
 
 // raise opens the anomaly of a device, unless that is suppressed or part of a group.
 func (s *State) raise(at device.At, pos int, dev uint32, e *block.Entry, v *anomaly.DeviceVerdict) {
-	if s.suppressed(dev, e.Received) {
+	if e.Monitored || s.suppressed(dev, e.Received) {
 		s.withhold(dev)
 		return
 	}

@@ -35,6 +35,9 @@ type State struct {
 	// Muted says whether a device is out of service, and raises nothing.
 	Muted func(id string) bool
 
+	// Edge has its own part in a snapshot.
+	Edge *Edge
+
 	shard      telemetry.ShardID
 	devices    *device.Registry
 	attributes *attributes.State
@@ -68,6 +71,7 @@ type State struct {
 func New(shard telemetry.ShardID, detector *anomaly.Detector, devices *device.Registry, attributes *attributes.State) *State {
 	s := &State{shard: shard, devices: devices, attributes: attributes, usual: detector, detector: detector.Unrounded(), alerts: newAlerts()}
 	s.Muted = func(string) bool { return false }
+	s.Edge = &Edge{s: s, devices: map[uint32]*edgeDevice{}}
 	s.series.unrounded = new(device.Column[anomaly.State])
 	devices.PerDevice(&s.watches)
 	devices.PerDevice(&s.joints)

@@ -42,6 +42,8 @@ type scratch struct {
 	observed bool // the Observer follows this block
 	told     bool // it has heard of a reading of this message
 
+	clockBehind bool // see ApplyMessage
+
 	late []*Mark // of the message's readings that are older than the newest of their series
 }
 
@@ -180,7 +182,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	if dev == device.None {
 		id, hash, known := b.Devices[e.Device], s.scratch.ahead.hashes[e.Device], false
 		if dev, known = s.devices.FindHashed(id, hash); !known {
-			if e.Derived || s.Barred(id) {
+			if e.Derived && !e.Relayed || s.Barred(id) {
 				return s.repeated(e, p)
 			}
 			dev = s.devices.AddHashed(id, hash, e.Received)
@@ -201,6 +203,9 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		s.devices.Seen(dev, e.Received)
 	default:
 		s.anomalies.Heard(at, dev, s.devices.Devices.Peek(dev).LastSeen, e.Received, LaneOf(e) == telemetry.LaneLate)
+		if e.Relayed {
+			s.anomalies.HeardRelayed(dev, e.Time)
+		}
 		s.devices.Seen(dev, e.Received)
 	}
 	s.attributes.Observe(at, dev, e, b, s.changed)
@@ -298,7 +303,7 @@ func (s *State) qualityOf(at *device.At, e *block.Entry) (q telemetry.Quality) {
 	if e.ClockUnset {
 		q |= telemetry.QualityClockUnset
 	}
-	if e.Time > e.Received+FutureMax {
+	if e.Time > e.Received+FutureMax && !s.scratch.clockBehind {
 		q |= telemetry.QualityFuture
 	}
 	return q
@@ -311,6 +316,7 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 	future := base&telemetry.QualityFuture != 0
 	if !future {
 		s.findSeries(dev, e, b, p)
+		s.anomalies.Edge.Observe(&at, dev, e, s.scratch.series)
 	}
 	s.Counts.Nulls += uint64(e.Nulls)
 	s.anomalies.Begin()

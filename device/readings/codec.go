@@ -7,6 +7,7 @@ import (
 // codec is what the windows of a shard share: the shapes of their frames, which are only appended to, and scratch.
 type codec struct {
 	coarse bool // times of receipt are coarsened
+	short  bool // windows keep only windowMessagesMin messages
 
 	shapes [][]uint64        // hashes of the sensors' names
 	known  map[string]uint16 // their numbers

@@ -139,36 +139,39 @@ func (s *State) Latest() int64 { return s.devices.Newest }
 // PutBack implements device.Clocked. It takes back whatever is known of the devices that were last seen
 // after latest.
 func (s *State) PutBack(at device.At, now, latest int64) {
-	ahead := func(time int64, quality telemetry.Quality) bool {
-		return time > now+FutureMax || time > now && quality&telemetry.QualityReceiptTime != 0
-	}
-	var series []uint32
 	for dev := range s.devices.Devices.Len() {
-		if s.devices.Devices.Peek(dev).LastSeen <= latest {
-			continue
-		}
-		s.devices.Changed(at.Index, dev)
-		d := s.devices.Devices.At(dev)
-		d.LastSeen = now
-		if seen := s.windows.At(dev).putBack(&s.codec, now); seen > 0 {
-			d.LastSeen = seen
-		}
-		d.FirstSeen = min(d.FirstSeen, d.LastSeen)
-		s.attributes.PutBack(dev, now)
-		s.States.PutBackDevice(dev, now, ahead)
-		series = series[:0]
-		for n := range s.devices.EachSeries(dev) {
-			if r := s.devices.Series.Peek(n); ahead(r.Time, r.Quality) {
-				s.devices.Series.At(n).Time = now
-				series = append(series, n)
-			}
-		}
-		s.anomalies.PutBackDevice(dev, now, series)
-		if s.Observer != nil {
-			s.Observer.Reset(dev)
+		if s.devices.Devices.Peek(dev).LastSeen > latest {
+			s.PutBackDevice(at, dev, now)
 		}
 	}
 	s.devices.Newest = min(s.devices.Newest, latest)
+}
+
+// PutBackDevice takes the times of one device back to now.
+func (s *State) PutBackDevice(at device.At, dev uint32, now int64) {
+	ahead := func(time int64, quality telemetry.Quality) bool {
+		return time > now+FutureMax || time > now && quality&telemetry.QualityReceiptTime != 0
+	}
+	s.devices.Changed(at.Index, dev)
+	d := s.devices.Devices.At(dev)
+	d.LastSeen = now
+	if seen := s.windows.At(dev).putBack(&s.codec, now); seen > 0 {
+		d.LastSeen = seen
+	}
+	d.FirstSeen = min(d.FirstSeen, d.LastSeen)
+	s.attributes.PutBack(dev, now)
+	s.States.PutBackDevice(dev, now, ahead)
+	var series []uint32
+	for n := range s.devices.EachSeries(dev) {
+		if r := s.devices.Series.Peek(n); ahead(r.Time, r.Quality) {
+			s.devices.Series.At(n).Time = now
+			series = append(series, n)
+		}
+	}
+	s.anomalies.PutBackDevice(dev, now, series)
+	if s.Observer != nil {
+		s.Observer.Reset(dev)
+	}
 }
 
 // View implements device.Component.

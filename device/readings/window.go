@@ -129,7 +129,7 @@ func (w *window) push(c *codec, m *message, shared bool) {
 		return
 	}
 	s := &c.scan
-	for s.begin(&w.packed, c.shapes); w.messages > windowMessagesMin && s.next() && w.over(s.received, now); {
+	for s.begin(&w.packed, c.shapes); w.messages > windowMessagesMin && s.next() && (c.short || w.over(s.received, now)); {
 		w.release(s)
 	}
 	if w.index != nil && w.messages <= windowIndexFrom/2 {

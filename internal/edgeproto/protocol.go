@@ -64,4 +64,11 @@ type Alert struct {
 	Anomaly telemetry.Anomaly `json:"anomaly"`
 	// Past is set if the alert was delayed by an outage.
 	Past bool `json:"past,omitempty"`
+	// Cleared is set if the anomaly closed because its rule's condition ended, so that the rule's action is due.
+	Cleared bool `json:"cleared,omitempty"`
+
+	// Inventory is set if this is no alert, but the list of all that were Open at the time Anomaly.Opened. The cluster
+	// closes the site's other alerts.
+	Inventory bool     `json:"inventory,omitempty"`
+	Open      []string `json:"open,omitempty"`
 }

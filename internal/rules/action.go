@@ -95,7 +95,7 @@ func (q queued) action() *Action {
 
 // enqueue queues an action, if the rule has one.
 func (s *State) enqueue(at device.At, dev uint32, q queued, stale bool) {
-	if q.action() == nil {
+	if q.action() == nil || s.deps.Cleared != nil {
 		return
 	}
 	if stale {

@@ -129,7 +129,10 @@ func (s *State) evaluate(at device.At, dev uint32, r *installed, e *block.Entry)
 		d.tracks = slices.Insert(d.tracks, i, track{rule: r, quiet: e.Quiet})
 	}
 	switch t := &d.tracks[i]; {
-	case e.Quiet && !t.quiet, !found && s.deps.Anomalies.Muted(s.id(dev)):
+	case e.Monitored && t.quiet:
+		s.abandon(at, t, e.Time)
+		d.settled.valid = false
+	case e.Quiet && !t.quiet, !found && (e.Monitored || s.deps.Anomalies.Muted(s.id(dev))), s.delegated(dev, t):
 		d.settled.valid = false // the next message must make up for this one
 	case found && s.obsolete(dev, t):
 		s.abandon(at, t, e.Time)
@@ -190,6 +193,9 @@ func (x *effects) open(time int64, c Cause) bool {
 // close acts even on a late reading if the opening did, so that what was switched on is switched off.
 func (x *effects) close(time int64) {
 	s, t := x.s, x.track
+	if s.deps.Cleared != nil {
+		s.deps.Cleared(t.alert.ID)
+	}
 	if s.deps.Anomalies.CloseRuleAlert(x.at, t.alert, time); !t.quiet {
 		s.enqueue(x.at, x.dev, queued{t.rule, true}, t.stale && x.late)
 	}

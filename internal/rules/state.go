@@ -29,6 +29,8 @@ type Deps struct {
 	Shadows    *shadow.State
 	// Device returns a device for filters. The result is valid until the next call.
 	Device func(dev uint32) filter.Device
+	// Cleared is set in an edge agent, which runs no actions. It is called when the condition of an anomaly ends.
+	Cleared func(id string)
 }
 
 // State has the rules of a shard and their progress for each device.
@@ -92,7 +94,8 @@ func (s *State) selects(r *Rule, dev uint32) bool {
 
 // obsolete reports whether a track must end because its rule, or the attributes of its device, have changed.
 func (s *State) obsolete(dev uint32, t *track) bool {
-	return s.rules[t.rule.Name] != t.rule || !slices.Contains(t.rule.condition.Sensors, t.cause.Sensor) || !s.selects(t.rule.Rule, dev)
+	return s.rules[t.rule.Name] != t.rule || !slices.Contains(t.rule.condition.Sensors, t.cause.Sensor) ||
+		!s.selects(t.rule.Rule, dev) && !s.delegated(dev, t) // an alert can arrive before the attributes
 }
 
 // abandon ends a track without an action.

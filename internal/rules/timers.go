@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -19,14 +20,20 @@ const transitionsPerTick = 5000
 
 // expired reports whether the clock ends the phase of a track. since is when the leader began to listen.
 func (s *State) expired(dev uint32, t *track, now, since int64) bool {
-	if t.phase == firing || t.quiet {
-		return false
+	return now >= s.deadline(dev, t, since)
+}
+
+// deadline is the time at which a track expires, or math.MaxInt64.
+func (s *State) deadline(dev uint32, t *track, since int64) int64 {
+	if t.phase == firing || t.quiet || t.phase != clearing && s.deps.Anomalies.RuleAlertsFull() {
+		return math.MaxInt64
 	}
 	delay := t.rule.delay(&t.progress)
-	if now < t.received+delay.Microseconds() || now < since+min(delay, reconnectGrace).Microseconds() {
-		return false
+	due := max(t.received+delay.Microseconds(), since+min(delay, reconnectGrace).Microseconds())
+	if t.phase == clearing {
+		return due
 	}
-	return t.phase == clearing || now >= s.deps.Anomalies.MaintenanceUntil(dev) && !s.deps.Anomalies.RuleAlertsFull()
+	return max(due, s.deps.Anomalies.MaintenanceUntil(dev))
 }
 
 func (s *State) timerDue(dev uint32, now, since int64) bool {

@@ -49,6 +49,8 @@ type state struct {
 	timelines   *timelines
 	feed        *feed.State
 
+	siteRevision uint64 // see SiteRevisionQuery; not replicated
+
 	components []component
 	pending    pending
 	parking    *parking // of the snapshot that was restored; nil: it fitted into memory
@@ -100,6 +102,7 @@ func newState(cfg *Config) *state {
 		{states.Kind, "states", 1, s.readings.States},
 		{rangesKind, "range deletions", 1, ranges{s.readings.Tombstones, s}},
 		{feed.Kind, "feed", 1, s.feed},
+		{anomalies.EdgeKind, "edge alerts", 1, s.anomalies.Edge},
 	}
 	return s
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -27,6 +28,8 @@ type Device struct {
 	MaintenanceUntil int64
 	Life             *Life `json:",omitempty"` // nil with TellLatest, and from earlier versions
 	Imported         bool  `json:",omitempty"` // with TellAll: it has sent nothing but imported history
+	// Monitored is the period in which an edge agent has run the models; only with TellAll.
+	Monitored *anomalies.Period `json:",omitempty"`
 }
 
 // Latest is the latest reading of a sensor by event time.
@@ -171,7 +174,7 @@ func (d devices) describe(x *subject, q *DeviceQuery) Device {
 	d.addStates(&out, dev)
 	if tell == TellAll {
 		out.Open, out.MaintenanceUntil = x.open(), d.anomalies.MaintenanceUntil(dev)
-		out.Imported = d.anomalies.Imported(dev)
+		out.Imported, out.Monitored = d.anomalies.Imported(dev), d.anomalies.Edge.Period(dev)
 	}
 	return out
 }

@@ -45,6 +45,10 @@ type Census struct {
 func (s *state) queryFleet(lock sync.Locker, request []byte) (out []byte, err error) {
 	var tell func(id string)
 	switch request[0] {
+	case askSite:
+		return s.querySite(lock, request[1:])
+	case askSiteRevision:
+		return s.querySiteRevision(lock), nil
 	case askCensus:
 		return json.Marshal(s.census(lock))
 	case askTargets:

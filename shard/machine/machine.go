@@ -172,6 +172,7 @@ func (m *Machine) request(data []byte, e *device.Entry) any {
 	}
 	at := m.at()
 	at.Now = e.Now
+	m.noteRequest(e)
 	if e.Kind == Handover {
 		body, err := m.applyHandover(at, e.Body)
 		if m.holdsNoRows(); err != nil {

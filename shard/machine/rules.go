@@ -17,6 +17,7 @@ func (s *state) newRules(commands *commands.State) {
 		},
 	})
 	s.readings.Observer = s.rules
+	s.anomalies.Edge.Rules, s.anomalies.Edge.Barred = s.rules, s.credentials.Deleted
 }
 
 // Rules returns the rules on readings that the shard has.

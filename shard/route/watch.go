@@ -41,7 +41,7 @@ func (r *Router) Acknowledge(ctx context.Context, alert, user string) error {
 // callAnomaly sends a request to the shard that lists an anomaly.
 func (r *Router) callAnomaly(ctx context.Context, alert string, request []byte) error {
 	err := fmt.Errorf("anomaly %q: %w", alert, device.ErrNotFound)
-	finding := telemetry.SourceOf(alert) != ""
+	finding := telemetry.SourceOf(alert) != "" || strings.HasPrefix(alert, anomalies.EdgePrefix)
 	if !finding {
 		home, _, ok := strings.Cut(alert, "-")
 		id, bad := strconv.ParseUint(home, 10, 32)

@@ -69,7 +69,7 @@ func (w *worker) formRows(ctx context.Context, d *device, t *track) (err error) 
 		return err
 	}
 	t.stream, t.passed = c.stream, max(t.passed, c.times[len(c.times)-1])
-	d.rows = slices.DeleteFunc(d.rows, func(r scoring.Row) bool { return c.scored[r.Time] })
+	d.rows = slices.DeleteFunc(d.rows, func(r scoring.Row) bool { return c.scored[r.Time] || d.Monitored.Contains(r.Time) && !r.Imported })
 	w.status.lacks(d.ID, c.stream.Lacks())
 	return nil
 }

@@ -1,0 +1,243 @@
+package anomalies
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// Parts of the ID of an agent's alert. That of a model's alert is the ID of a finding instead, and may also have the suffix.
+const (
+	EdgePrefix     = "edge-"
+	EdgeRulePrefix = EdgePrefix + "r"
+	PastSuffix     = "-p"
+)
+
+const (
+	edgeSeenMax = 64  // alerts of a device that are recognized even after they have left the list
+	edgeOpenMax = 256 // open alerts of a device
+	// cloneSkewMax is the time within which two agents' detectors report the same fault.
+	cloneSkewMax = 10 * 1_000_000
+)
+
+// AgentID returns the part of an alert's ID that the agent and the cluster have in common.
+func AgentID(id string) string { return strings.TrimSuffix(id, PastSuffix) }
+
+// edgeRecord is an alert that an agent has open. Its anomaly may have been closed by an operator.
+type edgeRecord struct {
+	telemetry.Anomaly
+	site     string
+	alias    string // the AgentID under which a clone reports it
+	received int64
+	deferred bool // it is listed when the device's maintenance ends
+	adopted  bool // the cluster's rule or model can continue it
+}
+
+// report applies the latest state of an agent's alert.
+func (g *Edge) report(at device.At, site string, a *telemetry.Anomaly, cleared bool) error {
+	id := AgentID(a.ID)
+	dev, known := g.s.devices.Find(a.Device)
+	if d := g.devices[dev]; known && d != nil {
+		if i := slices.IndexFunc(d.open, func(r edgeRecord) bool { return AgentID(r.ID) == id || r.alias == id }); i >= 0 {
+			g.update(at, dev, i, a, cleared)
+			return nil
+		}
+		if slices.Contains(d.seen, xxhash.Sum64String(id)) {
+			return nil
+		}
+	}
+	if a.Normal || g.deleted(a, known) {
+		return nil
+	}
+	if g.full(g.devices[dev], a) {
+		return fmt.Errorf("%w: device %s or its shard has too many open alerts", device.ErrInvalid, a.Device)
+	}
+	obsolete := known && g.obsolete(dev, a)
+	if !known { // alerts overtake readings
+		dev = g.s.devices.Add(a.Device, at.Now)
+		g.s.devices.Seen(dev, at.Now)
+		g.s.devices.Changed(at.Index, dev)
+	}
+	d := g.device(dev, min(a.Opened, at.Now))
+	d.seen = append(d.seen[max(0, len(d.seen)+1-edgeSeenMax):], xxhash.Sum64String(id))
+	if !obsolete {
+		g.update(at, dev, g.open(at, dev, site, a), a, cleared)
+	}
+	return nil
+}
+
+// deleted reports whether an alert would bring back a deleted device or its data.
+func (g *Edge) deleted(a *telemetry.Anomaly, known bool) bool {
+	deletion := g.s.devices.Deleted.Of(a.Device)
+	if deletion != nil && a.Opened <= deletion.Measured {
+		return true
+	}
+	return !known && (g.Barred(a.Device) || isMissing(a) && (deletion != nil || !a.Past()))
+}
+
+func (g *Edge) full(d *edgeDevice, a *telemetry.Anomaly) bool {
+	if d != nil && len(d.open) >= edgeOpenMax {
+		return true
+	}
+	if a.Source() != "" {
+		return g.s.findings.opened >= FindingsOpenMax || len(g.s.findings.list) >= RuleAlertsMax
+	}
+	return g.s.RuleAlertsFull()
+}
+
+// obsolete reports whether an incident is listed already, or whether a missing device has only left its agent.
+func (g *Edge) obsolete(dev uint32, a *telemetry.Anomaly) bool {
+	if d := g.devices[dev]; isMissing(a) && d != nil && !d.monitored && d.direct != 0 && g.s.devices.Devices.Peek(dev).LastSeen > a.Opened-int64(a.Value)*1_000_000 {
+		return true
+	}
+	for x := range g.s.all {
+		if x.Device != a.Device || x.quiet {
+			continue
+		}
+		covers := x.Opened <= a.Opened && (x.Closed == 0 || a.Opened < x.Closed)
+		if AgentID(x.ID) == AgentID(a.ID) || covers && sameKind(&x.Anomaly, a) && !isMissing(a) && g.native(dev, x) {
+			return true
+		}
+	}
+	return false
+}
+
+// native reports whether the cluster has raised an anomaly, or has taken it over.
+func (g *Edge) native(dev uint32, a *alert) bool {
+	d := g.devices[dev]
+	if d == nil {
+		return true
+	}
+	if a.Closed == 0 {
+		return !g.Owns(dev, a.ID)
+	}
+	return !slices.Contains(d.seen, xxhash.Sum64String(AgentID(a.ID)))
+}
+
+// Owns reports whether an agent is responsible for closing an anomaly.
+func (g *Edge) Owns(dev uint32, id string) bool {
+	d := g.devices[dev]
+	return d != nil && slices.ContainsFunc(d.open, func(r edgeRecord) bool { return r.ID == id })
+}
+
+// ofDetectors reports whether the cause of an anomaly can change while it is open.
+func ofDetectors(a *telemetry.Anomaly) bool {
+	return a.Source() == "" && RuleOf(a) == "" && !isMissing(a)
+}
+
+func sameKind(a, b *telemetry.Anomaly) bool {
+	if ofDetectors(a) && ofDetectors(b) {
+		return a.Sensor == b.Sensor
+	}
+	return a.Cause == b.Cause
+}
+
+// open returns the index of the record for a new alert.
+func (g *Edge) open(at device.At, dev uint32, site string, a *telemetry.Anomaly) int {
+	d := g.devices[dev]
+	if !isMissing(a) {
+		g.monitor(dev, min(a.Opened, at.Now))
+	}
+	for i := range d.open {
+		if r := &d.open[i]; sameKind(&r.Anomaly, a) && (!ofDetectors(a) || max(a.Opened-r.Opened, r.Opened-a.Opened) < cloneSkewMax) {
+			r.site, r.alias = site, AgentID(a.ID)
+			return i
+		}
+	}
+	r := edgeRecord{Anomaly: *a, site: site, received: at.Now, deferred: true}
+	if r.Closed = 0; !g.s.suppressed(dev, at.Now) {
+		g.list(at, dev, &r)
+	}
+	d.open = append(d.open, r)
+	return len(d.open) - 1
+}
+
+func (g *Edge) listOf(a *telemetry.Anomaly) *findings {
+	if a.Source() != "" {
+		return &g.s.findings
+	}
+	return &g.s.ruled.findings
+}
+
+func (g *Edge) list(at device.At, dev uint32, r *edgeRecord) {
+	a := &alert{Anomaly: r.Anomaly}
+	if a.Source() != "" {
+		g.s.findings.trim(FindingsMax - 1)
+	}
+	g.listOf(&r.Anomaly).add(a)
+	g.s.changed(at, a, anomaly.Opened)
+	r.deferred, r.adopted = false, a.Source() != "" || IsRuleAlert(&r.Anomaly) && g.Rules.Adopt(at, dev, &r.Anomaly)
+}
+
+// listed returns the anomaly of a record while it is open, otherwise nil.
+func (g *Edge) listed(r *edgeRecord) *alert {
+	open := g.listOf(&r.Anomaly).open[r.Device]
+	if i, ok := open.search(&r.Anomaly); ok {
+		return open[i]
+	}
+	return nil
+}
+
+// update never lowers the severity, so a repeat of an earlier state changes nothing.
+func (g *Edge) update(at device.At, dev uint32, i int, a *telemetry.Anomaly, cleared bool) {
+	d := g.devices[dev]
+	r := &d.open[i]
+	if a.Severity > r.Severity || a.Severity == r.Severity && a.Shares != r.Shares && AgentID(a.ID) != r.alias {
+		redescribe(&r.Anomaly, a)
+		if x := g.listed(r); x != nil {
+			if redescribe(&x.Anomaly, a); a.Closed == 0 {
+				g.s.changed(at, x, anomaly.Updated)
+			}
+		}
+	}
+	if a.Closed != 0 && !(a.Normal && IsRuleAlert(a)) { // such a rule fires until its condition clears
+		g.close(at, dev, r, a.Closed, cleared)
+		d.open = slices.Delete(d.open, i, i+1)
+	}
+}
+
+func redescribe(a, from *telemetry.Anomaly) {
+	a.Severity, a.Sensor, a.Cause, a.Shares = from.Severity, from.Sensor, from.Cause, from.Shares
+	a.Value, a.Expected, a.Low, a.High = from.Value, from.Expected, from.Low, from.High
+}
+
+func (g *Edge) close(at device.At, dev uint32, r *edgeRecord, time int64, cleared bool) {
+	r.Closed = max(time, 1)
+	if a := g.listed(r); a != nil {
+		g.listOf(&r.Anomaly).close(a, r.Closed)
+		g.s.changed(at, a, anomaly.Closed)
+	}
+	if r.adopted {
+		g.Rules.Release(at, dev, &r.Anomaly, cleared)
+	}
+}
+
+func (g *Edge) closeIf(at device.At, dev uint32, time int64, selects func(*edgeRecord) bool) {
+	d := g.devices[dev]
+	for i := len(d.open) - 1; i >= 0; i-- {
+		if selects(&d.open[i]) {
+			g.close(at, dev, &d.open[i], time, false)
+			d.open = slices.Delete(d.open, i, i+1)
+		}
+	}
+}
+
+// Normal returns the AgentIDs of the listed alerts that agents have raised and operators have marked as normal, by device.
+func (g *Edge) Normal() map[string][]string {
+	normal := map[string][]string{}
+	for a := range g.s.all {
+		if !a.Normal {
+			continue
+		}
+		if dev, ok := g.s.devices.Find(a.Device); ok && !g.native(dev, a) {
+			normal[a.Device] = append(normal[a.Device], AgentID(a.ID))
+		}
+	}
+	return normal
+}
