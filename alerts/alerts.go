@@ -3,7 +3,6 @@ package alerts
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -172,16 +171,14 @@ func kindOf(e *anomalies.Event) api.EventKind {
 }
 
 // deliver gives an event to the webhook and to subscribers.
-func (a *Alerts) deliver(e *anomalies.Event) error {
-	shown := api.AnomalyOf(&e.Anomaly)
-	var sent, published error
+func (a *Alerts) deliver(e *anomalies.Event) (err error) {
 	if a.webhook != nil {
-		sent = a.send(*e, &shown)
+		err = a.send(*e, new(api.AnomalyOf(&e.Anomaly)))
 	}
 	if !e.Repeat && a.deps.Subscribers.Wanted() {
-		published = a.publish(kindOf(e), &shown)
+		a.deps.Subscribers.Publish(anomalies.Message(&e.Anomaly, e.Transition))
 	}
-	return errors.Join(sent, published)
+	return err
 }
 
 func (a *Alerts) send(e anomalies.Event, shown *api.Anomaly) error {
@@ -203,23 +200,6 @@ func (a *Alerts) moved(id telemetry.ShardID) bool {
 	}
 	a.deliveries.forget(id)
 	return true
-}
-
-// topic begins the topics of anomalies; the device id follows.
-const topic = "anomalies/"
-
-// message is the payload of a message on such a topic.
-type message struct {
-	Event   api.EventKind `json:"event"`
-	Anomaly *api.Anomaly  `json:"anomaly"`
-}
-
-func (a *Alerts) publish(kind api.EventKind, shown *api.Anomaly) error {
-	payload, err := json.Marshal(message{kind, shown})
-	if err == nil {
-		a.deps.Subscribers.Publish(topic+shown.DeviceID, payload)
-	}
-	return err
 }
 
 // Troubles are alarms about events that the receiver does not take.

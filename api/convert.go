@@ -1,8 +1,6 @@
 package api
 
 import (
-	"math"
-
 	"github.com/sluice-iot/sluice/anomaly"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
@@ -31,21 +29,16 @@ func pointOf(r *Reading) store.Point {
 
 // AnomalyOf is the wire form of an anomaly.
 func AnomalyOf(a *telemetry.Anomaly) Anomaly {
-	shares, detail := a.Description()
+	shares, detail, threshold := anomalies.Explain(a)
 	w := Anomaly{
 		ID: a.ID, DeviceID: a.Device, Sensor: a.Sensor, Opened: Time(a.Opened),
 		Severity: Float(a.Severity), Cause: a.Cause,
 		Value: Float(a.Value), Expected: Float(a.Expected), Low: Float(a.Low), High: Float(a.High),
-		Grade: anomaly.Grade(a.Severity), Shares: anomalies.DescribeShares(a.Device, shares), Normal: a.Normal, Source: a.Source(),
-		Detail: detail, Past: a.Past(),
+		Grade: anomaly.Grade(a.Severity), Shares: shares, Normal: a.Normal, Source: a.Source(),
+		Detail: detail, Past: a.Past(), Rule: anomalies.RuleOf(a),
 	}
-	if w.Rule = anomalies.RuleOf(a); anomalies.IsRuleAlert(a) {
-		if w.Detail, w.Shares = a.Shares, ""; !math.IsNaN(a.Expected) {
-			w.Threshold = new(w.Expected)
-		}
-	}
-	if w.Source != "" { // of all findings, only those of trained detectors have it
-		w.Detail, w.Shares = a.Shares, ""
+	if threshold {
+		w.Threshold = new(w.Expected)
 	}
 	if a.AckedBy != "" {
 		w.Acknowledged = &v1.Acknowledgement{By: a.AckedBy, Time: Time(a.Acked)}

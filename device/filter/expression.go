@@ -219,6 +219,9 @@ func (n *like) matches(d Device) bool {
 	return ok && n.fits(s)
 }
 
+// Like reports whether a text matches a pattern, in which * stands for any text.
+func Like(pattern, text string) bool { return (&like{pieces: strings.Split(pattern, "*")}).fits(text) }
+
 func (n *like) fits(s string) bool {
 	first, last := n.pieces[0], n.pieces[len(n.pieces)-1]
 	if len(n.pieces) == 1 {

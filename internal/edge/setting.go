@@ -51,3 +51,6 @@ func (s *Size) UnmarshalText(text []byte) error {
 	*s = Size(n * factor)
 	return nil
 }
+
+// MarshalText implements encoding.TextMarshaler.
+func (s Size) MarshalText() ([]byte, error) { return strconv.AppendInt(nil, int64(s), 10), nil }

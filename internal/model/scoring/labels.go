@@ -33,3 +33,12 @@ func (m *Model) Label(output int, value float64) (string, bool) {
 	}
 	return "", false
 }
+
+// Reading converts a finite value of an output of the named model.
+func (m *Model) Reading(name string, output int, value float64) telemetry.Reading {
+	key := telemetry.Key{Sensor: Series(name, m.Outputs[output])}
+	if key.Text, key.IsText = m.Label(output, value); key.IsText {
+		return telemetry.Reading{Sensor: key.String(), Value: telemetry.Value{Kind: telemetry.KindInt64, Mantissa: 1}}
+	}
+	return telemetry.Reading{Sensor: key.Sensor, Value: telemetry.FloatValue(value)}
+}

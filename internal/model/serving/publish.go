@@ -9,7 +9,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/clock"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -74,11 +73,10 @@ func (w *worker) message(d *device, i int, now int64) (pub *telemetry.Publish, c
 			w.status.note(fmt.Errorf("output %s is %v for %s at %v", d.model.Outputs[k], x, d.ID, v1.Time(row.Time)))
 			continue
 		}
-		key := telemetry.Key{Sensor: scoring.Series(w.name, d.model.Outputs[k])}
-		if key.Text, key.IsText = d.model.Label(k, x); key.IsText {
-			m.Marked = append(m.Marked, telemetry.Reading{Sensor: key.String(), Value: telemetry.Value{Kind: telemetry.KindInt64, Mantissa: 1}})
+		if r := d.model.Reading(w.name, k, x); telemetry.IsMarked(r.Sensor) {
+			m.Marked = append(m.Marked, r)
 		} else {
-			m.Readings = append(m.Readings, telemetry.Reading{Sensor: key.Sensor, Value: telemetry.FloatValue(x)})
+			m.Readings = append(m.Readings, r)
 		}
 		finite++
 	}
