@@ -3,7 +3,6 @@ package anomalies
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -12,22 +11,12 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Parts of the ID of an agent's alert. That of a model's alert is the ID of a finding instead, and may also have the suffix.
-const (
-	EdgePrefix     = "edge-"
-	EdgeRulePrefix = EdgePrefix + "r"
-	PastSuffix     = "-p"
-)
-
 const (
 	edgeSeenMax = 64  // alerts of a device that are recognized even after they have left the list
 	edgeOpenMax = 256 // open alerts of a device
 	// cloneSkewMax is the time within which two agents' detectors report the same fault.
 	cloneSkewMax = 10 * 1_000_000
 )
-
-// AgentID returns the part of an alert's ID that the agent and the cluster have in common.
-func AgentID(id string) string { return strings.TrimSuffix(id, PastSuffix) }
 
 // edgeRecord is an alert that an agent has open. Its anomaly may have been closed by an operator.
 type edgeRecord struct {

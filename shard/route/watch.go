@@ -19,11 +19,18 @@ import (
 // microseconds of receipt; one that has passed ends a maintenance. ErrNotFound
 // when the device is not known.
 func (r *Router) Maintain(ctx context.Context, device string, until int64) error {
-	id, err := r.shardOf(device)
-	if err != nil {
-		return err
-	}
-	_, err = r.Call(ctx, id, anomalies.Maintain(device, until))
+	return r.CallDevice(ctx, device, anomalies.Maintain(device, until))
+}
+
+// CallDevice is Call for the shard of a device, which a resize does not change meanwhile.
+func (r *Router) CallDevice(ctx context.Context, device string, request []byte) error {
+	_, err := r.fence.change(ctx, func(ctx context.Context) ([]byte, error) {
+		id, err := r.shardOf(device)
+		if err != nil {
+			return nil, err
+		}
+		return r.Call(ctx, id, request)
+	})
 	return err
 }
 

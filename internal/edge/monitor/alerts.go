@@ -1,8 +1,6 @@
 package monitor
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -36,21 +34,6 @@ type event struct {
 	Local anomaly.Transition // None is not published locally
 }
 
-// alertID depends only on the opening, so that a clone or an agent without its state neither repeats nor reuses an ID.
-func alertID(a *telemetry.Anomaly) string {
-	if a.Source() != "" {
-		return a.ID
-	}
-	prefix, suffix := anomalies.EdgePrefix, ""
-	if anomalies.IsRuleAlert(a) {
-		prefix = anomalies.EdgeRulePrefix
-	} else if a.Past() {
-		suffix = anomalies.PastSuffix
-	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s %s", a.Device, a.Opened, a.Cause, a.Sensor))
-	return fmt.Sprintf("%s%x%s", prefix, sum[:12], suffix)
-}
-
 // collect moves the components' events to the outbox. m is the message that caused them, if any.
 func (h *host) collect(m *edgeproto.Message) {
 	events := h.anomalies.TakeEvents()
@@ -79,7 +62,7 @@ func (h *host) enqueue(e *anomalies.Event, m *edgeproto.Message) {
 		if e.Transition != anomaly.Opened {
 			return
 		}
-		r = &record{Internal: a.ID, ID: alertID(&a), Device: a.Device, Epoch: epoch, Missing: missing}
+		r = &record{Internal: a.ID, ID: anomalies.EdgeID(&a), Device: a.Device, Epoch: epoch, Missing: missing}
 		h.Open[e.ID] = r
 		h.count(r, 1)
 	}

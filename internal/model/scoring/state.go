@@ -80,23 +80,21 @@ func (f *Features) UsesFirst() bool {
 	return slices.ContainsFunc(f.needs, func(n need) bool { return n.first > 0 })
 }
 
-// First returns those readings by sensor, or nil until there are enough.
+// First returns those readings by sensor.
 func (s *Stream) First() map[string][]float64 {
 	first := map[string][]float64{}
-	for i, need := range s.features.needs {
-		if len(s.sensors[i].first) < need.first {
-			return nil
-		} else if need.first > 0 {
+	for i := range s.sensors {
+		if len(s.sensors[i].first) > 0 {
 			first[s.features.Sensors[i]] = s.sensors[i].first
 		}
 	}
 	return first
 }
 
-// SetFirst replaces the earliest readings with the result of First of a stream that began earlier.
+// SetFirst takes the result of First of another stream, for the sensors of which that has more readings.
 func (s *Stream) SetFirst(first map[string][]float64) {
 	for sensor, values := range first {
-		if i, ok := s.features.index[sensor]; ok {
+		if i, ok := s.features.index[sensor]; ok && len(values) > len(s.sensors[i].first) {
 			s.sensors[i].first = slices.Clip(values)
 		}
 	}
