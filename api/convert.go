@@ -1,6 +1,8 @@
 package api
 
 import (
+	"math"
+
 	"github.com/sluice-iot/sluice/anomaly"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
