@@ -55,6 +55,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/notify"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/sites"
+	"github.com/sluice-iot/sluice/internal/sites/analytics"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/internal/tickets"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
@@ -126,6 +127,7 @@ type node struct {
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
 	sites        *sites.Service
+	siteMonitor  *analytics.Service
 	commands     *commands.Service  // to devices
 	policies     *policy.Authorizer // by the policies
 	aws          *awsiot.Service    // of devices built for AWS IoT Core
@@ -539,6 +541,8 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.shareTickets(ctx) })
 	following.Go(func() { n.login.Run(ctx) })
 	following.Go(func() { n.sites.Run(ctx) })
+	n.openSiteMonitor()
+	following.Go(func() { n.siteMonitor.Run(ctx) })
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
 		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: n.cfg.WAL.batchDelay(),

@@ -20,7 +20,7 @@ func (n *node) openSites() {
 		Node: string(n.identity.Node()), Documents: n.settings, Shards: n.router, Provision: n.provision,
 		Nodes: n.nodes, Peers: n.reachablePeers, IsLeader: n.meta.IsLeader, ShardCount: n.meta.Shards,
 		Level: func() uint32 { return n.meta.State().Feature }, Endpoint: n.siteEndpoint,
-		InForce: n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice,
+		InForce: n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice, Alert: n.siteAlert,
 		Ingest: func(p *telemetry.Publish, forSubscribers func() []*session.Message, done func(telemetry.Result)) {
 			n.intake.Publish(p, n.pubsub.AnnounceFunc(forSubscribers, done))
 		},

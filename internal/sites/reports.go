@@ -3,11 +3,13 @@ package sites
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
 )
@@ -92,11 +94,15 @@ func (s *Service) serveAlert(ctx context.Context, c *Conn, r *broker.Request) er
 	if err := json.Unmarshal(r.Payload, &a); err != nil {
 		return &broker.Refusal{Code: codeMalformed, Reason: "invalid alert: " + err.Error()}
 	}
-	if !c.Writes(a.Anomaly.Device) {
+	if !a.Inventory && !c.Writes(a.Anomaly.Device) {
 		return &broker.Refusal{Code: codeNotAuthorized, Reason: c.foreign(a.Anomaly.Device)}
 	}
 	if s.deps.Alert == nil {
 		return &broker.Refusal{Code: codeRefused, Reason: "this node does not accept alerts"}
 	}
-	return s.deps.Alert(ctx, c.site, &a)
+	err := s.deps.Alert(ctx, c.site, &a)
+	if errors.Is(err, device.ErrInvalid) {
+		return &broker.Refusal{Code: codeRefused, Reason: err.Error()}
+	}
+	return err
 }

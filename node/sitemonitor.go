@@ -1,0 +1,37 @@
+package node
+
+import (
+	"context"
+
+	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/model/serving"
+	"github.com/sluice-iot/sluice/internal/sites/analytics"
+)
+
+func (n *node) openSiteMonitor() {
+	n.siteMonitor = analytics.New(n.logger, analytics.Deps{
+		Shards: n.router, Models: &serving.Exporter{Deps: n.modelDeps()},
+		Documents: func(kind string) (map[string]string, uint64) {
+			docs := n.meta.State().Settings[kind]
+			return docs.Texts, docs.Version
+		},
+		Sync: func(ctx context.Context) error {
+			defer n.settings.Follow()
+			return n.meta.Sync(ctx)
+		},
+		Owns: func(id, device string) bool {
+			site, ok := n.sites.Lookup(id)
+			return ok && (device == id || site.Devices.Contains(device))
+		},
+		Sweeps: func() bool { return n.meta.IsLeader() && n.meta.State().Feature >= feature.Edge },
+	})
+}
+
+func (n *node) siteAnalytics(ctx context.Context, site string, d edgeproto.Devices) (edgeproto.Analytics, error) {
+	return n.siteMonitor.Analytics(ctx, site, d)
+}
+
+func (n *node) siteAlert(ctx context.Context, site string, a *edgeproto.Alert) error {
+	return n.siteMonitor.Alert(ctx, site, a)
+}
