@@ -110,9 +110,9 @@ func (e *Enrollment) request(ctx context.Context, address string, a application)
 	return r, err
 }
 
+// pinningTLS offers no ALPN, so that the shared port presents the same certificate as to the uplink.
 func (e *Enrollment) pinningTLS(host string) *tls.Config {
 	config := e.TLS(host, time.Now(), false)
-	config.NextProtos = []string{"http/1.1"}
 	if e.Fingerprint == "" {
 		return config
 	}

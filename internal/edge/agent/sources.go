@@ -1,0 +1,87 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/sluice-iot/sluice/internal/edge/config"
+	"github.com/sluice-iot/sluice/internal/edge/modbus"
+	"github.com/sluice-iot/sluice/internal/edge/opcua"
+)
+
+// client reads from a Modbus or OPC UA server.
+type client interface {
+	Run(context.Context)
+	Problems() []string
+}
+
+type source struct {
+	name   string
+	config any
+	open   func() (client, error)
+
+	client client
+	stop   func()
+}
+
+func (a *agent) sourceSpecs(cfg *config.Config) (specs []source) {
+	for i, c := range cfg.Modbus {
+		open := func() (client, error) { return modbus.New(a.logger, c, a.options.Dir, a.queue) }
+		specs = append(specs, source{name: fmt.Sprintf("modbus[%d]", i), config: c, open: open})
+	}
+	for i, c := range cfg.OPCUA {
+		open := func() (client, error) { return opcua.New(a.logger, c, a.options.Dir, a.queue) }
+		specs = append(specs, source{name: fmt.Sprintf("opcua[%d]", i), config: c, open: open})
+	}
+	return specs
+}
+
+// sources are the running clients. Only problems may be called concurrently.
+type sources struct {
+	mu      sync.Mutex
+	running []source
+}
+
+// configure restarts only the clients whose configuration has changed. After an error, nothing has changed.
+func (s *sources) configure(ctx context.Context, next []source) (err error) {
+	obsolete := slices.Clone(s.running)
+	for i, spec := range next {
+		if k := slices.IndexFunc(obsolete, func(old source) bool { return reflect.DeepEqual(old.config, spec.config) }); k >= 0 {
+			next[i] = obsolete[k]
+			obsolete = slices.Delete(obsolete, k, k+1)
+		} else if next[i].client, err = spec.open(); err != nil {
+			return fmt.Errorf("%s: %w", spec.name, err)
+		}
+	}
+	for _, old := range obsolete { // first, because a serial line has one owner
+		old.stop()
+	}
+	for i := range next {
+		if next[i].stop == nil {
+			next[i].stop = start(ctx, next[i].client.Run)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running = next
+	return nil
+}
+
+func (s *sources) stop() {
+	for _, running := range s.running {
+		running.stop()
+	}
+}
+
+func (s *sources) problems() (problems []string) {
+	s.mu.Lock()
+	running := s.running
+	s.mu.Unlock()
+	for _, r := range running {
+		problems = append(problems, r.client.Problems()...)
+	}
+	return problems
+}
