@@ -6,6 +6,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edgeproto"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/model/serving"
+	"github.com/sluice-iot/sluice/internal/sites"
 	"github.com/sluice-iot/sluice/internal/sites/analytics"
 )
 
@@ -16,13 +17,11 @@ func (n *node) openSiteMonitor() {
 			docs := n.meta.State().Settings[kind]
 			return docs.Texts, docs.Version
 		},
-		Sync: func(ctx context.Context) error {
-			defer n.settings.Follow()
-			return n.meta.Sync(ctx)
-		},
+		Sync: n.meta.Sync,
 		Owns: func(id, device string) bool {
+			lagging := n.settings.InForce()[sites.Kind] != n.meta.State().Settings[sites.Kind].Version
 			site, ok := n.sites.Lookup(id)
-			return ok && (device == id || site.Devices.Contains(device))
+			return lagging || ok && (device == id || site.Devices.Contains(device))
 		},
 		Sweeps: func() bool { return n.meta.IsLeader() && n.meta.State().Feature >= feature.Edge },
 	})

@@ -51,7 +51,9 @@ func (s *shard) apply(data []byte) {
 	err, _ := answers[0].(error)
 	check(s.t, err)
 	for _, e := range events {
-		s.events = append(s.events, describe(e.Anomaly))
+		if e.For&anomalies.Receivers != 0 {
+			s.events = append(s.events, describe(e.Anomaly))
+		}
 	}
 }
 
@@ -63,6 +65,10 @@ func (s *shard) receive(now int64, messages []edgeproto.Message) {
 	}
 	s.blocks++
 	s.apply(blocktest.Encode(s.t, block.Header{Origin: "n", Epoch: 1, Seq: s.blocks}, plain...))
+	s.tick(now)
+}
+
+func (s *shard) tick(now int64) {
 	if s.Due(now, start) {
 		s.apply(machine.TimeEntry(now, start))
 	}
@@ -104,11 +110,16 @@ func TestSameResultsAsTheCluster(t *testing.T) {
 	a.AlarmsPerDeviceMonth, a.Ranges = 5, map[string][2]float64{"c": {-50, 50}}
 	r, direct, behind, random := newRig(t, DefaultConfig(), a), newShard(t, a), newShard(t, a), rand.New(rand.NewPCG(3, 6))
 	var local []string
+	ticks := 0
 	for i := range 3000 {
 		input := plant(random, i, r.now)
 		direct.receive(r.now, input)
 		if r.process(input...); len(r.messages) != len(input) {
 			t.Fatalf("step %d: %d of %d messages were passed on", i, len(r.messages), len(input))
+		}
+		for range 5*minute/tickInterval - 1 {
+			ticks += r.wait(tickInterval)
+			direct.tick(r.now)
 		}
 		for k, x := range slices.Repeat(r.alerts, 2) {
 			if behind.apply(device.Stamp(anomalies.ReportEdge("site", &x.Anomaly, x.Cleared), r.now)); k < len(r.alerts) {
@@ -116,7 +127,7 @@ func TestSameResultsAsTheCluster(t *testing.T) {
 			}
 		}
 		behind.receive(r.now, r.messages)
-		if r.now, r.messages, r.alerts = r.now+5*minute, nil, nil; i%50 == 0 {
+		if r.now, r.messages, r.alerts = r.now+tickInterval, nil, nil; i%50 == 0 {
 			r.restart()
 		}
 	}
@@ -127,8 +138,8 @@ func TestSameResultsAsTheCluster(t *testing.T) {
 	}
 	same(t, "agent", local, direct.events)
 	same(t, "shard behind the agent", slices.Compact(behind.events), slices.Compact(direct.events))
-	if n := len(r.host.anomalies.All()); n > 2*closedKept {
-		t.Errorf("the agent keeps %d anomalies", n)
+	if n := len(r.host.anomalies.All()); n > 2*closedKept || ticks > 20 {
+		t.Errorf("the agent keeps %d anomalies, and needed %d ticks", n, ticks)
 	}
 }
 

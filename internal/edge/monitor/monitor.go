@@ -49,6 +49,9 @@ func (m *Monitor) Configure(cfg Config, a edgeproto.Analytics) error {
 // Process implements edge.Processor.
 func (m *Monitor) Process(now int64, epoch uint32, messages []edgeproto.Message, out edge.Output) {
 	h := m.host
+	if now-2*tickInterval > max(m.due, h.Now) { // no tick came: the queue was full, so devices could not publish
+		h.Since = now
+	}
 	h.setClock(now, epoch)
 	h.takeInventory()
 	h.flush(out)

@@ -71,6 +71,18 @@ func TestClockJumps(t *testing.T) {
 	}
 }
 
+func TestBackPressureIsNoMissingData(t *testing.T) {
+	r := newRig(t, DefaultConfig(), analytics(t))
+	for range 40 {
+		r.send("d", 0)
+		r.send("e", 0)
+	}
+	r.now += 60 * minute
+	r.send("d", 0)
+	r.send("e", 0)
+	r.expect()
+}
+
 func TestFirstMessageFromTheFutureHidesNoFault(t *testing.T) {
 	r := newRig(t, DefaultConfig(), analytics(t, high))
 	r.process(message("d", start+80*year, 0))

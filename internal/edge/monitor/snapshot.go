@@ -25,7 +25,7 @@ type head struct {
 	Analytics edgeproto.Analytics
 
 	Index       uint64
-	Now, Since  int64 // Since is the beginning of the epoch
+	Now, Since  int64 // the agent has been accepting messages from Since on
 	Epoch       uint32
 	Inventoried uint64 // the epoch of the last inventory plus 1
 

@@ -99,7 +99,7 @@ func (w *worker) lookUp(ctx context.Context, inputs map[string][]store.Point) (d
 	found, err := w.describe(ctx, slices.Collect(maps.Keys(inputs)))
 	for i := range found {
 		d := &device{Device: &found[i], model: w.models[w.doc.assigned(&found[i])]}
-		if d.model == nil {
+		if d.model == nil || d.scoredAtEdge(inputs[d.ID]) {
 			w.cache.remove(d.ID)
 			w.status.lacks(d.ID, "")
 			continue
@@ -111,6 +111,13 @@ func (w *worker) lookUp(ctx context.Context, inputs map[string][]store.Point) (d
 		}
 	}
 	return devices, err
+}
+
+// scoredAtEdge reports whether an agent has run the model on all of the readings.
+func (d *device) scoredAtEdge(points []store.Point) bool {
+	return !slices.ContainsFunc(points, func(p store.Point) bool {
+		return !d.Monitored.Contains(p.Time) || p.Quality&telemetry.QualityImported != 0
+	})
 }
 
 func (w *worker) isOutput(sensor string) bool {

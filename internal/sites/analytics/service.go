@@ -41,9 +41,9 @@ type Deps struct {
 	Models *serving.Exporter
 	// Documents returns the settings of a kind, and a number that changes with them.
 	Documents func(kind string) (texts map[string]string, version uint64)
-	// Sync returns when the node uses all settings that were acknowledged before.
+	// Sync returns when the node has all settings that were acknowledged before.
 	Sync func(context.Context) error
-	// Owns reports whether a site exists and may speak for a device.
+	// Owns reports whether a site exists and may speak for a device. In doubt, it returns true.
 	Owns func(site, device string) bool
 	// Sweeps reports whether this node is the one that closes abandoned alerts.
 	Sweeps func() bool
