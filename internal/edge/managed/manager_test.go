@@ -1,6 +1,7 @@
 package managed
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -119,6 +120,15 @@ func TestFailedApplyIsRetriedOnlyByTheOperator(t *testing.T) {
 		clear(r.blobs) // the agent still has them
 		r.retry()
 		r.want(":3", "")
+	})
+}
+
+func TestStopDuringApplyIsNoFailure(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.m.deps.Apply = func(Settings) error { return context.Canceled }
+		r.setConfig(second)
+		r.restart()
+		r.want(":2", "")
 	})
 }
 

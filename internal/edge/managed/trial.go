@@ -1,6 +1,7 @@
 package managed
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -43,7 +44,9 @@ func (m *Manager) try(part manifest.Part, files manifest.Files) error {
 	if storeErr != nil && part != localFile { // the local file may be the remedy for a full disk
 		return fail(manifest.Refused, fmt.Errorf("%w: %w", errStore, storeErr))
 	}
-	if err := m.apply(next, settings); err != nil {
+	if err := m.apply(next, settings); errors.Is(err, context.Canceled) {
+		return err // the agent is stopping, and begins the trial at its next start
+	} else if err != nil {
 		err = fail(manifest.RolledBack, err)
 		if m.apply(m.running, m.settings) != nil {
 			m.applyErr = m.activate()
