@@ -56,6 +56,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/sites"
 	"github.com/sluice-iot/sluice/internal/sites/analytics"
+	"github.com/sluice-iot/sluice/internal/sites/desired"
 	"github.com/sluice-iot/sluice/internal/snapfile"
 	"github.com/sluice-iot/sluice/internal/tickets"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
@@ -127,6 +128,7 @@ type node struct {
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
 	sites        *sites.Service
+	desired      *desired.Service // settings of the sites
 	siteMonitor  *analytics.Service
 	commands     *commands.Service  // to devices
 	policies     *policy.Authorizer // by the policies
@@ -590,7 +592,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.joinPubsub(ctx, b)
+	n.joinPubsub(ctx, shadowWatcher{b, n.desired})
 	serving, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the broker outlives ctx: stopServing drains it first
 	stop := func() error {
 		cancel()

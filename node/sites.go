@@ -25,6 +25,7 @@ func (n *node) openSites() {
 			n.intake.Publish(p, n.pubsub.AnnounceFunc(forSubscribers, done))
 		},
 	}, n.aws)
+	n.manageSites()
 }
 
 func (n *node) isSite(id string) bool {

@@ -19,8 +19,8 @@ type Deps struct {
 	Site string
 	Dir  string // the agent's data directory
 	File string // the local configuration, or ""
-	// Apply puts settings into effect. Calls do not overlap, and it may call no method of the Manager except Problems and
-	// Crashed. After an error it is called again with earlier settings. If Config.Uplink has changed, it must end the
+	// Apply puts settings into effect. Calls do not overlap, and it may call no method of the Manager except Problems.
+	// After an error it is called again with earlier settings. If Config.Uplink has changed, it must end the
 	// connection, without waiting for Serve.
 	Apply func(Settings) error
 }
@@ -30,7 +30,6 @@ type Manager struct {
 	logger   *slog.Logger
 	deps     Deps
 	problems atomic.Pointer[[]string]
-	crashed  atomic.Bool
 
 	desired  chan []byte   // the latest message on its topic
 	chunks   chan []byte   // likewise
@@ -83,9 +82,16 @@ func (m *Manager) Reload() error {
 // Problems lists the settings that are not in effect. It does not block.
 func (m *Manager) Problems() []string { return slices.Clone(*m.problems.Load()) }
 
-// Crashed reports whether Start has rolled back settings because the previous process crashed. It is valid from the first
-// call of Apply. The processor's snapshot may still contain those settings.
-func (m *Manager) Crashed() bool { return m.crashed.Load() }
+// Panicked treats a recovered panic of the processor like a crash. It may call Apply.
+func (m *Manager) Panicked(cause any) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.open {
+		return
+	}
+	m.revert(fmt.Errorf("processing crashed during the trial: %v", cause), m.crashSuspects()...)
+	m.commit()
+}
 
 // Close records a clean stop. Trials begin again at the next start.
 func (m *Manager) Close() {

@@ -168,11 +168,13 @@ func TestRepeatedKillsRollBackModels(t *testing.T) {
 		r.connect()
 		r.setModel("huge", "c")
 		r.wantOutcome(manifest.Analytics, manifest.RolledBack, "killed 3 times")
-		if r.want(":2", "rules and models rolled back"); !r.m.Crashed() || string(r.applied.Analytics.Models[0].File) != "\xff\x00" {
+		if r.want(":2", "rules and models rolled back"); string(r.applied.Analytics.Models[0].File) != "\xff\x00" {
 			r.Errorf("got %+v", r.applied.Analytics)
 		}
 		r.retry()
 		r.wantOutcome(manifest.Analytics, manifest.Applied, "")
+		r.m.Panicked("index out of range")
+		r.wantOutcome(manifest.Analytics, manifest.RolledBack, "index out of range")
 	})
 }
 

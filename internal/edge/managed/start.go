@@ -77,26 +77,20 @@ func (m *Manager) startFile() error {
 	return nil
 }
 
-// recoverFromCrash handles an unclean stop during a trial. A configuration and new models are the first suspects, and the
-// only ones for a lack of memory.
+// recoverFromCrash handles an unclean stop during a trial.
 func (m *Manager) recoverFromCrash() {
-	suspects := slices.DeleteFunc(m.remoteTrials(), func(p manifest.Part) bool {
-		return p != manifest.Config && !m.state.Histories[p].hasNewModels()
-	})
+	suspects := m.memorySuspects()
 	cause := fmt.Errorf("the agent was killed %d times during the trial, possibly for lack of memory", killsMax)
 	output, _ := os.ReadFile(m.store.path(crashFile)) // without it, the crash counts as a kill
 	if trace := strings.TrimSpace(string(output)); trace != "" && !strings.HasPrefix(trace, "SIGQUIT") {
 		cause = errors.New("the agent crashed during the trial: " + firstLine(trace))
-		if len(suspects) == 0 {
-			suspects = m.remoteTrials()
-		}
+		suspects = m.crashSuspects()
 	} else if m.state.Kills++; m.state.Kills < killsMax {
 		return
 	}
 	m.state.Kills = 0
 	for _, part := range suspects {
 		m.rollBack(part, cause)
-		m.crashed.Store(true)
 	}
 }
 

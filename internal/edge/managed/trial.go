@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/duration"
@@ -114,9 +115,19 @@ func (m *Manager) endTrial(part manifest.Part, timeout time.Duration) {
 		m.state.Histories[part] = history{latest}
 		return
 	}
-	m.rollBack(part, fmt.Errorf("%s within %s (rollback_timeout)", noConnection, duration.Format(timeout)))
+	m.revert(fmt.Errorf("%s within %s (rollback_timeout)", noConnection, duration.Format(timeout)), part)
+}
+
+// revert returns running parts to their previous versions.
+func (m *Manager) revert(cause error, parts ...manifest.Part) {
+	if len(parts) == 0 {
+		return
+	}
+	for _, part := range parts {
+		m.rollBack(part, cause)
+		m.startTimer(part)
+	}
 	m.applyErr = m.activate()
-	m.startTimer(part)
 	offer(m.changed, struct{}{})
 }
 
@@ -132,6 +143,21 @@ func (m *Manager) rollBack(part manifest.Part, cause error) {
 	}
 	m.state.Histories[part] = rest
 	m.recordFailure(part, h.latest().Digest, manifest.RolledBack, cause)
+}
+
+// memorySuspects lists the parts on trial that can exhaust the memory.
+func (m *Manager) memorySuspects() []manifest.Part {
+	return slices.DeleteFunc(m.remoteTrials(), func(p manifest.Part) bool {
+		return p != manifest.Config && !m.state.Histories[p].hasNewModels()
+	})
+}
+
+// crashSuspects blames mappings and rules last, because a site may depend on them to accept data at all.
+func (m *Manager) crashSuspects() []manifest.Part {
+	if parts := m.memorySuspects(); len(parts) > 0 {
+		return parts
+	}
+	return m.remoteTrials()
 }
 
 // remoteTrials lists the parts that a crash can roll back. Without its device list, the agent would accept all devices.

@@ -18,6 +18,7 @@ type EdgeCmd struct {
 	List   listCmd   `cmd:"" role:"viewer" help:"List sites with their state, backlog and version."`
 	Show   showCmd   `cmd:"" role:"viewer" help:"Show the settings, losses and problems of a site."`
 	Set    setCmd    `cmd:"" role:"operator" help:"Change the devices or other settings of a site."`
+	Config configCmd `cmd:"" help:"Manage the configuration of a site's agent."`
 	Delete deleteCmd `cmd:"" role:"operator" help:"Delete a site and its credentials; its devices and readings remain."`
 }
 
