@@ -44,6 +44,7 @@ type agent struct {
 	monitor *monitor.Monitor
 	renewer *identity.Renewer
 	sources sources
+	panics  chan any // of the monitor
 	uplink  atomic.Pointer[uplink.Uplink]
 
 	// The first settings create these, because the queue needs its size.
@@ -69,7 +70,7 @@ func Run(ctx context.Context, logger *slog.Logger, options Options) error {
 	defer lock.Close()
 	a := &agent{
 		logger: logger, options: options, identity: id, instance: rand.Text()[:12],
-		monitor: monitor.New(logger), uplinkConfigs: make(chan uplink.Config, 1),
+		monitor: monitor.New(logger), panics: make(chan any, 1), uplinkConfigs: make(chan uplink.Config, 1),
 	}
 	ctx, a.fail = context.WithCancelCause(ctx)
 	a.renewer = identity.NewRenewer(logger, options.Dir, func() time.Time { return time.UnixMicro(a.queue.Now()) })
@@ -118,6 +119,8 @@ func (a *agent) serve(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
+		case cause := <-a.panics:
+			a.manager.Panicked(cause)
 		case <-a.options.Reload:
 			if err := a.manager.Reload(); err != nil {
 				a.logger.Error("reload refused: the running configuration stays", "err", err)
@@ -159,7 +162,7 @@ func (a *agent) apply(ctx context.Context, s managed.Settings) error {
 
 func (a *agent) openQueue(ctx context.Context, cfg queue.Config) (err error) {
 	a.queue, err = queue.Open(ctx, a.logger, cfg, queue.Deps{
-		Dir: a.options.Dir, Clock: edgeclock.System, NotBefore: a.identity.Leaf().NotBefore, Processor: a.monitor,
+		Dir: a.options.Dir, Clock: edgeclock.System, NotBefore: a.identity.Leaf().NotBefore, Processor: a.monitor, Panics: a.panics,
 		Announce: func(m *edge.Packet) {
 			if a.local != nil { // there is no subscriber during recovery
 				a.local.Publish(m)

@@ -28,6 +28,7 @@ type Deps struct {
 	NotBefore time.Time // is known to have passed
 	Processor edge.Processor
 	Announce  func(*edge.Packet) // publishes an alert locally, without blocking
+	Panics    chan<- any         // is offered a recovered panic of the Processor; may be nil
 }
 
 // Queue implements edge.Intake. It is safe for concurrent use.

@@ -158,6 +158,10 @@ func (w *worker) runProcessor(r *record) (ok bool) {
 		if cause := recover(); cause != nil {
 			w.logger.Error("processing failed", "err", cause, "stack", string(debug.Stack()))
 			w.bypassed.Store(true)
+			select {
+			case w.deps.Panics <- cause:
+			default:
+			}
 		}
 	}()
 	w.deps.Processor.Process(r.To.Time, r.To.Epoch, w.messages, w)
