@@ -197,6 +197,7 @@ func (a *agent) runUplink(ctx context.Context) {
 			stop()
 			u := uplink.New(a.logger, cfg, uplink.Deps{
 				Dir: a.options.Dir, Queue: a.queue, Status: a.report, Services: []edge.Service{a.manager, a.renewer, a.local.Relay()},
+				Subscribed: a.local.Relay().Ready,
 			})
 			a.uplink.Store(u)
 			stop = start(ctx, u.Run)

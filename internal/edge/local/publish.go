@@ -3,6 +3,7 @@ package local
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 
 // quarantineBytesMax of an oversized payload are kept. A replay would need all of it, and the uplink may be metered.
 const quarantineBytesMax = 4 << 10
+
+// propertyBytesMax keeps a forwarded message within one record of the queue.
+const propertyBytesMax = 16 << 10
 
 var codeReserved = withReason(packets.ErrTopicNameInvalid, "clients of the agent cannot publish to this reserved topic")
 
@@ -127,6 +131,15 @@ func (c *conn) store(ctx context.Context, p *publish, t *telemetry.Publish) {
 }
 
 func (c *conn) forward(ctx context.Context, p *publish) {
+	// Either message would fail again after every reconnect.
+	if strings.ContainsAny(p.ResponseTopic, "+#") {
+		p.refusal = withReason(packets.ErrTopicNameInvalid, "the response topic contains a wildcard")
+		return
+	}
+	if p.cost()-len(p.Payload) > propertyBytesMax {
+		p.refusal = withReason(packets.ErrQuotaExceeded, fmt.Sprintf("the properties exceed %d bytes", propertyBytesMax))
+		return
+	}
 	if p.Topic[0] == '$' {
 		p.Retain = false
 		c.b.noteRequest(p.message)

@@ -108,7 +108,7 @@ func TestFullQueueKeepsClientsConnectedAndLocalTrafficFlowing(t *testing.T) {
 	var blocked []*client
 	var senders sync.WaitGroup
 	for i := range 6 {
-		c := s.connect("p-1", fmt.Sprint(i), v311, func(pk *packets.Packet) { pk.Connect.Keepalive = 4 })
+		c := s.connect("p-1", fmt.Sprint(i), v311)
 		blocked = append(blocked, c)
 		senders.Go(func() {
 			for id := range uint16(count) {
@@ -119,7 +119,13 @@ func TestFullQueueKeepsClientsConnectedAndLocalTrafficFlowing(t *testing.T) {
 	for _, c := range blocked {
 		c.expect(packets.Pingresp)
 	}
-	s.equal(s.broker.inbound.TryAcquire(1000), false)
+	s.await(func() bool {
+		room := s.broker.inbound.TryAcquire(1000)
+		if room {
+			s.broker.inbound.Release(1000)
+		}
+		return !room
+	})
 	s.equal(s.connect("admin", "hmi").publish("lamp", "on"), 0)
 	close(s.in.room)
 	senders.Wait()
@@ -207,6 +213,15 @@ func TestSparkplugRebirthAndDeath(t *testing.T) {
 	last := s.in.publishes[len(s.in.publishes)-2:]
 	s.contains(string(last[0].Payload), `"rpm":7`)
 	s.contains(strings.ReplaceAll(string(last[1].Payload), `"`, ""), "online:false")
+}
+
+func TestMessagesThatWouldBreakTheUplinkAreRefused(t *testing.T) {
+	s := newSite(t)
+	c := s.connect("admin", "c")
+	c.socket.Write([]byte("\x32\x0d\x00\x04up/x\x00\x01\x04\x08\x00\x01#")) // with the response topic #
+	s.equal(c.expect(packets.Puback).ReasonCode, 0x90)
+	s.equal(c.publish("up/x", "", func(pk *packets.Packet) { pk.Properties.ContentType = strings.Repeat("x", propertyBytesMax) }), 0x97)
+	s.equal(s.in.take(), "")
 }
 
 func TestTopicAliases(t *testing.T) {

@@ -22,8 +22,9 @@ const (
 
 // sender sends the queue over one connection.
 type sender struct {
-	queue  *queue.Queue
-	client *client
+	queue      *queue.Queue
+	client     *client
+	subscribed func(context.Context, string) error
 
 	decoder edgeproto.Decoder
 	encoder edgeproto.Encoder
@@ -83,6 +84,9 @@ func (s *sender) send(ctx context.Context, item *queue.Item) {
 		})
 		s.sendBatch(ctx, item.Backlog)
 	} else if m, err := item.Packet(); err == nil {
+		if s.subscribed != nil {
+			_ = s.subscribed(ctx, m.Topic) // fails only with the connection, as the publish then does
+		}
 		s.publish(ctx, toPublish(m))
 	} else {
 		failure = err

@@ -38,6 +38,8 @@ type Deps struct {
 	Queue    *queue.Queue
 	Status   func() edgeproto.Status
 	Services []edge.Service
+	// Subscribed, unless it is nil, waits for the subscriptions that may receive the response to a queued publish.
+	Subscribed func(ctx context.Context, topic string) error
 }
 
 // State describes the connection.
@@ -190,7 +192,7 @@ func (u *Uplink) dispatch(status *reporter, m *edge.Packet, ack func()) {
 func (u *Uplink) send(ctx context.Context, c *client) error {
 	u.deps.Queue.Connected()
 	defer u.deps.Queue.Disconnected()
-	s, delay := &sender{queue: u.deps.Queue, client: c}, time.Duration(0)
+	s, delay := &sender{queue: u.deps.Queue, client: c, subscribed: u.deps.Subscribed}, time.Duration(0)
 	if u.eventFailures >= eventFailuresMax {
 		delay = eventDelay
 	}
