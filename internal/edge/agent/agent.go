@@ -148,6 +148,7 @@ func (a *agent) apply(ctx context.Context, s managed.Settings) error {
 	if err := a.sources.configure(ctx, a.sourceSpecs(&cfg)); err != nil {
 		return err
 	}
+	a.sources.checkDevices(&cfg, a.identity.Site, s.Devices)
 	a.queue.Configure(cfg.Queue, cfg.Uplink.BatchInterval.Duration)
 	if !reflect.DeepEqual(a.uplinkConfig, &cfg.Uplink) {
 		select {

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/config"
 	"github.com/sluice-iot/sluice/internal/edge/modbus"
 	"github.com/sluice-iot/sluice/internal/edge/opcua"
+	"github.com/sluice-iot/sluice/internal/edgeproto"
 )
 
 // client reads from a Modbus or OPC UA server.
@@ -43,6 +44,7 @@ func (a *agent) sourceSpecs(cfg *config.Config) (specs []source) {
 type sources struct {
 	mu      sync.Mutex
 	running []source
+	foreign []string // problems found by checkDevices
 }
 
 // configure restarts only the clients whose configuration has changed. After an error, nothing has changed.
@@ -70,6 +72,30 @@ func (s *sources) configure(ctx context.Context, next []source) (err error) {
 	return nil
 }
 
+// checkDevices reports configured devices that are not the site's. It is no error, because the cluster can change the
+// site's devices at any time. They are nil until it has sent them.
+func (s *sources) checkDevices(cfg *config.Config, site string, devices edgeproto.Devices) {
+	var foreign []string
+	check := func(id string) {
+		if devices != nil && id != site && !devices.Contains(id) {
+			foreign = append(foreign, fmt.Sprintf("device %s does not match the site's devices %q, so the cluster quarantines its readings", id, devices))
+		}
+	}
+	for _, c := range cfg.Modbus {
+		for _, d := range c.Devices {
+			check(d.Device)
+		}
+	}
+	for _, c := range cfg.OPCUA {
+		for _, d := range c.Devices {
+			check(d.Device)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.foreign = slices.Compact(foreign)
+}
+
 func (s *sources) stop() {
 	for _, running := range s.running {
 		running.stop()
@@ -78,7 +104,7 @@ func (s *sources) stop() {
 
 func (s *sources) problems() (problems []string) {
 	s.mu.Lock()
-	running := s.running
+	running, problems := s.running, slices.Clone(s.foreign)
 	s.mu.Unlock()
 	for _, r := range running {
 		problems = append(problems, r.client.Problems()...)
