@@ -104,7 +104,6 @@ const (
 func (h *history) reset() {
 	clear(h.series)
 	clear(h.texts)
-	clear(h.devices)
 	*h = history{texts: h.texts[:0], devices: h.devices[:0], values: h.values[:0], series: h.series}
 }
 
@@ -114,6 +113,9 @@ func (h *history) addDevice(id string) int {
 	if len(h.devices) > 0 {
 		p := &h.devices[h.previous]
 		d.time, d.lag, d.properties = p.time, p.lag, p.properties
+	}
+	if n := len(h.devices); n < cap(h.devices) { // reuse the memory from before the last reset
+		d.sensors = h.devices[:n+1][n].sensors[:0]
 	}
 	h.devices = append(h.devices, d)
 	h.bytes += deviceBytes + len(id)
