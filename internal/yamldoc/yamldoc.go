@@ -19,6 +19,8 @@ import (
 // DepthMax is far above the needs of any document. The time of the parser grows with the square of the depth.
 const DepthMax = 100
 
+var noBreakSeparator = regexp.MustCompile(`^(-|(- +)?\w+:?)\x{a0}`)
+
 // Text converts a file to UTF-8 with Unix line endings and without a byte order mark.
 func Text(file []byte) string {
 	return strings.ReplaceAll(strings.ReplaceAll(string(bom.UTF8(file)), "\r\n", "\n"), "\r", "\n")
@@ -33,8 +35,8 @@ func Parse(name, text string) (ast.Node, error) {
 		switch {
 		case strings.Contains(line, "\x00") || !utf8.ValidString(line) && !strings.HasPrefix(content, "#"):
 			return nil, fmt.Errorf("%s:%d: invalid character: save the file as UTF-8", name, i+1)
-		case strings.HasPrefix(content, "\u00a0"):
-			return nil, fmt.Errorf("%s:%d: indented with no-break spaces, as copied from a web page: use plain spaces", name, i+1)
+		case strings.HasPrefix(content, "\u00a0") || noBreakSeparator.MatchString(content):
+			return nil, fmt.Errorf("%s:%d: contains no-break spaces, as copied from a web page: use plain spaces", name, i+1)
 		case content == "" || content[0] == '#' && line[0] == '\t':
 			lines[i] = "" // the parser refuses tabs on such lines
 		}

@@ -51,6 +51,10 @@ func (m *Manager) build(versions manifest.Digests, changing manifest.Part) (s Se
 	if s.Analytics, err = manifest.JoinAnalytics(parts[manifest.Analytics]); err != nil {
 		return s, err
 	}
+	if m.running != nil && versions[manifest.Mappings] == m.running[manifest.Mappings] && maps.Equal(s.Config.MappingTexts, m.settings.Config.MappingTexts) {
+		s.Mappings, s.conflicts = m.settings.Mappings, m.settings.conflicts
+		return s, nil
+	}
 	err = s.mergeMappings(parts[manifest.Mappings])
 	return s, err
 }

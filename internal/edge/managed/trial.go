@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -19,6 +20,7 @@ var errStore = errors.New("store the settings")
 
 // try validates a version, applies it and begins its trial. The caller holds the lock and commits.
 func (m *Manager) try(part manifest.Part, files manifest.Files) error {
+	defer debug.FreeOSMemory() // a YAML syntax tree takes about a hundred times the size of its text
 	digest, storeErr := m.store.put(files)
 	before, next := m.state.Histories[part], replaced(m.running, part, digest)
 	fail := func(outcome string, err error) error {

@@ -66,6 +66,9 @@ func (c *cluster) Read(_ context.Context, id shadow.ID, _ bool) (shadow.Answer, 
 func (c *cluster) Do(_ context.Context, call *shadow.Call) (shadow.Answer, error) {
 	c.Lock()
 	defer c.Unlock()
+	if len(call.Payload) > 1000 {
+		return shadow.Answer{}, &shadow.Error{Code: 413}
+	}
 	if c.writes++; c.writeErr == nil {
 		c.update(call.ID.Thing, string(call.Payload))
 		c.Notify("$aws/things/" + call.ID.Thing + "/shadow/name/edge/update/accepted")
@@ -170,6 +173,16 @@ func TestIdleAndReconnectingSitesCauseNoWrites(t *testing.T) {
 		c.connect(t, "a").confirm()
 		if c.wait(10 * time.Minute); c.writes > 0 || c.reads > 3*11 || a.offers != 1 || deaf.offers != 1+repeatsMax {
 			t.Errorf("%d writes, %d reads, %d and %d offers", c.writes, c.reads, a.offers, deaf.offers)
+		}
+	})
+}
+
+func TestOutcomeFitsIntoANearlyFullShadow(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.Report(c.connect(t, "a"), fmt.Appendf(nil, `{"failures":{"config":{"state":"refused","cause":"%2000s"}}}`, "long"))
+		c.wait(0)
+		if f := c.stored("a").Reported.Failures[manifest.Config]; f.State != manifest.Refused || !strings.Contains(f.Cause, "full") {
+			t.Errorf("got %+v", f)
 		}
 	})
 }

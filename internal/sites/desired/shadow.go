@@ -17,7 +17,7 @@ func (t *site) shadowID() shadow.ID {
 
 func (t *site) readShadow(ctx context.Context) (manifest.Shadow, error) {
 	answer, err := t.deps.Shadows.Read(ctx, t.shadowID(), false)
-	if rejected := new(shadow.Error); errors.As(err, &rejected) && rejected.Code == http.StatusNotFound {
+	if hasCode(err, http.StatusNotFound) {
 		return manifest.Shadow{}, nil
 	}
 	var document struct{ State json.RawMessage }
@@ -32,6 +32,28 @@ func (t *site) readShadow(ctx context.Context) (manifest.Shadow, error) {
 
 // writeShadow updates the cluster's fields of the shadow, if any differs.
 func (t *site) writeShadow(ctx context.Context, stored *manifest.Shadow, digests manifest.Digests) error {
+	t.mu.Lock()
+	r := t.report
+	t.mu.Unlock()
+	err := t.patchShadow(ctx, stored, digests, r)
+	if r == nil || !hasCode(err, http.StatusRequestEntityTooLarge) {
+		return err
+	}
+	// The configuration has nearly filled the shadow.
+	brief := manifest.Report{Digests: r.Digests, Retry: r.Retry, Failures: map[manifest.Part]manifest.Failure{}}
+	for part, f := range r.Failures {
+		f.Cause = "the shadow is full: see sluice edge show"
+		brief.Failures[part] = f
+	}
+	return t.patchShadow(ctx, stored, digests, &brief)
+}
+
+func hasCode(err error, code int) bool {
+	var rejected *shadow.Error
+	return errors.As(err, &rejected) && rejected.Code == code
+}
+
+func (t *site) patchShadow(ctx context.Context, stored *manifest.Shadow, digests manifest.Digests, r *manifest.Report) error {
 	state, desired, reported := patch{}, patch{}, patch{}
 	desired.object("digests", difference(stored.Desired.Digests, digests))
 	if t.loadErr == nil {
@@ -39,9 +61,6 @@ func (t *site) writeShadow(ctx context.Context, stored *manifest.Shadow, digests
 	} else if t.failures >= failuresQuiet {
 		desired.text("error", stored.Desired.Error, fmt.Sprintf("%.500s", t.loadErr))
 	}
-	t.mu.Lock()
-	r := t.report
-	t.mu.Unlock()
 	if r != nil {
 		reported.object("digests", difference(stored.Reported.Digests, r.Digests))
 		reported.object("failures", difference(stored.Reported.Failures, r.Failures))

@@ -95,7 +95,7 @@ func (c *ChangeFlags) conclude(status *configStatus, file string) error {
 	case c.Wait && (status.has(manifest.Refused) || status.has(manifest.RolledBack)):
 		return fmt.Errorf("site %s keeps its previous settings", c.Site)
 	case c.Wait && status.has(manifest.Pending):
-		return fmt.Errorf("no outcome within %v; the change stays pending: check it with sluice edge config get %s", c.Timeout, c.Site)
+		return fmt.Errorf("no outcome within %v; the change stays pending: see sluice edge show %s for the site's connection and problems", c.Timeout, c.Site)
 	}
 	return nil
 }
