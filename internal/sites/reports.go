@@ -95,6 +95,9 @@ func (s *Service) serveAlert(ctx context.Context, c *Conn, r *broker.Request) er
 		return &broker.Refusal{Code: codeMalformed, Reason: "invalid alert: " + err.Error()}
 	}
 	if !a.Inventory && !c.Writes(a.Anomaly.Device) {
+		if a.Anomaly.Closed != 0 { // no loss: the cluster closes the alerts of a device that has left the site
+			return nil
+		}
 		return &broker.Refusal{Code: codeNotAuthorized, Reason: c.foreign(a.Anomaly.Device)}
 	}
 	if s.deps.Alert == nil {
