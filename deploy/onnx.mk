@@ -1,7 +1,5 @@
 .PHONY: test-onnx
-test-onnx: ## export larger scikit-learn models than the committed ones and compare their results with onnxruntime's
+test-onnx: build ## export larger scikit-learn models than the committed ones and compare their results with onnxruntime's
 	@tools=$$(deploy/tools.sh skl2onnx) && mkdir -p bin && \
 	OMP_NUM_THREADS=1 $$tools/python internal/model/onnx/testdata/generate.py --wide bin/onnx-models.zip >bin/onnx-models.log
-	ONNX_MODELS=$(CURDIR)/bin/onnx-models.zip $(GO) test -count 1 -v -run MatchONNXRuntime ./internal/model/onnx >bin/onnx-test.log || \
-		{ grep -v -e '^=== RUN' -e '--- PASS' bin/onnx-test.log; exit 1; }
-	@grep 'greatest difference' bin/onnx-test.log
+	bin/sluice bench onnx --models bin/onnx-models.zip

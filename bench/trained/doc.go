@@ -1,5 +1,9 @@
-// Package trained measures the detector of "sluice model train" beside a textbook Mahalanobis detector: on the Tennessee
-// Eastman process, and on real recordings with and without injected faults. It is the scenario "sluice bench trained".
+// Package trained measures trained models for "sluice bench".
 //
-// The results are deterministic. The package reads the archives named at [Run] and owns nothing else.
+//   - [Run] compares the detector of "sluice model train" with a textbook Mahalanobis detector: on the Tennessee Eastman
+//     process, and on real recordings with and without injected faults.
+//   - [RunONNX] compares the ONNX interpreter with recorded results of onnxruntime.
+//   - [LifeExample] runs the remaining-life example in a Python process.
+//
+// The results are deterministic.
 package trained

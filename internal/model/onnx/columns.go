@@ -20,12 +20,26 @@ type output struct {
 	slot, width int
 }
 
+// requiredInputs omits constants, which are also declared as inputs before IR version 4, and text that no node reads: skl2onnx
+// declares every column of a data frame, including those that the pipeline drops.
+func (f *file) requiredInputs() []declaration {
+	used := map[string]bool{}
+	for _, n := range f.nodes {
+		for _, name := range n.inputs {
+			used[name] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(f.inputs), func(d declaration) bool {
+		return f.constants[d.name] != nil || d.typ == typeString && !used[d.name]
+	})
+}
+
 func (m *Model) addInput(d declaration, slot int) {
 	switch d.typ {
 	case 0:
 		fail("input %.80q is not a tensor", d.name)
 	case typeString:
-		fail("input %.80q is text; a model can take only numbers", d.name)
+		fail("input %.80q is text; a model can take only numbers, so report and train the category as an integer", d.name)
 	}
 	in := input{slot: slot, typ: d.typ.check(), shape: d.shape}
 	// A vector of a fixed length is one row. Otherwise the first dimension counts the rows.

@@ -32,7 +32,7 @@ func exercise(t *testing.T, data []byte) (loaded bool) {
 
 func FuzzLoad(f *testing.F) {
 	for _, r := range references(f) {
-		f.Add(r.model)
+		f.Add(r.Model)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) { exercise(t, data) })
 }
@@ -47,7 +47,7 @@ func TestMutatedModelsAreRunOrRefused(t *testing.T) {
 	r, loaded, total := rand.New(rand.NewPCG(1, 1)), 0, 0
 	for _, reference := range references(t) {
 		for range rounds(100) {
-			data := slices.Clone(reference.model)
+			data := slices.Clone(reference.Model)
 			for range 1 + r.IntN(2) {
 				i := r.IntN(len(data))
 				data[i] = []byte{0, 1, 0x7f, data[i] + 1, data[i] - 1, byte(r.Uint32())}[r.IntN(6)]
@@ -67,7 +67,7 @@ func TestMutatedModelsAreRunOrRefused(t *testing.T) {
 func TestOperatorsTakeAnyShapes(t *testing.T) {
 	attributes := map[string][][]byte{}
 	for _, reference := range references(t) {
-		for n := range fields(last(reference.model, 7).bytes) {
+		for n := range fields(last(reference.Model, 7).bytes) {
 			if n.number != 1 {
 				continue
 			}

@@ -84,11 +84,8 @@ func (m *Model) load(data []byte) {
 	for name, constant := range f.constants {
 		define(name, constant)
 	}
-	for _, d := range f.inputs {
-		// Before IR version 4, constants are also declared as inputs.
-		if f.constants[d.name] == nil {
-			m.addInput(d, define(d.name, nil))
-		}
+	for _, d := range f.requiredInputs() {
+		m.addInput(d, define(d.name, nil))
 	}
 	if len(m.inputs) == 0 {
 		fail("the model has no inputs")

@@ -24,12 +24,19 @@ func mustLoad(t *testing.T, data []byte) *Model {
 }
 
 // named returns the reference models whose names start with prefix.
-func named(tb testing.TB, prefix string) []reference {
-	list := slices.DeleteFunc(references(tb), func(r reference) bool { return !strings.HasPrefix(r.name, prefix) })
+func named(tb testing.TB, prefix string) []referenceCase {
+	list := slices.DeleteFunc(references(tb), func(r referenceCase) bool { return !strings.HasPrefix(r.Name, prefix) })
 	if len(list) == 0 {
 		tb.Fatalf("no reference model %s", prefix)
 	}
 	return list
+}
+
+func TestUnusedTextInputIsNoColumn(t *testing.T) {
+	m := mustLoad(t, modelOf(inputOf("device_id", typeString, 0, 1), inputOf("x", typeFloat, 0, 1), nodeOf("Abs", "x", "y")))
+	if got, err := m.Run(t.Context(), [][]float64{{-2}}); err != nil || got[0][0] != 2 || !slices.Equal(m.Inputs(), []string{"x"}) {
+		t.Errorf("inputs %q give %v, %v", m.Inputs(), got, err)
+	}
 }
 
 func TestColumnNames(t *testing.T) {
@@ -51,16 +58,16 @@ func TestColumnNames(t *testing.T) {
 
 func TestClassifiersHaveTheSameColumnsWithAndWithoutZipMap(t *testing.T) {
 	for _, r := range references(t) {
-		if !strings.Contains(r.name, "-classes/") {
+		if !strings.Contains(r.Name, "-classes/") {
 			continue
 		}
 		want := []string{"label", "probability_2", "probability_5", "probability_7"}
 		var labels []string
-		if strings.Contains(r.name, "strings") {
+		if strings.Contains(r.Name, "strings") {
 			want, labels = []string{"label", "probability_broken", "probability_ok", "probability_worn"}, []string{"broken", "ok", "worn"}
 		}
 		if m, _ := r.load(t); !slices.Equal(m.Outputs(), want) || !slices.Equal(m.Labels(0), labels) {
-			t.Errorf("%s: outputs %q with labels %q, want %q and %q", r.name, m.Outputs(), m.Labels(0), want, labels)
+			t.Errorf("%s: outputs %q with labels %q, want %q and %q", r.Name, m.Outputs(), m.Labels(0), want, labels)
 		}
 	}
 }
@@ -172,7 +179,7 @@ func TestInvalidModelsAreExplained(t *testing.T) {
 		{valid[:len(valid)/2], "truncated"},
 		{[]byte("\x80\x04\x95"), "Python pickle"},
 		{make([]byte, FileBytesMax+1), "limit of 64 MiB"},
-		{modelOf(pairs, nodeOf("TopK", "x", "a"), nodeOf("Scan", "a", "b"), nodeOf("CDist", "b", "y", text(7, "com.microsoft"))), `unsupported operators: "Scan", "TopK", "com.microsoft.CDist"`},
+		{modelOf(pairs, nodeOf("Unique", "x", "a"), nodeOf("Scan", "a", "b"), nodeOf("CDist", "b", "y", text(7, "com.microsoft"))), `unsupported operators: "Scan", "Unique", "com.microsoft.CDist"`},
 		{modelOf(inputOf("x", typeString, 0, 1), abs), `input "x" is text`},
 		{modelOf(inputOf("x", 10, 0, 1), abs), "unsupported element type 10"},
 		{modelOf(inputOf("x", typeFloat, 0, 0), abs), "no fixed number of columns"},

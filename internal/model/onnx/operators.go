@@ -69,13 +69,17 @@ var operators = map[string]map[string]operator{
 		"ReduceL2":        reduction(normL2),
 		"ReduceLogSumExp": reduction(logSumExp),
 		"ReduceMax":       reduction(maximum),
-		"ReduceMean":      reduction(func(v []float64) float64 { return sum(v) / float64(len(v)) }),
+		"ReduceMean":      typedReduction(roundedMean),
 		"ReduceMin":       reduction(func(v []float64) float64 { return fold(v, math.Inf(1), math.Min) }),
 		"ReduceProd":      reduction(func(v []float64) float64 { return fold(v, 1, multiply) }),
 		"ReduceSum":       reduction(sum),
 		"ReduceSumSquare": typedReduction(sumOfSquares),
 		"LpNormalization": {1, compileLpNormalization},
 		"Softmax":         {1, compileSoftmax},
+
+		"CumSum":         {2, compileCumSum},
+		"GatherElements": {2, compileGatherElements},
+		"TopK":           {2, compileTopK},
 
 		"Gemm":   {2, compileGemm},
 		"MatMul": {2, plain(matMul)},

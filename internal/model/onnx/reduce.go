@@ -33,6 +33,11 @@ func sumOfSquares(typ elementType, v []float64) (total float64) {
 	return total
 }
 
+// roundedMean rounds each step, as onnxruntime does when it averages the members of an ensemble.
+func roundedMean(typ elementType, v []float64) float64 {
+	return fold(v, 0, func(total, x float64) float64 { return typ.round(total + x) }) / float64(len(v))
+}
+
 func logSumExp(v []float64) float64 {
 	top := maximum(v)
 	if math.IsInf(top, 0) {

@@ -39,6 +39,8 @@ type BenchCmd struct {
 	Anomalies   benchAnomaliesCmd   `cmd:"" help:"Measure the detector's recall, delay and false alarms on synthetic telemetry with faults."`
 	Lasting     benchLastingCmd     `cmd:"" help:"Measure the detection of slow and lasting faults in real recordings, beside two baselines."`
 	Trained     benchTrainedCmd     `cmd:"" help:"Score the trained detector on the Tennessee Eastman process and on real recordings, beside a baseline."`
+	ONNX        benchONNXCmd        `cmd:"" name:"onnx" help:"Compare the outputs of ONNX models with those of onnxruntime."`
+	Life        benchLifeCmd        `cmd:"" name:"remaining-life" help:"Measure the error of remaining-life predictions for C-MAPSS on a fresh cluster, beside a baseline."`
 	NAB         benchNABCmd         `cmd:"" name:"nab" help:"Score the detector on the Numenta Anomaly Benchmark and compare with published results."`
 	Forecast    benchForecastCmd    `cmd:"" help:"Measure forecast accuracy, interval coverage and CPU time beside the seasonal naive method."`
 	Plan        benchPlanCmd        `cmd:"" help:"Estimate the nodes, cores, memory, disk, network and cost of a cluster for a fleet."`

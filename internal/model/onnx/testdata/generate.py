@@ -186,6 +186,7 @@ def predictors(wide: bool) -> Iterator[Case]:
         yield Case(f"SVC-probability-{target}", scaled(svm.SVC(probability=True)), target)
         boosting = ensemble.HistGradientBoostingClassifier(**rounds)
         yield Case(f"HistGradientBoostingClassifier-{target}", boosting, target, missing=True)
+    yield Case("AdaBoostRegressor", ensemble.AdaBoostRegressor(n_estimators=50 if wide else 5), "number")
 
 
 def sample(case: Case, rows: int, spread: float, rng: np.random.Generator) -> tuple[Array, Array | None]:
@@ -215,6 +216,8 @@ def export(case: Case, estimator: Any, options: Export) -> onnx.ModelProto:
     opset = options.opset and {"": options.opset, "ai.onnx.ml": 2}
     if "IsolationForest" in case.name:
         opset = {"": options.opset or 17, "ai.onnx.ml": 3}
+    if case.name == "AdaBoostRegressor" and options.opset == 9:
+        raise ValueError("before opset 11, the cumulative sum is exported as an RNN")
     has_zipmap = is_classifier(estimator) and not isinstance(estimator, svm.LinearSVC)
     zipmap = {"zipmap": False} if has_zipmap and not options.zipmap else None
     model: onnx.ModelProto = convert_sklearn(estimator, case.name, inputs, target_opset=opset, options=case.options or zipmap)
