@@ -20,7 +20,9 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/model/onnx/reference"
 	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // linearONNX writes a model with one node, whose output y is the operator applied to the row x and the weights.
@@ -43,6 +45,22 @@ func linearONNX(t *testing.T, operator string, weights ...float32) (path string)
 		text(11, floats("x", len(weights))), text(12, floats("y", 1)))
 	path = filepath.Join(t.TempDir(), "load.onnx")
 	if err := os.WriteFile(path, []byte(number(1, 8)+graph+text(8, number(2, 17))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// classifierONNX writes a model with five inputs and the classes broken, ok and worn.
+func classifierONNX(t *testing.T) (path string) {
+	cases, err := reference.Read("../internal/model/onnx/testdata/models.zip")
+	i := slices.IndexFunc(cases, func(c reference.Case) bool {
+		return strings.Contains(c.Name, "-classes/") && strings.Contains(c.Name, "strings")
+	})
+	if i < 0 {
+		t.Fatalf("no classifier among the reference models: %v", err)
+	}
+	path = filepath.Join(t.TempDir(), "state.onnx")
+	if err := os.WriteFile(path, cases[i].Model, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -100,11 +118,18 @@ func (f *pumpFleet) scored(series string) (rows []string) {
 		eventually(f.t, id+" has the last value of "+series, func() bool {
 			var last v1.Time
 			own = nil
-			for r, err := range f.client().Readings(f.t.Context(), client.ReadingsQuery{Device: id, Sensor: series}) {
+			for r, err := range f.client().Readings(f.t.Context(), client.ReadingsQuery{Device: id, Sensor: series, Include: telemetry.QualityText}) {
 				if err != nil {
 					return false
 				}
-				own, last = append(own, fmt.Sprintf("%v,%s,%s", r.Time, id, strconv.FormatFloat(float64(r.Value), 'f', -1, 64))), r.Time
+				value := strconv.FormatFloat(float64(r.Value), 'f', -1, 64)
+				if r.Text != nil {
+					value = *r.Text
+				}
+				if r.Score != 0 || r.Quality&telemetry.QualityWarmup != 0 {
+					f.t.Fatalf("the built-in detectors have scored %+v", r)
+				}
+				own, last = append(own, fmt.Sprintf("%v,%s,%s", r.Time, id, value)), r.Time
 			}
 			return last.Time().Equal(f.timeOf(f.sent - 1))
 		})
@@ -159,6 +184,8 @@ func testModels(t *testing.T, database string) {
 	wants(t, "the second upload", f.model("add "+features, linearONNX(t, "MatMul", 2, 1, 0.5)), "saved as load@2")
 	f.model("assign pumps --group pumps")
 	f.model("assign load@1 --group pumps")
+	f.model("add --features amps,amps,amps,flow,flow --outputs label,_,_,_", classifierONNX(t))
+	f.model("assign state --group pumps")
 	f.refusesMistakes()
 	try(t, "anomalies", "rule", "set", "idle", "load.percent < 20", "--api", f.node.URL())
 
@@ -206,7 +233,18 @@ func testModels(t *testing.T, database string) {
 	wants(t, "/models", consolePage(t, f.node, "/models"), "load", "group pumps (version 2)")
 	wants(t, "/models/pumps", consolePage(t, f.node, "/models/pumps"), `id="on-p5"`, "flow is 5 (expected")
 	wants(t, "/models/load", consolePage(t, f.node, "/models/load"), "load.percent", ">idle</a>")
+	f.hasLabels()
 	f.recoversAndEnds()
+}
+
+func (f *pumpFleet) hasLabels() {
+	rows := f.tried("state", healthyPumpRows, f.sent)
+	f.hasExactly("state.label", rows)
+	label := strings.Split(rows[len(rows)-1], ",")[2]
+	if !slices.Contains([]string{"broken", "ok", "worn"}, label) {
+		f.t.Errorf("the label is %q, want the name of a class", label)
+	}
+	wants(f.t, "/models/state", consolePage(f.t, f.node, "/models/state"), ">"+label+"</td>")
 }
 
 func (f *pumpFleet) refusesMistakes() {

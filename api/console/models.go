@@ -38,7 +38,8 @@ func listModels(v *visit) (answer, error) {
 type modelledDevice struct {
 	ID        string
 	Time      v1.Time
-	Values    []v1.Float // of modelView.Columns; NaN if absent
+	Values    []v1.Float // of modelView.Columns; NaN if absent or a label
+	Labels    []string   // likewise; empty if absent or a number
 	Anomalies []v1.Anomaly
 }
 
@@ -89,26 +90,45 @@ func (m *modelView) selection() string {
 
 func (m *modelView) readDevices(v *visit, column int, descending bool, cursor string) error {
 	var all []*modelledDevice
-	for r, err := range v.api.Latest(v.ctx(), client.LatestQuery{Where: m.selection(), Sensors: m.Columns}) {
+	for r, err := range v.api.Latest(v.ctx(), client.LatestQuery{Where: m.selection(), Sensors: m.Columns, States: true}) {
 		if err != nil {
 			return err
 		}
 		if len(all) == 0 || all[len(all)-1].ID != r.DeviceID {
-			all = append(all, &modelledDevice{ID: r.DeviceID, Values: slices.Repeat([]v1.Float{v1.Float(math.NaN())}, len(m.Columns))})
+			all = append(all, &modelledDevice{ID: r.DeviceID, Labels: make([]string, len(m.Columns)), Values: slices.Repeat([]v1.Float{v1.Float(math.NaN())}, len(m.Columns))})
 		}
 		if len(all) > devicesSortedMax {
 			return failure(http.StatusBadRequest, "cannot sort more than %s devices: use `sluice model show %s` and Explore", count(devicesSortedMax), m.Name)
 		}
-		d := all[len(all)-1]
-		d.Time, d.Values[slices.Index(m.Columns, r.Sensor)] = max(d.Time, r.Time), r.Value
-	}
-	found := latest[*modelledDevice]{below: cursor}
-	for _, d := range all {
-		found.add(sortKey(float64(d.Values[column]), descending, d.ID), d)
+		d, i := all[len(all)-1], slices.Index(m.Columns, r.Sensor)
+		if d.Time = max(d.Time, r.Time); r.Text != nil {
+			d.Labels[i] = reading(r.Reading)
+		} else {
+			d.Values[i] = r.Value
+		}
 	}
 	m.Total = len(all)
-	m.Devices, m.Next = found.page()
+	m.Devices, m.Next = pageByOutput(all, column, descending, cursor)
 	return nil
+}
+
+// pageByOutput sorts by a column, labels alphabetically, and returns the page after the cursor.
+func pageByOutput(all []*modelledDevice, column int, descending bool, cursor string) (page []*modelledDevice, next string) {
+	labels := make([]string, len(all))
+	for i, d := range all {
+		labels[i] = d.Labels[column]
+	}
+	slices.Sort(labels)
+	labels = slices.Compact(labels)
+	found := latest[*modelledDevice]{below: cursor}
+	for _, d := range all {
+		value := float64(d.Values[column])
+		if rank, _ := slices.BinarySearch(labels, d.Labels[column]); d.Labels[column] != "" {
+			value = float64(rank)
+		}
+		found.add(sortKey(value, descending, d.ID), d)
+	}
+	return found.page()
 }
 
 // readAnomalies finds those of the model, and of rules on its outputs.

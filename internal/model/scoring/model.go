@@ -36,12 +36,11 @@ const (
 	Discard = "_"
 	// OutputsMax bounds the series that a model adds to a device.
 	OutputsMax = 64
+
+	outputBytesMax = 64 // with the model's name, it fits a sensor name
 )
 
-var (
-	validOutput = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
-	notInOutput = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
-)
+var notInOutput = regexp.MustCompile(`[^\pL\pM\pN_-]+`)
 
 // ErrUnnamed means that the sensors of an ONNX model are unknown.
 var ErrUnnamed = errors.New("list their sensors in order with --features, or in the model's metadata under sluice.features")
@@ -60,9 +59,10 @@ type Model struct {
 	Features *Features
 	Outputs  []string // without the discarded ones
 
-	labels   [][]string // of Outputs; see Label
-	graph    *onnx.Model
-	detector *baseline.Model
+	namedByInputs bool
+	labels        [][]string // of Outputs; see Label
+	graph         *onnx.Model
+	detector      *baseline.Model
 }
 
 // Load reads an ONNX file or a trained detector.
@@ -106,6 +106,7 @@ func (m *Model) nameFeatures() (err error) {
 		names = SplitList(m.graph.Metadata()["sluice.features"])
 	}
 	if len(names) == 0 {
+		m.namedByInputs = true
 		if names = inputs; slices.ContainsFunc(inputs, func(name string) bool { return strings.HasSuffix(name, "[0]") }) {
 			return fmt.Errorf("the model's %d input columns have no names: %w", len(inputs), ErrUnnamed)
 		}
@@ -124,9 +125,7 @@ func (m *Model) nameOutputs() error {
 		names = SplitList(m.graph.Metadata()["sluice.outputs"])
 	}
 	if len(names) == 0 {
-		for _, column := range columns {
-			names = append(names, strings.Trim(notInOutput.ReplaceAllString(column, "_"), "_"))
-		}
+		names = defaultOutputs(columns)
 	}
 	if len(names) != len(columns) {
 		return fmt.Errorf("the model has %d outputs (%.200s), but %d names are given: name each, or discard it with %s", len(columns), strings.Join(columns, ", "), len(names), Discard)
@@ -135,8 +134,8 @@ func (m *Model) nameOutputs() error {
 		if name == Discard {
 			continue
 		}
-		if !validOutput.MatchString(name) || slices.Contains(m.Outputs, name) {
-			return fmt.Errorf("invalid output name %.80q: give each output its own name of up to 64 letters, digits, _ and - with --outputs", name)
+		if !validOutput(name) || slices.Contains(m.Outputs, name) {
+			return fmt.Errorf("invalid output name %.80q: give each output its own name of letters, digits, _ and -, up to 64 bytes, with --outputs", name)
 		}
 		if m.Outputs = append(m.Outputs, name); len(m.Outputs) > OutputsMax {
 			return fmt.Errorf("the model has more than %d outputs: discard some with %s in --outputs", OutputsMax, Discard)

@@ -57,7 +57,13 @@ func (c *addCmd) Run(ctx context.Context) error {
 	}
 	name := cmp.Or(c.Name, strings.TrimSuffix(filepath.Base(c.File), filepath.Ext(c.File)))
 	return c.With(func(cl *client.Client) error {
-		v, err := cl.AddModel(ctx, name, file, v1.ModelSpec(c.spec()), c.Note)
+		spec := c.spec()
+		if model, err := scoring.Load(file, spec); err == nil && model.MayBeRenamed() { // the cluster reports an invalid model
+			if spec.Features, err = restoreNames(ctx, model, &history{client: cl}); err != nil {
+				return err
+			}
+		}
+		v, err := cl.AddModel(ctx, name, file, v1.ModelSpec(spec), c.Note)
 		if err != nil {
 			return err
 		} else if c.JSON {

@@ -38,6 +38,8 @@ type source interface {
 	devices() []string
 	// sensors lists those that are likely inputs of a model, in the period.
 	sensors(context.Context, period) ([]string, error)
+	// allSensors lists those of the whole file or cluster.
+	allSensors(context.Context) ([]string, error)
 	// scan adds a device's readings up to the end of the period to a stream that has all history before it.
 	scan(ctx context.Context, device string, f *scoring.Features, p period, add func(*scoring.Stream, *store.Point) error) (*scoring.Stream, error)
 }

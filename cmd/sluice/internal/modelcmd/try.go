@@ -43,9 +43,14 @@ func (c *tryCmd) Run(ctx context.Context) error {
 	}
 	return c.open(ctx, wanted, func(in *input) (err error) {
 		if model == nil {
-			if model, err = loadForColumns(ctx, in, file, spec); err != nil {
-				return fmt.Errorf("%s: %w", c.Model, err)
+			model, err = loadForColumns(ctx, in, file, spec)
+		} else if model.MayBeRenamed() {
+			if spec.Features, err = restoreNames(ctx, model, in); err == nil {
+				model, err = scoring.Load(file, spec)
 			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", c.Model, err)
 		}
 		t := &trial{model: model, name: name}
 		out, err := c.printer(t)
