@@ -69,6 +69,7 @@ E2E := ./e2e ./bench/faults ./bench/model
 SLOW := ./store/postgres ./shard ./bench/sim ./wal ./node ./anomaly ./broker ./cluster/mux
 UNIT  = $(SLOW) $$($(GO) list ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW)))
 RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./pubsub ./ingest ./shard/flush ./broker/poll ./internal/testbin
+RACE += $(addprefix ./internal/edge/,queue local relay managed uplink) ./internal/sites
 
 check: vet ## gofmt, vet and the short tests; needs only Go
 	@$(GO) test $(TEST_FLAGS) -short -p 4 $(UNIT)

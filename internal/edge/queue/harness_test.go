@@ -28,6 +28,8 @@ func (c *counter) Process(_ int64, _ uint32, messages []edgeproto.Message, out e
 		c.n++
 		m.Nulls = uint32(c.n)
 		switch m.Device {
+		case "monitored":
+			m.Monitored = true
 		case "panic":
 			panic("test")
 		case "fault":

@@ -3,7 +3,9 @@ package queue
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/internal/edge/disklog"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
@@ -25,6 +27,8 @@ type Outbox struct {
 	clock  *sharedClock
 	ready  signal // to the sender
 	wanted signal // to the worker
+
+	clusterRules atomic.Bool
 
 	// mu orders the changes of the lanes with those of the state, so it is held during I/O. Publishers take it only
 	// when the queue is full or the clock has changed.
@@ -79,8 +83,10 @@ func (o *Outbox) append(lane int, records ...*record) (err error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if lane == laneLive && (!o.online || o.waiting(laneLive) >= liveBatchesMax) {
-		lane = laneBacklog
+	if lane == laneLive {
+		if lane, err = o.batchLane(records); err != nil {
+			return err
+		}
 	}
 	last, err := appendRecords(o.log, lane, o.end[lane].Total, records)
 	if err == nil {
@@ -88,6 +94,22 @@ func (o *Outbox) append(lane int, records ...*record) (err error) {
 	}
 	return err
 }
+
+func (o *Outbox) batchLane(batches []*record) (int, error) {
+	o.state.Unmonitored = o.state.Unmonitored && o.waiting(laneBacklog) > 0
+	if o.online && o.waiting(laneLive) < liveBatchesMax && (!o.state.Unmonitored || !o.clusterRules.Load()) {
+		return laneLive, nil
+	}
+	if o.state.Unmonitored || !slices.ContainsFunc(batches, func(r *record) bool { return r.unmonitored }) {
+		return laneBacklog, nil
+	}
+	o.state.Unmonitored = true
+	return laneBacklog, o.save()
+}
+
+// SetClusterRules tells whether the cluster may have alert rules. They ignore readings that newer ones have overtaken, so
+// live data then waits behind a backlog that the agent has not monitored.
+func (o *Outbox) SetClusterRules(present bool) { o.clusterRules.Store(present) }
 
 // appendRecords continues a lane that has total messages, and returns the last record.
 func appendRecords(log *disklog.Log, lane int, total uint64, records []*record) (last *record, err error) {

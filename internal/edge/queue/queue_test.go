@@ -111,6 +111,21 @@ func TestAlertsAndLiveDataPrecedeTheBacklog(t *testing.T) {
 	}, clockless)
 }
 
+func TestBacklogStaysInOrderOnlyIfTheClustersRulesNeedIt(t *testing.T) {
+	for device, want := range map[string]bool{"monitored": false, "other": true} {
+		withSite(t, func(t *testing.T, s *site) {
+			<-s.publish(device, 5000, 0)
+			s.cutPower()
+			s.boot()
+			s.SetClusterRules(true)
+			<-s.publish("monitored", 1, 0)
+			if s.drain() > 0 || slices.IsSorted(s.order) != want {
+				t.Errorf("%s: %d messages, beginning with %v", device, len(s.order), s.order[:3])
+			}
+		})
+	}
+}
+
 func TestNothingIsSentBeforeTheTimeIsKnown(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
 		<-s.publish("d", 1, 0)

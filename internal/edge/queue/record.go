@@ -37,6 +37,8 @@ type record struct {
 	from     moment
 	journal  uint64 // in the Outbox: the output of the journal is complete up to this index
 	body     []byte
+
+	unmonitored bool // see state.Unmonitored; not stored
 }
 
 func (r *record) encode() []byte {

@@ -19,8 +19,11 @@ type state struct {
 	// Done is the position up to which each lane is acknowledged or lost. For the journal, it is the end of the reported damage.
 	Done [lanes]cursor `json:"done"`
 	// Sealed and Alerted are the journal indexes up to which all messages and all alerts have entered the Outbox.
-	Sealed  uint64           `json:"sealed"`
-	Alerted uint64           `json:"alerted,omitempty"`
+	Sealed  uint64 `json:"sealed"`
+	Alerted uint64 `json:"alerted,omitempty"`
+	// Unmonitored is set if the backlog may have readings whose alerts the cluster must raise.
+	Unmonitored bool `json:"unmonitored,omitempty"`
+
 	Clock   *edgeclock.Clock `json:"clock"`
 	Dropped uint64           `json:"dropped,omitempty"`
 	Damaged uint64           `json:"damaged,omitempty"`

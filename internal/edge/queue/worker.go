@@ -45,6 +45,7 @@ type worker struct {
 	encoder         edgeproto.Encoder
 	from            moment    // of the messages in encoder
 	opened          time.Time // likewise
+	unmonitored     bool      // likewise
 	batches         []*record
 	alerts          []edge.Alert
 }
@@ -182,6 +183,7 @@ func (w *worker) Message(m *edgeproto.Message) {
 	stored := *m
 	if !needsStamp(m) {
 		stored.Received = 0
+		w.unmonitored = w.unmonitored || !m.Monitored && m.Backfill != telemetry.BackfillQuiet
 	}
 	w.encoder.Add(&stored)
 }
@@ -200,7 +202,7 @@ func (w *worker) cut() {
 		return
 	}
 	r := &record{cursor: cursor{To: w.current.To}, from: w.from, messages: uint64(w.encoder.Len()), journal: w.position.Index}
-	r.body = w.encoder.Finish(nil)
+	r.body, r.unmonitored, w.unmonitored = w.encoder.Finish(nil), w.unmonitored, false
 	w.encoder.Reset()
 	w.batches = append(w.batches, r)
 }
