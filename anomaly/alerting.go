@@ -14,6 +14,12 @@ const (
 	cautionSensors = 0.1
 	cautionTarget  = 0.15
 	cautionLeast   = 0.4
+	cautionMany    = 0.2 // in addition, beyond manySensors
+	manySensors    = 5
+
+	// acceptedMemory is the weight, in windows, that the past of a series keeps when a slow fault is accepted. A scale from the next
+	// three days alone would be too small for a series that wanders, and would cause the next alert.
+	acceptedMemory = 48
 )
 
 // alerting merges the alert of Finish, the hold and the windows, for one message.
@@ -195,12 +201,20 @@ func (a *alerting) release(x *rowSensor, h *hold) {
 	a.review()
 }
 
+// caution scales the margins of a device's envelopes.
+func (d *Detector) caution(sensors int) float64 {
+	caution := 1 + mul(cautionSensors, lnCount(sensors)) - mul(cautionTarget, ln(d.p.AlarmsPerDeviceMonth))
+	if sensors > manySensors && !d.level13 {
+		caution += mul(cautionMany, lnCount(sensors)-lnCount(manySensors))
+	}
+	return larger(caution, cautionLeast)
+}
+
 // slow ends the window.
 func (a *alerting) slow() {
 	w, sensors := a.w, a.all()
 	w.start = a.t
-	caution := 1 + mul(cautionSensors, lnCount(len(sensors))) - mul(cautionTarget, ln(a.d.p.AlarmsPerDeviceMonth))
-	e := examination{caution: larger(caution, cautionLeast), routine: w.is(alertRoutine)}
+	e := examination{caution: a.d.caution(len(sensors)), routine: w.is(alertRoutine), level13: a.d.level13}
 	e.run(sensors)
 	for _, x := range e.familiar {
 		h := &w.holds[x.Trend.alert()]
@@ -245,6 +259,9 @@ func (a *alerting) report(e *Evidence, score float64) {
 		x := &a.r.sensors[i]
 		if x.part = 0; x.id == e.Sensor {
 			out.Top, x.part = i, 1
+			if e.statistic == statisticUnchanged && !a.d.level13 { // the mean of a window has rounding errors
+				a.r.evidence.span = x.state.prev
+			}
 		}
 	}
 }
@@ -322,7 +339,7 @@ func (d *Detector) Accept(w *DeviceTrend, sensors Sensors, earlier bool) (lastin
 
 // accept makes the faulty sensors of an alert learn anew, together with the healthy ones that they are related with.
 func (d *Detector) accept(w *DeviceTrend, sensors []Sensor, earlier bool) {
-	var groups uint64
+	var groups, fresh uint64
 	confirmed := w.holds[bit(earlier)].confirmed(d)
 	w.holds[bit(earlier)] = nil
 	for _, s := range sensors {
@@ -333,11 +350,14 @@ func (d *Detector) accept(w *DeviceTrend, sensors []Sensor, earlier bool) {
 		if t.is(flagFaulty) || t.is(flagHeld) && confirmed {
 			groups |= t.group()
 		}
+		if t.is(flagHeld) && confirmed || d.level13 { // a step says nothing about the normal variation of a series
+			fresh |= t.group()
+		}
 		t.flags &^= flagsAlert
 	}
 	for _, s := range sensors {
 		if groups&s.Trend.group() != 0 && !s.Trend.is(flagsAlert) {
-			s.Trend.relearn()
+			s.Trend.relearn(acceptedMemory * bit(fresh&s.Trend.group() == 0))
 		}
 	}
 	if !earlier {

@@ -62,6 +62,7 @@ func grade(score float64) float32 { return float32(math.Floor(mul(score, 1024)+0
 type Detector struct {
 	p         Params
 	unrounded bool
+	level13   bool
 }
 
 // New returns a detector; parameters outside of their range (Params.Validate
@@ -80,7 +81,14 @@ func New(p Params) *Detector {
 // Unrounded returns a detector that leaves a State all of its digits. Others round it after every reading to
 // what a Packed holds, so that both forms of a series give the same verdicts. It is for replicas that have to
 // agree with those of VersionUnrounded.
-func (d *Detector) Unrounded() *Detector { return &Detector{p: d.p, unrounded: true} }
+func (d *Detector) Unrounded() *Detector {
+	return &Detector{p: d.p, unrounded: true, level13: d.level13}
+}
+
+// Level13 returns a detector that judges slow faults as replicas at feature level 13 do. The stored state is the same.
+func (d *Detector) Level13() *Detector {
+	return &Detector{p: d.p, unrounded: d.unrounded, level13: true}
+}
 
 // Params are the parameters that are in use.
 func (d *Detector) Params() Params { return d.p }

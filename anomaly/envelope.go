@@ -53,6 +53,13 @@ func (e *envelope) beyond(v float64) float64 {
 // include widens the envelope at once.
 func (e *envelope) include(s step) { e.lo, e.hi = min(e.lo, s), max(e.hi, s) }
 
+// cover is include for a value. Most values are inside, which saves the search for their step.
+func (e *envelope) cover(v float64) {
+	if e.beyond(v) != 0 {
+		e.include(stepOf(v))
+	}
+}
+
 // follow notes a value outside of the envelope.
 func (e *envelope) follow(v float64) {
 	s := stepOf(v)
@@ -83,13 +90,17 @@ func (e *envelope) shrink() {
 	}
 }
 
+// stepsBetween returns the argument of rescale for a change of the scale.
+func stepsBetween(from, to float64) int {
+	if from <= 0 {
+		return 0
+	}
+	return int(math.Floor(mul(ln(from), stepsPerOctave/math.Ln2)) - math.Floor(mul(ln(to), stepsPerOctave/math.Ln2)))
+}
+
 // rescale keeps the envelope where it is in the unit of the sensor, when the scale that it is measured in changes. Otherwise a
 // fault would widen it by inflating the scale.
-func (e *envelope) rescale(from, to float64) {
-	if from <= 0 {
-		return
-	}
-	by := int(math.Floor(mul(ln(from), stepsPerOctave/math.Ln2)) - math.Floor(mul(ln(to), stepsPerOctave/math.Ln2)))
+func (e *envelope) rescale(by int) {
 	if by == 0 {
 		return
 	}

@@ -90,7 +90,7 @@ func (d *Detector) AddLasting(r *Row, sensor Sensor, newest Newest, t int64, x f
 		y.explain(&r.reading)
 	}
 	if dt := t - newest.Time; dt >= 0 {
-		trend.add(k, prev, s.prev, dt, s.cadence)
+		trend.add(d.level13, k, prev, s.prev, dt, s.cadence)
 	}
 	if trend.is(flagHeld) {
 		r.held = true

@@ -20,6 +20,7 @@ type incident struct {
 // recording plays a device to a Monitor.
 type recording struct {
 	t         *testing.T
+	d         *Detector
 	m         *Monitor
 	row       Row
 	random    *rand.Rand
@@ -30,20 +31,19 @@ type recording struct {
 }
 
 func newRecording(t *testing.T, every int64) *recording {
-	return &recording{t: t, m: new(Monitor), random: rand.New(rand.NewPCG(5, 5)), every: every}
+	return &recording{t: t, d: New(DefaultParams()), m: new(Monitor), random: rand.New(rand.NewPCG(5, 5)), every: every}
 }
 
 // until sends what values gives for each time in hours, and checks that every alert shows a value outside of its band.
 func (r *recording) until(hours float64, values func(h, noise float64) []float64) {
 	r.t.Helper()
-	d := New(DefaultParams())
 	for ; float64(r.next) < hours*hour; r.next += r.every {
 		h := float64(r.next) / hour
 		var message []Reading
 		for k, x := range values(h, r.random.NormFloat64()) {
 			message = append(message, Reading{uint32(k), x})
 		}
-		r.follow(h, r.m.Step(d, &r.row, lastingEpoch+r.next, message))
+		r.follow(h, r.m.Step(r.d, &r.row, lastingEpoch+r.next, message))
 	}
 }
 

@@ -138,8 +138,9 @@ func (w *window) learn(pace float64, routine bool) (a, kept, z float64) {
 	t.mean = float32(clip(float64(t.mean)+mul(a, d), valueMax))
 	t.scale = float32(larger(math.Sqrt(mul(1-a, mul(old, old)+mul(a, mul(d, d)+mul(within, within)))), mul(grainScale, w.grain)))
 	if t.age >= judgeAfter {
-		t.bands[trackMean].rescale(old, float64(t.scale))
-		t.bands[trackSpread].rescale(old, float64(t.scale))
+		by := stepsBetween(old, float64(t.scale))
+		t.bands[trackMean].rescale(by)
+		t.bands[trackSpread].rescale(by)
 	}
 	switch {
 	case w.constant:

@@ -51,20 +51,21 @@ func (t *Trend) set(flags uint16, on bool) {
 }
 
 const (
-	gapLeast     = hour / 2 // a shorter pause is bridged whatever the cadence
-	deviationMax = 1e15     // keeps sums of squares within a float32
+	gapLeast     = 75 * minute // a shorter pause is bridged whatever the cadence: a device may send one burst per hour
+	gapLeast13   = 30 * minute // see Detector.Level13
+	deviationMax = 1e15        // keeps sums of squares within a float32
 )
 
 // add takes the time from the previous reading to x into the window. A gauge is taken to keep its value until the next
 // reading, so that devices which report only changes get the right mean.
-func (t *Trend) add(k kind, prev, x float64, dt int64, cadence float64) {
+func (t *Trend) add(level13 bool, k kind, prev, x float64, dt int64, cadence float64) {
 	hours := mul(float64(dt), 1.0/hour)
 	if k == kindCounter {
 		t.addIncrease(prev, x, hours)
 		return
 	}
 	t.flags |= bit(x != prev)*flagMoved | bit(x < prev)*flagFell // either at random: no branch
-	if dt > gapLeast && float64(dt) > mul(gapFactor, cadence) && (k != kindBoolean || x == prev) {
+	if dt > gapLeast13 && (level13 || dt > gapLeast) && float64(dt) > mul(gapFactor, cadence) && (k != kindBoolean || x == prev) {
 		return
 	}
 	if t.age == 0 && t.span == 0 {
@@ -136,8 +137,9 @@ func (t *Trend) recoverRelation() {
 	}
 }
 
-// relearn makes the series learn its mean, scale and relations anew. The envelopes stay, because they are relative to those.
-func (t *Trend) relearn() {
+// relearn makes the series learn its mean, scale and relations anew; the old ones count for keep windows. The envelopes stay,
+// because they are relative to those.
+func (t *Trend) relearn(keep uint16) {
 	most := &t.longest[bit(t.is(flagHigh))]
 	*most = max(*most, t.still)
 	if t.is(flagCounter) {
@@ -145,5 +147,5 @@ func (t *Trend) relearn() {
 	}
 	t.recover()
 	t.discard()
-	t.age = 0
+	t.age = min(t.age, keep)
 }

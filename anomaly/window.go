@@ -40,6 +40,9 @@ const (
 	marginYoung = 72
 	dwellMargin = 2 // times that, for the length of a run
 
+	sharedMargin   = 2   // times the common margin, for a drift that related sensors share: it is usually the weather or the load
+	closelyRelated = 0.7 // unexplained share of the standard deviation below which the others explain half of the variance
+
 	burstMost    = 8.0  // standard deviations that one window counts for in the running mean: a burst is no slow fault
 	unrelated    = 0.9  // of its standard deviation that the others leave unexplained: the sensor has no relation
 	relationRest = 18   // windows that a clearly broken relation stays a fault without evidence: lost yield does not show at night
@@ -97,14 +100,13 @@ func (w *window) summarize(s Sensor) bool {
 	return true
 }
 
-// judge moves the statistics of a series by a window and compares them with their envelopes. caution scales the margins. If
-// routine is set, a fault is learned like any excursion.
-func (w *window) judge(caution float64, routine bool) {
-	t := w.Trend
+// judge moves the statistics of a series by a window and compares them with their envelopes.
+func (w *window) judge(e *examination) {
+	t, routine := w.Trend, e.routine
 	if t.age < trackAfter || w.constant {
 		return
 	}
-	margin := mul(caution, marginOld+marginYoung/float64(t.age))
+	margin := mul(e.caution, marginOld+marginYoung/float64(t.age))
 	least := 0.0
 	if t.is(flagCounter) {
 		least = larger(mul(rateLeast, float64(t.mean)), w.grain/tracking[trackMean].memory) / t.unit()
@@ -116,7 +118,11 @@ func (w *window) judge(caution float64, routine bool) {
 		}
 		w.track(trackSpread, smaller(spread, most), margin, larger(mul(spreadMore, t.bands[trackSpread].hi.float()), spreadLeast), routine)
 	}
-	w.track(trackMean, clip(w.z, burstMost), margin, least, routine)
+	meanMargin := margin
+	if !e.level13 && w.explained() {
+		meanMargin = mul(sharedMargin, margin)
+	}
+	w.track(trackMean, clip(w.z, burstMost), meanMargin, least, routine)
 	if w.unexplained > 0 {
 		w.track(trackResidual, w.residual, margin, least/w.unexplained, routine)
 		w.track(trackMisfit, math.Abs(w.residual), margin, least/w.unexplained, routine)
@@ -125,7 +131,16 @@ func (w *window) judge(caution float64, routine bool) {
 		t.set(flagHigh, w.z > 0 && !t.is(flagCounter))
 	}
 	w.dwell(trackStill, w.still, &t.still, &t.longest[bit(t.is(flagHigh))], margin, stillLeast)
+	if routine && !e.level13 && t.is(flagsAlert) && !t.is(flagHigh) { // a weekly shutdown
+		t.longest[0] = max(t.longest[0], t.still)
+	}
 	w.conclude()
+}
+
+// explained reports whether the series is closely related to other sensors, and agrees with them.
+func (w *window) explained() bool {
+	t := w.Trend
+	return w.unexplained > 0 && w.unexplained < closelyRelated && t.bands[trackResidual].beyond(t.running(trackResidual)) == 0
 }
 
 // conclude decides whether the series has a fault.
@@ -155,10 +170,10 @@ func (w *window) track(j int, x, margin, least float64, routine bool) {
 	t.setRunning(j, v)
 	switch {
 	case t.age < judgeAfter:
-		e.include(stepOf(v))
+		e.cover(v)
 		return
 	case relational(j) && w.unexplained > unrelated: // it may get one
-		e.include(stepOf(clip(v, winsor)))
+		e.cover(clip(v, winsor))
 		return
 	}
 	beyond := e.beyond(v)
@@ -228,8 +243,9 @@ func (w *window) blame() float64 {
 
 // examination is the end of the windows of a device.
 type examination struct {
-	caution  float64 // see judge
-	routine  bool
+	caution  float64  // scales the margins
+	routine  bool     // a fault is learned like any excursion
+	level13  bool     // see Detector.Level13
 	worst    window   // of the faulty sensors of the latest alert, the most likely one to be at fault; its excess is 0 if there is none
 	familiar []Sensor // held ones that are within all of their envelopes
 }
@@ -278,7 +294,7 @@ func (e *examination) group(sensors []Sensor, members []uint16) {
 			continue
 		}
 		t := w.Trend
-		w.judge(e.caution, e.routine)
+		w.judge(e)
 		if w.begins && earlier && relational(w.worst) {
 			t.flags |= flagEarlier
 		}

@@ -8,14 +8,16 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
 const (
-	backlogFrom = 10 * 1_000_000     // us before the newest reading at which a backlog begins; less is reordering on the way
-	backlogIdle = 5 * 60 * 1_000_000 // us without a late reading after which it ends
+	backlogFrom     = 10 * 1_000_000     // us before the newest reading at which a backlog begins; less is reordering on the way
+	backlogIdle     = 5 * 60 * 1_000_000 // us without a late reading after which it ends or pauses
+	sameFaultWithin = 3600 * 1_000_000   // us between two alerts of a device
 	// BacklogSeriesMax bounds the series of a shard that have a backlog at once, to about 25 MB at worst.
 	BacklogSeriesMax = 32_768
 )
@@ -85,14 +87,9 @@ func (s *State) Backlog(at device.At, pos int, dev uint32, e *block.Entry, again
 	if !s.trends.on() {
 		return nil
 	}
-	b := s.backlogs.change(s.devices.Devices.Peek(dev).ID)
+	b := s.backlogFor(at, dev, e, again)
 	if b == nil {
-		first := s.devices.Series.Peek(s.late[0].series)
-		// A file that is imported again must not raise its anomalies again.
-		if first.Time-e.Time < backlogFrom || e.Quiet && again || s.backlogs.series+int(s.devices.Sensors(dev)) > BacklogSeriesMax {
-			return nil
-		}
-		b = s.fork(dev)
+		return nil
 	}
 	b.heard, b.time = max(b.heard, e.Received), e.Time
 	v := s.stepBacklog(b, e.Time)
@@ -106,7 +103,7 @@ func (s *State) Backlog(at device.At, pos int, dev uint32, e *block.Entry, again
 		s.closePast(at, b, 0)
 	}
 	switch a := s.alerts.at(b.open[0]); {
-	case v.Alert == anomaly.Opened && !e.Monitored && !s.suppressed(dev, e.Received) && !s.alerts.covers(b.device, e.Time):
+	case v.Alert == anomaly.Opened && !e.Monitored && !s.suppressed(dev, e.Received) && !s.covered(b):
 		b.open[0] = s.alerts.open(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-p%d", s.shard, at.Index, pos), Device: b.device, Opened: e.Time})
 		a = s.alerts.at(b.open[0])
 		a.quiet = e.Quiet
@@ -115,11 +112,33 @@ func (s *State) Backlog(at device.At, pos int, dev uint32, e *block.Entry, again
 	case v.Alert == anomaly.Updated && a != nil && a.Closed == 0:
 		s.describePast(a, b, &v)
 		s.changedFor(at, a, anomaly.Updated, audienceOf(e))
+	case v.Alert == anomaly.Updated && a != nil && s.extensible(a):
+		s.describePast(a, b, &v)
+		s.changedFor(at, a, anomaly.Updated, Streams)
 	case v.Alert == anomaly.Closed:
 		s.closePast(at, b, 0)
 		b.open = [2]uint64{b.open[1], 0}
 	}
 	return s.late
+}
+
+// backlogFor returns the backlog that a late message continues or begins, or nil.
+func (s *State) backlogFor(at device.At, dev uint32, e *block.Entry, again bool) *backlog {
+	b := s.backlogs.change(s.devices.Devices.Peek(dev).ID)
+	reordered := s.devices.Series.Peek(s.late[0].series).Time-e.Time < backlogFrom
+	reimported := e.Quiet && again // a file that is imported again must not raise its anomalies again
+	switch {
+	case b != nil && (s.level < feature.Edge || b.continuesWith(e, reordered, reimported)):
+		return b
+	case reordered || reimported:
+		return nil
+	case b != nil:
+		s.endBacklog(at, b.device)
+	}
+	if s.backlogs.series+int(s.devices.Sensors(dev)) > BacklogSeriesMax {
+		return nil
+	}
+	return s.fork(dev)
 }
 
 func (s *State) fork(dev uint32) *backlog {
@@ -172,51 +191,28 @@ func (s *State) describePast(a *alert, b *backlog, v *anomaly.DeviceVerdict) {
 	Describe(&a.Anomaly, v, s.row.Evidence(), b.sensors[s.row.Evidence().Sensor], shares)
 }
 
-// closePast ends one of the anomalies of a backlog with its latest message, which is the oldest if the newest came first.
-func (s *State) closePast(at device.At, b *backlog, i int) {
-	if a := s.alerts.at(b.open[i]); a != nil && a.Closed == 0 {
-		a.Opened, a.Closed = min(a.Opened, b.time), max(a.Opened, b.time)
-		s.changed(at, a, anomaly.Closed)
-	}
-	b.open[i] = 0
-}
-
-// covers reports whether the detectors have already raised an anomaly for a time of a device that is over.
-func (a *alerts) covers(device string, time int64) bool {
-	return slices.ContainsFunc(a.list, func(x alert) bool {
-		return x.Opened <= time && time <= x.Closed && x.Device == device && x.Sensor != ""
-	})
-}
-
-func (s *State) endBacklog(at device.At, id string) {
-	if b := s.backlogs.change(id); b != nil {
-		s.closePast(at, b, 0)
-		s.closePast(at, b, 1)
-		s.backlogs.remove(id)
-	}
-}
-
-func (l *backlogs) due(now int64) bool {
-	for _, b := range l.of {
-		if now >= b.heard+backlogIdle {
+// covered reports whether the alert that a backlog has just opened already has an anomaly.
+func (s *State) covered(b *backlog) bool {
+	sensor := b.sensors[s.row.Evidence().Sensor]
+	for i := range s.alerts.list {
+		a := &s.alerts.list[i].Anomaly
+		if a.Opened > b.time || a.Device != b.device || a.Sensor == "" {
+			continue
+		}
+		if s.level < feature.Edge && b.time <= a.Closed || s.level >= feature.Edge && sameFault(a, sensor, b.time) {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *State) expireBacklogs(at device.At) {
-	var idle []string
-	for id, b := range s.backlogs.of {
-		// A backlog without an open anomaly goes a little early, so that a fleet's do not take one entry each.
-		if left := b.heard + backlogIdle - at.Now; left <= 0 || left <= backlogIdle/10 && b.open == [2]uint64{} {
-			idle = append(idle, id)
-		}
+// sameFault reports whether an anomaly includes a later alert of its device. A spike just before an outage stays open throughout,
+// for lack of readings, and must not hide the faults in the backlog.
+func sameFault(a *telemetry.Anomaly, sensor string, time int64) bool {
+	if a.Closed != 0 && a.Closed < time || RuleOf(a) != "" {
+		return false
 	}
-	slices.Sort(idle)
-	for _, id := range idle {
-		s.endBacklog(at, id)
-	}
+	return time-a.Opened <= sameFaultWithin || a.Sensor == sensor && (a.Past() || a.Cause != anomaly.CauseSpike.String())
 }
 
 func (l *backlogs) putBack(latest int64) {

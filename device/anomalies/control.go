@@ -5,6 +5,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/format"
 	"github.com/sluice-iot/sluice/internal/wire"
 )
@@ -115,8 +116,21 @@ func (s *State) setTarget(perMonth float64) error {
 	if err := p.Validate(); err != nil {
 		return err
 	}
-	s.target, s.detector = perMonth, anomaly.New(p).Unrounded()
+	s.target = perMonth
+	s.setDetector(p)
 	return nil
+}
+
+func (s *State) setDetector(p anomaly.Params) {
+	if s.detector = anomaly.New(p).Unrounded(); s.level < feature.Edge {
+		s.detector = s.detector.Level13()
+	}
+}
+
+// SetLevel selects the behaviour of a feature level. Unlike Raise it converts no state, so it can precede Restore.
+func (s *State) SetLevel(level uint32) {
+	s.level = level
+	s.setDetector(s.detector.Params())
 }
 
 // Settings are the false alarms that a device may raise in 30 days, and what sensors

@@ -25,6 +25,7 @@ const (
 
 // Raise takes note of the feature level that every node has reached.
 func (s *State) Raise(at device.At) {
+	s.SetLevel(at.Level)
 	if !s.grouping && at.Level >= feature.Groups {
 		s.beginGroups(at)
 	}

@@ -17,7 +17,7 @@ func (s *State) NextDue(since int64) int64 {
 		}
 	}
 	for _, b := range s.backlogs.of {
-		next = min(next, b.heard+backlogIdle)
+		next = min(next, s.backlogDeadline(b))
 	}
 	return next
 }

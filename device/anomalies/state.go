@@ -43,6 +43,7 @@ type State struct {
 	attributes *attributes.State
 	usual      *anomaly.Detector // with the default target
 	detector   *anomaly.Detector // unrounded: a series is rounded only by being packed
+	level      uint32            // see SetLevel
 	target     float64           // of the detector, 0 the default
 	ranges     ranges
 	watches    device.Column[watch]               // by device
@@ -84,7 +85,7 @@ func New(shard telemetry.ShardID, detector *anomaly.Detector, devices *device.Re
 // Due implements device.Component: a device may be silent for too long, an event may have been held for long
 // enough, or the devices of a model may be calm again.
 func (s *State) Due(now, since int64) bool {
-	return since > 0 && s.silentDue(now, since) || s.backlogs.due(now) ||
+	return since > 0 && s.silentDue(now, since) || s.backlogsDue(now) ||
 		slices.ContainsFunc(s.held, func(h held) bool { return now >= h.until }) ||
 		s.grouping && slices.ContainsFunc(s.parts, func(p part) bool { return !p.over && p.alert != 0 && now >= p.end() })
 }

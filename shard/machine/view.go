@@ -108,6 +108,7 @@ func (s *state) restoreParts(from io.Reader) error {
 		}
 		s.devices.Raise(s.level)
 		s.readings.Raise(s.level)
+		s.anomalies.SetLevel(s.level)
 		s.now = in.Int()
 		s.once.decode(in, in.Blob)
 		for range in.Count(2) {
