@@ -20,6 +20,7 @@ func pages() []page {
 		clientPages(),
 		rulePages(),
 		modelPages(),
+		sitePages(),
 		anomalyPages(),
 		quarantinePages(),
 		notificationPages(),
