@@ -13,6 +13,7 @@ const (
 	TopicReply  = TopicPrefix + "reply"  // a Reply to each Status, sent before its PUBACK and without a subscription
 	TopicBatch  = TopicPrefix + "batch"  // one frame of a batch
 	TopicAlert  = TopicPrefix + "alert"  // an Alert
+	TopicTrust  = TopicPrefix + "trust"  // the CAs of the nodes as PEM, during a rotation; an empty publish asks for them
 )
 
 // Status is an agent's report about itself. Times are in microseconds since the epoch.

@@ -94,6 +94,8 @@ func (s *Service) Open(deps Deps, topics *awsiot.Service) {
 	s.Handle(edgeproto.TopicStatus, s.serveStatus)
 	s.Handle(edgeproto.TopicBatch, s.serveBatch)
 	s.Handle(edgeproto.TopicAlert, s.serveAlert)
+	s.Handle(edgeproto.TopicTrust, s.serveTrust)
+	s.OnConnect(s.announceTrust)
 	askPresence.Handle(deps.Nodes, func(context.Context, struct{}) (map[string]presence, error) { return s.localPresence(), nil })
 }
 

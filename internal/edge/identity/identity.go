@@ -33,6 +33,9 @@ type Identity struct {
 	Certificate string   `json:"certificate"`  // PEM
 	Key         string   `json:"key"`          // PEM
 
+	// Announced is the part of CA that the cluster has sent in a rotation.
+	Announced string `json:"announced_ca,omitempty"`
+
 	pair tls.Certificate
 }
 

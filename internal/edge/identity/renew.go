@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/edgeproto"
 	"github.com/sluice-iot/sluice/internal/retry"
 )
 
@@ -28,12 +29,13 @@ type Renewer struct {
 	dir       string
 	now       func() time.Time
 	responses chan []byte
+	bundles   chan []byte // the latest announcement of CAs
 	problem   atomic.Pointer[string]
 }
 
 // NewRenewer returns a Renewer for the identity in dir.
 func NewRenewer(logger *slog.Logger, dir string, now func() time.Time) *Renewer {
-	return &Renewer{logger: logger, dir: dir, now: now, responses: make(chan []byte, 1)}
+	return &Renewer{logger: logger, dir: dir, now: now, responses: make(chan []byte, 1), bundles: make(chan []byte, 1)}
 }
 
 // errRenewed makes the uplink reconnect. The cluster identifies a renewal by the certificate of its connection.
@@ -41,8 +43,11 @@ var errRenewed = errors.New("the certificate was renewed")
 
 // Serve implements edge.Service.
 func (r *Renewer) Serve(ctx context.Context, link edge.Link) error {
+	if id, err := Load(r.dir); err == nil && id.rotating() {
+		_ = link.Publish(ctx, &edge.Packet{Topic: edgeproto.TopicTrust}) // the next connection asks again
+	}
 	var delay, backoff time.Duration
-	for retry.Wait(ctx, delay) {
+	for r.pause(ctx, delay) {
 		id, err := Load(r.dir)
 		if err == nil {
 			if delay = min(id.renewalTime().Sub(r.now()), time.Hour); delay > 0 {
@@ -108,6 +113,15 @@ func (r *Renewer) renew(ctx context.Context, link edge.Link, id *Identity) error
 
 // Receive implements edge.Service.
 func (r *Renewer) Receive(m *edge.Packet, ack func()) bool {
+	if m.Topic == edgeproto.TopicTrust {
+		select {
+		case <-r.bundles: // outdated
+		default:
+		}
+		r.bundles <- m.Payload
+		ack()
+		return true
+	}
 	if !strings.HasPrefix(m.Topic, renewalTopic+"/") {
 		return false
 	}
