@@ -37,6 +37,26 @@ func TestOnlyClientsWithoutKeepAliveAreProbed(t *testing.T) {
 	}
 }
 
+type meteredRights struct{ everything }
+
+func (meteredRights) Heard() {}
+
+func TestProbesOfTheListenerAreTurnedOff(t *testing.T) {
+	t.Parallel()
+	b := start(t, Config{TCPKeepAlive: 5 * time.Minute}, newMemory())
+	for keepAlive, rights := range map[time.Duration]Rights{time.Minute: everything{}, time.Hour: meteredRights{}} {
+		nc, err := net.Dial("tcp", b.Addrs()[0].String()) // with the same default as net.Listen
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		c := &conn{Conn: nc, b: b, keepAlive: keepAlive, login: login{rights: rights}}
+		if c.probe(); keepAliveOf(t, nc.(*net.TCPConn)) {
+			t.Errorf("a client with %T and a keep-alive of %v is probed", rights, keepAlive)
+		}
+	}
+}
+
 func TestLongKeepAliveIsProbedBeforeALoadBalancerForgetsIt(t *testing.T) {
 	t.Parallel()
 	b := start(t, Config{TCPKeepAlive: 5 * time.Minute}, newMemory())

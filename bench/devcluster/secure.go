@@ -82,7 +82,7 @@ func (c *Cluster) trust(n *NodeInfo, cfg map[string]any) error {
 // edgeCredentials gives a node of an open cluster a CA and a certificate. The CA is sealed with the cluster's secret, so an
 // existing cluster can adopt it.
 func (c *Cluster) edgeCredentials(n *NodeInfo, secret string) (string, error) {
-	dir := filepath.Join(c.opt.Dir, "edge-authority")
+	dir := filepath.Dir(c.EdgeCA())
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "secret"), []byte(secret+"\n"), 0o600)); err != nil {
 		return "", fmt.Errorf("create the CA for edge agents: %w", err)
 	}
@@ -95,3 +95,6 @@ func (c *Cluster) edgeCredentials(n *NodeInfo, secret string) (string, error) {
 	}
 	return dir, nil
 }
+
+// EdgeCA is the file with the CA of a cluster that has Options.Edge without Secure.
+func (c *Cluster) EdgeCA() string { return filepath.Join(c.opt.Dir, "edge-authority", "ca.pem") }

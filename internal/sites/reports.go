@@ -64,7 +64,11 @@ func parseStatus(payload []byte) (st edgeproto.Status, err error) {
 // report applies a status, and notes the alerts that it causes.
 func (r *record) report(st *edgeproto.Status, address string, now int64) {
 	old := &r.Status
-	if loss := lastLoss(st); st.Dropped > old.Dropped || st.Damaged > old.Damaged || len(st.Losses) > 0 && loss != lastLoss(old) {
+	if len(st.Losses) == 0 && st.Dropped >= old.Dropped && st.Damaged >= old.Damaged {
+		st.Losses = old.Losses // an agent omits them until it knows the time
+	}
+	loss, known := lastLoss(st), lastLoss(old)
+	if st.Dropped > old.Dropped || st.Damaged > old.Damaged || loss.Number > 0 && (loss.Number != known.Number || loss.Records != known.Records) {
 		r.raise(causeLoss, now, describeLoss(st))
 	}
 	if !slices.Contains(r.Instances, st.Instance) {
@@ -99,9 +103,6 @@ func (s *Service) serveAlert(ctx context.Context, c *Conn, r *broker.Request) er
 			return nil
 		}
 		return &broker.Refusal{Code: codeNotAuthorized, Reason: c.foreign(a.Anomaly.Device)}
-	}
-	if s.deps.Alert == nil {
-		return &broker.Refusal{Code: codeRefused, Reason: "this node does not accept alerts"}
 	}
 	err := s.deps.Alert(ctx, c.site, &a)
 	if errors.Is(err, device.ErrInvalid) {

@@ -3,15 +3,14 @@ package sites
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// timeMax is the latest time that the scanner accepts, in 2262.
-const timeMax = math.MaxInt64 / 1000
+// timeMax is the latest time that the scanner accepts: the end of 2262.
+const timeMax = 9_246_182_400*1_000_000 - 1
 
 // validator checks that the scanner could have produced a message. It skips the lists that equal the last valid ones.
 type validator struct {
