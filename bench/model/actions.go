@@ -69,6 +69,9 @@ var actions = []action{
 	{"db-failover", 3, optional, func(r *run) []int { return once(r.databaseCopied) }, (*run).failOver},
 
 	{"correct", 3, optional, func(r *run) []int { return upTo(len(devices), r.hasMarks() && !r.databaseDown) }, (*run).correct},
+
+	{"backlog", 0, always, func(r *run) []int { return upTo(len(devices), r.hasSite()) }, (*run).drainBacklog},
+	{"site-resend", 0, always, func(r *run) []int { return once(r.hasSite()) }, (*run).resendThroughSite},
 }
 
 func actionNamed(name string) *action {

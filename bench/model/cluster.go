@@ -34,7 +34,7 @@ func (r *run) start(ctx context.Context) error {
 	}
 	r.cluster, err = devcluster.Start(ctx, slog.New(slog.DiscardHandler), devcluster.Options{
 		Binary: r.binary(), Dir: r.cfg.Dir, Nodes: r.plan.Nodes, Zones: zones, MQTTPort: port, HTTPPort: port + r.plan.Nodes,
-		Shards: uint32(r.plan.Shards), Replicas: r.plan.Nodes, Database: r.databaseURL, FlushInterval: flush,
+		Shards: uint32(r.plan.Shards), Replicas: r.plan.Nodes, Database: r.databaseURL, FlushInterval: flush, Edge: r.hasSite(),
 		Environ: append([]string{"SLUICE_WAL_SEGMENT_MIB=1"}, r.cfg.Environ...),
 	})
 	if err != nil {
@@ -42,6 +42,9 @@ func (r *run) start(ctx context.Context) error {
 	}
 	r.setMembers(r.cluster.Nodes())
 	if err := r.waitStable(ctx); err != nil {
+		return err
+	}
+	if err := r.enrollSite(ctx); err != nil {
 		return err
 	}
 	if r.hasFeed() {

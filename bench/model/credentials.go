@@ -67,6 +67,9 @@ func (r *run) revoke(ctx context.Context, i int) error {
 
 func (r *run) readCredentials(ctx context.Context, cl *client.Client, into observed) error {
 	return each(cl.AllCredentials(ctx, time.Time{}), func(d api.DeviceCredentials) {
+		if d.Device == siteID { // each of its connections checks its certificate
+			return
+		}
 		for _, c := range d.Credentials {
 			value := valid
 			if c.Revoked {

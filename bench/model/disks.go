@@ -221,6 +221,9 @@ func (r *run) clone(ctx context.Context, i int) error {
 		return err
 	}
 	listeners := []string{"mqtt.listen", "http.listen", "cluster.listen", "cluster.gossip"}
+	if n.Shared != "" {
+		listeners = append(listeners, "shared.listen")
+	}
 	port, err := devcluster.FreePorts(len(listeners))
 	if err != nil {
 		return err

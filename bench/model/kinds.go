@@ -40,6 +40,7 @@ var kinds = []kind{
 	{name: deletionKind, api: (*run).readDeletions},
 	{name: feedKind, write: (*writer).followFeed},
 	{name: trainedKind, write: (*writer).writeTrainedInput},
+	{name: siteKind, write: (*writer).writeThroughSite, api: (*run).readSite},
 }
 
 // kindsOf returns the kinds that a store has.

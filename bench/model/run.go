@@ -13,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/bench/sitesim"
 )
 
 // Config is the environment of a run.
@@ -68,6 +69,9 @@ type run struct {
 	databaseDown   bool
 	databaseCopied bool
 	logsTruncated  bool // some replica has begun from a copy, so a refill may be incomplete
+
+	gateway *sitesim.Gateway
+	uplink  sync.Mutex // a second connection of the site would end the first
 
 	backups  []backup
 	series   *series

@@ -183,3 +183,17 @@ func TestCorrectionsSurviveOperations(t *testing.T) {
 		})
 	}
 }
+
+// TestResentBacklogOfASiteIsStoredOnce exceeds the deduplication window, so that the stores have to find the repeats.
+func TestResentBacklogOfASiteIsStoredOnce(t *testing.T) {
+	for _, store := range []string{"parquet", "postgres"} {
+		t.Run(store, func(t *testing.T) {
+			t.Parallel()
+			plan, err := ParsePlan(store + " shards=2 backlog:1 resize:1 site-resend delete:2 resize:3 site-resend")
+			if err != nil {
+				t.Fatal(err)
+			}
+			runPlan(t, configure(t, plan), plan)
+		})
+	}
+}
