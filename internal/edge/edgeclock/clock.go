@@ -14,7 +14,7 @@ type Clock struct {
 	Boot       string `json:"boot"`
 	Offset     int64  `json:"offset"`      // the agent's time minus uptime
 	WallOffset int64  `json:"wall_offset"` // the system's time minus uptime, to notice steps
-	Confirmed  int64  `json:"confirmed"`   // the latest time known to be true
+	Confirmed  int64  `json:"confirmed"`   // the cluster's latest time; an error of NTP must not become permanent
 	Spans      []Span `json:"spans"`       // the pending ones are last
 }
 
@@ -39,6 +39,10 @@ func (c *Clock) Clone() *Clock {
 
 // Start begins the epoch of a new process. last is the time of the latest stored record, and epoch is its epoch.
 func (c *Clock) Start(s Sample, last int64, epoch uint32) {
+	if epoch > c.Epoch && len(c.Spans) > 0 && !c.Pending() { // damage has left an older Clock
+		c.Boot = ""
+		c.begin(c.Offset, Span{Estimated: true})
+	}
 	last, _ = c.Repair(last, epoch)
 	c.Epoch = max(c.Epoch, epoch)
 	if s.Boot == c.Boot && len(c.Spans) > 0 {
@@ -76,19 +80,24 @@ func (c *Clock) Observe(s Sample) (changed bool) {
 		c.begin(offset, Span{Pending: true})
 	}
 	if s.Synchronized && c.Pending() {
-		return c.Confirm(s, s.Wall, 0)
+		return c.finalize(s, s.Wall, 0)
 	}
 	return changed
 }
 
-// Confirm takes the true time at s, give or take uncertainty, and makes all corrections final. It reports whether
+// Confirm takes the cluster's time at s, give or take uncertainty, and makes all corrections final. It reports whether
 // corrections or the offset changed.
 func (c *Clock) Confirm(s Sample, now, uncertainty int64) (changed bool) {
+	c.Confirmed = now - uncertainty
+	return c.finalize(s, now, uncertainty)
+}
+
+func (c *Clock) finalize(s Sample, now, uncertainty int64) (changed bool) {
 	shift := now - c.Now(s)
 	if within(shift, tolerance+uncertainty) {
 		shift = 0
 	}
-	changed, c.Confirmed = shift != 0 || c.Pending(), now-uncertainty
+	changed = shift != 0 || c.Pending()
 	c.correct(shift)
 	for i, span := range c.Spans {
 		c.Spans[i] = Span{First: span.First, Shift: span.Shift, Estimated: span.Estimated}

@@ -109,3 +109,31 @@ func TestTimesAreRepaired(t *testing.T) {
 		})
 	}
 }
+
+// Confirmed decides whether the cluster's certificate has expired, so an error in it would prevent its own correction.
+func TestWrongNTPTimeIsNotPermanent(t *testing.T) {
+	g := &gateway{Clock: Clock{Confirmed: origin - year}, truth: origin}
+	g.bootWithError(0)
+	g.Synchronized = true
+	g.step(g.truth + 20*year)
+	g.step(g.truth)
+	if now := g.Now(g.Sample); now != g.truth || g.Confirmed > g.truth {
+		t.Errorf("at %d, the time is %d and confirmed up to %d", g.truth, now, g.Confirmed)
+	}
+}
+
+func TestEpochsOfALostStateAreEstimated(t *testing.T) {
+	g := &gateway{Clock: Clock{Confirmed: origin - year}, truth: origin}
+	g.boot(0)
+	g.contact()
+	older := g.Clone()
+	g.boot(0)
+	g.Clock = *older
+	g.boot(0)
+	g.contact()
+	for i, s := range g.stamps {
+		if got, estimated := g.Repair(s.time, s.epoch); estimated != (i == 1) || !estimated && got != s.truth {
+			t.Errorf("stamp %d is late by %d µs, estimated %v", i, got-s.truth, estimated)
+		}
+	}
+}
