@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -18,7 +19,8 @@ const snapshotHeaderBytes = 20
 
 func (w *worker) snapshotPath() string { return filepath.Join(w.deps.Dir, "processor.snapshot") }
 
-// recover restores the processor, and replays the records whose output is already in the Outbox.
+// recover restores the processor, and replays the records whose output is already in the Outbox. It appends nothing,
+// because on a full disk that would wait for an uplink that has not started.
 func (w *worker) recover(ctx context.Context) error {
 	w.sealed, w.alerted, w.journalBytes = w.outbox.state.Sealed, w.outbox.state.Alerted, w.log.Bytes(laneJournal)
 	first, last := w.log.Bounds(laneJournal)
@@ -27,6 +29,8 @@ func (w *worker) recover(ctx context.Context) error {
 		if !errors.Is(err, fs.ErrNotExist) {
 			w.outbox.lose(edgeproto.LossDamaged, "the detectors must learn again: "+err.Error(), cursor{}, cursor{})
 		}
+	} else if w.position.Index < first-1 {
+		w.outbox.lose(edgeproto.LossDamaged, "the processing state was not saved, so readings that were held back may be missing", cursor{}, cursor{})
 	}
 	if w.position.Index > last { // the snapshot would hide new records from the next process
 		w.outbox.lose(edgeproto.LossDamaged, "the newest records or all files of the queue are missing", cursor{}, cursor{})
@@ -37,7 +41,7 @@ func (w *worker) recover(ctx context.Context) error {
 	}
 	w.position.Index = max(w.position.Index, first-1)
 	for w.position.Index < max(w.sealed, w.alerted) {
-		if err := w.step(ctx); err != nil {
+		if err := cmp.Or(ctx.Err(), w.advance()); err != nil {
 			return err
 		}
 	}
@@ -87,9 +91,11 @@ func (w *worker) compact(ctx context.Context) error {
 	}
 	first, _ := w.log.Bounds(laneJournal)
 	through, kept := w.position.Index, int64(0)
-	for ; through >= first && kept < w.space.checkpointBytes()/4; through-- {
+	for ; through >= first; through-- {
 		data, _ := w.log.Read(laneJournal, through) // a damaged record is no longer needed
-		kept += int64(len(data)) + recordOverhead/2
+		if kept += int64(len(data)) + recordOverhead/2; kept > w.space.checkpointBytes()/4 && through < w.position.Index {
+			break
+		}
 	}
 	w.journalBytes = 0
 	if err := w.log.Trim(laneJournal, through); err != nil {

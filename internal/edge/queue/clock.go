@@ -84,6 +84,5 @@ func (o *Outbox) saveClock() error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.ready.notify()
 	return o.save()
 }

@@ -6,7 +6,8 @@
 //
 // Invariants:
 //
-//   - trimmed journal <= snapshot of the processor <= sealed position <= end of the journal.
+//   - trimmed journal <= snapshot of the processor <= sealed position <= end of the journal. If no snapshot can be
+//     written, the journal is trimmed nevertheless, and the next start reports a Loss.
 //   - A record leaves the Outbox only by an acknowledgement, or with a Loss that is stored in the same write.
 //   - Nothing is sent until the corrections of the clock are final and durable.
 //   - Memory does not depend on the length of the queue.

@@ -51,7 +51,7 @@ type site struct {
 	*Queue
 	t         *testing.T
 	cfg       Config
-	fs        *vfs.Mem
+	fs        *vfs.Mem // nil is the machine's
 	dir       string
 	random    *rand.Rand
 	clockless bool
@@ -101,15 +101,21 @@ func (s *site) boot() {
 		return sample
 	}
 	ctx, cancel := context.WithCancel(s.t.Context())
+	var fs vfs.FS
+	if s.fs != nil {
+		fs = s.fs
+	}
 	q, err := Open(ctx, slog.New(slog.DiscardHandler), s.cfg, Deps{
-		Dir: s.dir, FS: s.fs, Clock: sample, NotBefore: time.Unix(1.7e9, 0), Processor: &counter{}, Announce: func(*edge.Packet) { s.announced++ },
+		Dir: s.dir, FS: fs, Clock: sample, NotBefore: time.Unix(1.7e9, 0), Processor: &counter{}, Announce: func(*edge.Packet) { s.announced++ },
 	})
 	s.must(err)
 	result := make(chan error)
 	go func() { result <- q.Run(ctx) }()
 	s.Queue, s.stop = q, sync.OnceFunc(func() {
 		cancel()
-		s.must(<-result)
+		if err := <-result; err != nil {
+			s.t.Error(err)
+		}
 	})
 	q.Configure(s.cfg, time.Second)
 	s.must(q.ConfigureProcessor(ctx, func() error { return nil }))

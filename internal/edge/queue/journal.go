@@ -19,6 +19,8 @@ const (
 	// A commit closes to further publishes at these sizes.
 	commitPublishesMax = 1024
 	commitBytesMax     = 64 << 10
+	// quarantineBytesMax of an invalid payload fit into a record together with a full batch.
+	quarantineBytesMax = 256 << 10
 )
 
 // journal parses publishes and syncs them in group commits.
@@ -171,6 +173,7 @@ func (j *journal) encode(m edgeproto.Message, now moment) {
 		j.stamp = max(j.stamp+1, m.Received)
 		m.Received = j.stamp
 	}
+	m.Payload = m.Payload[:min(len(m.Payload), quarantineBytesMax)]
 	j.encoder.Add(&m)
 	if j.encoder.Full() || j.encoder.Len() == recordMessagesMax {
 		j.cut()
@@ -234,7 +237,7 @@ func (j *journal) run(ctx context.Context) (err error) {
 func (j *journal) write(ctx context.Context, c *commit) error {
 	err := j.outbox.saveClock()
 	if err == nil && len(c.records) > 0 {
-		err = j.space.write(ctx, func() error { return j.append(c.records) })
+		err = j.space.admit(ctx, func() error { return j.append(c.records) })
 	}
 	c.finish(err)
 	return err

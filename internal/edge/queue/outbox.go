@@ -87,6 +87,9 @@ func (o *Outbox) append(lane int, records ...*record) (err error) {
 		if lane, err = o.batchLane(records); err != nil {
 			return err
 		}
+	} else {
+		last := records[len(records)-1] // recover reads only this one, which may be a forwarded publish
+		last.journal = max(last.journal, o.state.Alerted)
 	}
 	last, err := appendRecords(o.log, lane, o.end[lane].Total, records)
 	if err == nil {
@@ -168,11 +171,12 @@ func (o *Outbox) loseJournal(from, to cursor) error {
 	return o.save()
 }
 
-// dropOldest frees about the given number of bytes, and reports whether it freed any.
-func (o *Outbox) dropOldest(bytes int) (bool, error) {
+// dropOldest frees about the needed bytes, and reports whether it freed any. It calls needed under the lock, so that
+// concurrent writers do not each drop data for the same shortage.
+func (o *Outbox) dropOldest(needed func() int) (bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for o.untrimmed < bytes {
+	for bytes := needed(); o.untrimmed < bytes; {
 		lane, r, err := o.oldest()
 		if err != nil {
 			return false, err
@@ -217,7 +221,7 @@ func (o *Outbox) flush(short bool) error {
 }
 
 func (o *Outbox) commit(trim bool) error {
-	if o.dirty {
+	if o.dirty || o.clock.dirty() {
 		if err := o.save(); err != nil {
 			return err
 		}
@@ -249,5 +253,6 @@ func (o *Outbox) save() error {
 	}
 	o.state, o.dirty = next, false
 	o.clock.markSaved(version)
+	o.ready.notify() // the time may be confirmed now
 	return nil
 }

@@ -120,13 +120,22 @@ func (q *Queue) ConfigureProcessor(ctx context.Context, change func() error) err
 		result <- change()
 		return q.worker.checkpoint(ctx)
 	}
-	select {
-	case q.worker.calls <- call:
-		return <-result
-	case <-ctx.Done():
-		return ctx.Err()
+	for {
+		select {
+		case q.worker.calls <- call:
+			return <-result
+		case <-time.After(configureWait):
+			if q.log.Full() {
+				return errors.New("the disk is full")
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
+
+// configureWait is as sealWait. The uplink cannot reconnect while it applies settings.
+const configureWait = time.Minute
 
 // sealWait limits the wait for a worker that is blocked by a full disk, which only sending can free.
 const sealWait = time.Second
@@ -170,7 +179,7 @@ func (q *Queue) Forward(ctx context.Context, m *edge.Packet) error {
 		return err
 	}
 	now := q.clock.now()
-	return q.space.write(ctx, func() error {
+	return q.space.admit(ctx, func() error {
 		return q.append(laneEvents, &record{cursor: cursor{To: now}, from: now, messages: 1, body: body})
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -200,7 +199,7 @@ func TestDropOldestReportsExactlyTheDroppedMessages(t *testing.T) {
 		if l := status.Losses[0]; l.From/1000 != began.UnixMilli() || l.To > s.rows[int(missing)].Time || l.To < s.rows[int(missing)].Time-2e6 {
 			t.Errorf("loss %+v, the oldest stored message is from %d", l, s.rows[int(missing)].Time)
 		}
-	}, func(s *site) { s.cfg.WhenFull = DropOldest })
+	}, policy(DropOldest))
 }
 
 func TestFullDiskDelaysPublishesUntilTheBacklogIsSent(t *testing.T) {
@@ -208,16 +207,11 @@ func TestFullDiskDelaysPublishesUntilTheBacklogIsSent(t *testing.T) {
 		for range 300 {
 			<-s.publish("d", 20, 1000)
 		}
-		s.fs.SetHook(func(op vfs.Op) error {
-			if op.Kind == vfs.OpCreate {
-				return syscall.ENOSPC
-			}
-			return nil
-		})
+		s.fillDisk()
 		var waiting <-chan telemetry.Result
 		for waiting == nil || len(waiting) > 0 {
 			waiting = s.publish("d", 20, 1000)
-			time.Sleep(time.Second)
+			time.Sleep(2 * reclaimWait)
 		}
 		if problems := fmt.Sprint(s.status().Problems); !strings.Contains(problems, "the disk is full") {
 			t.Errorf("problems: %s", problems)
@@ -227,7 +221,7 @@ func TestFullDiskDelaysPublishesUntilTheBacklogIsSent(t *testing.T) {
 		if len(waiting) == 0 || (<-waiting).Applied != 20 || s.drain() > 0 {
 			t.Errorf("the queue did not recover: %+v", s.status())
 		}
-	}, func(s *site) { s.cfg.MaxSize = 64 << 20 })
+	}, large)
 }
 
 // damage flips a bit in a record, and restarts.

@@ -52,14 +52,18 @@ func (it *Item) Packet() (*edge.Packet, error) {
 	if err := json.Unmarshal(it.record.body, &e); err != nil {
 		return nil, err
 	}
+	queued, _ := it.clock.Repair(it.record.To.Time, it.record.To.Epoch)
+	waited := time.Duration(max(it.now-queued, 0)) * time.Microsecond
 	if e.Alert == nil {
+		if seconds := int64(e.Packet.ExpirySeconds); seconds > 0 {
+			e.Packet.ExpirySeconds = uint32(max(seconds-int64(waited/time.Second), 1))
+		}
 		return e.Packet, nil
 	}
 	a := &e.Alert.Anomaly
 	a.Opened, _ = it.clock.Repair(a.Opened, e.Alert.OpenedEpoch)
 	a.Closed, _ = it.clock.Repair(a.Closed, e.Alert.ClosedEpoch)
-	raised, _ := it.clock.Repair(it.record.To.Time, it.record.To.Epoch)
-	e.Alert.Past = e.Alert.Past || it.now-raised > pastAfter.Microseconds()
+	e.Alert.Past = e.Alert.Past || waited > pastAfter
 	payload, err := json.Marshal(e.Alert.Alert)
 	return &edge.Packet{Topic: edgeproto.TopicAlert, Payload: payload}, err
 }

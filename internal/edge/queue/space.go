@@ -13,8 +13,14 @@ import (
 const (
 	// checkpointBytesMax of journal are replayed after a crash. Less would write the processor's snapshot more often.
 	checkpointBytesMax = 4 << 20
+	// checkpointBytesMin applies on a full disk. The log reclaims a segment only if less than half of it is live.
+	checkpointBytesMin = 192 << 10
 	// dropBytes is the amount that a full queue drops at once, since each drop costs two syncs.
 	dropBytes = 32 << 10
+	// dropBytesMax limits the time for which the Outbox is locked after the size of the queue was lowered.
+	dropBytesMax = 4 << 20
+	// reclaimWait lets the worker trim the journal, and the log compact its segments, before a full disk costs data.
+	reclaimWait = 5 * time.Second
 	// spacePoll is the interval at which a blocked writer retries. Other programs can free the disk too.
 	spacePoll = 100 * time.Millisecond
 )
@@ -24,6 +30,8 @@ type space struct {
 	log    *disklog.Log
 	outbox *Outbox
 	config atomic.Pointer[Config]
+
+	dropped time.Time // for a full disk; guarded by outbox.mu
 }
 
 func (s *space) used() (bytes int64) {
@@ -33,10 +41,23 @@ func (s *space) used() (bytes int64) {
 	return bytes
 }
 
-// full leaves a sixteenth for the worker, which seals batches before it trims the journal.
-func (s *space) full() bool { return s.used() >= s.log.Capacity()/16*15 }
+// excess leaves a sixteenth for the worker, which seals batches before it trims the journal.
+func (s *space) excess() int64 { return s.used() - s.log.Capacity()/16*15 }
 
-func (s *space) checkpointBytes() int64 { return min(checkpointBytesMax, s.log.Capacity()/8) }
+func (s *space) full() bool { return s.excess() >= 0 }
+
+func (s *space) checkpointBytes() int64 {
+	if s.log.Full() {
+		return checkpointBytesMin
+	}
+	return min(checkpointBytesMax, s.log.Capacity()/8)
+}
+
+// longJournal reports whether the worker will free space without loss, by trimming the journal.
+func (s *space) longJournal() bool {
+	first, last := s.log.Bounds(laneJournal)
+	return first < last && s.log.Bytes(laneJournal) > 2*s.checkpointBytes()
+}
 
 // await returns when the queue has room.
 func (s *space) await(ctx context.Context) error {
@@ -44,11 +65,10 @@ func (s *space) await(ctx context.Context) error {
 		if err := s.outbox.flush(true); err != nil || !s.full() {
 			return err
 		}
-		// A long journal shrinks without loss when the worker catches up.
-		if s.config.Load().WhenFull == DropOldest && s.log.Bytes(laneJournal) <= 2*s.checkpointBytes() {
-			if freed, err := s.outbox.dropOldest(dropBytes); err != nil {
+		if s.config.Load().WhenFull == DropOldest {
+			if freed, err := s.outbox.dropOldest(s.queueShortage); err != nil || !s.full() {
 				return err
-			} else if freed {
+			} else if freed && ctx.Err() == nil {
 				continue
 			}
 		}
@@ -59,15 +79,42 @@ func (s *space) await(ctx context.Context) error {
 	return nil
 }
 
+// queueShortage returns the bytes to drop from a full queue.
+func (s *space) queueShortage() int {
+	if s.longJournal() || !s.full() {
+		return 0
+	}
+	return int(min(max(s.excess(), dropBytes), dropBytesMax))
+}
+
+// diskShortage returns the bytes to drop on a full disk. It is unknown how many will free a segment, so they are paced.
+func (s *space) diskShortage() int {
+	if time.Since(s.dropped) < spacePoll {
+		return 0
+	}
+	s.dropped = time.Now()
+	return dropBytes
+}
+
+// admit is write for new data. The reserve of a full disk is for the worker, which cannot trim the journal without it.
+func (s *space) admit(ctx context.Context, appendRecords func() error) error {
+	return s.write(ctx, func() error {
+		if s.log.Full() {
+			return disklog.ErrFull
+		}
+		return appendRecords()
+	})
+}
+
 // write repeats an append while the disk is full.
 func (s *space) write(ctx context.Context, appendRecords func() error) error {
-	for {
+	for began := time.Now(); ; {
 		err := appendRecords()
 		if !errors.Is(err, disklog.ErrFull) {
 			return err
 		}
-		if s.config.Load().WhenFull == DropOldest {
-			_, err = s.outbox.dropOldest(dropBytes)
+		if s.config.Load().WhenFull == DropOldest && time.Since(began) > reclaimWait {
+			_, err = s.outbox.dropOldest(s.diskShortage)
 		} else {
 			err = s.outbox.flush(true)
 		}

@@ -63,7 +63,7 @@ func (w *worker) run(ctx context.Context) error {
 		case call := <-w.calls:
 			err, written = call(ctx), w.journal.written
 		case <-housekeeping.C:
-			err = w.housekeep()
+			err = w.housekeep(ctx)
 		case <-written:
 			err = w.step(ctx)
 		case <-w.outbox.wanted:
@@ -82,8 +82,12 @@ func (w *worker) run(ctx context.Context) error {
 	}
 }
 
-func (w *worker) housekeep() error {
-	if !w.bypassed.Load() && !w.space.full() && w.position.Index == w.journal.position().Index {
+func (w *worker) housekeep(ctx context.Context) error {
+	idle := w.position.Index == w.journal.position().Index
+	if idle && w.space.longJournal() { // space has shrunk, so there may be no room for the record that would cause this
+		return w.compact(ctx)
+	}
+	if idle && !w.bypassed.Load() && !w.space.full() {
 		if due := w.deps.Processor.Due(); due != 0 && due <= w.outbox.clock.now().Time {
 			w.journal.tick()
 		}
@@ -91,8 +95,8 @@ func (w *worker) housekeep() error {
 	return w.outbox.flush(false)
 }
 
-// step processes the next record of the journal, if there is one.
-func (w *worker) step(ctx context.Context) error {
+// advance processes the next record of the journal, if there is one.
+func (w *worker) advance() error {
 	end := w.journal.position()
 	r, skipped, err := nextRecord(w.log, laneJournal, w.position.Index, end)
 	if err != nil {
@@ -112,6 +116,14 @@ func (w *worker) step(ctx context.Context) error {
 	}
 	if w.position.Index < end.Index {
 		w.journal.written.notify()
+	}
+	return nil
+}
+
+// step advances, and stores the output.
+func (w *worker) step(ctx context.Context) error {
+	if err := w.advance(); err != nil {
+		return err
 	}
 	if err := w.store(ctx); err != nil || w.position.Index <= w.sealed || w.journalBytes < w.space.checkpointBytes() {
 		return err
