@@ -108,6 +108,7 @@ func TestEdgeStoresEachAcknowledgedReadingOnce(t *testing.T) {
 	s.await(devedge.Drained)
 
 	t.Log("the copy starts with the old backlog, and both gateways take new messages")
+	s.must(clone.Configure("uplink: {batch_interval: 50ms, max_backoff: 10s}")) // leaves a slow machine time for a commit
 	s.must(clone.Start(t.Context()))
 	clone.count("plant-a", 20_000, 20_100)
 	s.count("plant-a", 20_100, 20_200)

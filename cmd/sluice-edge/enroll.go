@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge/identity"
 	"github.com/sluice-iot/sluice/internal/edge/uplink"
@@ -37,7 +38,9 @@ func enrollCommand(flags *flag.FlagSet) action {
 	flags.StringVar(&e.Fingerprint, "ca-sha256", "", "SHA-256 `fingerprint` of that CA, if the cluster presents it")
 	flags.StringVar(&e.Proxy, "proxy", "", "`URL` of an HTTP proxy, also for the uplink (default: $HTTPS_PROXY)")
 	dir := dataFlag(flags)
-	e.Dial = func(ctx context.Context, address string) (net.Conn, error) { return uplink.Dial(ctx, address, e.Proxy) }
+	e.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+		return uplink.Dial(ctx, address, e.Proxy, time.Now())
+	}
 	return func(ctx context.Context) (err error) {
 		e.Code = strings.TrimSpace(cmp.Or(e.Code, os.Getenv("SLUICE_EDGE_CODE")))
 		if e.Code == "" || len(e.Addresses) == 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/edgeproto"
 )
 
 const (
@@ -27,7 +28,10 @@ const (
 	pingID = 0
 )
 
-var errTakenOver = errors.New("another agent has connected as this site: give each gateway its own enrollment")
+var (
+	errTakenOver  = errors.New("another agent has connected as this site: give each gateway its own enrollment")
+	errNoResponse = errors.New("no response")
+)
 
 // client is one MQTT connection, and implements edge.Link. Paho's client cannot pipeline publishes in order and report
 // each acknowledgement, so only its codec is used.
@@ -52,6 +56,7 @@ type client struct {
 
 type request struct {
 	written time.Time // zero until then
+	bytes   int       // of the payload
 	result  chan error
 }
 
@@ -147,6 +152,9 @@ func (c *client) write(packet io.WriterTo) error {
 // the connection ends first.
 func (c *client) begin(ctx context.Context, packet io.WriterTo, id *uint16) <-chan error {
 	r, key := &request{result: make(chan error, 1)}, uint16(pingID)
+	if p, ok := packet.(*packets.Publish); ok {
+		r.bytes = len(p.Payload)
+	}
 	if id != nil {
 		select {
 		case c.slots <- struct{}{}:
@@ -246,7 +254,7 @@ func (c *client) maintain(ctx context.Context) error {
 		}
 		acks, ping, dead := c.duties()
 		if dead {
-			return fmt.Errorf("no response for %v", c.timeout)
+			return fmt.Errorf("%w for %v", errNoResponse, c.timeout)
 		}
 		for _, id := range acks {
 			if err := c.write(&packets.Puback{PacketID: id, Properties: &packets.Properties{}}); err != nil {
@@ -262,8 +270,12 @@ func (c *client) maintain(ctx context.Context) error {
 func (c *client) duties() (acks []uint16, ping, dead bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	timeout := c.timeout
+	for _, r := range c.requests { // a forwarded publish is not split into frames, and can take minutes on a slow link
+		timeout += time.Duration(max(r.bytes-edgeproto.FrameBytes, 0)) * time.Second / rateLimitMin
+	}
 	for _, r := range c.requests {
-		dead = dead || !r.written.IsZero() && min(time.Since(r.written), time.Since(c.lastRead)) > c.timeout
+		dead = dead || !r.written.IsZero() && min(time.Since(r.written), time.Since(c.lastRead)) > timeout
 	}
 	acks, c.acks = c.acks, nil
 	return acks, c.requests[pingID] == nil && time.Since(c.lastWrite) >= c.keepAlive, dead

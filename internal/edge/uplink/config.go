@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/edgeproto"
 )
 
 // Config is the section "uplink" of the configuration.
@@ -60,6 +61,8 @@ func (c Config) Validate() (errs edge.FieldErrors) {
 	}
 	if c.RateLimit != 0 && c.RateLimit < rateLimitMin {
 		errs.Addf("rate_limit", "is %d bytes per second, but must be 0 or at least 1kB", c.RateLimit)
+	} else if c.RateLimit != 0 && float64(c.RateLimit)*c.KeepAlive.Seconds() < edgeproto.FrameBytes {
+		errs.Addf("keep_alive", "is %v, but must be at least %ds, the time of one packet at this rate_limit", c.KeepAlive, edgeproto.FrameBytes/c.RateLimit+1)
 	}
 	within := func(path string, d edge.Duration, low, high time.Duration) {
 		if d.Duration < low || d.Duration > high {

@@ -14,13 +14,16 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/sluice-iot/sluice/internal/edge/identity"
 )
 
 // dialer sends no TCP keep-alives. Go's default of one in 15 seconds would cost 600 KB a day.
 var dialer = net.Dialer{KeepAlive: -1}
 
-// Dial opens a TCP connection to address. proxy is a URL, "none", or empty for HTTPS_PROXY and NO_PROXY.
-func Dial(ctx context.Context, address, proxy string) (net.Conn, error) {
+// Dial opens a TCP connection to address. proxy is a URL, "none", or empty for HTTPS_PROXY and NO_PROXY. The certificate
+// of an HTTPS proxy must be valid at or after now, since the system clock may be unset.
+func Dial(ctx context.Context, address, proxy string, now time.Time) (net.Conn, error) {
 	via, err := proxyFor(address, proxy)
 	if err != nil {
 		return nil, err
@@ -28,7 +31,7 @@ func Dial(ctx context.Context, address, proxy string) (net.Conn, error) {
 	if via == nil {
 		return dialer.DialContext(ctx, "tcp", address)
 	}
-	conn, err := dialProxy(ctx, via, address)
+	conn, err := dialProxy(ctx, via, address, now)
 	if err != nil {
 		return nil, fmt.Errorf("proxy %s: %w", via.Host, err)
 	}
@@ -54,7 +57,7 @@ func EnvironmentProxy(address string) (string, error) {
 	return via.String(), nil
 }
 
-func dialProxy(ctx context.Context, via *url.URL, address string) (net.Conn, error) {
+func dialProxy(ctx context.Context, via *url.URL, address string, now time.Time) (net.Conn, error) {
 	raw, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(via.Hostname(), cmp.Or(via.Port(), via.Scheme)))
 	if err != nil {
 		return nil, err
@@ -62,7 +65,7 @@ func dialProxy(ctx context.Context, via *url.URL, address string) (net.Conn, err
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	conn := raw
 	if via.Scheme == "https" {
-		conn = tls.Client(raw, &tls.Config{ServerName: via.Hostname()})
+		conn = tls.Client(raw, new(identity.Identity).TLS(via.Hostname(), now, false))
 	}
 	if err := tunnel(conn, via.User, address); err != nil {
 		raw.Close()

@@ -11,6 +11,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/queue"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
+	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // The window bounds the backlog that is ahead of an alert, and the data that a broken connection wastes. With a round
@@ -25,6 +27,7 @@ type sender struct {
 	queue      *queue.Queue
 	client     *client
 	subscribed func(context.Context, string) error
+	pause      time.Duration // before each publish
 
 	decoder edgeproto.Decoder
 	encoder edgeproto.Encoder
@@ -111,6 +114,9 @@ func (s *sender) sendBatch(ctx context.Context, backlog uint64) {
 }
 
 func (s *sender) publish(ctx context.Context, p *packets.Publish) {
+	if s.pause > 0 {
+		retry.Wait(ctx, s.pause)
+	}
 	s.flights = append(s.flights, flight{result: s.client.begin(ctx, p, &p.PacketID), bytes: len(p.Payload)})
 	s.bytes += len(p.Payload)
 }
@@ -138,5 +144,11 @@ func (s *sender) waitsForEvent() bool {
 
 func permanent(err error) bool {
 	r, ok := errors.AsType[*refusal](err)
-	return ok && r.code != packets.PubackQuotaExceeded && r.code != packets.PubackUnspecifiedError
+	return ok && !throttled(err) && r.code != packets.PubackUnspecifiedError
+}
+
+// throttled reports a refusal by a rate limit or quota. An oversized payload has the same code, for lack of another in PUBACK.
+func throttled(err error) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && r.code == packets.PubackQuotaExceeded && r.reason != mqttingest.CodeTooLarge.Reason
 }

@@ -30,6 +30,8 @@ const (
 	// After eventFailuresMax connections that ended on an event, telemetry goes first for eventDelay.
 	eventFailuresMax = 3
 	eventDelay       = time.Minute
+	// The pause between publishes grows with each connection that ends at the cluster's rate limit.
+	pauseMin, pauseMax = 5 * time.Millisecond, 5 * time.Second
 )
 
 // Deps are the surroundings of an Uplink.
@@ -56,10 +58,11 @@ type Uplink struct {
 	deps    Deps
 	limiter *rate.Limiter
 
-	attempts      int
-	eventFailures int
-	sessions      tls.ClientSessionCache
-	certificate   string // that sessions were made with
+	address        int // index, modulo their number
+	backoff, pause time.Duration
+	eventFailures  int
+	sessions       tls.ClientSessionCache
+	certificate    string // that sessions were made with
 
 	mu    sync.Mutex
 	state State
@@ -94,21 +97,42 @@ type unreachableError struct{ error }
 
 // Run reconnects until ctx ends.
 func (u *Uplink) Run(ctx context.Context) {
-	for backoff := time.Duration(0); retry.Wait(ctx, retry.Jitter(backoff)); u.attempts++ {
+	for delay := time.Duration(0); retry.Wait(ctx, retry.Jitter(delay)); {
 		began := time.Now()
 		address, err := u.connect(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if u.State().Connected && time.Since(began) > stableAfter && !errors.Is(err, errTakenOver) {
-			backoff = 0
+		var lasted time.Duration
+		if u.State().Connected {
+			lasted = time.Since(began)
 		}
-		backoff = retry.Next(backoff, backoffMin, u.cfg.MaxBackoff.Duration)
-		if errors.As(err, new(unreachableError)) {
-			backoff = min(backoff, unreachableBackoffMax)
-		}
+		delay = u.backOff(err, lasted)
 		u.setState(State{Address: address, Error: err.Error()})
 	}
+}
+
+// backOff prepares the next attempt, and returns its delay.
+func (u *Uplink) backOff(err error, lasted time.Duration) time.Duration {
+	if errors.Is(err, errNoResponse) {
+		lasted -= u.cfg.Timeout.Duration
+	}
+	if throttled(err) {
+		u.pause = min(max(4*u.pause, pauseMin), pauseMax)
+	} else if lasted > stableAfter {
+		u.pause = 0
+	}
+	if lasted > stableAfter && !errors.Is(err, errTakenOver) {
+		u.backoff = 0
+	} else {
+		u.address++
+	}
+	next := retry.Next(u.backoff, backoffMin, u.cfg.MaxBackoff.Duration)
+	if errors.As(err, new(unreachableError)) {
+		next = min(next, unreachableBackoffMax)
+	}
+	u.backoff = max(u.backoff, next) // a dead address must not hasten the handshakes with the others
+	return next
 }
 
 // connect runs one connection, and returns the reason for its end.
@@ -121,13 +145,16 @@ func (u *Uplink) connect(ctx context.Context) (address string, err error) {
 	if len(addresses) == 0 {
 		addresses = id.Addresses
 	}
-	if address, err = ParseAddress(addresses[u.attempts%len(addresses)]); err != nil {
+	if address, err = ParseAddress(addresses[u.address%len(addresses)]); err != nil {
 		return "", err
 	}
 	// A rate limit can stretch the handshake by several seconds.
 	setup, cancel := context.WithTimeoutCause(ctx, 2*u.cfg.Timeout.Duration, errors.New("the handshake timed out"))
 	defer cancel()
-	raw, err := Dial(setup, address, cmp.Or(u.cfg.Proxy, id.Proxy))
+	dialing, cancelDial := context.WithTimeout(setup, u.cfg.Timeout.Duration)
+	defer cancelDial()
+	now, _ := u.deps.Queue.Time()
+	raw, err := Dial(dialing, address, cmp.Or(u.cfg.Proxy, id.Proxy), now)
 	if err != nil {
 		return address, unreachableError{err}
 	}
@@ -135,7 +162,7 @@ func (u *Uplink) connect(ctx context.Context) (address string, err error) {
 	stop := context.AfterFunc(setup, func() { raw.Close() })
 	c, err := handshake(tls.Client(&pacedConn{raw, u.limiter, u.cfg.Timeout.Duration}, u.tlsConfig(id, address)), id.Site, u.cfg)
 	if stop(); err != nil {
-		if now, _ := u.deps.Queue.Time(); now.After(id.Leaf().NotAfter) {
+		if now.After(id.Leaf().NotAfter) {
 			return address, fmt.Errorf("the certificate expired on %s: enroll again, which keeps the queue", id.Leaf().NotAfter.Format(time.DateOnly))
 		}
 		return address, cmp.Or(context.Cause(setup), err)
@@ -192,7 +219,7 @@ func (u *Uplink) dispatch(status *reporter, m *edge.Packet, ack func()) {
 func (u *Uplink) send(ctx context.Context, c *client) error {
 	u.deps.Queue.Connected()
 	defer u.deps.Queue.Disconnected()
-	s, delay := &sender{queue: u.deps.Queue, client: c, subscribed: u.deps.Subscribed}, time.Duration(0)
+	s, delay := &sender{queue: u.deps.Queue, client: c, subscribed: u.deps.Subscribed, pause: u.pause}, time.Duration(0)
 	if u.eventFailures >= eventFailuresMax {
 		delay = eventDelay
 	}
