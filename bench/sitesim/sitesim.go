@@ -162,7 +162,7 @@ func (c *Conn) Send(messages ...telemetry.Message) error {
 		}
 		var frame []byte
 		for rest := c.encoder.Finish(nil); len(rest) > 0; {
-			frame, rest = edgeproto.AppendFrame(frame[:0], rest, c.Backlog)
+			frame, rest = c.encoder.AppendFrame(frame[:0], rest, c.Backlog)
 			if err := c.start(edgeproto.TopicBatch, frame); err != nil {
 				return err
 			}

@@ -59,7 +59,7 @@ func transfer(t rapid.TB, e *Encoder, r *Receiver, messages []Message) (bytes in
 	}
 	for batch := e.Finish(nil); len(batch) > 0; {
 		var frame []byte
-		frame, batch = AppendFrame(nil, batch, 7)
+		frame, batch = e.AppendFrame(nil, batch, 7)
 		bytes += len(frame)
 		if err := r.Receive(frame, func(m *Message) { got = append(got, describe(m)) }); err != nil {
 			t.Fatal(err)
@@ -91,8 +91,8 @@ func sample(device string, minute int64) (m Message) {
 func TestSteadyMessageTakesOneBytePerField(t *testing.T) {
 	e, r := &Encoder{}, &Receiver{}
 	for minute := range int64(10) {
-		if got := transfer(t, e, r, []Message{sample("a", minute), sample("b", minute)}); minute > 1 && got != 2+2*6 {
-			t.Errorf("minute %d takes %d bytes, want 14", minute, got)
+		if got := transfer(t, e, r, []Message{sample("a", minute), sample("b", minute)}); minute > 1 && got != 3+2*6 {
+			t.Errorf("minute %d takes %d bytes, want 15", minute, got)
 		}
 	}
 }
@@ -117,6 +117,21 @@ func TestDecoderNamesMissingHistoryAndNewerVersion(t *testing.T) {
 		if err := new(Decoder).Decode(batch, func(*Message) {}); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestFrameAfterAGapIsRefused(t *testing.T) {
+	e, r := &Encoder{}, &Receiver{}
+	for minute := range int64(300) {
+		transfer(t, e, r, []Message{sample("a", minute)})
+	}
+	var frame []byte
+	for minute := range int64(2) {
+		e.Add(new(sample("a", minute)))
+		frame, _ = e.AppendFrame(nil, e.Finish(nil), 0)
+	}
+	if err := r.Receive(frame, func(m *Message) { t.Errorf("decoded %s", describe(m)) }); !errors.Is(err, ErrInvalid) {
+		t.Errorf("got %v", err)
 	}
 }
 

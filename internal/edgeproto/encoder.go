@@ -37,6 +37,7 @@ type Encoder struct {
 	textIndex   map[string]uint32
 	deviceIndex map[string]int
 	continues   bool
+	frames      uint8 // number of the latest one
 
 	body             []byte
 	messages, fields int

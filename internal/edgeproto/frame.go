@@ -12,27 +12,33 @@ const FrameBytes = 15 << 10
 
 // AppendFrame appends the next frame of a batch to dst, and returns the rest of the batch. backlog is the number of
 // messages that still wait at the agent.
-func AppendFrame(dst, batch []byte, backlog uint64) (frame, rest []byte) {
+func (e *Encoder) AppendFrame(dst, batch []byte, backlog uint64) (frame, rest []byte) {
 	n, head := min(len(batch), FrameBytes), backlog<<1
 	if n < len(batch) {
 		head = 1
 	}
-	return append(wire.AppendUint(dst, head), batch[:n]...), batch[n:]
+	e.frames++
+	return append(wire.AppendUint(append(dst, e.frames), head), batch[:n]...), batch[n:]
 }
 
-// Receiver decodes the frames of one connection. It must see all of them in order, so the connection must close after
-// a frame that was refused or could not be stored. The zero value is ready to use.
+// Receiver decodes the frames of one connection. They are numbered, because the broker can refuse one before it arrives
+// here, and the next would then decode to wrong values. The zero value is ready to use.
 type Receiver struct {
 	// Backlog is the latest value that was passed to AppendFrame.
 	Backlog uint64
 
 	decoder Decoder
 	partial []byte
+	frames  uint8
 }
 
 // Receive takes a frame. If that completes a batch, it calls yield as Decoder.Decode does.
 func (c *Receiver) Receive(frame []byte, yield func(*Message)) error {
-	r := wire.NewReader(frame)
+	if len(frame) == 0 || frame[0] != c.frames+1 {
+		return fmt.Errorf("%w: the preceding frame is missing", ErrInvalid)
+	}
+	c.frames++
+	r := wire.NewReader(frame[1:])
 	head, batch := r.Uint(), r.Rest()
 	if r.Err() != nil || len(c.partial)+len(batch) > bodyBytesMax {
 		return fmt.Errorf("%w: a frame is empty or the batch is too long", ErrInvalid)

@@ -102,7 +102,7 @@ func (s *sender) send(ctx context.Context, item *queue.Item) {
 func (s *sender) sendBatch(ctx context.Context, backlog uint64) {
 	for batch := s.encoder.Finish(nil); len(batch) > 0; {
 		p := toPublish(&edge.Packet{})
-		p.Payload, batch = edgeproto.AppendFrame(nil, batch, backlog)
+		p.Payload, batch = s.encoder.AppendFrame(nil, batch, backlog)
 		if !s.aliased {
 			p.Topic = edgeproto.TopicBatch
 		}
