@@ -25,7 +25,7 @@ func DecodeTrend(b []byte, t *Trend) (rest []byte, err error) {
 	c := packedCoder{b: new([packedBytes]byte), decode: true}
 	copy(c.b[:], b[:trendBytes])
 	c.walkTrend(&got)
-	if c.nonFinite != 0 || got.span < 0 || got.scale < 0 || got.flags >= flagEarlier<<1 {
+	if c.nonFinite != 0 || got.span < 0 || got.scale < 0 {
 		return nil, fmt.Errorf("%w: trend field out of range", ErrState)
 	}
 	*t = got

@@ -124,6 +124,7 @@ type reading struct {
 
 	// Only AddLasting sets these.
 	kind   kind
+	jump   bool    // see Trend.routineJump
 	masked uint8   // features that say nothing about this kind
 	top    int     // the most surprising feature
 	lo, hi float64 // the range before a surprising reading
@@ -160,6 +161,9 @@ func (d *Detector) step(s *State, t int64, x float64, r *reading, out *Verdict) 
 	s.predict(&r.forecast, now, regular)
 	if r.kind > kindGauge || r.kind == kindGauge && !regular {
 		s.specialize(r, dt, regular)
+	}
+	if r.jump {
+		r.expected, r.masked = x, counterMasked
 	}
 
 	n, innovation := min(s.n+1, countCap), s.innovation()

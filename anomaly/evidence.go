@@ -163,7 +163,7 @@ func (r *Row) Explain(out *DeviceVerdict) {
 	switch {
 	case out.Cause == CauseLimit:
 		*e = Evidence{statistic: statisticLimit, Value: s.prev, Expected: v.Expected, Low: v.Low, High: v.High}
-	case out.Cause == CauseDecoupled && x.partner > 0 && x.rest > 0 && x.kind == kindGauge:
+	case out.Cause == CauseDecoupled && x.partner > 0 && x.rest > 0 && x.kind.gauge():
 		// Both deviations are in scales. The strain is a mean, so this one reading may be nearer than usual.
 		off := float64(v.dev) - mul(float64(s.slope), float64(r.sensors[x.partner-1].v.dev))
 		width := smaller(mul(2.5, float64(s.resid)), mul(0.95, math.Abs(off)))

@@ -71,7 +71,7 @@ func (h *hold) compare(x *rowSensor, now moment, e *Evidence) (size float64) {
 	case s.run > 0 && x.state.run > s.run && float64(x.state.run) > run && s.run < s.n/2:
 		*e = unchanged(value, mul(float64(x.state.run), s.cadence), mul(run, s.cadence))
 		return holdLeast
-	case x.kind == kindGauge && !s.cycle.on && spread > noise && spike > 1:
+	case x.kind.gauge() && !s.cycle.on && spread > noise && spike > 1:
 		*e = Evidence{Cause: CauseVariance, statistic: statisticNoise, Value: mul(spread, f.scale), Expected: f.scale, High: mul(noise, f.scale)}
 		return holdLeast
 	}

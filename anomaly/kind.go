@@ -6,8 +6,9 @@ type kind uint8
 const (
 	kindUnknown kind = iota // Step and Add do not distinguish kinds
 	kindGauge
-	kindCounter // only rises, apart from resets
-	kindBoolean // only 0 and 1
+	kindCounter  // only rises, apart from resets
+	kindBoolean  // only 0 and 1
+	kindSawtooth // a gauge with regular jumps, see countJumps
 )
 
 const (
@@ -16,6 +17,21 @@ const (
 	// Once both states of a boolean are familiar, neither is an outlier. What remains is how long each lasts and how often it changes.
 	booleanMasked = 1<<featureSpike | 1<<featureDev | 1<<featureRange
 )
+
+func (k kind) gauge() bool { return k == kindGauge || k == kindSawtooth }
+
+// kind returns the kind of a series whose next reading is x.
+func (t *Trend) kind(s *State, x float64) kind {
+	switch {
+	case t.is(flagCounter):
+		return kindCounter
+	case s.boolean(x):
+		return kindBoolean
+	case t.field(fieldJumps) >= jumpsLearned:
+		return kindSawtooth
+	}
+	return kindGauge
+}
 
 // boolean reports whether x and all that the series remembers are 0 or 1. The margins are for rounding.
 func (s *State) boolean(x float64) bool {
@@ -29,6 +45,8 @@ func (s *State) specialize(r *reading, dt int64, regular bool) {
 		steps := float64(dt) / s.cadence
 		r.expected, r.masked = s.prev+mul(s.bias, steps), counterMasked
 		r.scale = mul(r.scale, larger(steps, 1))
+	case r.kind == kindSawtooth && regular: // a profile would smear the jump over its neighbours
+		r.expected, r.masked = s.prev+s.bias, sawtoothMasked
 	case !regular: // the previous reading says nothing, so the innovation is as wide as the deviation
 		r.scale = larger(r.scale, r.wide)
 	}

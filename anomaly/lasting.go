@@ -63,15 +63,11 @@ func (d *Detector) AddLasting(r *Row, sensor Sensor, newest Newest, t int64, x f
 	if !trend.is(flagBegun) {
 		trend.inherit(s)
 	}
-	k, known, prev := kindGauge, s.n > 0, s.prev
-	if trend.is(flagCounter) {
-		k = kindCounter
-	} else if s.boolean(x) {
-		k = kindBoolean
-	}
-	r.kind = k
+	k, known, prev := trend.kind(s, x), s.n > 0, s.prev
+	jump, spread := !d.level13 && trend.routineJump(s, k, t, x), s.spread
+	r.kind, r.jump = k, jump
 	v := d.add(r, s, sensor.Packed, t, x)
-	r.kind, r.masked = kindUnknown, 0
+	r.kind, r.masked, r.jump = kindUnknown, 0, false
 	if len(r.sensors) == n { // late, or no number
 		if k == kindCounter { // its level says nothing
 			*v = Verdict{Warmup: v.Warmup, Expected: x, Low: x, High: x}
@@ -83,7 +79,9 @@ func (d *Detector) AddLasting(r *Row, sensor Sensor, newest Newest, t int64, x f
 	if !known {
 		return v
 	}
-	if k != kindGauge {
+	if jump {
+		s.spread = spread // a long refill must not look like a loss of noise
+	} else if !k.gauge() {
 		k.restrict(v, prev)
 	}
 	if v.Cause != CauseNone {

@@ -5,6 +5,7 @@ import "math"
 // Trend is what the detector knows of the last hours and weeks of a series, in 56 bytes. A reading only adds to the sums of the
 // current window; everything else changes when the window ends. The zero value is a fresh series. It holds no pointer.
 type Trend struct {
+	// A counter needs no squares, and keeps the time of its last reset there, in hours.
 	span, sum, squares float32 // of the window: hours, and the integrals of the deviation from mean and of its square
 	mean, scale        float32 // of past windows: mean and standard deviation
 
@@ -36,6 +37,7 @@ const (
 	flagEarlier              // that alert is the earlier one of two
 
 	flagsAlert = flagHeld | flagFaulty
+	flagsAll   = flagEarlier<<1 - 1 // the remaining bits are fields
 )
 
 func (t *Trend) is(flags uint16) bool { return t.flags&flags != 0 }
@@ -90,7 +92,9 @@ func (t *Trend) addIncrease(prev, x, hours float64) {
 
 // discard forgets the current window.
 func (t *Trend) discard() {
-	t.span, t.sum, t.squares = 0, 0, 0
+	if t.span, t.sum = 0, 0; !t.is(flagCounter) {
+		t.squares = 0
+	}
 	t.flags &^= flagMoved | flagFell
 }
 

@@ -87,7 +87,7 @@ func (w *window) summarize(s Sensor) bool {
 		return false
 	}
 	if !t.is(flagsAlert) && t.classify() {
-		*t = Trend{flags: t.flags, credit: t.credit, place: t.place}
+		*t = Trend{flags: t.flags & flagsAll, credit: t.credit, place: t.place}
 		t.discard()
 		return false
 	}
@@ -112,6 +112,9 @@ func (w *window) judge(e *examination) {
 		least = larger(mul(rateLeast, float64(t.mean)), w.grain/tracking[trackMean].memory) / t.unit()
 		w.dwell(trackBusy, w.deviation > mul(rateLeast-1, float64(t.mean)), &t.busy, &t.longest[1], margin, busyLeast)
 	} else {
+		if !e.level13 {
+			t.countJumps(w.z)
+		}
 		spread, most := w.spread/t.unit(), deviationMost
 		if t.age >= judgeAfter {
 			most = mul(spreadBurst, t.bands[trackSpread].hi.float()+spreadLeast)
