@@ -123,6 +123,9 @@ func (c *clock) read(cell []byte, of series) (int64, error) {
 		cell = slices.Concat(cell[:10], []byte(":00"), cell[10:])
 	}
 	m, ok := parseMoment(cell, c.order)
+	if !ok && !c.elder && yearMonth.Match(cell) {
+		m, ok = moment{year: atoi(cell[:4]), month: atoi(cell[5:]), day: 1, dated: true}, true
+	}
 	switch {
 	case !ok && c.order == "" && slashed(cell):
 		return 0, fmt.Errorf("time %q is ambiguous (day or month first): set --date-order", cell)

@@ -60,8 +60,14 @@ func (d *decider) candidates() []*candidate {
 			templates = append(templates, date+" "+clock)
 		}
 	}
+	if i := d.free(monthNames); len(templates) == 0 && i >= 0 && d.mostly(i, yearMonth.MatchString) {
+		templates = append(templates, braced(d.names[i]))
+	}
 	return d.withSuffixes(templates)
 }
+
+// yearMonth matches 2026-01. Labels and serial numbers can look the same, so parseMoment does not accept it.
+var yearMonth = regexp.MustCompile(`^(19|20)\d\d[-/](0[1-9]|1[0-2])$`)
 
 // withSuffixes makes candidates of the templates, alone and followed by columns of seconds, their fraction and AM or PM.
 func (d *decider) withSuffixes(templates []string) (out []*candidate) {
