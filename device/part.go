@@ -25,8 +25,8 @@ type Writer struct{ W io.Writer }
 
 // Section writes one section.
 func (w Writer) Section(b []byte) error {
-	if len(b) > SectionBytesMax {
-		return fmt.Errorf("section of %d bytes exceeds the limit of %d", len(b), SectionBytesMax)
+	if int64(len(b)) > SectionBytesMax {
+		return fmt.Errorf("section of %d bytes exceeds the limit of %d", len(b), int64(SectionBytesMax))
 	}
 	var n [8]byte
 	binary.LittleEndian.PutUint64(n[:], uint64(len(b)))
@@ -66,7 +66,7 @@ func (r Reader) Bytes() ([]byte, error) {
 	}
 	size := binary.LittleEndian.Uint64(n[:])
 	if size > SectionBytesMax {
-		return nil, fmt.Errorf("section of %d bytes exceeds the limit of %d", size, SectionBytesMax)
+		return nil, fmt.Errorf("section of %d bytes exceeds the limit of %d", size, int64(SectionBytesMax))
 	}
 	var b bytes.Buffer
 	b.Grow(int(min(size, 1<<20)) + bytes.MinRead) // without the spare room, reading the end doubles the buffer
