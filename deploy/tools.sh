@@ -134,6 +134,8 @@ for tool in "$@"; do
 	prometheus) once prometheus from_conda prometheus=2.34 ;;
 	promtool) once promtool unpack_debian prometheus promtool ;; # with a Prometheus; conda-forge has only that
 	nats-server) once nats-server unpack_debian nats-server && path+=("$dir/usr/sbin") ;;
+	mosquitto) from_debian iproute2 libdlt2 libwrap0 && once mosquitto unpack_debian mosquitto && path+=("$dir/usr/sbin") ;;
+	qemu) from_debian qemu-user-static ;;
 	jq) from_debian jq ;;
 	telegraf) once telegraf from_go_module github.com/influxdata/telegraf v1.37.2 cmd/telegraf -tags=custom,inputs.docker_log,processors.rename,outputs.loki ;;
 	debian-root) from_debian mmdebstrap openssh-client && once debian-root debian_root systemd,systemd-sysv,dbus,rpm,sudo,openssh-server,make,git ;;

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # release.sh binary|image|packages|sbom: one of the things that are shipped, into DIST. Behind the make targets of the same
 # names, which set DIST, ARCH, IMAGE, VERSION and REVISION. The bytes depend on the commit and its tags alone.
+# edge-binary and edge-package build the edge agent, for which ARCH may also be armv7.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -11,7 +12,7 @@ export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/n
 # go_pinned ARGUMENTS: the Go of go.mod, whatever this machine has and has set.
 go_pinned() {
 	GOTOOLCHAIN=go$(awk '$1 == "go" { print $2 }' go.mod) GOFLAGS='-mod=readonly -trimpath -buildvcs=false' GOWORK=off \
-		CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOEXPERIMENT='' GOFIPS140=off go "$@"
+		CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOARM=7 GOEXPERIMENT='' GOFIPS140=off go "$@"
 }
 
 # package_version: VERSION so that dpkg and rpm order it rightly: 1.2.3~rc.1 < 1.2.3 < 1.2.3+git20270101120000.4e0a2cd0a1b2 < 1.2.4
@@ -46,11 +47,26 @@ packages)
 		echo "$BINARY.$format: $PACKAGE_VERSION"
 	done
 	;;
+edge-binary)
+	BINARY=$DIST/sluice-edge-$ARCH
+	GOOS=linux GOARCH=${ARCH%v7} go_pinned build -ldflags "-s -w -X main.version=$VERSION" -o "$BINARY" ./cmd/sluice-edge
+	size=$(wc -c <"$BINARY")
+	echo "$BINARY: $size bytes"
+	[ "$size" -le 20000000 ] || { echo "$BINARY exceeds the limit of 20 MB" >&2; exit 1; }
+	;;
+edge-package)
+	BINARY=$DIST/sluice-edge-$ARCH
+	PACKAGE_VERSION=$(package_version)
+	PATH=$(deploy/tools.sh nfpm):$PATH
+	export PACKAGE_VERSION
+	ARCH=${ARCH/armv7/arm7} nfpm package --config deploy/packages/edge/nfpm.yaml --packager deb --target "$BINARY.deb" >/dev/null
+	echo "$BINARY.deb: $PACKAGE_VERSION"
+	;;
 sbom)
 	PATH=$(deploy/tools.sh cyclonedx-gomod):$PATH
 	# The build has fetched and checked all modules whose licences are read.
 	GOPROXY=off GOSUMDB=off cyclonedx-gomod bin -json -std -licenses -noserial -notimestamp -version "$VERSION" -output "$BINARY.cdx.json" "$BINARY"
 	echo "$BINARY.cdx.json"
 	;;
-*) echo "unknown target $1: use binary, image, packages or sbom" >&2; exit 2 ;;
+*) echo "unknown target $1: use binary, image, packages, sbom, edge-binary or edge-package" >&2; exit 2 ;;
 esac

@@ -39,7 +39,7 @@ func boot(t *testing.T) *machine {
 		"--cap-add", "SYS_ADMIN,SYS_PTRACE,AUDIT_WRITE", "localhost/debian:12", "/sbin/init")
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(m.try("journalctl --no-pager -n 30 -u sluice"))
+			t.Log(m.try("journalctl --no-pager -n 30 -u sluice -u sluice-edge"))
 		}
 		m.Run(t, "podman", "rm", "-f", "-t", "0", m.name)
 	})
