@@ -352,6 +352,9 @@ func (p *preparer) create(s *segment, spare string) (err error) {
 		}
 	}()
 	zeros := make([]byte, min(p.l.cfg.bufferBytes(fillBytes), s.bytes))
+	if p.l.cfg.Embedded {
+		zeros = zeros[:pageBytes] // a larger write creates a large folio, which every commit then marks dirty as a whole
+	}
 	for off := int64(0); off < s.bytes; off += int64(len(zeros)) {
 		zeros = zeros[:min(int64(len(zeros)), s.bytes-off)]
 		if p.isStopped() { // Close does not wait for the rest
