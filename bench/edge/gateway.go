@@ -29,6 +29,7 @@ type gateway struct {
 	bytes     atomic.Int64              // on the link, in both directions
 	connected atomic.Pointer[time.Time] // when the link first carried a connection after a cut
 	roundTrip atomic.Int64              // added to new connections, as a time.Duration
+	stalled   atomic.Bool               // new connections wait
 	cleanups  []func()
 }
 
@@ -66,11 +67,17 @@ func (g *gateway) route(target string) (string, error) {
 	if g.link == nil {
 		return target, nil
 	}
-	g.link.Target = target
+	g.link.Pick = func() string {
+		for g.stalled.Load() {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return target
+	}
 	if err := g.link.Listen(); err != nil {
 		return "", err
 	}
 	g.onClose(g.link.Close)
+	g.onClose(g.restore)
 	return g.link.Addr(), nil
 }
 
@@ -96,12 +103,19 @@ func (g *gateway) carry() relay.Send {
 	}
 }
 
+// cut resets the connection. A bridge's further attempts stall instead of being reset, because mosquitto 2.0.11 with a
+// backlog can stop responding after a reset during the TLS handshake.
 func (g *gateway) cut() {
-	g.link.Away(true)
+	g.stalled.Store(g.agent == nil)
+	g.link.Away(g.agent != nil)
+	g.link.Cut()
 	g.connected.Store(nil)
 }
 
-func (g *gateway) restore() { g.link.Away(false) }
+func (g *gateway) restore() {
+	g.link.Away(false)
+	g.stalled.Store(false)
+}
 
 // proc returns a number from a file in the /proc directory of the gateway's process.
 func (g *gateway) proc(file, field string) (n int64, err error) {
