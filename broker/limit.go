@@ -105,7 +105,8 @@ func (c *conn) throttle(p *publish) {
 	if c.b.identities == nil && c.b.devices == nil {
 		return
 	}
-	wait := c.version < 5
+	_, uplink := c.rights.(Uplink)
+	wait := c.version < 5 || uplink
 	who := c.identity.Name
 	if who == "" {
 		who = c.client

@@ -39,7 +39,8 @@ func TestOnlyClientsWithoutKeepAliveAreProbed(t *testing.T) {
 
 type meteredRights struct{ everything }
 
-func (meteredRights) Heard() {}
+func (meteredRights) Heard()         {}
+func (meteredRights) Refused(string) {}
 
 func TestProbesOfTheListenerAreTurnedOff(t *testing.T) {
 	t.Parallel()

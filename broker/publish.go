@@ -175,6 +175,9 @@ var (
 func (p *publish) refuse(code packets.Code) {
 	p.refusal = code
 	p.local = true
+	if u, ok := p.conn.rights.(Uplink); ok {
+		u.Refused(p.Topic)
+	}
 }
 
 // decline refuses p for something that will not change. MQTT 3.1.1 has no such answer: a client

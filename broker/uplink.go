@@ -1,9 +1,12 @@
 package broker
 
-// Uplink is implemented by the Rights of a client on a metered link. Such a client gets no TCP keep-alive probes.
+// Uplink is implemented by the Rights of a client on a metered link. Such a client gets no TCP keep-alive probes, and
+// rate limits delay its publishes instead of refusing them.
 type Uplink interface {
 	// Heard is called when packets arrive, including pings. It does not block.
 	Heard()
+	// Refused is called when the broker refuses a publish, before it serves a later one. It does not block.
+	Refused(topic string)
 }
 
 // Rights returns the value that the Authorizer opened for the connection. It may carry state of that connection.

@@ -154,11 +154,16 @@ func (r *siteRig) speaksOnlyForItsDevices(t *testing.T) {
 	for _, n := range r.cluster.Nodes() {
 		c = r.connect(n, edgeproto.Status{}, foreign, empty, own)
 	}
+	r.await("the subscriber has the reading", func() bool { return strings.Contains(fmt.Sprint(subscriber.received()), `"t":21.5`) })
 	r.refused(c.Publish("$aws/things/p2-a/shadow/get", struct{}{}), "0x87")
 	r.refused(c.Publish(edgeproto.TopicAlert, edgeproto.Alert{Anomaly: telemetry.Anomaly{Device: "p2-a"}}), "does not belong")
 	r.refused(c.Publish(edgeproto.TopicBatch, 0), "invalid batch")
 	r.refused(c.Send(own), "invalid batch") // the history is lost
-	r.await("the subscriber has the reading", func() bool { return strings.Contains(fmt.Sprint(subscriber.received()), `"t":21.5`) })
+	c = r.connect(r.node, edgeproto.Status{})
+	r.must(r.api.PutPolicy(r.Context(), "p", []byte("rules: [{deny: publish, topics: '"+edgeproto.TopicBatch+"'}]")))
+	r.refused(c.Send(own), "0x87")
+	r.must(r.api.RemovePolicy(r.Context(), "p"))
+	r.refused(c.Send(own), "another batch")
 	ids := map[string][]string{}
 	for q, err := range r.api.Quarantine(r.Context(), client.ListQuery{}) {
 		r.must(err)

@@ -57,6 +57,9 @@ func newBatch(c *Conn, now int64) *batch {
 
 // serveBatch returns once the messages are queued for their shards, so that commits overlap. The order is preserved.
 func (s *Service) serveBatch(ctx context.Context, c *Conn, r *broker.Request) error {
+	if c.missed.Load() {
+		return &broker.Refusal{Code: codeRefused, Reason: "another batch of this connection was refused: check the deny rules, and that mqtt.payload_kib_max is at least 16"}
+	}
 	if c.broken == nil {
 		c.broken = c.acquire(ctx)
 	}

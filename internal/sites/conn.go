@@ -32,6 +32,7 @@ type Conn struct {
 	heard   atomic.Int64 // microseconds
 	backlog atomic.Uint64
 	version atomic.Uint64 // of the record that the latest status wrote
+	missed  atomic.Bool   // the broker has refused a frame
 	batches *semaphore.Weighted
 
 	// Owned by the handlers.
@@ -64,6 +65,13 @@ func (c *Conn) Send(topic string, payload []byte) { c.first.Send(topic, payload)
 
 // Heard implements broker.Uplink.
 func (c *Conn) Heard() { c.heard.Store(clock.Micros(time.Now())) }
+
+// Refused implements broker.Uplink. After a missing frame, later ones would decode to wrong values.
+func (c *Conn) Refused(topic string) {
+	if topic == edgeproto.TopicBatch {
+		c.missed.Store(true)
+	}
+}
 
 // devicePrefixes begin the topics whose next level is a device.
 var devicePrefixes = []string{"devices/", "gateways/", "$aws/things/", "$aws/commands/things/", "$aws/commands/clients/"}
