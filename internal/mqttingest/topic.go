@@ -37,7 +37,7 @@ func ValidSize(s string) bool {
 	return len(s) <= TopicBytesMax && strings.Count(s, "/") < TopicLevelsMax
 }
 
-// NoMapping, followed by the topic, is the reason why basic ingest is quarantined.
+// NoMapping is the reason why basic ingest is quarantined. The topic follows it.
 const NoMapping = "no telemetry mapping matches topic "
 
 // BasicIngest returns the TOPIC of $aws/rules/RULE/TOPIC, and "" for other topics.

@@ -120,7 +120,7 @@ func TestEdgeAlertsFollowAResize(t *testing.T) {
 }
 
 func TestDetectorsLeaveMonitoredDevicesToTheAgent(t *testing.T) {
-	r, now := newRig(t), int64(epoch2026)
+	r, now := newRig(t), epoch2026
 	send := func(n int, level float64, monitored bool) {
 		for range n {
 			now += 10 * second

@@ -63,7 +63,7 @@ func newBroker(logger *slog.Logger, intake edge.Intake, auth *authenticator) *br
 	_ = b.mochi.AddHook(&hook{}, nil) // its Init cannot fail
 	b.relay = relay.New(logger, b)
 	b.mapper.Send = func(topic string, payload []byte) {
-		b.distribute(&message{Packet: edge.Packet{Topic: topic, Payload: payload}})
+		_ = b.distribute(&message{Packet: edge.Packet{Topic: topic, Payload: payload}}) // fails only for retained messages
 	}
 	b.mapper.Connected = func(client string) bool {
 		b.mu.Lock()

@@ -46,7 +46,7 @@ func (b *broker) loadRetained(dir string) error {
 		return fmt.Errorf("load %s: %w", path, err)
 	}
 	for _, packet := range saved {
-		b.distribute(&message{Packet: packet, qos: 1})
+		_ = b.distribute(&message{Packet: packet, qos: 1}) // they fitted before
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (s *Server) Addr(setting string) string {
 func (s *Server) Publish(packet *edge.Packet) {
 	m := &message{Packet: *packet, qos: 1, created: time.Now()}
 	m.Payload = bytes.Clone(m.Payload)
-	s.broker.distribute(m)
+	_ = s.broker.distribute(m) // there is no publisher to refuse
 }
 
 // Relay returns the service that brings commands, shadows and jobs to the local clients.

@@ -24,7 +24,7 @@ func TestValidateNamesTheSetting(t *testing.T) {
 func TestParseNode(t *testing.T) {
 	const guid = "72962B91-FA75-4AE6-8D28-B404DC7DAF63"
 	for text, want := range map[string]string{
-		"i=2258": "i=2258", ` ns=3; s="DB 1"."a;b"`: `ns=3;s="DB 1"."a;b"`, "nsu=urn:a%3Bb;i=70000": "ns=1;i=70000",
+		"i=2258": "i=2258", ` ns=3; s="DB 1"."a;b"`: `ns=3;s="DB 1"."a;b"`, "nsu=urn:a%3Bb;i=70000": "ns=1;i=70000", //nolint:gocritic // the leading space is the test
 		"ns=1;g={" + guid + "}": "ns=1;g=" + guid, "ns=1;b=YQ==": "ns=1;b=YQ==",
 		"": "", "Tank.Level": "", "ns=2;Level": "", "ns=2,s=Level": "", "ns=x;i=1": "", "ns=2;i=a": "", "ns=2;g=1": "", "nsu=;i=1": "",
 	} {

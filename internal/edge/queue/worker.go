@@ -141,8 +141,9 @@ func (w *worker) decode(r *record) error {
 		if n := len(w.messages); n < cap(w.messages) {
 			spare = w.messages[:n+1][n]
 		}
+		spare.Readings, spare.Attributes = append(spare.Readings[:0], m.Readings...), append(spare.Attributes[:0], m.Attributes...)
 		clone := *m
-		clone.Readings, clone.Attributes = append(spare.Readings[:0], m.Readings...), append(spare.Attributes[:0], m.Attributes...)
+		clone.Readings, clone.Attributes = spare.Readings, spare.Attributes
 		clone.Dup = telemetry.DupKey{}
 		w.messages = append(w.messages, clone)
 	})
