@@ -1,5 +1,7 @@
 package broker
 
+import "errors"
+
 // Uplink is implemented by the Rights of a client on a metered link. Such a client gets no TCP keep-alive probes, and
 // rate limits delay its publishes instead of refusing them.
 type Uplink interface {
@@ -16,11 +18,14 @@ func (r *Request) Rights() Rights { return r.publish.conn.rights }
 func (r *Request) Disconnect(why *Refusal) { r.publish.conn.fail(why.code()) }
 
 // Defer lets the next request start before this one is complete. Serve must then return nil, and the acknowledgement
-// waits for one call of done, which does not block. An error withholds it. Defer requires a client that Hears.
+// waits for one call of done, which does not block. Its errors are as those of Serve. Defer requires a client that Hears.
 func (r *Request) Defer() (done func(error)) {
 	p := r.publish
 	p.deferred = true
 	return func(err error) {
+		if refusal, ok := errors.AsType[*Refusal](err); ok {
+			p.refusal, err = refusal.code(), nil
+		}
 		if err == nil {
 			p.conn.progressed()
 		}

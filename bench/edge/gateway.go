@@ -29,6 +29,7 @@ type gateway struct {
 	bytes     atomic.Int64              // on the link, in both directions
 	connected atomic.Pointer[time.Time] // when the link first carried a connection after a cut
 	roundTrip atomic.Int64              // added to new connections, as a time.Duration
+	bandwidth atomic.Int64              // of new connections upstream, in bits per second; 0 is unlimited
 	stalled   atomic.Bool               // new connections wait
 	cleanups  []func()
 }
@@ -86,8 +87,16 @@ func (g *gateway) carry() relay.Send {
 	delay := time.Duration(g.roundTrip.Load())
 	latest := make(chan struct{}) // closed after the latest delayed write
 	close(latest)
+	bandwidth, free := g.bandwidth.Load(), time.Now() // free is when the bytes so far have passed
 	return func(to io.Writer, up bool, b []byte) error {
 		g.bytes.Add(int64(len(b)))
+		if bandwidth > 0 && up {
+			if earliest := time.Now().Add(-10 * time.Millisecond); free.Before(earliest) { // makes up for late timers, but not for idle time
+				free = earliest
+			}
+			free = free.Add(time.Duration(8*len(b)) * time.Second / time.Duration(bandwidth))
+			time.Sleep(time.Until(free))
+		}
 		if delay > 0 && !up {
 			data, previous, written := slices.Clone(b), latest, make(chan struct{})
 			latest = written

@@ -52,14 +52,28 @@ func (b *testbed) uplink(ctx context.Context) error {
 
 // drain measures from the first connection after an outage to the arrival of the last message.
 func (b *testbed) drain(ctx context.Context) error {
-	if err := b.compareDrain(ctx, b.backlog, 0); err != nil {
-		return err
+	for _, o := range []outage{
+		{"loopback", b.backlog, 0, 0},
+		{"5 Mbit/s with a round trip of 50 ms", b.backlog, 5e6, 50 * time.Millisecond},
+		{"1 Mbit/s with a round trip of 100 ms", b.backlog / 5, 1e6, 100 * time.Millisecond},
+	} {
+		if err := b.compareDrain(ctx, o); err != nil {
+			return err
+		}
 	}
-	return b.compareDrain(ctx, b.backlog/5, 20*time.Millisecond)
+	return nil
 }
 
-func (b *testbed) compareDrain(ctx context.Context, backlog int, roundTrip time.Duration) error {
-	b.printf("\nDrain of %d messages from 100 devices, round trip %v (goal: 5 times the bridge)", backlog, roundTrip)
+// outage is a backlog with the link that drains it.
+type outage struct {
+	link      string
+	backlog   int
+	bandwidth int64
+	roundTrip time.Duration
+}
+
+func (b *testbed) compareDrain(ctx context.Context, o outage) error {
+	b.printf("\nDrain of %d messages from 100 devices over %s (goal: 5 times the bridge)", o.backlog, o.link)
 	var agentRate float64
 	for _, c := range []struct {
 		name  string
@@ -69,7 +83,7 @@ func (b *testbed) compareDrain(ctx context.Context, backlog int, roundTrip time.
 		{"bridge to cluster", b.counted(b.bridgeToCluster)},
 		{"bridge to mosquitto", b.bridgeToMosquitto},
 	} {
-		rate, err := b.drainRate(ctx, c.start, backlog, roundTrip)
+		rate, err := b.drainRate(ctx, c.start, o)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
@@ -83,12 +97,13 @@ func (b *testbed) compareDrain(ctx context.Context, backlog int, roundTrip time.
 	return nil
 }
 
-func (b *testbed) drainRate(ctx context.Context, start starter, backlog int, roundTrip time.Duration) (rate float64, err error) {
-	err = b.with(ctx, start, load{100, 1, time.Minute, backlog}, func(g *gateway) error {
+func (b *testbed) drainRate(ctx context.Context, start starter, o outage) (rate float64, err error) {
+	err = b.with(ctx, start, load{100, 1, time.Minute, o.backlog}, func(g *gateway) error {
 		retry.Wait(ctx, settleTime)
 		g.cut()
-		g.roundTrip.Store(int64(roundTrip))
-		if err := g.fleet.publish(ctx, backlog); err != nil {
+		g.roundTrip.Store(int64(o.roundTrip))
+		g.bandwidth.Store(o.bandwidth)
+		if err := g.fleet.publish(ctx, o.backlog); err != nil {
 			return err
 		}
 		retry.Wait(ctx, settleTime)
@@ -96,7 +111,7 @@ func (b *testbed) drainRate(ctx context.Context, start starter, backlog int, rou
 		if err := g.delivered(ctx); err != nil {
 			return err
 		}
-		rate = float64(backlog) / time.Since(*g.connected.Load()).Seconds()
+		rate = float64(o.backlog) / time.Since(*g.connected.Load()).Seconds()
 		return nil
 	})
 	return rate, err

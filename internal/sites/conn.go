@@ -35,9 +35,13 @@ type Conn struct {
 	missed  atomic.Bool   // the broker has refused a frame
 	batches *semaphore.Weighted
 
+	alerts      *semaphore.Weighted
+	alertFailed atomic.Bool
+
 	// Owned by the handlers.
-	receiver edgeproto.Receiver
-	broken   error // the receiver has missed a frame
+	latestAlerts [alertLanes]chan struct{} // each is closed when its alert is stored
+	receiver     edgeproto.Receiver
+	broken       error // the receiver has missed a frame
 
 	// Written under service.mu.
 	first  *broker.Request
@@ -51,7 +55,10 @@ func (s *Service) Rights(who *auth.Client, p Policy) broker.Rights {
 	if !ok {
 		return p
 	}
-	return &Conn{service: s, policy: p, site: who.Device, created: site.Created, batches: semaphore.NewWeighted(connBatchesMax)}
+	return &Conn{
+		service: s, policy: p, site: who.Device, created: site.Created,
+		batches: semaphore.NewWeighted(connBatchesMax), alerts: semaphore.NewWeighted(connAlertsMax),
+	}
 }
 
 // Site returns the ID of the site.

@@ -3,13 +3,11 @@ package sites
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
 )
@@ -91,22 +89,4 @@ func describeLoss(st *edgeproto.Status) string {
 		return fmt.Sprintf("the cluster refused data from the agent: %.200s", loss.Detail)
 	}
 	return fmt.Sprintf("the agent lost data (in total: %d messages dropped from a full queue, %d damaged records)", st.Dropped, st.Damaged)
-}
-
-func (s *Service) serveAlert(ctx context.Context, c *Conn, r *broker.Request) error {
-	var a edgeproto.Alert
-	if err := json.Unmarshal(r.Payload, &a); err != nil {
-		return &broker.Refusal{Code: codeMalformed, Reason: "invalid alert: " + err.Error()}
-	}
-	if !a.Inventory && !c.Writes(a.Anomaly.Device) {
-		if a.Anomaly.Closed != 0 { // no loss: the cluster closes the alerts of a device that has left the site
-			return nil
-		}
-		return &broker.Refusal{Code: codeNotAuthorized, Reason: c.foreign(a.Anomaly.Device)}
-	}
-	err := s.deps.Alert(ctx, c.site, &a)
-	if errors.Is(err, device.ErrInvalid) {
-		return &broker.Refusal{Code: codeRefused, Reason: err.Error()}
-	}
-	return err
 }

@@ -15,11 +15,13 @@ import (
 	"github.com/sluice-iot/sluice/internal/retry"
 )
 
-// The window bounds the backlog that is ahead of an alert, and the data that a broken connection wastes. With a round
-// trip of 100 ms it still carries 60,000 messages a second.
+// The window bounds the backlog that is ahead of an alert, and the data that a broken connection wastes. It grows while
+// acknowledgements arrive within windowDelay.
 const (
 	windowBytes     = 32 << 10
-	windowPublishes = 64
+	windowBytesMax  = 256 << 10
+	windowPublishes = 192
+	windowDelay     = time.Second
 )
 
 // sender sends the queue over one connection.
@@ -34,12 +36,14 @@ type sender struct {
 	aliased bool
 	flights []flight
 	bytes   int // in flights
+	growth  int // of the window beyond windowBytes
 }
 
 // flight is an unacknowledged publish.
 type flight struct {
 	result  <-chan error
 	bytes   int
+	sent    time.Time
 	item    *queue.Item // if this is its last publish
 	failure error       // of reading the item
 }
@@ -52,7 +56,7 @@ func (s *sender) run(ctx context.Context, eventDelay time.Duration) error {
 		if len(s.flights) > 0 {
 			result = s.flights[0].result
 		}
-		if len(result) == 0 && s.bytes < windowBytes && len(s.flights) < windowPublishes {
+		if len(result) == 0 && s.bytes < windowBytes+s.growth && len(s.flights) < windowPublishes {
 			item, err := s.queue.Next(events)
 			if err != nil {
 				return err
@@ -117,7 +121,7 @@ func (s *sender) publish(ctx context.Context, p *packets.Publish) {
 	if s.pause > 0 {
 		retry.Wait(ctx, s.pause)
 	}
-	s.flights = append(s.flights, flight{result: s.client.begin(ctx, p, &p.PacketID), bytes: len(p.Payload)})
+	s.flights = append(s.flights, flight{result: s.client.begin(ctx, p, &p.PacketID), bytes: len(p.Payload), sent: time.Now()})
 	s.bytes += len(p.Payload)
 }
 
@@ -132,6 +136,11 @@ func (s *sender) settle(outcome error) error {
 	}
 	if f.item != nil {
 		s.queue.Settle(f.item, f.failure)
+	}
+	if time.Since(f.sent) > windowDelay {
+		s.growth /= 2
+	} else if s.bytes >= windowBytes+s.growth {
+		s.growth = min(s.growth+2*f.bytes, windowBytesMax-windowBytes)
 	}
 	s.flights[0] = flight{}
 	s.flights, s.bytes = s.flights[1:], s.bytes-f.bytes
