@@ -9,7 +9,11 @@ import os
 import sys
 import tty
 
-from pymodbus.datastore import ModbusServerContext, ModbusSlaveContext, ModbusSparseDataBlock
+from pymodbus.datastore import (
+    ModbusServerContext,
+    ModbusSlaveContext,
+    ModbusSparseDataBlock,
+)
 from pymodbus.exceptions import NoSuchSlaveException
 from pymodbus.payload import BinaryPayloadBuilder
 from pymodbus.server.async_io import ModbusSerialServer, ModbusTcpServer
