@@ -128,6 +128,9 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 	if level >= feature.Prediction {
 		wantPrediction(t, b)
 	}
+	if level >= feature.Edge {
+		wantEdge(t, b)
+	}
 }
 
 // subscribed is what mosquitto_sub prints.
@@ -154,7 +157,7 @@ func TestMakeReleaseData(t *testing.T) {
 	dir := t.TempDir()
 	c, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), devcluster.Options{
 		Binary: release, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, MQTTPort: port, HTTPPort: port + 3, Shards: 4, FlushInterval: 2 * time.Second,
-		Environ: []string{"SLUICE_STORE_RETENTION_DELAY=1s"},
+		Environ: []string{"SLUICE_STORE_RETENTION_DELAY=1s"}, Edge: true,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -207,6 +210,9 @@ func TestMakeReleaseData(t *testing.T) {
 	}
 	if st.FeatureLevel >= feature.Prediction {
 		makePrediction(t, a)
+	}
+	if st.FeatureLevel >= feature.Edge {
+		makeEdge(t, c)
 	}
 	if st.FeatureLevel >= feature.Operations {
 		wants(t, "finding", shadowHTTP(t, a, "POST", "/api/v1/anomalies", `{"source":"my-model","device_id":"press-5","sensor":"temperature","opened":"2026-12-01T00:10:00Z","severity":4,"cause":"worn"}`), "HTTP 200")
