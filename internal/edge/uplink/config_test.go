@@ -12,7 +12,7 @@ import (
 
 func TestParseAddress(t *testing.T) {
 	for text, want := range map[string]string{
-		"a.example": "a.example:443", " a.example:8443 ": "a.example:8443", "HTTPS://a.example/": "a.example:443",
+		"a.example": "a.example:443", " a.example:8443 ": "a.example:8443", "HTTPS://a.example/": "a.example:443", //nolint:gocritic // the spaces are the test
 		"mqtts://a.example:8883": "a.example:8883", "[2001:db8::1]": "[2001:db8::1]:443",
 		"": "", ":443": "", "2001:db8::1": "", "a.example:70000": "", "http://a.example": "", "a.example/api": "", "me@a.example": "",
 	} {
