@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -35,6 +36,8 @@ type Identity struct {
 
 	// Announced is the part of CA that the cluster has sent in a rotation.
 	Announced string `json:"announced_ca,omitempty"`
+	// Checksum detects damage that still parses, so that Load takes the copy.
+	Checksum uint32 `json:"checksum"`
 
 	pair tls.Certificate
 }
@@ -64,7 +67,14 @@ func read(path string) (*Identity, error) {
 	if err := json.Unmarshal(data, id); err != nil {
 		return nil, err
 	}
+	if id.Checksum != id.checksum() {
+		return nil, errors.New("the file is damaged or was edited: enroll again")
+	}
 	return id, id.parse()
+}
+
+func (id *Identity) checksum() uint32 {
+	return crc32.ChecksumIEEE(fmt.Appendln(nil, id.Site, id.Addresses, id.Proxy, id.CA, id.Certificate, id.Key, id.Announced))
 }
 
 func (id *Identity) parse() (err error) {
@@ -83,6 +93,7 @@ func (id *Identity) Save(dir string) error {
 	if err := id.parse(); err != nil {
 		return fmt.Errorf("invalid identity: %w", err)
 	}
+	id.Checksum = id.checksum()
 	data, err := json.MarshalIndent(id, "", "  ")
 	for _, name := range files {
 		if err == nil {
