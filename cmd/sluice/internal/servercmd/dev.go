@@ -137,7 +137,11 @@ func (c *DevCmd) banner(w io.Writer, cl *devcluster.Cluster) {
 		fmt.Fprintf(&b, "  %s  zone %s  %s://%s  %s\n", n.ID, n.Zone, map[bool]string{false: "mqtt", true: "mqtts"}[c.Secure], n.MQTT, n.URL())
 	}
 	if n := cl.Nodes()[0]; c.Edge {
-		fmt.Fprintf(&b, "\nedge     %s edge create plant1 --devices 'plant1-*' --api %s\n", quoted(n.Cmd[:1]), n.URL())
+		api := []string{"--api", n.URL()}
+		if c.Secure {
+			api = append(api, "--api-ca", n.CA, "--token-file", secureFiles{filepath.Dir(n.Data)}.token())
+		}
+		fmt.Fprintf(&b, "\nedge     %s edge create plant1 --devices 'plant1-*' %s\n", quoted(n.Cmd[:1]), quoted(api))
 	}
 	if c.Secure {
 		_, _ = io.WriteString(w, b.String())
