@@ -73,8 +73,10 @@ func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 	s.restart()
 	s.link.Away(false)
 	s.await(devedge.Drained)
+	announced := []v1.Anomaly{central(), central(), central()} // in order only for each device
+	slices.SortStableFunc(announced, func(a, b v1.Anomaly) int { return strings.Compare(a.DeviceID, b.DeviceID) })
 	for i, cause := range []string{"out of physical range", "health: hot", "model: pumps"} {
-		a := central()
+		a := announced[i]
 		if strings.TrimSuffix(a.ID, "-p") != raised[i].ID || a.Cause != cause || a.Detail != raised[i].Detail {
 			t.Fatalf("the cluster announced %+v, and the agent %+v; want %s", a, raised[i], cause)
 		}
