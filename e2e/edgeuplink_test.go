@@ -36,6 +36,7 @@ func enrollmentNamesItsFailures(t *testing.T, c *devcluster.Cluster) {
 		"matches --ca-sha256":   func(e *v1.SiteEnrollment) { e.CASHA256 = strings.Repeat("0", 64) },
 		"pass the cluster's CA": func(e *v1.SiteEnrollment) { e.CASHA256 = "" },
 		"does not speak TLS":    func(e *v1.SiteEnrollment) { e.Cluster = c.Nodes()[0].HTTP },
+		"cluster's shared port": func(e *v1.SiteEnrollment) { e.Cluster = c.Nodes()[0].MQTT },
 		"401":                   func(e *v1.SiteEnrollment) { e.Code += "x" },
 	} {
 		e := s.enrollment

@@ -18,6 +18,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -93,6 +94,8 @@ func (e *Enrollment) request(ctx context.Context, address string, a application)
 	conn := tls.Client(raw, e.pinningTLS(request.URL.Hostname()))
 	if err := conn.HandshakeContext(ctx); errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) {
 		return r, errors.New("the port does not speak TLS: use the cluster's shared port")
+	} else if errors.Is(err, syscall.ECONNRESET) {
+		return r, fmt.Errorf("%w during the TLS handshake: use the cluster's shared port, and check firewalls", syscall.ECONNRESET)
 	} else if err != nil {
 		return r, err
 	}

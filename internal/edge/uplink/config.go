@@ -89,7 +89,7 @@ func ParseAddress(address string) (string, error) {
 func parseProxy(proxy string) (*url.URL, error) {
 	u, ok := parseURL(proxy, "http")
 	if !ok || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("invalid proxy: use http[s]://[USER:PASSWORD@]HOST:PORT, and percent-encode special characters")
+		return nil, errors.New("invalid proxy: use http[s]://[USER:PASSWORD@]HOST:PORT, and percent-encode special characters; SOCKS is not supported")
 	}
 	return u, nil
 }
