@@ -112,6 +112,9 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 	if level >= feature.Credentials {
 		wantIdentities(t, a, b)
 	}
+	if level >= feature.Credentials && level < feature.Edge { // later data has the CA of a development cluster
+		wants(t, "authority", succeeds(t, a, "cert", "authority", "show"), "CN=Sluice devices")
+	}
 	if level >= feature.Management {
 		wantFleet(t, b)
 	}
