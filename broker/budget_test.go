@@ -149,8 +149,8 @@ func TestALargePublishHasItsTurn(t *testing.T) {
 	one.publish(pub{topic: "devices/one/telemetry", payload: strings.Repeat("y", large), qos: 1, id: 1})
 	one.ping()
 	const flight, share = 120_000 / (small + publishOverhead), budgetShare/(small+publishOverhead) + 1
+	c := connOf(t, b, "one")
 	waits := func() bool {
-		c := b.sessions.get("one").conn
 		b.budget.mu.Lock()
 		defer b.budget.mu.Unlock()
 		return c.place != nil

@@ -121,11 +121,10 @@ func TestTelemetryAndShortCommandsDoNotPause(t *testing.T) {
 	b := start(t, Config{}, m)
 	c, _ := dial(t, b, 4, "c1", connectOptions{})
 	c.ping()
-	s := b.sessions.get("c1")
-	eventually(t, "the client can be slowed down", func() bool { here, _ := s.state(); return here })
-	s.conn.mu.Lock()
-	s.conn.pace = &pace{until: time.Hour}
-	s.conn.mu.Unlock()
+	server := connOf(t, b, "c1")
+	server.mu.Lock()
+	server.pace = &pace{until: time.Hour}
+	server.mu.Unlock()
 	c.publish(pub{topic: topic1, payload: "{}", qos: 1, id: 1})
 	c.expect(packets.Puback, 1)
 	c.publish(pub{topic: "devices/d1/commands/light", payload: "on", qos: 1, id: 2})

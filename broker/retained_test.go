@@ -159,11 +159,11 @@ func TestWhoReadsNothingHoldsLittle(t *testing.T) {
 	for qos := range byte(2) {
 		c, _ := dial(t, b, 4, fmt.Sprint("sleeper", qos), connectOptions{})
 		c.subscribe("#", qos)
-		s := b.sessions.get(fmt.Sprint("sleeper", qos))
+		server := connOf(t, b, fmt.Sprint("sleeper", qos))
 		held := func() int {
-			s.conn.mu.Lock()
-			defer s.conn.mu.Unlock()
-			return s.conn.outBytesLocked()
+			server.mu.Lock()
+			defer server.mu.Unlock()
+			return server.outBytesLocked()
 		}
 		for range 100 {
 			if n := held(); n > 2*aheadBytesMax+400_000 {
