@@ -124,13 +124,13 @@ func (h *Hub) lookAfterFollowed(now time.Time) {
 
 // mayFollow reports whether this node knows the filters of every shard, be it from a leader that
 // it does not hear any more.
-func (h *Hub) mayFollow(now time.Time) bool {
+func (h *Hub) mayFollow() bool {
 	h.waitMu.Lock()
 	defer h.waitMu.Unlock()
-	if h.isFresh(now) {
+	if h.isFresh() {
 		return true
 	}
-	if !now.Before(h.wholeUntil) {
+	if now := time.Now(); !now.Before(h.wholeUntil) {
 		if !h.routes.whole(h.shards.Count()) {
 			return false
 		}

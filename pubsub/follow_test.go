@@ -28,7 +28,11 @@ func TestTelemetryDoesNotWaitForAShardOfItsReadersThatIsOutOfReach(t *testing.T)
 			t.Fatalf("telemetry %d: %v", i, err)
 		}
 	}
-	eventually(t, "the leases have run out", func() bool { return !lost.hub.routes.fresh(1, time.Now()) })
+	eventually(t, "the leases have run out", func() bool {
+		lost.hub.waitMu.Lock()
+		defer lost.hub.waitMu.Unlock()
+		return !lost.hub.isFresh()
+	})
 	plain := make(chan error, 1)
 	lost.hub.Publish(&session.Message{Topic: "a/b", Payload: []byte("plain"), QoS: 1}, session.Key{}, func(err error) { plain <- err })
 	for i := before; i < 2*before; i++ {

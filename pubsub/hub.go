@@ -186,12 +186,12 @@ func (h *Hub) run() {
 			if ticker.Late() > pauseMax {
 				h.routes.excuse()
 			}
-			if !h.calm(now) {
+			if !h.calm() {
 				busy = now
 			}
 			held := h.board.expire(now)
 			h.renewOwn(now)
-			h.routeWaiting(now)
+			h.routeWaiting()
 			h.lookAfterFollowed(now)
 			h.lookAfterNotices()
 			if h.onBeat != nil {
@@ -209,13 +209,13 @@ func (h *Hub) run() {
 }
 
 // calm reports whether nothing waits for a beat.
-func (h *Hub) calm(now time.Time) bool {
+func (h *Hub) calm() bool {
 	h.followMu.Lock()
 	followed := len(h.followed)
 	h.followMu.Unlock()
 	h.waitMu.Lock()
 	defer h.waitMu.Unlock()
-	return followed+len(h.waiting) == 0 && h.isFresh(now) && !h.notices.stirred.Load() && h.onBeat == nil
+	return followed+len(h.waiting) == 0 && h.isFresh() && !h.notices.stirred.Load() && h.onBeat == nil
 }
 
 // adopt begins with peers that are new and forgets those that are no more.

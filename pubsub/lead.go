@@ -62,7 +62,7 @@ type waitingPublish struct {
 func (h *Hub) mayRoute(m *session.Message, key session.Key, chosen takers, done func(error)) bool {
 	h.waitMu.Lock()
 	defer h.waitMu.Unlock()
-	if len(h.waiting) == 0 && !h.routing && h.isFresh(time.Now()) {
+	if len(h.waiting) == 0 && !h.routing && h.isFresh() {
 		return true
 	}
 	room := laneBytesMax
@@ -78,8 +78,10 @@ func (h *Hub) mayRoute(m *session.Message, key session.Key, chosen takers, done 
 	return false
 }
 
-// isFresh reports whether this node holds a lease of every shard. waitMu is held.
-func (h *Hub) isFresh(now time.Time) bool {
+// isFresh reports whether this node holds a lease of every shard. waitMu is held. It reads the clock itself, because the
+// time of a tick that was handled late would revive an expired lease.
+func (h *Hub) isFresh() bool {
+	now := time.Now()
 	if now.Before(h.freshUntil) {
 		return true
 	}
@@ -91,10 +93,10 @@ func (h *Hub) isFresh(now time.Time) bool {
 }
 
 // routeWaiting routes what had to wait.
-func (h *Hub) routeWaiting(now time.Time) {
+func (h *Hub) routeWaiting() {
 	for {
 		h.waitMu.Lock()
-		if len(h.waiting) == 0 || !h.isFresh(now) {
+		if len(h.waiting) == 0 || !h.isFresh() {
 			h.waitMu.Unlock()
 			return
 		}

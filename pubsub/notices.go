@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/wire"
@@ -126,7 +125,7 @@ func (h *Hub) sendNotices(b *noticeBox) {
 		return
 	}
 	defer h.notices.stirred.Store(true)
-	if !h.knowsPeers() || !h.mayFollow(time.Now()) {
+	if !h.knowsPeers() || !h.mayFollow() {
 		return
 	}
 	b.mu.Lock()

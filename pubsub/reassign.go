@@ -35,7 +35,7 @@ func (h *Hub) Reassign(m *session.Message, group string) {
 // it is reported as sent, so nothing is sent during a resize or without the filters of all shards.
 func (h *Hub) reassignReturned(id telemetry.ShardID, returned []session.Will) {
 	h.waitMu.Lock()
-	fresh := h.isFresh(time.Now())
+	fresh := h.isFresh()
 	h.waitMu.Unlock()
 	if !fresh || !h.gate.Enter() {
 		return

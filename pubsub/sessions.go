@@ -287,7 +287,7 @@ func (h *Hub) Publish(m *session.Message, key session.Key, done func(error)) {
 }
 
 func (h *Hub) publishNow(m *session.Message, key session.Key, chosen takers, done func(error)) {
-	free := m.QoS == 0 || committed(m) && h.mayFollow(time.Now())
+	free := m.QoS == 0 || committed(m) && h.mayFollow()
 	if !free && !h.mayRoute(m, key, chosen, done) {
 		return
 	}

@@ -191,7 +191,7 @@ func slowHub(t testing.TB) (*Hub, *gated, session.Ref) {
 	eventually(t, "the shard's lease is held", func() bool {
 		h.waitMu.Lock()
 		defer h.waitMu.Unlock()
-		return h.isFresh(time.Now())
+		return h.isFresh()
 	})
 	return h, g, ref
 }
