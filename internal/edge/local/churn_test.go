@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -34,10 +36,33 @@ func TestConcurrentTakeoversLeaveOneWorkingSession(t *testing.T) {
 	}
 	clients.Wait()
 	s.awaitBroker(func(b *broker) bool { return len(b.conns) == 0 })
-	s.equal(s.Problems(), "[]")
+	s.equal(slices.DeleteFunc(s.Problems(), func(p string) bool { return strings.HasPrefix(p, faultTakeover) }), "[]")
 	c := s.connect("admin", "c")
 	c.subscribe("b", 1)
 	s.Publish(&edge.Packet{Topic: "a"})
 	s.Publish(&edge.Packet{Topic: "b"})
 	s.equal(c.receive(), "b ")
+}
+
+func TestClientsThatShareAnIDAreReported(t *testing.T) {
+	s := newSite(t)
+	for range 2 * takeoversMax {
+		s.connect("p-1", "reconnects", v311).leave()
+	}
+	for range takeoversMax {
+		s.connect("p-1", "shared", v311)
+	}
+	s.equal(s.Problems(), "[]")
+	c := s.connect("p-1", "shared", v311)
+	s.contains(s.Problems(), fmt.Sprintf(`two clients may have the same ID, client "shared", remote %q`, c.socket.LocalAddr()))
+}
+
+func TestProblemKeepsItsFirstExample(t *testing.T) {
+	s := newSite(t)
+	c := s.connect("p-1", "c")
+	c.publish("devices/p-2/telemetry", reading)
+	first := s.Problems()
+	s.contains(first, `client "c", user "p-1", topic "devices/p-2/telemetry"`)
+	c.publish("devices/p-3/telemetry", reading)
+	s.equal(s.Problems(), first)
 }

@@ -59,6 +59,7 @@ type conn struct {
 	ready      bool // messages may be sent
 	delivering bool
 	ending     bool
+	takeovers  int // the number of young connections that this one and its predecessors have ended in a row
 }
 
 func newConn(ctx context.Context, b *broker, socket net.Conn, conf *tls.Config) *conn {

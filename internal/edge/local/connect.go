@@ -12,7 +12,13 @@ import (
 	"github.com/sluice-iot/sluice/auth/slowdown"
 )
 
-const clientIDBytesMax = 256
+const (
+	clientIDBytesMax = 256
+	// After takeoversMax in a row, each within takeoverWindow of its connect, two clients probably share an ID. A device
+	// that reconnects after a silent loss of its connection takes over less often.
+	takeoversMax   = 3
+	takeoverWindow = 2 * time.Minute
+)
 
 var errRefused = errors.New("connection refused")
 
@@ -91,6 +97,9 @@ func (c *conn) takeOver(u user, clean bool) packets.Code {
 		if old == nil {
 			break
 		}
+		if !old.ending && time.Since(s.since) < takeoverWindow {
+			c.countTakeover(old)
+		}
 		old.disconnectLocked(packets.ErrSessionTakenOver)
 		b.mu.Unlock()
 		<-old.detached
@@ -106,4 +115,12 @@ func (c *conn) takeOver(u user, clean bool) packets.Code {
 	}
 	b.latest[id] = c
 	return packets.CodeSuccess
+}
+
+// countTakeover reports clients that keep disconnecting each other. MQTT 3.1.1 tells neither of them the reason.
+func (c *conn) countTakeover(old *conn) {
+	if c.takeovers = old.takeovers + 1; c.takeovers >= takeoversMax {
+		c.b.faults.report(faultTakeover, "client", c.client.ID, "remote", c.RemoteAddr().String(), "previous", old.RemoteAddr().String(),
+			"err", "two clients may have the same ID")
+	}
 }

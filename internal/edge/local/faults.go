@@ -2,8 +2,10 @@ package local
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +20,7 @@ const (
 	faultSubscribe = "local subscription refused"
 	faultDropped   = "message to a local subscriber dropped"
 	faultLimit     = "limit of the local broker reached"
+	faultTakeover  = "local client ID is repeatedly taken over"
 )
 
 const (
@@ -40,6 +43,9 @@ type fault struct {
 	last       time.Time
 	limiter    *rate.Limiter
 	suppressed int64
+	// example tells an operator without access to the log where to look. It is replaced only after faultLifetime.
+	example   string
+	exampleAt time.Time
 }
 
 func (f *faults) report(text string, attrs ...any) {
@@ -49,7 +55,9 @@ func (f *faults) report(text string, attrs ...any) {
 		entry = &fault{limiter: rate.NewLimiter(rate.Every(logInterval), logBurst)}
 		f.byText[text] = entry
 	}
-	entry.last = time.Now()
+	if entry.last = time.Now(); entry.last.Sub(entry.exampleAt) >= faultLifetime {
+		entry.example, entry.exampleAt = describe(attrs), entry.last
+	}
 	level := slog.LevelWarn
 	if !entry.limiter.Allow() {
 		level = slog.LevelDebug
@@ -61,12 +69,25 @@ func (f *faults) report(text string, attrs ...any) {
 	f.logger.Log(context.Background(), level, text, attrs...)
 }
 
+// describe formats the attributes of a log line, with the cause first because the uplink truncates a problem.
+func describe(attrs []any) string {
+	var cause, details []string
+	for pair := range slices.Chunk(attrs, 2) {
+		if text := fmt.Sprint(pair[1]); pair[0] == "err" {
+			cause = []string{text}
+		} else {
+			details = append(details, fmt.Sprintf("%s %q", pair[0], text))
+		}
+	}
+	return strings.Join(append(cause, details...), ", ")
+}
+
 func (f *faults) recent() (problems []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for text, entry := range f.byText {
 		if time.Since(entry.last) < faultLifetime {
-			problems = append(problems, text+" within the last hour: see the agent's log")
+			problems = append(problems, text+" within the last hour, for example: "+entry.example)
 		}
 	}
 	slices.Sort(problems)
