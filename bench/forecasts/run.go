@@ -44,7 +44,7 @@ type Result struct {
 	Datasets []Dataset `json:"datasets"`
 }
 
-// Run evaluates a file, or the CSV files of a directory.
+// Run evaluates a file, or the CSV files of a directory or of its subdirectory forecast.
 func Run(ctx context.Context, path string) (*Result, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -52,7 +52,10 @@ func Run(ctx context.Context, path string) (*Result, error) {
 	}
 	files := []string{path}
 	if info.IsDir() {
-		if files, _ = filepath.Glob(filepath.Join(path, "*.csv*")); len(files) == 0 {
+		if files, _ = filepath.Glob(filepath.Join(path, "forecast", "*.csv*")); len(files) == 0 {
+			files, _ = filepath.Glob(filepath.Join(path, "*.csv*"))
+		}
+		if len(files) == 0 {
 			return nil, fmt.Errorf("%s has no CSV files", path)
 		}
 	}
