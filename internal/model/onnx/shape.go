@@ -208,6 +208,11 @@ func compileConcat(n *node) kernel {
 	return func(e *evaluation, in []*tensor) []*tensor { return one(e.concat(in, in[0].axis(axis))) }
 }
 
+// constructSequence joins the columns of its elements. No supported operator reads a sequence, so it can only be an output.
+func constructSequence(e *evaluation, in []*tensor) []*tensor {
+	return one(e.concat(in, in[0].axis(-1)))
+}
+
 func (e *evaluation) concat(in []*tensor, axis int) *tensor {
 	first, total := in[0], 0
 	for _, t := range in {

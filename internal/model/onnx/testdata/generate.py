@@ -237,7 +237,9 @@ def record(model: onnx.ModelProto, x: Array) -> dict[str, Any]:
     parts = np.split(x, len(inputs), axis=1)
     outputs = []
     for value in session.run(None, {i.name: part.astype(types[i.type]) for i, part in zip(inputs, parts, strict=True)}):
-        table = np.array([list(row.values()) for row in value]) if isinstance(value, list) else value
+        table = value
+        if isinstance(value, list):  # a map for each row, or a matrix for each target
+            table = np.array([list(row.values()) for row in value]) if isinstance(value[0], dict) else np.hstack(value)
         outputs.append(table.reshape(len(x), -1).tolist())
     results = [[str(int(v) if isinstance(v, bool) else v) for part in row for v in part] for row in zip(*outputs, strict=True)]
     return {"rows": [[str(v) for v in row] for row in x.tolist()], "results": results}
@@ -316,6 +318,7 @@ def operator_models() -> Iterator[tuple[str, onnx.ModelProto, dict[str, Any]]]:
         "Squeeze1": (11, [node("Unsqueeze", "x", "u", axes=[1, -1]), node("Squeeze", "u", axes=[1])]),
         "Squeeze13": (13, [node("Unsqueeze", "x,one", "u"), node("Squeeze", "u,one")]),
         "FeatureVectorizer": (13, [positive, node("FeatureVectorizer", "x,p", inputdimensions=[6, 6])]),
+        "SequenceConstruct": (13, [positive, node("SequenceConstruct", "x,p")]),
     }
     x = rng.normal(size=(5, 6)).round(2)
     for name, (opset, nodes) in graphs.items():
