@@ -20,7 +20,8 @@ var methods = []method{
 		m, err := baseline.Train(sensors, [][][]float64{rows})
 		return m.Score, err
 	}},
-	{"Mahalanobis", trainMahalanobis},
+	mahalanobis("Mahalanobis", 1),
+	mahalanobis("Mahalanobis, threshold doubled", 2),
 }
 
 // A verdict is a detector's result for a row, and whether it opened an alert.
@@ -52,10 +53,16 @@ func count(verdicts []verdict) (alerts, flagged int) {
 	return alerts, flagged
 }
 
+func mahalanobis(name string, margin float64) method {
+	return method{name, func(sensors []string, rows [][]float64) (detector, error) {
+		return trainMahalanobis(sensors, rows, margin), nil
+	}}
+}
+
 // trainMahalanobis fits a covariance with Ledoit-Wolf shrinkage to three quarters of the rows. The score is the squared
-// distance averaged over 5 rows, relative to its maximum in the last quarter. An alert closes at 0.7, as Sluice's does. It
-// names the sensor with the greatest term in the distance. A missing value counts as the mean.
-func trainMahalanobis(sensors []string, rows [][]float64) (detector, error) {
+// distance averaged over 5 rows, relative to margin times its maximum in the last quarter. An alert closes at 0.7, as Sluice's
+// does. It names the sensor with the greatest term in the distance. A missing value counts as the mean.
+func trainMahalanobis(sensors []string, rows [][]float64, margin float64) detector {
 	fitted := rows[:len(rows)*3/4]
 	standardize := standardizer(fitted)
 	precision := inverse(ledoitWolf(fitted, standardize))
@@ -76,8 +83,8 @@ func trainMahalanobis(sensors []string, rows [][]float64) (detector, error) {
 	for _, v := range detector(d).replay(rows, len(fitted)) {
 		highest = max(highest, v.Score)
 	}
-	threshold = highest
-	return d, nil
+	threshold = margin * highest
+	return d
 }
 
 func dot(a, b []float64) (sum float64) {

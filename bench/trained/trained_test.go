@@ -68,6 +68,17 @@ func TestDailyAndYearlyCyclesAreNoFault(t *testing.T) {
 	}
 }
 
+func TestStuckSensorsOfARealRecordingAreFound(t *testing.T) {
+	tables := archive(t, "healthy")
+	maps.DeleteFunc(tables, func(name string, _ table) bool {
+		return name != "healthy/office" && !strings.Contains(name, "/office.stuck")
+	})
+	results, err := runRecordings(t.Context(), methods[0], tables)
+	if err != nil || len(results) != 1 || results[0].NamedFirst < 4 || results[0].FalseAlerts > 4 {
+		t.Errorf("results are %+v, %v", results, err)
+	}
+}
+
 func TestONNXReportCoversEveryModel(t *testing.T) {
 	r, err := RunONNX(t.Context(), "../../internal/model/onnx/testdata/models.zip")
 	if err != nil {

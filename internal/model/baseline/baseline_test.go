@@ -1,6 +1,7 @@
 package baseline
 
 import (
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"reflect"
@@ -132,6 +133,31 @@ func TestFaultsAreFoundAndNamed(t *testing.T) {
 				t.Errorf("contributions are %v, want %s first with %q", result.Contributions, pumpSensors[c.sensor], c.text)
 			}
 		})
+	}
+}
+
+func TestFrozenSensorIsFoundWithoutARelatedOne(t *testing.T) {
+	// ambient is rounded, and saturates for a part of each day.
+	coarse := func(rows [][]float64, highest float64) [][]float64 {
+		for _, row := range rows {
+			row[ambient] = min(math.Round(row[ambient]*5)/5, highest)
+		}
+		return rows
+	}
+	m := mustTrain(t, pumpSensors, coarse(pump(1, 3000), 23))
+	expectHealthy(t, m, coarse(pump(2, 3000), 23))
+	for sensor, value := range map[int]float64{vibration: 1.01, ambient: 19.2} {
+		rows := coarse(pump(3, 450), 23)
+		for _, row := range rows[150:] {
+			row[sensor] = value
+		}
+		i, r := firstAlert(m, rows)
+		if want := fmt.Sprintf("%s is frozen at %v for", pumpSensors[sensor], value); i < 150 || i > 200 || !strings.HasPrefix(r.Contributions[0].String(), want) {
+			t.Errorf("alert in row %d for %v, want %q", i, r.Contributions, want)
+		}
+		if r := m.Score(rows); r.Score <= 1 || checkResult(r) != nil {
+			t.Errorf("%s is still frozen, but the result is %+v", pumpSensors[sensor], r)
+		}
 	}
 }
 
@@ -314,7 +340,7 @@ func TestAnyRowsGiveAUsableModel(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(loaded, m) {
 			t.Fatalf("the loaded model differs: %v", err)
 		}
-		rows := generate(80)
+		rows := generate(m.Window() + 20)
 		result := m.Score(rows)
 		if err := checkResult(result); err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ const (
 	fromMean    source = iota // the signal from its own mean
 	fromOthers                // the signal from its prediction by the other sensors
 	fromChanges               // the same for its change since the previous row
+	fromStreak                // no deviation, but the number of equal readings
 	sourceCount
 )
 
@@ -35,6 +36,9 @@ func (m *Model) checks() []check {
 	checks := []check{{fromMean, shortRows}, {fromOthers, shortRows}}
 	if m.longRows > 0 {
 		checks = append(checks, check{fromMean, m.longRows}, check{fromOthers, m.longRows}, check{fromChanges, m.longRows - 1})
+	}
+	if m.streakRows > 0 {
+		checks = append(checks, check{fromStreak, 1})
 	}
 	return checks
 }

@@ -8,7 +8,7 @@
 //	}
 //
 // Each sensor is compared with its own mean and with a linear prediction from the other sensors, over a short and a long
-// window. Its limits come from cross-validation. DESIGN.md gives the reasons, FORMAT.md the encoding.
+// window, and must not freeze. Its limits come from cross-validation. DESIGN.md gives the reasons, FORMAT.md the encoding.
 //
 // A Model does not adapt and knows nothing of time: rows should be evenly spaced. It is immutable and safe for concurrent
 // use. The package starts no goroutines and does no I/O.

@@ -15,7 +15,7 @@ import (
 
 const (
 	magic   = "SLUICE-DETECTOR\n"
-	version = 1
+	version = 2 // version 1 lacks streaks
 )
 
 var (
@@ -26,6 +26,9 @@ var (
 // Is reports whether data starts like an encoded Model of any version.
 func Is(data []byte) bool { return bytes.HasPrefix(data, []byte(magic)) }
 
+// IsFirstVersion reports whether data starts like a Model that every release with trained models can load.
+func IsFirstVersion(data []byte) bool { return bytes.HasPrefix(data, []byte(magic+"\x01")) }
+
 // MarshalBinary encodes the model as FORMAT.md describes. It never fails.
 func (m *Model) MarshalBinary() ([]byte, error) {
 	b := append([]byte(magic), version)
@@ -34,6 +37,10 @@ func (m *Model) MarshalBinary() ([]byte, error) {
 	}
 	for _, s := range m.sensors {
 		b = wire.AppendFloat(wire.AppendBool(wire.AppendString(b, s.name), s.counter), s.jump)
+	}
+	b = wire.AppendUint(b, uint64(m.streakRows))
+	for _, s := range m.sensors {
+		b = wire.AppendFloat(wire.AppendFloat(b, s.lowest), s.highest)
 	}
 	for _, g := range []*gaussian{m.levels, m.changes} {
 		for _, v := range slices.Concat(g.mean, g.scale, g.precision.data) {
@@ -63,7 +70,7 @@ func decode(data []byte) (*Model, error) {
 	if end <= len(magic) {
 		return nil, errDamaged
 	}
-	if err := format.Check("the detector", data[len(magic)], version, version); err != nil {
+	if err := format.Check("the detector", data[len(magic)], 1, version); err != nil {
 		return nil, err
 	}
 	if binary.LittleEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], castagnoli) {
@@ -84,6 +91,12 @@ func decode(data []byte) (*Model, error) {
 	}
 	if checkNames(m.Sensors()) != nil || m.longRows > 0 && m.longRows < longRowsMin {
 		return nil, errDamaged
+	}
+	if !IsFirstVersion(data) {
+		m.streakRows = count(streakRowsMax)
+		for j := range m.sensors {
+			m.sensors[j].lowest, m.sensors[j].highest = r.Float(), r.Float()
+		}
 	}
 	m.levels, m.changes = readGaussian(r, len(m.sensors)), readGaussian(r, len(m.sensors))
 	for range m.checks() {

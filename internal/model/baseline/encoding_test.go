@@ -28,9 +28,11 @@ func checkResult(r Result) error {
 	return nil
 }
 
-// stored is a model of pump(1, 3000) in format version 1.
-func stored(tb testing.TB) []byte {
-	data, err := os.ReadFile("testdata/pump.v1")
+// stored is a model of pump(1, 3000) in the current format.
+func stored(tb testing.TB) []byte { return storedIn(tb, version) }
+
+func storedIn(tb testing.TB, formatVersion int) []byte {
+	data, err := os.ReadFile(fmt.Sprint("testdata/pump.v", formatVersion))
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -38,12 +40,14 @@ func stored(tb testing.TB) []byte {
 }
 
 func TestStoredModelStillWorks(t *testing.T) {
-	m, err := Load(stored(t))
-	if err != nil || !slices.Equal(m.Sensors(), pumpSensors) {
-		t.Fatal(err)
+	for v := 1; v <= version; v++ {
+		m, err := Load(storedIn(t, v))
+		if err != nil || !slices.Equal(m.Sensors(), pumpSensors) || IsFirstVersion(storedIn(t, v)) != (v == 1) {
+			t.Fatalf("version %d: %v", v, err)
+		}
+		expectHealthy(t, m, pump(2, 500))
+		expectFault(t, m, pump(2, 300), pressure, 0.3)
 	}
-	expectHealthy(t, m, pump(2, 500))
-	expectFault(t, m, pump(2, 300), pressure, 0.3)
 }
 
 func TestDamageIsReported(t *testing.T) {

@@ -20,6 +20,7 @@ type Contribution struct {
 	Rows    int  // the number of readings that Value and Expected average
 	Counter bool // Value and Expected are increases per row
 	Noisy   bool // the sensor fluctuates more than it should; Value is an example
+	Frozen  int  // if positive, the sensor has had Value in that many rows
 }
 
 // String describes the deviation, for example "flow averages 3.2 over 64 rows (expected 4.1)".
@@ -32,6 +33,9 @@ func (c Contribution) String() string {
 	format := func(v float64) string {
 		rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64)
 		return fmt.Sprint(rounded)
+	}
+	if c.Frozen > 0 {
+		return fmt.Sprintf("%s is frozen at %v for %d rows (expected to change)", c.Sensor, c.Value, c.Frozen)
 	}
 	verb, unit := "is", ""
 	switch {
@@ -65,7 +69,7 @@ func (m *Model) explain(x matrix, e evidence) (contributions []Contribution) {
 	var findings []finding
 	var suspects [][]int
 	var named []int
-	total := 0.0
+	total, streaks := 0.0, slices.Clone(e[fromStreak].data)
 	for worst := m.worst(e); worst.score > 1 && len(findings) < causesMax; worst = m.worst(e) {
 		group := worst.suspects(e[worst.check.source], couplings[worst.check.source])
 		findings, suspects, named = append(findings, worst), append(suspects, group), append(named, group...)
@@ -80,6 +84,9 @@ func (m *Model) explain(x matrix, e evidence) (contributions []Contribution) {
 		for _, j := range suspects[i] {
 			// Each of a group is described on the assumption that it alone is at fault.
 			c := m.describe(x, f, j, slices.DeleteFunc(slices.Clone(named), func(k int) bool { return k != j && slices.Contains(suspects[i], k) }))
+			if f.check.source == fromStreak {
+				c.Frozen = int(streaks[j])
+			}
 			c.Share = f.score / total / float64(len(suspects[i]))
 			contributions = append(contributions, c)
 		}
@@ -107,7 +114,7 @@ func eliminate(k int, deviations, couplings matrix) {
 // suspects returns the likeliest cause of a finding, followed by the sensors that explain it equally well. A fault also
 // shows in the residuals of related sensors, but is greatest in its own (Alcala and Qin, 2009).
 func (f finding) suspects(deviations, couplings matrix) []int {
-	if f.check.source == fromMean {
+	if f.check.source == fromMean || f.check.source == fromStreak {
 		return []int{f.sensor}
 	}
 	best, statistics := f.sensor, make([]float64, deviations.columns)

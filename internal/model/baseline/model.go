@@ -10,11 +10,12 @@ const SensorsMax = 256
 
 // A Model describes healthy behaviour.
 type Model struct {
-	sensors  []sensor
-	longRows int       // the long window; 0 if there were too few rows to calibrate one
-	levels   *gaussian // of the signals
-	changes  *gaussian // of their differences from row to row
-	limits   [][]limit // by check and sensor
+	sensors    []sensor
+	longRows   int       // the long window; 0 if there were too few rows to calibrate one
+	streakRows int       // the window in which streaks are counted; 0 if no sensor is checked for them
+	levels     *gaussian // of the signals
+	changes    *gaussian // of their differences from row to row
+	limits     [][]limit // by check and sensor
 
 	rows, outliers int
 }
@@ -23,6 +24,8 @@ type sensor struct {
 	name    string
 	counter bool
 	jump    float64 // of a counter: a single greater increase is taken for a gap in the readings
+
+	lowest, highest float64 // healthy signal
 }
 
 // Summary describes what Train found in its input.
@@ -53,7 +56,10 @@ func (m *Model) Sensors() []string {
 }
 
 // Window returns the number of rows on which a score depends.
-func (m *Model) Window() int {
+func (m *Model) Window() int { return max(m.signalRows(), m.streakRows) }
+
+// signalRows returns the number of rows that fill the long window.
+func (m *Model) signalRows() int {
 	rows := max(shortRows, m.longRows)
 	if slices.ContainsFunc(m.sensors, func(s sensor) bool { return s.counter }) {
 		rows += 2 // for the first increase and the one before it

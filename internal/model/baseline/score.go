@@ -17,10 +17,14 @@ func (m *Model) Score(window [][]float64) Result {
 	if len(window) == 0 {
 		return Result{}
 	}
-	x := newMatrix(len(window), len(m.sensors))
-	signals(m.sensors, window, x)
+	recent := window[max(0, len(window)-m.signalRows()):]
+	x := newMatrix(len(recent), len(m.sensors))
+	signals(m.sensors, recent, x)
 	x = x.tail(max(shortRows, m.longRows))
 	e := m.evidence(x)
+	if m.streakRows > 0 {
+		e[fromStreak] = m.streaks(window)
+	}
 	worst := m.worst(e)
 	result := Result{Score: worst.score, Clear: worst.score < clearScore && countMissing(x.tail(1).data) < x.columns}
 	if worst.score > 1 {

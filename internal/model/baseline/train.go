@@ -195,7 +195,7 @@ func (m *Model) fit(runs [][][]float64, x matrix) (err error) {
 	}
 	checks, deviations := m.checks(), newMatrix(x.rows(), x.columns)
 	m.limits = make([][]limit, len(checks))
-	for s := range sourceCount {
+	for _, s := range []source{fromMean, fromOthers, fromChanges} {
 		input, models := x, levels
 		if s == fromChanges {
 			input, models = differences, changes
@@ -212,6 +212,9 @@ func (m *Model) fit(runs [][][]float64, x matrix) (err error) {
 				m.limits[i] = c.limits(runs, deviations)
 			}
 		}
+	}
+	if limits := m.calibrateStreaks(runs, x); m.streakRows > 0 {
+		m.limits = append(m.limits, limits)
 	}
 	return nil
 }

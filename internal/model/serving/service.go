@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/model/baseline"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 )
 
@@ -132,6 +133,11 @@ func (s *Service) Add(ctx context.Context, name string, file []byte, spec v1.Mod
 	model, err := scoring.Load(file, scoring.Spec(spec))
 	if err != nil {
 		return v1.ModelVersion{}, statusError{err, v1.ErrInvalid}
+	}
+	if model.Kind == scoring.KindDetector && !baseline.IsFirstVersion(file) {
+		if err := feature.Require(s.Level(), feature.Derived, "a detector that this release has trained"); err != nil {
+			return v1.ModelVersion{}, statusError{err, v1.ErrConflict}
+		}
 	}
 	ref, err := s.Files.Put(ctx, blob.Ref{SHA256: fmt.Sprintf("%x", sha256.Sum256(file)), Size: int64(len(file))}, bytes.NewReader(file))
 	if err != nil {
