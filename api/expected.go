@@ -106,7 +106,7 @@ func (s *Server) beginRerun(ctx context.Context, q *expectedQuery) (*rerun, erro
 	if err != nil {
 		return nil, err
 	}
-	r := newRerun(float64(settings.AlarmsPerDeviceMonth), len(device.Latest))
+	r := newRerun(float64(settings.AlarmsPerDeviceMonth), len(device.Latest)-len(device.Outputs))
 	history := ExpectedHistory
 	if s.backend.Database != nil {
 		history = ExpectedHistoryInDatabase + q.before

@@ -234,6 +234,9 @@ func testModels(t *testing.T, database string) {
 	wants(t, "/models/pumps", consolePage(t, f.node, "/models/pumps"), `id="on-p5"`, "flow is 5 (expected")
 	wants(t, "/models/load", consolePage(t, f.node, "/models/load"), "load.percent", ">idle</a>")
 	f.hasLabels()
+	if d, err := f.client().Device(t.Context(), "p0"); err != nil || len(d.Latest)-len(d.Outputs) != 2 {
+		t.Errorf("the outputs of p0 are %q of %d sensors, want all but two: %v", d.Outputs, len(d.Latest), err)
+	}
 	f.recoversAndEnds()
 }
 

@@ -65,6 +65,9 @@ func describeDevice(d *machine.Device) api.Device {
 	}
 	for _, l := range d.Latest {
 		out.Latest = append(out.Latest, api.ReadingOf(&store.Point{Time: l.Time, Sensor: l.Sensor, Value: l.Value, Score: l.Score, Quality: l.Quality}))
+		if l.Derived {
+			out.Outputs = append(out.Outputs, l.Sensor)
+		}
 	}
 	for _, s := range d.States {
 		key := telemetry.Key{Sensor: s.Sensor, IsText: true, Text: s.Text}

@@ -200,7 +200,7 @@ func (Anomaly) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
 }
 
 // Device is what the cluster knows of a device. A list of devices leaves Latest,
-// States and Anomalies out.
+// States, Outputs and Anomalies out.
 type Device struct {
 	ID         string            `json:"id"`
 	FirstSeen  Time              `json:"first_seen"`
@@ -208,6 +208,7 @@ type Device struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 	Latest     []Reading         `json:"latest,omitempty" doc:"the last reading of each sensor by device time, sorted by sensor"`
 	States     []Reading         `json:"states,omitempty" doc:"the same for sensors whose last good reading is a text; these are not in latest"`
+	Outputs    []string          `json:"outputs,omitempty" doc:"the sensors in latest that are outputs of trained models"`
 	Anomalies  []Anomaly         `json:"anomalies,omitempty" doc:"open anomalies"`
 	// MaintenanceUntil is absent when none is under way.
 	MaintenanceUntil *Time `json:"maintenance_until,omitempty" doc:"anomalies are suppressed until this time"`

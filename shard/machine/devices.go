@@ -39,6 +39,7 @@ type Latest struct {
 	Value   float64
 	Score   float32
 	Quality telemetry.Quality
+	Derived bool `json:",omitempty"` // the series is the output of a model
 }
 
 // State is the latest text of a sensor by event time.
@@ -167,7 +168,7 @@ func (d devices) describe(x *subject, q *DeviceQuery) Device {
 	}
 	for n := range d.devices.EachSeries(dev) {
 		if s := d.devices.Series.Peek(n); s.Known {
-			out.Latest = append(out.Latest, Latest{Sensor: d.devices.Name(s.Sensor), Time: s.Time, Value: s.Value, Score: s.Score(), Quality: s.Quality})
+			out.Latest = append(out.Latest, Latest{Sensor: d.devices.Name(s.Sensor), Time: s.Time, Value: s.Value, Score: s.Score(), Quality: s.Quality, Derived: s.Derived()})
 		}
 	}
 	slices.SortFunc(out.Latest, func(a, b Latest) int { return strings.Compare(a.Sensor, b.Sensor) })
