@@ -133,7 +133,7 @@ func (s storedSeries) Buckets(ctx context.Context, from, to int64, step time.Dur
 func ForecastOf(device, sensor string, f *forecast.Forecast) v1.Forecast {
 	out := v1.Forecast{
 		DeviceID: device, Sensor: sensor, Kind: string(f.Kind), HorizonSeconds: f.Horizon.Seconds(), StepSeconds: f.Step.Seconds(), Means: f.Means,
-		HistorySeconds: f.History.Seconds(), Resets: f.Resets, LatestTime: Time(f.Latest.Time), LatestValue: Float(f.Latest.Value),
+		HistorySeconds: f.History.Seconds(), Resets: f.Resets, Outliers: f.Outliers, LatestTime: Time(f.Latest.Time), LatestValue: Float(f.Latest.Value),
 		Points: make([]v1.ForecastPoint, len(f.Points)),
 	}
 	for i, p := range f.Points {

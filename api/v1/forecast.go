@@ -18,6 +18,7 @@ type Forecast struct {
 	Means          bool               `json:"means" doc:"each point is the mean of the step that begins at its time, not the value at that time"`
 	HistorySeconds float64            `json:"history_seconds" doc:"length of the history that was used, without long gaps"`
 	Resets         int                `json:"resets" doc:"number of refills or counter resets in that history; the forecast assumes that none follows"`
+	Outliers       int                `json:"outliers,omitempty" doc:"number of steps in that history that were ignored, because they lie far outside all others"`
 	LatestTime     Time               `json:"latest_time" doc:"time of the latest reading"`
 	LatestValue    Float              `json:"latest_value"`
 	Threshold      *ForecastThreshold `json:"threshold,omitempty" doc:"present if below or above was given"`
@@ -62,6 +63,12 @@ func (f *Forecast) Basis() string {
 		text += ", assuming no further reset"
 	case f.Resets > 0:
 		text += ", assuming no further refill"
+	}
+	switch {
+	case f.Outliers == 1:
+		text += ", ignoring 1 outlier"
+	case f.Outliers > 1:
+		text += fmt.Sprintf(", ignoring %d outliers", f.Outliers)
 	}
 	return text
 }

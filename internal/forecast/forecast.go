@@ -88,6 +88,7 @@ type Forecast struct {
 	Latest   Reading
 	History  time.Duration // that was used, without long gaps
 	Resets   int           // refills or counter resets in it; the forecast assumes that none follows
+	Outliers int           // steps in it that were ignored, because they lie far outside all others
 	Points   []Point
 	Crossing *Crossing // set if Options.Threshold is
 }
@@ -99,6 +100,8 @@ type HistoryError struct {
 	Possible   time.Duration // a horizon that Have allows, or 0
 	Step       time.Duration // 0 if there are too few readings to tell
 	Readings   int           // if Step is 0
+	// Resumed is the time of the first step after a gap so long that the readings before it are out of reach, or zero.
+	Resumed time.Time
 }
 
 func (e *HistoryError) Error() string {
@@ -109,6 +112,9 @@ func (e *HistoryError) Error() string {
 		duration.Format(e.Horizon), duration.Format(e.Need), e.Need/e.Step, duration.Format(e.Step), duration.Format(e.Have))
 	if e.Possible > 0 {
 		text += "; that allows a horizon of " + duration.Format(e.Possible)
+	}
+	if !e.Resumed.IsZero() {
+		text += fmt.Sprintf("; the readings before the gap that ends at %s are too old to use: if the later times are wrong, exclude them with --at", e.Resumed.Format(time.RFC3339))
 	}
 	return text
 }
@@ -192,14 +198,17 @@ func (s *sampler) forecast(ctx context.Context, o Options) (*Forecast, error) {
 	if err != nil {
 		return nil, err
 	}
-	shape := g.classify(o)
+	shape := g.classifyWithoutOutliers(o)
 	f := &Forecast{
-		Kind: shape.kind, Horizon: o.Horizon, Step: g.step, Means: g.means, Latest: s.latest(), History: time.Duration(g.covered()) * g.step, Resets: shape.resets,
+		Kind: shape.kind, Horizon: o.Horizon, Step: g.step, Means: g.means, Latest: s.latest(), History: time.Duration(g.covered()) * g.step,
+		Resets: shape.resets, Outliers: shape.outliers,
 	}
-	if err := f.checkHistory(); err != nil {
+	if err := f.checkHistory(o); err != nil {
+		err.Resumed = s.resumed(g)
 		return nil, err
 	}
 	f.Points = predict(g, g.stepsUntil(f.Latest.Time+o.Horizon.Microseconds()), shape.kind != Gauge)
+	f.Points = f.Points[min(g.stepsUntil(f.Latest.Time+1), len(f.Points))-1:] // the latest steps may have been outliers
 	if shape.kind == Counter {
 		keepRising(f.Points, f.Latest.Value)
 	}
@@ -212,14 +221,24 @@ func (s *sampler) forecast(ctx context.Context, o Options) (*Forecast, error) {
 	if shape.floor != nil {
 		adjust(f.Points, func(v float64) float64 { return max(v, *shape.floor) })
 	}
+	if shape.ceiling != nil {
+		adjust(f.Points, func(v float64) float64 { return min(v, *shape.ceiling) })
+	}
 	return f, nil
 }
 
 // checkHistory requires twice the horizon, so that every lead time is backtested. A steady drift may be extended further.
-func (f *Forecast) checkHistory() error {
+func (f *Forecast) checkHistory(o Options) *HistoryError {
 	need, possible := 2*f.Horizon, f.History/2
 	if f.Kind != Gauge && f.History >= stepsMin*f.Step { // with less, the kind is a guess
-		need, possible = f.Horizon/4, min(f.History, HorizonMax)*4
+		// A drift of some hours may be one slope of a daily cycle, unless the question or a reset implies that it continues.
+		least := min(need, day)
+		if f.Resets > 0 || o.Kind != "" || o.Threshold != nil {
+			least = 0
+		}
+		if need = max(f.Horizon/4, least); f.History >= least {
+			possible = min(f.History, HorizonMax) * 4
+		}
 	}
 	if need = max((need+f.Step-1)/f.Step, stepsMin) * f.Step; f.History >= need {
 		return nil

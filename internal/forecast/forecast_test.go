@@ -73,6 +73,7 @@ func TestCyclesAreContinuedWhateverTheSampling(t *testing.T) {
 		"outage":        {without(noisy(time.Hour, 20*day, 24), func(h float64) bool { return h > 400 && h < 470 }), 24, 2 * day, time.Hour},
 		"machine cycle": {noisy(time.Minute, day, 1.5), 1.5, 3 * time.Hour, time.Minute},
 		"vibration":     {noisy(10*time.Millisecond, time.Minute, 1.0/3600), 1.0 / 3600, 2 * time.Second, 10 * time.Millisecond},
+		"daily, yearly": {noisy(day, 1100*day, 8766), 8766, 90 * day, day},
 		"daily, weekly": {noisy(day, 200*day, 168), 168, 14 * day, day},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -102,6 +103,12 @@ func TestTankIsEmptyOnTime(t *testing.T) {
 		"by day":  {time.Hour, func(h float64) float64 { return level(h) + 1.9*math.Sin(2*math.Pi*h/24) }},
 		"glitch": {time.Hour, func(h float64) float64 {
 			if h == 490 {
+				return 0
+			}
+			return level(h)
+		}},
+		"dropout": {time.Hour, func(h float64) float64 {
+			if h >= 480 && h < 484 {
 				return 0
 			}
 			return level(h)
@@ -140,6 +147,70 @@ func TestSolarPowerStaysAboveItsNightValue(t *testing.T) {
 			t.Fatalf("got %+v", p)
 		}
 	}
+}
+
+func TestErrorCodesAreIgnored(t *testing.T) {
+	counter := func(h float64) float64 { return 1e6 + 2*h }
+	for name, c := range map[string]struct {
+		truth    func(float64) float64
+		interval time.Duration
+		from, to int // readings before the end
+		code     float64
+		outliers int
+	}{
+		"one":            {wave(24), time.Hour, 30, 29, -9999, 1},
+		"a day":          {wave(24), time.Hour, 60, 36, -127, 24},
+		"latest":         {wave(24), time.Hour, 2, 0, 65535, 2},
+		"within a step":  {wave(24), time.Minute, 305, 304, -9999, 1},
+		"counter is off": {counter, time.Hour, 50, 30, 0, 20},
+	} {
+		readings := sample(c.interval, 20*day, c.truth)
+		for i := len(readings) - c.from; i < len(readings)-c.to; i++ {
+			readings[i].Value = c.code
+		}
+		f := mustCompute(t, readings, Options{Horizon: 2 * day})
+		last := f.Points[len(f.Points)-1]
+		if e := meanError(f, c.truth); f.Outliers != c.outliers || e > 0.1 || last.High95-last.Low95 > 1 || f.Points[0].Time <= f.Latest.Time || len(f.Points) != int(2*day/f.Step) {
+			t.Errorf("%s: %d outliers, error %.2f, %d points up to %+v", name, f.Outliers, e, len(f.Points), last)
+		}
+	}
+}
+
+func TestPeaksThatBelongToASeriesAreNoOutliers(t *testing.T) {
+	for name, peak := range map[string]func(hour int) bool{
+		"weekly":    func(h int) bool { return h%168 == 100 },
+		"frequent":  func(h int) bool { return h*h%101 < 5 },
+		"new level": func(h int) bool { return h > 470 },
+	} {
+		readings := sample(time.Hour, 21*day, func(h float64) float64 {
+			if peak(int(h)) {
+				return 2000
+			}
+			return wave(24)(h)
+		})
+		if f := mustCompute(t, readings, Options{}); f.Outliers > 0 {
+			t.Errorf("%s: %d outliers", name, f.Outliers)
+		}
+	}
+}
+
+func TestPercentageStaysWithinItsScale(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 7))
+	humidity := sample(time.Hour, 20*day, func(h float64) float64 { return min(100, 4*wave(24)(h)+5*rnd.NormFloat64()) })
+	for _, p := range mustCompute(t, humidity, Options{}).Points {
+		if p.High95 > 100 {
+			t.Fatalf("got %+v", p)
+		}
+	}
+}
+
+func TestMorningRiseIsNotExtendedThroughTheNight(t *testing.T) {
+	morning := sample(time.Minute, 5*time.Hour, wave(24))
+	if _, err := Compute(t.Context(), morning, Options{Horizon: 18 * time.Hour}); err == nil || !strings.Contains(err.Error(), "needs 24h") {
+		t.Errorf("got %v", err)
+	}
+	mustCompute(t, morning, Options{Horizon: 18 * time.Hour, Kind: Trend})
+	mustCompute(t, morning, Options{Horizon: 18 * time.Hour, Threshold: &Threshold{30, true}})
 }
 
 func TestThresholds(t *testing.T) {
@@ -217,6 +288,7 @@ func TestTooLittleHistorySaysHowMuchIsNeeded(t *testing.T) {
 		"and the series has 1": hourly(1),
 		"a forecast of 48h needs 4d (96 steps of 1h), and the series has 5h without":                hourly(5),
 		"a forecast of 48h needs 4d (96 steps of 1h), and the series has 3d23h without its gaps; t": hourly(95),
+		"before the gap that ends at 2026-09-08T00:00:00Z are too old":                              append(hourly(200), Reading{epoch + 6000*3600e6, 1}),
 		"the series has 41h without its gaps; that allows a horizon of 20h":                         append(Readings{{epoch - 1000*3600e6, 1}}, hourly(40)...),
 	} {
 		if _, err := Compute(t.Context(), readings, Options{Horizon: 2 * day}); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), want) {

@@ -147,6 +147,14 @@ func (s *sampler) means(ctx context.Context, length time.Duration, n int64) ([]B
 	return buckets, err
 }
 
+// resumed returns the start of a grid that lacks earlier readings because of a gap, and otherwise zero.
+func (s *sampler) resumed(g *grid) time.Time {
+	if len(g.buckets) == 0 || len(g.values) > HistoryMax/2 || s.recent[0].Time >= s.latest().Time-min(HistoryMax, int64(spanMax/g.step))*g.step.Microseconds() {
+		return time.Time{}
+	}
+	return time.UnixMicro(g.buckets[0].Start).UTC()
+}
+
 func tooLarge(micros int64) error {
 	return invalid("a value near %s exceeds %g in magnitude: remove it", time.UnixMicro(micros).UTC().Format(time.RFC3339), valueMax)
 }

@@ -12,6 +12,8 @@ const (
 	cycleCorrelation = 0.4
 	// depthMax periods form a profile, so that a daily one has each weekday once.
 	depthMax = 7
+	// year has whole weeks, so that it repeats the weekdays.
+	year = 52 * 7 * day
 )
 
 // season is a period with which a series may repeat.
@@ -29,17 +31,20 @@ func stepsOf(period, step time.Duration, history int) int {
 	return n
 }
 
-// seasonsOf returns the periods to try: a day, a week, and a cycle of any other length that the values show.
+// seasonsOf returns the periods to try: a day, a week, a year, and a cycle of any other length that the values show.
 func seasonsOf(y []float64, step time.Duration) (out []season) {
-	daily, weekly := stepsOf(day, step, len(y)), stepsOf(7*day, step, len(y))
+	daily, weekly, yearly := stepsOf(day, step, len(y)), stepsOf(7*day, step, len(y)), stepsOf(year, step, len(y))
 	if daily > 0 {
 		out = append(out, season{daily, depthMax})
 	}
-	if n := findCycle(y); n > 0 && n != weekly && (daily == 0 || min(n%daily, daily-n%daily) > daily/20) {
+	if n := findCycle(y); n > 0 && n != weekly && n != yearly && (daily == 0 || min(n%daily, daily-n%daily) > daily/20) {
 		out = append(out, season{n, depthMax})
 	}
 	if weekly > 0 {
 		out = append(out, season{weekly, 4})
+	}
+	if yearly > 0 {
+		out = append(out, season{yearly, 4})
 	}
 	return out
 }

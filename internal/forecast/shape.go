@@ -13,14 +13,18 @@ const (
 	cyclesMax = 4
 	// dailySlack is the variation in the time of a daily reset, such as that of a solar inverter that starts at dawn.
 	dailySlack = time.Hour
+	// A spike lasts at most spikeSteps. Those of more than one step may make up spikeShare of a series; more are its pattern.
+	spikeSteps, spikeShare = 6, 0.04
 )
 
 // shape is what classify has found.
 type shape struct {
-	kind   Kind
-	resets int
-	refill float64  // the smallest change that is a refill, with its sign; 0 unless the kind is Trend
-	floor  *float64 // a physical limit at or near zero, if there is one
+	kind     Kind
+	resets   int
+	outliers int      // steps that were removed
+	refill   float64  // the smallest change that is a refill, with its sign; 0 unless the kind is Trend
+	floor    *float64 // a physical limit at or near zero, if there is one
+	ceiling  *float64 // see fullScale
 }
 
 // jump is a refill or reset between two positions among the observed values.
@@ -34,7 +38,7 @@ func (g *grid) classify(o Options) shape {
 		return shape{kind: Gauge}
 	}
 	lowest := min(slices.Min(raw), g.latest.Value)
-	gauge := shape{kind: Gauge, floor: restingFloor(raw, lowest)}
+	gauge := shape{kind: Gauge, floor: restingFloor(raw, lowest), ceiling: g.fullScale()}
 	if o.Kind == Gauge {
 		return gauge
 	}
@@ -82,6 +86,23 @@ func restingFloor(y []float64, lowest float64) *float64 {
 	return nil
 }
 
+// fullScale returns the limit of a boolean, a share or a percentage: 1 or 100, if the series reaches it repeatedly and never exceeds it.
+func (g *grid) fullScale() *float64 {
+	highest, reached := g.latest.Value, 0
+	for _, b := range g.buckets {
+		highest = max(highest, b.Mean, b.Last.Value)
+	}
+	for _, b := range g.buckets {
+		if b.Last.Value == highest {
+			reached++
+		}
+	}
+	if (highest == 1 || highest == 100) && reached > 1 {
+		return &highest
+	}
+	return nil
+}
+
 // cyclic reports whether resets are frequent, or come once a day as those of a daily total do.
 func (g *grid) cyclic(jumps []jump, at []int, o Options) bool {
 	if len(jumps) < 3 {
@@ -110,20 +131,35 @@ func falls(y []float64) (n int) {
 	return n
 }
 
-// withoutSpikes replaces single values that lie far outside both neighbours, such as a level of 0 from a failed measurement.
+// withoutSpikes replaces a few values that lie far outside both neighbours, such as a level of 0 from failed measurements.
 func withoutSpikes(y []float64) []float64 {
-	out := slices.Clone(y)
+	out, replaced := replaceSpikes(y, spikeSteps)
+	if float64(replaced) > spikeShare*float64(len(y)) {
+		out, _ = replaceSpikes(y, 1)
+	}
+	return out
+}
+
+func replaceSpikes(y []float64, longest int) (out []float64, replaced int) {
+	out = slices.Clone(y)
 	usual := 0.0
 	for i := 1; i < len(y); i++ {
 		usual += math.Abs(y[i]-y[i-1]) / float64(len(y))
 	}
 	for i := 1; i < len(y)-1; i++ {
-		low, high := min(out[i-1], y[i+1]), max(out[i-1], y[i+1])
-		if max(low-y[i], y[i]-high) > 3*max(high-low, usual) {
-			out[i] = (low + high) / 2
+		before := out[i-1]
+		for n := 1; n <= longest && i+n < len(y) && math.Abs(out[i+n-1]-before) > 3*usual; n++ {
+			spike, after := out[i:i+n], y[i+n]
+			if low, high := min(before, after), max(before, after); max(low-slices.Max(spike), slices.Min(spike)-high) > 3*max(high-low, usual) {
+				for k := range spike {
+					spike[k] = before + (after-before)*float64(k+1)/float64(n+1)
+				}
+				replaced += n
+				break
+			}
 		}
 	}
-	return out
+	return out, replaced
 }
 
 // counterResets returns the falls of a series, and whether it is a counter: it rises often, and its rare falls lose most of the value.
