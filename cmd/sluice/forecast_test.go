@@ -10,6 +10,14 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
+func TestForecastOfTelemetryMessages(t *testing.T) {
+	var b strings.Builder
+	for i := range 100 {
+		fmt.Fprintf(&b, `{"device_id":"d%d","ts":%d,"sensors":{"level":%d}}`+"\n", i%2, 1_767_225_600+3600*(i/2), 500-3*i)
+	}
+	wantOutput(t, "forecast --below 0 "+temp(t, "messages.ndjson", b.String()), 0, "d0 level falls to 0 in 34h", "d1 level falls to 0")
+}
+
 func TestForecastOfALongFile(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("series,time,value\n")
@@ -37,6 +45,7 @@ func TestForecastOfALongFile(t *testing.T) {
 	wantOutput(t, "forecast "+file+" --sensor day --horizon 2h", 0, "LOW 80", "2026-01-09T09:00:00")
 	wantOutput(t, "forecast "+file+" --sensor day --horizon 7d", 1, "needs 14d", "allows a horizon of 4d4h")
 	wantOutput(t, "forecast "+file+" --sensor tnak", 1, `the closest name is "tank"`)
+	wantOutput(t, "forecast "+temp(t, "twice.csv", "time,v\n1767225600,1\n1767225600,2\n"), 1, "same time and different values are averaged (1 found)")
 	wantOutput(t, "forecast missing.csv", 1, "no such file")
 	wantOutput(t, "forecast pump-7 --time stamp", 1, "do not apply to a device")
 }

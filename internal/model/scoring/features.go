@@ -157,6 +157,9 @@ func (f *Features) Uses(sensor string) bool {
 	return ok
 }
 
+// Holds reports whether a sensor that is absent from a row keeps its latest value.
+func (f *Features) Holds() bool { return !f.nan }
+
 // StreamBytes estimates the memory of a Stream.
 func (f *Features) StreamBytes() int {
 	bytes := 512 + 8*f.window*(len(f.list)+8)

@@ -40,7 +40,7 @@ type ForecastCmd struct {
 func (ForecastCmd) Help() string {
 	return `Forecasts each series with 80% and 95% prediction intervals. If the argument names a file, no cluster is needed; the Input and Mapping flags apply only to files.
 
-A forecast needs history of twice its horizon. Counters and steady trends, such as a draining tank, need a quarter of it, and are assumed not to be reset or refilled. A series that cannot be forecast is reported on standard error, and in the "error" field of JSON output. The exit code is 1 if none can be.`
+A forecast needs history of twice its horizon. Counters and steady trends, such as a draining tank, need a quarter of it once they have a day of history, and are assumed not to be reset or refilled. A series that cannot be forecast is reported on standard error, and in the "error" field of JSON output. The exit code is 1 if none can be.`
 }
 
 // Run executes the command.

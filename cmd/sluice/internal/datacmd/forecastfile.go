@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/importreport"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/seriesfile"
 	"github.com/sluice-iot/sluice/datafile"
 	"github.com/sluice-iot/sluice/internal/forecast"
 	"github.com/sluice-iot/sluice/internal/nearest"
@@ -44,10 +45,11 @@ func (c *ForecastCmd) forecastFile(ctx context.Context, o forecast.Options, at t
 	if err := all.check(); err != nil {
 		return err
 	}
+	if conflicts := all.sort(); conflicts > 0 {
+		fmt.Fprintf(output.Stderr, "readings with the same time and different values are averaged (%s found): if the file has several series, name their column with --device or --map COLUMN=@sensor\n", output.Count(conflicts))
+	}
 	for _, name := range all.names {
-		readings := *all.readings[name]
-		slices.SortStableFunc(readings, func(a, b forecast.Reading) int { return cmp.Compare(a.Time, b.Time) })
-		f, err := forecast.Compute(ctx, readings, o)
+		f, err := forecast.Compute(ctx, *all.readings[name], o)
 		if errors.Is(err, forecast.ErrInvalid) {
 			err = p.skip(name.device, name.sensor, err.Error())
 		} else if err == nil {
@@ -66,8 +68,7 @@ func (c *ForecastCmd) readFile(ctx context.Context, into *fileSeries) error {
 	if err != nil {
 		return err
 	}
-	opt.Judge, opt.Spool = true, true
-	src, err := datafile.Open(opt)
+	src, err := seriesfile.Open(opt)
 	if err != nil {
 		return err
 	}
@@ -135,6 +136,20 @@ func (s *fileSeries) add(row *datafile.Row) error {
 		*list = append(*list, forecast.Reading{Time: row.Time, Value: v.Float()})
 	}
 	return nil
+}
+
+// sort orders each series by time. It returns how many readings contradict an earlier one of the same time.
+func (s *fileSeries) sort() (conflicts int) {
+	for _, list := range s.readings {
+		readings := *list
+		slices.SortStableFunc(readings, func(a, b forecast.Reading) int { return cmp.Compare(a.Time, b.Time) })
+		for i := 1; i < len(readings); i++ {
+			if readings[i].Time == readings[i-1].Time && readings[i].Value != readings[i-1].Value {
+				conflicts++
+			}
+		}
+	}
+	return conflicts
 }
 
 // check explains why something that was asked for is missing.

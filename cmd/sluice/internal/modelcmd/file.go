@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/importreport"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/seriesfile"
 	"github.com/sluice-iot/sluice/datafile"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/store"
@@ -47,7 +48,7 @@ type file struct {
 }
 
 func (f *fileFlags) openFile(path string, wanted []string) (*datafile.File, error) {
-	opt := datafile.Options{Path: path, Stdin: os.Stdin, Spool: true, Judge: true, Flatten: true, Unlimited: true, NoHeader: len(f.Columns) > 0, Names: f.Columns}
+	opt := datafile.Options{Path: path, Stdin: os.Stdin, NoHeader: len(f.Columns) > 0, Names: f.Columns}
 	opt.Device, opt.Time, opt.TimeZone = f.DeviceColumn, f.Time, f.TimeZone
 	if f.FormatFile != "" {
 		if f.DeviceColumn+f.Time+f.TimeZone != "" || len(f.Columns) > 0 {
@@ -62,11 +63,11 @@ func (f *fileFlags) openFile(path string, wanted []string) (*datafile.File, erro
 		// Named columns are read even if they look like labels or row numbers. This fails if sensors are not columns.
 		named := opt
 		named.Sensors = wanted
-		if src, err := datafile.Open(named); err == nil {
+		if src, err := seriesfile.Open(named); err == nil {
 			return src, nil
 		}
 	}
-	return datafile.Open(opt)
+	return seriesfile.Open(opt)
 }
 
 // readFile keeps only the given devices and sensors; nil is all.

@@ -1,6 +1,7 @@
 package modelcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,7 @@ type source interface {
 type input struct {
 	source
 	period
+	incomplete int // sensors that begin late or fall silent, counted for each device
 }
 
 // open runs use with the selected readings. wanted are the sensors that a file must supply, if they are known.
@@ -64,7 +66,7 @@ func (f *sourceFlags) open(ctx context.Context, wanted []string, use func(*input
 		if err != nil {
 			return err
 		}
-		return use(&input{file, p})
+		return use(&input{source: file, period: p})
 	}
 	if len(f.Device)+len(f.Group) == 0 {
 		return errors.New("give a file, or select history with --device or --group")
@@ -74,7 +76,7 @@ func (f *sourceFlags) open(ctx context.Context, wanted []string, use func(*input
 		if err != nil {
 			return err
 		}
-		return use(&input{h, p})
+		return use(&input{source: h, period: p})
 	})
 }
 
@@ -112,6 +114,9 @@ func (in *input) eachRow(ctx context.Context, f *scoring.Features, visit func(de
 			lacks = append(lacks, device+": "+lack)
 		}
 	}
+	if in.incomplete > devicesNamed {
+		warn("%d more sensors begin late or fall silent", in.incomplete-devicesNamed)
+	}
 	if len(lacks) == len(in.devices()) {
 		return fmt.Errorf("no rows: %s", lacks[0])
 	}
@@ -127,13 +132,17 @@ func (in *input) eachRow(ctx context.Context, f *scoring.Features, visit func(de
 // rowsOf returns why the device has no rows, or "".
 func (in *input) rowsOf(ctx context.Context, device string, f *scoring.Features, visit func([]scoring.Row) error) (lack string, err error) {
 	var rows []scoring.Row
-	found := false
+	var covered coverage
+	first := int64(math.MaxInt64) // the time of the first row
 	keep := func(s *scoring.Stream) {
 		if s.Time() >= in.from {
-			rows, found = append(rows, s.Row()), true
+			rows, first = append(rows, s.Row()), min(first, s.Time())
 		}
 	}
 	stream, err := in.scan(ctx, device, f, in.period, func(s *scoring.Stream, p *store.Point) error {
+		if f.Holds() && f.Takes(p) && p.Time >= in.from {
+			covered.add(p)
+		}
 		if s.Add(p, func() { keep(s) }); len(rows) < rowsPerVisit {
 			return nil
 		}
@@ -146,13 +155,16 @@ func (in *input) rowsOf(ctx context.Context, device string, f *scoring.Features,
 	if err != nil {
 		return "", err
 	}
-	switch stream.Flush(func() { keep(stream) }); {
-	case len(rows) > 0:
-		return "", visit(rows)
-	case found:
-		return "", nil
-	case stream.Lacks() != "":
-		return stream.Lacks(), nil
+	if stream.Flush(func() { keep(stream) }); first == math.MaxInt64 {
+		return cmp.Or(stream.Lacks(), "there are no readings in the period"), nil
 	}
-	return "there are no readings in the period", nil
+	for _, problem := range covered.problems(first) {
+		if in.incomplete++; in.incomplete <= devicesNamed {
+			warn("%s: %s", device, problem)
+		}
+	}
+	if len(rows) == 0 {
+		return "", nil
+	}
+	return "", visit(rows)
 }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"time"
+	"slices"
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -51,6 +51,9 @@ func (c *trainCmd) Run(ctx context.Context) error {
 	summary := detector.Summary()
 	if len(summary.Counters) > 0 {
 		fmt.Fprintf(output.Stdout, "counters, modelled by their increase per row: %s\n", abridge(summary.Counters))
+	}
+	if constant := set.constant(); len(constant) > 0 {
+		warn("these sensors never change in the period, so a change of a few percent will raise an alert: %s", abridge(constant))
 	}
 	if summary.Outliers > 0 {
 		warn("%s extreme values were left out: check that the period was healthy", output.Count(summary.Outliers))
@@ -104,7 +107,17 @@ func (s *trainingSet) read(ctx context.Context, in *input, sensors []string) (er
 	})
 }
 
+// constant lists the sensors that have one value in all rows.
+func (s *trainingSet) constant() (sensors []string) {
+	for j, name := range s.sensors {
+		differs := func(row []float64) bool { return row[j] != s.runs[0][0][j] }
+		if !slices.ContainsFunc(s.runs, func(run [][]float64) bool { return slices.ContainsFunc(run, differs) }) {
+			sensors = append(sensors, name)
+		}
+	}
+	return sensors
+}
+
 func (s *trainingSet) describe() string {
-	format := func(t int64) string { return time.UnixMicro(t).UTC().Format(time.RFC3339) }
-	return fmt.Sprintf("%s rows of %s, %s to %s", output.Count(s.rows), output.DevicesInWords(len(s.runs)), format(s.first), format(s.last))
+	return fmt.Sprintf("%s rows of %s, %s to %s", output.Count(s.rows), output.DevicesInWords(len(s.runs)), formatTime(s.first), formatTime(s.last))
 }
