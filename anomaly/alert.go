@@ -13,6 +13,12 @@ const (
 	worseBy     = 1.5 // nats by which an open alert must get worse to be updated, and a surprise beat the decaying peak to be news: less is how readings of one surprise differ
 )
 
+// While slow faults are judged, they and single readings share one target of false alarms.
+const (
+	sharedReserve = 0.7  // nats more that a reading needs, which leaves half of the target to slow faults at first
+	sharedEarn    = 0.75 // of the target, the rate that all alerts together approach: the target is a limit
+)
+
 // faded is the peak of surprises as it is after one more reading.
 func (s *alarm) faded(cadence float64) float64 {
 	fade := smaller(larger(mul(cadence, 1.0/(peakHours*hour)), 1.0/peakLong), 1.0/peakShort)
@@ -24,10 +30,15 @@ func (s *alarm) faded(cadence float64) float64 {
 // adaptive conformal controller: Gibbs and Candes 2021; each alert costs
 // gain nats, which the allowed rate earns back, so that the long-run rate
 // cannot exceed the target on any series) and the decaying peak of surprises.
-func (d *Detector) alertStep(s *alarm, u, aim, peak, gain float64, cause Cause) Transition {
-	s.habit = float32(larger(float64(s.habit)-mul(gain, float64(s.earn)), habitMin))
+// shared says that slow faults draw on the same target.
+func (d *Detector) alertStep(s *alarm, u, aim, peak, gain float64, cause Cause, shared bool) Transition {
+	earned, bar := mul(gain, float64(s.earn)), aim
+	if shared {
+		earned, bar = mul(sharedEarn, earned), aim+sharedReserve
+	}
+	s.habit = float32(larger(float64(s.habit)-earned, habitMin))
 	if !s.open {
-		if u < aim+float64(s.habit) || u <= smaller(peak, aim)+worseBy {
+		if u < bar+float64(s.habit) || u <= smaller(peak, aim)+worseBy {
 			return None
 		}
 		s.open, s.causeOf, s.quiet, s.worst = true, cause, 0, float32(u)

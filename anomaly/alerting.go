@@ -25,6 +25,7 @@ const (
 // alerting merges the alert of Finish, the hold and the windows, for one message.
 type alerting struct {
 	d       *Detector
+	s       *DeviceState
 	w       *DeviceTrend
 	r       *Row
 	sensors Sensors
@@ -245,8 +246,20 @@ func (a *alerting) slow() {
 		return
 	}
 	w.top = uint16(mul(score, 1024))
+	if !w.Open() && !a.news && !a.d.level13 {
+		a.charge(x.Packed)
+	}
 	evidence := x.explain()
 	a.report(&evidence, score)
+}
+
+// charge counts the alert of a slow fault against the target, as alertStep does with that of a reading.
+func (a *alerting) charge(p *Packed) {
+	habit, gain := &a.s.habit, habitDevice
+	if len(a.r.sensors) < partnersMin {
+		habit, gain = &p.habit, habitGain
+	}
+	*habit = float32(smaller(float64(*habit)+gain, habitMax))
 }
 
 // report makes a lasting fault the subject of the alert.

@@ -105,7 +105,7 @@ func (d *Detector) Step(s *State, t int64, x float64) (out Verdict) {
 		return out
 	}
 	if !out.Warmup {
-		d.alert(s, &out)
+		d.alert(s, &out, false)
 	}
 	if !d.unrounded {
 		s.roundAfter(was, r.taught, true)
@@ -226,7 +226,7 @@ func (s *State) scoreOf(nats float64) float64 {
 
 // alert moves the alert of a series that reports by itself, and says how severe the
 // reading is.
-func (d *Detector) alert(s *State, out *Verdict) {
+func (d *Detector) alert(s *State, out *Verdict, shared bool) {
 	score := 0.0
 	if out.nats > 0 {
 		score = s.scoreOf(out.nats)
@@ -243,7 +243,7 @@ func (d *Detector) alert(s *State, out *Verdict) {
 	if s.earn == 0 {
 		s.earn = float32(exp(-float64(s.aim)))
 	}
-	out.Alert = d.alertStep(&s.alarm, out.nats, float64(s.aim), peak, habitGain, out.Cause)
+	out.Alert = d.alertStep(&s.alarm, out.nats, float64(s.aim), peak, habitGain, out.Cause, shared)
 	if out.Alert == Opened {
 		out.Score, out.Severity = larger32(out.Score, alertScore), larger(out.Severity, 100*alertScore)
 	}

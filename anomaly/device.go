@@ -91,6 +91,7 @@ type Row struct {
 	reading
 	unpacked []*State // of the sensors that are packed, by their places
 
+	shared   bool     // slow faults of some sensor are judged, from feature level 14 on
 	held     bool     // some sensor has flagHeld
 	evidence Evidence // see FinishLasting
 	device   []Sensor // scratch for Sensors.Append
@@ -113,7 +114,7 @@ type rowSensor struct {
 }
 
 // Reset empties the row for the next message.
-func (r *Row) Reset() { r.sensors, r.limit, r.held = r.sensors[:0], 0, false }
+func (r *Row) Reset() { r.sensors, r.limit, r.held, r.shared = r.sensors[:0], 0, false, false }
 
 // Add scores a reading as Step does and makes it part of the message. Severity and alert
 // are the device's, see Finish. The verdict is the row's: it is good until the next Add or
@@ -301,7 +302,11 @@ func (d *Detector) judgeWhole(s *DeviceState, r *Row, out *DeviceVerdict, all *s
 	if out.Warmup {
 		return None
 	}
-	tr := d.alertStep(&s.alarm, nats, aim, peak, habitDevice, cause)
+	surprise := nats
+	if r.shared && s.open && s.whole.count >= crestReady && u <= s.whole.q {
+		surprise = 0 // below the threshold, nats overstates how rare a message is, and would keep the alert open for weeks
+	}
+	tr := d.alertStep(&s.alarm, surprise, aim, peak, habitDevice, cause, r.shared)
 	s.show(out, larger(own, nats), nats >= float64(s.target), nats > peak+worseBy)
 	if nats > peak+worseBy {
 		s.peak = float32(nats)
@@ -464,7 +469,7 @@ func (d *Detector) alone(r *Row, out *DeviceVerdict) Transition {
 		x.packed.unpackAlert(x.state)
 	}
 	if !v.Warmup {
-		d.alert(x.state, v)
+		d.alert(x.state, v, r.shared)
 	}
 	out.Warmup, out.Cause, out.Score, out.Severity = v.Warmup, v.Cause, v.Score, v.Severity
 	if !v.Warmup {

@@ -90,6 +90,7 @@ func (d *Detector) AddLasting(r *Row, sensor Sensor, newest Newest, t int64, x f
 	if dt := t - newest.Time; dt >= 0 {
 		trend.add(d.level13, k, prev, s.prev, dt, s.cadence)
 	}
+	r.shared = r.shared || trend.age >= judgeAfter && !d.level13
 	if trend.is(flagHeld) {
 		r.held = true
 	}
@@ -111,7 +112,7 @@ func (d *Detector) FinishLasting(s *DeviceState, w *DeviceTrend, r *Row, sensors
 	if !due && out.Alert == None && w.flags == 0 && !r.held {
 		return out
 	}
-	a := alerting{d: d, w: w, r: r, sensors: sensors, t: t, out: &out}
+	a := alerting{d: d, s: s, w: w, r: r, sensors: sensors, t: t, out: &out}
 	a.expire()
 	a.sudden()
 	for i := 0; r.held && i < len(r.sensors); i++ {

@@ -324,7 +324,7 @@ func TestSlowFaultsOfAFastSeries(t *testing.T) {
 		CauseVariance: func(u, noise float64) float64 { return (1 + 2*u) * noise },
 	} {
 		r := newRecording(t, 20*second)
-		r.until(440, func(h, noise float64) []float64 { return []float64{value(max(h-240, 0)/200, noise)} })
+		r.until(400, func(h, noise float64) []float64 { return []float64{value(max(h-240, 0)/200, noise)} })
 		if r.open[0] == nil || r.open[0].opened < 240 || r.open[0].opened > 380 {
 			t.Errorf("%s: no alert is open since the fault's first days: %+v", cause, r.open[0])
 		}

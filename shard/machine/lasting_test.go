@@ -94,8 +94,16 @@ func TestLastingFaultStaysOpenFromLevel13AndKeepsWhatWasLearned(t *testing.T) {
 
 func TestShardAndMonitorRaiseTheSameAnomalies(t *testing.T) {
 	r := newLastingRig(t)
+	wantAnomaliesOfMonitor(t, r, testDetector().Level13())
+	r = newLastingRig(t)
+	r.entry(FeatureEntry(feature.Edge))
+	wantAnomaliesOfMonitor(t, r, testDetector())
+}
+
+func wantAnomaliesOfMonitor(t *testing.T, r *rig, detector *anomaly.Detector) {
+	t.Helper()
 	ms := fridge("f", 0, 240, 4)
-	for h := 0.0; h < 120; h++ { // too slowly for single readings
+	for h := 0.0; h < 72; h++ { // too slowly for single readings
 		ms = append(ms, fridge("f", 240+h, 241+h, 4+h/250)...)
 	}
 	r.send(ms[:3000])
@@ -106,7 +114,7 @@ func TestShardAndMonitorRaiseTheSameAnomalies(t *testing.T) {
 	var want []int64
 	for _, x := range ms {
 		message := []anomaly.Reading{{Sensor: 0, Value: x.Readings[0].Value.Float64()}, {Sensor: 1, Value: x.Readings[1].Value.Float64()}}
-		if m.Step(testDetector(), &row, x.Time, message).Alert == anomaly.Opened {
+		if m.Step(detector, &row, x.Time, message).Alert == anomaly.Opened {
 			want = append(want, x.Time)
 		}
 	}

@@ -1,0 +1,62 @@
+package anomaly
+
+import (
+	"math"
+	"testing"
+)
+
+// wantOpen checks that the latest alert has been open since an hour of the period.
+func (r *recording) wantOpen(from, to float64) *incident {
+	r.t.Helper()
+	x := r.open[0]
+	if x == nil || x.opened < from || x.opened > to {
+		r.t.Fatalf("no alert is open since hour %v to %v: the latest is %+v", from, to, x)
+	}
+	return x
+}
+
+func TestReadingsAndSlowFaultsShareTheTarget(t *testing.T) {
+	const months = 60
+	r, x := newRecording(t, 30*minute), make([]float64, 4)
+	r.until(months*720, func(_, _ float64) []float64 {
+		for k := range x {
+			x[k] = 0.95*x[k] + r.random.NormFloat64()
+		}
+		return x
+	})
+	if n := len(r.incidents); n > 0.9*months {
+		t.Errorf("%d alerts in %d months", n, months)
+	}
+}
+
+// The rarer the episodes of a device are, the more nats an ordinary message has.
+func TestOrdinaryMessagesDoNotKeepAnAlertOpen(t *testing.T) {
+	r := newRecording(t, hour)
+	two := func(spike float64) func(_, noise float64) []float64 {
+		return func(_, noise float64) []float64 { return []float64{spike + noise, r.random.NormFloat64()} }
+	}
+	r.until(1000, two(0))
+	r.until(1001, two(30))
+	for h := 1002.0; h < 1150; h++ {
+		r.m.device.whole.rate = 1e-30
+		r.until(h, two(0))
+	}
+	if len(r.incidents) == 0 || r.open[0] != nil && r.open[0].opened <= 1000 {
+		t.Errorf("the alert of a spike is missing, or open after six days: %+v", r.open[0])
+	}
+}
+
+// fridge draws 80 W for a share of each cycle of 67 minutes.
+func fridge(share float64) func(h, noise float64) []float64 {
+	return func(h, noise float64) []float64 {
+		return []float64{80*float64(bit(math.Mod(h*60/67, 1) < share)) + 0.5*noise}
+	}
+}
+
+// array has the power of a solar array, the irradiance, and a sensor of its own.
+func (r *recording) array(yield, other float64) func(h, noise float64) []float64 {
+	return func(h, noise float64) []float64 {
+		sun := max(math.Sin((h-6)*math.Pi/12), 0) * (0.8 + 0.2*math.Sin(h/17))
+		return []float64{yield*sun*(1+0.5*noise) + 0.001*r.random.NormFloat64(), sun + 0.001*r.random.NormFloat64(), other + r.random.NormFloat64()}
+	}
+}
