@@ -236,7 +236,7 @@ func (a *alerting) slow() {
 		if w.Open() && !w.is(alertLasted|alertEarlier) && w.holds[0] == nil && age >= overAfter {
 			w.flags, w.top, a.out.Earlier = alertEarlier|alertSlow, 0, Opened // which ends with the next window
 			w.earlierSince = int32(w.since / minute)
-		} else if stuck := x.worst == trackStill; stuck && age > mul(x.value, x.length()) || !stuck && age >= separateAfter && !relational(x.worst) {
+		} else if stuck := x.worst == trackStill; stuck && age > mul(x.value, x.length()) || !stuck && age >= separateAfter && !(relational(x.worst) && a.d.level13) {
 			a.separate(x.Trend, stuck)
 		}
 	}

@@ -145,7 +145,9 @@ func (w *window) learn(pace float64, routine bool) (a, kept, z float64) {
 	switch {
 	case w.constant:
 		t.age = min(t.age+1, trackAfter)
-	case a > 0:
+	case t.age == math.MaxUint16 && !w.level13: // envelopes go on shrinking
+		t.age -= shrinkEvery
+	case a > 0, t.age%shrinkEvery == 0 && !w.level13: // at that age, they would shrink with every window
 		t.age = min(t.age, math.MaxUint16-1) + 1
 	}
 	return a, old / t.unit(), d / t.unit()

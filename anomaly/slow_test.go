@@ -53,10 +53,67 @@ func fridge(share float64) func(h, noise float64) []float64 {
 	}
 }
 
+func TestChangedDutyCycleIsFound(t *testing.T) {
+	r := newRecording(t, 15*minute)
+	r.until(720, fridge(0.4))
+	r.until(768, fridge(0.51))
+	r.wantOpen(720, 768)
+}
+
 // array has the power of a solar array, the irradiance, and a sensor of its own.
 func (r *recording) array(yield, other float64) func(h, noise float64) []float64 {
 	return func(h, noise float64) []float64 {
 		sun := max(math.Sin((h-6)*math.Pi/12), 0) * (0.8 + 0.2*math.Sin(h/17))
 		return []float64{yield*sun*(1+0.5*noise) + 0.001*r.random.NormFloat64(), sun + 0.001*r.random.NormFloat64(), other + r.random.NormFloat64()}
+	}
+}
+
+func TestLostYieldStaysOneAlertThroughTheNights(t *testing.T) {
+	r := newRecording(t, 15*minute)
+	r.until(720, r.array(1, 0))
+	r.until(860, r.array(0.35, 0))
+	r.from(720, 1)
+	r.wantOpen(720, 760)
+}
+
+func TestEnvelopesDoNotShrinkWhileARelatedSensorIsFaulty(t *testing.T) {
+	r := newRecording(t, 15*minute)
+	r.until(600, r.array(1, 0))
+	r.until(640, r.array(1, 4))
+	r.wantOpen(600, 640)
+	healthy := &r.m.series[1].trend
+	healthy.age = 2 * shrinkEvery
+	before := healthy.bands[trackMean]
+	r.until(700, r.array(1, 4))
+	if after := healthy.bands[trackMean]; after.hi < before.hi-1 || after.lo > before.lo+1 {
+		t.Errorf("the envelope has shrunk from %+v to %+v", before, after)
+	}
+}
+
+func TestFaultThatHasEndedWidensItsEnvelopeByHalfAMargin(t *testing.T) {
+	trend := Trend{age: 1000, flags: flagFaulty}
+	e := &trend.bands[trackResidual]
+	e.include(stepOf(2))
+	w := window{Sensor: Sensor{Trend: &trend}, unexplained: 0.5}
+	for i := range 60 {
+		w.excess = 0
+		w.track(trackResidual, 10*float64(bit(i < 20)), 0, 2, false)
+		w.conclude()
+	}
+	if hi := e.hi.float(); hi < 3 || hi > 3.4 {
+		t.Errorf("the envelope ends at %.2f, want 2 and half of a margin of 2", hi)
+	}
+}
+
+func TestMeterThatRestedInSummerIsMissedInWinter(t *testing.T) {
+	r, total := newRecording(t, hour), 1e6
+	gas := func(use float64) func(_, _ float64) []float64 {
+		return func(_, _ float64) []float64 { total += use * r.random.Float64(); return []float64{total} }
+	}
+	r.until(240, gas(1))
+	r.until(2400, gas(0))
+	r.until(4000, gas(1))
+	if longest := r.m.series[0].trend.longest[0]; longest > pauseKept {
+		t.Errorf("after nine weeks of steady use, a pause of %d hours is normal", longest)
 	}
 }

@@ -20,7 +20,7 @@ var tracking = [trackers]struct {
 	margin float64 // times the common one; more for statistics with a long tail
 	width  float64 // that an envelope counts as at least: a few days may be alike by chance
 }{
-	trackMean:     {24, 1.25, 1.75},
+	trackMean:     {24, 1.25, 1.2},
 	trackResidual: {6, 0.7, 3},
 	trackMisfit:   {6, 1, 0.7},
 	trackSpread:   {12, 1.5, 0},
@@ -40,12 +40,15 @@ const (
 	marginYoung = 72
 	dwellMargin = 2 // times that, for the length of a run
 
+	meanWidth13    = 1.75 // see tracking and Detector.Level13
+	relationRest13 = 18   // see relationRest
+
 	sharedMargin   = 2   // times the common margin, for a drift that related sensors share: it is usually the weather or the load
 	closelyRelated = 0.7 // unexplained share of the standard deviation below which the others explain half of the variance
 
 	burstMost    = 8.0  // standard deviations that one window counts for in the running mean: a burst is no slow fault
 	unrelated    = 0.9  // of its standard deviation that the others leave unexplained: the sensor has no relation
-	relationRest = 18   // windows that a clearly broken relation stays a fault without evidence: lost yield does not show at night
+	relationRest = 24   // windows that a clearly broken relation stays a fault without evidence: lost yield does not show at night
 	paceUnusual  = 0.25 // at which a group learns while a statistic is outside of its envelope
 
 	spreadBurst = 4.0 // times the largest usual spread that one window counts for
@@ -59,6 +62,10 @@ const (
 	rateLeast   = 0.05 // of the mean rate of a counter: a smaller change is of no interest, and a window with less is a pause
 	stillLeast  = 3    // windows by which a flat line must exceed the longest one, besides the margin
 	busyLeast   = 12   // and a counter that does not pause
+
+	// A meter that has rested all summer must be missed in winter, so use makes it forget its longest pause.
+	pauseForget = 2  // windows with an increase that shorten it by one
+	pauseKept   = 36 // windows that it keeps
 )
 
 // window is the summary of a series for about an hour.
@@ -72,6 +79,7 @@ type window struct {
 	unexplained float64 // standard deviation of the residual in those of the series; 0 without other sensors
 	still       bool    // no reading differed from the one before
 	constant    bool    // the series has hardly ever changed, so that it has no scale
+	level13     bool    // see Detector.Level13
 
 	excess float64 // how far the worst statistic is outside of its envelope, in margins: a fault begins at 1
 	worst  int     // which one that is
@@ -81,7 +89,7 @@ type window struct {
 
 // summarize ends the window of a sensor. It reports false if that has too few readings, or the series turns out to be of
 // another kind.
-func (w *window) summarize(s Sensor) bool {
+func (w *window) summarize(s Sensor, level13 bool) bool {
 	t := s.Trend
 	if t.span < spanLeast {
 		return false
@@ -94,7 +102,7 @@ func (w *window) summarize(s Sensor) bool {
 	d := float64(t.sum) / float64(t.span)
 	*w = window{
 		Sensor: s, deviation: d, z: clip(d/t.unit(), deviationMost), spread: math.Sqrt(larger(float64(t.squares)/float64(t.span)-mul(d, d), 0)),
-		grain: float64(get24(s.Packed.means[atGrain:])), still: !t.is(flagMoved), constant: s.Packed.moves < grainAfter,
+		grain: float64(get24(s.Packed.means[atGrain:])), still: !t.is(flagMoved), constant: s.Packed.moves < grainAfter, level13: level13,
 	}
 	t.discard()
 	return true
@@ -153,9 +161,14 @@ func (w *window) conclude() {
 	switch {
 	case w.excess >= 1 || w.excess >= excessEnd && t.is(flagFaulty):
 		w.begins = w.begins || !t.is(flagFaulty)
-		if t.flags |= flagFaulty; gauge && relational(w.worst) && w.excess >= excessRest {
-			t.busy = min(t.busy+relationRest/3, relationRest)
+		rest, broken := uint8(relationRest), w.excess >= excessRest || t.busy > 0
+		if w.level13 {
+			rest, broken = relationRest13, w.excess >= excessRest
 		}
+		if t.flags |= flagFaulty; gauge && relational(w.worst) && broken {
+			t.busy = min(t.busy+rest/3, rest)
+		}
+	case !gauge && !w.level13 && w.excess > 0 && w.worst == trackMean: // a fault goes on: every night lowers the mean rate
 	case gauge && t.busy > 0:
 		t.busy--
 	default:
@@ -181,19 +194,29 @@ func (w *window) track(j int, x, margin, least float64, routine bool) {
 	}
 	beyond := e.beyond(v)
 	if beyond == 0 {
+		if t.is(flagFaulty) && !routine && !w.level13 { // lost yield would widen the envelope every night
+			return
+		}
 		if e.settle(); t.age%shrinkEvery == 0 && !t.is(flagsAlert) {
 			e.shrink()
 		}
 		return
 	}
-	margin = larger(mul(mul(margin, c.margin), larger(e.hi.float()-e.lo.float(), c.width)), least)
+	width := c.width
+	if w.level13 && j == trackMean {
+		width = meanWidth13
+	}
+	margin = larger(mul(mul(margin, c.margin), larger(e.hi.float()-e.lo.float(), width)), least)
 	excess, edge, step := math.Abs(beyond)/margin, v-beyond, math.Copysign(margin, beyond)
 	w.note(j, v, excess)
 	if excess > excessMost && !routine {
 		t.setRunning(j, edge+mul(excessMost, step))
 	}
 	if (excess >= 1 || t.is(flagsAlert)) && !routine {
-		e.peak, v = 0, edge+mul(smaller(excess, excessLearn), step)
+		if excess >= excessLearn || w.level13 { // on the way back the peak stays
+			e.peak = 0
+		}
+		v = edge + mul(smaller(excess, excessLearn), step)
 	}
 	e.follow(v)
 }
@@ -209,10 +232,14 @@ func (w *window) dwell(j int, on bool, run, longest *uint8, margin, least float6
 	if t.age%shrinkEvery == 0 && !t.is(flagsAlert) {
 		*longest -= *longest / 16
 	}
+	pause := j == trackStill && t.is(flagCounter) && !w.level13
+	if pause && !on && *longest > pauseKept && t.age%pauseForget == 0 && !t.is(flagsAlert) {
+		*longest--
+	}
 	margin = mul(mul(dwellMargin, margin), float64(*longest)) + least
 	switch over := float64(*run) - float64(*longest); {
 	case over <= 0:
-	case t.age < judgeAfter || 2*int(*run) > int(t.age) || (!on || *run == math.MaxUint8) && over < margin:
+	case t.age < judgeAfter || 2*int(*run) > int(t.age) || (!on || *run == math.MaxUint8) && over < margin || !on && pause:
 		*longest = *run
 	case !on:
 		*longest += uint8(mul(excessLearn, margin))
@@ -286,7 +313,7 @@ func (e *examination) group(sensors []Sensor, members []uint16) {
 		}
 		g.trends[i] = sensors[n-1].Trend
 		earlier = earlier || g.trends[i].is(flagEarlier)
-		if windows[i].summarize(sensors[n-1]) {
+		if windows[i].summarize(sensors[n-1], e.level13) {
 			g.windows[i] = &windows[i]
 		}
 	}
