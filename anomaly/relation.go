@@ -18,6 +18,10 @@ const (
 type group struct {
 	trends  [groupSize]*Trend  // nil for an empty place
 	windows [groupSize]*window // that have just ended; nil for a sensor without one
+
+	// For a sensor without a window: its deviation as the others predict it, and the share of its variance that they explain.
+	imputed, explained [groupSize]float64
+	level13            bool // see Detector.Level13
 }
 
 // correlation is where that of two sensors is kept.
@@ -40,7 +44,7 @@ func (g *group) regress() {
 			n++
 		}
 	}
-	if n < 2 {
+	if n == 0 || n == 1 && g.level13 {
 		return
 	}
 	var p [groupSize][groupSize]float64
@@ -54,6 +58,14 @@ func (g *group) regress() {
 	if !invert(&p, n) {
 		return
 	}
+	for i, t := range g.trends {
+		if t != nil && g.windows[i] == nil && !g.level13 {
+			g.impute(i, &p, at[:n])
+		}
+	}
+	if n == 1 {
+		return
+	}
 	for a := range n {
 		sum := 0.0
 		for b := range n {
@@ -62,6 +74,22 @@ func (g *group) regress() {
 		w := g.windows[at[a]]
 		w.unexplained = 1 / math.Sqrt(p[a][a])
 		w.residual = clip(mul(sum, w.unexplained), deviationMost)
+	}
+}
+
+// impute predicts the i-th sensor from those at the given places, whose correlation matrix has the inverse p.
+func (g *group) impute(i int, p *[groupSize][groupSize]float64, at []int) {
+	var c [groupSize]float64
+	for a, k := range at {
+		c[a] = mul(float64(*g.correlation(i, k)), unitRelated)
+	}
+	for a, k := range at {
+		weight := 0.0
+		for b := range at {
+			weight += mul(p[a][b], c[b])
+		}
+		g.imputed[i] += mul(weight, g.windows[k].z)
+		g.explained[i] += mul(weight, c[a])
 	}
 }
 
@@ -91,7 +119,7 @@ func invert(p *[groupSize][groupSize]float64, n int) bool {
 }
 
 // learn moves means, scales and correlations, at a pace from 0 to 1. The covariances of all sensors move by the same share, and a
-// sensor without a window counts as being at its mean. Otherwise the matrix would not stay positive definite.
+// sensor without a window counts as the others predict it. Otherwise the matrix would not stay positive definite.
 func (g *group) learn(pace float64, routine bool) {
 	var kept, z [groupSize]float64 // the old scale and the deviation, in the new scale
 	share := 1.0
@@ -111,7 +139,11 @@ func (g *group) learn(pace float64, routine bool) {
 		if t == nil {
 			continue
 		}
-		norm := math.Sqrt(mul(kept[i], kept[i]) + mul(share, mul(z[i], z[i])) + 1e-12)
+		unknown := 0.0 // variance of the error of z
+		if g.windows[i] == nil && !g.level13 {
+			z[i], unknown = clip(g.imputed[i], winsor), larger(1-g.explained[i], 0)
+		}
+		norm := math.Sqrt(mul(kept[i], kept[i]) + mul(share, mul(z[i], z[i])+unknown) + 1e-12)
 		kept[i], z[i] = kept[i]/norm, z[i]/norm
 		for k := range i {
 			if g.trends[k] != nil {

@@ -60,6 +60,22 @@ func TestChangedDutyCycleIsFound(t *testing.T) {
 	r.wantOpen(720, 768)
 }
 
+func TestRelationOutlastsTheAbsenceOfASensor(t *testing.T) {
+	r := newRecording(t, 15*minute)
+	pair := func(n int) func(h, noise float64) []float64 {
+		return func(h, noise float64) []float64 {
+			x := math.Sin(h / 4)
+			return []float64{x + 0.1*noise, x + 0.1*r.random.NormFloat64()}[:n]
+		}
+	}
+	r.until(240, pair(2))
+	before := mul(float64(r.m.series[0].trend.related[0]), unitRelated)
+	r.until(480, pair(1))
+	if after := mul(float64(r.m.series[0].trend.related[0]), unitRelated); before < 0.98 || math.Abs(after-before) > 0.005 {
+		t.Errorf("correlation is %.3f before and %.3f after ten days without the sensor", before, after)
+	}
+}
+
 // array has the power of a solar array, the irradiance, and a sensor of its own.
 func (r *recording) array(yield, other float64) func(h, noise float64) []float64 {
 	return func(h, noise float64) []float64 {

@@ -305,7 +305,7 @@ func (e *examination) run(sensors []Sensor) {
 
 func (e *examination) group(sensors []Sensor, members []uint16) {
 	var windows [groupSize]window
-	var g group
+	g := group{level13: e.level13}
 	earlier := false
 	for i, n := range members {
 		if n == 0 {
