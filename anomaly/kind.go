@@ -74,7 +74,7 @@ const (
 )
 
 // classify decides at the end of a window whether the series is a counter, and reports whether that has changed.
-func (t *Trend) classify() bool {
+func (t *Trend) classify(level13 bool) bool {
 	counter, fell := t.is(flagCounter), t.is(flagFell)
 	switch {
 	case fell && counter:
@@ -84,10 +84,14 @@ func (t *Trend) classify() bool {
 	case t.is(flagMoved) && (!counter || t.credit < creditMost):
 		t.credit = min(t.credit+1, creditOld)
 	}
+	least := uint8(creditYoung)
+	if t.age >= judgeAfter-1 && !level13 { // a meter that is rarely used: as a gauge it would drift
+		least = 1
+	}
 	switch {
 	case counter && t.credit == 0:
 		t.flags = t.flags&^flagCounter | flagEverFell
-	case !counter && (t.credit >= creditOld || t.credit >= creditYoung && !t.is(flagEverFell)):
+	case !counter && (t.credit >= creditOld || t.credit >= least && !t.is(flagEverFell)):
 		t.flags, t.credit = t.flags|flagCounter, creditYoung
 	default:
 		return false

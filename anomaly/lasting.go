@@ -87,7 +87,7 @@ func (d *Detector) AddLasting(r *Row, sensor Sensor, newest Newest, t int64, x f
 	if v.Cause != CauseNone {
 		y.explain(&r.reading)
 	}
-	if dt := t - newest.Time; dt >= 0 {
+	if dt := t - newest.Time; dt >= 0 && (s.n > firstIgnored+1 || d.level13) {
 		trend.add(d.level13, k, prev, s.prev, dt, s.cadence)
 	}
 	r.shared = r.shared || trend.age >= judgeAfter && !d.level13

@@ -60,6 +60,17 @@ func TestChangedDutyCycleIsFound(t *testing.T) {
 	r.wantOpen(720, 768)
 }
 
+func TestInvalidReadingOfAYoungSeriesDoesNotHideSlowFaults(t *testing.T) {
+	for _, at := range []float64{0, 5, 30} {
+		r := newRecording(t, 5*minute)
+		r.until(at, fridge(0.4))
+		r.until(at+0.01, steady(-9999))
+		r.until(480, fridge(0.4))
+		r.until(528, fridge(0.7))
+		r.wantOpen(480, 510)
+	}
+}
+
 func TestRelationOutlastsTheAbsenceOfASensor(t *testing.T) {
 	r := newRecording(t, 15*minute)
 	pair := func(n int) func(h, noise float64) []float64 {
@@ -118,6 +129,17 @@ func TestFaultThatHasEndedWidensItsEnvelopeByHalfAMargin(t *testing.T) {
 	}
 	if hi := e.hi.float(); hi < 3 || hi > 3.4 {
 		t.Errorf("the envelope ends at %.2f, want 2 and half of a margin of 2", hi)
+	}
+}
+
+func TestRarelyUsedMeterIsACounter(t *testing.T) {
+	r, total := newRecording(t, minute), 5000.0
+	r.until(120, func(h, _ float64) []float64 {
+		total += float64(bit(math.Mod(h, 48) > 7.2 && math.Mod(h, 48) < 7.7))
+		return []float64{total}
+	})
+	if !r.m.series[0].trend.is(flagCounter) {
+		t.Error("a series that has only risen for five days is a gauge")
 	}
 }
 

@@ -56,6 +56,7 @@ const (
 	gapLeast     = 75 * minute // a shorter pause is bridged whatever the cadence: a device may send one burst per hour
 	gapLeast13   = 30 * minute // see Detector.Level13
 	deviationMax = 1e15        // keeps sums of squares within a float32
+	firstIgnored = 2           // readings of a series that no window has: sensors report nonsense at power-up
 )
 
 // add takes the time from the previous reading to x into the window. A gauge is taken to keep its value until the next

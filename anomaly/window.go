@@ -51,6 +51,9 @@ const (
 	relationRest = 24   // windows that a clearly broken relation stays a fault without evidence: lost yield does not show at night
 	paceUnusual  = 0.25 // at which a group learns while a statistic is outside of its envelope
 
+	outlierLeast = 16.0 // standard deviations from which a window of a young series is an outlier
+	outliersMost = 3    // that are ignored
+
 	spreadBurst = 4.0 // times the largest usual spread that one window counts for
 	spreadMore  = 0.5 // of that: a smaller increase is of no interest
 	spreadLeast = 0.2 // standard deviations: the same
@@ -78,7 +81,7 @@ type window struct {
 	residual    float64 // see regress
 	unexplained float64 // standard deviation of the residual in those of the series; 0 without other sensors
 	still       bool    // no reading differed from the one before
-	constant    bool    // the series has hardly ever changed, so that it has no scale
+	constant    bool    // the series has hardly ever changed, or has just changed completely, so that it has no scale
 	level13     bool    // see Detector.Level13
 
 	excess float64 // how far the worst statistic is outside of its envelope, in margins: a fault begins at 1
@@ -87,14 +90,14 @@ type window struct {
 	begins bool    // a fault does
 }
 
-// summarize ends the window of a sensor. It reports false if that has too few readings, or the series turns out to be of
-// another kind.
+// summarize ends the window of a sensor. It reports false if that has too few readings or is an outlier, or the series turns out to
+// be of another kind.
 func (w *window) summarize(s Sensor, level13 bool) bool {
 	t := s.Trend
 	if t.span < spanLeast {
 		return false
 	}
-	if !t.is(flagsAlert) && t.classify() {
+	if !t.is(flagsAlert) && t.classify(level13) {
 		*t = Trend{flags: t.flags & flagsAll, credit: t.credit, place: t.place}
 		t.discard()
 		return false
@@ -105,6 +108,22 @@ func (w *window) summarize(s Sensor, level13 bool) bool {
 		grain: float64(get24(s.Packed.means[atGrain:])), still: !t.is(flagMoved), constant: s.Packed.moves < grainAfter, level13: level13,
 	}
 	t.discard()
+	return level13 || t.age >= judgeAfter || w.screen()
+}
+
+// screen reports whether a young series may learn from the window. Nothing is winsorised at that age, so one invalid reading would
+// inflate the scale for months. The first few outliers are therefore ignored. After those the series has changed, and its past
+// counts for little.
+func (w *window) screen() bool {
+	t := w.Trend
+	if t.age < 2 || larger(math.Abs(w.deviation), mul(spreadScale, w.spread)) <= mul(outlierLeast, t.unit()) {
+		return true
+	}
+	if ignored := &t.bands[trackMean].peak; *ignored < outliersMost && !w.constant { // a young envelope has no excursions
+		*ignored++
+		return false
+	}
+	w.constant = true
 	return true
 }
 
