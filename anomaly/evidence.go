@@ -12,6 +12,7 @@ type Evidence struct {
 	Sensor                     uint32 // Sensor.ID
 	Cause                      Cause
 	statistic                  statistic
+	precise                    bool // String resolves the band, from feature level 14 on
 	Value, Expected, Low, High float64
 	span                       float64 // of the statistic, us; of a flat line, its value
 }
@@ -37,7 +38,10 @@ const (
 // String describes the evidence in words, without the name of the sensor.
 func (e *Evidence) String() string {
 	value, band, span := fewDigits(e.Value), fewDigits(e.Low)+" to "+fewDigits(e.High), duration(e.span)
-	if value == fewDigits(e.Low) || value == fewDigits(e.High) { // a counter, or another large number that varies little
+	if e.precise {
+		n := e.significant()
+		value, band = digits(e.Value, n), digits(e.Low, n)+" to "+digits(e.High, n)
+	} else if value == fewDigits(e.Low) || value == fewDigits(e.High) { // a counter, or another large number that varies little
 		value, band = digits(e.Value, 12), digits(e.Low, 12)+" to "+digits(e.High, 12)
 	}
 	switch e.statistic {
@@ -67,6 +71,20 @@ func (e *Evidence) String() string {
 		return fmt.Sprintf("true for %s%% of %s, usually for %s%% to %s%%", digits(100*e.Value, 3), span, digits(100*e.Low, 3), digits(100*e.High, 3))
 	}
 	return fmt.Sprintf("reading is %s, expected %s", value, band)
+}
+
+// significant is the number of digits that shows the width of the band, and the distance of the value from it, with two.
+// A counter, or another large number that varies little, needs more than four.
+func (e *Evidence) significant() int {
+	fine := larger(e.Value-e.High, e.Low-e.Value)
+	if width := e.High - e.Low; width > 0 {
+		fine = smaller(fine, width)
+	}
+	n := 4
+	for size := smaller(math.Abs(e.Low), math.Abs(e.High)); n < 12 && fine > 0 && size > mul(1000, fine); fine = mul(10, fine) {
+		n++
+	}
+	return n
 }
 
 func fewDigits(x float64) string { return digits(x, 4) }

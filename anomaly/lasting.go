@@ -124,6 +124,7 @@ func (d *Detector) FinishLasting(s *DeviceState, w *DeviceTrend, r *Row, sensors
 		a.slow()
 	}
 	a.conclude()
+	r.evidence.precise = !d.level13
 	return out
 }
 

@@ -2,6 +2,7 @@ package anomaly
 
 import (
 	"math"
+	"strings"
 	"testing"
 )
 
@@ -153,5 +154,26 @@ func TestMeterThatRestedInSummerIsMissedInWinter(t *testing.T) {
 	r.until(4000, gas(1))
 	if longest := r.m.series[0].trend.longest[0]; longest > pauseKept {
 		t.Errorf("after nine weeks of steady use, a pause of %d hours is normal", longest)
+	}
+}
+
+func TestEvidenceResolvesTheBand(t *testing.T) {
+	for want, e := range map[string]Evidence{
+		"reading is 24.14, expected 3.495 to 4.514":          {Value: 24.14, Low: 3.4951, High: 4.5139},
+		"reading is 295512.3, expected 295279.2 to 295281.1": {Value: 295512.31, Low: 295279.248, High: 295281.07},
+		"reading is 1000.2, expected 1000.3 to 1020":         {Value: 1000.21, Low: 1000.34, High: 1020},
+		"reading is 5, expected 4 to 4":                      {Value: 5, Low: 4, High: 4},
+	} {
+		if e.precise = true; e.String() != want {
+			t.Errorf("got %q, want %q", &e, want)
+		}
+	}
+	r, total := newRecording(t, 10*minute), 295000.0
+	r.until(240, r.water(&total, 0.1, 0.01))
+	total += 200
+	r.until(241, r.water(&total, 0.1, 0.01))
+	words := strings.Fields(r.from(240, 1)[0].first.String())
+	if n := len(words); words[n-1] == words[n-3] {
+		t.Errorf("the band has no width: %q", words)
 	}
 }
