@@ -216,6 +216,7 @@ func (a *alerting) slow() {
 	w, sensors := a.w, a.all()
 	w.start = a.t
 	e := examination{caution: a.d.caution(len(sensors)), routine: w.is(alertRoutine), level13: a.d.level13}
+	e.settled = w.Open() && !w.is(alertEarlier) && a.t-w.since >= separateAfter && !a.d.level13
 	e.run(sensors)
 	for _, x := range e.familiar {
 		h := &w.holds[x.Trend.alert()]

@@ -93,6 +93,16 @@ func (g *group) impute(i int, p *[groupSize][groupSize]float64, at []int) {
 	}
 }
 
+// implicated reports whether a faulty sensor may spoil the residuals of the others.
+func (g *group) implicated() bool {
+	for _, w := range g.windows {
+		if w != nil && w.Trend.is(flagsAlert) && w.unexplained > 0 && w.unexplained <= unrelated {
+			return true
+		}
+	}
+	return false
+}
+
 // invert inverts a symmetric matrix in place (Gauss-Jordan), unless it is not positive definite.
 func invert(p *[groupSize][groupSize]float64, n int) bool {
 	for k := range n {

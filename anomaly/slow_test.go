@@ -104,6 +104,16 @@ func TestLostYieldStaysOneAlertThroughTheNights(t *testing.T) {
 	r.wantOpen(720, 760)
 }
 
+func TestBrokenRelationHasItsOwnAlertWhileAnotherFaultLasts(t *testing.T) {
+	r := newRecording(t, 15*minute)
+	r.until(720, r.array(1, 0))
+	r.until(768, r.array(1, 4))
+	r.until(860, r.array(0.2, 4))
+	if x := r.from(720, 2)[1]; x.opened < 768 || x.first.Sensor == 2 {
+		t.Errorf("the second alert opens at hour %.0f for sensor %d", x.opened, x.first.Sensor)
+	}
+}
+
 func TestEnvelopesDoNotShrinkWhileARelatedSensorIsFaulty(t *testing.T) {
 	r := newRecording(t, 15*minute)
 	r.until(600, r.array(1, 0))

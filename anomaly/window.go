@@ -87,6 +87,7 @@ type window struct {
 	excess float64 // how far the worst statistic is outside of its envelope, in margins: a fault begins at 1
 	worst  int     // which one that is
 	value  float64 // and its value
+	apart  bool    // the open alert has settled, and none of its sensors is related to the group
 	begins bool    // a fault does
 }
 
@@ -279,9 +280,11 @@ func (w *window) note(j int, v, excess float64) {
 }
 
 // blame ranks the sensors of a fault. One that leaves its own range makes the residuals of all related ones unusual, too, so
-// residuals count less than 1.
+// residuals count less than 1, unless they begin to be unusual apart from the open alert.
 func (w *window) blame() float64 {
 	switch {
+	case relational(w.worst) && w.begins && w.apart:
+		return w.excess/(1+w.excess) + deviationMost
 	case relational(w.worst):
 		return w.excess / (1 + w.excess)
 	case w.begins: // older faults have been reported
@@ -294,6 +297,7 @@ func (w *window) blame() float64 {
 type examination struct {
 	caution  float64  // scales the margins
 	routine  bool     // a fault is learned like any excursion
+	settled  bool     // the open alert is old enough for another fault to get its own
 	level13  bool     // see Detector.Level13
 	worst    window   // of the faulty sensors of the latest alert, the most likely one to be at fault; its excess is 0 if there is none
 	familiar []Sensor // held ones that are within all of their envelopes
@@ -337,12 +341,13 @@ func (e *examination) group(sensors []Sensor, members []uint16) {
 		}
 	}
 	g.regress()
-	pace := 1.0
+	pace, apart := 1.0, e.settled && !g.implicated()
 	for _, w := range g.windows {
 		if w == nil {
 			continue
 		}
 		t := w.Trend
+		w.apart = apart
 		w.judge(e)
 		if w.begins && earlier && relational(w.worst) {
 			t.flags |= flagEarlier
