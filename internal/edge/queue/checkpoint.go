@@ -17,6 +17,8 @@ import (
 
 const snapshotHeaderBytes = 20
 
+const recordsMissing = "the newest records or all files of the queue are missing"
+
 func (w *worker) snapshotPath() string { return filepath.Join(w.deps.Dir, "processor.snapshot") }
 
 // recover restores the processor, and replays the records whose output is already in the Outbox. It appends nothing,
@@ -26,16 +28,14 @@ func (w *worker) recover(ctx context.Context) error {
 	first, last := w.log.Bounds(laneJournal)
 	if err := w.restore(); err != nil {
 		w.position = cursor{Index: w.sealed}
-		if !errors.Is(err, fs.ErrNotExist) {
+		if used := w.sealed > 0 || first > 1; used || !errors.Is(err, fs.ErrNotExist) {
 			w.outbox.lose(edgeproto.LossDamaged, "the detectors must learn again: "+err.Error(), cursor{}, cursor{})
 		}
 	} else if w.position.Index < first-1 {
 		w.outbox.lose(edgeproto.LossDamaged, "the processing state was not saved, so readings that were held back may be missing", cursor{}, cursor{})
 	}
-	if w.position.Index > last { // the snapshot would hide new records from the next process
-		w.outbox.lose(edgeproto.LossDamaged, "the newest records or all files of the queue are missing", cursor{}, cursor{})
-		w.position = w.journal.position()
-		if err := w.writeSnapshot(); err != nil {
+	if w.position.Index > last {
+		if err := w.rewind(); err != nil {
 			return err
 		}
 	}
@@ -48,6 +48,21 @@ func (w *worker) recover(ctx context.Context) error {
 	w.accounted.Store(w.position.Total - uint64(w.encoder.Len()))
 	w.journal.written.notify()
 	return nil
+}
+
+// rewind replaces a snapshot that is ahead of the journal, because it would hide new records from the next process.
+func (w *worker) rewind() error {
+	w.outbox.lose(edgeproto.LossDamaged, recordsMissing, cursor{}, cursor{})
+	if err := w.outbox.flush(false); err != nil {
+		return err
+	}
+	if w.position = w.journal.position(); w.writeSnapshot() == nil {
+		return nil
+	}
+	if err := os.Remove(w.snapshotPath()); err != nil { // needs no space
+		return err
+	}
+	return vfs.OS{}.SyncDir(w.deps.Dir)
 }
 
 func (w *worker) restore() error {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,6 +56,7 @@ type site struct {
 	dir       string
 	random    *rand.Rand
 	clockless bool
+	skew      atomic.Int64 // of the system clock, in microseconds
 	stop      func()
 	announced int
 
@@ -94,7 +96,7 @@ func (s *site) boot() {
 	booted := time.Now()
 	time.Sleep(20 * time.Second)
 	sample := func() edgeclock.Sample {
-		sample := edgeclock.Sample{Boot: booted.String(), Uptime: time.Since(booted).Microseconds(), Wall: time.Now().UnixMicro()}
+		sample := edgeclock.Sample{Boot: booted.String(), Uptime: time.Since(booted).Microseconds(), Wall: time.Now().UnixMicro() + s.skew.Load()}
 		if s.clockless {
 			sample.Wall = sample.Uptime
 		}

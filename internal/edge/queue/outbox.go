@@ -61,7 +61,9 @@ func (o *Outbox) recover() error {
 		o.appended(lane, last)
 	}
 	for _, damage := range o.log.Salvaged() {
-		o.lose(edgeproto.LossDamaged, damage, cursor{}, cursor{})
+		if !o.state.hasReported(damage) { // the log lists a file until it is deleted
+			o.lose(edgeproto.LossDamaged, damage, cursor{}, cursor{})
+		}
 	}
 	return nil
 }

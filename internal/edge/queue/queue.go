@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -62,11 +63,15 @@ func Open(ctx context.Context, logger *slog.Logger, cfg Config, deps Deps) (*Que
 }
 
 func (q *Queue) recover(ctx context.Context, deps Deps) (err error) {
-	if q.state, err = decodeState(q.log.State()); err != nil {
+	stored := q.log.State()
+	if q.state, err = decodeState(stored); err != nil {
 		return err
 	}
 	if err := q.Outbox.recover(); err != nil {
 		return err
+	}
+	if _, err := os.Stat(q.worker.snapshotPath()); err == nil && len(stored) == 0 { // a state precedes the first snapshot
+		q.lose(edgeproto.LossDamaged, recordsMissing, cursor{}, cursor{})
 	}
 	if err := q.journal.recover(max(q.state.Sealed, q.state.Alerted)); err != nil {
 		return err

@@ -14,6 +14,9 @@ import (
 // pastAfter is the delay from which an alert counts as part of a backlog.
 const pastAfter = 10 * time.Second
 
+// timeBits hold a time in microseconds until the year 2255.
+const timeBits = 53
+
 // event is the body of a record in laneEvents. One field is set.
 type event struct {
 	Alert  *edge.Alert  `json:"alert,omitempty"`
@@ -39,7 +42,8 @@ func (it *Item) Messages(d *edgeproto.Decoder, yield func(*edgeproto.Message)) e
 	return d.Decode(it.record.body, func(m *edgeproto.Message) {
 		repaired, estimated := it.clock.Repair(m.Time, m.Epoch)
 		if repaired != m.Time || estimated {
-			m.Received = m.Time // a clone may compute another repair
+			// A clone may compute another repair. The epoch separates periods in which the clock showed the same time.
+			m.Received = m.Time + int64(m.Epoch)<<timeBits
 		}
 		m.Time, m.Epoch, m.ClockUnset = repaired, 0, m.ClockUnset || estimated
 		yield(m)

@@ -3,6 +3,8 @@ package queue
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/internal/edge/edgeclock"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
@@ -62,9 +64,16 @@ func (s state) encode() ([]byte, error) {
 	}
 }
 
+// hasReported reports whether a loss already describes this damage of a named segment.
+func (s *state) hasReported(damage string) bool {
+	return strings.Contains(damage, ".wal") && slices.ContainsFunc(s.Losses, func(l loss) bool { return l.Detail == clip(damage) })
+}
+
+func clip(detail string) string { return detail[:min(len(detail), detailBytesMax)] }
+
 // addLoss records that the records between two positions are lost. With extend, it continues the latest loss if that is alike.
 func (s *state) addLoss(reason, detail string, from, to cursor, extend bool) {
-	detail = detail[:min(len(detail), detailBytesMax)]
+	detail = clip(detail)
 	var latest loss
 	if len(s.Losses) > 0 {
 		latest = s.Losses[len(s.Losses)-1]

@@ -1,0 +1,78 @@
+package queue
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/vfs"
+)
+
+func TestDeletedFileIsReportedOnce(t *testing.T) {
+	for name, remove := range map[string]func(*site){
+		"queue":    func(s *site) { s.fs = vfs.NewMem() },
+		"snapshot": func(s *site) { s.must(os.Remove(s.worker.snapshotPath())) },
+	} {
+		withSite(t, func(t *testing.T, s *site) {
+			<-s.publish("d", 5000, 0) // the snapshot is older than all of them
+			s.cutPower()
+			remove(s)
+			for range 2 {
+				s.boot()
+				if losses := s.status().Losses; len(losses) != 1 {
+					t.Errorf("%s: losses %+v", name, losses)
+				}
+				s.cutPower()
+			}
+		})
+	}
+}
+
+func TestQueueStartsAfterALossEvenIfNoSnapshotCanBeWritten(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		<-s.publish("d", 10, 0)
+		s.drain()
+		s.stop()
+		s.fs = vfs.NewMem()
+		s.must(os.Mkdir(s.worker.snapshotPath()+".tmp", 0o700))
+		s.boot()
+		<-s.publish("d", 10, 0)
+		image := s.fs.CrashClone(nil)
+		s.stop()
+		s.fs = image
+		s.boot()
+		if missing := s.drain(); missing > 0 {
+			t.Errorf("%d messages are missing", missing)
+		}
+	})
+}
+
+func TestDamagedSegmentIsReportedOnce(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.store(80)
+		s.damage(laneBacklog, 1)
+		want := s.status().Losses
+		s.cutPower()
+		s.boot()
+		if got := s.status().Losses; len(got) != len(want) || len(s.log.Salvaged()) == 0 {
+			t.Errorf("a restart changed the losses from %+v to %+v; the log reports %q", want, got, s.log.Salvaged())
+		}
+	}, large)
+}
+
+// The cluster takes messages of a device with equal stamps and values for duplicates.
+func TestClockThatRepeatsATimeGivesDistinctStamps(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		for _, ahead := range []time.Duration{2 * time.Hour, time.Hour} {
+			s.skew.Store(ahead.Microseconds())
+			for range 2 {
+				<-s.publish("d", 1, 0)
+				time.Sleep(30 * time.Minute)
+			}
+		}
+		s.drain()
+		if a, b := s.rows[0], s.rows[2]; a.Received == b.Received || (b.Time-a.Time+1e3)/1e6 != 3600 {
+			t.Errorf("got %+v and %+v", a, b)
+		}
+	})
+}
