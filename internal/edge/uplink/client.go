@@ -41,6 +41,7 @@ type client struct {
 	keepAlive, timeout time.Duration
 	sendBytesMax       int
 	aliases            bool
+	trustedUntil       time.Time     // the expiry of the cluster's certificate
 	slots              chan struct{} // one for each unacknowledged request
 	acksReady          chan struct{}
 

@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/queue"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
 	"github.com/sluice-iot/sluice/internal/mqttingest"
-	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 // The window bounds the backlog that is ahead of an alert, and the data that a broken connection wastes. It grows while
@@ -29,7 +28,6 @@ type sender struct {
 	queue      *queue.Queue
 	client     *client
 	subscribed func(context.Context, string) error
-	pause      time.Duration // before each publish
 
 	decoder edgeproto.Decoder
 	encoder edgeproto.Encoder
@@ -118,9 +116,6 @@ func (s *sender) sendBatch(ctx context.Context, backlog uint64) {
 }
 
 func (s *sender) publish(ctx context.Context, p *packets.Publish) {
-	if s.pause > 0 {
-		retry.Wait(ctx, s.pause)
-	}
 	s.flights = append(s.flights, flight{result: s.client.begin(ctx, p, &p.PacketID), bytes: len(p.Payload), sent: time.Now()})
 	s.bytes += len(p.Payload)
 }
@@ -151,13 +146,11 @@ func (s *sender) waitsForEvent() bool {
 	return len(s.flights) > 0 && s.flights[0].item != nil && !s.flights[0].item.IsBatch()
 }
 
+// permanent reports whether a retry would be refused too, and so block all later events.
 func permanent(err error) bool {
 	r, ok := errors.AsType[*refusal](err)
-	return ok && !throttled(err) && r.code != packets.PubackUnspecifiedError
-}
-
-// throttled reports a refusal by a rate limit or quota. An oversized payload has the same code, for lack of another in PUBACK.
-func throttled(err error) bool {
-	r, ok := errors.AsType[*refusal](err)
-	return ok && r.code == packets.PubackQuotaExceeded && r.reason != mqttingest.CodeTooLarge.Reason
+	if ok && r.code == packets.PubackQuotaExceeded { // also the code of a node whose disk is full
+		return r.reason == mqttingest.CodeTooLarge.Reason || r.reason == mqttingest.CodeRetainedFull.Reason
+	}
+	return ok && r.code != packets.PubackUnspecifiedError
 }

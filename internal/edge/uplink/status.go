@@ -62,13 +62,24 @@ func (r *reporter) send(ctx context.Context) error {
 	}
 	select {
 	case answer := <-r.replies:
-		// The reply leaves last and is small, so the delay is mostly before it.
-		return r.queue.ConfirmTime(time.UnixMicro(answer.Time).Add(time.Since(answer.received)), answer.received.Sub(r.lastTime))
+		return r.confirm(answer)
 	case <-time.After(r.client.timeout):
 		return errors.New("the cluster did not reply to the status")
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// confirm takes the time of a reply. It refuses one that would make the cluster's certificate expire, because the agent
+// could then not reconnect to have it corrected.
+func (r *reporter) confirm(answer reply) error {
+	// The reply leaves last and is small, so the delay is mostly before it.
+	theirs, limit := time.UnixMicro(answer.Time).Add(time.Since(answer.received)), r.client.trustedUntil
+	if ours, _ := r.queue.Time(); theirs.After(limit) && theirs.Sub(ours) > time.Hour { // a connection can outlive the certificate
+		return fmt.Errorf("the cluster's time is %s, but its certificate expires at %s: check the clock and certificate of the node",
+			theirs.UTC().Format(time.RFC3339), limit.UTC().Format(time.RFC3339))
+	}
+	return r.queue.ConfirmTime(theirs, answer.received.Sub(r.lastTime))
 }
 
 func (r *reporter) run(ctx context.Context) error {

@@ -30,8 +30,6 @@ const (
 	// After eventFailuresMax connections that ended on an event, telemetry goes first for eventDelay.
 	eventFailuresMax = 3
 	eventDelay       = time.Minute
-	// The pause between publishes grows with each connection that ends at the cluster's rate limit.
-	pauseMin, pauseMax = 5 * time.Millisecond, 5 * time.Second
 )
 
 // Deps are the surroundings of an Uplink.
@@ -58,11 +56,11 @@ type Uplink struct {
 	deps    Deps
 	limiter *rate.Limiter
 
-	address        int // index, modulo their number
-	backoff, pause time.Duration
-	eventFailures  int
-	sessions       tls.ClientSessionCache
-	certificate    string // that sessions were made with
+	address       int // index, modulo their number
+	backoff       time.Duration
+	eventFailures int
+	sessions      tls.ClientSessionCache
+	certificate   string // that sessions were made with
 
 	mu    sync.Mutex
 	state State
@@ -117,11 +115,6 @@ func (u *Uplink) backOff(err error, lasted time.Duration) time.Duration {
 	if errors.Is(err, errNoResponse) {
 		lasted -= u.cfg.Timeout.Duration
 	}
-	if throttled(err) {
-		u.pause = min(max(4*u.pause, pauseMin), pauseMax)
-	} else if lasted > stableAfter {
-		u.pause = 0
-	}
 	if lasted > stableAfter && !errors.Is(err, errTakenOver) {
 		u.backoff = 0
 	} else {
@@ -160,13 +153,15 @@ func (u *Uplink) connect(ctx context.Context) (address string, err error) {
 	}
 	defer raw.Close()
 	stop := context.AfterFunc(setup, func() { raw.Close() })
-	c, err := handshake(tls.Client(&pacedConn{raw, u.limiter, u.cfg.Timeout.Duration}, u.tlsConfig(id, address)), id.Site, u.cfg)
+	conn := tls.Client(&pacedConn{raw, u.limiter, u.cfg.Timeout.Duration}, u.tlsConfig(id, address))
+	c, err := handshake(conn, id.Site, u.cfg)
 	if stop(); err != nil {
 		if now.After(id.Leaf().NotAfter) {
 			return address, fmt.Errorf("the certificate expired on %s: enroll again, which keeps the queue", id.Leaf().NotAfter.Format(time.DateOnly))
 		}
 		return address, cmp.Or(context.Cause(setup), err)
 	}
+	c.trustedUntil = conn.ConnectionState().PeerCertificates[0].NotAfter
 	return address, u.serve(ctx, c, raw, address)
 }
 
@@ -219,7 +214,7 @@ func (u *Uplink) dispatch(status *reporter, m *edge.Packet, ack func()) {
 func (u *Uplink) send(ctx context.Context, c *client) error {
 	u.deps.Queue.Connected()
 	defer u.deps.Queue.Disconnected()
-	s, delay := &sender{queue: u.deps.Queue, client: c, subscribed: u.deps.Subscribed, pause: u.pause}, time.Duration(0)
+	s, delay := &sender{queue: u.deps.Queue, client: c, subscribed: u.deps.Subscribed}, time.Duration(0)
 	if u.eventFailures >= eventFailuresMax {
 		delay = eventDelay
 	}

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
-	"golang.org/x/time/rate"
 
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/edgeclock"
@@ -55,6 +54,8 @@ func withEvents(t *testing.T, events []edge.Packet, test func(*testing.T, *Uplin
 	})
 }
 
+const certificateLife = 90 * 24 * time.Hour
+
 // verdict returns the cluster's answer to an event, and its delay.
 type verdict func(*packets.Publish) (refusal, time.Duration)
 
@@ -68,6 +69,7 @@ func runConnection(t *testing.T, u *Uplink, judge verdict) error {
 	serving.Go(func() { serveCluster(packets.NewThreadSafeConn(cluster), judge) })
 	c, err := handshake(agent, "site", u.cfg)
 	if err == nil {
+		c.trustedUntil = time.Now().Add(certificateLife)
 		err = u.serve(ctx, c, agent, "")
 	}
 	if agent.Close(); ctx.Err() != nil {
@@ -100,10 +102,11 @@ func serveCluster(conn net.Conn, judge verdict) {
 
 func TestRefusedEventIsReportedOrRetried(t *testing.T) {
 	for r, final := range map[refusal]bool{
-		{packets.PubackNotAuthorized, "no policy"}:                     true,
-		{mqttingest.CodeTooLarge.Code, mqttingest.CodeTooLarge.Reason}: true,
-		{packets.PubackQuotaExceeded, "too many publishes"}:            false,
-		{packets.PubackUnspecifiedError, "no leader"}:                  false,
+		{packets.PubackNotAuthorized, "no policy"}:                             true,
+		{mqttingest.CodeTooLarge.Code, mqttingest.CodeTooLarge.Reason}:         true,
+		{mqttingest.CodeRetainedFull.Code, mqttingest.CodeRetainedFull.Reason}: true,
+		{packets.PubackQuotaExceeded, "the disk is full"}:                      false,
+		{packets.PubackUnspecifiedError, "no leader"}:                          false,
 	} {
 		withEvents(t, []edge.Packet{{Topic: "report"}}, func(t *testing.T, u *Uplink) {
 			err := runConnection(t, u, func(*packets.Publish) (refusal, time.Duration) { return r, 0 })
@@ -115,22 +118,16 @@ func TestRefusedEventIsReportedOrRetried(t *testing.T) {
 	}
 }
 
-func TestQueueDrainsWithinTheClustersRateLimit(t *testing.T) {
-	withEvents(t, slices.Repeat([]edge.Packet{{Topic: "report"}}, 300), func(t *testing.T, u *Uplink) {
-		limiter := rate.NewLimiter(5, 10)
-		for range 5 {
-			err := runConnection(t, u, func(*packets.Publish) (r refusal, _ time.Duration) {
-				if !limiter.Allow() {
-					r.code = packets.PubackQuotaExceeded
-				}
-				return r, 0
-			})
-			time.Sleep(u.backOff(err, 0))
-		}
-		if kept, _ := u.deps.Queue.Next(true); kept != nil || len(u.deps.Status().Losses) > 0 {
-			t.Errorf("not delivered with a pause of %v: %+v", u.pause, u.deps.Status())
-		}
-	})
+func TestTimeOfANodeCannotExpireItsCertificate(t *testing.T) {
+	for ahead, accepted := range map[time.Duration]bool{time.Hour: true, 20 * certificateLife: false} {
+		withEvents(t, nil, func(t *testing.T, u *Uplink) {
+			r := &reporter{queue: u.deps.Queue, client: &client{trustedUntil: time.Now().Add(certificateLife)}, lastTime: time.Now()}
+			err := r.confirm(reply{edgeproto.Reply{Time: time.Now().Add(ahead).UnixMicro()}, time.Now()})
+			if now, _ := u.deps.Queue.Time(); (err == nil) != accepted || now.After(time.Now()) != accepted {
+				t.Errorf("a node that is %v ahead gave the time %v and the error %v", ahead, now, err)
+			}
+		})
+	}
 }
 
 func TestTimeoutAllowsForALargePublishOnASlowLink(t *testing.T) {
