@@ -50,6 +50,7 @@ type Config struct {
 type Log struct {
 	wal   *wal.Log
 	lanes [Lanes]*wal.Group
+	ends  ends
 }
 
 // Open opens or creates a log, and salvages a damaged one.
@@ -62,7 +63,7 @@ func Open(logger *slog.Logger, cfg Config) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Log{wal: w}
+	l := &Log{wal: w, ends: openEnds(cfg.FS, cfg.Dir)}
 	for i := range l.lanes {
 		l.lanes[i] = w.Group(uint32(i))
 		l.lanes[i].SetFloor(math.MaxUint64)
@@ -88,7 +89,27 @@ func (l *Log) Append(lane int, records ...[]byte) (last uint64, err error) {
 	if err := l.lanes[lane].StoreLogs(entries); err != nil {
 		return 0, err
 	}
+	l.ends.set(lane, last)
 	return last, nil
+}
+
+// Missing returns the number of records that are known to be lost from the ends of the lanes. Their indexes will be
+// used again. The caller must store the loss, and then call Forget.
+func (l *Log) Missing() (records uint64) {
+	for lane := range Lanes {
+		_, last := l.Bounds(lane)
+		records += max(l.ends.get(lane), last) - last
+	}
+	return records
+}
+
+// Forget makes Missing return 0.
+func (l *Log) Forget() {
+	for lane := range Lanes {
+		_, last := l.Bounds(lane)
+		l.ends.set(lane, last)
+	}
+	l.ends.sync()
 }
 
 // Bounds returns the indexes of a lane, which start at 1. If it is empty, first is last+1.
@@ -144,4 +165,7 @@ func (l *Log) Failed() <-chan struct{} { return l.wal.Failed() }
 func (l *Log) Err() error { return l.wal.Err() }
 
 // Close releases the directory.
-func (l *Log) Close() error { return l.wal.Close() }
+func (l *Log) Close() error {
+	l.ends.close()
+	return l.wal.Close()
+}

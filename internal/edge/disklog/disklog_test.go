@@ -170,7 +170,12 @@ func TestOneSyncPerAppendAndNoneWhileIdle(t *testing.T) {
 		l := open(t, fs, 0)
 		settle()
 		var ops atomic.Int64
-		fs.SetHook(func(vfs.Op) error { ops.Add(1); return nil })
+		fs.SetHook(func(op vfs.Op) error {
+			if op.Name != "q/ends" || op.Kind != vfs.OpWrite { // which stays in the page cache
+				ops.Add(1)
+			}
+			return nil
+		})
 		for range 10 {
 			add(t, l, 0, 100)
 			time.Sleep(time.Minute)

@@ -3,7 +3,8 @@
 //
 // Every change is durable when its call returns. Damage costs only the damaged records,
 // which keep their indexes. If the newest commits are lost entirely, lanes and state
-// return to an earlier moment together. wal/DESIGN.md has the reasons and limits.
+// return to an earlier moment together, and Missing counts the records.
+// wal/DESIGN.md has the reasons and limits.
 //
 // All methods may be called concurrently, with one appender per lane.
 package disklog

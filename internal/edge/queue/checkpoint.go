@@ -22,19 +22,20 @@ const recordsMissing = "the newest records or all files of the queue are missing
 func (w *worker) snapshotPath() string { return filepath.Join(w.deps.Dir, "processor.snapshot") }
 
 // recover restores the processor, and replays the records whose output is already in the Outbox. It appends nothing,
-// because on a full disk that would wait for an uplink that has not started.
-func (w *worker) recover(ctx context.Context) error {
+// because on a full disk that would wait for an uplink that has not started. shortened is set if the log has
+// lost its newest records.
+func (w *worker) recover(ctx context.Context, shortened bool) error {
 	w.sealed, w.alerted, w.journalBytes = w.outbox.state.Sealed, w.outbox.state.Alerted, w.log.Bytes(laneJournal)
 	first, last := w.log.Bounds(laneJournal)
 	if err := w.restore(); err != nil {
-		w.position = cursor{Index: w.sealed}
+		w.seek(w.sealed)
 		if used := w.sealed > 0 || first > 1; used || !errors.Is(err, fs.ErrNotExist) {
 			w.outbox.lose(edgeproto.LossDamaged, "the detectors must learn again: "+err.Error(), cursor{}, cursor{})
 		}
 	} else if w.position.Index < first-1 {
 		w.outbox.lose(edgeproto.LossDamaged, "the processing state was not saved, so readings that were held back may be missing", cursor{}, cursor{})
 	}
-	if w.position.Index > last {
+	if w.position.Index > last || shortened && w.position.Index > w.sealed {
 		if err := w.rewind(); err != nil {
 			return err
 		}
@@ -50,13 +51,24 @@ func (w *worker) recover(ctx context.Context) error {
 	return nil
 }
 
-// rewind replaces a snapshot that is ahead of the journal, because it would hide new records from the next process.
+// seek moves the position to an index of the journal.
+func (w *worker) seek(index uint64) {
+	first, _ := w.log.Bounds(laneJournal)
+	w.position = cursor{Index: max(index, first-1)}
+	if r, err := readRecord(w.log, laneJournal, index); err == nil {
+		w.position = r.cursor
+	}
+}
+
+// rewind replaces a snapshot that is ahead of the log. It would hide new records, and those whose batches are lost. The
+// processor would take the latter for repeats, so they bypass it.
 func (w *worker) rewind() error {
 	w.outbox.lose(edgeproto.LossDamaged, recordsMissing, cursor{}, cursor{})
 	if err := w.outbox.flush(false); err != nil {
 		return err
 	}
-	if w.position = w.journal.position(); w.writeSnapshot() == nil {
+	w.processed = min(w.position.Index, w.journal.position().Index)
+	if w.seek(w.sealed); w.writeSnapshot() == nil {
 		return nil
 	}
 	if err := os.Remove(w.snapshotPath()); err != nil { // needs no space

@@ -1,7 +1,9 @@
 package queue
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -45,6 +47,44 @@ func TestQueueStartsAfterALossEvenIfNoSnapshotCanBeWritten(t *testing.T) {
 			t.Errorf("%d messages are missing", missing)
 		}
 	})
+}
+
+// eraseFrom zeroes the log from a record to its end, as a card does that loses an erase block.
+func (s *site) eraseFrom(lane int, index uint64) {
+	r, err := readRecord(s.log, lane, index)
+	s.must(err)
+	s.stop()
+	s.must(s.fs.Mutate(filepath.Join(s.dir, "queue", "0000000000000001.wal"), func(b []byte) []byte {
+		clear(b[bytes.Index(b, r.encode()):])
+		return b
+	}))
+}
+
+func TestErasedEndOfTheLogIsReportedAndCostsNoOtherRecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		lane                    int
+		index, records, missing uint64
+	}{
+		"journal": {laneJournal, 6, 6, 50},
+		"batch":   {laneBacklog, 1, 1, 0},
+	} {
+		withSite(t, func(t *testing.T, s *site) {
+			for range 10 {
+				<-s.publish("d", 10, 0)
+			}
+			s.status()
+			s.must(s.ConfigureProcessor(t.Context(), func() error { return nil })) // seals, and takes a snapshot
+			s.status()
+			s.eraseFrom(c.lane, c.index)
+			for range 2 {
+				s.boot()
+				if missing, status := s.drain(), s.status(); missing != c.missing || status.Damaged != c.records || len(status.Losses) != 1 {
+					t.Errorf("%s: %d messages are missing, status %+v", name, missing, status)
+				}
+				s.cutPower()
+			}
+		})
+	}
 }
 
 func TestDamagedSegmentIsReportedOnce(t *testing.T) {

@@ -70,8 +70,10 @@ func (q *Queue) recover(ctx context.Context, deps Deps) (err error) {
 	if err := q.Outbox.recover(); err != nil {
 		return err
 	}
-	if _, err := os.Stat(q.worker.snapshotPath()); err == nil && len(stored) == 0 { // a state precedes the first snapshot
-		q.lose(edgeproto.LossDamaged, recordsMissing, cursor{}, cursor{})
+	missing := q.log.Missing()
+	_, err = os.Stat(q.worker.snapshotPath())
+	if deleted := err == nil && len(stored) == 0; deleted || missing > 0 { // a state precedes the first snapshot
+		q.lose(edgeproto.LossDamaged, recordsMissing, cursor{}, cursor{Index: missing})
 	}
 	if err := q.journal.recover(max(q.state.Sealed, q.state.Alerted)); err != nil {
 		return err
@@ -83,8 +85,11 @@ func (q *Queue) recover(ctx context.Context, deps Deps) (err error) {
 	if err := q.save(); err != nil {
 		return err
 	}
-	if err := q.worker.recover(ctx); err != nil {
+	if err := q.worker.recover(ctx, missing > 0); err != nil {
 		return err
+	}
+	if missing > 0 {
+		q.log.Forget()
 	}
 	return q.flush(false)
 }

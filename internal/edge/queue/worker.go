@@ -37,6 +37,7 @@ type worker struct {
 	// The rest belongs to run.
 	position        cursor
 	sealed, alerted uint64 // the output up to these indexes was stored by an earlier process
+	processed       uint64 // the processor has seen the records up to this index, but their output is lost
 	journalBytes    int64  // processed since the journal was trimmed
 	snapshotBytes   int
 	decoder         edgeproto.Decoder
@@ -157,7 +158,7 @@ func (w *worker) process(r *record) {
 	if r.Index > w.sealed {
 		w.journalBytes += int64(len(r.body)) + recordOverhead
 	}
-	if !w.bypassed.Load() && w.runProcessor(r) {
+	if !w.bypassed.Load() && r.Index > w.processed && w.runProcessor(r) {
 		return
 	}
 	_ = w.decode(r) // it succeeded before the processor modified the messages
