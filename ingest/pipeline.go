@@ -106,6 +106,9 @@ type Pipeline struct {
 type parser struct {
 	scanner  *telemetry.Scanner
 	messages []telemetry.Message
+
+	shards    []telemetry.ShardID // of each message
+	remaining []int32             // messages for each shard; all zero between publishes
 }
 
 // New returns a Pipeline; it starts no goroutine.
@@ -177,10 +180,27 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 			}
 		}
 	}
-	homes := p.homes.Load()
+	if homes := p.homes.Load(); len(msgs) == 1 {
+		homes.of(pub, &msgs[0]).add(&msgs[0], t, false)
+	} else {
+		ps.distribute(homes, pub, msgs, t)
+	}
+}
+
+// distribute adds messages to their queues so that each shard's part can share a block, even if devices alternate.
+func (ps *parser) distribute(h *homes, pub *telemetry.Publish, msgs []telemetry.Message, t waiter) {
+	if len(ps.remaining) < len(h.queues) {
+		ps.remaining = make([]int32, len(h.queues))
+	}
+	ps.shards = ps.shards[:0]
 	for i := range msgs {
-		more := i+1 < len(msgs) && msgs[i+1].Device == msgs[i].Device
-		homes.of(pub, &msgs[i]).add(&msgs[i], t, more)
+		id := h.of(pub, &msgs[i]).id
+		ps.shards = append(ps.shards, id)
+		ps.remaining[id]++
+	}
+	for i, id := range ps.shards {
+		ps.remaining[id]--
+		h.queues[id].add(&msgs[i], t, ps.remaining[id] > 0)
 	}
 }
 

@@ -547,6 +547,22 @@ func TestArrayTravelsAsOneBlock(t *testing.T) {
 	}
 }
 
+func TestAlternatingDevicesTravelAsOneBlockPerShard(t *testing.T) {
+	n := newNetwork(3, func() fate { return pass })
+	p := open(t, n, func(c *Config) { c.Shards = 3 })
+	defer p.Close()
+	messages := make([]telemetry.Message, 300)
+	for i := range messages {
+		messages[i] = telemetry.Message{Device: fmt.Sprint("d", i%30), Time: start + int64(i), Received: start}
+	}
+	l := newLedger()
+	p.Publish(&telemetry.Publish{Client: "c", Parsed: messages, Received: start, QoS: 1}, l.done(0))
+	drain(t, p)
+	if r := l.results[0]; r.Applied != 300 || n.sends.Load() != 3 {
+		t.Fatalf("%+v in %d blocks, want 300 applied in three", r, n.sends.Load())
+	}
+}
+
 func TestPublisherHearsWhatWasLeftOut(t *testing.T) {
 	p := open(t, newNetwork(3, func() fate { return pass }), nil)
 	defer p.Close()
