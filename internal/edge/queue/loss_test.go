@@ -116,3 +116,22 @@ func TestClockThatRepeatsATimeGivesDistinctStamps(t *testing.T) {
 		}
 	})
 }
+
+func TestSendingContinuesAfterTheClockIsPutBack(t *testing.T) {
+	for _, back := range []time.Duration{3 * time.Second, time.Hour, 20 * 365 * 24 * time.Hour} {
+		withSite(t, func(t *testing.T, s *site) {
+			s.drain()
+			s.skew.Store(-back.Microseconds())
+			for n := range 2 {
+				received := time.Now()
+				<-s.publish("d", 1, 0)
+				time.Sleep(time.Minute)
+				if s.drain() > 0 || time.UnixMicro(s.rows[n].Time).Sub(received).Abs() > 2*time.Second { // the tolerance of the clock
+					t.Errorf("%v back: message %d of %d has the time %d", back, n, received.UnixMicro(), s.rows[n].Time)
+				}
+				s.cutPower()
+				s.boot()
+			}
+		})
+	}
+}
