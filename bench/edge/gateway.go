@@ -12,6 +12,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devedge"
 	"github.com/sluice-iot/sluice/bench/relay"
 )
@@ -20,6 +21,7 @@ import (
 type gateway struct {
 	name, address string
 	pid           int
+	receivers     []int          // processes at the other end
 	agent         *devedge.Agent // nil for a bridge
 	fleet         *fleet
 	// delivered waits until the other end has all messages of the fleet.
@@ -139,6 +141,18 @@ func (g *gateway) proc(file, field string) (n int64, err error) {
 	return n, nil
 }
 
+// cpu returns the CPU time of the gateway, and that of its receivers.
+func (g *gateway) cpu() (spent [2]time.Duration, err error) {
+	for i, pid := range append([]int{g.pid}, g.receivers...) {
+		t, err := bench.CPUOf(pid)
+		if err != nil {
+			return spent, err
+		}
+		spent[min(i, 1)] += t
+	}
+	return spent, nil
+}
+
 // defaults differ from the agent's only in reconnecting sooner.
 const defaults = "uplink: {max_backoff: 500ms}\n"
 
@@ -196,6 +210,9 @@ func (b *testbed) counted(start starter) starter {
 	return func(ctx context.Context, g *gateway) error {
 		if err := start(ctx, g); err != nil {
 			return err
+		}
+		for _, n := range b.cluster.Nodes() {
+			g.receivers = append(g.receivers, n.PID)
 		}
 		before, err := b.api.Ledger(ctx)
 		g.delivered = func(ctx context.Context) error {

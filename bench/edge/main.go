@@ -40,6 +40,7 @@ type testbed struct {
 	out       io.Writer
 	dir       string
 	recording *recording
+	cluster   *devcluster.Cluster
 	node      *devcluster.Node
 	api       *client.Client
 }
@@ -124,7 +125,7 @@ func (b *testbed) runParts(ctx context.Context) (err error) {
 	if err := c.WaitReady(ctx); err != nil {
 		return err
 	}
-	b.node = c.Nodes()[0]
+	b.cluster, b.node = c, c.Nodes()[0]
 	if b.api, err = b.node.Client(); err != nil {
 		return err
 	}

@@ -18,11 +18,13 @@ import (
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
-// The queue is unlimited and in memory, which is mosquitto's fastest setting. "user" only keeps root from changing users.
+// The queue is in memory, and neither it nor the window is limited, which is mosquitto's fastest setting. The default window
+// would hold a bridge to 20 messages per round trip. "user" only keeps root from changing users.
 const brokerConfig = `user root
 allow_anonymous true
 set_tcp_nodelay true
 max_queued_messages 0
+max_inflight_messages 0
 listener %d 127.0.0.1
 `
 
@@ -105,10 +107,11 @@ func (b *testbed) bridgeToMosquitto(ctx context.Context, g *gateway) error {
 		return err
 	}
 	files := b.credentials()
-	receiver, _, err := b.mosquitto(ctx, g, fmt.Sprintf("listener %d 127.0.0.1\ncertfile %s\nkeyfile %s\n", port, files.Certificate(), files.Certificate()))
+	receiver, pid, err := b.mosquitto(ctx, g, fmt.Sprintf("listener %d 127.0.0.1\ncertfile %s\nkeyfile %s\n", port, files.Certificate(), files.Certificate()))
 	if err != nil {
 		return err
 	}
+	g.receivers = []int{pid}
 	var arrived atomic.Int64
 	if err := g.subscribe(receiver, topic(g.name, 0), func(string) { arrived.Add(1) }); err != nil {
 		return err

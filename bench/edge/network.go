@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,6 +75,7 @@ type outage struct {
 
 func (b *testbed) compareDrain(ctx context.Context, o outage) error {
 	b.printf("\nDrain of %d messages from 100 devices over %s (goal: 5 times the bridge)", o.backlog, o.link)
+	b.printf("%-20s %10s %6s   %s", "", "messages/s", "ratio", "µs of CPU per message: gateway, receivers")
 	var agentRate float64
 	for _, c := range []struct {
 		name  string
@@ -83,21 +85,24 @@ func (b *testbed) compareDrain(ctx context.Context, o outage) error {
 		{"bridge to cluster", b.counted(b.bridgeToCluster)},
 		{"bridge to mosquitto", b.bridgeToMosquitto},
 	} {
-		rate, err := b.drainRate(ctx, c.start, o)
+		d, err := b.measureDrain(ctx, c.start, o)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		if agentRate == 0 {
-			agentRate = rate
-			b.printf("%-20s %8.0f messages/s", c.name, rate)
-		} else {
-			b.printf("%-20s %8.0f messages/s, ratio %.1f%s", c.name, rate, agentRate/rate, verdict(agentRate >= 5*rate))
-		}
+		met := agentRate == 0 || agentRate >= 5*d.rate
+		agentRate = cmp.Or(agentRate, d.rate)
+		b.printf("%-20s %10.0f %6.1f   %.1f, %.1f%s", c.name, d.rate, agentRate/d.rate, d.cpu[0], d.cpu[1], verdict(met))
 	}
 	return nil
 }
 
-func (b *testbed) drainRate(ctx context.Context, start starter, o outage) (rate float64, err error) {
+// drainResult has messages per second, and microseconds of CPU per message for the gateway and its receivers.
+type drainResult struct {
+	rate float64
+	cpu  [2]float64
+}
+
+func (b *testbed) measureDrain(ctx context.Context, start starter, o outage) (d drainResult, err error) {
 	err = b.with(ctx, start, load{100, 1, time.Minute, o.backlog}, func(g *gateway) error {
 		retry.Wait(ctx, settleTime)
 		g.cut()
@@ -108,13 +113,24 @@ func (b *testbed) drainRate(ctx context.Context, start starter, o outage) (rate 
 		}
 		retry.Wait(ctx, settleTime)
 		g.restore()
-		if err := g.delivered(ctx); err != nil {
+		for g.connected.Load() == nil && ctx.Err() == nil { // the backoff is not measured
+			time.Sleep(time.Millisecond)
+		}
+		before, err := g.cpu()
+		if err == nil {
+			err = g.delivered(ctx)
+		}
+		if err != nil {
 			return err
 		}
-		rate = float64(o.backlog) / time.Since(*g.connected.Load()).Seconds()
-		return nil
+		d.rate = float64(o.backlog) / time.Since(*g.connected.Load()).Seconds()
+		after, err := g.cpu()
+		for i := range d.cpu {
+			d.cpu[i] = float64((after[i] - before[i]).Microseconds()) / float64(o.backlog)
+		}
+		return err
 	})
-	return rate, err
+	return d, err
 }
 
 // idle reads the kernel's counters of a direct connection, because a relay would hide TCP keep-alives.
