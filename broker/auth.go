@@ -39,6 +39,9 @@ type Identity struct {
 	Terms *Terms // nil: none
 }
 
+// Unproven reports whether the client has presented neither a credential nor a claim.
+func (id Identity) Unproven() bool { return id.Key == 0 && id.Claim == "" }
+
 // Terms hold for one connection.
 type Terms struct {
 	Until    time.Time // it ends then, by clock.Now; zero is never

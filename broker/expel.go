@@ -26,7 +26,7 @@ func (b *Broker) Expel(whom func(Identity) bool) (n int) {
 // Unproven lists clients that are connected and have not proven who they are, at most some, and how many there are.
 func (b *Broker) Unproven(most int) (some []string, n int) {
 	for s := range b.sessions.all() {
-		if s.identity.Key != 0 {
+		if !s.identity.Unproven() {
 			continue
 		}
 		if n++; len(some) < most {

@@ -25,7 +25,7 @@ func (l *Login) Use(texts map[string]string, b *broker.Broker) error {
 	}
 	l.SetMode(m)
 	if m == Required && b != nil {
-		expelAll(b, func(id broker.Identity) bool { return id.Key == 0 && l.Mode() == Required })
+		expelAll(b, func(id broker.Identity) bool { return id.Unproven() && l.Mode() == Required })
 	}
 	return nil
 }
