@@ -55,7 +55,11 @@ func (s *site) eraseFrom(lane int, index uint64) {
 	s.must(err)
 	s.stop()
 	s.must(s.fs.Mutate(filepath.Join(s.dir, "queue", "0000000000000001.wal"), func(b []byte) []byte {
-		clear(b[bytes.Index(b, r.encode()):])
+		start := bytes.Index(b, r.encode())
+		if start < 0 {
+			s.t.Fatal("the segment lacks the record")
+		}
+		clear(b[start:])
 		return b
 	}))
 }
