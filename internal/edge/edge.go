@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 	"errors"
+	"io"
 
 	"github.com/sluice-iot/sluice/internal/edgeproto"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -62,8 +63,8 @@ type Processor interface {
 	Process(now int64, epoch uint32, messages []edgeproto.Message, out Output)
 	// Due returns the time at which Process must be called even without messages, or 0. Each such call costs a disk write.
 	Due() int64
-	// Snapshot appends the state to dst. It includes the settings and the messages that are held back.
-	Snapshot(dst []byte) []byte
+	// Snapshot writes the state, including the settings and the messages that are held back. It fails only if w does.
+	Snapshot(w io.Writer) error
 	// Restore replaces the state. After an error, the state is unchanged.
 	Restore(snapshot []byte) error
 }

@@ -21,6 +21,11 @@ func ReplaceFileUnsynced(path string, content []byte, mode fs.FileMode) error {
 	return replaceBytes(path, content, mode, false)
 }
 
+// ReplaceFileWith is [ReplaceFile] for content that write puts into an empty file.
+func ReplaceFileWith(path string, mode fs.FileMode, write func(*os.File) error) error {
+	return replace(path, mode, true, write)
+}
+
 // UntilEOF is the size of a stream whose length is not known.
 const UntilEOF = -1
 
@@ -40,12 +45,18 @@ func ReplaceFileFrom(path string, r io.Reader, size int64) error {
 }
 
 func replaceBytes(path string, content []byte, mode fs.FileMode, sync bool) error {
+	return replace(path, mode, sync, func(temp *os.File) error {
+		_, err := temp.Write(content)
+		return err
+	})
+}
+
+func replace(path string, mode fs.FileMode, sync bool, write func(*os.File) error) error {
 	temp, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
 	if err != nil {
 		return err
 	}
-	_, err = temp.Write(content)
-	return commit(temp, path, sync, err)
+	return commit(temp, path, sync, write(temp))
 }
 
 // commit closes temp and renames it to path. If writing it failed with err, or a later step fails, it removes temp.

@@ -112,11 +112,18 @@ func (r *rig) wait(duration int64) (ticks int) {
 	return ticks
 }
 
+func (r *rig) snapshot() []byte {
+	r.t.Helper()
+	var b bytes.Buffer
+	check(r.t, r.Snapshot(&b))
+	return b.Bytes()
+}
+
 func (r *rig) restart() {
 	r.t.Helper()
-	snapshot := r.Snapshot(nil)
+	snapshot := r.snapshot()
 	r.Monitor = New(r.logger)
-	if check(r.t, r.Restore(snapshot)); !bytes.Equal(snapshot, r.Snapshot(nil)) {
+	if check(r.t, r.Restore(snapshot)); !bytes.Equal(snapshot, r.snapshot()) {
 		r.t.Fatal("the restored state differs")
 	}
 }

@@ -1,11 +1,14 @@
 package monitor
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -243,9 +246,41 @@ func TestMemoryOf500Devices(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	live, garbage := int64(after.HeapAlloc-before.HeapAlloc), (after.TotalAlloc-before.TotalAlloc)/uint64(rounds*len(messages))
-	t.Logf("%d bytes live, %d allocated per message, snapshot of %d", live, garbage, len(r.Snapshot(nil)))
+	t.Logf("%d bytes live, %d allocated per message, snapshot of %d", live, garbage, len(r.snapshot()))
 	if runtime.KeepAlive(messages); live > 2_800_000 || garbage > 400 {
 		t.Error("the budget is exceeded")
+	}
+	out := &limitedWriter{room: math.MaxInt}
+	check(t, r.Snapshot(out))
+	if size := math.MaxInt - out.room; out.largest > size/2 {
+		t.Errorf("a snapshot of %d bytes was written with %d at once", size, out.largest)
+	}
+}
+
+// limitedWriter fails like a disk that has only so much room.
+type limitedWriter struct{ room, largest int }
+
+func (w *limitedWriter) Write(b []byte) (int, error) {
+	if w.largest = max(w.largest, len(b)); len(b) > w.room {
+		return 0, syscall.ENOSPC
+	}
+	w.room -= len(b)
+	return len(b), nil
+}
+
+func TestSnapshotOnAFullDiskFailsAndKeepsTheState(t *testing.T) {
+	r := newRig(t, reducing(), analytics(t, high))
+	for i := range 300 {
+		r.send(fmt.Sprint("device-", i), 1, 2)
+	}
+	want := r.snapshot()
+	for room := 0; room < len(want); room += len(want) / 7 {
+		if err := r.Snapshot(&limitedWriter{room: room}); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("with room for %d of %d bytes: got %v", room, len(want), err)
+		}
+	}
+	if !slices.Equal(r.snapshot(), want) {
+		t.Error("failed snapshots have changed the state")
 	}
 }
 
@@ -255,13 +290,13 @@ func FuzzRestore(f *testing.F) {
 	r := newRig(f, reducing(), a)
 	for _, x := range []float64{0, 1, 101} {
 		r.send("d", x, 0)
-		snapshot := r.Snapshot(nil)
+		snapshot := r.snapshot()
 		f.Add(snapshot)
 		f.Add(snapshot[:len(snapshot)-9])
 	}
 	f.Fuzz(func(t *testing.T, snapshot []byte) {
 		r := newRig(t, DefaultConfig(), edgeproto.Analytics{})
-		if before := r.Snapshot(nil); r.Restore(snapshot) != nil && !slices.Equal(before, r.Snapshot(nil)) {
+		if before := r.snapshot(); r.Restore(snapshot) != nil && !slices.Equal(before, r.snapshot()) {
 			t.Error("a failed restore has changed the state")
 		}
 	})

@@ -1,10 +1,12 @@
 package monitor
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 
@@ -18,6 +20,8 @@ import (
 
 // snapshotVersion must also rise with level. FORMAT.md has the layout.
 const snapshotVersion = 1
+
+const snapshotBufferBytes = 32 << 10
 
 // head is the part of the state that is stored as JSON.
 type head struct {
@@ -39,30 +43,31 @@ func (h *host) components() []device.Component {
 	return []device.Component{h.attributes, h.anomalies, h.readings, h.readings.States, h.rules}
 }
 
-// Snapshot implements edge.Processor.
-func (m *Monitor) Snapshot(dst []byte) []byte {
+// Snapshot implements edge.Processor. It streams the state, because a copy would be a tenth of the agent's memory.
+func (m *Monitor) Snapshot(w io.Writer) error {
 	h := m.host
 	text, _ := json.Marshal(&h.head) // the settings are validated or come from JSON
-	out := bytes.NewBuffer(wire.AppendString(append(dst, snapshotVersion), text))
+	out := bufio.NewWriterSize(w, snapshotBufferBytes)
+	_, _ = out.Write(wire.AppendString([]byte{snapshotVersion}, text)) // Flush returns the first error of all writes
 	write := func(v device.View, version uint64) {
 		if native, ok := v.(device.NativeView); ok {
 			if smaller, number, usable := native.Native(); usable {
 				v, version = smaller, number
 			}
 		}
-		out.WriteByte(byte(version))
-		_ = v.Write(device.Writer{W: out}) // a buffer does not fail
+		_ = out.WriteByte(byte(version))
+		_ = v.Write(device.Writer{W: out})
 		v.Release()
 	}
 	write(h.devices.View(), h.devices.Version())
 	for _, c := range h.components() {
 		write(c.View(new(sync.Mutex), level))
 	}
-	dst = out.Bytes()
 	for dev := range h.each {
-		dst = appendLocal(dst, h.locals.Peek(dev))
+		_, _ = out.Write(appendLocal(out.AvailableBuffer(), h.locals.Peek(dev)))
 	}
-	return h.reducer.Append(dst)
+	_, _ = out.Write(h.reducer.Append(out.AvailableBuffer()))
+	return out.Flush()
 }
 
 func appendLocal(b []byte, l *local) []byte {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -86,17 +87,22 @@ func (w *worker) restore() error {
 		return errors.New("their snapshot has an invalid checksum")
 	}
 	w.position = cursor{Index: binary.LittleEndian.Uint64(data[4:]), Total: binary.LittleEndian.Uint64(data[12:])}
-	w.snapshotBytes = len(data)
 	return w.deps.Processor.Restore(data[snapshotHeaderBytes:])
 }
 
 func (w *worker) writeSnapshot() error {
-	data := w.deps.Processor.Snapshot(make([]byte, snapshotHeaderBytes, snapshotHeaderBytes+w.snapshotBytes/8*9))
-	w.snapshotBytes = len(data)
-	binary.LittleEndian.PutUint64(data[4:], w.position.Index)
-	binary.LittleEndian.PutUint64(data[12:], w.position.Total)
-	binary.LittleEndian.PutUint32(data, crc32.ChecksumIEEE(data[4:]))
-	return vfs.ReplaceFile(w.snapshotPath(), data, 0o600)
+	return vfs.ReplaceFileWith(w.snapshotPath(), 0o600, func(f *os.File) error {
+		header, sum := make([]byte, snapshotHeaderBytes), crc32.NewIEEE()
+		binary.LittleEndian.PutUint64(header[4:], w.position.Index)
+		binary.LittleEndian.PutUint64(header[12:], w.position.Total)
+		_, _ = sum.Write(header[4:]) // a hash does not fail
+		if err := w.deps.Processor.Snapshot(io.MultiWriter(io.NewOffsetWriter(f, snapshotHeaderBytes), sum)); err != nil {
+			return err
+		}
+		binary.LittleEndian.PutUint32(header, sum.Sum32())
+		_, err := f.WriteAt(header, 0)
+		return err
+	})
 }
 
 // checkpoint seals the output and stores the processor. Forwarding continues even if the disk has no room for the snapshot.

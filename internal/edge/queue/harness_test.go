@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -40,8 +41,11 @@ func (c *counter) Process(_ int64, _ uint32, messages []edgeproto.Message, out e
 	}
 }
 
-func (*counter) Due() int64                   { return 0 }
-func (c *counter) Snapshot(dst []byte) []byte { return strconv.AppendInt(dst, int64(c.n), 10) }
+func (*counter) Due() int64 { return 0 }
+func (c *counter) Snapshot(w io.Writer) error {
+	_, err := io.WriteString(w, strconv.Itoa(c.n))
+	return err
+}
 func (c *counter) Restore(snapshot []byte) (err error) {
 	c.n, err = strconv.Atoi(string(snapshot))
 	return err

@@ -39,7 +39,6 @@ type worker struct {
 	sealed, alerted uint64 // the output up to these indexes was stored by an earlier process
 	processed       uint64 // the processor has seen the records up to this index, but their output is lost
 	journalBytes    int64  // processed since the journal was trimmed
-	snapshotBytes   int
 	decoder         edgeproto.Decoder
 	messages        []edgeproto.Message
 	current         *record

@@ -26,8 +26,8 @@ import (
 // idle is the processor of a queue that has only events.
 type idle struct{ edge.Processor }
 
-func (idle) Due() int64                 { return 0 }
-func (idle) Snapshot(dst []byte) []byte { return dst }
+func (idle) Due() int64               { return 0 }
+func (idle) Snapshot(io.Writer) error { return nil }
 
 // withEvents runs a test in simulated time, with an Uplink whose queue has the events.
 func withEvents(t *testing.T, events []edge.Packet, test func(*testing.T, *Uplink)) {
