@@ -175,12 +175,14 @@ func startReplica(t testing.TB, m *Mux, group uint32, old *replica, change ...fu
 	for _, f := range change {
 		f(conf)
 	}
+	// Looking the group up in the cleanup would open it again for a stopped replica, and a leader's snapshot would wait there.
+	transport := m.Group(group)
 	var err error
-	if r.Raft, err = raft.NewRaft(conf, r.fsm, r.store, r.store, r.snaps, m.Group(group)); err != nil {
+	if r.Raft, err = raft.NewRaft(conf, r.fsm, r.store, r.store, r.snaps, transport); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		m.Group(group).Interrupt()
+		transport.Interrupt()
 		_ = r.Shutdown().Error()
 	})
 	return r
