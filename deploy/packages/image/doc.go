@@ -1,4 +1,4 @@
-// Image makes the container image of a sluice binary, without a container engine or a registry.
+// Command image makes the container image of a sluice binary, without a container engine or a registry.
 //
 // The archive is an OCI image layout with Docker's manifest.json beside it, so that docker load,
 // podman load, ctr images import and skopeo all read it. Its bytes depend on the binary, the flags
