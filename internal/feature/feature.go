@@ -46,8 +46,10 @@ const (
 	Edge    = 14   // edge agents
 	Derived = Edge // blocks flag the outputs of models, rows flag imported history, and findings can be quiet
 
+	Safeguards = 15 // store migration, review of restores, and bounds on the state that clients can grow
+
 	// Latest is the highest that this program knows.
-	Latest = Edge
+	Latest = Safeguards
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -69,6 +71,7 @@ var brings = map[uint32]string{
 	Analytics:  "alert rules, notifications, retention rules, hourly rollups, the feed and its connectors",
 	Prediction: "alerts for lasting and slow faults, forecast rules, trained models",
 	Edge:       "edge agents",
+	Safeguards: "online migration to a database, safer restores, memory bounds",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
