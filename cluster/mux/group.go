@@ -179,7 +179,7 @@ func (t *Transport) abstains() error {
 }
 
 // Interrupt ends the waiting of requests that are parked, or whose peers have no connection, now and
-// later. Call it before raft's Shutdown, which waits for them.
+// later. It also ends snapshots in both directions. Call it before raft's Shutdown, which waits for them.
 func (t *Transport) Interrupt() { t.hurried.Do(func() { close(t.hurry) }) }
 
 func (t *Transport) interrupted() bool {

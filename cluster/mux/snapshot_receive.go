@@ -150,7 +150,7 @@ func (in *incoming) cancel(err error) {
 	}
 	in.err = err
 	if in.stream != nil {
-		_ = in.stream.nc.Close()
+		in.stream.abort()
 	}
 	in.signal()
 }
@@ -363,6 +363,7 @@ func (in *incoming) report(t *Transport, s *Stream, h header, answers <-chan raf
 	ticker := time.NewTicker(in.m.cfg.StreamStall/4 + 1)
 	defer ticker.Stop()
 	acks, ticks := in.acks, ticker.C
+	hurry := t.hurry
 	working := h
 	working.status = statusWorking
 	for acks != nil || answers != nil {
@@ -376,6 +377,9 @@ func (in *incoming) report(t *Transport, s *Stream, h header, answers <-chan raf
 			return
 		case <-acks:
 		case <-ticks:
+		case <-hurry: // raft cannot shut down while it waits for a stuck sender
+			in.cancel(ErrClosed)
+			hurry = nil
 		case <-t.done:
 			in.cancel(ErrNoGroup)
 			return

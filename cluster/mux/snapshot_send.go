@@ -37,6 +37,7 @@ func newSession() uint64 {
 // InstallSnapshot implements raft.Transport: the snapshot goes over a connection
 // of its own, at SnapshotBytesPerSecond, and goes on over a new one when it
 // breaks. A newer one for the same peer ends an older one, here and there.
+// Interrupt ends it at once, whatever the receiver does.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	to, err := incarnationOf(id, target)
 	if err != nil {
@@ -50,10 +51,12 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	o.first = encodeRequest(o.first, args, t.m.self)
 	t.installs.send(id, o)
 	defer t.installs.sent(id, o)
-	body, err := o.run()
+	ctx, cancel := t.untilInterrupt()
+	defer cancel()
+	body, err := o.run(ctx)
 	if passing(err) && o.read == 0 {
 		err = t.persist(o.target, func() (err error) {
-			if body, err = o.run(); o.read > 0 && err != nil { // data cannot be read twice: no reason to try again
+			if body, err = o.run(ctx); o.read > 0 && err != nil { // data cannot be read twice: no reason to try again
 				err = fmt.Errorf("after %d bytes: %s", o.read, err.Error())
 			}
 			return err
@@ -67,6 +70,24 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 		return fmt.Errorf("send snapshot %d of group %d: %w", args.LastLogIndex, t.group, err)
 	}
 	return nil
+}
+
+// untilInterrupt returns a context that ends with Interrupt or with the Mux.
+func (t *Transport) untilInterrupt() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		defer cancel()
+		select {
+		case <-t.hurry:
+		case <-t.m.done:
+		case <-ctx.Done():
+		}
+	})
+	return ctx, func() {
+		cancel()
+		wg.Wait()
+	}
 }
 
 func result(err error) string {
@@ -109,11 +130,11 @@ var errBroken = errors.New("stream interrupted")
 
 // run sends, again where the follower is after a broken connection, until there
 // is an answer.
-func (o *outgoing) run() ([]byte, error) {
+func (o *outgoing) run(ctx context.Context) ([]byte, error) {
 	var err error
 	for tries, progress := 0, int64(-1); tries < snapshotAttempts; tries++ {
 		var body []byte
-		if body, err = o.attempt(); err == nil || !errors.Is(err, errBroken) {
+		if body, err = o.attempt(ctx); err == nil || !errors.Is(err, errBroken) {
 			return body, err
 		}
 		o.mu.Lock()
@@ -128,7 +149,7 @@ func (o *outgoing) run() ([]byte, error) {
 		o.first[snapshotHeaderBytes-1] = 1
 		select {
 		case <-time.After(o.t.m.cfg.RedialMin << tries):
-		case <-o.t.m.done:
+		case <-ctx.Done():
 			return nil, ErrClosed
 		}
 	}
@@ -136,8 +157,8 @@ func (o *outgoing) run() ([]byte, error) {
 }
 
 // attempt uses one connection.
-func (o *outgoing) attempt() ([]byte, error) {
-	s, have, err := o.open()
+func (o *outgoing) attempt(ctx context.Context) ([]byte, error) {
+	s, have, err := o.open(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -149,9 +170,10 @@ func (o *outgoing) attempt() ([]byte, error) {
 		_ = s.Close()
 		return nil, ErrSuperseded
 	}
+	defer context.AfterFunc(ctx, s.abort)()
 	var wg sync.WaitGroup
 	wg.Go(func() { o.listen(s) })
-	err = o.copy(s, have)
+	err = o.copy(ctx, s, have)
 	if err == nil {
 		err = o.await(func() bool { return o.answer != nil })
 	}
@@ -169,9 +191,9 @@ func (o *outgoing) attempt() ([]byte, error) {
 }
 
 // open connects and learns where the follower is.
-func (o *outgoing) open() (*Stream, int64, error) {
+func (o *outgoing) open(ctx context.Context) (*Stream, int64, error) {
 	resume := o.first[snapshotHeaderBytes-1] != 0
-	s, body, err := o.t.m.openStream(context.Background(), o.target, kindSnapshot, o.t.group, o.first)
+	s, body, err := o.t.m.openStream(ctx, o.target, kindSnapshot, o.t.group, o.first)
 	if err != nil {
 		if resume && errors.Is(err, ErrNotConnected) {
 			err = fmt.Errorf("%w: %w", errBroken, err)
@@ -233,7 +255,7 @@ func (o *outgoing) await(ok func() bool) error {
 }
 
 // copy writes the snapshot from byte have on.
-func (o *outgoing) copy(s *Stream, have int64) error {
+func (o *outgoing) copy(ctx context.Context, s *Stream, have int64) error {
 	sent := o.t.m.metrics.snapshotBytes.WithLabelValues("sent")
 	for have < o.size {
 		if have == o.read {
@@ -243,7 +265,7 @@ func (o *outgoing) copy(s *Stream, have int64) error {
 		}
 		b := o.piece(have)
 		if l := o.t.m.limiter; l != nil {
-			if err := l.WaitN(context.Background(), len(b)); err != nil {
+			if err := l.WaitN(ctx, len(b)); err != nil {
 				return fmt.Errorf("wait for rate limiter: %w", err)
 			}
 		}

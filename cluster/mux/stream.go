@@ -2,6 +2,7 @@ package mux
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -63,9 +64,9 @@ func (m *Mux) openStream(ctx context.Context, peer string, kind Kind, group uint
 	if err != nil {
 		return nil, nil, fmt.Errorf("open stream: %w: %w", ErrNotConnected, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.DialTimeout)
+	dial, cancel := context.WithTimeout(ctx, m.cfg.DialTimeout)
 	defer cancel()
-	nc, _, err := m.connect(ctx, addr, peer, purposeStream)
+	nc, _, err := m.connect(dial, addr, peer, purposeStream)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open stream: %w: %w", ErrNotConnected, err)
 	}
@@ -74,7 +75,11 @@ func (m *Mux) openStream(ctx context.Context, peer string, kind Kind, group uint
 		return nil, nil, fmt.Errorf("open stream to %s: %w", peer, ErrClosed)
 	}
 	h := header{kind: kind, group: group, incarnation: incarnation, request: 1}
+	stop := context.AfterFunc(ctx, s.abort)
 	answer, body, err := s.exchange(h, first)
+	if !stop() {
+		err = ctx.Err()
+	}
 	if err == nil {
 		err = remoteError(peer, answer.status, body)
 	}
@@ -140,6 +145,15 @@ func (s *Stream) Close() error {
 		s.m.metrics.streams.Dec()
 	})
 	return err
+}
+
+// abort fails all reads and writes. Unlike Close, it does not wait for the peer to accept the closing alert of TLS.
+func (s *Stream) abort() {
+	nc := s.nc
+	if secure, ok := nc.(*tls.Conn); ok {
+		nc = secure.NetConn()
+	}
+	_ = nc.Close()
 }
 
 // exchange sends a frame and reads the answer.
