@@ -26,12 +26,12 @@ func (r *receiver) sendWebhook(ctx context.Context, m *message, now time.Time) (
 	var body []byte
 	var err error
 	if r.template != nil {
-		body, err = r.template.render(m)
+		body, err = r.template.render(ctx, m)
 	} else {
 		body, err = json.Marshal(m)
 	}
 	if err != nil {
-		return outcome{rejected: true}, err
+		return outcome{rejected: ctx.Err() == nil}, err
 	}
 	header := http.Header{"Content-Type": {r.ContentType}}
 	if r.Secret != "" {

@@ -126,11 +126,11 @@ func TestTemplatesEscapeEveryAction(t *testing.T) {
 		random.Shuffle(len(letters), func(i, j int) { letters[i], letters[j] = letters[j], letters[i] })
 		text := string(letters[:random.IntN(len(letters))])
 		m := newMessage("ops", itemWith(text))
-		body, err := asJSON.render(m)
+		body, err := asJSON.render(t.Context(), m)
 		if want, _ := json.Marshal([]any{text, text, text, text, text, nil}); err != nil || compact(body) != string(want) {
 			t.Fatalf("%q became %s, %v", text, body, err)
 		}
-		body, _ = asForm.render(m)
+		body, _ = asForm.render(t.Context(), m)
 		if form, err := url.ParseQuery(string(body)); err != nil || len(form) != 1 || form.Get("s") != text {
 			t.Fatalf("%q became %s, %v", text, body, err)
 		}

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"reflect"
 	"strings"
 	"text/template"
-	"text/template/parse"
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -64,43 +64,20 @@ func parseTemplate(text, contentType string, batch int) (*bodyTemplate, error) {
 	if !ok {
 		return nil, fmt.Errorf("invalid content_type %.60q: use %s, %s or %s", contentType, contentJSON, contentForm, contentText)
 	}
-	t, err := template.New("body").Funcs(template.FuncMap{
+	t, err := template.New("body").Funcs(textFuncs).Funcs(template.FuncMap{
 		"escape": escape, "upper": strings.ToUpper, "lower": strings.ToLower,
-		"join": func(sep string, list []string) string { return strings.Join(list, sep) },
 		"json": func(v any) (encoded, error) { b, err := json.Marshal(v); return encoded(b), err },
 	}).Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	for _, each := range t.Templates() {
-		addEscapes(each.Tree, each.Root)
+		if err := instrument(each.Tree); err != nil {
+			return nil, err
+		}
 	}
 	body := &bodyTemplate{t, contentType}
 	return body, body.try(batch)
-}
-
-func addEscapes(tree *parse.Tree, list *parse.ListNode) {
-	if list == nil {
-		return
-	}
-	for _, node := range list.Nodes {
-		var branch parse.BranchNode
-		switch n := node.(type) {
-		case *parse.ActionNode:
-			if len(n.Pipe.Decl) == 0 {
-				call := parse.NewIdentifier("escape").SetTree(tree).SetPos(n.Pos)
-				n.Pipe.Cmds = append(n.Pipe.Cmds, &parse.CommandNode{NodeType: parse.NodeCommand, Pos: n.Pos, Args: []parse.Node{call}})
-			}
-		case *parse.IfNode:
-			branch = n.BranchNode
-		case *parse.RangeNode:
-			branch = n.BranchNode
-		case *parse.WithNode:
-			branch = n.BranchNode
-		}
-		addEscapes(tree, branch.List)
-		addEscapes(tree, branch.ElseList)
-	}
 }
 
 // samples are a bare firing alert and a resolved one with every field.
@@ -114,16 +91,22 @@ func samples() []alertlog.Item {
 func (t *bodyTemplate) try(batch int) error {
 	all := samples()
 	for _, items := range [][]alertlog.Item{all[:1], all[1:], all[:min(batch, len(all))]} {
-		if _, err := t.render(newMessage("sample", items)); err != nil {
+		if _, err := t.render(context.Background(), newMessage("sample", items)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (t *bodyTemplate) render(m *message) ([]byte, error) {
+func (t *bodyTemplate) render(ctx context.Context, m *message) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, templateTimeout)
+	defer cancel()
+	run, err := t.Clone() // each execution has its own budget
+	if err != nil {
+		return nil, err
+	}
 	var body boundedBuffer
-	if err := t.Execute(&body, m); err != nil {
+	if err := run.Funcs(budgetFuncs(ctx)).Execute(&body, m); err != nil {
 		return nil, err
 	}
 	var syntax *json.SyntaxError
