@@ -46,10 +46,10 @@ func (s *Server) prometheusRoutes(mux *http.ServeMux) {
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		a.route(mux, method, "query", "Evaluate PromQL at one time", a.instant, append(slices.Clip(evaluation), text("time", "RFC 3339 or Unix seconds; default: now"))...)
 		a.route(mux, method, "query_range", "Evaluate PromQL over a period", a.ranged, slices.Concat(evaluation, period)...)
-		a.route(mux, method, "series", "List the series that match selectors", a.series, selection...)
-		a.route(mux, method, "labels", "List label names", a.labelNames, selection...)
-		a.route(mux, method, "label/{name}/values", "List the values of a label", a.labelValues, append(slices.Clip(selection), pathParam("name", "label name"))...)
-		a.route(mux, method, "format_query", "Format a PromQL expression", formatQuery, query)
+		a.route(mux, method, "series", "List the series that match selectors", a.admitted(a.series), selection...)
+		a.route(mux, method, "labels", "List label names", a.admitted(a.labelNames), selection...)
+		a.route(mux, method, "label/{name}/values", "List the values of a label", a.admitted(a.labelValues), append(slices.Clip(selection), pathParam("name", "label name"))...)
+		a.route(mux, method, "format_query", "Format a PromQL expression", a.admitted(formatQuery), query)
 		a.route(mux, method, "query_exemplars", "List exemplars; readings have none", constant([]any{}))
 	}
 	a.route(mux, http.MethodGet, "metadata", "List metric types and help texts; sensors have none", constant(struct{}{}))
@@ -88,6 +88,13 @@ func (a *prometheusAPI) serve(ctx context.Context, w http.ResponseWriter, p *pro
 		defer cancel()
 	}
 	return handle(ctx, w, p)
+}
+
+// admitted makes a handler count as a running query, from parsing to the end of its response.
+func (a *prometheusAPI) admitted(handle prometheusHandler) prometheusHandler {
+	return func(ctx context.Context, w http.ResponseWriter, p *prometheusParams) error {
+		return a.engine.Admit(ctx, func(ctx context.Context) error { return handle(ctx, w, p) })
+	}
 }
 
 func (a *prometheusAPI) instant(ctx context.Context, w http.ResponseWriter, p *prometheusParams) error {
@@ -136,12 +143,9 @@ func listPrometheus[T any](w http.ResponseWriter, p *prometheusParams, list func
 		sel.Since = start.UnixMilli()
 	}
 	p.timestamp("end", time.Time{})
-	for _, text := range p.query["match[]"] {
-		matchers, err := engine.Parser.ParseMetricSelector(text)
-		if err != nil {
-			p.problem("invalid match[] %.100q: %v", text, err)
-		}
-		sel.Selectors = append(sel.Selectors, matchers)
+	var err error
+	if sel.Selectors, err = engine.ParseSelectors(p.query["match[]"]); err != nil {
+		p.problem("invalid match[]: %v", err)
 	}
 	if err := p.err(); err != nil {
 		return err
@@ -150,8 +154,15 @@ func listPrometheus[T any](w http.ResponseWriter, p *prometheusParams, list func
 	if err != nil {
 		return err
 	}
-	found = truncate(notNil(found), limit, &notes)
-	writePrometheus(w, "", notes.Merge(p.ignored), func(out *prometheusWriter) { out.json(found) })
+	found = truncate(found, limit, &notes)
+	writePrometheus(w, "", notes.Merge(p.ignored), func(out *prometheusWriter) {
+		out.raw("[")
+		for i, item := range found {
+			out.separate(i)
+			out.json(item)
+		}
+		out.raw("]")
+	})
 	return nil
 }
 
@@ -176,11 +187,11 @@ func (a *prometheusAPI) labelValues(ctx context.Context, w http.ResponseWriter, 
 }
 
 func formatQuery(_ context.Context, w http.ResponseWriter, p *prometheusParams) error {
-	expr, err := engine.Parser.ParseExpr(p.query.Get("query"))
+	text, err := engine.Format(p.query.Get("query"))
 	if err != nil {
-		return &engine.InvalidError{Err: err}
+		return err
 	}
-	writePrometheus(w, "", nil, func(out *prometheusWriter) { out.json(expr.Pretty(0)) })
+	writePrometheus(w, "", nil, func(out *prometheusWriter) { out.json(text) })
 	return nil
 }
 

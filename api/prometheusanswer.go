@@ -5,11 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"maps"
 	"math"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -73,7 +76,8 @@ func setPrometheusHeaders(h http.Header) {
 // writePrometheus writes a successful response. Notes refer to positions in query.
 func writePrometheus(w http.ResponseWriter, query string, notes annotations.Annotations, data func(*prometheusWriter)) {
 	setPrometheusHeaders(w.Header())
-	out := &prometheusWriter{w: bufio.NewWriterSize(background.Query().Writer(w), rowsBufferBytes)}
+	timed := deadlineWriter{w, time.Now().Add(prometheusSendMax)}
+	out := &prometheusWriter{w: bufio.NewWriterSize(background.Query().Writer(timed), rowsBufferBytes)}
 	out.raw(`{"status":"success","data":`)
 	data(out)
 	warnings, infos := notes.AsStrings(query, prometheusNotesMax, prometheusNotesMax)
@@ -87,6 +91,22 @@ func writePrometheus(w http.ResponseWriter, query string, notes annotations.Anno
 	}
 	out.raw("}\n")
 	_ = out.w.Flush() // the client is gone if this fails
+}
+
+// prometheusSendMax bounds the time for which a slow client keeps its result in memory and other queries waiting.
+const prometheusSendMax = 2 * time.Minute
+
+// deadlineWriter fails after a time. The client is left with incomplete JSON, which it cannot mistake for a result.
+type deadlineWriter struct {
+	w        io.Writer
+	deadline time.Time
+}
+
+func (d deadlineWriter) Write(b []byte) (int, error) {
+	if time.Now().After(d.deadline) {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return d.w.Write(b)
 }
 
 // prometheusWriter streams a result, which as one JSON document would take several times its own memory. Write errors latch in w.

@@ -42,7 +42,7 @@ func CheckQuery(p *v1.Panel) error {
 	if len(p.Sensors)+len(p.Devices) > 0 || p.Where != "" || p.Agg != "" || p.Split {
 		return errors.New("promql cannot be combined with sensors, devices, where, agg or split")
 	}
-	expr, err := engine.Parser.ParseExpr(p.PromQL)
+	expr, err := engine.ParseExpr(p.PromQL)
 	if err != nil {
 		return fmt.Errorf("invalid PromQL: %w", err)
 	}

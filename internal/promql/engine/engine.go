@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
+	"github.com/sluice-iot/sluice/internal/querymem"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -30,13 +31,17 @@ type Limits struct {
 	Series        int           // matched by the selectors of a query, or label values in a response
 	Samples       int           // loaded from the shards by a query, at about 11 bytes each
 	EngineSamples int           // held during an evaluation, including the result, at 16 bytes or more each
+	Bytes         int64         // estimated memory of a query; a memory limit of the process can lower it
 	Timeout       time.Duration // of a query, including its time in the queue
 	Running       int           // concurrent queries
 	Queued        int           // queries that wait; further ones are refused
 }
 
-// DefaultLimits allow a query about 400 MB, and a dashboard of many panels to queue.
-var DefaultLimits = Limits{Series: 200_000, Samples: 20_000_000, EngineSamples: 5_000_000, Timeout: 30 * time.Second, Running: 4, Queued: 128}
+// DefaultLimits allow queries of 100,000 devices, and a dashboard of many panels to queue.
+var DefaultLimits = Limits{
+	Series: 200_000, Samples: 20_000_000, EngineSamples: 5_000_000, Bytes: querymem.DefaultBytes,
+	Timeout: 30 * time.Second, Running: 4, Queued: 128,
+}
 
 // Version is the Prometheus release that the engine comes from. Clients derive the supported features from it.
 const Version = "3.16.0"
@@ -59,9 +64,6 @@ func (e *InvalidError) Error() string { return e.Err.Error() }
 // Unwrap returns the error of the parser.
 func (e *InvalidError) Unwrap() error { return e.Err }
 
-// Parser accepts names with dots and Unicode letters without quotes, because many sensors have them.
-var Parser = parser.NewParser(parser.Options{EnableUnquotedUTF8Names: true})
-
 // Engine evaluates queries.
 type Engine struct {
 	limits   Limits
@@ -69,15 +71,16 @@ type Engine struct {
 	promql   *promql.Engine
 	admitted chan struct{} // one token per running or waiting query
 	running  chan struct{}
+	memory   *querymem.Pool
 }
 
 // New returns an engine.
 func New(logger *slog.Logger, limits Limits, cluster Cluster) *Engine {
 	return &Engine{
-		limits: limits, cluster: cluster,
+		limits: limits, cluster: cluster, memory: querymem.NewPool(limits.Bytes, limits.Running),
 		admitted: make(chan struct{}, limits.Running+limits.Queued), running: make(chan struct{}, limits.Running),
 		promql: promql.NewEngine(promql.EngineOpts{
-			Logger: logger, Parser: Parser, MaxSamples: limits.EngineSamples, Timeout: limits.Timeout,
+			Logger: logger, Parser: grammar, MaxSamples: limits.EngineSamples, Timeout: limits.Timeout,
 			LookbackDelta:    time.Duration(pushdown.LookbackMax) * time.Millisecond,
 			EnableAtModifier: true, EnableNegativeOffset: true,
 			NoStepSubqueryIntervalFn: func(int64) int64 { return subqueryStep.Milliseconds() },
@@ -95,19 +98,22 @@ type Query struct {
 
 // Evaluate passes the result of a query to use, which must not retain it. The query counts as running until use returns.
 func (e *Engine) Evaluate(ctx context.Context, q Query, use func(*promql.Result) error) error {
-	return e.admit(ctx, func(ctx context.Context) (err error) {
+	return e.Admit(ctx, func(ctx context.Context) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
 		source := newQuerier(e, q.Lookback)
-		var query promql.Query
-		if opts := promql.NewPrometheusQueryOpts(false, q.Lookback, nil); q.Step == 0 {
-			query, err = e.promql.NewInstantQuery(ctx, source, opts, q.Expr, q.Start)
-		} else {
-			query, err = e.promql.NewRangeQuery(ctx, source, opts, q.Expr, q.Start, q.End, q.Step)
-		}
+		source.plan, source.cancel = &plan{source: source, memory: allowance(ctx)}, cancel
+		defer source.plan.close()
+		query, err := e.parse(ctx, q, source)
 		if err != nil {
 			return &InvalidError{err}
 		}
 		defer query.Close()
-		source.inspect(query.Statement().(*parser.EvalStmt).Expr)
+		statement := query.Statement().(*parser.EvalStmt)
+		source.inspect(statement.Expr)
+		if err := source.plan.prepare(ctx, statement); err != nil {
+			return err
+		}
 		result := query.Exec(ctx)
 		switch {
 		case source.err != nil:
@@ -122,8 +128,30 @@ func (e *Engine) Evaluate(ctx context.Context, q Query, use func(*promql.Result)
 	})
 }
 
-// admit runs a query in its turn and within the timeout.
-func (e *Engine) admit(ctx context.Context, query func(context.Context) error) (err error) {
+func (e *Engine) parse(ctx context.Context, q Query, source *querier) (promql.Query, error) {
+	if err := source.plan.size.add(q.Expr); err != nil {
+		return nil, err
+	}
+	opts := promql.NewPrometheusQueryOpts(false, q.Lookback, nil)
+	if q.Step == 0 {
+		return e.promql.NewInstantQuery(ctx, source, opts, q.Expr, q.Start)
+	}
+	return e.promql.NewRangeQuery(ctx, source, opts, q.Expr, q.Start, q.End, q.Step)
+}
+
+type allowanceKey struct{}
+
+// allowance returns the memory of the admitted query that a context belongs to.
+func allowance(ctx context.Context) *querymem.Allowance {
+	return ctx.Value(allowanceKey{}).(*querymem.Allowance)
+}
+
+// Admit runs a query in its turn and within the timeout. The other methods admit themselves, unless they get the context
+// that Admit passes to query. A caller can thus include parsing and the response in the turn.
+func (e *Engine) Admit(ctx context.Context, query func(context.Context) error) (err error) {
+	if ctx.Value(allowanceKey{}) != nil {
+		return query(ctx)
+	}
 	select {
 	case e.admitted <- struct{}{}:
 		defer func() { <-e.admitted }()
@@ -136,7 +164,9 @@ func (e *Engine) admit(ctx context.Context, query func(context.Context) error) (
 	select {
 	case e.running <- struct{}{}:
 		defer func() { <-e.running }()
-		err = query(ctx)
+		memory := e.memory.Open()
+		defer memory.Close()
+		err = query(context.WithValue(ctx, allowanceKey{}, memory))
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

@@ -122,6 +122,7 @@ func TestPushdownDoesNotChangeResults(t *testing.T) {
 		"x", "timestamp(x)", "x offset 7m", "x offset -90s", "x @ end()", "timestamp(x @ start())", "sum(x) - min(x offset 1m)",
 		"rate(x[10m])", "count_over_time(x[5m] offset 1m)", "sum_over_time(x[20m:1m])", "max_over_time((x offset 30s)[9m:45s] offset 2m)",
 		"increase(x[10m] anchored)", "increase(x[10m] smoothed)", "x smoothed", "absent(x)",
+		`count_values("v", x)`, "x / on () group_left max(x)", "min(x) - on () group_right x",
 	}
 	nonEmpty := 0
 	for seed := range uint64(60) {

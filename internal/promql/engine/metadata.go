@@ -13,6 +13,9 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+// entryBytes is the memory of a label name or value in a result, without its text.
+const entryBytes = 64
+
 // Selection selects series without reading the store.
 type Selection struct {
 	Selectors [][]*labels.Matcher // a series must match one of them; none selects all
@@ -57,7 +60,10 @@ func (e *Engine) distinct(ctx context.Context, sel Selection, request pushdown.L
 		request.Matchers, request.Since = matchers, sel.Since
 		return q.pages(ctx, shards, request, func(_ telemetry.ShardID, page *pushdown.ListResponse) error {
 			for _, s := range page.Strings {
-				set[s] = struct{}{}
+				if _, ok := set[s]; !ok {
+					set[s] = struct{}{}
+					q.bytes += entryBytes + len(s)
+				}
 			}
 			if len(set) > e.limits.Series {
 				return fmt.Errorf("the result has more than %d entries: narrow it with match[]", e.limits.Series)
@@ -75,7 +81,7 @@ func (e *Engine) eachSelector(ctx context.Context, sel Selection, list func(cont
 	if len(sel.Selectors) == 0 {
 		sel.Selectors = [][]*labels.Matcher{nil}
 	}
-	return e.admit(ctx, func(ctx context.Context) error {
+	return e.Admit(ctx, func(ctx context.Context) error {
 		return e.cluster.WithShards(ctx, func(shards uint32) error {
 			for _, matchers := range sel.Selectors {
 				if err := list(ctx, shards, matchers); err != nil {

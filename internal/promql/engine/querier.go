@@ -38,10 +38,15 @@ type querier struct {
 	work      *background.Work
 	err       error // of the first selector that failed
 
+	extents map[*labels.Matcher]extent // of the selectors that are loaded
+	plan    *plan                      // nil unless an expression is evaluated
+	cancel  context.CancelFunc         // ends the evaluation
+
 	mu       sync.Mutex // guards the rest while shards answer
 	devices  map[string][]labels.Label
 	series   int
 	samples  int
+	bytes    int // of the loaded labels and samples
 	warnings annotations.Annotations
 }
 
@@ -54,7 +59,7 @@ type selector struct {
 func newQuerier(e *Engine, lookback time.Duration) *querier {
 	return &querier{
 		LabelQuerier: storage.NoopQuerier(), engine: e, lookback: lookback.Milliseconds(), work: background.Query(),
-		selectors: map[*labels.Matcher]selector{}, devices: map[string][]labels.Label{},
+		selectors: map[*labels.Matcher]selector{}, extents: map[*labels.Matcher]extent{}, devices: map[string][]labels.Label{},
 	}
 }
 
@@ -121,10 +126,15 @@ func (q *querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints
 		all = slices.Concat(found...)
 		return eachShard(ctx, shards, matchers, func(ctx context.Context, id telemetry.ShardID) error { return q.load(ctx, id, w, found[id]) })
 	})
+	all = slices.DeleteFunc(all, func(s *series) bool { return s.samples.Count == 0 })
+	q.extents[matchers[0]] = measure(all, q.named)
+	if q.err == nil && len(q.extents) == len(q.selectors) { // the evaluation begins after the last selector
+		q.err = q.plan.check(ctx)
+	}
 	if q.err != nil {
+		q.cancel() // Prometheus would first evaluate the operations before this selector
 		return storage.ErrSeriesSet(q.err)
 	}
-	all = slices.DeleteFunc(all, func(s *series) bool { return s.samples.Count == 0 })
 	slices.SortFunc(all, func(a, b *series) int { return labels.Compare(a.labels, b.labels) })
 	return &seriesSet{rest: all}
 }
@@ -157,7 +167,9 @@ func (q *querier) pages(ctx context.Context, shards uint32, request pushdown.Lis
 			if page.Unlisted != "" {
 				q.warnings.Add(fmt.Errorf("device %s has reached the limit of %d sensors: further ones are found only by their exact names", page.Unlisted, device.SeriesMax))
 			}
-			err = add(id, page)
+			if err = add(id, page); err == nil {
+				err = allowance(ctx).Reserve(ctx, int64(q.bytes))
+			}
 			q.mu.Unlock()
 			if request.Cursor = page.Next; err != nil || page.Next == 0 {
 				return err
@@ -174,10 +186,19 @@ func (q *querier) list(ctx context.Context, shards uint32, request pushdown.List
 		for _, d := range page.Devices {
 			if q.devices[d.ID] == nil {
 				q.devices[d.ID] = d.Labels
+				for _, l := range d.Labels {
+					q.bytes += entryBytes + len(l.Name) + len(l.Value)
+				}
 			}
 			for _, s := range d.Sensors {
 				scratch = pushdown.ParseMetric(s.Name).AppendLabels(scratch[:0], q.devices[d.ID])
-				found[id] = append(found[id], &series{device: d.ID, sensor: s, labels: labels.New(scratch...), work: q.work})
+				set := labels.New(scratch...)
+				found[id] = append(found[id], &series{device: d.ID, sensor: s, labels: set, work: q.work})
+				q.bytes += seriesBytes + int(set.ByteSize())
+			}
+			q.separate(found[id][len(found[id])-len(d.Sensors):])
+			if err := allowance(ctx).Reserve(ctx, int64(q.bytes)); err != nil { // each series repeats the labels, so a page can grow greatly
+				return err
 			}
 			q.series += len(d.Sensors)
 			q.work.Yield()
@@ -208,12 +229,10 @@ func (q *querier) load(ctx context.Context, id telemetry.ShardID, w pushdown.Win
 		if len(page) == 0 || len(page) > len(missing) {
 			return errors.New("a shard returned the wrong number of series")
 		}
-		count := 0
 		for i, samples := range page {
 			missing[i].samples = samples
-			count += samples.Count
 		}
-		if err := q.countSamples(count); err != nil {
+		if err := q.countSamples(ctx, page); err != nil {
 			return err
 		}
 		missing, refs = missing[len(page):], refs[len(page):]
@@ -222,11 +241,15 @@ func (q *querier) load(ctx context.Context, id telemetry.ShardID, w pushdown.Win
 	return nil
 }
 
-func (q *querier) countSamples(n int) error {
+func (q *querier) countSamples(ctx context.Context, page []pushdown.Samples) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.samples += n; q.samples > q.engine.limits.Samples {
+	for _, samples := range page {
+		q.samples += samples.Count
+		q.bytes += len(samples.Data)
+	}
+	if q.samples > q.engine.limits.Samples {
 		return fmt.Errorf("the query loads more than %d samples: select fewer series or a shorter period, or use sluice query --step", q.engine.limits.Samples)
 	}
-	return nil
+	return allowance(ctx).Reserve(ctx, int64(q.bytes))
 }

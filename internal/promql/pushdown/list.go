@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -24,6 +25,12 @@ const (
 
 // pageBytes is the size at which a response ends and the rest is left to the next request.
 const pageBytes = 1 << 20
+
+// pageTime also ends a response. A remote shard learns that a client has left only because no further request follows.
+const pageTime = 2 * time.Second
+
+// metricsCached bounds the parsed sensor names of a request, because each device can have different ones.
+const metricsCached = 1 << 14
 
 // ListRequest asks for the series that match, or for their distinct label names or values.
 type ListRequest struct {
@@ -78,6 +85,7 @@ type Inventory interface {
 func List(ctx context.Context, inventory Inventory, r *ListRequest) (*ListResponse, error) {
 	l := lister{request: r, metrics: map[string]*Metric{}, strings: map[string]struct{}{}}
 	ids, work := DeviceIDs(r.Matchers), background.Query()
+	began := time.Now()
 	var devices []Device
 	for next := r.Cursor; ; {
 		if err := ctx.Err(); err != nil {
@@ -90,9 +98,11 @@ func List(ctx context.Context, inventory Inventory, r *ListRequest) (*ListRespon
 			next = (next + 1) % uint32(len(ids))
 		}
 		for i := range devices {
-			l.add(&devices[i])
+			if err := l.add(ctx, &devices[i]); err != nil {
+				return nil, err
+			}
 		}
-		if next == 0 || l.bytes >= pageBytes {
+		if next == 0 || l.bytes >= pageBytes || time.Since(began) >= pageTime {
 			l.out.Next, l.out.Strings = next, slices.Collect(maps.Keys(l.strings))
 			return &l.out, nil
 		}
@@ -122,18 +132,24 @@ func (l *lister) metric(sensor string) *Metric {
 		if slices.ContainsFunc(l.request.Matchers, func(m *labels.Matcher) bool { return m.Name == model.MetricNameLabel && !m.Matches(metric.name) }) {
 			metric = nil
 		}
+		if len(l.metrics) == metricsCached {
+			clear(l.metrics)
+		}
 		l.metrics[sensor] = metric
 	}
 	return metric
 }
 
-func (l *lister) add(d *Device) {
+func (l *lister) add(ctx context.Context, d *Device) error {
 	if d.Full {
 		l.addUntracked(d)
 	}
 	l.device = l.device[:0]
 	var sensors []Sensor
 	for _, s := range d.Sensors {
+		if err := ctx.Err(); err != nil { // a regular expression can take milliseconds per series
+			return err
+		}
 		metric := l.metric(s.Name)
 		if metric == nil || s.Known && s.Time < l.request.Since {
 			continue
@@ -158,6 +174,7 @@ func (l *lister) add(d *Device) {
 			l.bytes += len(label.Name) + len(label.Value)
 		}
 	}
+	return nil
 }
 
 // addUntracked handles a device with more sensors than the shard tracks. The store has their readings, but only a selector with

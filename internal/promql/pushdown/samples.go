@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/background"
@@ -46,11 +47,12 @@ func Read(ctx context.Context, r *SampleRequest, read ReadFunc) ([]Samples, erro
 		p.work.Yield()
 		return read(queries)
 	}
+	began := time.Now()
 	for series := range slices.Chunk(r.Series, seriesAtOnce) {
 		if err := p.add(series); err != nil {
 			return nil, err
 		}
-		if p.bytes >= pageBytes {
+		if p.bytes >= pageBytes || time.Since(began) >= pageTime {
 			break
 		}
 	}
