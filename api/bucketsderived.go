@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/internal/aggregate"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/querymem"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/store"
 )
@@ -45,7 +47,7 @@ type derivedCursor struct {
 // getDerivedBuckets answers for one device, or for a selection if device is empty.
 func (s *Server) getDerivedBuckets(w http.ResponseWriter, r *http.Request, p *params, q *bucketsQuestion, device string, sel selection) error {
 	ctx := r.Context()
-	page := &derivedPage{server: s, question: q, selection: sel, evaluator: s.evaluator(q), limit: p.limit(ReadingsLimitMax)}
+	page := &derivedPage{server: s, question: q, selection: sel, limit: p.limit(ReadingsLimitMax)}
 	scope := sel.scope()
 	for _, name := range []string{"step", "tz", "by", "top", "bottom"} {
 		scope += " " + p.query.Get(name)
@@ -67,10 +69,7 @@ func (s *Server) getDerivedBuckets(w http.ResponseWriter, r *http.Request, p *pa
 			return err
 		}
 	}
-	if err := page.read(ctx); err != nil {
-		if refused, ok := errors.AsType[*aggregate.RefusedError](err); ok {
-			return invalid("%s", refused.Reason)
-		}
+	if err := page.compute(ctx); err != nil {
 		return err
 	}
 	sayUnknown(w, missing)
@@ -130,6 +129,30 @@ func (c *derivedCursor) compare(row *aggregate.Row) int {
 
 var errPageFull = errors.New("page is full")
 
+// derivedTimeout bounds the computation of a page, whose other limits apply to each device.
+const derivedTimeout = 5 * time.Minute
+
+// compute fills the page within the limits of memory and time.
+func (p *derivedPage) compute(ctx context.Context) error {
+	memory := p.server.bucketMemory.Open()
+	defer memory.Close()
+	p.evaluator = p.server.evaluator(p.question, memory)
+	bounded, cancel := context.WithTimeout(ctx, derivedTimeout)
+	defer cancel()
+	err := p.read(bounded)
+	switch {
+	case exceedsLimit(err):
+		return invalid("%v", err)
+	case err != nil && bounded.Err() != nil && ctx.Err() == nil:
+		return invalid("the query timed out after %v: use a longer step, a shorter time range or fewer devices", derivedTimeout)
+	}
+	return err
+}
+
+func exceedsLimit(err error) bool {
+	return errors.As(err, new(*aggregate.RefusedError)) || errors.As(err, new(*querymem.LimitError))
+}
+
 // read fills the page.
 func (p *derivedPage) read(ctx context.Context) (err error) {
 	q, first := p.question, ""
@@ -174,7 +197,11 @@ func (p *derivedPage) readDevices(ctx context.Context, first string) error {
 // evaluate passes on the rows of each group, in order.
 func (p *derivedPage) evaluate(ctx context.Context, groups []*deviceGroup, use func(*deviceGroup, []aggregate.Row) error) error {
 	return aggregate.Each(ctx, groups, func(ctx context.Context, g *deviceGroup) ([]aggregate.Row, error) {
-		return p.evaluator.Rows(ctx, g.devices)
+		rows, err := p.evaluator.Rows(ctx, g.devices)
+		if len(g.devices) == 1 && exceedsLimit(err) {
+			err = fmt.Errorf("device %s: %w", g.devices[0], err)
+		}
+		return rows, err
 	}, func(g *deviceGroup, rows []aggregate.Row) (int, error) {
 		if len(g.devices) > 1 { // its devices are already queried concurrently
 			return aggregate.BucketsMax, use(g, rows)
@@ -185,6 +212,7 @@ func (p *derivedPage) evaluate(ctx context.Context, groups []*deviceGroup, use f
 
 // add appends the rows of a group that follow the cursor.
 func (p *derivedPage) add(g *deviceGroup, rows []aggregate.Row) error {
+	defer p.evaluator.Release(len(rows)) // the page has its own limit
 	if p.after != nil && g.key == p.after.key {
 		rows = slices.DeleteFunc(rows, func(row aggregate.Row) bool { return p.after.compare(&row) <= 0 })
 	}
@@ -203,7 +231,13 @@ func (p *derivedPage) add(g *deviceGroup, rows []aggregate.Row) error {
 // readRanking ranks all groups. If the cursor's row has left the ranking, the page starts with that row's bucket.
 func (p *derivedPage) readRanking(ctx context.Context, groups []*deviceGroup) error {
 	ranking := aggregate.Ranking[*deviceGroup]{N: p.question.rank, Lowest: p.question.lowest}
-	if err := p.evaluate(ctx, groups, ranking.Add); err != nil {
+	err := p.evaluate(ctx, groups, func(g *deviceGroup, rows []aggregate.Row) error {
+		offered := ranking.Len() + len(rows)
+		err := ranking.Add(g, rows)
+		p.evaluator.Release(offered - ranking.Len())
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	p.rows = ranking.Rows()
@@ -215,12 +249,12 @@ func (p *derivedPage) readRanking(ctx context.Context, groups []*deviceGroup) er
 	return nil
 }
 
-func (s *Server) evaluator(q *bucketsQuestion) *aggregate.Evaluator {
+func (s *Server) evaluator(q *bucketsQuestion, memory *querymem.Allowance) *aggregate.Evaluator {
 	query := aggregate.Query{Funcs: q.funcs, Sensors: q.sensors, From: q.From, To: q.To, Now: clock.Micros(time.Now()), Step: q.StepMicros, Fill: q.fill}
 	if q.calendar != nil {
 		query.Calendar = q.calendar
 	}
-	return aggregate.New(query, aggregateReader{s.backend.Reader})
+	return aggregate.New(query, aggregateReader{s.backend.Reader}, memory)
 }
 
 // aggregateReader implements aggregate.Reader.

@@ -1,11 +1,8 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -22,8 +19,6 @@ const (
 	exportPath = "/api/v1/export"
 	// exportsMax bounds the exports that a node runs at a time. Each holds a page of readings and a Parquet row group.
 	exportsMax = 4
-	// exportAttributesMax bounds the attribute columns, which are repeated in every row.
-	exportAttributesMax = 256
 	// exportRetryFor is how long an export that has begun waits for a shard, which covers a failover or a resize.
 	exportRetryFor = time.Minute
 
@@ -95,7 +90,7 @@ func (s *Server) getExport(w http.ResponseWriter, r *http.Request, p *params) er
 	if err := scan.read(ctx, func() error { return s.await(ctx, "", writes) }); err != nil {
 		return err
 	}
-	attributes, err := scan.attributes(ctx, p)
+	attributes, overflow, err := scan.attributes(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -106,6 +101,9 @@ func (s *Server) getExport(w http.ResponseWriter, r *http.Request, p *params) er
 		body.media, body.file, out = mediaParquet, "readings.parquet", newParquetExport(body, columns)
 	} else {
 		out = newCSVExport(body, columns)
+	}
+	if overflow {
+		out = overflowExport{out, attributes[:len(attributes)-1]}
 	}
 	if err = scan.run(ctx, out.Write); err == nil {
 		err = out.Close()
@@ -132,42 +130,6 @@ func (b *exportBody) Write(p []byte) (int, error) {
 		b.w.Header().Set("Content-Disposition", `attachment; filename="`+b.file+`"`)
 	}
 	return b.w.Write(p)
-}
-
-// attributes returns the attribute columns. It refuses named devices and attributes that do not exist.
-func (e *exportScan) attributes(ctx context.Context, p *params) ([]string, error) {
-	all, names := !p.query.Has("attributes"), strings.FieldsFunc(p.query.Get("attributes"), func(r rune) bool { return r == ',' })
-	for i := range names {
-		names[i] = strings.TrimSpace(names[i])
-	}
-	found, devices := map[string]bool{}, 0
-	err := e.devices(ctx, func(page []Device) error {
-		devices += len(page)
-		for i := range page {
-			for name := range page[i].Attributes {
-				if all || slices.Contains(names, name) {
-					found[name] = true
-				}
-			}
-		}
-		if len(found) > exportAttributesMax {
-			return invalid("the devices have more than %d different attributes: name those to export in attributes", exportAttributesMax)
-		}
-		if !all && len(found) >= len(names) {
-			return io.EOF
-		}
-		return nil
-	})
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	if all {
-		return slices.Sorted(maps.Keys(found)), nil
-	}
-	if i := slices.IndexFunc(names, func(name string) bool { return !found[name] }); i >= 0 && devices > 0 {
-		return nil, invalid("no selected device has the attribute %q", names[i])
-	}
-	return names, nil
 }
 
 // csvExport writes the columns of a readings query, followed by the attributes.

@@ -14,18 +14,21 @@ import (
 const (
 	// exportGroupCells bounds a row group, which is encoded in memory: 250,000 rows without attributes.
 	exportGroupCells = 1_500_000
+	// exportGroupTextBytes bounds the attribute values in the dictionaries of a row group.
+	exportGroupTextBytes = 16 << 20
 	// exportChunk is how many values are handed to a column at a time.
 	exportChunk = 1024
 )
 
 // parquetExport writes the columns of exportColumns.names. Missing attributes, and the value of a text, are null.
 type parquetExport struct {
-	w        *parquet.GenericWriter[any]
-	columns  exportColumns
-	groupMax int // rows
-	grouped  int
-	keys     []telemetry.Key
-	values   []parquet.Value
+	w         *parquet.GenericWriter[any]
+	columns   exportColumns
+	groupMax  int // rows
+	grouped   int
+	textBytes int
+	keys      []telemetry.Key
+	values    []parquet.Value
 }
 
 // orderedGroup keeps the order of its fields, which a parquet.Group sorts by name.
@@ -38,8 +41,9 @@ func (g orderedGroup) Fields() []parquet.Field { return g.fields }
 
 func newParquetExport(w io.Writer, columns exportColumns) *parquetExport {
 	text := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
+	// Times are PLAIN because fastparquet misreads DELTA_BINARY_PACKED, and older versions of Spark and Polars refuse it.
 	nodes := []parquet.Node{
-		text, parquet.Encoded(parquet.Timestamp(parquet.Microsecond), &parquet.DeltaBinaryPacked), text,
+		text, parquet.Encoded(parquet.Timestamp(parquet.Microsecond), &parquet.Plain), text,
 		parquet.Optional(parquet.Leaf(parquet.DoubleType)), parquet.Leaf(parquet.FloatType), parquet.Encoded(parquet.Int(32), &parquet.RLEDictionary),
 	}
 	names, root := columns.names(), orderedGroup{Group: parquet.Group{}}
@@ -54,6 +58,9 @@ func newParquetExport(w io.Writer, columns exportColumns) *parquetExport {
 }
 
 func (e *parquetExport) Write(d *Device, points []store.Point) error {
+	for _, name := range e.columns.attributes {
+		e.textBytes += len(d.Attributes[name])
+	}
 	for chunk := range slices.Chunk(points, exportChunk) {
 		e.keys = e.keys[:0]
 		for i := range chunk {
@@ -74,8 +81,8 @@ func (e *parquetExport) Write(d *Device, points []store.Point) error {
 				return err
 			}
 		}
-		if e.grouped += len(chunk); e.grouped >= e.groupMax {
-			e.grouped = 0
+		if e.grouped += len(chunk); e.grouped >= e.groupMax || e.textBytes >= exportGroupTextBytes {
+			e.grouped, e.textBytes = 0, 0
 			if err := e.w.Flush(); err != nil {
 				return err
 			}

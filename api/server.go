@@ -16,6 +16,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/httpingest"
+	"github.com/sluice-iot/sluice/internal/querymem"
 )
 
 const (
@@ -43,6 +44,8 @@ type Server struct {
 	exports *semaphore.Weighted
 	streams *semaphore.Weighted // event streams
 
+	bucketMemory *querymem.Pool // of the queries that package aggregate computes
+
 	closing   chan struct{} // closed when Serve begins to stop: streams end, /readyz fails
 	closeOnce sync.Once
 	requests  sync.WaitGroup // handlers that run
@@ -59,6 +62,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Bac
 	s := &Server{logger: logger, cfg: cfg.withDefaults(), backend: backend, metrics: newMetrics(reg), closing: make(chan struct{}),
 		roles: map[string]auth.Role{}, acts: map[string]*huma.Operation{}, forms: map[string]httpingest.ErrorForm{}}
 	s.reads = semaphore.NewWeighted(int64(s.cfg.ReadsMax))
+	s.bucketMemory = querymem.NewPool(querymem.DefaultBytes, s.cfg.ReadsMax)
 	s.exports = semaphore.NewWeighted(exportsMax)
 	s.streams = semaphore.NewWeighted(int64(s.cfg.StreamsMax))
 	s.ingest = s.newIngest()

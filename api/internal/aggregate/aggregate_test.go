@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/sluice-iot/sluice/internal/querymem"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -44,7 +45,7 @@ func TestExpiredAndExcessiveReadingsAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rows, err := New(Query{Funcs: funcs, From: math.MinInt64, To: math.MaxInt64}, c.readings).Rows(t.Context(), []string{"d"})
+		rows, err := New(Query{Funcs: funcs, From: math.MinInt64, To: math.MaxInt64}, c.readings, querymem.NewPool(querymem.DefaultBytes, 1).Open()).Rows(t.Context(), []string{"d"})
 		if c.want == "" && (err != nil || len(rows) != 1) || c.want != "" && (!errors.As(err, new(*RefusedError)) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s of %d readings: %v, %v; want %q", c.agg, c.readings, rows, err, c.want)
 		}
@@ -62,7 +63,7 @@ func TestParsedFuncsCanBeEvaluated(t *testing.T) {
 			}
 			return
 		}
-		rows, err := New(Query{Funcs: funcs, From: math.MinInt64, To: day, Now: day}, rolledUp(1)).Rows(t.Context(), []string{"d"})
+		rows, err := New(Query{Funcs: funcs, From: math.MinInt64, To: day, Now: day}, rolledUp(1), querymem.NewPool(querymem.DefaultBytes, 1).Open()).Rows(t.Context(), []string{"d"})
 		if err != nil || len(rows[0].Values) != strings.Count(list, ",")+1 || math.IsNaN(rows[0].Values[0]) {
 			rt.Fatalf("%q: %v, %v", list, rows, err)
 		}

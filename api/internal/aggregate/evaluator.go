@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sluice-iot/sluice/internal/querymem"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -51,13 +52,15 @@ type Row struct {
 type Evaluator struct {
 	Query
 	reader   Reader
+	memory   account
 	readings *atomic.Int64 // charged against ReadingsMax
 	largest  *atomic.Int64 // most readings that one call of Rows has counted
 }
 
 // New returns the Evaluator of a request.
-func New(q Query, reader Reader) *Evaluator {
-	return &Evaluator{Query: q, reader: reader, readings: new(atomic.Int64), largest: new(atomic.Int64)}
+func New(q Query, reader Reader, allowance *querymem.Allowance) *Evaluator {
+	memory := account{allowance: allowance, request: new(atomic.Int64), call: new(atomic.Int64)}
+	return &Evaluator{Query: q, reader: reader, memory: memory, readings: new(atomic.Int64), largest: new(atomic.Int64)}
 }
 
 const (
@@ -68,13 +71,25 @@ const (
 	readingsPerBucket = 4
 )
 
-// Rows returns the buckets of a group of devices in ascending order of start and sensor.
+// Rows returns the buckets of a group of devices in ascending order of start and sensor. They count as memory of the
+// request until Release.
 func (e *Evaluator) Rows(ctx context.Context, devices []string) ([]Row, error) {
+	call := *e
+	call.memory.call = new(atomic.Int64)
+	rows, err := call.rows(ctx, devices)
+	call.memory.free(call.memory.call.Load() - e.rowsBytes(len(rows)))
+	return rows, err
+}
+
+func (e *Evaluator) rows(ctx context.Context, devices []string) ([]Row, error) {
 	if e.From >= e.To {
 		return nil, nil
 	}
 	t, err := e.table(ctx, devices)
 	if err != nil {
+		return nil, err
+	}
+	if err := e.memory.add(ctx, e.rowsBytes(len(t.cells))); err != nil {
 		return nil, err
 	}
 	rows := make([]Row, 0, len(t.cells))
@@ -173,7 +188,7 @@ func (e *Evaluator) summarize(ctx context.Context, device string) (*table, error
 			return errNoFirst
 		}
 		start, _ := e.around(b.Start)
-		c, err := t.cell(cellKey{start, b.Sensor})
+		c, err := t.cell(ctx, cellKey{start, b.Sensor})
 		if err == nil {
 			c.merge(&cell{Bucket: *b, earliest: b.Start})
 		}
@@ -229,6 +244,11 @@ func (e *Evaluator) count(ctx context.Context, devices []string) (map[string]map
 		for _, n := range counts {
 			if total += n; total > PercentileReadingsMax && e.needs(kindPercentile) {
 				return 0, refuse("percentiles are limited to %d readings per device or group: select a shorter time range or fewer sensors", PercentileReadingsMax)
+			}
+			if e.needs(kindPercentile) {
+				if err := e.memory.add(ctx, int64(n)*valueBytes); err != nil {
+					return 0, err
+				}
 			}
 			if err := e.charge(int64(n)); err != nil {
 				return 0, err

@@ -61,6 +61,9 @@ func (e *Evaluator) fill(ctx context.Context, devices []string, rows []Row, befo
 	if err != nil || len(starts) == 0 {
 		return nil, err
 	}
+	if err := e.memory.add(ctx, e.rowsBytes(len(starts)*len(bySensor))+int64(len(starts))*rowBytes); err != nil {
+		return nil, err
+	}
 	out := make([]Row, len(starts)*len(bySensor))
 	empty := (&cell{earliest: math.MaxInt64}).results(e.Funcs)
 	for column, sensor := range slices.Sorted(maps.Keys(bySensor)) {
@@ -113,7 +116,7 @@ func (e *Evaluator) withNeighbors(ctx context.Context, devices []string, list []
 	outside := func(from, to int64) ([]Row, error) {
 		other := *e
 		other.Sensors, other.From, other.To, other.Fill = []string{sensor}, from, to, Fill{}
-		return other.Rows(ctx, devices)
+		return other.rows(ctx, devices)
 	}
 	if at, ok := before[sensor]; ok && slices.ContainsFunc(list[0].Values, math.IsNaN) {
 		start, end := e.around(at)

@@ -47,6 +47,9 @@ func (r *Ranking[T]) Add(owner T, rows []Row) error {
 	return nil
 }
 
+// Len returns the number of rows that are kept.
+func (r *Ranking[T]) Len() int { return r.kept }
+
 // Rows returns the result in order of start, sensor and rank.
 func (r *Ranking[T]) Rows() []Ranked[T] {
 	out := make([]Ranked[T], 0, r.kept)

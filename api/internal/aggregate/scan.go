@@ -38,10 +38,10 @@ func (e *Evaluator) newSeries(t *table, sensor string) *series {
 }
 
 // seek makes cell the bucket that contains a time. Times never decrease.
-func (s *series) seek(time int64) (err error) {
+func (s *series) seek(ctx context.Context, time int64) (err error) {
 	if s.cell == nil || time >= s.end {
 		s.start, s.end = s.e.around(time)
-		if s.cell, err = s.table.cell(cellKey{s.start, s.sensor}); err == nil {
+		if s.cell, err = s.table.cell(ctx, cellKey{s.start, s.sensor}); err == nil {
 			s.cell.earliest = time
 		}
 	}
@@ -49,9 +49,9 @@ func (s *series) seek(time int64) (err error) {
 }
 
 // hold credits the time until the next reading to the previous one, in every bucket that it spans.
-func (s *series) hold(until int64) error {
+func (s *series) hold(ctx context.Context, until int64) error {
 	for s.holds && s.known && s.time < until {
-		if err := s.seek(s.time); err != nil {
+		if err := s.seek(ctx, s.time); err != nil {
 			return err
 		}
 		next := min(until, s.end)
@@ -79,11 +79,11 @@ func (s *series) set(time int64, key telemetry.Key, value float64) {
 	}
 }
 
-func (s *series) add(time int64, key telemetry.Key, value float64) error {
-	if err := s.hold(time); err != nil {
+func (s *series) add(ctx context.Context, time int64, key telemetry.Key, value float64) error {
+	if err := s.hold(ctx, time); err != nil {
 		return err
 	}
-	if err := s.seek(time); err != nil {
+	if err := s.seek(ctx, time); err != nil {
 		return err
 	}
 	if c := s.cell; !key.IsText {
@@ -166,7 +166,7 @@ func (e *Evaluator) scan(ctx context.Context, device string, counts map[string]u
 		}
 	}
 	for _, s := range all {
-		if err := s.hold(e.end(s.time)); err != nil {
+		if err := s.hold(ctx, e.end(s.time)); err != nil {
 			return nil, err
 		}
 	}
@@ -195,7 +195,7 @@ func (e *Evaluator) scanSensor(ctx context.Context, device, sensor string, t *ta
 				s = e.newSeries(t, key.Sensor)
 				all[key.Sensor] = s
 			}
-			if err := s.add(p.Time, key, p.Value); err != nil {
+			if err := s.add(ctx, p.Time, key, p.Value); err != nil {
 				return err
 			}
 		}

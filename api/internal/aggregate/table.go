@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 
@@ -79,6 +80,7 @@ func (k cellKey) compare(other cellKey) int {
 
 // table holds the buckets of a device or a group.
 type table struct {
+	memory   account
 	cells    map[cellKey]*cell
 	before   map[string]int64 // by sensor: time of the last reading before the range
 	states   int              // length of cell.matched
@@ -86,7 +88,7 @@ type table struct {
 }
 
 func (e *Evaluator) newTable() *table {
-	t := &table{cells: map[cellKey]*cell{}, before: map[string]int64{}}
+	t := &table{memory: e.memory, cells: map[cellKey]*cell{}, before: map[string]int64{}}
 	if e.needs(kindDuration, kindShare) {
 		t.states = len(e.Funcs)
 	}
@@ -95,12 +97,17 @@ func (e *Evaluator) newTable() *table {
 
 func (t *table) size() int { return len(t.cells) + t.readings/readingsPerBucket }
 
+func (t *table) bytesPerCell() int64 { return int64(cellBytes + valueBytes*t.states) }
+
 // cell finds or adds a bucket.
-func (t *table) cell(key cellKey) (*cell, error) {
+func (t *table) cell(ctx context.Context, key cellKey) (*cell, error) {
 	c := t.cells[key]
 	if c == nil {
 		if len(t.cells) == BucketsMax {
 			return nil, errBuckets()
+		}
+		if err := t.memory.add(ctx, t.bytesPerCell()); err != nil {
+			return nil, err
 		}
 		c = &cell{earliest: math.MaxInt64, matched: make([]float64, t.states)}
 		t.cells[key] = c
@@ -118,6 +125,7 @@ func (t *table) merge(other *table) error {
 	for key, from := range other.cells {
 		if c := t.cells[key]; c != nil {
 			c.merge(from)
+			t.memory.free(t.bytesPerCell())
 		} else {
 			t.cells[key] = from
 		}

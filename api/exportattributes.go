@@ -1,0 +1,125 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sluice-iot/sluice/store"
+)
+
+const (
+	// exportAttributesMax bounds the attribute columns, which are repeated in every row.
+	exportAttributesMax = 256
+	// exportCandidatesMax bounds the attribute names that are counted to choose the columns.
+	exportCandidatesMax = 1 << 16
+	// otherAttributes is the column for the attributes that have no column of their own.
+	otherAttributes = "other_attributes"
+)
+
+// attributes returns the attribute columns, and whether the last is otherAttributes. It refuses named devices and attributes
+// that do not exist.
+func (e *exportScan) attributes(ctx context.Context, p *params) (names []string, overflow bool, err error) {
+	if p.query.Has("attributes") {
+		names, err = e.namedAttributes(ctx, p.query.Get("attributes"))
+		return names, false, err
+	}
+	uses := attributeUses{}
+	err = e.devices(ctx, func(page []Device) error {
+		for i := range page {
+			uses.add(&page[i])
+		}
+		return nil
+	})
+	names, overflow = uses.columns()
+	return names, overflow, err
+}
+
+func (e *exportScan) namedAttributes(ctx context.Context, list string) ([]string, error) {
+	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+	if len(names) > exportAttributesMax {
+		return nil, invalid("attributes has %d names: the maximum is %d", len(names), exportAttributesMax)
+	}
+	for i := range names {
+		names[i] = strings.TrimSpace(names[i])
+	}
+	missing, devices := slices.Clone(names), 0
+	err := e.devices(ctx, func(page []Device) error {
+		devices += len(page)
+		for i := range page {
+			missing = slices.DeleteFunc(missing, func(name string) bool {
+				_, found := page[i].Attributes[name]
+				return found
+			})
+		}
+		if len(missing) == 0 {
+			return io.EOF
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if len(missing) > 0 && devices > 0 {
+		return nil, invalid("no selected device has the attribute %q", missing[0])
+	}
+	return names, nil
+}
+
+// attributeUses weighs attribute names. Each device divides one vote among its attributes, so that a device with many
+// does not displace those of the others.
+type attributeUses map[string]float64
+
+func (u attributeUses) add(d *Device) {
+	for name := range d.Attributes {
+		u[name] += 1 / float64(len(d.Attributes))
+	}
+	if len(u) > exportCandidatesMax {
+		for _, name := range u.ranked()[exportCandidatesMax/2:] {
+			delete(u, name)
+		}
+	}
+}
+
+func (u attributeUses) ranked() []string {
+	return slices.SortedFunc(maps.Keys(u), func(a, b string) int { return cmp.Or(cmp.Compare(u[b], u[a]), strings.Compare(a, b)) })
+}
+
+// columns returns all names if they fit. Otherwise, names of equal weight either all get a column, or none does.
+func (u attributeUses) columns() (names []string, overflow bool) {
+	if len(u) <= exportAttributesMax {
+		return slices.Sorted(maps.Keys(u)), false
+	}
+	names = u.ranked()
+	cutoff := u[names[exportAttributesMax]]
+	names = slices.DeleteFunc(names, func(name string) bool { return u[name] <= cutoff || name == otherAttributes })
+	slices.Sort(names)
+	return append(names, otherAttributes), true
+}
+
+// overflowExport fills the column otherAttributes with a JSON object.
+type overflowExport struct {
+	exportWriter
+	columns []string // the other attribute columns, sorted
+}
+
+func (e overflowExport) Write(d *Device, points []store.Point) error {
+	own, others := map[string]string{}, map[string]string{}
+	for name, value := range d.Attributes {
+		if _, ok := slices.BinarySearch(e.columns, name); ok {
+			own[name] = value
+		} else {
+			others[name] = value
+		}
+	}
+	if len(others) > 0 {
+		object, _ := json.Marshal(others) // strings always encode
+		own[otherAttributes] = string(object)
+	}
+	return e.exportWriter.Write(&Device{ID: d.ID, Attributes: own}, points)
+}
