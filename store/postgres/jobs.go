@@ -98,10 +98,11 @@ type monitor struct {
 	checked     time.Time
 	firstSeen   map[int32]time.Time // of each job
 	noScheduler bool                // at the last check
+	scatter     scatter
 }
 
-// Alarms lists the problems of a database that accepts rows: background jobs that do not run, and
-// rows that queries do not see. Their text is the same on all nodes. It does not block.
+// Alarms lists the problems of a database that accepts rows: background jobs that do not run, scattered
+// chunks, and rows that queries do not see. Their text is the same on all nodes. It does not block.
 func (db *DB) Alarms() []string {
 	db.mu.Lock()
 	defer db.mu.Unlock()
@@ -145,6 +146,9 @@ func (db *DB) checkTimescale(now time.Time) {
 func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time) (alarms []string, err error) {
 	stranded, err := db.stranded(ctx, c)
 	if err != nil {
+		return nil, err
+	}
+	if alarms, err = db.scatterAlarms(ctx, c, &m.scatter, now); err != nil {
 		return nil, err
 	}
 	if db.m.stranded.Set(0); stranded {

@@ -25,7 +25,11 @@ func (db *DB) maintain(now time.Time) {
 	ours := db.layout == layoutPartitioned || db.layout == layoutHypertable && !db.aggregates
 	db.mu.Unlock()
 	if ours {
-		if err := db.lookAfterPartitions(db.ctx, now); err != nil && db.ctx.Err() == nil {
+		err := db.lookAfterPartitions(db.ctx, now)
+		if err == nil && db.cfg.Retention > 0 && !db.Hypertable() {
+			err = db.expireWide(db.ctx, now.Add(-db.cfg.Retention))
+		}
+		if err != nil && db.ctx.Err() == nil {
 			db.logger.Warn("partition or chunk maintenance failed, retrying", "err", explain(err), "in", maintainEvery)
 		}
 	}

@@ -52,8 +52,17 @@ const selectBounds = `select (extract(epoch from b[1]::timestamptz) * 1000000)::
 	left join lateral regexp_match(pg_get_expr(c.relpartbound, c.oid), 'FROM \(''([^'']+)''\) TO \(''([^'']+)''\)') b on true
 	where i.inhparent = to_regclass('telemetry') order by 1`
 
-// load lists the partitions that are there.
+// load lists the partitions that are there, and forgets which stretches have been looked at.
 func (p *partitions) load(ctx context.Context, c *conn) error {
+	err := p.refresh(ctx, c)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	clear(p.known)
+	return err
+}
+
+// refresh lists the partitions that are there.
+func (p *partitions) refresh(ctx context.Context, c *conn) error {
 	rows, err := c.Query(ctx, selectBounds)
 	if err != nil {
 		return fmt.Errorf("list partitions: %w", err)
@@ -71,7 +80,7 @@ func (p *partitions) load(ctx context.Context, c *conn) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.known, p.count, p.bounds = map[int64]bool{}, count, bounds
+	p.count, p.bounds = count, bounds
 	return nil
 }
 
@@ -165,21 +174,48 @@ func floorDiv(a, b int64) int64 {
 // lost, only dearer to drop.
 func (db *DB) ensurePartitions(ctx context.Context, c *conn, b *telemetry.Batch) error {
 	chunk := int64(db.cfg.Chunk / time.Microsecond)
-	for _, n := range db.partitions.missing(b, chunk, clock.Micros(time.Now())) {
-		from := firstMonday + n*chunk
-		for _, g := range db.partitions.lacking(gap{from, from + chunk}) {
-			passes, err := db.makePartition(ctx, c, g)
-			if err != nil {
+	now := clock.Micros(time.Now())
+	rows := sync.OnceValue(func() map[int64]int { return rowsByStretch(b, chunk) })
+	reload := sync.OnceValue(func() error { return db.reloadPartitions(ctx, c) })
+	for _, n := range db.partitions.missing(b, chunk, now) {
+		stretch := gap{firstMonday + n*chunk, firstMonday + (n+1)*chunk}
+		if len(db.partitions.lacking(stretch)) > 0 {
+			if err := reload(); err != nil {
 				return err
 			}
+			passes, err := db.coverStretch(ctx, c, stretch, rows()[n], now)
 			if passes {
 				db.partitions.postpone()
-				return nil
+			}
+			if err != nil || passes {
+				return err
 			}
 		}
 		db.partitions.note(n)
 	}
 	return nil
+}
+
+// reloadPartitions learns of the partitions that other nodes have made, whose lengths depend on their batches.
+func (db *DB) reloadPartitions(ctx context.Context, c *conn) error {
+	ctx, cancel := db.bounded(ctx)
+	defer cancel()
+	return db.partitions.refresh(ctx, c)
+}
+
+// coverStretch makes the partitions for a stretch in which a batch has that many rows. passes is as in makePartition.
+func (db *DB) coverStretch(ctx context.Context, c *conn, stretch gap, rows int, now int64) (passes bool, err error) {
+	if rows < denseRows {
+		if passes, err = db.makeWidePartition(ctx, c, stretch, now); err != nil || passes {
+			return passes, err
+		}
+	}
+	for _, g := range db.partitions.lacking(stretch) {
+		if passes, err = db.makePartition(ctx, c, g); err != nil || passes {
+			return passes, err
+		}
+	}
+	return false, nil
 }
 
 // makePartition makes one; passes reports a failure that may pass.
@@ -197,12 +233,17 @@ func (db *DB) makePartition(ctx context.Context, c *conn, g gap) (passes bool, e
 	if err != nil {
 		result = explain(err).Error()
 	}
-	switch result {
-	case "made":
+	if result == "made" {
 		db.partitions.made(g)
 		db.m.partitions.Inc()
-	case "there": // another node was faster
-	default:
+		return false, nil
+	}
+	if err == nil { // another node may have been faster, with other bounds
+		if err := db.partitions.refresh(ctx, c); err != nil {
+			return false, err
+		}
+	}
+	if result != "there" && slices.Equal(db.partitions.lacking(g), []gap{g}) {
 		db.m.unpartitioned.Inc()
 		db.logger.Warn("no partition for this time range, using the default partition",
 			"from", lower.Format(time.DateOnly), "reason", result)
