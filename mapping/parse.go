@@ -30,8 +30,8 @@ func parse(file, text string) ([]*rule, error) {
 		return nil, fmt.Errorf("the rules are %d bytes, the limit is %d: split them into several mappings", len(text), TextBytesMax)
 	}
 	tokens := lexer.Tokenize(text)
-	if line := yamldoc.TooDeep(tokens); line > 0 {
-		return nil, fmt.Errorf("line %d: the document is nested more than %d levels deep", line, yamldoc.DepthMax)
+	if line, err := yamldoc.Check(tokens); err != nil {
+		return nil, fmt.Errorf("line %d: the document is %w", line, err)
 	}
 	f, err := parser.Parse(tokens, 0)
 	if err != nil {

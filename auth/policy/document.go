@@ -10,11 +10,13 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/nearest"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/yamldoc"
 )
 
 // TextBytesMax bounds one document.
@@ -85,7 +87,11 @@ func parse(name, text string) (d document, err error) {
 	if line := tooDeep(text); line > 0 {
 		return d, fmt.Errorf("line %d: the document is nested too deeply", line)
 	}
-	f, err := parser.ParseBytes([]byte(text), 0)
+	tokens := lexer.Tokenize(text)
+	if line, err := yamldoc.Check(tokens); err != nil {
+		return d, fmt.Errorf("line %d: the document is %w", line, err)
+	}
+	f, err := parser.Parse(tokens, 0)
 	if err != nil {
 		return d, errors.New(obs.OneLine(yaml.FormatError(err, false, false)) + " (a string that begins with *, { or # needs quotes)")
 	}

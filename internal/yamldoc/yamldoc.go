@@ -42,8 +42,8 @@ func Parse(name, text string) (ast.Node, error) {
 		}
 	}
 	tokens := lexer.Tokenize(strings.Join(lines, "\n"))
-	if line := TooDeep(tokens); line > 0 {
-		return nil, fmt.Errorf("%s:%d: nested more than %d levels deep", name, line, DepthMax)
+	if line, err := Check(tokens); err != nil {
+		return nil, fmt.Errorf("%s:%d: %w", name, line, err)
 	}
 	file, err := parser.Parse(joinColons(tokens), 0, parser.AllowDuplicateMapKey())
 	if err != nil {
@@ -96,8 +96,8 @@ func explain(err error, lines []string) (line int, cause string) {
 	return line, "invalid YAML: " + message + " (check the indentation, and put values with special characters in single quotes)"
 }
 
-// TooDeep returns the line at which brackets, or the dashes of one line, are nested more than DepthMax deep, or 0.
-func TooDeep(tokens token.Tokens) int {
+// tooDeep returns the line at which brackets, or the dashes of one line, are nested more than DepthMax deep, or 0.
+func tooDeep(tokens token.Tokens) int {
 	brackets, dashes, line := 0, 0, 0
 	for _, t := range tokens {
 		if t.Position.Line != line {

@@ -13,10 +13,12 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 
 	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/yamldoc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -124,7 +126,11 @@ func decode(text string) (root map[string]any, err error) {
 			return nil, fmt.Errorf("the template is not valid JSON: %w", err)
 		}
 	} else {
-		f, err := parser.ParseBytes([]byte(text), 0)
+		tokens := lexer.Tokenize(text)
+		if line, err := yamldoc.Check(tokens); err != nil {
+			return nil, fmt.Errorf("line %d: the template is %w", line, err)
+		}
+		f, err := parser.Parse(tokens, 0)
 		if err == nil {
 			for _, doc := range f.Docs {
 				if doc.Body != nil && len(ast.Filter(ast.AliasType, doc.Body)) > 0 { // a few of them make gigabytes

@@ -61,6 +61,9 @@ func TestWhatHasNoTranslationIsNamed(t *testing.T) {
 		"{":              "not valid JSON",
 		"a: [":           "not valid YAML",
 		"a: &a 1\nb: *a": "aliases",
+
+		"a: " + strings.Repeat("[", 10_000): "levels deep",
+
 		`{"Resources":{"thing":{"Type":"AWS::IoT::Thing"}}}`:                                                         "has no AWS::IoT::Thing with a ThingName",
 		with(`,"PackageVersions":"x"`, "", ""):                                                                       "Resources.thing.Properties.PackageVersions is not supported",
 		with(`,"ThingTypeName":{"Fn::GetAtt":["a","b"]}`, "", ""):                                                    "Resources.thing.Properties.ThingTypeName.Fn::GetAtt is an unsupported function",
