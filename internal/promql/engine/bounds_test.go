@@ -41,6 +41,7 @@ func TestExpensiveQueriesAreRefused(t *testing.T) {
 			{"max_over_time(x[1y:1ms])", "increase its step"},
 			{"max_over_time(max_over_time(none[1s:1ms])[1y:1d])", "increase its step"},
 			{"x[1y:1s/1000]", "increase its step"},
+			{nested("max_over_time(E[2s:1s])", `x{device_id="d1"}`, 63), "use fewer"},
 			{"x[1m:0.0001]", "at least 1ms"},
 			{nested("1-E", "1", 60_000), "operators"},
 			{nested("(E)", "1", 60_000), "operators"},

@@ -29,7 +29,12 @@ func (v inventory) ScanDevices(_ []pushdown.Device, cursor uint32) ([]pushdown.D
 }
 
 func (v inventory) FindDevice(_ []pushdown.Device, id string) []pushdown.Device {
-	return slices.DeleteFunc(slices.Clone(v), func(d pushdown.Device) bool { return d.ID != id })
+	for i := range v {
+		if v[i].ID == id {
+			return []pushdown.Device{v[i]}
+		}
+	}
+	return nil
 }
 
 func (c *memoryCluster) engine(limits Limits) *Engine {

@@ -114,7 +114,7 @@ func (e *Engine) Evaluate(ctx context.Context, q Query, use func(*promql.Result)
 		if err := source.plan.prepare(ctx, statement); err != nil {
 			return err
 		}
-		result := query.Exec(ctx)
+		result := execute(ctx, query)
 		switch {
 		case source.err != nil:
 			return source.err
@@ -126,6 +126,17 @@ func (e *Engine) Evaluate(ctx context.Context, q Query, use func(*promql.Result)
 		result.Warnings.Merge(source.warnings)
 		return use(result)
 	})
+}
+
+// execute runs a query. Prometheus multiplies the sample counts of nested subqueries for its statistics, and its metric
+// panics if the product overflows.
+func execute(ctx context.Context, query promql.Query) (result *promql.Result) {
+	defer func() {
+		if counts := query.Stats().Samples; min(counts.TotalSamples, counts.SamplesRead) < 0 && recover() != nil {
+			result = &promql.Result{Err: errors.New("the nested subqueries cover more than 2^63 samples: use fewer of them")}
+		}
+	}()
+	return query.Exec(ctx)
 }
 
 func (e *Engine) parse(ctx context.Context, q Query, source *querier) (promql.Query, error) {
