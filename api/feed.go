@@ -44,6 +44,13 @@ type feedCommit struct {
 	Body v1.FeedCommit
 }
 
+// namesManagedConsumer reports whether a request is about the consumer of a sink or model, which only admins may change.
+func namesManagedConsumer(r *http.Request) bool {
+	rest, ok := strings.CutPrefix(r.URL.Path, feedPath+"/")
+	name, _, _ := strings.Cut(rest, "/")
+	return ok && consumers.Managed(name)
+}
+
 func (s *Server) feedRoutes() {
 	f := s.backend.Feed
 	if f == nil {

@@ -39,7 +39,11 @@ func (s *Server) refusal(r *http.Request) *httpauth.Refusal {
 	if s.backend.Guard == nil {
 		return nil
 	}
-	return s.backend.Guard.Allow(r, s.roles[infoOf(r.Context()).route])
+	need := s.roles[infoOf(r.Context()).route]
+	if need == auth.Operator && namesManagedConsumer(r) {
+		need = auth.Admin
+	}
+	return s.backend.Guard.Allow(r, need)
 }
 
 // refuse answers in the form that the clients of a route read.

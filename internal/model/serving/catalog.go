@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/internal/consumers"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -173,7 +174,7 @@ func (d *document) describe() v1.Model {
 	return m
 }
 
-func consumerOf(model string) string { return "model:" + model }
+func consumerOf(model string) string { return consumers.ModelPrefix + model }
 
 // FilesOf lists the files of the models in the settings.
 func FilesOf(texts map[string]string) (refs []blob.Ref) {
