@@ -142,7 +142,7 @@ services:
 
   grafana:
     <<: *service
-    image: docker.io/grafana/grafana:12.0.0
+    image: docker.io/grafana/grafana:12.4.11
     depends_on:
       init: {condition: service_completed_successfully}
     environment:
