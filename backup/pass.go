@@ -93,6 +93,11 @@ func (w *Writer) pass(ctx context.Context, cluster Source, d *transfer.Descripti
 	if logs.Size > 0 {
 		m.Logs = append(m.Logs, Logs{Blob: logs, Round: m.Round})
 	}
+	if errors.Join(errs...) != nil {
+		if err := w.holdCheckpoints(ctx, m); err != nil {
+			return nil, err
+		}
+	}
 	if err := w.judge(ctx, m, errs); err != nil {
 		w.salvage(m, errs)
 		return nil, err

@@ -51,6 +51,14 @@ func Pending(st *meta.State) bool {
 	return r != nil && r.Done.IsZero()
 }
 
+// RestoredAt is the time at which a cluster was restored, or zero.
+func RestoredAt(st *meta.State) time.Time {
+	if r := recordOf(st); r != nil {
+		return r.Done
+	}
+	return time.Time{}
+}
+
 // Origin is the id that a cluster had before it was first restored, or its own. Digests of passwords are salted with it.
 func Origin(st *meta.State) string {
 	if origin := st.Settings[kind].Texts[originDocument]; origin != "" {

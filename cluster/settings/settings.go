@@ -12,6 +12,9 @@ import (
 	"github.com/sluice-iot/sluice/internal/obs"
 )
 
+// Checkpoints is the kind that records how far sources have read. A backup must not have newer checkpoints than shards.
+const Checkpoints = "checkpoints"
+
 // Kind is a kind of documents.
 type Kind struct {
 	Name     string // in the state of the meta group, for good
@@ -20,7 +23,7 @@ type Kind struct {
 	// Check says what is wrong with the document of a name beside all others. It may look up nothing else.
 	Check func(texts map[string]string, name string) error
 	// Use puts all documents in force on this node, and does not write to the map. What is wrong with some of them
-	// does not keep the others out.
+	// does not keep the others out. It is nil for documents that are only read on demand.
 	Use func(texts map[string]string) error
 }
 
@@ -151,7 +154,7 @@ func (s *Settings) Follow() {
 	st := s.group.State()
 	for _, k := range s.kinds {
 		docs := st.Settings[k.Name]
-		if docs.Version == k.version.Load() {
+		if k.Use == nil || docs.Version == k.version.Load() {
 			continue
 		}
 		err := k.Use(docs.Texts)
