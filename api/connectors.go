@@ -58,6 +58,7 @@ func connectorDetails(c *v1.ConnectorConfig) map[string]string {
 		servers += " " + server
 	}
 	details := map[string]string{"type": c.Type, "servers": strings.TrimSpace(servers), "topic": c.Topic, "stream": c.Stream, "subject": c.Subject, "user": c.User}
+	details["domain"], details["sasl"] = c.Domain, c.SASL
 	maps.DeleteFunc(details, func(_, value string) bool { return value == "" })
 	return details
 }

@@ -89,12 +89,13 @@ func TestConnectorsSurviveKills(t *testing.T) {
 	r.awaitDelivery()
 
 	r.checkRows()
+	r.checkRedeliveries()
 	r.checkStream("Kafka", r.readKafka)
 	r.checkStream("NATS", r.readNATS)
 	r.checkAdministration()
 }
 
-func startConnectorRig(t *testing.T) *connectorRig {
+func startConnectorRig(t *testing.T, change ...func(*devcluster.Options)) *connectorRig {
 	if _, err := exec.LookPath("kcat"); err != nil {
 		testenv.Missing(t, "kcat is missing")
 	}
@@ -110,7 +111,7 @@ func startConnectorRig(t *testing.T) *connectorRig {
 			t.Fatal(err)
 		}
 	}
-	r.cluster = start(t)
+	r.cluster = start(t, change...)
 	return r
 }
 
@@ -241,6 +242,9 @@ func (r *connectorRig) checkRows() {
 			}
 		}
 	}
+}
+
+func (r *connectorRig) checkRedeliveries() {
 	cl := clientOf(r.t, r.node())
 	var got []string
 	for q, err := range cl.Quarantine(r.t.Context(), client.ListQuery{}) {

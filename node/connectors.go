@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/sluice-iot/sluice/backup/host"
 	"github.com/sluice-iot/sluice/internal/connector"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -22,6 +23,11 @@ func (n *node) reachablePeers() []string {
 	return slices.DeleteFunc(slices.Clone(n.meta.Peers()), func(peer string) bool { return peer != n.identity.Peer() && !n.mux.Connected(peer) })
 }
 
+func (n *node) connectorCluster() connector.Cluster {
+	st := n.meta.State()
+	return connector.Cluster{ID: st.ClusterID, Level: st.Feature, Restored: host.RestoredAt(st)}
+}
+
 // runConnectors runs each connector while this node leads the shard that its name hashes to.
 func (n *node) runConnectors(ctx context.Context) (func() error, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -29,6 +35,7 @@ func (n *node) runConnectors(ctx context.Context) (func() error, error) {
 	running.Go(func() {
 		n.connectors.Run(ctx, connector.Deps{
 			Node: n.identity.Node(), Publish: announcingIngest{n}.Publish, Mapper: n.mapper, Feed: n.feed,
+			Documents: n.settings, Cluster: n.connectorCluster,
 			Owns: func(key string) bool { return n.host.Leads(telemetry.ShardOf(key, n.meta.State().Shards)) },
 		})
 	})

@@ -50,7 +50,7 @@ func (n *node) openSettings() {
 		settings.Kind{Name: token.Kind, Max: token.Max, BytesMax: token.BytesMax, Check: token.Check, Use: n.tokens.Set},
 		n.retentionKind(),
 		notify.ReceiversKind(n.settingsKeys()), notify.SilencesKind(),
-		n.connectors.Kind(v1.ConnectorSink), n.connectors.Kind(v1.ConnectorSource),
+		n.connectors.Kind(v1.ConnectorSink), n.connectors.Kind(v1.ConnectorSource), connector.CheckpointKind(),
 		n.models.Kind(), n.sites.Kind(),
 		n.authorityKind(), invitationsKind(),
 	)...)

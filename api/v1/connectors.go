@@ -30,6 +30,9 @@ type ConnectorConfig struct {
 	Topic   string `json:"topic,omitempty" doc:"Kafka topic"`
 	Stream  string `json:"stream,omitempty" doc:"JetStream stream"`
 	Subject string `json:"subject,omitempty" doc:"NATS: a sink publishes on SUBJECT.DEVICE; a source reads only subjects that match this filter"`
+	Domain  string `json:"domain,omitempty" doc:"JetStream domain of the stream"`
+
+	Compression string `json:"compression,omitempty" enum:"none,gzip,snappy,lz4,zstd" doc:"Kafka sinks; the default is snappy"`
 
 	From         string `json:"from,omitempty" example:"now" doc:"where a new connector starts: earliest (the default), now or, for a source, an RFC 3339 time"`
 	Group        string `json:"group,omitempty" doc:"sources: Kafka consumer group or JetStream durable consumer; the default is sluice-NAME"`
@@ -38,12 +41,16 @@ type ConnectorConfig struct {
 	TLS  bool   `json:"tls,omitempty" doc:"implied by ca and cert"`
 	CA   string `json:"ca,omitempty" doc:"PEM certificates to trust instead of the system's"`
 	Cert string `json:"cert,omitempty" doc:"PEM client certificate"`
-	SASL string `json:"sasl,omitempty" enum:"plain,scram-sha-256,scram-sha-512" doc:"Kafka SASL mechanism"`
-	User string `json:"user,omitempty"`
+	SASL string `json:"sasl,omitempty" enum:"plain,scram-sha-256,scram-sha-512,oauthbearer,aws-msk-iam" doc:"Kafka SASL mechanism"`
+	User string `json:"user,omitempty" doc:"user name, OAuth client ID or AWS access key ID"`
+
+	OAuthURL        string            `json:"oauth_url,omitempty" doc:"token endpoint for the client credentials grant"`
+	OAuthScope      string            `json:"oauth_scope,omitempty" doc:"scopes, separated by spaces"`
+	OAuthExtensions map[string]string `json:"oauth_extensions,omitempty" doc:"SASL extensions, such as logicalCluster"`
 
 	Key         string `json:"key,omitempty" writeOnly:"true" doc:"PEM private key of cert"`
 	Password    string `json:"password,omitempty" writeOnly:"true"`
-	Token       string `json:"token,omitempty" writeOnly:"true" doc:"NATS token"`
+	Token       string `json:"token,omitempty" writeOnly:"true" doc:"NATS token, OAuth bearer token or AWS session token"`
 	Credentials string `json:"credentials,omitempty" writeOnly:"true" doc:"contents of a NATS credentials file (JWT and NKey seed)"`
 }
 
@@ -55,6 +62,8 @@ type ConnectorStatus struct {
 	Records     int64  `json:"records" doc:"records delivered by a sink, or committed by a source"`
 	Quarantined int64  `json:"quarantined" doc:"records of a source that are at least partly in quarantine"`
 	Skipped     int64  `json:"skipped" doc:"records of a source that are empty, or that a mapping ignores"`
+	Duplicates  int64  `json:"duplicates" doc:"repeated records of a sink that NATS discarded"`
+	Notice      string `json:"notice,omitempty" doc:"latest adjustment that the connector made, such as a change to an existing consumer"`
 	LastError   string `json:"last_error,omitempty"`
 	LastErrorAt *Time  `json:"last_error_at,omitempty"`
 }

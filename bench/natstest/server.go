@@ -3,6 +3,7 @@ package natstest
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -110,4 +111,33 @@ func (s *Server) JetStream(opts ...nats.Option) jetstream.JetStream {
 		s.tb.Fatal(err)
 	}
 	return js
+}
+
+// LeafURL returns the URL on which the server accepts leaf nodes.
+func (s *Server) LeafURL() string {
+	s.tb.Helper()
+	log, _ := os.ReadFile(filepath.Join(s.dir, "nats.log"))
+	_, rest, ok := strings.Cut(string(log), "Listening for leafnode connections on ")
+	if !ok {
+		s.tb.Fatalf("nats-server does not accept leaf nodes:\n%s", log)
+	}
+	addr, _, _ := strings.Cut(rest, "\n")
+	return "nats://" + addr
+}
+
+// StartCluster runs three servers. They may not have elected a leader yet.
+func StartCluster(tb testing.TB) (servers []*Server) {
+	tb.Helper()
+	// JetStream needs a route on every server, so the first one is its own seed.
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	seed := free.Addr().String()
+	_ = free.Close()
+	for i, listen := range []string{seed, "127.0.0.1:-1", "127.0.0.1:-1"} {
+		config := fmt.Sprintf("server_name: s%d\ncluster {name: test, listen: %q, routes: [%q]}", i, listen, "nats://"+seed)
+		servers = append(servers, Start(tb, config))
+	}
+	return servers
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/feature"
 )
 
 const (
@@ -85,6 +86,8 @@ func (d *definition) validate() error {
 		p.check(validMapping.MatchString(d.mappingTopic()), "mapping_topic %.80q must be an MQTT topic without wildcards; it may contain {topic} and {key}", d.MappingTopic)
 	}
 	p.check((d.User == "") == (d.Password == ""), "user and password must be given together")
+	p.check(d.Compression == "" || d.Type == v1.ConnectorKafka && d.direction == v1.ConnectorSink, "compression applies only to Kafka sinks")
+	p.check(d.SASL == saslOAuth || d.OAuthURL+d.OAuthScope == "" && len(d.OAuthExtensions) == 0, "the oauth fields apply only to oauthbearer")
 	if _, err := d.tlsConfig(); err != nil {
 		p = append(p, err.Error())
 	}
@@ -105,13 +108,15 @@ func (d *definition) validate() error {
 func (d *definition) validateKafka(p *problems) {
 	p.check(validTopic.MatchString(d.Topic), "topic %.80q must have 1 to 249 letters, digits, ., - or _", d.Topic)
 	p.check(d.Group == "" || validTopic.MatchString(d.Group), "group %.80q must have 1 to 249 letters, digits, ., - or _", d.Group)
-	p.check(d.Stream+d.Subject+d.Token+d.Credentials == "", "stream, subject, token and credentials apply only to NATS")
-	p.check((d.SASL == "") == (d.User == ""), "sasl and user must be given together")
-	p.check(d.SASL == "" || saslMechanisms[d.SASL] != nil, "sasl %.40q must be plain, scram-sha-256 or scram-sha-512", d.SASL)
+	p.check(d.Stream+d.Subject+d.Domain+d.Credentials == "", "stream, subject, domain and credentials apply only to NATS")
+	_, known := codecs[d.Compression]
+	p.check(d.Compression == "" || known, "compression %.40q must be none, gzip, snappy, lz4 or zstd", d.Compression)
+	d.validateSASL(p)
 }
 
 func (d *definition) validateNATS(p *problems) {
 	p.check(d.Topic+d.SASL == "", "topic and sasl apply only to Kafka")
+	p.check(d.Domain == "" || validStream.MatchString(d.Domain), "domain %.80q must not contain spaces, dots, wildcards or slashes", d.Domain)
 	p.check(validStream.MatchString(d.Stream), "stream %.80q must be the name of a JetStream stream", d.Stream)
 	p.check(d.Group == "" || validStream.MatchString(d.Group), "group %.80q must not contain spaces, dots, wildcards or slashes", d.Group)
 	if d.direction == v1.ConnectorSink {
@@ -157,6 +162,26 @@ func (d *definition) tlsConfig() (*tls.Config, error) {
 		cfg.Certificates = []tls.Certificate{pair}
 	}
 	return cfg, nil
+}
+
+// sameTarget reports whether two connectors name the same NATS stream or Kafka cluster.
+func (d *definition) sameTarget(other *definition) bool {
+	return d.Stream == other.Stream && d.Domain == other.Domain &&
+		slices.ContainsFunc(other.Servers, func(s string) bool { return slices.Contains(d.Servers, s) })
+}
+
+// collidesWith reports whether two sinks write to one NATS stream, which accepts each record ID only once.
+func (d *definition) collidesWith(other *definition) bool {
+	sinks := d.direction == v1.ConnectorSink && other.direction == v1.ConnectorSink
+	return sinks && d.Type == v1.ConnectorNATS && d.name != other.name && d.sameTarget(other)
+}
+
+// requireLevel refuses the fields that nodes of an earlier release cannot read.
+func (d *definition) requireLevel(level uint32) error {
+	if d.Compression+d.Domain != "" || d.SASL == saslOAuth || d.SASL == saslIAM {
+		return feature.Require(level, feature.Safeguards, "connectors with compression, domain, oauthbearer or aws-msk-iam")
+	}
+	return feature.Require(level, feature.Analytics, "connectors")
 }
 
 func (d *definition) group() string { return cmp.Or(d.Group, "sluice-"+d.name) }

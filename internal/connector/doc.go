@@ -12,5 +12,9 @@
 //
 // Any error ends the session with the other system. The next session starts after a backoff, at the committed position.
 //
-// A [Manager] owns one goroutine per connector that runs on its node. Its methods are safe for concurrent use.
+// The committed position of a source is in the other system, and survives a restore or rollback of the cluster. A source
+// therefore also saves a checkpoint in the settings, after the records before it are durable, and returns to it when it
+// starts. A backup reads the settings before the shards, so its checkpoints are never ahead of its data.
+//
+// A [Manager] owns the goroutines of each connector that runs on its node. Its methods are safe for concurrent use.
 package connector

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -31,23 +32,56 @@ import (
 // testNode runs a Manager against a log in memory.
 type testNode struct {
 	*Manager
-	t      *testing.T
-	mapper *mapping.Mapper
-	feed   testFeed
-	owns   atomic.Bool
-	full   atomic.Bool // the log refuses everything
+	t       *testing.T
+	mapper  *mapping.Mapper
+	feed    testFeed
+	docs    testDocuments
+	cluster Cluster
+	owns    atomic.Bool
+	full    atomic.Bool // the log refuses everything
 
 	mu       sync.Mutex
 	messages []telemetry.Message // Time is that of the publish
 }
 
+// testDocuments are settings in memory.
+type testDocuments struct{ texts sync.Map } // by kind and name
+
+func (d *testDocuments) Texts(_ context.Context, kind string) map[string]string {
+	texts := map[string]string{}
+	for key, text := range d.texts.Range {
+		if name, ok := strings.CutPrefix(key.(string), kind+"/"); ok && text != "" {
+			texts[name] = text.(string)
+		}
+	}
+	return texts
+}
+
+func (d *testDocuments) Change(ctx context.Context, kind, name string, edit func(string) (string, error)) error {
+	text, err := edit(d.Texts(ctx, kind)[name])
+	if err == nil {
+		d.texts.Store(kind+"/"+name, text)
+	}
+	return err
+}
+
 func startNode(t *testing.T) *testNode {
+	return startNodeOf(t, Cluster{ID: "original", Level: feature.Safeguards}, "")
+}
+
+func startNodeOf(t *testing.T, cluster Cluster, checkpoint string) *testNode {
 	n := &testNode{Manager: NewManager(slog.New(slog.DiscardHandler), prometheus.NewRegistry()), t: t, mapper: mapping.New(nil)}
 	n.owns.Store(true)
+	n.cluster = cluster
+	n.docs.texts.Store("checkpoints/test", checkpoint)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
-		n.Run(ctx, Deps{Node: "n1", Owns: func(string) bool { return n.owns.Load() }, Publish: n.publish, Mapper: n.mapper, Feed: &n.feed})
+		n.Run(ctx, Deps{
+			Node: "n1", Owns: func(key string) bool { return n.owns.Load() && strings.HasSuffix(key, " test") },
+			Publish: n.publish, Mapper: n.mapper, Feed: &n.feed,
+			Documents: &n.docs, Cluster: func() Cluster { return n.cluster },
+		})
 	})
 	t.Cleanup(func() { cancel(); running.Wait() })
 	return n
@@ -81,12 +115,13 @@ func (n *testNode) stored() []telemetry.Message {
 	return slices.Clone(n.messages)
 }
 
-// set defines the only connector of a direction, and waits until it has replaced the previous one.
+// set defines the connector that the node runs, and waits until it has replaced the previous one.
 func (n *testNode) set(d v1.ConnectorDirection, cfg v1.ConnectorConfig) {
 	n.t.Helper()
 	updated := v1.Time(time.Now().UnixMicro())
 	text, _ := json.Marshal(definition{ConnectorConfig: cfg, Updated: updated})
-	if err := n.Kind(d).Use(map[string]string{"test": string(text)}); err != nil {
+	n.docs.texts.Store(kind(d)+"/test", string(text))
+	if err := n.Kind(d).Use(n.docs.Texts(n.t.Context(), kind(d))); err != nil {
 		n.t.Fatal(err)
 	}
 	n.await("the connector starts", func(v1.ConnectorStatus) bool {
@@ -119,6 +154,48 @@ func (n *testNode) awaitRecords(count int64) v1.ConnectorStatus {
 func (n *testNode) awaitError(text string) {
 	n.t.Helper()
 	n.await("the last error has "+text, func(s v1.ConnectorStatus) bool { return strings.Contains(s.LastError, text) })
+}
+
+func (n *testNode) awaitAlarm(text string) {
+	n.t.Helper()
+	n.await("an alarm has "+text, func(v1.ConnectorStatus) bool {
+		return slices.ContainsFunc(n.Alarms(), func(a string) bool { return strings.HasPrefix(a, "source test") && strings.Contains(a, text) })
+	})
+}
+
+func (n *testNode) wantNoTrouble() {
+	n.t.Helper()
+	if s := n.awaitRecords(0); s.LastError != "" || len(n.Alarms()) > 0 {
+		n.t.Errorf("got status %+v and alarms %q", s, n.Alarms())
+	}
+}
+
+// checkpoint stops the source and returns its checkpoint.
+func (n *testNode) checkpoint() string {
+	n.t.Helper()
+	n.disown()
+	return n.docs.Texts(n.t.Context(), "checkpoints")["test"]
+}
+
+// result lets a test unwrap a value: try(f()).must(t).
+type result[T any] struct {
+	value T
+	err   error
+}
+
+func try[T any](value T, err error) result[T] { return result[T]{value, err} }
+
+func (r result[T]) must(t *testing.T) T {
+	t.Helper()
+	noError(t, r.err)
+	return r.value
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // disown stops the connector as a change of leader does.

@@ -2,6 +2,7 @@ package connector
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -9,16 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
-
-var saslMechanisms = map[string]func(user, password string) sasl.Mechanism{
-	"plain":         func(u, p string) sasl.Mechanism { return plain.Auth{User: u, Pass: p}.AsMechanism() },
-	"scram-sha-256": func(u, p string) sasl.Mechanism { return scram.Auth{User: u, Pass: p}.AsSha256Mechanism() },
-	"scram-sha-512": func(u, p string) sasl.Mechanism { return scram.Auth{User: u, Pass: p}.AsSha512Mechanism() },
-}
 
 // dialKafka returns a client that has found the connector's topic.
 func dialKafka(ctx context.Context, d *definition, opts ...kgo.Opt) (*kgo.Client, error) {
@@ -32,7 +24,7 @@ func dialKafka(ctx context.Context, d *definition, opts ...kgo.Opt) (*kgo.Client
 		opts = append(opts, kgo.DialTLSConfig(tlsConfig))
 	}
 	if d.SASL != "" {
-		opts = append(opts, kgo.SASL(saslMechanisms[d.SASL](d.User, d.Password)))
+		opts = append(opts, kgo.SASL(d.saslMechanism(ctx)))
 	}
 	client, err := kgo.NewClient(opts...)
 	if err != nil {
@@ -47,26 +39,35 @@ func dialKafka(ctx context.Context, d *definition, opts ...kgo.Opt) (*kgo.Client
 
 // checkTopic exposes what the client would otherwise retry in silence: unreachable brokers and a missing topic.
 func checkTopic(ctx context.Context, client *kgo.Client, topic string) error {
+	_, err := lookUpTopic(ctx, client, topic)
+	return err
+}
+
+// lookUpTopic returns the ID of a usable topic, or "" if the broker has no topic IDs.
+func lookUpTopic(ctx context.Context, client *kgo.Client, topic string) (topicID string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	resp, err := req.RequestWith(ctx, client)
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("connect to Kafka: %w: the broker closed the connection, check the TLS and SASL settings", err)
+		return "", fmt.Errorf("connect to Kafka: %w: the broker closed the connection, check the TLS and SASL settings", err)
 	}
 	if err != nil {
-		return fmt.Errorf("connect to Kafka: %w", err)
+		return "", fmt.Errorf("connect to Kafka: %w", err)
 	}
 	for _, t := range resp.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
-			return fmt.Errorf("look up topic %s: %w", topic, err)
+			return "", fmt.Errorf("look up topic %s: %w", topic, err)
 		}
 		for _, p := range t.Partitions {
 			if p.Leader < 0 {
-				return fmt.Errorf("partition %d of topic %s has no leader", p.Partition, topic)
+				return "", fmt.Errorf("partition %d of topic %s has no leader", p.Partition, topic)
 			}
 		}
+		if t.TopicID != [16]byte{} {
+			topicID = hex.EncodeToString(t.TopicID[:])
+		}
 	}
-	return nil
+	return topicID, nil
 }

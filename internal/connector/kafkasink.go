@@ -3,21 +3,48 @@ package connector
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // idHeader carries the ID by which a consumer recognizes a repeated record.
 const idHeader = "sluice-id"
 
-type kafkaWriter struct {
-	client *kgo.Client
-	topic  string
+const (
+	compressionNone    = "none"
+	compressionDefault = "snappy"
+)
+
+var codecs = map[string]kgo.CompressionCodec{
+	compressionNone:    kgo.NoCompression(),
+	compressionDefault: kgo.SnappyCompression(),
+	"gzip":             kgo.GzipCompression(),
+	"lz4":              kgo.Lz4Compression(),
+	"zstd":             kgo.ZstdCompression(),
 }
 
-func openKafkaWriter(ctx context.Context, d *definition) (writer, error) {
-	client, err := dialKafka(ctx, d,
+type kafkaWriter struct {
+	client      *kgo.Client
+	worker      *worker
+	topic       string
+	compression string
+}
+
+func openKafkaWriter(ctx context.Context, owner *worker) (writer, error) {
+	w := &kafkaWriter{worker: owner, topic: owner.def.Topic, compression: cmp.Or(owner.def.Compression, compressionDefault)}
+	var err error
+	if w.client, err = dialProducer(ctx, owner.def, w.compression); err != nil {
+		return nil, err
+	}
+	return w, nil
+}
+
+func dialProducer(ctx context.Context, d *definition, compression string) (*kgo.Client, error) {
+	return dialKafka(ctx, d,
+		kgo.ProducerBatchCompression(codecs[compression], kgo.NoCompression()),
 		kgo.DefaultProduceTopic(d.Topic), kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), // murmur2, as in the Java client
 		// An error fails all later records of its partition, provided that they are already buffered.
@@ -25,16 +52,29 @@ func openKafkaWriter(ctx context.Context, d *definition) (writer, error) {
 		kgo.AllowIdempotentProduceCancellation(), kgo.StopProducerOnDataLossDetected(),
 		kgo.ProducerBatchMaxBytes(produceBytesMax),
 	)
-	if err != nil {
-		return nil, err
-	}
-	return &kafkaWriter{client: client, topic: d.Topic}, nil
 }
 
 // produceBytesMax is a quarter of Kafka's default limit, which some operators lower.
 const produceBytesMax = 256 << 10
 
+// write continues without compression if the broker refuses the codec, as Azure Event Hubs does.
 func (w *kafkaWriter) write(ctx context.Context, messages []message) error {
+	err := w.produce(ctx, messages)
+	refused := errors.Is(err, kerr.UnsupportedForMessageFormat) || errors.Is(err, kerr.UnsupportedCompressionType)
+	if !refused || w.compression == compressionNone {
+		return err
+	}
+	client, err := dialProducer(ctx, w.worker.def, compressionNone)
+	if err != nil {
+		return err
+	}
+	w.worker.notice(fmt.Sprintf("the broker refused %s compression, so records are sent uncompressed; see --compression", w.compression))
+	w.client.Close()
+	w.client, w.compression = client, compressionNone
+	return w.produce(ctx, messages)
+}
+
+func (w *kafkaWriter) produce(ctx context.Context, messages []message) error {
 	deadline, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
 	results := make(chan error, len(messages))

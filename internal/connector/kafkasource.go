@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 )
 
 const (
-	metadataPrefix = "sluice:"
 	// fetchBytesMax is per broker, and compressed.
 	fetchBytesMax = 8 << 20
 	// joinTimeout exceeds the minute for which a rebalance may wait for an earlier member.
@@ -23,33 +20,32 @@ const (
 
 type kafkaReader struct {
 	client *kgo.Client
+	worker *worker
 	topic  string
-	lost   func(string)
 	batch  []*kgo.Record
+	clocks map[int32]*timeline // of the partitions in the batch
 	opened time.Time
 
-	mu         sync.Mutex // the client calls restore from its own goroutine
-	partitions map[int32]*partition
+	mu          sync.Mutex // the client calls locate and seek from its own goroutine
+	incarnation string
+	partitions  map[int32]*partition
 }
 
 type partition struct {
 	clock     timeline
-	committed int64 // the next offset to consume; -1 if unknown
+	committed partitionPosition
 	end       int64
 }
 
-func openKafkaReader(ctx context.Context, d *definition, lost func(string)) (reader, error) {
-	r := &kafkaReader{topic: d.Topic, lost: lost, partitions: map[int32]*partition{}, opened: time.Now()}
-	start := kgo.NewOffset().AtStart()
-	if t := d.start(); !t.IsZero() {
-		start = kgo.NewOffset().AfterMilli(t.UnixMilli())
-	}
+func openKafkaReader(ctx context.Context, w *worker) (reader, error) {
+	d := w.def
+	r := &kafkaReader{worker: w, topic: d.Topic, partitions: map[int32]*partition{}, opened: time.Now()}
 	var err error
 	r.client, err = dialKafka(ctx, d,
 		kgo.ConsumeTopics(d.Topic), kgo.ConsumerGroup(d.group()), kgo.DisableAutoCommit(), kgo.Balancers(kgo.RangeBalancer()),
 		// With static membership, the next node replaces this one at once instead of waiting for its session to expire.
 		kgo.InstanceID("sluice-"+d.name),
-		kgo.OnOffsetsFetched(r.restore), kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.OnOffsetsFetched(r.locate), kgo.AdjustFetchOffsetsFn(r.seek), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), // committed too, so that the lag reaches zero
 		kgo.FetchMaxBytes(fetchBytesMax), kgo.MetadataMaxAge(time.Minute),
 	)
@@ -59,29 +55,10 @@ func openKafkaReader(ctx context.Context, d *definition, lost func(string)) (rea
 	return r, nil
 }
 
-// restore loads the state that was committed with the group's offsets.
-func (r *kafkaReader) restore(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			state := &partition{committed: p.Offset}
-			if p.Metadata != nil {
-				if text, ok := strings.CutPrefix(*p.Metadata, metadataPrefix); ok {
-					state.clock.last, _ = strconv.ParseInt(text, 10, 64)
-				}
-			}
-			r.partitions[p.Partition] = state
-		}
-	}
-	return nil
-}
-
+// partition requires r.mu.
 func (r *kafkaReader) partition(n int32) *partition {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	if r.partitions[n] == nil {
-		r.partitions[n] = &partition{committed: -1}
+		r.partitions[n] = &partition{committed: partitionPosition{Offset: -1, Epoch: noEpoch}}
 	}
 	return r.partitions[n]
 }
@@ -91,29 +68,60 @@ func (r *kafkaReader) read(ctx context.Context) ([]record, error) {
 	defer cancel()
 	fetches := r.client.PollRecords(poll, batchRecordsMax)
 	for _, e := range fetches.Errors() {
-		if e.Topic != "" || !errors.Is(e.Err, poll.Err()) {
+		if truncation, ok := errors.AsType[*kgo.ErrDataLoss](e.Err); ok {
+			r.followTruncation(truncation)
+		} else if e.Topic != "" || !errors.Is(e.Err, poll.Err()) {
 			return nil, fmt.Errorf("read topic %s: %w", r.topic, e.Err)
 		}
 	}
-	if r.batch = fetches.Records(); len(r.batch) == 0 {
-		if err := checkTopic(ctx, r.client, r.topic); err != nil {
-			return nil, err
-		}
-		if _, generation := r.client.GroupMetadata(); generation < 0 && time.Since(r.opened) > joinTimeout {
-			return nil, fmt.Errorf("join the consumer group: no answer from its coordinator within %s", joinTimeout)
-		}
-		return nil, nil
+	if r.batch = fetches.Records(); len(r.batch) > 0 {
+		return r.recordsOf(fetches), nil
 	}
-	var records []record
+	if err := checkTopic(ctx, r.client, r.topic); err != nil {
+		return nil, err
+	}
+	if _, generation := r.client.GroupMetadata(); generation < 0 && time.Since(r.opened) > joinTimeout {
+		return nil, fmt.Errorf("join the consumer group: no answer from its coordinator within %s", joinTimeout)
+	}
+	return nil, nil
+}
+
+// followTruncation handles the client's notice that it has moved back to a valid offset.
+func (r *kafkaReader) followTruncation(e *kgo.ErrDataLoss) {
+	r.worker.lost(fmt.Sprintf("Kafka truncated partition %d, which was read up to offset %d and continues at %d: unread records may be lost",
+		e.Partition, e.ConsumedTo, e.ResetTo))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.partition(e.Partition)
+	p.committed.Offset, p.committed.Epoch = e.ResetTo, noEpoch
+}
+
+func (r *kafkaReader) reportDeleted(partition int32, from, next int64) {
+	if from = max(from, 0); from < next {
+		r.worker.lost(fmt.Sprintf("Kafka deleted offsets %d to %d of partition %d before this cluster read them", from, next-1, partition))
+	}
+}
+
+func (r *kafkaReader) recordsOf(fetches kgo.Fetches) (records []record) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.clocks = map[int32]*timeline{}
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		if len(f.Records) == 0 {
 			return
 		}
-		p, first := r.partition(f.Partition), f.Records[0].Offset
-		if p.committed >= 0 && f.LogStartOffset > p.committed && first > p.committed {
-			r.lost(fmt.Sprintf("Kafka deleted offsets %d to %d of partition %d before they were read", p.committed, min(first, f.LogStartOffset)-1, f.Partition))
+		p := r.partition(f.Partition)
+		if r.clocks[f.Partition] == nil {
+			first := f.Records[0].Offset
+			if p.committed.Offset >= 0 {
+				r.reportDeleted(f.Partition, p.committed.Offset, min(first, f.LogStartOffset))
+			}
+			if first != p.committed.Offset {
+				p.committed.Offset, p.committed.Epoch = first, noEpoch
+			}
+			r.clocks[f.Partition] = &p.clock
 		}
-		p.committed, p.end = first, f.HighWatermark
+		p.end = f.HighWatermark
 		for _, k := range f.Records {
 			if !k.Attrs.IsControl() {
 				// The timestamp tells apart the records of a topic that was created again.
@@ -122,7 +130,7 @@ func (r *kafkaReader) read(ctx context.Context) ([]record, error) {
 			}
 		}
 	})
-	return records, nil
+	return records
 }
 
 func (r *kafkaReader) commit(ctx context.Context) error {
@@ -131,11 +139,12 @@ func (r *kafkaReader) commit(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	cluster := r.worker.deps.Cluster()
 	ctx = kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error {
 		for _, t := range req.Topics {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
-				p.Metadata = new(metadataPrefix + strconv.FormatInt(r.partition(p.Partition).clock.last, 10))
+				p.Metadata = new(offsetMetadata(r.clocks[p.Partition].last, cluster))
 			}
 		}
 		return nil
@@ -143,8 +152,10 @@ func (r *kafkaReader) commit(ctx context.Context) error {
 	if err := r.client.CommitRecords(ctx, r.batch...); err != nil {
 		return fmt.Errorf("commit offsets: %w", err)
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, k := range r.batch {
-		r.partition(k.Partition).committed = k.Offset + 1
+		r.partition(k.Partition).committed = partitionPosition{Offset: k.Offset + 1, Epoch: k.LeaderEpoch, Clock: r.clocks[k.Partition].last}
 	}
 	return nil
 }
@@ -153,8 +164,8 @@ func (r *kafkaReader) lag() (lag int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.partitions {
-		if p.committed >= 0 {
-			lag += max(p.end-p.committed, 0)
+		if p.committed.Offset >= 0 {
+			lag += max(p.end-p.committed.Offset, 0)
 		}
 	}
 	return lag

@@ -28,7 +28,7 @@ func TestKafkaWithMTLSAndSASL(t *testing.T) {
 	pool := x509.NewCertPool()
 	pool.AddCert(pair.Leaf)
 	opts := []kfake.Opt{kfake.EnableSASL(), kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert})}
-	for mechanism := range saslMechanisms {
+	for mechanism := range passwordMechanisms {
 		opts = append(opts, kfake.Superuser(strings.ToUpper(mechanism), mechanism, "SECRET"))
 	}
 	_, cfg := startKafka(t, opts...)

@@ -26,9 +26,12 @@ type Deps struct {
 	// Owns reports whether this node should run the connector with this key. It must not block.
 	Owns func(key string) bool
 	// Publish has the contract of ingest.Pipeline.Publish.
-	Publish func(*telemetry.Publish, func(telemetry.Result))
-	Mapper  Mapper
-	Feed    Feed
+	Publish   func(*telemetry.Publish, func(telemetry.Result))
+	Mapper    Mapper
+	Feed      Feed
+	Documents Documents
+	// Cluster must not block.
+	Cluster func() Cluster
 }
 
 // Manager runs the connectors that belong on one node.
@@ -67,8 +70,7 @@ func check(direction v1.ConnectorDirection, texts map[string]string, name string
 	}
 	for otherName, text := range texts {
 		other, err := parse(id{direction, otherName}, text)
-		if err == nil && otherName != name && other.group() == d.group() && other.Stream == d.Stream &&
-			slices.ContainsFunc(other.Servers, func(s string) bool { return slices.Contains(d.Servers, s) }) {
+		if err == nil && otherName != name && other.group() == d.group() && d.sameTarget(other) {
 			return fmt.Errorf("group %s is already used by %s: give each source its own", d.group(), other.id)
 		}
 	}
@@ -134,6 +136,7 @@ func (m *Manager) place(ctx context.Context, running *sync.WaitGroup) bool {
 	for i, d := range wanted {
 		ctx, stop := context.WithCancel(ctx)
 		w := newWorker(m.logger, m.metrics, d, &m.deps, stop)
+		w.sharesStream = slices.ContainsFunc(slices.Collect(maps.Values(m.definitions)), d.collidesWith)
 		m.workers[i] = w
 		running.Go(func() {
 			w.run(ctx)

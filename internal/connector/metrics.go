@@ -10,7 +10,7 @@ import (
 var labels = []string{"direction", "connector"}
 
 type metrics struct {
-	records, quarantined, skipped, errors, gaps *prometheus.CounterVec
+	records, quarantined, skipped, duplicates, errors, gaps *prometheus.CounterVec
 
 	up, lag *prometheus.Desc
 	reports func() []Report
@@ -24,6 +24,7 @@ func newMetrics(reg prometheus.Registerer, reports func() []Report) *metrics {
 		records:     counter("records_total", "Records delivered by a sink or committed by a source, including repeats."),
 		quarantined: counter("quarantined_total", "Records of a source that went to quarantine, in whole or in part."),
 		skipped:     counter("skipped_total", "Records of a source that were empty or ignored by a mapping."),
+		duplicates:  counter("duplicates_total", "Repeated records of a sink that NATS discarded."),
 		errors:      counter("errors_total", "Errors after which a connector reconnected."),
 		gaps:        counter("gaps_total", "Times that a connector found records expired before it had read them."),
 		up:          prometheus.NewDesc("sluice_connector_up", "1 if a connector on this node is running, 0 if it is starting or failing.", labels, nil),

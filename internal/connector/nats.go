@@ -2,6 +2,7 @@ package connector
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -17,6 +18,8 @@ type natsSession struct {
 	stream jetstream.Stream
 	// serverError is the last error that the server sent outside a response, such as a permission violation.
 	serverError atomic.Pointer[error]
+	// denied receives a value when the server refuses a request for lack of permission.
+	denied chan struct{}
 }
 
 func dialNATS(ctx context.Context, d *definition) (*natsSession, error) {
@@ -24,11 +27,11 @@ func dialNATS(ctx context.Context, d *definition) (*natsSession, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &natsSession{}
+	s := &natsSession{denied: make(chan struct{}, 1)}
 	opts := []nats.Option{
 		nats.Name("sluice-" + d.name), nats.Timeout(requestTimeout / 2),
 		nats.NoReconnect(), // a new session starts at the committed position
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.serverError.Store(&err) }),
+		nats.ErrorHandler(s.noteError),
 	}
 	if tlsConfig != nil {
 		opts = append(opts, nats.Secure(tlsConfig))
@@ -46,7 +49,12 @@ func dialNATS(ctx context.Context, d *definition) (*natsSession, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if s.js, err = jetstream.New(s.conn); err == nil {
+	if d.Domain == "" {
+		s.js, err = jetstream.New(s.conn)
+	} else {
+		s.js, err = jetstream.NewWithDomain(s.conn, d.Domain)
+	}
+	if err == nil {
 		s.stream, err = s.js.Stream(ctx, d.Stream)
 	}
 	if err != nil {
@@ -54,6 +62,34 @@ func dialNATS(ctx context.Context, d *definition) (*natsSession, error) {
 		return nil, s.explain("look up stream "+d.Stream, err)
 	}
 	return s, nil
+}
+
+func (s *natsSession) noteError(_ *nats.Conn, _ *nats.Subscription, err error) {
+	s.serverError.Store(&err)
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		select {
+		case s.denied <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// optional makes requests that the connector can do without. If the server denies one, it cancels them at once and
+// returns nats.ErrPermissionViolation.
+func (s *natsSession) optional(ctx context.Context, requests func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- requests(ctx) }()
+	select {
+	case err := <-done:
+		return err
+	case <-s.denied:
+		cancel()
+		<-done
+		s.serverError.Store(nil)
+		return nats.ErrPermissionViolation
+	}
 }
 
 // explain adds the server's error, because a request that it refuses only times out.
@@ -64,4 +100,9 @@ func (s *natsSession) explain(operation string, err error) error {
 	return fmt.Errorf("%s: %w", operation, err)
 }
 
-func (s *natsSession) close() { s.conn.Close() }
+func (s *natsSession) close() {
+	s.conn.Close()
+	if s.js != nil {
+		s.js.CleanupPublisher()
+	}
+}

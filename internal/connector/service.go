@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,7 +30,7 @@ func (m *Manager) Serve(nodes *noderpc.Nodes) {
 
 // Service implements api.Connectors for the whole cluster.
 type Service struct {
-	Settings *settings.Settings
+	Settings Documents
 	Feed     Feed
 	Nodes    *noderpc.Nodes
 	Peers    func() []string // the reachable nodes, including this one
@@ -70,12 +71,12 @@ func (s *Service) List(ctx context.Context, direction v1.ConnectorDirection) ([]
 
 // Put implements api.Connectors.
 func (s *Service) Put(ctx context.Context, direction v1.ConnectorDirection, name string, cfg v1.ConnectorConfig) (v1.Connector, error) {
-	if err := feature.Require(s.Level(), feature.Analytics, "connectors"); err != nil {
-		return v1.Connector{}, requestError{err, v1.ErrConflict}
-	}
 	now := clock.Now()
 	d := &definition{id: id{direction, name}, ConnectorConfig: cfg, Updated: v1.Time(now.UnixMicro())}
-	if err := d.validate(); err != nil {
+	if err := d.requireLevel(s.Level()); err != nil {
+		return v1.Connector{}, requestError{err, v1.ErrConflict}
+	}
+	if err := cmp.Or(d.validate(), s.checkStreamIsFree(ctx, d)); err != nil {
 		return v1.Connector{}, requestError{err, v1.ErrInvalid}
 	}
 	if direction == v1.ConnectorSink { // first, so that the sink never runs without a position
@@ -108,7 +109,21 @@ func (s *Service) Put(ctx context.Context, direction v1.ConnectorDirection, name
 	return d.describe(), nil
 }
 
-// Delete implements api.Connectors. Repeating it removes a feed consumer that a failed attempt has left.
+// checkStreamIsFree refuses a second sink on a NATS stream. Sinks that already share one can still be changed.
+func (s *Service) checkStreamIsFree(ctx context.Context, d *definition) error {
+	texts := s.Settings.Texts(ctx, kind(d.direction))
+	if before, err := parse(d.id, texts[d.name]); err == nil && before.sameTarget(d) {
+		return nil
+	}
+	for name, text := range texts {
+		if other, err := parse(id{d.direction, name}, text); err == nil && d.collidesWith(other) {
+			return fmt.Errorf("%s already writes to stream %s, which accepts each record ID only once: give each sink its own stream", other.id, d.Stream)
+		}
+	}
+	return nil
+}
+
+// Delete implements api.Connectors. Repeating it removes a feed consumer or checkpoint that a failed attempt has left.
 func (s *Service) Delete(ctx context.Context, direction v1.ConnectorDirection, name string) error {
 	i := id{direction, name}
 	err := s.Settings.Change(ctx, kind(direction), name, func(old string) (string, error) {
@@ -118,6 +133,9 @@ func (s *Service) Delete(ctx context.Context, direction v1.ConnectorDirection, n
 		return "", nil
 	})
 	known := err == nil || errors.Is(err, v1.ErrNotFound)
+	if known && direction == v1.ConnectorSource && s.Level() >= feature.Safeguards {
+		return cmp.Or(s.Settings.Change(ctx, settings.Checkpoints, name, func(string) (string, error) { return "", nil }), err)
+	}
 	if !known || direction != v1.ConnectorSink || !validName.MatchString(name) || s.Level() < feature.Analytics {
 		return err
 	}

@@ -29,7 +29,7 @@ type Feed interface {
 }
 
 // consumer is the name of a sink's position in the feed.
-func (i id) consumer() string { return "sink:" + i.name }
+func (i id) consumer() string { return consumers.SinkPrefix + i.name }
 
 // message is a reading as a sink sends it.
 type message struct {
@@ -53,7 +53,7 @@ func (w *worker) runSink(ctx context.Context) error {
 	if w.def.Type == v1.ConnectorNATS {
 		open = openNATSWriter
 	}
-	out, err := open(ctx, w.def)
+	out, err := open(ctx, w)
 	if err != nil {
 		return err
 	}

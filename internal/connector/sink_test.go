@@ -46,6 +46,8 @@ func (f *testFeed) Read(context.Context, consumers.Query) (consumers.Page, error
 	return consumers.Page{Records: records, Moved: len(records) > 0}, nil
 }
 
+func (*testFeed) Create(context.Context, string, consumers.Start) error { return nil }
+
 func (f *testFeed) Commit(context.Context, string, consumers.Cursor) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

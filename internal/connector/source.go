@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -41,6 +42,8 @@ type reader interface {
 	read(context.Context) ([]record, error)
 	// commit marks the last batch as consumed.
 	commit(context.Context) error
+	// position returns the point before which all records are durable, or false if it is not known yet.
+	position() (position, bool)
 	// lag returns the number of uncommitted records, or -1 if it is unknown.
 	lag() int64
 	close()
@@ -52,13 +55,15 @@ func (w *worker) runSource(ctx context.Context) error {
 	if w.def.Type == v1.ConnectorNATS {
 		open = openNATSReader
 	}
-	r, err := open(ctx, w.def, w.lost)
+	r, err := open(ctx, w)
 	if err != nil {
 		w.setLag(-1)
 		return err
 	}
 	defer r.close()
+	defer w.notePosition(r)
 	for {
+		w.notePosition(r)
 		records, err := r.read(ctx)
 		if err != nil {
 			return err
@@ -140,7 +145,7 @@ func (w *worker) convert(r *record) *telemetry.Publish {
 	if stored < telemetry.UptimeMax { // a producer set no timestamp
 		stored = now
 	}
-	pub := &telemetry.Publish{Client: key, Topic: strings.ToValidUTF8(topic, "?"), Payload: r.value, Received: stored, QoS: 1}
+	pub := &telemetry.Publish{Client: key, Topic: strings.ToValidUTF8(topic, "?"), Payload: withoutSchemaHeader(r.value), Received: stored, QoS: 1}
 	switch t := telemetry.ParseTopic(pub.Topic); {
 	case len(r.value) > telemetry.PayloadBytesMax:
 		pub.Payload, pub.Quarantine = r.value[:telemetry.WholeBytesMax], telemetry.ErrPayloadTooLarge.Error()
@@ -160,6 +165,20 @@ func (w *worker) convert(r *record) *telemetry.Publish {
 	pub.Client, pub.Dup, pub.Received = w.def.group()+"/"+r.id, true, now
 	pub.Time = r.clock.reserve(stored, messagesMax(pub.Payload))
 	return pub
+}
+
+// schemaHeaderBytes is the length of a zero byte and a schema ID, which serializers for Confluent's Schema Registry prepend.
+const schemaHeaderBytes = 5
+
+// withoutSchemaHeader removes the header only from a JSON object or array, so other binary payloads stay intact.
+func withoutSchemaHeader(value []byte) []byte {
+	if len(value) <= schemaHeaderBytes || value[0] != 0 {
+		return value
+	}
+	if body := bytes.TrimSpace(value[schemaHeaderBytes:]); json.Valid(body) && (body[0] == '{' || body[0] == '[') {
+		return body
+	}
+	return value
 }
 
 // keyBytesMax bounds the part of a record's key that appears in its topic.

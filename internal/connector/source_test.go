@@ -32,6 +32,7 @@ func TestEveryRecordIsStoredQuarantinedOrCounted(t *testing.T) {
 		{"meter-8", "twelve", "8", "number"},
 		{"pump", "\x00\x00\x00\x00\x01avro", "pump", "JSON"},
 		{"\xff\x00", reading, "", "device_id"},
+		{"pump", "\x00\x00\x00\x00{" + reading, "pump", ""}, // behind the header of a schema registry
 		{"pump", strings.Repeat("x", telemetry.PayloadBytesMax+1), "", "payload is over"},
 		{"pump", "[" + strings.Repeat("{},", telemetry.MessagesMax) + "{}]", "pump", "more than 16384"},
 	}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/retry"
@@ -37,31 +39,47 @@ type worker struct {
 	deps    *Deps
 	stop    context.CancelFunc
 	started time.Time
+	lossLog rate.Sometimes // a stream can have a gap before every message
+	// sharesStream is set if another sink writes to the same NATS stream.
+	sharesStream bool
+	saved        string // the text of the last checkpoint that was saved
 
 	mu           sync.Mutex
 	status       v1.ConnectorStatus
 	failingSince time.Time // zero unless the state is failing
-	loss         string
-	lossAt       time.Time
+	checkpoint   checkpoint
+	positioned   bool // a session of this worker has set the checkpoint's position
 }
 
 func newWorker(logger *slog.Logger, m *metrics, d *definition, deps *Deps, stop context.CancelFunc) *worker {
 	return &worker{
 		logger: logger.With("connector", d.id.String()), metrics: m, def: d, deps: deps, stop: stop, started: time.Now(),
-		status: v1.ConnectorStatus{State: v1.ConnectorStarting, Node: string(deps.Node)},
+		lossLog: rate.Sometimes{First: 100, Interval: time.Minute},
+		status:  v1.ConnectorStatus{State: v1.ConnectorStarting, Node: string(deps.Node)},
 	}
 }
 
 func (w *worker) run(ctx context.Context) {
 	w.logger.Info("connector started")
 	defer w.logger.Info("connector stopped")
-	session := w.runSource
+	var background sync.WaitGroup
 	if w.def.direction == v1.ConnectorSink {
-		session = w.runSink
-		var watching sync.WaitGroup
-		defer watching.Wait()
-		watching.Go(func() { w.watchLag(ctx) })
+		background.Go(func() { w.watchLag(ctx) })
+		w.repeat(ctx, w.runSink)
+		background.Wait()
+		return
 	}
+	w.loadCheckpoint(ctx)
+	background.Go(func() { w.keepCheckpoint(ctx) })
+	w.repeat(ctx, w.runSource)
+	background.Wait()
+	if err := w.saveCheckpoint(context.WithoutCancel(ctx), finalCheckpointTimeout); err != nil {
+		w.logger.Info("final checkpoint failed, some records will be read again", "err", err)
+	}
+}
+
+// repeat runs sessions until ctx ends.
+func (w *worker) repeat(ctx context.Context, session func(context.Context) error) {
 	for attempt := 0; ; attempt++ {
 		err := session(ctx)
 		if ctx.Err() != nil {
@@ -124,11 +142,31 @@ func (w *worker) fail(err error) (first bool) {
 // lost records a gap that the connector cannot close. It continues after the gap.
 func (w *worker) lost(text string) {
 	w.metrics.gaps.WithLabelValues(string(w.def.direction), w.def.name).Inc()
-	w.logger.Error("connector lost records", "err", text)
+	w.lossLog.Do(func() { w.logger.Error("connector lost records", "err", text) })
+	now := time.Now().UTC()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.loss, w.lossAt = text, time.Now()
-	w.status.LastError, w.status.LastErrorAt = text, new(v1.Time(w.lossAt.UnixMicro()))
+	w.checkpoint.Loss = loss{Text: text, At: now, Updated: w.def.Updated}
+	w.status.LastError, w.status.LastErrorAt = text, new(v1.Time(now.UnixMicro()))
+}
+
+// notice shows an adjustment that the connector has made by itself.
+func (w *worker) notice(text string) {
+	w.mu.Lock()
+	repeated := w.status.Notice == text
+	w.status.Notice = text
+	w.mu.Unlock()
+	if !repeated {
+		w.logger.Warn("connector made an adjustment", "notice", text)
+	}
+}
+
+// countDuplicates adds repeated records that the other system has discarded.
+func (w *worker) countDuplicates(n int64) {
+	w.metrics.duplicates.WithLabelValues(string(w.def.direction), w.def.name).Add(float64(n))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.status.Duplicates += n
 }
 
 func (w *worker) report() Report {
@@ -144,8 +182,8 @@ func (w *worker) alarms(now time.Time) (alarms []string) {
 		alarms = append(alarms, fmt.Sprintf("%s has been failing since %s: %s; see `sluice feed %s list`",
 			w.def.id, w.failingSince.UTC().Format(time.RFC3339), w.status.LastError, w.def.direction))
 	}
-	if w.loss != "" && now.Sub(w.lossAt) < lossAlarmFor {
-		alarms = append(alarms, fmt.Sprintf("%s has lost records: %s; set it again to clear this alarm", w.def.id, w.loss))
+	if l := w.checkpoint.Loss; l.Text != "" && now.Sub(l.At) < lossAlarmFor {
+		alarms = append(alarms, fmt.Sprintf("%s has lost records: %s; set it again to clear this alarm", w.def.id, l.Text))
 	}
 	return alarms
 }

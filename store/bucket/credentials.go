@@ -36,6 +36,11 @@ type finder struct {
 	until time.Time
 }
 
+// DefaultCredentials returns the AWS credentials of this process, as used for a bucket without keys. They renew themselves.
+func DefaultCredentials(client *http.Client) *credentials.Credentials {
+	return credentials.New(&finder{region: os.Getenv("AWS_REGION"), client: client})
+}
+
 // IsExpired implements credentials.Provider.
 func (f *finder) IsExpired() bool { return !time.Now().Before(f.until) }
 
@@ -56,7 +61,7 @@ func (f *finder) RetrieveWithCredContext(cc *credentials.CredContext) (credentia
 		return v, err
 	}
 	if err != nil {
-		return credentials.Value{}, fmt.Errorf("credentials for the bucket: %w", err)
+		return credentials.Value{}, fmt.Errorf("find AWS credentials: %w", err)
 	}
 	f.last, f.until = v, now.Add(renewAgain)
 	if !v.Expiration.IsZero() {

@@ -22,17 +22,18 @@ type SourceCmd struct {
 
 type sinkSetCmd struct {
 	setFlags
-	Subject string `help:"NATS subject prefix. Records are published on SUBJECT.DEVICE."`
+	Subject     string `help:"NATS subject prefix. Records are published on SUBJECT.DEVICE."`
+	Compression string `placeholder:"CODEC" help:"Kafka compression: none, gzip, snappy (the default), lz4 or zstd."`
 }
 
 // Run implements kong.
 func (c *sinkSetCmd) Run(ctx context.Context) error {
-	return c.set(ctx, v1.ConnectorSink, func(cfg *v1.ConnectorConfig) { cfg.Subject = c.Subject })
+	return c.set(ctx, v1.ConnectorSink, func(cfg *v1.ConnectorConfig) { cfg.Subject, cfg.Compression = c.Subject, c.Compression })
 }
 
 type sourceSetCmd struct {
 	setFlags
-	Subject      string `help:"NATS subject filter. By default, the whole stream is read."`
+	Subject      string `help:"NATS subject filter. The default is the filter of an existing --group, or the whole stream."`
 	Group        string `help:"Kafka consumer group or JetStream durable consumer (default: sluice-NAME)."`
 	MappingTopic string `placeholder:"TEMPLATE" help:"Topic that mappings see (default: kafka/{topic}/{key} or nats/{topic})."`
 }

@@ -46,8 +46,22 @@ func (f *listFlags) list(ctx context.Context, d v1.ConnectorDirection) error {
 			row := []string{c.Name, c.Config.Type, c.Config.Topic + c.Config.Stream, c.State, cmp.Or(c.Node, "-"), lag, output.Count(c.Records), output.Count(c.Quarantined), output.Count(c.Skipped)}
 			t.Row(append(row[:len(columns)], lastError)...)
 		}
-		return t.Flush()
+		err = t.Flush()
+		for i := range list {
+			printNotice(d, &list[i])
+		}
+		return err
 	})
+}
+
+// printNotice writes to standard error, so that scripts can still parse the table.
+func printNotice(d v1.ConnectorDirection, c *v1.Connector) {
+	if c.Notice != "" {
+		fmt.Fprintf(output.Stderr, "%s %s: %s\n", d, c.Name, c.Notice)
+	}
+	if c.Duplicates > 0 {
+		fmt.Fprintf(output.Stderr, "%s %s: duplicates discarded by NATS: %s\n", d, c.Name, output.Count(c.Duplicates))
+	}
 }
 
 type deleteFlags struct {

@@ -1,6 +1,7 @@
 package connectorcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,23 +28,33 @@ type setFlags struct {
 	Topic  string   `help:"Kafka topic. It must exist."`
 	NATS   []string `name:"nats" placeholder:"HOST:PORT" help:"NATS servers."`
 	Stream string   `help:"JetStream stream. It must exist."`
+	Domain string   `name:"nats-domain" help:"JetStream domain of the stream, such as that of a leaf node."`
 	From   string   `default:"earliest" help:"Where a new connector starts: earliest, now or, for a source, a time such as -1h."`
 
 	TLS           bool   `name:"tls" help:"Connect with TLS. Implied by --tls-ca and --tls-cert."`
 	TLSCA         string `name:"tls-ca" placeholder:"FILE" help:"CA certificates to trust instead of the system's."`
 	TLSCert       string `name:"tls-cert" placeholder:"FILE" help:"Client certificate for mTLS."`
 	TLSKey        string `name:"tls-key" placeholder:"FILE" help:"Private key of the client certificate."`
-	SASL          string `name:"sasl" placeholder:"MECHANISM" help:"Kafka SASL mechanism: plain, scram-sha-256 or scram-sha-512."`
-	User          string `help:"User name for Kafka or NATS."`
-	PasswordFile  string `placeholder:"FILE" help:"File with the user's password, or - for standard input."`
-	NATSTokenFile string `name:"nats-token-file" placeholder:"FILE" help:"File with a NATS token."`
+	SASL          string `name:"sasl" placeholder:"MECHANISM" help:"Kafka SASL mechanism: plain, scram-sha-256, scram-sha-512, oauthbearer or aws-msk-iam."`
+	User          string `help:"User name, OAuth client ID or AWS access key ID."`
+	PasswordFile  string `placeholder:"FILE" help:"File with the user's password or secret, or - for standard input."`
+	NATSTokenFile string `name:"nats-token-file" xor:"connector-token" placeholder:"FILE" help:"File with a NATS token."`
 	NATSCreds     string `name:"nats-creds" placeholder:"FILE" help:"NATS credentials file (JWT and NKey seed)."`
+
+	SASLTokenFile  string            `name:"sasl-token-file" xor:"connector-token" placeholder:"FILE" help:"File with an OAuth bearer token or AWS session token."`
+	OAuthURL       string            `name:"oauth-url" placeholder:"URL" help:"OAuth token endpoint for the client credentials grant."`
+	OAuthScope     string            `name:"oauth-scope" placeholder:"SCOPES" help:"OAuth scopes, separated by spaces."`
+	OAuthExtension map[string]string `name:"oauth-extension" placeholder:"KEY=VALUE" help:"SASL extension for oauthbearer. Can be repeated."`
 
 	NoWait bool `help:"Do not wait until the connector is running."`
 }
 
 func (f *setFlags) config() (v1.ConnectorConfig, error) {
-	cfg := v1.ConnectorConfig{Type: v1.ConnectorKafka, Servers: f.Kafka, Topic: f.Topic, Stream: f.Stream, From: f.From, TLS: f.TLS, SASL: strings.ToLower(f.SASL), User: f.User}
+	cfg := v1.ConnectorConfig{
+		Type: v1.ConnectorKafka, Servers: f.Kafka, Topic: f.Topic, Stream: f.Stream, Domain: f.Domain, From: f.From,
+		TLS: f.TLS, SASL: strings.ReplaceAll(strings.ToLower(f.SASL), "_", "-"), User: f.User,
+		OAuthURL: f.OAuthURL, OAuthScope: f.OAuthScope, OAuthExtensions: f.OAuthExtension,
+	}
 	if (len(f.Kafka) == 0) == (len(f.NATS) == 0) {
 		return cfg, errors.New("give either --kafka or --nats")
 	}
@@ -58,7 +69,8 @@ func (f *setFlags) config() (v1.ConnectorConfig, error) {
 		cfg.From = t.UTC().Format(time.RFC3339Nano)
 	}
 	for field, path := range map[*string]string{
-		&cfg.CA: f.TLSCA, &cfg.Cert: f.TLSCert, &cfg.Key: f.TLSKey, &cfg.Password: f.PasswordFile, &cfg.Token: f.NATSTokenFile, &cfg.Credentials: f.NATSCreds,
+		&cfg.CA: f.TLSCA, &cfg.Cert: f.TLSCert, &cfg.Key: f.TLSKey, &cfg.Password: f.PasswordFile,
+		&cfg.Token: cmp.Or(f.NATSTokenFile, f.SASLTokenFile), &cfg.Credentials: f.NATSCreds,
 	} {
 		if path == "" {
 			continue
@@ -103,6 +115,7 @@ func (f *setFlags) set(ctx context.Context, d v1.ConnectorDirection, complete fu
 				c = list[i]
 			}
 		}
+		printNotice(d, &c)
 		if c.State == v1.ConnectorFailing {
 			return fmt.Errorf("%s %s is saved and keeps retrying, but fails: %s", d, f.Name, c.LastError)
 		}

@@ -1,0 +1,35 @@
+package e2e
+
+import (
+	"testing"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
+)
+
+// TestSourcesRefillARestoredCluster restores the earlier of two backups. No message has a timestamp.
+func TestSourcesRefillARestoredCluster(t *testing.T) {
+	t.Parallel()
+	single := func(o *devcluster.Options) { o.Nodes = 1 }
+	r, backups := startConnectorRig(t, single), newRepository(t)
+	r.define()
+	r.send(20)
+	r.awaitDelivery()
+	earlier := backups.json(t, r.node(), "create")
+	r.send(20)
+	r.awaitDelivery()
+	backups.run(t, r.node(), "create")
+	if err := r.node().Kill(); err != nil {
+		t.Fatal(err)
+	}
+
+	r.cluster = standby(t, single)
+	backups.run(t, r.node(), "restore", "--replicas", "1", "--backup", earlier.ID)
+	r.send(20)
+	r.awaitDelivery()
+	r.checkRows()
+	r.checkStream("Kafka", r.readKafka)
+	r.checkStream("NATS", r.readNATS)
+	if got, want := len(r.readNATS()), r.sent*len(connectorDevices); got != want {
+		t.Errorf("the sink's stream has %d messages, want %d", got, want)
+	}
+}
