@@ -140,11 +140,13 @@ func (p *Plan) trackForks(log Log, own Record, others map[string]Record) {
 		p.Forks.Until = max(p.Forks.Until, log.Now.UnixMicro())
 	}
 	for i, b := range append(foreign, p.Record.Abandoned...) {
+		at := Position{b.History.Latest().ID, end(b.Stored)}
 		fork, related := log.History.Fork(b.History)
-		if !related || end(b.Stored) <= fork {
+		// A history that this cluster has abandoned shares no timeline with a log that was rolled back to before its first one.
+		ours := i >= len(foreign) || slices.Contains(log.Forks.Stored, at)
+		if !related && !ours || at.Index <= fork {
 			continue
 		}
-		at := Position{b.History.Latest().ID, end(b.Stored)}
 		p.Forks.Stored = append(p.Forks.Stored, at)
 		if restored := i < len(foreign) && len(own.Owner.History) == 0; restored && p.Record.Loss == nil && !slices.Contains(log.Forks.Stored, at) {
 			p.Record.Loss = &Loss{Fork: fork, Stored: at.Index, Detected: log.Now.UTC(), Restored: true}
@@ -156,7 +158,7 @@ func (p *Plan) trackForks(log Log, own Record, others map[string]Record) {
 // covers reports whether a branch is stored up to a position, or beyond it.
 func (b Branch) covers(p Position) bool {
 	_, ok := b.History.end(p.Timeline)
-	return ok && end(b.Stored) >= p.Index
+	return (ok || len(b.History) == 0 && p.Timeline == unnamed) && end(b.Stored) >= p.Index
 }
 
 // compare reports whether a branch has diverged from the log, and after which entry.
@@ -187,6 +189,9 @@ func (l Log) Matches(owner ID, stored telemetry.Watermarks) bool {
 	return ok && end(stored) <= last
 }
 
+// unnamed is the timeline of an abandoned history that had none, because it was written below feature level 9.
+const unnamed ID = 1
+
 // abandon retires the owner of a record that has diverged.
 func (p *Plan) abandon(log Log, own Record) {
 	kept := slices.DeleteFunc(slices.Clone(own.Abandoned), func(b Branch) bool {
@@ -194,6 +199,8 @@ func (p *Plan) abandon(log Log, own Record) {
 	})
 	if len(own.Owner.History) > 0 {
 		kept = append(kept, own.Owner)
+	} else {
+		kept = append(kept, Branch{History{{ID: unnamed}}, own.Owner.Stored})
 	}
 	p.Record.Abandoned = kept[max(0, len(kept)-abandonedMax):]
 	// A shard that a resize has just created has lost nothing, even if the other history had one with its number.

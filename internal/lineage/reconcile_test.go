@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -36,6 +37,27 @@ func TestDatabaseThatLosesTheRowsOfAnAbandonedHistoryRaisesAnAlarm(t *testing.T)
 	}
 	if loss := Reconcile(log, Record{Owner: Branch{old, marks(18, 0)}}, nil).Record.Loss; loss == nil || !loss.Rows {
 		t.Errorf("a copy from before the fork: loss %+v", loss)
+	}
+}
+
+// Seed 380 of the model-based test found this silent loss.
+func TestRowsOfAHistoryThatSharesNoTimelineAreRememberedToo(t *testing.T) {
+	for name, old := range map[string]History{"rolled back across the upgrade": lead(nil, 1, 2, 40, 60), "never upgraded": nil} {
+		before := Record{Owner: Branch{old, marks(55, 0)}}
+		log := Log{Inherited: 20, Flushed: marks(15, 0)}
+		repair := Reconcile(log, before, nil)
+		log.History = lead(nil, 8, 3, 22, 100)
+		repair = Reconcile(log, repair.Record, nil)
+		log.Forks = repair.Forks
+		if p := Reconcile(log, Record{}, map[string]Record{"old": repair.Record}); p.Record.Loss != nil || !slices.Equal(p.Forks.Stored, log.Forks.Stored) {
+			t.Errorf("%s, restored onto the same database: %+v", name, p)
+		}
+		if loss := Reconcile(log, before, nil).Record.Loss; loss.Rows {
+			t.Errorf("%s, a copy with all rows: loss %+v", name, loss)
+		}
+		if loss := Reconcile(log, Record{Owner: Branch{Stored: marks(15, 0)}}, nil).Record.Loss; loss == nil || !loss.Rows {
+			t.Errorf("%s, a copy from before the fork: loss %+v", name, loss)
+		}
 	}
 }
 
