@@ -35,3 +35,11 @@ func (r Range) String() string { return fmt.Sprintf("(%d, %d]", r.From, r.To) }
 
 // Range is the segment's range of log indexes.
 func (s *Segment) Range() Range { return Range{From: s.From, To: s.To} }
+
+// Flush is one flush as the embedded store has it now, after deletions and retention.
+type Flush struct {
+	*telemetry.Batch           // without the rows of rollups
+	Rollups          []*Rollup // that begin in this flush
+	FileRows         int       // its share of Segment.Rows
+	Expired          bool      // store.retention has removed its rows
+}

@@ -95,7 +95,7 @@ func (q *Query) Matches(p *Point) bool {
 func (q *Query) Selects(name string) bool {
 	sensor := telemetry.SensorOf(name)
 	return (q.Sensor == "" || q.Sensor == sensor) &&
-		(len(sensor) == len(name) || telemetry.ParseKey(name).Quality()&^q.Include == 0 && !telemetry.IsRollup(name))
+		(len(sensor) == len(name) || telemetry.ParseKey(name).Quality()&^q.Include == 0 && (q.Include&IncludeRollups != 0 || !telemetry.IsRollup(name)))
 }
 
 // Compare orders points as the answer does.

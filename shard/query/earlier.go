@@ -77,27 +77,43 @@ func (r *Reader) findEarlier(ctx context.Context, device string, n int, at func(
 		x := at(i)
 		wanted[x], all.From, all.To = i, min(all.From, x.time), max(all.To, x.time+1)
 	}
-	all.Include, all.Deleted = telemetry.QualityMarked, r.deletedRanges(&all).Ref()
+	all.From, all.To = store.HourOf(all.From), store.HourOf(all.To-1)+store.RollupStep // rollups are read whole
+	all.Include, all.Deleted = telemetry.QualityMarked|store.IncludeRollups, r.deletedRanges(&all).Ref()
 	for _, id := range shards {
-		for q := all; ; {
-			asking, cancel := context.WithTimeout(ctx, earlierWait)
-			page, err := r.Others.Readings(asking, id, q)
-			cancel()
-			if err != nil {
-				return errEarlier(id, err)
+		rollups := store.Rollups{}
+		err := r.eachEarlier(ctx, id, all, func(p store.Point) {
+			if telemetry.IsRollup(p.Sensor) {
+				rollups.AddRow(p)
+			} else if i, ok := wanted[reading{p.Time, p.Sensor, math.Float64bits(p.Value)}]; ok {
+				found(i)
 			}
-			for _, p := range page {
-				if i, ok := wanted[reading{p.Time, p.Sensor, math.Float64bits(p.Value)}]; ok {
-					found(i)
-				}
+		})
+		if err != nil {
+			return errEarlier(id, err)
+		}
+		for x, i := range wanted {
+			if rollups.Contains(x.sensor, x.time, math.Float64frombits(x.bits)) {
+				found(i)
 			}
-			if len(page) < q.Limit {
-				break
-			}
-			q.After = &page[len(page)-1]
 		}
 	}
 	return nil
+}
+
+// eachEarlier visits all pages of a query to another shard.
+func (r *Reader) eachEarlier(ctx context.Context, id telemetry.ShardID, q store.Query, visit func(store.Point)) error {
+	for {
+		asking, cancel := context.WithTimeout(ctx, earlierWait)
+		page, err := r.Others.Readings(asking, id, q)
+		cancel()
+		for _, p := range page {
+			visit(p)
+		}
+		if err != nil || len(page) < q.Limit {
+			return err
+		}
+		q.After = &page[len(page)-1]
+	}
 }
 
 // notEarlier leaves out the readings that an earlier shard has.

@@ -17,7 +17,11 @@ func (s *Store) Aggregate(ctx context.Context, shard telemetry.ShardID, upTo uin
 		return nil, 0, fmt.Errorf("query for %d buckets of %d microseconds: both must be positive", q.Limit, q.StepMicros)
 	}
 	covered, err = s.reading(ctx, shard, upTo, q.Device, func(list []Segment) error {
-		if buckets, err = s.foldBuckets(ctx, list, q, fresh); err == nil {
+		unstored, err := s.withoutRolledUp(ctx, list, &q, fresh)
+		if err != nil {
+			return err
+		}
+		if buckets, err = s.foldBuckets(ctx, list, q, unstored); err == nil {
 			buckets, err = s.withRollups(ctx, list, upTo, &q, len(fresh) > 0, buckets)
 		}
 		return err

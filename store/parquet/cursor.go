@@ -98,20 +98,25 @@ func (c *cursor) load(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if d.times, err = d.timestamps(c.file, g, colTime, c.page, d.times); err != nil {
-		return fmt.Errorf("time: %w", err)
-	}
-	if d.devices, err = d.dictNumbers(c.file, g, colDevice, c.page, len(c.dicts.devices), d.devices); err != nil {
-		return fmt.Errorf("device_id: %w", err)
-	}
-	if d.sensors, err = d.dictNumbers(c.file, g, colSensor, c.page, len(c.dicts.sensors), d.sensors); err != nil {
-		return fmt.Errorf("sensor: %w", err)
-	}
-	if err := d.numberColumns(c.file, g, c.page, &c.dicts.numberDicts); err != nil {
+	if err := d.allColumns(c.file, g, c.page, &c.dicts); err != nil {
 		return err
 	}
 	c.row, c.rows = 0, int(g.pages[c.page].rows)
 	return nil
+}
+
+// allColumns decodes a whole page.
+func (d *decoder) allColumns(f *segmentFile, g *rowGroup, page int, dicts *groupDicts) (err error) {
+	if d.times, err = d.timestamps(f, g, colTime, page, d.times); err != nil {
+		return fmt.Errorf("time: %w", err)
+	}
+	if d.devices, err = d.dictNumbers(f, g, colDevice, page, len(dicts.devices), d.devices); err != nil {
+		return fmt.Errorf("device_id: %w", err)
+	}
+	if d.sensors, err = d.dictNumbers(f, g, colSensor, page, len(dicts.sensors), d.sensors); err != nil {
+		return fmt.Errorf("sensor: %w", err)
+	}
+	return d.numberColumns(f, g, page, &dicts.numberDicts)
 }
 
 func (c *cursor) loadLineage(g *rowGroup) error {

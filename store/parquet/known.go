@@ -14,7 +14,7 @@ import (
 )
 
 // Known reports for every row of b whether an equal reading (device, sensor, time and bits of the value) lies in the
-// ranges up to b.From and is not covered by b.Deleted. The rows are sorted by these four, and no two are equal. Errors are those of Read.
+// ranges up to b.From, as a row or in a rollup, and is not covered by b.Deleted. The rows are sorted by these four, and no two are equal. Errors are those of Read.
 //
 // Only pages that may hold such readings are read, so rows of a time for which the store has nothing cost nothing.
 func (s *Store) Known(ctx context.Context, b *telemetry.Batch) ([]bool, error) {
@@ -45,11 +45,8 @@ func (s *Store) known(ctx context.Context, b *telemetry.Batch) ([]bool, error) {
 	if gaps := missing(list, b.From); len(gaps) > 0 {
 		return nil, &IncompleteError{Shard: b.Shard, Missing: gaps}
 	}
-	f := finder{store: s, decoder: s.decoder(), batch: b, known: make([]bool, len(b.Rows)), from: math.MaxInt64, to: math.MinInt64}
+	f := s.newFinder(b)
 	defer s.decoders.Put(f.decoder)
-	for i := range b.Rows {
-		f.from, f.to = min(f.from, b.Rows[i].Time), max(f.to, b.Rows[i].Time)
-	}
 	for i := range list {
 		seg := &list[i]
 		if seg.Rows == 0 || seg.MaxTime < f.from || seg.MinTime > f.to {
@@ -58,6 +55,14 @@ func (s *Store) known(ctx context.Context, b *telemetry.Batch) ([]bool, error) {
 		if err := f.segment(ctx, seg); err != nil {
 			return nil, err
 		}
+		if seg.Rolled {
+			if err := f.rollups(ctx, seg); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if f.rolled > 0 {
+		s.log.Warn(store.RolledUpRepeats, "shard", b.Shard, "rows", f.rolled, "device", f.rolledDevice)
 	}
 	return f.known, nil
 }
@@ -70,9 +75,21 @@ type finder struct {
 	known    []bool
 	from, to int64 // of the batch's times, inclusive
 
+	rolled       int    // rows that only a rollup contains
+	rolledDevice string // the device of one of them
+
 	// Of the row group at hand.
 	devices, sensors []int // number in the file's dictionary -> number in the batch's, -1 none
 	values           []float64
+}
+
+// newFinder returns a finder whose decoder the caller puts back.
+func (s *Store) newFinder(b *telemetry.Batch) *finder {
+	f := &finder{store: s, decoder: s.decoder(), batch: b, known: make([]bool, len(b.Rows)), from: math.MaxInt64, to: math.MinInt64}
+	for i := range b.Rows {
+		f.from, f.to = min(f.from, b.Rows[i].Time), max(f.to, b.Rows[i].Time)
+	}
+	return f
 }
 
 func (f *finder) segment(ctx context.Context, seg *Segment) error {

@@ -95,7 +95,9 @@ func (o *roller) endHour() {
 	}
 	name, count := o.name+telemetry.RollupValue, 0
 	var sum namedRow
+	var coverage store.Coverage
 	for i, r := range rows {
+		coverage |= store.CoverageOf(r.Time)
 		r.name, r.Score, r.Quality = name, 0, telemetry.QualityBad
 		switch {
 		case len(rows) <= rollupRowsMax || i == 0 || i == len(rows)-1 || i == lowest || i == highest:
@@ -109,6 +111,7 @@ func (o *roller) endHour() {
 	if count > 0 {
 		number := sum
 		number.name, number.Value, sum.name = o.name+telemetry.RollupCount, float64(count), o.name+telemetry.RollupSum
+		number.Score, sum.Score = coverage.Scores()
 		o.made = append(o.made, number, sum)
 	}
 	o.hour = o.hour[:0]

@@ -68,6 +68,28 @@ func (s *Store) ApplyRules(ctx context.Context, shard telemetry.ShardID, e *stor
 	return rows, nil
 }
 
+// HasExpired reports whether ApplyRules would change a file that ends after an entry.
+func (s *Store) HasExpired(ctx context.Context, shard telemetry.ShardID, e *store.Expiry, after uint64) (bool, error) {
+	done, err := s.begin()
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	for _, seg := range s.index.segments(shard) {
+		if seg.Rows == 0 || seg.To <= after || seg.MaxReceived >= e.ReceivedBefore {
+			continue
+		}
+		at, err := s.firstDue(ctx, &seg, e)
+		if errors.Is(err, ErrNotFound) { // it was compacted meanwhile
+			continue
+		}
+		if err != nil || at <= e.Now {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
 // firstDue returns a time before which no row of a file expires. If that is not after e.Now, one has expired.
 func (s *Store) firstDue(ctx context.Context, seg *Segment, e *store.Expiry) (int64, error) {
 	f, err := s.openSegment(ctx, seg)

@@ -190,10 +190,13 @@ func (w *writer) stored(ctx context.Context, b *telemetry.Batch, rows []telemetr
 			there[i] = true
 		}
 	})
+	if err == nil && !w.transfer { // the files have already compared their readings with their rollups
+		err = w.markRolledUp(ctx, b, rows, there)
+	}
 	return there, err
 }
 
-// unstored is points without the readings that telemetry has.
+// unstored is points without the readings that telemetry or a rollup has.
 func (db *DB) unstored(ctx context.Context, c *conn, q store.Aggregate, points []store.Point) ([]store.Point, error) {
 	l := lookup{deleted: map[string]telemetry.RangeDeletions{q.Device: q.Deleted.List()}}
 	var out []store.Point
@@ -213,8 +216,18 @@ func (db *DB) unstored(ctx context.Context, c *conn, q store.Aggregate, points [
 		if err != nil {
 			return nil, fmt.Errorf("check for duplicate readings: %w", err)
 		}
+		var rollups rollupLookup
+		known := make([]bool, len(part))
 		for i, p := range part {
-			if !there[of[i]] {
+			if known[i] = there[of[i]]; !known[i] {
+				rollups.add(q.Device, p.Sensor, p.Time, p.Value, &known[i])
+			}
+		}
+		if _, _, err := rollups.run(ctx, c, l.deleted); err != nil {
+			return nil, err
+		}
+		for i, p := range part {
+			if !known[i] {
 				out = append(out, p)
 			}
 		}

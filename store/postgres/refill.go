@@ -37,9 +37,8 @@ func (w *writer) leaveOut(ctx context.Context) error {
 		if !all && !slices.ContainsFunc(r.batch.Rows, mayBeThere) && !w.checksChanges(r.batch) {
 			continue
 		}
-		// Two lanes of a shard must not both find a reading missing. The lock ends with the transaction.
-		if _, err := w.exec(ctx, "select pg_advisory_xact_lock($1, $2)", lockStored, int32(r.batch.Shard)); err != nil {
-			return fmt.Errorf("wait for the other lanes: %w", err)
+		if err := w.lockStored(ctx, r.batch.Shard); err != nil {
+			return err
 		}
 		b, err := w.missing(ctx, r.batch, all)
 		if err != nil {
@@ -49,6 +48,14 @@ func (w *writer) leaveOut(ctx context.Context) error {
 			r.known += len(r.batch.Rows) - len(b.Rows)
 		}
 		r.batch = b
+	}
+	return nil
+}
+
+// lockStored keeps two writers of a shard from both finding a reading missing. The lock ends with the transaction.
+func (w *writer) lockStored(ctx context.Context, shard telemetry.ShardID) error {
+	if _, err := w.exec(ctx, "select pg_advisory_xact_lock($1, $2)", lockStored, int32(shard)); err != nil {
+		return fmt.Errorf("wait for the other lanes: %w", err)
 	}
 	return nil
 }

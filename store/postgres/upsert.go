@@ -23,7 +23,7 @@ func (w *writer) upsertDevices(ctx context.Context, lo, hi int) error {
 		ids[i], attributes[i] = u.Device, attributesJSON(u.Attributes)
 		first[i], last[i] = time.UnixMicro(u.FirstSeen), time.UnixMicro(u.LastSeen)
 	}
-	_, err := w.exec(ctx, upsertDevices, ids, attributes, first, last)
+	_, err := w.exec(ctx, upsertDevices+w.inTransfer(unlessDeviceIsNewer), ids, attributes, first, last)
 	return err
 }
 
@@ -74,7 +74,7 @@ func (w *writer) upsertAnomalies(ctx context.Context, lo, hi int) error {
 			return err
 		}
 	}
-	_, err := w.exec(ctx, upsertAnomalies,
+	_, err := w.exec(ctx, upsertAnomalies+w.inTransfer(unlessAnomalyIsClosed),
 		w.cluster, texts[0], texts[1], texts[2], texts[3], numbers[0], numbers[1], numbers[2], numbers[3], numbers[4], opened, closed, texts[4], texts[5], normal, texts[6])
 	return err
 }

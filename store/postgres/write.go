@@ -104,16 +104,21 @@ func (db *DB) attempt(ctx context.Context, w *writer) error {
 		return err
 	}
 	w.conn = c
-	db.mu.Lock()
-	partitioned := db.layout == layoutPartitioned
-	db.mu.Unlock()
-	for i := 0; partitioned && err == nil && i < len(w.requests); i++ {
-		err = db.ensurePartitions(ctx, c, w.requests[i].batch)
-	}
-	if err == nil {
+	if err = w.preparePartitions(ctx); err == nil {
 		err = w.transaction(ctx)
 	}
 	db.releaseHeld(c, err)
+	return err
+}
+
+// preparePartitions creates the partitions that the batches need. It runs before their transaction.
+func (w *writer) preparePartitions(ctx context.Context) (err error) {
+	w.db.mu.Lock()
+	partitioned := w.db.layout == layoutPartitioned
+	w.db.mu.Unlock()
+	for i := 0; partitioned && err == nil && i < len(w.requests); i++ {
+		err = w.db.ensurePartitions(ctx, w.conn, w.requests[i].batch)
+	}
 	return err
 }
 
@@ -129,6 +134,7 @@ type writer struct {
 	rows      int
 	foreign   int64 // see laneForeign; 0: the database has no rows of another history
 	careful   bool  // find the rows that the database refuses: of one batch only
+	transfer  bool  // the batch comes from the embedded store, see transfer.go
 	letters   []letter
 	messages  []refusedMessage // that letters refer to
 	room      *room            // of a hypertable; nil until a reading is far from the present
@@ -207,6 +213,11 @@ func (w *writer) fill(ctx context.Context) error {
 	if err := w.leaveOut(ctx); err != nil {
 		return err
 	}
+	return w.putAll(ctx)
+}
+
+// putAll writes the contents of the batches to their tables.
+func (w *writer) putAll(ctx context.Context) error {
 	w.gather()
 	if w.careful {
 		if _, err := w.exec(ctx, "set constraints all immediate"); err != nil {
@@ -281,6 +292,9 @@ func (w *writer) copyFrom(ctx context.Context, sql string, r *rowReader, rows in
 		return err
 	}
 	if n := tag.RowsAffected(); n != int64(rows) {
+		if w.transfer {
+			return fmt.Errorf("the database stored %d of %d rows: disable the trigger that drops them", n, rows)
+		}
 		// A trigger that drops rows would otherwise go unnoticed for ever.
 		w.db.logger.Warn("the database stored fewer rows than were sent: a trigger is dropping them", "shard", w.requests[0].batch.Shard, "given", rows, "taken", n)
 	}
