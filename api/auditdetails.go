@@ -32,6 +32,8 @@ func auditDetails(body any) map[string]string {
 		return map[string]string{"shards": fmt.Sprint(r.Shards), "replicas": strconv.Itoa(r.Replicas), "nodes": joined(r.Nodes)}
 	case *v1.ConnectorConfig:
 		return connectorDetails(r)
+	case *v1.MigrationRequest:
+		return map[string]string{"confirm": strconv.FormatBool(r.Confirm)} // the URL has a password
 	case *v1.ModelTargets:
 		return modelTargetDetails(r)
 	case *LogChange:

@@ -80,6 +80,7 @@ type Backend struct {
 	Notifications Notifications  // nil: there are no receivers, silences or acknowledgements
 
 	Corrections Corrections // nil: readings cannot be deleted by range
+	Migration   Migration   // nil: the store cannot be migrated
 	Retention   Retention   // nil: there are no retention rules
 }
 

@@ -19,6 +19,12 @@ type Retention interface {
 	ChangeRetention(ctx context.Context, rule v1.RetentionRule, dryRun, confirm bool) (v1.RetentionChange, error)
 }
 
+// RetentionResumer is a Retention whose rules are paused after a restore.
+type RetentionResumer interface {
+	// ResumeRetention ends the pause. Without confirm, it only reports the effect.
+	ResumeRetention(ctx context.Context, confirm bool) (v1.RetentionChange, error)
+}
+
 func (s *Server) retentionRoutes() {
 	if s.backend.Retention == nil {
 		return
@@ -50,6 +56,23 @@ func (s *Server) retentionRoutes() {
 		OperationID: "delete-retention", Method: http.MethodDelete, Path: path, Summary: "Delete a retention rule", DefaultStatus: http.StatusOK,
 		Description: "Its readings then follow the remaining rules, which may be shorter.", Parameters: parameters(),
 	}, s.changeRetention)
+	if resumer, ok := s.backend.Retention.(RetentionResumer); ok {
+		s.resumeRetentionRoute(resumer)
+	}
+}
+
+func (s *Server) resumeRetentionRoute(resumer RetentionResumer) {
+	register(s, auth.Admin, huma.Operation{
+		OperationID: "resume-retention", Method: http.MethodPost, Path: "/api/v1/retention/resume", DefaultStatus: http.StatusOK,
+		Summary:    "Resume the retention rules after a restore or recovery",
+		Parameters: []*huma.Param{queryParam("confirm", "Without it, the effect is only reported.", &huma.Schema{Type: huma.TypeBoolean})},
+	}, func(ctx context.Context, p *params) (v1.RetentionChange, error) {
+		confirm := p.boolean("confirm")
+		if err := p.err(); err != nil {
+			return v1.RetentionChange{}, err
+		}
+		return resumer.ResumeRetention(ctx, confirm != nil && *confirm)
+	})
 }
 
 func (s *Server) changeRetention(ctx context.Context, p *params) (v1.RetentionChange, error) {

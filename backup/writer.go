@@ -108,7 +108,7 @@ func (w *Writer) backup(ctx context.Context, cluster Source) (Made, error) {
 	return made, nil
 }
 
-var errResized = errors.New("the number of shards has changed during the backup: try again")
+var errResized = errors.New("the store or the number of shards has changed during the backup: try again")
 
 // cut reads all shards. It returns errResized unless they were all read under one layout.
 func (w *Writer) cut(ctx context.Context, cluster Source) (m *Manifest, err error) {
@@ -117,6 +117,9 @@ func (w *Writer) cut(ctx context.Context, cluster Source) (m *Manifest, err erro
 		d, err := w.describe(ctx, cluster)
 		if err != nil {
 			return nil, err
+		}
+		if w.draft.Cluster.Database != d.Database { // the logs are replayed differently for each store
+			w.forgetLogs()
 		}
 		if m, err = w.pass(ctx, cluster, &d, began, n); err != nil {
 			return nil, err
@@ -128,6 +131,9 @@ func (w *Writer) cut(ctx context.Context, cluster Source) (m *Manifest, err erro
 	now, err := cluster.BackupDescription(ctx, m.Cluster.SettingsVersion)
 	if err != nil {
 		return nil, err
+	}
+	if now.Database != m.Cluster.Database {
+		return nil, errResized
 	}
 	// Below the level, the release before must be able to restore the backup, so no shard may have been sealed meanwhile.
 	if !now.Equal(m.Cluster.Layout) || m.Cluster.Feature < feature.ResizeBackups && now.ResizeAttempt != m.Cluster.ResizeAttempt {

@@ -139,6 +139,12 @@ func TestRollupsSurviveResizeRepairAndRestore(t *testing.T) {
 		o.Nodes, o.Environ = 1, []string{"SLUICE_WAL_SEGMENT_MIB=4", "SLUICE_STORE_RETENTION=90d", "SLUICE_STORE_RETENTION_DELAY=1s"}
 	}).Nodes()[0]
 	repository.run(t, r.via, "restore")
+	alarmed(t, r.via, "retention rules are paused", true)
+	eventuallyPrints(t, r.via, "retention list", "sluice retention resume")
+	stdout, stderr, code := try(t, "retention", "resume", "--api", r.via.URL())
+	wants(t, "preview", fmt.Sprint(stdout, stderr, code), "rollups would replace", "add --confirm", "\n1")
+	succeeds(t, r.via, "retention", "resume", "--confirm")
+	alarmed(t, r.via, "retention rules are paused", false)
 	r.awaitReadings("r2", "v", 0)
 	r.wantHours(want, "after a restore")
 	eventuallyPrints(t, r.via, "retention list", "audit", "forever", "30d")

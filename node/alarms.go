@@ -17,11 +17,12 @@ func (n *node) addAlarms() {
 		n.certificates.Alarms, n.settings.Troubles, n.alertTroubles, n.damagedReplicas, n.host.KeptRows, n.host.Diverged,
 	)
 	n.alarms.AddOwn(n.retention.Alarms)
+	n.alarms.Add(n.retention.Holds, n.migration.Alarms)
 	n.alarms.Add(n.feed.Alarms, n.connectors.Alarms, n.models.Alarms)
 	n.alarms.Add(n.host.QuarantineAlarms, n.host.SubscriberAlarms)
 	n.alarms.Add(n.gossip.Twins, n.segmentTroubles, n.stores.alarms)
 	n.alarms.AddOwn(func() []string { return n.aws.Troubles(time.Now()) })
-	n.alarms.AddOwn(func() []string { return archive.Alarms(n.copies.Load(), n.stores.hold, time.Now()) }, one(n.sys.store.Alarm), one(n.stores.alarm))
+	n.alarms.AddOwn(func() []string { return archive.Alarms(n.copies.Load(), n.stores.hold, time.Now()) }, one(n.storeAlarm), one(n.stores.alarm))
 }
 
 func (n *node) waitsForCluster() []string {

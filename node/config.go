@@ -139,10 +139,7 @@ func (c *Config) defaults() {
 		c.HTTP.Advertise = c.HTTP.Listen
 	}
 	if c.Flush.Interval == 0 {
-		c.Flush.Interval = time.Minute
-		if c.Store.Database != "" {
-			c.Flush.Interval = time.Second
-		}
+		c.Flush.Interval = defaultFlushInterval(c.Store.Database != "")
 	}
 }
 

@@ -7,15 +7,15 @@ import (
 
 // StoreConfig says where rows go.
 type StoreConfig struct {
-	// `postgres://` URL, [the same on all nodes](../guides/database.md#change-the-store). Changing it does not
-	// move existing rows.
+	// `postgres://` URL, [the same on all nodes](../guides/database.md#change-the-store). Setting it on a cluster with
+	// files [moves them to the database](../guides/database.md#move-from-the-embedded-store).
 	Database string `yaml:"database" zero:"Parquet files under node.data"`
 	// How long to keep readings; use the same value on all nodes. The embedded store expires whole UTC days (hours, below
 	// 240h) by receive time. A database expires whole chunks by reading time, up to `store.chunk` late, and also expires
 	// `device_changes` and `telemetry_marked`. TimescaleDB keeps at least 6h.
 	Retention time.Duration `yaml:"retention" range:"1h to 36500d" zero:"forever"`
 	// How long after their receipt readings are exempt from [retention rules](../guides/retention.md). Duplicates are
-	// recognized until then.
+	// recognized exactly until then.
 	RetentionDelay time.Duration `yaml:"retention_delay" range:"1s to 720h" zero:"the default"`
 	// Database connections per node. Flushes may use all but one, queries up to half.
 	Connections int `yaml:"connections" range:"2 to 64" with:"store.database"`

@@ -55,7 +55,7 @@ func runOn(ctx context.Context, logger *slog.Logger, version string, cfg Config,
 	var damage error
 	sys.found, sys.store = newDamages(), agreement.NewChoice()
 	for {
-		err := runOnce(ctx, logger, version, cfg, sys, damage)
+		err := runOnce(ctx, logger, version, cfg.withStore(sys.store), sys, damage)
 		next, again := sys.found.nextRun(err)
 		if ctx.Err() != nil || !again {
 			return err

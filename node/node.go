@@ -51,6 +51,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/identity/provision"
+	"github.com/sluice-iot/sluice/internal/migration"
 	"github.com/sluice-iot/sluice/internal/model/serving"
 	"github.com/sluice-iot/sluice/internal/notify"
 	"github.com/sluice-iot/sluice/internal/obs"
@@ -88,6 +89,7 @@ type node struct {
 	admission *admission.Control // whether there is room for telemetry
 	stores    stores             // where rows go
 	retention *retention.Worker  // applies retention rules to them
+	migration *migration.Service // moves them to a database
 	clocks    *clock.Keeper      // this machine's and those of the other nodes
 	fence     fence              // keeps clones and old copies out of the raft groups
 	mux       *mux.Mux           // between nodes
@@ -224,11 +226,11 @@ func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Confi
 	n.logger.Info("node is serving", "mqtt", cfg.MQTT.Listen, "http", cfg.HTTP.Listen, "peer", n.identity.Peer())
 	select {
 	case <-ctx.Done():
-		if err := fatal(ctx); err != nil {
-			return err // without draining: this incarnation no longer belongs to the cluster
+		err := fatal(ctx)
+		if err == nil || errors.Is(err, errStoreChanged) { // otherwise this incarnation no longer belongs to the cluster
+			n.stopServing()
 		}
-		n.stopServing()
-		return nil
+		return err
 	case <-n.log.Failed():
 		// Nobody knows what is on the disk now. Leave at once, without draining, so
 		// that a new process reads the log again.
@@ -315,6 +317,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 		return n.meta.Close, err
 	}
 	n.openSettings()
+	n.openMigration()
 	n.mux.Handle(frameMeta, func(from string, _ uint32, body []byte, reply func([]byte, error)) {
 		n.meta.HandleForward(from, body, reply)
 	})
@@ -335,7 +338,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	}
 	n.host, err = shard.OpenHost(n.logger, n.registry, shard.HostConfig{
 		Self: n.identity.Peer(), Dir: filepath.Join(n.cfg.Node.Data, "shards"),
-		Flush:  flush.Config{Interval: n.cfg.Flush.Interval, RowsMax: n.cfg.Flush.RowsMax, AtOnce: n.stores.flushesMax()},
+		Flush:  flush.Config{Interval: n.cfg.Flush.Interval, RowsMax: n.cfg.Flush.RowsMax, AtOnce: n.stores.flushesMax(), Migration: n.migration},
 		Retain: shard.Retain{For: n.cfg.Flush.Retain, Bytes: int64(n.cfg.Flush.RetainMiB) << 20},
 		Limits: shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
 		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
@@ -427,6 +430,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	}
 	parts.Guard = guard
 	parts.Jobs = n.jobs
+	parts.Migration = n.migration
 	parts.Feed = n.feed
 	parts.Resizer, parts.Pause = n.resizer(), &n.resizing.requests
 	srv, err := api.New(n.logger, n.registry, api.Config{Node: n.identity.Node(), Version: n.version}, parts)
@@ -492,7 +496,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		return nil, fmt.Errorf("end draining: %w", err)
 	}
 	if n.sys.store.Hear(n.meta.State()); n.sys.store.Kind(n.cfg.Store.Database != "") != n.stores.kind {
-		return nil, errStoreChanged // before any replica runs here
+		return nil, n.storeChanged() // before any replica runs here
 	}
 	if err := n.backups.Wait(ctx); err != nil { // while the cluster is being restored
 		return nil, err
@@ -536,6 +540,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { inherited.Inherit(ctx, n.logger, n.meta.IsLeader) })
 	following.Go(func() { n.mover().Run(ctx) })
 	following.Go(func() { n.keepStore(ctx) })
+	following.Go(func() { n.migration.Run(ctx) })
 	following.Go(func() { n.applyRetention(ctx) })
 	following.Go(func() { n.runFirmware(ctx) })
 	following.Go(func() { n.updates.rollouts.Run(ctx) })

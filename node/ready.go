@@ -50,7 +50,7 @@ func (n *node) ready() error {
 	if replaying := n.host.Replaying(); replaying > 0 {
 		return fmt.Errorf("%d local replicas are still applying their log", replaying)
 	}
-	if t := n.sys.store.Alarm(); t != "" {
+	if t := n.storeAlarm(); t != "" {
 		return &api.ReadyButError{Cause: t}
 	}
 	return nil

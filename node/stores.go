@@ -102,10 +102,11 @@ var errStoreChanged = fmt.Errorf("the cluster uses a different store type: %w", 
 func (n *node) keepStore(ctx context.Context) {
 	k := agreement.Keeper{
 		Logger: n.logger, Meta: n.meta, Choice: n.sys.store, Self: n.identity.Node(), Open: n.stores.kind, Identity: n.cfg.databaseIdentity(),
+		Migrate: n.migration.Follow,
 		Nodes: func(ctx context.Context) map[telemetry.NodeID]agreement.Node {
 			out := map[telemetry.NodeID]agreement.Node{}
 			for id, r := range n.reports(ctx) {
-				out[id] = agreement.Node{Named: r.Store, Uses: r.Uses}
+				out[id] = agreement.Node{Named: r.Store, Uses: r.Uses, Ready: r.Ready}
 			}
 			return out
 		},
@@ -114,7 +115,7 @@ func (n *node) keepStore(ctx context.Context) {
 		k.Readmit = n.stores.database.Readmit
 	}
 	if k.Run(ctx) {
-		n.fail(errStoreChanged)
+		n.fail(n.storeChanged())
 	}
 }
 

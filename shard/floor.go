@@ -35,6 +35,7 @@ type floorSample struct {
 // were committed long enough before the latest commit. So what was committed before an
 // outage is kept, however long the outage lasts.
 func (s *Shard) moveFloor(now time.Time) {
+	s.flush.SettleMigrated()
 	durable := s.machine.Progress().Durable
 	if s.embedded {
 		s.log.SetFloor(durable)

@@ -16,3 +16,14 @@ func (h *Host) Expirable() map[telemetry.ShardID]uint64 {
 	}
 	return out
 }
+
+// Consumers returns the last entry that each consumer of the feed has committed in a local replica.
+func (h *Host) Consumers(id telemetry.ShardID) map[string]uint64 {
+	out := map[string]uint64{}
+	if s, ok := h.Shard(id); ok {
+		for name, at := range s.machine.Feed().Consumers {
+			out[name] = at.Index
+		}
+	}
+	return out
+}

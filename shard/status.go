@@ -28,6 +28,7 @@ func (s *Shard) Status(digest bool) rpc.ReplicaStatus {
 		st.Applied, st.Digest = s.machine.Digest() // raft's index counts entries the machine never sees
 	}
 	st.BacklogBytes = s.log.BytesSince(st.Durable)
+	st.Unclaimed = st.Ready && s.claims.store != nil && s.claimed(st.Term) == nil
 	st.Lost = s.losses()
 	return st
 }

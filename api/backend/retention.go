@@ -33,12 +33,41 @@ func (b *Backend) RetentionRules(ctx context.Context) (v1.RetentionRules, error)
 	for _, s := range rules.Selectors() {
 		out.Rules = append(out.Rules, v1.RetentionRule{Sensor: s.Sensor, Group: s.Group, Keep: retention.FormatKeep(rules[s])})
 	}
+	for _, r := range b.Reports(ctx) {
+		out.Holds = append(out.Holds, r.RetentionHolds...)
+	}
+	slices.Sort(out.Holds)
+	out.Holds = slices.Compact(out.Holds)
 	return out, err
+}
+
+// ResumeRetention implements api.RetentionResumer.
+func (b *Backend) ResumeRetention(ctx context.Context, confirm bool) (v1.RetentionChange, error) {
+	texts := b.Documents.Texts(ctx, retention.Kind)
+	out := v1.RetentionChange{Delay: b.retentionDelay(), Shortens: texts[retention.Paused] != ""}
+	if out.Shortens && !confirm {
+		rules, err := retention.Parse(texts[retention.Kind])
+		if err == nil {
+			out.Effect, err = b.retentionEffect(ctx, nil, rules)
+		}
+		return out, err
+	}
+	if out.Shortens {
+		if err := b.Documents.Change(ctx, retention.Kind, retention.Paused, func(string) (string, error) { return "", nil }); err != nil {
+			return out, refused(err)
+		}
+	}
+	out.Applied = true
+	return out, b.inForce(ctx, retention.Kind)
+}
+
+func (b *Backend) retentionDelay() string {
+	return retention.FormatKeep(store.Keep(cmp.Or(b.RetentionDelay, retention.DelayDefault)))
 }
 
 // ChangeRetention implements api.Retention.
 func (b *Backend) ChangeRetention(ctx context.Context, rule v1.RetentionRule, dryRun, confirm bool) (v1.RetentionChange, error) {
-	out := v1.RetentionChange{Delay: retention.FormatKeep(store.Keep(cmp.Or(b.RetentionDelay, retention.DelayDefault)))}
+	out := v1.RetentionChange{Delay: b.retentionDelay()}
 	if err := feature.Require(b.Meta.State().Feature, feature.Analytics, "setting retention rules"); err != nil {
 		return out, kindError{err, api.ErrConflict}
 	}

@@ -48,6 +48,9 @@ type Report struct {
 	InForce  map[string]uint64 `json:"in_force,omitempty"` // versions of the settings of the cluster, by kind
 
 	FeatureLevel uint32 `json:"feature_level,omitempty"` // the highest that it understands
+
+	Ready          bool     `json:"ready,omitempty"`           // it serves clients, and its replicas have applied their logs
+	RetentionHolds []string `json:"retention_holds,omitempty"` // reasons why expired readings are kept
 }
 
 var report = noderpc.Method[struct{}, Report]{Name: "report"}

@@ -33,6 +33,12 @@ func (c *Client) DeleteRetention(ctx context.Context, sensor, group string, opt 
 	return ask[v1.RetentionChange](ctx, c, &call{method: http.MethodDelete, path: retentionPath, query: retentionValues(sensor, group, opt)})
 }
 
+// ResumeRetention ends the pause of the rules that follows a restore or recovery. Without confirm, it only reports the effect.
+func (c *Client) ResumeRetention(ctx context.Context, confirm bool) (v1.RetentionChange, error) {
+	query := retentionValues("", "", RetentionOptions{Confirm: confirm})
+	return ask[v1.RetentionChange](ctx, c, &call{method: http.MethodPost, path: retentionPath + "/resume", query: query})
+}
+
 func retentionValues(sensor, group string, opt RetentionOptions) url.Values {
 	query := url.Values{}
 	if sensor != "" {

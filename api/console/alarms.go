@@ -19,6 +19,8 @@ type alarm struct {
 // The patterns also cover the wording of older releases, whose nodes report alarms during a rolling upgrade.
 var remedies = []struct{ words, remedy, page string }{
 	{`^notifications to receiver`, "", "guides/notifications.md"},
+	{`^the store migration`, "", "guides/database.md"},
+	{`^retention rules are`, "", "guides/retention.md"},
 	{`have no leader|has no quorum`, "Messages for these shards are not acknowledged, so devices will resend them. Start the offline nodes; a shard recovers automatically once a majority of its replicas is available.", "runbooks/quorum-lost.md"},
 	{`^zone .* is lost`, "Shards with replicas in two other zones remain available. Restore the zone, and do not stop any other node until then.", "runbooks/zone-lost.md"},
 	{`^node (\S+) .* is (?:dead|suspect)$`, "Restart the node; it catches up automatically. If it is permanently lost, run `sluice nodes evict $1` and start a replacement in the same zone.", "runbooks/node-lost.md"},

@@ -11,6 +11,7 @@ type RetentionRule struct {
 type RetentionRules struct {
 	Rules []RetentionRule `json:"rules"`
 	Limit string          `json:"limit" doc:"store.retention, which applies to all readings: a duration, or forever"`
+	Holds []string        `json:"holds,omitempty" doc:"reasons why expired readings are still kept"`
 }
 
 // RetentionChange describes the effect of setting or deleting a rule.

@@ -19,6 +19,8 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/migration"
 	"github.com/sluice-iot/sluice/internal/model/serving"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -26,7 +28,7 @@ import (
 )
 
 // ofTheNodes are the kinds of settings that mean nothing to other nodes: invitations, changes under way, and our own.
-var ofTheNodes = []string{nodecert.Kind, "changes", kind}
+var ofTheNodes = []string{nodecert.Kind, "changes", migration.Kind, kind}
 
 // syncMax is how long to wait for the meta group: an election takes less.
 const syncMax = 5 * time.Second
@@ -42,6 +44,9 @@ func (s *Service) Describe(ctx context.Context, known uint64) (d transfer.Descri
 		return d, unavailable(fmt.Errorf("read cluster settings: %w", err))
 	}
 	st := s.Meta.State()
+	if st.Store != "" && (st.Store == agreement.Files) != (s.Files != nil) {
+		return d, unavailable(errors.New("this node is switching to the cluster's store"))
+	}
 	d.Cluster = transfer.Cluster{ID: st.ClusterID, Origin: Origin(st), Database: s.Files == nil, Feature: st.Feature, Version: s.Version, SettingsVersion: 1}
 	if d.Layout, err = layout(st); err != nil {
 		return d, err

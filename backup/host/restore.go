@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/internal/alertlog"
+	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/model/serving"
 	"github.com/sluice-iot/sluice/internal/secretbox"
 	"github.com/sluice-iot/sluice/store/postgres"
@@ -305,6 +306,10 @@ func (s *Service) adapt(q *transfer.Finish) (notes []string, err error) {
 		if receivers[name], failed = secretbox.Keyring(keyring).Reseal(receivers[name]); failed != nil {
 			notes = append(notes, fmt.Sprintf("receiver %s is unusable: %v; create it again with `sluice notify set`", name, failed))
 		}
+	}
+	if texts := q.Settings[retention.Kind]; texts[retention.Kind] != "" {
+		texts[retention.Paused] = retention.AfterRestore
+		notes = append(notes, retention.PauseNotice(retention.AfterRestore))
 	}
 	artefacts := q.Settings[firmware.ArtefactsKind]
 	for name, text := range artefacts {

@@ -495,7 +495,11 @@ func (c *Cluster) Everything() api.Backend {
 	}{}
 	b.Database, b.Losses, b.Clients, b.Retained = struct{ api.Database }{}, struct{ api.Losses }{}, struct{ clients }{}, struct{ retained }{}
 	b.Policies, b.Credentials, b.Logins, b.Mappings, b.Logs, b.Tokens = struct{ policies }{}, struct{ devices }{}, struct{ logins }{}, struct{ mappings }{}, struct{ api.Logs }{}, struct{ tokens }{}
-	b.Retention = struct{ api.Retention }{}
+	b.Retention = struct {
+		api.Retention
+		api.RetentionResumer
+	}{}
+	b.Migration = struct{ api.Migration }{}
 	b.Live, b.Findings = struct{ api.Meter }{}, struct{ api.Findings }{}
 	b.Scaling = struct{ api.Scaling }{}
 	b.Dashboards = struct{ boards }{}

@@ -91,6 +91,11 @@ func (s *Stopped) Recover(peer string, survivors []telemetry.NodeID, heard uint6
 	return nil
 }
 
+// SetDocument changes a setting in the state that Recover writes.
+func (s *Stopped) SetDocument(kind, name, text string) {
+	s.State, _ = applyDocument(s.State, SetDocument{Kind: kind, Expect: s.State.Settings[kind].Version, Name: name, Text: text})
+}
+
 // without is the state after the eviction of all nodes but some.
 func (s *State) without(survivors []telemetry.NodeID) *State {
 	for _, peer := range peersOf(s) {

@@ -80,7 +80,7 @@ type cli struct {
 	Backup    storagecmd.BackupCmd    `cmd:"" section:"Storage and backups" help:"Create, verify and restore cluster backups."`
 	Archive   storagecmd.ArchiveCmd   `cmd:"" help:"Restore readings from an archive."`
 	Retention storagecmd.RetentionCmd `cmd:"" help:"Manage retention by sensor or group, with hourly rollups."`
-	Database  storagecmd.DatabaseCmd  `cmd:"" help:"Migrate the PostgreSQL schema."`
+	Database  storagecmd.DatabaseCmd  `cmd:"" help:"Move to PostgreSQL or TimescaleDB; migrate its schema."`
 	WAL       storagecmd.WALCmd       `cmd:"" name:"wal" help:"Inspect the write-ahead log of a stopped node."`
 
 	Bench      toolcmd.BenchCmd      `cmd:"" section:"Tools" help:"Run benchmarks and plan capacity."`

@@ -75,6 +75,8 @@ type Config struct {
 	// GapAfter is how long the live lane of a database may be behind before it leaves
 	// the waiting rows to the backlog lane; default 10 s.
 	GapAfter time.Duration
+	// Migration can hold all flushes; it may be nil.
+	Migration Migration
 }
 
 // Validate returns every problem of the configuration.
@@ -115,6 +117,8 @@ type Node struct {
 	pace    pace          // of the late lanes
 	back    atomic.Pointer[chan struct{}]
 	memory  rowMemory
+
+	deciding atomic.Int32 // see Deciding
 }
 
 // New prepares the flushers of a node; exactly one of the stores is not nil.
@@ -261,8 +265,10 @@ func (f *Flusher) Lead(ctx context.Context, now time.Time) {
 		f.Wake()
 		return
 	}
+	f.node.deciding.Add(1)
+	defer f.node.deciding.Add(-1)
 	from, to, ok := f.due(now)
-	if !ok {
+	if !ok || f.node.held() {
 		return
 	}
 	known, to, ok := f.known(from, to, now)

@@ -192,7 +192,7 @@ func (f *Flusher) laneDue(l *lane, now time.Time) (span, bool) {
 	if to == from || l.caughtUp.IsZero() {
 		l.caughtUp = now
 	}
-	if to == from || f.Refilling() {
+	if to == from || f.Refilling() || f.node.held() {
 		l.since = time.Time{}
 		return span{}, false
 	}

@@ -47,4 +47,6 @@ type ReplicaStatus struct {
 	// store, as far as this replica knows, and Kept why they do not.
 	Deleted, Followed uint64 `json:",omitempty"`
 	Kept              string `json:",omitempty"`
+	// Unclaimed is set while a leader has not compared its log with the database, so that Lost may be incomplete.
+	Unclaimed bool `json:",omitempty"`
 }

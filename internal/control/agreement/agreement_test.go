@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -62,6 +63,29 @@ func TestRecoveryKeepsToTheKindOfStore(t *testing.T) {
 		warning, err := Compare(t.Context(), c.of, identity)
 		if warning != "" || (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
 			t.Errorf("cluster %q, configuration %q: %q, %v; want %q", c.of, c.configured, warning, err, c.want)
+		}
+	}
+}
+
+func TestNodesChangeTheirStoreOneAtATime(t *testing.T) {
+	st := &meta.State{Store: Database("1/a/b"), Nodes: map[telemetry.NodeID]meta.Node{"n0": {}, "n1": {}, "n2": {}}}
+	old, replaying, changed := Node{Uses: Files, Ready: true}, Node{Uses: st.Store}, Node{Uses: st.Store, Ready: true}
+	var turn turn
+	now := time.Now()
+	steps := []struct {
+		after time.Duration
+		nodes map[telemetry.NodeID]Node
+	}{
+		{0, map[telemetry.NodeID]Node{"n0": old, "n1": old}},
+		{silenceMax, map[telemetry.NodeID]Node{"n1": old}}, // n0 does not return
+		{time.Second, nil},
+		{2 * silenceMax, map[telemetry.NodeID]Node{"n1": replaying}},
+		{time.Second, map[telemetry.NodeID]Node{"n1": changed}},
+	}
+	for i, s := range steps {
+		now = now.Add(s.after)
+		if got := turn.reached("n2", st, s.nodes, now); got != (i == len(steps)-1) {
+			t.Errorf("step %d: the turn of n2 is reached: %v", i, got)
 		}
 	}
 }

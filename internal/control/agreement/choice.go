@@ -32,6 +32,7 @@ const (
 type Choice struct {
 	cluster atomic.Pointer[string] // "": older nodes leave it to each; nil: not heard yet
 	named   atomic.Pointer[string] // nil: not known yet
+	adopted atomic.Pointer[string] // see Adopt
 	known   chan struct{}          // closed when the cluster's has been heard
 	first   sync.Once
 }
@@ -55,6 +56,15 @@ func load(p *atomic.Pointer[string]) string {
 
 // Name says what the configuration names.
 func (c *Choice) Name(store string) { c.named.Store(&store) }
+
+// Adopt supplies the URL of a database that the configuration lacks, for the next runs of the node.
+func (c *Choice) Adopt(url string) {
+	c.adopted.Store(&url)
+	c.Name("")
+}
+
+// Adopted returns the URL given to Adopt, or "".
+func (c *Choice) Adopted() string { return load(&c.adopted) }
 
 // Named is what the configuration names, "" while that is not known.
 func (c *Choice) Named() string { return load(&c.named) }
@@ -134,10 +144,13 @@ func (c *Choice) Alarm() string {
 	switch {
 	case !c.differs():
 		return ""
+	case of == Files:
+		return fmt.Sprintf("store.database points to %s, but the cluster still stores its rows in files: "+
+			"they are copied once all nodes are configured with the same store; `sluice database move` starts this, or names the obstacle", Describe(own))
 	case own == Files:
-		return fmt.Sprintf("store.database is not set, but the cluster stores its rows in %s and cannot switch back to files: set it again", show(of))
+		return fmt.Sprintf("store.database is not set, but the cluster stores its rows in %s and cannot switch back to files: set it again", Describe(of))
 	}
-	return fmt.Sprintf("store.database points to %s, but the cluster stores its rows in %s: this node will not write to a different store; the cluster switches once all nodes are configured with the same store", show(own), show(of))
+	return fmt.Sprintf("store.database points to %s, but the cluster stores its rows in %s: this node will not write to a different store; the cluster switches once all nodes are configured with the same store", Describe(own), Describe(of))
 }
 
 // Compare compares the store of a configuration with the one that a stopped cluster remembers. A
@@ -148,7 +161,7 @@ func Compare(ctx context.Context, remembered string, identity func(context.Conte
 	case remembered == "": // each node of the first release used its own
 		return "", nil
 	case isDatabase && identity == nil:
-		return "", fmt.Errorf("store.database is not set, but the cluster stores its rows in %s: use this node's previous configuration", show(remembered))
+		return "", fmt.Errorf("store.database is not set, but the cluster stores its rows in %s: use this node's previous configuration", Describe(remembered))
 	case !isDatabase && identity != nil:
 		return "", errors.New("store.database is set, but the cluster stores its rows in files on the nodes: use this node's previous configuration")
 	case !isDatabase:
@@ -158,5 +171,5 @@ func Compare(ctx context.Context, remembered string, identity func(context.Conte
 	if own = database + own; err != nil || Same(own, remembered) {
 		return "", nil // whoever needs its rows says why there is no answer
 	}
-	return fmt.Sprintf("store.database points to %s, but the cluster stored its rows in %s: continue only if the new database contains the rows of the old one", show(own), show(remembered)), nil
+	return fmt.Sprintf("store.database points to %s, but the cluster stored its rows in %s: continue only if the new database contains the rows of the old one", Describe(own), Describe(remembered)), nil
 }

@@ -4,7 +4,8 @@
 // A row is written once, and asked for at the leader of its shard, whichever node that is. So where
 // it is stored is one thing for all. Each configuration names a store; the meta group keeps the one
 // that counts (meta.SetStore). When all nodes name the same other one, the cluster goes over to it,
-// node after node: a store is changed by restarting them with another configuration.
+// node after node: a store is changed by restarting them with another configuration. Files are first copied by
+// package migration, which then changes the store itself.
 //
 // A Choice is what one node knows of that, and a Keeper acts on it.
 //

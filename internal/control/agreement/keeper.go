@@ -18,8 +18,10 @@ const (
 	decideEvery = 5 * time.Second
 	// identityEvery is how often a database that is not used yet is asked who it is.
 	identityEvery = 10 * time.Second
-	// turnMax is how long a node waits for those before it to go over to another store.
-	turnMax = 30 * time.Second
+	// silenceMax is how long a node postpones its change of store for an earlier node that does not answer, and turnMax how long
+	// for one that is changing its own, which includes the replay of its logs.
+	silenceMax = 30 * time.Second
+	turnMax    = 5 * time.Minute
 )
 
 // Meta is the meta group, see package meta.
@@ -31,7 +33,10 @@ type Meta interface {
 }
 
 // Node is what a node tells the others: Choice.Named and Choice.Uses.
-type Node struct{ Named, Uses string }
+type Node struct {
+	Named, Uses string
+	Ready       bool // it serves clients, and has applied its logs
+}
 
 // Keeper keeps a node at the cluster's store and, on the leader of the meta group, the cluster's
 // store at what the nodes want.
@@ -44,6 +49,9 @@ type Keeper struct {
 	// Identity asks the database of the configuration who it is; nil: it names none.
 	Identity func(context.Context) (string, error)
 	Readmit  func() // has the open database ask Choice.Admit again; nil without one
+	// Migrate is called when all nodes name a database while the cluster uses files. Unless it returns false, it takes over the
+	// change of store. It may be nil.
+	Migrate func(ctx context.Context, target string) bool
 	// Nodes asks all nodes; one that does not answer is left out.
 	Nodes func(context.Context) map[telemetry.NodeID]Node
 }
@@ -53,7 +61,8 @@ type Keeper struct {
 func (k *Keeper) Run(ctx context.Context) (other bool) {
 	ticker := tick.New(keepEvery)
 	defer ticker.Stop()
-	var since, asked, decided time.Time
+	var asked, decided time.Time
+	var turn turn
 	for {
 		changed := k.Meta.Watch()
 		st := k.Meta.State()
@@ -65,12 +74,9 @@ func (k *Keeper) Run(ctx context.Context) (other bool) {
 			k.identify(ctx)
 		}
 		if k.Choice.Kind(k.Identity != nil) == k.Open {
-			since = time.Time{}
-		} else if since.IsZero() {
-			since = time.Now()
-		}
-		if !since.IsZero() && (time.Since(since) > turnMax || k.myTurn(ctx, st)) {
-			k.Logger.Info("switching to the cluster's new store", "store", show(st.Store))
+			turn.awaited = ""
+		} else if turn.reached(k.Self, st, k.Nodes(ctx), time.Now()) {
+			k.Logger.Info("switching to the cluster's new store", "store", Describe(st.Store))
 			return true
 		}
 		if k.Meta.IsLeader() && st.Feature >= featureStore && (st.Store == "" || time.Since(decided) > decideEvery) {
@@ -98,11 +104,27 @@ func (k *Keeper) identify(ctx context.Context) {
 	k.Choice.Name(database + identity)
 }
 
-// myTurn reports whether the nodes before this one have gone over already: one after the other
-// leaves the clients somewhere to go.
-func (k *Keeper) myTurn(ctx context.Context, st *meta.State) bool {
-	for id, n := range k.Nodes(ctx) {
-		if id < k.Self && n.Uses != "" && !Same(n.Uses, st.Store) {
+// turn makes nodes change their store in the order of their IDs, so that quorums hold and clients have somewhere to go.
+type turn struct {
+	awaited      telemetry.NodeID // all earlier nodes have changed or timed out
+	since, heard time.Time        // when the wait for it began, and when it last answered
+}
+
+// reached reports whether the nodes before self have changed their store.
+func (t *turn) reached(self telemetry.NodeID, st *meta.State, nodes map[telemetry.NodeID]Node, now time.Time) bool {
+	for _, id := range slices.Sorted(maps.Keys(st.Nodes)) {
+		if id < t.awaited || id >= self {
+			continue
+		}
+		if id != t.awaited {
+			*t = turn{awaited: id, since: now, heard: now}
+		}
+		n, answers := nodes[id]
+		if answers {
+			t.heard = now
+		}
+		changed := n.Ready && (n.Uses == "" || Same(n.Uses, st.Store))
+		if !changed && now.Sub(t.heard) < silenceMax && now.Sub(t.since) < turnMax {
 			return false
 		}
 	}
@@ -112,14 +134,14 @@ func (k *Keeper) myTurn(ctx context.Context, st *meta.State) bool {
 // decide proposes what the nodes want.
 func (k *Keeper) decide(ctx context.Context, st *meta.State) {
 	next := next(st, k.Nodes(ctx))
-	if next == "" {
+	if next == "" || st.Store == Files && k.Migrate != nil && k.Migrate(ctx, next) {
 		return
 	}
 	if err := k.Meta.Propose(ctx, meta.SetStore{Expect: st.Store, Store: next}); err != nil {
 		k.Logger.Debug("the cluster has not agreed on a store yet", "err", err)
 		return
 	}
-	k.Logger.Info("the cluster has agreed on a store", "store", show(next), "before", st.Store)
+	k.Logger.Info("the cluster has agreed on a store", "store", Describe(next), "before", st.Store)
 }
 
 // next is the store that the cluster should go over to, "" for none: at first the one that

@@ -20,8 +20,11 @@ func Same(a, b string) bool {
 	return isX == isY && (isX && postgres.SameDatabase(x, y) || a == b)
 }
 
-// show names a store to people.
-func show(s string) string {
+// Database returns the name of the store with a postgres.Identity.
+func Database(identity string) string { return database + identity }
+
+// Describe names a store in a message.
+func Describe(s string) string {
 	identity, ok := strings.CutPrefix(s, database)
 	if !ok {
 		return "files on the nodes"

@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
+	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
@@ -183,6 +184,9 @@ func (s *stopped) carryOut(ctx context.Context, v *Survey, stored map[telemetry.
 		return err
 	}
 	if v.Meta.Plan == PlanAlone {
+		if s.meta.State.Settings[retention.Kind].Texts[retention.Kind] != "" {
+			s.meta.SetDocument(retention.Kind, retention.Paused, retention.AfterRecovery)
+		}
 		if err := s.meta.Recover(s.Identity.Peer(), s.survivors, heard, now); err != nil {
 			return err
 		}

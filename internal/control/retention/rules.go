@@ -17,7 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Kind is the kind of settings, and the name of its only document.
+// Kind is the kind of settings, and the name of the document with the rules.
 const Kind = "retention"
 
 // RulesMax is the number of rules that a cluster can have.

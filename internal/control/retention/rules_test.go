@@ -100,6 +100,7 @@ func TestNothingExpiresWithoutConfirmedRulesGroupsAndDeletions(t *testing.T) {
 	pass := func(c *fakeCluster, rulesErr error) error {
 		return New(slog.New(slog.DiscardHandler), Config{}).pass(t.Context(), &Deps{
 			Cluster: c, Files: c, Stored: func() map[telemetry.ShardID]uint64 { return map[telemetry.ShardID]uint64{0: 9} },
+			Consumers: func(telemetry.ShardID) map[string]uint64 { return nil },
 			Rules: func(context.Context) (string, error) {
 				return Rules{{}: days(1), {Group: "audit"}: store.Forever}.Text(), rulesErr
 			},

@@ -44,6 +44,7 @@ type Cluster interface {
 // Files is the embedded store.
 type Files interface {
 	ApplyRules(ctx context.Context, shard telemetry.ShardID, e *store.Expiry, stored, deleted uint64) (rows uint64, err error)
+	HasExpired(ctx context.Context, shard telemetry.ShardID, e *store.Expiry, after uint64) (bool, error)
 }
 
 // Database is the shared store.
@@ -52,14 +53,16 @@ type Database interface {
 	ApplyRules(context.Context, *store.Expiry) (rows uint64, err error)
 }
 
-// Deps has either Files and Stored, or Database, Shards and Leads.
+// Deps has either Files, Stored and Consumers, or Database, Shards and Leads.
 type Deps struct {
 	Cluster Cluster
-	// Rules returns the document with every change that was acknowledged before the call.
+	// Rules returns the document with every change that was acknowledged before the call, or "" while the rules are paused.
 	Rules func(context.Context) (string, error)
 
 	Files  Files
 	Stored func() map[telemetry.ShardID]uint64 // up to which entry the rows of each local replica are stored and may expire
+	// Consumers returns the last entry that each consumer of the feed has committed.
+	Consumers func(telemetry.ShardID) map[string]uint64
 
 	Database Database
 	Shards   func() uint32
@@ -71,9 +74,12 @@ type Worker struct {
 	logger  *slog.Logger
 	cfg     Config
 	changed chan struct{}
+	passing sync.Mutex // held during a pass
 
 	mu      sync.Mutex
 	rules   Rules
+	paused  string             // the document Paused
+	awaited []string           // consumers that kept expired readings in the latest pass
 	cancel  context.CancelFunc // of the latest pass
 	failure error
 	since   time.Time // of the first of the failures in a row
@@ -90,7 +96,8 @@ func (w *Worker) Use(texts map[string]string) error {
 	rules, err := Parse(texts[Kind])
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.rules, w.failure = rules, nil
+	w.rules, w.paused = rules, texts[Paused]
+	w.failure, w.awaited = nil, nil
 	w.cancel()
 	select {
 	case w.changed <- struct{}{}:
@@ -105,13 +112,15 @@ func (w *Worker) Run(ctx context.Context, deps Deps) {
 		var next <-chan time.Time // without rules, only a change ends the wait
 		if pass, cancel, ok := w.begin(ctx); ok {
 			began := time.Now()
+			w.passing.Lock()
 			err := w.pass(pass, &deps, began)
+			w.passing.Unlock()
 			if pass.Err() == nil {
 				w.end(err)
 			}
 			cancel()
 			pause := min(w.cfg.Delay, passEvery)
-			if err != nil {
+			if err != nil || len(w.Holds()) > 0 {
 				pause = min(pause, retryEvery)
 			}
 			next = time.After(max(pause, min(restFactor*time.Since(began), restFactor*w.cfg.Delay)))
@@ -123,6 +132,15 @@ func (w *Worker) Run(ctx context.Context, deps Deps) {
 		case <-next:
 		}
 	}
+}
+
+// Interrupt ends the running pass and waits for it. Later passes consult Deps.Rules again.
+func (w *Worker) Interrupt() {
+	w.mu.Lock()
+	w.cancel()
+	w.mu.Unlock()
+	w.passing.Lock()
+	defer w.passing.Unlock()
 }
 
 func (w *Worker) begin(ctx context.Context) (context.Context, context.CancelFunc, bool) {
@@ -150,6 +168,11 @@ func (w *Worker) pass(ctx context.Context, deps *Deps, now time.Time) error {
 	if deps.Database != nil && !deps.Leads() {
 		return nil
 	}
+	if deps.Database != nil { // first, because the operator repairs rules and groups before accepting a loss
+		if err := checkHistories(ctx, deps); err != nil {
+			return err
+		}
+	}
 	syncing, cancel := context.WithTimeout(ctx, syncTimeout)
 	text, err := deps.Rules(syncing)
 	cancel()
@@ -175,6 +198,9 @@ func (w *Worker) pass(ctx context.Context, deps *Deps, now time.Time) error {
 	rows, err := apply(ctx, deps, e, deleted)
 	if rows > 0 {
 		w.logger.Info("readings expired by retention rules", "rows", rows, "dur", time.Since(now))
+	}
+	if deps.Files != nil {
+		err = errors.Join(err, w.findAwaited(ctx, deps, e))
 	}
 	return err
 }

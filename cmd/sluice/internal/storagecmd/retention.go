@@ -17,6 +17,7 @@ type RetentionCmd struct {
 	List   retentionListCmd   `cmd:"" role:"viewer" help:"List retention rules."`
 	Set    retentionSetCmd    `cmd:"" role:"admin" help:"Set how long readings are kept before hourly rollups replace them."`
 	Delete retentionDeleteCmd `cmd:"" role:"admin" help:"Delete a retention rule."`
+	Resume retentionResumeCmd `cmd:"" role:"admin" help:"Resume the rules, which a restore or recovery pauses."`
 }
 
 type retentionListCmd struct {
@@ -42,6 +43,9 @@ func (c *retentionListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		fmt.Fprintln(output.Stdout, "limit for all readings (store.retention):", list.Limit)
+		for _, hold := range list.Holds {
+			fmt.Fprintln(output.Stdout, output.Printable(hold))
+		}
 		return nil
 	})
 }
@@ -150,5 +154,23 @@ type retentionDeleteCmd struct{ retentionFlags }
 func (c *retentionDeleteCmd) Run(ctx context.Context) error {
 	return c.change("retention rule deleted", func(cl *client.Client, sensor, group string, opt client.RetentionOptions) (v1.RetentionChange, error) {
 		return cl.DeleteRetention(ctx, sensor, group, opt)
+	})
+}
+
+type retentionResumeCmd struct {
+	connect.APIFlags
+	Confirm bool `help:"Confirm that the rules and groups are up to date. Otherwise only show the effect."`
+	JSON    bool `name:"json" help:"Print JSON."`
+}
+
+// Run implements kong.
+func (c *retentionResumeCmd) Run(ctx context.Context) error {
+	flags := retentionFlags{APIFlags: c.APIFlags, Confirm: c.Confirm, JSON: c.JSON}
+	return flags.change("retention rules are in effect", func(cl *client.Client, _, _ string, opt client.RetentionOptions) (v1.RetentionChange, error) {
+		change, err := cl.ResumeRetention(ctx, opt.Confirm)
+		if change.Effect != nil && !c.JSON {
+			fmt.Fprintln(output.Stdout, "the counts include readings that are already rolled up, and omit devices that only a database knows")
+		}
+		return change, err
 	})
 }
