@@ -131,8 +131,8 @@ model: ## random sequences of operator actions, compared with a model (SEEDS=300
 	MODEL_SEED=$(SEED) MODEL_SEEDS=$(or $(SEEDS),$(if $(SEED),1,300)) MODEL_PLAN='$(PLAN)' MODEL_REDUCE=$(REDUCE) MODEL_BINARY=$(abspath $(BINARY)) \
 		$(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./bench/model
 
-replay: ## replay the recordings in SLUICE_DATA over MQTT during a resize, a restore and a disk rollback (DATABASE=TimescaleDB URL)
-	@MODEL_DATABASE='$(or $(DATABASE),$(error name a server: DATABASE=postgres://...))' MODEL_BINARY=$(abspath $(BINARY)) \
+replay: ## replay the recordings in SLUICE_DATA over MQTT during a migration, kill -9, a resize, a restore and a rollback (DATABASE=TimescaleDB URL)
+	@MODEL_DATABASE='$(or $(DATABASE),local)' MODEL_PLAN='$(PLAN)' MODEL_BINARY=$(abspath $(BINARY)) \
 		$(GO) test -count 1 -timeout 0 -v -run TestReplay ./bench/model
 
 .PHONY: elasticity-drill

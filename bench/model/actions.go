@@ -29,6 +29,7 @@ const (
 	optional class = iota // some seeds disable it
 	always
 	rewinds // optional, and returns to a checkpoint
+	extra   // drawn from a separate sequence, so that a seed keeps its other steps
 )
 
 const shardsMax = 4
@@ -40,7 +41,7 @@ var actions = []action{
 	{"feed", 0, always, func(*run) []int { return upTo(recordingParts+1, true) }, (*run).feed},
 	{"delete", 3, optional, func(r *run) []int { return upTo(len(devices), !r.previous) }, (*run).deleteDevice}, // 0e649e7 stalls on findings
 	{"revoke", 1, optional, func(*run) []int { return upTo(len(devices), true) }, (*run).revoke},
-	{"replay-letters", 1, optional, func(r *run) []int { return once(r.plan.Postgres && !r.databaseDown) }, (*run).replayLetters},
+	{"replay-letters", 1, optional, func(r *run) []int { return once(r.postgres && !r.databaseDown) }, (*run).replayLetters},
 
 	{"kill", 2, optional, func(r *run) []int { return upTo(len(r.members()), true) }, (*run).killOne},
 	{"kill-all", 1, optional, func(r *run) []int { return once(len(r.members()) > 1) }, (*run).killAll},
@@ -72,6 +73,9 @@ var actions = []action{
 
 	{"backlog", 0, always, func(r *run) []int { return upTo(len(devices), r.hasSite()) }, (*run).drainBacklog},
 	{"site-resend", 0, always, func(r *run) []int { return once(r.hasSite()) }, (*run).resendThroughSite},
+
+	{"migrate", 0, extra, func(r *run) []int { return upTo(disturbances, r.upgraded && !r.postgres) }, (*run).migrate},
+	{"expire", 0, extra, func(r *run) []int { return once(r.hasMarks() && !r.databaseDown) }, (*run).expire},
 }
 
 func actionNamed(name string) *action {
@@ -167,7 +171,7 @@ func (r *run) addNode(ctx context.Context, _ int) error {
 	if err != nil {
 		return err
 	}
-	if n.Cmd[0] != r.binary() { // the cluster was created with the previous release
+	if n.Cmd[0] != r.binary() || r.configured { // the cluster was created with the previous release, or with files
 		if err := errors.Join(wipe(n), r.up(n)); err != nil {
 			return err
 		}

@@ -21,6 +21,11 @@ func (r *run) respond(ctx context.Context, cl *client.Client, st *api.Status) er
 			continue
 		}
 		r.recordAlarm(s.Lost)
+		if r.rolledBack { // the alarm asks for this, and accepting the loss resumes the retention rules
+			if err := r.restoreGroup(ctx, cl); err != nil {
+				return err
+			}
+		}
 		if err := cl.AcceptLoss(ctx, s.ID); err != nil {
 			return fmt.Errorf("accept the loss of shard %d (%s): %w", s.ID, s.Lost, err)
 		}

@@ -32,10 +32,7 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 	}
 	at := api.Time(time.Now().UnixMicro())
 	finding := api.Finding{Source: anomalySource, DeviceID: device, Opened: &at, Closed: &at, Severity: new(60.0)}
-	keys := []key{anomalyKey(anomalyKind, device, int64(at))}
-	if w.plan.Postgres {
-		keys = append(keys, anomalyKey(anomalyRowKind, device, int64(at)))
-	}
+	keys := []key{anomalyKey(anomalyKind, device, int64(at)), anomalyKey(anomalyRowKind, device, int64(at))} // a migration adds the row
 	return w.setAll(ctx, keys, present, func(ctx context.Context, cl *client.Client) error {
 		res, err := cl.PostFindings(ctx, finding)
 		if err == nil && res[0].Reason != "" {

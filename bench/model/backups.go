@@ -164,6 +164,7 @@ func (r *run) restoreNow(ctx context.Context, age int) error {
 // startEmpty starts the original nodes without data, and waits until each knows all.
 func (r *run) startEmpty(ctx context.Context) error {
 	r.setMembers(r.cluster.Nodes()[:r.plan.Nodes])
+	r.configured = r.migrated()
 	if err := errors.Join(wipe(r.members()...), r.up(r.members()...)); err != nil {
 		return err
 	}
@@ -183,6 +184,11 @@ func (r *run) startEmpty(ctx context.Context) error {
 
 // loseRegion makes a backup, loses the nodes and the database, and restores onto the copy of the database.
 func (r *run) loseRegion(ctx context.Context, _ int) error {
+	if r.unchecked { // a log that has not met its database since a rollback cannot know of the rows that are about to be lost
+		if err := r.waitFlushed(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.createBackup(ctx, 0); err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ func (r *run) check(ctx context.Context, _ int) error {
 		return err
 	}
 	var first []view
-	for _, k := range kindsOf(r.plan.Postgres) {
+	for _, k := range kindsOf(r.postgres) {
 		if !k.linearizable {
 			continue
 		}
@@ -45,7 +45,7 @@ func (r *run) check(ctx context.Context, _ int) error {
 		if diffs := r.model.compare(append(views, first...)); len(diffs) > 0 {
 			return Differences(diffs)
 		}
-		if err := r.checkTrained(ctx, cl); err != nil {
+		if err := errors.Join(r.checkTrained(ctx, cl), r.checkConnectors(ctx, cl)); err != nil {
 			return err
 		}
 		return r.checkPromQL(ctx, cl)
@@ -71,8 +71,8 @@ func (r *run) check(ctx context.Context, _ int) error {
 
 // views reads every kind through the API and, with a database, through SQL.
 func (r *run) views(ctx context.Context, cl *client.Client) (views []view, err error) {
-	for _, k := range kindsOf(r.plan.Postgres) {
-		if k.sql != nil && r.plan.Postgres {
+	for _, k := range kindsOf(r.postgres) {
+		if k.sql != nil && r.postgres {
 			v := view{k.name, "SQL", observed{}}
 			if err := r.sql(ctx, func(conn *pgx.Conn) error { return k.sql(ctx, conn, v.items) }); err != nil {
 				return nil, fmt.Errorf("read %s: %w", k.name, err)

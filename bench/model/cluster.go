@@ -22,7 +22,7 @@ var zones = []string{"a", "b", "c"}
 
 func (r *run) start(ctx context.Context) error {
 	flush := time.Second // every flush of the embedded store is a file on each replica
-	if r.plan.Postgres {
+	if r.postgres {
 		flush = 300 * time.Millisecond
 		if err := r.createDatabase(); err != nil {
 			return err
@@ -32,10 +32,14 @@ func (r *run) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	environ := slices.Clone(r.cfg.Environ)
+	if r.hasMarks() {
+		environ = append(environ, "SLUICE_STORE_RETENTION_DELAY=1s")
+	}
 	r.cluster, err = devcluster.Start(ctx, slog.New(slog.DiscardHandler), devcluster.Options{
 		Binary: r.binary(), Dir: r.cfg.Dir, Nodes: r.plan.Nodes, Zones: zones, MQTTPort: port, HTTPPort: port + r.plan.Nodes,
 		Shards: uint32(r.plan.Shards), Replicas: r.plan.Nodes, Database: r.databaseURL, FlushInterval: flush, Edge: r.hasSite(),
-		Environ: append([]string{"SLUICE_WAL_SEGMENT_MIB=1"}, r.cfg.Environ...),
+		Environ: append([]string{"SLUICE_WAL_SEGMENT_MIB=1"}, environ...),
 	})
 	if err != nil {
 		return err
@@ -52,7 +56,12 @@ func (r *run) start(ctx context.Context) error {
 			return err
 		}
 	}
-	if r.plan.Postgres {
+	if r.plan.Connectors {
+		if err := r.startConnectors(ctx); err != nil {
+			return err
+		}
+	}
+	if r.postgres {
 		return r.retry(ctx, r.addConstraint) // the nodes create the table
 	}
 	return nil
@@ -112,6 +121,9 @@ func (r *run) command(ctx context.Context, args ...string) *exec.Cmd {
 	}
 	cmd := exec.CommandContext(ctx, r.binary(), args...)
 	cmd.Env = append(os.Environ(), "SLUICE_API="+strings.Join(urls, ","), "XDG_CONFIG_HOME="+r.cfg.Dir, "SLUICE_BACKUP_KEY="+backupKey)
+	if r.migrated() {
+		cmd.Env = append(cmd.Env, "SLUICE_STORE_DATABASE="+r.databaseURL)
+	}
 	return cmd
 }
 
@@ -145,6 +157,9 @@ func (r *run) configFile(n *devcluster.Node) string { return filepath.Join(r.cfg
 func (r *run) up(nodes ...*devcluster.Node) error {
 	for _, n := range nodes {
 		n.Cmd[0] = r.binary()
+		if setting := "--set=store.database=" + r.databaseURL; r.configured && !slices.Contains(n.Cmd, setting) {
+			n.Cmd = append(n.Cmd, setting)
+		}
 		if err := n.Start(); err != nil {
 			return err
 		}

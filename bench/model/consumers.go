@@ -175,7 +175,7 @@ func (r *run) feedViews(ctx context.Context, cl *client.Client) ([]view, error) 
 	if !r.hasFeed() {
 		return nil, nil
 	}
-	if err := r.checkFollower(ctx, cl); err != nil || r.plan.Postgres && r.follower.incomplete {
+	if err := r.checkFollower(ctx, cl); err != nil || r.postgres && r.follower.incomplete {
 		return nil, err
 	}
 	v := view{readingKind, "replay of the feed", observed{}}

@@ -56,7 +56,7 @@ func (r *run) storedRows(ctx context.Context) (observed, error) {
 
 // finalRows is storedRows after the nodes were killed: it waits for their last transactions. It is nil without a database.
 func (r *run) finalRows(ctx context.Context) (rows observed, err error) {
-	if !r.plan.Postgres {
+	if !r.postgres {
 		return nil, nil
 	}
 	if r.databaseDown {
@@ -84,7 +84,7 @@ func (r *run) finalRows(ctx context.Context) (rows observed, err error) {
 
 // waitFlushed waits until the database has as many messages as are acknowledged now, while the load continues.
 func (r *run) waitFlushed(ctx context.Context) error {
-	if !r.plan.Postgres || r.databaseDown {
+	if !r.postgres || r.databaseDown {
 		return nil
 	}
 	var target uint64

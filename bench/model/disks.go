@@ -122,6 +122,7 @@ func (r *run) rewind(ctx context.Context, to *checkpoint) (detectable bool, err 
 		return false, err
 	}
 	r.logsTruncated, r.unchecked, r.alarmDue = true, true, false
+	r.rolledBack = false
 	r.halfOffline.Store(true)
 	readings := r.model.lost[readingKind]
 	r.follower.rewind(r.model, to, r.unique())
@@ -147,6 +148,7 @@ func (r *run) rollBackAll(ctx context.Context, immediately int) error {
 	if err != nil {
 		return err
 	}
+	r.rolledBack = true
 	r.alarmDue = detectable && s.upgraded
 	for _, n := range s.nodes {
 		if err := copyDir(ctx, snapshotDir(n), n.Data); err != nil {

@@ -1,5 +1,5 @@
 // Package model is a model-based test of operator actions. It starts a cluster of real processes with either store, keeps writing
-// to it, performs a seeded sequence of actions (backup, restore, resize, disk rollback, database fail-over, ...), and compares
+// to it, performs a seeded sequence of actions (backup, restore, resize, disk rollback, migration, expiry, ...), and compares
 // the answers of the API and the rows in SQL with a model of everything that was acknowledged.
 //
 // # The model
@@ -15,6 +15,7 @@
 //
 // Everything else must be present exactly once, and deleted data must stay deleted, also when devices send it again.
 // The feed must deliver every acknowledged reading once and in order per device; only those two events permit repeats.
+// A source must store every message of its stream once, also after a return to a checkpoint.
 //
 // # Extending it
 //

@@ -41,6 +41,8 @@ var kinds = []kind{
 	{name: feedKind, write: (*writer).followFeed},
 	{name: trainedKind, write: (*writer).writeTrainedInput},
 	{name: siteKind, write: (*writer).writeThroughSite, api: (*run).readSite},
+	{name: agedKind, api: (*run).readAged, sql: selectAged},
+	{name: sourceKind, write: (*writer).writeToSource},
 }
 
 // kindsOf returns the kinds that a store has.

@@ -101,7 +101,7 @@ func (r *run) startLoad(ctx context.Context) error {
 		l.publishers = append(l.publishers, p)
 	}
 	p := l.publishers[len(r.plan.Steps)%len(l.publishers)]
-	for i, k := range kindsOf(r.plan.Postgres) {
+	for i, k := range kindsOf(r.postgres) {
 		if k.write == nil {
 			continue
 		}

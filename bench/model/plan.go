@@ -16,6 +16,8 @@ type Plan struct {
 	Shards   int
 	Steps    []Step
 	Draw     int // number of steps to draw after Steps
+
+	Connectors bool // a source and a sink run throughout
 }
 
 // Step is an action with its argument.
@@ -37,10 +39,12 @@ const drawnSteps = 14
 // Draw returns the plan of a seed. Its steps are drawn during the run, because each depends on the situation after the last.
 func Draw(seed uint64) Plan {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	return Plan{
+	p := Plan{
 		Seed: seed, Postgres: rng.IntN(3) > 0, Previous: rng.IntN(6) == 0,
 		Nodes: 1 + 2*rng.IntN(2), Shards: 1 + rng.IntN(shardsMax), Draw: drawnSteps,
 	}
+	p.Connectors = rng.IntN(3) == 0 && !p.Previous
+	return p
 }
 
 // String returns the text that ParsePlan reads.
@@ -51,6 +55,9 @@ func (p Plan) String() string {
 	}
 	if p.Previous {
 		words = append(words, "previous")
+	}
+	if p.Connectors {
+		words = append(words, "connectors")
 	}
 	words = append(words, fmt.Sprintf("seed=%d nodes=%d shards=%d", p.Seed, p.Nodes, p.Shards))
 	for _, s := range p.Steps {
@@ -76,6 +83,8 @@ func ParsePlan(text string) (Plan, error) {
 			p.Postgres = name == "postgres"
 		case "previous":
 			p.Previous = true
+		case "connectors":
+			p.Connectors = true
 		case "seed":
 			p.Seed = uint64(n)
 		case "nodes":
@@ -97,15 +106,16 @@ func ParsePlan(text string) (Plan, error) {
 // drawer draws the steps of one run. It disables a random part of the actions, so that the others meet more often (swarm
 // testing: Groce et al., ISSTA 2012).
 type drawer struct {
-	rng, checks *rand.Rand
-	disabled    map[string]bool
-	last        string // is not drawn again at once
+	rng, checks, extras *rand.Rand
+	disabled            map[string]bool
+	last                string // is not drawn again at once
 }
 
 func newDrawer(seed uint64) *drawer {
 	d := &drawer{rng: rand.New(rand.NewPCG(seed, 1)), checks: rand.New(rand.NewPCG(seed, 2)), disabled: map[string]bool{}}
+	d.extras = rand.New(rand.NewPCG(seed, 3))
 	for _, a := range actions {
-		d.disabled[a.name] = a.class != always && d.rng.IntN(3) == 0
+		d.disabled[a.name] = a.class != always && a.class != extra && d.rng.IntN(3) == 0
 	}
 	return d
 }
@@ -113,6 +123,11 @@ func newDrawer(seed uint64) *drawer {
 // next returns the next step. A return to a checkpoint can erase the evidence of a fault in the one before, so most of those
 // get a check first.
 func (d *drawer) next(r *run) []Step {
+	for _, a := range actions {
+		if args := a.args(r); a.class == extra && len(args) > 0 && d.extras.IntN(drawnSteps) == 0 {
+			return []Step{{a.name, args[d.extras.IntN(len(args))]}}
+		}
+	}
 	var urn []*action
 	for i := range actions {
 		if a := &actions[i]; !d.disabled[a.name] && a.name != d.last && len(a.args(r)) > 0 {

@@ -18,6 +18,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/ulikunitz/xz"
+
+	"github.com/sluice-iot/sluice/bench/pgtest"
 )
 
 // archives are the real recordings below SLUICE_DATA.
@@ -90,14 +92,17 @@ func temporaryDatabase(t *testing.T, server string) string {
 	return u.String()
 }
 
-// TestReplay publishes real recordings into the server at MODEL_DATABASE through a resize, a restore and a rollback.
+// TestReplay publishes real recordings into the server at MODEL_DATABASE through a migration with a killed node, a resize, a
+// restore and a rollback. With MODEL_DATABASE=local, it starts a PostgreSQL server.
 func TestReplay(t *testing.T) {
 	server := os.Getenv("MODEL_DATABASE")
 	if server == "" {
-		t.Skip("run make replay DATABASE=URL")
+		t.Skip("run make replay")
+	} else if server == "local" {
+		server = pgtest.Start(t, pgtest.Options{}).URL("postgres")
 	}
 	plan, err := ParsePlan(cmp.Or(os.Getenv("MODEL_PLAN"),
-		"postgres nodes=3 shards=2 feed:15 backup feed:10 resize:4 feed:10 backup feed:10 restore feed:10 snapshot feed:10 rollback-all feed:200 check resend"))
+		"parquet nodes=3 shards=2 feed:80 migrate:1 check feed:10 resize:4 feed:10 backup feed:10 restore feed:10 snapshot feed:10 rollback-all feed:200 check resend"))
 	if err != nil {
 		t.Fatal(err)
 	}

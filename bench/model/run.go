@@ -23,6 +23,8 @@ type Config struct {
 	Dir      string // an empty directory for data, backups and logs
 	// Database is the URL of an empty database. By default the run starts a server, and only then can it stop or replace it.
 	Database string
+	// NATS is the address of a server with JetStream, for plans with connectors.
+	NATS string
 	// Environ is added to the environment of the nodes.
 	Environ []string
 	// Recordings replace the generated readings.
@@ -64,6 +66,8 @@ type run struct {
 	upgraded bool               // the feature level is that of the binary under test
 	shards   int
 
+	postgres       bool           // the cluster uses a database now
+	configured     bool           // nodes start with the URL of a migration, which a restore needs
 	server         *pgtest.Server // nil unless the run owns one
 	databaseURL    string
 	databaseDown   bool
@@ -72,6 +76,10 @@ type run struct {
 
 	gateway *sitesim.Gateway
 	uplink  sync.Mutex // a second connection of the site would end the first
+
+	streams    *streams // nil without connectors
+	expiries   int      // see expire
+	rolledBack bool     // the latest return to a checkpoint was a rollback of all disks
 
 	backups  []backup
 	series   *series
@@ -89,6 +97,7 @@ func Run(ctx context.Context, cfg Config, plan Plan) (Result, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	r := &run{cfg: cfg, plan: plan, model: newModel(), follower: newFollower(), shards: plan.Shards, previous: plan.Previous, upgraded: !plan.Previous}
 	r.plan.Steps, r.plan.Draw = nil, 0
+	r.postgres = plan.Postgres
 	err := r.perform(ctx, plan)
 	err = errors.Join(err, r.close())
 	res := Result{Plan: r.plan, Present: map[string]int{}, Lost: r.model.lost, Alarms: r.alarms, Unreported: r.unreportedBefore + r.unreported}
@@ -147,6 +156,9 @@ func (r *run) step(ctx context.Context, s Step) error {
 func (r *run) close() error {
 	r.abortLoad()
 	r.stopSeries()
+	if r.streams != nil {
+		r.streams.js.Conn().Close()
+	}
 	var err error
 	if r.cluster != nil {
 		err = kill(r.cluster.Nodes()...)

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/bench/natstest"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/testbin"
 	"github.com/sluice-iot/sluice/internal/testenv"
@@ -50,8 +51,11 @@ func configure(t *testing.T, plan Plan) Config {
 	}
 	cfg := Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	var err error
-	if _, err := pgtest.Find(); err != nil && plan.Postgres {
+	if _, err := pgtest.Find(); err != nil {
 		testenv.Missing(t, "%v", err)
+	}
+	if plan.Connectors {
+		cfg.NATS = natstest.Start(t, "").Addr
 	}
 	if cfg.Binary = os.Getenv("MODEL_BINARY"); cfg.Binary == "" {
 		cfg.Binary = testbin.Sluice(t)
@@ -151,14 +155,16 @@ func TestSeeds(t *testing.T) {
 // TestKnownFaults runs sequences that have lost, doubled or resurrected data in a release.
 func TestKnownFaults(t *testing.T) {
 	for name, text := range map[string]string{
-		"restore across a merge":       "postgres shards=4 series resize:2 db-copy lose-region",
-		"rollback behind a database":   "postgres snapshot rollback-all check resend",
-		"deletion after a restore":     "postgres backup restore delete:6 resend check replay-letters",
-		"restore onto an old database": "postgres previous check db-copy upgrade finish-upgrade series lose-region",
-		"deletion during an outage":    "postgres snapshot check db-stop rollback-all delete:6 check resend",
-		"resend after a recovery":      "postgres nodes=3 recover resend",
-		"move of a restored shard":     "parquet seed=256 shards=2 resize:3 series check restore add-node remove-node:1",
-		"fail-over across a split":     "postgres shards=2 db-copy resize:4 db-failover",
+		"restore across a merge":             "postgres shards=4 series resize:2 db-copy lose-region",
+		"rollback behind a database":         "postgres snapshot rollback-all check resend",
+		"deletion after a restore":           "postgres backup restore delete:6 resend check replay-letters",
+		"restore onto an old database":       "postgres previous check db-copy upgrade finish-upgrade series lose-region",
+		"deletion during an outage":          "postgres snapshot check db-stop rollback-all delete:6 check resend",
+		"resend after a recovery":            "postgres nodes=3 recover resend",
+		"move of a restored shard":           "parquet seed=256 shards=2 resize:3 series check restore add-node remove-node:1",
+		"fail-over across a split":           "postgres shards=2 db-copy resize:4 db-failover",
+		"rules and a source after a restore": "postgres connectors shards=2 expire backup expire restore check expire",
+		"move to a database":                 "parquet nodes=3 shards=2 expire resize:3 correct:1 backup migrate:1 check resend backup restore",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 
@@ -36,7 +37,8 @@ var trainedFile = sync.OnceValues(func() ([]byte, error) {
 
 // unmodelled reports whether the readings of a sensor are checked in a way of their own.
 func unmodelled(sensor string) bool {
-	return sensor == refusedSensor || sensor == latestSensor || strings.HasPrefix(sensor, trainedName) || strings.HasPrefix(sensor, tankPrefix)
+	return slices.Contains([]string{refusedSensor, latestSensor, agedSensor, sourceSensor}, sensor) ||
+		strings.HasPrefix(sensor, trainedName) || strings.HasPrefix(sensor, tankPrefix)
 }
 
 func assignTrained(ctx context.Context, cl *client.Client) error {
@@ -68,7 +70,7 @@ func (r *run) checkTrained(ctx context.Context, cl *client.Client) error {
 	} else if !bytes.Equal(file, want) {
 		return fmt.Errorf("the file of model %s has changed", trainedName)
 	}
-	lossy := r.follower.mayDrop || r.plan.Postgres && r.follower.incomplete
+	lossy := r.follower.mayDrop || r.postgres && r.follower.incomplete
 	for _, d := range devices {
 		counts := map[string]map[api.Time]int{trainedInput: {}, trainedName + ".score": {}}
 		for sensor, times := range counts {
