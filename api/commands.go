@@ -164,6 +164,8 @@ func refusedCommand(o commands.Outcome, device, id string) *Problem {
 		return newProblem(http.StatusConflict, "device %s already has a different command with id %s: use a new id, or resend the identical command", device, id)
 	case commands.QueueFull:
 		return newProblem(http.StatusConflict, "device %s has %d unfinished commands: cancel some, or wait for them to time out", device, commands.OpenMax)
+	case commands.NoMemory:
+		return newProblem(http.StatusInsufficientStorage, "cannot queue a command for device %s: the cluster is near its memory limit (see sluice status)", device)
 	case commands.Retired:
 		return newProblem(http.StatusConflict, "device %s is retired", device)
 	}

@@ -94,6 +94,8 @@ type Config struct {
 	// Full reports whether telemetry is refused because no node has room for it; nil: never. It
 	// does not block.
 	Full func() bool
+	// OutOfMemory reports whether queues and subscriptions on this node must not grow; nil: never. It does not block.
+	OutOfMemory func() bool
 
 	// Replayed is when the node was last at work on the logs that it has started with; nil: never. No commit deadline begins
 	// before. It does not block.

@@ -15,7 +15,7 @@ func (s *live) subscribe(b *Broker, sub session.Subscription) (fresh, ok bool, a
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.subs.Get(sub.Filter)
-	if s.gone || old == nil && len(s.subs) >= b.cfg.SubscriptionsMax {
+	if s.gone || old == nil && s.subscriptionsFull(b) {
 		return false, false, nil
 	}
 	v := &subscriber{s, sub}

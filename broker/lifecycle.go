@@ -46,7 +46,7 @@ func (b *Broker) Will(w session.Will, done func(error)) {
 	topic, bad := telemetry.ParseTopic(name), unacceptable(name)
 	pub := &telemetry.Publish{Client: client, Topic: name, Payload: m.Payload, Received: clock.Micros(time.Now()), QoS: m.QoS,
 		Number: w.ID, Dup: true, // its shard may have it from an earlier attempt
-		Quarantine: bad}
+		Quarantine: bad, Shared: true}
 	if topic.Kind == telemetry.TopicDevice {
 		pub.Device = topic.ID
 	}
@@ -172,6 +172,8 @@ func (b *Broker) connectCode(c *conn, err error) packets.Code {
 		return codeBarred
 	case errors.Is(err, session.ErrIdentity):
 		return packets.ErrNotAuthorized
+	case errors.Is(err, session.ErrNoMemory):
+		return codeNoMemory
 	case errors.Is(err, session.ErrFull):
 		return packets.ErrQuotaExceeded
 	case errors.Is(err, session.ErrElsewhere):

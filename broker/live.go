@@ -76,7 +76,7 @@ func (s *live) deliver(b *Broker, m *session.Message, sub *session.Subscription,
 		}
 		return s.pass(b, o, now)
 	}
-	if s.unsent.Len()+len(s.sent) >= b.cfg.QueueMax || !b.pool.lend(&s.borrowed, s.bytes+len(m.Payload)-b.cfg.QueueBytesMax) {
+	if s.queueFull(b) || !b.pool.lend(&s.borrowed, s.bytes+len(m.Payload)-b.cfg.QueueBytesMax) {
 		b.metrics.dropped.WithLabelValues("queue_full").Inc()
 		b.losses.add(s.id, m.Topic, helpQueue)
 		if s.conn != nil {

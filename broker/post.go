@@ -16,7 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/clock"
-	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -124,7 +123,9 @@ func (b *Broker) PostFrom(ctx context.Context, from *Sender, what *telemetry.Pub
 			return nil
 		}
 	}
-	return b.spread(ctx, p.message())
+	m := p.message()
+	m.Refusable = p.plain && p.QoS > 0
+	return b.spread(ctx, m)
 }
 
 // anonymous reports whether c has not proven to be a device.
@@ -223,7 +224,7 @@ func (b *Broker) spread(ctx context.Context, m *session.Message) error {
 		return errors.Join(ErrOutcomeUnknown, ctx.Err())
 	case err := <-got:
 		if errors.Is(err, session.ErrFull) {
-			return refusal(mqttingest.CodeRetainedFull)
+			return refusal(fullCode(err))
 		} else if err != nil {
 			return errors.Join(ErrOutcomeUnknown, err)
 		}

@@ -350,8 +350,10 @@ func (b *Broker) handOver(p *publish) {
 	} else if p.plain {
 		p.special = p.message() // says afterwards whether anybody wants it
 		p.special.Tell = p.conn.version == 5
+		p.special.Refusable = p.QoS > 0
 		b.share(p, p.published)
 	} else {
+		p.Shared = p.Device == "" && p.QoS > 0 && p.conn.version < 5
 		b.ingest.Publish(&p.Publish, p.done)
 	}
 }
@@ -371,7 +373,7 @@ func (p *publish) published(err error) {
 	case err == nil:
 		p.done(telemetry.Result{Applied: 1})
 	case errors.Is(err, session.ErrFull):
-		p.done(telemetry.Result{Refused: 1, Reason: mqttingest.CodeRetainedFull.Reason})
+		p.done(telemetry.Result{Refused: 1, Reason: fullCode(err).Reason})
 	default:
 		p.done(telemetry.Result{Unknown: 1, Reason: err.Error()})
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"strings"
 	"time"
 
@@ -40,7 +41,9 @@ func (c *conn) handleSubscribe(pk *packets.Packet) verdict {
 			announced = g.announced
 		}
 	}
-	if err := c.keepSubscriptions(granted); err != nil {
+	if err := c.keepSubscriptions(granted); errors.Is(err, session.ErrNoMemory) {
+		return c.reject(codeNoMemory)
+	} else if err != nil {
 		c.b.log.Debug("timeout saving subscriptions", "client", c.client, "err", err)
 		return c.reject(packets.ErrServerUnavailable)
 	}

@@ -1,6 +1,7 @@
 package device
 
 import (
+	"bytes"
 	"slices"
 	"unsafe"
 
@@ -20,6 +21,8 @@ type Column[T any] struct {
 	n      uint32
 	gen    uint64 // raised by every view
 	views  int    // that are not released
+
+	zeros *[chunkValues]T // shared by the chunks that Trim has freed; never written
 }
 
 // chunkValues is the number of values in a chunk: large enough that the chunk
@@ -44,10 +47,24 @@ func (s *Column[T]) Clear(i uint32) {
 	*s.At(i) = zero
 }
 
-// At returns a value to be changed. The pointer is good until the next view.
+// Trim frees the chunks that contain only zero values.
+func (s *Column[T]) Trim() {
+	if s.zeros == nil {
+		s.zeros = new([chunkValues]T)
+	}
+	for c, chunk := range s.chunks {
+		if bytes.Equal(memoryOf(chunk), memoryOf(s.zeros)) {
+			s.chunks[c] = s.zeros
+		}
+	}
+}
+
+func memoryOf[T any](v *T) []byte { return unsafe.Slice((*byte)(unsafe.Pointer(v)), unsafe.Sizeof(*v)) }
+
+// At returns a value to be changed. The pointer is good until the next view or Trim.
 func (s *Column[T]) At(i uint32) *T {
 	c := i / chunkValues
-	if s.views > 0 && s.own[c] != s.gen {
+	if s.views > 0 && s.own[c] != s.gen || s.chunks[c] == s.zeros {
 		s.copy(c)
 	}
 	return valueOf(s.chunks[c], i)

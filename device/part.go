@@ -25,15 +25,19 @@ type Writer struct{ W io.Writer }
 
 // Section writes one section.
 func (w Writer) Section(b []byte) error {
-	if int64(len(b)) > SectionBytesMax {
-		return fmt.Errorf("section of %d bytes exceeds the limit of %d", len(b), int64(SectionBytesMax))
-	}
-	var n [8]byte
-	binary.LittleEndian.PutUint64(n[:], uint64(len(b)))
-	if _, err := w.W.Write(n[:]); err != nil {
+	if err := w.Begin(int64(len(b))); err != nil {
 		return err
 	}
 	_, err := w.W.Write(b)
+	return err
+}
+
+// Begin starts a section that is too large to buffer. The caller writes exactly size bytes to W.
+func (w Writer) Begin(size int64) error {
+	if size > SectionBytesMax {
+		return fmt.Errorf("section of %d bytes exceeds the limit of %d", size, int64(SectionBytesMax))
+	}
+	_, err := w.W.Write(binary.LittleEndian.AppendUint64(nil, uint64(size)))
 	return err
 }
 
@@ -58,8 +62,8 @@ func (w Writer) Records(n uint32, record func(b []byte, i uint32) []byte, pass f
 // Reader reads what a Writer has written.
 type Reader struct{ R io.Reader }
 
-// Bytes reads one section. Memory grows with what arrives, not with what the length promises.
-func (r Reader) Bytes() ([]byte, error) {
+// Begin returns the next section as a stream, which the caller reads to its end.
+func (r Reader) Begin() (*io.LimitedReader, error) {
 	var n [8]byte
 	if _, err := io.ReadFull(r.R, n[:]); err != nil {
 		return nil, err
@@ -68,9 +72,19 @@ func (r Reader) Bytes() ([]byte, error) {
 	if size > SectionBytesMax {
 		return nil, fmt.Errorf("section of %d bytes exceeds the limit of %d", size, int64(SectionBytesMax))
 	}
+	return &io.LimitedReader{R: r.R, N: int64(size)}, nil
+}
+
+// Bytes reads one section. Memory grows with what arrives, not with what the length promises.
+func (r Reader) Bytes() ([]byte, error) {
+	section, err := r.Begin()
+	if err != nil {
+		return nil, err
+	}
+	size := section.N
 	var b bytes.Buffer
 	b.Grow(int(min(size, 1<<20)) + bytes.MinRead) // without the spare room, reading the end doubles the buffer
-	if _, err := io.CopyN(&b, r.R, int64(size)); err != nil {
+	if _, err := io.CopyN(&b, r.R, size); err != nil {
 		return nil, fmt.Errorf("section of %d bytes ends after %d: %w", size, b.Len(), err)
 	}
 	return b.Bytes(), nil

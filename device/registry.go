@@ -93,10 +93,12 @@ type Registry struct {
 
 	ofDevices, ofSeries     []column
 	freeDevices, freeSeries []uint32 // numbers, descending
+	unindexed               int      // series removed since bySensor was rebuilt
 	ascending               bool     // see Raise
 	removed                 bool     // some device was: the others do not tell Newest
 
 	Deleted Deletions // devices that were deleted with their data
+	Budget  Budget    // shared by all components
 }
 
 type column interface {
@@ -108,6 +110,7 @@ type column interface {
 func NewRegistry() *Registry {
 	g := &Registry{bySensor: map[uint64]uint32{}, byName: map[string]uint32{}}
 	g.index = newIndex(&g.Devices)
+	g.Budget.devices = g
 	g.Deleted.index = map[string]uint32{}
 	return g
 }
@@ -124,6 +127,7 @@ func (g *Registry) Number(s string) uint32 {
 		return i
 	}
 	i := uint32(len(g.names))
+	g.Budget.Charge(NameBytes + len(s))
 	s = strings.Clone(s)
 	g.names = append(g.names, s)
 	g.byName[s] = i
@@ -136,7 +140,7 @@ func (g *Registry) Known(s string) (uint32, bool) {
 	return i, ok
 }
 
-// Names are all names by their numbers. The slice is only ever appended to.
+// Names are all names by their numbers. Its elements never change, but CompactNames replaces the slice.
 func (g *Registry) Names() []string { return g.names }
 
 // Name is the name with a number.
@@ -163,6 +167,7 @@ func (g *Registry) AddHashed(id string, hash uint32, received int64) uint32 {
 	if i, ok := g.index.findHashed(id, hash); ok {
 		return i
 	}
+	g.Budget.Charge(DeviceBytes + len(id))
 	i := number(&g.Devices, &g.freeDevices, g.ofDevices)
 	d := g.Devices.At(i)
 	d.ID = strings.Clone(id)
@@ -221,6 +226,7 @@ func (g *Registry) find(dev, sensor uint32) uint32 {
 }
 
 func (g *Registry) addSeries(dev, sensor uint32) uint32 {
+	g.Budget.Charge(SeriesBytes)
 	i := number(&g.Series, &g.freeSeries, g.ofSeries)
 	s := g.Series.At(i)
 	s.Device, s.Sensor, s.next = dev, sensor, None

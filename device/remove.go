@@ -1,6 +1,9 @@
 package device
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // next is the number behind all others.
 func next[T any](values *Column[T], columns []column) uint32 {
@@ -39,6 +42,7 @@ func (g *Registry) Remove(dev uint32) {
 		at := slices.Index(g.changed, dev)
 		g.changed = slices.Delete(g.changed, at, at+1)
 	}
+	g.unindexed += int(d.sensors)
 	for n := d.firstSeries; n != None; {
 		s := *g.Series.Peek(n)
 		delete(g.bySensor, uint64(dev)<<32|uint64(s.Sensor))
@@ -63,6 +67,23 @@ func (g *Registry) findFree() {
 	for i := g.Series.Len(); i > 0; i-- {
 		if g.Series.Peek(i-1).Device == None {
 			g.freeSeries = append(g.freeSeries, i-1)
+		}
+	}
+}
+
+// Trim frees the memory of removed devices and series. It does not change the replicated state.
+func (g *Registry) Trim() {
+	if len(g.freeDevices)+len(g.freeSeries) < chunkValues {
+		return
+	}
+	if g.unindexed > len(g.bySensor) { // a map does not shrink, and neither does its clone
+		g.bySensor = maps.Collect(maps.All(g.bySensor))
+		g.unindexed = 0
+	}
+	g.Devices.Trim()
+	for _, c := range slices.Concat(g.ofDevices, g.ofSeries) {
+		if trimmer, ok := c.(interface{ Trim() }); ok {
+			trimmer.Trim()
 		}
 	}
 }

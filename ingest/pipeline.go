@@ -168,6 +168,8 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 		t.finish()
 		return
 	}
+	t.publish = pub
+	t.shared = isShared(pub, len(msgs))
 	t.via, t.span = trace.ViaOf(pub), p.cfg.Trace.Begin(pub)
 	for i := range msgs {
 		if t.result.Reason == "" {
@@ -279,17 +281,20 @@ func (p *Pipeline) Close() {
 // publication is one publish on its way; its messages may go to many shards.
 type publication struct {
 	pipeline *Pipeline
+	publish  *telemetry.Publish
 	size     int64
 	done     func(telemetry.Result)
 	began    time.Duration // after the start of the pipeline
 	span     *trace.Span   // nil for nearly all
 
-	mu     sync.Mutex
-	open   int // messages without an outcome
-	token  bool
-	via    trace.Via
-	held   bool // a shard that it waits for is stalled
-	result telemetry.Result
+	mu         sync.Mutex
+	open       int // messages without an outcome
+	token      bool
+	via        trace.Via
+	held       bool // a shard that it waits for is stalled
+	shared     bool // see isShared
+	overBudget bool // the memory budget has refused a message
+	result     telemetry.Result
 }
 
 // settleAt is settle for a message whose block became durable at w.
@@ -335,6 +340,9 @@ func (t *publication) refuse(pub *telemetry.Publish, r telemetry.Refusal) {
 
 func (t *publication) finish() {
 	p := t.pipeline
+	if t.overBudget && t.result.Refused > 0 {
+		t.reportOverBudget()
+	}
 	p.open.Add(-t.size)
 	p.refused.Add(uint64(t.result.Refused))
 	p.metrics.result(&t.result)

@@ -416,8 +416,12 @@ func (q *queue) settle(b *sealed, all telemetry.Outcome, res readings.Result) {
 	q.pipeline.metrics.committed(took)
 	q.record(b, all, &res, took)
 	var counts traffic.Counts
+	refused := overBudget{queue: q, data: b.data}
 	for i, t := range b.waiters {
 		o := outcomeAt(i, all, res.Outcomes)
+		if o == telemetry.Refused && all == telemetry.Applied && refused.quarantine(i, t) {
+			continue
+		}
 		counts.Count(o, now-t.began)
 		t.settleAt(o, at)
 	}

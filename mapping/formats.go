@@ -16,6 +16,9 @@ func senmlDecoder(read func(out *telemetry.Builder, device string, pack []byte, 
 func sparkplugDecoder(m *Mapper) Decoder {
 	host := sparkplug.NewHost(m.Send)
 	host.Connected = m.Connected
+	if m.StateBytesMax > 0 {
+		host.LimitMemory(m.StateBytesMax)
+	}
 	return DecoderFunc(func(m *Message, out *telemetry.Builder) error {
 		client := m.Client
 		if m.Replay {

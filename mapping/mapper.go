@@ -28,6 +28,8 @@ type Mapper struct {
 	Online    func(prefix string) ([]string, error)
 	// Level returns the feature level of the cluster. It is set like Send; nil means the latest.
 	Level func() uint32
+	// StateBytesMax lowers the memory for Sparkplug births. It is set like Send; 0 keeps the default.
+	StateBytesMax int64
 
 	rules    atomic.Pointer[index] // nil: there are none
 	contexts sync.Pool

@@ -13,7 +13,7 @@ func (n *node) addAlarms() {
 	one := func(alarm func() string) func() []string { return func() []string { return []string{alarm()} } }
 	n.alarms.Add(n.waitsForCluster, n.fence.Alarms, n.lossAlarms)
 	n.alarms.AddOwn(
-		n.admission.Alarms, one(n.clocks.Alarm), n.unconnected,
+		n.admission.Alarms, n.memoryAlarms, one(n.clocks.Alarm), n.unconnected,
 		n.certificates.Alarms, n.settings.Troubles, n.alertTroubles, n.damagedReplicas, n.host.KeptRows, n.host.Diverged,
 	)
 	n.alarms.AddOwn(n.retention.Alarms)

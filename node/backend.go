@@ -33,6 +33,7 @@ func (n *node) openBackend() {
 		Levels:  n.meta,
 		Traffic: n.intake.Traffic, Refused: n.refused, Connections: n.connections, OpenAnomalies: n.host.OpenAnomalies, DeletedAt: n.host.DeletedAt,
 		Recorder: n.trace, Unanswered: n.intake.Unanswered, Deleted: n.sites.Forget,
+		SearchMapped: n.mapper.Search, ReadRetained: n.router.Retained,
 		Ingest: announcingIngest{n}, Documents: n.settings, Policies: n.policies, Login: n.login, Authority: n.authority, Provision: n.provision, Admits: n.admits, Replay: n.mapper.Replay, Log: n.sys.said, MQTT: func() *backend.MQTT {
 			if b := n.broker.Load(); b != nil { // it comes last: whoever sees it sees the hub
 				return &backend.MQTT{Broker: b, Topics: b, Publisher: b, Hub: n.pubsub}

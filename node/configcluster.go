@@ -20,6 +20,9 @@ type NodeConfig struct {
 	// Data directory, on a local disk that honours fsync. It is created if absent, locked while in use, and rejected if
 	// it contains files but no `node.json`.
 	Data string `yaml:"data"`
+	// Memory limit in MiB, for a node that shares its machine. It cannot exceed physical memory, the cgroup limit or
+	// `GOMEMLIMIT`. Near the limit, the node raises an alarm and its shards refuse new devices.
+	MemoryMiB int `yaml:"memory_mib" range:"128 to 16777216" zero:"detected"`
 }
 
 // ClusterConfig is how nodes find and trust each other.

@@ -34,7 +34,7 @@ func (n *node) runConnectors(ctx context.Context) (func() error, error) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		n.connectors.Run(ctx, connector.Deps{
-			Node: n.identity.Node(), Publish: announcingIngest{n}.Publish, Mapper: n.mapper, Feed: n.feed,
+			Node: n.identity.Node(), Publish: n.publishFromSource, Mapper: n.mapper, Feed: n.feed,
 			Documents: n.settings, Cluster: n.connectorCluster,
 			Owns: func(key string) bool { return n.host.Leads(telemetry.ShardOf(key, n.meta.State().Shards)) },
 		})

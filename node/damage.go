@@ -91,6 +91,7 @@ func (n *node) tryLog() error {
 		Dir: n.sys.dir(n.cfg.Node.Data, "wal"), FS: n.sys.disk, Linger: n.sys.logLinger, Node: n.identity.Peer(), SegmentBytes: int64(n.cfg.WAL.SegmentMiB) << 20,
 		SpareSegments: n.cfg.WAL.spares(), Encrypt: n.cfg.WAL.Encryption.Enabled, Keys: keys, Keyring: n.keyring, OnDamage: n.onLogDamage,
 		ScrubBytesPerSecond: int64(n.cfg.WAL.ScrubMiBPerSecond) << 20, ScrubEvery: n.cfg.WAL.ScrubEvery,
+		CacheBytes: min(wal.DefaultCacheBytes, n.cfg.Node.resources().MemoryBytes/logCacheShare),
 	})
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/capacity"
 	"github.com/sluice-iot/sluice/internal/tlsfiles"
 )
 
@@ -75,7 +74,7 @@ func (c *MQTTConfig) broker(logger *slog.Logger) (broker.Config, error) {
 
 // limitConnections sets and logs the effective connection limit.
 func (n *node) limitConnections(cfg *broker.Config) {
-	resources, configured := capacity.Detect(), n.cfg.MQTT.ConnectionsMax
+	resources, configured := n.cfg.Node.resources(), n.cfg.MQTT.ConnectionsMax
 	if n.sys.listen != nil {
 		resources.Files = 0 // simulated connections have no descriptors
 	}

@@ -51,6 +51,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/identity/provision"
+	"github.com/sluice-iot/sluice/internal/memory"
 	"github.com/sluice-iot/sluice/internal/migration"
 	"github.com/sluice-iot/sluice/internal/model/serving"
 	"github.com/sluice-iot/sluice/internal/notify"
@@ -87,6 +88,8 @@ type node struct {
 	audit     *audit.Log         // who did what, on its way to the shard that keeps it
 	log       *wal.Log           // of every raft group
 	admission *admission.Control // whether there is room for telemetry
+	memory    *memory.Meter      // whether the shards may grow
+	rooms     memory.Reports     // the same for other nodes
 	stores    stores             // where rows go
 	retention *retention.Worker  // applies retention rules to them
 	migration *migration.Service // moves them to a database
@@ -349,6 +352,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		CorruptRows: n.corruptRows,
 		OnDamage:    n.onCorruptSnapshot,
 		Leading:     n.leading,
+		MemoryRoom:  n.memoryRoom,
 		Behind:      func() bool { return n.intake.Behind() },
 		Paused:      n.paused, Others: earlierShards{n}, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load, HealthRules: n.healthRules.Load, Rules: ruleSource{n},
@@ -394,6 +398,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.openBackend()
 	n.openSites()
 	watch.Go(func() { n.admission.Run(ctx, n.host, n.otherSpaces) })
+	watch.Go(func() { n.memory.Run(ctx, measuredNode{n}) })
 	if n.stores.files != nil {
 		n.serveSegments()
 		watch.Go(func() { n.stores.files.Run(ctx, segmentPeers{n}, n.host, !n.identity.Joined()) })
@@ -574,6 +579,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	}
 	cfg.OthersServe, cfg.Full = n.othersServe, func() bool { return n.admission.Refusal() != "" }
 	cfg.Version, cfg.Stored, cfg.Replayed = n.version, n.host.SessionCounts, n.host.Replayed
+	cfg.OutOfMemory = func() bool { return n.memory.Level() == memory.RefuseQueues }
 	n.askClients(&cfg)
 	n.limitConnections(&cfg)
 	cfg.Refused, cfg.Trace = n.clientRefused, n.trace
@@ -586,6 +592,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	}
 	cfg.ClusterID = n.identity.ClusterID() // serving begins after the cluster is joined
 	n.mapper.Send, n.mapper.Connected, n.mapper.Online = n.tellDevice, n.hasClient, n.onlineDevices
+	n.mapper.StateBytesMax = n.cfg.Node.resources().MemoryBytes / mapperShare
 	cfg.Mailboxes = n.commands
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies, n.sites}, gatedReserved{n.aws, &n.resizing.requests}
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, gatedReserved{n.aws, &n.resizing.requests}.Subscribed

@@ -8,12 +8,13 @@ import (
 	"github.com/sluice-iot/sluice/ingest/admission"
 	"github.com/sluice-iot/sluice/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/memory"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // vitals is what this node says whenever it is pinged.
 func (n *node) vitals() mux.Vitals {
-	return mux.Vitals{Clock: n.sys.clock.Machine(time.Now()), State: uint64(n.admission.Space())}
+	return mux.Vitals{Clock: n.sys.clock.Machine(time.Now()), State: uint64(n.admission.Space()) | n.memoryVitals()}
 }
 
 // otherClocks implements clock.Others.
@@ -34,7 +35,7 @@ func (n *node) otherSpaces() (placement.Table, map[telemetry.NodeID]admission.Sp
 	st, out := n.meta.State(), map[telemetry.NodeID]admission.Space{}
 	for id, other := range st.Nodes {
 		if v, ok := n.mux.Vitals(other.Peer()); ok {
-			out[id] = admission.Space(v.State)
+			out[id] = admission.Space(v.State & (1<<roomShift - 1))
 		}
 	}
 	return st.Table, out
@@ -45,6 +46,7 @@ func (n *node) otherSpaces() (placement.Table, map[telemetry.NodeID]admission.Sp
 const flushesInWindow = 3
 
 func (n *node) openAdmission() (err error) {
+	n.memory = memory.New(n.logger, n.registry, n.cfg.Node.resources().MemoryBytes)
 	n.admission, err = admission.New(n.logger, n.registry, admission.Config{
 		Self: n.identity.Node(), Data: n.cfg.Node.Data, SegmentBytes: int64(n.cfg.WAL.SegmentMiB) << 20,
 		Budget: backlog.Config{BytesMax: int64(n.cfg.WAL.MaxMiB) << 20, Window: max(time.Minute, flushesInWindow*n.cfg.Flush.Interval)},

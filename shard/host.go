@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/memory"
 	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/shard/detection"
@@ -126,6 +127,9 @@ type Deps struct {
 	// BadDisk reports whether the disk of the log is slow lately, or full; the node
 	// leads no shard then if another can. nil: not known. It must not block.
 	BadDisk func() bool
+	// MemoryRoom returns the room that this node and the peers all have, or false while that is unknown. It must not
+	// block. nil disables the memory budget.
+	MemoryRoom func(peers []string) (memory.Room, bool)
 	// Behind reports whether the node's clients wait long for their acknowledgements; nil: never. It must not block.
 	Behind func() bool
 	// Evicted reports whether a peer was replaced or removed for ever, so that no
@@ -372,7 +376,7 @@ func (h *Host) open(r Replica) error {
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard), chunks: h.chunks,
 		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
-		rules: h.deps.HealthRules, ruleSource: h.deps.Rules, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
+		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, ruleSource: h.deps.Rules, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {
 		return err

@@ -62,6 +62,7 @@ func (s *Shard) propose(ctx context.Context) {
 
 // submit hands a proposal to Raft.
 func (s *Shard) submit(p proposal) {
+	s.screen(&p)
 	if p.parts != nil {
 		var err error
 		if p.data, err = mergeParts(p.parts); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/atrest"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/memory"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/internal/snapfile"
@@ -127,6 +128,7 @@ type Shard struct {
 	layout   func() (uint32, []uint32) // see Deps.Layout
 	health   healthWatch
 	rules    ruleSync
+	memory   memoryControl
 
 	ctx  context.Context // ends when the shard closes; the lifetime of its goroutines
 	stop context.CancelFunc
@@ -209,6 +211,7 @@ type replicaDeps struct {
 	layout   func() (uint32, []uint32)
 	trace    *trace.Recorder
 
+	memoryRoom func(telemetry.ShardID) (memory.Room, bool)
 	ruleSource rules.Source
 	storedUpTo func(telemetry.ShardID) uint64
 }
@@ -246,6 +249,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.claims.turn, s.flush.Claim = make(chan struct{}, 1), s.claim
 	s.layout, s.storedUpTo = deps.layout, deps.storedUpTo
 	s.rules.source = deps.ruleSource
+	s.memory.room = deps.memoryRoom
 	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace
 	s.relay.emit, s.relay.outbox = deps.emit, func(upTo uint64) (events []anomalies.Event) {
 		s.machine.Anomalies(func(a *anomalies.State) { events = a.Unconfirmed(upTo) })
@@ -381,6 +385,7 @@ func (s *Shard) leaderTick(ctx context.Context, now time.Time) {
 	s.useRules(ctx, now)
 	s.flush.Lead(ctx, now)
 	if s.paused == nil || !s.paused() {
+		s.useMemory(ctx, now)
 		s.tellTime(ctx, now)
 	}
 	s.watchHealth(ctx, now)

@@ -32,6 +32,7 @@ func (h *Host) keepSnapshots(ctx context.Context) {
 			all := h.all()
 			for _, s := range all {
 				s.machine.Bound(machine.Share(len(all)))
+				s.machine.FreeRemoved()
 				s.maybeSnapshot(h.Load())
 			}
 			h.boundReplay(ctx)

@@ -102,7 +102,7 @@ const (
 	Applied     Outcome = 1 // durable, at least one reading is new (or it has none)
 	Duplicate   Outcome = 2 // durable earlier: every reading is a repeat
 	Quarantined Outcome = 3 // durable in quarantine
-	Refused     Outcome = 4 // never proposed and never will be
+	Refused     Outcome = 4 // not stored, and never will be
 )
 
 func (o Outcome) String() string {

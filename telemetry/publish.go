@@ -15,6 +15,10 @@ type Publish struct {
 	Dup      bool // it may have been sent before, as the publisher says or, if there is a Number, as its session knows
 	Token    bool // the publisher wants Result.Writes
 
+	// Shared marks an ordered stream of many devices, which a refusal would block for all of them. Messages that exceed
+	// the memory budget are quarantined instead, while the quarantine has room.
+	Shared bool
+
 	// Time is when another system stored the payload, in microseconds; 0 is none. Messages without a timestamp get
 	// consecutive microseconds from there, instead of the receive time.
 	Time int64
@@ -124,3 +128,6 @@ const (
 	RefusalDenied           // the publisher may not write telemetry of a device in it (0x87)
 	RefusalTooLarge         // payload over the limit (0x95, 0x97 where 0x95 cannot be an ack)
 )
+
+// ReasonNoMemory explains a message that exceeds the memory budget. Replicas compare it, so it cannot be reworded.
+const ReasonNoMemory = "the cluster is near its memory limit and accepts no new devices, sensors or attributes: see sluice status"

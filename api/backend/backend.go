@@ -13,11 +13,13 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/ingest/traffic"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/postgres"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -101,6 +103,11 @@ type Deps struct {
 	OpenAnomalies func() map[telemetry.ShardID]int // of the shards that this node leads
 	DeletedAt     func(device string) int64        // with its data, as the replicas of this node know it; 0: it was not
 	Refused       func() uint64                    // messages, by this node since it started
+
+	// SearchMapped finds the messages of a device on mapped topics; it may be nil.
+	SearchMapped func(device string) *mapping.Search
+	// ReadRetained returns the next page of retained messages. SearchMapped requires it.
+	ReadRetained func(context.Context, *session.Cursor) ([]*session.Message, error)
 
 	Ingest    api.Ingestor
 	Replay    func(*telemetry.Publish) bool // reads a message by the mappings of now; false: no rule is for it

@@ -55,6 +55,11 @@ func (b *Backend) DeleteDevice(ctx context.Context, id string, data bool) error 
 		// A node that does not answer gives its connections up.
 		_, _ = disconnect.Ask(ctx, b.Nodes, was[0].Node, session.Ref{Client: id, Epoch: was[0].Epoch})
 	}
+	if data {
+		if err := b.clearRetainedReadings(ctx, id); err != nil {
+			return fmt.Errorf("device %s is deleted, but retained messages may remain, so delete it again: %w", id, err)
+		}
+	}
 	return nil
 }
 

@@ -30,6 +30,15 @@ func (d *detectors) Clear(n uint32) {
 	}
 }
 
+// Trim is device.Column.Trim.
+func (d *detectors) Trim() {
+	if d.packed != nil {
+		d.packed.Trim()
+	} else {
+		d.unrounded.Trim()
+	}
+}
+
 // pack packs all of them. A view keeps the column that it was taken of.
 func (d *detectors) pack() {
 	if d.packed != nil {

@@ -47,6 +47,9 @@ func (g *Edge) report(at device.At, site string, a *telemetry.Anomaly, cleared b
 	if g.full(g.devices[dev], a) {
 		return fmt.Errorf("%w: device %s or its shard has too many open alerts", device.ErrInvalid, a.Device)
 	}
+	if !known && !g.s.devices.Budget.Allows(device.QueueGrowth) { // an alert is worth the reserve
+		return fmt.Errorf("add device %s: %w", a.Device, device.ErrNoMemory)
+	}
 	obsolete := known && g.obsolete(dev, a)
 	if !known { // alerts overtake readings
 		dev = g.s.devices.Add(a.Device, at.Now)

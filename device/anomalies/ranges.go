@@ -122,3 +122,21 @@ func (s *State) setRange(x Range, set bool) error {
 	s.ranges.put(s.devices.Number(x.Sensor), bounds{min: x.Min, max: x.Max, set: set})
 	return nil
 }
+
+// MarkNames implements device.NameHolder.
+func (s *State) MarkNames(used []bool) {
+	for n := range used {
+		used[n] = used[n] || s.ranges.has(uint32(n))
+	}
+}
+
+// RenumberNames implements device.NameHolder.
+func (s *State) RenumberNames(numbers []uint32) {
+	old := s.ranges
+	s.ranges = ranges{}
+	for n, number := range numbers {
+		if old.has(uint32(n)) {
+			s.ranges.put(number, old.list[n])
+		}
+	}
+}

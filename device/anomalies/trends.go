@@ -35,6 +35,13 @@ func (c *optional[T]) Clear(i uint32) {
 	}
 }
 
+// Trim is device.Column.Trim.
+func (c *optional[T]) Trim() {
+	if c.Column != nil {
+		c.Column.Trim()
+	}
+}
+
 func (c *optional[T]) begin(n uint32) {
 	c.Column = new(device.Column[T])
 	for range n {

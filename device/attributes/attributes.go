@@ -38,6 +38,7 @@ type State struct {
 	values  interned
 	changed []uint32 // by the put that was just applied, see TakePut
 	stored  bool
+	ignored bool // see Ignored
 }
 
 type list struct {

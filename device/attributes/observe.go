@@ -47,6 +47,7 @@ func (s *State) Begin(b *block.Block) {
 // Observe applies what a message of the block says of its device. changed is called with the number of
 // each attribute, in the block, that has another value now.
 func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block, changed func(uint32)) {
+	s.ignored = false
 	attributes := b.AttributesOf(e)
 	if len(attributes) == 0 {
 		return
@@ -59,6 +60,12 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 	for i, a := range attributes {
 		key, value := s.block.keys[a.Key], b.Values[a.Value]
 		if key == device.None {
+			if at.Level >= feature.Safeguards && len(l.of) >= most {
+				if _, known := s.devices.Known(b.Keys[a.Key]); !known { // an ignored name must not be interned
+					s.ignored = true
+					continue
+				}
+			}
 			key = s.devices.Number(b.Keys[a.Key])
 			s.block.keys[a.Key] = key
 		}
@@ -83,8 +90,16 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 		if s.block.values[a.Value] == "" {
 			s.block.values[a.Value] = s.values.of(value)
 		}
+		bytes := growth(old, value)
 		if l.set(at.Serial(), key, s.devices.Names(), s.block.values[a.Value], time) {
+			s.devices.Budget.Charge(bytes)
 			changed(e.Attributes.From + uint32(i))
+		} else {
+			s.ignored = at.Level >= feature.Safeguards
 		}
 	}
 }
+
+// Ignored reports whether the last call of Observe skipped attributes because the device has too many.
+// It is false below feature.Safeguards.
+func (s *State) Ignored() bool { return s.ignored }

@@ -157,6 +157,9 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("decode attribute update: %w", err)
 	}
+	if !s.admits(p) {
+		return nil, fmt.Errorf("add attributes of %s: %w", p.Device, device.ErrNoMemory)
+	}
 	return s.put(at, p).encode(), nil
 }
 
@@ -199,6 +202,7 @@ func (s *State) replace(dev uint32, at device.At, p *Put) {
 	for i, a := range p.Attributes {
 		fresh[i] = attribute{key: s.devices.Number(a.Key), value: a.Value, time: now}
 		if old := l.find(i, fresh[i].key); old == nil || old.value != a.Value {
+			s.devices.Budget.Charge(growth(old, a.Value))
 			s.changed = append(s.changed, fresh[i].key)
 		}
 	}

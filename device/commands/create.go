@@ -18,6 +18,8 @@ func (s *State) Create(at device.At, spec *Spec, id string, timeout time.Duratio
 		return fmt.Errorf("the device already has %d open commands", OpenMax)
 	case ShardFull:
 		return errors.New("the shard has no room for more commands")
+	case NoMemory:
+		return device.ErrNoMemory
 	case Retired:
 		return errors.New("the device is retired")
 	default:

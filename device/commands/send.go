@@ -24,6 +24,7 @@ const (
 	QueueFull         // it has OpenMax open ones
 	ShardFull
 	Retired
+	NoMemory // the memory budget is exhausted
 )
 
 // Refused reports whether the device does not have the command.
@@ -106,10 +107,16 @@ func (s *State) create(at device.At, spec *Spec, id string, timeout int64) Outco
 		return Retired
 	case len(ofDevice(s.open, id)) >= OpenMax:
 		return QueueFull
+	case !s.admits(c):
+		return NoMemory
 	case !s.room(at.Now, c.size()+spec.size(), s.bytesMax):
 		return ShardFull
 	}
 	c.due = c.nextDue(at.Now)
+	s.Budget.Charge(c.size())
+	if s.users[spec] == 0 {
+		s.Budget.Charge(spec.size())
+	}
 	s.put(c)
 	s.ring(at, id)
 	s.tell(at, c)
@@ -117,4 +124,15 @@ func (s *State) create(at device.At, spec *Spec, id string, timeout int64) Outco
 		return Unknown
 	}
 	return Created
+}
+
+// smallSpecBytes covers a command such as "stop" or "reboot".
+const smallSpecBytes = 1024
+
+// admits reports whether the budget allows a command. A known device can always have one small open command.
+func (s *State) admits(c *Command) bool {
+	if s.Budget.AllowsFor(c.Device) {
+		return true
+	}
+	return s.devices.Known(c.Device) && c.Spec.size() <= smallSpecBytes && len(ofDevice(s.open, c.Device)) == 0
 }

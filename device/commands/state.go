@@ -25,6 +25,8 @@ type Devices interface {
 
 // State is the commands of one shard.
 type State struct {
+	Budget *device.Budget // may be nil
+
 	devices Devices
 	notify  device.Notify
 
@@ -185,6 +187,9 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 func malformed(what string) error {
 	return fmt.Errorf("decode %s: truncated or over a limit: %w", what, device.ErrInvalid)
 }
+
+// Bytes estimates the memory of all commands.
+func (s *State) Bytes() int { return s.bytes }
 
 // Empty implements device.Sparse.
 func (s *State) Empty() bool { return s.byID.Len() == 0 }

@@ -17,6 +17,8 @@ const Kind device.Kind = 11
 
 // Accounts are those of the devices of a shard.
 type Accounts struct {
+	Budget *device.Budget // may be nil
+
 	accounts table // device -> account
 	devices  table // digest -> device of any shard
 	leaving  []Leaving

@@ -111,12 +111,29 @@ func (s *Accounts) Apply(at device.At, request []byte) ([]byte, error) {
 	if r.Err() != nil {
 		return nil, fmt.Errorf("decode credential changes: %w", r.Err())
 	}
+	if i := slices.IndexFunc(changes, s.exceedsBudget); i >= 0 {
+		return nil, fmt.Errorf("register device %s: %w", changes[i].Device, device.ErrNoMemory)
+	}
 	out := wire.AppendUint(nil, uint64(len(changes)))
 	for i := range changes {
 		res := s.change(at, &changes[i])
 		out = wire.AppendUint(append(out, byte(res.Outcome)), res.Number)
 	}
 	return out, nil
+}
+
+// accountBytes estimates the memory of an account with one credential.
+const accountBytes = 256
+
+// creates reports whether the action creates a missing account.
+func (a Act) creates() bool { return a == Add || a == Learn || a == Issue || a == Enroll }
+
+func (s *Accounts) exceedsBudget(c Change) bool {
+	if !c.Do.creates() || s.Budget.AllowsFor(c.Device) {
+		return false
+	}
+	_, exists := s.accounts.find(c.Device)
+	return !exists
 }
 
 // Delete deletes the account of a device, if it has one.
@@ -147,10 +164,11 @@ func (s *Accounts) change(at device.At, c *Change) Result {
 	}
 	a, ok := s.account(c.Device)
 	if !ok {
-		if c.Do != Add && c.Do != Learn && c.Do != Issue && c.Do != Enroll {
+		if !c.Do.creates() {
 			return Result{Outcome: Missing}
 		}
 		a.Device = c.Device
+		s.Budget.Charge(accountBytes)
 	}
 	had := a.Credentials
 	res := a.change(at, c)

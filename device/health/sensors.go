@@ -108,3 +108,9 @@ func number(value string) (float64, bool) {
 	x, err := strconv.ParseFloat(strings.TrimRight(value, " %dBmV"), 64)
 	return x, err == nil && x-x == 0
 }
+
+// MarkNames implements device.NameHolder. The component only caches by number.
+func (s *State) MarkNames([]bool) {}
+
+// RenumberNames implements device.NameHolder.
+func (s *State) RenumberNames([]uint32) { s.meanings = nil }

@@ -215,6 +215,9 @@ func (s *State) index(e *execution, n int, do func(*tree, *execution) (*executio
 	}
 }
 
+// Bytes estimates the memory of all executions.
+func (s *State) Bytes() int { return s.bytes }
+
 // Forget implements device.Forgetter.
 func (s *State) Forget(_ device.At, id string, _ bool) {
 	for _, j := range s.jobs {

@@ -76,6 +76,19 @@ func (q *State) push(item Message) {
 	}
 }
 
+// Bytes is the size of all messages.
+func (q *State) Bytes() int { return q.bytes }
+
+// Count is the number of messages with a reason.
+func (q *State) Count(reason string) (n int) {
+	for i := range q.items {
+		if q.items[i].Reason == reason {
+			n++
+		}
+	}
+	return n
+}
+
 // NearlyFull reports whether nine tenths of a bound are reached, at which the oldest messages are dropped.
 func (q *State) NearlyFull() bool { return len(q.items) >= most/10*9 || q.bytes >= bytesMax/10*9 }
 

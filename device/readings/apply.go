@@ -163,12 +163,17 @@ func refill[T any](s []T, n int, v T) []T {
 
 func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Block, p *Applied) telemetry.Outcome {
 	e := &b.Messages[pos]
+	if (e.Quarantined >= 0 || !s.devices.Budget.Allows(device.FleetGrowth)) && s.Refuses(b, e) {
+		return refuse(e, p)
+	}
 	if e.Dup != (telemetry.DupKey{}) && s.dups.repeats(e.Dup, e.Retry, arrival{origin, at.Index, e.Received}, s.origins) && !mutate.On(mutate.NoDedup) {
 		return s.repeated(e, p)
 	}
 	if e.Quarantined >= 0 {
 		s.Counts.Quarantined++
+		before := s.quarantine.Bytes()
 		s.quarantine.Add(at.Now, b, e)
+		s.devices.Budget.Charge(s.quarantine.Bytes() - before)
 		return telemetry.Quarantined
 	}
 	if len(s.scratch.deleted) > 0 {
@@ -182,7 +187,10 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	if dev == device.None {
 		id, hash, known := b.Devices[e.Device], s.scratch.ahead.hashes[e.Device], false
 		if dev, known = s.devices.FindHashed(id, hash); !known {
-			if e.Derived && !e.Relayed || s.Barred(id) {
+			if id == "" && at.Level >= feature.Safeguards { // the placeholder of a message that the leader refused
+				return refuse(e, p)
+			}
+			if s.discards(id, e) {
 				return s.repeated(e, p)
 			}
 			dev = s.devices.AddHashed(id, hash, e.Received)
@@ -209,6 +217,9 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		s.devices.Seen(dev, e.Received)
 	}
 	s.attributes.Observe(at, dev, e, b, s.changed)
+	if s.attributes.Ignored() && !s.quarantine.NearlyFull() {
+		s.quarantine.Note(at.Now, s.devices.Devices.Peek(dev).ID, e.Received, reasonAttributes)
+	}
 	s.applyReadings(at, pos, dev, again, e, b, p)
 	if s.Tombstones.MayCover(e.Received) {
 		s.keepVisible(pos, e, b)

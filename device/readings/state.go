@@ -270,3 +270,9 @@ func (s *State) sensorsOf(dev uint32) []column {
 	}
 	return s.sensors
 }
+
+// MarkNames implements device.NameHolder. The component only caches by number.
+func (s *State) MarkNames([]bool) {}
+
+// RenumberNames implements device.NameHolder.
+func (s *State) RenumberNames([]uint32) { s.salts = nil }

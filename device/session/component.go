@@ -55,17 +55,18 @@ type part struct {
 	lock sync.Locker
 }
 
-// Write implements device.View.
-func (p *part) Write(w device.Writer) error { return w.Section(p.Append(nil, p.lock)) }
-
-// Restore implements device.Component.
-func (c *Component) Restore(_ uint64, r device.Reader) error { return r.Section("sessions", c.Read) }
-
 // Read reads the section that a view has written.
-func (c *Component) Read(in *wire.Reader) (err error) {
-	admit, barred := c.Admit, c.Barred
-	if c.State, err = Decode(in); err == nil {
-		c.Admit, c.Barred = admit, barred
+func (c *Component) Read(in *wire.Reader) error { return c.read(in, nil) }
+
+func (c *Component) read(in *wire.Reader, messages []*Message) error {
+	st, err := decode(in, messages)
+	if err != nil {
+		return err
 	}
-	return err
+	st.Admit, st.Barred, st.Budget = c.Admit, c.Barred, c.Budget
+	for _, m := range messages { // the node's meter must notice an installed snapshot at once
+		st.Budget.Charge(m.Bytes())
+	}
+	c.State = st
+	return nil
 }

@@ -26,6 +26,12 @@ func (st *State) connect(c *Connect, own bool) (Status, []byte) {
 		return StatusBarred, nil
 	}
 	s := st.sessions[c.Client]
+	if s == nil && c.Durable && c.Expiry > 0 { // the connection limit bounds other sessions
+		if !st.Budget.AllowsFor(c.Client) {
+			return StatusNoMemory, nil
+		}
+		st.Budget.Charge(sessionBytes)
+	}
 	var out Connected
 	if s != nil {
 		if s.identity != c.Identity && !own {

@@ -21,6 +21,9 @@ type Message struct {
 	// Unwanted is true once a publish is done and nobody has subscribed to its topic, on any
 	// node. Tell says that the publisher can be told. Neither travels.
 	Unwanted, Tell bool
+	// Refusable means that the publisher can be told of ErrNoMemory. Other messages that exceed the memory budget reach
+	// connected subscribers, and count as dropped for the rest.
+	Refusable bool
 	// To is the one client that a notice is for, "" for all subscribers. It travels with the notice, and into no queue.
 	To string
 }

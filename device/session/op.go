@@ -2,7 +2,9 @@ package session
 
 import (
 	"errors"
+	"fmt"
 
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/format"
 	"github.com/sluice-iot/sluice/internal/wire"
 )
@@ -41,6 +43,7 @@ const (
 	StatusInvalid  Status = 4 // the operation cannot be understood
 	StatusUnproven Status = 5 // the client id is not that of who has proven what the client has
 	StatusBarred   Status = 6 // the client is a device that is suspended or retired
+	StatusNoMemory Status = 7 // the memory budget is exhausted
 )
 
 // ErrFenced and the others are the outcomes as errors.
@@ -51,6 +54,8 @@ var (
 	ErrInvalid  = errors.New("invalid session operation")
 	ErrUnproven = errors.New("the client id does not match the credential")
 	ErrBarred   = errors.New("the device is suspended or retired")
+	// ErrNoMemory is also an ErrFull.
+	ErrNoMemory = fmt.Errorf("%w: %w", ErrFull, device.ErrNoMemory)
 )
 
 // Err is nil for StatusOK.
@@ -70,6 +75,8 @@ func (s Status) Err() error {
 		return ErrUnproven
 	case StatusBarred:
 		return ErrBarred
+	case StatusNoMemory:
+		return ErrNoMemory
 	}
 	return format.Unknown("outcome %d of a session operation", s)
 }
@@ -304,6 +311,9 @@ func AppendMessage(dst []byte, m *Message, groups []string, key Key, keep bool) 
 	dst = wire.AppendUint(dst, uint64(len(groups)))
 	for _, g := range groups {
 		dst = wire.AppendString(dst, g)
+	}
+	if m.Refusable {
+		dst = wire.AppendBool(dst, true)
 	}
 	return dst
 }

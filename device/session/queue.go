@@ -16,13 +16,20 @@ func (st *State) message(r *wire.Reader) (Status, []byte) {
 	for range r.Count(1) {
 		groups = append(groups, r.String())
 	}
+	refusable := r.Len() > 0 && r.Bool()
 	if r.Err() != nil {
 		return StatusInvalid, nil
 	}
 	if key != (Key{}) && st.repeats(key) {
 		return StatusOK, nil
 	}
-	if keep && !st.retain(m) {
+	if refusable && (keep && !st.mayRetain(m) || !st.mayFanOut(m, groups)) {
+		return StatusNoMemory, nil
+	}
+	if keep && !st.mayRetain(m) {
+		st.retain(&Message{Topic: m.Topic}) // an outdated value must not remain
+		st.drops.Full++
+	} else if keep && !st.retain(m) {
 		return StatusFull, nil
 	}
 	if key != (Key{}) {
@@ -31,7 +38,11 @@ func (st *State) message(r *wire.Reader) (Status, []byte) {
 	if m.Expired(st.now) {
 		return StatusOK, nil
 	}
+	if refusable {
+		st.admitted = m
+	}
 	st.fanOut(m, groups)
+	st.admitted = nil
 	return StatusOK, nil
 }
 
@@ -106,11 +117,12 @@ func (st *State) enqueue(s *state, it Item) {
 		return
 	}
 	st.touch(s)
-	if !st.room(s, it.Message) {
+	if !st.mayQueue(s, it.Message) || !st.room(s, it.Message) {
 		st.drops.Full++
 		st.effects.Dropped = append(st.effects.Dropped, Dropped{s.client, it.Message.Topic})
 		return
 	}
+	st.chargeQueued(s, it.Message)
 	it.Seq, it.at = s.last()+1, st.now
 	s.queue = append(s.queue, it)
 	s.live++

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -24,6 +25,7 @@ func (st *State) retain(m *Message) bool {
 	if n >= retainedMax || bytes+m.Bytes() > retainedBytesMax {
 		return false
 	}
+	st.Budget.Charge(bytes + m.Bytes() - st.kept)
 	st.retained.put(m)
 	st.kept = bytes + m.Bytes()
 	return true
@@ -45,12 +47,27 @@ func (st *State) Clear(device string) {
 	}
 }
 
+// ExpireRetained removes the retained messages that have expired at now. No client can list or clear them.
+func (st *State) ExpireRetained(now int64) {
+	for _, m := range st.retained.all() {
+		if m.Expired(now) {
+			st.retained.remove(m)
+			st.kept -= m.Bytes()
+		}
+	}
+}
+
 // Kept are the retained messages of a shard as they are at one moment. They may be read
 // without the lock of the state that they are from.
 type Kept struct{ topics topics }
 
 // Kept costs next to nothing, however many there are.
 func (st *State) Kept() Kept { return Kept{st.retained.clone()} }
+
+// HasExpired reports whether ExpireRetained would remove a message.
+func (k Kept) HasExpired(now int64) bool {
+	return slices.ContainsFunc(k.topics.all(), func(m *Message) bool { return m.Expired(now) })
+}
 
 // Page is a question for retained messages that one answer need not have all of.
 type Page struct {

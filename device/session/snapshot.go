@@ -141,14 +141,17 @@ func DecodeItems(r *wire.Reader) (items []Item) {
 }
 
 // Decode reads what Append wrote into a new state.
-func Decode(r *wire.Reader) (*State, error) {
+func Decode(r *wire.Reader) (*State, error) { return decode(r, nil) }
+
+// decode is Decode for a state whose list of messages begins with some that were read separately.
+func decode(r *wire.Reader, earlier []*Message) (*State, error) {
 	st := New()
 	version := r.Byte()
 	if err := format.Check("session state", version, stateVersion, overflowVersion); err != nil {
 		return nil, err
 	}
 	st.now, st.serial = r.Int(), r.Uint()
-	messages := []*Message{nil}
+	messages := append([]*Message{nil}, earlier...)
 	for range r.Count(6) {
 		messages = append(messages, DecodeMessage(r))
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/google/btree"
+
+	"github.com/sluice-iot/sluice/device"
 )
 
 // Bounds of one shard. They are the same on every replica, so they are no
@@ -30,6 +32,8 @@ type State struct {
 	Admit func(client string, proof []byte, now int64) (ok, own bool)
 	// Barred says whether a device may not connect, whatever it proves. nil: all may.
 	Barred func(device string) bool
+	// Budget may be nil.
+	Budget *device.Budget
 
 	now      int64
 	sessions map[string]*state
@@ -55,6 +59,8 @@ type State struct {
 	views   []*View
 
 	level    uint32              // feature level
+	charged  *Message            // see chargeQueued
+	admitted *Message            // is being queued after mayFanOut allowed it, even if that exhausts the budget
 	queued   int                 // bytes in all queues
 	returned *btree.BTreeG[Will] // messages that wait for another member of their group, by ID
 }

@@ -31,6 +31,9 @@ func (st *State) subscribe(s *state, r *wire.Reader) (Status, []byte) {
 	if len(s.subs)+len(add) > subscriptionsMax {
 		return StatusFull, nil
 	}
+	if !st.maySubscribe(s, add) {
+		return StatusNoMemory, nil
+	}
 	for i := range add {
 		st.put(s, add[i])
 	}
@@ -51,6 +54,7 @@ func (st *State) put(s *state, p Subscription) {
 		old.Subscription = p
 		return
 	}
+	st.Budget.Charge(subscriptionBytes + len(p.Filter))
 	v := &sub{s, p}
 	s.subs.Put(v)
 	st.enlist(v)

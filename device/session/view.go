@@ -95,6 +95,16 @@ func (s *state) copy() *state {
 // message that stands in several queues is written once. It takes lock for a moment
 // at a time.
 func (v *View) Append(dst []byte, lock sync.Locker) []byte {
+	head, messages, rest := v.encode(lock)
+	dst = append(dst, head...)
+	for _, m := range messages {
+		dst = m.Append(dst)
+	}
+	return append(dst, rest...)
+}
+
+// encode returns the list of messages, and the encoded state before and after it.
+func (v *View) encode(lock sync.Locker) (head []byte, messages []*Message, dst []byte) {
 	ids := numbers{of: map[*Message]uint64{}}
 	sessions := wire.AppendUint(nil, uint64(len(v.list)))
 	for rest := v.list; len(rest) > 0; {
@@ -111,18 +121,13 @@ func (v *View) Append(dst []byte, lock sync.Locker) []byte {
 	for _, w := range v.wills {
 		wills = wire.AppendUint(wire.AppendString(wire.AppendUint(wills, w.ID), w.Client), ids.note(w.Message))
 	}
-	dst = wire.AppendUint(append(dst, v.head...), uint64(len(ids.list)))
-	for _, m := range ids.list {
-		dst = m.Append(dst)
-	}
-	for _, part := range [][]byte{sessions, v.groups, retained, wills, v.origins} {
-		dst = append(dst, part...)
-	}
+	head = wire.AppendUint(slices.Clone(v.head), uint64(len(ids.list)))
+	dst = slices.Concat(sessions, v.groups, retained, wills, v.origins)
 	dst = wire.AppendUint(dst, uint64(len(v.keys)))
 	for _, k := range v.keys {
 		dst = wire.AppendUint(dst, k)
 	}
-	return appendReturned(append(dst, v.tail...), v.returned)
+	return head, ids.list, appendReturned(append(dst, v.tail...), v.returned)
 }
 
 // some encodes the first of the sessions and returns the rest. The lock is held.

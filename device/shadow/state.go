@@ -19,12 +19,16 @@ const (
 	NamedMax = 1000
 	// shadowsMax of a shard, deleted ones included, take 250 MB of memory.
 	shadowsMax = 1 << 21
+	// indexBytes is the memory of one shadow. Its document is on disk.
+	indexBytes = 128
 	// One reminder reads and sends no more than this, or one shadow: it holds the lock of the shard, and a replica keeps 8 MiB of notices.
 	remindReadMax, remindSendMax = 4 << 20, 2 << 20
 )
 
 // State is the shadows of one shard.
 type State struct {
+	Budget *device.Budget // may be nil
+
 	records *records
 	notify  device.Notify
 }
@@ -144,9 +148,15 @@ func (s *State) makeRoom(id ID) *Error {
 		s.records.remove(spare)
 	case s.records.index.Len() >= shadowsMax:
 		return &Error{http.StatusTooManyRequests, fmt.Sprintf("Too many shadows: the shard of this thing has %d, delete devices that are gone", shadowsMax)}
+	case !s.Budget.AllowsFor(id.Thing):
+		return &Error{http.StatusTooManyRequests, "No new shadows: " + device.ErrNoMemory.Error()}
 	}
+	s.Budget.Charge(indexBytes)
 	return nil
 }
+
+// Bytes estimates the memory of all shadows.
+func (s *State) Bytes() int { return s.records.index.Len() * indexBytes }
 
 // named calls visit for the named shadows of a thing behind a name, deleted ones included, until it returns false.
 func (s *State) named(thing, after string, visit func(name string, e entry) bool) {

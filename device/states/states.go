@@ -14,6 +14,9 @@ import (
 // latest value.
 const SensorsMax = telemetry.SensorsMax
 
+// SensorBytes estimates the memory of a text sensor with a few texts.
+const SensorBytes = 256
+
 // Sensor is a sensor that has reported a text.
 type Sensor struct {
 	Name     string
@@ -62,6 +65,12 @@ func (s *State) find(dev uint32, name string) (int, bool) {
 	return slices.BinarySearchFunc(s.Of(dev), name, func(x Sensor, name string) int { return strings.Compare(x.Name, name) })
 }
 
+// Grows reports whether a text would add a sensor to a device.
+func (s *State) Grows(dev uint32, sensor string) bool {
+	_, known := s.find(dev, sensor)
+	return !known && len(s.Of(dev)) < SensorsMax
+}
+
 // Latest returns a sensor that has a latest text, or nil. It is read-only, and valid until the next change.
 func (s *State) Latest(dev uint32, name string) *Sensor {
 	if i, ok := s.find(dev, name); ok && s.Of(dev)[i].Known {
@@ -100,6 +109,7 @@ func (s *State) Observe(dev uint32, key telemetry.Key, time int64, quality telem
 		if len(s.Of(dev)) >= SensorsMax {
 			return true
 		}
+		s.devices.Budget.Charge(SensorBytes)
 		s.set(dev, slices.Insert(s.writable(dev), i, Sensor{Name: strings.Clone(key.Sensor), first: time, last: time}))
 	}
 	x := &s.writable(dev)[i]

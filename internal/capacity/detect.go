@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"math"
@@ -10,18 +11,44 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 )
 
 // Detect returns the resources of this process. Memory is the lowest of physical memory, the limits of the enclosing
 // cgroups (v1 or v2) and GOMEMLIMIT; outside Linux, only the last is known.
 func Detect() Resources {
-	r := Resources{MemoryBytes: memory(os.DirFS("/"), debug.SetMemoryLimit(-1))}
+	r := Resources{MemoryBytes: memory(os.DirFS("/"), configuredLimit())}
 	var files syscall.Rlimit // the Go runtime has raised the soft limit to the hard one
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		r.Files = int(min(files.Cur, math.MaxInt32))
 	}
 	return r
+}
+
+// WithMemory lowers the memory to a configured number of bytes, unless that is 0.
+func (r Resources) WithMemory(bytes int64) Resources {
+	if bytes > 0 && (r.MemoryBytes == 0 || bytes < r.MemoryBytes) {
+		r.MemoryBytes = bytes
+	}
+	return r
+}
+
+// runtimePercent of the memory is for the Go runtime. The rest is for program text and the kernel's socket buffers.
+const runtimePercent = 90
+
+// replacedLimit is the runtime's limit before LimitRuntime changed it, or 0.
+var replacedLimit atomic.Int64
+
+// configuredLimit is the runtime's limit as the operator has set it.
+func configuredLimit() int64 { return cmp.Or(replacedLimit.Load(), debug.SetMemoryLimit(-1)) }
+
+// LimitRuntime makes the garbage collector respect the memory, unless GOMEMLIMIT already does. The Go runtime ignores
+// cgroups, so garbage alone could otherwise get the process killed.
+func (r Resources) LimitRuntime() {
+	if r.MemoryBytes > 0 && r.MemoryBytes < configuredLimit() {
+		replacedLimit.CompareAndSwap(0, debug.SetMemoryLimit(r.MemoryBytes/100*runtimePercent))
+	}
 }
 
 // memory lowers limit to what the files below root allow, and returns 0 if nothing limits it.

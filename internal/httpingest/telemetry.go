@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -288,6 +289,9 @@ func (s *Server) answer(ctx context.Context, w http.ResponseWriter, c reply.Coun
 		p.RetryAfter = reply.RetryAfterDefault
 	case http.StatusTooManyRequests:
 		p = reply.Problemf(status, "%s has no capacity for %d messages: send the same body again later", s.cfg.Name, c.Refusals[telemetry.RefusalQuota])
+		if slices.ContainsFunc(c.Errors, func(e reply.LineError) bool { return e.Reason == telemetry.ReasonNoMemory }) {
+			p.Detail += "; " + telemetry.ReasonNoMemory // other protocols show only the detail
+		}
 		p.RetryAfter = quotaRetryAfter
 	case http.StatusRequestEntityTooLarge:
 		p = reply.Problemf(status, "every message exceeds %d bytes: split them", s.cfg.MessageBytesMax)

@@ -113,3 +113,13 @@ func (b bitset) drain(yield func(int) bool) {
 		}
 	}
 }
+
+// MarkNames implements device.NameHolder. The component only caches by number.
+func (s *State) MarkNames([]bool) {}
+
+// RenumberNames implements device.NameHolder.
+func (s *State) RenumberNames([]uint32) {
+	if s.index != nil {
+		s.index.byNumber = nil
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -173,7 +174,7 @@ func (b *batch) quarantine(m *telemetry.Message, reason string) {
 	if m.Reason != "" {
 		q.Topic, q.Payload = clip(m.Topic), bytes.Clone(m.Payload)
 	} else if b.quarantined < quarantineBytesMax {
-		q.Payload = payloadOf(m)
+		q.Payload = mqttingest.Payload(m)
 	}
 	b.quarantined += len(q.Payload)
 	q.Payload = q.Payload[:min(len(q.Payload), telemetry.WholeBytesMax)]
@@ -203,7 +204,7 @@ func (b *batch) dupKey(m *telemetry.Message) telemetry.DupKey {
 func (b *batch) forSubscribers() (out []*session.Message) {
 	for i := range b.messages {
 		if m := &b.messages[i]; m.Reason == "" && !m.Derived {
-			out = append(out, &session.Message{Topic: telemetryTopic(m.Device), Payload: payloadOf(m), QoS: 1, Origin: b.conn.site})
+			out = append(out, &session.Message{Topic: telemetryTopic(m.Device), Payload: mqttingest.Payload(m), QoS: 1, Origin: b.conn.site})
 		}
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -135,8 +136,8 @@ func TestQuarantinedPayloadReplaysAsTheOriginal(t *testing.T) {
 	}
 	for _, payload := range testPayloads {
 		want := scan([]byte(payload))[0]
-		if got := scan(payloadOf(&want))[0]; want.Reason != "" || content(got) != content(want) {
-			t.Errorf("%s: got %q, want %q", payloadOf(&want), content(got), content(want))
+		if got := scan(mqttingest.Payload(&want))[0]; want.Reason != "" || content(got) != content(want) {
+			t.Errorf("%s: got %q, want %q", mqttingest.Payload(&want), content(got), content(want))
 		}
 	}
 }

@@ -50,6 +50,7 @@ type state struct {
 	feed        *feed.State
 
 	siteRevision uint64 // see SiteRevisionQuery; not replicated
+	reclaim      reclaim
 
 	components []component
 	pending    pending
@@ -68,6 +69,8 @@ func newState(cfg *Config) *state {
 	s.jobs = jobs.New(s.fleet, s.notify)
 	s.shadows = shadow.New(cfg.Dir, s.notify)
 	queues := commands.New(recipients{s}, s.notify)
+	shared := &s.devices.Budget
+	s.sessions.Budget, s.credentials.Budget, s.shadows.Budget, queues.Budget = shared, shared, shared, shared
 	s.newRules(queues)
 	s.pending.retain = cfg.Retain
 	s.feed = feed.New()
@@ -103,6 +106,7 @@ func newState(cfg *Config) *state {
 		{rangesKind, "range deletions", 1, ranges{s.readings.Tombstones, s}},
 		{feed.Kind, "feed", 1, s.feed},
 		{anomalies.EdgeKind, "edge alerts", 1, s.anomalies.Edge},
+		{budgetKind, "memory budget", 1, budget{shared, s}},
 	}
 	return s
 }

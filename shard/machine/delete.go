@@ -110,6 +110,8 @@ func (s *state) forget(at device.At, id string, data bool) {
 	}
 	if dev, ok := s.devices.Find(id); ok {
 		s.devices.Remove(dev)
+		s.reclaim.trimmed = false
+		s.reclaim.namesChecked = false
 	}
 }
 

@@ -257,6 +257,7 @@ func (m *Machine) switchOver(z Resize, earlier []uint32) error {
 	*fresh.handover = h
 	fresh.once.forgotten = old.index // what was routed before comes too late
 	fresh.pending, fresh.parking = old.pending, old.parking
+	fresh.reclaim.numberedPuts = old.reclaim.numberedPuts
 	if fresh.pending.newest() < old.index { // always, except in EndResize
 		fresh.pending.add(&Block{index: old.index, term: old.term}) // for the changes that have come
 	}

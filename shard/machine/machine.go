@@ -182,6 +182,7 @@ func (m *Machine) request(data []byte, e *device.Entry) any {
 	}
 	body, err := c.Apply(at, e.Body)
 	if changed, ok := m.attributes.TakePut(); ok { // so that the next flush includes the device
+		m.reclaim.namesChecked = false
 		m.pending.add(&Block{index: m.index, term: m.term, data: data, marks: m.changes(changed)})
 	} else {
 		m.holdsNoRows()
@@ -193,16 +194,6 @@ func (m *Machine) request(data []byte, e *device.Entry) any {
 		m.once.add(response{id: e.ID, index: m.index, body: body})
 	}
 	return body
-}
-
-// changes marks attributes that a put has changed, if a store keeps their history.
-func (m *Machine) changes(names []uint32) (marks []readings.Mark) {
-	if m.cfg.History {
-		for _, n := range names {
-			marks = append(marks, readings.Change(n))
-		}
-	}
-	return marks
 }
 
 // applyTime moves the clock of the shard, for the components that wait for it.

@@ -6,3 +6,10 @@ func (m *Machine) QuarantineNearlyFull() bool {
 	defer m.mu.Unlock()
 	return m.quarantine.NearlyFull()
 }
+
+// QuarantinedFor counts the quarantined messages with a reason.
+func (m *Machine) QuarantinedFor(reason string) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.quarantine.Count(reason)
+}

@@ -109,16 +109,9 @@ func (m *Machine) readPut(p *Block, data []byte, marks []readings.Mark, change f
 	if err != nil {
 		return err
 	}
-	m.mu.Lock()
-	names := m.devices.Names() // only ever appended to
-	m.mu.Unlock()
-	keys := make([]string, len(marks))
-	for i, k := range marks {
-		n := k.Attribute()
-		if int64(n) >= int64(len(names)) {
-			return fmt.Errorf("pending put %d changes key %d, of %d that are known", p.index, n, len(names))
-		}
-		keys[i] = names[n]
+	keys, err := m.changedKeys(marks)
+	if err != nil {
+		return fmt.Errorf("decode pending put %d: %w", p.index, err)
 	}
 	changes, err := attributes.PutChanges(e.Body, keys)
 	if err != nil {

@@ -170,6 +170,8 @@ func (m *Machine) replace(fresh *state, r io.Reader, restored func(uint64)) (siz
 		return size, err
 	}
 	size.Whole = in.n
+	fresh.devices.Trim()
+	fresh.reclaim.numberedPuts = fresh.index
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if fresh.index < m.index {

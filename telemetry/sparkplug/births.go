@@ -61,6 +61,9 @@ func (h *Host) find(m *Message, a *address) *edge {
 	if e == nil {
 		h.tidy(m.Received)
 		e = &edge{seq: -1}
+		if h.overfull() {
+			return e // it is forgotten after this message
+		}
 		h.edges[key] = e
 		h.bytes += 10 * metricBytes
 	}
@@ -71,6 +74,9 @@ func (h *Host) find(m *Message, a *address) *edge {
 	e.heard = m.Received
 	return e
 }
+
+// overfull reports whether there is no room even to note that a birth did not fit.
+func (h *Host) overfull() bool { return h.bytes > h.limit+h.limit/8 }
 
 // forget drops what an edge node has said.
 func (h *Host) forget(e *edge) {
@@ -89,7 +95,7 @@ func (h *Host) remove(e *edge, name string) {
 
 // tidy forgets edge nodes that are silent, if there is no room.
 func (h *Host) tidy(now int64) {
-	if h.bytes < bytesMax || now-h.tidied < 60*second {
+	if h.bytes < h.limit || now-h.tidied < 60*second {
 		return
 	}
 	h.tidied = now
@@ -125,8 +131,12 @@ func (h *Host) birth(m *Message, a *address, p *payload) (online string, err err
 		})
 	}
 	h.remove(e, a.device)
-	if h.tidy(m.Received); h.bytes+d.bytes > bytesMax {
-		d = &device{full: true}
+	h.tidy(m.Received)
+	if h.overfull() {
+		return "true", nil
+	}
+	if h.bytes+d.bytes > h.limit {
+		d = &device{full: true, bytes: 2 * metricBytes}
 	}
 	if d.id = m.Device; d.id == "" {
 		d.id = a.id()

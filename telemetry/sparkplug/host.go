@@ -35,6 +35,7 @@ type Host struct {
 	mu     sync.Mutex
 	edges  map[edgeKey]*edge
 	bytes  int   // about what they take
+	limit  int   // of bytes
 	tidied int64 // when edges that are silent were last forgotten, us
 }
 
@@ -43,8 +44,11 @@ func NewHost(send func(topic string, payload []byte)) *Host {
 	if send == nil {
 		send = func(string, []byte) {}
 	}
-	return &Host{send: send, edges: map[edgeKey]*edge{}}
+	return &Host{send: send, edges: map[edgeKey]*edge{}, limit: bytesMax}
 }
+
+// LimitMemory lowers the memory for births, which is 256 MiB by default. It is called before the first Decode.
+func (h *Host) LimitMemory(bytes int64) { h.limit = int(min(bytes, bytesMax)) }
 
 // Decode adds what a message says to out. After an error, which says what is wrong with the message or that
 // its names are not known, nothing of it is to be stored. Commands and states give nothing.

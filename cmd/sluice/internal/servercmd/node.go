@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
+	"github.com/sluice-iot/sluice/internal/capacity"
 	"github.com/sluice-iot/sluice/internal/collector"
 	"github.com/sluice-iot/sluice/internal/obs"
 	"github.com/sluice-iot/sluice/internal/tick"
@@ -84,6 +85,7 @@ func (c *NodeCmd) Run(ctx context.Context) error {
 		slog.New(log).Info("ignoring Kubernetes Service environment variables", "services", strings.Join(services, ","))
 	}
 	tick.Slacken()
+	capacity.Detect().WithMemory(int64(cfg.Node.MemoryMiB) << 20).LimitRuntime()
 	collector.Bound(garbageMax)
 	go collector.Release(ctx)
 	go collector.UseHugePages(ctx)

@@ -1,4 +1,4 @@
-package sites
+package mqttingest
 
 import (
 	"strconv"
@@ -9,8 +9,8 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// payloadOf returns the JSON that the scanner reads as m, for subscribers and the quarantine.
-func payloadOf(m *telemetry.Message) []byte {
+// Payload returns the JSON that the scanner reads as m, for subscribers and the quarantine.
+func Payload(m *telemetry.Message) []byte {
 	b := appendQuoted(append(make([]byte, 0, 128+32*len(m.Readings)), `{"device_id":`...), m.Device)
 	b = time.UnixMicro(m.Time).UTC().AppendFormat(append(b, `,"timestamp":"`...), time.RFC3339Nano)
 	b = append(b, `","sensors":{`...)

@@ -1,0 +1,125 @@
+package machine
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/wire"
+)
+
+// budgetKind is the number of the component that replicates the device.Budget.
+const budgetKind device.Kind = 40
+
+// The first byte of its requests.
+const (
+	opLimit          = 1
+	opUnlimit        = 2
+	opCompactNames   = 3
+	opExpireRetained = 4
+)
+
+func budgetRequest(op byte) []byte { return append(device.Request(budgetKind, feature.Safeguards), op) }
+
+// Limit is a request that sets the ceilings of the budget.
+func Limit(ceilings [device.GrowthClasses]int64) []byte {
+	return appendCeilings(budgetRequest(opLimit), ceilings)
+}
+
+// Unlimit is a request that removes them.
+func Unlimit() []byte { return budgetRequest(opUnlimit) }
+
+// ExpireRetained is a request that frees expired retained messages.
+func ExpireRetained() []byte { return budgetRequest(opExpireRetained) }
+
+func appendCeilings(b []byte, ceilings [device.GrowthClasses]int64) []byte {
+	return wire.AppendInt(wire.AppendInt(b, ceilings[device.FleetGrowth]), ceilings[device.QueueGrowth])
+}
+
+func readCeilings(r *wire.Reader) [device.GrowthClasses]int64 { return [...]int64{r.Int(), r.Int()} }
+
+// Budget returns a copy of the shard's budget.
+func (m *Machine) Budget() device.Budget {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.devices.Budget
+}
+
+// budget is the component. It comes after those that charge the budget while they are restored.
+type budget struct {
+	*device.Budget
+	state *state
+}
+
+// Apply implements device.Component.
+func (b budget) Apply(at device.At, request []byte) ([]byte, error) {
+	if at.Level < feature.Safeguards {
+		return nil, fmt.Errorf("memory budget at feature level %d: %w", at.Level, device.ErrInvalid)
+	}
+	r := wire.NewReader(request)
+	switch op := r.Byte(); op {
+	case opLimit:
+		ceilings := readCeilings(r)
+		if r.Err() != nil {
+			return nil, fmt.Errorf("decode memory budget: %w", r.Err())
+		}
+		b.Limited = true
+		b.Ceilings = ceilings
+	case opUnlimit:
+		b.Limited = false
+		b.Spent = 0
+	case opCompactNames:
+		b.state.compactNames()
+	case opExpireRetained:
+		b.state.sessions.ExpireRetained(at.Now)
+	default:
+		return nil, format.Unknown("memory budget operation %d", op)
+	}
+	return nil, nil
+}
+
+// Query implements device.Component.
+func (budget) Query(sync.Locker, []byte) ([]byte, error) {
+	return nil, format.Unknown("memory budget query")
+}
+
+// Due implements device.Component.
+func (budget) Due(int64, int64) bool { return false }
+
+// Tick implements device.Component.
+func (budget) Tick(device.At, int64) {}
+
+// Empty implements device.Sparse.
+func (b budget) Empty() bool { return !b.Limited }
+
+// View implements device.Component.
+func (b budget) View(sync.Locker, uint32) (device.View, uint64) {
+	return budgetView(appendCeilings(wire.AppendInt(nil, b.Spent), b.Ceilings)), 1
+}
+
+type budgetView []byte
+
+// Write implements device.View.
+func (v budgetView) Write(w device.Writer) error { return w.Section(v) }
+
+// Release implements device.View.
+func (budgetView) Release() {}
+
+// Restore implements device.Component.
+func (b budget) Restore(_ uint64, r device.Reader) error {
+	return r.Section("memory budget", func(in *wire.Reader) error {
+		b.Limited = true
+		b.Spent = in.Int()
+		b.Ceilings = readCeilings(in)
+		return nil
+	})
+}
+
+// Take implements device.Taker.
+func (b budget) Take(from device.Component, m *device.Move) {
+	if other := from.(budget); m.Own {
+		b.Limited, b.Spent, b.Ceilings = other.Limited, other.Spent, other.Ceilings
+	}
+}
