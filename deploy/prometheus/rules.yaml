@@ -213,6 +213,20 @@ groups:
             left{{ else if eq $labels.cause "fast" }}will be full within four hours{{ else }}is {{ $value | humanizePercentage }} used{{ end }}.
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/disk-filling.md
 
+      - alert: SluiceMemoryFilling
+        expr: |
+          max by (cluster_id, node, zone, cause) (max without (node, zone) (
+            label_replace(max_over_time(sluice_memory_level[1m]) > 1, "cause", "full", "", "")
+            or on (job, instance) label_replace(max_over_time(sluice_memory_level[1m]) > 0, "cause", "low", "", "")
+          ) * on (job, instance) group_left (cluster_id, node, zone) instance:sluice_node:info)
+        for: 2m
+        labels:
+          severity: '{{ if eq $labels.cause "full" }}critical{{ else }}warning{{ end }}'
+        annotations:
+          summary: >-
+            {{ $labels.node }} is near its memory limit{{ if eq $labels.cause "full" }}, so its shards refuse new devices{{ end }}.
+          runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/memory-filling.md
+
       # Not increase(): damage that is found at a start is counted before the first scrape.
       - alert: SluiceDataDamaged
         expr: |
@@ -309,7 +323,7 @@ groups:
             max without (node, zone) (last_over_time(sluice_node_alarms[2m]))
             * on (job, instance) group_left (cluster_id, node, zone) instance:sluice_node:info) > 0
           unless on (cluster_id, node) ALERTS{alertname=~"Sluice(NodeLost|DiskFilling|DataDamaged|ClockSkew|CertificateExpiring)", alertstate="firing"}
-          unless on (cluster_id) ALERTS{alertname=~"Sluice(QuorumLost|ZoneLost|DatabaseDown|BacklogGrowing)", alertstate="firing"}
+          unless on (cluster_id) ALERTS{alertname=~"Sluice(QuorumLost|ZoneLost|DatabaseDown|BacklogGrowing|MemoryFilling)", alertstate="firing"}
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -196,6 +196,17 @@ tests:
       - {expr: *causes, eval_time: 85m, exp_samples: [{labels: '{alertname="SluiceDiskFilling", cause="fast", severity="warning"}', value: 1}]}
       - {expr: *causes, eval_time: 105m, exp_samples: [{labels: '{alertname="SluiceDiskFilling", cause="full", severity="critical"}', value: 1}]}
 
+  - name: memory fills and is freed
+    interval: 1m
+    input_series:
+      - *n0
+      - *up0
+      - {series: 'sluice_memory_level{job="j", instance="0"}', values: 1x9 2x9 0x9}
+    promql_expr_test:
+      - {expr: *causes, eval_time: 5m, exp_samples: [{labels: '{alertname="SluiceMemoryFilling", cause="low", severity="warning"}', value: 1}]}
+      - {expr: *causes, eval_time: 15m, exp_samples: [{labels: '{alertname="SluiceMemoryFilling", cause="full", severity="critical"}', value: 1}]}
+      - {expr: *causes, eval_time: 25m, exp_samples: []}
+
   - name: wal.max_mib and inodes run out on a large disk
     interval: 1m
     input_series:

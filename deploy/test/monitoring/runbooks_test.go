@@ -34,6 +34,7 @@ var drills = map[string]func(*drill){
 	"database-down": databaseDown, "backlog-growing": backlogGrowing, "disk-filling": diskFilling, "data-damaged": dataDamaged,
 	"high-error-rate": highErrorRate, "high-latency": highLatency, "failed-deployment": failedDeployment, "clock-skew": clockSkew,
 	"certificate-expiring": certificateExpiring, "network-degraded": networkDegraded, "metrics-missing": metricsMissing, "status-alarm": statusAlarm,
+	"memory-filling": memoryFilling,
 }
 
 // fourNodes has two in the zone c, n2 and n3.
@@ -132,6 +133,31 @@ func diskFilling(d *drill) {
 	d.paged(`node="n1", severity="warning"`)
 	d.run("Diagnosis", "damaged-1", "backlog n1")
 	d.remedy("Delete corrupt files", 3, "damaged-1")
+}
+
+func memoryFilling(d *drill) {
+	d.opt.Environ = []string{"SLUICE_NODE_MEMORY_MIB=192"}
+	d.start()
+	d.export(`FILTER=attributes.firmware = "broken"`)
+	var sensors []string
+	for i := range 200 {
+		sensors = append(sensors, fmt.Sprintf(`"s%d":1`, i))
+	}
+	for i := 0; ; i++ {
+		body := fmt.Sprintf(`{"device_id":"boot-%d","metadata":{"firmware":"broken"},"sensors":{%s}}`, i, strings.Join(sensors, ","))
+		res, err := http.Post("http://"+d.nodes[0].HTTP+"/api/v1/telemetry", "application/json", strings.NewReader(body))
+		must(d.T, err)
+		res.Body.Close()
+		if res.StatusCode == http.StatusOK {
+			continue
+		}
+		if status, _ := d.try("sluice status"); strings.Contains(status, "refusing new devices") {
+			break
+		}
+	}
+	d.paged("")
+	d.run("Diagnosis", "devices with")
+	d.remedy("Delete unwanted devices", 3)
 }
 
 func unmount(t *testing.T, dir string) {
