@@ -7,6 +7,7 @@ node:                              # Node identity
   id: n0                           # Unique name, 1-63 characters of [A-Za-z0-9._-]
   zone: a                          # Failure domain; a shard's replicas are placed in different zones
   data: /var/lib/sluice            # Data directory, on a local disk that honours fsync
+  memory_mib: 0                    # Memory limit in MiB, for a node that shares its machine; 0: detected
 
 cluster:                           # Discovery and authentication between nodes
   listen: "10.0.0.1:7400"          # TCP address for other nodes; keep it private

@@ -21,6 +21,7 @@ var remedies = []struct{ words, remedy, page string }{
 	{`^notifications to receiver`, "", "guides/notifications.md"},
 	{`^the store migration`, "", "guides/database.md"},
 	{`^retention rules are`, "", "guides/retention.md"},
+	{`its memory is|free memory`, "", "runbooks/memory-filling.md"},
 	{`have no leader|has no quorum`, "Messages for these shards are not acknowledged, so devices will resend them. Start the offline nodes; a shard recovers automatically once a majority of its replicas is available.", "runbooks/quorum-lost.md"},
 	{`^zone .* is lost`, "Shards with replicas in two other zones remain available. Restore the zone, and do not stop any other node until then.", "runbooks/zone-lost.md"},
 	{`^node (\S+) .* is (?:dead|suspect)$`, "Restart the node; it catches up automatically. If it is permanently lost, run `sluice nodes evict $1` and start a replacement in the same zone.", "runbooks/node-lost.md"},
