@@ -147,19 +147,24 @@ func (h *Host) AddUsage(u *memory.Usage) {
 // MemoryAlarms reports the effects of the budget on the shards led here. The node that lacks memory may be offline.
 func (h *Host) MemoryAlarms() (out []string) {
 	var refusing []telemetry.ShardID
+	refused := "new devices and series"
 	quarantined := 0
 	for _, s := range h.all() {
 		if s.Leading() == 0 {
 			continue
 		}
-		if budget := s.machine.Budget(); !budget.Allows(device.FleetGrowth) {
+		budget := s.machine.Budget()
+		if !budget.Allows(device.QueueGrowth) {
+			refused = "new devices, series and queue growth"
+		}
+		if !budget.Allows(device.FleetGrowth) {
 			refusing = append(refusing, s.id)
 		}
 		quarantined += s.machine.QuarantinedFor(telemetry.ReasonNoMemory)
 	}
 	if len(refusing) > 0 {
 		slices.Sort(refusing)
-		out = append(out, fmt.Sprintf("shards %v refuse new devices and series, because a replica has too little free memory", refusing))
+		out = append(out, fmt.Sprintf("shards %v refuse %s, because a replica has too little free memory", refusing, refused))
 	}
 	if quarantined > 0 {
 		out = append(out, fmt.Sprintf("%d valid messages were quarantined for lack of memory, and expire after 7 days: "+

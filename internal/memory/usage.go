@@ -47,10 +47,16 @@ const consumersNamed = 3
 func (u *Usage) describe(total int64) string {
 	sizes := map[string]int64{fmt.Sprintf("%d devices with %d series", u.Devices, u.Series): u.DeviceBytes}
 	maps.Copy(sizes, u.others)
+	var sum int64
 	for _, bytes := range sizes {
-		total -= bytes
+		sum += bytes
 	}
-	sizes["buffers, caches and requests"] = total
+	if sum > total { // the estimates err on the high side
+		for name, bytes := range sizes {
+			sizes[name] = int64(float64(bytes) * float64(total) / float64(sum))
+		}
+	}
+	sizes["buffers, caches and requests"] = total - sum
 	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int {
 		return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b))
 	})
