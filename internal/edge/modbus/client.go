@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	mb "github.com/simonvetter/modbus"
-
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
 	"github.com/sluice-iot/sluice/internal/retry"
@@ -37,7 +35,7 @@ func New(logger *slog.Logger, cfg Config, _ string, intake edge.Intake) (*Client
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("configure Modbus: %s: %s", errs[0].Path, errs[0].Message)
 	}
-	l, err := newLine(logger, cfg)
+	l, err := newLine(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("configure Modbus: %w", err)
 	}
@@ -74,10 +72,7 @@ func (c *Client) restartAt(t time.Time) {
 // pollDue returns an error if the line cannot be opened or ctx has ended.
 func (c *Client) pollDue(ctx context.Context) error {
 	for _, u := range dueUnits(c.units, time.Now()) {
-		if u.backoff > 0 {
-			c.line.discardInput()
-		}
-		values, err := c.poll(ctx, u)
+		values, err := c.pollInStep(ctx, u)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -117,18 +112,32 @@ func (c *Client) conclude(u *unit, responded bool, err error) {
 	}
 }
 
+// pollInStep discards a poll whose responses may belong to other requests, and repeats it once.
+func (c *Client) pollInStep(ctx context.Context, u *unit) (map[*point]fieldbus.Value, error) {
+	for range 2 {
+		surplus := c.line.surplus
+		values, err := c.poll(ctx, u)
+		if err != errUnmatched && (len(values) == 0 || c.line.inStep(u, surplus)) {
+			return values, err
+		}
+		c.problems.Event("poll of "+u.device+" discarded", errUnmatched.Error())
+		c.line.resynchronize(ctx, u.id)
+	}
+	return nil, errUnmatched
+}
+
 // poll returns the good values of a unit. It stops at the first request without a valid response.
 func (c *Client) poll(ctx context.Context, u *unit) (map[*point]fieldbus.Value, error) {
 	values := make(map[*point]fieldbus.Value, len(u.points))
 	recovered := false
 	for i := 0; i < len(u.requests); i++ {
 		r := u.requests[i]
-		data, err := c.line.read(ctx, u.id, r)
+		data, err := c.line.read(ctx, newQuery(u.id, r))
 		switch {
 		case err == nil:
 			recovered = recovered || r[0].rejected
 			c.decode(r, data, values)
-		case err == mb.ErrRequestTimedOut && i > 0:
+		case err == errTimeout && i > 0:
 			u.postpone(i)
 			return values, fmt.Errorf("no response for %s address %d; check the address, request_delay and max_registers", r[0].table, r[0].address)
 		case !isRejection(err):
@@ -159,7 +168,7 @@ func (c *Client) decode(r request, data []byte, values map[*point]fieldbus.Value
 }
 
 func (c *Client) reject(p *point, err error) {
-	if err == mb.ErrIllegalDataAddress {
+	if err == illegalAddress {
 		err = fmt.Errorf("%w; %s", err, p.addressHint())
 	}
 	p.rejected = true

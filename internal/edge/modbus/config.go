@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	mb "github.com/simonvetter/modbus"
-
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
 )
@@ -84,9 +82,9 @@ const (
 
 var (
 	baudRates = []int{300, 600, 1200, 2400, 4800, 9600, 19200, 38400, 57600, 115200, 230400, 460800}
-	parities  = map[string]uint{
-		"": mb.PARITY_NONE, "none": mb.PARITY_NONE, "even": mb.PARITY_EVEN, "odd": mb.PARITY_ODD,
-		"n": mb.PARITY_NONE, "e": mb.PARITY_EVEN, "o": mb.PARITY_ODD,
+	parities  = map[string]string{
+		"": "N", "none": "N", "even": "E", "odd": "O",
+		"n": "N", "e": "E", "o": "O",
 	}
 )
 

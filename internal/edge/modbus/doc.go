@@ -4,6 +4,9 @@
 // One goroutine owns the connection and sends one request at a time. Readings carry no timestamp, so that the agent dates
 // them and can repair the time. No value is cached: a good reading always comes from the poll that stores it.
 //
-// An RTU response does not identify its request, so a late one could be taken for other registers. Therefore a request
-// that timed out is not retried at once, and the input is discarded before the device is polled again.
+// An RTU response does not identify its request, so a late or repeated one could be taken for other registers. The line
+// must therefore be silent before each request and after a poll, and a doubtful response is requested again (match.go).
+//
+// The package has its own framing for the four read functions. simonvetter/modbus gives no access to the input between
+// requests, and restarts its transaction IDs on each connection.
 package modbus

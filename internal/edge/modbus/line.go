@@ -1,27 +1,29 @@
 package modbus
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
+	"io"
+	"math/rand/v2"
+	"net"
 	"os"
-	"slices"
 	"strings"
-	"syscall"
 	"time"
 
-	mb "github.com/simonvetter/modbus"
+	"github.com/goburrow/serial"
 
 	"github.com/sluice-iot/sluice/internal/retry"
 )
 
 const (
-	frameBitsMax  = 256 * 11 // the longest RTU frame, with start, parity and stop bits
+	characterBits = 11 // with start, parity and stop bits
+	frameGapMin   = 1750 * time.Microsecond
 	busyDelay     = 100 * time.Millisecond
-	descriptorMax = 1000 // the serial library uses select(2), and panics from descriptor 1024 on
+	dialTimeout   = 5 * time.Second
+	strayBytesMax = 64 << 10 // bounds the memory for a peer that never stops sending
 )
 
 // line is the connection to a server or serial port. It opens on demand.
@@ -29,168 +31,202 @@ type line struct {
 	scheme, target             string
 	timeout                    time.Duration
 	connectDelay, requestDelay time.Duration
-	client                     *mb.ModbusClient
+	frameGap                   time.Duration // the silence before an RTU frame
+	dial                       func() (port, error)
 
-	isOpen     bool
-	lock       *os.File // of a serial port
-	quietUntil time.Time
+	port        port // nil while closed
+	quietUntil  time.Time
+	transaction uint16 // continues across connections, because a gateway can pass a response to its next client
+	previous    []byte // the latest RTU frame that was taken for a response
+	surplus     int    // counts the times that other RTU frames arrived without a request
+	peers       map[uint8]*peer
 }
 
 // openError is a failure of the line, and so of all its units.
 type openError struct{ error }
 
-func newLine(logger *slog.Logger, c Config) (l *line, err error) {
-	l = &line{timeout: cmp.Or(c.Timeout.Duration, defaultTimeout), connectDelay: c.ConnectDelay.Duration, requestDelay: c.RequestDelay.Duration}
+func newLine(c Config) (l *line, err error) {
+	baudRate := cmp.Or(c.BaudRate, defaultBaudRate)
+	character := characterBits * time.Second / time.Duration(baudRate)
+	l = &line{
+		timeout:      cmp.Or(c.Timeout.Duration, defaultTimeout),
+		connectDelay: c.ConnectDelay.Duration,
+		requestDelay: c.RequestDelay.Duration,
+		frameGap:     max(character*7/2, frameGapMin),
+		transaction:  uint16(rand.Uint32()),
+		peers:        map[uint8]*peer{},
+	}
 	if l.scheme, l.target, err = parseAddress(c.Address); err != nil {
 		return nil, err
 	}
-	baudRate := cmp.Or(c.BaudRate, defaultBaudRate)
+	l.dial = func() (port, error) { return net.DialTimeout("tcp", l.target, dialTimeout) }
 	if l.scheme == schemeSerial {
-		l.timeout += frameBitsMax * time.Second / time.Duration(baudRate)
+		l.timeout += frameBytesMax * character
+		l.dial = func() (port, error) {
+			return openSerial(&serial.Config{
+				Address: l.target, BaudRate: baudRate, DataBits: 8, StopBits: cmp.Or(c.StopBits, 1),
+				Parity: parities[strings.ToLower(c.Parity)], Timeout: serialPoll,
+			})
+		}
 	}
-	l.client, err = mb.NewClient(&mb.ClientConfiguration{
-		URL: l.scheme + "://" + l.target, Timeout: l.timeout, Logger: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
-		Speed: uint(baudRate), DataBits: 8, Parity: parities[strings.ToLower(c.Parity)], StopBits: uint(cmp.Or(c.StopBits, 1)),
-	})
-	return l, err
+	return l, nil
 }
 
-func (l *line) open(ctx context.Context) (err error) {
-	if l.isOpen {
+func (l *line) isRTU() bool { return l.scheme != schemeTCP }
+
+func (l *line) open(ctx context.Context) error {
+	if l.port != nil {
 		return nil
 	}
-	if l.scheme == schemeSerial {
-		err = l.lockPort()
-	}
-	if err == nil {
-		err = l.client.Open()
-	}
+	p, err := l.dial()
 	if err != nil {
-		l.close()
 		return openError{err}
 	}
-	l.isOpen = true
+	l.port = p
 	return retry.Sleep(ctx, l.connectDelay)
 }
 
-// lockPort excludes other clients, which would receive each other's responses.
-func (l *line) lockPort() (err error) {
-	l.lock, err = os.OpenFile(l.target, os.O_RDONLY|syscall.O_NOCTTY|syscall.O_NONBLOCK, 0)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return errors.New("the serial port does not exist; check that the adapter is plugged in")
-	case errors.Is(err, fs.ErrPermission):
-		return errors.New("permission denied; add the agent's user to the group of the serial port, usually dialout")
-	case err != nil:
-		return err
-	case l.lock.Fd() > descriptorMax:
-		return fmt.Errorf("cannot open a serial port while more than %d files and connections are open", descriptorMax)
-	case syscall.Flock(int(l.lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil:
-		return errors.New("the serial port is in use by another program or another entry of the configuration")
-	}
-	return nil
-}
-
 func (l *line) close() {
-	if l.isOpen {
-		l.client.Close()
+	if l.port != nil {
+		l.port.Close()
+		l.port = nil
 	}
-	if l.lock != nil {
-		l.lock.Close()
-	}
-	l.isOpen, l.lock = false, nil
 }
 
-// discardInput drops late RTU responses. Modbus TCP recognizes them by their transaction ID.
-func (l *line) discardInput() {
-	if l.scheme != schemeTCP {
+// request returns a positive response. It retries once after noise, a busy device or a closed connection.
+func (l *line) request(ctx context.Context, q query) ([]byte, error) {
+	body, err := l.attempt(ctx, q)
+	switch {
+	case err == deviceBusy:
+		l.pause(busyDelay)
+	case err == nil, err == errTimeout, isException(err), errors.As(err, &openError{}):
+		return body, err
+	}
+	return l.attempt(ctx, q)
+}
+
+func (l *line) attempt(ctx context.Context, q query) ([]byte, error) {
+	if err := l.prepare(ctx, q.unit); err != nil {
+		return nil, err
+	}
+	sent, p := time.Now(), l.peer(q.unit)
+	body, err := l.exchange(q)
+	l.pause(0)
+	switch {
+	case err == targetSilent, err == acknowledged:
+		p.distrust()
+	case err == nil, isException(err):
+		p.observeLatency(time.Since(sent))
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		err = errTimeout
+		p.distrust()
+		l.close()
+	case l.isRTU():
+		l.pause(l.timeout) // the response may still arrive, even on the next connection
+		p.distrust()
+		l.close()
+	default:
 		l.close()
 	}
+	return body, err
 }
 
-// read returns two bytes per address. It retries once after noise, a busy device or a connection closed while idle.
-func (l *line) read(ctx context.Context, unit uint8, r request) ([]byte, error) {
-	data, err := l.attempt(ctx, unit, r)
-	switch {
-	case err == mb.ErrServerDeviceBusy:
-		l.pause(busyDelay)
-	case err == nil, err == mb.ErrRequestTimedOut, isRejection(err), isUnavailable(err), errors.As(err, &openError{}):
-		return data, err
-	}
-	return l.attempt(ctx, unit, r)
-}
-
-func (l *line) attempt(ctx context.Context, unit uint8, r request) ([]byte, error) {
-	if err := cmp.Or(retry.Sleep(ctx, time.Until(l.quietUntil)), ctx.Err()); err != nil {
-		return nil, err
+// prepare returns when the line is open and free for a request.
+func (l *line) prepare(ctx context.Context, unit uint8) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	if err := l.open(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	data, err := l.exchange(unit, r)
-	l.pause(0)
-	if isGarbled(err) && l.scheme != schemeTCP {
-		l.pause(l.timeout) // the real response may still arrive
+	if err := retry.Sleep(ctx, time.Until(l.quietUntil)); err != nil || !l.isRTU() {
+		return err
 	}
-	if err != nil && !isRejection(err) && !isUnavailable(err) {
-		l.close()
-	}
-	return data, err
+	return l.listen(unit, l.frameGap)
 }
 
 func (l *line) pause(d time.Duration) { l.quietUntil = time.Now().Add(max(d, l.requestDelay)) }
 
-func (l *line) exchange(unit uint8, r request) ([]byte, error) {
-	if err := l.client.SetUnitId(unit); err != nil {
+// listen discards the input for a time in which no response is due. It closes the line if that fails.
+func (l *line) listen(unit uint8, d time.Duration) error {
+	var stray []byte
+	err := l.port.SetDeadline(time.Now().Add(d))
+	if err == nil {
+		stray, err = io.ReadAll(io.LimitReader(l.port, strayBytesMax))
+	}
+	if len(bytes.Trim(stray, "\x00\xff")) > 0 { // an RS-485 driver can produce these bytes when it switches off
+		l.noteStray(unit, stray)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil
+	}
+	l.close()
+	return cmp.Or(err, io.EOF)
+}
+
+func (l *line) noteStray(unit uint8, frame []byte) {
+	l.peer(unit).distrust()
+	if !bytes.Equal(frame, l.previous) {
+		l.surplus++
+	}
+}
+
+func (l *line) exchange(q query) ([]byte, error) {
+	frame, receive := rtuFrame(q.encode()), l.receiveRTU
+	if !l.isRTU() {
+		l.transaction++
+		frame, receive = tcpFrame(l.transaction, q.encode()), l.receiveTCP
+	}
+	if err := l.port.SetDeadline(time.Now().Add(l.timeout)); err != nil {
 		return nil, err
 	}
-	address, count := r.span()
-	readBits := l.client.ReadCoils
-	switch r[0].table {
-	case holdingRegisters:
-		return l.client.ReadRawBytes(uint16(address), uint16(2*count), mb.HOLDING_REGISTER)
-	case inputRegisters:
-		return l.client.ReadRawBytes(uint16(address), uint16(2*count), mb.INPUT_REGISTER)
-	case discreteInputs:
-		readBits = l.client.ReadDiscreteInputs
+	if _, err := l.port.Write(frame); err != nil {
+		return nil, err
 	}
-	bits, err := readBits(uint16(address), uint16(count))
-	data := make([]byte, 2*len(bits))
-	for i, set := range bits {
-		if set {
-			data[2*i+1] = 1
+	return receive(q)
+}
+
+func (l *line) receiveTCP(q query) ([]byte, error) {
+	for {
+		transaction, body, err := readTCPFrame(l.port)
+		if err != nil {
+			return nil, err
+		}
+		if transaction == l.transaction {
+			return body, q.check(body)
 		}
 	}
-	return data, err
 }
 
-// isRejection reports whether err is an exception that may depend on the requested addresses. The library has no error
-// value for vendor-specific exceptions.
-func isRejection(err error) bool {
-	return slices.Contains([]error{mb.ErrIllegalFunction, mb.ErrIllegalDataAddress, mb.ErrIllegalDataValue, mb.ErrServerDeviceFailure, mb.ErrMemoryParityError}, err) ||
-		err != nil && strings.HasPrefix(err.Error(), "unknown exception code")
-}
-
-// isUnavailable reports whether err is an exception that concerns the whole unit.
-func isUnavailable(err error) bool {
-	return slices.Contains([]error{mb.ErrServerDeviceBusy, mb.ErrAcknowledge, mb.ErrGWPathUnavailable, mb.ErrGWTargetFailedToRespond}, err)
-}
-
-func isGarbled(err error) bool {
-	return slices.Contains([]error{mb.ErrBadCRC, mb.ErrShortFrame, mb.ErrProtocolError, mb.ErrBadUnitId}, err)
+// receiveRTU skips frames that cannot be the response, such as a late one from another unit.
+func (l *line) receiveRTU(q query) ([]byte, error) {
+	var skipped []byte
+	for {
+		body, err := readRTUFrame(l.port)
+		if err != nil && skipped != nil {
+			return nil, errGarbled
+		} else if err != nil {
+			return nil, err
+		}
+		if err = q.check(body); err == errGarbled {
+			skipped = body
+			continue
+		}
+		if skipped != nil {
+			l.noteStray(skipped[0], rtuFrame(skipped))
+		}
+		l.previous = rtuFrame(body)
+		return body, err
+	}
 }
 
 // explain adds the usual causes to the failure of a unit.
 func (l *line) explain(err error) error {
-	hint := "check unit_id and timeout, and whether the server expects tcp:// or rtuovertcp://"
-	if l.scheme == schemeSerial {
-		hint = "check unit_id, baud_rate, parity, timeout and the wiring"
-	}
 	switch {
-	case err == mb.ErrRequestTimedOut:
-		return errors.New("no response; " + hint)
-	case isGarbled(err):
-		return errors.New("invalid response; " + hint)
+	case err != errTimeout && err != errGarbled:
+		return err
+	case l.scheme == schemeSerial:
+		return fmt.Errorf("%w; check unit_id, baud_rate, parity, timeout and the wiring", err)
 	}
-	return err
+	return fmt.Errorf("%w; check unit_id and timeout, and whether the server expects tcp:// or rtuovertcp://", err)
 }

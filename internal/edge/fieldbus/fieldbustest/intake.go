@@ -27,12 +27,16 @@ type Intake struct {
 	// Full blocks Publish.
 	Full atomic.Bool
 
-	mu     sync.Mutex
-	series map[string][]string
+	mu      sync.Mutex
+	scanner *telemetry.Scanner
+	series  map[string][]string
 }
 
 // Now implements edge.Intake.
 func (*Intake) Now() int64 { return time.Now().UnixMicro() }
+
+// Release implements edge.Intake.
+func (*Intake) Release(_ string, _ uint16, done func(telemetry.Result)) { done(telemetry.Result{}) }
 
 // Forward implements edge.Intake.
 func (*Intake) Forward(context.Context, *edge.Packet) error { return errors.ErrUnsupported }
@@ -46,12 +50,15 @@ func (in *Intake) Publish(ctx context.Context, p *telemetry.Publish, done func(t
 		}
 	}
 	p.Received = in.Now()
-	messages, err := p.Messages(telemetry.NewScanner(), nil)
+	in.mu.Lock()
+	if in.scanner == nil {
+		in.scanner = telemetry.NewScanner()
+	}
+	messages, err := p.Messages(in.scanner, nil)
 	var result telemetry.Result
 	if err != nil {
 		result.Refused, result.Reason = 1, err.Error()
 	}
-	in.mu.Lock()
 	for _, m := range messages {
 		if result.Note += m.Note; m.Reason != "" {
 			result.Quarantined, result.Reason = 1, m.Reason
