@@ -49,7 +49,10 @@ func New(logger *slog.Logger, cfg Config, dir string, intake edge.Intake) (c *Cl
 	c = &Client{cfg: cfg, identity: identity{uri: productURI}, now: intake.Now, batch: fieldbus.NewBatch(intake, problems), problems: problems}
 	for _, d := range cfg.Devices {
 		for i, s := range d.Sensors {
-			c.items = append(c.items, item{Sensor: &d.Sensors[i], device: d.Device, subject: "sensor " + d.Device + "/" + s.Name})
+			c.items = append(c.items, item{
+				Sensor: &d.Sensors[i], device: d.Device, subject: "sensor " + d.Device + "/" + s.Name,
+				dater: dater{setting: cmp.Or(cfg.Timestamp, timestampSource)},
+			})
 		}
 	}
 	if cfg.secure() {

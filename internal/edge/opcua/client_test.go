@@ -26,6 +26,7 @@ type plant struct {
 
 // The subtests share a server, because it takes seconds to start.
 func TestNodeOPCUA(t *testing.T) {
+	t.Setenv("FIRST_SOURCE_TIME_MS", fmt.Sprint(firstSourceTime.UnixMilli()))
 	p := &plant{pki: t.TempDir(), dir: t.TempDir()}
 	p.Server = fieldbustest.OPCUA(t, ".", p.pki)
 	id, err := loadIdentity(p.dir)
@@ -44,6 +45,7 @@ func TestNodeOPCUA(t *testing.T) {
 	t.Run("replaced node", p.replacedNode)
 	t.Run("lost notification", p.lostNotification)
 	t.Run("dead link", p.deadLink)
+	t.Run("faulty line", p.faultyLine)
 	t.Run("overflow", p.overflow)
 	t.Run("restart", p.restart)
 }
@@ -78,9 +80,11 @@ func listen(t *testing.T, r *relay.Relay) string {
 	return r.Addr()
 }
 
+var firstSourceTime = time.Now().Add(-time.Minute).Truncate(time.Millisecond)
+
 // at is a recorded value with one of the server's source times.
 func at(value any, second int64) string {
-	return fmt.Sprintf("%v @%d", value, 1_700_000_000_123_000+second*1e6)
+	return fmt.Sprintf("%v @%d", value, firstSourceTime.UnixMicro()+second*1e6)
 }
 
 func (p *plant) types(t *testing.T) {
@@ -173,8 +177,9 @@ func (p *plant) replacedNode(t *testing.T) {
 	c, in := p.run(t, Config{SecurityMode: "None", Timeout: edge.Duration{Duration: 2 * time.Second}}, "Late")
 	for i := range int64(2) {
 		fieldbustest.AwaitProblems(t, c, "BadNodeId")
-		p.Do(t, "set Late", i, i)
-		in.Await(t, "d/Late", at(i, i))
+		second := int64(time.Since(firstSourceTime).Seconds()) + 2 // after the bad reading of the removal
+		p.Do(t, "set Late", i, second)
+		in.Await(t, "d/Late", at(i, second))
 		p.Do(t, "delete Late")
 	}
 }

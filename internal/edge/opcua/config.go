@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +35,8 @@ type Config struct {
 	SamplingInterval edge.Duration `yaml:"sampling_interval"`
 	// QueueSize is the number of changes that the server keeps per node. The default is 120.
 	QueueSize int `yaml:"queue_size"`
+	// Timestamp selects the clock that dates the readings: source, which is the default, server or agent.
+	Timestamp string `yaml:"timestamp"`
 	// Timeout limits the wait for a response. The default is 10s.
 	Timeout edge.Duration `yaml:"timeout"`
 	Devices []Device      `yaml:"devices"`
@@ -102,6 +105,9 @@ func (c Config) Validate() (errs edge.FieldErrors) {
 	fieldbus.CheckDuration(&errs, "timeout", c.Timeout, 100*time.Millisecond, time.Minute)
 	if c.QueueSize != 0 && (c.QueueSize < 2 || c.QueueSize > queueSizeMax) { // a queue of 1 reports no overflow
 		errs.Addf("queue_size", "is %d, but must be from 2 to %d", c.QueueSize, queueSizeMax)
+	}
+	if !slices.Contains([]string{"", timestampSource, timestampServer, timestampAgent}, c.Timestamp) {
+		errs.Addf("timestamp", "is %q, but must be source, server or agent", c.Timestamp)
 	}
 	if len(c.Devices) == 0 {
 		errs.Addf("devices", "must list at least one device")

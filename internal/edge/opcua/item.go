@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/gopcua/opcua/ua"
 
@@ -29,6 +28,7 @@ type item struct {
 	last            change // zero until one is stored
 	elements        int    // of the last value; 0 for a scalar
 	unitSent        bool
+	dater           dater
 }
 
 // change identifies a notification. A new subscription repeats the last one.
@@ -49,7 +49,7 @@ func (c *Client) store(ctx context.Context, notifications []*ua.MonitoredItemNot
 			c.problems.Event("queue overflow", "the server discarded changes; raise queue_size or sampling_interval")
 		}
 		it := &c.items[n.ClientHandle-1]
-		c.problems.Set(it.subject, it.add(c.batch, n.Value))
+		c.problems.Set(it.subject, c.add(it, n.Value))
 		c.noteRemoval(it, n.Value.Status&codeMask)
 		if c.batch.Full() {
 			c.flush(ctx)
@@ -67,9 +67,9 @@ func (c *Client) flush(ctx context.Context) {
 }
 
 // add appends the readings of a notification, and returns the sensor's problem.
-func (it *item) add(batch *fieldbus.Batch, v *ua.DataValue) error {
+func (c *Client) add(it *item, v *ua.DataValue) error {
 	values, problem := convert(v.Value)
-	r := fieldbus.Reading{Device: it.device, Time: timeOf(v), Status: telemetry.StatusOfOPCUA(uint32(v.Status))}
+	r := fieldbus.Reading{Device: it.device, Time: it.dater.claimed(v), Status: telemetry.StatusOfOPCUA(uint32(v.Status))}
 	switch {
 	case problem == errNull, len(values) == 0 && r.Status == telemetry.StatusBad:
 		values = slices.Repeat([]fieldbus.Value{missing}, max(it.elements, 1))
@@ -81,11 +81,12 @@ func (it *item) add(batch *fieldbus.Batch, v *ua.DataValue) error {
 		it.elements = 0
 	}
 	if next := (change{r.Time, v.Status & codeMask, hashOf(values)}); next != it.last || r.Time == telemetry.NoTime {
-		it.addValues(batch, r, values)
+		r.Time = c.date(it, v, next)
+		it.addValues(c.batch, r, values)
 		// A code such as GoodLocalOverride sets an attribute, which the return to Good must replace.
 		if next.code != ua.StatusGood || it.last.code != ua.StatusGood && it.last.code < ua.StatusUncertain {
 			r.Sensor, r.Value = it.Name+".status", fieldbus.Text(statusName(next.code))
-			batch.Add(r)
+			c.batch.Add(r)
 		}
 		it.last = next
 	}
@@ -93,6 +94,15 @@ func (it *item) add(batch *fieldbus.Batch, v *ua.DataValue) error {
 		return fmt.Errorf("the server reports %w", statusError(v.Status))
 	}
 	return problem
+}
+
+// date returns the time of a change. A server may keep the source time if only the status changes, so that is not reported.
+func (c *Client) date(it *item, v *ua.DataValue, next change) int64 {
+	t, fault := it.dater.date(v, c.now())
+	if fault != "" && next.code == it.last.code && next.hash != it.last.hash {
+		c.problems.Event("clock of "+it.device, fault)
+	}
+	return t
 }
 
 func (it *item) addValues(batch *fieldbus.Batch, common fieldbus.Reading, values []fieldbus.Value) {
@@ -119,16 +129,3 @@ func hashOf(values []fieldbus.Value) uint64 {
 	}
 	return h.Sum64()
 }
-
-func timeOf(v *ua.DataValue) int64 {
-	switch {
-	case plausible(v.SourceTimestamp):
-		return v.SourceTimestamp.UnixMicro()
-	case plausible(v.ServerTimestamp):
-		return v.ServerTimestamp.UnixMicro()
-	}
-	return telemetry.NoTime
-}
-
-// plausible excludes absent times, unset clocks that start in 1970 or 2000, and times that Sluice cannot store.
-func plausible(t time.Time) bool { return t.Year() > 2000 && t.Year() < 2262 }

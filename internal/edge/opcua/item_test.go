@@ -27,7 +27,7 @@ func notify(t *testing.T, values ...*ua.DataValue) (*Client, *fieldbustest.Intak
 }
 
 func TestTimeFallsBack(t *testing.T) {
-	source, one := time.UnixMilli(1_700_000_000_123), ua.MustVariant(1.0)
+	source, one := firstSourceTime, ua.MustVariant(1.0)
 	c, in := notify(t,
 		&ua.DataValue{Value: one, SourceTimestamp: source, ServerTimestamp: source.Add(time.Hour)},
 		&ua.DataValue{Value: one, ServerTimestamp: source.Add(time.Second)},

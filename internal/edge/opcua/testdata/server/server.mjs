@@ -8,6 +8,7 @@ import opcua from 'node-opcua';
 
 const {OPCUAServer, OPCUACertificateManager, SecurityPolicy, StatusCodes, VariantArrayType} = opcua;
 const [pki, ...otherNamespaces] = process.argv.slice(2);
+const firstSourceTime = Number(process.env.FIRST_SOURCE_TIME_MS ?? 1_700_000_000_123);
 console.log = console.error;
 
 const server = new OPCUAServer({
@@ -29,7 +30,7 @@ function set(name, variant, second = 0, status = 'Good') {
 	const nodeId = `s=${name}`;
 	const dataType = {Boolean: 'Boolean', ExtensionObject: 'Range'}[variant.dataType] ?? 'BaseDataType';
 	const node = plant.findNode(nodeId) ?? plant.addVariable({nodeId, browseName: name, dataType, valueRank: variant.arrayType ? -2 : -1});
-	node.setValueFromSource(variant, StatusCodes[status], new Date(1_700_000_000_123 + 1000 * second));
+	node.setValueFromSource(variant, StatusCodes[status], new Date(firstSourceTime + 1000 * second));
 }
 
 for (const [dataType, value] of Object.entries({
