@@ -3,15 +3,15 @@ package broker
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/internal/stamp"
 )
 
 var errNotConnect = errors.New("first packet is not CONNECT")
@@ -188,9 +188,7 @@ func (c *conn) greet(pk *packets.Packet) packets.Code {
 	c.client, c.clean = strings.Clone(p.ClientIdentifier), p.Clean // the packet's string pins the whole CONNECT
 	c.user = string(p.Username)
 	if c.client == "" {
-		var id [12]byte
-		_, _ = rand.Read(id[:]) // never fails
-		c.client, c.assigned = "auto-"+hex.EncodeToString(id[:]), true
+		c.client, c.assigned = stamp.AssignClientID(), true
 	}
 	c.keepAlive = time.Duration(p.Keepalive) * time.Second
 	if limit := c.b.cfg.KeepAliveMax; limit > 0 && c.version == 5 && (c.keepAlive == 0 || c.keepAlive > limit) {

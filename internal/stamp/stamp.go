@@ -45,7 +45,7 @@ func (s *Stamper) identify(pub *telemetry.Publish, msgs []telemetry.Message) {
 			continue
 		}
 		m.Retry = pub.Dup
-		m.Dup = dupKey(pub, i)
+		m.Dup = dupKey(pub, sender(pub, m), i)
 	}
 }
 
@@ -69,11 +69,11 @@ func (s *Stamper) tick(received int64) int64 {
 // much without anybody noticing.
 const tickMax = 4 * 1_000_000
 
-// dupKey hashes what a redelivered publish repeats: client id, packet id, number and
+// dupKey hashes what a redelivered publish repeats: sender, packet id, number and
 // payload; the position tells the elements of an array apart. With a number, an equal
 // publish that uses the packet id after this one is complete has another key.
-func dupKey(pub *telemetry.Publish, position int) telemetry.DupKey {
-	h := xxh3.HashString128(pub.Client)
+func dupKey(pub *telemetry.Publish, sender string, position int) telemetry.DupKey {
+	h := xxh3.HashString128(sender)
 	var buf [28]byte
 	b := buf[:20]
 	binary.LittleEndian.PutUint64(b, h.Lo)
