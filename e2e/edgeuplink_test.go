@@ -24,7 +24,7 @@ func TestEdgeUplink(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *devcluster.Cluster){
 		"enrollment": enrollmentNamesItsFailures, "renewal": certificateIsRenewed, "proxy": uplinkPassesAProxy,
 		"traffic": uplinkTrafficIsLimited, "backoff": reconnectsBackOff, "dropped": droppedMessagesAreReported,
-		"damage": damagedQueueIsReported, "clock": gatewayWithoutAClock,
+		"damage": damagedQueueIsReported, "clock": gatewayWithoutAClock, "once": bothBrokersStoreOnce,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, c) })
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/lineage"
 	"github.com/sluice-iot/sluice/internal/sites"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -20,12 +22,20 @@ func (n *node) openSites() {
 		Node: string(n.identity.Node()), Documents: n.settings, Shards: n.router, Provision: n.provision,
 		Nodes: n.nodes, Peers: n.reachablePeers, IsLeader: n.meta.IsLeader, ShardCount: n.meta.Shards,
 		Level: func() uint32 { return n.meta.State().Feature }, Endpoint: n.siteEndpoint,
+		ClusterID: n.identity.ClusterID, History: n.ledHistory,
 		InForce: n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice, Alert: n.siteAlert,
 		Ingest: func(p *telemetry.Publish, forSubscribers func() []*session.Message, done func(telemetry.Result)) {
 			n.intake.Publish(p, n.pubsub.AnnounceFunc(forSubscribers, done))
 		},
 	}, n.aws)
 	n.manageSites()
+}
+
+func (n *node) ledHistory(ctx context.Context, id telemetry.ShardID) (h lineage.History) {
+	if replica, ok := n.host.Shard(id); ok {
+		h, _ = replica.History(ctx) // fails unless the replica leads
+	}
+	return h
 }
 
 func (n *node) isSite(id string) bool {

@@ -36,7 +36,7 @@ type Site struct {
 
 // SiteLoss describes data that an agent acknowledged but cannot deliver.
 type SiteLoss struct {
-	Reason   string `json:"reason" doc:"dropped, damaged or refused"`
+	Reason   string `json:"reason" doc:"dropped, damaged, refused or rolled_back"`
 	Records  uint64 `json:"records"`
 	Messages uint64 `json:"messages,omitempty" doc:"omitted if unknown"`
 	From     Time   `json:"from,omitempty"`

@@ -40,6 +40,9 @@ func printStatus(s *agent.Status) {
 		line("Uplink", "offline: %s", cmp.Or(s.Error, "connecting"))
 	}
 	line("Backlog", "%d messages; the queue is %d%% full", s.Backlog, 100*s.QueueBytes/max(s.QueueBytesMax, 1))
+	if s.KeptBytes > 0 {
+		line("Kept", "%d bytes of delivered batches, to refill a restored cluster", s.KeptBytes)
+	}
 	if !s.TimeConfirmed {
 		line("Clock", "%s, to be confirmed by the cluster", s.Time.Format(time.RFC3339))
 	}

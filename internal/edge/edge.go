@@ -17,6 +17,9 @@ type Intake interface {
 	// ctx ends meanwhile, the result is telemetry.RefusalQuota. done is called once, when the messages are synced to disk
 	// or refused, possibly before Publish returns. It must not block. Publish keeps no reference to p.
 	Publish(ctx context.Context, p *telemetry.Publish, done func(telemetry.Result))
+	// Release takes the PUBREL for a publish that had a Number. An equal publish is then a new message, even with Dup. It does
+	// not block, and calls done as Publish does.
+	Release(client string, packetID uint16, done func(telemetry.Result))
 	// Forward stores a message for the cluster's broker, and returns when it is synced to disk. Such messages are
 	// published in order and at least once, ahead of telemetry. It blocks as Publish does.
 	Forward(ctx context.Context, m *Packet) error

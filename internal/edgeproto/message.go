@@ -11,6 +11,8 @@ type Message struct {
 	telemetry.Message
 	// Epoch is the period of the agent's clock that Time was taken from. It is 0 if Time needs no repair.
 	Epoch uint32
+	// Refill is set if the message was acknowledged before, so that subscribers have had it.
+	Refill bool
 }
 
 // Flags of a message.
@@ -24,6 +26,7 @@ const (
 	flagQuarantined
 	flagQuiet
 	flagNotify
+	flagRefill
 	flagsEnd
 )
 
@@ -49,7 +52,7 @@ func propertiesOf(m *Message) properties {
 	p := properties{epoch: m.Epoch, nulls: m.Nulls}
 	for bit, set := range [...]bool{
 		m.NoTime, m.Monitored, m.Received != 0, m.Dup != telemetry.DupKey{}, m.ClockUnset, m.Derived, m.Reason != "",
-		m.Backfill == telemetry.BackfillQuiet, m.Backfill == telemetry.BackfillNotify,
+		m.Backfill == telemetry.BackfillQuiet, m.Backfill == telemetry.BackfillNotify, m.Refill,
 	} {
 		if set {
 			p.flags |= 1 << bit
@@ -62,6 +65,7 @@ func (p properties) has(flag uint32) bool { return p.flags&flag != 0 }
 
 func (p properties) apply(m *Message) {
 	m.Epoch, m.Nulls = p.epoch, p.nulls
+	m.Refill = p.has(flagRefill)
 	m.NoTime, m.Monitored, m.ClockUnset, m.Derived = p.has(flagNoTime), p.has(flagMonitored), p.has(flagClockUnset), p.has(flagDerived)
 	if p.has(flagQuiet) {
 		m.Backfill = telemetry.BackfillQuiet

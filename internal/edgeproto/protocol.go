@@ -27,6 +27,9 @@ type Status struct {
 	Backlog       uint64 `json:"backlog"` // messages that the cluster has not acknowledged; batches update it
 	QueueBytes    int64  `json:"queue_bytes,omitempty"`
 	QueueBytesMax int64  `json:"queue_bytes_max"`
+	KeptBytes     int64  `json:"kept_bytes,omitempty"` // of delivered batches, which are not part of QueueBytes
+	// Mark is the position up to which the agent's batches are delivered. Only the agent decodes it.
+	Mark []byte `json:"mark,omitempty"`
 
 	Dropped  uint64   `json:"dropped,omitempty"`  // messages, since the queue was created
 	Damaged  uint64   `json:"damaged,omitempty"`  // records, likewise
@@ -42,6 +45,8 @@ const (
 	LossDropped = "dropped" // the queue was full
 	LossDamaged = "damaged" // a record could not be read
 	LossRefused = "refused" // the cluster refused an alert or a forwarded publish
+	// LossRolledBack is an upper bound of the data that the cluster has lost and the agent no longer keeps.
+	LossRolledBack = "rolled_back"
 )
 
 // Loss describes acknowledged data that will not reach the cluster. The latest one may still grow.
@@ -58,6 +63,27 @@ type Loss struct {
 // Reply answers a Status.
 type Reply struct {
 	Time int64 `json:"time"` // of the cluster when the reply was sent, in microseconds since the epoch
+	// Receipt answers Status.Mark, from feature level 15.
+	Receipt *Receipt `json:"receipt,omitempty"`
+}
+
+// Receipt tells an agent which of its batches the cluster has. It is empty if a shard is unavailable.
+type Receipt struct {
+	// Stored is set if the mark has become the site's checkpoint. The other fields are then empty.
+	Stored bool `json:"stored,omitempty"`
+
+	Destination
+	// Mark is that of the latest checkpoint which all shards contain, if there is one.
+	Mark []byte `json:"mark,omitempty"`
+	// Changed is set unless the shards certainly have the later batches too.
+	Changed bool `json:"changed,omitempty"`
+}
+
+// Destination identifies the receiver of an agent's batches.
+type Destination struct {
+	Cluster string `json:"cluster,omitempty"`
+	Site    string `json:"site,omitempty"`
+	Created int64  `json:"created,omitempty"` // the time at which the site was created
 }
 
 // Alert is the latest state of an anomaly that an agent has found. Sending it again changes nothing.
@@ -67,6 +93,8 @@ type Alert struct {
 	Past bool `json:"past,omitempty"`
 	// Cleared is set if the anomaly closed because its rule's condition ended, so that the rule's action is due.
 	Cleared bool `json:"cleared,omitempty"`
+	// Announced is set if the opening was delivered earlier. A cluster that has lost it does not notify or act on it again.
+	Announced bool `json:"announced,omitempty"`
 
 	// Inventory is set if this is no alert, but the list of all that were Open at the time Anomaly.Opened. The cluster
 	// closes the site's other alerts.

@@ -41,7 +41,8 @@ type Conn struct {
 	// Owned by the handlers.
 	latestAlerts [alertLanes]chan struct{} // each is closed when its alert is stored
 	receiver     edgeproto.Receiver
-	broken       error // the receiver has missed a frame
+	broken       error  // the receiver has missed a frame
+	compared     []byte // the positions of the shards at the latest receipt
 
 	// Written under service.mu.
 	first  *broker.Request

@@ -28,6 +28,8 @@ type record struct {
 	Instances []string         `json:"instances"`
 	Alerts    map[string]alert `json:"alerts,omitempty"` // by cause
 
+	Checkpoints []checkpoint `json:"checkpoints,omitempty"` // oldest first
+
 	version uint64 // of the shadow
 }
 

@@ -22,15 +22,22 @@ func (s *Service) serveStatus(ctx context.Context, c *Conn, r *broker.Request) e
 	if err != nil {
 		return err
 	}
+	check := s.newMarkCheck(ctx, c, status.Mark)
+	status.Mark = nil
+	var receipt *edgeproto.Receipt
 	rec, err := s.records.update(ctx, c.site, c.created, func(rec *record) {
 		rec.report(&status, r.Client.Address.Unmap().String(), clock.Micros(r.Received))
+		receipt = check.apply(rec, clock.Micros(r.Received))
 	})
 	if err != nil {
 		return err
 	}
+	if check.histories != nil {
+		c.compared = check.histories.positions()
+	}
 	c.backlog.Store(status.Backlog)
 	c.version.Store(rec.version)
-	reply, _ := json.Marshal(edgeproto.Reply{Time: clock.Micros(time.Now())}) // one integer
+	reply, _ := json.Marshal(edgeproto.Reply{Time: clock.Micros(time.Now()), Receipt: receipt}) // strings and integers
 	r.Send(edgeproto.TopicReply, reply)
 	c.start(ctx, r)
 	return nil
@@ -85,7 +92,10 @@ func lastLoss(st *edgeproto.Status) (last edgeproto.Loss) {
 }
 
 func describeLoss(st *edgeproto.Status) string {
-	if loss := lastLoss(st); loss.Reason == edgeproto.LossRefused {
+	switch loss := lastLoss(st); loss.Reason {
+	case edgeproto.LossRolledBack:
+		return fmt.Sprintf("the cluster has returned to an earlier state, and lacks up to %d messages that the agent no longer keeps", loss.Messages)
+	case edgeproto.LossRefused:
 		return fmt.Sprintf("the cluster refused data from the agent: %.200s", loss.Detail)
 	}
 	return fmt.Sprintf("the agent lost data (in total: %d messages dropped from a full queue, %d damaged records)", st.Dropped, st.Damaged)

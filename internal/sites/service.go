@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
 	"github.com/sluice-iot/sluice/internal/identity/provision"
+	"github.com/sluice-iot/sluice/internal/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -49,6 +50,9 @@ type Deps struct {
 	IsLeader   func() bool     // of the meta group
 	ShardCount func() uint32
 	Level      func() uint32
+	ClusterID  func() string
+	// History returns the history of a shard that this node leads, and otherwise nil.
+	History func(ctx context.Context, id telemetry.ShardID) lineage.History
 	// Endpoint describes the shared port, or says why agents cannot use this node.
 	Endpoint func() (Endpoint, error)
 	// InForce waits until all reachable nodes use the latest documents of a kind.
@@ -73,6 +77,8 @@ type Service struct {
 	onConnect []func(context.Context, *Conn)
 	hooks     sync.WaitGroup
 
+	historyCache historyCache
+
 	mu      sync.Mutex
 	stopped bool
 	conns   map[*Conn]struct{}  // that have sent a status
@@ -96,6 +102,7 @@ func (s *Service) Open(deps Deps, topics *awsiot.Service) {
 	s.Handle(edgeproto.TopicAlert, s.serveAlert)
 	s.Handle(edgeproto.TopicTrust, s.serveTrust)
 	s.OnConnect(s.announceTrust)
+	askHistories.Handle(deps.Nodes, s.localHistories)
 	askPresence.Handle(deps.Nodes, func(context.Context, struct{}) (map[string]presence, error) { return s.localPresence(), nil })
 }
 

@@ -143,6 +143,9 @@ func (l *Log) State() []byte {
 // Bytes returns the size of a lane's records, including their headers.
 func (l *Log) Bytes(lane int) int64 { return l.lanes[lane].BytesSince(0) }
 
+// BytesAfter is Bytes for the records after an index.
+func (l *Log) BytesAfter(lane int, index uint64) int64 { return l.lanes[lane].BytesSince(index) }
+
 // Capacity returns the sum of Bytes up to which the files stay within their limit.
 func (l *Log) Capacity() int64 { return l.wal.Capacity() }
 

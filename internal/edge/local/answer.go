@@ -13,6 +13,10 @@ import (
 // answer waits for the outcome of a publish, gives it to the local subscribers, and acknowledges it.
 func (c *conn) answer(ctx context.Context, p *publish) {
 	defer c.finish(p)
+	if p.release {
+		c.answerRelease(ctx, p)
+		return
+	}
 	code := c.outcome(ctx, p)
 	if (code.Code == 0 || p.will && p.failed) && !p.repeated && p.Topic[0] != '$' {
 		// A stored publish has succeeded, whatever happens locally.
@@ -33,6 +37,11 @@ func (c *conn) answer(ctx context.Context, p *publish) {
 			c.markReceived(p.packetID, false)
 		}
 	}
+	c.conclude(p, kind, code)
+}
+
+// conclude acknowledges a packet, or disconnects the client so that it sends the packet again.
+func (c *conn) conclude(p *publish, kind byte, code packets.Code) {
 	if c.silent = c.silent || p.failed; !c.silent {
 		c.acknowledge(kind, p.packetID, code)
 		return

@@ -29,12 +29,12 @@ func (c *conn) release(r reservation) {
 	c.b.inbound.Release(r.shared)
 }
 
-// admitPacket waits until a PUBLISH fits in memory.
+// admitPacket waits until a PUBLISH or PUBREL fits in memory.
 func (c *conn) admitPacket(ctx context.Context, kind byte, size int) error {
 	if c.session == nil && kind != packets.Connect {
 		return packets.ErrProtocolViolationRequireFirstConnect
 	}
-	if kind != packets.Publish || size <= exemptBytesMax && c.pending.Load() == 0 {
+	if kind != packets.Publish && kind != packets.Pubrel || size <= exemptBytesMax && c.pending.Load() == 0 {
 		return nil
 	}
 	cost := int64(size + telemetry.PublishOverhead)

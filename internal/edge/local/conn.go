@@ -39,21 +39,25 @@ type conn struct {
 	client    *mqtt.Client
 	version   byte
 	session   *clientSession
+	durable   bool // the session outlives the connection
 	will      *message
 	willDelay time.Duration
 	previous  <-chan struct{} // drained of the previous connection with this client ID, or nil
+	originals []backlog       // replaces previous for a client without an ID; then owned by submits
 
 	detached chan struct{} // closed when the session is free for another connection
 	drained  chan struct{} // closed when the publishes and the will are handled
 	replaced chan bool     // receives whether the next connection has resumed the session
 
-	inbound  *semaphore.Weighted // this connection's share of broker.inbound
-	reserved reservation         // for the packet that is being read
-	pending  atomic.Int32        // publishes in submits and answers
-	answered chan struct{}       // signals that pending has reached 0
-	submits  serial[*publish]
-	answers  serial[*publish]
-	silent   bool // a publish went unacknowledged, so no later one may be acknowledged; owned by answers
+	inbound   *semaphore.Weighted // this connection's share of broker.inbound
+	reserved  reservation         // for the packet that is being read
+	pending   atomic.Int32        // publishes in submits and answers
+	enqueued  atomic.Uint64       // publishes that have entered submits
+	submitted atomic.Uint64       // publishes that have left submits
+	answered  chan struct{}       // signals that pending has reached 0
+	submits   serial[*publish]
+	answers   serial[*publish]
+	silent    bool // a publish went unacknowledged, so no later one may be acknowledged; owned by answers
 
 	// Guarded by broker.mu.
 	ready      bool // messages may be sent

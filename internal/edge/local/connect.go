@@ -10,6 +10,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/auth/slowdown"
+	"github.com/sluice-iot/sluice/internal/stamp"
 )
 
 const (
@@ -34,6 +35,11 @@ func withReason(code packets.Code, reason string) packets.Code {
 // connect admits a client and gives it its session, or sends a negative CONNACK.
 func (c *conn) connect(cl *mqtt.Client, params *packets.ConnectParams) error {
 	c.client, c.version, cl.Properties.Will = cl, cl.Properties.ProtocolVersion, mqtt.Will{}
+	c.durable = c.version < 5 && !params.Clean || cl.Properties.Props.SessionExpiryInterval > 0
+	if params.ClientIdentifier == "" {
+		cl.ID = stamp.AssignClientID()
+		cl.Properties.Props.AssignedClientID = cl.ID
+	}
 	l := login{remote: cl.Net.Remote, username: string(params.Username), password: string(params.Password)}
 	if secure, ok := c.Conn.(*tls.Conn); ok {
 		l.tls = new(secure.ConnectionState())
@@ -113,6 +119,7 @@ func (c *conn) takeOver(u user, clean bool) packets.Code {
 		c.previous = old.drained
 		old.replaced <- resumed
 	}
+	c.noteOriginals()
 	b.latest[id] = c
 	return packets.CodeSuccess
 }

@@ -72,6 +72,8 @@ func (in *intake) Publish(ctx context.Context, p *telemetry.Publish, done func(t
 	}
 }
 
+func (*intake) Release(_ string, _ uint16, done func(telemetry.Result)) { done(telemetry.Result{}) }
+
 func (in *intake) Forward(_ context.Context, m *edge.Packet) error {
 	in.with(func() { in.stored = append(in.stored, ">"+m.Topic) })
 	return nil

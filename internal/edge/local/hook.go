@@ -55,8 +55,7 @@ func (*hook) OnPacketRead(cl *mqtt.Client, pk packets.Packet) (packets.Packet, e
 		}
 		c.receive(&pk)
 	case packets.Pubrel:
-		c.markReceived(pk.PacketID, false)
-		c.acknowledge(packets.Pubcomp, pk.PacketID, packets.CodeSuccess)
+		c.receiveRelease(pk.PacketID)
 	case packets.Puback, packets.Pubrec, packets.Pubcomp:
 		c.acknowledged(pk.FixedHeader.Type, pk.PacketID, pk.ReasonCode)
 	case packets.Disconnect:

@@ -22,13 +22,14 @@ const propertyBytesMax = 16 << 10
 
 var codeReserved = withReason(packets.ErrTopicNameInvalid, "clients of the agent cannot publish to this reserved topic")
 
-// publish is a PUBLISH or a will, from its receipt to its acknowledgement.
+// publish is a PUBLISH, a PUBREL or a will, from its receipt to its acknowledgement.
 type publish struct {
 	*message
 	packetID uint16
 	dup      bool
 	oversize bool
 	will     bool
+	release  bool
 	reserved reservation
 
 	result    chan telemetry.Result // nil unless it went to Intake.Publish
@@ -53,6 +54,7 @@ func (c *conn) receive(pk *packets.Packet) {
 func (c *conn) enqueue(p *publish) {
 	p.created = time.Now()
 	c.pending.Add(1)
+	c.enqueued.Add(1)
 	c.submits.push(p)
 }
 
@@ -78,7 +80,13 @@ func checkTopic(r rights, topic string) packets.Code {
 // submit starts to store a publish. It does not wait for the sync of telemetry, which the following publishes share.
 func (c *conn) submit(ctx context.Context, p *publish) {
 	defer c.answers.push(p)
+	defer c.submitted.Add(1)
 	c.awaitPrevious()
+	if p.release {
+		c.submitRelease(p)
+		return
+	}
+	c.awaitOriginals(ctx, p)
 	if p.repeated = p.qos == 2 && !p.will && c.markReceived(p.packetID, true); p.repeated {
 		return
 	}
@@ -101,6 +109,10 @@ func (c *conn) telemetryOf(p *publish) *telemetry.Publish {
 	t := &telemetry.Publish{Client: p.origin, Topic: p.ingestTopic(), Payload: p.Payload, Received: c.b.intake.Now(), PacketID: p.packetID, QoS: p.qos, Dup: p.dup}
 	if topic := telemetry.ParseTopic(t.Topic); topic.Kind == telemetry.TopicDevice {
 		t.Device = topic.ID
+	}
+	// Without a session, some clients repeat a PUBLISH even after its PUBREL.
+	if p.qos == 2 && !p.will && c.durable {
+		t.Number = 1 // Intake.Release separates it from the next publish with this packet ID
 	}
 	return t
 }

@@ -81,6 +81,7 @@ func (h *host) enqueue(e *anomalies.Event, m *edgeproto.Message) {
 	}
 	a.ID = r.ID
 	out.Alert.Anomaly = a
+	out.Alert.Announced = e.Transition != anomaly.Opened
 	h.Outbox = append(h.Outbox, out)
 }
 

@@ -65,7 +65,7 @@ func (w *worker) seek(index uint64) {
 // processor would take the latter for repeats, so they bypass it.
 func (w *worker) rewind() error {
 	w.outbox.lose(edgeproto.LossDamaged, recordsMissing, cursor{}, cursor{})
-	if err := w.outbox.flush(false); err != nil {
+	if err := w.outbox.flush(); err != nil {
 		return err
 	}
 	w.processed = min(w.position.Index, w.journal.position().Index)

@@ -43,6 +43,14 @@ func (c *sharedClock) confirm(now time.Time, uncertainty time.Duration) time.Dur
 	return time.Duration(c.clock.Offset-before) * time.Microsecond
 }
 
+// beginEpoch starts an epoch with the same corrections, as a restart does.
+func (c *sharedClock) beginEpoch() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clock.Epoch++
+	c.changes++
+}
+
 func (c *sharedClock) snapshot() (clock *edgeclock.Clock, version uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

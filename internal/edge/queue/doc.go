@@ -2,7 +2,8 @@
 //
 //   - The journal syncs incoming messages before they are acknowledged.
 //   - The worker passes them through an edge.Processor, and seals the results into compressed batches.
-//   - The Outbox holds batches and events until the cluster acknowledges them.
+//   - The Outbox holds batches and events until the cluster acknowledges them. It keeps delivered batches while there is
+//     room, and sends them again to a cluster that may have lost them.
 //
 // Invariants:
 //

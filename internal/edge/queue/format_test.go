@@ -28,12 +28,31 @@ func TestVersion1IsReadable(t *testing.T) {
 				t.Fatalf("message %d: %+v", n, m)
 			}
 		}
-	}, func(s *site) {
+	}, fixture("testdata/version1.zip"))
+}
+
+// The fixture must never be regenerated. Messages 0 to 9 are delivered and kept, and 10 to 29 wait as a refill. The
+// journal has the two pulses of leaveExchanges.
+func TestRefillAndExchangesAreReadable(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.deliver(2, 0)
+		if len(s.order) != 20 || s.order[0] != 10 || !s.rows[29].Refill {
+			t.Errorf("the refill sent %v, ending with %+v", s.order, s.rows[29])
+		}
+		if s.meet("restored", nil); s.status().Backlog != 32 || len(s.status().Losses) > 0 {
+			t.Errorf("status after another rollback: %+v", s.status())
+		}
+		s.checkExchanges()
+	}, keepAnHour, fixture("testdata/version1-refill.zip"))
+}
+
+func fixture(path string) func(*site) {
+	return func(s *site) {
 		time.Sleep(24 * time.Hour)
-		archive, err := zip.OpenReader("testdata/version1.zip")
+		archive, err := zip.OpenReader(path)
 		s.must(err)
 		defer archive.Close()
 		s.fs = nil
 		s.must(os.CopyFS(s.dir, archive))
-	})
+	}
 }

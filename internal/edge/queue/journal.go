@@ -74,6 +74,10 @@ func (j *journal) recover(known uint64) error {
 			break
 		}
 		j.end = r.cursor
+		if r.messages == 0 && len(r.body) == len(exchange{}) {
+			j.retries.exchanges.release(exchange(r.body))
+			continue
+		}
 		_ = decoder.Decode(r.body, func(m *edgeproto.Message) { j.retries.repeats(&m.Message) }) // the worker reports errors
 	}
 	j.retries.pin()
@@ -131,6 +135,9 @@ func (j *journal) add(p *telemetry.Publish, done func(telemetry.Result)) (*telem
 		return &telemetry.Result{Refused: 1, Refusal: telemetry.RefusalTopic, Reason: err.Error()}, nil
 	}
 	j.stamper.Stamp(p, messages)
+	if p.Number > 0 {
+		exchangeOf(p.Client, p.PacketID).mark(messages)
+	}
 	// A retransmission waits too, because its original may not be synced yet.
 	c.waiters = append(c.waiters, waiter{j.accept(messages, now), done})
 	j.pending.notify()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge/disklog"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
@@ -20,7 +21,7 @@ const (
 	trimBytes = 32 << 10
 )
 
-// Outbox holds data until the cluster acknowledges it. It is safe for concurrent use.
+// Outbox holds data until the cluster acknowledges it, and batches for some time afterwards. It is safe for concurrent use.
 type Outbox struct {
 	logger *slog.Logger
 	log    *disklog.Log
@@ -41,6 +42,11 @@ type Outbox struct {
 	untrimmed int // bytes
 	online    bool
 	lossOpen  bool // no backlog was delivered since the latest loss, so the next one extends it
+
+	check         checkState
+	confirmedMark mark
+	confirmedAt   time.Time  // zero if the cluster needs a new checkpoint
+	rewinds       [lanes]int // an Item from before a rewind cannot be settled
 }
 
 // recover reconciles the state with the lanes. The state can be older after a crash, and newer after damage.
@@ -58,6 +64,7 @@ func (o *Outbox) recover() error {
 			done.Index = first - 1
 		}
 		done.Index, last.Total = min(done.Index, last.Index), max(last.Total, done.Total)
+		o.state.Refill[lane] = min(o.state.Refill[lane], last.Index) // damage frees indexes for new batches
 		o.appended(lane, last)
 	}
 	for _, damage := range o.log.Salvaged() {
@@ -190,7 +197,11 @@ func (o *Outbox) dropOldest(needed func() int) (bool, error) {
 		o.release(lane, r)
 	}
 	freed := o.untrimmed > 0
-	return freed, o.commit(true)
+	err := o.commit(true)
+	for lane := laneLive; lane < lanes && err == nil; lane++ {
+		err = o.trim(lane, o.state.Done[lane].Index)
+	}
+	return freed, err
 }
 
 // oldest returns the oldest batch. Events go only if there is none, or if they would displace most of the telemetry.
@@ -215,11 +226,11 @@ func (o *Outbox) release(lane int, r *record) {
 	o.untrimmed += len(r.body)
 }
 
-// flush stores the progress. It frees acknowledged records if there are many, or if space is short.
-func (o *Outbox) flush(short bool) error {
+// flush stores the progress. It frees acknowledged events from time to time.
+func (o *Outbox) flush() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.commit(short || o.untrimmed >= trimBytes)
+	return o.commit(o.untrimmed >= trimBytes)
 }
 
 func (o *Outbox) commit(trim bool) error {
@@ -232,14 +243,7 @@ func (o *Outbox) commit(trim bool) error {
 		return nil
 	}
 	o.untrimmed = 0
-	for lane := laneEvents; lane < lanes; lane++ {
-		if first, _ := o.log.Bounds(lane); first <= o.state.Done[lane].Index {
-			if err := o.log.Trim(lane, o.state.Done[lane].Index); err != nil {
-				return fmt.Errorf("trim lane %d: %w", lane, err)
-			}
-		}
-	}
-	return nil
+	return o.trim(laneEvents, o.state.Done[laneEvents].Index)
 }
 
 func (o *Outbox) save() error {

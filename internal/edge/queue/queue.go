@@ -91,7 +91,7 @@ func (q *Queue) recover(ctx context.Context, deps Deps) (err error) {
 	if missing > 0 {
 		q.log.Forget()
 	}
-	return q.flush(false)
+	return q.flush()
 }
 
 // Run stores and processes messages until ctx ends or the disk fails.
@@ -109,7 +109,7 @@ func (q *Queue) Run(ctx context.Context) error {
 	})
 	err := group.Wait()
 	if err == nil || errors.Is(err, context.Canceled) {
-		err = q.flush(false)
+		err = q.flush()
 	}
 	return errors.Join(err, q.log.Close())
 }
@@ -202,14 +202,15 @@ func (q *Queue) Report(status *edgeproto.Status) {
 	q.report(status)
 	status.Backlog += uint64(unsealed)
 	cfg := q.space.config.Load()
-	status.QueueBytes, status.QueueBytesMax = q.space.used(), q.log.Capacity()
+	status.KeptBytes = q.keptBytes()
+	status.QueueBytes, status.QueueBytesMax = max(q.space.used()-status.KeptBytes, 0), q.log.Capacity()
 	problem := func(present bool, text string) {
 		if present {
 			status.Problems = append(status.Problems, text)
 		}
 	}
 	problem(q.log.Full(), "the disk is full: free some space, or lower queue.max_size")
-	problem(cfg.WhenFull == Block && q.space.full(), "the queue is full, so publishers must wait")
+	problem(cfg.WhenFull == Block && q.space.excess() >= status.KeptBytes, "the queue is full, so publishers must wait")
 	problem(q.worker.snapshotFailed.Load(), "the state of the detectors cannot be saved: see the agent's log")
 	problem(q.worker.bypassed.Load(), "processing failed, so messages are forwarded unprocessed until a restart: see the agent's log")
 }

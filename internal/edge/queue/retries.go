@@ -19,6 +19,8 @@ type retries struct {
 	recent []uint64 // a ring
 	next   int
 	crash  []uint64
+
+	exchanges exchanges
 }
 
 func shorten(key telemetry.DupKey) uint64 { return binary.LittleEndian.Uint64(key[8:]) }
@@ -27,6 +29,9 @@ func shorten(key telemetry.DupKey) uint64 { return binary.LittleEndian.Uint64(ke
 func (r *retries) repeats(m *telemetry.Message) bool {
 	if m.Dup == (telemetry.DupKey{}) {
 		return false
+	}
+	if inExchange(m.Dup) {
+		return r.exchanges.repeats(m)
 	}
 	key := shorten(m.Dup)
 	if m.Retry && (slices.Contains(r.recent, key) || slices.Contains(r.crash, key)) {

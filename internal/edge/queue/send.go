@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/disklog"
 	"github.com/sluice-iot/sluice/internal/edge/edgeclock"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // pastAfter is the delay from which an alert counts as part of a backlog.
@@ -32,6 +33,11 @@ type Item struct {
 	record *record
 	clock  *edgeclock.Clock
 	now    int64
+
+	rewinds  int  // of the lane
+	refill   bool // it was delivered before
+	declared bool // the cluster knows edgeproto.Message.Refill
+	lossless bool // all earlier events were sent
 }
 
 // IsBatch reports whether the item has Messages rather than a Packet.
@@ -46,6 +52,9 @@ func (it *Item) Messages(d *edgeproto.Decoder, yield func(*edgeproto.Message)) e
 			m.Received = m.Time + int64(m.Epoch)<<timeBits
 		}
 		m.Time, m.Epoch, m.ClockUnset = repaired, 0, m.ClockUnset || estimated
+		if it.refill {
+			m.Backfill, m.Refill = telemetry.BackfillQuiet, it.declared
+		}
 		yield(m)
 	})
 }
@@ -68,6 +77,7 @@ func (it *Item) Packet() (*edge.Packet, error) {
 	a.Opened, _ = it.clock.Repair(a.Opened, e.Alert.OpenedEpoch)
 	a.Closed, _ = it.clock.Repair(a.Closed, e.Alert.ClosedEpoch)
 	e.Alert.Past = e.Alert.Past || waited > pastAfter
+	e.Alert.Announced = e.Alert.Announced && it.lossless
 	payload, err := json.Marshal(e.Alert.Alert)
 	return &edge.Packet{Topic: edgeproto.TopicAlert, Payload: payload}, err
 }
@@ -100,7 +110,11 @@ func (o *Outbox) Next(events bool) (*Item, error) {
 		}
 		if r != nil {
 			o.sent[lane], o.sentTotal[lane] = r.Index, r.Total
-			return &Item{Backlog: o.unsentMessages(), lane: lane, record: r, clock: o.state.Clock, now: o.clock.now().Time}, nil
+			return &Item{
+				Backlog: o.unsentMessages(), lane: lane, record: r, clock: o.state.Clock, now: o.clock.now().Time,
+				rewinds: o.rewinds[lane], refill: r.Index <= o.state.Refill[lane], declared: o.check != checkUnsupported,
+				lossless: o.state.sentAll(),
+			}, nil
 		}
 	}
 	return nil, nil
@@ -138,6 +152,8 @@ func (o *Outbox) Settle(it *Item, failure error) {
 	switch r := it.record; {
 	case r.Index <= o.state.Done[it.lane].Index:
 		return // dropped while it was in flight
+	case it.rewinds != o.rewinds[it.lane]:
+		return // it follows the refill again
 	case errors.Is(failure, edge.ErrRefused):
 		o.lose(edgeproto.LossRefused, failure.Error(), r.start(), r.cursor)
 	case failure != nil:

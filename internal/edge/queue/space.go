@@ -59,10 +59,20 @@ func (s *space) longJournal() bool {
 	return first < last && s.log.Bytes(laneJournal) > 2*s.checkpointBytes()
 }
 
+// reclaim frees delivered batches while the queue is full. On a full disk, it frees one part of them per call.
+func (s *space) reclaim() error {
+	for short := s.full() || s.log.Full(); short; short = s.full() {
+		if freed, err := s.outbox.giveWay(); err != nil || !freed {
+			return err
+		}
+	}
+	return nil
+}
+
 // await returns when the queue has room.
 func (s *space) await(ctx context.Context) error {
 	for s.full() {
-		if err := s.outbox.flush(true); err != nil || !s.full() {
+		if err := s.reclaim(); err != nil || !s.full() {
 			return err
 		}
 		if s.config.Load().WhenFull == DropOldest {
@@ -116,7 +126,7 @@ func (s *space) write(ctx context.Context, appendRecords func() error) error {
 		if s.config.Load().WhenFull == DropOldest && time.Since(began) > reclaimWait {
 			_, err = s.outbox.dropOldest(s.diskShortage)
 		} else {
-			err = s.outbox.flush(true)
+			_, err = s.outbox.giveWay()
 		}
 		if err == nil {
 			err = retry.Sleep(ctx, spacePoll)

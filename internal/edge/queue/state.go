@@ -26,6 +26,14 @@ type state struct {
 	// Unmonitored is set if the backlog may have readings whose alerts the cluster must raise.
 	Unmonitored bool `json:"unmonitored,omitempty"`
 
+	// Destination has received the batches, and has a checkpoint for those up to the indexes Confirmed.
+	Destination edgeproto.Destination `json:"destination,omitzero"`
+	Confirmed   [lanes]uint64         `json:"confirmed,omitzero"`
+	// Refill has the indexes up to which batches had been delivered before Done was put back.
+	Refill [lanes]uint64 `json:"refill,omitzero"`
+	// Deliveries date the kept batches, oldest first.
+	Deliveries []delivery `json:"deliveries,omitempty"`
+
 	Clock   *edgeclock.Clock `json:"clock"`
 	Dropped uint64           `json:"dropped,omitempty"`
 	Damaged uint64           `json:"damaged,omitempty"`
@@ -67,6 +75,11 @@ func (s state) encode() ([]byte, error) {
 // hasReported reports whether a loss already describes this damage of a named segment.
 func (s *state) hasReported(damage string) bool {
 	return strings.Contains(damage, ".wal") && slices.ContainsFunc(s.Losses, func(l loss) bool { return l.Detail == clip(damage) })
+}
+
+// sentAll reports whether no record is known to have left the queue undelivered.
+func (s *state) sentAll() bool {
+	return !slices.ContainsFunc(s.Losses, func(l loss) bool { return l.Reason != edgeproto.LossRolledBack })
 }
 
 func clip(detail string) string { return detail[:min(len(detail), detailBytesMax)] }

@@ -92,7 +92,13 @@ func (w *worker) housekeep(ctx context.Context) error {
 			w.journal.tick()
 		}
 	}
-	return w.outbox.flush(false)
+	if err := w.outbox.flush(); err != nil {
+		return err
+	}
+	if err := w.space.reclaim(); err != nil {
+		return err
+	}
+	return w.outbox.expire(w.space.config.Load().KeepDelivered.Duration)
 }
 
 // advance processes the next record of the journal, if there is one.

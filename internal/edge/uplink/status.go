@@ -23,6 +23,9 @@ const (
 	// A flapping problem causes a burst of reports, and then one in each changeInterval.
 	changeInterval = 5 * time.Minute
 	changeBurst    = 10
+	// Checkpoints are limited likewise, for a long backlog or an unavailable shard.
+	checkpointInterval = 15 * time.Second
+	checkpointBurst    = 5
 )
 
 // reporter sends the status over one connection, and takes the time from the replies.
@@ -50,6 +53,7 @@ func (r *reporter) receive(payload []byte) {
 
 func (r *reporter) send(ctx context.Context) error {
 	r.last, r.lastTime = r.status(), time.Now()
+	r.last.Mark = r.queue.Mark()
 	if _, confirmed := r.queue.Time(); !confirmed {
 		r.last.Losses = nil // their times are not repaired yet
 	}
@@ -62,7 +66,10 @@ func (r *reporter) send(ctx context.Context) error {
 	}
 	select {
 	case answer := <-r.replies:
-		return r.confirm(answer)
+		if err := r.confirm(answer); err != nil {
+			return err
+		}
+		return r.queue.Reconcile(r.last.Mark, answer.Receipt)
 	case <-time.After(r.client.timeout):
 		return errors.New("the cluster did not reply to the status")
 	case <-ctx.Done():
@@ -84,9 +91,11 @@ func (r *reporter) confirm(answer reply) error {
 
 func (r *reporter) run(ctx context.Context) error {
 	changes := rate.NewLimiter(rate.Every(changeInterval), changeBurst)
+	checkpoints := rate.NewLimiter(rate.Every(checkpointInterval), checkpointBurst)
 	for {
 		_, confirmed := r.queue.Time()
-		if !confirmed || time.Since(r.lastTime) > statusInterval || r.changed() && changes.Allow() {
+		due := !confirmed || time.Since(r.lastTime) > statusInterval
+		if due || r.changed() && changes.Allow() || r.queue.CheckpointDue() && checkpoints.Allow() {
 			if err := r.send(ctx); err != nil {
 				return err
 			}
