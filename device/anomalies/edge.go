@@ -28,6 +28,12 @@ type EdgeRules interface {
 	Release(at device.At, dev uint32, a *telemetry.Anomaly, cleared bool)
 }
 
+// resumableRules is an optional part of EdgeRules.
+type resumableRules interface {
+	// Resume is Adopt without the rule's action.
+	Resume(at device.At, dev uint32, a *telemetry.Anomaly) bool
+}
+
 // Period is a closed interval of device time.
 type Period struct{ From, To int64 }
 

@@ -29,7 +29,7 @@ type edgeRecord struct {
 }
 
 // report applies the latest state of an agent's alert.
-func (g *Edge) report(at device.At, site string, a *telemetry.Anomaly, cleared bool) error {
+func (g *Edge) report(at device.At, site string, a *telemetry.Anomaly, cleared, announced bool) error {
 	id := AgentID(a.ID)
 	dev, known := g.s.devices.Find(a.Device)
 	if d := g.devices[dev]; known && d != nil {
@@ -59,7 +59,7 @@ func (g *Edge) report(at device.At, site string, a *telemetry.Anomaly, cleared b
 	d := g.device(dev, min(a.Opened, at.Now))
 	d.seen = append(d.seen[max(0, len(d.seen)+1-edgeSeenMax):], xxhash.Sum64String(id))
 	if !obsolete {
-		g.update(at, dev, g.open(at, dev, site, a), a, cleared)
+		g.update(at, dev, g.open(at, dev, site, a, announced), a, cleared)
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func sameKind(a, b *telemetry.Anomaly) bool {
 }
 
 // open returns the index of the record for a new alert.
-func (g *Edge) open(at device.At, dev uint32, site string, a *telemetry.Anomaly) int {
+func (g *Edge) open(at device.At, dev uint32, site string, a *telemetry.Anomaly, announced bool) int {
 	d := g.devices[dev]
 	if !isMissing(a) {
 		g.monitor(dev, min(a.Opened, at.Now))
@@ -144,7 +144,7 @@ func (g *Edge) open(at device.At, dev uint32, site string, a *telemetry.Anomaly)
 	}
 	r := edgeRecord{Anomaly: *a, site: site, received: at.Now, deferred: true}
 	if r.Closed = 0; !g.s.suppressed(dev, at.Now) {
-		g.list(at, dev, &r)
+		g.list(at, dev, &r, announced)
 	}
 	d.open = append(d.open, r)
 	return len(d.open) - 1
@@ -157,14 +157,25 @@ func (g *Edge) listOf(a *telemetry.Anomaly) *findings {
 	return &g.s.ruled.findings
 }
 
-func (g *Edge) list(at device.At, dev uint32, r *edgeRecord) {
+func (g *Edge) list(at device.At, dev uint32, r *edgeRecord, announced bool) {
 	a := &alert{Anomaly: r.Anomaly}
 	if a.Source() != "" {
 		g.s.findings.trim(FindingsMax - 1)
 	}
 	g.listOf(&r.Anomaly).add(a)
-	g.s.changed(at, a, anomaly.Opened)
-	r.deferred, r.adopted = false, a.Source() != "" || IsRuleAlert(&r.Anomaly) && g.Rules.Adopt(at, dev, &r.Anomaly)
+	if announced {
+		g.s.changedFor(at, a, anomaly.Opened, 0)
+	} else {
+		g.s.changed(at, a, anomaly.Opened)
+	}
+	r.deferred, r.adopted = false, a.Source() != "" || IsRuleAlert(&r.Anomaly) && g.adopt(at, dev, &r.Anomaly, announced)
+}
+
+func (g *Edge) adopt(at device.At, dev uint32, a *telemetry.Anomaly, announced bool) bool {
+	if rules, ok := g.Rules.(resumableRules); ok && announced {
+		return rules.Resume(at, dev, a)
+	}
+	return g.Rules.Adopt(at, dev, a)
 }
 
 // listed returns the anomaly of a record while it is open, otherwise nil.

@@ -17,15 +17,22 @@ import (
 // EdgeKind is the number of the component Edge.
 const EdgeKind device.Kind = 33
 
-// The operations of Edge. Both are harmless to repeat.
+// The operations of Edge. All are harmless to repeat.
 const (
 	edgeReport  = 1
 	edgeAbandon = 2
+	edgeResume  = 3
 )
 
 // ReportEdge is the request with the latest state of a site's alert. cleared is set if a rule's condition has ended.
 func ReportEdge(site string, a *telemetry.Anomaly, cleared bool) []byte {
 	b := append(device.Request(EdgeKind, feature.Edge), edgeReport)
+	return appendAnomaly(wire.AppendBool(wire.AppendString(b, site), cleared), a)
+}
+
+// ResumeEdge is ReportEdge for an alert whose opening was announced before, even if a restore has lost it since.
+func ResumeEdge(site string, a *telemetry.Anomaly, cleared bool) []byte {
+	b := append(device.Request(EdgeKind, feature.Safeguards), edgeResume)
 	return appendAnomaly(wire.AppendBool(wire.AppendString(b, site), cleared), a)
 }
 
@@ -46,9 +53,9 @@ func (a *EdgeAlert) Abandon() []byte {
 func (g *Edge) Apply(at device.At, request []byte) ([]byte, error) {
 	in := wire.NewReader(request)
 	switch op := in.Byte(); op {
-	case edgeReport:
+	case edgeReport, edgeResume:
 		if site, cleared, a := in.String(), in.Bool(), decodeAnomaly(in); in.Err() == nil && a.Device != "" {
-			return nil, g.report(at, site, &a, cleared)
+			return nil, g.report(at, site, &a, cleared, op == edgeResume)
 		}
 		in.Fail()
 	case edgeAbandon:
@@ -102,7 +109,7 @@ func (g *Edge) Tick(at device.At, since int64) {
 	for _, dev := range g.due(at.Now) {
 		for i := range g.devices[dev].open {
 			if r := &g.devices[dev].open[i]; r.deferred {
-				g.list(at, dev, r)
+				g.list(at, dev, r, false)
 			}
 		}
 	}

@@ -20,16 +20,30 @@ func (s *State) delegated(dev uint32, t *track) bool {
 
 // Adopt implements anomalies.EdgeRules.
 func (s *State) Adopt(at device.At, dev uint32, a *telemetry.Anomaly) bool {
+	t := s.adopt(at, dev, a)
+	if t != nil {
+		s.enqueue(at, dev, queued{t.rule, false}, t.stale)
+	}
+	return t != nil
+}
+
+// Resume is Adopt for an alert whose action has already run.
+func (s *State) Resume(at device.At, dev uint32, a *telemetry.Anomaly) bool {
+	return s.adopt(at, dev, a) != nil
+}
+
+// adopt returns the track that now fires for an anomaly, or nil.
+func (s *State) adopt(at device.At, dev uint32, a *telemetry.Anomaly) *track {
 	r, d := s.rules[anomalies.RuleOf(a)], s.of(dev)
 	if r == nil {
-		return false
+		return nil
 	}
 	i, found := slices.BinarySearchFunc(d.tracks, r.Name, func(t track, name string) int { return strings.Compare(t.rule.Name, name) })
 	switch {
 	case !found:
 		d.tracks = slices.Insert(d.tracks, i, track{})
 	case d.tracks[i].phase >= firing && !d.tracks[i].quiet: // a later incident, after the device has left the agent
-		return false
+		return nil
 	}
 	t := &d.tracks[i]
 	s.abandon(at, t, a.Opened)
@@ -38,8 +52,7 @@ func (s *State) Adopt(at device.At, dev uint32, a *telemetry.Anomaly) bool {
 		alert: anomalies.RuleAlert{Opened: a.Opened, ID: a.ID}, stale: at.Now-a.Opened > staleAfter.Microseconds(),
 	}
 	d.settled = settled{}
-	s.enqueue(at, dev, queued{r, false}, t.stale)
-	return true
+	return t
 }
 
 // Release implements anomalies.EdgeRules.

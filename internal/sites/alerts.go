@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -32,6 +33,7 @@ func (s *Service) serveAlert(ctx context.Context, c *Conn, r *broker.Request) er
 		}
 		return &broker.Refusal{Code: codeNotAuthorized, Reason: c.foreign(a.Anomaly.Device)}
 	}
+	a.Announced = a.Announced && s.deps.Level() >= feature.Safeguards
 	weight := int64(1)
 	if a.Inventory {
 		weight = connAlertsMax

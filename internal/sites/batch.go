@@ -44,6 +44,7 @@ type batch struct {
 	writable    map[string]bool // by device
 	validator   validator
 	identity    []byte // scratch
+	refill      bool   // the agent never mixes a refill with other messages
 	quarantined int    // bytes
 }
 
@@ -113,6 +114,7 @@ func (b *batch) release() {
 
 func (b *batch) add(in *edgeproto.Message) {
 	m := &in.Message
+	b.refill = in.Refill
 	if reason := b.check(m); reason != "" {
 		b.quarantine(m, reason)
 		return
@@ -200,8 +202,11 @@ func (b *batch) dupKey(m *telemetry.Message) telemetry.DupKey {
 	return key
 }
 
-// forSubscribers omits the outputs of models, which the cluster does not publish either.
+// forSubscribers omits a refill, and the outputs of models, which the cluster does not publish either.
 func (b *batch) forSubscribers() (out []*session.Message) {
+	if b.refill {
+		return nil
+	}
 	for i := range b.messages {
 		if m := &b.messages[i]; m.Reason == "" && !m.Derived {
 			out = append(out, &session.Message{Topic: telemetryTopic(m.Device), Payload: mqttingest.Payload(m), QoS: 1, Origin: b.conn.site})

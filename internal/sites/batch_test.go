@@ -186,3 +186,17 @@ func TestRightsEndAtTheSitesDevices(t *testing.T) {
 		}
 	}
 }
+
+func TestRefillIsStoredButNotPublished(t *testing.T) {
+	for refill, want := range map[bool]int{false: 1, true: 0} {
+		var e edgeproto.Encoder
+		e.Add(&edgeproto.Message{Message: withSensors("t"), Refill: refill})
+		b := newBatch(testConn(t, nil), testNow)
+		if err := new(edgeproto.Decoder).Decode(e.Finish(nil), b.add); err != nil {
+			t.Fatal(err)
+		}
+		if got := len(b.forSubscribers()); got != want || len(b.messages) != 1 {
+			t.Errorf("refill %v: %d stored and %d published, want 1 and %d", refill, len(b.messages), got, want)
+		}
+	}
+}

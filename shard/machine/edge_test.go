@@ -105,6 +105,17 @@ func TestEdgeRuleAlerts(t *testing.T) {
 	}
 }
 
+func TestEdgeAlertLostInARestoreIsNotAnnouncedAgain(t *testing.T) {
+	s := newRuleSite(t, freezerRule())
+	a := telemetry.Anomaly{ID: "0-1-r0", Device: s.id, Sensor: "t", Cause: "health: r", Shares: "agent", Opened: epoch2026 + 10*ruleMinute}
+	a.ID = anomalies.EdgeID(&a)
+	a.Closed = epoch2026 + 20*ruleMinute
+	s.of(s.id).must(anomalies.ResumeEdge("site", &a, true))
+	s.expect("10-20 agent")
+	s.tick(55, 0)
+	s.expectSent("rest", "closed")
+}
+
 func TestEdgeAlertsFollowAResize(t *testing.T) {
 	s := newRuleSite(t, freezerRule())
 	s.report(1, 2)

@@ -48,6 +48,9 @@ func (s *Service) Alert(ctx context.Context, site string, alert *edgeproto.Alert
 	if a.Wave = ""; alert.Past && !a.Past() {
 		a.ID += anomalies.PastSuffix
 	}
+	if alert.Announced {
+		return s.deps.Shards.CallDevice(ctx, a.Device, anomalies.ResumeEdge(site, &a, alert.Cleared))
+	}
 	return s.deps.Shards.CallDevice(ctx, a.Device, anomalies.ReportEdge(site, &a, alert.Cleared))
 }
 
