@@ -64,12 +64,18 @@ func (p *peer) isCopy(q query, body []byte) bool {
 	return false
 }
 
-// resemblesAnother reports whether a response is a copy, or closer to the values of the preceding query than to those of q.
-// A repeated request has a second response, with newer values.
+// resemblesAnother reports whether a response is a copy, or closer to the values of another query than to those of q.
+// On a sound line, only the preceding query can have a second response with newer values, if its request was repeated.
 func (p *peer) resemblesAnother(q query, body []byte) bool {
 	group := p.lookalikes(q)
-	own, other := group[q], group[p.preceding]
-	return p.isCopy(q, body) || other != nil && (own == nil || q.distance(body, other) < q.distance(body, own))
+	own, distrusted := group[q], p.distrusted()
+	for other, latest := range group {
+		candidate := latest != nil && (distrusted || other == p.preceding)
+		if candidate && (own == nil || q.distance(body, latest) < q.distance(body, own)) {
+			return true
+		}
+	}
+	return p.isCopy(q, body)
 }
 
 // distance sums the differences between the registers of two responses.
