@@ -78,7 +78,7 @@ func LoadOrCreateIdentity(dir string, node telemetry.NodeID, zone telemetry.Zone
 	}
 	id := &Identity{dir: dir, lock: lock}
 	if err := id.load(node, zone); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, vfs.UnlockAndClose(lock))
 	}
 	return id, nil
 }
@@ -349,7 +349,7 @@ func (id *Identity) Peer() string { return PeerID(id.Node(), id.Incarnation()) }
 
 // Close releases the directory to other processes.
 func (id *Identity) Close() error {
-	if err := id.lock.Close(); err != nil {
+	if err := vfs.UnlockAndClose(id.lock); err != nil {
 		return fmt.Errorf("release data directory: %w", err)
 	}
 	return nil

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 const lockFile = "LOCK"
@@ -56,7 +58,7 @@ func lockDir(dir string, wait time.Duration) (*os.File, error) {
 		time.Sleep(lockPause)
 	}
 	if err := writePID(f); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w: %w", ErrUnwritable, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("%w: %w", ErrUnwritable, err), vfs.UnlockAndClose(f))
 	}
 	return f, nil
 }

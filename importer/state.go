@@ -115,8 +115,8 @@ func (f *stateFile) save(st *state, sync bool) error {
 
 // close lets the next importer in.
 func (f *stateFile) close() {
-	_ = os.Remove(f.lock.Name()) // an empty file that stays does no harm
-	_ = f.lock.Close()           // the lock ends with it
+	_ = os.Remove(f.lock.Name())   // an empty file that stays does no harm
+	_ = vfs.UnlockAndClose(f.lock) // nothing was written
 }
 
 // newClient draws the client ids' common beginning.

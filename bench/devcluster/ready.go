@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/auth/token"
+	"github.com/sluice-iot/sluice/internal/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -241,7 +242,7 @@ func (n *Node) lockHolder() (int, bool) {
 	if err != nil {
 		return 0, false
 	}
-	defer func() { _ = f.Close() }() // releases the probe's lock
+	defer func() { _ = vfs.UnlockAndClose(f) }() // opened for reading
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); err == nil {
 		return 0, false
 	}

@@ -134,7 +134,18 @@ func (o OS) Lock(name string, shared bool) (io.Closer, error) {
 		_ = f.Close()
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
-	return f, nil
+	return lockedFile{f}, nil
+}
+
+type lockedFile struct{ file *os.File }
+
+func (l lockedFile) Close() error { return UnlockAndClose(l.file) }
+
+// UnlockAndClose releases the flock(2) lock of a file and closes it. Closing alone does not release the lock while
+// a child process has a copy of the descriptor, as every child has between fork and exec.
+func UnlockAndClose(f *os.File) error {
+	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // Close reports an invalid descriptor
+	return f.Close()
 }
 
 func flock(f *os.File, shared bool) error {

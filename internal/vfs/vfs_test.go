@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
@@ -208,4 +210,29 @@ func content(t *testing.T, m *Mem, name string) string {
 		must(t, err)
 	}
 	return string(buf)
+}
+
+func TestLockIsReleasedWhileProcessesAreStarted(t *testing.T) {
+	done := make(chan struct{})
+	defer func() { <-done }()
+	go func() {
+		defer close(done)
+		for range 200 {
+			if err := exec.Command("true").Run(); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	}()
+	for name := filepath.Join(t.TempDir(), "lock"); ; {
+		lock, err := OS{}.Lock(name, false)
+		must(t, err)
+		runtime.Gosched()
+		must(t, lock.Close())
+		select {
+		case <-done:
+			return
+		default:
+		}
+	}
 }

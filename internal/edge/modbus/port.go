@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/goburrow/serial"
+
+	"github.com/sluice-iot/sluice/internal/vfs"
 )
 
 const (
@@ -47,7 +49,7 @@ func openSerial(cfg *serial.Config) (port, error) {
 		p.Port, err = serial.Open(cfg)
 	}
 	if err != nil {
-		lock.Close()
+		_ = vfs.UnlockAndClose(lock) // opened for reading
 		return nil, err
 	}
 	return p, nil
@@ -72,4 +74,4 @@ func (p *serialPort) Read(b []byte) (int, error) {
 	return 0, os.ErrDeadlineExceeded
 }
 
-func (p *serialPort) Close() error { return errors.Join(p.Port.Close(), p.lock.Close()) }
+func (p *serialPort) Close() error { return errors.Join(p.Port.Close(), vfs.UnlockAndClose(p.lock)) }
