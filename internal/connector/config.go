@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nkeys"
@@ -31,12 +32,12 @@ const (
 
 var (
 	validName    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,47}$`)
-	validHost    = regexp.MustCompile(`^[A-Za-z0-9_.:-]{1,253}$`)
-	validTopic   = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
-	validStream  = regexp.MustCompile(`^[^\x00-\x20\x7f.*>/\\]{1,255}$`)
+	validHost    = lazyPattern(`^[A-Za-z0-9_.:-]{1,253}$`)
+	validTopic   = lazyPattern(`^[A-Za-z0-9._-]{1,249}$`)
+	validStream  = lazyPattern(`^[^\x00-\x20\x7f.*>/\\]{1,255}$`)
 	validSubject = regexp.MustCompile(`^[^\x00-\x20\x7f.*>]+(\.[^\x00-\x20\x7f.*>]+)*$`)
 	validFilter  = regexp.MustCompile(`^(([^\x00-\x20\x7f.*>]+|\*)\.)*([^\x00-\x20\x7f.*>]+|\*|>)$`)
-	validMapping = regexp.MustCompile(`^([^\x00{}+#]|\{topic\}|\{key\}){1,256}$`)
+	validMapping = lazyPattern(`^([^\x00{}+#]|\{topic\}|\{key\}){1,256}$`)
 )
 
 // id names a connector. A sink and a source may have the same name.
@@ -75,7 +76,7 @@ func (d *definition) validate() error {
 	for i, server := range d.Servers {
 		host, port, _ := net.SplitHostPort(server)
 		number, err := strconv.ParseUint(port, 10, 16)
-		p.check(validHost.MatchString(host) && err == nil && number > 0, "server %d must be HOST:PORT, without a scheme or credentials", i+1)
+		p.check(validHost().MatchString(host) && err == nil && number > 0, "server %d must be HOST:PORT, without a scheme or credentials", i+1)
 	}
 	named := d.From == "" || d.From == fromEarliest || d.From == fromNow
 	if d.direction == v1.ConnectorSink {
@@ -83,7 +84,7 @@ func (d *definition) validate() error {
 		p.check(d.Group == "" && d.MappingTopic == "", "group and mapping_topic apply only to sources")
 	} else {
 		p.check(named || !d.start().IsZero(), "from %.40q must be earliest, now or an RFC 3339 time", d.From)
-		p.check(validMapping.MatchString(d.mappingTopic()), "mapping_topic %.80q must be an MQTT topic without wildcards; it may contain {topic} and {key}", d.MappingTopic)
+		p.check(validMapping().MatchString(d.mappingTopic()), "mapping_topic %.80q must be an MQTT topic without wildcards; it may contain {topic} and {key}", d.MappingTopic)
 	}
 	p.check((d.User == "") == (d.Password == ""), "user and password must be given together")
 	p.check(d.Compression == "" || d.Type == v1.ConnectorKafka && d.direction == v1.ConnectorSink, "compression applies only to Kafka sinks")
@@ -106,8 +107,8 @@ func (d *definition) validate() error {
 }
 
 func (d *definition) validateKafka(p *problems) {
-	p.check(validTopic.MatchString(d.Topic), "topic %.80q must have 1 to 249 letters, digits, ., - or _", d.Topic)
-	p.check(d.Group == "" || validTopic.MatchString(d.Group), "group %.80q must have 1 to 249 letters, digits, ., - or _", d.Group)
+	p.check(validTopic().MatchString(d.Topic), "topic %.80q must have 1 to 249 letters, digits, ., - or _", d.Topic)
+	p.check(d.Group == "" || validTopic().MatchString(d.Group), "group %.80q must have 1 to 249 letters, digits, ., - or _", d.Group)
 	p.check(d.Stream+d.Subject+d.Domain+d.Credentials == "", "stream, subject, domain and credentials apply only to NATS")
 	_, known := codecs[d.Compression]
 	p.check(d.Compression == "" || known, "compression %.40q must be none, gzip, snappy, lz4 or zstd", d.Compression)
@@ -116,9 +117,9 @@ func (d *definition) validateKafka(p *problems) {
 
 func (d *definition) validateNATS(p *problems) {
 	p.check(d.Topic+d.SASL == "", "topic and sasl apply only to Kafka")
-	p.check(d.Domain == "" || validStream.MatchString(d.Domain), "domain %.80q must not contain spaces, dots, wildcards or slashes", d.Domain)
-	p.check(validStream.MatchString(d.Stream), "stream %.80q must be the name of a JetStream stream", d.Stream)
-	p.check(d.Group == "" || validStream.MatchString(d.Group), "group %.80q must not contain spaces, dots, wildcards or slashes", d.Group)
+	p.check(d.Domain == "" || validStream().MatchString(d.Domain), "domain %.80q must not contain spaces, dots, wildcards or slashes", d.Domain)
+	p.check(validStream().MatchString(d.Stream), "stream %.80q must be the name of a JetStream stream", d.Stream)
+	p.check(d.Group == "" || validStream().MatchString(d.Group), "group %.80q must not contain spaces, dots, wildcards or slashes", d.Group)
 	if d.direction == v1.ConnectorSink {
 		p.check(len(d.Subject) <= 255 && validSubject.MatchString(d.Subject), "subject %.80q must be a NATS subject without wildcards", d.Subject)
 	} else {
@@ -210,4 +211,9 @@ func (d *definition) describe() v1.Connector {
 	}
 	slices.Sort(c.Secrets)
 	return c
+}
+
+// lazyPattern compiles a pattern on first use. Long counted repetitions would add milliseconds to the start of every command.
+func lazyPattern(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
 }
