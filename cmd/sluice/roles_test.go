@@ -36,7 +36,7 @@ var asked = map[string]string{
 	"device register": "d --token", "device credentials": "d", "device revoke": "d c", "device disable": "d", "device enable": "d", "device delete": "d", "device deleted": "",
 	"device timeline": "d --sensor t", "device delete-readings": "wrong --sensor t --from @0 --to now --confirm",
 	"shadow get": "d", "shadow update": "d --desired {}", "shadow delete": "d", "shadow list": "d",
-	"retention list": "", "retention set": "--keep 1d", "retention delete": "",
+	"retention list": "", "retention set": "--keep 1d", "retention delete": "", "retention resume": "", "database move": "--status",
 	"model add": "FILE", "model assign": "m --all", "model unassign": "m --all", "model list": "", "model show": "m", "model delete": "m",
 	"model get": "m -o FILE.model", "model try": "m --device d", "model features": "--device d --features t",
 	"model train":   "-", // it needs a history, then does what add does
