@@ -12,44 +12,40 @@ import (
 // TestTheFirstInLineThatLagsIsOvertaken: a vote that is refused in a real election brings the one that is
 // ahead to stand.
 func TestTheFirstInLineThatLagsIsOvertaken(t *testing.T) {
-	for attempt := range 5 {
-		if overtaken(t) {
-			return
-		}
-		t.Logf("attempt %d: raft's own timer was faster, or the first in line had caught up", attempt)
-	}
-	t.Skip("in no attempt the one that was ahead was asked for its vote before its own timer ran out: the machine is busy")
-}
-
-// overtaken lets one of two survivors stand with a log that lags, with nothing but votes to bring the other
-// to stand.
-func overtaken(t *testing.T) bool {
+	t.Parallel()
 	c := newTestCluster(t, 3, 1)
 	lagging, ahead := c.nodes[1], c.nodes[2]
 	p := c.publisher(0)
 	p.publish(1)
-	if c.leader(0) != c.nodes[0] {
-		return false
+	for _, n := range c.nodes { // no timeout starts an election from here on
+		r := n.host.all()[0].raft
+		cfg := r.ReloadableConfig()
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout = time.Hour, time.Hour
+		if err := r.ReloadConfig(cfg); err != nil {
+			t.Fatal(err)
+		}
 	}
-	lagging.kill()
+	eventually(t, "the followers know the leader", func() bool {
+		leader := c.nodes[0].peer
+		return lagging.host.all()[0].raft.Leader() == leader && ahead.host.all()[0].raft.Leader() == leader
+	})
+	lagging.cancel() // neither does the supervision of leaders
+	ahead.cancel()
+	lagging.fullLog.Store(true)
 	p.publish(3)
-	ahead.cancel() // it looks after no leaderships any more
 	c.nodes[0].kill()
-	lagging.start()
-	lagging.cancel()
-	s := lagging.host.all()[0]
-	for end := time.Now().Add(20 * time.Second); !lagging.mux.Connected(ahead.peer) && time.Now().Before(end); {
-		time.Sleep(time.Millisecond)
-	}
+
 	before := testutil.ToFloat64(ahead.host.metrics.stands)
-	s.raft.Campaign()
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end) && ahead.host.all()[0].raft.State() != raft.Leader; {
-		time.Sleep(time.Millisecond)
-	}
-	if ahead.host.all()[0].raft.State() != raft.Leader {
-		t.Fatal("the replica that is ahead does not lead")
-	}
-	return testutil.ToFloat64(ahead.host.metrics.stands) == before+1
+	elected := make(chan raft.Observation, 1)
+	ahead.host.all()[0].raft.RegisterObserver(raft.NewObserver(elected, false, func(o *raft.Observation) bool {
+		state, ok := o.Data.(raft.RaftState)
+		return ok && state == raft.Leader
+	}))
+	eventually(t, "the survivors are connected", func() bool { return lagging.mux.Connected(ahead.peer) })
+	lagging.host.all()[0].raft.Campaign()
+	eventually(t, "the replica that is ahead wins with one campaign", func() bool {
+		return len(elected) == 1 && testutil.ToFloat64(ahead.host.metrics.stands) == before+1
+	})
 }
 
 // TestTheLoserOfAnElectionFollowsTheWinner: of two replicas that were told to stand at the same time, the
