@@ -13,10 +13,12 @@ DEV       := $(SLUICE) dev --data $(DATA) --mqtt-port $(MQTT_PORT) --http-port $
 
 # Everything is compiled as a release is, so that program, tests, image and other clones share one compilation.
 export CGO_ENABLED := 0
-export GOFLAGS     := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null)) -trimpath
+# The linker strips debug information anyway. Without it, and with fewer garbage collections, compiling takes a third less time.
+BUILD_FLAGS        := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400 GOMEMLIMIT=1GiB'
+export GOFLAGS     := $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null))
 
 .DEFAULT_GOAL := help
-.PHONY: help build run up status logs health smoke-test down check test test-race test-race-all lint-go vet test-deps test-unit test-database test-e2e test-deploy faults upgrade-drill sim mutations FORCE soak lint fmt bench bench-million bench-connections bench-console bench-failover bench-store bench-query bench-rivals bench-compare bench-guard bench-gossip fuzz clean
+.PHONY: help build run up status logs health smoke-test down lint-go vet faults upgrade-drill sim mutations FORCE soak lint fmt bench bench-million bench-connections bench-console bench-failover bench-store bench-query bench-rivals bench-compare bench-guard bench-gossip fuzz clean
 
 # $(call require,PREREQUISITES) starts a recipe line. If one is missing, the line is skipped and reported; in CI it fails.
 require = deploy/test/require.sh $@ $(1) || exit $(if $(CI),1,0);
@@ -52,65 +54,6 @@ smoke-test: ## publish through each node, read back through another
 
 down: ## stop the background cluster
 	@deploy/dev.sh down $(DATA)
-
-# Property tests are reproducible. RAPID_SEED=0 draws a new seed for each test.
-export RAPID_SEED ?= 1
-
-TEST_LOGS := bin/test
-JOBS      ?= 2
-# Vet runs separately. Many tests wait more than they compute, so more of them run at once than a small machine has cores.
-TEST_FLAGS := -vet=off -parallel 4 -exec "'$(CURDIR)/deploy/test/tmpfs.sh'"
-# Runs go test, prints one line per package and the failures, and keeps the full log for the summary.
-go_test = tools=$$(deploy/tools.sh gotestsum) && \
-	$$tools/gotestsum --format standard-quiet --hide-summary skipped --jsonfile $(TEST_LOGS)/$@.json -- $(TEST_FLAGS) -count 1
-
-E2E := ./e2e ./bench/faults ./bench/model
-# The slowest packages start first, so that none of them runs alone at the end.
-SLOW := ./store/postgres ./shard ./bench/sim ./wal ./node ./anomaly ./broker ./cluster/mux
-UNIT  = $(SLOW) $$($(GO) list ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW)))
-RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./pubsub ./ingest ./shard/flush ./broker/poll ./internal/testbin
-RACE += $(addprefix ./internal/edge/,queue local relay managed uplink) ./internal/sites
-
-check: vet ## gofmt, vet and the short tests; needs only Go
-	@$(GO) test $(TEST_FLAGS) -short -p 4 $(UNIT)
-
-# The end-to-end tests run alone: a cluster costs CPU for as long as it lives, so slowing them down adds work.
-test: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
-test: ## install the test tools, lint, run all tests and list what was skipped (JOBS=2 steps at a time)
-	@rm -rf $(TEST_LOGS) && mkdir -p $(TEST_LOGS)
-	@$(MAKE) --no-print-directory -j $(JOBS) test-deps build
-	@$(MAKE) --no-print-directory -j $(JOBS) lint
-	@status=0; $(MAKE) --no-print-directory test-e2e || status=$$?; \
-	$(MAKE) --no-print-directory -j $(JOBS) -k test-unit test-race test-deploy test-monitoring || status=$$?; \
-	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
-
-test-deps: ## install the test tools (Debian packages, npm packages, pandas)
-	@deploy/test-deps.sh
-
-test-unit: ## all package tests, including the long ones
-	@$(go_test) -p 3 -timeout 30m $(UNIT)
-
-# One test per package at a time: instrumented clusters in one process starve each other.
-test-race: ## the concurrent packages and one cluster test under the race detector
-	@$(call require,cgo) export CGO_ENABLED=1; \
-	$(GO) test $(TEST_FLAGS) -race -parallel 1 -count 1 -timeout 30m -p 3 -short $(RACE) && \
-	$(GO) test $(TEST_FLAGS) -race -count 1 -timeout 30m -run '^TestKillOfAnyNodeLosesNothingAndStoresNothingTwice$$/^n0$$' ./e2e
-
-# -cpu 1: in long simulations the detector crashes when synctest timers fire on two threads (golang/go#78156).
-test-race-all: test-deps ## all package and end-to-end tests under the race detector (slow)
-	@export CGO_ENABLED=1; $(go_test) -race -cpu 1 -p 2 -parallel 1 -timeout 6h ./...
-
-test-database: ## the tests of store/postgres against your own server (DATABASE=postgres://superuser:password@host:port/postgres)
-	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
-	@TEST_DATABASE_URL='$(DATABASE)' $(GO) test -count 1 -timeout 30m ./store/postgres
-
-# A dozen nodes share the machine. If each spins on all cores, the tests take a third more CPU time.
-test-e2e test-race-all: export TEST_CHILD_GOMAXPROCS ?= $(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))
-# Two packages need the build with mutations. Without the prerequisite, both would compile it at the same time.
-test-e2e: bin/sluice-mutations ## the tests that run clusters of real processes
-	@$(go_test) -p 2 -parallel 3 -timeout 60m $(E2E)
-
-test-deploy: test-kubernetes test-terraform test-compose ## check the Helm chart, Terraform and compose.yaml, including one installation in real pods
 
 faults: build bin/sluice-mutations ## run each fault scenario once, on disks that simulate power loss (ONLY=F1,F4 SEED=7)
 	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) $(if $(SEED),--seed $(SEED))
@@ -157,9 +100,9 @@ vet: ## gofmt and go vet
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run make fmt"; exit 1; }
 	$(GO) vet -tags deploy ./...
 
-lint-go: vet ## go mod tidy and golangci-lint (built from source on first use)
+lint-go: ## go mod tidy and golangci-lint, which includes gofmt and vet
 	$(GO) mod tidy -diff && cd bench/rivals && $(GO) mod tidy -diff
-	$(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run --build-tags deploy ./...
+	tools=$$(deploy/tools.sh golangci-lint) && GOGC=400 GOMEMLIMIT=4GiB $$tools/golangci-lint run --build-tags deploy ./...
 
 fmt: ## gofmt everything
 	gofmt -w .

@@ -49,7 +49,7 @@ func deviceAlarms(p Params, kind, devices, sensors int, shared float64) float64 
 // fixed; 48 alarms and more are expected of each cell, so that a factor of
 // two is more than four standard errors away from one.
 func TestFalseAlarmRateOfDevicesIsWithinTwiceTheTarget(t *testing.T) {
-	testenv.Long(t)
+	testenv.Extended(t)
 	cells := []struct {
 		devices, sensors int
 		shared           float64

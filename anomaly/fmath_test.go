@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"regexp"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestExpAndLnAgreeWithTheLibrary(t *testing.T) {
@@ -31,9 +33,7 @@ func TestExpAndLnAgreeWithTheLibrary(t *testing.T) {
 // The compiler fuses x*y+z on arm64 unless a conversion forbids it; one fused
 // instruction and replicas of different CPUs drift apart.
 func TestNoFusedMultiplyAddOnArm64(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles the package for arm64")
-	}
+	testenv.Extended(t)
 	cmd := exec.Command("go", "build", "-gcflags=-S", "-o", t.TempDir()+"/a", ".")
 	cmd.Env = append(cmd.Environ(), "GOARCH=arm64", "GOOS=linux", "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()

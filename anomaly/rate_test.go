@@ -29,7 +29,7 @@ func alarms(p Params, g noise, devices, sensors int, cadence int64, readings int
 // series alone, for every distribution, cadence and number of sensors. Sample
 // sizes give 50 to 500 expected alarms per cell.
 func TestFalseAlarmRateIsWithinTwiceTheTarget(t *testing.T) {
-	testenv.Long(t)
+	testenv.Extended(t)
 	cells := []struct {
 		name             string
 		target           float64

@@ -151,7 +151,7 @@ func TestTLSEndpointRefusesWhoShowsNoCertificateOrAForeignOne(t *testing.T) {
 
 func TestMosquittoPublishesOverTLSWithAClientCertificate(t *testing.T) {
 	t.Parallel()
-	testenv.Long(t)
+	testenv.Extended(t)
 	bin, err := exec.LookPath("mosquitto_pub")
 	if err != nil {
 		testenv.Missing(t, "mosquitto_pub is not installed: run make test-deps")

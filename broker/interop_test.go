@@ -110,7 +110,7 @@ func TestPahoSeesReasons(t *testing.T) {
 
 func mosquitto(t *testing.T, b *Broker, name string, args ...string) *exec.Cmd {
 	t.Helper()
-	testenv.Long(t)
+	testenv.Extended(t)
 	if _, err := exec.LookPath(name); err != nil {
 		testenv.Missing(t, "%s is not installed: run make test-deps", name)
 	}

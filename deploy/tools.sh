@@ -126,6 +126,13 @@ for tool in "$@"; do
 	python-lint) once python-lint from_conda ruff=0.16.9 mypy=2.3.0 ;;
 	seaweedfs) once seaweedfs from_conda seaweedfs=4.18 ;;
 	gotestsum) once gotestsum from_go gotest.tools/gotestsum@v1.13.0 ;;
+	golangci-lint)
+		if command -v micromamba >/dev/null; then
+			once golangci-lint from_conda --no-deps golangci-lint=2.12.2
+		else
+			once golangci-lint from_go github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
+		fi
+		;;
 	nfpm) once nfpm from_go github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0 ;;
 	cyclonedx-gomod) once cyclonedx-gomod from_go github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 ;;
 	govulncheck) once govulncheck from_go golang.org/x/vuln/cmd/govulncheck@v1.10.0 ;;

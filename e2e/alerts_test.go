@@ -196,9 +196,7 @@ func TestEventsNobodyTakesAreDeadLetters(t *testing.T) {
 }
 
 // A maintenance silences a device, its end does not; what was normal closes.
-func TestOperatorsWordsTakeEffect(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testOperatorsWordsTakeEffect(t *testing.T, c *devcluster.Cluster) {
 	n := c.Nodes()[0]
 	succeeds(t, n, "anomalies", "range", "celsius", "--min=-40", "--max=125")
 	post(t, n, reading("kiln-1", 0, 20)+reading("kiln-2", 0, 20))

@@ -271,9 +271,7 @@ func (c *table) holdsScores(p *press) {
 
 // What an operator called normal raises no such alert on that device again, or a
 // lesser one; another device with the same readings does raise it.
-func TestFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testFeedbackLowersAPatternForThatDeviceAlone(t *testing.T, c *devcluster.Cluster) {
 	n := c.Nodes()[0]
 	feed := func(from, to int) {
 		var b strings.Builder

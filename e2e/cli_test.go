@@ -77,9 +77,7 @@ func fails(t *testing.T, n *devcluster.Node, want string, args ...string) {
 	}
 }
 
-func TestCommandsOfReadersAndOperators(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testCommandsOfReadersAndOperators(t *testing.T, c *devcluster.Cluster) {
 	a, b, third := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
 	file := filepath.Join(t.TempDir(), "m.ndjson")
 	lines := `{"device_id":"pump-7","timestamp":"2026-01-23T15:24:46.123456Z","sensors":{"temperature":21.52,"door":true},"metadata":{"firmware_version":"1.2.3"}}
@@ -144,9 +142,7 @@ func TestCommandsOfReadersAndOperators(t *testing.T) {
 	fails(t, a, "n9", "drain", "n9")
 }
 
-func TestQuarantineByCommand(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testQuarantineByCommand(t *testing.T, c *devcluster.Cluster) {
 	a, b := c.Nodes()[0], c.Nodes()[1]
 	if counts, err := clientOf(t, a).Publish(t.Context(), []byte(`{"device_id":"q1","timestamp":"2026-01-23T15:24:46Z","sensors":{"t":[[1]]}}`+"\n"+`{"device_id":"q1","sensors":{"ok":1}}`), ""); err != nil || counts.Quarantined != 1 {
 		t.Fatalf("%+v, %v", counts, err)

@@ -72,10 +72,8 @@ func TestClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
 	fails(t, n, "invalid address", "clients", "list", "--address", "host")
 }
 
-// TestRetainedMessagesAreListedAndDeletedByFilter has more of them than one answer of the shards brings.
-func TestRetainedMessagesAreListedAndDeletedByFilter(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+// testRetainedMessagesAreListedAndDeletedByFilter has more of them than one answer of the shards brings.
+func testRetainedMessagesAreListedAndDeletedByFilter(t *testing.T, c *devcluster.Cluster) {
 	publisher := dialMQTT(t, c.Nodes()[0], mqttOptions{id: "publisher", clean: true, brief: true})
 	const topics = 1500
 	payload := []byte(strings.Repeat("x", 8<<10))

@@ -113,9 +113,7 @@ func clientOf(t *testing.T, n *devcluster.Node) *client.Client {
 	return cl
 }
 
-func TestQuarantineIsListedReplayedCorrectedAndDropped(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testQuarantineIsListedReplayedCorrectedAndDropped(t *testing.T, c *devcluster.Cluster) {
 	bad := `{"device_id":"q1","timestamp":"2026-01-23T15:24:46Z","sensors":{"temperature":[[1]]}}`
 	cl := clientOf(t, c.Nodes()[0])
 	counts, err := cl.Publish(t.Context(), []byte(bad+"\n"+`{"device_id":"q1","sensors":{"ok":1}}`+"\n"+`nonsense`), "")

@@ -266,10 +266,8 @@ func TestDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 	enter(ports[0], "lamp-1", renewed)
 }
 
-// TestAFleetIsImported from what AWS exports, whatever single lines are worth; once more it goes on where it was.
-func TestAFleetIsImported(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+// testAFleetIsImported from what AWS exports, whatever single lines are worth; once more it goes on where it was.
+func testAFleetIsImported(t *testing.T, c *devcluster.Cluster) {
 	n := c.Nodes()[1]
 	dir := t.TempDir()
 	fleet, refused := filepath.Join(dir, "fleet.csv"), filepath.Join(dir, "refused.csv")

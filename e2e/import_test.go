@@ -18,24 +18,11 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 // Real data goes in by `sluice import` and comes out by the HTTP API, value by
 // value.
-
-// data opens a file of real data, or skips the test.
-func data(t *testing.T, name string) string {
-	t.Helper()
-	dir := os.Getenv("SLUICE_DATA")
-	if dir == "" {
-		dir = filepath.Join("..", "..", "shared", "data")
-	}
-	path := filepath.Join(dir, filepath.FromSlash(name))
-	if _, err := os.Stat(path); err != nil {
-		t.Skipf("no %s: set SLUICE_DATA to a folder with C-MAPSS (cmapss/) and AMPds2 (ampds2/)", path)
-	}
-	return path
-}
 
 // gunzip returns the first lines of a file, all for 0.
 func gunzip(t *testing.T, path string, lines int) []string {
@@ -107,7 +94,7 @@ func applied(t *testing.T, n *devcluster.Node) uint64 {
 
 func TestEveryValueOfCMAPSSIsReadBackEqual(t *testing.T) {
 	t.Parallel()
-	path := data(t, "cmapss/train_FD001.txt.gz")
+	path := testenv.Recording(t, "cmapss/train_FD001.txt.gz")
 	c := start(t)
 	columns := []string{"unit", "cycle", "setting1", "setting2", "setting3"}
 	for i := 1; i <= 21; i++ {
@@ -162,7 +149,7 @@ const monthLines = 30*24*60 + 1
 // month writes a month of a meter and returns what should be read back.
 func month(t *testing.T, name string) (path string, want map[point]float64) {
 	t.Helper()
-	lines := gunzip(t, data(t, name), monthLines)
+	lines := gunzip(t, testenv.Recording(t, name), monthLines)
 	path = filepath.Join(t.TempDir(), strings.TrimSuffix(filepath.Base(name), ".gz"))
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)

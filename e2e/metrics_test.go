@@ -23,11 +23,9 @@ var misnamed = map[string]string{
 	"sluice_shard_replicas_abstaining_count": "sluice_shard_replicas_abstaining",
 }
 
-// TestMetricsAreNamedByTheRules of promtool check metrics, with everything configured that
+// testMetricsAreNamedByTheRules of promtool check metrics, with everything configured that
 // has any.
-func TestMetricsAreNamedByTheRules(t *testing.T) {
-	t.Parallel()
-	text := metricsOf(t)
+func testMetricsAreNamedByTheRules(t *testing.T, text []byte) {
 	problems, err := promlint.New(bytes.NewReader(text)).Lint()
 	if err != nil {
 		t.Fatal(err)
@@ -54,10 +52,8 @@ func TestMetricsAreNamedByTheRules(t *testing.T) {
 // label finds the places that count something under labels of their own.
 var label = regexp.MustCompile(`metrics\.\w+\.WithLabelValues\(("[^)]*")\)`)
 
-// TestCountersBeginAtZero: a label that the code names is there before its first event.
-func TestCountersBeginAtZero(t *testing.T) {
-	t.Parallel()
-	text := string(metricsOf(t))
+// testCountersBeginAtZero: a label that the code names is there before its first event.
+func testCountersBeginAtZero(t *testing.T, text string) {
 	seen := 0
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
@@ -99,4 +95,11 @@ func metricsOf(t *testing.T) []byte {
 		t.Fatal(err)
 	}
 	return text
+}
+
+func TestMetricsOfANewNode(t *testing.T) {
+	t.Parallel()
+	text := metricsOf(t)
+	t.Run("NamedByTheRules", func(t *testing.T) { testMetricsAreNamedByTheRules(t, text) })
+	t.Run("CountersBeginAtZero", func(t *testing.T) { testCountersBeginAtZero(t, string(text)) })
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -91,7 +92,7 @@ func releaseBefore(t *testing.T) string {
 	cmd.Stderr = &why
 	out, err := cmd.Output()
 	if cmd.ProcessState.ExitCode() == 3 && os.Getenv("UPGRADE_DRILL") == "" {
-		t.Skip(why.String())
+		testenv.Missing(t, "%s", why.String())
 	} else if err != nil {
 		t.Fatalf("%v: %s", err, &why)
 	}

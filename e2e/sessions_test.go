@@ -157,9 +157,7 @@ func inOrder(t *testing.T, got, want []string) {
 	}
 }
 
-func TestCommandsReachADeviceOnWhicheverNodeInOrder(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testCommandsReachADeviceOnWhicheverNodeInOrder(t *testing.T, c *devcluster.Cluster) {
 	nodes := c.Nodes()
 	device := mqttOptions{id: "valve-1"}
 	dev := dialMQTT(t, nodes[0], device)
@@ -260,9 +258,7 @@ func TestWillsAndRetainedMessagesSurviveTheirNode(t *testing.T) {
 	})
 }
 
-func TestSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+func testSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T, c *devcluster.Cluster) {
 	nodes := c.Nodes()
 	var members []*mqttClient
 	for i, n := range nodes {
@@ -294,11 +290,10 @@ func TestSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T) {
 	}
 }
 
-// TestWhoConnectsAgainIsNotSaidToBeGone: the usual way to tell who is there, a retained "online"
+// testWhoConnectsAgainIsNotSaidToBeGone: the usual way to tell who is there, a retained "online"
 // that the will replaces. A client whose network was lost connects before its node has noticed.
-func TestWhoConnectsAgainIsNotSaidToBeGone(t *testing.T) {
-	t.Parallel()
-	nodes := start(t).Nodes()
+func testWhoConnectsAgainIsNotSaidToBeGone(t *testing.T, c *devcluster.Cluster) {
+	nodes := c.Nodes()
 	watcher := dialMQTT(t, nodes[2], mqttOptions{id: "watcher", clean: true})
 	watcher.subscribe("presence/#", 1)
 	for i, clean := range []bool{false, true, false, true} {

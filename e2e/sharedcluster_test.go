@@ -1,18 +1,56 @@
 package e2e
 
-import "testing"
+import (
+	"testing"
 
-// TestSharedCluster runs short tests that inject no fault, change no setting and
-// use device IDs of their own. They run back to back because an idle cluster soon
-// costs more CPU time than starting a new one.
-func TestSharedCluster(t *testing.T) {
+	"github.com/sluice-iot/sluice/bench/devcluster"
+)
+
+// sharedTest injects no fault and uses device IDs of its own.
+type sharedTest struct {
+	name string
+	run  func(*testing.T, *devcluster.Cluster)
+}
+
+// shareCluster runs tests in order on one cluster. They run back to back because an idle cluster soon costs more CPU
+// time than starting a new one.
+func shareCluster(t *testing.T, tests []sharedTest) {
 	t.Parallel()
 	c := start(t)
-	t.Run("AnomaliesAreFollowed", func(t *testing.T) { testAnomaliesAreFollowed(t, c) }) // first: it expects no other anomaly or stream
-	t.Run("RedeliveryToAnotherNodeIsADuplicateNotASecondRow", func(t *testing.T) { testRedeliveryToAnotherNodeIsADuplicateNotASecondRow(t, c) })
-	t.Run("AnomalyIsListedAndPushed", func(t *testing.T) { testAnomalyIsListedAndPushed(t, c) })
-	t.Run("EmbeddedStoreRefusesNoRows", func(t *testing.T) { testEmbeddedStoreRefusesNoRows(t, c) })
-	t.Run("DevicesAreRegisteredOnAnyNode", func(t *testing.T) { testDevicesAreRegisteredOnAnyNode(t, c) })
-	t.Run("FeedIsReadAndCommitted", func(t *testing.T) { testFeedIsReadAndCommitted(t, c) })
-	t.Run("SimulatedDevicesByCommand", func(t *testing.T) { testSimulatedDevicesByCommand(t, c) })
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) { test.run(t, c) })
+	}
+}
+
+func TestSharedCluster(t *testing.T) {
+	shareCluster(t, []sharedTest{
+		{"AnomaliesAreFollowed", testAnomaliesAreFollowed}, // first: it expects no other anomaly or stream
+		{"RedeliveryToAnotherNodeIsADuplicateNotASecondRow", testRedeliveryToAnotherNodeIsADuplicateNotASecondRow},
+		{"AnomalyIsListedAndPushed", testAnomalyIsListedAndPushed},
+		{"EmbeddedStoreRefusesNoRows", testEmbeddedStoreRefusesNoRows},
+		{"DevicesAreRegisteredOnAnyNode", testDevicesAreRegisteredOnAnyNode},
+		{"FeedIsReadAndCommitted", testFeedIsReadAndCommitted},
+		{"SimulatedDevicesByCommand", testSimulatedDevicesByCommand},
+	})
+}
+
+func TestSharedClusterCommands(t *testing.T) {
+	shareCluster(t, []sharedTest{
+		{"CommandsOfReadersAndOperators", testCommandsOfReadersAndOperators}, // first: it expects an empty ledger
+		{"OperatorsWordsTakeEffect", testOperatorsWordsTakeEffect},           // expects no other anomaly
+		{"QuarantineByCommand", testQuarantineByCommand},
+		{"AFleetIsImported", testAFleetIsImported},
+	})
+}
+
+func TestSharedClusterSessions(t *testing.T) {
+	shareCluster(t, []sharedTest{
+		{"QuarantineIsListedReplayedCorrectedAndDropped", testQuarantineIsListedReplayedCorrectedAndDropped}, // first: it expects an empty ledger
+		{"FeedbackLowersAPatternForThatDeviceAlone", testFeedbackLowersAPatternForThatDeviceAlone},
+		{"CommandsReachADeviceOnWhicheverNodeInOrder", testCommandsReachADeviceOnWhicheverNodeInOrder},
+		{"WhoConnectsAgainIsNotSaidToBeGone", testWhoConnectsAgainIsNotSaidToBeGone},
+		{"RetainedMessagesAreListedAndDeletedByFilter", testRetainedMessagesAreListedAndDeletedByFilter},
+		{"EdgeNodeIsBornAgain", testEdgeNodeIsBornAgain},
+		{"SharedSubscribersOfAllNodesDivideTheTelemetry", testSharedSubscribersOfAllNodesDivideTheTelemetry}, // last: it leaves a durable subscriber
+	})
 }

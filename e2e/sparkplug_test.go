@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
-// TestEdgeNodeIsBornAgain sends what an edge node sent, but its births only when it is asked for them.
-func TestEdgeNodeIsBornAgain(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+// testEdgeNodeIsBornAgain sends what an edge node sent, but its births only when it is asked for them.
+func testEdgeNodeIsBornAgain(t *testing.T, c *devcluster.Cluster) {
 	nodes := c.Nodes()
 	succeeds(t, nodes[0], "mapping", "set", "--ready", "sparkplug")
 	edge := dialMQTT(t, nodes[1], mqttOptions{id: "edge", clean: true})

@@ -13,6 +13,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }
 
 func TestDemoFailsOnlyIfReadingsAreLost(t *testing.T) {
+	testenv.Extended(t)
 	for name, want := range map[string]error{"intact queue": nil, "deleted queue": errNotOnce} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -28,6 +29,7 @@ func TestDemoFailsOnlyIfReadingsAreLost(t *testing.T) {
 }
 
 func TestAgentIsAtMost20MB(t *testing.T) {
+	testenv.Extended(t)
 	if testenv.Race {
 		t.Skip("the race detector enlarges the binary")
 	}

@@ -26,7 +26,7 @@ const subsetSeed = 11
 var smallLoad = Load{Timed: 8, Untimed: 4, Posters: 2, Probes: 3}
 
 func TestFaultsLoseNothingAndStoreNothingTwice(t *testing.T) {
-	testenv.Long(t)
+	testenv.Extended(t)
 	for _, f := range All() {
 		if !contains(subset, f.ID) {
 			continue

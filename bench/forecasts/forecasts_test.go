@@ -1,20 +1,18 @@
 package forecasts
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
 func TestAccuracyAndCoverageMeetTheirGoals(t *testing.T) {
-	dir := filepath.Join(cmp.Or(os.Getenv("SLUICE_DATA"), "../../../shared/data"), "forecast")
-	if _, err := os.Stat(dir); err != nil {
-		t.Skipf("no %s: set SLUICE_DATA to a folder with forecast/m4_hourly.csv.xz", dir)
-	}
+	dir := testenv.Recording(t, "forecast")
 	r, err := Run(t.Context(), dir)
 	if err != nil || len(r.Datasets) != len(maseMax) {
 		t.Fatalf("got %+v, %v", r, err)

@@ -1,9 +1,6 @@
 package lasting
 
 import (
-	"cmp"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/sluice-iot/sluice/internal/testenv"
@@ -11,11 +8,7 @@ import (
 
 func dataDir(t *testing.T, name string) string {
 	testenv.Long(t)
-	dir := filepath.Join(cmp.Or(os.Getenv("SLUICE_DATA"), "../../../shared/data"), name)
-	if _, err := os.Stat(dir); err != nil {
-		t.Skipf("no benchmark data: set SLUICE_DATA to a folder that holds %s/", name)
-	}
-	return dir
+	return testenv.Recording(t, name)
 }
 
 func TestSlowFaultsOfRealRecordingsAreFound(t *testing.T) {

@@ -66,7 +66,7 @@ func configure(t *testing.T, plan Plan) Config {
 	if plan.Previous {
 		var exit *exec.ExitError
 		if cfg.Previous, err = previousRelease(); errors.As(err, &exit) && exit.ExitCode() == 3 {
-			t.Skipf("%s", exit.Stderr)
+			testenv.Missing(t, "%s", exit.Stderr)
 		} else if err != nil {
 			t.Fatalf("build the previous release: %v", err)
 		}

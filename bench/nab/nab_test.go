@@ -3,42 +3,13 @@ package nab
 import (
 	"errors"
 	"math"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/sluice-iot/sluice/internal/testenv"
 )
 
-// dataDir is the benchmark's folder in the shared test data: SLUICE_DATA, or
-// shared/data beside one of the folders above this one.
-func dataDir(t testing.TB) string {
-	root := os.Getenv("SLUICE_DATA")
-	if root == "" {
-		dir, err := os.Getwd()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for ; filepath.Dir(dir) != dir; dir = filepath.Dir(dir) {
-			if root = filepath.Join(dir, "shared", "data"); isDir(root) {
-				break
-			}
-		}
-	}
-	if dir := filepath.Join(root, "nab"); isDir(dir) {
-		return dir
-	}
-	t.Skip("no benchmark data: set SLUICE_DATA to a folder that holds nab/")
-	return ""
-}
-
-func isDir(p string) bool {
-	i, err := os.Stat(p)
-	return err == nil && i.IsDir()
-}
-
 func loadCorpus(t testing.TB) *Corpus {
-	src, err := OpenDir(dataDir(t))
+	src, err := OpenDir(testenv.Recording(t, "nab"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,10 +23,10 @@ func loadCorpus(t testing.TB) *Corpus {
 // The published figure is what the published threshold earns; the benchmark's own
 // search for it climbed a hill and missed the best one once (numenta, low FP).
 func TestScorerReproducesPublishedResults(t *testing.T) {
-	testenv.Long(t)
-	published, err := OpenPublished(dataDir(t))
+	testenv.Extended(t)
+	published, err := OpenPublished(testenv.Recording(t, "nab"))
 	if err != nil {
-		t.Skip(err)
+		testenv.Missing(t, "%v", err)
 	}
 	var final map[string]map[string]float64
 	var thresholds map[string]map[string]struct{ Threshold float64 }

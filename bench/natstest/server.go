@@ -52,7 +52,7 @@ type Server struct {
 // Start runs a server with additional configuration until the test ends.
 func Start(tb testing.TB, config string) *Server {
 	tb.Helper()
-	testenv.Long(tb)
+	testenv.Extended(tb)
 	s := &Server{Addr: "127.0.0.1:-1", tb: tb, dir: tb.TempDir()}
 	config = fmt.Sprintf("jetstream {store_dir: %q, max_file_store: 1GB}\nports_file_dir: %q\n%s\n", s.dir, s.dir, config)
 	if err := os.WriteFile(filepath.Join(s.dir, "nats.conf"), []byte(config), 0o600); err != nil {

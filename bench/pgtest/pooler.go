@@ -23,6 +23,7 @@ import (
 // skipped (in CI: fails) where PgBouncer is not installed.
 func (s *Server) Pool(tb testing.TB, database, mode string, sessions int) string {
 	tb.Helper()
+	testenv.Extended(tb)
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		bin = "/usr/sbin/pgbouncer" // not in everybody's PATH

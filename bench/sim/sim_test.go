@@ -60,13 +60,13 @@ func TestThreeHostsLoseNothingWhateverStrikes(t *testing.T) {
 }
 
 func TestFiveHostsLoseNothingWhateverStrikes(t *testing.T) {
-	testenv.Long(t)
+	testenv.Extended(t)
 	simulate(t, 5, 3, 3, seeds(t, 101, 2))
 }
 
 // With five replicas two may be rebuilt at once, while a third has heard of neither.
 func TestFiveReplicasLoseNothingWhateverStrikes(t *testing.T) {
-	testenv.Long(t)
+	testenv.Extended(t)
 	simulate(t, 5, 5, 1, seeds(t, 201, 2))
 }
 

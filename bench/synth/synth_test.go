@@ -2,8 +2,6 @@ package synth
 
 import (
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -70,15 +68,7 @@ func TestFrozenDefaultsOnGeneratedTelemetry(t *testing.T) {
 }
 
 func TestEnginesAreFlaggedBeforeTheyFail(t *testing.T) {
-	root := os.Getenv("SLUICE_DATA")
-	if root == "" {
-		root = "../../../shared/data"
-	}
-	path := filepath.Join(root, "cmapss", "train_FD001.txt.gz")
-	if _, err := os.Stat(path); err != nil {
-		t.Skip("no engines: set SLUICE_DATA to a folder that holds cmapss/")
-	}
-	engines, err := ReadEngines(path)
+	engines, err := ReadEngines(testenv.Recording(t, "cmapss/train_FD001.txt.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,7 @@
 package trained
 
 import (
-	"cmp"
-	"errors"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,10 +10,7 @@ import (
 
 func archive(t *testing.T, name string) map[string]table {
 	testenv.Long(t)
-	tables, err := readArchive(filepath.Join(cmp.Or(os.Getenv("SLUICE_DATA"), "../../../shared/data"), name, name+".tar.xz"))
-	if errors.Is(err, fs.ErrNotExist) {
-		t.Skipf("%v: set SLUICE_DATA to the directory of the recordings", err)
-	}
+	tables, err := readArchive(testenv.Recording(t, name+"/"+name+".tar.xz"))
 	if err != nil {
 		t.Fatal(err)
 	}

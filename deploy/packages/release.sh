@@ -11,7 +11,7 @@ export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/n
 
 # go_pinned ARGUMENTS: the Go of go.mod, whatever this machine has and has set.
 go_pinned() {
-	GOTOOLCHAIN=go$(awk '$1 == "go" { print $2 }' go.mod) GOFLAGS='-mod=readonly -trimpath -buildvcs=false' GOWORK=off \
+	GOTOOLCHAIN=go$(awk '$1 == "go" { print $2 }' go.mod) GOFLAGS='-mod=readonly -trimpath -gcflags=all=-dwarf=false -buildvcs=false' GOWORK=off \
 		CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOARM=7 GOEXPERIMENT='' GOFIPS140=off go "$@"
 }
 

@@ -18,6 +18,7 @@ import (
 
 func mount(t *testing.T) (*disk.Disk, string) {
 	t.Helper()
+	testenv.Extended(t)
 	dir := t.TempDir()
 	at := filepath.Join(dir, "mnt")
 	d, err := disk.Mount(filepath.Join(dir, "backing"), at)

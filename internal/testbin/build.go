@@ -31,9 +31,10 @@ func Sluice(tb testing.TB) string {
 }
 
 // Mutations returns the path of the binary with injectable bugs and an
-// adjustable clock. It skips the test under -short.
+// adjustable clock. It leaves the test to "make test-all".
 func Mutations(tb testing.TB) string {
 	tb.Helper()
+	testenv.Extended(tb)
 	return Variant{Tags: "mutations"}.Path(tb)
 }
 

@@ -74,7 +74,7 @@ func equalRows(a, b [][]any) bool {
 // TestDuckDBReadsAStoreAsItIs: flushed and compacted files, by the names and types
 // that FORMAT.md gives, with the units in their metadata.
 func TestDuckDBReadsAStoreAsItIs(t *testing.T) {
-	testenv.Long(t)
+	testenv.Extended(t)
 	const place = "testdata/duckdb"
 	if _, err := os.Stat(place + "/node_modules"); err != nil {
 		testenv.Missing(t, "DuckDB is not installed: make test-deps installs it")
@@ -105,7 +105,7 @@ func TestDuckDBReadsAStoreAsItIs(t *testing.T) {
 }
 
 func TestPandasReadsAStoreAsItIs(t *testing.T) {
-	testenv.Long(t)
+	testenv.Extended(t)
 	const place = "testdata/pandas"
 	python, err := filepath.Abs(place + "/env/bin/python")
 	if err != nil {

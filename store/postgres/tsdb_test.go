@@ -63,7 +63,7 @@ func runJobs(tb testing.TB, url string, kinds ...string) {
 // session: a DB uses one connection, and is closed before anyone else asks.
 func wasm(t *testing.T, environment ...string) string {
 	t.Helper()
-	testenv.Long(t)
+	testenv.Extended(t)
 	const dir = "testdata/tsdb"
 	if _, err := os.Stat(dir + "/node_modules"); err != nil {
 		testenv.Missing(t, "TimescaleDB as WebAssembly is not installed: run deploy/test-deps.sh")

@@ -23,7 +23,7 @@ func mount(t *testing.T) (*Disk, string) {
 	t.Helper()
 	dir := t.TempDir()
 	at := filepath.Join(dir, "mnt")
-	testenv.Long(t)
+	testenv.Extended(t)
 	d, err := Mount(filepath.Join(dir, "backing"), at)
 	if errors.Is(err, ErrUnavailable) {
 		testenv.Missing(t, "%v", err)
@@ -263,7 +263,7 @@ func TestPowerGoesAfterSoManyChanges(t *testing.T) {
 
 func TestCloseEndsAMountThatIsInUse(t *testing.T) {
 	dir := t.TempDir()
-	testenv.Long(t)
+	testenv.Extended(t)
 	d, err := Mount(filepath.Join(dir, "backing"), filepath.Join(dir, "mnt"))
 	if errors.Is(err, ErrUnavailable) {
 		testenv.Missing(t, "%v", err)

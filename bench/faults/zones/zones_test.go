@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func network(t *testing.T, count int) *Net {
 	t.Helper()
-	testenv.Long(t)
+	testenv.Extended(t)
 	n, err := New(count)
 	if errors.Is(err, ErrUnavailable) {
 		testenv.Missing(t, "%v", err)

@@ -111,7 +111,7 @@ func TestGoInstallFromGitKnowsItsRevision(t *testing.T) {
 	origin.Run(t, "git", "commit", "-q", "--allow-empty", "-m", "later")
 	revision, bin := origin.Run(t, "git", "rev-parse", "--short=12", "HEAD"), t.TempDir()
 	sh := offline(t, engine.Shell{Dir: t.TempDir()}).With("GOBIN="+bin, "GOMODCACHE="+t.TempDir(), "GOPRIVATE=github.com/sluice-iot",
-		"GOFLAGS=-trimpath -modcacherw", "CGO_ENABLED=0", // for the build cache
+		"GOFLAGS=-trimpath -gcflags=all=-dwarf=false -modcacherw", "CGO_ENABLED=0", // for the build cache
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+origin.Dir+".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/sluice-iot/sluice")
 
 	sh.Run(t, "sh", "-ec", commands(t, "getting-started/install.md", "go install"))

@@ -29,7 +29,7 @@ type Server struct {
 // Modbus starts testdata/server.py of the package modbus, which is in dir.
 func Modbus(t *testing.T, dir string, args ...string) *Server {
 	t.Helper()
-	testenv.Long(t)
+	testenv.Extended(t)
 	if _, err := os.Stat("/usr/lib/python3/dist-packages/pymodbus"); err != nil {
 		testenv.Missing(t, "pymodbus is not installed: run make test-deps")
 	}
@@ -39,7 +39,7 @@ func Modbus(t *testing.T, dir string, args ...string) *Server {
 // OPCUA starts testdata/server/server.mjs of the package opcua, which is in dir. It keeps its certificates in pki.
 func OPCUA(t *testing.T, dir, pki string, args ...string) *Server {
 	t.Helper()
-	testenv.Long(t)
+	testenv.Extended(t)
 	if _, err := os.Stat(filepath.Join(dir, "testdata/server/node_modules")); err != nil {
 		testenv.Missing(t, "node-opcua is not installed: run make test-deps")
 	}

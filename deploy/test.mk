@@ -1,0 +1,97 @@
+# The test suites: CONTRIBUTING.md.
+
+.PHONY: check test test-all test-extended test-deps test-unit test-e2e test-e2e-main test-e2e-extended test-deferred
+.PHONY: test-race test-race-all test-stress test-database test-deploy
+
+# Property tests are reproducible. RAPID_SEED=0 draws a new seed for each test.
+export RAPID_SEED ?= 1
+
+TEST_LOGS := bin/test
+JOBS      ?= 2
+# Vet runs separately. Many tests wait more than they compute, so more of them run at once than a small machine has cores.
+TEST_FLAGS := -vet=off -parallel 4 -exec "'$(CURDIR)/deploy/test/tmpfs.sh'"
+# Runs go test, prints one line per package and the failures, and keeps the full log for the summary.
+TEST_FORMAT := standard-quiet
+go_test = tools=$$(deploy/tools.sh gotestsum) && \
+	$$tools/gotestsum --format $(TEST_FORMAT) --hide-summary skipped --jsonfile $(TEST_LOGS)/$@.json -- $(TEST_FLAGS) -count 1
+
+E2E := ./e2e ./bench/faults ./bench/model
+# The end-to-end tests of make test. They need only PostgreSQL. The remaining ones run in make test-all.
+E2E_MAIN = '^($(shell sed -n '/^Test/p' e2e/main-suite.txt | paste -sd '|'))$$'
+# The slowest packages start first, so that none of them runs alone at the end.
+SLOW := ./store/postgres ./shard ./bench/sim ./wal ./node ./anomaly ./broker ./cluster/mux
+UNIT  = $(SLOW) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW)))
+RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./pubsub ./ingest ./shard/flush ./broker/poll ./internal/testbin
+RACE += $(addprefix ./internal/edge/,queue local relay managed uplink) ./internal/sites
+# The tests that make test left to make test-all (testenv.Extended).
+DEFERRED := $(CURDIR)/$(TEST_LOGS)/deferred
+
+submake = $(MAKE) --no-print-directory -j $(JOBS) -k
+# $(call stage,TITLE)
+stage = printf '\n=== %s %s\n' "$$(date +%T)" '$(1)'
+
+check: vet ## gofmt, vet and the short tests; needs only Go
+	@$(GO) test $(TEST_FLAGS) -short -p 4 $(UNIT)
+
+test test-extended: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
+
+test: ## the package tests and the main end-to-end tests; installs PostgreSQL
+	@rm -rf $(TEST_LOGS) && mkdir -p $(TEST_LOGS)
+	@deploy/test-deps.sh main
+	@status=0; export TEST_DEFERRED='$(DEFERRED)'; \
+	$(call stage,Package tests and main end-to-end tests); $(submake) test-unit test-e2e-main || status=$$?; \
+	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
+
+test-all: test ## make test, then linters, the race detector, deployment, browsers and third-party clients (JOBS=2 steps at a time)
+	@$(MAKE) --no-print-directory test-extended
+
+# The end-to-end tests run alone: a cluster costs CPU for as long as it lives, so slowing them down adds work.
+test-extended:
+	@$(call stage,1/3 Test tools and builds); $(submake) test-deps build bin/sluice-mutations
+	@status=0; $(call stage,2/3 Remaining end-to-end tests); $(submake) test-e2e-extended || status=$$?; \
+	$(call stage,3/3 Race detector; deferred tests; deployment; linters); \
+	$(submake) -o build test-race test-deferred test-deploy test-monitoring lint || status=$$?; \
+	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
+
+test-deps: ## install the tools of all tests (Debian packages, npm packages, pandas)
+	@deploy/test-deps.sh
+
+test-unit: ## all package tests, including the long ones
+	@$(go_test) -p 4 -timeout 30m $(UNIT)
+
+test-deferred:
+	@test -s '$(DEFERRED)' || { echo "no deferred tests are listed: run make test first" >&2; exit 2; }
+	@$(go_test) -p 3 -timeout 30m -run "$$(cut -f 2 '$(DEFERRED)' | paste -sd '|')" $$(cut -f 1 '$(DEFERRED)' | sed 's|^$(CURDIR)|.|' | awk '!seen[$$0]++')
+
+# A dozen nodes share the machine. If each spins on all cores, the tests take a third more CPU time.
+test-e2e test-e2e-main test-e2e-extended test-race-all: export TEST_CHILD_GOMAXPROCS ?= $(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))
+test-e2e test-e2e-main test-e2e-extended: TEST_FORMAT := testname
+
+# Two packages need the build with mutations. Without the prerequisite, both would compile it at the same time.
+test-e2e: bin/sluice-mutations ## the tests that run clusters of real processes
+	@$(go_test) -p 2 -parallel 3 -timeout 60m $(E2E)
+
+test-e2e-main:
+	@$(go_test) -parallel 2 -timeout 30m -run $(E2E_MAIN) ./e2e
+
+test-e2e-extended:
+	@$(go_test) -p 2 -parallel 4 -timeout 60m -skip $(E2E_MAIN) $(E2E)
+
+# One test per package at a time: instrumented clusters in one process starve each other.
+test-race: ## the concurrent packages and one cluster test under the race detector
+	@$(call require,cgo) export CGO_ENABLED=1; \
+	$(GO) test $(TEST_FLAGS) -race -parallel 1 -count 1 -timeout 30m -p 3 -short $(RACE) && \
+	$(GO) test $(TEST_FLAGS) -race -count 1 -timeout 30m -run '^TestKillOfAnyNodeLosesNothingAndStoresNothingTwice$$/^n0$$' ./e2e
+
+# -cpu 1: in long simulations the detector crashes when synctest timers fire on two threads (golang/go#78156).
+test-race-all: test-deps ## all package and end-to-end tests under the race detector (slow)
+	@export CGO_ENABLED=1; $(go_test) -race -cpu 1 -p 2 -parallel 1 -timeout 6h ./...
+
+test-stress: ## run the concurrent packages ten times, all at once, to find flaky tests (COUNT=10 PKG=./shard)
+	@export TEST_DEFERRED=/dev/null; $(go_test) -count $(or $(COUNT),10) -p 20 -timeout 0 $(or $(PKG),$(RACE))
+
+test-database: ## the tests of store/postgres against your own server (DATABASE=postgres://superuser:password@host:port/postgres)
+	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
+	@TEST_DATABASE_URL='$(DATABASE)' $(GO) test -count 1 -timeout 30m ./store/postgres
+
+test-deploy: test-kubernetes test-terraform test-compose ## check the Helm chart, Terraform and compose.yaml, including one installation in real pods
