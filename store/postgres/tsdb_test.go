@@ -165,6 +165,13 @@ func TestTimescaleHoldsAHypertable(t *testing.T) {
 	if n := one[int64](t, url, "select count(*) from devices"); n != 20 {
 		t.Errorf("%d devices, want 20", n)
 	}
+	t.Run("a start does not scan the hours", func(t *testing.T) {
+		plan := ask[string](t, url, "explain analyze "+strings.ReplaceAll(noteExpired, "$1", "'0'"))
+		i := slices.IndexFunc(plan, func(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "SubPlan") })
+		if i < 0 || !strings.Contains(plan[i+1], "never executed") {
+			t.Errorf("plan:\n%s", strings.Join(plan, "\n"))
+		}
+	})
 	t.Run("refused rows", func(t *testing.T) { timescaleRefusesARow(t, url, db) })
 	t.Run("many series", func(t *testing.T) {
 		compareReadMany(t, db)
