@@ -185,9 +185,9 @@ func (l *Log) Usage() Usage {
 		u.Bytes += s.bytes
 		u.LiveBytes += s.live.Load()
 	}
-	l.smu.RUnlock()
 	u.InUse = u.Bytes
-	n, bytes := l.prep.stock()
+	n, bytes := l.prep.stock() // under smu, or a segment that is being recycled could count twice
+	l.smu.RUnlock()
 	u.Prepared = n
 	u.Bytes += bytes
 	return u
