@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/audit"
+	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/internal/promql/engine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -82,6 +83,10 @@ type Backend struct {
 	Corrections Corrections // nil: readings cannot be deleted by range
 	Migration   Migration   // nil: the store cannot be migrated
 	Retention   Retention   // nil: there are no retention rules
+
+	DeviceTags DeviceTags         // nil: the device tags cannot be changed
+	TagTracker *devicetag.Tracker // applies the device tags on this node; may be nil
+
 }
 
 // Ingestor takes messages into the log.

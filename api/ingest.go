@@ -25,6 +25,7 @@ func (s *Server) newIngest() *httpingest.Server {
 		Name: "the cluster", BodyBytesMax: s.cfg.BodyBytesMax, WholeBytesMax: s.cfg.BodyBytesMax, FormBytesMax: controlBodyBytesMax,
 		MessageBytesMax: s.cfg.MessageBytesMax, InflightBytesMax: s.cfg.InflightBytesMax, AnswersBytesMax: answersBytesMax,
 		ReadBufferBytes: readBufferBytes, CommitTimeout: s.cfg.CommitTimeout, ProgressTimeout: s.cfg.ProgressTimeout,
+		DeviceTags: s.backend.TagTracker,
 	}, ingestBackend{s}, s.metrics)
 }
 

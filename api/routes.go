@@ -76,6 +76,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.loginRoutes()
 	s.traceRoutes()
 	s.retentionRoutes()
+	s.deviceTagRoutes()
 	s.migrationRoutes()
 	s.jobRoutes(mux)
 	s.modelRoutes(mux)

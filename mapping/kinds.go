@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/senml"
 )
@@ -55,6 +56,8 @@ type Message struct {
 
 	online  []string // see sparkplug.Message.Online
 	uptimes bool     // the pipeline marks and replaces times near 1970
+
+	tags *devicetag.Tracker // see Mapper.DeviceTags
 }
 
 // Kinds lists what a rule can name as its payload.

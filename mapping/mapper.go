@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/sparkplug"
@@ -28,6 +29,8 @@ type Mapper struct {
 	Online    func(prefix string) ([]string, error)
 	// Level returns the feature level of the cluster. It is set like Send; nil means the latest.
 	Level func() uint32
+	// DeviceTags adds to the tags that name the device in Telegraf's metrics. It is set like Send, and may be nil.
+	DeviceTags *devicetag.Tracker
 	// StateBytesMax lowers the memory for Sparkplug births. It is set like Send; 0 keeps the default.
 	StateBytesMax int64
 
@@ -195,6 +198,7 @@ func (m *Mapper) read(r *rule, msg *Message, p *telemetry.Publish, explain func(
 	c := m.contexts.Get().(*context)
 	defer m.contexts.Put(c)
 	c.out.Reset()
+	msg.tags = m.DeviceTags
 	msg.uptimes = m.level() >= feature.Marks
 	*c = context{rule: r, received: msg.Received, parts: r.topic.parts(append(c.parts[:0], msg.Client, msg.User), msg.Topic), explain: explain,
 		readings: c.readings[:0], attributes: c.attributes[:0], unread: c.unread[:0], keys: c.keys[:0], out: c.out, uptimes: msg.uptimes}

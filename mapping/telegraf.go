@@ -18,6 +18,12 @@ import (
 // those that the same metrics have over HTTP.
 func telegraf(m *Message, out *telemetry.Builder) error {
 	rule := series.Rule{DeviceLabels: []string{"host"}, Device: m.Device}
+	if m.tags != nil {
+		rule.DeviceLabels = m.tags.Tags(rule.DeviceLabels)
+		if m.Device != "" { // otherwise such metrics are quarantined
+			rule.Unmatched = m.tags.Request(m.Device).Add
+		}
+	}
 	if text := bytes.TrimSpace(m.Payload); len(text) == 0 || text[0] != '{' {
 		return lineProtocol(m.Payload, rule, out)
 	}

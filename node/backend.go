@@ -63,7 +63,7 @@ func (n *node) report() report {
 		State: n.admission.State(), Damages: n.sys.found.list(), Alarms: n.alarms.List(), PassesOn: n.admission.Refusal() == "", Refused: n.refused(),
 		Starting:     joined == nil || time.Since(*joined) < startingMax,
 		FeatureLevel: feature.Latest, RetentionHolds: n.retention.Holds(), Ready: n.serving.Load() && n.host.Replaying() == 0,
-		Store: n.sys.store.Named(), Uses: n.sys.store.Uses(n.stores.kind), Settings: n.cfg.shared(), InForce: n.settings.InForce(), Open: slices.Concat(n.cfg.Cluster.open(), n.cfg.HTTP.open(), n.cfg.MQTT.open(n.login.Mode(), n.policies.Enforced()), n.cfg.readable(n.login.Mode())), Expiring: n.expiring.count(n.host),
+		Store: n.sys.store.Named(), Uses: n.sys.store.Uses(n.stores.kind), Settings: n.cfg.shared(), InForce: n.settings.InForce(), Open: slices.Concat(n.cfg.Cluster.open(), n.cfg.HTTP.open(), n.cfg.MQTT.open(n.login.Mode(), n.policies.Enforced()), n.cfg.readable(n.login.Mode()), n.deviceTags.Notices()), Expiring: n.expiring.count(n.host),
 	}
 }
 

@@ -49,6 +49,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/rebalance"
 	"github.com/sluice-iot/sluice/internal/control/retention"
+	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/internal/memory"
@@ -129,6 +130,7 @@ type node struct {
 	tokens       *token.Tokens      // of people and programs, among them
 	login        *devices.Login     // who an MQTT client is
 	mapper       *mapping.Mapper    // by the mappings among them
+	deviceTags   devicetag.Tracker  // shared by the mapper and the HTTP API
 	feed         *consumers.Service
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
@@ -437,6 +439,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Jobs = n.jobs
 	parts.Migration = n.migration
 	parts.Feed = n.feed
+	parts.TagTracker = &n.deviceTags
 	parts.Resizer, parts.Pause = n.resizer(), &n.resizing.requests
 	srv, err := api.New(n.logger, n.registry, api.Config{Node: n.identity.Node(), Version: n.version}, parts)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/connector"
+	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/internal/identity/devices"
 	"github.com/sluice-iot/sluice/internal/identity/provision"
 	"github.com/sluice-iot/sluice/internal/model/serving"
@@ -33,6 +34,7 @@ func (n *node) openSettings() {
 	n.sites = sites.New(n.logger, n.registry)
 	n.mapper = mapping.New(n.registry)
 	recorded := n.identity.Level() // the meta group may still be replaying its log
+	n.mapper.DeviceTags = &n.deviceTags
 	n.mapper.Level = func() uint32 { return max(recorded, n.meta.State().Feature) }
 	var err error
 	if n.tokens, err = token.Open(n.cfg.Node.Data); err != nil {
@@ -48,6 +50,7 @@ func (n *node) openSettings() {
 		settings.Kind{Name: detection.Kind, Max: 1, BytesMax: meta.DocumentBytesMax, Check: detection.Check, Use: n.useDetection},
 		settings.Kind{Name: health.Settings, Max: health.RulesMax, BytesMax: health.RuleBytesMax, Check: rules.CheckDocument, Use: n.useHealthRules},
 		settings.Kind{Name: token.Kind, Max: token.Max, BytesMax: token.BytesMax, Check: token.Check, Use: n.tokens.Set},
+		settings.Kind{Name: devicetag.Kind, Max: 1, BytesMax: devicetag.BytesMax, Check: devicetag.Check, Use: n.deviceTags.Use},
 		n.retentionKind(),
 		notify.ReceiversKind(n.settingsKeys()), notify.SilencesKind(),
 		n.connectors.Kind(v1.ConnectorSink), n.connectors.Kind(v1.ConnectorSource), connector.CheckpointKind(),

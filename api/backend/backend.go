@@ -161,6 +161,7 @@ func (b *Backend) API() api.Backend {
 	out.Live, out.Findings = b, b
 	out.Upgrades = b
 	out.Retention = b
+	out.DeviceTags = b
 	if shards, ok := b.Shards.(rangeDeleter); ok {
 		out.Corrections = corrections{b, shards}
 	}

@@ -486,6 +486,7 @@ func (c *Cluster) Everything() api.Backend {
 		logins    = api.Logins
 		policies  = api.Policies
 		entry     = api.Entry
+		tags      = api.DeviceTags
 	)
 	b := c.Backend()
 	b.Sites = struct{ api.Sites }{}
@@ -499,6 +500,7 @@ func (c *Cluster) Everything() api.Backend {
 		api.Retention
 		api.RetentionResumer
 	}{}
+	b.DeviceTags = struct{ tags }{}
 	b.Migration = struct{ api.Migration }{}
 	b.Live, b.Findings = struct{ api.Meter }{}, struct{ api.Findings }{}
 	b.Scaling = struct{ api.Scaling }{}

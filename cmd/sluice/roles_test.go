@@ -39,10 +39,11 @@ var asked = map[string]string{
 	"retention list": "", "retention set": "--keep 1d", "retention delete": "", "retention resume": "", "database move": "--status",
 	"model add": "FILE", "model assign": "m --all", "model unassign": "m --all", "model list": "", "model show": "m", "model delete": "m",
 	"model get": "m -o FILE.model", "model try": "m --device d", "model features": "--device d --features t",
-	"model train":   "-", // it needs a history, then does what add does
-	"device logins": "learn",
-	"top":           "--count 1",
-	"device health": "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
+	"model train":         "-", // it needs a history, then does what add does
+	"mapping device-tags": "name",
+	"device logins":       "learn",
+	"top":                 "--count 1",
+	"device health":       "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
 	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule remove": "r", "anomalies rule test": "t>1",
 	"device import": "-", // it needs a CSV file, then does what register does
 	"query":         "d", "anomalies list": "", "anomalies maintenance": "d --clear", "anomalies normal": "1", "anomalies target": "2", "anomalies range": "t --clear",

@@ -51,7 +51,7 @@ func influxAnswer2(status int, message string) any {
 // postInflux answers all by itself, because its clients read no problems.
 func (s *Server) postInflux(databaseParam string, answer ErrorForm) handler {
 	return func(w http.ResponseWriter, r *http.Request, p *params) error {
-		counts, reader, err := s.publishPoints(r, p, p.query.Get(databaseParam), p.query.Get("precision"), nil)
+		counts, reader, err := s.publishPoints(w, r, p, p.query.Get(databaseParam), p.query.Get("precision"), nil)
 		s.answerInflux(w, r, counts, reader, err, answer)
 		return nil
 	}
@@ -82,7 +82,7 @@ func (s *Server) answerInflux(w http.ResponseWriter, r *http.Request, counts rep
 			status = http.StatusBadRequest
 		}
 		if n := len(counts.Warnings); n > 0 {
-			w.Header().Set("Sluice-Warning", fmt.Sprintf("%d payloads, the first starting at line %d: %s", n, counts.Warnings[0].Line, counts.Warnings[0].Reason))
+			addWarning(w.Header(), fmt.Sprintf("%d payloads, the first starting at line %d: %s", n, counts.Warnings[0].Line, counts.Warnings[0].Reason))
 		}
 	}
 	if message == "" {
@@ -96,7 +96,7 @@ func (s *Server) answerInflux(w http.ResponseWriter, r *http.Request, counts rep
 type influxCheck func(body io.Reader, parse func(io.Reader) *influx.Reader) (io.Reader, error)
 
 // publishPoints publishes the body of a request; check may be nil.
-func (s *Server) publishPoints(r *http.Request, p *params, database, unit string, check influxCheck) (reply.Counts, *influx.Reader, error) {
+func (s *Server) publishPoints(w http.ResponseWriter, r *http.Request, p *params, database, unit string, check influxCheck) (reply.Counts, *influx.Reader, error) {
 	precision, err := influx.ParsePrecision(unit)
 	if err != nil {
 		p.problem("%v", err)
@@ -118,8 +118,10 @@ func (s *Server) publishPoints(r *http.Request, p *params, database, unit string
 	}
 	body := newCappedReader(raw, s.cfg.BodyBytesMax)
 	defer func() { s.metrics.Received(body.n) }()
+	rule, warn := s.seriesRule(r, p, database, influx.DeviceTags())
+	defer warn(w.Header())
 	parse := func(from io.Reader) *influx.Reader {
-		return influx.NewReader(from, seriesRule(r, p, database, influx.DeviceTags()), precision)
+		return influx.NewReader(from, rule, precision)
 	}
 	var points io.Reader = body
 	if check != nil {

@@ -50,7 +50,7 @@ func (v *influx3) post(w http.ResponseWriter, r *http.Request, p *params) error 
 			return whole, err
 		}
 	}
-	counts, reader, err := v.s.publishPoints(r, p, p.query.Get("db"), cmp.Or(p.query.Get("precision"), "auto"), check)
+	counts, reader, err := v.s.publishPoints(w, r, p, p.query.Get("db"), cmp.Or(p.query.Get("precision"), "auto"), check)
 	v.s.answerInflux(w, r, counts, reader, err, func(status int, message string) any {
 		if err == nil && status == http.StatusBadRequest { // clients look for these words
 			rejected, _ = reader.Rejected()

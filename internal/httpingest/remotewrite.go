@@ -49,7 +49,8 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	defer release()
 	s := rw.s
 	s.metrics.Received(int64(len(request)))
-	reader := remotewrite.NewReader(request, version, seriesRule(r, p, "prometheus", prometheusLabels))
+	rule, warn := s.seriesRule(r, p, "prometheus", prometheusLabels)
+	reader := remotewrite.NewReader(request, version, rule)
 	var malformed error
 	counts, err := s.publish(r, payloads(func(dst []byte) ([]byte, int, error) {
 		payload, number, err := reader.Next(dst)
@@ -58,6 +59,7 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 		}
 		return payload, number, err
 	}), "")
+	warn(w.Header())
 	rw.count(&reader.Stats)
 	if v := verdict(&counts); err != nil || v == http.StatusServiceUnavailable || v == http.StatusTooManyRequests {
 		return retryable(s.backend.Problem(r.Context(), s.answer(r.Context(), w, counts, err)))

@@ -10,11 +10,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/internal/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Config holds the limits of a Server. All fields are required.
+// Config holds the limits of a Server. All limits are required.
 type Config struct {
 	Name string // of the receiver in error messages, such as "the cluster"
 
@@ -28,6 +29,8 @@ type Config struct {
 
 	CommitTimeout   time.Duration // without any outcome, after which the open ones count as unknown
 	ProgressTimeout time.Duration // as passed to RequireProgress
+
+	DeviceTags *devicetag.Tracker // nil means only the built-in tags
 }
 
 // Backend stores messages. Each ctx is that of a request.
@@ -73,6 +76,9 @@ type Server struct {
 
 // New returns a Server.
 func New(cfg Config, backend Backend, metrics Metrics) *Server {
+	if cfg.DeviceTags == nil {
+		cfg.DeviceTags = &devicetag.Tracker{}
+	}
 	s := &Server{cfg: cfg, backend: backend, metrics: metrics, inflight: semaphore.NewWeighted(cfg.InflightBytesMax), answers: newAnswers(cfg.AnswersBytesMax)}
 	s.lines.New = func() any { return newLine() }
 	s.routes = s.newRoutes()

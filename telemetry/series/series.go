@@ -2,6 +2,7 @@ package series
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 	"unicode"
 	"unicode/utf8"
@@ -19,6 +20,9 @@ type Rule struct {
 	// Attributes are labels that describe the device. They become attributes of it and are not
 	// in the names of sensors, so they must not be what tells two series of one device apart.
 	Attributes []string
+	// Unmatched, if not nil, receives the names and values of each series that has labels, but none of DeviceLabels.
+	// They are valid during the call.
+	Unmatched func(labels iter.Seq2[[]byte, []byte])
 }
 
 // Namer names one series at a time: Begin, Label for each label, then the questions. A text that it
@@ -140,6 +144,9 @@ func (n *Namer) settle() {
 			}
 		}
 	}
+	if n.id < 0 && len(n.labels) > 0 && n.rule.Unmatched != nil {
+		n.rule.Unmatched(n.eachLabel)
+	}
 	n.prefix = escape(n.prefix[:0], n.text[:n.metric], '{')
 	n.suffix = n.suffix[:0]
 	for i, l := range n.labels {
@@ -155,6 +162,14 @@ func (n *Namer) settle() {
 	}
 	if len(n.suffix) > 0 {
 		n.suffix = append(n.suffix, '}')
+	}
+}
+
+func (n *Namer) eachLabel(yield func(name, value []byte) bool) {
+	for _, l := range n.labels {
+		if !yield(n.name(l), n.value(l)) {
+			return
+		}
 	}
 }
 

@@ -31,7 +31,7 @@ type Node struct {
 	PassesOn bool                 // what its clients send goes to other nodes while its log should take nothing
 	Settings map[string]string    // that all nodes should have
 	Alarms   []string             // see Alarms
-	Open     []string             // what everybody may do there, and how to change that
+	Open     []string             // notices with their remedies, such as unrestricted access
 	Expiring credentials.Expiring // devices of the shards that it leads
 }
 

@@ -27,6 +27,8 @@ type MappingCmd struct {
 	Remove   mappingRemoveCmd   `cmd:"" role:"operator" help:"Remove mappings."`
 	Test     mappingTestCmd     `cmd:"" help:"Test rules against recorded messages, offline."`
 	Discover mappingDiscoverCmd `cmd:"" help:"Generate rules from Home Assistant MQTT discovery messages."`
+
+	DeviceTags deviceTagsCmd `cmd:"" role:"operator" help:"Show or set the tags that name the device in line protocol and remote write."`
 }
 
 type mappingListCmd struct {

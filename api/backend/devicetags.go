@@ -1,0 +1,30 @@
+package backend
+
+import (
+	"context"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/devicetag"
+	"github.com/sluice-iot/sluice/internal/feature"
+)
+
+// DeviceTags implements api.DeviceTags.
+func (b *Backend) DeviceTags(ctx context.Context) ([]string, error) {
+	return devicetag.Parse(b.Documents.Texts(ctx, devicetag.Kind)[devicetag.Kind]), nil
+}
+
+// SetDeviceTags implements api.DeviceTags.
+func (b *Backend) SetDeviceTags(ctx context.Context, tags []string) error {
+	text, err := devicetag.Format(tags)
+	if err != nil {
+		return kindError{err, api.ErrInvalid}
+	}
+	if err := feature.Require(b.Meta.State().Feature, feature.Safeguards, "setting device tags"); err != nil {
+		return kindError{err, api.ErrConflict}
+	}
+	b.Documents.Texts(ctx, devicetag.Kind) // catches up, so that the change is compared with the latest version
+	if err := b.Documents.Change(ctx, devicetag.Kind, devicetag.Kind, func(string) (string, error) { return text, nil }); err != nil {
+		return refused(err)
+	}
+	return b.inForce(ctx, devicetag.Kind)
+}
