@@ -21,6 +21,9 @@ type decider struct {
 	notes   []string     // what a person should know
 	left    []string     // what is left out although it may say something
 	several int          // column of devices that are read as one, -1 for none
+
+	typed     []int    // see findTyped
+	unitCells []string // the line of units below the header
 }
 
 func (d *decider) note(format string, args ...any) {
@@ -40,7 +43,7 @@ func (d *decider) decide() error {
 	if err := d.unique(); err != nil {
 		return err
 	}
-	for _, step := range []func() error{d.mapped, d.namedQuality, d.time, d.marks, d.device, d.form, d.check, d.checkTime, d.markers} {
+	for _, step := range []func() error{d.mapped, d.findTyped, d.namedQuality, d.time, d.marks, d.device, d.form, d.check, d.checkTime, d.markers} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -305,6 +308,8 @@ func (d *decider) why(i int) string {
 	case c.otherTime:
 		return "additional timestamp"
 	case name == "__index_level_0__" && whole, name == indexName && whole && d.f.Kind == KindJSON && i == 0 && !strings.HasSuffix(d.f.Records, "[]"):
+		return "row number"
+	case i == 0 && whole && d.numbersRowsUnderLabel():
 		return "row number"
 	case d.opt.Judge:
 		return ""

@@ -15,8 +15,21 @@ type label struct{ name, value string }
 
 var (
 	zoneWords = regexp.MustCompile(`(?:GMT|UTC) ?[+-]\d{1,2}(?::?\d\d)?|[A-Z][A-Za-z]+(?:/[A-Z][A-Za-z_]+)+`)
-	zoneShort = regexp.MustCompile(`(?:^|[(\[ _])([A-Z]{3,4})[)\]]?$`)
+	// zoneSpelled matches names such as Atlantic Daylight Time and Eastern Time.
+	zoneSpelled = regexp.MustCompile(`(?i)\b(daylight|summer|standard|eastern|central|mountain|pacific|atlantic|european)[ _]time|\((eastern|central|mountain|pacific|[ecmp]t)\)`)
+	// otherAbbreviations name zones, but are ambiguous or rare, so that no offset is assumed.
+	otherAbbreviations = strings.Fields(`ADT AST NDT NST HDT HADT HAST BST IST IDT WAT CAT EAT SGT HKT PHT PKT NPT ICT MYT WIB WITA WIT GST
+IRST AFT MMT UZT ART BRST CLT CLST COT PET VET UYT PYT BOT ECT AMT FJT PGT SST CHST AWDT AET NZT MET MEST MSD LST LDT`)
 )
+
+// mentionsZone reports whether a heading names a zone other than UTC.
+func mentionsZone(heading string) bool {
+	return zoneSpelled.MatchString(heading) || slices.ContainsFunc(wordsOf(heading), func(word string) bool {
+		upper := strings.ToUpper(word)
+		known := abbreviations[upper] != 0 || slices.Contains(otherAbbreviations, upper)
+		return known && (strings.Contains(heading, upper) || strings.HasSuffix(word, "dt") || strings.Contains(heading, "("+word+")"))
+	})
+}
 
 // zoneRank returns the position of a name in zoneNames, or -1. The path of a nested key is ignored.
 func zoneRank(name string) int {
@@ -51,7 +64,7 @@ func (d *decider) zone(c *candidate) error {
 		return err
 	}
 	for _, i := range c.columns {
-		if m := zoneShort.FindStringSubmatch(d.names[i]); m != nil && abbreviations[m[1]] != 0 {
+		if mentionsZone(d.names[i]) || mentionsZone(cellAt(d.unitCells, i)) {
 			return d.unclear("column %s may or may not use daylight saving time: specify its zone, such as --time-zone Europe/Berlin or --time-zone +01:00", shown(d.names[i]))
 		}
 	}

@@ -3,6 +3,7 @@ package datafile
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -132,13 +133,26 @@ func kindOfText(path string, b []byte) string {
 	if strings.HasSuffix(name, ".ndjson") || strings.HasSuffix(name, ".jsonl") {
 		return KindNDJSON
 	}
-	if b := bytes.TrimLeft(b, "\xef\xbb\xbf \t\r\n"); len(b) > 0 && (b[0] == '{' || b[0] == '[') {
+	if beginsAsJSON(name, b) {
 		return KindJSON
 	}
 	if strings.HasSuffix(name, ".lp") || isLineProtocol(b) {
 		return KindLineProtocol
 	}
 	return KindCSV
+}
+
+// beginsAsJSON tells JSON from a table that begins with a title such as [Logger], or with a name in brackets.
+func beginsAsJSON(name string, b []byte) bool {
+	b = bytes.TrimSpace(bytes.TrimPrefix(b, bom))
+	if len(b) == 0 || b[0] != '{' && b[0] != '[' {
+		return false
+	}
+	rest := bytes.TrimSpace(b[1:])
+	if len(rest) == 0 || strings.HasSuffix(name, ".json") || bytes.ContainsAny(rest[:1], `{}[]"'`) {
+		return true
+	}
+	return json.Valid(b) || bytes.Contains(b, []byte(`":`))
 }
 
 // mapped reports that something is said of the meaning of columns, so that messages are not sent as they are.
@@ -184,9 +198,12 @@ func (f *File) detectJSON(d *decider, b []byte, whole bool) error {
 	first := firstValue(b, f.Format.Kind, f.Format.Records)
 	if f.Format.Kind == KindNDJSON && f.Format.Records == "" && first != nil && !isMessages(first) {
 		var err error
-		if f.Format.Records, err = recordsOf(first); err != nil {
+		if f.Format.Records, err = recordsOfLines(first, b); err != nil {
 			return err
 		}
+	}
+	if f.opt.Records == "" && f.Format.Records != "" {
+		f.detectNesting(b)
 	}
 	// Lines of which none is a payload yet may be payloads all the same: it is what ndjson has always meant.
 	mapped := f.opt.mapped()
@@ -301,7 +318,7 @@ func (f *File) heading(d *decider, rows []sampled) error {
 			d.note("column %s: the units row says %s", shown(h.names[i]), shown(text([]byte(h.units[i]), dec)))
 		}
 	}
-	d.names = h.names
+	d.names, d.unitCells = h.names, h.units
 	if from, to := clocksOf(h.names); to > 0 && !f.opt.NoHeader {
 		fm.Clocks = slices.Clone(h.names[from:to])
 		d.names = slices.Concat(h.names[:from], []string{clockName, clockValue}, h.names[to:])
@@ -327,6 +344,9 @@ func (f *File) surveyed(d *decider) error {
 	err = d.p.survey(rs)
 	if err != nil && (d.p.n == 0 || !f.src.once() && f.Format.Kind == KindJSON || f.Format.Kind == KindParquet) {
 		return err
+	}
+	if !f.partial() {
+		f.lastLine = d.p.lastLine
 	}
 	d.learn(rs)
 	d.p.widen(len(d.names))
@@ -357,6 +377,10 @@ func (d *decider) learn(rs records) {
 	}
 	if k == nil {
 		return
+	}
+	if len(k.unused) > 0 {
+		d.note("values that follow the list of records are skipped: %s", listed(k.unused))
+		d.left = append(d.left, k.unused...)
 	}
 	if d.names, d.labels = k.names, k.labels; len(k.omitted) > 0 {
 		d.note("arrays of more than %d values are skipped: %s", listMax, listed(k.omitted))

@@ -23,6 +23,11 @@ type document struct {
 	columns  []string
 	columnar columnar
 	index    columnar // the row labels of the "split" form of pandas
+
+	nesting   Nesting
+	oneOfMany bool         // the document is a line of NDJSON
+	ended     *frame       // the list element or top-level value that the last step completed
+	onClose   func(*frame) // observes each such value; may be nil
 }
 
 // frame is a container that is open.
@@ -32,6 +37,12 @@ type frame struct {
 	key       string
 	wantValue bool // of an object: its key has been read
 	above     []inherited
+
+	records   int64 // document.n when it was opened
+	used      int   // values of above that a record has received
+	timed     bool  // an array outside the records that begins with a time
+	filled    bool  // an array that has had a scalar
+	emptyList bool  // it contains the list of records, without elements
 }
 
 type inherited struct {
@@ -116,6 +127,16 @@ func (d *document) next(r *record) error {
 		if err := d.step(); err != nil {
 			return err
 		}
+		if d.ended == nil {
+			continue
+		}
+		if d.onClose != nil {
+			d.onClose(d.ended)
+		}
+		if d.account(r, d.ended) {
+			d.number(r)
+			return nil
+		}
 	}
 }
 
@@ -166,6 +187,7 @@ func (d *document) broken(err error) error {
 
 // step reads one token that belongs to no record.
 func (d *document) step() error {
+	d.ended = nil
 	path := d.path()
 	tok, err := d.dec.Token()
 	if err != nil {
@@ -173,13 +195,7 @@ func (d *document) step() error {
 	}
 	n := len(d.stack)
 	if delim, ok := tok.(json.Delim); ok && (delim == '}' || delim == ']') {
-		closed := &d.stack[n-1]
-		d.stack = d.stack[:n-1]
-		if n > 1 && !closed.array && !d.stack[n-2].array && len(d.stack[n-2].above) < keysMax { // labels that stand beside the records
-			for _, v := range closed.above[:min(len(closed.above), listMax)] {
-				d.stack[n-2].above = append(d.stack[n-2].above, inherited{d.stack[n-2].key + "." + v.name, v.value})
-			}
-		}
+		d.pop()
 		return nil
 	}
 	if n > 0 && !d.stack[n-1].array && !d.stack[n-1].wantValue {
@@ -191,7 +207,7 @@ func (d *document) step() error {
 	}
 	switch v := tok.(type) {
 	case json.Delim:
-		f := frame{path: path, array: v == '['}
+		f := frame{path: path, array: v == '[', records: d.n}
 		if f.array && n > 0 && slices.Contains([]string{"columns", "fields", "cols", "headers", "header"}, d.stack[n-1].key) {
 			return d.header()
 		}
@@ -210,6 +226,40 @@ func (d *document) step() error {
 		d.inherit(strconv.AppendBool(nil, v))
 	}
 	return nil
+}
+
+// pop closes the innermost container.
+func (d *document) pop() {
+	n := len(d.stack)
+	closed := d.stack[n-1]
+	d.stack = d.stack[:n-1]
+	if closed.array && closed.records == d.n && d.leadsToRecords(closed.path) {
+		closed.emptyList = !closed.filled
+	}
+	if n == 1 || d.stack[n-2].array {
+		d.ended = &closed
+		return
+	}
+	parent := &d.stack[n-2]
+	parent.emptyList = parent.emptyList || closed.emptyList
+	if closed.array || len(parent.above) >= keysMax {
+		return
+	}
+	// The values of a nested object stand beside the records.
+	prefix := parent.key + "."
+	if d.nesting.OuterTime == "" && !slices.Contains(d.pattern, "*") && matches(d.pattern, append(slices.Clip(closed.path), "[]")) {
+		prefix = "" // a single record in place of the list
+	}
+	values := closed.above
+	if d.nesting.OuterTime == "" && len(values) > listMax {
+		values = values[:listMax]
+	}
+	for _, v := range values {
+		parent.above = append(parent.above, inherited{prefix + v.name, v.value})
+	}
+	if closed.records < d.n {
+		parent.used = min(parent.used+closed.used, len(parent.above))
+	}
 }
 
 // header reads the names of columns whose values follow as lists.
@@ -239,9 +289,22 @@ func (d *document) noteLabel(name, value string) {
 }
 
 func (d *document) inherit(value []byte) {
-	if n := len(d.stack); n > 0 && !d.stack[n-1].array {
-		d.noteLabel(d.stack[n-1].key, string(value))
-		d.stack[n-1].above = append(d.stack[n-1].above, inherited{d.stack[n-1].key, value})
+	if len(d.stack) == 0 {
+		d.ended = &frame{records: d.n}
+		return
+	}
+	f := &d.stack[len(d.stack)-1]
+	if !f.array {
+		d.noteLabel(f.key, string(value))
+		f.above = append(f.above, inherited{f.key, value})
+		return
+	}
+	if !f.filled {
+		f.filled = true
+		f.timed = isTimeLabel(string(value))
+	}
+	if path := d.path(); d.leadsToRecords(path) { // a scalar in place of an envelope
+		d.ended = &frame{path: path, records: d.n}
 	}
 }
 
@@ -251,9 +314,7 @@ func (d *document) fill(r *record, raw []byte) {
 		return
 	}
 	for i := range d.stack {
-		for _, v := range d.stack[i].above {
-			r.cells = d.keys.set(r.cells, v.name, v.value)
-		}
+		d.setInherited(r, &d.stack[i], !d.isOwnRow(&d.stack[i]))
 	}
 	if i := slices.Index(d.pattern, "*"); i >= 0 {
 		name, key := seriesName, d.path()[i]

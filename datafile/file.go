@@ -9,6 +9,8 @@ import (
 
 	"github.com/xuri/excelize/v2"
 	"golang.org/x/text/transform"
+
+	"github.com/sluice-iot/sluice/internal/devicetag"
 )
 
 // File is an input whose form is known.
@@ -23,7 +25,9 @@ type File struct {
 	timed    bool  // from and to are known
 	from, to int64 // earliest and latest time, microseconds
 	texts    []int // columns without a number in the beginning of an input that is read once
+	lastLine int64 // the last line or record that detection saw; 0 if unknown
 	book     *excelize.File
+	tags     *devicetag.Survey // of points without a device tag; nil after detection
 }
 
 // Open finds out how an input is to be read. A file is read to its end for that, standard input as far as
@@ -124,7 +128,7 @@ func (f *File) records(grow bool, names []string) (rs records, done func(), err 
 			return p, func() { p.close(); end() }, nil
 		}
 	case KindLineProtocol:
-		if rs, err = newPoints(text, fm); err == nil {
+		if rs, err = newPoints(text, fm, f.tags); err == nil {
 			return rs, done, nil
 		}
 	case KindCSV:
@@ -133,12 +137,14 @@ func (f *File) records(grow bool, names []string) (rs records, done func(), err 
 		if fm.Kind == KindMessages && fm.Records != "" {
 			d := newDocument(text, newKeys(names, grow), fm.Records)
 			d.raw = true
+			d.nesting.ReportOthers = fm.Nesting.ReportOthers
 			return d, done, nil
 		}
 		k := newKeys(names, grow)
-		return &jsonLines{l: newLines(text, '\n'), keys: k, records: fm.Records, raw: fm.Kind == KindMessages}, done, nil
+		return &jsonLines{l: newLines(text, '\n'), keys: k, records: fm.Records, nesting: fm.Nesting, raw: fm.Kind == KindMessages}, done, nil
 	case KindJSON:
 		d := newDocument(transform.NewReader(text, &nanToNull{}), newKeys(names, grow), fm.Records)
+		d.nesting = fm.Nesting
 		return d, func() { d.columnar.close(); d.index.close(); end() }, nil
 	default:
 		err = fmt.Errorf("unknown format %q", fm.Kind)
@@ -169,6 +175,11 @@ type Rows struct {
 	r     *reader
 	done  func()
 	after int64 // rows up to this line have been read by an earlier walk
+
+	records  int64 // see Records
+	line     int64 // the last one read
+	lastLine int64 // see File
+	sparse   bool  // line numbers may have gaps
 }
 
 // Rows begins at the first row.
@@ -190,7 +201,7 @@ func (f *File) Rows() (*Rows, error) {
 	if f.partial() && !r.messages {
 		f.later(r, rs)
 	}
-	return &Rows{r: r, done: done}, nil
+	return &Rows{r: r, done: done, lastLine: f.lastLine, sparse: f.Format.Kind == KindWorkbook}, nil
 }
 
 // reopen opens the workbook of a format that was said.
@@ -210,11 +221,28 @@ func (f *File) reopen() error {
 // Next overwrites row; io.EOF says that there is none any more.
 func (r *Rows) Next(row *Row) error {
 	for {
-		if err := r.r.next(row); err != nil || row.Last > r.after {
+		if err := r.r.next(row); err != nil {
 			return err
 		}
+		if !r.sparse {
+			r.records += max(0, row.Line-r.line-1)
+		}
+		if r.line = row.Last; row.Last <= r.after {
+			continue
+		}
+		if !row.Blank {
+			r.records++
+		}
+		return nil
 	}
 }
+
+// Records returns the number of records in a completed walk. It includes lines that Next never returned: gaps in the line
+// numbers, and lines at the end that only detection saw.
+func (r *Rows) Records() int64 { return r.records + max(0, r.lastLine-r.line) }
+
+// Rereadable reports whether Rows can be called more than once.
+func (f *File) Rereadable() bool { return !f.src.once() }
 
 // Ready reports whether Next will answer without waiting for a slow input.
 func (r *Rows) Ready() bool { return r.r.rs.ready() }
@@ -295,5 +323,6 @@ func (r *Rows) jump(f *File, line, offset int64) (done bool, err error) {
 		return false, err
 	}
 	l.number, l.offset = line, offset
+	r.line = line
 	return true, nil
 }

@@ -62,6 +62,8 @@ type Format struct {
 	Data      int64    `yaml:"data,omitempty" json:"data,omitempty"`         // first line with data
 	Clocks    []string `yaml:"clocks,omitempty" json:"clocks,omitempty"`     // columns named by times of day, which Columns has as two
 
+	Nesting Nesting `yaml:"nesting,omitempty" json:"nesting,omitzero"`
+
 	Decimal   string   `yaml:"decimal,omitempty" json:"decimal,omitempty"`     // mark before decimals
 	Thousands string   `yaml:"thousands,omitempty" json:"thousands,omitempty"` // mark between thousands
 	NoValue   []string `yaml:"no_value,omitempty" json:"no_value,omitempty"`   // words and numbers that mark a missing value

@@ -1,6 +1,7 @@
 package datafile
 
 import (
+	"cmp"
 	"math"
 	"regexp"
 	"slices"
@@ -67,6 +68,49 @@ func (t *turns) add(series, cell uint64, now levels) {
 	}
 }
 
+type timedRow struct {
+	micros int64
+	series uint64
+	cells  []uint64
+	levels levels
+}
+
+// earliestRows keeps the scanKeysMax earliest rows, so that turns are found in any row order.
+type earliestRows struct {
+	rows    []timedRow
+	trimmed bool
+}
+
+func (e *earliestRows) wants(micros int64) bool {
+	return !e.trimmed || micros < e.rows[scanKeysMax-1].micros
+}
+
+func (e *earliestRows) add(row timedRow) {
+	if e.rows = append(e.rows, row); len(e.rows) == 2*scanKeysMax {
+		e.trim()
+		e.trimmed = true
+	}
+}
+
+func (e *earliestRows) trim() {
+	slices.SortStableFunc(e.rows, func(a, b timedRow) int { return cmp.Compare(a.micros, b.micros) })
+	e.rows = e.rows[:min(len(e.rows), scanKeysMax)]
+}
+
+// replay passes the rows to the turns of each column in time order. values are the columns of the levels.
+func (e *earliestRows) replay(columns []variation, values []int) {
+	e.trim()
+	for n, v := range columns {
+		own := slices.Index(values, v.column)
+		for _, row := range e.rows {
+			if own >= 0 {
+				row.levels[own] = math.NaN()
+			}
+			v.turns.add(row.series, row.cells[n], row.levels)
+		}
+	}
+}
+
 // alternates reports whether a cell often lasts for one row only.
 func (t *turns) alternates() bool { return t.brief > 0 && t.brief*3 >= t.changes }
 
@@ -97,7 +141,7 @@ func (d *decider) interleaves(v variation) bool {
 	case len(values) == 0 || c.filled()*10 < d.p.n*9 || c.switches > 0 && c.switches == c.texts:
 		return false
 	case c.texts == 0:
-		return d.numbersValue(v.column) && t.alternates() && t.separates()
+		return d.numbersValue(v.column) && t.alternates() && t.separates() || d.numbersSources(v)
 	case len(values) == 1 && d.role(IsSensor) < 0 && v.column < values[0]:
 		// Any two of these suffice.
 		tags, generic := d.mostly(v.column, tagPattern.MatchString), d.valueColumn() >= 0
@@ -108,6 +152,41 @@ func (d *decider) interleaves(v variation) bool {
 	}
 	named := identifies(name) || nameIs(name, placeNames) || len(values) == 1 && nameIs(name, sensorNames)
 	return t.alternates() && (t.separates() || named && t.returns > 0 || t.rotates() && !d.namesPeriods(v.column))
+}
+
+// mayNumberSources reports whether a column has a few recurring integers, and either the name of a source or a place
+// before the measurements.
+func (d *decider) mayNumberSources(i int) bool {
+	c := &d.p.columns[i]
+	if !c.whole || c.many || int64(2*len(c.values)) > c.filled() {
+		return false
+	}
+	if stem := stemOf(d.names[i], keyWords); len(stem) > 0 && slices.Contains(numberedSourceNames, stem[len(stem)-1]) || namesSeries(d.names[i]) {
+		return true
+	}
+	for k := range i {
+		if !d.used(k) && d.numeric(k) && d.why(k) == "" {
+			return false
+		}
+	}
+	return c.most > 1
+}
+
+// numbersSources reports whether integers number sources that take turns. The less the name suggests it, the more evidence
+// is required, because a coarse measurement also predicts the values beside it.
+func (d *decider) numbersSources(v variation) bool {
+	t, name := v.turns, d.names[v.column]
+	if !d.mayNumberSources(v.column) || !t.alternates() || t.returns == 0 {
+		return false
+	}
+	radio := slices.ContainsFunc(d.names, func(n string) bool { return hasWord(n, []string{"rssi", "snr"}) })
+	switch stem := strings.Join(stemOf(name, keyWords), ""); {
+	case slices.Contains(numberedSourceNames, stem): // Pin is also an input power, and a radio hops between channels
+		return t.separates() || t.rotates() && !radio || stem == "node" || stem == "mote" || stem == "slave"
+	case namesSeries(name) || hasWord(name, numberedSourceNames) || hasWord(name, keyWords) || nameIs(name, placeNames):
+		return t.separates()
+	}
+	return t.rotates() && t.separates() && t.fromOwn != levels{} && !d.namesPeriods(v.column)
 }
 
 // namesPeriods reports whether a column may rotate because the calendar does, as weekdays and shifts do.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,6 +30,7 @@ type keys struct {
 
 	labels  []label  // that name a time zone
 	omitted []string // arrays that are too long
+	unused  []string // measurements that follow the records of their envelope
 }
 
 func (k *keys) omit(name string) {
@@ -183,6 +185,7 @@ type jsonLines struct {
 	keys    *keys
 	records string // where the records of a line are, "" for the line itself
 	raw     bool   // messages: nobody wants their cells
+	nesting Nesting
 	inner   *document
 	line    record // that inner reads
 }
@@ -193,7 +196,10 @@ func (j *jsonLines) next(r *record) error {
 		err := j.inner.next(r)
 		r.line, r.last, r.offset, r.next = j.line.line, j.line.last, j.line.offset, j.line.next
 		if r.more = err == nil; !r.more {
-			j.inner, r.blank = nil, true // the line has ended
+			j.inner = nil
+			if r.blank = errors.Is(err, io.EOF); !r.blank {
+				r.err = err
+			}
 		}
 		return nil
 	}
@@ -226,6 +232,8 @@ func (j *jsonLines) next(r *record) error {
 		}
 		j.line = record{line: r.line, last: r.last, offset: r.offset, next: r.next}
 		j.inner = newDocument(bytes.NewReader(bytes.Clone(trimmed)), j.keys, records)
+		j.inner.nesting = j.nesting
+		j.inner.oneOfMany = true
 		return j.next(r)
 	case trimmed[0] != '{':
 		r.err = errors.New("not a JSON object")

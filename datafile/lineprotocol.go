@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/telemetry"
 	lineprotocol "github.com/sluice-iot/sluice/telemetry/influx"
 	naming "github.com/sluice-iot/sluice/telemetry/series"
@@ -25,12 +26,15 @@ const untagged = "sluice-untagged-point"
 
 var errUntagged = errors.New("no device tag found: use --device TAG or --device-id")
 
-func newPoints(r io.Reader, f *Format) (*points, error) {
+func newPoints(r io.Reader, f *Format, tags *devicetag.Survey) (*points, error) {
 	precision, err := lineprotocol.ParsePrecision(cmp.Or(f.TimeUnit, "auto"))
 	if err != nil {
 		return nil, fmt.Errorf("--time-unit: %w", err)
 	}
 	rule := naming.Rule{Device: untagged}
+	if tags != nil {
+		rule.Unmatched = tags.Add
+	}
 	if f.Device != "" {
 		rule.DeviceLabels = []string{f.Device}
 	} else if f.DeviceID == "" {
@@ -138,9 +142,17 @@ func (f *File) detectPoints(d *decider) error {
 		f.Format.DeviceID = "file"
 	}
 	var e evidence
+	f.tags = &devicetag.Survey{}
 	untimed, err := f.scanPoints(&e)
-	if err != nil {
+	tag, varies := f.tags.Best()
+	f.tags = nil
+	switch {
+	case errors.Is(err, errUntagged) && tag != "":
+		return fmt.Errorf("%w; the likeliest is --device %s", err, argument(tag))
+	case err != nil:
 		return err
+	case varies && f.opt.DeviceID != "":
+		d.note("all points are stored under one device: if the tag %s names the device, use --device %s", tag, argument(tag))
 	}
 	if untimed > 0 {
 		d.note("%d points have no timestamp and get the time of receipt", untimed)
@@ -170,7 +182,9 @@ func (f *File) scanPoints(e *evidence) (untimed int64, err error) {
 	for r.next(&row) == nil { // the import reports a read error when it gets there
 		switch {
 		case errors.Is(row.Err, errUntagged) && f.Format.Device == "":
-			return 0, fmt.Errorf("line %d: %w", row.Line, row.Err)
+			if err == nil { // the remaining points show which tag fits
+				err = fmt.Errorf("line %d: %w", row.Line, row.Err)
+			}
 		case row.Blank || row.Err != nil:
 		case row.Timed:
 			cell = strconv.AppendInt(cell[:0], row.Time/second, 10)
@@ -179,5 +193,5 @@ func (f *File) scanPoints(e *evidence) (untimed int64, err error) {
 			untimed++
 		}
 	}
-	return untimed, nil
+	return untimed, err
 }

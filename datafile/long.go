@@ -12,6 +12,9 @@ func (d *decider) valueColumn() int {
 	if i := d.role(IsValue); i >= 0 {
 		return i
 	}
+	if len(d.typed) > 0 {
+		return d.typed[0]
+	}
 	if i := d.free(valueNames); i >= 0 || d.f.index("topic") < 0 && d.f.index("Topic") < 0 {
 		return i
 	}
@@ -80,7 +83,7 @@ func (d *decider) long() error {
 		case d.used(i):
 		case value < 0 && d.numeric(i):
 			d.f.Columns[i].Is = IsValue
-		case value >= 0 && nameIs(name, alternativeNames):
+		case value >= 0 && (nameIs(name, alternativeNames) || slices.Contains(d.typed, i)):
 			d.f.Columns[i].Is, d.f.Columns[i].Of = IsAlternative, d.names[value]
 			d.f.Columns[value].States = true
 		case d.why(i) != "":

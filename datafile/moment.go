@@ -54,6 +54,9 @@ func parseMoment(text []byte, order string) (m moment, ok bool) {
 		}
 		m.timed = true
 		s = bytes.TrimLeft(s, " ")
+		if !m.dated && len(s) > 0 {
+			s = m.readLateDate(s, order)
+		}
 	}
 	if s, ok = m.readZone(s); !ok {
 		return m, false
@@ -66,6 +69,25 @@ func parseMoment(text []byte, order string) (m moment, ok bool) {
 		m.year, s = atoi(s), nil
 	}
 	return m, len(s) == 0 && m.valid()
+}
+
+// readLateDate takes a date that follows the time of day and, optionally, its zone. Without one it returns s.
+func (m *moment) readLateDate(s []byte, order string) []byte {
+	for _, zoneFirst := range []bool{false, true} {
+		dated, rest, ok := *m, s, true
+		if zoneFirst {
+			rest, ok = dated.readZone(s)
+		}
+		if ok {
+			rest, ok = dated.readDate(skipWeekday(bytes.TrimLeft(rest, " ,_-")), order)
+		}
+		if ok && dated.year != 0 {
+			*m = dated
+			m.dated = true
+			return bytes.TrimLeft(rest, " ")
+		}
+	}
+	return s
 }
 
 // parseAnyOrder is parseMoment with the first order that fits.

@@ -53,7 +53,7 @@ var (
 	sensorNames = []string{
 		"sensor", "sensorname", "field", "metric", "metricname", "entityid", "statisticid", "name", "variable", "parameter", "quantity", "measurand", "channel", "channelname", "tagname", "tag", "signal",
 		"signalname", "datapoint", "point", "pointname", "series", "item", "measurement", "measure", "attribute", "property", "key", "type", "sensorid", "messgröße", "messgroesse", "messwertname", "kanal",
-		"grandeur", "magnitud", "grandezza", "symbol", "topic", "path",
+		"grandeur", "magnitud", "grandezza", "symbol", "topic", "path", "measurename",
 	}
 	valueNames = []string{
 		"value", "val", "state", "reading", "wert", "messwert", "valeur", "valor", "valore", "waarde", "numericvalue", "valuenumeric", "numvalue", "result", "v",
@@ -65,6 +65,8 @@ var (
 	tagNames = strings.Fields("tagname tag varname variablename tagpath tagid tagindex valueid valuename itemid itemname nodeid pointname pointid topic messstelle messpunkt datenpunkt variablenname")
 	// sourceWords, alone or with keyWords, name where a row comes from.
 	sourceWords = strings.Fields("sensor device tag topic metric variable parameter channel point series station stations stn site room host hostname node mote machine meter asset equipment turbine inverter probe logger")
+	// numberedSourceNames are numbered sources that, unlike a room or a meter, do not lend their name to a measurement.
+	numberedSourceNames = strings.Fields("node mote pin gpio port slave address addr channel ch chan kanal knoten")
 	// placeNames name a source if their values take turns.
 	placeNames = strings.Fields("name location place source address addr macaddress locationname uuid ort raum standort")
 	keyWords   = strings.Fields("id name no nr number index code key")

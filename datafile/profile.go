@@ -30,6 +30,8 @@ type profile struct {
 	n       int64      // rows
 	width   int        // fields of a row, 0 for any
 	missing missing
+
+	lastLine int64
 }
 
 // column is what its cells have in common.
@@ -74,7 +76,7 @@ func (p *profile) survey(rs records) error {
 		} else if err != nil {
 			return err
 		}
-		if !p.accept(&r) {
+		if p.lastLine = r.last; !p.accept(&r) {
 			continue
 		}
 		p.widen(len(r.cells))
@@ -95,7 +97,7 @@ func (p *profile) survey(rs records) error {
 
 // accept reports whether a record is a row of data, and removes empty fields beyond its width.
 func (p *profile) accept(r *record) bool {
-	if r.blank || r.err != nil || len(r.cells) < p.width {
+	if r.blank || r.valueless || r.err != nil || len(r.cells) < p.width {
 		return false
 	}
 	if p.width > 0 {

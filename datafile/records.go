@@ -295,8 +295,10 @@ func firstValue(head []byte, kind, records string) []byte {
 	d := newDocument(bytes.NewReader(head), newKeys(nil, true), records)
 	d.raw = true
 	var r record
-	if d.next(&r) != nil {
-		return nil
+	for r.raw == nil {
+		if d.next(&r) != nil {
+			return nil
+		}
 	}
 	return r.raw
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"golang.org/x/text/encoding"
 
@@ -72,6 +73,7 @@ type reader struct {
 	rec        record
 	joined     []byte
 	names      map[string]*sensorColumn // of sensors that rows name
+	lastName   string                   // the cell that gave lastID
 	lastID     string
 	messages   bool
 	later      later
@@ -184,7 +186,7 @@ func (r *reader) next(row *Row) error {
 	switch {
 	case err != nil:
 		return err
-	case row.Blank || row.Err != nil:
+	case row.Blank || row.Err != nil || rec.valueless:
 	case r.messages:
 		row.Message = rec.raw
 	case r.f.Kind == KindLineProtocol:
@@ -192,7 +194,7 @@ func (r *reader) next(row *Row) error {
 	case r.width > 0 && (len(rec.cells) < r.width || len(bytes.Join(rec.cells[r.width:], nil)) > 0):
 		row.Err = fmt.Errorf("%d fields, expected %d", len(rec.cells), r.width)
 	default:
-		if row.Blank = len(r.times) > 1 && r.groupEnded(); !row.Blank {
+		if row.Blank = (len(r.times) > 1 || rec.envelope) && r.groupEnded(); !row.Blank {
 			row.Err = r.read(row, rec.cells)
 		}
 		r.group = (r.group + 1) % len(r.times)
@@ -294,14 +296,18 @@ func (r *reader) named(name []byte, behind string) (*sensorColumn, error) {
 
 func (r *reader) deviceOf(cells [][]byte) (string, error) {
 	raw := r.join(r.device, cells)
-	if string(raw) == r.lastID && r.lastID != "" {
+	if string(raw) == r.lastName && r.lastID != "" {
 		return r.lastID, nil
 	}
-	id := spreadsheet.Unprotect(text(raw, r.decoder))
-	if !telemetry.ValidDeviceID(id) {
-		return "", fmt.Errorf("device %q: %w", clip([]byte(id)), telemetry.ErrDeviceID)
+	name := spreadsheet.Unprotect(text(raw, r.decoder))
+	id := name
+	if !telemetry.ValidDeviceID(id) && !isEmpty(raw) && !strings.ContainsFunc(name, unicode.IsControl) {
+		id = telemetry.DeviceIDOf(name)
 	}
-	r.lastID = id
+	if !telemetry.ValidDeviceID(id) {
+		return "", fmt.Errorf("device %q: %w", clip([]byte(name)), telemetry.ErrDeviceID)
+	}
+	r.lastName, r.lastID = string(raw), id
 	return id, nil
 }
 

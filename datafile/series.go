@@ -16,7 +16,7 @@ type variation struct {
 	conflicts int64  // sampled rows that differ in it from another row of the same time
 	changes   int64  // from one row to the next
 	restarts  int64  // changes at which the time goes back
-	turns     *turns // in the first scanKeysMax rows
+	turns     *turns // in the earliest rows
 }
 
 // seriesScan looks for columns that distinguish series, in any row order and in bounded memory.
@@ -104,7 +104,8 @@ func (d *decider) scanSeries(columns []int) (*seriesScan, error) {
 	values = values[:min(len(values), len(levels{}))]
 	var b []byte
 	cells := make([]uint64, len(columns))
-	return s, d.scan(func(r *record) {
+	var earliest earliestRows
+	err = d.scan(func(r *record) {
 		us := s.total
 		if len(d.times) > 0 {
 			b = appendParts(b[:0], d.times[0].parts, r.cells)
@@ -122,13 +123,13 @@ func (d *decider) scanSeries(columns []int) (*seriesScan, error) {
 		}
 		b = appendParts(b[:0], key, r.cells)
 		series := xxh3.Hash(b)
-		if s.add(series, us, cells); s.total <= scanKeysMax {
-			now := levelsOf(r.cells, values)
-			for n, v := range s.columns {
-				v.turns.add(series, cells[n], now)
-			}
+		s.add(series, us, cells)
+		if earliest.wants(us) {
+			earliest.add(timedRow{us, series, slices.Clone(cells), levelsOf(r.cells, values)})
 		}
 	})
+	earliest.replay(s.columns, values)
+	return s, err
 }
 
 // seriesKey returns a template of the columns that are known to distinguish series.
@@ -196,7 +197,7 @@ func argument(name string) string {
 func (d *decider) suspect(i int) bool {
 	c, name := &d.p.columns[i], d.names[i]
 	switch {
-	case !c.varies() || i == d.several || i == d.valueColumn() || slices.Contains(d.opt.Sensors, name):
+	case !c.varies() || i == d.several || i == d.valueColumn() || slices.Contains(d.typed, i) || slices.Contains(d.opt.Sensors, name):
 		return false
 	case d.f.Influx && slices.Contains(influxNames, name):
 		return false
@@ -208,7 +209,7 @@ func (d *decider) suspect(i int) bool {
 		return false
 	}
 	e := d.times[0].best()
-	return numbersSeries(name) || d.repeatedID(i) || d.numbersValue(i) || !c.many && (e.disorder() > 0 || d.tells(i))
+	return numbersSeries(name) || d.repeatedID(i) || d.numbersValue(i) || d.mayNumberSources(i) || !c.many && (e.disorder() > 0 || d.tells(i))
 }
 
 // distinguishes returns the evidence that a column distinguishes series, or "".

@@ -210,6 +210,7 @@ func sniffHeading(rows []sampled) heading {
 			}
 		}
 	}
+	h.addLevels(rows, at, first)
 	return h
 }
 

@@ -34,7 +34,7 @@ func (r *reader) value(row *Row, v, named *sensorColumn, cells [][]byte) {
 	cell, column := cellAt(cells, v.column), &r.f.Columns[v.column]
 	for _, i := range v.alternatives {
 		if isEmpty(cell) {
-			cell = cellAt(cells, i)
+			cell = spellBoolean(r.f.Columns[i].Name, cellAt(cells, i))
 		}
 	}
 	if isEmpty(cell) && !(column.States && column.Is != IsValue && isNamedState(cell)) || r.missing.words[string(cell)] {
