@@ -46,8 +46,9 @@ func Check(cfg Config) (sum Summary, err error) {
 			sum.Repeated += int64(it.repeated)
 			if it.messages > 0 {
 				sum.Cells += int64(len(it.bad))
-			} else if it.err != nil || len(it.bad) > 0 {
-				sum.Bad++
+				sum.AcceptedRecords++
+			} else {
+				sum.add(it.unsent())
 			}
 			if it.err != nil {
 				it.bad = append(it.bad, it.err.Error())
@@ -63,7 +64,7 @@ func Check(cfg Config) (sum Summary, err error) {
 		}
 	}
 	sum.Doubtful, sum.Contents = rows.Doubtful(), m.seen
-	return sum, nil
+	return sum, m.account(sum.Counts)
 }
 
 func newMaker(cfg *Config, src *datafile.File, rows *datafile.Rows) *maker {

@@ -29,6 +29,9 @@ type Config struct {
 	Relay   publisher.Relay
 	Cluster string // its id when known: a state file of another cluster is refused
 
+	// Store is used to look the readings up before and after the import; nil disables verification.
+	Store Store
+
 	// State is the file with the position, "" for none: then an interrupted
 	// import begins again at the first line.
 	State string

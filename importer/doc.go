@@ -10,6 +10,9 @@
 //   - every line becomes one of: acknowledged, quarantined, refused, bad (with
 //     its number and the reason), or empty; a bad line never stops the rest, and
 //     a bad cell costs itself;
+//   - the records read equal those accepted plus those reported, or the run ends
+//     with ErrUnaccounted;
+//   - with Config.Store, a reading counts as stored only if a query returns it;
 //   - the state file (FORMAT.md) names a line up to which all lines have an
 //     outcome; it is replaced atomically;
 //   - at most unsavedMax messages per connection are sent beyond that line, and

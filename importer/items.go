@@ -19,6 +19,7 @@ import (
 type item struct {
 	first, last  int64 // lines that it takes, from 1
 	more         bool  // the line goes on with the next item
+	blank        bool  // it is no record
 	offset, next int64
 	body         []byte // JSON, nil for none
 	device       string
@@ -55,6 +56,7 @@ type maker struct {
 	err           error
 	repeats       repeats
 	backfill      string // see backfillMember; empty if an earlier release began the import
+	replayed      int64  // records that an earlier run has accounted for
 	seen          Contents
 	minute        int64  // since 1970
 	stamp         []byte // that minute in RFC 3339, up to the seconds
@@ -84,6 +86,9 @@ func (m *maker) replay(line int64) error {
 				return nil
 			}
 			return err
+		}
+		if !m.row.Blank {
+			m.replayed++
 		}
 		if !m.row.Blank && m.row.Err == nil && m.row.Message == nil && len(m.row.Values) > 0 {
 			m.repeats.count(&m.row)
@@ -119,7 +124,7 @@ func (m *maker) chunk() (c chunk, more bool) {
 			return c, false
 		}
 		r := &m.row
-		it := item{first: r.Line, last: r.Last, more: r.More, offset: r.Offset, next: r.Next, err: r.Err}
+		it := item{first: r.Line, last: r.Last, more: r.More, blank: r.Blank, offset: r.Offset, next: r.Next, err: r.Err}
 		from := len(data)
 		switch {
 		case r.Blank || r.Err != nil:

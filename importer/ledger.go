@@ -20,6 +20,13 @@ type Counts struct {
 	Cells       int64 `json:"cells,omitempty"`    // cells that cost themselves: no numbers, in lines that are stored
 	Repeated    int64 `json:"repeated,omitempty"` // readings that equal an earlier one of the same time: stored once
 	Expired     int64 `json:"expired,omitempty"`  // readings from before Config.ExpiredBefore
+
+	// Each record counts in Bad or in one of these three.
+	AcceptedRecords int64 `json:"accepted_records,omitempty"`
+	RejectedRecords int64 `json:"rejected_records,omitempty"` // quarantined or refused
+	Valueless       int64 `json:"valueless,omitempty"`        // without a value in the selected columns
+
+	RejectedReadings int64 `json:"rejected_readings,omitempty"` // in RejectedRecords
 }
 
 func (c *Counts) add(d Counts) {
@@ -33,6 +40,10 @@ func (c *Counts) add(d Counts) {
 	c.Cells += d.Cells
 	c.Repeated += d.Repeated
 	c.Expired += d.Expired
+	c.AcceptedRecords += d.AcceptedRecords
+	c.RejectedRecords += d.RejectedRecords
+	c.Valueless += d.Valueless
+	c.RejectedReadings += d.RejectedReadings
 }
 
 // position is a place in the input: so many lines and bytes lie before it.

@@ -31,6 +31,10 @@ type Summary struct {
 	Elapsed  time.Duration
 	Complete bool
 	Already  bool // an earlier run had completed it and nothing has come since
+
+	Verified  *Verification // nil without Config.Store, or with VerifyErr
+	VerifyErr error         // why the acknowledged readings could not be looked up
+	Gaps      []Gap         // examples, if readings are missing
 }
 
 // Progress is how far a running import is.
@@ -39,6 +43,7 @@ type Progress struct {
 	Bytes, Size int64 // of the file as it lies on the disk; Size 0 is not known
 	InFlight    int   // publishes without an answer
 	Waiting     error // why no node is connected, nil when one is
+	Verifying   bool  // readings are being looked up in the store
 }
 
 // Importer sends one file.
@@ -48,6 +53,7 @@ type Importer struct {
 	raw     atomic.Int64
 	size    atomic.Int64
 	flying  atomic.Int64
+	lookup  atomic.Bool
 	mu      sync.Mutex // over what follows
 	counts  Counts     // live
 	pubs    []*publisher.Publisher
@@ -68,6 +74,7 @@ func (im *Importer) Progress() Progress {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	p := Progress{Counts: im.counts, Bytes: im.raw.Load(), Size: im.size.Load(), InFlight: int(im.flying.Load())}
+	p.Verifying = im.lookup.Load()
 	for i, pub := range im.pubs {
 		err := pub.Err()
 		if err == nil {
@@ -100,6 +107,10 @@ type run struct {
 	spare    []answer
 	savedAt  position
 	syncedAt time.Time
+
+	inventory  *inventory    // nil without Config.Store
+	before     *Verification // the lookup before the transfer; nil if there was none
+	lookupTime time.Duration // of that lookup, which Summary.Elapsed omits
 }
 
 // batch is what waits to become one publish.
@@ -123,7 +134,7 @@ func (im *Importer) Run(ctx context.Context) (Summary, error) {
 	r := &run{im: im, cfg: &im.cfg, answers: answers{ready: make(chan struct{}, 1)}}
 	defer r.close()
 	sum := Summary{}
-	done, err := r.open()
+	done, err := r.open(ctx)
 	if r.src != nil {
 		sum.Ignored = r.src.LeftOut
 	}
@@ -148,13 +159,16 @@ func (im *Importer) Run(ctx context.Context) (Summary, error) {
 	for _, p := range r.pubs {
 		sum.Resent += p.Stats().Resent
 	}
-	sum.Elapsed, sum.Complete = time.Since(began), err == nil
+	sum.Elapsed, sum.Complete = time.Since(began)-r.lookupTime, err == nil
+	if err == nil && r.inventory != nil {
+		err = r.verify(ctx, &sum)
+	}
 	return sum, err
 }
 
 // open finds out what the input is and reads the state file; done says that
 // there is nothing to do.
-func (r *run) open() (done bool, err error) {
+func (r *run) open(ctx context.Context) (done bool, err error) {
 	var earlier *state
 	if r.cfg.State != "" {
 		if r.file, earlier, err = openState(r.cfg.State, r.cfg.Restart); err != nil {
@@ -171,6 +185,14 @@ func (r *run) open() (done bool, err error) {
 		format := r.state.Format
 		r.state = *earlier
 		r.state.Version, r.state.Format = max(earlier.Version, formatVersion), format
+	}
+	verified := r.cfg.Store == nil || r.state.Unverified == nil
+	if r.cfg.Store != nil {
+		began := time.Now()
+		if err := r.takeInventory(ctx); err != nil {
+			return false, err
+		}
+		r.lookupTime = time.Since(began)
 	}
 	from := position{r.state.Line, r.state.Offset}
 	if r.cfg.KeepRepeats { // times depend on the rows before
@@ -189,7 +211,7 @@ func (r *run) open() (done bool, err error) {
 			return false, err
 		}
 	}
-	if earlier != nil && earlier.Complete && r.maker.ended() {
+	if earlier != nil && earlier.Complete && verified && r.maker.ended() {
 		return true, nil
 	}
 	r.state.Complete = false
@@ -300,6 +322,9 @@ func (r *run) close() {
 	wg.Wait()
 	if r.file != nil {
 		r.file.close()
+	}
+	if r.inventory != nil {
+		r.inventory.sorter.Close()
 	}
 	if r.maker != nil {
 		r.maker.rows.Close()

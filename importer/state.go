@@ -34,6 +34,8 @@ type state struct {
 	Offset    int64            `json:"offset"`
 	Counts    Counts           `json:"counts"`
 	Complete  bool             `json:"complete"`
+
+	Unverified *unverified `json:"unverified,omitempty"`
 }
 
 // Versions of the state file. An import keeps the version that it began with, except that 1 becomes 2.

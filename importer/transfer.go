@@ -48,6 +48,9 @@ func (r *run) transfer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.maker.account(r.im.Progress().Counts); err != nil {
+		return err
+	}
 	r.state.Complete = true
 	return r.store(true)
 }
@@ -124,21 +127,19 @@ func (r *run) item(ctx context.Context, it *item) error {
 	for _, reason := range it.bad {
 		r.bad(it.first, reason)
 	}
-	switch {
-	case it.err != nil:
+	if it.err != nil {
 		r.bad(it.first, it.err.Error())
-		skip(Counts{Bad: 1})
-		return nil
-	case it.messages == 0 || len(it.body) == 0:
-		switch {
-		case len(it.bad) > 0:
-			skip(Counts{Bad: 1})
-		case r.inside: // the end of a line with items of its own
-			skip(Counts{})
-		default:
-			skip(Counts{Empty: lines})
+	}
+	if it.messages == 0 {
+		c := it.unsent()
+		if c.Bad == 0 && !r.inside { // otherwise it ends a line with items of its own
+			c.Empty = lines
 		}
+		skip(c)
 		return nil
+	}
+	if r.inventory != nil && !r.src.Rereadable() {
+		r.inventory.add(it)
 	}
 	conn := r.connOf(it.device)
 	if err := r.room(ctx, conn, it.messages); err != nil {
@@ -314,6 +315,11 @@ func (r *run) settled(e *entry, res *publisher.Result) {
 	default:
 		e.counts.Refused = n
 		r.bad(e.from.line+1, fmt.Sprintf("rejected with reason 0x%02x %s", res.Reason, res.Text))
+	}
+	if res.OK() {
+		e.counts.AcceptedRecords = int64(e.rows)
+	} else {
+		e.counts.RejectedRecords, e.counts.RejectedReadings = int64(e.rows), int64(e.readings)
 	}
 	e.done = true
 	r.live(e.counts)

@@ -47,6 +47,7 @@ func shardOf(st *meta.State, id telemetry.ShardID, views map[string][]rpc.Replic
 			if v.Role == api.RoleLeader && v.Term >= term {
 				term = v.Term
 				out.Leader = nodeID
+				out.Durable = v.Durable
 				out.Committed, out.Applied, out.Flushed, out.BacklogBytes, out.Lost = v.Committed, v.Applied, v.Flushed, v.BacklogBytes, v.Lost
 			}
 		}

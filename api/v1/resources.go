@@ -87,6 +87,7 @@ type Shard struct {
 	Committed      uint64            `json:"committed" doc:"raft index"`
 	Applied        uint64            `json:"applied" doc:"raft index"`
 	Flushed        uint64            `json:"flushed" doc:"raft index"`
+	Durable        uint64            `json:"durable,omitempty" doc:"raft index up to which all rows are in the store, including late ones"`
 	BacklogBytes   int64             `json:"backlog_bytes" doc:"log bytes not yet flushed"`
 	WithoutDevices bool              `json:"without_devices,omitempty" doc:"the shard was merged into others and only holds rows, or has not been assigned devices yet"`
 	Lost           string            `json:"lost,omitempty" doc:"data missing from both the database and the log; flushing is paused until it is restored or the loss is accepted"`

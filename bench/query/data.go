@@ -94,7 +94,7 @@ func (s *systems) load(ctx context.Context) error {
 
 // loadSluice returns when all rows are in files.
 func (s *systems) loadSluice(ctx context.Context, file string) error {
-	if _, _, err := output(exec.CommandContext(ctx, s.opt.sluice, "import", file, "--api", s.node.URL())); err != nil {
+	if _, _, err := output(exec.CommandContext(ctx, s.opt.sluice, "import", file, "--no-verify", "--api", s.node.URL())); err != nil {
 		return err
 	}
 	cl, err := s.node.Client()

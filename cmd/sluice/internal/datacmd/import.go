@@ -32,6 +32,7 @@ type ImportCmd struct {
 	Strict      bool   `group:"Progress:" help:"Send nothing if a column would be skipped, and exit with an error if any line or cell is not stored."`
 	KeepRepeats bool   `group:"Progress:" help:"Keep duplicate readings (same sensor, time and value) by storing them one microsecond apart."`
 	Notify      bool   `group:"Progress:" help:"Send notifications for anomalies in the imported readings."`
+	NoVerify    bool   `group:"Progress:" help:"Do not look the readings up in the store; report only acknowledgements."`
 	InFlight    int    `group:"Progress:" default:"512" help:"Maximum number of unacknowledged publishes."`
 	Connections int    `group:"Progress:" default:"0" help:"Number of MQTT connections; 0 means two per broker."`
 	Batch       int    `group:"Progress:" default:"1" help:"Lines per publish."`
@@ -42,10 +43,10 @@ func (ImportCmd) Help() string {
 	return `The import first prints the detected format and any skipped columns. If the file is ambiguous,
 for example about whether 1/2/2026 is in January, it names the flag that resolves this.
 
-Each line is published with QoS 1 and counts as imported once acknowledged, that is, stored in a
-quorum of zones. Run the command again to resume an interrupted import. Invalid lines and cells
-are reported on stderr and skipped. The exit code is still 0 unless --strict is set, nothing
-could be stored, or the import was interrupted.
+Each line is published with QoS 1. The readings are looked up in the store before and afterwards,
+and reported as stored, already present or missing. Run the command again to resume an interrupted
+import. Invalid lines and cells are reported on stderr and skipped. The exit code is still 0 unless
+--strict is set, nothing could be stored, readings are missing, or the import was interrupted.
 
   sluice import house.csv --device-id gas-meter --dry-run
   sluice import house.csv --device-id gas-meter --time-zone Europe/Berlin
@@ -88,6 +89,11 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 	if to.Retention > 0 {
 		cfg.ExpiredBefore = time.Now().Add(-to.Retention)
 	}
+	if !c.NoVerify {
+		if cfg.Store, err = importreport.OpenStore(ctx, c.APIFlags, to); err != nil {
+			return err
+		}
+	}
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	im, err := importer.New(logger, cfg)
 	if err != nil {
@@ -102,6 +108,8 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return importreport.Explain(err, cfg.State)
 	}
+	printVerification(output.Stdout, &sum)
+	importreport.PrintGaps(output.Stderr, sum.Gaps)
 	return errors.Join(c.verdict(&sum), saved)
 }
 
@@ -137,6 +145,10 @@ func (c *ImportCmd) verdict(sum *importer.Summary) error {
 		return fmt.Errorf("%d cells were not stored as telemetry: correct and import them again, or omit --strict", sum.Cells)
 	}
 	switch {
+	case sum.Verified != nil && sum.Verified.Missing > 0:
+		return importreport.Missing(sum.Verified.Missing)
+	case sum.VerifyErr != nil && c.Strict:
+		return errors.New("the readings were acknowledged but not verified: run the command again, or omit --strict")
 	case sum.Expired > 0 && c.Strict:
 		return fmt.Errorf("%d readings are older than store.retention and will not be kept: raise it and import them again, or omit --strict", sum.Expired)
 	case lost > 0 && sum.Messages == 0:
@@ -177,6 +189,19 @@ func printSummary(w io.Writer, file string, sum *importer.Summary, err error) {
 	printNotes(w, sum)
 }
 
+// printVerification reports the outcomes in the store.
+func printVerification(w io.Writer, sum *importer.Summary) {
+	switch {
+	case sum.Already:
+	case sum.Verified != nil:
+		fmt.Fprintf(w, "  readings: %s\n", importreport.Outcomes(*sum.Verified))
+	case sum.VerifyErr != nil:
+		fmt.Fprintf(w, "  %s: %v\n", importreport.NotVerified, sum.VerifyErr)
+	default:
+		fmt.Fprintf(w, "  %s\n", importreport.NotVerified)
+	}
+}
+
 // printNotes tells what is stored and may not be what the file means, and what is left out.
 func printNotes(w io.Writer, sum *importer.Summary) {
 	if c := sum.Contents; !c.Earliest.IsZero() {
@@ -184,6 +209,9 @@ func printNotes(w io.Writer, sum *importer.Summary) {
 	}
 	if n := sum.Contents.NotGood; n > 0 {
 		fmt.Fprintf(w, "  bad, stale or uncertain readings, which queries return only on request: %s\n", output.Count(n))
+	}
+	if sum.Valueless > 0 {
+		fmt.Fprintf(w, "  records without a value in the selected columns: %s\n", output.Count(sum.Valueless))
 	}
 	if sum.Repeated > 0 {
 		fmt.Fprintf(w, "  duplicate readings (same sensor, time and value), stored once: %s; --keep-repeats stores them all\n", output.Count(sum.Repeated))

@@ -56,6 +56,9 @@ func (r *Lines) Watch(im *importer.Importer) *progress.Meter {
 	meter := progress.StartLong("importing", func(m *progress.Meter) {
 		p := im.Progress()
 		note := fmt.Sprintf("%s messages, %s readings", output.Count(p.Messages), output.Count(p.Readings))
+		if p.Verifying {
+			note = "comparing with the store"
+		}
 		if p.Waiting != nil {
 			note = "waiting for a node: " + obs.OneLine(p.Waiting.Error())
 		}

@@ -43,6 +43,7 @@ type archiveRestoreCmd struct {
 	Skip    []string `group:"Wherefrom:" placeholder:"KEY" help:"Objects to skip, such as corrupt ones."`
 
 	Work        string `group:"Progress:" type:"path" default:"sluice-restore" help:"Working directory for the resume position and for one object and its messages at a time."`
+	NoVerify    bool   `group:"Progress:" help:"Do not look the readings up in the store; report only acknowledgements."`
 	InFlight    int    `group:"Progress:" default:"512" help:"Maximum number of unacknowledged publishes."`
 	Connections int    `group:"Progress:" default:"0" help:"Number of MQTT connections; 0 means two per broker."`
 }
@@ -50,8 +51,9 @@ type archiveRestoreCmd struct {
 func (archiveRestoreCmd) Help() string {
 	return `Rows are republished at QoS 1 as their original messages with their original timestamps, one
 object at a time. The target cluster can have any number of shards and any store. Run the command
-again to resume an interrupted restore without creating duplicates. The cluster should not already
-contain these rows: rows older than the deduplication window would be stored twice.
+again to resume an interrupted restore without creating duplicates. Rows are looked up in the store
+and reported as stored, already present or missing. Missing rows make the command fail, and the
+next run retries their objects.
 
 Scores and anomalies are recomputed and sent to any configured webhook. The time of receipt,
 which determines retention, is the time of the restore.
@@ -78,6 +80,11 @@ func (c *archiveRestoreCmd) Run(ctx context.Context) error {
 	if r.PublishTarget, err = c.PublishTarget(ctx, c.Broker); err != nil {
 		return err
 	}
+	if !c.NoVerify {
+		if r.store, err = importreport.OpenStore(ctx, c.APIFlags, r.PublishTarget); err != nil {
+			return err
+		}
+	}
 	if err := r.open(c.describe(prefix)); err != nil {
 		return err
 	}
@@ -86,8 +93,18 @@ func (c *archiveRestoreCmd) Run(ctx context.Context) error {
 			return err
 		}
 	}
-	p := &r.position
-	fmt.Fprintf(output.Stdout, "%s rows of %d objects restored in %s messages\n", output.Count(p.Rows), len(p.Done), output.Count(p.Messages))
+	return r.summarize()
+}
+
+// summarize prints the totals, including those of earlier runs, and decides the exit code.
+func (r *restore) summarize() error {
+	p := r.position.restoreCounts
+	p.add(r.incomplete)
+	fmt.Fprintf(output.Stdout, "%s rows of %d objects restored in %s messages: %s\n",
+		output.Count(p.Rows), len(r.position.Done)+r.incompleteObjects, output.Count(p.Messages), r.outcomes(p))
+	if p.Verified.Missing > 0 {
+		return importreport.Missing(p.Verified.Missing)
+	}
 	if p.Unstored > 0 {
 		return fmt.Errorf("%s messages were not stored as telemetry: see sluice quarantine list, and the lines above", output.Count(p.Unstored))
 	}
@@ -160,17 +177,54 @@ type restore struct {
 	src    archive.Source
 	connect.PublishTarget
 	position restorePosition
+	store    importer.Store // nil disables verification
+
+	// Objects with missing rows stay out of the position, so that the next run retries them.
+	incomplete        restoreCounts
+	incompleteObjects int
 }
 
 // restorePosition is what a later run needs to know, in restore.json of the working directory.
 type restorePosition struct {
-	Version  int      `json:"version"` // 1
-	Source   string   `json:"source"`
-	Cluster  string   `json:"cluster,omitempty"` // that is restored into
-	Done     []string `json:"done"`              // keys
-	Rows     int64    `json:"rows"`
-	Messages int64    `json:"messages"`
-	Unstored int64    `json:"unstored"` // messages in quarantine or refused
+	Version int      `json:"version"` // 1
+	Source  string   `json:"source"`
+	Cluster string   `json:"cluster,omitempty"` // that is restored into
+	Done    []string `json:"done"`              // keys
+	restoreCounts
+}
+
+// restoreCounts are the outcomes of one or more objects.
+type restoreCounts struct {
+	Rows     int64 `json:"rows"`
+	Messages int64 `json:"messages"`
+	Unstored int64 `json:"unstored"` // messages in quarantine or refused
+
+	Verified importer.Verification `json:"verified,omitzero"`
+}
+
+func (c *restoreCounts) add(other restoreCounts) {
+	c.Rows += other.Rows
+	c.Messages += other.Messages
+	c.Unstored += other.Unstored
+	c.Verified.Add(other.Verified)
+}
+
+func (r *restore) outcomes(c restoreCounts) string {
+	if r.store == nil {
+		return importreport.NotVerified
+	}
+	return importreport.Outcomes(c.Verified)
+}
+
+// countsOf counts only the rows of an import that are not known to be absent from the store.
+func countsOf(sum *importer.Summary) restoreCounts {
+	c := restoreCounts{Rows: sum.Readings, Messages: sum.Messages, Unstored: sum.Bad + sum.Quarantined + sum.Refused}
+	c.Verified.Skipped = sum.Readings
+	if v := sum.Verified; v != nil {
+		c.Rows = v.Stored + v.Present + v.Found + v.Skipped
+		c.Verified = *v
+	}
+	return c
 }
 
 const restoreVersion = 1
@@ -225,16 +279,22 @@ func (r *restore) object(ctx context.Context, o *archive.Object, before []archiv
 		if err != nil {
 			return fmt.Errorf("%w (skip it with --skip %s)", err, o.Key)
 		}
+		var counts restoreCounts
 		if has.Messages > 0 {
 			sum, err := r.publish(ctx, file)
 			if err != nil {
 				return err
 			}
-			r.position.Unstored += sum.Bad + sum.Quarantined + sum.Refused
+			counts = countsOf(&sum)
 		}
-		fmt.Fprintf(output.Stdout, "%d of %d  %s: %s rows in %s messages\n", at, of, o.Key, output.Count(has.Rows), output.Count(has.Messages))
-		r.position.Rows += has.Rows
-		r.position.Messages += has.Messages
+		fmt.Fprintf(output.Stdout, "%d of %d  %s: %s rows in %s messages: %s\n",
+			at, of, o.Key, output.Count(has.Rows), output.Count(has.Messages), r.outcomes(counts))
+		if counts.Verified.Missing > 0 {
+			r.incomplete.add(counts)
+			r.incompleteObjects++
+			return r.clean(file)
+		}
+		r.position.add(counts)
 	}
 	r.position.Done = append(r.position.Done, o.Key)
 	if err := r.save(); err != nil {
@@ -283,7 +343,7 @@ func (r *restore) publish(ctx context.Context, file string) (sum importer.Summar
 	report := &importreport.Lines{W: output.Stderr, What: "not stored as telemetry"}
 	im, err := importer.New(r.logger, importer.Config{
 		Input: datafile.Options{Path: file, Complete: true, Format: datafile.Format{Kind: datafile.KindMessages}}, State: file + ".state", Brokers: r.Brokers, Relay: r.Relay, Cluster: r.Cluster,
-		InFlight: r.cmd.InFlight, Connections: r.cmd.Connections, Bad: report.Bad,
+		InFlight: r.cmd.InFlight, Connections: r.cmd.Connections, Bad: report.Bad, Store: r.store,
 	})
 	if err != nil {
 		return sum, err
@@ -292,8 +352,12 @@ func (r *restore) publish(ctx context.Context, file string) (sum importer.Summar
 	sum, err = im.Run(ctx)
 	meter.Stop()
 	report.End()
+	importreport.PrintGaps(output.Stderr, sum.Gaps)
 	if err != nil {
 		return sum, importreport.Explain(err, file)
+	}
+	if sum.VerifyErr != nil {
+		return sum, fmt.Errorf("verify the acknowledged rows: %w; run the same command again to resume", sum.VerifyErr)
 	}
 	return sum, nil
 }
