@@ -160,7 +160,7 @@ func restoreIntoADatabase(t *testing.T, config string, fleet []*bench.Survivor, 
 	const name = "SLUICE_ARCHIVE_ENDPOINT" // a node with a database has no archive
 	endpoint := os.Getenv(name)
 	t.Setenv(name, "")
-	third := start(t, func(o *devcluster.Options) { o.Shards, o.Database = 3, url })
+	third := start(t, func(o *devcluster.Options) { o.Shards, o.Database, o.FlushInterval = 3, url, 100*time.Millisecond })
 	t.Setenv(name, endpoint)
 	n := third.Nodes()[0]
 	args := []string{"archive", "restore", "--config", config, "--work", filepath.Join(t.TempDir(), "work")}
