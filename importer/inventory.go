@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -55,10 +56,16 @@ type inventory struct {
 	skipped int64
 	err     error // of add, returned by lookUp
 	gaps    []Gap // of the last lookUp
+
+	devicesMax int
+	partial    bool // the input has more devices than that
 }
 
-func newInventory(store Store) *inventory {
-	return &inventory{store: store, sorter: extsort.New(), scanner: telemetry.NewScanner(), numbers: map[string]int64{}, limit: math.MaxInt64}
+func newInventory(store Store, devicesMax int) *inventory {
+	return &inventory{
+		store: store, sorter: extsort.New(), scanner: telemetry.NewScanner(), numbers: map[string]int64{},
+		limit: math.MaxInt64, devicesMax: cmp.Or(devicesMax, math.MaxInt),
+	}
 }
 
 // add lists the readings of an item as a node will parse them.
@@ -71,14 +78,16 @@ func (in *inventory) add(it *item) {
 		return // the node refuses the message too, which is reported
 	}
 	device, known := in.numbers[it.device]
-	if !known {
+	if !known && len(in.devices) < in.devicesMax {
+		known = true
 		device = int64(len(in.devices))
 		in.numbers[it.device] = device
 		in.devices = append(in.devices, it.device)
 	}
+	in.partial = in.partial || !known
 	for i := range in.scratch {
 		m := &in.scratch[i]
-		if m.NoTime || m.Time < telemetry.UptimeMax || in.limit <= 0 {
+		if !known || m.NoTime || m.Time < telemetry.UptimeMax || in.limit <= 0 {
 			in.skipped += int64(len(m.Readings) + len(m.Marked))
 			continue
 		}

@@ -35,7 +35,7 @@ type Verification struct {
 	Rejected int64 `json:"rejected"` // absent, in quarantined or refused messages
 	Expired  int64 `json:"expired"`  // absent, and old enough for retention
 	Missing  int64 `json:"missing"`  // absent although acknowledged
-	Skipped  int64 `json:"skipped"`  // not looked up: without a timestamp, or beyond pipeReadingsMax
+	Skipped  int64 `json:"skipped"`  // not looked up: without a timestamp, or beyond pipeReadingsMax or Config.VerifyDevices
 }
 
 // Add adds the counts of another input.
@@ -74,7 +74,7 @@ func (r *run) takeInventory(ctx context.Context) error {
 	if r.state.Unverified == nil {
 		r.state.Unverified = &unverified{Line: r.state.Line, Offset: r.state.Offset, RejectedReadings: r.state.Counts.RejectedReadings}
 	}
-	r.inventory = newInventory(r.cfg.Store)
+	r.inventory = newInventory(r.cfg.Store, r.cfg.VerifyDevices)
 	if !r.src.Rereadable() {
 		r.inventory.limit = pipeReadingsMax
 		return nil
@@ -130,7 +130,7 @@ func (r *run) verify(ctx context.Context, sum *Summary) error {
 	}
 	v.Rejected = min(v.Missing, r.ledger.counts.RejectedReadings-r.state.Unverified.RejectedReadings)
 	v.Missing -= v.Rejected
-	sum.Verified = &v
+	sum.Verified, sum.MoreDevices = &v, r.inventory.partial
 	if v.Missing > 0 {
 		sum.Gaps = r.inventory.gaps
 		return nil

@@ -134,3 +134,12 @@ func TestRecordsWithoutAnOutcomeAreAnError(t *testing.T) {
 		t.Errorf("import of a truncated file: %v, want %v", err, ErrUnaccounted)
 	}
 }
+
+func TestDevicesBeyondTheLookupLimitAreReported(t *testing.T) {
+	_, cfg := verifiedImport(t, "time,device_id,level\n1770000000,a,1\n1770000000,b,2\n1770000000,c,3\n1770000001,a,4\n")
+	cfg.Input.Format.DeviceID, cfg.VerifyDevices = "", 2
+	sum, err := do(t, t.Context(), cfg)
+	if want := (Verification{Stored: 3, Skipped: 1}); err != nil || !sum.MoreDevices || *sum.Verified != want {
+		t.Fatalf("got %+v, %v; want %+v", sum.Verified, err, want)
+	}
+}
