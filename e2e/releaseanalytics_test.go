@@ -41,3 +41,12 @@ func wantAnalytics(t *testing.T, n *devcluster.Node) {
 	eventuallyPrints(t, n, "notify silence list", "new compressor")
 	wants(t, "dashboard", shadowHTTP(t, n, "GET", "/api/v1/dashboards/sites", ""), `"promql":"chill"`)
 }
+
+// wantRollupFingerprint sends an expired reading of makeAnalytics again, and a new one within the same rollup.
+func wantRollupFingerprint(t *testing.T, n *devcluster.Node) {
+	t.Helper()
+	post(t, n, `{"device_id":"cooler","timestamp":"2026-01-01T00:10:00Z","backfill":true,"sensors":{"hum":3}}
+{"device_id":"cooler","timestamp":"2026-01-01T00:15:00Z","backfill":true,"sensors":{"hum":4}}`)
+	eventuallyPrints(t, n, "status", "+ pending 0")
+	eventuallyPrints(t, n, "query cooler --sensor hum --step 1h --agg min,max,count --format csv", "hum,3,5,3")
+}

@@ -134,6 +134,9 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 	if level >= feature.Edge {
 		wantEdge(t, b)
 	}
+	if level >= feature.Safeguards {
+		wantRollupFingerprint(t, b)
+	}
 }
 
 // subscribed is what mosquitto_sub prints.
@@ -160,7 +163,7 @@ func TestMakeReleaseData(t *testing.T) {
 	dir := t.TempDir()
 	c, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), devcluster.Options{
 		Binary: release, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, MQTTPort: port, HTTPPort: port + 3, Shards: 4, FlushInterval: 2 * time.Second,
-		Environ: []string{"SLUICE_STORE_RETENTION_DELAY=1s"}, Edge: true,
+		Environ: []string{"SLUICE_STORE_RETENTION_DELAY=1s", "GOMEMLIMIT=512MiB"}, Edge: true, // the limit activates the memory budget
 	})
 	if err != nil {
 		t.Fatal(err)

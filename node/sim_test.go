@@ -19,6 +19,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/testenv"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -61,9 +62,7 @@ func TestThreeNodesSurviveWhateverStrikes(t *testing.T) { simulateNodes(t, 3, 4,
 func TestFiveNodesSurviveWhateverStrikes(t *testing.T) { simulateNodes(t, 5, 4, simSeeds(t, 101, 1)) }
 
 func simulateNodes(t *testing.T, nodes int, shards uint32, seeds []uint64) {
-	if testing.Short() {
-		t.Skip("simulates minutes of a cluster")
-	}
+	testenv.Extended(t)
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			began := time.Now()
