@@ -13,9 +13,9 @@ import (
 func TestDevicesWithInvalidIDsAreNotMerged(t *testing.T) {
 	text := "time,device,flow\n"
 	for i := range 40 {
-		text += fmt.Sprintf("%d,Pump %d,%d.5\n", 1_767_225_600+3600*i, i%2, i*i)
+		text += fmt.Sprintf("%d,Pump\x7f%d,%d.5\n", 1_767_225_600+3600*i, i%2, i*i)
 	}
-	if _, err := Open(datafile.Options{Path: "-", Stdin: strings.NewReader(text)}); err == nil || !strings.Contains(err.Error(), `need valid ids: line 21: device "Pump 1"`) {
+	if _, err := Open(datafile.Options{Path: "-", Stdin: strings.NewReader(text)}); err == nil || !strings.Contains(err.Error(), `need valid ids: line 21: device "Pump\x7f1"`) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -34,7 +34,8 @@ func TestDevicesAreKeptApart(t *testing.T) {
 		{"Device", own, either("a", "b"), "a b"},
 		{"device_id", own, either("a", "a"), "a"},
 		{"device_id", own, either("", ""), "file"},
-		{"device", own, either("Pump 7", "Pump 7"), "file"},
+		{"device", own, either("Pump 7", "Pump 7"), "Pump~207"},
+		{"device", own, either("Pump 7", "Pump 8"), "Pump~207 Pump~208"},
 		{"engine_id", own, either("1", "2"), "1 2"},
 		{"unit", func(i int) int { return i % 20 }, func(i int) string { return fmt.Sprint(1 + i/20) }, "1 2"},
 		{"room", shared, either("north", "south"), "north south"},
