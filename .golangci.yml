@@ -21,7 +21,7 @@ linters:
         - assignOp # the detectors spell every operation out, see anomaly/DESIGN.md
         - ifElseChain
     misspell:
-      ignore-rules: [mosquitto]
+      ignore-rules: [mosquitto, ect] # ECT is a time zone
     revive:
       rules:
         - name: exported
@@ -37,6 +37,8 @@ linters:
     rules:
       - path: _test\.go
         linters: [usestdlibvars, bodyclose, errcheck]
+      - path: _test\.go
+        text: SA5011 # it does not always know that t.Fatal ends the test
       - path: cluster/mux/
         text: SA1019 # raft's deprecated fields travel too, because raft still reads them
 formatters:

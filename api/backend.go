@@ -86,7 +86,6 @@ type Backend struct {
 
 	DeviceTags DeviceTags         // nil: the device tags cannot be changed
 	TagTracker *devicetag.Tracker // applies the device tags on this node; may be nil
-
 }
 
 // Ingestor takes messages into the log.

@@ -38,7 +38,7 @@ func withAttributes(m telemetry.Message, from, to int) telemetry.Message {
 }
 
 func TestExhaustedBudgetRefusesOnlyGrowth(t *testing.T) {
-	at := int64(epoch2026 + second)
+	at := epoch2026 + second
 	data := encode(t, block.Header{Origin: "n1", Epoch: 1, Seq: 1, Shard: 3},
 		ruleMessage("new", at, "a", 2),
 		ruleMessage("known", at, "a", 3),

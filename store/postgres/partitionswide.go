@@ -56,9 +56,7 @@ func (db *DB) expireWide(ctx context.Context, cutoff time.Time) error {
 	chunk := db.cfg.Chunk.Microseconds()
 	expired := gap{timeMin, firstMonday + floorDiv(cutoff.UnixMicro()-firstMonday, chunk)*chunk}
 	all := rowSet{"telemetry", "true", nil}
-	err := db.eachSpan(ctx, all, expired, func(ctx context.Context, c *conn, cluster string, span *gap) error {
-		return all.delete(ctx, c, cluster, span)
-	})
+	err := db.eachSpan(ctx, all, expired, all.delete)
 	if err != nil {
 		return fmt.Errorf("delete readings older than %v: %w", db.cfg.Retention, err)
 	}
