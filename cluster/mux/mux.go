@@ -121,11 +121,16 @@ func (m *Mux) SetClusterID(id string) error {
 	}
 	m.cluster.Store(&id)
 	for _, c := range m.connections() {
-		if clustersDiffer(c.cluster, id) {
-			c.fail(&RefusedError{Peer: c.peer, Reason: fmt.Sprintf("wrong cluster: peer belongs to %s, this node to %s", c.cluster, id)})
-		}
+		m.checkCluster(c)
 	}
 	return nil
+}
+
+// checkCluster closes a connection to a node of another cluster.
+func (m *Mux) checkCluster(c *conn) {
+	if id := m.clusterID(); clustersDiffer(c.cluster, id) {
+		c.fail(&RefusedError{Peer: c.peer, Reason: fmt.Sprintf("wrong cluster: peer belongs to %s, this node to %s", c.cluster, id)})
+	}
 }
 
 // SetEvicted names the peers that were evicted; the caller must not change the map
@@ -314,6 +319,7 @@ func (m *Mux) register(c *conn) bool {
 	if m.isEvicted(c.peer) { // SetEvicted may have run before this connection was listed
 		c.fail(&RefusedError{Peer: c.peer, Reason: "the peer was evicted from the cluster"})
 	}
+	m.checkCluster(c) // so may SetClusterID
 	if old != nil {
 		old.fail(errors.New("peer opened a new connection"))
 	}
