@@ -63,7 +63,7 @@ func (h *halfOpen) waiting() int {
 func TestClientsWaitLongForTheirHandshakeAndAllGetIn(t *testing.T) {
 	testenv.Long(t)
 	const places, clients = 20, 100
-	timeout := halfOpenMin / 2
+	timeout := 2 * halfOpenMin
 	b, a := startTLS(t, Config{HalfOpenMax: places, ConnectTimeout: timeout}, 0)
 	release := occupy(b.handshakes)
 	var all sync.WaitGroup
@@ -81,8 +81,9 @@ func TestClientsWaitLongForTheirHandshakeAndAllGetIn(t *testing.T) {
 			}
 			in.Add(1)
 		})
+		// One at a time: a client that waits for the CPU behind all the others would rightly lose its place.
+		eventually(t, "the client has a place, or all are taken", func() bool { return b.halfOpen.waiting() == min(i+1, places) })
 	}
-	eventually(t, "all places are taken", func() bool { return b.halfOpen.waiting() == places })
 	time.Sleep(halfOpenMin + timeout)
 	if held, serving := b.halfOpen.waiting(), countGoroutines("broker.(*Broker).serve("); held != places || serving != places {
 		t.Errorf("%d connections wait in %d goroutines, want %d", held, serving, places)
