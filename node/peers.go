@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/shard"
+	"github.com/sluice-iot/sluice/shard/rpc"
 )
 
 // The application's kinds of frames between nodes.
@@ -26,11 +27,15 @@ const (
 // read the store.
 const asksMax = 64
 
+// pollsMax is a separate bound for the requests of streams, which mostly wait and must not crowd out the others.
+const pollsMax = 1024
+
 // peers is the mux as shard and meta want it.
 type peers struct {
 	*mux.Mux
 	full    func() bool // the log has no room for entries
 	asks    chan struct{}
+	polls   chan struct{}
 	running sync.WaitGroup
 
 	mu     sync.Mutex
@@ -60,7 +65,7 @@ func (p *peers) interrupt() {
 }
 
 func newPeers(m *mux.Mux, full func() bool) *peers {
-	return &peers{Mux: m, full: full, asks: make(chan struct{}, asksMax), groups: map[uint32]*mux.Transport{}}
+	return &peers{Mux: m, full: full, asks: make(chan struct{}, asksMax), polls: make(chan struct{}, pollsMax), groups: map[uint32]*mux.Transport{}}
 }
 
 var errLogFull = errors.New("the log has no space for entries")
@@ -102,14 +107,18 @@ func (p *peers) serveShards(ctx context.Context, host *shard.Host) {
 			reply(response, nil)
 			return
 		}
+		slots := p.asks
+		if rpc.IsStream(request) {
+			slots = p.polls
+		}
 		select {
-		case p.asks <- struct{}{}:
+		case slots <- struct{}{}:
 		default:
 			reply(nil, mux.ErrBusy)
 			return
 		}
 		p.running.Go(func() {
-			defer func() { <-p.asks }()
+			defer func() { <-slots }()
 			reply(host.Respond(ctx, group, request), nil)
 		})
 	})

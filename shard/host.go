@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/memory"
 	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/internal/serverid"
+	"github.com/sluice-iot/sluice/internal/stream"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/erase"
 	"github.com/sluice-iot/sluice/shard/flush"
@@ -186,9 +187,11 @@ type Host struct {
 	follower *erase.Follower // nil: the store has no rows
 	pressure pressure
 	turns    *turns
-	promQL   chan struct{} // one token per running PromQL request
 	merges   *mergeTimer
 	groups   *raftgroup.Runtime
+
+	streams      stream.Server
+	largeQueries chan struct{} // one token per running query
 
 	mu       sync.RWMutex
 	shards   map[telemetry.ShardID]*hosted
@@ -224,7 +227,8 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	h := &Host{
-		promQL: make(chan struct{}, promQLRequestsMax()),
+		largeQueries: make(chan struct{}, largeQueriesMax()),
+
 		logger: logger, metrics: newMetrics(reg), cfg: cfg, deps: deps,
 		flushes: flush.New(logger, reg, cfg.Flush, deps.Stores.Local, deps.Stores.Shared),
 		shards:  map[telemetry.ShardID]*hosted{}, turns: newTurns(runtime.GOMAXPROCS(0)), ctx: ctx, stop: cancel,
@@ -493,6 +497,7 @@ func (h *Host) Close() error {
 	h.groups.Close()
 	h.done.Wait()
 	var wg sync.WaitGroup
+	wg.Go(h.streams.Close) // a query may wait for a replica that is closed here
 	all := h.all()
 	errs := make([]error, len(all))
 	for i, s := range all {

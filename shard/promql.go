@@ -3,7 +3,6 @@ package shard
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
@@ -12,10 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
-
-// promQLRequestsMax bounds the PromQL requests that a node serves at a time, for queries from all nodes. Each yields a third of
-// its time, so that they leave most cores to ingestion.
-func promQLRequestsMax() int { return max(2, runtime.GOMAXPROCS(0)/2) }
 
 // respondPromQL serves rpc.Series and rpc.Samples.
 func (h *Host) respondPromQL(ctx context.Context, id telemetry.ShardID, method byte, body []byte) ([]byte, error) {
@@ -31,8 +26,8 @@ func (h *Host) respondPromQL(ctx context.Context, id telemetry.ShardID, method b
 	}
 	inTurn := func(respond func() ([]byte, error)) ([]byte, error) { // after the proof of leadership, which may have to wait
 		select {
-		case h.promQL <- struct{}{}:
-			defer func() { <-h.promQL }()
+		case h.largeQueries <- struct{}{}:
+			defer func() { <-h.largeQueries }()
 			return respond()
 		case <-ctx.Done():
 			return nil, ctx.Err()

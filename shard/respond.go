@@ -43,6 +43,8 @@ func (h *Host) respond(ctx context.Context, group uint32, method byte, body []by
 		return nil, h.stopDiverged(rpc.ShardOfGroup(group), uint32(wire.NewReader(body).Uint()))
 	case rpc.QueryAll:
 		return h.queryAll(body)
+	case rpc.OpenStream, rpc.PollStream, rpc.CancelStream:
+		return h.respondStream(ctx, rpc.ShardOfGroup(group), method, body)
 	case rpc.Series, rpc.Samples:
 		return h.respondPromQL(ctx, rpc.ShardOfGroup(group), method, body)
 	}

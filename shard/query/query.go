@@ -49,6 +49,7 @@ type Reader struct {
 	Others Others
 
 	flushed flushed
+	periods blockPeriods
 }
 
 // New returns a reader of what m and a store have; exactly one of the stores is not nil.

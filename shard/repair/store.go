@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -110,6 +111,15 @@ func (s *Store) Read(ctx context.Context, id telemetry.ShardID, upTo uint64, q s
 func (s *Store) ReadMany(ctx context.Context, id telemetry.ShardID, upTo uint64, queries []store.Query) ([][]store.Point, error) {
 	points, err := s.Store.ReadMany(ctx, id, upTo, queries)
 	return points, s.damaged(ctx, err)
+}
+
+// PlanScan is Read for a scan.
+func (s *Store) PlanScan(ctx context.Context, id telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (store.ScanPlan, error) {
+	plan, err := s.Store.PlanScan(ctx, id, upTo, r, deleted)
+	for i, page := range plan.Pages {
+		plan.Pages[i].Load = func(ctx context.Context, rows *scan.Rows) error { return s.damaged(ctx, page.Load(ctx, rows)) }
+	}
+	return plan, s.damaged(ctx, err)
 }
 
 // Aggregate implements shard.LocalStore, like Read.

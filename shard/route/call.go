@@ -132,19 +132,22 @@ func (r *Router) ask(ctx context.Context, id telemetry.ShardID, patience time.Du
 
 func (r *Router) askLeader(ctx context.Context, id telemetry.ShardID, patience time.Duration, request []byte) ([]byte, error) {
 	return r.retry(ctx, id, patience, func(ctx context.Context) ([]byte, error) {
-		leader := r.Leader(id)
-		switch leader {
-		case "":
-			return nil, &rpc.NotLeaderError{Shard: id}
-		case r.self:
-			return rpc.ReadResponse(id, r.host.Respond(ctx, rpc.GroupOf(id), request))
-		}
-		response, err := r.caller.Call(ctx, leader, rpc.GroupOf(id), request)
-		if err != nil {
-			return nil, err
-		}
-		return rpc.ReadResponse(id, response)
+		return r.askReplica(ctx, r.Leader(id), id, request)
 	})
+}
+
+func (r *Router) askReplica(ctx context.Context, peer string, id telemetry.ShardID, request []byte) ([]byte, error) {
+	switch peer {
+	case "":
+		return nil, &rpc.NotLeaderError{Shard: id}
+	case r.self:
+		return rpc.ReadResponse(id, r.host.Respond(ctx, rpc.GroupOf(id), request))
+	}
+	response, err := r.caller.Call(ctx, peer, rpc.GroupOf(id), request)
+	if err != nil {
+		return nil, err
+	}
+	return rpc.ReadResponse(id, response)
 }
 
 // final reports whether an error is the leader's own response, which another attempt would not change: its store may

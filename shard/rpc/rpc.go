@@ -43,6 +43,28 @@ const (
 	Feed      = 'F' // a tail.Request follows
 	Flushed   = 'W' // the watermarks according to the log
 	Diverged  = 'D' // from the leader: an incarnation of the replica has another history and must start over; a uint follows
+
+	OpenStream   = 'O' // a StreamKind and its request follow
+	PollStream   = 'P' // the number of the stream follows
+	CancelStream = 'X' // likewise
+)
+
+// IsStream reports whether a request opens, polls or cancels a stream.
+func IsStream(request []byte) bool {
+	return len(request) > 0 && (request[0] == OpenStream || request[0] == PollStream || request[0] == CancelStream)
+}
+
+// StreamKind identifies a query that a shard answers with a stream of frames.
+type StreamKind byte
+
+// The kinds of streams. Like methods, they never change their meaning.
+const (
+	StreamScan       StreamKind = 's' // rows that the shard stored before a resize
+	StreamAttributes StreamKind = 'a' // the attribute names of the devices of an export
+	StreamExport     StreamKind = 'e'
+	StreamBacktest   StreamKind = 't'
+	StreamBuckets    StreamKind = 'b'
+	StreamPromQL     StreamKind = 'q'
 )
 
 // The first byte of a response.

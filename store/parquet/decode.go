@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+func le32(b []byte) uint32 { return binary.LittleEndian.Uint32(b) }
 func le64(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
 
 // decoder reads pages of segment files into typed arrays, which are valid until

@@ -4,8 +4,10 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -148,4 +150,51 @@ func (d *decoder) summaryEntries(f *segmentFile, p pieceOfFile, q *store.Aggrega
 		}
 	}
 	return out, true, page.Err()
+}
+
+// loadSummary adds the summary of a page to a scan. It reports false if the scan needs the rows instead.
+func (sc *pageScanner) loadSummary(f *segmentFile, place summaryPlace, rows *scan.Rows) (ok bool, err error) {
+	if !rows.Summarize || place.period == 0 {
+		return false, nil
+	}
+	if err := sc.decoder.piece(f, place.pieceOfFile); err != nil {
+		return false, fmt.Errorf("summary: %w", err)
+	}
+	page := wire.NewReader(sc.decoder.plain)
+	for page.Len() > 0 && page.Err() == nil {
+		id, stored, entries := page.String(), page.String(), page.Blob()
+		device, found := slices.BinarySearch(sc.request.Devices, id)
+		if !found || device < rows.First || device > rows.Last || rows.Name(stored) == scan.Unselected {
+			continue
+		}
+		if telemetry.IsMarked(stored) || sc.deleted[device] != nil {
+			return false, nil
+		}
+		if ok, err := sc.addEntries(device, rows.Name(stored), entries, rows); !ok {
+			return false, err
+		}
+	}
+	return true, page.Err()
+}
+
+// addEntries reports false if an entry crosses the edge of a bucket or of the range.
+func (sc *pageScanner) addEntries(device int, name scan.Name, entries []byte, rows *scan.Rows) (ok bool, err error) {
+	var s scan.Summary
+	for in, r := wire.NewReader(entries), sc.request; in.Len() > 0; {
+		s.Count = in.Uint()
+		s.FirstTime = s.LastTime + in.Int()
+		s.LastTime = s.FirstTime + in.Int()
+		s.Min, s.Max, s.Sum, s.First, s.Last = in.Float(), in.Float(), in.Float(), in.Float(), in.Float()
+		if in.Err() != nil {
+			return false, fmt.Errorf("summary: %w", in.Err())
+		}
+		if s.LastTime < r.From || s.FirstTime >= r.To {
+			continue
+		}
+		if _, end := r.Buckets(s.FirstTime); s.FirstTime < r.From || s.LastTime >= min(end, r.To) {
+			return false, nil
+		}
+		rows.AddSummary(device, name, &s)
+	}
+	return true, nil
 }

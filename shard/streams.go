@@ -1,0 +1,76 @@
+package shard
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+
+	"github.com/sluice-iot/sluice/internal/stream"
+	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// streamQuery is a request that a shard answers with frames.
+type streamQuery struct {
+	*Shard
+	host    *Host
+	request []byte
+	out     *stream.Writer
+}
+
+// run is called after the proof of leadership.
+func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
+	switch kind {
+	case rpc.StreamScan:
+		return q.rows.ServeScan(ctx, q.request, q.out.Write)
+	default:
+		return fmt.Errorf("stream %q: %w", kind, rpc.ErrVersion)
+	}
+}
+
+// smallQueryDevices is the number of devices up to which a query does not wait behind large ones.
+const smallQueryDevices = 256
+
+// largeQueriesMax bounds the large shard queries that a node computes at a time, and so their memory.
+func largeQueriesMax() int { return min(max(2, runtime.GOMAXPROCS(0)/2), 6) }
+
+// admit waits for the turn of a query that reads so many devices. The turn must not last while a client is waited for.
+func (q *streamQuery) admit(ctx context.Context, devices int) (release func(), err error) {
+	if devices <= smallQueryDevices {
+		return func() {}, nil
+	}
+	select {
+	case q.host.largeQueries <- struct{}{}:
+		return func() { <-q.host.largeQueries }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (h *Host) respondStream(ctx context.Context, id telemetry.ShardID, method byte, body []byte) ([]byte, error) {
+	in := wire.NewReader(body)
+	switch method {
+	case rpc.PollStream:
+		return h.streams.Poll(ctx, in.Uint())
+	case rpc.CancelStream:
+		h.streams.Cancel(in.Uint())
+		return nil, nil
+	}
+	s, ok := h.Shard(id)
+	if !ok {
+		return nil, &rpc.NotLeaderError{Shard: id}
+	}
+	kind, request := rpc.StreamKind(in.Byte()), append([]byte(nil), in.Rest()...)
+	return h.streams.Open(ctx, func(ctx context.Context, out *stream.Writer) error {
+		q := &streamQuery{Shard: s, host: h, request: request, out: out}
+		_, err := read(ctx, s, func() (none struct{}, err error) {
+			if !out.Restart() {
+				return none, store.ErrUnclaimed
+			}
+			return none, q.run(ctx, kind)
+		})
+		return err
+	})
+}

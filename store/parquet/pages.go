@@ -1,0 +1,144 @@
+package parquet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/internal/scan"
+	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// PlanScan lists the pages that may have rows of a request. upTo and the errors are those of Read.
+func (s *Store) PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (plan store.ScanPlan, err error) {
+	done, err := s.begin()
+	if err != nil {
+		return plan, err
+	}
+	began, leave := time.Now(), s.retired.enter()
+	sc := &pageScanner{store: s, decoder: s.decoder(), request: r, deleted: deleted, groups: map[groupKey]*scannedGroup{}}
+	plan.Release = func() {
+		s.metrics.readSeconds.Observe(time.Since(began).Seconds())
+		s.decoders.Put(sc.decoder)
+		leave()
+		done()
+	}
+	plan.Covered, err = s.readingOnce(shard, upTo, func(list []Segment) (err error) {
+		for i := 0; i < len(list) && err == nil; i++ {
+			plan.Pages, err = sc.appendPages(ctx, plan.Pages, &list[i])
+		}
+		return err
+	})
+	if err != nil {
+		plan.Release()
+	}
+	return plan, err
+}
+
+// pageScanner lists and loads the pages of one plan.
+type pageScanner struct {
+	store   *Store
+	decoder *decoder
+	request *scan.Request
+	deleted scan.Deletions
+
+	groups     map[groupKey]*scannedGroup
+	groupBytes int
+	runs       []seriesRun // of the current page
+}
+
+// pageRef locates a page. A file can be rewritten under its name, which changes its digest or size.
+type pageRef struct {
+	groupKey
+	page   int
+	digest [16]byte
+	bytes  int64
+}
+
+type groupKey struct {
+	segment *Segment
+	group   int
+}
+
+var errReplaced = fmt.Errorf("%w: %w", scan.ErrStale, store.ErrUnavailable)
+
+func (sc *pageScanner) open(ctx context.Context, seg *Segment) (*segmentFile, error) {
+	f, err := sc.store.file(ctx, seg)
+	if errors.Is(err, ErrNotFound) {
+		return nil, errReplaced
+	}
+	return f, err
+}
+
+// overlaps compares whole hours if the rows may belong to rollups.
+func (sc *pageScanner) overlaps(minTime, maxTime int64, rolled bool) (start int64, ok bool) {
+	from := sc.request.From
+	if rolled && sc.request.Rollups {
+		from, minTime = store.HourOf(from), store.HourOf(minTime)
+	}
+	return minTime, maxTime >= from && minTime < sc.request.To
+}
+
+func (sc *pageScanner) appendPages(ctx context.Context, pages []scan.Page, seg *Segment) ([]scan.Page, error) {
+	if _, ok := sc.overlaps(seg.MinTime, seg.MaxTime, seg.Rolled); !ok || seg.Rows == 0 {
+		return pages, nil
+	}
+	f, err := sc.open(ctx, seg)
+	if err != nil {
+		return nil, err
+	}
+	defer f.release()
+	sc.store.metrics.readFiles.Inc()
+	for gi := range f.groups {
+		g := &f.groups[gi]
+		for pi := range g.pages {
+			p := &g.pages[pi]
+			start, ok := sc.overlaps(p.minTime, p.maxTime, f.meta.Rolled)
+			first, last := sc.request.Between(p.minDevice, p.maxDevice)
+			if !ok || first > last || !p.mayHave(&sc.request.Sensors) {
+				continue
+			}
+			ref := pageRef{groupKey{seg, gi}, pi, f.meta.Digest, f.meta.Bytes}
+			pages = append(pages, scan.Page{
+				First: first, Last: last, MinTime: start, Size: int(p.rows),
+				Load: func(ctx context.Context, rows *scan.Rows) error { return sc.load(ctx, ref, rows) },
+			})
+		}
+	}
+	return pages, ctx.Err()
+}
+
+func (p *pageBounds) mayHave(sensors *scan.Sensors) bool {
+	least := telemetry.SensorOf(p.minSensor)
+	if i, _ := slices.BinarySearch(sensors.Names, least); sensors.All() || i < len(sensors.Names) && sensors.Names[i] <= p.maxSensor {
+		return true
+	}
+	return slices.ContainsFunc(sensors.Prefixes, func(prefix string) bool {
+		return prefix <= p.maxSensor && (prefix >= least || strings.HasPrefix(least, prefix))
+	})
+}
+
+func (sc *pageScanner) load(ctx context.Context, ref pageRef, rows *scan.Rows) error {
+	f, err := sc.open(ctx, ref.segment)
+	if err != nil {
+		return err
+	}
+	defer f.release()
+	if f.meta.Digest != ref.digest || f.meta.Bytes != ref.bytes {
+		return errReplaced
+	}
+	sc.store.metrics.readPages.Inc()
+	summed, err := sc.loadSummary(f, f.groups[ref.group].pages[ref.page].summary, rows)
+	if err == nil && !summed {
+		rows.Reset()
+		err = sc.loadRows(f, ref, rows)
+	}
+	if err != nil {
+		return sc.store.corrupt(ref.segment, fmt.Errorf("row group %d page %d: %w", ref.group, ref.page, err))
+	}
+	return nil
+}
