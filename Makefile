@@ -117,7 +117,7 @@ bench: build ## measure acknowledged messages per second, latency, CPU and log b
 bench-rivals: build bin/nats-server bin/mosquitto bin/floor ## the same loads on Sluice, mosquitto and nats-server; the report is bin/compare.html (ARGS='--rounds 1')
 	$(SLUICE) bench compare --html bin/compare.html $(ARGS)
 
-bench-query: build bin/duckdb ## CPU time of queries on 21 M readings in Sluice, VictoriaMetrics and DuckDB; generates 1 GB once (ARGS='-only daily')
+bench-query: build bin/duckdb ## CPU time of queries on 150 and 100,000 devices in Sluice, VictoriaMetrics and DuckDB; keeps its data (ARGS='-only topk', ARGS='-parts dashboard,latency')
 	$(GO) run ./bench/query -sluice $(SLUICE) $(ARGS)
 
 bin/duckdb:

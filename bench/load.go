@@ -46,6 +46,11 @@ type Load struct {
 	// Sent, when set, is called with the device and the intended time of every
 	// publish, from the connection's goroutine.
 	Sent func(device string, at time.Time)
+	// Source, when set, provides the IDs and messages of Connections * Devices devices, dated at their intended time.
+	Source interface {
+		ID(device int) string
+		AppendMessage(b []byte, device int, at time.Time) []byte
+	}
 }
 
 // Login is what a client says of itself in its CONNECT; the zero value is nothing.
@@ -53,6 +58,9 @@ type Login struct{ Username, Password string }
 
 // device is the id of device n of a connection.
 func (l *Load) device(connection, n int) string {
+	if l.Source != nil {
+		return l.Source.ID(connection*l.Devices + n)
+	}
 	return l.Prefix + "-" + strconv.Itoa(connection) + "-" + strconv.Itoa(n)
 }
 

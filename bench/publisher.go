@@ -205,7 +205,9 @@ func (r *runner) add(at time.Time) {
 	slot := int(r.published) % len(r.sent)
 	dev := int(r.published) % r.load.Devices
 	r.sent[slot] = sent{device: dev, seq: r.published, at: at}
-	if r.load.Present {
+	if r.load.Source != nil {
+		r.payload = r.load.Source.AppendMessage(r.payload[:0], r.index*r.load.Devices+dev, at)
+	} else if r.load.Present {
 		r.payload = appendMessageAt(r.payload[:0], r.device(dev), r.published+r.load.Seed, at)
 	} else {
 		r.payload = r.appendPayload(r.payload[:0], dev, r.published)

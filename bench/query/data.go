@@ -1,133 +1,116 @@
 package main
 
 import (
-	"bufio"
-	"context"
-	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"math/rand/v2"
-	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/bench/simulate"
 )
 
-// The data set: every device reports four sensors four times an hour.
-const (
-	devices  = 150
-	days     = 365
-	interval = 15 * time.Minute
-	reports  = int(days * 24 * time.Hour / interval)
-	readings = devices * reports * 4
+const day = 24 * time.Hour
+
+var (
+	firstDay = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
+	sites    = []string{"Berlin", "Lisbon", "Oslo", "Turin"}
 )
 
-var firstDay = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
+// dataSet is a fleet in which every device reports four sensors once per interval, starting on firstDay.
+type dataSet struct {
+	shape            string
+	devices, reports int
+	interval         time.Duration
+	sensors          [4]string
+	decimals         [4]int
+	messages         iter.Seq[message] // in order of time
+}
 
-func deviceID(i int) string { return fmt.Sprintf("room-%03d", i) }
+type message struct {
+	device, site string
+	at           time.Time
+	values       [4]float64
+}
 
-// generate writes the data set as CSV, in order of time.
-func generate(path string) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
+func (d *dataSet) name() string   { return fmt.Sprintf("%s-%dx%d", d.shape, d.devices, d.reports) }
+func (d *dataSet) readings() int  { return d.devices * d.reports * len(d.sensors) }
+func (d *dataSet) end() time.Time { return firstDay.Add(time.Duration(d.reports) * d.interval) }
+
+// yearData has few devices with a long history.
+func yearData() *dataSet {
+	const devices, days, reports = 150, 365, 365 * 96
+	d := &dataSet{
+		shape: "year", devices: devices, reports: reports, interval: 15 * time.Minute,
+		sensors: [...]string{"temperature", "humidity", "co2", "energy"}, decimals: [...]int{2, 1, 0, 3},
 	}
-	w := bufio.NewWriterSize(f, 1<<20)
-	_, _ = w.WriteString("time,device_id,temperature,humidity,co2,energy\n") // Flush reports errors
-	random := rand.New(rand.NewPCG(1, 2))
-	var energy [devices]float64
-	var line []byte
-	number := func(v float64, decimals int) { line = strconv.AppendFloat(append(line, ','), v, 'f', decimals, 64) }
-	for n := range reports {
-		at := firstDay.Add(time.Duration(n) * interval)
-		day, year := math.Sin(2*math.Pi*float64(n*days)/float64(reports)), math.Sin(2*math.Pi*float64(n)/float64(reports))
-		for d := range devices {
-			line = append(append(strconv.AppendInt(line[:0], at.Unix(), 10), ','), deviceID(d)...)
-			number(18+float64(d%7)+2*day+3*year+0.2*random.NormFloat64(), 2)
-			number(45+5*day-8*year+random.NormFloat64(), 1)
-			number(600+150*day+10*random.NormFloat64(), 0)
-			energy[d] += 0.1 + 0.05*random.Float64()
-			number(energy[d], 3)
-			_, _ = w.Write(append(line, '\n'))
+	d.messages = func(yield func(message) bool) {
+		random := rand.New(rand.NewPCG(1, 2))
+		var energy [devices]float64
+		for n := range reports {
+			daily := math.Sin(2 * math.Pi * float64(n*days) / reports)
+			yearly := math.Sin(2 * math.Pi * float64(n) / reports)
+			for i := range devices {
+				m := message{device: fmt.Sprintf("room-%03d", i), site: sites[i%len(sites)], at: firstDay.Add(time.Duration(n) * d.interval)}
+				m.values[0] = 18 + float64(i%7) + 2*daily + 3*yearly + 0.2*random.NormFloat64()
+				m.values[1] = 45 + 5*daily - 8*yearly + random.NormFloat64()
+				m.values[2] = 600 + 150*daily + 10*random.NormFloat64()
+				energy[i] += 0.1 + 0.05*random.Float64()
+				m.values[3] = energy[i]
+				if !yield(m) {
+					return
+				}
+			}
 		}
 	}
-	return errors.Join(w.Flush(), f.Close())
+	return d
 }
 
-// once runs a step of the preparation unless an earlier run has completed it.
-func (s *systems) once(name string, step func() error) error {
-	marker := filepath.Join(s.opt.dir, name+".done")
-	if _, err := os.Stat(marker); err == nil {
-		return nil
+// fleetData has many simulated devices. They report throughout the minute, with jitter, and not in the order of their IDs.
+func fleetData(devices, reports int) *dataSet {
+	const jitter = 200 * time.Millisecond
+	d := &dataSet{
+		shape: "fleet", devices: devices, reports: reports, interval: time.Minute,
+		sensors: [...]string{"temperature", "humidity", "pressure", "battery"}, decimals: [...]int{2, 1, 1, 1},
 	}
-	fmt.Fprintln(os.Stderr, "preparing", name)
-	if err := step(); err != nil {
-		return fmt.Errorf("prepare %s: %w (remove %s before retrying)", name, err, s.opt.dir)
-	}
-	return os.WriteFile(marker, nil, 0o600)
-}
-
-// load imports the data set into the systems that lack it.
-func (s *systems) load(ctx context.Context) error {
-	file := filepath.Join(s.opt.dir, "readings.csv")
-	if err := s.once("csv", func() error { return generate(file) }); err != nil {
-		return err
-	}
-	if err := s.once("sluice", func() error { return s.loadSluice(ctx, file) }); err != nil {
-		return err
-	}
-	if err := s.once("victoria", func() error { return s.loadVictoria(ctx, file) }); err != nil {
-		return err
-	}
-	return s.once("duckdb", func() error {
-		_, _, err := output(exec.CommandContext(ctx, s.opt.duckdb, s.duckFile(), "-c", `create or replace table readings as
-			select make_timestamp(time * 1000000) as time, device_id, sensor, value
-			from (unpivot read_csv('`+file+`') on temperature, humidity, co2, energy into name sensor value value)`))
-		return err
-	})
-}
-
-// loadSluice returns when all rows are in files.
-func (s *systems) loadSluice(ctx context.Context, file string) error {
-	if _, _, err := output(exec.CommandContext(ctx, s.opt.sluice, "import", file, "--no-verify", "--api", s.node.URL())); err != nil {
-		return err
-	}
-	cl, err := s.node.Client()
-	if err != nil {
-		return err
-	}
-	for retry.Wait(ctx, time.Second) {
-		m, err := devcluster.Metrics(ctx, cl)
-		if err != nil || m["sluice_parquet_rows"] >= float64(readings) {
-			return err
+	d.messages = func(yield func(message) bool) {
+		fleet := simulate.NewFleet(simulate.Config{Devices: devices, Interval: d.interval, FaultEvery: 7 * day})
+		random := rand.New(rand.NewPCG(1, 2))
+		order := random.Perm(devices)
+		spacing := (d.interval - jitter) / time.Duration(devices)
+		for n := range reports {
+			for turn, i := range order {
+				offset := time.Duration(n)*d.interval + time.Duration(turn)*spacing + time.Duration(random.Int64N(int64(jitter)))
+				m := message{device: fleet.ID(i), site: sites[i%len(sites)], at: firstDay.Add(offset)}
+				m.values[0], m.values[1], m.values[2], m.values[3] = fleet.Measure(i, m.at)
+				if !yield(m) {
+					return
+				}
+			}
 		}
 	}
-	return ctx.Err()
+	return d
 }
 
-func (s *systems) loadVictoria(ctx context.Context, file string) error {
-	f, err := os.Open(file)
-	if err != nil {
-		return err
+func (d *dataSet) appendValue(b []byte, m *message, sensor int) []byte {
+	scale := math.Pow10(d.decimals[sensor])
+	return strconv.AppendFloat(b, math.Round(m.values[sensor]*scale)/scale, 'f', -1, 64)
+}
+
+func (d *dataSet) appendCSV(b []byte, m *message) []byte {
+	b = fmt.Appendf(b, "%d,%s,%s", m.at.UnixMilli(), m.device, m.site)
+	for i := range d.sensors {
+		b = d.appendValue(append(b, ','), m, i)
 	}
-	defer f.Close()
-	rows := bufio.NewReader(f)
-	if _, err := rows.ReadString('\n'); err != nil { // the importer takes no header
-		return err
+	return append(b, '\n')
+}
+
+func (d *dataSet) appendJSON(b []byte, m *message) []byte {
+	b = fmt.Appendf(b, `{"device_id":"%s","timestamp":%d,"metadata":{"site":"%s"},"sensors":{`, m.device, m.at.UnixMilli(), m.site)
+	for i, name := range d.sensors {
+		b = append(b, `"`+name+`":`...)
+		b = append(d.appendValue(b, m, i), ',')
 	}
-	const format = "1:time:unix_s,2:label:device_id,3:metric:temperature,4:metric:humidity,5:metric:co2,6:metric:energy"
-	if _, _, err := request(ctx, http.MethodPost, s.victoriaURL+"/api/v1/import/csv?format="+format, rows); err != nil {
-		return err
-	}
-	for _, path := range []string{"/internal/force_flush", "/internal/force_merge"} {
-		if _, _, err := request(ctx, http.MethodGet, s.victoriaURL+path, nil); err != nil {
-			return err
-		}
-	}
-	return nil
+	return append(b[:len(b)-1], "}}\n"...)
 }

@@ -9,6 +9,8 @@ import (
 	"math"
 	"slices"
 	"strconv"
+
+	"github.com/parquet-go/parquet-go"
 )
 
 // digest summarizes the numbers of an answer, whatever their order and format.
@@ -47,17 +49,23 @@ func jsonField(names ...string) func([][]byte) (digest, error) {
 	}
 }
 
-// matrix digests the response to a range query of the Prometheus API.
-func matrix(pages [][]byte) (d digest, err error) {
+// samples digests the response to an instant or range query of the Prometheus API.
+func samples(pages [][]byte) (d digest, err error) {
 	var body struct {
 		Data struct {
-			Result []struct{ Values [][2]json.Number }
+			Result []struct {
+				Value  *[2]json.Number
+				Values [][2]json.Number
+			}
 		}
 	}
 	if err := json.Unmarshal(pages[0], &body); err != nil {
 		return d, err
 	}
 	for _, series := range body.Data.Result {
+		if series.Value != nil {
+			series.Values = append(series.Values, *series.Value)
+		}
 		for _, sample := range series.Values {
 			if err := d.add(sample[1].String()); err != nil {
 				return d, err
@@ -94,4 +102,17 @@ func csvColumn(names ...string) func([][]byte) (digest, error) {
 		}
 		return d, nil
 	}
+}
+
+// parquetValues digests the column "value" of a Parquet file.
+func parquetValues(pages [][]byte) (d digest, err error) {
+	type row struct {
+		Value float64 `parquet:"value,optional"`
+	}
+	rows, err := parquet.Read[row](bytes.NewReader(pages[0]), int64(len(pages[0])))
+	for _, r := range rows {
+		d.Count++
+		d.Sum += r.Value
+	}
+	return d, err
 }

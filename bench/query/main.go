@@ -1,13 +1,19 @@
-// Command query measures the CPU time of the same queries in Sluice, VictoriaMetrics and DuckDB. `make bench-query` runs it.
+// Command query measures the cost of queries. `make bench-query` runs it. It has these parts:
 //
-// It generates a year of readings, loads them into each system with that system's own importer, and keeps the data
-// directories for later runs. The systems take turns in each round, and the report shows medians. All answers to a query
-// must agree. Result caches are disabled, and files are in the page cache.
+//   - year and fleet compare the CPU time of the same queries in Sluice, VictoriaMetrics and DuckDB, on a year of 150
+//     devices and on an hour of 100,000.
+//   - scaling compares Sluice's CPU time on the fleet with that on a tenth of it.
+//   - dashboard measures the memory that the demo dashboard needs with a million devices.
+//   - latency measures PUBACK at half the sustainable rate, with and without ten open dashboards.
+//
+// Readings are loaded in order of time, and the data directories are kept for later runs. The systems take turns in each
+// round, and the report shows medians. All answers to a query must agree. Result caches are disabled, and files are in the
+// page cache.
 //
 // A server is charged with its own CPU time, including the encoding of the response. A command is charged with its own
 // time and that of its server. DuckDB's start-up time is subtracted.
 //
-// The exit code is 1 if Sluice is not the fastest system in a case that has this goal.
+// The exit code is 1 if a query fails, answers differ or a goal is missed.
 package main
 
 import (
@@ -19,30 +25,44 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
-	"slices"
+	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 )
 
 type options struct {
-	dir, sluice, victoria, duckdb, profile string
-	only                                   *regexp.Regexp
-	rounds                                 int
+	dir, sluice, victoria, duckdb string
+	parts, profile                string
+	only                          regexp.Regexp
+	rounds, devices, nodes, port  int
+	alone, prepare                bool
+	duration                      time.Duration
+}
+
+var parts = map[string]func(context.Context, *options) error{
+	"year":      compareYear,
+	"fleet":     compareFleet,
+	"scaling":   measureScaling,
+	"dashboard": measureDashboard,
+	"latency":   measureLatency,
 }
 
 func main() {
-	opt := options{only: regexp.MustCompile("")}
+	var opt options
+	flag.StringVar(&opt.parts, "parts", "year,fleet,scaling", "comma-separated list of year, fleet, scaling, dashboard and latency")
+	flag.TextVar(&opt.only, "only", regexp.MustCompile(""), "run the cases or panels that match this regular expression")
+	flag.IntVar(&opt.rounds, "rounds", 3, "measurements per case and system")
+	flag.IntVar(&opt.devices, "devices", 0, "size of the fleet (default 100000, and 1000000 for dashboard)")
+	flag.IntVar(&opt.nodes, "nodes", 1, "number of nodes for dashboard and latency")
+	flag.DurationVar(&opt.duration, "duration", time.Minute, "length of one measurement of latency")
+	flag.BoolVar(&opt.alone, "alone", false, "leave out VictoriaMetrics and DuckDB")
+	flag.BoolVar(&opt.prepare, "prepare", false, "load the data sets without measuring")
+	flag.StringVar(&opt.profile, "profile", "", "repeat the last case and write a CPU profile of the first node to this file")
 	flag.StringVar(&opt.dir, "dir", filepath.Join(os.TempDir(), "bench-query"), "directory for the data, which later runs reuse")
+	flag.IntVar(&opt.port, "port", 0, "first port of the servers (default: free ports)")
 	flag.StringVar(&opt.sluice, "sluice", "bin/sluice", "Sluice executable")
 	flag.StringVar(&opt.victoria, "victoria-metrics", "victoria-metrics", "VictoriaMetrics executable")
 	flag.StringVar(&opt.duckdb, "duckdb", "bin/duckdb", "DuckDB executable")
-	flag.StringVar(&opt.profile, "profile", "", "write a CPU profile of the Sluice node during the last case to this file")
-	flag.IntVar(&opt.rounds, "rounds", 7, "measurements per case and system")
-	flag.Func("only", "run the cases that match this regular expression", func(s string) (err error) {
-		opt.only, err = regexp.Compile(s)
-		return err
-	})
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, &opt)
@@ -53,76 +73,46 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, opt *options) (err error) {
-	selected := slices.DeleteFunc(cases(), func(c queryCase) bool { return !opt.only.MatchString(c.name) })
-	if len(selected) == 0 || opt.rounds < 1 {
-		return errors.New("nothing to measure: check -only and -rounds")
+// errNoCases reports that -only matches no case of a part.
+var errNoCases = errors.New("nothing to measure: check -only and -parts")
+
+func run(ctx context.Context, opt *options) error {
+	if opt.rounds < 1 || opt.nodes < 1 || opt.devices != 0 && opt.devices < 100 {
+		return errors.New("-rounds and -nodes must be at least 1, and -devices at least 100")
 	}
-	s, err := start(ctx, opt)
-	defer func() { err = errors.Join(err, s.stop()) }()
-	if err != nil {
-		return err
-	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(w, "CPU seconds, %d readings, median of %d\tSluice\tVictoriaMetrics\tDuckDB\n", readings, opt.rounds)
-	var missed []error
-	for _, c := range selected {
-		medians, err := c.measure(ctx, s, opt.rounds)
-		if err != nil {
-			return fmt.Errorf("%s: %w", c.name, err)
+	names := strings.Split(opt.parts, ",")
+	for _, name := range names {
+		if parts[name] == nil {
+			return fmt.Errorf("unknown part %q: see -help", name)
 		}
-		fmt.Fprint(w, c.name)
-		for i, m := range medians {
-			if c.queries[i].run == nil {
-				fmt.Fprint(w, "\t-")
-				continue
-			}
-			fmt.Fprintf(w, "\t%.3f", m.Seconds())
-			if c.goal && m < medians[0] {
-				missed = append(missed, fmt.Errorf("%s: %s is faster than Sluice", c.name, systemNames[i]))
-			}
+	}
+	var results []error
+	for _, name := range names {
+		if err := parts[name](ctx, opt); !errors.Is(err, errNoCases) {
+			results = append(results, err)
 		}
-		fmt.Fprintln(w)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
 	}
-	if opt.profile != "" {
-		missed = append(missed, s.profile(ctx, selected[len(selected)-1].queries[0], opt.profile))
+	if len(results) == 0 {
+		return errNoCases
 	}
-	return errors.Join(w.Flush(), errors.Join(missed...))
+	return errors.Join(results...)
 }
 
-// measure returns the median of each system. An additional first round fills the page cache and compares the answers.
-func (c *queryCase) measure(ctx context.Context, s *systems, rounds int) (medians [len(systemNames)]time.Duration, err error) {
-	var samples [len(systemNames)][]time.Duration
-	var want digest
-	for round := range rounds + 1 {
-		for i, q := range c.queries {
-			if q.run == nil {
-				continue
-			}
-			answer, cpu, err := q.run(ctx, s)
-			if err != nil {
-				return medians, fmt.Errorf("%s: %w", systemNames[i], err)
-			}
-			if round > 0 {
-				samples[i] = append(samples[i], cpu)
-				continue
-			}
-			got, err := q.digest(answer)
-			if i == 0 {
-				want = got
-			}
-			if err != nil {
-				return medians, fmt.Errorf("read the answer of %s: %w", systemNames[i], err)
-			}
-			if !got.agrees(want) {
-				return medians, fmt.Errorf("%s returned %+v, Sluice %+v", systemNames[i], got, want)
-			}
-		}
+// verdicts collects the failures of a table.
+type verdicts []error
+
+// endRow prints the last column of a row.
+func (v *verdicts) endRow(name string, hasGoal bool, err error) {
+	switch {
+	case err != nil:
+		fmt.Println("  FAILED")
+		*v = append(*v, fmt.Errorf("%s: %w", name, err))
+	case hasGoal:
+		fmt.Println("  goal met")
+	default:
+		fmt.Println()
 	}
-	for i, list := range samples {
-		if slices.Sort(list); len(list) > 0 {
-			medians[i] = list[len(list)/2]
-		}
-	}
-	return medians, nil
 }

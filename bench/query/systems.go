@@ -15,59 +15,89 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/retry"
 )
 
+const startTimeout = 5 * time.Minute
+
 // systems are the servers under test, with the data set loaded.
 type systems struct {
 	opt         *options
+	dir         string
 	cluster     *devcluster.Cluster
 	node        *devcluster.Node
 	victoria    *exec.Cmd
 	victoriaURL string
 }
 
-// start returns when the servers are idle. The caller must call stop even after an error.
-func start(ctx context.Context, opt *options) (*systems, error) {
-	s := &systems{opt: opt}
-	port, err := devcluster.FreePorts(3)
-	if err != nil {
+// start returns when the data set is loaded and the servers are idle. The caller must call stop even after an error.
+func start(ctx context.Context, opt *options, d *dataSet, nodes int, rivals bool) (*systems, error) {
+	s := &systems{opt: opt, dir: filepath.Join(opt.dir, fmt.Sprintf("%s-n%d", d.name(), nodes))}
+	if err := s.startSluice(ctx, nodes); err != nil {
 		return s, err
 	}
-	s.cluster, err = devcluster.Start(ctx, slog.New(slog.DiscardHandler), devcluster.Options{
-		Binary: opt.sluice, Dir: filepath.Join(opt.dir, "sluice"), Nodes: 1, Zones: []string{"a"},
-		MQTTPort: port, HTTPPort: port + 1, Shards: 3, Debug: true,
-	})
-	if err != nil {
+	if err := s.once("sluice", func() error { return s.loadSluice(ctx, d) }); err != nil {
 		return s, err
 	}
-	s.node = s.cluster.Nodes()[0]
-	address := fmt.Sprintf("127.0.0.1:%d", port+2)
-	cmd := exec.Command(opt.victoria, "-storageDataPath", filepath.Join(opt.dir, "victoria"), "-httpListenAddr", address,
-		"-retentionPeriod", "100y", "-search.disableCache", "-loggerLevel", "ERROR")
-	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
-		return s, fmt.Errorf("start VictoriaMetrics (apt-get install victoria-metrics): %w", err)
+	if rivals {
+		if err := s.startVictoria(ctx); err != nil {
+			return s, err
+		}
+		if err := s.once("rivals", func() error { return s.loadRivals(ctx, d) }); err != nil {
+			return s, err
+		}
 	}
-	s.victoria, s.victoriaURL = cmd, "http://"+address
-	if err := s.waitReady(ctx); err != nil {
-		return s, err
+	var idle errgroup.Group
+	for _, n := range s.cluster.Nodes() {
+		idle.Go(func() error { return waitIdle(ctx, n.PID) })
 	}
-	if err := s.load(ctx); err != nil {
-		return s, err
+	if rivals {
+		idle.Go(func() error { return waitIdle(ctx, s.victoria.Process.Pid) })
 	}
-	return s, s.waitIdle(ctx)
+	return s, idle.Wait()
 }
 
-func (s *systems) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+// startSluice also chooses the address of VictoriaMetrics.
+func (s *systems) startSluice(ctx context.Context, nodes int) (err error) {
+	port := s.opt.port
+	if port == 0 {
+		if port, err = devcluster.FreePorts(2*nodes + 1); err != nil {
+			return err
+		}
+	}
+	s.victoriaURL = fmt.Sprintf("http://127.0.0.1:%d", port+2*nodes)
+	s.cluster, err = devcluster.Start(ctx, slog.New(slog.DiscardHandler), devcluster.Options{
+		Binary: s.opt.sluice, Dir: filepath.Join(s.dir, "sluice"), Nodes: nodes, Zones: []string{"a", "b", "c"}[:min(nodes, 3)],
+		MQTTPort: port, HTTPPort: port + nodes, Shards: uint32(3 * nodes), Debug: true,
+	})
+	if err != nil {
+		return err
+	}
+	s.node = s.cluster.Nodes()[0]
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	return s.cluster.WaitReady(ctx)
+}
+
+func (s *systems) startVictoria(ctx context.Context) error {
+	cmd := exec.Command(s.opt.victoria, "-storageDataPath", filepath.Join(s.dir, "victoria"),
+		"-httpListenAddr", strings.TrimPrefix(s.victoriaURL, "http://"), "-retentionPeriod", "100y", "-loggerLevel", "ERROR",
+		"-search.disableCache", "-search.maxUniqueTimeseries", "10000000", "-search.maxQueryDuration", "10m")
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("start VictoriaMetrics (apt-get install victoria-metrics): %w", err)
+	}
+	s.victoria = cmd
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		_, _, err := request(ctx, http.MethodGet, s.victoriaURL+"/health", nil)
 		if err == nil {
-			return s.cluster.WaitReady(ctx)
+			return nil
 		}
 		if !retry.Wait(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("wait for VictoriaMetrics: %w", err)
@@ -76,16 +106,15 @@ func (s *systems) waitReady(ctx context.Context) error {
 }
 
 // waitIdle waits for log replay and compaction, which would count as query time.
-func (s *systems) waitIdle(ctx context.Context) error {
+func waitIdle(ctx context.Context, pid int) error {
 	const period = 6 * time.Second // longer than the pause between compactions
-	for _, pid := range []int{s.node.PID, s.victoria.Process.Pid} {
-		for cpu := period; cpu > period/50; {
-			var err error
-			if cpu, err = cpuDuring(pid, func() error { retry.Wait(ctx, period); return ctx.Err() }); err != nil {
-				return err
-			}
+	for began := time.Now(); time.Since(began) < startTimeout; {
+		cpu, err := cpuDuring(pid, func() error { return retry.Sleep(ctx, period) })
+		if err != nil || cpu <= period/50 {
+			return err
 		}
 	}
+	fmt.Fprintf(os.Stderr, "process %d is still busy; its background work counts as query time\n", pid)
 	return nil
 }
 
@@ -101,17 +130,20 @@ func (s *systems) stop() (err error) {
 	return err
 }
 
-func (s *systems) duckFile() string { return filepath.Join(s.opt.dir, "readings.duckdb") }
+func (s *systems) duckFile() string { return filepath.Join(s.dir, "readings.duckdb") }
 
-// profile repeats a query while the node records a CPU profile.
-func (s *systems) profile(ctx context.Context, q query, file string) error {
+// profile repeats an operation while the node records a CPU profile, if one was requested.
+func (s *systems) profile(ctx context.Context, operation func() error) error {
+	if s.opt.profile == "" {
+		return nil
+	}
 	done := make(chan error, 1)
 	go func() {
 		body, _, err := request(ctx, http.MethodGet, "http://"+s.node.Debug+"/debug/pprof/profile?seconds=15", nil)
-		done <- errors.Join(err, os.WriteFile(file, body, 0o600))
+		done <- errors.Join(err, os.WriteFile(s.opt.profile, body, 0o600))
 	}()
 	for len(done) == 0 {
-		if _, _, err := q.run(ctx, s); err != nil {
+		if err := operation(); err != nil {
 			return errors.Join(err, <-done)
 		}
 	}
@@ -127,7 +159,7 @@ func sluiceHTTP(path string) func(context.Context, *systems) ([][]byte, time.Dur
 
 func victoriaHTTP(path string) func(context.Context, *systems) ([][]byte, time.Duration, error) {
 	return func(ctx context.Context, s *systems) ([][]byte, time.Duration, error) {
-		return getPages(ctx, s.victoria.Process.Pid, s.victoriaURL, path)
+		return getPages(ctx, s.victoria.Process.Pid, s.victoriaURL, path+"&nocache=1")
 	}
 }
 
@@ -146,11 +178,11 @@ func sluiceCommand(args ...string) func(context.Context, *systems) ([][]byte, ti
 	}
 }
 
-// duckDB writes the result of a query on the table readings(time, device_id, sensor, value) as CSV.
-func duckDB(sql string) func(context.Context, *systems) ([][]byte, time.Duration, error) {
+// duckDB writes the result of a query on the table readings(time, device_id, sensor, value, site) as CSV or Parquet.
+func duckDB(format, sql string) func(context.Context, *systems) ([][]byte, time.Duration, error) {
 	return func(ctx context.Context, s *systems) ([][]byte, time.Duration, error) {
 		run := func(sql string) ([]byte, time.Duration, error) {
-			return output(exec.CommandContext(ctx, s.opt.duckdb, "-readonly", s.duckFile(), "-c", "copy ("+sql+") to '/dev/stdout' (format csv, header)"))
+			return output(exec.CommandContext(ctx, s.opt.duckdb, "-readonly", s.duckFile(), "-c", "copy ("+sql+") to '/dev/stdout' (format "+format+")"))
 		}
 		_, startup, err := run("select 1")
 		if err != nil {

@@ -6,16 +6,10 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/simulate"
 )
 
 var demoSites = []string{"Berlin", "Lisbon", "Oslo", "Turin"}
-
-var demoPanels = []v1.Panel{
-	{Title: "Temperature by site", PromQL: "avg by (site) (temperature)", Period: "5m"},
-	{Title: "Humidity by site", PromQL: "avg by (site) (humidity)", Period: "5m"},
-	{Title: "Lowest batteries", Sensors: []string{"battery"}, Where: "battery < 35", Period: "5m"},
-	{Title: "Temperature of three devices", Sensors: []string{"temperature"}, Where: `id in ("sim-00000", "sim-00001", "sim-00002")`, Period: "5m"},
-}
 
 // demoRule fires at any time of day: simulated batteries start between 30 and 100 percent.
 var demoRule = v1.HealthRuleRequest{Where: "battery < 33", For: "10s", Clear: "battery > 40", Devices: `id like "sim-*"`}
@@ -31,7 +25,7 @@ func seedDemo(ctx context.Context, n *devcluster.NodeInfo) error {
 	for _, err := range cl.Devices(ctx, "") {
 		return err
 	}
-	if _, err := cl.PutDashboard(ctx, "Demo", v1.DashboardRequest{Revision: new(uint64(0)), Panels: demoPanels}); err != nil {
+	if _, err := cl.PutDashboard(ctx, "Demo", v1.DashboardRequest{Revision: new(uint64(0)), Panels: simulate.DemoPanels()}); err != nil {
 		return fmt.Errorf("create dashboard: %w", err)
 	}
 	if err := cl.PutHealthRule(ctx, "demo-low-battery", demoRule); err != nil {
