@@ -33,7 +33,7 @@ const (
 type Work struct {
 	began, resumed time.Time
 	within         time.Duration
-	slice          time.Duration // if not 0, it does not grow
+	pacer          *pacer // of a query
 }
 
 // New is work that is due from now on.
@@ -44,12 +44,6 @@ func Within(d time.Duration) *Work {
 	now := time.Now()
 	return &Work{began: now, resumed: now, within: d}
 }
-
-// querySlice leaves a query two thirds of a core, and bounds what it adds to each turn of a publish.
-const querySlice = 2 * time.Millisecond
-
-// Query is work that a user waits for. Its slices are longer than those of new work, but never grow: it times out instead.
-func Query() *Work { return &Work{resumed: time.Now(), slice: querySlice} }
 
 type key struct{}
 
@@ -73,11 +67,11 @@ func (w *Work) Yield() {
 		return
 	}
 	now := time.Now()
-	slice := w.slice
-	if age := now.Sub(w.began); slice == 0 && age < w.within {
-		slice = sliceMin << (doublings * age / w.within)
+	if w.pacer != nil {
+		w.pacer.yield(now)
+		return
 	}
-	if slice > 0 && now.Sub(w.resumed) >= slice {
+	if age := now.Sub(w.began); age < w.within && now.Sub(w.resumed) >= sliceMin<<(doublings*age/w.within) {
 		time.Sleep(rest)
 		w.resumed = time.Now()
 	}
