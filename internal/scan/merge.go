@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/sluice-iot/sluice/internal/background"
 )
@@ -22,6 +23,8 @@ const (
 	sliceRows = 32 << 10
 	// plansMax bounds the consecutive plans that produce no slice.
 	plansMax = 8
+	// planAge ends a plan at the next device, because it keeps compacted and expired files on disk.
+	planAge = time.Minute
 	// namesMin is the number of names at which a new plan frees them. A device can invent a name for each reading.
 	namesMin = 1 << 18
 	// yieldRows is the work between two looks at the clock and the context.
@@ -58,6 +61,8 @@ type merger struct {
 	stopped bool  // by visit
 	worked  int   // rows since the latest yield
 
+	planned  time.Time
+	expired  bool
 	pages    pageHeap // not loaded yet
 	waiting  []*Rows  // by the next device that they have rows of
 	active   []*Rows  // with rows of the current device
@@ -83,6 +88,7 @@ func (m *merger) start(pages []Page) {
 	m.pages, m.active, m.waiting = nil, nil, make([]*Rows, len(m.request.Devices))
 	m.names, m.numbers, m.namesMax = nil, map[string]Name{}, 0
 	m.held, m.depth = 0, 1
+	m.planned, m.expired = time.Now(), false
 	changes := make([]int, len(m.request.Devices)+1)
 	for i := range pages {
 		p := &pages[i]
@@ -103,6 +109,10 @@ func (m *merger) start(pages []Page) {
 
 func (m *merger) run(ctx context.Context) error {
 	for ; m.device < len(m.waiting); m.device, m.from = m.device+1, math.MinInt64 {
+		if m.expired {
+			m.plans = 0
+			return ErrStale
+		}
 		for r := m.waiting[m.device]; r != nil; r = r.link {
 			m.active = append(m.active, r)
 		}
@@ -198,6 +208,7 @@ func (m *merger) advance(r *Rows) {
 func (m *merger) yield(ctx context.Context) error {
 	m.worked = 0
 	m.work.Yield()
+	m.expired = time.Since(m.planned) > planAge
 	return ctx.Err()
 }
 

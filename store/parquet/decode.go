@@ -37,12 +37,17 @@ type decoder struct {
 	scores          []float32
 	qualities       []telemetry.Quality
 
+	deviceRuns, sensorRuns []numberRun
+
 	folds folds
 }
 
 // plainBytesMax bounds what one page or one list of device updates may
 // decompress to: 100,000 devices with 2 KiB of attributes each.
 const plainBytesMax = 256 << 20
+
+// zstdSlack after the output lets the library copy 16 bytes at a time.
+const zstdSlack = 64
 
 func newZstdDecoder() (*zstd.Decoder, error) {
 	z, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(plainBytesMax))
@@ -92,7 +97,7 @@ func (d *decoder) decompress(b []byte, n int64) error {
 		return fmt.Errorf("decompress: frame of %d bytes, expected %d", h.FrameContentSize, n)
 	}
 	var err error
-	if d.plain, err = d.zstd.DecodeAll(b, slices.Grow(d.plain[:0], int(n))); err != nil {
+	if d.plain, err = d.zstd.DecodeAll(b, slices.Grow(d.plain[:0], int(n)+zstdSlack)); err != nil {
 		return fmt.Errorf("decompress: %w", err)
 	}
 	if int64(len(d.plain)) != n {

@@ -150,26 +150,30 @@ func (sc *pageScanner) loadRows(f *segmentFile, ref pageRef, rows *scan.Rows) er
 // selectSeries fills sc.runs with the wanted series of a page.
 func (sc *pageScanner) selectSeries(f *segmentFile, g *rowGroup, page int, t *scannedGroup, rows *scan.Rows) (err error) {
 	d := sc.decoder
-	if d.devices, err = d.dictNumbers(f, g, colDevice, page, len(t.devices), d.devices); err != nil {
+	if d.deviceRuns, err = d.numberRuns(f, g, colDevice, page, len(t.devices), d.deviceRuns); err != nil {
 		return fmt.Errorf("device_id: %w", err)
 	}
-	if d.sensors, err = d.dictNumbers(f, g, colSensor, page, len(t.sensors), d.sensors); err != nil {
+	if d.sensorRuns, err = d.numberRuns(f, g, colSensor, page, len(t.sensors), d.sensorRuns); err != nil {
 		return fmt.Errorf("sensor: %w", err)
 	}
-	sc.runs = sc.runs[:0]
-	for lo, hi := 0, 0; lo < len(d.devices); lo = hi {
-		hi = runEnd(d.devices, lo)
-		device := t.devices[d.devices[lo]]
+	runs, sensors, lo := sc.runs[:0], d.sensorRuns, int32(0)
+	for _, r := range d.deviceRuns {
+		device := t.devices[r.number]
 		if int(device) < rows.First || int(device) > rows.Last {
-			continue
+			lo = r.end
 		}
-		for end := 0; lo < hi; lo = end {
-			end = runEnd(d.sensors[:hi], lo)
-			if sensor := d.sensors[lo]; t.sensors[sensor].name != scan.Unselected {
-				sc.runs = append(sc.runs, seriesRun{device, sensor, int32(lo), int32(end)})
+		for lo < r.end {
+			for sensors[0].end <= lo {
+				sensors = sensors[1:]
 			}
+			hi := min(r.end, sensors[0].end)
+			if sensor := sensors[0].number; t.sensors[sensor].name != scan.Unselected {
+				runs = append(runs, seriesRun{device, int32(sensor), lo, hi})
+			}
+			lo = hi
 		}
 	}
+	sc.runs = runs
 	return nil
 }
 
@@ -208,7 +212,7 @@ func (sc *pageScanner) decodeNumbers(f *segmentFile, g *rowGroup, page int, t *s
 	if details {
 		return d.numberColumns(f, g, page, t.numbers)
 	}
-	if d.values, err = reals(d, f, g, colValue, page, t.numbers.values, d.values); err != nil {
+	if err := d.selectedValues(f, g, page, t.numbers.values, sc.runs); err != nil {
 		return fmt.Errorf("value: %w", err)
 	}
 	if sc.request.NeedsReceived() {

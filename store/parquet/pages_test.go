@@ -1,69 +1,149 @@
 package parquet
 
 import (
+	"context"
+	"fmt"
 	"math"
-	"slices"
+	"math/rand/v2"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/sluice-iot/sluice/internal/scan"
+	"github.com/sluice-iot/sluice/internal/scan/scantest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-func TestPagesEndWithTheirDevices(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		devices []int // rows of each
-		want    []int // rows of each page
-	}{
-		{"nothing more", []int{pageRows}, []int{pageRows}},
-		{"small devices", []int{10_000, 10_000, 10_000, 100}, []int{20_000, 10_100}},
-		{"to the last row", []int{pageRows - 1, pageRowsMax - pageRows + 1, 5}, []int{pageRowsMax, 5}},
-		{"one row too many", []int{pageRows - 1, pageRowsMax - pageRows + 2, 5}, []int{pageRows, pageRowsMax - pageRows + 1, 5}},
-		{"a device with too many", []int{2 * pageRowsMax}, []int{pageRows, pageRows, pageRows, pageRows, pageRowsMax}},
-		{"ends with a page", []int{pageRows, 7}, []int{pageRows, 7}},
-	} {
-		var rows []telemetry.Row
-		for d, n := range c.devices {
-			rows = append(rows, slices.Repeat([]telemetry.Row{{Device: uint32(d)}}, n)...)
+func scanned(s *Store, deleted scan.Deletions) scan.Source {
+	return scantest.Planned(func(ctx context.Context, r *scan.Request) ([]scan.Page, func(), error) {
+		plan, err := s.PlanScan(ctx, 1, EverythingHere, r, deleted)
+		return plan.Pages, plan.Release, err
+	})
+}
+
+func wholeFleet(devices int) scan.Request {
+	r := scan.Request{From: math.MinInt64, To: math.MaxInt64}
+	for i := range devices {
+		r.Devices = append(r.Devices, fmt.Sprintf("sensor-%05d", i))
+	}
+	return r
+}
+
+func storeWith(tb testing.TB, batches ...*telemetry.Batch) *Store {
+	tb.Helper()
+	s := newStore(tb)
+	for _, b := range batches {
+		if _, err := s.Write(tb.Context(), b); err != nil {
+			tb.Fatal(err)
 		}
-		var got []int
-		for lo := 0; lo < len(rows); {
-			hi := pageEnd(rows, lo)
-			got = append(got, hi-lo)
-			lo = hi
+	}
+	return s
+}
+
+// untidyStore has several pages per file, repeats and late rows.
+func untidyStore(t *testing.T) *Store {
+	return storeWith(t, fleet(1, 0, 1, 30, 400, t0), fleet(1, 1, 2, 5, 6, t0), fleet(1, 2, 3, 2, 5000, t0-4800e6), fleet(1, 3, 4, 32, 200, t0+400e6))
+}
+
+func TestScanAgreesWithRead(t *testing.T) {
+	s, random, total := untidyStore(t), rand.New(rand.NewPCG(3, 4)), 0
+	for range 25 {
+		r := scan.Request{From: t0 + (random.Int64N(800)-200)*1e6, Details: random.IntN(2) == 0, Memory: random.IntN(2) * 20_000}
+		r.To = r.From + random.Int64N(900e6)
+		r.Sensors = []scan.Sensors{{}, {Names: []string{"battery", "none", "temperature"}}, {Prefixes: []string{"press"}}}[random.IntN(3)]
+		for d := random.IntN(3); d < 34; d += 1 + random.IntN(2)*random.IntN(12) {
+			r.Devices = append(r.Devices, fmt.Sprintf("sensor-%05d", d))
 		}
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: pages of %v rows, want %v", c.name, got, c.want)
+		gone := scan.Deletion{Since: t0 + 150e6, Ranges: telemetry.RangeDeletions{{Sensor: "battery", From: t0, To: t0 + 450e6, Received: math.MaxInt64}}}
+		read := func(ctx context.Context, q store.Query) ([]store.Point, error) {
+			if q.Device == r.Devices[1] {
+				q.Since, q.Deleted = gone.Since, &gone.Ranges
+			}
+			points, _, err := s.Read(ctx, 1, EverythingHere, q)
+			return points, err
 		}
+		total += scantest.Compare(t, scanned(s, scan.Deletions{1: &gone}), store.ByDevice(read), r)
+	}
+	if total < 10_000 {
+		t.Errorf("only %d readings were compared", total)
 	}
 }
 
-// TestLongPagesAreReadBack, of a flush and of what they were merged into.
-func TestLongPagesAreReadBack(t *testing.T) {
-	s := newStore(t)
-	want := 0
-	for i := range uint64(2) {
-		b := fleet(1, i, i+1, 3, 7000, t0+int64(i)*7000e6) // 28,000 rows of each device
-		want = 2 * len(b.Rows) / 3
-		if _, err := s.Write(t.Context(), b); err != nil {
-			t.Fatal(err)
-		}
-	}
-	check := func() {
-		t.Helper()
-		for _, seg := range s.Segments(1) {
-			if err := s.Verify(t.Context(), seg); err != nil {
-				t.Error(err)
+func TestSummariesOfAScanCountEachReadingOnce(t *testing.T) {
+	source, r := scanned(untidyStore(t), nil), wholeFleet(32)
+	want := len(scantest.Rows(t, source, r))
+	r.Buckets = func(at int64) (int64, int64) { return store.HourOf(at), store.HourOf(at) + store.RollupStep }
+	readings, summed := 0, 0
+	err := source.Scan(t.Context(), &r, func(slice *scan.Slice) error {
+		for _, s := range slice.Series {
+			readings += len(s.Times)
+			for _, summary := range s.Summaries {
+				summed += int(summary.Count)
 			}
 		}
-		q := store.Query{Device: "sensor-00001", From: math.MinInt64, To: math.MaxInt64, Limit: math.MaxInt32}
-		if points, _, err := s.Read(t.Context(), 1, 2, q); err != nil || len(points) != want {
-			t.Errorf("%d points, want %d: %v", len(points), want, err)
+		return nil
+	})
+	if err != nil || readings+summed != want || readings == 0 || summed == 0 {
+		t.Errorf("%d readings and %d in summaries, want some of both and %d in all: %v", readings, summed, want, err)
+	}
+}
+
+func TestAScanDecodesEachPageOnce(t *testing.T) {
+	s := storeWith(t, fleet(1, 0, 1, 6000, 1, t0), fleet(1, 1, 2, 6000, 2, t0+10e6))
+	rows := scantest.Rows(t, scanned(s, nil), wholeFleet(6000))
+	if pages := testutil.ToFloat64(s.metrics.readPages); len(rows) != 72_000 || pages != 2+3 {
+		t.Errorf("%d rows from %v pages, want 72000 from 5", len(rows), pages)
+	}
+}
+
+func TestAScanContinuesInARewrittenFile(t *testing.T) {
+	s, r, rows := storeWith(t, fleet(1, 0, 1, 30, 400, t0)), wholeFleet(30), 0
+	err := scanned(s, nil).Scan(t.Context(), &r, func(slice *scan.Slice) error {
+		if rows += len(slice.ByTime(nil)); slice.Device != 3 {
+			return nil
 		}
+		var list []telemetry.RangeDeletion
+		for _, series := range slice.Series {
+			list = append(list, telemetry.RangeDeletion{Device: r.Devices[0], Sensor: series.Name, To: math.MaxInt64, Received: math.MaxInt64, Index: 1})
+		}
+		return s.DeleteRanges(t.Context(), 1, list)
+	})
+	if after := len(scantest.Rows(t, scanned(s, nil), r)); err != nil || rows != 30*1600 || after != 29*1600 {
+		t.Errorf("%d rows during the deletion and %d after it: %v", rows, after, err)
 	}
-	check()
-	if _, err := s.merge(t.Context(), s.Segments(1)); err != nil {
-		t.Fatal(err)
+}
+
+// BenchmarkScan reads one of four sensors from flushes with one or ten messages per device.
+func BenchmarkScan(b *testing.B) {
+	for _, messages := range []int{1, 10} {
+		var batches []*telemetry.Batch
+		for i := range uint64(10) {
+			batches = append(batches, fleet(1, i, i+1, 5000, messages, t0+int64(i)*10e6))
+		}
+		source, r := scanned(storeWith(b, batches...), nil), wholeFleet(5000)
+		r.Sensors.Names = []string{"temperature"}
+		b.Run(fmt.Sprint(messages), func(b *testing.B) {
+			began := cpuTime(b)
+			for b.Loop() {
+				if err := source.Scan(b.Context(), &r, func(*scan.Slice) error { return nil }); err != nil {
+					b.Fatal(err)
+				}
+			}
+			b.ReportMetric(float64(cpuTime(b)-began)/float64(b.N*50_000*messages), "cpu-ns/reading")
+		})
 	}
-	check()
+}
+
+// wantScanTotal compares the readings and rollups of a device with a model.
+func wantScanTotal(t *testing.T, s *Store, device string, m *model) {
+	t.Helper()
+	var want store.Bucket
+	q := store.Aggregate{Device: device, From: math.MinInt64, To: math.MaxInt64, StepMicros: 1e13, Limit: 1000}
+	for _, b := range m.buckets(q, uint64(len(m.batches))) {
+		want.Merge(&b)
+	}
+	if count, sum := scantest.Total(t, scanned(s, nil), device); count != want.Count || math.Abs(sum-want.Sum) > 1e-9*math.Abs(sum) {
+		t.Errorf("device %s: the scan has %d readings with the sum %v, want %d and %v", device, count, sum, want.Count, want.Sum)
+	}
 }

@@ -89,6 +89,7 @@ func (m *model) wantBuckets(t *testing.T, s *Store, when string) {
 	t.Helper()
 	last := uint64(len(m.batches))
 	for _, device := range ruleDevices {
+		wantScanTotal(t, s, device, m)
 		for _, q := range []store.Aggregate{
 			{From: math.MinInt64, To: math.MaxInt64, StepMicros: ruleHour, Limit: 4},
 			{From: ruleStart + ruleHour, To: ruleStart + 4*ruleHour, StepMicros: 2 * ruleHour, Limit: 1, Sensor: "temp"},

@@ -56,6 +56,7 @@ func checkRules(t *testing.T, db *DB, url string, b *telemetry.Batch, refresh fu
 		}
 	}
 	buckets(nil)
+	wantScanTotal(t, db, gone, b)
 	refresh()
 	buckets(nil)
 	for _, q := range []store.Aggregate{{From: hour0, StepMicros: minute}, {From: hour0 + 1, StepMicros: hour}} {

@@ -39,6 +39,8 @@ type scanner struct {
 	check    func(telemetry.Watermarks) error
 	period   gap
 
+	aggregated time.Time // see aggregatedBefore
+
 	devices int   // in the next block
 	from    int64 // the start of its window
 	origin  int64 // from, or a later time before which there are no readings

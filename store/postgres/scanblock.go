@@ -10,7 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -132,7 +131,7 @@ func (b *scanBlock) readRollups(ctx context.Context, c *conn, out *scan.Rows) er
 	if hours.from == b.scanner.period.from {
 		hours.from = store.HourOf(hours.from)
 	}
-	expired, err := b.scanner.db.aggregatedBefore(ctx, c)
+	expired, err := b.scanner.aggregatedBefore(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -160,24 +159,27 @@ func (b *scanBlock) readRollups(ctx context.Context, c *conn, out *scan.Rows) er
 	return err
 }
 
+// selectAggregatedBefore also notices chunks that were dropped by hand.
+const selectAggregatedBefore = `select greatest($1, (select max(expired_before) from ` + versionTable + `), coalesce(
+	(select min(range_start) from timescaledb_information.chunks where hypertable_schema = current_schema() and hypertable_name = 'telemetry'),
+	now()))`
+
 // aggregatedBefore returns the time before which the continuous aggregates may have readings that have expired.
-func (db *DB) aggregatedBefore(ctx context.Context, c *conn) (int64, error) {
-	db.mu.Lock()
-	aggregates := db.aggregates
-	db.mu.Unlock()
-	expired := int64(math.MinInt64)
+func (s *scanner) aggregatedBefore(ctx context.Context, c *conn) (int64, error) {
+	s.db.mu.Lock()
+	aggregates := s.db.aggregates
+	s.db.mu.Unlock()
 	if !aggregates {
-		return expired, nil
+		return math.MinInt64, nil
 	}
-	if db.cfg.Retention > 0 {
-		expired = clock.Micros(time.Now().Add(-db.cfg.Retention))
+	if s.aggregated.IsZero() {
+		var retained time.Time
+		if s.db.cfg.Retention > 0 {
+			retained = time.Now().Add(-s.db.cfg.Retention)
+		}
+		if err := c.QueryRow(ctx, selectAggregatedBefore, retained).Scan(&s.aggregated); err != nil {
+			return 0, fmt.Errorf("check which readings have expired: %w", err)
+		}
 	}
-	var before *time.Time
-	if err := c.QueryRow(ctx, "select max(expired_before) from "+versionTable).Scan(&before); err != nil {
-		return 0, fmt.Errorf("check which readings have expired: %w", err)
-	}
-	if before != nil {
-		expired = max(expired, before.UnixMicro())
-	}
-	return expired, nil
+	return s.aggregated.UnixMicro(), nil
 }

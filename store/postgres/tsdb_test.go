@@ -175,8 +175,10 @@ func TestTimescaleHoldsAHypertable(t *testing.T) {
 	t.Run("refused rows", func(t *testing.T) { timescaleRefusesARow(t, url, db) })
 	t.Run("many series", func(t *testing.T) {
 		compareReadMany(t, db)
+		compareScan(t, db, 3)
 		ask[string](t, url, "select compress_chunk(c)::text from show_chunks('telemetry') c")
 		compareReadMany(t, db)
+		compareScan(t, db, 3)
 	})
 }
 
@@ -366,6 +368,7 @@ func TestTimescaleAnswersWhatOneRetentionHasLeft(t *testing.T) {
 	}
 	askBoth := func(batches ...*telemetry.Batch) {
 		t.Helper()
+		wantScanTotal(t, db, "sensor-00007", batches...)
 		for _, step := range []int64{5 * minute, hour, 24 * hour} {
 			q := store.Aggregate{Device: "sensor-00007", From: begin - 24*hour, To: begin + 60*week, StepMicros: step, Limit: 10_000}
 			if aggregate(t, db, q, batches...); db.newStretch(q).view == "" {
