@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/internal/devicetag"
+	"github.com/sluice-iot/sluice/internal/export"
 	"github.com/sluice-iot/sluice/internal/promql/engine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -60,7 +61,8 @@ type Backend struct {
 	Resizer Resizer // nil: the number of shards stays
 	Pause   Pause   // the same
 
-	Feed Feed // nil: there is none
+	Feed    Feed           // nil: there is none
+	Exports export.Cluster // nil: an export queries each device
 
 	Jobs     Jobs     // nil: there are none
 	Firmware Firmware // nil: there is none
@@ -166,7 +168,7 @@ type DeviceQuery struct {
 	Registered bool   // with those that have nothing but credentials
 
 	Latest bool     // with their latest readings
-	IDs    []string // with Latest: those of these devices that are known, in place of all that the others select
+	IDs    []string // those of these devices that are known, in place of all that the others select
 }
 
 // Position is a place in a list ordered newest first: by time, then by id, both

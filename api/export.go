@@ -90,10 +90,12 @@ func (s *Server) getExport(w http.ResponseWriter, r *http.Request, p *params) er
 	if err := scan.read(ctx, func() error { return s.await(ctx, "", writes) }); err != nil {
 		return err
 	}
+	scan.stream = s.exportReader(scan.sel, scan.sensors, &scan.query)
 	attributes, overflow, err := scan.attributes(ctx, p)
 	if err != nil {
 		return err
 	}
+	scan.stream.Attributes, scan.stream.AllAttributes = attributes, overflow
 	body := &exportBody{w: w, media: "text/csv; charset=utf-8", file: "readings.csv", scan: scan}
 	columns := exportColumns{marked: scan.query.Include != 0, attributes: attributes}
 	var out exportWriter

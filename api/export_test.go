@@ -78,7 +78,7 @@ func TestExportIsCompleteOrAborted(t *testing.T) {
 		return nil
 	})
 	total := 0
-	for i := range 40 { // short series widen the batches, so the long ones exceed their first page
+	for i := range 40 {
 		points := make([]store.Point, map[int]int{20: api.ReadingsLimitMax / 16, 21: api.ReadingsLimitMax + 9000}[i]+i%2)
 		for j := range points {
 			points[j] = store.Point{Time: int64(j), Sensor: "s", Value: float64(j)}

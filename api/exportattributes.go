@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -30,12 +29,7 @@ func (e *exportScan) attributes(ctx context.Context, p *params) (names []string,
 		return names, false, err
 	}
 	uses := attributeUses{}
-	err = e.devices(ctx, func(page []Device) error {
-		for i := range page {
-			uses.add(&page[i])
-		}
-		return nil
-	})
+	err = e.eachAttributeName(ctx, uses.add)
 	names, overflow = uses.columns()
 	return names, overflow, err
 }
@@ -49,20 +43,11 @@ func (e *exportScan) namedAttributes(ctx context.Context, list string) ([]string
 		names[i] = strings.TrimSpace(names[i])
 	}
 	missing, devices := slices.Clone(names), 0
-	err := e.devices(ctx, func(page []Device) error {
-		devices += len(page)
-		for i := range page {
-			missing = slices.DeleteFunc(missing, func(name string) bool {
-				_, found := page[i].Attributes[name]
-				return found
-			})
-		}
-		if len(missing) == 0 {
-			return io.EOF
-		}
-		return nil
+	err := e.eachAttributeName(ctx, func(found []string, n int) {
+		devices += n
+		missing = slices.DeleteFunc(missing, func(name string) bool { return slices.Contains(found, name) })
 	})
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil {
 		return nil, err
 	}
 	if len(missing) > 0 && devices > 0 {
@@ -71,13 +56,28 @@ func (e *exportScan) namedAttributes(ctx context.Context, list string) ([]string
 	return names, nil
 }
 
+// eachAttributeName visits the attribute names of the selected devices, and refuses unknown ones.
+func (e *exportScan) eachAttributeName(ctx context.Context, visit func(names []string, devices int)) error {
+	if e.sel.ids == nil {
+		if err := e.read(ctx, func() error { return e.stream.EachAttributeName(ctx, visit) }); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	return e.devices(ctx, func(page []Device) error {
+		for i := range page {
+			visit(slices.Collect(maps.Keys(page[i].Attributes)), 1)
+		}
+		return nil
+	})
+}
+
 // attributeUses weighs attribute names. Each device divides one vote among its attributes, so that a device with many
 // does not displace those of the others.
 type attributeUses map[string]float64
 
-func (u attributeUses) add(d *Device) {
-	for name := range d.Attributes {
-		u[name] += 1 / float64(len(d.Attributes))
+func (u attributeUses) add(names []string, devices int) {
+	for _, name := range names {
+		u[name] += float64(devices) / float64(len(names))
 	}
 	if len(u) > exportCandidatesMax {
 		for _, name := range u.ranked()[exportCandidatesMax/2:] {

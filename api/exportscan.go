@@ -1,26 +1,44 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/sluice-iot/sluice/internal/export"
 	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/store"
 )
 
-// exportScan reads all selected readings, device by device, with at most ReadingsLimitMax of them in memory.
+// exportScan reads all selected readings.
 type exportScan struct {
 	s       *Server
 	sel     selection
 	sensors []string
 	query   store.Query
+	stream  export.Reader
 	begun   atomic.Bool // the response has begun, so an error can only abort it
+}
+
+// exportReader returns the stream of a selection. The Device, Sensor and paging of the query are ignored.
+func (s *Server) exportReader(sel selection, sensors []string, q *store.Query) export.Reader {
+	readings := scan.Request{Sensors: scan.Sensors{Names: slices.Sorted(slices.Values(sensors))}, From: q.From, To: q.To, Include: q.Include}
+	return export.Reader{Cluster: s.backend.Exports, Request: export.Request{IDs: sel.ids, Where: sel.where, Now: sel.now, Readings: readings}}
+}
+
+func (e *exportScan) checkClosing() error {
+	select {
+	case <-e.s.closing:
+		return &UnavailableError{Reason: "the node is shutting down"}
+	default:
+		return nil
+	}
 }
 
 // read runs one query. An export can last for hours, so it does not hold up a resize between queries. Once the response
@@ -28,10 +46,8 @@ type exportScan struct {
 func (e *exportScan) read(ctx context.Context, query func() error) error {
 	deadline := time.Now().Add(exportRetryFor)
 	for attempt := 0; ; attempt++ {
-		select {
-		case <-e.s.closing:
-			return &UnavailableError{Reason: "the node is shutting down"}
-		default:
+		if err := e.checkClosing(); err != nil {
+			return err
 		}
 		leave, err := e.s.passPause(ctx)
 		if err == nil {
@@ -49,7 +65,7 @@ func (e *exportScan) read(ctx context.Context, query func() error) error {
 func (e *exportScan) devices(ctx context.Context, visit func([]Device) error) error {
 	q := DeviceQuery{Limit: devicesListed, Where: e.sel.where, Now: e.sel.now}
 	if e.sel.ids != nil {
-		q.IDs, q.Latest, q.Limit = e.sel.ids, true, len(e.sel.ids)
+		q.IDs, q.Limit = e.sel.ids, len(e.sel.ids)
 	}
 	for {
 		var page []Device
@@ -70,64 +86,63 @@ func (e *exportScan) devices(ctx context.Context, visit func([]Device) error) er
 	}
 }
 
-// run calls write with all readings, in the order of device and time. While devices have few readings, it queries
-// several of them at a time.
+// run calls write with all readings, in the order of device and time. An interrupted stream is resumed.
 func (e *exportScan) run(ctx context.Context, write func(*Device, []store.Point) error) error {
-	width := 1
-	return e.devices(ctx, func(devices []Device) error {
-		for len(devices) > 0 {
-			batch := devices[:min(width, len(devices))]
-			devices = devices[len(batch):]
-			longest, err := e.batch(ctx, batch, write)
-			if err != nil {
-				return err
-			}
-			width = max(1, min(2*width, devicesAtOnce, ReadingsLimitMax/(2*longest+1)))
-		}
-		return nil
-	})
-}
-
-// batch exports some devices and returns the greatest number of readings that one of them had.
-func (e *exportScan) batch(ctx context.Context, devices []Device, write func(*Device, []store.Point) error) (longest int, err error) {
-	first, pages := ReadingsLimitMax/len(devices), make([][]store.Point, len(devices))
-	g, batchCtx := errgroup.WithContext(ctx)
-	for i := range devices {
-		g.Go(func() (err error) {
-			pages[i], err = e.page(batchCtx, devices[i].ID, nil, first)
+	var device Device
+	var deadline time.Time
+	for attempt := 0; ; attempt++ {
+		if err := e.read(ctx, func() error { return nil }); err != nil { // waits for a resize, which a stream does not hold up
 			return err
+		}
+		start := e.stream.Start
+		err := e.stream.Read(ctx, func(id string, attributes map[string]string, points []store.Point) error {
+			device.ID, device.Attributes = id, attributes
+			return cmp.Or(e.checkClosing(), write(&device, points))
 		})
-	}
-	if err := g.Wait(); err != nil {
-		return 0, err
-	}
-	for i, points := range pages {
-		for limit, count := first, 0; len(points) > 0; limit = ReadingsLimitMax {
-			count += len(points)
-			longest = max(longest, count)
-			if err := write(&devices[i], points); err != nil {
-				return 0, err
-			}
-			if len(points) < limit {
-				break
-			}
-			if points, err = e.page(ctx, devices[i].ID, &points[len(points)-1], ReadingsLimitMax); err != nil {
-				return 0, err
-			}
+		if errors.Is(err, errors.ErrUnsupported) {
+			return e.runByDevice(ctx, write)
+		}
+		if e.stream.Start != start {
+			attempt, deadline = 0, time.Now().Add(exportRetryFor)
+		}
+		if !errors.Is(err, ErrUnavailable) || time.Now().After(deadline) || !retry.Wait(ctx, retry.Delay(attempt, 100*time.Millisecond, 2*time.Second)) {
+			return err
 		}
 	}
-	return longest, nil
 }
 
-func (e *exportScan) page(ctx context.Context, device string, after *store.Point, limit int) (points []store.Point, err error) {
-	q := e.query
-	q.Device, q.After, q.Limit = device, after, limit
-	err = e.read(ctx, func() (err error) {
-		points, err = e.s.sensorReadings(ctx, q, e.sensors)
+// runByDevice serves while some shards run an earlier release.
+func (e *exportScan) runByDevice(ctx context.Context, write func(*Device, []store.Point) error) error {
+	return e.devices(ctx, func(devices []Device) (err error) {
+		for i := 0; i < len(devices) && err == nil; i++ {
+			if devices[i].ID >= e.stream.Start.Device {
+				err = e.writeDevice(ctx, &devices[i], write)
+			}
+		}
 		return err
 	})
-	if errors.Is(err, ErrNotFound) { // it has only attributes, or was deleted meanwhile
-		return nil, nil
+}
+
+func (e *exportScan) writeDevice(ctx context.Context, d *Device, write func(*Device, []store.Point) error) error {
+	q := e.query
+	if q.Device, q.Limit = d.ID, ReadingsLimitMax; d.ID == e.stream.Start.Device {
+		q.From = e.stream.Start.Time
 	}
-	return points, err
+	for {
+		var points []store.Point
+		err := e.read(ctx, func() (err error) {
+			points, err = e.s.sensorReadings(ctx, q, e.sensors)
+			return err
+		})
+		if errors.Is(err, ErrNotFound) { // it has only attributes, or was deleted meanwhile
+			return nil
+		}
+		if err != nil || len(points) == 0 {
+			return err
+		}
+		if err := write(d, points); err != nil || len(points) < q.Limit {
+			return err
+		}
+		q.After = &points[len(points)-1]
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/sluice-iot/sluice/internal/export"
 	"github.com/sluice-iot/sluice/internal/stream"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -23,6 +24,12 @@ type streamQuery struct {
 // run is called after the proof of leadership.
 func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
 	switch kind {
+	case rpc.StreamAttributes:
+		return export.ServeNames(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
+	case rpc.StreamExport:
+		return export.Serve(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
+	case rpc.StreamBacktest:
+		return q.backtest(ctx)
 	case rpc.StreamScan:
 		return q.rows.ServeScan(ctx, q.request, q.out.Write)
 	default:

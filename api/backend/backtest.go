@@ -3,13 +3,11 @@ package backend
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,13 +16,15 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
 	backtestPeriod  = 24 * time.Hour   // by default
 	backtestTimeout = 50 * time.Second // clients wait a minute for an answer
-	backtestWorkers = 4                // devices read at once
+	backtestWorkers = 4                // shards or devices read at once
 	backtestRemedy  = "shorten the period, or select fewer devices"
 )
 
@@ -46,86 +46,71 @@ func (b *Backend) Backtest(ctx context.Context, req v1.BacktestRequest) (out v1.
 	if err != nil {
 		return out, err
 	}
-	if len(survey.Devices) > rules.SurveyDevicesMax {
-		return out, kindError{fmt.Errorf("a backtest reads at most %d devices: select fewer with devices", rules.SurveyDevicesMax), api.ErrInvalid}
-	}
-	out.Devices, out.Warnings = len(survey.Devices), survey.Warnings(r)
+	out.Warnings = survey.Warnings(r)
 	if isHealthRule(&req.HealthRuleRequest) {
 		out.Warnings = append(out.Warnings, "this would be saved as a rule on device health, but was tested on the sensors of exactly these names: set for to save what was tested")
 	}
-	t := &backtest{rule: r, read: b.Shards.Readings, out: &out}
-	return out, t.run(ctx, survey.Devices)
+	return out, b.replay(ctx, r, survey, &out)
 }
 
-// backtest collects the alerts of several devices.
-type backtest struct {
-	rule     *rules.Rule
-	read     func(context.Context, store.Query) ([]store.Point, error)
-	readings atomic.Int64
-
-	mu  sync.Mutex
-	out *v1.Backtest
+// streamer is implemented by Shards that can run a backtest on each shard.
+type streamer interface {
+	WithShards(ctx context.Context, query func(shards uint32) error) error
+	EachFrame(context.Context, telemetry.ShardID, rpc.StreamKind, []byte, func([]byte) error) error
 }
 
-func (t *backtest) run(ctx context.Context, devices []string) error {
+func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Survey, out *v1.Backtest) error {
 	limited, cancel := context.WithTimeout(ctx, backtestTimeout)
 	defer cancel()
-	group, groupCtx := errgroup.WithContext(limited)
-	group.SetLimit(backtestWorkers)
-	for _, id := range devices {
-		group.Go(func() error { return t.replay(groupCtx, id) })
+	request := rules.BacktestRequest{Rule: r.Text, From: int64(out.From), To: int64(out.To), Limit: v1.BacktestAlertsMax}
+	result, err := b.replayOnShards(limited, request)
+	if errors.Is(err, errors.ErrUnsupported) {
+		if len(survey.Devices) > rules.SurveyDevicesMax {
+			return kindError{fmt.Errorf("during an upgrade, a backtest reads at most %d devices: select fewer with devices", rules.SurveyDevicesMax), api.ErrInvalid}
+		}
+		slices.Sort(survey.Devices)
+		result, err = r.Backtest(limited, store.ByDevice(b.Shards.Readings), slices.Compact(survey.Devices), request)
 	}
-	err := group.Wait()
-	if err != nil && ctx.Err() == nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
-		return kindError{fmt.Errorf("the backtest timed out after %v and %d readings: %s", backtestTimeout, t.readings.Load(), backtestRemedy), api.ErrInvalid}
+	if err != nil && ctx.Err() == nil && limited.Err() != nil {
+		return kindError{fmt.Errorf("the backtest timed out after %v: %s", backtestTimeout, backtestRemedy), api.ErrInvalid}
 	}
-	t.out.Readings = t.readings.Load()
-	t.truncate()
+	out.Devices, out.FiringDevices = result.Devices, result.FiringDevices
+	out.Readings, out.Total = result.Readings, result.Total
+	for _, a := range result.Alerts {
+		out.Alerts = append(out.Alerts, v1.BacktestAlert{
+			DeviceID: a.Device, Sensor: a.Sensor, Detail: a.Detail,
+			Opened: api.Time(a.Opened), Closed: (*api.Time)(a.Closed),
+			Value: (*api.Float)(a.Value), Threshold: (*api.Float)(a.Threshold),
+		})
+	}
 	return err
 }
 
-func (t *backtest) replay(ctx context.Context, id string) error {
-	if err := ctx.Err(); err != nil {
+func (b *Backend) replayOnShards(ctx context.Context, request rules.BacktestRequest) (sum rules.Backtest, err error) {
+	cluster, ok := b.Shards.(streamer)
+	if !ok {
+		return sum, errors.ErrUnsupported
+	}
+	body, err := json.Marshal(request)
+	if err != nil {
+		return sum, err
+	}
+	var mu sync.Mutex
+	add := func(frame []byte) error {
+		var part rules.Backtest
+		err := json.Unmarshal(frame, &part)
+		mu.Lock()
+		defer mu.Unlock()
+		sum.Add(&part, request.Limit)
 		return err
 	}
-	first := true
-	n, err := t.rule.Replay(ctx, t.read, id, int64(t.out.From), int64(t.out.To), func(a rules.Alert) {
-		t.add(backtestAlert(id, &a), first)
-		first = false
+	err = cluster.WithShards(ctx, func(shards uint32) error {
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(backtestWorkers)
+		for id := range telemetry.ShardID(shards) {
+			group.Go(func() error { return cluster.EachFrame(ctx, id, rpc.StreamBacktest, body, add) })
+		}
+		return group.Wait()
 	})
-	t.readings.Add(n)
-	return err
-}
-
-func (t *backtest) add(a v1.BacktestAlert, firstOfDevice bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.out.Total++; firstOfDevice {
-		t.out.FiringDevices++
-	}
-	if t.out.Alerts = append(t.out.Alerts, a); len(t.out.Alerts) >= 4*v1.BacktestAlertsMax {
-		t.truncate()
-	}
-}
-
-// truncate keeps the earliest alerts.
-func (t *backtest) truncate() {
-	slices.SortStableFunc(t.out.Alerts, func(a, b v1.BacktestAlert) int {
-		return cmp.Or(cmp.Compare(a.Opened, b.Opened), strings.Compare(a.DeviceID, b.DeviceID))
-	})
-	t.out.Alerts = t.out.Alerts[:min(len(t.out.Alerts), v1.BacktestAlertsMax)]
-}
-
-func backtestAlert(id string, a *rules.Alert) v1.BacktestAlert {
-	out := v1.BacktestAlert{DeviceID: id, Opened: api.Time(a.Opened), Sensor: a.Sensor, Detail: a.Detail()}
-	if !a.Open {
-		out.Closed = new(api.Time(a.Closed))
-	}
-	if !math.IsNaN(a.Value) {
-		out.Value = new(api.Float(a.Value))
-	}
-	if !math.IsNaN(a.Threshold) {
-		out.Threshold = new(api.Float(a.Threshold))
-	}
-	return out
+	return sum, err
 }

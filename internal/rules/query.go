@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -85,7 +86,7 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", device.ErrInvalid, err)
 		}
-		return json.Marshal(s.survey(lock, r))
+		return json.Marshal(s.survey(lock, r, SurveyDevicesMax))
 	default:
 		return nil, format.Unknown("rules query %d", request[0])
 	}
@@ -165,7 +166,7 @@ type Survey struct {
 	Others         []string // some other sensors
 }
 
-// SurveyDevicesMax bounds the devices that a backtest reads.
+// SurveyDevicesMax bounds the devices that are read one by one.
 const SurveyDevicesMax = 10_000
 
 // Add adds the survey of another shard.
@@ -174,7 +175,14 @@ func (v *Survey) Add(other *Survey) {
 	v.Numbers, v.Texts, v.Others = union(v.Numbers, other.Numbers), union(v.Texts, other.Texts), union(v.Others, other.Others)
 }
 
-func (s *State) survey(lock sync.Locker, r *Rule) (v Survey) {
+// Devices returns the sorted IDs of all devices that a rule selects and that have one of its sensors.
+func (s *State) Devices(lock sync.Locker, r *Rule) []string {
+	ids := s.survey(lock, r, math.MaxInt).Devices
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func (s *State) survey(lock sync.Locker, r *Rule, limit int) (v Survey) {
 	numbers, texts, others := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	s.eachDevice(lock, func(dev uint32) {
 		if !s.selects(r, dev) {
@@ -194,7 +202,7 @@ func (s *State) survey(lock sync.Locker, r *Rule) (v Survey) {
 				numbers[name], has = true, true
 			}
 		})
-		if has && len(v.Devices) <= SurveyDevicesMax {
+		if has && len(v.Devices) <= limit {
 			v.Devices = append(v.Devices, s.id(dev))
 		}
 	})

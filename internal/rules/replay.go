@@ -2,89 +2,99 @@ package rules
 
 import (
 	"context"
-	"fmt"
 	"math"
+	"slices"
 
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// pageReadings is how many readings a replay holds of each sensor.
-const pageReadings = 20_000
-
 // Alert is an anomaly that a replay has found.
 type Alert struct {
 	Cause
+	Device         string
 	Opened, Closed int64 // microseconds
 	Open           bool  // it had not closed by the end
 }
 
-// ReadFunc returns the stored readings that a query selects.
-type ReadFunc func(context.Context, store.Query) ([]store.Point, error)
+// Replay evaluates the rule on the stored readings of devices in [from, to), as if it had been created at from. The IDs are
+// sorted. Readings of the same time count as one message. It calls found for each alert, device by device, and returns the
+// number of readings.
+func (r *Rule) Replay(ctx context.Context, source scan.Source, ids []string, from, to int64, found func(Alert)) (n int64, err error) {
+	request := scan.Request{Devices: ids, From: from, To: to, Include: telemetry.QualityText, Details: true}
+	request.Sensors.Names = slices.Sorted(slices.Values(r.Sensors()))
+	if from > math.MinInt64+r.Within.Microseconds() { // the trend of a forecast rule needs this history
+		request.From -= r.Within.Microseconds()
+	}
+	seeds := seeds{source: source, request: &request}
+	var p *replay
+	var order []scan.Position
+	err = source.Scan(ctx, &request, func(slice *scan.Slice) error {
+		if id := ids[slice.Device]; p == nil || p.device != id {
+			if p != nil {
+				p.end(to)
+			}
+			p = &replay{rule: r, device: id, found: found, values: make([]filter.Latest, len(r.sensors))}
+			if err := seeds.apply(ctx, slice.Device, p); err != nil {
+				return err
+			}
+		}
+		order = slice.ByArrival(order)
+		n += p.addSlice(slice, order, from)
+		return nil
+	})
+	if err == nil && p != nil {
+		p.end(to)
+	}
+	return n, err
+}
 
-// Replay evaluates the rule on the stored readings of a device in [from, to), as if it had been created at from. Readings of the same
-// time count as one message. It calls found for each alert, and returns the number of readings.
-func (r *Rule) Replay(ctx context.Context, read ReadFunc, id string, from, to int64, found func(Alert)) (n int64, err error) {
-	p := &replay{rule: r, found: found, values: make([]filter.Latest, len(r.sensors))}
-	var cursors []*cursor
-	for _, sensor := range r.Sensors() {
-		q := store.Query{Device: id, Sensor: sensor, From: from, To: to, Limit: pageReadings, Include: telemetry.QualityText}
-		c := &cursor{read: read, query: q}
-		if err = p.seed(ctx, read, q); err == nil {
-			err = c.fetch(ctx)
-		}
-		if err != nil {
-			return 0, err
-		}
-		cursors = append(cursors, c)
+// seedDevices have their earlier values looked up together.
+const seedDevices = 8192
+
+// seeds finds the latest number and text of each sensor before a scan.
+type seeds struct {
+	source     scan.Source
+	request    *scan.Request
+	first, end int                 // the devices of found
+	found      [2][][]scan.Reading // numbers, and then readings of either type
+}
+
+// apply does nothing for a rule with one sensor, which is first evaluated on a new reading of that sensor.
+func (s *seeds) apply(ctx context.Context, device int, p *replay) (err error) {
+	sensors := s.request.Sensors.Names
+	if len(sensors) == 1 {
+		return nil
 	}
-	if err := p.seedTrend(ctx, read, id, from); err != nil {
-		return 0, err
-	}
-	for c := earliest(cursors); c != nil; c = earliest(cursors) {
-		p.add(&c.page[0])
-		n++
-		if c.page = c.page[1:]; len(c.page) == 0 && c.query.After != nil {
-			if err := c.fetch(ctx); err != nil {
-				return n, err
+	if device >= s.end {
+		s.first, s.end = device, min(device+seedDevices, len(s.request.Devices))
+		lookup := scan.Lookup{From: math.MinInt64, To: s.request.From, Count: 1}
+		for _, id := range s.request.Devices[s.first:s.end] {
+			for _, sensor := range sensors {
+				lookup.Series = append(lookup.Series, scan.Ref{Device: id, Sensor: sensor})
+			}
+		}
+		for i, include := range []telemetry.Quality{0, telemetry.QualityText} {
+			lookup.Include = include
+			if s.found[i], err = scan.Nearest(ctx, s.source, lookup); err != nil {
+				return err
 			}
 		}
 	}
-	p.end(to)
-	return n, nil
-}
-
-// cursor pages through the readings of one sensor.
-type cursor struct {
-	read  ReadFunc
-	query store.Query // After is nil if page is the last one
-	page  []store.Point
-}
-
-func (c *cursor) fetch(ctx context.Context) (err error) {
-	if c.page, err = c.read(ctx, c.query); err != nil {
-		return fmt.Errorf("read %q of device %s: %w", c.query.Sensor, c.query.Device, err)
-	}
-	if c.query.After = nil; len(c.page) == c.query.Limit {
-		c.query.After = &c.page[len(c.page)-1]
-	}
-	return nil
-}
-
-// earliest returns the cursor with the next reading, or nil at the end.
-func earliest(cursors []*cursor) (first *cursor) {
-	for _, c := range cursors {
-		if len(c.page) > 0 && (first == nil || c.page[0].Time < first.page[0].Time) {
-			first = c
+	for _, found := range s.found {
+		for _, reading := range slices.Concat(found[(device-s.first)*len(sensors):][:len(sensors)]...) {
+			p.set(&store.Point{Sensor: reading.Name, Time: reading.Time, Value: reading.Value})
 		}
 	}
-	return first
+	return nil
 }
 
 // replay is the state of one device.
 type replay struct {
 	rule     *Rule
+	device   string
 	found    func(Alert)
 	values   []filter.Latest
 	trend    trend
@@ -94,43 +104,22 @@ type replay struct {
 	unseen   bool // readings of the time now have not been evaluated
 }
 
-// seed loads the latest number and text of a sensor from before the period. A rule with one sensor needs neither: it is first
-// evaluated on a new reading of that sensor.
-func (p *replay) seed(ctx context.Context, read ReadFunc, q store.Query) error {
-	if len(p.rule.Sensors()) == 1 || q.From == math.MinInt64 {
-		return nil
-	}
-	q.From, q.To, q.Desc, q.Limit = math.MinInt64, q.From, true, 1
-	for _, q.Include = range []telemetry.Quality{0, telemetry.QualityText} {
-		c := cursor{read: read, query: q}
-		if err := c.fetch(ctx); err != nil {
-			return err
-		}
-		for i := range c.page {
-			p.set(&c.page[i])
-		}
-	}
-	return nil
-}
-
-// seedTrend gives a forecast rule the readings of one Spec.Within before the period.
-func (p *replay) seedTrend(ctx context.Context, read ReadFunc, id string, from int64) error {
-	r := p.rule
-	if r.Within == 0 || from < math.MinInt64+r.Within.Microseconds() {
-		return nil
-	}
-	c := cursor{read: read, query: store.Query{Device: id, Sensor: r.TrendSensor(), From: from - r.Within.Microseconds(), To: from, Limit: pageReadings}}
-	for more := true; more; more = c.query.After != nil {
-		if err := c.fetch(ctx); err != nil {
-			return err
-		}
-		for _, reading := range c.page {
-			if reading.Quality&telemetry.QualityFuture == 0 {
-				p.trend.add(r, reading.Time, reading.Value)
+// addSlice returns the number of readings from a time on. Earlier ones only set the latest values and the trend.
+func (p *replay) addSlice(slice *scan.Slice, order []scan.Position, from int64) (n int64) {
+	for _, at := range order {
+		s := &slice.Series[at.Series]
+		reading := store.Point{Sensor: s.Name, Time: at.Time, Value: s.Values[at.Index], Quality: s.Qualities[at.Index]}
+		switch {
+		case at.Time >= from:
+			p.add(&reading)
+			n++
+		case reading.Quality&telemetry.QualityFuture == 0:
+			if p.set(&reading); s.Name == p.rule.TrendSensor() {
+				p.trend.add(p.rule, at.Time, reading.Value)
 			}
 		}
 	}
-	return nil
+	return n
 }
 
 // set makes a reading the latest value of its sensor.
@@ -182,7 +171,7 @@ func (p *replay) end(to int64) {
 }
 
 func (p *replay) open(time int64, cause Cause) bool {
-	p.alert = Alert{Cause: cause, Opened: time, Open: true}
+	p.alert = Alert{Cause: cause, Device: p.device, Opened: time, Open: true}
 	return true
 }
 

@@ -95,6 +95,7 @@ func TestLaggingLeaderRemovesNoRule(t *testing.T) {
 }
 
 func TestReplayPagesAndSeeds(t *testing.T) {
+	const pageReadings = 20_000
 	const n = 2*pageReadings + 10
 	series := map[string][]store.Point{"door": {{Sensor: "door", Time: -5, Value: 1}}}
 	for i := range int64(n) {
@@ -107,7 +108,7 @@ func TestReplayPagesAndSeeds(t *testing.T) {
 		return page[:min(len(page), q.Limit)], nil
 	}
 	var got []int64
-	count, err := mustCompile(t, Spec{Condition: "t > 4 and door = true"}).Replay(t.Context(), read, "d", 0, n, func(a Alert) { got = append(got, a.Opened, a.Closed) })
+	count, err := mustCompile(t, Spec{Condition: "t > 4 and door = true"}).Replay(t.Context(), store.ByDevice(read), []string{"d"}, 0, n, func(a Alert) { got = append(got, a.Opened, a.Closed) })
 	if want := []int64{5, pageReadings, pageReadings + 5, 2 * pageReadings, 2*pageReadings + 5, 0}; err != nil || count != n || !slices.Equal(got, want) {
 		t.Errorf("%d readings give %v, want %d and %v: %v", count, got, n, want, err)
 	}

@@ -487,11 +487,13 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 		raised[anomalies.RuleOf(&a)] = append(raised[anomalies.RuleOf(&a)], fmt.Sprint(a.Opened, a.Closed))
 	}
 	read := func(_ context.Context, q store.Query) ([]store.Point, error) {
-		return slices.DeleteFunc(slices.Clone(points), func(p store.Point) bool { return telemetry.SensorOf(p.Sensor) != q.Sensor || p.Time >= q.To }), nil
+		return slices.DeleteFunc(slices.Clone(points), func(p store.Point) bool {
+			return telemetry.SensorOf(p.Sensor) != q.Sensor || p.Time < q.From || p.Time >= q.To
+		}), nil
 	}
 	for _, rule := range all {
 		var found []string
-		_, err := rule.Replay(t.Context(), read, "d", epoch2026, now, func(a rules.Alert) { found = append(found, fmt.Sprint(a.Opened, a.Closed)) })
+		_, err := rule.Replay(t.Context(), store.ByDevice(read), []string{"d"}, epoch2026, now, func(a rules.Alert) { found = append(found, fmt.Sprint(a.Opened, a.Closed)) })
 		if err != nil || !slices.Equal(found, raised[rule.Name]) {
 			t.Errorf("%s: the replay finds %v, the shard raised %v: %v", rule.Text, found, raised[rule.Name], err)
 		}

@@ -3,6 +3,7 @@ package machine
 import (
 	"slices"
 
+	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -76,4 +77,28 @@ func (m *Machine) EarlierOf(ids []string) map[telemetry.ShardID][]int {
 		}
 	}
 	return out
+}
+
+// EachAttribute visits the attributes of a few devices while entries wait. state marks a text state that has changed.
+func (m *Machine) EachAttribute(ids []string, visit func(device int, name, value string, state bool)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i, id := range ids {
+		dev, ok := m.devices.Find(id)
+		if !ok {
+			continue
+		}
+		m.attributes.EachWithVolatility(dev, func(name, value string, _ bool) {
+			text := m.readings.States.Latest(dev, name)
+			visit(i, name, value, text != nil && text.HasChanged())
+		})
+	}
+}
+
+// RuleDevices returns the sorted IDs of the devices that a rule selects and that have one of its sensors.
+func (m *Machine) RuleDevices(r *rules.Rule) []string {
+	m.mu.Lock()
+	state := m.rules
+	m.mu.Unlock()
+	return state.Devices(&m.mu, r)
 }

@@ -96,8 +96,10 @@ func (versionError) Error() string {
 	return "a node runs an earlier version that does not support this request, or the cluster's feature level is too low for it: " + feature.Remedy
 }
 
-// Is makes errors.Is(err, store.ErrUnavailable) true.
-func (versionError) Is(target error) bool { return target == store.ErrUnavailable }
+// Is makes errors.Is(err, store.ErrUnavailable) true, and likewise for errors.ErrUnsupported.
+func (versionError) Is(target error) bool {
+	return target == store.ErrUnavailable || target == errors.ErrUnsupported
+}
 
 // NotLeaderError answers a request that reached the wrong replica.
 type NotLeaderError struct {

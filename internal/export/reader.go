@@ -1,0 +1,155 @@
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/scan"
+	"github.com/sluice-iot/sluice/internal/stream"
+	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// Cluster reaches the leaders of shards. A leader of an earlier release causes errors.ErrUnsupported.
+type Cluster interface {
+	// WithShards calls query with the number of shards, and fails if that number may have changed before query returned.
+	WithShards(ctx context.Context, query func(shards uint32) error) error
+	// OpenExport reaches Serve, and OpenAttributeNames reaches ServeNames.
+	OpenExport(context.Context, telemetry.ShardID, []byte) (*stream.Reader, error)
+	OpenAttributeNames(context.Context, telemetry.ShardID, []byte) (*stream.Reader, error)
+}
+
+const (
+	// memoryBytes is divided among the scans of an export, which all run at once.
+	memoryBytes = 256 << 20
+	// opensAtOnce bounds the shards that select their devices at the same time.
+	opensAtOnce = 4
+)
+
+// Reader merges the streams of all shards.
+type Reader struct {
+	Cluster Cluster // nil causes errors.ErrUnsupported
+	Request         // Read advances Start
+}
+
+// cursor is the next frame of a shard.
+type cursor struct {
+	frames *stream.Reader
+	device string
+	rest   *wire.Reader
+}
+
+type opener func(Cluster, context.Context, telemetry.ShardID, []byte) (*stream.Reader, error)
+
+// open returns the streams of the shards that can have selected devices, also with an error.
+func (r *Reader) open(ctx context.Context, open opener) (all []*stream.Reader, err error) {
+	if r.Cluster == nil {
+		return nil, errors.ErrUnsupported
+	}
+	err = r.Cluster.WithShards(ctx, func(shards uint32) error {
+		needed := make([]bool, shards)
+		for _, id := range r.IDs {
+			needed[telemetry.ShardOf(id, shards)] = true
+		}
+		r.Readings.Details, r.Readings.Memory = true, min(2*scan.DefaultMemory, memoryBytes/int(shards))
+		body := r.encode()
+		var mu sync.Mutex
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(opensAtOnce)
+		for id := range shards {
+			if r.IDs != nil && !needed[id] {
+				continue
+			}
+			g.Go(func() error {
+				frames, err := open(r.Cluster, ctx, telemetry.ShardID(id), body)
+				if err == nil {
+					mu.Lock()
+					defer mu.Unlock()
+					all = append(all, frames)
+				}
+				return err
+			})
+		}
+		return g.Wait()
+	})
+	return all, err
+}
+
+func closeAll(streams []*stream.Reader) {
+	for _, s := range streams {
+		s.Close()
+	}
+}
+
+// Read passes the remaining rows to write. After an error of the cluster, another call continues.
+func (r *Reader) Read(ctx context.Context, write WriteFunc) error {
+	streams, err := r.open(ctx, Cluster.OpenExport)
+	defer closeAll(streams)
+	var queue []*cursor // descending by device
+	for i := 0; i < len(streams) && err == nil; i++ {
+		queue, err = enqueue(ctx, queue, &cursor{frames: streams[i]})
+	}
+	rows, work := newRowDecoder(&r.Request, write), background.Query()
+	for err == nil && len(queue) > 0 {
+		c := queue[len(queue)-1]
+		if err := rows.decode(c.device, c.rest); err != nil {
+			return err
+		}
+		work.Yield()
+		queue, err = enqueue(ctx, queue[:len(queue)-1], c)
+	}
+	return err
+}
+
+// enqueue moves a cursor to its next frame, and drops it after the last.
+func enqueue(ctx context.Context, queue []*cursor, c *cursor) ([]*cursor, error) {
+	frame, err := c.frames.Next(ctx)
+	if errors.Is(err, io.EOF) {
+		return queue, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.rest = wire.NewReader(frame)
+	c.device = c.rest.String()
+	at, _ := slices.BinarySearchFunc(queue, c, func(a, b *cursor) int { return strings.Compare(b.device, a.device) })
+	return slices.Insert(queue, at, c), nil
+}
+
+// EachAttributeName visits the attribute names of the selected devices, for several devices with equal names at once.
+func (r *Reader) EachAttributeName(ctx context.Context, visit func(names []string, devices int)) error {
+	streams, err := r.open(ctx, Cluster.OpenAttributeNames)
+	defer closeAll(streams)
+	if err != nil {
+		return err
+	}
+	for rest := streams; len(rest) > 0; {
+		frame, err := rest[0].Next(ctx)
+		if errors.Is(err, io.EOF) {
+			rest = rest[1:]
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		in := wire.NewReader(frame)
+		devices := int(in.Uint())
+		var names []string
+		for in.Len() > 0 && in.Err() == nil {
+			names = append(names, in.String())
+		}
+		if in.Err() != nil {
+			return fmt.Errorf("decode attribute names: %w", in.Err())
+		}
+		visit(names, devices)
+	}
+	return nil
+}

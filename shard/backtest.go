@@ -1,0 +1,37 @@
+package shard
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/rules"
+)
+
+// backtest serves rpc.StreamBacktest.
+func (q *streamQuery) backtest(ctx context.Context) error {
+	var request rules.BacktestRequest
+	if err := json.Unmarshal(q.request, &request); err != nil {
+		return fmt.Errorf("decode backtest: %w", err)
+	}
+	rule, err := rules.Parse("backtest", request.Rule)
+	if err != nil {
+		return fmt.Errorf("%w: %w", device.ErrInvalid, err)
+	}
+	ids := q.machine.RuleDevices(rule)
+	release, err := q.admit(ctx, len(ids))
+	if err != nil {
+		return err
+	}
+	result, err := rule.Backtest(ctx, q.rows, ids, request)
+	release()
+	if err != nil {
+		return err
+	}
+	frame, err := json.Marshal(result)
+	if err != nil {
+		return err
+	}
+	return q.out.Write(frame)
+}

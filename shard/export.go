@@ -1,0 +1,16 @@
+package shard
+
+import (
+	"github.com/sluice-iot/sluice/internal/scan"
+	"github.com/sluice-iot/sluice/shard/machine"
+)
+
+// exportShard implements export.Shard.
+type exportShard struct {
+	scan.Source
+	*machine.Machine
+}
+
+func (s exportShard) Select(ids []string, where string, now int64) ([]string, error) {
+	return s.SelectDevices(machine.DeviceQuery{IDs: ids, Where: where, Now: now})
+}
