@@ -37,6 +37,7 @@ func (s *Server) prometheusRoutes(mux *http.ServeMux) {
 	timeout := text("timeout", "a timeout below the node's own")
 	evaluation := []*huma.Param{
 		query, limit, timeout, afterWriteParam(), text("lookback_delta", "fixed look-back, such as 5m; by default it adapts to each series"),
+		text("max_age", "accept the result of an identical query that began up to this long ago; ignored with after_write"),
 	}
 	match := queryParam("match[]", "series selector; may be repeated", &huma.Schema{Type: huma.TypeArray, Items: stringSchema()})
 	match.Explode = new(true)
@@ -118,6 +119,9 @@ func (a *prometheusAPI) evaluate(ctx context.Context, w http.ResponseWriter, p *
 	p.require("query")
 	q.Expr, q.Lookback = p.query.Get("query"), p.duration("lookback_delta")
 	limit, writes := p.resultLimit(), a.s.afterWrite(&p.params)
+	if !p.query.Has("after_write") {
+		q.MaxAge = p.duration("max_age")
+	}
 	if err := p.err(); err != nil {
 		return err
 	}

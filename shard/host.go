@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/memory"
+	"github.com/sluice-iot/sluice/internal/promql/engine"
 	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/stream"
@@ -192,6 +193,7 @@ type Host struct {
 
 	streams      stream.Server
 	largeQueries chan struct{} // one token per running query
+	promQL       *engine.Worker
 
 	mu       sync.RWMutex
 	shards   map[telemetry.ShardID]*hosted
@@ -228,6 +230,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	ctx, cancel := context.WithCancel(context.Background())
 	h := &Host{
 		largeQueries: make(chan struct{}, largeQueriesMax()),
+		promQL:       engine.NewWorker(logger, engine.DefaultLimits),
 
 		logger: logger, metrics: newMetrics(reg), cfg: cfg, deps: deps,
 		flushes: flush.New(logger, reg, cfg.Flush, deps.Stores.Local, deps.Stores.Shared),

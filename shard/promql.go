@@ -2,15 +2,42 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
+	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/wire"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
+
+// promQL serves rpc.StreamPromQL.
+func (q *streamQuery) promQL(ctx context.Context) error {
+	admit := func(ctx context.Context, ids []string) (func(), error) {
+		if ids == nil {
+			return q.admit(ctx, q.machine.DeviceCount())
+		}
+		return q.admit(ctx, len(ids))
+	}
+	frames, err := q.host.promQL.Evaluate(ctx, pushdown.Shard{Inventory: q.machine, Source: q.rows}, q.request, admit)
+	for i := 0; i < len(frames) && err == nil; i++ {
+		err = q.out.Write(frames[i])
+		frames[i] = nil
+	}
+	return err
+}
+
+// withSource repeats a query device by device if a shard that had its devices before a resize cannot scan yet.
+func withSource[T any](s *Shard, query func(scan.Source) (T, error)) (T, error) {
+	result, err := query(s.rows)
+	if errors.Is(err, rpc.ErrVersion) {
+		return query(store.ByDevice(s.rows.Readings))
+	}
+	return result, err
+}
 
 // respondPromQL serves rpc.Series and rpc.Samples.
 func (h *Host) respondPromQL(ctx context.Context, id telemetry.ShardID, method byte, body []byte) ([]byte, error) {
@@ -47,7 +74,9 @@ func (s *Shard) listSeries(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := pushdown.List(ctx, s.machine, request)
+	page, err := withSource(s, func(source scan.Source) (*pushdown.ListResponse, error) {
+		return pushdown.List(ctx, pushdown.Shard{Inventory: s.machine, Source: source}, request)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +88,7 @@ func (s *Shard) readSamples(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := s.rows.Samples(ctx, *request)
+	page, err := withSource(s, func(source scan.Source) ([][]pushdown.Sample, error) { return pushdown.Read(ctx, source, request) })
 	return pushdown.AppendSamples(nil, page), err
 }
 

@@ -32,6 +32,8 @@ func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
 		return q.backtest(ctx)
 	case rpc.StreamScan:
 		return q.rows.ServeScan(ctx, q.request, q.out.Write)
+	case rpc.StreamPromQL:
+		return q.promQL(ctx)
 	default:
 		return fmt.Errorf("stream %q: %w", kind, rpc.ErrVersion)
 	}

@@ -42,8 +42,11 @@ func (m *Machine) FindDevice(buf []pushdown.Device, id string) []pushdown.Device
 func (m *Machine) appendInventory(buf []pushdown.Device, dev uint32) []pushdown.Device {
 	buf = slices.Grow(buf, 1)[:len(buf)+1]
 	d := &buf[len(buf)-1]
-	*d = pushdown.Device{ID: m.devices.Devices.Peek(dev).ID, Attributes: d.Attributes[:0], Sensors: d.Sensors[:0], Full: m.devices.Sensors(dev) >= device.SeriesMax}
-	texts := m.readings.States.Of(dev)
+	known, sensors, texts := m.devices.Devices.Peek(dev), m.devices.Sensors(dev), m.readings.States.Of(dev)
+	*d = pushdown.Device{
+		ID: known.ID, Attributes: d.Attributes[:0], Sensors: d.Sensors[:0], LastSeen: pushdown.Millis(known.LastSeen),
+		Full: sensors >= device.SeriesMax, Untracked: sensors == 0 && len(texts) == 0 && known.LastSeen != 0,
+	}
 	m.attributes.EachWithVolatility(dev, func(key, value string, volatile bool) {
 		// A text reading also sets an attribute, whose present value says nothing about the past.
 		i, isText := slices.BinarySearchFunc(texts, key, func(x states.Sensor, key string) int { return strings.Compare(x.Name, key) })

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/background"
-	"github.com/sluice-iot/sluice/internal/promql/pushdown"
+	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -20,32 +20,15 @@ const batchPointsMax = 1 << 20
 
 var errBatchTooLarge = fmt.Errorf("a series has more than %d unflushed readings, retry after the next flush: %w", batchPointsMax, store.ErrUnavailable)
 
-// Samples answers with the samples of one or more of the first series of a request. Unlike a call of Readings for each series, it
-// decodes the unflushed blocks only once.
-func (r *Reader) Samples(ctx context.Context, request pushdown.SampleRequest) ([]pushdown.Samples, error) {
-	for {
-		b := batch{Reader: r, unflushed: r.machine.Unflushed()}
-		from, to := request.Window.Bounds()
-		err := b.collect(ctx, request.Series, from, to)
-		if errors.Is(err, errBatchTooLarge) && len(request.Series) > 1 {
-			request.Series = request.Series[:len(request.Series)/2]
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		return pushdown.Read(ctx, &request, func(queries []store.Query) ([][]store.Point, error) { return b.read(ctx, queries) })
-	}
-}
-
-// ReadingsOfMany is Readings for queries that differ only in device and sensor. Another shard asks for them after a resize.
+// ReadingsOfMany is Readings for queries that differ only in device and sensor. A shard of an earlier release asks for them
+// after a resize.
 func (r *Reader) ReadingsOfMany(ctx context.Context, queries []store.Query) ([][]store.Point, error) {
 	if len(queries) == 0 {
 		return nil, nil
 	}
-	var series []pushdown.Ref
+	var series []scan.Ref
 	for _, q := range queries {
-		series = append(series, pushdown.Ref{Device: q.Device, Sensor: q.Sensor})
+		series = append(series, scan.Ref{Device: q.Device, Sensor: q.Sensor})
 	}
 	b := batch{Reader: r, unflushed: r.machine.Unflushed()}
 	if err := b.collect(ctx, series, queries[0].From, queries[0].To); err != nil {
@@ -58,7 +41,7 @@ func (r *Reader) ReadingsOfMany(ctx context.Context, queries []store.Query) ([][
 type batch struct {
 	*Reader
 	unflushed machine.Unflushed
-	fresh     map[pushdown.Ref]*freshSeries
+	fresh     map[scan.Ref]*freshSeries
 }
 
 // freshSeries has the unflushed readings of a series, ascending and each once.
@@ -68,8 +51,8 @@ type freshSeries struct {
 	points  []store.Point
 }
 
-func (b *batch) collect(ctx context.Context, series []pushdown.Ref, from, to int64) error {
-	b.fresh = make(map[pushdown.Ref]*freshSeries, len(series))
+func (b *batch) collect(ctx context.Context, series []scan.Ref, from, to int64) error {
+	b.fresh = make(map[scan.Ref]*freshSeries, len(series))
 	for _, ref := range series {
 		gone, _ := b.deletion(ref.Device)
 		b.fresh[ref] = &freshSeries{sensor: ref.Sensor, deleted: gone.Index}
@@ -86,7 +69,7 @@ func (b *batch) collect(ctx context.Context, series []pushdown.Ref, from, to int
 			if e.Time < from || e.Time >= to {
 				return
 			}
-			if s := b.fresh[pushdown.Ref{Device: decoded.Devices[e.Device], Sensor: decoded.Sensors[rd.Sensor]}]; s != nil && p.Index() > s.deleted {
+			if s := b.fresh[scan.Ref{Device: decoded.Devices[e.Device], Sensor: decoded.Sensors[rd.Sensor]}]; s != nil && p.Index() > s.deleted {
 				s.points = append(s.points, store.Point{Time: e.Time, Received: e.Received, Sensor: s.sensor, Value: rd.Value.Float64(), Score: k.Score, Quality: k.Quality})
 				count++
 			}
@@ -107,8 +90,8 @@ func (b *batch) collect(ctx context.Context, series []pushdown.Ref, from, to int
 }
 
 // mayName saves a request about one device from decoding the blocks of all others.
-func (b *batch) mayName(p *machine.Block, decoded *block.Block, series []pushdown.Ref) (bool, error) {
-	if slices.ContainsFunc(series, func(ref pushdown.Ref) bool { return ref.Device != series[0].Device }) {
+func (b *batch) mayName(p *machine.Block, decoded *block.Block, series []scan.Ref) (bool, error) {
+	if slices.ContainsFunc(series, func(ref scan.Ref) bool { return ref.Device != series[0].Device }) {
 		return true, nil
 	}
 	if len(series) == 0 {
@@ -138,7 +121,7 @@ func (b *batch) read(ctx context.Context, plain []store.Query) (_ [][]store.Poin
 	}
 	for i, q := range queries {
 		var fresh []store.Point
-		for _, p := range b.fresh[pushdown.Ref{Device: q.Device, Sensor: q.Sensor}].points {
+		for _, p := range b.fresh[scan.Ref{Device: q.Device, Sensor: q.Sensor}].points {
 			if q.Matches(&p) {
 				fresh = append(fresh, p)
 			}

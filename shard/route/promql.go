@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -28,6 +29,15 @@ func (r *Router) WithShards(ctx context.Context, query func(shards uint32) error
 	return err
 }
 
+// EvaluateOnShard passes the frames of a shard's part of a PromQL query to use.
+func (r *Router) EvaluateOnShard(ctx context.Context, id telemetry.ShardID, request []byte, use func(frame []byte) error) error {
+	err := r.EachFrame(ctx, id, rpc.StreamPromQL, request, use)
+	if errors.Is(err, rpc.ErrVersion) {
+		return pushdown.ErrUnsupported
+	}
+	return err
+}
+
 // ListSeries returns a page of a shard's matching series, label names or label values.
 func (r *Router) ListSeries(ctx context.Context, id telemetry.ShardID, request *pushdown.ListRequest) (*pushdown.ListResponse, error) {
 	b, err := r.ask(ctx, id, 0, request.Append(promQLHeader(ctx, rpc.Series)))
@@ -38,7 +48,7 @@ func (r *Router) ListSeries(ctx context.Context, id telemetry.ShardID, request *
 }
 
 // ReadSamples returns the samples of one or more of the first series of a request.
-func (r *Router) ReadSamples(ctx context.Context, id telemetry.ShardID, request *pushdown.SampleRequest) ([]pushdown.Samples, error) {
+func (r *Router) ReadSamples(ctx context.Context, id telemetry.ShardID, request *pushdown.SampleRequest) ([][]pushdown.Sample, error) {
 	b, err := r.ask(ctx, id, 0, request.Append(promQLHeader(ctx, rpc.Samples)))
 	if err != nil {
 		return nil, err

@@ -182,11 +182,13 @@ func deviceID(name string) string {
 	return id
 }
 
+// hashDigits end a shortened name.
+const hashDigits = 16
+
 // shorten cuts a name to at most most bytes, with a hash of the whole at the end.
 func shorten(name []byte, most int) []byte {
-	const digits = 16
 	hash := xxh3.Hash(name)
-	end := most - digits - len("~")
+	end := most - hashDigits - len("~")
 	for !utf8.RuneStart(name[end]) {
 		end--
 	}

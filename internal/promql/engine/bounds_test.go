@@ -13,7 +13,6 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
 	"github.com/sluice-iot/sluice/internal/testenv"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // nested wraps an expression n times. The wrapper has E in its place.
@@ -36,7 +35,11 @@ func mixedFleet(sparse int) *memoryCluster {
 
 func TestExpensiveQueriesAreRefused(t *testing.T) {
 	testenv.UnderMemoryCap(t, 200, func() {
-		e := mixedFleet(2000).engine(patient)
+		fleet := mixedFleet(2000)
+		for i := range 2000 { // a shard evaluates the series of one device together if the selector has several metrics
+			fleet.add("gateway", fmt.Sprintf("g{n=%d}", i), epoch+int64(i)*second)
+		}
+		e := fleet.engine(patient)
 		for _, c := range []struct{ expr, want string }{
 			{"max_over_time(x[1y:1ms])", "increase its step"},
 			{"max_over_time(max_over_time(none[1s:1ms])[1y:1d])", "increase its step"},
@@ -52,10 +55,13 @@ func TestExpensiveQueriesAreRefused(t *testing.T) {
 			{nested(`label_replace(E, "device_id", "$1$1", "device_id", "(.*)")`, "x", 40), "MiB of memory"},
 			{nested(`label_join(E, "a", "", "a", "a")`, `absent(none{a="b"})`, 40), "MiB of memory"},
 			{`label_replace(2 * y, "a", "` + strings.Repeat("a", 100_000) + `", "", "")`, "MiB of memory"},
-			{nested("-E", "y", 2500), "too many labels"},
+			{nested("-E", "sort(y)", 2500), "too many labels"},
+			{nested("-E", `{device_id="gateway"}`, 2500), "too many labels"},
 			{`count_values("v", vector(time()))[1d:1s]`, "MiB of memory"},
 			{`(x * on () group_left (v) count_values("v", vector(time() % 150)))[1h:500ms]`, "MiB of memory"},
-			{"abs(last_over_time(y[1s]))[2h:1s]", "MiB of memory"},
+			{"sort(last_over_time(y[1s]))[2h:1s]", "MiB of memory"},
+			{`abs(last_over_time({device_id="gateway"}[1s]))[2h:1s]`, "MiB of memory"},
+			{"quantile(0.5, y)[1d:1s]", "MiB of memory"},
 			{"(y smoothed)[1h:10ms]", "MiB of memory"},
 		} {
 			if err := e.Evaluate(t.Context(), at(c.expr, epoch+hour), ignore); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -79,11 +85,10 @@ func TestOrdinaryQueriesOfALargeFleetAreWithinTheLimits(t *testing.T) {
 	for i := range 100_000 {
 		id := fmt.Sprint("freezer-", i)
 		ids = append(ids, id)
-		shard := &c.shards[telemetry.ShardOf(id, testShards)]
-		*shard = append(*shard, pushdown.Device{
+		*c.device(id) = pushdown.Device{
 			ID: id, Attributes: []pushdown.Attribute{{Key: "site", Value: fmt.Sprint("site-", i%50)}},
 			Sensors: []pushdown.Sensor{{Name: "t", Known: true, Time: epoch, Value: 1}},
-		})
+		}
 	}
 	c.add(strings.Repeat("z", 128), "t{device_id=x}", epoch)
 	c.add(strings.Repeat("z", 128), "t{exported_device_id=x}", epoch)

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/sluice-iot/sluice/internal/promql/partial"
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
 	"github.com/sluice-iot/sluice/internal/querymem"
 	"github.com/sluice-iot/sluice/store"
@@ -23,13 +24,15 @@ type Cluster interface {
 	// ListSeries returns one page of pushdown.List.
 	ListSeries(context.Context, telemetry.ShardID, *pushdown.ListRequest) (*pushdown.ListResponse, error)
 	// ReadSamples returns one page of pushdown.Read.
-	ReadSamples(context.Context, telemetry.ShardID, *pushdown.SampleRequest) ([]pushdown.Samples, error)
+	ReadSamples(context.Context, telemetry.ShardID, *pushdown.SampleRequest) ([][]pushdown.Sample, error)
+	// EvaluateOnShard passes the frames of Worker.Evaluate to use, or returns pushdown.ErrUnsupported.
+	EvaluateOnShard(ctx context.Context, id telemetry.ShardID, request []byte, use func(frame []byte) error) error
 }
 
 // Limits bound the queries of one node.
 type Limits struct {
-	Series        int           // matched by the selectors of a query, or label values in a response
-	Samples       int           // loaded from the shards by a query, at about 11 bytes each
+	Series        int           // of one device in a selector, of an unsplit query, or in a list of series or label values
+	Samples       int           // loaded for one device, or by an unsplit query, at 16 bytes each
 	EngineSamples int           // held during an evaluation, including the result, at 16 bytes or more each
 	Bytes         int64         // estimated memory of a query; a memory limit of the process can lower it
 	Timeout       time.Duration // of a query, including its time in the queue
@@ -37,7 +40,7 @@ type Limits struct {
 	Queued        int           // queries that wait; further ones are refused
 }
 
-// DefaultLimits allow queries of 100,000 devices, and a dashboard of many panels to queue.
+// DefaultLimits allow results with a million series, and a dashboard of many panels to queue.
 var DefaultLimits = Limits{
 	Series: 200_000, Samples: 20_000_000, EngineSamples: 5_000_000, Bytes: querymem.DefaultBytes,
 	Timeout: 30 * time.Second, Running: 4, Queued: 128,
@@ -66,9 +69,9 @@ func (e *InvalidError) Unwrap() error { return e.Err }
 
 // Engine evaluates queries.
 type Engine struct {
-	limits   Limits
+	evaluator
 	cluster  Cluster
-	promql   *promql.Engine
+	flights  flights
 	admitted chan struct{} // one token per running or waiting query
 	running  chan struct{}
 	memory   *querymem.Pool
@@ -77,14 +80,9 @@ type Engine struct {
 // New returns an engine.
 func New(logger *slog.Logger, limits Limits, cluster Cluster) *Engine {
 	return &Engine{
-		limits: limits, cluster: cluster, memory: querymem.NewPool(limits.Bytes, limits.Running),
+		evaluator: newEvaluator(logger, limits), cluster: cluster, memory: querymem.NewPool(limits.Bytes, limits.Running),
 		admitted: make(chan struct{}, limits.Running+limits.Queued), running: make(chan struct{}, limits.Running),
-		promql: promql.NewEngine(promql.EngineOpts{
-			Logger: logger, Parser: grammar, MaxSamples: limits.EngineSamples, Timeout: limits.Timeout,
-			LookbackDelta:    time.Duration(pushdown.LookbackMax) * time.Millisecond,
-			EnableAtModifier: true, EnableNegativeOffset: true,
-			NoStepSubqueryIntervalFn: func(int64) int64 { return subqueryStep.Milliseconds() },
-		}),
+		flights: flights{byQuery: map[flightKey]*flight{}},
 	}
 }
 
@@ -94,60 +92,87 @@ type Query struct {
 	Start, End time.Time
 	Step       time.Duration
 	Lookback   time.Duration // a fixed look-back as in Prometheus; 0 adapts it to each series
+	MaxAge     time.Duration // accepts the result of an identical query that began up to this long ago
 }
 
-// Evaluate passes the result of a query to use, which must not retain it. The query counts as running until use returns.
+func (q *Query) grid() partial.Grid {
+	g := partial.Grid{Start: q.Start.UnixMilli(), End: q.Start.UnixMilli(), Step: max(1, q.Step.Milliseconds())}
+	if q.Step != 0 {
+		g.End += floorTo(q.End.UnixMilli()-g.Start, g.Step)
+	}
+	return g
+}
+
+// Evaluate passes the result of a query to use, which must neither retain nor modify its series. The query counts as running
+// until use returns.
 func (e *Engine) Evaluate(ctx context.Context, q Query, use func(*promql.Result) error) error {
-	return e.Admit(ctx, func(ctx context.Context) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		source := newQuerier(e, q.Lookback)
-		source.plan, source.cancel = &plan{source: source, memory: allowance(ctx)}, cancel
-		defer source.plan.close()
-		query, err := e.parse(ctx, q, source)
-		if err != nil {
-			return &InvalidError{err}
-		}
-		defer query.Close()
-		statement := query.Statement().(*parser.EvalStmt)
-		source.inspect(statement.Expr)
-		if err := source.plan.prepare(ctx, statement); err != nil {
-			return err
-		}
-		result := execute(ctx, query)
-		switch {
-		case source.err != nil:
-			return source.err
-		case errors.As(result.Err, new(promql.ErrTooManySamples)):
-			return fmt.Errorf("the evaluation needs more than %d samples in memory: aggregate, select fewer series or increase the step", e.limits.EngineSamples)
-		case result.Err != nil:
-			return result.Err
-		}
-		result.Warnings.Merge(source.warnings)
-		return use(result)
+	return e.enqueue(ctx, func(ctx context.Context) error {
+		return e.flights.do(ctx, &q, func(use func(*promql.Result) error) error {
+			return e.inTurn(ctx, func(ctx context.Context) error { return e.evaluate(ctx, &q, use) })
+		}, use)
 	})
 }
 
-// execute runs a query. Prometheus multiplies the sample counts of nested subqueries for its statistics, and its metric
-// panics if the product overflows.
-func execute(ctx context.Context, query promql.Query) (result *promql.Result) {
-	defer func() {
-		if counts := query.Stats().Samples; min(counts.TotalSamples, counts.SamplesRead) < 0 && recover() != nil {
-			result = &promql.Result{Err: errors.New("the nested subqueries cover more than 2^63 samples: use fewer of them")}
+func (e *Engine) evaluate(ctx context.Context, q *Query, use func(*promql.Result) error) error {
+	var size inputSize
+	expr, err := e.parse(ctx, q, &size)
+	if err != nil {
+		return &InvalidError{err}
+	}
+	v := e.newEvaluation(allowance(ctx), q.Lookback, namedLabels(expr))
+	if err := v.check(ctx, expr, q.grid(), size); err != nil {
+		return err
+	}
+	matrix, rest, err := e.gather(ctx, v, expr, q.grid())
+	if err != nil {
+		return err
+	}
+	respond := func(value parser.Value) error {
+		if _, isMatrix := value.(promql.Matrix); !isMatrix && q.Step != 0 {
+			value = copyMatrix(value)
 		}
-	}()
-	return query.Exec(ctx)
+		return use(&promql.Result{Value: value, Warnings: v.warnings})
+	}
+	switch {
+	case rest != nil:
+		return v.run(ctx, rest, q.grid(), respond)
+	case q.Step == 0 && expr.Type() == parser.ValueTypeVector:
+		return respond(vectorOf(matrix))
+	}
+	return respond(matrix)
 }
 
-func (e *Engine) parse(ctx context.Context, q Query, source *querier) (promql.Query, error) {
-	if err := source.plan.size.add(q.Expr); err != nil {
+// gather asks the shards. It returns the result, or an expression whose data the evaluation now has.
+func (e *Engine) gather(ctx context.Context, v *evaluation, expr parser.Expr, g partial.Grid) (matrix promql.Matrix, rest parser.Expr, err error) {
+	if !contains(expr, func(x parser.Expr) bool { return selectorOf(x) != nil }) {
+		return nil, expr, nil
+	}
+	err = e.cluster.WithShards(ctx, func(shards uint32) (err error) {
+		s := splitter{evaluation: v, cluster: e.cluster, shards: shards, results: map[string]promql.Matrix{}}
+		if matrix, rest, err = s.split(ctx, expr, g); !errors.Is(err, pushdown.ErrUnsupported) {
+			return err
+		}
+		*v, rest = *e.newEvaluation(v.memory, v.lookback, v.named), expr
+		return e.newQuerier(v).loadSelectors(ctx, shards, expr, g)
+	})
+	return matrix, rest, err
+}
+
+// parse returns the preprocessed expression of a query.
+func (e *Engine) parse(ctx context.Context, q *Query, size *inputSize) (_ parser.Expr, err error) {
+	if err := size.add(q.Expr); err != nil {
 		return nil, err
 	}
-	opts := promql.NewPrometheusQueryOpts(false, q.Lookback, nil)
+	var query promql.Query
 	if q.Step == 0 {
-		return e.promql.NewInstantQuery(ctx, source, opts, q.Expr, q.Start)
+		query, err = e.promql.NewInstantQuery(ctx, nil, nil, q.Expr, q.Start)
+	} else {
+		query, err = e.promql.NewRangeQuery(ctx, nil, nil, q.Expr, q.Start, q.End, q.Step)
 	}
-	return e.promql.NewRangeQuery(ctx, source, opts, q.Expr, q.Start, q.End, q.Step)
+	if err != nil {
+		return nil, err
+	}
+	return query.Statement().(*parser.EvalStmt).Expr, nil
 }
 
 type allowanceKey struct{}
@@ -157,12 +182,30 @@ func allowance(ctx context.Context) *querymem.Allowance {
 	return ctx.Value(allowanceKey{}).(*querymem.Allowance)
 }
 
-// Admit runs a query in its turn and within the timeout. The other methods admit themselves, unless they get the context
+// Admit runs a query in its turn and within the timeout. The methods that list series and labels do so themselves, unless they get the context
 // that Admit passes to query. A caller can thus include parsing and the response in the turn.
-func (e *Engine) Admit(ctx context.Context, query func(context.Context) error) (err error) {
+func (e *Engine) Admit(ctx context.Context, query func(context.Context) error) error {
 	if ctx.Value(allowanceKey{}) != nil {
 		return query(ctx)
 	}
+	return e.enqueue(ctx, func(ctx context.Context) error { return e.inTurn(ctx, query) })
+}
+
+// inTurn waits until a query may run, and gives it an allowance.
+func (e *Engine) inTurn(ctx context.Context, query func(context.Context) error) error {
+	select {
+	case e.running <- struct{}{}:
+		defer func() { <-e.running }()
+		memory := e.memory.Open()
+		defer memory.Close()
+		return query(context.WithValue(ctx, allowanceKey{}, memory))
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// enqueue applies the bound of the queue and the timeout.
+func (e *Engine) enqueue(ctx context.Context, query func(context.Context) error) (err error) {
 	select {
 	case e.admitted <- struct{}{}:
 		defer func() { <-e.admitted }()
@@ -172,15 +215,7 @@ func (e *Engine) Admit(ctx context.Context, query func(context.Context) error) (
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, e.limits.Timeout)
 	defer cancel()
-	select {
-	case e.running <- struct{}{}:
-		defer func() { <-e.running }()
-		memory := e.memory.Open()
-		defer memory.Close()
-		err = query(context.WithValue(ctx, allowanceKey{}, memory))
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
+	err = query(ctx)
 	switch deadline, _ := ctx.Deadline(); {
 	case err == nil:
 		return nil

@@ -82,10 +82,10 @@ func (a allReadings) Querier(_, _ int64) (storage.Querier, error) { return a, ni
 
 func (a allReadings) Select(context.Context, bool, *storage.SelectHints, ...*labels.Matcher) storage.SeriesSet {
 	var list []storage.Series
-	for ref, points := range a.cluster.points {
-		s := promql.Series{Metric: labels.FromStrings("__name__", ref.Sensor, "device_id", ref.Device)}
-		for _, p := range points {
-			s.Floats = append(s.Floats, promql.FPoint{T: p.Time / 1000, F: p.Value})
+	for id, stored := range a.cluster.stored {
+		s := promql.Series{Metric: labels.FromStrings("__name__", stored[0].Name, "device_id", id)}
+		for i, t := range stored[0].Times {
+			s.Floats = append(s.Floats, promql.FPoint{T: t / 1000, F: stored[0].Values[i]})
 		}
 		list = append(list, promql.NewStorageSeries(s))
 	}
@@ -123,11 +123,14 @@ func TestPushdownDoesNotChangeResults(t *testing.T) {
 		"rate(x[10m])", "count_over_time(x[5m] offset 1m)", "sum_over_time(x[20m:1m])", "max_over_time((x offset 30s)[9m:45s] offset 2m)",
 		"increase(x[10m] anchored)", "increase(x[10m] smoothed)", "x smoothed", "absent(x)",
 		`count_values("v", x)`, "x / on () group_left max(x)", "min(x) - on () group_right x",
+		"max_over_time(sum(x)[10m:45s] @ end() offset 1m)", "min_over_time(sum_over_time(count(x)[3m:50s] offset -1m)[7m:2m])",
+		"x + (x @ start() - scalar(min(x @ end())))", "sum(count_over_time(x[2m + step()] offset (1m * 2)))", "sum_over_time(sum(x)[10s:1m])",
 	}
 	nonEmpty := 0
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		c, end := irregular(r)
+		c.unsplit = seed%4 == 0
 		e, reference := c.engine(patient), allReadings{storage.NoopQuerier(), c}
 		for _, expr := range expressions {
 			from, step := epoch+r.Int64N((end-epoch)/minute+10)*minute, []int64{0, 15 * second, minute, 7 * minute, hour}[r.IntN(5)]
@@ -264,29 +267,13 @@ func TestAttributeThatChangesDuringAQueryDoesNotSeparateItsOperands(t *testing.T
 	}
 }
 
-func TestUntrackedSensorsAreFoundByNameWithAWarning(t *testing.T) {
-	t.Parallel()
-	c := &memoryCluster{}
-	c.add("d", "x", epoch)
-	c.device("d").Sensors, c.device("d").Full = nil, true
-	err := c.engine(patient).Evaluate(t.Context(), at("sum(x)", epoch), func(r *promql.Result) error {
-		if got := describe(r); got != "{} 1" || len(r.Warnings) != 1 {
-			t.Errorf("got %s with the warnings %v", got, r.Warnings)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func TestRequestsArePerShardAndPaged(t *testing.T) {
+func TestRequestsArePerShard(t *testing.T) {
 	t.Parallel()
 	c := &memoryCluster{}
 	for i := range 300 {
 		c.add(fmt.Sprint("d", i), "x", every(minute, 20)...)
 	}
-	for _, sensor := range []string{"l1", "l2", "l3", "l4", "l5", "l6"} { // five fill a response
+	for _, sensor := range []string{"l1", "l2", "l3", "l4", "l5", "l6"} { // four fill a response
 		c.add("long", sensor, every(second, 100_000)...)
 	}
 	for i := range 300 { // several pages of labels
@@ -296,18 +283,27 @@ func TestRequestsArePerShardAndPaged(t *testing.T) {
 	for _, want := range []struct {
 		query           Query
 		result          string
-		requests, reads int64
+		requests, scans int64
+		unsplitRequests int64
 	}{
-		{at("sum(x)", epoch+20*minute), "{} 6000", testShards, 0},
-		{at("sum(x)", epoch+10*minute), "{} 3300", 2 * testShards, testShards},
-		{at(`sum(x{device_id="d7"})`, epoch+10*minute), "{} 11", 2, 1},
-		{at(`count_over_time(l1{device_id="long"}[2d])`, epoch+2*day-1), `{device_id="long"} 100000`, 2, 6},
-		{at(`sum(last_over_time({device_id="long"}[2d]))`, epoch+2*day-1), "{} 600000", 3, 2 + 6*5},
-		{at(`count(w{note!=""})`, epoch), "{} 300", 2 * testShards, 0},
+		{at("sum(x)", epoch+20*minute), "{} 6000", testShards, 0, testShards},
+		{at("sum(x)", epoch+10*minute), "{} 3300", testShards, testShards, 2 * testShards},
+		{at("sum(x + x offset 1m - x offset 12m)", epoch+14*minute), "{} 7800", testShards, 2 * testShards, 6 * testShards},
+		{at(`sum(x{device_id="d7"})`, epoch+10*minute), "{} 11", 1, 1, 2},
+		{at(`count_over_time(l1{device_id="long"}[2d])`, epoch+2*day-1), `{device_id="long"} 100000`, 1, 1, 2},
+		{at(`sum(last_over_time({device_id="long"}[2d]))`, epoch+2*day-1), "{} 600000", 1, 1, 3},
+		{at(`count(w{note!=""})`, epoch), "{} 300", testShards, 0, 2 * testShards},
 	} {
+		c.unsplit = true
 		got := evaluate(t, c.engine(patient), want.query)
-		if requests, reads := c.requests.Swap(0), c.reads.Swap(0); got != want.result || requests != want.requests || reads != want.reads {
-			t.Errorf("%s: got %s from %d requests and %d store queries, want %s, %d and %d", want.query.Expr, got, requests, reads, want.result, want.requests, want.reads)
+		if requests := c.requests.Swap(0); got != want.result || requests != want.unsplitRequests {
+			t.Errorf("%s, unsplit: got %s from %d requests, want %s and %d", want.query.Expr, got, requests, want.result, want.unsplitRequests)
+		}
+		c.unsplit = false
+		c.scans.Store(0)
+		got = evaluate(t, c.engine(patient), want.query)
+		if requests, scans := c.requests.Swap(0), c.scans.Load(); got != want.result || requests != want.requests || scans != want.scans {
+			t.Errorf("%s: got %s from %d requests and %d scans, want %s, %d and %d", want.query.Expr, got, requests, scans, want.result, want.requests, want.scans)
 		}
 	}
 }
@@ -322,19 +318,30 @@ func TestLimitsAndFailures(t *testing.T) {
 	limits.Series, limits.Samples, limits.EngineSamples = 15, 1000, 500
 	e := c.engine(limits)
 	for q, want := range map[Query]string{
-		at("x + x", epoch):                         "more than 15 series",
-		at("rate(x[10m])", epoch+10*minute):        "loads more than 1000 samples",
-		at(`x{device_id="d1"}[1h]`, epoch+hour/2):  "more than 500 samples in memory",
-		at("sum_over_time(vector(1)[1y:1s])", 0):   "more than 500 samples in memory",
-		at("sum(x", epoch):                         "1:6: parse error: unclosed left parenthesis",
-		at("1 +\n rate(x)", epoch):                 "2:7: parse error: expected type range vector",
-		over("x[1m]", epoch, epoch+minute, second): "invalid expression type",
+		at("rate(x[10m]) + delta(x[10m])", epoch+10*minute): "loads more than 1000 samples",
+		at("x[70s]", epoch+5*minute):                        "more than 500 samples in memory",
+		at("1 + info(x)", epoch):                            `1:5: parse error: function "info" is not enabled`,
+		at(`label_replace(none, "a", "", "a", "(")`, epoch): "invalid regular expression",
+		at(`x{device_id="d1"}[1h]`, epoch+hour/2):           "more than 500 samples in memory",
+		at("sum_over_time(vector(1)[1y:1s])", 0):            "more than 500 samples in memory",
+		at("sum(x", epoch):                                  "1:6: parse error: unclosed left parenthesis",
+		at("1 +\n rate(x)", epoch):                          "2:7: parse error: expected type range vector",
+		over("x[1m]", epoch, epoch+minute, second):          "invalid expression type",
 	} {
 		if err := e.Evaluate(t.Context(), q, ignore); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", q.Expr, err, want)
 		}
 	}
 	evaluate(t, e, over("x", epoch, epoch+10*minute, minute)) // 6,000 readings, of which the shards send 110
+
+	for expr, want := range map[string]string{"x + x": "more than 15 series", "rate(x[5m])": "loads more than 1000 samples"} {
+		c.unsplit = true
+		if err := e.Evaluate(t.Context(), at(expr, epoch+10*minute), ignore); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s, unsplit: got %v, want %q", expr, err, want)
+		}
+		c.unsplit = false
+		evaluate(t, e, at(expr, epoch+10*minute))
+	}
 
 	c.before = func(_ context.Context, id telemetry.ShardID) error {
 		return map[telemetry.ShardID]error{1: store.ErrUnavailable}[id]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/storage"
 
 	"github.com/sluice-iot/sluice/internal/querymem"
 )
@@ -42,24 +43,35 @@ type extent struct {
 type labelExtent struct{ distinct, longest, bytes float64 }
 
 // measure returns the extent of the series of a selector. named is sorted.
-func measure(all []*series, named []string) extent {
+func measure(all []storage.Series, named []string) extent {
 	e := extent{series: float64(len(all)), labels: map[string]labelExtent{}}
+	found := make([]struct {
+		labelExtent
+		latest string // mostly saves the lookup in seen
+	}, len(named))
 	seen := map[labels.Label]bool{}
 	for _, s := range all {
-		e.labelBytes += float64(s.labels.ByteSize())
-		s.labels.Range(func(l labels.Label) {
-			if _, ok := slices.BinarySearch(named, l.Name); !ok {
+		set := s.Labels()
+		e.labelBytes += float64(set.ByteSize())
+		set.Range(func(l labels.Label) {
+			i, ok := slices.BinarySearch(named, l.Name)
+			if !ok {
 				return
 			}
-			values := e.labels[l.Name]
-			if !seen[l] {
+			values := &found[i]
+			if l.Value != values.latest && !seen[l] {
 				seen[l] = true
 				values.distinct++
+				values.longest = max(values.longest, float64(len(l.Value)))
 			}
-			values.longest = max(values.longest, float64(len(l.Value)))
+			values.latest = l.Value
 			values.bytes += float64(len(l.Value))
-			e.labels[l.Name] = values
 		})
+	}
+	for i := range found {
+		if found[i].distinct > 0 {
+			e.labels[named[i]] = found[i].labelExtent
+		}
 	}
 	return e
 }
@@ -125,8 +137,8 @@ func (p *plan) estimate(op *operation) (out extent, err error) {
 	}
 	out.held = out.series*seriesBytes + out.labelBytes*labelCopies + p.points(op, out.series)*pointBytes
 	out.peak = max(peak, held+out.held)
-	if out.peak > float64(p.memory.Limit()) { // also keeps all numbers finite
-		return out, &querymem.LimitError{Bytes: p.memory.Limit()}
+	if out.peak > float64(p.source.memory.Limit()) { // also keeps all numbers finite
+		return out, &querymem.LimitError{Bytes: p.source.memory.Limit()}
 	}
 	return out, nil
 }
@@ -141,7 +153,7 @@ func rewritesLabels(node parser.Node) bool {
 
 // points returns the number of points for which an operation allocates memory.
 func (p *plan) points(op *operation, series float64) float64 {
-	counted := min(series*op.steps, float64(p.source.engine.limits.EngineSamples))
+	counted := min(series*op.steps, float64(p.source.limits.EngineSamples))
 	switch n := op.expr.(type) {
 	case *parser.VectorSelector:
 		if n.Smoothed { // the sample limit does not apply
@@ -160,7 +172,7 @@ func (p *plan) points(op *operation, series float64) float64 {
 func (p *plan) result(op *operation, inputs []extent) extent {
 	switch n := op.expr.(type) {
 	case *parser.VectorSelector:
-		return p.source.extents[n.LabelMatchers[0]]
+		return op.selected
 	case *parser.AggregateExpr:
 		return aggregated(op, n, inputs[0])
 	case *parser.BinaryExpr:

@@ -16,7 +16,7 @@ import (
 // entryBytes is the memory of a label name or value in a result, without its text.
 const entryBytes = 64
 
-// Selection selects series without reading the store.
+// Selection selects series. Only devices with untracked sensors need the store.
 type Selection struct {
 	Selectors [][]*labels.Matcher // a series must match one of them; none selects all
 	Since     int64               // milliseconds; omits series whose latest reading is older
@@ -29,11 +29,10 @@ func (e *Engine) Series(ctx context.Context, sel Selection) ([]labels.Labels, an
 	for _, m := range slices.Concat(sel.Selectors...) {
 		named = append(named, m.Name)
 	}
-	q := newQuerier(e, 0)
-	err := e.eachSelector(ctx, sel, func(ctx context.Context, shards uint32, matchers []*labels.Matcher) error {
+	warnings, err := e.eachSelector(ctx, sel, func(ctx context.Context, q *querier, shards uint32, matchers []*labels.Matcher) error {
 		found, err := q.list(ctx, shards, pushdown.ListRequest{Matchers: matchers, Named: named, Since: sel.Since})
 		for _, s := range slices.Concat(found...) {
-			out = append(out, s.labels)
+			out = append(out, s.Labels)
 		}
 		return err
 	})
@@ -41,7 +40,7 @@ func (e *Engine) Series(ctx context.Context, sel Selection) ([]labels.Labels, an
 		return nil, nil, err
 	}
 	slices.SortFunc(out, labels.Compare)
-	return slices.CompactFunc(out, labels.Equal), q.warnings, nil
+	return slices.CompactFunc(out, labels.Equal), warnings, nil
 }
 
 // LabelNames returns the sorted label names of the selected series, including those that are labels only when named.
@@ -55,8 +54,8 @@ func (e *Engine) LabelValues(ctx context.Context, name string, sel Selection) ([
 }
 
 func (e *Engine) distinct(ctx context.Context, sel Selection, request pushdown.ListRequest) ([]string, annotations.Annotations, error) {
-	q, set := newQuerier(e, 0), map[string]struct{}{}
-	err := e.eachSelector(ctx, sel, func(ctx context.Context, shards uint32, matchers []*labels.Matcher) error {
+	set := map[string]struct{}{}
+	warnings, err := e.eachSelector(ctx, sel, func(ctx context.Context, q *querier, shards uint32, matchers []*labels.Matcher) error {
 		request.Matchers, request.Since = matchers, sel.Since
 		return q.pages(ctx, shards, request, func(_ telemetry.ShardID, page *pushdown.ListResponse) error {
 			for _, s := range page.Strings {
@@ -74,21 +73,24 @@ func (e *Engine) distinct(ctx context.Context, sel Selection, request pushdown.L
 	if err != nil {
 		return nil, nil, err
 	}
-	return slices.Sorted(maps.Keys(set)), q.warnings, nil
+	return slices.Sorted(maps.Keys(set)), warnings, nil
 }
 
-func (e *Engine) eachSelector(ctx context.Context, sel Selection, list func(context.Context, uint32, []*labels.Matcher) error) error {
+func (e *Engine) eachSelector(ctx context.Context, sel Selection, list func(context.Context, *querier, uint32, []*labels.Matcher) error) (warnings annotations.Annotations, err error) {
 	if len(sel.Selectors) == 0 {
 		sel.Selectors = [][]*labels.Matcher{nil}
 	}
-	return e.Admit(ctx, func(ctx context.Context) error {
+	err = e.Admit(ctx, func(ctx context.Context) error {
+		q := e.newQuerier(e.newEvaluation(allowance(ctx), 0, nil))
 		return e.cluster.WithShards(ctx, func(shards uint32) error {
 			for _, matchers := range sel.Selectors {
-				if err := list(ctx, shards, matchers); err != nil {
+				if err := list(ctx, q, shards, matchers); err != nil {
 					return err
 				}
 			}
+			warnings = q.warnings
 			return nil
 		})
 	})
+	return warnings, err
 }

@@ -27,7 +27,24 @@ const (
 )
 
 // grammar accepts names with dots and Unicode letters without quotes, because many sensors have them.
-var grammar = parser.NewParser(parser.Options{EnableUnquotedUTF8Names: true})
+var grammar = stableParser{parser.NewParser(parser.Options{EnableUnquotedUTF8Names: true, EnableExperimentalFunctions: true})}
+
+// stableParser refuses experimental functions. The same option of the parser enables limitk and limit_ratio.
+type stableParser struct{ parser.Parser }
+
+func (p stableParser) ParseExpr(text string) (parser.Expr, error) {
+	expr, err := p.Parser.ParseExpr(text)
+	if err != nil {
+		return nil, err
+	}
+	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
+		if call, ok := node.(*parser.Call); ok && call.Func.Experimental {
+			err = parser.ParseErrors{{PositionRange: call.PosRange, Query: text, Err: fmt.Errorf("function %q is not enabled", call.Func.Name)}}
+		}
+		return err
+	})
+	return expr, err
+}
 
 var (
 	wideClass = regexp.MustCompile(`\[:?\^|\\[pPSDW]`)

@@ -12,13 +12,12 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/sluice-iot/sluice/internal/querymem"
+	"github.com/sluice-iot/sluice/internal/promql/partial"
 )
 
 // plan bounds the costs that Prometheus' sample limit and cancellation miss. See DESIGN.md.
 type plan struct {
-	source *querier
-	memory *querymem.Allowance
+	source *evaluation
 	size   inputSize
 	root   *operation
 	hooked []*parser.Expr // keys of hooks
@@ -26,10 +25,11 @@ type plan struct {
 
 // operation is a node of the expression. The plan has its own tree, because the evaluation rewrites the parser's.
 type operation struct {
-	expr    parser.Node
-	inputs  []*operation
-	steps   float64
-	pattern float64 // size of the regular expression of label_replace
+	expr     parser.Node
+	inputs   []*operation
+	steps    float64
+	selected extent  // of a selector
+	pattern  float64 // size of the regular expression of label_replace
 	// observed is at least the number that a probe has counted so far: the series of count_values, or the
 	// successive partners of one series in a join.
 	observed float64
@@ -41,8 +41,8 @@ type grid struct{ span, step float64 }
 func (g grid) steps() float64 { return math.Floor(g.span/max(g.step, 1)) + 1 }
 
 // prepare builds the plan and installs its hooks, which close removes.
-func (p *plan) prepare(ctx context.Context, s *parser.EvalStmt) (err error) {
-	p.root, err = p.build(ctx, s.Expr, grid{float64(s.End.UnixMilli() - s.Start.UnixMilli()), float64(s.Interval.Milliseconds())})
+func (p *plan) prepare(ctx context.Context, expr parser.Expr, g partial.Grid) (err error) {
+	p.root, err = p.build(ctx, expr, grid{float64(g.End - g.Start), float64(g.Step)})
 	if err != nil {
 		return err
 	}
@@ -61,12 +61,14 @@ func (p *plan) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.memory.Reserve(ctx, int64(p.source.bytes)+int64(result.peak))
+	return p.source.memory.Reserve(ctx, int64(p.source.bytes)+int64(result.peak))
 }
 
 func (p *plan) build(ctx context.Context, node parser.Node, times grid) (op *operation, err error) {
 	op = &operation{expr: node, steps: times.steps(), observed: 1}
 	switch n := node.(type) {
+	case *parser.VectorSelector:
+		op.selected = measure(p.source.data[n.LabelMatchers[0]], p.source.named)
 	case *parser.StepInvariantExpr:
 		times.span = 0
 	case *parser.SubqueryExpr:
@@ -109,7 +111,7 @@ func (p *plan) subqueryGrid(n *parser.SubqueryExpr, outer grid) (grid, error) {
 	if inner.step < 1 || inner.span < 0 {
 		return inner, &InvalidError{errors.New("a subquery needs a positive range and a step of at least 1ms")}
 	}
-	if limit := p.source.engine.limits.EngineSamples; inner.steps() > float64(limit) {
+	if limit := p.source.limits.EngineSamples; inner.steps() > float64(limit) {
 		return inner, fmt.Errorf("the subquery %s has %.0f steps, so it needs more than %d samples in memory: increase its step",
 			n.ShortString(), inner.steps(), limit)
 	}
@@ -139,9 +141,6 @@ func (p *plan) prepareCall(ctx context.Context, op *operation, call *parser.Call
 	op.pattern = float64(patternSize(re))
 	return nil
 }
-
-// literal returns the value of a string argument, from which Prometheus has removed all parentheses.
-func literal(arg parser.Expr) string { return arg.(*parser.StringLiteral).Val }
 
 func (p *plan) hook(call *parser.Call, h hook) {
 	p.hooked = append(p.hooked, &call.Args[0])

@@ -8,167 +8,79 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
-	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/util/annotations"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/promql/partial"
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-const (
-	shardsAtOnce     = 8    // each may have a page in flight
-	seriesPerRequest = 4096 // of a SampleRequest
-)
+// seriesPerRequest bounds a SampleRequest.
+const seriesPerRequest = 4096
 
-// querier is the storage of one query.
+// querier collects all matching series on the answering node. It serves the series and label routes, and evaluates queries
+// unsplit while a shard runs an earlier release.
 type querier struct {
-	storage.LabelQuerier // answers nothing: the evaluation does not call it
+	*evaluation
+	cluster Cluster
 
-	engine    *Engine
-	lookback  int64 // milliseconds; 0 is adaptive
-	selectors map[*labels.Matcher]selector
-	named     []string // labels that the expression mentions
-	work      *background.Work
-	err       error // of the first selector that failed
-
-	extents map[*labels.Matcher]extent // of the selectors that are loaded
-	plan    *plan                      // nil unless an expression is evaluated
-	cancel  context.CancelFunc         // ends the evaluation
-
-	mu       sync.Mutex // guards the rest while shards answer
-	devices  map[string][]labels.Label
-	series   int
-	samples  int
-	bytes    int // of the loaded labels and samples
-	warnings annotations.Annotations
+	mu      sync.Mutex // guards the rest and the evaluation while shards answer
+	devices map[string][]labels.Label
+	series  int
+	samples int
 }
 
-// selector holds what storage.SelectHints does not tell. It is found by its first matcher.
-type selector struct {
-	anchored, smoothed bool
-	subquery           bool // its evaluation times are not those of the hints
+// listed is a series and its latest reading.
+type listed struct {
+	*pushdown.Series
+	latest pushdown.Sensor
 }
 
-func newQuerier(e *Engine, lookback time.Duration) *querier {
-	return &querier{
-		LabelQuerier: storage.NoopQuerier(), engine: e, lookback: lookback.Milliseconds(), work: background.Query(),
-		selectors: map[*labels.Matcher]selector{}, extents: map[*labels.Matcher]extent{}, devices: map[string][]labels.Label{},
-	}
+func (e *Engine) newQuerier(v *evaluation) *querier {
+	return &querier{evaluation: v, cluster: e.cluster, devices: map[string][]labels.Label{}}
 }
 
-// Querier implements storage.Queryable.
-func (q *querier) Querier(_, _ int64) (storage.Querier, error) { return q, nil }
-
-// inspect records the selectors of an expression and the labels that it names.
-func (q *querier) inspect(expr parser.Expr) {
-	parser.Inspect(expr, func(node parser.Node, path []parser.Node) error {
-		switch n := node.(type) {
-		case *parser.VectorSelector:
-			subquery := slices.ContainsFunc(path, func(n parser.Node) bool { _, ok := n.(*parser.SubqueryExpr); return ok })
-			q.selectors[n.LabelMatchers[0]] = selector{anchored: n.Anchored, smoothed: n.Smoothed, subquery: subquery}
-			for _, m := range n.LabelMatchers {
-				q.named = append(q.named, m.Name)
-			}
-		case *parser.AggregateExpr:
-			q.named = append(q.named, n.Grouping...)
-		case *parser.BinaryExpr:
-			if m := n.VectorMatching; m != nil {
-				q.named = append(append(q.named, m.MatchingLabels...), m.Include...)
-			}
-		case *parser.StringLiteral: // an argument of label_replace or label_join
-			q.named = append(q.named, n.Val)
-		}
-		return nil
-	})
-	slices.Sort(q.named)
-	q.named = slices.Compact(q.named)
-}
-
-// window narrows the period of the hints, which includes the whole look-back, to the samples that a selector can see.
-func (q *querier) window(hints *storage.SelectHints, s selector) pushdown.Window {
-	w := pushdown.Window{From: hints.Start, To: hints.End}
-	extended := s.anchored || s.smoothed
-	if hints.Range > 0 && !extended {
-		return w
-	}
-	if w.Lookback = q.lookback; w.Lookback == 0 {
-		w.Lookback, w.Adaptive = pushdown.LookbackMax, !extended
-	}
-	w.From += w.Lookback - 1
-	if s.smoothed {
-		w.To, w.Lookahead = w.To-w.Lookback, true
-	}
-	if !extended && !s.subquery {
-		w.Step = hints.Step
-	}
-	return w
-}
-
-// Select implements storage.Querier. The series are always sorted, so that results do not depend on the number of shards.
-func (q *querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
-	if q.err != nil {
-		return storage.ErrSeriesSet(q.err)
-	}
-	w := q.window(hints, q.selectors[matchers[0]])
-	var all []*series
-	q.err = q.engine.cluster.WithShards(ctx, func(shards uint32) error {
-		found, err := q.list(ctx, shards, pushdown.ListRequest{Matchers: matchers, Named: q.named, Since: math.MinInt64})
+// loadSelectors gives all selectors of an expression their series. They are sorted, so that results do not depend on the
+// number of shards.
+func (q *querier) loadSelectors(ctx context.Context, shards uint32, expr parser.Expr, g partial.Grid) error {
+	selectors, _ := selectorsOf(expr, g, q.lookback.Milliseconds())
+	for _, sel := range selectors {
+		found, err := q.list(ctx, shards, pushdown.ListRequest{Matchers: sel.Matchers, Named: q.named, Since: math.MinInt64})
 		if err != nil {
 			return err
 		}
-		all = slices.Concat(found...)
-		return eachShard(ctx, shards, matchers, func(ctx context.Context, id telemetry.ShardID) error { return q.load(ctx, id, w, found[id]) })
-	})
-	all = slices.DeleteFunc(all, func(s *series) bool { return s.samples.Count == 0 })
-	q.extents[matchers[0]] = measure(all, q.named)
-	if q.err == nil && len(q.extents) == len(q.selectors) { // the evaluation begins after the last selector
-		q.err = q.plan.check(ctx)
-	}
-	if q.err != nil {
-		q.cancel() // Prometheus would first evaluate the operations before this selector
-		return storage.ErrSeriesSet(q.err)
-	}
-	slices.SortFunc(all, func(a, b *series) int { return labels.Compare(a.labels, b.labels) })
-	return &seriesSet{rest: all}
-}
-
-// eachShard calls ask concurrently for the shards that can have matching series.
-func eachShard(ctx context.Context, shards uint32, matchers []*labels.Matcher, ask func(context.Context, telemetry.ShardID) error) error {
-	ids, needed := pushdown.DeviceIDs(matchers), make([]bool, shards)
-	for _, id := range ids {
-		needed[telemetry.ShardOf(id, shards)] = true
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(shardsAtOnce)
-	for id := range shards {
-		if ids == nil || needed[id] {
-			g.Go(func() error { return ask(ctx, telemetry.ShardID(id)) })
+		load := func(ctx context.Context, id telemetry.ShardID) error { return q.load(ctx, id, sel.Window, found[id]) }
+		if err := eachShard(ctx, shards, pushdown.DeviceIDs(sel.Matchers), load); err != nil {
+			return err
+		}
+		all := slices.DeleteFunc(slices.Concat(found...), func(s listed) bool { return len(s.Samples) == 0 })
+		slices.SortFunc(all, func(a, b listed) int { return labels.Compare(a.Labels, b.Labels) })
+		for _, s := range all {
+			q.data[sel.Matchers[0]] = append(q.data[sel.Matchers[0]], &series{s.Series, q.work})
+		}
+		if slices.ContainsFunc(sel.Matchers, func(m *labels.Matcher) bool { return m.Name == pushdown.InstanceLabel }) {
+			q.Warn(errors.New("until all nodes are upgraded, select the series of remote write by device_id instead of instance"))
 		}
 	}
-	return g.Wait()
+	return nil
 }
 
 // pages passes all pages of all shards to add, one at a time.
 func (q *querier) pages(ctx context.Context, shards uint32, request pushdown.ListRequest, add func(telemetry.ShardID, *pushdown.ListResponse) error) error {
-	return eachShard(ctx, shards, request.Matchers, func(ctx context.Context, id telemetry.ShardID) error {
+	return eachShard(ctx, shards, pushdown.DeviceIDs(request.Matchers), func(ctx context.Context, id telemetry.ShardID) error {
 		for request := request; ; {
-			page, err := q.engine.cluster.ListSeries(ctx, id, &request)
+			page, err := q.cluster.ListSeries(ctx, id, &request)
 			if err != nil {
 				return err
 			}
 			q.mu.Lock()
 			if page.Unlisted != "" {
-				q.warnings.Add(fmt.Errorf("device %s has reached the limit of %d sensors: further ones are found only by their exact names", page.Unlisted, device.SeriesMax))
+				q.Warn(pushdown.UnlistedWarning(page.Unlisted))
 			}
 			if err = add(id, page); err == nil {
-				err = allowance(ctx).Reserve(ctx, int64(q.bytes))
+				err = q.memory.Reserve(ctx, int64(q.bytes))
 			}
 			q.mu.Unlock()
 			if request.Cursor = page.Next; err != nil || page.Next == 0 {
@@ -179,9 +91,10 @@ func (q *querier) pages(ctx context.Context, shards uint32, request pushdown.Lis
 }
 
 // list returns the matching series of each shard, without samples.
-func (q *querier) list(ctx context.Context, shards uint32, request pushdown.ListRequest) ([][]*series, error) {
-	found := make([][]*series, shards)
-	var scratch []labels.Label
+func (q *querier) list(ctx context.Context, shards uint32, request pushdown.ListRequest) ([][]listed, error) {
+	found := make([][]listed, shards)
+	labeler := pushdown.NewLabeler(&request)
+	var own []*pushdown.Series
 	return found, q.pages(ctx, shards, request, func(id telemetry.ShardID, page *pushdown.ListResponse) error {
 		for _, d := range page.Devices {
 			if q.devices[d.ID] == nil {
@@ -190,39 +103,41 @@ func (q *querier) list(ctx context.Context, shards uint32, request pushdown.List
 					q.bytes += entryBytes + len(l.Name) + len(l.Value)
 				}
 			}
-			for _, s := range d.Sensors {
-				scratch = pushdown.ParseMetric(s.Name).AppendLabels(scratch[:0], q.devices[d.ID])
-				set := labels.New(scratch...)
-				found[id] = append(found[id], &series{device: d.ID, sensor: s, labels: set, work: q.work})
-				q.bytes += seriesBytes + int(set.ByteSize())
+			d.Labels, own = q.devices[d.ID], own[:0]
+			for _, sensor := range d.Sensors {
+				s := &pushdown.Series{Ref: pushdown.Ref{Device: d.ID, Sensor: sensor.Name}, Labels: labeler.Labels(&d, sensor.Name)}
+				own = append(own, s)
+				found[id] = append(found[id], listed{s, sensor})
+				q.bytes += seriesBytes + int(s.Labels.ByteSize())
 			}
-			q.separate(found[id][len(found[id])-len(d.Sensors):])
-			if err := allowance(ctx).Reserve(ctx, int64(q.bytes)); err != nil { // each series repeats the labels, so a page can grow greatly
+			pushdown.Separate(own, q.Warn)
+			if err := q.memory.Reserve(ctx, int64(q.bytes)); err != nil { // each series repeats the labels, so a page can grow greatly
 				return err
 			}
 			q.series += len(d.Sensors)
 			q.work.Yield()
 		}
-		if q.series > q.engine.limits.Series {
-			return fmt.Errorf("the query selects more than %d series: add label matchers", q.engine.limits.Series)
+		if q.series > q.limits.Series {
+			return fmt.Errorf("the query selects more than %d series: add label matchers", q.limits.Series)
 		}
 		return nil
 	})
 }
 
 // load fills in the samples of series of one shard.
-func (q *querier) load(ctx context.Context, id telemetry.ShardID, w pushdown.Window, list []*series) error {
-	var missing []*series
+func (q *querier) load(ctx context.Context, id telemetry.ShardID, w pushdown.Window, list []listed) error {
+	var missing []listed
 	var refs []pushdown.Ref
-	slices.SortStableFunc(list, func(a, b *series) int { return strings.Compare(a.device, b.device) }) // as in the store
+	slices.SortStableFunc(list, func(a, b listed) int { return strings.Compare(a.Device, b.Device) }) // as in the store
 	for _, s := range list {
-		var ok bool
-		if s.samples, ok = w.FromLatest(&s.sensor); !ok {
-			missing, refs = append(missing, s), append(refs, pushdown.Ref{Device: s.device, Sensor: s.sensor.Name})
+		if w.NeedsOnlyLatest(&s.latest) {
+			s.Samples = []pushdown.Sample{{Time: s.latest.Time, Value: s.latest.Value}}
+		} else {
+			missing, refs = append(missing, s), append(refs, s.Ref)
 		}
 	}
 	for n := seriesPerRequest; len(missing) > 0; {
-		page, err := q.engine.cluster.ReadSamples(ctx, id, &pushdown.SampleRequest{Window: w, Series: refs[:min(len(refs), n)]})
+		page, err := q.cluster.ReadSamples(ctx, id, &pushdown.SampleRequest{Window: w, Series: refs[:min(len(refs), n)]})
 		if err != nil {
 			return err
 		}
@@ -230,7 +145,7 @@ func (q *querier) load(ctx context.Context, id telemetry.ShardID, w pushdown.Win
 			return errors.New("a shard returned the wrong number of series")
 		}
 		for i, samples := range page {
-			missing[i].samples = samples
+			missing[i].Samples = samples
 		}
 		if err := q.countSamples(ctx, page); err != nil {
 			return err
@@ -241,15 +156,15 @@ func (q *querier) load(ctx context.Context, id telemetry.ShardID, w pushdown.Win
 	return nil
 }
 
-func (q *querier) countSamples(ctx context.Context, page []pushdown.Samples) error {
+func (q *querier) countSamples(ctx context.Context, page [][]pushdown.Sample) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, samples := range page {
-		q.samples += samples.Count
-		q.bytes += len(samples.Data)
+		q.samples += len(samples)
+		q.bytes += len(samples) * pushdown.SampleBytes
 	}
-	if q.samples > q.engine.limits.Samples {
-		return fmt.Errorf("the query loads more than %d samples: select fewer series or a shorter period, or use sluice query --step", q.engine.limits.Samples)
+	if q.samples > q.limits.Samples {
+		return q.limits.errSamples()
 	}
-	return allowance(ctx).Reserve(ctx, int64(q.bytes))
+	return q.memory.Reserve(ctx, int64(q.bytes))
 }

@@ -13,29 +13,25 @@ import (
 
 // series implements storage.Series.
 type series struct {
-	device  string
-	sensor  pushdown.Sensor
-	labels  labels.Labels
-	samples pushdown.Samples
-	work    *background.Work
+	*pushdown.Series
+	work *background.Work
 }
 
-func (s *series) Labels() labels.Labels { return s.labels }
+func (s *series) Labels() labels.Labels { return s.Series.Labels }
 
 func (s *series) Iterator(reuse chunkenc.Iterator) chunkenc.Iterator {
-	s.work.Yield()
 	it, ok := reuse.(*iterator)
 	if !ok {
 		it = new(iterator)
 	}
-	*it = iterator{cursor: s.samples.Cursor(), work: s.work}
+	it.samples, it.at, it.work = s.Samples, -1, s.work
 	return it
 }
 
 // seriesSet implements storage.SeriesSet.
 type seriesSet struct {
-	current *series
-	rest    []*series
+	current storage.Series
+	rest    []storage.Series
 }
 
 func (s *seriesSet) Next() bool {
@@ -55,38 +51,38 @@ const yieldSamples = 256
 
 // iterator implements chunkenc.Iterator. It makes the evaluation yield, for which Prometheus' engine has no hook.
 type iterator struct {
-	cursor pushdown.Cursor
-	state  chunkenc.ValueType
-	read   int
-	work   *background.Work
+	samples []pushdown.Sample
+	at      int
+	read    uint // also of earlier series
+	work    *background.Work
 }
 
 func (it *iterator) Next() chunkenc.ValueType {
 	if it.read++; it.read%yieldSamples == 0 {
 		it.work.Yield()
 	}
-	if it.state = chunkenc.ValNone; it.cursor.Next() {
-		it.state = chunkenc.ValFloat
+	if it.at++; it.at < len(it.samples) {
+		return chunkenc.ValFloat
 	}
-	return it.state
+	return chunkenc.ValNone
 }
 
 // timestamp is in milliseconds. The alias keeps go vet from taking Seek for that of io.Seeker.
 type timestamp = int64
 
 func (it *iterator) Seek(t timestamp) chunkenc.ValueType {
-	for it.state == chunkenc.ValNone || it.cursor.Time < t {
+	for it.at < 0 || it.at >= len(it.samples) || it.samples[it.at].Time < t {
 		if it.Next() == chunkenc.ValNone {
-			break
+			return chunkenc.ValNone
 		}
 	}
-	return it.state
+	return chunkenc.ValFloat
 }
 
-func (it *iterator) At() (int64, float64) { return it.cursor.Time, it.cursor.Value }
-func (it *iterator) AtT() int64           { return it.cursor.Time }
+func (it *iterator) At() (int64, float64) { return it.samples[it.at].Time, it.samples[it.at].Value }
+func (it *iterator) AtT() int64           { return it.samples[it.at].Time }
 func (*iterator) AtST() int64             { return 0 }
-func (it *iterator) Err() error           { return it.cursor.Err() }
+func (*iterator) Err() error              { return nil }
 
 func (*iterator) AtHistogram(*histogram.Histogram) (int64, *histogram.Histogram) { return 0, nil }
 

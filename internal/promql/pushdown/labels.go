@@ -15,6 +15,9 @@ import (
 const (
 	DeviceLabel = "device_id"
 	GroupLabel  = "group" // all groups of the device, sorted and separated by commas
+	// InstanceLabel is the name from which remote write made the device ID. A series has it only in queries that name it,
+	// and an attribute or sensor label with this name takes precedence.
+	InstanceLabel = "instance"
 
 	exportedPrefix = "exported_"
 )
@@ -36,20 +39,33 @@ func has(list []labels.Label, name string) bool {
 	return slices.ContainsFunc(list, func(l labels.Label) bool { return l.Name == name })
 }
 
-// appendDeviceLabels appends the labels of a device to an empty list. named selects from the labels that are omitted by default.
-func appendDeviceLabels(out []labels.Label, id string, attributes []Attribute, named func(string) bool) []labels.Label {
+// labelChoice selects the labels of devices.
+type labelChoice struct {
+	named     []string // included even if they are omitted by default
+	all       bool     // every attribute counts as named
+	onlyNamed bool     // no attribute is included by default
+}
+
+// appendDeviceLabels appends the labels of a device to an empty list.
+func (c *labelChoice) appendDeviceLabels(out []labels.Label, id string, attributes []Attribute) []labels.Label {
 	out = append(out, labels.Label{Name: DeviceLabel, Value: id})
 	for _, a := range attributes {
 		l := labels.Label{Name: a.Key, Value: a.Value}
 		if a.Key == telemetry.FleetGroup {
-			l = labels.Label{Name: GroupLabel, Value: strings.Join(slices.Compact(slices.Sorted(telemetry.Items(a.Value))), ",")}
+			l.Name = GroupLabel
 		} else if reserved(a.Key) {
 			for l.Name = exportedPrefix + l.Name; slices.ContainsFunc(attributes, func(a Attribute) bool { return a.Key == l.Name }); {
 				l.Name = exportedPrefix + l.Name
 			}
 		}
-		optional := l.Name != GroupLabel && (a.Volatile || len(a.Value) > defaultValueBytesMax)
-		if l.Value != "" && (!optional || named(l.Name)) {
+		optional := c.onlyNamed || l.Name != GroupLabel && (a.Volatile || len(a.Value) > defaultValueBytesMax)
+		if optional && !c.all && !slices.Contains(c.named, l.Name) {
+			continue
+		}
+		if l.Name == GroupLabel {
+			l.Value = strings.Join(slices.Compact(slices.Sorted(telemetry.Items(l.Value))), ",")
+		}
+		if l.Value != "" {
 			out = append(out, l)
 		}
 	}
@@ -58,14 +74,15 @@ func appendDeviceLabels(out []labels.Label, id string, attributes []Attribute, n
 
 // Metric is the parsed name of a sensor. Remote write and line protocol put labels into it.
 type Metric struct {
-	name   string
-	labels []series.Label
+	name      string
+	labels    []series.Label
+	shortened bool // further labels are unknown
 }
 
 // ParseMetric parses the name of a sensor.
 func ParseMetric(sensor string) Metric {
 	name, list := series.Parse(sensor)
-	return Metric{name, list}
+	return Metric{name: name, labels: list}
 }
 
 // AppendLabels appends the unsorted labels of the metric's series on a device to an empty list.
@@ -126,4 +143,19 @@ func DeviceIDs(matchers []*labels.Matcher) []string {
 		}
 	}
 	return nil
+}
+
+// MetricName returns the only metric that can match, or "".
+func MetricName(matchers []*labels.Matcher) string {
+	for _, m := range matchers {
+		if m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual {
+			return m.Value
+		}
+	}
+	return ""
+}
+
+// DependsOnOtherLabels reports whether a label can result from a conflict, so that Query.OnlyNamed could change it.
+func DependsOnOtherLabels(name string) bool {
+	return strings.HasPrefix(name, exportedPrefix) || strings.TrimRight(name, "_") == sensorLabel
 }

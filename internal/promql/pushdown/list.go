@@ -3,13 +3,14 @@ package pushdown
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
-	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -29,9 +30,6 @@ const pageBytes = 1 << 20
 // pageTime also ends a response. A remote shard learns that a client has left only because no further request follows.
 const pageTime = 2 * time.Second
 
-// metricsCached bounds the parsed sensor names of a request, because each device can have different ones.
-const metricsCached = 1 << 14
-
 // ListRequest asks for the series that match, or for their distinct label names or values.
 type ListRequest struct {
 	Kind     Kind
@@ -45,7 +43,7 @@ type ListRequest struct {
 // ListResponse is one page of the result.
 type ListResponse struct {
 	Next     uint32 // 0 on the last page
-	Unlisted string // a device that may have further matching series, because it has reached its limit of sensors
+	Unlisted string // a device that may have further matching series, because the search for its untracked sensors was cut short
 	Strings  []string
 	Devices  []Match
 }
@@ -70,7 +68,9 @@ type Device struct {
 	ID         string
 	Attributes []Attribute
 	Sensors    []Sensor
-	Full       bool // the shard does not track further sensors
+	LastSeen   int64 // the receive time of its latest message
+	Full       bool  // the shard does not track further sensors
+	Untracked  bool  // it has sent messages but has no latest values, as happens if its clock is ahead
 }
 
 // Inventory gives access to the devices of a shard. Both methods overwrite and reuse the memory of buf.
@@ -81,9 +81,23 @@ type Inventory interface {
 	FindDevice(buf []Device, id string) []Device
 }
 
+// Shard is the data of one shard.
+type Shard struct {
+	Inventory
+	scan.Source
+}
+
+// next is ScanDevices for all devices, or for some IDs. The cursor is then a position in ids.
+func (s Shard) next(buf []Device, ids []string, cursor uint32) (devices []Device, next uint32) {
+	if ids == nil {
+		return s.ScanDevices(buf, cursor)
+	}
+	return s.FindDevice(buf, ids[cursor%uint32(len(ids))]), (cursor + 1) % uint32(len(ids))
+}
+
 // List answers a request with one page.
-func List(ctx context.Context, inventory Inventory, r *ListRequest) (*ListResponse, error) {
-	l := lister{request: r, metrics: map[string]*Metric{}, strings: map[string]struct{}{}}
+func List(ctx context.Context, shard Shard, r *ListRequest) (*ListResponse, error) {
+	l := newLister(shard, r)
 	ids, work := DeviceIDs(r.Matchers), background.Query()
 	began := time.Now()
 	var devices []Device
@@ -91,12 +105,7 @@ func List(ctx context.Context, inventory Inventory, r *ListRequest) (*ListRespon
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		if ids == nil {
-			devices, next = inventory.ScanDevices(devices, next)
-		} else { // the cursor is a position in ids
-			devices = inventory.FindDevice(devices, ids[int(next)%len(ids)])
-			next = (next + 1) % uint32(len(ids))
-		}
+		devices, next = shard.next(devices, ids, next)
 		for i := range devices {
 			if err := l.add(ctx, &devices[i]); err != nil {
 				return nil, err
@@ -112,53 +121,41 @@ func List(ctx context.Context, inventory Inventory, r *ListRequest) (*ListRespon
 
 type lister struct {
 	request *ListRequest
-	metrics map[string]*Metric // by sensor; nil if the metric name does not match
+	matcher *matcher
+	search  sensorSearch
 	strings map[string]struct{}
 	out     ListResponse
 	bytes   int // approximate size of out
-
-	device, series []labels.Label // reused
 }
 
-func (l *lister) named(name string) bool {
-	return l.request.Kind != ListSeries || slices.Contains(l.request.Named, name) ||
-		slices.ContainsFunc(l.request.Matchers, func(m *labels.Matcher) bool { return m.Name == name })
-}
-
-func (l *lister) metric(sensor string) *Metric {
-	metric, ok := l.metrics[sensor]
-	if !ok {
-		metric = new(ParseMetric(sensor))
-		if slices.ContainsFunc(l.request.Matchers, func(m *labels.Matcher) bool { return m.Name == model.MetricNameLabel && !m.Matches(metric.name) }) {
-			metric = nil
-		}
-		if len(l.metrics) == metricsCached {
-			clear(l.metrics)
-		}
-		l.metrics[sensor] = metric
+func newLister(shard Shard, r *ListRequest) *lister {
+	choice := labelChoice{named: append(slices.Clip(r.Named), r.Label), all: r.Kind != ListSeries}
+	for _, m := range r.Matchers {
+		choice.named = append(choice.named, m.Name)
 	}
-	return metric
+	return &lister{
+		request: r, matcher: newMatcher(r.Matchers, choice),
+		search: sensorSearch{source: shard}, strings: map[string]struct{}{},
+	}
 }
 
 func (l *lister) add(ctx context.Context, d *Device) error {
-	if d.Full {
-		l.addUntracked(d)
+	m := l.matcher
+	if m.begin(d); d.Full && m.mayMatchDevice() {
+		complete, err := l.search.addUntracked(ctx, m, micros(l.request.Since), math.MaxInt64)
+		if err != nil {
+			return err
+		}
+		if !complete {
+			l.out.Unlisted = d.ID
+		}
 	}
-	l.device = l.device[:0]
 	var sensors []Sensor
 	for _, s := range d.Sensors {
 		if err := ctx.Err(); err != nil { // a regular expression can take milliseconds per series
 			return err
 		}
-		metric := l.metric(s.Name)
-		if metric == nil || s.Known && s.Time < l.request.Since {
-			continue
-		}
-		if len(l.device) == 0 {
-			l.device = appendDeviceLabels(l.device, d.ID, d.Attributes, l.named)
-		}
-		l.series = metric.AppendLabels(l.series[:0], l.device)
-		if slices.ContainsFunc(l.request.Matchers, func(m *labels.Matcher) bool { return m.Name != model.MetricNameLabel && !matches(m, l.series) }) {
+		if s.Known && s.Time < l.request.Since || !m.match(s.Name) {
 			continue
 		}
 		if l.request.Kind == ListSeries {
@@ -169,34 +166,19 @@ func (l *lister) add(ctx context.Context, d *Device) error {
 		}
 	}
 	if len(sensors) > 0 {
-		l.out.Devices = append(l.out.Devices, Match{ID: d.ID, Labels: slices.Clone(l.device), Sensors: sensors})
-		for _, label := range l.device {
+		l.out.Devices = append(l.out.Devices, Match{ID: d.ID, Labels: slices.Clone(m.deviceLabels), Sensors: sensors})
+		for _, label := range m.deviceLabels {
 			l.bytes += len(label.Name) + len(label.Value)
 		}
 	}
 	return nil
 }
 
-// addUntracked handles a device with more sensors than the shard tracks. The store has their readings, but only a selector with
-// the exact name can find them.
-func (l *lister) addUntracked(d *Device) {
-	l.device = appendDeviceLabels(l.device[:0], d.ID, d.Attributes, l.named)
-	for _, m := range l.request.Matchers {
-		if (m.Name == GroupLabel || has(l.device, m.Name)) && !matches(m, l.device) {
-			return
-		}
-	}
-	l.out.Unlisted = d.ID
-	for _, m := range l.request.Matchers {
-		exact := m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual && m.Value != "" && !telemetry.IsMarked(m.Value)
-		if exact && !slices.ContainsFunc(d.Sensors, func(s Sensor) bool { return s.Name == m.Value }) {
-			d.Sensors = append(d.Sensors, Sensor{Name: m.Value})
-		}
-	}
-}
-
 func (l *lister) addStrings() {
-	for _, label := range l.series {
+	if l.request.Kind == ListLabelNames && has(l.matcher.series, "job") { // Prometheus sets both labels
+		l.addString(InstanceLabel)
+	}
+	for _, label := range l.matcher.series {
 		switch {
 		case l.request.Kind == ListLabelNames:
 			l.addString(label.Name)

@@ -104,16 +104,38 @@ func DecodeSampleRequest(b []byte) (*SampleRequest, error) {
 	return r, decoded("sample request", in)
 }
 
+// sampleBytesMax is the size of an encoded sample whose time is within a year of the previous one.
+const sampleBytesMax = 14
+
 // AppendSamples encodes the response to a SampleRequest.
-func AppendSamples(b []byte, list []Samples) []byte {
-	return appendList(b, list, func(b []byte, s Samples) []byte {
-		return wire.AppendString(wire.AppendUint(b, uint64(s.Count)), s.Data)
+func AppendSamples(b []byte, page [][]Sample) []byte {
+	var data []byte
+	return appendList(b, page, func(b []byte, samples []Sample) []byte {
+		data = data[:0]
+		previous := int64(0)
+		for _, s := range samples {
+			data = wire.AppendFloat(wire.AppendInt(data, s.Time-previous), s.Value)
+			previous = s.Time
+		}
+		return wire.AppendString(wire.AppendUint(b, uint64(len(samples))), data)
 	})
 }
 
-// DecodeSamples is the inverse of AppendSamples. The result refers to b.
-func DecodeSamples(b []byte) ([]Samples, error) {
+// DecodeSamples is the inverse of AppendSamples.
+func DecodeSamples(b []byte) ([][]Sample, error) {
 	in := wire.NewReader(b)
-	list := readList(in, func() Samples { return Samples{Count: in.Count(1), Data: in.Blob()} })
-	return list, decoded("sample response", in)
+	page := readList(in, func() []Sample {
+		samples := make([]Sample, in.Count(9))
+		data := wire.NewReader(in.Blob())
+		previous := int64(0)
+		for i := range samples {
+			samples[i] = Sample{previous + data.Int(), data.Float()}
+			previous = samples[i].Time
+		}
+		if data.Err() != nil {
+			in.Fail()
+		}
+		return samples
+	})
+	return page, decoded("sample response", in)
 }

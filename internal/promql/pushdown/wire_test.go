@@ -1,25 +1,19 @@
 package pushdown
 
 import (
-	"errors"
 	"reflect"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
-
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/store"
 )
 
 // FuzzDecode checks that a message which decodes survives encoding, and that nothing panics.
 func FuzzDecode(f *testing.F) {
-	var samples Samples
-	samples.add(-5, 1.5)
 	for _, seed := range [][]byte{
 		(&ListRequest{Kind: ListLabelValues, Label: "site", Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotRegexp, "a", "b|c")}, Named: []string{"n"}, Since: -1, Cursor: 7}).Append(nil),
 		(&ListResponse{Next: 3, Unlisted: "d", Strings: []string{"s"}, Devices: []Match{{"d", []labels.Label{{Name: "a", Value: "b"}}, []Sensor{{"x", true, 1, 2}}}}}).Append(nil),
-		(&SampleRequest{Window{1, 2, 3, 4, true, true}, []Ref{{"d", "x"}}}).Append(nil),
-		AppendSamples(nil, []Samples{samples, {}}),
+		(&SampleRequest{Window{1, 2, 3, 4, true, true}, []Ref{{Device: "d", Sensor: "x"}}}).Append(nil),
+		AppendSamples(nil, [][]Sample{{{-5, 1.5}}, {}}),
 	} {
 		for n := range len(seed) + 1 {
 			f.Add(seed[:n])
@@ -29,13 +23,7 @@ func FuzzDecode(f *testing.F) {
 		roundTrip(t, b, DecodeListRequest, (*ListRequest).Append)
 		roundTrip(t, b, DecodeListResponse, (*ListResponse).Append)
 		roundTrip(t, b, DecodeSampleRequest, (*SampleRequest).Append)
-		roundTrip(t, b, DecodeSamples, func(list []Samples, b []byte) []byte {
-			for _, s := range list {
-				for c := s.Cursor(); c.Next(); {
-				}
-			}
-			return AppendSamples(b, list)
-		})
+		roundTrip(t, b, DecodeSamples, func(page [][]Sample, b []byte) []byte { return AppendSamples(b, page) })
 	})
 }
 
@@ -47,18 +35,5 @@ func roundTrip[T any](t *testing.T, b []byte, decode func([]byte) (T, error), en
 	second, err := decode(encode(first, nil))
 	if err != nil || !reflect.DeepEqual(encode(first, nil), encode(second, nil)) {
 		t.Errorf("%x decodes as %+v, and after encoding as %+v, %v", b, first, second, err)
-	}
-}
-
-func TestEndlessSeriesIsRefused(t *testing.T) {
-	page, next := make([]store.Point, nextPage), int64(0)
-	_, err := Read(t.Context(), &SampleRequest{Window{To: 1 << 40}, []Ref{{"d", "x"}}}, func([]store.Query) ([][]store.Point, error) {
-		for i := range page {
-			page[i].Time, next = next, next+1000
-		}
-		return [][]store.Point{page}, nil
-	})
-	if !errors.Is(err, device.ErrInvalid) {
-		t.Errorf("got %v, want a refusal", err)
 	}
 }
