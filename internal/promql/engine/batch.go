@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/sluice-iot/sluice/internal/promql/partial"
@@ -30,6 +31,7 @@ type batcher struct {
 	seriesMax, pointsMax int
 	batch                []series
 	points               int // of the batch
+	scratch              []promql.FPoint
 
 	inputBytes, loadBytes, batchBytes int
 }
@@ -96,29 +98,50 @@ func (b *batcher) heldBytes() int {
 	return b.inputBytes + resultCopies*bytes
 }
 
-// flush evaluates the batch.
+// flush adds the batch to the result.
 func (b *batcher) flush(ctx context.Context) error {
-	weighted := false
-	for i := range b.batch {
-		s := &b.batch[i]
-		key := b.query.Selectors[s.Selector].Matchers[0]
-		b.data[key] = append(b.data[key], s)
-		weighted = weighted || len(s.Weights) > 0
-	}
 	b.bytes = b.heldBytes() + max(b.loadBytes, b.batchBytes) // a large device is part of both
-	expr := b.expr
-	if weighted {
-		expr = b.applyWeights(clone(expr))
-		defer b.dropWeights()
-	}
-	err := b.collect(ctx, expr, b.grid, b.result)
+	err := b.evaluate(ctx)
 	for _, s := range b.batch {
 		s.Release()
-	}
-	for _, s := range b.query.Selectors {
-		b.data[s.Matchers[0]] = b.data[s.Matchers[0]][:0]
 	}
 	b.batch, b.points, b.batchBytes = b.batch[:0], 0, 0
 	b.work.Yield()
 	return refuse(err)
+}
+
+func (b *batcher) evaluate(ctx context.Context) error {
+	if n, ok := b.expr.(*parser.VectorSelector); ok && !n.Smoothed && !n.Anchored {
+		if err := b.memory.Reserve(ctx, int64(b.bytes+b.steps*pointBytes)); err != nil {
+			return err
+		}
+		return b.addAll(ctx, b.selected, b.result)
+	}
+	for _, s := range b.query.Selectors {
+		b.data[s.Matchers[0]] = b.data[s.Matchers[0]][:0]
+	}
+	for i, s := range b.batch {
+		key := b.query.Selectors[s.Selector].Matchers[0]
+		b.data[key] = append(b.data[key], &b.batch[i])
+	}
+	if !slices.ContainsFunc(b.batch, func(s series) bool { return len(s.Weights) > 0 }) {
+		return b.collect(ctx, b.expr, b.grid, b.result)
+	}
+	defer b.dropWeights()
+	return b.collect(ctx, b.applyWeights(clone(b.expr)), b.grid, b.result)
+}
+
+// selected yields the result of a plain selector. The load has already chosen the sample of each step, and choosing it again
+// in Prometheus' engine would double the cost of the most common panels.
+func (b *batcher) selected(yield func(promql.Series) bool) {
+	for _, s := range b.batch {
+		w := &b.query.Selectors[0].Window
+		points, offset := b.scratch[:0], b.grid.Start-w.From
+		for t, v := range w.Steps(s.Samples) {
+			points = append(points, promql.FPoint{T: t + offset, F: v})
+		}
+		if b.scratch = points; len(points) > 0 && !yield(promql.Series{Metric: s.Labels(), Floats: points}) {
+			return
+		}
+	}
 }

@@ -122,7 +122,8 @@ func TestPushdownDoesNotChangeResults(t *testing.T) {
 		"x", "timestamp(x)", "x offset 7m", "x offset -90s", "x @ end()", "timestamp(x @ start())", "sum(x) - min(x offset 1m)",
 		"rate(x[10m])", "count_over_time(x[5m] offset 1m)", "sum_over_time(x[20m:1m])", "max_over_time((x offset 30s)[9m:45s] offset 2m)",
 		"increase(x[10m] anchored)", "increase(x[10m] smoothed)", "x smoothed", "absent(x)",
-		`count_values("v", x)`, "x / on () group_left max(x)", "min(x) - on () group_right x",
+		`count_values("v", x)`, "max_over_time(x[7m])", "min_over_time(x[90s] offset 1m)", "last_over_time(x[1h])",
+		"x / on () group_left max(x)", "min(x) - on () group_right x",
 		"max_over_time(sum(x)[10m:45s] @ end() offset 1m)", "min_over_time(sum_over_time(count(x)[3m:50s] offset -1m)[7m:2m])",
 		"x + (x @ start() - scalar(min(x @ end())))", "sum(count_over_time(x[2m + step()] offset (1m * 2)))", "sum_over_time(sum(x)[10s:1m])",
 	}

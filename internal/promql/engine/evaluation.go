@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"time"
 
@@ -125,20 +126,22 @@ func execute(ctx context.Context, query promql.Query) (result *promql.Result) {
 
 // collect evaluates an expression into a result.
 func (v *evaluation) collect(ctx context.Context, expr parser.Expr, g partial.Grid, into partial.Result) error {
-	held := v.bytes
-	return v.run(ctx, expr, g, func(value parser.Value) error {
-		reserved, _ := into.Size()
-		for s := range eachSeries(value) {
-			into.Add(s)
-			if bytes, _ := into.Size(); bytes-reserved >= reserveBytes {
-				held, reserved = held+bytes-reserved, bytes
-				if err := v.memory.Reserve(ctx, int64(held)); err != nil {
-					return err
-				}
+	return v.run(ctx, expr, g, func(value parser.Value) error { return v.addAll(ctx, eachSeries(value), into) })
+}
+
+func (v *evaluation) addAll(ctx context.Context, all iter.Seq[promql.Series], into partial.Result) error {
+	before, _ := into.Size()
+	reserved := 0
+	for s := range all {
+		into.Add(s)
+		if bytes, _ := into.Size(); bytes-before >= reserved+reserveBytes {
+			reserved = bytes - before
+			if err := v.memory.Reserve(ctx, int64(v.bytes+reserved)); err != nil {
+				return err
 			}
 		}
-		return v.checkSamples(into)
-	})
+	}
+	return v.checkSamples(into)
 }
 
 // reserveBytes is the growth of a result at which its memory is reserved.

@@ -29,6 +29,7 @@ func (s *splitter) fetch(ctx context.Context, expr parser.Expr, aggregation *par
 	if len(selectors) == 0 { // it is within a subquery that has no steps
 		return nil, nil
 	}
+	pinPlaceholders(expr, g, false)
 	f := fragment{expr: expr.String(), aggregated: aggregation != nil, grid: g, lookback: s.lookback, named: s.named}
 	f.inputs = map[string]promql.Matrix{}
 	for _, name := range placeholdersOf(expr) {
@@ -52,6 +53,23 @@ func (s *splitter) fetch(ctx context.Context, expr parser.Expr, aggregation *par
 		return nil, err
 	}
 	return sortedMatrix(result), nil
+}
+
+// pinPlaceholders adds @ to the placeholders in the parts of an expression that are evaluated only once. A shard then
+// recognizes those parts in the text.
+func pinPlaceholders(expr parser.Expr, g partial.Grid, once bool) {
+	switch expr.(type) {
+	case *parser.StepInvariantExpr:
+		once = true
+	case *parser.SubqueryExpr:
+		once = false
+	}
+	if selector := selectorOf(expr); once && selector != nil && isPlaceholder(selector) {
+		selector.Timestamp = &g.Start
+	}
+	for _, place := range operands(expr) {
+		pinPlaceholders(*place, operandGrid(expr, g), once)
+	}
 }
 
 // receive handles one frame of a shard.

@@ -131,7 +131,7 @@ func (s *splitter) resolveAggregation(ctx context.Context, place *parser.Expr, n
 	if selectsSeries(n.Op) && g.Steps() == 1 { // Prometheus orders the candidates
 		place = &n.Expr
 	}
-	*place = newCall("last_over_time", s.placeholder(matrix, g))
+	*place = newCall("last_over_time", s.placeholder(matrix))
 	return central, err
 }
 
@@ -199,7 +199,7 @@ func (s *splitter) resolveCall(ctx context.Context, place *parser.Expr, n *parse
 func (s *splitter) resolveAbsence(ctx context.Context, place *parser.Expr, n *parser.Call, present parser.Expr, g partial.Grid) error {
 	group := &parser.AggregateExpr{Op: parser.GROUP, Expr: present}
 	matrix, err := s.fetch(ctx, group, group, g)
-	result := s.placeholder(matrix, g)
+	result := s.placeholder(matrix)
 	if original := selectorOf(n.Args[0]); original != nil { // its matchers become the labels of the result
 		selector := selectorOf(result)
 		selector.LabelMatchers = append(selector.LabelMatchers, original.LabelMatchers...)
@@ -216,7 +216,7 @@ func (s *splitter) materialize(ctx context.Context, place *parser.Expr, where sc
 	} else {
 		matrix, err = s.compute(ctx, original, g)
 	}
-	if *place = newCall("last_over_time", s.placeholder(matrix, g)); original.Type() == parser.ValueTypeScalar {
+	if *place = newCall("last_over_time", s.placeholder(matrix)); original.Type() == parser.ValueTypeScalar {
 		*place = newCall("scalar", *place)
 	}
 	return matrix, err
@@ -230,13 +230,9 @@ func (s *splitter) compute(ctx context.Context, expr parser.Expr, g partial.Grid
 	return result.Matrix(), err
 }
 
-func (s *splitter) placeholder(matrix promql.Matrix, g partial.Grid) *parser.MatrixSelector {
+func (s *splitter) placeholder(matrix promql.Matrix) *parser.MatrixSelector {
 	result := newPlaceholder(len(s.results))
-	selector := selectorOf(result)
-	if g.Steps() == 1 { // a shard must recognize that the expression around it is the same at all steps
-		selector.Timestamp = &g.Start
-	}
-	s.results[selector.LabelMatchers[0].Value] = matrix
+	s.results[selectorOf(result).LabelMatchers[0].Value] = matrix
 	s.bytes += bytesOf(matrix)
 	return result
 }

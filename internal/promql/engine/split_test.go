@@ -50,7 +50,8 @@ func randomExpr(r *rand.Rand, depth int) string {
 	modifier := pick("", "", "", "", " offset 7m", " offset -90s", " @ end()", " @ start() offset 1m")
 	if depth == 0 {
 		selector := pick("x", "x", "Kühl.y", "z", `x{site="s"}`, `x{device_id=~"d1|d2"}`, `{__name__=~"x|z"}`)
-		return fmt.Sprintf(pick("%s%s", "%s%s", "%s%s", "sum_over_time(%s[5m]%s)", "changes(%s[9m] anchored%s)"), selector, modifier)
+		return fmt.Sprintf(pick("%s%s", "%s%s", "%s%s", "sum_over_time(%s[5m]%s)", "max_over_time(%s[4m]%s)", "min_over_time(%s[10m]%s)",
+			"changes(%s[9m] anchored%s)"), selector, modifier)
 	}
 	grouping := pick("", "by (site)", "by (site, le)", "by (device_id)", "by (__name__)", "without (device_id)", "without (le, model)")
 	template := pick(
@@ -65,6 +66,9 @@ func randomExpr(r *rand.Rand, depth int) string {
 		"max_over_time(A[6m:50s]M)", "count_over_time(A[40s:]M)", "absent_over_time(A[3m:1m]M)", `absent_over_time(x{device_id="d3"}[2m]M)`,
 	)
 	first, second := "("+randomExpr(r, depth-1)+")", "("+randomExpr(r, r.IntN(depth))+")"
+	if strings.Contains(first, "@") { // Prometheus misplaces @ within a shifted subquery that starts with the query
+		modifier = ""
+	}
 	return strings.NewReplacer("A", first, "B", second, "G", grouping, "M", modifier).Replace(template)
 }
 

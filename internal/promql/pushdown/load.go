@@ -11,16 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/background"
 )
 
-// Selector describes the data of one selector of an expression.
-type Selector struct {
-	Matchers []*labels.Matcher
-	Window   Window
-	// Function takes the ranges of a range selector, and determines the samples that represent a rollup. The caller must
-	// apply Series.Weights to count_over_time and avg_over_time.
-	Function    string
-	Range, Step int64 // the length of those ranges and the distance between them, in milliseconds
-}
-
 // Query selects the series of an expression.
 type Query struct {
 	Selectors []Selector

@@ -22,6 +22,7 @@ type matcher struct {
 	choice           labelChoice
 	instance         bool               // InstanceLabel is named
 	metrics          map[string]*Metric // by sensor; nil if the metric name does not match
+	plain            *Metric            // of the sensor with the exact name
 	cacheMax         int
 
 	device       *Device
@@ -42,6 +43,7 @@ func newMatcher(matchers []*labels.Matcher, choice labelChoice) *matcher {
 			m.ofLabels = append(m.ofLabels, x)
 		}
 	}
+	m.plain = m.parse(m.exactName)
 	return m
 }
 
@@ -63,6 +65,9 @@ func (m *matcher) mayMatchDevice() bool {
 func (m *matcher) metric(sensor string) *Metric {
 	if !strings.HasPrefix(sensor, m.exactName) {
 		return nil
+	}
+	if sensor == m.exactName && m.plain != nil {
+		return m.plain
 	}
 	metric, ok := m.metrics[sensor]
 	if !ok {

@@ -28,7 +28,7 @@ func (s *Series) addRollup(sel *Selector, r *scan.Summary) (exact bool) {
 	}
 	exact = unknown <= 0
 	if middle := first + (last-first)/2; !exact && last-first > 2 {
-		exact = !sel.divides(first, last)
+		exact = sel.Range > 0 && sel.segmentEnd(first) >= last
 		switch sel.Function {
 		case "max_over_time":
 			s.addRolled(middle, r.Max)
@@ -67,19 +67,4 @@ func (s *Series) addRolled(t int64, v float64) {
 	if from, to := b.window.recent(); from <= micros(t) && micros(t) < to {
 		b.rolled = append(b.rolled, Sample{t, v})
 	}
-}
-
-// divides reports whether a range of the selector includes only a part of a period.
-func (s *Selector) divides(first, last int64) bool {
-	if s.Range == 0 {
-		return true
-	}
-	span := s.Window.To - s.Window.From + 1 - s.Range // from the first evaluation to the last
-	for _, start := range []int64{s.Window.From - 1, s.Window.From - 1 + s.Range} {
-		offset := (max(0, first-start) + s.Step - 1) / s.Step * s.Step
-		if offset <= span && start+offset < last {
-			return true
-		}
-	}
-	return false
 }

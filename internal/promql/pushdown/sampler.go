@@ -49,6 +49,38 @@ func (s *sampler) add(reading Sample) {
 	s.count++
 }
 
+// addAll is add for many readings, whose times are microseconds.
+func (s *sampler) addAll(times []int64, values []float64) {
+	for i := 0; i < len(times); i++ {
+		s.add(Sample{Millis(times[i]), values[i]})
+		if s.count >= historyReadings || s.window.Lookback == 0 {
+			i += s.addRegular(times[i+1:], values[i+1:])
+		}
+	}
+}
+
+// addRegular is the fast path of add. It stops at a gap that may need a staleness marker, and returns the number of readings taken.
+func (s *sampler) addRegular(times []int64, values []float64) (n int) {
+	w, out, current, evaluated := s.window, s.out, s.current, s.evaluated
+	for ; n < len(times); n++ {
+		t := Millis(times[n])
+		if w.Adaptive && t-current.Time > LookbackMin {
+			break
+		}
+		if w.Step > 0 {
+			evaluated = nextStep(evaluated, w.Step, current.Time)
+		}
+		if t > max(evaluated, current.Time) {
+			out = append(out, current)
+		}
+		current = Sample{t, values[n]}
+		s.times[(s.count+uint(n))%uint(len(s.times))] = t
+	}
+	s.out, s.current, s.evaluated = out, current, evaluated
+	s.count += uint(n)
+	return n
+}
+
 // finish follows the last reading.
 func (s *sampler) finish() {
 	if s.count > 0 {
@@ -59,14 +91,10 @@ func (s *sampler) finish() {
 // emit outputs the current sample if an evaluation can see it. next is the time of the following one.
 func (s *sampler) emit(next int64) {
 	w, t := s.window, s.current.Time
-	switch {
-	case t <= s.evaluated:
-	case w.Step <= 0:
-		s.evaluated = t
-	case t <= s.evaluated+w.Step:
-		s.evaluated += w.Step
-	default:
-		s.evaluated = t + (w.Step-(t-w.From)%w.Step)%w.Step
+	if w.Step > 0 {
+		s.evaluated = nextStep(s.evaluated, w.Step, t)
+	} else {
+		s.evaluated = max(s.evaluated, t)
 	}
 	if s.evaluated >= next || s.evaluated > w.To {
 		return

@@ -67,15 +67,18 @@ func (s *Series) add(sel *Selector, in *scan.Series) (approximate bool, _ error)
 			approximate = !s.addRollup(sel, r) || approximate
 		}
 	}
+	done := max(0, len(b.out)-1)
 	lo, hi := in.Within(0, len(in.Times), from, to)
-	for i := lo; i < hi; i++ {
-		t := Millis(in.Times[i])
+	for ; lo < hi && len(b.rolled) > 0; lo++ {
+		t := Millis(in.Times[lo])
 		for ; len(b.rolled) > 0 && b.rolled[0].Time <= t; b.rolled = b.rolled[1:] {
 			approximate = approximate || b.rolled[0].Time == t // a late reading replaces the sample
 			b.add(b.rolled[0])
 		}
-		b.add(Sample{t, in.Values[i]})
+		b.add(Sample{t, in.Values[lo]})
 	}
+	b.addAll(in.Times[lo:hi], in.Values[lo:hi])
+	b.out = b.out[:done+len(sel.thin(b.out[done:]))]
 	if b.size() > SeriesSamplesMax {
 		return false, fmt.Errorf("%w: sensor %q of device %s has more than %d samples in the selected period: shorten it, or use sluice query --step",
 			device.ErrInvalid, s.Sensor, s.Device, SeriesSamplesMax)

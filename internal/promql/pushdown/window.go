@@ -1,8 +1,11 @@
 package pushdown
 
 import (
+	"iter"
 	"math"
 	"time"
+
+	"github.com/prometheus/prometheus/model/value"
 )
 
 // The adaptive look-back. Prometheus drops a series five minutes after its last sample, which hides a device that reports hourly.
@@ -51,6 +54,35 @@ func (w *Window) recent() (from, to int64) {
 // of an instant query about the present.
 func (w *Window) NeedsOnlyLatest(s *Sensor) bool {
 	return s.Known && w.Lookback > 0 && !w.Lookahead && s.Time <= w.From && w.To-s.Time < min(w.Lookback, LookbackMin)
+}
+
+// Steps yields each time From + n * Step at which one of the window's samples is current, and its value.
+func (w *Window) Steps(samples []Sample) iter.Seq2[int64, float64] {
+	return func(yield func(int64, float64) bool) {
+		t := w.From
+		for i, s := range samples {
+			end := min(s.Time+w.Lookback, w.To+1)
+			if i+1 < len(samples) {
+				end = min(end, samples[i+1].Time)
+			}
+			for t = nextStep(t, w.Step, s.Time); t < end && !value.IsStaleNaN(s.Value); t += w.Step {
+				if !yield(t, s.Value) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// nextStep returns the first time start + n * step that is not before t. It mostly avoids a division.
+func nextStep(start, step, t int64) int64 {
+	switch {
+	case t <= start:
+		return start
+	case t <= start+step:
+		return start + step
+	}
+	return start + (t-start+step-1)/step*step
 }
 
 // Millis converts the time of a reading to that of its sample.
