@@ -78,6 +78,13 @@ replay: ## replay the recordings in SLUICE_DATA over MQTT during a migration, ki
 	@MODEL_DATABASE='$(or $(DATABASE),local)' MODEL_PLAN='$(PLAN)' MODEL_BINARY=$(abspath $(BINARY)) \
 		$(GO) test -count 1 -timeout 0 -v -run TestReplay ./bench/model
 
+# With CI set, a missing tool fails the run instead of skipping it.
+.PHONY: fleet
+fleet: $(if $(BINARY),,build) ## check the cookbook and the console against the reference fleet during ingest (DEVICES=100000 NODES=3 SEED=7 ONLY=Console; STORE=postgres or DATABASE=URL of an empty one)
+	@cd bench/internal/fleetcheck && CI=1 FLEET_DEVICES=$(or $(DEVICES),10000) FLEET_NODES=$(or $(NODES),1) FLEET_SEED=$(SEED) FLEET_ONLY='$(ONLY)' \
+		FLEET_STORE=$(if $(DATABASE),postgres,$(or $(STORE),embedded)) FLEET_DATABASE='$(DATABASE)' FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
+		$(GO) test -count 1 -timeout 0 -run TestReferenceFleet
+
 .PHONY: elasticity-drill
 elasticity-drill: ## scale from 3 to 15 nodes and back under a fivefold load, without rejected messages (NODES=9 DEVICES=100)
 	SLUICE_DRILL_NODES=$(or $(NODES),15) SLUICE_DRILL_DEVICES=$(or $(DEVICES),60) $(GO) test -count 1 -timeout 60m -v -run ElasticityDrill ./e2e

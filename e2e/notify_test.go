@@ -8,9 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/alertmanagertest"
 	"github.com/sluice-iot/sluice/internal/smtptest"
 	"github.com/sluice-iot/sluice/internal/testenv"
 )
@@ -59,42 +58,6 @@ func (l *requestLog) has(parts ...string) bool {
 	return slices.ContainsFunc(l.bodies, func(body string) bool {
 		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(body, part) })
 	})
-}
-
-// startAlertmanager runs Debian's Alertmanager and returns its URL.
-func startAlertmanager(t *testing.T) string {
-	t.Helper()
-	program, err := exec.LookPath("prometheus-alertmanager")
-	if err != nil {
-		testenv.Missing(t, "%v: make test-deps installs it", err)
-	}
-	dir := t.TempDir()
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	cmd := exec.Command(program, "--web.listen-address=127.0.0.1:0", "--cluster.listen-address=",
-		"--storage.path="+dir, "--config.file="+fileWith(t, "route: {receiver: none}\nreceivers: [{name: none}]\n"))
-	cmd.Stderr = log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
-	listening := regexp.MustCompile(`msg="Listening on" address=(\S+)\s`)
-	var found [][]byte
-	var text []byte
-	defer func() {
-		if found == nil {
-			t.Logf("Alertmanager said:\n%s", text)
-		}
-	}()
-	eventually(t, "Alertmanager listens", func() bool {
-		text, _ = os.ReadFile(log.Name())
-		found = listening.FindSubmatch(text)
-		return found != nil
-	})
-	return "http://" + string(found[1])
 }
 
 type managedAlert struct {
@@ -193,7 +156,7 @@ func (n *notifying) raise(device, cause string, minute int, severity float64) st
 func TestNotifications(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	n := &notifying{T: t, alertmanager: startAlertmanager(t), slack: newRequestLog(t), hook: newRequestLog(t)}
+	n := &notifying{T: t, alertmanager: alertmanagertest.Start(t), slack: newRequestLog(t), hook: newRequestLog(t)}
 	n.smtp = smtptest.Start(t, smtptest.Options{TLS: "starttls", Password: notifySecret})
 	configured := newRequestLog(t)
 	n.cluster = start(t, func(o *devcluster.Options) {
