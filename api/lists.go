@@ -69,8 +69,8 @@ func listed[Q, T any](ctx context.Context, s *Server, p *params, limit int, q Q,
 
 func (s *Server) listRoutes() {
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "devices", Method: http.MethodGet, Path: "/api/v1/devices", Summary: "List devices, ordered by id",
-		Parameters: slices.Concat(searchParams(), []*huma.Param{afterWriteParam()}, pageParams(ReadingsLimitMax)), DefaultStatus: http.StatusOK,
+		OperationID: "devices", Method: http.MethodGet, Path: "/api/v1/devices", Summary: "List devices, ordered by id or by a health field",
+		Parameters: slices.Concat(searchParams(), []*huma.Param{sortParam(), afterWriteParam()}, pageParams(ReadingsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listDevices)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "device", Method: http.MethodGet, Path: "/api/v1/devices/{id}", Summary: "Get a device with its latest readings and open anomalies",
@@ -111,6 +111,9 @@ func (s *Server) listRoutes() {
 }
 
 func (s *Server) listDevices(ctx context.Context, p *params) (DeviceList, error) {
+	if order := p.query.Get("sort"); order != "" {
+		return s.listSortedDevices(ctx, p, order)
+	}
 	q := p.search()
 	limit := p.limit(ReadingsLimitMax)
 	q.Limit = limit + 1

@@ -41,3 +41,23 @@ func (b *Backend) CountDevices(ctx context.Context, q api.DeviceQuery) (sum int,
 	}
 	return sum, err
 }
+
+// SortedDevices implements api.DeviceSorter.
+func (b *Backend) SortedDevices(ctx context.Context, q api.DeviceQuery, order string) ([]api.Device, []string, error) {
+	if _, err := machine.ParseDeviceOrder(order); err != nil {
+		return nil, nil, kindError{err, api.ErrInvalid}
+	}
+	if err := b.canSearch(); err != nil {
+		return nil, nil, err
+	}
+	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{
+		Where: filter.Portable(q.Where), Now: q.Now, Search: q.Search, Registered: q.Registered,
+		Sort: order, AfterPosition: q.After, Limit: q.Limit,
+	})
+	devices, positions := make([]api.Device, len(found)), make([]string, len(found))
+	for i := range found {
+		devices[i] = describeDevice(&found[i])
+		positions[i] = found[i].Position
+	}
+	return devices, positions, err
+}

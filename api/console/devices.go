@@ -79,12 +79,9 @@ func listDevices(v *visit) (answer, error) {
 	var list api.DeviceList
 	selected := url.Values{"search": {search}, "where": {typed}, "registered": {"true"}}
 	ask := func() (err error) {
-		if sort := query.Get("sort"); sort != "" {
-			list, err = sortedDevices(v, selected, sort, query.Get("cursor"))
-			return err
-		}
 		q := maps.Clone(selected)
 		q.Set("limit", strconv.Itoa(devicesShown))
+		q.Set("sort", query.Get("sort"))
 		q.Set("cursor", query.Get("cursor"))
 		list, err = get[api.DeviceList](v, "/api/v1/devices", q)
 		return err

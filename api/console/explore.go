@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"net/url"
@@ -82,10 +83,8 @@ func explore(v *visit) (answer, error) {
 func sensorChoices(v *visit, p *panel) (out []sensorChoice, _ error) {
 	list, err := get[v1.DeviceReadingList](v, "/api/v1/latest", url.Values{"devices": {p.DeviceList()}, "where": {p.Where}, "limit": {strconv.Itoa(devicesSampled)}})
 	chosen := map[string]bool{}
-	for _, r := range list.Readings {
-		if len(chosen) < sensorsOffered {
-			chosen[r.Sensor] = false
-		}
+	for _, name := range offeredSensors(list.Readings) {
+		chosen[name] = false
 	}
 	for _, name := range p.Sensors {
 		chosen[name] = true
@@ -94,4 +93,17 @@ func sensorChoices(v *visit, p *panel) (out []sensorChoice, _ error) {
 		out = append(out, sensorChoice{name, chosen[name]})
 	}
 	return out, err
+}
+
+// offeredSensors gives each device one vote, which its sensors share, so that a device with many names displaces no others.
+func offeredSensors(readings []v1.DeviceReading) []string {
+	sensorsOf, votes := map[string]float64{}, map[string]float64{}
+	for _, r := range readings {
+		sensorsOf[r.DeviceID]++
+	}
+	for _, r := range readings {
+		votes[r.Sensor] += 1 / sensorsOf[r.DeviceID]
+	}
+	names := slices.SortedFunc(maps.Keys(votes), func(a, b string) int { return cmp.Or(cmp.Compare(votes[b], votes[a]), cmp.Compare(a, b)) })
+	return names[:min(len(names), sensorsOffered)]
 }

@@ -88,47 +88,42 @@ func (m *modelView) selection() string {
 	return where
 }
 
+// readDevices reads the outputs of all assigned devices, and keeps the page after the cursor.
 func (m *modelView) readDevices(v *visit, column int, descending bool, cursor string) error {
-	var all []*modelledDevice
+	found := latest[*modelledDevice]{below: cursor}
+	var d *modelledDevice
+	finish := func() {
+		if d != nil {
+			found.add(d.sortKey(column, descending), d)
+			m.Total++
+		}
+	}
 	for r, err := range v.api.Latest(v.ctx(), client.LatestQuery{Where: m.selection(), Sensors: m.Columns, States: true}) {
 		if err != nil {
 			return err
 		}
-		if len(all) == 0 || all[len(all)-1].ID != r.DeviceID {
-			all = append(all, &modelledDevice{ID: r.DeviceID, Labels: make([]string, len(m.Columns)), Values: slices.Repeat([]v1.Float{v1.Float(math.NaN())}, len(m.Columns))})
+		if d == nil || d.ID != r.DeviceID {
+			finish()
+			d = &modelledDevice{ID: r.DeviceID, Labels: make([]string, len(m.Columns)), Values: slices.Repeat([]v1.Float{v1.Float(math.NaN())}, len(m.Columns))}
 		}
-		if len(all) > devicesSortedMax {
-			return failure(http.StatusBadRequest, "cannot sort more than %s devices: use `sluice model show %s` and Explore", count(devicesSortedMax), m.Name)
-		}
-		d, i := all[len(all)-1], slices.Index(m.Columns, r.Sensor)
+		i := slices.Index(m.Columns, r.Sensor)
 		if d.Time = max(d.Time, r.Time); r.Text != nil {
 			d.Labels[i] = reading(r.Reading)
 		} else {
 			d.Values[i] = r.Value
 		}
 	}
-	m.Total = len(all)
-	m.Devices, m.Next = pageByOutput(all, column, descending, cursor)
+	finish()
+	m.Devices, m.Next = found.page()
 	return nil
 }
 
-// pageByOutput sorts by a column, labels alphabetically, and returns the page after the cursor.
-func pageByOutput(all []*modelledDevice, column int, descending bool, cursor string) (page []*modelledDevice, next string) {
-	labels := make([]string, len(all))
-	for i, d := range all {
-		labels[i] = d.Labels[column]
+// sortKey orders labels alphabetically, before numbers and absent values.
+func (d *modelledDevice) sortKey(column int, descending bool) string {
+	if label := d.Labels[column]; label != "" {
+		return "z" + textKey(label, descending) + textKey(d.ID, false)
 	}
-	slices.Sort(labels)
-	labels = slices.Compact(labels)
-	found := latest[*modelledDevice]{below: cursor}
-	for _, d := range all {
-		value := float64(d.Values[column])
-		if rank, _ := slices.BinarySearch(labels, d.Labels[column]); d.Labels[column] != "" {
-			value = float64(rank)
-		}
-		found.add(sortKey(value, descending, d.ID), d)
-	}
-	return found.page()
+	return sortKey(float64(d.Values[column]), descending, d.ID)
 }
 
 // readAnomalies finds those of the model, and of rules on its outputs.

@@ -30,6 +30,8 @@ type Device struct {
 	Imported         bool  `json:",omitempty"` // with TellAll: it has sent nothing but imported history
 	// Monitored is the period in which an edge agent has run the models; only with TellAll.
 	Monitored *anomalies.Period `json:",omitempty"`
+	// Position is set if the query has Sort; see DeviceOrder.Position.
+	Position string `json:",omitempty"`
 }
 
 // Latest is the latest reading of a sensor by event time.
@@ -66,6 +68,9 @@ type DeviceQuery struct {
 	// earlier versions overlook them.
 	Search string `json:",omitempty"`
 	Count  bool   `json:",omitempty"`
+	// Sort is a DeviceOrder, and AfterPosition then replaces After. Earlier versions ignore both and return no positions.
+	Sort          string `json:",omitempty"`
+	AfterPosition string `json:",omitempty"`
 	// Deleted asks for those that were deleted with their data: the response is a list of [telemetry.Deletion].
 	Deleted bool `json:",omitempty"`
 }
@@ -118,6 +123,12 @@ func (d devices) Query(lock sync.Locker, request []byte) ([]byte, error) {
 		return nil, err
 	case q.Count:
 		return json.Marshal(d.count(lock, &sel))
+	case q.Sort != "" && len(q.IDs) == 0:
+		found, err := d.sorted(lock, &q, &sel)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(found)
 	}
 	return json.Marshal(d.list(lock, &q, &sel))
 }

@@ -84,21 +84,36 @@ func (d devices) scan(lock sync.Locker, sel *selection, wanted func(id string) b
 // first lists the n > 0 smallest ids of a selection behind one, in ascending order. Devices are in the order of the log, and an
 // index by id would cost memory and time with every new one. So it looks at all ids, and at what else is asked only of those that can
 // still be among the first.
-func (d devices) first(lock sync.Locker, sel *selection, after string, n int) (ids []string) {
-	bound := "" // the n-th so far
-	cut := func() {
-		slices.Sort(ids)
-		if ids = slices.Compact(ids); len(ids) >= n {
-			ids, bound = ids[:n], ids[n-1]
-		}
+func (d devices) first(lock sync.Locker, sel *selection, after string, n int) []string {
+	ids := smallest{after: after, n: n}
+	d.scan(lock, sel, ids.wants, ids.add, ids.prune)
+	return ids.sorted()
+}
+
+// smallest collects the n > 0 smallest distinct keys that are greater than after.
+type smallest struct {
+	after string
+	n     int
+	keys  []string
+	bound string // the nth key at the last sort, if there was one
+}
+
+func (s *smallest) wants(key string) bool { return (s.bound == "" || key < s.bound) && key > s.after }
+func (s *smallest) add(key string)        { s.keys = append(s.keys, key) }
+
+// prune bounds the memory. It is separate from add so that it can run without the lock.
+func (s *smallest) prune() {
+	if len(s.keys)/2 >= s.n {
+		s.sorted()
 	}
-	d.scan(lock, sel, func(id string) bool { return (bound == "" || id < bound) && id > after }, func(id string) { ids = append(ids, id) }, func() {
-		if len(ids)/2 >= n {
-			cut()
-		}
-	})
-	cut()
-	return ids
+}
+
+func (s *smallest) sorted() []string {
+	slices.Sort(s.keys)
+	if s.keys = slices.Compact(s.keys); len(s.keys) >= s.n {
+		s.keys, s.bound = s.keys[:s.n], s.keys[s.n-1]
+	}
+	return s.keys
 }
 
 // ids lists all devices in ascending order.

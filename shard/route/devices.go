@@ -1,7 +1,6 @@
 package route
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,27 +36,6 @@ func listAll[T any](ctx context.Context, r *Router, kind device.Kind, request []
 	}
 	slices.SortFunc(all, compare)
 	return all, nil
-}
-
-// Devices lists devices of all shards in ascending order of their ids.
-func (r *Router) Devices(ctx context.Context, q machine.DeviceQuery) ([]machine.Device, error) {
-	var some []telemetry.ShardID // a question about some devices needs no others
-	for _, id := range q.IDs {
-		home, err := r.shardOf(id)
-		if err != nil {
-			return nil, err
-		}
-		some = append(some, home)
-	}
-	request, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
-	out, err := listAll(ctx, r, machine.Devices, request, func(a, b machine.Device) int { return cmp.Compare(a.ID, b.ID) }, some...)
-	if len(q.IDs) == 0 {
-		out = out[:within(q.Limit, len(out))]
-	}
-	return out, err
 }
 
 // Device describes one device.

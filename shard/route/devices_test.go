@@ -21,27 +21,35 @@ type node struct {
 	Host
 	first   telemetry.ShardID
 	earlier bool
+	ids     []string // sorted; nil is d00 to d19
+	listed  int      // devices in all responses
 }
 
 func (n *node) Leader(id telemetry.ShardID) (string, bool) { return peerOf(id), true }
 
 func peerOf(id telemetry.ShardID) string { return []string{"n0.00000001", "n1.00000001"}[id%2] }
 
-// Respond lists d00 to d19 for a question about devices.
+// Respond lists devices by ID, whatever the requested order. Their severity rises with the ID.
 func (n *node) Respond(_ context.Context, _ uint32, request []byte) []byte {
 	var q machine.DeviceQuery
 	if err := json.Unmarshal(request[2:], &q); err != nil || n.earlier {
 		return rpc.AppendResponse(nil, nil, rpc.ErrVersion)
 	}
+	if n.ids == nil {
+		for i := range 20 {
+			n.ids = append(n.ids, fmt.Sprintf("d%02d", i))
+		}
+	}
 	var out []byte
 	for id := n.first; id < 4; id += 2 {
 		var found []machine.Device
-		for i := range 20 {
-			d := machine.Device{ID: fmt.Sprintf("d%02d", i)}
+		for i, name := range n.ids {
+			d := machine.Device{ID: name, Life: &machine.Life{Severity: float64(i)}}
 			if telemetry.ShardOf(d.ID, 4) == id && (slices.Contains(q.IDs, d.ID) || len(q.IDs) == 0 && d.ID > q.After && len(found) < q.Limit) {
 				found = append(found, d)
 			}
 		}
+		n.listed += len(found)
 		b, err := json.Marshal(found)
 		if err != nil {
 			return rpc.AppendResponse(nil, nil, err)

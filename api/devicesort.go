@@ -1,0 +1,47 @@
+package api
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+// DeviceSorter is implemented by a Reader that can list devices in the order of a health field.
+type DeviceSorter interface {
+	// SortedDevices returns devices with their positions, one of which q.After can be. An unknown order is ErrInvalid.
+	SortedDevices(ctx context.Context, q DeviceQuery, order string) (devices []Device, positions []string, err error)
+}
+
+func sortParam() *huma.Param {
+	return queryParam("sort", "severity, last_seen, rate, battery or signal, with a leading - for descending order; "+
+		"limit is then at most 1,000, and a device whose value changes between pages can be repeated or missed", stringSchema())
+}
+
+func (s *Server) listSortedDevices(ctx context.Context, p *params, order string) (list DeviceList, err error) {
+	sorter, ok := s.backend.Reader.(DeviceSorter)
+	if !ok {
+		return list, fmt.Errorf("this server cannot sort devices: %w", ErrInvalid)
+	}
+	q := p.search()
+	limit := p.limit(ReadingsLimitDefault) // lower than by ID, because every shard returns a whole page
+	q.Limit = limit + 1
+	if cursor := p.query.Get("cursor"); cursor != "" {
+		position, err := openCursor(cursorDevice, order, cursor)
+		if err != nil {
+			p.problem("%v", err)
+		}
+		q.After = string(position)
+	}
+	release, err := s.beginRead(ctx, p, "")
+	if err != nil {
+		return list, err
+	}
+	defer release()
+	devices, positions, err := sorter.SortedDevices(ctx, q, order)
+	if err != nil {
+		return list, err
+	}
+	list.Devices, list.Next = page(devices, limit, func(*Device) string { return sealCursor(cursorDevice, order, []byte(positions[limit-1])) })
+	return list, nil
+}

@@ -1,0 +1,117 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// Devices lists devices of all shards in the order of q.Sort, or in ascending order of their IDs.
+func (r *Router) Devices(ctx context.Context, q machine.DeviceQuery) ([]machine.Device, error) {
+	switch {
+	case len(q.IDs) > 0:
+		return r.namedDevices(ctx, q)
+	case q.Sort != "":
+		return r.sortedDevices(ctx, q)
+	}
+	return r.devicesByID(ctx, q)
+}
+
+func compareDevices(a, b machine.Device) int {
+	return cmp.Or(cmp.Compare(a.Position, b.Position), cmp.Compare(a.ID, b.ID))
+}
+
+// askDevices merges the lists of the shards. If any list reaches the limit, end is the smallest last ID of those lists.
+func (r *Router) askDevices(ctx context.Context, q machine.DeviceQuery, shards ...telemetry.ShardID) (all []machine.Device, end string, _ error) {
+	request, err := json.Marshal(q)
+	if err != nil {
+		return nil, "", err
+	}
+	parts, err := r.QueryAll(ctx, machine.Devices, request, shards...)
+	if err != nil {
+		return nil, "", err
+	}
+	for id, part := range parts {
+		var list []machine.Device
+		if err := json.Unmarshal(part, &list); err != nil {
+			return nil, "", fmt.Errorf("decode devices of shard %d: %w", id, err)
+		}
+		if n := len(list); n > 0 && n >= q.Limit && (end == "" || list[n-1].ID < end) {
+			end = list[n-1].ID
+		}
+		all = append(all, list...)
+	}
+	slices.SortFunc(all, compareDevices)
+	return all, end, nil
+}
+
+// namedDevices needs only the shards of q.IDs to be available.
+func (r *Router) namedDevices(ctx context.Context, q machine.DeviceQuery) ([]machine.Device, error) {
+	var shards []telemetry.ShardID
+	for _, id := range q.IDs {
+		home, err := r.shardOf(id)
+		if err != nil {
+			return nil, err
+		}
+		shards = append(shards, home)
+	}
+	found, _, err := r.askDevices(ctx, q, shards...)
+	return found, err
+}
+
+// devicesByID first asks each shard only for its share of a page, so that the cost does not grow with the number of shards.
+// IDs are hashed, so a margin of five standard deviations nearly always suffices.
+func (r *Router) devicesByID(ctx context.Context, q machine.DeviceQuery) ([]machine.Device, error) {
+	share := q
+	mean := float64(q.Limit)/float64(max(1, r.dir.Shards())) + 1
+	if enough := mean + 5*math.Sqrt(mean); enough < float64(q.Limit) {
+		share.Limit = int(enough)
+	}
+	found, end, err := r.askDevices(ctx, share)
+	if end != "" && (len(found) < q.Limit || found[max(0, q.Limit-1)].ID > end) {
+		found, _, err = r.askDevices(ctx, q)
+	}
+	return found[:within(q.Limit, len(found))], err
+}
+
+func (r *Router) sortedDevices(ctx context.Context, q machine.DeviceQuery) ([]machine.Device, error) {
+	found, _, err := r.askDevices(ctx, q)
+	if len(found) > 0 && found[0].Position == "" { // a shard of an earlier release has ignored the order
+		return r.sortLocally(ctx, q)
+	}
+	return found[:within(q.Limit, len(found))], err
+}
+
+// sortLocally reads all selected devices, and keeps the first ones.
+func (r *Router) sortLocally(ctx context.Context, q machine.DeviceQuery) (first []machine.Device, _ error) {
+	order, err := machine.ParseDeviceOrder(q.Sort)
+	if err != nil {
+		return nil, err
+	}
+	page := q
+	page.Sort = ""
+	page.Limit = 10_000
+	for {
+		found, err := r.devicesByID(ctx, page)
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range found {
+			page.After = d.ID
+			if d.Position = order.Position(&d); d.Position > q.AfterPosition {
+				first = append(first, d)
+			}
+		}
+		slices.SortFunc(first, compareDevices)
+		first = first[:within(q.Limit, len(first))]
+		if len(found) < page.Limit {
+			return first, nil
+		}
+	}
+}
