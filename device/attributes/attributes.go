@@ -44,13 +44,16 @@ type State struct {
 type list struct {
 	of       []attribute // sorted by key
 	revision uint64      // raft index of the latest change, 0 before the first
+	past     *history    // nil until an attribute changes
 }
 
 type attribute struct {
-	key   uint32 // number of the name
-	churn churn
-	value string
-	time  int64 // for which it is known to have the value; 0 if that is not known
+	key    uint32 // number of the name
+	churn  churn
+	origin origin
+	value  string
+	time   int64 // for which it is known to have the value; 0 if that is not known
+	since  int64 // when it got the value; 0 below feature.Safeguards
 }
 
 // New returns the component before the first attribute.
@@ -167,7 +170,7 @@ func (s *State) Tick(device.At, int64) {}
 
 // PutBack takes the times of a device back to now.
 func (s *State) PutBack(dev uint32, now int64) {
-	if !slices.ContainsFunc(s.lists.Peek(dev).of, func(a attribute) bool { return a.time > now }) {
+	if !slices.ContainsFunc(s.lists.Peek(dev).of, func(a attribute) bool { return max(a.time, a.since) > now }) {
 		return
 	}
 	l := s.lists.At(dev)
@@ -176,21 +179,26 @@ func (s *State) PutBack(dev uint32, now int64) {
 	}
 	for i := range l.of {
 		l.of[i].time = min(l.of[i].time, now)
+		l.of[i].since = min(l.of[i].since, now)
 	}
+	l.past = l.past.putBack(now)
 }
 
 // View implements device.Component.
 func (s *State) View(_ sync.Locker, level uint32) (device.View, uint64) {
-	if level >= feature.Analytics {
-		return &view{s, s.lists.View(), true}, versionChurn
+	version := uint64(1)
+	if level >= feature.Safeguards {
+		version = VersionHistory
+	} else if level >= feature.Analytics {
+		version = versionChurn
 	}
-	return &view{s, s.lists.View(), false}, 1
+	return &view{s, s.lists.View(), version}, version
 }
 
 type view struct {
-	s     *State
-	lists device.ColumnView[list]
-	churn bool
+	s       *State
+	lists   device.ColumnView[list]
+	version uint64
 }
 
 // Release implements device.View.
@@ -205,10 +213,13 @@ func (v *view) Write(w device.Writer) error {
 			b = wire.AppendString(wire.AppendUint(b, uint64(a.key)), a.value)
 			b = wire.AppendInt(b, a.time)
 		}
-		if v.churn {
+		if v.version >= versionChurn {
 			for _, a := range l.of {
 				b = append(b, byte(a.churn))
 			}
+		}
+		if v.version >= VersionHistory {
+			b = l.appendHistory(b)
 		}
 		return b
 	}, v.lists.Pass)
@@ -223,6 +234,9 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 		of := s.lists.At(dev).of
 		for i := range of {
 			of[i].churn = min(churn(in.Byte()), churnMax)
+		}
+		if version >= VersionHistory {
+			s.readHistory(in, s.lists.At(dev))
 		}
 		return in.Err()
 	})

@@ -5,6 +5,8 @@
 // replaces all of them if its preconditions hold. Messages change single ones, and follow the time of
 // the device: one that comes late does not replace what a newer one has said.
 //
+// A bounded history tells the values at an earlier time: see [State.History].
+//
 // DESIGN.md has the reasons.
 //
 //	request := (&attributes.Put{Device: "pump-7", Attributes: list}).Request()

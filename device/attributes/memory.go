@@ -8,7 +8,7 @@ import (
 )
 
 // attributeBytes is an attribute without its value, including the spare capacity of its list.
-const attributeBytes = 48
+const attributeBytes = 56
 
 // growth is the charge for setting an attribute to a value. old is nil for a new attribute.
 func growth(old *attribute, value string) int {
@@ -44,7 +44,7 @@ func (s *State) Bytes(dev uint32) (bytes int) {
 	for _, a := range s.lists.Peek(dev).of {
 		bytes += attributeBytes + len(a.value)
 	}
-	return bytes
+	return bytes + s.lists.Peek(dev).past.bytes()
 }
 
 var _ device.NameHolder = (*State)(nil)

@@ -56,6 +56,7 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 	if at.Level >= feature.Times {
 		time, now = describes(e)
 	}
+	recording, reported := at.Level >= feature.Safeguards, reportTime(e)
 	l, shared := s.lists.At(dev), s.lists.Shared()
 	for i, a := range attributes {
 		key, value := s.block.keys[a.Key], b.Values[a.Value]
@@ -70,34 +71,56 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 			s.block.keys[a.Key] = key
 		}
 		old := l.find(i, key)
-		if old != nil && (!now && old.time > time || old.value == value && old.time == time) {
+		same := old != nil && old.value == value
+		stale := old != nil && (!now && old.time > time || same && old.time == time)
+		late := recording && (stale && !same || same && reported < old.since)
+		if stale && !late {
 			continue
-		}
-		if old == nil || device.Period(time) > device.Period(old.time) {
-			s.Sample(at, dev, key, time, value)
 		}
 		if shared { // a view keeps its list as it is
 			l.of, shared = slices.Clone(l.of), false
 			old = l.find(i, key)
 		}
-		if old != nil && old.value == value {
-			old.time, old.churn = time, old.churn.repeated()
+		if late {
+			s.recordLate(l, old, reported, value)
+		}
+		if stale {
 			continue
 		}
-		if old != nil && at.Level >= feature.Analytics {
-			old.churn = old.churn.changed()
+		if old == nil || device.Period(time) > device.Period(old.time) {
+			s.Sample(at, dev, key, time, value)
+		}
+		if same {
+			old.time, old.churn = time, old.churn.repeated()
+			continue
 		}
 		if s.block.values[a.Value] == "" {
 			s.block.values[a.Value] = s.values.of(value)
 		}
-		bytes := growth(old, value)
-		if l.set(at.Serial(), key, s.devices.Names(), s.block.values[a.Value], time) {
-			s.devices.Budget.Charge(bytes)
+		if s.change(&at, l, old, attribute{key: key, value: s.block.values[a.Value], time: time}, e) {
 			changed(e.Attributes.From + uint32(i))
-		} else {
-			s.ignored = at.Level >= feature.Safeguards
 		}
 	}
+}
+
+// change sets an attribute from a message. old is nil for a new one, which is ignored if the device has too many.
+func (s *State) change(at *device.At, l *list, old *attribute, to attribute, e *block.Entry) bool {
+	var before *attribute
+	if old != nil {
+		before = new(*old)
+		if at.Level >= feature.Analytics {
+			old.churn = old.churn.changed()
+		}
+	}
+	if !l.set(at.Serial(), to.key, s.devices.Names(), to.value, to.time) {
+		s.ignored = at.Level >= feature.Safeguards
+		return false
+	}
+	s.devices.Budget.Charge(growth(before, to.value))
+	if at.Level >= feature.Safeguards {
+		s.recordChange(l, l.find(0, to.key), before, e)
+	}
+	return true
 }
 
 // Ignored reports whether the last call of Observe skipped attributes because the device has too many.

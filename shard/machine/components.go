@@ -83,7 +83,7 @@ func newState(cfg *Config) *state {
 	// devices by their numbers come behind them.
 	s.components = []component{
 		{Devices, "devices", 3, devices{s}},
-		{attributes.Kind, "attributes", 2, s.attributes},
+		{attributes.Kind, "attributes", attributes.VersionHistory, s.attributes},
 		{anomalies.Kind, "anomalies", anomalies.VersionLasting, s.anomalies},
 		{readings.Kind, "readings", readings.VersionNative, s.readings},
 		{quarantine.Kind, "quarantine", 1, s.quarantine},

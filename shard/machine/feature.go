@@ -47,6 +47,9 @@ func (m *Machine) applyFeature(r *wire.Reader) error {
 	case level > FeatureLevel:
 		return format.Unknown("feature level %d", level)
 	}
+	if m.level < feature.Safeguards && level >= feature.Safeguards {
+		m.attributes.BeginHistory(m.at().Now)
+	}
 	m.raise(uint32(level))
 	return nil
 }
