@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
@@ -84,35 +85,62 @@ func (t *timeline) read(ctx context.Context, r Reader) (more bool, err error) {
 	}
 	if t.last == nil && q.From != math.MinInt64 {
 		before := q
-		before.From, before.To, before.Desc, before.Limit = math.MinInt64, q.From, true, 1
-		points, err := r.Readings(ctx, before)
+		before.From, before.To, before.Desc, before.Limit = math.MinInt64, q.From, true, 2
+		points, _, err := readInArrivalOrder(ctx, r, before)
 		if err != nil {
 			return false, err
 		}
 		if len(points) > 0 {
-			t.last, t.since = &points[0], q.From
+			t.last, t.since = &points[len(points)-1], q.From
 		}
 	}
 	q.Limit = t.limit + 1
+	if t.readings > 0 {
+		q.From = max(q.From, t.last.Time)
+	}
 	for range statesQueriesMax {
-		if t.readings > 0 {
-			q.After = t.last
-		}
-		points, err := r.Readings(ctx, q)
+		points, complete, err := readInArrivalOrder(ctx, r, q)
 		if err != nil {
 			return false, err
 		}
-		for i := range points {
+		known := slices.IndexFunc(points, func(p store.Point) bool { return t.readings > 0 && p.Compare(t.last) == 0 })
+		for i := known + 1; i < len(points); i++ {
 			if t.add(&points[i]); len(t.finished) == t.limit {
 				return true, nil
 			}
 		}
-		if len(points) < q.Limit {
+		if complete {
 			return false, nil
 		}
+		q.From = points[len(points)-1].Time + 1
 		q.Limit = min(10*q.Limit, ReadingsLimitMax)
 	}
 	return true, nil
+}
+
+// readInArrivalOrder returns about a page of readings, ascending by time and arrival, with all readings of each time.
+func readInArrivalOrder(ctx context.Context, r Reader, q store.Query) (points []store.Point, complete bool, err error) {
+	for {
+		if points, err = r.Readings(ctx, q); err != nil {
+			return nil, false, err
+		}
+		if complete = len(points) < q.Limit; complete {
+			break
+		}
+		last := points[len(points)-1].Time
+		if n := slices.IndexFunc(points, func(p store.Point) bool { return p.Time == last }); n > 0 {
+			points = points[:n]
+			break
+		}
+		if q.Limit >= ReadingsLimitMax {
+			return nil, false, invalid("the sensor has %d or more readings at %s: select another time range, and check the device's clock", q.Limit, Time(last))
+		}
+		q.Limit = min(10*q.Limit, ReadingsLimitMax)
+	}
+	slices.SortStableFunc(points, func(a, b store.Point) int {
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Received, b.Received))
+	})
+	return points, complete, nil
 }
 
 func (t *timeline) add(p *store.Point) {

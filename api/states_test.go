@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
+	"github.com/sluice-iot/sluice/store"
 )
 
 // timeline reads all pages, and writes each interval as STATE FROM-TO xREADINGS with times in seconds.
@@ -63,5 +64,19 @@ func TestALongStateIsReadInSeveralRequests(t *testing.T) {
 	n.cluster.InsertSeries("d", "s", 0, slices.Repeat([]any{"RUN"}, 25_000)...)
 	if got, pages := n.timeline("limit=1"); got != "RUN 0- x25000" || pages != 2 {
 		t.Errorf("got %q in %d pages, want one interval in 2", got, pages)
+	}
+}
+
+func TestTimelineOrdersEqualTimesByArrival(t *testing.T) {
+	n := start(t, api.Config{})
+	for arrival, value := range []float64{3, 1, 4, 2} {
+		n.cluster.Insert("d", store.Point{Time: 1e6, Received: int64(arrival), Sensor: "s", Value: value})
+	}
+	for query, want := range map[string]string{"": "3 1-1 x1, 1 1-1 x1, 4 1-1 x1, 2 1- x1", "from=@2": "2 2- x0"} {
+		for limit := 1; limit <= 4; limit++ {
+			if got, _ := n.timeline(fmt.Sprint(query, "&limit=", limit)); got != want {
+				t.Errorf("%s, limit %d: got %q, want %q", query, limit, got, want)
+			}
+		}
 	}
 }

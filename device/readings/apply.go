@@ -199,6 +199,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	}
 	w := s.windows.At(dev)
 	again := !e.NoTime && w.passedBy(e.Time, e.Received)
+	mayTie, lastSeen := again || w.mayHold(e.Time), s.devices.Devices.Peek(dev).LastSeen
 	if !s.identify(w, e, b, p) {
 		s.Counts.Duplicate++
 		return telemetry.Duplicate
@@ -221,6 +222,9 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		s.quarantine.Note(at.Now, s.devices.Devices.Peek(dev).ID, e.Received, reasonAttributes)
 	}
 	s.applyReadings(at, pos, dev, again, e, b, p)
+	if mayTie {
+		s.keepOrder(&at, pos, dev, e, lastSeen)
+	}
 	if s.Tombstones.MayCover(e.Received) {
 		s.keepVisible(pos, e, b)
 	}

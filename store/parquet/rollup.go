@@ -84,6 +84,9 @@ func (o *roller) endHour() {
 	}
 	slices.SortStableFunc(o.hour, order)
 	rows := slices.CompactFunc(o.hour, func(a, b namedRow) bool { return order(a, b) == 0 })
+	slices.SortStableFunc(rows, func(a, b namedRow) int { // of readings with one time, the last to arrive is the last
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Received, b.Received))
+	})
 	lowest, highest := 0, 0
 	for i := range rows {
 		if rows[i].Value < rows[lowest].Value {
