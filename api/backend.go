@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/audit"
+	"github.com/sluice-iot/sluice/internal/aggregate"
 	"github.com/sluice-iot/sluice/internal/devicetag"
 	"github.com/sluice-iot/sluice/internal/export"
 	"github.com/sluice-iot/sluice/internal/promql/engine"
@@ -81,6 +82,8 @@ type Backend struct {
 
 	PromQL        engine.Cluster // nil: the Prometheus API is not available
 	Notifications Notifications  // nil: there are no receivers, silences or acknowledgements
+
+	Buckets aggregate.Cluster // nil: buckets are computed from Reader, device by device
 
 	Corrections Corrections // nil: readings cannot be deleted by range
 	Migration   Migration   // nil: the store cannot be migrated

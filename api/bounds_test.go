@@ -35,7 +35,7 @@ func TestConcurrentBucketQueriesWithTinyStepsAreBounded(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		wantProblem(t, n.get("/api/v1/devices/d0/readings?step=1ms&from=@1&to=@490&fill=0"), 400, "MiB of memory")
+		wantProblem(t, n.get("/api/v1/devices/d0/readings?step=1ms&from=@1&to=@490&fill=0&agg=twa"), 400, "MiB of memory")
 		wantProblem(t, n.get("/api/v1/readings?devices=d7&step=1ms&from=@1&fill=0"), 400, "device d7")
 		for _, combined := range []string{"top=1", "by=sensor"} { // within the limit only if finished devices no longer count
 			if r := n.get("/api/v1/readings?step=1ms&from=@1&to=@4&limit=1&agg=" + states + "&" + combined); r.status != 200 {

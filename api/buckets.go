@@ -3,29 +3,38 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/internal/aggregate"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/aggregate"
+	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/duration"
-	"github.com/sluice-iot/sluice/store"
 )
 
-// Bounds of a step: shorter ones are not downsampling, longer ones are one bucket.
 const (
-	stepMin = time.Millisecond
-	stepMax = 366 * 24 * time.Hour
+	// bucketsTimeout bounds the computation of a page.
+	bucketsTimeout = 5 * time.Minute
+	// headerWarning repeats the first warnings for answers in CSV. Proxies limit the size of headers.
+	headerWarning     = "Sluice-Warning"
+	headerWarningsMax = 5
 )
 
 // ParseStep reads the length of buckets: a duration such as 30s or 7d.
 func ParseStep(s string) (time.Duration, error) {
-	d, err := duration.Parse(s)
-	if err != nil || d < stepMin || d > stepMax || d%time.Microsecond != 0 {
-		return 0, invalid("step %q is not a duration from 1ms to 366d: use 30s, 1m, 1h or 1d, for example, or all", s)
+	d, err := aggregate.ParseStep(s)
+	if err != nil {
+		return 0, invalid("%v", err)
 	}
 	return d, nil
+}
+
+// ByCalendar reports whether the length of a step depends on the calendar: weeks, months, and any step in a time zone.
+func ByCalendar(step, zone string) bool {
+	return zone != "" || step == "1w" || strings.HasSuffix(step, "mo")
 }
 
 // aggregates reads agg.
@@ -37,116 +46,134 @@ func (p *params) aggregates() []aggregate.Func {
 	return funcs
 }
 
-// bucketsQuestion is a question for buckets.
-type bucketsQuestion struct {
-	store.Aggregate
-	calendar *calendar // nil: their length is StepMicros
-	whole    bool      // there is one bucket for the whole range
-	funcs    []aggregate.Func
-	sensors  []string
-	fill     aggregate.Fill
-
-	grouped bool
-	by      []string // empty if all devices form one group
-	rank    int      // 0, or how many devices or groups remain per bucket
-	lowest  bool
+// bucketsQuery is a request for buckets.
+type bucketsQuery struct {
+	aggregate.Query
+	selection selection
+	device    string // set on the route for one device, whose rows do not name it
+	scope     string // of cursors
 }
 
-// buckets is the question without its device and page.
-func (p *params) buckets() bucketsQuestion {
-	q := bucketsQuestion{sensors: p.sensors(), funcs: p.aggregates()}
-	var err error
-	if q.fill, err = aggregate.ParseFill(p.query.Get("fill")); err != nil {
-		p.problem("%v", err)
-	}
-	if step, zone := p.query.Get("step"), p.query.Get("tz"); step == v1.StepAll {
-		q.whole = true
-		_, err = parseCalendar("1d", zone) // the zone still applies to from and to
-	} else if ByCalendar(step, zone) {
-		q.calendar, err = parseCalendar(step, zone)
-	} else {
-		var length time.Duration
-		length, err = ParseStep(step)
-		q.StepMicros = length.Microseconds()
-	}
-	if err != nil {
-		p.problem("%v", err)
-	}
+func (p *params) buckets(sel selection, device string) *bucketsQuery {
+	q := &bucketsQuery{selection: sel, device: device, scope: sel.scope()}
+	q.Selection = aggregate.Selection{IDs: sel.ids, Where: sel.where, Now: sel.now}
+	q.Sensors = p.sensors()
+	q.Funcs = p.aggregates()
 	q.From, q.To = p.period()
+	q.Limit = p.limit(ReadingsLimitMax)
+	p.step(q)
+	p.gaps(q)
+	p.grouping(q)
 	if p.query.Get("include") != "" {
 		p.problem("include cannot be combined with step, because only good numbers are aggregated: omit one of them, or see /api/v1/devices/{id}/states")
 	}
 	if p.order() {
 		p.problem("order=desc is not supported for buckets, which are always in ascending order: omit it")
 	}
-	return q
-}
-
-// cursor resumes behind a bucket.
-func (q *bucketsQuestion) cursor(b *store.Bucket) string {
-	c := encodeBucketCursor(&q.Aggregate, b)
-	if q.calendar != nil {
-		c = sealCursor(cursorCalendar, q.calendar.String(), []byte(c))
+	for _, name := range []string{"step", "tz", "by", "top", "bottom"} {
+		q.scope += " " + p.query.Get(name)
 	}
-	return c
-}
-
-// resume does so.
-func (q *bucketsQuestion) resume(c string) (err error) {
-	if q.calendar != nil {
-		b, err := openCursor(cursorCalendar, q.calendar.String(), c)
-		if err != nil {
-			return err
-		}
-		c = string(b)
-	}
-	q.After, err = decodeBucketCursor(&q.Aggregate, c)
-	return err
-}
-
-func (s *Server) buckets(ctx context.Context, q *bucketsQuestion) ([]store.Bucket, error) {
-	return mergeSensors(q.sensors, q.Limit, (*store.Bucket).Compare, func(sensor string) ([]store.Bucket, error) {
-		one := q.Aggregate
-		one.Sensor = sensor
-		if q.calendar != nil {
-			return q.calendar.Buckets(ctx, one, s.backend.Reader.Buckets)
-		}
-		return s.backend.Reader.Buckets(ctx, one)
-	})
-}
-
-// getBuckets answers for readings with a step.
-func (s *Server) getBuckets(w http.ResponseWriter, r *http.Request, p *params) error {
-	q := p.buckets()
-	if q.Device = p.pathDevice(); q.derived() {
-		return s.getDerivedBuckets(w, r, p, &q, q.Device, selection{ids: []string{q.Device}})
-	}
-	limit := p.limit(ReadingsLimitMax)
-	q.Limit = limit + 1
 	if c := p.query.Get("cursor"); c != "" {
 		if err := q.resume(c); err != nil {
 			p.problem("%v", err)
 		}
 	}
-	asCSV := p.wantsCSV(r.Header)
-	release, err := s.beginRead(r.Context(), p, q.Device)
+	return q
+}
+
+// step reads step and tz.
+func (p *params) step(q *bucketsQuery) {
+	var err error
+	switch step, zone := p.query.Get("step"), p.query.Get("tz"); {
+	case step == v1.StepAll:
+		_, err = aggregate.ParseCalendar("1d", zone) // the zone still applies to from and to
+	case ByCalendar(step, zone):
+		q.Calendar, err = aggregate.ParseCalendar(step, zone)
+	default:
+		var length time.Duration
+		length, err = aggregate.ParseStep(step)
+		q.Step = length.Microseconds()
+	}
+	if err != nil {
+		p.problem("%v", err)
+	}
+}
+
+// gaps reads fill and max_hold.
+func (p *params) gaps(q *bucketsQuery) {
+	var err error
+	if q.Fill, err = aggregate.ParseFill(p.query.Get("fill")); err != nil {
+		p.problem("%v", err)
+	}
+	if !p.query.Has("max_hold") {
+		return
+	}
+	hold, err := duration.Parse(p.query.Get("max_hold"))
+	if q.MaxHold = hold.Microseconds(); err != nil || q.MaxHold <= 0 {
+		p.problem("invalid max_hold %q: use a positive duration such as 15m", p.query.Get("max_hold"))
+	} else if !q.Holds() && !q.Fill.UsesNeighbors() {
+		p.problem("max_hold applies only to twa, integral, duration, share, fill=previous and fill=linear: add one of them, or omit it")
+	}
+}
+
+// getBuckets answers for the readings of one device with a step.
+func (s *Server) getBuckets(w http.ResponseWriter, r *http.Request, p *params) error {
+	device := p.pathDevice()
+	return s.answerBuckets(w, r, p, p.buckets(selection{ids: []string{device}, now: clock.Micros(time.Now())}, device))
+}
+
+func (s *Server) answerBuckets(w http.ResponseWriter, r *http.Request, p *params, q *bucketsQuery) error {
+	ctx, asCSV := r.Context(), p.wantsCSV(r.Header)
+	release, err := s.beginRead(ctx, p, q.device)
 	if err != nil {
 		return err
 	}
 	defer release()
-	buckets, err := s.buckets(r.Context(), &q)
+	var missing []string
+	if q.After == nil && q.IDs != nil && q.device == "" {
+		if _, missing, _, err = s.latest(ctx, q.selection, "", len(q.IDs)); err != nil {
+			return err
+		}
+	}
+	page, err := s.computeBuckets(ctx, q.Query)
 	if err != nil {
 		return err
 	}
-	buckets, next := page(buckets, limit, q.cursor)
-	if len(buckets) == 0 {
-		s.sayNobody(r.Context(), w, q.Device)
+	if sayUnknown(w, missing); q.device != "" && len(page.Rows) == 0 {
+		s.sayNobody(ctx, w, q.device)
 	}
-	write := func() error {
-		return newBucketWriter(w, asCSV, nil, q.funcs).buckets(deviceRows[store.Bucket]{rows: buckets}).finish(nil, next)
+	for _, text := range page.Warnings[:min(len(page.Warnings), headerWarningsMax)] {
+		w.Header().Add(headerWarning, strconv.QuoteToASCII(text))
 	}
+	next := ""
+	if page.More {
+		next = q.cursor(&page.Rows[len(page.Rows)-1].Position)
+	}
+	write := func() error { return q.write(w, asCSV, page.Rows).finish(page.Warnings, missing, next) }
 	sendRows(w, r, next, asCSV, write, write)
 	return nil
+}
+
+// computeBuckets returns a page within the limits of memory and time.
+func (s *Server) computeBuckets(ctx context.Context, q aggregate.Query) (aggregate.Page, error) {
+	memory := s.bucketMemory.Open()
+	defer memory.Close()
+	bounded, cancel := context.WithTimeout(ctx, bucketsTimeout)
+	defer cancel()
+	page, err := aggregate.Page{}, errors.ErrUnsupported
+	if s.backend.Buckets != nil {
+		page, err = aggregate.Run(bounded, s.backend.Buckets, q, memory)
+	}
+	if errors.Is(err, errors.ErrUnsupported) {
+		page, err = aggregate.Run(bounded, readerShard{s.backend.Reader, memory}, q, memory)
+	}
+	switch {
+	case aggregate.IsRefusal(err):
+		err = invalid("%v", err)
+	case err != nil && bounded.Err() != nil && ctx.Err() == nil:
+		err = invalid("the query timed out after %v: use a longer step, a shorter time range or fewer devices", bucketsTimeout)
+	}
+	return page, err
 }
 
 // sendRows answers with a page of rows, written by csv or by json.

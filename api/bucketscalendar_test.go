@@ -27,6 +27,9 @@ func TestDaysHave23And25Hours(t *testing.T) {
 		"step=1d&tz=Europe/Berlin&from=2025-03-29T23:00:00Z&limit=1":     "2025-03-29T23:00:00.000000Z,t,23",
 		"step=1d&tz=Europe/Berlin&from=2025-10-25T22:00:00Z&limit=1":     "2025-10-25T22:00:00.000000Z,t,25",
 		"step=1d&tz=Asia/Kathmandu&from=2025-03-29T18:15:00Z&limit=1":    "2025-03-29T18:15:00.000000Z,t,24",
+		"step=6h&tz=Europe/Berlin&from=2025-03-30&limit=1":               "2025-03-29T23:00:00.000000Z,t,5",
+		"step=6h&tz=Europe/Berlin&from=2025-10-26&limit=1":               "2025-10-25T22:00:00.000000Z,t,7",
+		"step=1h&tz=Asia/Kolkata&from=2025-03-30&limit=1":                "2025-03-29T18:30:00.000000Z,t,1",
 		"step=1w&from=2025-03-24T00:00:00Z&limit=1":                      "2025-03-24T00:00:00.000000Z,t,168",
 		"step=1w&tz=Europe/Berlin&from=2025-03-26T00:00:00Z&limit=1":     "2025-03-23T23:00:00.000000Z,t,118",
 		"step=1mo&tz=Europe/Berlin&from=2025-02-28T23:00:00Z&limit=1":    "2025-02-28T23:00:00.000000Z,t,743",
@@ -42,7 +45,7 @@ func TestDaysHave23And25Hours(t *testing.T) {
 	for query, want := range map[string]string{
 		"step=1d&tz=Berlin":                "use an IANA name",
 		"step=1d&tz=Local":                 "use an IANA name",
-		"step=1h&tz=Europe/Berlin":         "omit tz",
+		"step=1&tz=Europe/Berlin":          "not a duration",
 		"step=5mo":                         "3mo or 12mo",
 		"step=2w":                          "use 30s, 1m, 1h or 1d",
 		"tz=Europe/Berlin":                 "add step=1d",

@@ -1,11 +1,13 @@
 package api_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -60,6 +62,10 @@ func TestInvalidDerivedBucketsNameTheCause(t *testing.T) {
 		"step=1m&fill=NaN":                           "use none, null, previous",
 		"step=1m&by=stie":                            "none of the selected devices has a value",
 		"step=1m&by=model,,group":                    "item 2 of by",
+		"step=1m&agg=twa&max_hold=0s":                "positive duration",
+		"step=1m&max_hold=1m":                        "applies only to twa",
+		"step=1m&attributes_at=reading":              "applies only to by",
+		"step=1m&by=model&attributes_at=then":        "use now or reading",
 		"step=1m&top=0":                              "from 1 to 10000",
 		"step=1m&top=1&bottom=1":                     "mutually exclusive",
 		"step=all&tz=Berlin":                         "not a time zone",
@@ -71,5 +77,28 @@ func TestInvalidDerivedBucketsNameTheCause(t *testing.T) {
 		if r := n.get("/api/v1/readings?" + query); r.status != 400 || !strings.Contains(r.body, want) {
 			t.Errorf("%s: status %d, %.300s; want %q", query, r.status, r.body, want)
 		}
+	}
+}
+
+func TestWarningsReachEveryKindOfClient(t *testing.T) {
+	n := start(t, api.Config{})
+	t0 := minutes(n)
+	n.cluster.Insert("odd", store.Point{Time: 1e6, Sensor: "flow"}, store.Point{Time: t0, Sensor: "flow"})
+	if r := n.get("/api/v1/readings?by=sensor&step=1m&fill=0&format=csv"); !strings.Contains(r.header.Get("Sluice-Warning"), "too long to be filled") {
+		t.Errorf("CSV has the status %d and the headers %v, want a warning", r.status, r.header)
+	}
+	c, err := client.New(client.Config{URL: n.url})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	rows := 0
+	for _, err = range c.GroupBuckets(t.Context(), client.ReadingsQuery{By: []string{"sensor"}, Step: time.Minute, Fill: "0"}) {
+		if err == nil {
+			rows++
+		}
+	}
+	if rows != 21 || !errors.As(err, new(*client.WarningsError)) {
+		t.Errorf("the client got %d rows and %v, want 21 and a warning", rows, err)
 	}
 }

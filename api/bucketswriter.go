@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api/internal/aggregate"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/aggregate"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -115,25 +115,36 @@ func (b *bucketWriter) row(start string, time int64, sensor string, values []flo
 	b.flush(rowsBufferBytes)
 }
 
-// buckets writes the simple aggregates of devices.
-func (b *bucketWriter) buckets(parts ...deviceRows[store.Bucket]) *bucketWriter {
-	values := make([]float64, len(b.funcs))
-	for _, part := range parts {
-		start := b.deviceStart(part.device)
-		for i := 0; i < len(part.rows) && b.err == nil; i++ {
-			bucket := &part.rows[i]
-			for k := range values {
-				values[k] = b.funcs[k].Of(bucket)
-			}
-			b.row(start, bucket.Start, bucket.Sensor, values)
-		}
+// write begins the answer and adds its rows.
+func (q *bucketsQuery) write(w io.Writer, asCSV bool, rows []aggregate.Row) *bucketWriter {
+	columns := q.By
+	if q.device == "" && !q.Grouped {
+		columns = deviceColumn()
 	}
-	return b
+	out := newBucketWriter(w, asCSV, columns, q.Funcs)
+	start := out.deviceStart("")
+	for i := 0; i < len(rows) && out.err == nil; i++ {
+		row := &rows[i]
+		switch {
+		case q.device != "" || i > 0 && row.Owner == rows[i-1].Owner:
+		case q.Grouped:
+			start = out.groupStart(q.By, aggregate.GroupValues(row.Owner))
+		default:
+			start = out.deviceStart(row.Owner)
+		}
+		out.row(start, row.Time, row.Sensor, row.Values)
+	}
+	return out
 }
 
 // finish ends the list.
-func (b *bucketWriter) finish(unknown []string, next string) error {
+func (b *bucketWriter) finish(warnings, unknown []string, next string) error {
 	if !b.asCSV {
+		separator := `],"warnings":[`
+		for _, text := range warnings {
+			b.buf = append(append(b.buf, separator...), quoteJSON(text)...)
+			separator = ","
+		}
 		return b.end(unknown, next)
 	}
 	b.flush(0)

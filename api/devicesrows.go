@@ -48,7 +48,7 @@ type rowsQuestion[T any] struct {
 func (s *Server) getDevicesReadings(w http.ResponseWriter, r *http.Request, p *params) error {
 	sel := p.selection()
 	if p.query.Has("step") {
-		return s.getDevicesBuckets(w, r, p, sel)
+		return s.answerBuckets(w, r, p, p.buckets(sel, ""))
 	}
 	q, sensors := p.readings(), p.sensors()
 	first, inner := p.deviceCursor(sel)
@@ -75,41 +75,6 @@ func (s *Server) getDevicesReadings(w http.ResponseWriter, r *http.Request, p *p
 		},
 		json: writeDeviceReadings,
 		csv:  func(w io.Writer, parts []deviceRows[store.Point]) error { return writeDeviceCSV(w, parts, q.Include) },
-	})
-}
-
-func (s *Server) getDevicesBuckets(w http.ResponseWriter, r *http.Request, p *params, sel selection) error {
-	q := p.buckets()
-	if p.grouping(&q); q.derived() {
-		return s.getDerivedBuckets(w, r, p, &q, "", sel)
-	}
-	first, inner := p.deviceCursor(sel)
-	if q.Device = first; inner != "" {
-		if err := q.resume(inner); err != nil {
-			p.problem("%v", err)
-		}
-	}
-	return answerRows(s, w, r, p, sel, &rowsQuestion[store.Bucket]{
-		first: first, limit: p.limit(ReadingsLimitMax),
-		ask: func(ctx context.Context, device string, limit int) ([]store.Bucket, error) {
-			q := q
-			if device != first {
-				q.After = nil
-			}
-			q.Device, q.Limit = device, limit
-			return s.buckets(ctx, &q)
-		},
-		cursor: func(device string, last *store.Bucket) string {
-			q := q
-			q.Device = device
-			return q.cursor(last)
-		},
-		json: func(w io.Writer, parts []deviceRows[store.Bucket], unknown []string, next string) error {
-			return newBucketWriter(w, false, nil, q.funcs).buckets(parts...).finish(unknown, next)
-		},
-		csv: func(w io.Writer, parts []deviceRows[store.Bucket]) error {
-			return newBucketWriter(w, true, deviceColumn(), q.funcs).buckets(parts...).finish(nil, "")
-		},
 	})
 }
 

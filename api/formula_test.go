@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api/internal/aggregate"
+	"github.com/sluice-iot/sluice/internal/aggregate"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -18,7 +18,9 @@ func TestFormulasStayTextInCSV(t *testing.T) {
 		if err := writeCSV(&rows, []store.Point{{Sensor: sensor, Value: -1.5}}, 0); err != nil {
 			t.Fatal(err)
 		}
-		if err := newBucketWriter(&buckets, true, nil, count).buckets(deviceRows[store.Bucket]{rows: []store.Bucket{{Sensor: sensor, Count: 2}}}).finish(nil, ""); err != nil {
+		out := newBucketWriter(&buckets, true, nil, count)
+		out.row("", 0, sensor, []float64{2})
+		if err := out.finish(nil, nil, ""); err != nil {
 			t.Fatal(err)
 		}
 		if got, want := rows.String(), csvHeader+"1970-01-01T00:00:00.000000Z,"+want+",-1.5,0,0\n"; got != want {

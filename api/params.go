@@ -138,7 +138,7 @@ func (p *params) time(name string, open int64) int64 {
 	}
 	zone, err := time.LoadLocation(p.query.Get("tz"))
 	if err != nil {
-		zone = time.UTC // parseCalendar reports the invalid zone
+		zone = time.UTC // ParseCalendar reports the invalid zone
 	}
 	t, err := v1.ParseTimeIn(s, zone)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/api/internal/aggregate"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/aggregate"
 	"github.com/sluice-iot/sluice/internal/spreadsheet"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -50,9 +50,10 @@ func rowsParams() []*huma.Param {
 	return slices.Concat([]*huma.Param{sensorsParam()}, periodParams(), pageParams(ReadingsLimitMax), []*huma.Param{
 		queryParam("order", "sort order by time", &huma.Schema{Type: huma.TypeString, Enum: []any{"asc", "desc"}, Default: "asc"}),
 		queryParam("step", "aggregate into buckets of this length, such as 30s, 1m, 1h, 1d, or the calendar intervals 1w, 1mo, 3mo, 12mo; all is one bucket for the whole range", stringSchema()),
-		queryParam("tz", "time zone in which day, week and month buckets start at midnight, such as Europe/Berlin", stringSchema()),
+		queryParam("tz", "time zone to whose clocks the buckets are aligned, such as Europe/Berlin", stringSchema()),
 		queryParam("agg", "comma-separated aggregates: "+aggregate.Usage+"; default: avg,min,max,last,count; requires step", stringSchema()),
 		queryParam("fill", "also return buckets without readings, with this value: null, previous, linear or a number; requires step", stringSchema()),
+		queryParam("max_hold", "how long a reading stays in force for twa, integral, duration, share and fill, such as 15m; later time is unknown", stringSchema()),
 		queryParam("include", "also return text states (text), values that are bad, stale or uncertain (bad), or both (text,bad); adds the CSV columns text and status; not with step", stringSchema()),
 		afterWriteParam(),
 		formatParam(),
@@ -61,7 +62,7 @@ func rowsParams() []*huma.Param {
 
 // readings is the question without its device, sensors and page.
 func (p *params) readings() store.Query {
-	for name, step := range map[string]string{"agg": "1m", "tz": "1d", "fill": "1m", "by": "1h", "top": "all", "bottom": "all"} {
+	for name, step := range map[string]string{"agg": "1m", "tz": "1d", "fill": "1m", "max_hold": "1h", "attributes_at": "1h", "by": "1h", "top": "all", "bottom": "all"} {
 		if p.query.Has(name) {
 			p.problem("%s requires a step: add step=%s, for example", name, step)
 		}

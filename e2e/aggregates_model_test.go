@@ -36,6 +36,7 @@ type modelDevice struct {
 	id, site string
 	groups   []string
 	series   map[string][]modelReading // ascending
+	bad      time.Time                 // of a bad temperature
 }
 
 type modelRow struct {
@@ -78,12 +79,13 @@ func (m *bucketModel) visible(d *modelDevice, sensor string) []modelReading {
 type modelBucket struct {
 	readings []modelReading
 	growth   float64
+	spread   bool           // it has a part of the growth over a gap
 	ticks    []modelReading // what was in force at each tick
 }
 
 // buckets returns the unfilled rows of a sensor in [from, to); a zero time is open.
 func (m *bucketModel) buckets(devices []*modelDevice, sensor string, from, to time.Time) (rows []modelRow) {
-	all, holds := map[time.Time]*modelBucket{}, m.asks("twa", "duration", "share")
+	all, holds := map[time.Time]*modelBucket{}, m.asks("twa", "integral", "duration", "share")
 	at := func(t time.Time) *modelBucket {
 		start := m.start(t)
 		if all[start] == nil {
@@ -93,21 +95,24 @@ func (m *bucketModel) buckets(devices []*modelDevice, sensor string, from, to ti
 	}
 	for _, d := range devices {
 		list := m.visible(d, sensor)
+		if m.asks("increase") {
+			m.addGrowth(list, func(t time.Time) *modelBucket {
+				if t.Before(from) || !to.IsZero() && !t.Before(to) {
+					return &modelBucket{}
+				}
+				return at(t)
+			})
+		}
 		for i, r := range list {
 			if !r.at.Before(from) && (to.IsZero() || r.at.Before(to)) {
 				b := at(r.at)
 				b.readings = append(b.readings, r)
-				if v, _ := r.number(); i > 0 {
-					if b.growth += v; v >= firstResult(list[i-1].number()) {
-						b.growth -= firstResult(list[i-1].number())
-					}
-				}
 			}
 			until := cmp.Or(to, r.at)
 			if i+1 < len(list) {
 				until = list[i+1].at
 			}
-			for t := r.at; holds && t.Before(until); t = t.Add(modelTick) {
+			for t := r.at; holds && t.Before(until) && (sensor != "temperature" || !t.Equal(d.bad)); t = t.Add(modelTick) {
 				if !t.Before(from) && (to.IsZero() || t.Before(to)) {
 					at(t).ticks = append(at(t).ticks, r)
 				}
@@ -118,6 +123,31 @@ func (m *bucketModel) buckets(devices []*modelDevice, sensor string, from, to ti
 		rows = append(rows, modelRow{sensor: sensor, start: start, values: all[start].values(m.Agg), readings: len(all[start].readings)})
 	}
 	return rows
+}
+
+// addGrowth follows a counter whose dips are below 2.
+func (m *bucketModel) addGrowth(list []modelReading, at func(time.Time) *modelBucket) {
+	level := firstResult(list[0].number())
+	for i, r := range list[1:] {
+		v, from := firstResult(r.number()), list[i].at
+		if v < level-2 {
+			level = 0
+		}
+		growth := max(0, v-level)
+		level += growth
+		gap := m.Whole && (from.Before(m.From) || !r.at.Before(m.To))
+		for t := from; t.Before(r.at); t = t.Add(modelTick) {
+			gap = gap || m.start(t).After(m.start(from)) && m.start(t).Before(m.start(r.at))
+		}
+		if !gap || m.Fill != "linear" {
+			at(r.at).growth += growth
+			continue
+		}
+		for t := from; t.Before(r.at); t = t.Add(modelTick) {
+			at(t).growth += growth * modelTick.Seconds() / r.at.Sub(from).Seconds()
+			at(t).spread = true
+		}
+	}
 }
 
 func firstResult[A, B any](a A, _ B) A { return a }
@@ -149,6 +179,10 @@ func (b *modelBucket) values(aggs []string) (out []float64) {
 			v = float64(len(numbers))
 		case name == "twa":
 			v = area / float64(len(held))
+		case name == "integral" && len(held)+len(numbers) > 0:
+			v = area * modelTick.Hours()
+		case name == "increase" && b.spread:
+			v = b.growth
 		case name == "share":
 			v = inState / float64(len(b.ticks))
 		case name == "duration" && len(b.ticks)+len(b.readings) > 0:
@@ -201,9 +235,13 @@ func (m *bucketModel) filled(devices []*modelDevice, sensor string) (out []model
 			case !math.IsNaN(v):
 			case err == nil:
 				row.values[column] = constant
-			case m.Fill == "previous" && before != nil:
+			case m.Agg[column] == "twa" || m.Agg[column] == "integral" || strings.Contains(m.Agg[column], ":"):
+			case m.Fill == "null" || before == nil || m.Fill == "linear" && after == nil:
+			case m.Agg[column] == "sum" || m.Agg[column] == "increase":
+				row.values[column] = 0
+			case m.Fill == "previous":
 				row.values[column] = before.values[column]
-			case m.Fill == "linear" && before != nil && after != nil:
+			default:
 				part := row.start.Sub(before.start).Seconds() / max(1, after.start.Sub(before.start).Seconds())
 				row.values[column] = before.values[column]*(1-part) + after.values[column]*part
 			}

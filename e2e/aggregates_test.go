@@ -23,7 +23,7 @@ func modelTime(tick int) time.Time {
 	return time.Date(2026, 3, 27, 20, 0, 0, 0, time.UTC).Add(time.Duration(tick) * modelTick)
 }
 
-// modelFleet returns devices with gaps and counter resets, and their messages in random order. No two devices report at
+// modelFleet returns devices with gaps, dips and counter resets, and their messages in random order. No two devices report at
 // the same time, and values are multiples of 1/4, so that rankings do not depend on rounding.
 func modelFleet(random *rand.Rand) (devices []*modelDevice, messages []string) {
 	devices = []*modelDevice{
@@ -37,10 +37,13 @@ func modelFleet(random *rand.Rand) (devices []*modelDevice, messages []string) {
 			if random.IntN(25) == 0 {
 				tick += len(devices) * random.IntN(40)
 			}
-			if counter += float64(random.IntN(9)) / 4; random.IntN(20) == 0 {
+			if counter += float64(random.IntN(9)) / 4; random.IntN(20) == 0 && counter > 25 && (n > 0 || tick > 400) {
 				counter = float64(random.IntN(3))
 			}
 			sensors := map[string]any{"kwh": counter}
+			if counter > 25 && random.IntN(6) == 0 {
+				sensors["kwh"] = counter - 1.5
+			}
 			if random.IntN(3) > 0 {
 				sensors["temperature"] = float64(random.IntN(160)-40) / 4
 			}
@@ -57,7 +60,8 @@ func modelFleet(random *rand.Rand) (devices []*modelDevice, messages []string) {
 			messages = append(messages, string(firstResult(json.Marshal(m))))
 		}
 		messages = append(messages, fmt.Sprintf(`{"device_id":%q,"timestamp":%d,"backfill":true,"sensors":{"temperature":999},"quality":{"temperature":"bad"}}`,
-			d.id, modelTime(300+n).Unix()))
+			d.id, modelTime(301+n).Unix()))
+		d.bad = modelTime(301 + n)
 	}
 	random.Shuffle(len(messages), func(i, k int) { messages[i], messages[k] = messages[k], messages[i] })
 	return devices, messages
@@ -66,7 +70,7 @@ func modelFleet(random *rand.Rand) (devices []*modelDevice, messages []string) {
 func randomBucketQuery(random *rand.Rand) client.ReadingsQuery {
 	pick := func(list ...string) string { return list[random.IntN(len(list))] }
 	q := client.ReadingsQuery{Page: []int{37, 1000, 1000}[random.IntN(3)]}
-	aggs := strings.Fields("avg min max last count sum first increase twa p0 p50 p99.9 p100 duration:on duration:heat share:>20 share:cool")
+	aggs := strings.Fields("avg min max last count sum first increase twa integral p0 p50 p99.9 p100 duration:on duration:heat share:>20 share:cool")
 	if random.IntN(3) == 0 {
 		aggs = aggs[:7] // these need no readings
 	}
@@ -85,11 +89,16 @@ func randomBucketQuery(random *rand.Rand) client.ReadingsQuery {
 		q.From, q.To, q.Fill = modelTime(from), modelTime(from+1+random.IntN(400)), pick("", "", "null", "previous", "linear", "-1.5")
 	}
 	q.Sensors, q.By = strings.Fields(pick("", "kwh", "mode temperature", "door absent")), strings.Fields(pick("", "", "site", "group", "sensor"))
-	if n := random.IntN(8) - 2; n < 3 && q.Fill != "linear" && q.Agg[0] != "p99.9" {
+	if slices.Contains(q.Agg, "increase") {
+		q.Sensors = []string{"kwh"}
+	}
+	if n := random.IntN(8) - 2; n < 3 && q.Fill != "linear" && q.Agg[0] != "p99.9" && q.Agg[0] != "integral" {
 		q.Top, q.Bottom = max(n, 0), max(-n, 0)
 	}
 	if random.IntN(2) == 0 {
 		q.Devices = []string{"a", "b", "c", "d"}
+	} else {
+		q.Where = `not id like "door-*"`
 	}
 	return q
 }
@@ -161,6 +170,8 @@ func TestAggregatesEqualModel(t *testing.T) {
 			if want := "site,time,sensor,count,p50\n" + row + `"'=rome, it"` + row + "oslo" + row; out != want {
 				t.Errorf("sluice query printed\n%s\nwant\n%s", out, want)
 			}
+			checkEqualTimes(t, n, "stored")
+			checkEqualTimes(t, n, "unflushed")
 		})
 	}
 }
@@ -183,12 +194,12 @@ func loadModelFleet(t *testing.T, database string, devices []*modelDevice, messa
 		}
 		return c
 	}
-	c := publish(200*time.Millisecond, messages[:2*len(messages)/3])
+	c := publish(200*time.Millisecond, append(equalTimes("stored"), messages[:2*len(messages)/3]...))
 	awaitFlushed(t, c)
 	if err := c.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	publish(10*time.Minute, messages[len(messages)/2:])
+	publish(10*time.Minute, append(equalTimes("unflushed"), messages[len(messages)/2:]...))
 	if l, err := cl.Ledger(t.Context()); err != nil || l.Totals.Pending == 0 {
 		t.Fatalf("no messages are unflushed: %v", err)
 	}
@@ -200,4 +211,38 @@ func loadModelFleet(t *testing.T, database string, devices []*modelDevice, messa
 	succeeds(t, n, "group", "add", "cold", "a", "d")
 	succeeds(t, n, "group", "add", "north", "a", "b")
 	return n, cl
+}
+
+// equalTimes returns one publish in which a door opens and closes within a second, and later moves. The closed state sorts
+// first, by value and by text.
+func equalTimes(name string) []string {
+	var list []string
+	for _, m := range []struct {
+		tick, open int
+		text, site string
+	}{{0, 1, "open", "oslo"}, {0, 0, "closed", "oslo"}, {1, 0, "closed", "rome"}} {
+		list = append(list, fmt.Sprintf(`{"device_id":"door-%s","timestamp":%d,"sensors":{"open":%d,"state":%q},"metadata":{"site":%q}}`,
+			name, modelTime(m.tick).Unix(), m.open, m.text, m.site))
+	}
+	return []string{"[" + strings.Join(list, ",") + "]"}
+}
+
+func checkEqualTimes(t *testing.T, n *devcluster.Node, name string) {
+	t.Helper()
+	const at = "2026-03-27T20:00:00.000000Z"
+	for command, want := range map[string]string{
+		"query --step=1m --agg=last":                                    at + ",open,0\n",
+		"query --step=1m --agg=first,last":                              at + ",open,1,0\n",
+		"query --step=1h --agg=duration:on":                             at + ",open,0\n",
+		"query --step=1h --agg=duration:closed":                         at + ",state,300\n",
+		"query --step=1h --agg=count --by=site --attributes-at=reading": "oslo," + at + ",open,2\nrome," + at + ",open,1\n",
+	} {
+		if out := succeeds(t, n, append(strings.Fields(command), "door-"+name, "--format=csv")...); !strings.Contains(out, want) {
+			t.Errorf("%s of the %s door printed\n%swant\n%s", command, name, out, want)
+		}
+	}
+	out := succeeds(t, n, "device", "timeline", "door-"+name, "--sensor=state", "--from=2026-03-27T20:01:00Z")
+	if strings.Contains(out, "open") || !strings.Contains(out, "closed") {
+		t.Errorf("the timeline of the %s door is\n%swant only closed", name, out)
+	}
 }

@@ -421,6 +421,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts := n.backend.API()
 	parts.Events, parts.Gatherer, parts.Audit = n.hub, n.registry, n.audit
+	parts.Buckets = n.router
 	parts.Exports = n.router
 	parts.PromQL = n.router
 	parts.Commands = n.commands

@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/memory"
 	"github.com/sluice-iot/sluice/internal/promql/engine"
+	"github.com/sluice-iot/sluice/internal/querymem"
 	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/internal/serverid"
 	"github.com/sluice-iot/sluice/internal/stream"
@@ -192,6 +193,7 @@ type Host struct {
 	groups   *raftgroup.Runtime
 
 	streams      stream.Server
+	bucketMemory *querymem.Pool
 	largeQueries chan struct{} // one token per running query
 	promQL       *engine.Worker
 
@@ -229,6 +231,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	h := &Host{
+		bucketMemory: querymem.NewPool(querymem.DefaultBytes, bucketQueriesSmall),
 		largeQueries: make(chan struct{}, largeQueriesMax()),
 		promQL:       engine.NewWorker(logger, engine.DefaultLimits),
 

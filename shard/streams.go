@@ -30,6 +30,8 @@ func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
 		return export.Serve(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
 	case rpc.StreamBacktest:
 		return q.backtest(ctx)
+	case rpc.StreamBuckets:
+		return q.buckets(ctx)
 	case rpc.StreamScan:
 		return q.rows.ServeScan(ctx, q.request, q.out.Write)
 	case rpc.StreamPromQL:

@@ -21,6 +21,8 @@ type Aggregate struct {
 
 	Deleted  *telemetry.RangeDeletions // see Query
 	Required *Required                 // see Query
+
+	AnyLast bool // Bucket.Last is not used, so a database need not order readings with the same time
 }
 
 // Bucket is what there is to say about the readings of one sensor in

@@ -11,7 +11,7 @@ import (
 const RollupStep = int64(time.Hour / time.Microsecond)
 
 // ErrRolledUp refuses a query that needs readings which a retention rule has replaced by rollups.
-var ErrRolledUp = errors.New("only hourly rollups remain; they answer count, min, max, avg, sum, first and last " +
+var ErrRolledUp = errors.New("only hourly rollups remain; they answer count, min, max, avg, sum, first, last and increase " +
 	"if the step, start and end are whole UTC hours: change the query, or start it later")
 
 // RolledUp returns an ErrRolledUp for the hour that contains a time.

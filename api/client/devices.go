@@ -73,20 +73,26 @@ func (c *Client) DevicesReadings(ctx context.Context, q ReadingsQuery) iter.Seq2
 
 // DevicesBuckets is DevicesReadings in buckets.
 func (c *Client) DevicesBuckets(ctx context.Context, q ReadingsQuery) iter.Seq2[v1.DeviceBucket, error] {
-	return overDevicesIn(q.Devices, q.Top == 0 && q.Bottom == 0, func(ids, cursor string) ([]v1.DeviceBucket, []string, string, error) {
-		l, err := get[v1.DeviceBucketList](ctx, c, "/api/v1/readings", selected(q.bucketValues(cursor), ids, q.Where))
-		return l.Buckets, l.Unknown, l.Next, err
+	return withWarnings(q.OnWarning, func(warn func([]string)) iter.Seq2[v1.DeviceBucket, error] {
+		return overDevicesIn(q.Devices, q.Top == 0 && q.Bottom == 0, func(ids, cursor string) ([]v1.DeviceBucket, []string, string, error) {
+			l, err := get[v1.DeviceBucketList](ctx, c, "/api/v1/readings", selected(q.bucketValues(cursor), ids, q.Where))
+			warn(l.Warnings)
+			return l.Buckets, l.Unknown, l.Next, err
+		})
 	})
 }
 
 // GroupBuckets walks the buckets of the groups that q.By forms, in order of group and then of time. It ends as Latest
 // does. Like a ranking, it can name at most v1.DevicesMax devices.
 func (c *Client) GroupBuckets(ctx context.Context, q ReadingsQuery) iter.Seq2[v1.GroupBucket, error] {
-	return overDevicesIn(q.Devices, false, func(ids, cursor string) ([]v1.GroupBucket, []string, string, error) {
-		v := selected(q.bucketValues(cursor), ids, q.Where)
-		v.Set("by", strings.Join(q.By, ","))
-		l, err := get[v1.GroupBucketList](ctx, c, "/api/v1/readings", v)
-		return l.Buckets, l.Unknown, l.Next, err
+	return withWarnings(q.OnWarning, func(warn func([]string)) iter.Seq2[v1.GroupBucket, error] {
+		return overDevicesIn(q.Devices, false, func(ids, cursor string) ([]v1.GroupBucket, []string, string, error) {
+			v := selected(q.bucketValues(cursor), ids, q.Where)
+			v.Set("by", strings.Join(q.By, ","))
+			l, err := get[v1.GroupBucketList](ctx, c, "/api/v1/readings", v)
+			warn(l.Warnings)
+			return l.Buckets, l.Unknown, l.Next, err
+		})
 	})
 }
 

@@ -37,7 +37,7 @@ type ReadingsQuery struct {
 	Agg  []string
 
 	// Calendar asks for buckets by the calendar in place of Step: 1d, 1w, 1mo, 3mo or 12mo, which
-	// begin at midnight in TimeZone, such as Europe/Berlin; "" is UTC.
+	// begin at midnight in TimeZone, such as Europe/Berlin; "" is UTC. A duration such as 1h follows that zone's clocks.
 	Calendar string
 	TimeZone string
 
@@ -61,6 +61,12 @@ type ReadingsQuery struct {
 	By []string
 	// Top or Bottom keeps, per bucket and sensor, the devices or groups with the highest or lowest first aggregate.
 	Top, Bottom int
+	// MaxHold limits how long a reading stays in force. 0 holds it until the next one.
+	MaxHold time.Duration
+	// AttributesAt is "reading" to group by the attributes at the time of each reading. The default is "now".
+	AttributesAt string
+	// OnWarning receives the warnings about buckets. If it is nil, a walk with warnings ends with a *WarningsError.
+	OnWarning func(text string)
 }
 
 func addSensors(v url.Values, first string, more []string) {
@@ -103,6 +109,12 @@ func (q *ReadingsQuery) bucketValues(cursor string) url.Values {
 	if q.Fill != "" {
 		v.Set("fill", q.Fill)
 	}
+	if q.MaxHold != 0 {
+		v.Set("max_hold", q.MaxHold.String())
+	}
+	if q.AttributesAt != "" {
+		v.Set("attributes_at", q.AttributesAt)
+	}
 	if q.Top != 0 {
 		v.Set("top", strconv.Itoa(q.Top))
 	}
@@ -114,9 +126,12 @@ func (q *ReadingsQuery) bucketValues(cursor string) url.Values {
 
 // Buckets walks all pages of a downsampled query. An error ends the walk.
 func (c *Client) Buckets(ctx context.Context, q ReadingsQuery) iter.Seq2[v1.Bucket, error] {
-	return walk(func(cursor string) ([]v1.Bucket, string, error) {
-		l, err := get[v1.BucketList](ctx, c, q.path(), q.bucketValues(cursor))
-		return l.Buckets, l.Next, err
+	return withWarnings(q.OnWarning, func(warn func([]string)) iter.Seq2[v1.Bucket, error] {
+		return walk(func(cursor string) ([]v1.Bucket, string, error) {
+			l, err := get[v1.BucketList](ctx, c, q.path(), q.bucketValues(cursor))
+			warn(l.Warnings)
+			return l.Buckets, l.Next, err
+		})
 	})
 }
 

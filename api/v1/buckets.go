@@ -21,8 +21,9 @@ type Bucket struct {
 
 	Sum      *Float `json:"sum,omitempty"`
 	First    *Float `json:"first,omitempty" doc:"value of the earliest reading by device time"`
-	Increase *Float `json:"increase,omitempty" doc:"growth of a counter since the last reading before the bucket, corrected for resets"`
+	Increase *Float `json:"increase,omitempty" doc:"growth of a counter since the last reading before the bucket, corrected for dips and restarts"`
 	TWA      *Float `json:"twa,omitempty" doc:"time-weighted average; a value holds until the next reading"`
+	Integral *Float `json:"integral,omitempty" doc:"sum of each value times the hours for which it holds, so that kW gives kWh"`
 	// Values is a pointer so that Bucket stays comparable.
 	Values *map[string]Float `json:"values,omitempty" doc:"percentiles, durations in seconds and shares, by their names in agg"`
 }
@@ -38,6 +39,8 @@ type GroupBucketList struct {
 	Buckets []GroupBucket `json:"buckets" nullable:"false"`
 	Unknown []string      `json:"unknown,omitempty" doc:"requested devices that have never been seen; first page only"`
 	Next    string        `json:"next,omitempty" doc:"cursor for the next page; absent on the last page"`
+
+	Warnings []string `json:"warnings,omitempty" doc:"devices whose figures are missing or uncertain, with the reason"`
 }
 
 // BucketList answers GET /api/v1/devices/{id}/readings with a step. Buckets
@@ -45,6 +48,8 @@ type GroupBucketList struct {
 type BucketList struct {
 	Buckets []Bucket `json:"buckets" nullable:"false"`
 	Next    string   `json:"next,omitempty" doc:"cursor for the next page; absent on the last page"`
+
+	Warnings []string `json:"warnings,omitempty" doc:"devices whose figures are missing or uncertain, with the reason"`
 }
 
 // Figure is one aggregate by its name; not ok when it was not asked for, or the bucket has no value for it.
@@ -59,6 +64,7 @@ func (b *Bucket) Figure(agg string) (value float64, ok bool) {
 	}
 	f := map[string]*Float{
 		"avg": b.Avg, "min": b.Min, "max": b.Max, "last": b.Last, "sum": b.Sum, "first": b.First, "increase": b.Increase, "twa": b.TWA,
+		"integral": b.Integral,
 	}[agg]
 	if f == nil {
 		return 0, false

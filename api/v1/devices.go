@@ -11,6 +11,8 @@ type DeviceBucketList struct {
 	Buckets []DeviceBucket `json:"buckets" nullable:"false"`
 	Unknown []string       `json:"unknown,omitempty" doc:"requested devices that have never been seen; first page only"`
 	Next    string         `json:"next,omitempty" doc:"cursor for the next page; absent on the last page"`
+
+	Warnings []string `json:"warnings,omitempty" doc:"devices whose figures are missing or uncertain, with the reason"`
 }
 
 const (

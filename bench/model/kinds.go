@@ -43,6 +43,7 @@ var kinds = []kind{
 	{name: siteKind, write: (*writer).writeThroughSite, api: (*run).readSite},
 	{name: agedKind, api: (*run).readAged, sql: selectAged},
 	{name: sourceKind, write: (*writer).writeToSource},
+	{name: moveKind, write: (*writer).writeMove, api: (*run).readMoves},
 }
 
 // kindsOf returns the kinds that a store has.
@@ -50,9 +51,9 @@ func kindsOf(postgres bool) []kind {
 	return slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool { return k.needsSQL && !postgres })
 }
 
-// hasTable reports whether a database stores the kind of a key.
+// hasTable reports whether a database stores the kind of a key, or the readings that reveal it.
 func hasTable(k key) bool {
-	return slices.ContainsFunc(kinds, func(x kind) bool { return x.name == k.kind && x.sql != nil })
+	return k.kind == moveKind || slices.ContainsFunc(kinds, func(x kind) bool { return x.name == k.kind && x.sql != nil })
 }
 
 // each calls do for the elements of a list. A list that is not found is empty.

@@ -1,8 +1,10 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -30,9 +32,8 @@ func (db *DB) aggregate(ctx context.Context, shard telemetry.ShardID, q store.Ag
 	if q.StepMicros <= 0 {
 		return nil, fmt.Errorf("step of %d microseconds", q.StepMicros)
 	}
-	var fresh *store.Bucketer
+	var fresh []store.Bucket
 	err = db.snapshot(ctx, func(ctx context.Context, c *conn, cluster string) error {
-		fresh = store.NewBucketer(q)
 		at, err := db.requireWatermarks(ctx, c, cluster, shard, q.Required)
 		if err != nil {
 			return err
@@ -44,17 +45,13 @@ func (db *DB) aggregate(ctx context.Context, shard telemetry.ShardID, q store.Ag
 		if err == nil && (more.Doubtful || db.mayBeForeign(more.Points)) {
 			more.Points, err = db.unstored(ctx, c, q, more.Points)
 		}
-		for i := range more.Points {
-			if !fresh.Add(&more.Points[i]) {
-				break
-			}
-		}
+		fresh = freshBuckets(q, more.Points)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return store.MergeBuckets(buckets, fresh.Buckets(), q.Limit), nil
+	return store.MergeBuckets(buckets, fresh, q.Limit), nil
 }
 
 func (db *DB) selectBuckets(ctx context.Context, c *conn, q store.Aggregate) ([]store.Bucket, error) {
@@ -83,5 +80,23 @@ func (db *DB) selectBuckets(ctx context.Context, c *conn, q store.Aggregate) ([]
 			return nil, fmt.Errorf("read buckets: %w", err)
 		}
 	}
-	return out, nil
+	ties := lastTies{}
+	if !q.AnyLast {
+		ties.add(&s, q.Device, out)
+	}
+	return out, ties.resolve(ctx, c, &q)
+}
+
+// freshBuckets aggregates unflushed readings in order of time and arrival.
+func freshBuckets(q store.Aggregate, points []store.Point) []store.Bucket {
+	slices.SortStableFunc(points, func(a, b store.Point) int {
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Received, b.Received))
+	})
+	buckets := store.NewBucketer(q)
+	for i := range points {
+		if !buckets.Add(&points[i]) {
+			break
+		}
+	}
+	return buckets.Buckets()
 }

@@ -85,6 +85,7 @@ func askAggregates(t *testing.T, db *DB, batches ...*telemetry.Batch) {
 		q.StepMicros = step
 		aggregate(t, db, q, batches...)
 	}
+	aggregateMany(t, db, q, batches...)
 	q.Sensor, q.From, q.To, q.StepMicros = "humidity", math.MinInt64, math.MaxInt64, hour
 	aggregate(t, db, q, batches...)
 	q.Sensor, q.StepMicros, q.Limit = "", 10*minute, 7

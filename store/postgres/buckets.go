@@ -15,7 +15,7 @@ func bucketsOfView(view, where string) string {
 
 func bucketsOfReadings(step int64, where string) string {
 	return fmt.Sprintf(`select device_id, date_bin(interval '%d microseconds', time, timestamptz 'epoch'), sensor, count(*), min(value), max(value),
-		coalesce(sum(value) filter (where abs(value) < 1e290), 0), (array_agg(value order by time desc))[1], max(time)
+		coalesce(sum(value) filter (where abs(value) < 1e290), 0), (array_agg(value order by time desc, received desc, value desc))[1], max(time)
 		from telemetry where %s group by 1, 2, 3`, step, where)
 }
 

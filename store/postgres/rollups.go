@@ -106,7 +106,7 @@ func (db *DB) selectWithRollups(ctx context.Context, c *conn, q store.Aggregate)
 	}
 	q.Deleted = slices.Concat(q.Deleted.List(), hours).Ref()
 	buckets, err := db.selectBuckets(ctx, c, q)
-	return store.MergeBuckets(buckets, rolled, q.Limit), err
+	return store.MergeBuckets(rolled, buckets, q.Limit), err
 }
 
 func selectRollups(ctx context.Context, c *conn, q *store.Aggregate) ([]store.Bucket, error) {
@@ -116,8 +116,8 @@ func selectRollups(ctx context.Context, c *conn, q *store.Aggregate) ([]store.Bu
 		set.condition += fmt.Sprintf(" and (%s, sensor) > (%s, %s)", bucket, set.args.add(clamp(q.After.Start)), set.args.add(q.After.Sensor))
 	}
 	sql, args := set.statement(`select (extract(epoch from `+bucket+`) * 1000000)::bigint, sensor, sum(count)::bigint, min(min), max(max), sum(sum),
-		(array_agg(first order by first_time))[1], (extract(epoch from min(first_time)) * 1000000)::bigint,
-		(array_agg(last order by last_time desc))[1], (extract(epoch from max(last_time)) * 1000000)::bigint
+		(array_agg(first order by first_time, received))[1], (extract(epoch from min(first_time)) * 1000000)::bigint,
+		(array_agg(last order by last_time desc, received desc))[1], (extract(epoch from max(last_time)) * 1000000)::bigint
 		from %s group by 1, 2 order by 1, 2 limit `+fmt.Sprint(q.Limit), rollupPeriod(q))
 	rows, err := c.Query(ctx, sql, args...)
 	if err != nil {

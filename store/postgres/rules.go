@@ -18,7 +18,8 @@ const (
 			insert into telemetry_rollups (time, device_id, sensor, count, min, max, sum, first, first_time, last, last_time, received, time_fingerprint)
 			select date_bin(interval '1 hour', time, timestamptz 'epoch'), device_id, sensor, count(*), min(value), max(value),
 				coalesce(sum(value) filter (where abs(value) < 1e290), 0),
-				(array_agg(value order by time))[1], min(time), (array_agg(value order by time desc))[1], max(time), max(received),
+				(array_agg(value order by time, received, value))[1], min(time),
+				(array_agg(value order by time desc, received desc, value desc))[1], max(time), max(received),
 				bit_or(` + coverageOfRow + `)
 			from gone group by 1, 2, 3)
 		select count(*) from gone`

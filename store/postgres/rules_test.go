@@ -31,6 +31,9 @@ func checkRules(t *testing.T, db *DB, url string, b *telemetry.Batch, refresh fu
 	}
 	buckets := func(deleted telemetry.RangeDeletions) {
 		t.Helper()
+		if deleted == nil {
+			aggregateMany(t, db, store.Aggregate{From: hour0 - 1, To: hour0 + 300*hour, StepMicros: hour}, b)
+		}
 		for _, device := range b.Devices {
 			for _, step := range []int64{hour, 24 * hour} {
 				q := store.Aggregate{Device: device, From: hour0 - 1, To: hour0 + 300*hour, StepMicros: step, Limit: 5}

@@ -102,8 +102,8 @@ const selectRanges = `
 		select i.lowest_modified_value, i.greatest_modified_value
 		from v join _timescaledb_catalog.continuous_aggs_materialization_ranges i on i.materialization_id = v.mat`
 
-// look finds the holes.
-func (s *stretch) look(ctx context.Context, c *conn) error {
+// look finds the holes, in addition to known ones.
+func (s *stretch) look(ctx context.Context, c *conn, known ...gap) error {
 	ranges := ""
 	if s.ranges {
 		ranges = selectRanges
@@ -119,6 +119,8 @@ func (s *stretch) look(ctx context.Context, c *conn) error {
 	if err != nil {
 		return fmt.Errorf("find stale ranges of %s: %w", s.view, err)
 	}
+	found = append(found, known...)
+	slices.SortFunc(found, func(a, b gap) int { return cmp.Compare(a.from, b.from) })
 	if s.holes = joined(found); len(s.holes) == 0 {
 		return nil
 	}
@@ -240,32 +242,47 @@ func (s *stretch) selection(q store.Aggregate, w gap, limit int) (sql string, ar
 	if q.Since != 0 { // no view is asked then
 		series += " and received > " + p.add(clamp(q.Since))
 	}
-	var parts []string
-	add := func(list []gap, rows func(where string) string) {
-		for _, g := range list {
-			if g = (gap{max(g.from, w.from), min(g.to, w.to)}); g.from < g.to {
-				where := fmt.Sprintf("%s and time >= %s and time < %s", series, p.add(clamp(g.from)), p.add(clamp(g.to)))
-				parts = append(parts, "select date_bin($2 * interval '1 microsecond', time, timestamptz 'epoch'), "+rows(where))
-			}
-		}
-	}
 	deleted := sync.OnceValue(func() deletedFilter { return newDeletedFilter(&p, q.Deleted.List()) }) // the server rejects unused parameters
-	const ofBuckets = "sensor, count, min, max, sum, last, last_time from "
-	const ofReadings = "sensor, 1::bigint, value, value, case when abs(value) < 1e290 then value else 0 end, value, time from telemetry where "
-	view, readings := s.parts()
-	add(view, func(where string) string { return ofBuckets + s.view + " where " + where })
-	if s.view != "" {
-		var expired []gap
-		expired, readings = s.splitExpired(readings)
-		add(expired, func(where string) string { return ofBuckets + s.expiredBuckets(where, deleted()) })
-	}
-	add(readings, func(where string) string { return ofReadings + where + deleted().readings })
+	parts := s.sources(&p, series, w, deleted)
 	beyond := ""
 	if q.After != nil {
 		beyond = fmt.Sprintf(`where (bucket, sensor collate "C") > (%s, %s)`, p.add(clamp(q.After.Start)), p.add(q.After.Sensor))
 	}
-	return fmt.Sprintf(`select (extract(epoch from bucket) * 1000000)::bigint, sensor, sum(count)::bigint, min(min), max(max), sum(sum),
-		(array_agg(last order by last_time desc))[1], (extract(epoch from max(last_time)) * 1000000)::bigint
-		from (%s) r(bucket, sensor, count, min, max, sum, last, last_time) %s
-		group by bucket, sensor order by bucket, sensor collate "C" limit $3`, strings.Join(parts, " union all "), beyond), p
+	return fmt.Sprintf(`select (extract(epoch from bucket) * 1000000)::bigint, sensor, sum(count)::bigint, min(min), max(max), sum(sum), %s
+		from (select date_bin($2 * interval '1 microsecond', time, timestamptz 'epoch') as bucket, * from (%s) r(%s)) b %s
+		group by bucket, sensor order by bucket, sensor collate "C" limit $3`, lastOfSources, strings.Join(parts, " union all "), sourceColumns, beyond), p
+}
+
+// Readings and buckets are aggregated from the same columns.
+const (
+	sourceColumns    = bucketColumns + ", received"
+	sourceOfBuckets  = "select " + bucketColumns + ", timestamptz '-infinity' from "
+	sourceOfReadings = `select device_id, time, sensor, 1::bigint, value, value, case when abs(value) < 1e290 then value else 0 end,
+		value, time, received from telemetry where `
+	lastOfSources = "(array_agg(last order by last_time desc, received desc, last desc))[1], (extract(epoch from max(last_time)) * 1000000)::bigint"
+)
+
+// condition returns the range as further terms of a where clause.
+func (g gap) condition(p *parameters) string {
+	return fmt.Sprintf(" and time >= %s and time < %s", p.add(clamp(g.from)), p.add(clamp(g.to)))
+}
+
+// sources returns queries for sourceColumns that together cover some series in a window.
+func (s *stretch) sources(p *parameters, series string, w gap, deleted func() deletedFilter) (parts []string) {
+	add := func(list []gap, rows func(where string) string) {
+		for _, g := range list {
+			if g = (gap{max(g.from, w.from), min(g.to, w.to)}); g.from < g.to {
+				parts = append(parts, rows(series+g.condition(p)))
+			}
+		}
+	}
+	view, readings := s.parts()
+	add(view, func(where string) string { return sourceOfBuckets + s.view + " where " + where })
+	if s.view != "" {
+		var expired []gap
+		expired, readings = s.splitExpired(readings)
+		add(expired, func(where string) string { return sourceOfBuckets + s.expiredBuckets(where, deleted()) })
+	}
+	add(readings, func(where string) string { return sourceOfReadings + where + deleted().readings })
+	return parts
 }

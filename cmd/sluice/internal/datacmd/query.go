@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
+	"github.com/sluice-iot/sluice/internal/duration"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -32,13 +33,16 @@ type QueryCmd struct {
 	Limit   int      `default:"1000" help:"Maximum number of readings or buckets; 0 for all."`
 	Order   string   `default:"asc" enum:"asc,desc" help:"Sort order: asc (oldest first) or desc (newest first)."`
 	Step    string   `placeholder:"LENGTH" help:"Aggregate readings into buckets of this size: 30s, 1m, 1h, 1d, 1w, 1mo, or all for a single bucket."`
-	TZ      string   `name:"tz" placeholder:"ZONE" help:"Time zone for aligning 1d, 1w and 1mo buckets, such as Europe/Berlin."`
-	Agg     string   `placeholder:"LIST" help:"Aggregates: avg, min, max, last, count (the default five), sum, first, increase, twa, p95 etc., duration:STATE, share:STATE."`
+	TZ      string   `name:"tz" placeholder:"ZONE" help:"Time zone for dates and for aligning buckets, such as Europe/Berlin."`
+	Agg     string   `placeholder:"LIST" help:"Aggregates: avg, min, max, last, count (the default five), sum, first, increase, twa, integral, p95 etc., duration:STATE, share:STATE."`
 	Fill    string   `placeholder:"VALUE" help:"Also print buckets without readings, filled with null, previous, linear or a number."`
 	By      []string `placeholder:"FIELD" help:"Combine devices by these attributes or by group; sensor alone combines all. Selects all devices by default."`
 	Top     int      `placeholder:"N" help:"Per bucket and sensor, print only the N devices or groups with the highest first aggregate."`
 	Bottom  int      `placeholder:"N" help:"Like --top, for the lowest values."`
 	Include string   `placeholder:"LIST" help:"Also print text states (text), bad, stale or uncertain values (bad), or both (text,bad). Tables always show text."`
+
+	MaxHold      string `placeholder:"DURATION" help:"How long a reading stays in force for twa, integral, duration, share and --fill, such as 15m."`
+	AttributesAt string `default:"now" enum:"now,reading" help:"Whether --by uses the current attributes (now) or those at the time of each reading (reading)."`
 	listing.FormatFlag
 
 	zone *time.Location // TZ, UTC without
@@ -109,8 +113,26 @@ func (c *QueryCmd) question() (client.ReadingsQuery, error) {
 			return q, errors.New("--tz needs a step: add --step 1d, for example")
 		case c.Fill != "" || c.acrossDevices():
 			return q, errors.New("--fill, --by, --top and --bottom need a step: add --step 1h or --step all, for example")
+		case c.MaxHold != "" || c.AttributesAt == "reading":
+			return q, errors.New("--max-hold and --attributes-at need a step: add --step 1h or --step all, for example")
 		}
 		return q, nil
+	}
+	return c.withBuckets(q)
+}
+
+// withBuckets adds the flags that need a step.
+func (c *QueryCmd) withBuckets(q client.ReadingsQuery) (_ client.ReadingsQuery, err error) {
+	q.OnWarning = func(text string) { fmt.Fprintln(output.Stderr, "warning:", text) }
+	if c.MaxHold != "" {
+		if q.MaxHold, err = duration.Parse(c.MaxHold); err != nil || q.MaxHold <= 0 {
+			return q, fmt.Errorf("invalid --max-hold %s: use a positive duration such as 15m", c.MaxHold)
+		}
+	}
+	if c.AttributesAt == "reading" { // earlier releases do not know the parameter
+		if q.AttributesAt = c.AttributesAt; len(c.By) == 0 {
+			return q, errors.New("--attributes-at applies only to --by: add --by site, for example")
+		}
 	}
 	q.Fill, q.By, q.Top, q.Bottom = c.Fill, c.By, c.Top, c.Bottom
 	if c.Step == v1.StepAll {

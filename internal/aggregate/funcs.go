@@ -9,12 +9,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Usage lists the aggregates for help and error messages.
-const Usage = "avg, min, max, last, count, sum, first, increase, twa, a percentile such as p50 or p99.9, duration:STATE or share:STATE"
+const Usage = "avg, min, max, last, count, sum, first, increase, twa, integral, a percentile such as p50 or p99.9, duration:STATE or share:STATE"
 
 // kind is ordered by what an aggregate needs.
 type kind int
@@ -29,12 +28,13 @@ const (
 	kindFirst    // not every store reports it
 	kindIncrease // this and the following need the readings
 	kindTWA
+	kindIntegral
 	kindPercentile // this and the following have a parameter
 	kindDuration
 	kindShare
 )
 
-var names = [...]string{"avg", "min", "max", "last", "count", "sum", "first", "increase", "twa"}
+var names = [...]string{"avg", "min", "max", "last", "count", "sum", "first", "increase", "twa", "integral"}
 
 var percentileName = regexp.MustCompile(`^p\d+(\.\d+)?$`)
 
@@ -88,35 +88,25 @@ func parseFunc(name string) (f Func, err error) {
 	return f, err
 }
 
-// Simple reports whether every shard's buckets have this aggregate, so that Of may be called.
-func (f *Func) Simple() bool { return f.kind < kindFirst }
+// MarshalText implements encoding.TextMarshaler.
+func (f *Func) MarshalText() ([]byte, error) { return []byte(f.Name), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (f *Func) UnmarshalText(name []byte) (err error) {
+	*f, err = parseFunc(string(name))
+	return err
+}
+
+// holds reports whether the aggregate depends on how long readings are in force.
+func (f *Func) holds() bool {
+	return f.kind == kindTWA || f.kind == kindIntegral || f.kind >= kindDuration
+}
 
 // Parameterized reports whether the name contains a percentage or a state.
 func (f *Func) Parameterized() bool { return f.kind >= kindPercentile }
 
 // Order is the position of the aggregate in JSON. Parameterized ones come last.
 func (f *Func) Order() int { return int(f.kind) }
-
-// Of returns a simple aggregate of a bucket, or NaN if it has none.
-func (f *Func) Of(b *store.Bucket) float64 {
-	switch {
-	case f.kind == kindCount:
-		return float64(b.Count)
-	case b.Count == 0:
-		return math.NaN()
-	case f.kind == kindAvg:
-		return b.Avg()
-	case f.kind == kindMin:
-		return b.Min
-	case f.kind == kindMax:
-		return b.Max
-	case f.kind == kindLast:
-		return b.Last
-	case f.kind == kindFirst:
-		return b.First
-	}
-	return b.Sum
-}
 
 // state selects the readings whose time is measured.
 type state struct {
@@ -151,8 +141,9 @@ func parseState(s string) (state, error) {
 	return st, nil
 }
 
+// matches compares the text of key, or the value if key is nil.
 func (s *state) matches(key *telemetry.Key, value float64) bool {
-	if key.IsText {
+	if key != nil {
 		return s.operator == "" && key.Text == s.text
 	}
 	switch s.operator {

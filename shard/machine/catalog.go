@@ -1,0 +1,90 @@
+package machine
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/aggregate"
+	"github.com/sluice-iot/sluice/internal/feature"
+)
+
+// Catalog describes the shard's devices to package aggregate.
+func (m *Machine) Catalog() aggregate.Devices { return deviceCatalog{m} }
+
+type deviceCatalog struct{ m *Machine }
+
+func (c deviceCatalog) Select(_ context.Context, s aggregate.Selection, after string, limit int) ([]string, error) {
+	q := DeviceQuery{IDs: s.IDs, Where: s.Where, Now: s.Now, After: after}
+	if s.IDs != nil || limit == math.MaxInt {
+		return c.m.SelectDevices(q)
+	}
+	sel, err := q.selection()
+	if err != nil {
+		return nil, err
+	}
+	c.m.mu.Lock()
+	d := devices{c.m.state}
+	c.m.mu.Unlock()
+	return d.first(&c.m.mu, &sel, after, limit), nil
+}
+
+// each calls visit under the lock, which it releases often. visit returns the number of items that it has handled.
+func (c deviceCatalog) each(ctx context.Context, ids []string, visit func(i int, dev uint32, known bool) int) error {
+	for i := 0; i < len(ids) && ctx.Err() == nil; {
+		c.m.mu.Lock()
+		for work := 0; i < len(ids) && work < 2*devicesAtOnce; i++ {
+			dev, known := c.m.devices.Find(ids[i])
+			work += 1 + visit(i, dev, known)
+		}
+		c.m.mu.Unlock()
+	}
+	return ctx.Err()
+}
+
+func (c deviceCatalog) Sensors(ctx context.Context, ids []string, visit func(int, []string, bool)) error {
+	var names []string
+	return c.each(ctx, ids, func(i int, dev uint32, known bool) int {
+		if !known {
+			visit(i, nil, false)
+			return 0
+		}
+		registry := c.m.devices
+		names = names[:0]
+		for n := range registry.EachSeries(dev) {
+			names = append(names, registry.Name(registry.Series.Peek(n).Sensor))
+		}
+		for _, text := range c.m.readings.States.Of(dev) {
+			names = append(names, text.Name)
+		}
+		slices.Sort(names)
+		visit(i, slices.Compact(names), registry.Sensors(dev) < device.SeriesMax)
+		return len(names)
+	})
+}
+
+func (c deviceCatalog) Attributes(ctx context.Context, ids, names []string, history bool, visit func(int, int64, []string)) error {
+	c.m.mu.Lock()
+	level := c.m.at().Level
+	c.m.mu.Unlock()
+	if history && level < feature.Safeguards {
+		return &aggregate.RefusedError{Reason: "the attribute history is not recorded yet: " + feature.Remedy}
+	}
+	values := make([]string, len(names))
+	return c.each(ctx, ids, func(i int, dev uint32, known bool) (work int) {
+		if known && history {
+			for from := range c.m.attributes.History(dev, names, values) {
+				visit(i, from, values)
+				work += len(names)
+			}
+			return work
+		}
+		clear(values)
+		for n := 0; known && n < len(names); n++ {
+			values[n], _ = c.m.attributes.Value(dev, names[n])
+		}
+		visit(i, math.MinInt64, values)
+		return len(names)
+	})
+}
