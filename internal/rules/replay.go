@@ -143,7 +143,7 @@ func (p *replay) add(reading *store.Point) {
 		return
 	}
 	if reading.Time != p.now {
-		p.evaluate()
+		p.passTime(reading.Time)
 	}
 	p.set(reading)
 	p.now, p.unseen = reading.Time, true
@@ -159,12 +159,16 @@ func (p *replay) evaluate() {
 	}
 }
 
-// end lets time pass up to the end of the period, as the timers of a shard would.
-func (p *replay) end(to int64) {
+// passTime ends a phase that is due before a time, as the timers of a shard would.
+func (p *replay) passTime(to int64) {
 	p.evaluate()
 	if p.rule.elapsed(&p.progress, to-1) {
 		p.rule.advance(&p.progress, inputs{p.values, p.trend.line}, p)
 	}
+}
+
+func (p *replay) end(to int64) {
+	p.passTime(to)
 	if p.alert.Open {
 		p.found(p.alert)
 	}
