@@ -27,8 +27,42 @@ type parquetExport struct {
 	groupMax  int // rows
 	grouped   int
 	textBytes int
-	keys      []telemetry.Key
+	names     map[string]*nameCells
+	keys      []*nameCells // of the current chunk
 	values    []parquet.Value
+}
+
+// The positions of the columns that depend on the reading.
+const (
+	columnTime = iota + 1
+	columnSensor
+	columnValue
+	columnScore
+	columnQuality
+	columnText
+	columnStatus
+)
+
+// nameCells holds the cells that follow from a stored name.
+type nameCells struct {
+	cells   [columnStatus + 1]parquet.Value
+	quality telemetry.Quality
+}
+
+func (e *parquetExport) cellsOf(name string) *nameCells {
+	c := e.names[name]
+	if c == nil {
+		key := telemetry.ParseKey(name)
+		c = &nameCells{quality: key.Quality()}
+		c.cells[columnSensor] = parquet.ValueOf(key.Sensor).Level(0, 0, columnSensor)
+		c.cells[columnText] = optionalCell(parquet.ValueOf(key.Text), key.IsText, columnText)
+		c.cells[columnStatus] = optionalCell(parquet.ValueOf(string(key.Status)), key.Status != telemetry.StatusGood, columnStatus)
+		if len(e.names) >= exportChunk { // sensor names are not bounded across devices
+			clear(e.names)
+		}
+		e.names[name] = c
+	}
+	return c
 }
 
 // orderedGroup keeps the order of its fields, which a parquet.Group sorts by name.
@@ -53,8 +87,12 @@ func newParquetExport(w io.Writer, columns exportColumns) *parquetExport {
 		}
 		root.fields = append(root.fields, parquet.Group{name: root.Group[name]}.Fields()...)
 	}
-	writer := parquet.NewGenericWriter[any](w, parquet.NewSchema("readings", root), parquet.Compression(&zstd.Codec{Level: zstd.SpeedFastest}))
-	return &parquetExport{w: writer, columns: columns, groupMax: exportGroupCells / len(names)}
+	writer := parquet.NewGenericWriter[any](w,
+		parquet.NewSchema("readings", root),
+		parquet.Compression(&zstd.Codec{Level: zstd.SpeedFastest}),
+		parquet.DataPageStatistics(false), // the page index has the same bounds
+	)
+	return &parquetExport{w: writer, columns: columns, groupMax: exportGroupCells / len(names), names: map[string]*nameCells{}}
 }
 
 func (e *parquetExport) Write(d *Device, points []store.Point) error {
@@ -64,18 +102,17 @@ func (e *parquetExport) Write(d *Device, points []store.Point) error {
 	for chunk := range slices.Chunk(points, exportChunk) {
 		e.keys = e.keys[:0]
 		for i := range chunk {
-			e.keys = append(e.keys, telemetry.ParseKey(chunk[i].Sensor))
+			e.keys = append(e.keys, e.cellsOf(chunk[i].Sensor))
 		}
+		e.values = slices.Grow(e.values[:0], len(chunk))[:len(chunk)]
 		for column, w := range e.w.ColumnWriters() {
-			e.values = e.values[:0]
 			if v, ok := e.deviceCell(d, column); ok {
-				for range chunk {
-					e.values = append(e.values, v)
+				e.values[0] = v
+				for n := 1; n < len(chunk); n *= 2 {
+					copy(e.values[n:], e.values[:n])
 				}
 			} else {
-				for i := range chunk {
-					e.values = append(e.values, readingCell(&chunk[i], &e.keys[i], column))
-				}
+				e.readingCells(chunk, column)
 			}
 			if _, err := w.WriteRowValues(e.values); err != nil {
 				return err
@@ -104,23 +141,30 @@ func (e *parquetExport) deviceCell(d *Device, column int) (v parquet.Value, ok b
 	return optionalCell(parquet.ByteArrayValue([]byte(text)), has, column), true
 }
 
-// readingCell returns the value of one of the columns from time to status.
-func readingCell(p *store.Point, key *telemetry.Key, column int) parquet.Value {
-	switch column {
-	case 1:
-		return parquet.Int64Value(p.Time).Level(0, 0, column)
-	case 2:
-		return parquet.ValueOf(key.Sensor).Level(0, 0, column)
-	case 3:
-		return optionalCell(parquet.DoubleValue(p.Value), !key.IsText, column)
-	case 4:
-		return parquet.FloatValue(p.Score).Level(0, 0, column)
-	case 5:
-		return parquet.Int32Value(int32(p.Quality|key.Quality())).Level(0, 0, column)
-	case 6:
-		return optionalCell(parquet.ValueOf(key.Text), key.IsText, column)
+// readingCells fills e.values with a column from time to status. A ColumnWriter needs no levels for a required column.
+func (e *parquetExport) readingCells(points []store.Point, column int) {
+	switch out := e.values; column {
+	case columnTime:
+		for i := range points {
+			out[i] = parquet.Int64Value(points[i].Time)
+		}
+	case columnValue:
+		for i := range points {
+			out[i] = optionalCell(parquet.DoubleValue(points[i].Value), e.keys[i].quality&telemetry.QualityText == 0, column)
+		}
+	case columnScore:
+		for i := range points {
+			out[i] = parquet.FloatValue(points[i].Score)
+		}
+	case columnQuality:
+		for i := range points {
+			out[i] = parquet.Int32Value(int32(points[i].Quality | e.keys[i].quality))
+		}
+	default:
+		for i, key := range e.keys {
+			out[i] = key.cells[column]
+		}
 	}
-	return optionalCell(parquet.ValueOf(string(key.Status)), key.Status != telemetry.StatusGood, column)
 }
 
 func optionalCell(v parquet.Value, present bool, column int) parquet.Value {
