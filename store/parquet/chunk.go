@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/parquet-go/parquet-go/encoding/delta"
 	"github.com/parquet-go/parquet-go/encoding/rle"
@@ -39,8 +40,14 @@ func (w *chunkWriter) eachPage(write func(lo int, rows []telemetry.Row) error) e
 }
 
 // pageEnd is where the page that begins at lo ends: with the device in its row
-// lo + pageRows, unless that one has too many rows.
+// lo + pageRows, unless that one has too many rows. A long series has pages of its own.
 func pageEnd(rows []telemetry.Row, lo int) int {
+	switch n := seriesRows(rows[lo:]); {
+	case n >= pageRows+longSeriesRows:
+		return lo + pageRows
+	case n >= longSeriesRows:
+		return lo + n
+	}
 	hi := lo + pageRows
 	if hi >= len(rows) {
 		return len(rows)
@@ -53,6 +60,11 @@ func pageEnd(rows []telemetry.Row, lo int) int {
 		return hi
 	}
 	return hi + more
+}
+
+// seriesRows counts the rows of the first series.
+func seriesRows(rows []telemetry.Row) int {
+	return sort.Search(len(rows), func(i int) bool { return rows[i].Device != rows[0].Device || rows[i].Sensor != rows[0].Sensor })
 }
 
 // timestamps are plain while series are short: zstd then finds the times of one
@@ -110,28 +122,59 @@ func (w *chunkWriter) strings(dict []string, number func(*telemetry.Row) uint32)
 // reals are a dictionary while numbers repeat: devices send decimals of few
 // digits. Otherwise they are plain. bits are the low width bytes of the result.
 func (w *chunkWriter) reals(width int, bits func(*telemetry.Row) uint64) error {
-	if !w.repeats(bits) {
-		return w.eachPage(func(lo int, rows []telemetry.Row) error {
-			w.plain = w.plain[:0]
-			for i := range rows {
-				w.plain = appendBits(w.plain, width, bits(&rows[i]))
-			}
-			least, most := realBounds(width, rows, bits)
-			w.packed = w.fast.EncodeAll(w.plain, w.packed[:0])
-			return w.page(lo, len(rows), format.Plain, least, most)
-		})
+	all := w.repeats(bits)
+	var some []int
+	if !all {
+		some = w.repeatingPages(bits)
 	}
-	w.plain = w.plain[:0]
-	for _, v := range w.numbers.bits {
-		w.plain = appendBits(w.plain, width, v)
-	}
-	if err := w.dictionary(len(w.numbers.bits), false); err != nil {
-		return err
+	if all || len(some) > 0 {
+		w.plain = w.plain[:0]
+		for _, v := range w.numbers.bits {
+			w.plain = appendBits(w.plain, width, v)
+		}
+		if err := w.dictionary(len(w.numbers.bits), false); err != nil {
+			return err
+		}
 	}
 	return w.eachPage(func(lo int, rows []telemetry.Row) error {
 		least, most := realBounds(width, rows, bits)
-		return w.pageOfNumbers(lo, w.numbered[lo:lo+len(rows)], least, most)
+		if all || slices.Contains(some, lo) {
+			return w.pageOfNumbers(lo, w.numbered[lo:lo+len(rows)], least, most)
+		}
+		w.plain = w.plain[:0]
+		for i := range rows {
+			w.plain = appendBits(w.plain, width, bits(&rows[i]))
+		}
+		w.packed = w.fast.EncodeAll(w.plain, w.packed[:0])
+		return w.page(lo, len(rows), format.Plain, least, most)
 	})
+}
+
+// repeatingPages is repeats for the pages of long series, and returns their first rows. One counter would otherwise make
+// all values plain, which decode several times slower.
+func (w *chunkWriter) repeatingPages(bits func(*telemetry.Row) uint64) (starts []int) {
+	w.numbered = slices.Grow(w.numbered[:0], len(w.rows))[:len(w.rows)]
+	number := func(lo, limit int) bool {
+		for i, hi := lo, pageEnd(w.rows, lo); i < hi; i++ {
+			if len(w.numbers.bits) >= limit {
+				return false
+			}
+			w.numbered[i] = w.numbers.number(bits(&w.rows[i]))
+		}
+		w.work.Yield()
+		return true
+	}
+	for lo, hi := 0, 0; lo < len(w.rows); lo = hi {
+		hi = pageEnd(w.rows, lo)
+		if seriesRows(w.rows[lo:hi]) < longSeriesRows {
+			continue
+		}
+		if w.numbers.reset(); number(lo, (hi-lo)/4) {
+			starts = append(starts, lo)
+		}
+	}
+	w.numbers.reset()
+	return slices.DeleteFunc(starts, func(lo int) bool { return !number(lo, numberDictMax) })
 }
 
 // repeats fills the dictionary and the rows' numbers in it, and reports whether

@@ -29,6 +29,9 @@ const (
 	// files of long series are a fifth to a third smaller, and a device is on one page
 	// instead of two. A device with more rows is cut at pageRows.
 	pageRowsMax = 64 << 10
+	// longSeriesRows of one series end a page, so that a query for one sensor skips the others. At this length, times
+	// compress about as well as deltas.
+	longSeriesRows = 8 << 10
 
 	// groupRows and groupDevices end a row group. Dictionaries belong to a row
 	// group and are read whole, so their size is what is bounded here: 16 Ki ids
