@@ -31,8 +31,6 @@ type Config struct {
 
 	// Store is used to look the readings up before and after the import; nil disables verification.
 	Store Store
-	// VerifyDevices limits the lookup to the first devices of the input, because each takes two queries. 0 is no limit.
-	VerifyDevices int
 
 	// State is the file with the position, "" for none: then an interrupted
 	// import begins again at the first line.

@@ -1,11 +1,11 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -56,16 +56,10 @@ type inventory struct {
 	skipped int64
 	err     error // of add, returned by lookUp
 	gaps    []Gap // of the last lookUp
-
-	devicesMax int
-	partial    bool // the input has more devices than that
 }
 
-func newInventory(store Store, devicesMax int) *inventory {
-	return &inventory{
-		store: store, sorter: extsort.New(), scanner: telemetry.NewScanner(), numbers: map[string]int64{},
-		limit: math.MaxInt64, devicesMax: cmp.Or(devicesMax, math.MaxInt),
-	}
+func newInventory(store Store) *inventory {
+	return &inventory{store: store, sorter: extsort.New(), scanner: telemetry.NewScanner(), numbers: map[string]int64{}, limit: math.MaxInt64}
 }
 
 // add lists the readings of an item as a node will parse them.
@@ -78,16 +72,14 @@ func (in *inventory) add(it *item) {
 		return // the node refuses the message too, which is reported
 	}
 	device, known := in.numbers[it.device]
-	if !known && len(in.devices) < in.devicesMax {
-		known = true
+	if !known {
 		device = int64(len(in.devices))
 		in.numbers[it.device] = device
 		in.devices = append(in.devices, it.device)
 	}
-	in.partial = in.partial || !known
 	for i := range in.scratch {
 		m := &in.scratch[i]
-		if !known || m.NoTime || m.Time < telemetry.UptimeMax || in.limit <= 0 {
+		if m.NoTime || m.Time < telemetry.UptimeMax || in.limit <= 0 {
 			in.skipped += int64(len(m.Readings) + len(m.Marked))
 			continue
 		}
@@ -115,28 +107,41 @@ func (in *inventory) addReading(device int64, r StoredReading) {
 // lookup is a part of one device's readings.
 type lookup struct {
 	device string
-	wanted map[identity]bool // true if the reading may have expired
+	wanted map[identity]bool // not found yet; true if the reading may have expired
+	total  int
+	// overflowed has the times and sensors of telemetry.OtherState, which stands for any text.
+	overflowed map[identity]bool
 }
 
-// split divides the inventory into lookups. Equal readings fall into the same one.
-func (in *inventory) split(ctx context.Context, start func(lookup)) error {
-	var current lookup
+// split divides the inventory into batches. Equal readings fall into the same lookup.
+func (in *inventory) split(ctx context.Context, start func(lookupBatch)) error {
+	var pending lookupBatch
 	var previous uint64
+	current := &lookup{}
+	endLookup := func() {
+		if current.total = len(current.wanted); current.total == 0 {
+			return
+		}
+		if !pending.fits(current) {
+			start(pending)
+			pending = lookupBatch{}
+		}
+		pending.add(current)
+	}
 	err := in.sorter.Each(func(record []byte) error {
 		word := func(i int) uint64 { return binary.LittleEndian.Uint64(record[8*i:]) }
 		device := in.devices[word(0)>>secondBits]
 		if device != current.device || len(current.wanted) >= lookupReadings && word(0) != previous {
-			if current.wanted != nil {
-				start(current)
-			}
-			current = lookup{device: device, wanted: map[identity]bool{}}
+			endLookup()
+			current = &lookup{device: device, wanted: map[identity]bool{}, overflowed: map[identity]bool{}}
 		}
 		previous = word(0)
 		current.wanted[identity{int64(word(1)), word(2), word(3)}] = record[32] == 1
 		return ctx.Err()
 	})
-	if err == nil && current.wanted != nil {
-		start(current)
+	if err == nil {
+		endLookup()
+		start(pending)
 	}
 	return err
 }
@@ -148,14 +153,17 @@ func (in *inventory) lookUp(ctx context.Context) (Verification, error) {
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(lookupsMax)
-	splitErr := in.split(ctx, func(l lookup) {
+	splitErr := in.split(ctx, func(b lookupBatch) {
 		group.Go(func() error {
-			v, gap, err := l.run(ctx, in.store)
+			err := b.removeStored(ctx, in.store)
 			mu.Lock()
 			defer mu.Unlock()
-			sum.Add(v)
-			if v.Missing > 0 && len(in.gaps) < gapsMax {
-				in.gaps = append(in.gaps, gap)
+			for _, device := range slices.Sorted(maps.Keys(b.lookups)) {
+				v, gap := b.lookups[device].result()
+				sum.Add(v)
+				if v.Missing > 0 && len(in.gaps) < gapsMax {
+					in.gaps = append(in.gaps, gap)
+				}
 			}
 			return err
 		})
@@ -166,13 +174,12 @@ func (in *inventory) lookUp(ctx context.Context) (Verification, error) {
 	return sum, errors.Join(in.err, splitErr)
 }
 
-func (l lookup) run(ctx context.Context, store Store) (Verification, Gap, error) {
+func (l *lookup) result() (Verification, Gap) {
 	var span Contents
-	v := Verification{Found: int64(len(l.wanted))}
-	overflowed, err := l.removeStored(ctx, store)
+	v := Verification{Found: int64(l.total)}
 	for id, mayExpire := range l.wanted {
 		switch {
-		case overflowed[identity{micros: id.micros, sensor: id.sensor}]:
+		case l.overflowed[identity{micros: id.micros, sensor: id.sensor}]:
 		case mayExpire:
 			v.Expired++
 		default:
@@ -181,24 +188,30 @@ func (l lookup) run(ctx context.Context, store Store) (Verification, Gap, error)
 		}
 	}
 	v.Found -= v.Expired + v.Missing
-	return v, Gap{Device: l.device, Readings: v.Missing, Earliest: span.Earliest, Latest: span.Latest}, err
+	return v, Gap{Device: l.device, Readings: v.Missing, Earliest: span.Earliest, Latest: span.Latest}
 }
 
-// removeStored removes the stored readings from l.wanted. It returns the times and sensors of telemetry.OtherState, which
-// stands for any text.
-func (l lookup) removeStored(ctx context.Context, store Store) (overflowed map[identity]bool, _ error) {
-	overflowed = map[identity]bool{}
+func (l *lookup) remove(r StoredReading) {
+	id := identify(r)
+	delete(l.wanted, id)
+	if r.Key.Text == telemetry.OtherState {
+		l.overflowed[identity{micros: id.micros, sensor: id.sensor}] = true
+	}
+}
+
+// removeStored removes the stored readings from l.wanted.
+func (l *lookup) removeStored(ctx context.Context, store Store) error {
 	times := make([]int64, 0, len(l.wanted))
 	for id := range l.wanted {
 		times = append(times, id.micros)
 	}
 	slices.Sort(times)
-	for seek := true; seek; {
+	for seek := len(times) > 0; seek; {
 		seek = false
 		unrelated := 0
-		for r, err := range store.Readings(ctx, l.device, time.UnixMicro(times[0]), time.UnixMicro(times[len(times)-1]+1)) {
+		for r, err := range store.Readings(ctx, []string{l.device}, time.UnixMicro(times[0]), time.UnixMicro(times[len(times)-1]+1)) {
 			if err != nil {
-				return nil, fmt.Errorf("query device %s: %w", l.device, err)
+				return fmt.Errorf("query device %s: %w", l.device, err)
 			}
 			for len(times) > 1 && times[0] < r.Micros {
 				times = times[1:]
@@ -211,12 +224,8 @@ func (l lookup) removeStored(ctx context.Context, store Store) (overflowed map[i
 				continue
 			}
 			unrelated = 0
-			id := identify(r)
-			delete(l.wanted, id)
-			if r.Key.Text == telemetry.OtherState {
-				overflowed[identity{micros: id.micros, sensor: id.sensor}] = true
-			}
+			l.remove(r)
 		}
 	}
-	return overflowed, nil
+	return nil
 }

@@ -35,8 +35,6 @@ type Summary struct {
 	Verified  *Verification // nil without Config.Store, or with VerifyErr
 	VerifyErr error         // why the acknowledged readings could not be looked up
 	Gaps      []Gap         // examples, if readings are missing
-
-	MoreDevices bool // the input has more devices than Config.VerifyDevices
 }
 
 // Progress is how far a running import is.

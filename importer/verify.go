@@ -12,8 +12,8 @@ import (
 // Store reads the cluster's store. An acknowledgement does not prove that a reading was added: it is also given for a
 // duplicate, and for a row that the database rejects later. The methods may block, and are called concurrently.
 type Store interface {
-	// Readings yields a device's readings in [from, to) in time order, and nothing for an unknown device.
-	Readings(ctx context.Context, device string, from, to time.Time) iter.Seq2[StoredReading, error]
+	// Readings yields the readings of devices in [from, to) by device and time, and nothing for an unknown device.
+	Readings(ctx context.Context, devices []string, from, to time.Time) iter.Seq2[StoredReading, error]
 	// Settle waits until the store can no longer reject the readings acknowledged so far.
 	Settle(ctx context.Context) error
 	// MayExpire reports whether retention may have removed a reading, or replaced it by a rollup. It does not block.
@@ -22,6 +22,7 @@ type Store interface {
 
 // StoredReading is a reading of one device.
 type StoredReading struct {
+	Device string
 	Micros int64
 	Key    telemetry.Key
 	Value  float64
@@ -35,7 +36,7 @@ type Verification struct {
 	Rejected int64 `json:"rejected"` // absent, in quarantined or refused messages
 	Expired  int64 `json:"expired"`  // absent, and old enough for retention
 	Missing  int64 `json:"missing"`  // absent although acknowledged
-	Skipped  int64 `json:"skipped"`  // not looked up: without a timestamp, or beyond pipeReadingsMax or Config.VerifyDevices
+	Skipped  int64 `json:"skipped"`  // not looked up: without a timestamp, or beyond pipeReadingsMax
 }
 
 // Add adds the counts of another input.
@@ -74,7 +75,7 @@ func (r *run) takeInventory(ctx context.Context) error {
 	if r.state.Unverified == nil {
 		r.state.Unverified = &unverified{Line: r.state.Line, Offset: r.state.Offset, RejectedReadings: r.state.Counts.RejectedReadings}
 	}
-	r.inventory = newInventory(r.cfg.Store, r.cfg.VerifyDevices)
+	r.inventory = newInventory(r.cfg.Store)
 	if !r.src.Rereadable() {
 		r.inventory.limit = pipeReadingsMax
 		return nil
@@ -130,7 +131,7 @@ func (r *run) verify(ctx context.Context, sum *Summary) error {
 	}
 	v.Rejected = min(v.Missing, r.ledger.counts.RejectedReadings-r.state.Unverified.RejectedReadings)
 	v.Missing -= v.Rejected
-	sum.Verified, sum.MoreDevices = &v, r.inventory.partial
+	sum.Verified = &v
 	if v.Missing > 0 {
 		sum.Gaps = r.inventory.gaps
 		return nil

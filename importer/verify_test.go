@@ -20,19 +20,27 @@ type sinkStore struct {
 	*sink
 	settle        func() error
 	expiredBefore int64 // seconds
+	queries       int
 }
 
 func (s *sinkStore) Settle(context.Context) error          { return s.settle() }
 func (s *sinkStore) MayExpire(_ string, at time.Time) bool { return at.Unix() < s.expiredBefore }
 
-func (s *sinkStore) Readings(_ context.Context, device string, from, to time.Time) iter.Seq2[StoredReading, error] {
+func (s *sinkStore) Readings(_ context.Context, devices []string, from, to time.Time) iter.Seq2[StoredReading, error] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	rows := slices.Sorted(slices.Values(s.readings[device]))
+	s.queries++
+	var rows []string
+	for _, device := range devices {
+		for _, row := range s.readings[device] {
+			rows = append(rows, device+" "+row)
+		}
+	}
+	slices.Sort(rows)
 	return func(yield func(StoredReading, error) bool) {
 		for _, row := range rows {
 			var r StoredReading
-			_, err := fmt.Sscan(row, &r.Micros, &r.Key.Sensor, &r.Value)
+			_, err := fmt.Sscan(row, &r.Device, &r.Micros, &r.Key.Sensor, &r.Value)
 			if r.Micros >= from.UnixMicro() && r.Micros < to.UnixMicro() && !yield(r, err) {
 				return
 			}
@@ -135,11 +143,16 @@ func TestRecordsWithoutAnOutcomeAreAnError(t *testing.T) {
 	}
 }
 
-func TestDevicesBeyondTheLookupLimitAreReported(t *testing.T) {
-	_, cfg := verifiedImport(t, "time,device_id,level\n1770000000,a,1\n1770000000,b,2\n1770000000,c,3\n1770000001,a,4\n")
-	cfg.Input.Format.DeviceID, cfg.VerifyDevices = "", 2
-	sum, err := do(t, t.Context(), cfg)
-	if want := (Verification{Stored: 3, Skipped: 1}); err != nil || !sum.MoreDevices || *sum.Verified != want {
-		t.Fatalf("got %+v, %v; want %+v", sum.Verified, err, want)
+func TestAFleetIsLookedUpInFewQueries(t *testing.T) {
+	text := "time,device_id,level\n1770000000,d,1\n"
+	for i := range 1500 {
+		text += fmt.Sprintf("%d,d%d,2\n", firstSecond+i, i)
+	}
+	s, cfg := verifiedImport(t, text)
+	cfg.Input.Format.DeviceID = ""
+	s.settle = func() error { return s.lose(1) }
+	wantVerified(t, cfg, Verification{Stored: 1500, Missing: 1})
+	if s.queries > 6 {
+		t.Errorf("%d queries, want at most 6", s.queries)
 	}
 }

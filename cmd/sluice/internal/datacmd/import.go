@@ -26,17 +26,16 @@ type ImportCmd struct {
 	DeviceID string   `group:"Mapping:" name:"device-id" placeholder:"ID" help:"Device id for all rows in the file."`
 	Sensors  []string `group:"Mapping:" placeholder:"COLUMN" help:"Value columns; default: all columns with numbers or text states."`
 
-	DryRun        bool   `group:"Progress:" help:"Report the detected format and any errors without sending data."`
-	State         string `group:"Progress:" placeholder:"FILE" help:"State file for resuming, or none to disable; default: FILE.sluice-import."`
-	Restart       bool   `group:"Progress:" help:"Start from the first line, ignoring the state file."`
-	Strict        bool   `group:"Progress:" help:"Send nothing if a column would be skipped, and exit with an error if any line or cell is not stored."`
-	KeepRepeats   bool   `group:"Progress:" help:"Keep duplicate readings (same sensor, time and value) by storing them one microsecond apart."`
-	Notify        bool   `group:"Progress:" help:"Send notifications for anomalies in the imported readings."`
-	VerifyDevices int    `group:"Progress:" default:"5000" placeholder:"N" help:"Look up the readings of the first N devices in the store; 0 is all. Default: 5000."`
-	NoVerify      bool   `group:"Progress:" help:"Do not look the readings up in the store; report only acknowledgements."`
-	InFlight      int    `group:"Progress:" default:"512" help:"Maximum number of unacknowledged publishes."`
-	Connections   int    `group:"Progress:" default:"0" help:"Number of MQTT connections; 0 means two per broker."`
-	Batch         int    `group:"Progress:" default:"1" help:"Lines per publish."`
+	DryRun      bool   `group:"Progress:" help:"Report the detected format and any errors without sending data."`
+	State       string `group:"Progress:" placeholder:"FILE" help:"State file for resuming, or none to disable; default: FILE.sluice-import."`
+	Restart     bool   `group:"Progress:" help:"Start from the first line, ignoring the state file."`
+	Strict      bool   `group:"Progress:" help:"Send nothing if a column would be skipped, and exit with an error if any line or cell is not stored."`
+	KeepRepeats bool   `group:"Progress:" help:"Keep duplicate readings (same sensor, time and value) by storing them one microsecond apart."`
+	Notify      bool   `group:"Progress:" help:"Send notifications for anomalies in the imported readings."`
+	NoVerify    bool   `group:"Progress:" help:"Do not look the readings up in the store; report only acknowledgements."`
+	InFlight    int    `group:"Progress:" default:"512" help:"Maximum number of unacknowledged publishes."`
+	Connections int    `group:"Progress:" default:"0" help:"Number of MQTT connections; 0 means two per broker."`
+	Batch       int    `group:"Progress:" default:"1" help:"Lines per publish."`
 }
 
 // Help returns the detailed help text.
@@ -91,7 +90,6 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 		cfg.ExpiredBefore = time.Now().Add(-to.Retention)
 	}
 	if !c.NoVerify {
-		cfg.VerifyDevices = max(c.VerifyDevices, 0)
 		if cfg.Store, err = importreport.OpenStore(ctx, c.APIFlags, to); err != nil {
 			return err
 		}
@@ -197,9 +195,6 @@ func printVerification(w io.Writer, sum *importer.Summary) {
 	case sum.Already:
 	case sum.Verified != nil:
 		fmt.Fprintf(w, "  readings: %s\n", importreport.Outcomes(*sum.Verified))
-		if sum.MoreDevices {
-			fmt.Fprintln(w, "  only the first devices were looked up: repeat the import with --restart --verify-devices 0 to check all")
-		}
 	case sum.VerifyErr != nil:
 		fmt.Fprintf(w, "  %s: %v\n", importreport.NotVerified, sum.VerifyErr)
 	default:

@@ -61,14 +61,15 @@ func (s *clusterStore) MayExpire(sensor string, at time.Time) bool {
 }
 
 // Readings implements importer.Store.
-func (s *clusterStore) Readings(ctx context.Context, device string, from, to time.Time) iter.Seq2[importer.StoredReading, error] {
+func (s *clusterStore) Readings(ctx context.Context, devices []string, from, to time.Time) iter.Seq2[importer.StoredReading, error] {
 	return func(yield func(importer.StoredReading, error) bool) {
-		for r, err := range s.client.Readings(ctx, client.ReadingsQuery{Device: device, From: from, To: to, Include: telemetry.QualityMarked}) {
+		for r, err := range s.client.DevicesReadings(ctx, client.ReadingsQuery{Devices: devices, From: from, To: to, Include: telemetry.QualityMarked}) {
 			key := telemetry.Key{Sensor: r.Sensor, Status: r.Status, IsText: r.Text != nil}
 			if key.IsText {
 				key.Text = *r.Text
 			}
-			if errors.Is(err, v1.ErrNotFound) || !yield(importer.StoredReading{Micros: int64(r.Time), Key: key, Value: float64(r.Value)}, err) {
+			stored := importer.StoredReading{Device: r.DeviceID, Micros: int64(r.Time), Key: key, Value: float64(r.Value)}
+			if errors.As(err, new(*client.UnknownDevicesError)) || !yield(stored, err) {
 				return
 			}
 		}
