@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/aggregate"
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/querymem"
 	"github.com/sluice-iot/sluice/store"
@@ -29,7 +30,7 @@ func (r readerShard) WithShards(_ context.Context, query func(uint32) error) err
 func (r readerShard) StreamBuckets(ctx context.Context, _ telemetry.ShardID, request []byte, use func([]byte) error) error {
 	shard := aggregate.Shard{
 		Devices: r, NoRollups: true,
-		Source: store.ByDevice(func(ctx context.Context, q store.Query) ([]store.Point, error) {
+		Source: devicescan.Source(func(ctx context.Context, q store.Query) ([]store.Point, error) {
 			return noneIfUnknown(r.reader.Readings(ctx, q))
 		}),
 		Buckets: func(ctx context.Context, q store.Aggregate) ([]store.Bucket, error) {

@@ -38,6 +38,8 @@ func (s *Server) devicesRoutes(mux *http.ServeMux) {
 type rowsQuestion[T any] struct {
 	first string // the device with which the page begins, "" on the first page
 	limit int
+	// scan reads a whole page, or returns errors.ErrUnsupported.
+	scan func(ctx context.Context, limit int) (parts []deviceRows[T], more bool, err error)
 	// ask gives at most limit rows of a device; cursor resumes behind one of them.
 	ask    func(ctx context.Context, device string, limit int) ([]T, error)
 	cursor func(device string, last *T) string
@@ -60,6 +62,9 @@ func (s *Server) getDevicesReadings(w http.ResponseWriter, r *http.Request, p *p
 	}
 	return answerRows(s, w, r, p, sel, &rowsQuestion[store.Point]{
 		first: first, limit: p.limit(ReadingsLimitMax),
+		scan: func(ctx context.Context, limit int) ([]deviceRows[store.Point], bool, error) {
+			return s.scanReadings(ctx, sel, sensors, &q, limit)
+		},
 		ask: func(ctx context.Context, device string, limit int) ([]store.Point, error) {
 			q := q
 			if device != first {
@@ -92,7 +97,10 @@ func answerRows[T any](s *Server, w http.ResponseWriter, r *http.Request, p *par
 			return err
 		}
 	}
-	parts, more, err := gather(r.Context(), s.walk(sel, q.first), q)
+	parts, more, err := q.scan(r.Context(), q.limit)
+	if errors.Is(err, errors.ErrUnsupported) {
+		parts, more, err = gather(r.Context(), s.walk(sel, q.first), q)
+	}
 	if err != nil {
 		return err
 	}

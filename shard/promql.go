@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/wire"
@@ -34,7 +35,7 @@ func (q *streamQuery) promQL(ctx context.Context) error {
 func withSource[T any](s *Shard, query func(scan.Source) (T, error)) (T, error) {
 	result, err := query(s.rows)
 	if errors.Is(err, rpc.ErrVersion) {
-		return query(store.ByDevice(s.rows.Readings))
+		return query(devicescan.Source(s.rows.Readings))
 	}
 	return result, err
 }

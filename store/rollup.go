@@ -41,6 +41,11 @@ func (c Coverage) Scores() (count, sum float32) {
 	return float32(c%coverageHalf) / coverageHalf, float32(c/coverageHalf) / coverageHalf
 }
 
+// CoverageOfScores is the inverse of Scores.
+func CoverageOfScores(count, sum float32) Coverage {
+	return Coverage(count*coverageHalf) | Coverage(sum*coverageHalf)*coverageHalf
+}
+
 // Rollup summarizes the expired readings of one series in one hour.
 type Rollup struct {
 	Device string
@@ -61,10 +66,10 @@ func (r *Rollup) AddRow(p Point) {
 		r.addKept(p)
 	case telemetry.RollupCount:
 		r.Count += uint64(p.Value)
-		r.Coverage |= Coverage(p.Score * coverageHalf)
+		r.Coverage |= CoverageOfScores(p.Score, 0)
 	default:
 		r.Sum += p.Value
-		r.Coverage |= Coverage(p.Score*coverageHalf) * coverageHalf
+		r.Coverage |= CoverageOfScores(0, p.Score)
 		r.legacy = r.legacy || p.Score == 0 // this half has the phase bits, of which at least one is set
 	}
 	if r.legacy {

@@ -73,6 +73,11 @@ type Fresh struct {
 	Doubtful bool
 }
 
+// Row returns the point without its sensor.
+func (p *Point) Row() telemetry.Row {
+	return telemetry.Row{Time: p.Time, Received: p.Received, Value: p.Value, Score: p.Score, Quality: p.Quality}
+}
+
 // Compare orders points by (time, sensor, value bits); points of one device
 // that compare equal are the same reading.
 func (p *Point) Compare(q *Point) int {

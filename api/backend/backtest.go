@@ -15,9 +15,9 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/shard/rpc"
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -69,7 +69,7 @@ func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Surve
 			return kindError{fmt.Errorf("during an upgrade, a backtest reads at most %d devices: select fewer with devices", rules.SurveyDevicesMax), api.ErrInvalid}
 		}
 		slices.Sort(survey.Devices)
-		result, err = r.Backtest(limited, store.ByDevice(b.Shards.Readings), slices.Compact(survey.Devices), request)
+		result, err = r.Backtest(limited, devicescan.Source(b.Shards.Readings), slices.Compact(survey.Devices), request)
 	}
 	if err != nil && ctx.Err() == nil && limited.Err() != nil {
 		return kindError{fmt.Errorf("the backtest timed out after %v: %s", backtestTimeout, backtestRemedy), api.ErrInvalid}

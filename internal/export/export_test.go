@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/stream"
 	"github.com/sluice-iot/sluice/store"
@@ -60,7 +61,7 @@ func (c *cluster) read(_ context.Context, q store.Query) (out []store.Point, _ e
 func (c *cluster) open(ctx context.Context, id telemetry.ShardID, body []byte, serve func(context.Context, Shard, []byte, func([]byte) error) error) (*stream.Reader, error) {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.points)), func(d string) bool { return telemetry.ShardOf(d, c.shards) != id })
 	response, err := c.Open(ctx, func(ctx context.Context, w *stream.Writer) error {
-		return serve(ctx, shard{store.ByDevice(c.read), ids}, body, w.Write)
+		return serve(ctx, shard{devicescan.Source(c.read), ids}, body, w.Write)
 	})
 	if err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func TestRowsHaveTheStateOfTheirTime(t *testing.T) {
 		"b": {at(1), mode(2, 0, "cool"), at(3)},
 	}}
 	defer c.Close()
-	r := Reader{c, Request{Attributes: []string{"mode"}, Readings: scan.Request{To: math.MaxInt64, Sensors: scan.Sensors{Names: []string{"t"}}}}}
+	r := Reader{Cluster: c, Request: Request{Attributes: []string{"mode"}, Readings: scan.Request{To: math.MaxInt64, Sensors: scan.Sensors{Names: []string{"t"}}}}}
 	got := ""
 	err := r.Read(t.Context(), func(id string, attributes map[string]string, points []store.Point) error {
 		for _, p := range points {
@@ -111,7 +112,7 @@ func TestAnExportContinuesWithinADeviceAfterAResize(t *testing.T) {
 		}
 		c.points[fmt.Sprintf("d%03d", i)] = points
 	}
-	r := Reader{c, Request{AllAttributes: true, Readings: scan.Request{To: math.MaxInt64}}}
+	r := Reader{Cluster: c, Request: Request{AllAttributes: true, Readings: scan.Request{To: math.MaxInt64}}}
 	var last Position
 	write := func(id string, attributes map[string]string, points []store.Point) error {
 		if id < last.Device || id == last.Device && points[0].Time != last.Time+1 || attributes["site"] != "site-"+id || attributes["mode"] != "on" {

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,7 @@ type Cluster interface {
 }
 
 const (
-	// memoryBytes is divided among the scans of an export, which all run at once.
-	memoryBytes = 256 << 20
+	defaultMemory = 256 << 20
 	// opensAtOnce bounds the shards that select their devices at the same time.
 	opensAtOnce = 4
 )
@@ -38,6 +38,7 @@ const (
 type Reader struct {
 	Cluster Cluster // nil causes errors.ErrUnsupported
 	Request         // Read advances Start
+	Memory  int     // bytes for the scans of all shards, which run at once; 0 is 256 MiB
 }
 
 // cursor is the next frame of a shard.
@@ -59,7 +60,7 @@ func (r *Reader) open(ctx context.Context, open opener) (all []*stream.Reader, e
 		for _, id := range r.IDs {
 			needed[telemetry.ShardOf(id, shards)] = true
 		}
-		r.Readings.Details, r.Readings.Memory = true, min(2*scan.DefaultMemory, memoryBytes/int(shards))
+		r.Readings.Details, r.Readings.Memory = true, min(2*scan.DefaultMemory, cmp.Or(r.Memory, defaultMemory)/int(shards))
 		body := r.encode()
 		var mu sync.Mutex
 		g, ctx := errgroup.WithContext(ctx)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/store"
 )
@@ -26,7 +27,7 @@ func replayHours(t *testing.T, spec Spec, interval time.Duration, value func(flo
 	read := func(_ context.Context, q store.Query) ([]store.Point, error) {
 		return slices.DeleteFunc(slices.Clone(points), func(p store.Point) bool { return p.Time < q.From || p.Time >= q.To }), nil
 	}
-	_, err := mustCompile(t, spec).Replay(t.Context(), store.ByDevice(read), []string{"d"}, 100*microsPerHour, 1000*microsPerHour, func(a Alert) {
+	_, err := mustCompile(t, spec).Replay(t.Context(), devicescan.Source(read), []string{"d"}, 100*microsPerHour, 1000*microsPerHour, func(a Alert) {
 		hours = append(hours, float64(a.Opened)/microsPerHour, float64(a.Closed)/microsPerHour)
 	})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -108,7 +109,7 @@ func TestReplayPagesAndSeeds(t *testing.T) {
 		return page[:min(len(page), q.Limit)], nil
 	}
 	var got []int64
-	count, err := mustCompile(t, Spec{Condition: "t > 4 and door = true"}).Replay(t.Context(), store.ByDevice(read), []string{"d"}, 0, n, func(a Alert) { got = append(got, a.Opened, a.Closed) })
+	count, err := mustCompile(t, Spec{Condition: "t > 4 and door = true"}).Replay(t.Context(), devicescan.Source(read), []string{"d"}, 0, n, func(a Alert) { got = append(got, a.Opened, a.Closed) })
 	if want := []int64{5, pageReadings, pageReadings + 5, 2 * pageReadings, 2*pageReadings + 5, 0}; err != nil || count != n || !slices.Equal(got, want) {
 		t.Errorf("%d readings give %v, want %d and %v: %v", count, got, n, want, err)
 	}

@@ -15,6 +15,13 @@ import (
 // Plan lists the pages of a scan, in the order in which their readings arrived. They can be loaded until release is called.
 type Plan func(context.Context) (pages []Page, release func(), err error)
 
+// Stored is the part of a plan that reads the embedded store.
+type Stored struct {
+	Pages   []Page
+	Covered uint64 // the pages have all rows up to this log index
+	Release func() // must be called; replaced files stay until then
+}
+
 // ErrStale from a Plan or Page.Load makes Merge continue with a new plan, for example after a file was rewritten.
 var ErrStale = errors.New("the store kept changing during the query")
 

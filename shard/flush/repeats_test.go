@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/bench/blocktest"
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/scan/scantest"
 	"github.com/sluice-iot/sluice/internal/testenv"
@@ -152,7 +153,7 @@ func TestWhatIsSentAgainCountsOnce(t *testing.T) {
 			t.Helper()
 			for _, r := range c.replicas {
 				u := query.New(3, r.Machine, r.files, nil)
-				scantest.Compare(t, u, store.ByDevice(u.Readings), scan.Request{Devices: []string{"pump", "valve"}, To: math.MaxInt64})
+				scantest.Compare(t, u, devicescan.Source(u.Readings), scan.Request{Devices: []string{"pump", "valve"}, To: math.MaxInt64})
 				for _, d := range devices {
 					points, err := u.Readings(t.Context(), blocktest.All(d.Device))
 					if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/lifecycle"
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/rules"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -493,7 +494,7 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 	}
 	for _, rule := range all {
 		var found []string
-		_, err := rule.Replay(t.Context(), store.ByDevice(read), []string{"d"}, epoch2026, now, func(a rules.Alert) { found = append(found, fmt.Sprint(a.Opened, a.Closed)) })
+		_, err := rule.Replay(t.Context(), devicescan.Source(read), []string{"d"}, epoch2026, now, func(a rules.Alert) { found = append(found, fmt.Sprint(a.Opened, a.Closed)) })
 		if err != nil || !slices.Equal(found, raised[rule.Name]) {
 			t.Errorf("%s: the replay finds %v, the shard raised %v: %v", rule.Text, found, raised[rule.Name], err)
 		}

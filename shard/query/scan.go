@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -14,7 +15,7 @@ import (
 // scanLocal and scanShared are implemented by a LocalStore and a SharedStore that can scan.
 type (
 	scanLocal interface {
-		PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (store.ScanPlan, error)
+		PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (scan.Stored, error)
 	}
 	scanShared interface {
 		ScanPage(telemetry.ShardID, *scan.Request, scan.Deletions, *store.Required, func(telemetry.Watermarks) error) scan.Page
@@ -54,7 +55,7 @@ func (s *shardScan) run(ctx context.Context, visit func(*scan.Slice) error) erro
 	case shared:
 		plan = s.planShared
 	case !local:
-		return store.ByDevice(s.Readings).Scan(ctx, s.request, visit)
+		return devicescan.Source(s.Readings).Scan(ctx, s.request, visit)
 	}
 	err := scan.Merge(ctx, s.request, plan, func(slice *scan.Slice) error {
 		s.unflushed.dropRolledUp(slice)

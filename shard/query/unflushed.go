@@ -132,7 +132,8 @@ func (u *unflushedReader) dropRolledUp(slice *scan.Slice) {
 		rollups := map[int64]*store.Rollup{}
 		for j := range s.Summaries {
 			if r := &s.Summaries[j]; r.Rollup {
-				rollups[store.HourOf(r.FirstTime)] = &store.Rollup{Bucket: store.BucketOfSummary(r), Coverage: store.Coverage(r.Coverage)}
+				b := store.Bucket{Count: r.Count, Min: r.Min, Max: r.Max, First: r.First, FirstTime: r.FirstTime, Last: r.Last, LastTime: r.LastTime}
+				rollups[store.HourOf(r.FirstTime)] = &store.Rollup{Bucket: b, Coverage: store.Coverage(r.Coverage)}
 			}
 		}
 		if len(rollups) == 0 {

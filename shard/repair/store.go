@@ -114,7 +114,7 @@ func (s *Store) ReadMany(ctx context.Context, id telemetry.ShardID, upTo uint64,
 }
 
 // PlanScan is Read for a scan.
-func (s *Store) PlanScan(ctx context.Context, id telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (store.ScanPlan, error) {
+func (s *Store) PlanScan(ctx context.Context, id telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (scan.Stored, error) {
 	plan, err := s.Store.PlanScan(ctx, id, upTo, r, deleted)
 	for i, page := range plan.Pages {
 		plan.Pages[i].Load = func(ctx context.Context, rows *scan.Rows) error { return s.damaged(ctx, page.Load(ctx, rows)) }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // storeOfBatches has flushed, compacted and large files. It returns their folder, and their
@@ -23,11 +24,13 @@ func storeOfBatches(t *testing.T) (dir string, rows []string) {
 	s := open(t, dir)
 	m := flushes(t, s, 1, 40)
 	compactAll(t, s, 1)
-	large := fleet(2, 0, 7, 7, 800, t0)
-	if _, err := s.Write(t.Context(), large); err != nil {
-		t.Fatal(err)
+	large := []*telemetry.Batch{fleet(2, 0, 7, 7, 800, t0), withCounters(3)}
+	for _, b := range large {
+		if _, err := s.Write(t.Context(), b); err != nil {
+			t.Fatal(err)
+		}
 	}
-	for _, b := range append(m.batches, large) {
+	for _, b := range append(m.batches, large...) {
 		for _, r := range b.Rows {
 			rows = append(rows, told([]any{strconv.FormatInt(r.Time, 10), b.Devices[r.Device], b.Sensors[r.Sensor], r.Value,
 				float64(r.Score), strconv.FormatInt(r.Received, 10), float64(r.Quality)}))

@@ -3,7 +3,9 @@ package parquet
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/store"
@@ -231,9 +233,26 @@ func (sc *pageScanner) addEachRow(r seriesRun, sensor *scannedSensor, rows *scan
 		switch {
 		case deleted.Covers(p.Sensor, p.Time, p.Received):
 		case sensor.rollup:
-			rows.AddSummary(int(r.device), sensor.name, new(store.RollupPart(&p)))
+			rows.AddSummary(int(r.device), sensor.name, new(rollupPart(&p)))
 		default:
 			rows.Add(int(r.device), sensor.name, new(p.Row()))
 		}
+	}
+}
+
+// rollupPart converts a row of a rollup.
+func rollupPart(p *store.Point) scan.Summary {
+	switch {
+	case strings.HasSuffix(p.Sensor, telemetry.RollupCount):
+		return scan.Remainder(p.Time, uint64(p.Value), 0, uint64(store.CoverageOfScores(p.Score, 0)))
+	case strings.HasSuffix(p.Sensor, telemetry.RollupSum) && p.Score == 0: // without a fingerprint, any time matches
+		return scan.Remainder(p.Time, 0, p.Value, math.MaxUint64)
+	case strings.HasSuffix(p.Sensor, telemetry.RollupSum):
+		return scan.Remainder(p.Time, 0, p.Value, uint64(store.CoverageOfScores(0, p.Score)))
+	}
+	return scan.Summary{
+		Count: 1, Min: p.Value, Max: p.Value, Sum: p.Value,
+		First: p.Value, FirstTime: p.Time, Last: p.Value, LastTime: p.Time,
+		Rollup: true, Coverage: uint64(store.CoverageOf(p.Time)),
 	}
 }

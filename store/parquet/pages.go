@@ -14,7 +14,7 @@ import (
 )
 
 // PlanScan lists the pages that may have rows of a request. upTo and the errors are those of Read.
-func (s *Store) PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (plan store.ScanPlan, err error) {
+func (s *Store) PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (plan scan.Stored, err error) {
 	done, err := s.begin()
 	if err != nil {
 		return plan, err

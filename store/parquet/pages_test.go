@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
+	"github.com/parquet-go/parquet-go/format"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/scan/scantest"
 	"github.com/sluice-iot/sluice/store"
@@ -63,7 +66,7 @@ func TestScanAgreesWithRead(t *testing.T) {
 			points, _, err := s.Read(ctx, 1, EverythingHere, q)
 			return points, err
 		}
-		total += scantest.Compare(t, scanned(s, scan.Deletions{1: &gone}), store.ByDevice(read), r)
+		total += scantest.Compare(t, scanned(s, scan.Deletions{1: &gone}), devicescan.Source(read), r)
 	}
 	if total < 10_000 {
 		t.Errorf("only %d readings were compared", total)
@@ -145,5 +148,39 @@ func wantScanTotal(t *testing.T, s *Store, device string, m *model) {
 	}
 	if count, sum := scantest.Total(t, scanned(s, nil), device); count != want.Count || math.Abs(sum-want.Sum) > 1e-9*math.Abs(sum) {
 		t.Errorf("device %s: the scan has %d readings with the sum %v, want %d and %v", device, count, sum, want.Count, want.Sum)
+	}
+}
+
+// withCounters has long series: one with few distinct values between counters.
+func withCounters(shard telemetry.ShardID) *telemetry.Batch {
+	b := fleet(shard, 0, 1, 1, longSeriesRows+5, t0)
+	for i := range b.Rows {
+		if b.Rows[i].Value = float64(i); b.Rows[i].Sensor == 1 {
+			b.Rows[i].Value = float64(i * i % 97)
+		}
+	}
+	return b
+}
+
+func TestLongSeriesHaveTheirOwnPagesAndEncodings(t *testing.T) {
+	b := withCounters(1)
+	s, r := storeWith(t, b), wholeFleet(1)
+	f, err := s.file(t.Context(), &s.Segments(1)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.release()
+	for n, want := range []format.Encoding{format.Plain, format.RLEDictionary, format.Plain, format.Plain} {
+		if got, err := s.decoder().data(f, &f.groups[0], colValue, n); got != want {
+			t.Errorf("page %d has the encoding %v, want %v: %v", n, got, want, err)
+		}
+		r.Sensors.Names = b.Sensors[n : n+1]
+		same := func(got scantest.Row, want telemetry.Row) bool { return got.Value == want.Value }
+		if each := len(b.Rows) / 4; !slices.EqualFunc(scantest.Rows(t, scanned(s, nil), r), b.Rows[n*each:][:each], same) {
+			t.Errorf("the values of %s differ", b.Sensors[n])
+		}
+	}
+	if pages := testutil.ToFloat64(s.metrics.readPages); pages != 4 {
+		t.Errorf("four queries for one sensor have read %v pages", pages)
 	}
 }

@@ -13,12 +13,12 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/bench/blocktest"
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/scan/scantest"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query"
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -100,7 +100,7 @@ func TestWhatIsSentAgainIsOneRow(t *testing.T) {
 		check := func(step int) {
 			t.Helper()
 			u := query.New(3, l.machine, nil, l.db)
-			scantest.Compare(t, u, store.ByDevice(u.Readings), scan.Request{Devices: []string{"pump"}, To: math.MaxInt64})
+			scantest.Compare(t, u, devicescan.Source(u.Readings), scan.Request{Devices: []string{"pump"}, To: math.MaxInt64})
 			points, err := u.Readings(t.Context(), blocktest.All(d.Device))
 			if err != nil {
 				t.Fatal(err)

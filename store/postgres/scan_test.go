@@ -6,6 +6,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/internal/scan/scantest"
 	"github.com/sluice-iot/sluice/store"
@@ -42,7 +43,7 @@ func compareScan(t *testing.T, db *DB, devices int) {
 		for i := range devices {
 			r.Devices = append(r.Devices, fmt.Sprintf("sensor-%05d", i))
 		}
-		if scantest.Compare(t, scanned(db, 5), store.ByDevice(read), r) == 0 {
+		if scantest.Compare(t, scanned(db, 5), devicescan.Source(read), r) == 0 {
 			t.Errorf("%+v selects nothing", r)
 		}
 	}
