@@ -38,6 +38,9 @@ func devicePages(f ref.Fleet) []check {
 		{path: "/devices?q=oslo+prototype", want: listsDevices(f.Only("flapper"))},
 		{path: "/devices?show=retired", want: listsDevices(f.Where(retired))},
 		{path: "/devices?sort=battery", want: listsDevices(byBattery(f))},
+		{path: "/devices" + whereOslo + "&sort=battery", want: listsDevices(byBattery(inOslo))},
+		{path: "/devices?sort=signal", want: listsDevices(f)}, // no device has one
+		{path: "/devices?sort=-last_seen&q=prototype", want: shows(`2 devices .* flapper .* inventor `)},
 		{path: "/device-count?registered=true", want: matches(`"devices":%d}`, len(f))},
 		{path: "/device-count" + whereOslo, want: matches(`"devices":%d}`, len(inOslo))},
 		{path: "/devices/" + last.ID, want: shows(`battery %v .*site %s`, battery, last.Site)},
