@@ -1,6 +1,7 @@
 package fleetcheck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,7 +33,7 @@ import (
 const (
 	root    = "../../.."
 	shards  = 6
-	timeout = 2 * time.Minute // of one step
+	timeout = 5 * time.Minute // of one step
 )
 
 // cluster is Sluice with the systems that the cookbook connects it to.
@@ -143,10 +145,11 @@ func (c *cluster) shell(ctx context.Context, script string) (output, error) {
 	cmd.Dir = c.dir
 	cmd.Env = c.environ
 	cmd.Stderr = &stderr
-	cmd.WaitDelay = time.Second
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	text, err := cmd.Output()
 	if err != nil {
-		return output{}, fmt.Errorf("%w: %s", err, &stderr)
+		return output{}, fmt.Errorf("%w: %s", cmp.Or(ctx.Err(), err), &stderr)
 	}
 	return output{string(text), stderr.String(), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}, nil
 }

@@ -42,7 +42,7 @@ func cookbookAnswers(f ref.Fleet) map[string]check {
 		},
 		"Write to Kafka": {
 			script: `curl -s 127.0.0.1:8080/write -d 'pump,device_id=p1 rpm=77'
-				until kcat -C -e -q -u -b kafka:9092 -t readings | grep -m 1 rpm; do sleep 0.2; done`,
+				kcat -C -q -b kafka:9092 -t readings | grep -m 1 rpm`, // kcat ends when it next writes live readings
 			want: matches(`"device_id":"p1".*"value":77,`),
 		},
 		"Read from Kafka": {

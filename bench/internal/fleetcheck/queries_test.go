@@ -104,7 +104,7 @@ func listingChecks(f ref.Fleet) []check {
 	return []check{
 		{name: "List: all devices", script: "sluice device list --limit 0", want: firstColumn(f)},
 		{name: "List: health of retired devices", script: `sluice device health --limit 0 --where 'state = "retired"'`, want: firstColumn(f.Where(retired))},
-		{name: "List: latest readings", script: `sluice device latest --where 'id like "*"' --sensor battery`, want: firstColumn(f.Where(reporting))},
+		{name: "List: latest readings", script: `sluice device latest --limit 0 --where 'id like "*"' --sensor battery`, want: firstColumn(f.Where(reporting))},
 		{name: "List: second page by battery", script: secondPageByBattery, want: firstColumn(byBattery(f)[20:40])},
 		{name: "Export: one sensor with sites", script: "sluice export --sensor kwh --to 2026-01-24 --attributes site", want: exported(f, "kwh", 0)},
 	}
