@@ -67,9 +67,32 @@ func (r *expiring) awaitReadings(device, sensor string, want int) {
 	})
 }
 
+// promQLFigures returns results that rollups preserve.
+func (r *expiring) promQLFigures() (all string) {
+	for _, function := range []string{"min", "max", "sum", "count", "avg"} {
+		q := client.PromQLQuery{Expr: "sum by (device_id) (round(" + function + "_over_time(v[2d]), 1e-6))", At: time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)}
+		all += fmt.Sprintln(evaluatePromQL(r.T, clientOf(r.T, r.via), q))
+	}
+	return all
+}
+
+func (r *expiring) wantRollupsInPlots(figures string) {
+	t, n := r.T, r.via
+	if got := r.promQLFigures(); got != figures || !strings.Contains(got, "r0") {
+		t.Errorf("PromQL after the expiry:\n%swant\n%s", got, figures)
+	}
+	_, stderr, _ := try(t, "promql", "stddev_over_time(v[2d])", "--at", "2026-01-02", "--api", n.URL())
+	wants(t, "warning", stderr, "hourly rollups were used")
+	const period = "&from=2026-01-01T00:10:00Z&to=2026-01-01T02:40:00Z"
+	wants(t, "PromQL plot", shadowHTTP(t, n, "GET", "/explore/lines?promql=avg(v)"+period, ""), `"rows":[[`, "hourly rollups were used")
+	wants(t, "sensor plot", shadowHTTP(t, n, "GET", "/explore/lines?sensor=v&devices=r0"+period, ""), `"rows":[[`, "whole hours are shown")
+	wants(t, "device plot", shadowHTTP(t, n, "GET", "/devices/r0/series?sensor=v"+period, ""), `"rows":[[`, `"rollups":true`)
+}
+
 // expire sets the rules, and returns the buckets that remain after a range and a device are deleted.
 func (r *expiring) expire(before string) string {
 	t, n := r.T, r.via
+	figures := r.promQLFigures()
 	succeeds(t, n, "group", "add", "audit", "audited")
 	succeeds(t, n, "device", "retire", "audited")
 	succeeds(t, n, "retention", "set", "--group", "audit", "--keep", "forever")
@@ -86,6 +109,7 @@ func (r *expiring) expire(before string) string {
 	r.awaitReadings("audited", "v", 36)
 	r.wantHours(before, "after the expiry")
 	wants(t, "minutes", shadowHTTP(t, n, "GET", "/api/v1/devices/r0/readings?step=1m", ""), "400", "only hourly rollups remain")
+	r.wantRollupsInPlots(figures)
 
 	deletion := []string{"device", "delete-readings", "r0", "--sensor", "v", "--confirm", "--from", "2026-01-01T01:00:00Z", "--to"}
 	fails(t, n, "can only be deleted whole", append(deletion, "2026-01-01T01:30:00Z")...)

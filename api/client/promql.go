@@ -21,6 +21,7 @@ type PromQLQuery struct {
 	From, To time.Time // of a range query, both inclusive
 	Step     time.Duration
 	Lookback time.Duration // a fixed look-back as in Prometheus; 0 adapts it to each series
+	MaxAge   time.Duration // accepts the result of an identical query that began up to this long ago
 }
 
 func (q *PromQLQuery) request() (route string, form url.Values) {
@@ -35,6 +36,9 @@ func (q *PromQLQuery) request() (route string, form url.Values) {
 	}
 	if q.Lookback != 0 {
 		form.Set("lookback_delta", strconv.FormatFloat(q.Lookback.Seconds(), 'f', -1, 64))
+	}
+	if q.MaxAge != 0 {
+		form.Set("max_age", strconv.FormatFloat(q.MaxAge.Seconds(), 'f', -1, 64))
 	}
 	return route, form
 }

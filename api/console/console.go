@@ -45,6 +45,7 @@ type Console struct {
 	mux     *http.ServeMux
 	pages   map[string]*page // by pattern
 	menu    []*page
+	pacer   pacer
 }
 
 // New makes a console; templates and files are read when they are first asked for.

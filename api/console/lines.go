@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -51,12 +52,17 @@ func stepOf(length time.Duration) time.Duration {
 type window struct {
 	from, to time.Time
 	step     time.Duration
+	maxAge   time.Duration // of a PromQL result that viewers share
 }
 
 func windowOf(p *panel) window {
 	from, to, _ := dashboard.Range(&p.Panel, time.Now()) // the panel is valid
-	step := stepOf(to.Sub(from))
-	return window{from: time.UnixMilli(from.UnixMilli() - from.UnixMilli()%step.Milliseconds()), to: to, step: step}
+	return window{from: from, to: to}.withStep(stepOf(to.Sub(from)))
+}
+
+func (w window) withStep(step time.Duration) window {
+	w.from, w.step = time.UnixMilli(w.from.UnixMilli()-w.from.UnixMilli()%step.Milliseconds()), step
+	return w
 }
 
 func readLines(v *visit) (answer, error) {
@@ -64,23 +70,40 @@ func readLines(v *visit) (answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := windowOf(&p)
-	out := lines{From: w.from.UnixMilli(), To: w.to.UnixMilli(), Step: w.step.Milliseconds(), Live: p.To == nil, Lines: []*line{}, Notes: []string{}}
+	out := lines{Live: p.To == nil}
 	if p.PromQL != "" {
-		err = out.evaluate(v, p.PromQL, w)
+		err = out.evaluate(v, &p)
 	} else {
-		err = out.readBuckets(v, &p, w)
+		err = out.readSensors(v, &p)
 	}
 	return asJSON{out}, err
+}
+
+// begin starts an empty plot.
+func (l *lines) begin(w window) {
+	*l = lines{From: w.from.UnixMilli(), To: w.to.UnixMilli(), Step: w.step.Milliseconds(), Live: l.Live, Lines: []*line{}, Notes: []string{}}
+}
+
+// readSensors falls back to whole hours, because the API refuses to divide an hour whose readings have expired.
+func (l *lines) readSensors(v *visit, p *panel) error {
+	w := windowOf(p)
+	err := l.readBuckets(v, p, w)
+	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Status == http.StatusBadRequest && l.readBuckets(v, p, w.hourly()) == nil {
+		l.Notes = append(l.Notes, "Some readings have expired, so whole hours are shown.")
+		return nil
+	}
+	return err
 }
 
 var aggNames = map[string]string{"avg": "Average", "min": "Minimum", "max": "Maximum", "last": "Last value", "count": "Readings"}
 
 // readBuckets adds a line for each device and sensor. Buckets arrive by device, so it stops between two devices.
 func (l *lines) readBuckets(v *visit, p *panel, w window) error {
+	l.begin(w)
 	agg := cmp.Or(p.Agg, dashboard.DefaultAgg)
 	l.Notes = append(l.Notes, fmt.Sprintf("%s per %s.", aggNames[agg], formatDuration(w.step)))
 	q := client.ReadingsQuery{Devices: p.Devices, Where: p.Where, Sensors: p.Sensors, From: w.from, To: w.to, Step: w.step, Agg: []string{agg}, Page: linesMax * pointsPerRow / 4}
+	q.OnWarning = func(text string) { l.Notes = append(l.Notes, sentence(visible(text))) }
 	device, devices, bySensor := "", 0, map[string]*line{}
 	for b, err := range v.api.DevicesBuckets(v.ctx(), q) {
 		if unknown := (*client.UnknownDevicesError)(nil); errors.As(err, &unknown) {

@@ -87,14 +87,15 @@ func plotAround(device, sensor string, a *api.Anomaly) *plot {
 
 // series is the Series of static/plot.js.
 type series struct {
-	Rows      [][6]api.Float `json:"rows"`     // time in milliseconds, value, expected, low, high, score
-	Learning  api.Float      `json:"learning"` // time of the last of them that came during the warm-up, or null
+	Rows      [][6]api.Float `json:"rows"`              // time in milliseconds, value, expected, low, high, score
+	Learning  api.Float      `json:"learning"`          // time of the last of them that came during the warm-up, or null
+	Rollups   bool           `json:"rollups,omitempty"` // the first rows stand for expired readings
 	Whole     bool           `json:"whole"`
 	More      bool           `json:"more"`
 	Next      string         `json:"next"`
 	Anomalies []api.Anomaly  `json:"anomalies"`
 	Peers     []peerLine     `json:"peers"`
-	Problem   string         `json:"problem,omitempty"` // why anomalies or peers are missing
+	Problem   string         `json:"problem,omitempty"` // why rollups, anomalies or peers are missing
 }
 
 type peerLine struct {
@@ -125,6 +126,7 @@ func readSeries(v *visit) (answer, error) {
 	}
 	anomalies, err := get[api.AnomalyList](v, "/api/v1/anomalies", of)
 	out.Anomalies = append([]api.Anomaly{}, anomalies.Anomalies...)
+	err = errors.Join(err, out.prependRollups(v, id, query))
 	if peers != "" && len(list.Readings) > 1 {
 		err = errors.Join(err, out.readPeers(v, peers, query.Get("sensor"), list.Readings))
 	}

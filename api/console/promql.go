@@ -20,16 +20,22 @@ import (
 const metricLabel = "__name__"
 
 func queryRange(v *visit, expression string, w window) (v1.PromQLResult, error) {
-	return v.api.PromQL(v.ctx(), client.PromQLQuery{Expr: expression, From: w.from, To: w.to, Step: w.step})
+	return v.api.PromQL(v.ctx(), client.PromQLQuery{Expr: expression, From: w.from, To: w.to, Step: w.step, MaxAge: w.maxAge})
 }
 
 // evaluate adds a line for each series of a PromQL expression.
-func (l *lines) evaluate(v *visit, expression string, w window) error {
-	result, err := queryRange(v, expression, w)
+func (l *lines) evaluate(v *visit, p *panel) error {
+	w, rest, end := v.console.pacer.begin(p)
+	result, err := queryRange(v, p.PromQL, w)
+	end()
 	if err != nil {
 		return err
 	}
+	l.begin(w)
 	l.Notes = append(l.Notes, fmt.Sprintf("Evaluated every %s.", formatDuration(w.step)))
+	if rest > 0 {
+		l.Notes = append(l.Notes, fmt.Sprintf("This slow query is refreshed about every %s.", formatDuration(rest)))
+	}
 	for _, note := range slices.Concat(result.Warnings, result.Infos) {
 		l.Notes = append(l.Notes, sentence(visible(note)))
 	}
@@ -39,7 +45,7 @@ func (l *lines) evaluate(v *visit, expression string, w window) error {
 	}
 	names, omitted := distinguishingLabels(shown), 0
 	for _, s := range shown {
-		one := &line{Label: cmp.Or(seriesLabel(s.Labels, names), clip(60, visible(expression))), Rows: [][2]v1.Float{}}
+		one := &line{Label: cmp.Or(seriesLabel(s.Labels, names), clip(60, visible(p.PromQL))), Rows: [][2]v1.Float{}}
 		for _, p := range s.Points {
 			if math.IsNaN(p.Value) || math.IsInf(p.Value, 0) {
 				omitted++

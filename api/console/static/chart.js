@@ -98,7 +98,7 @@ export class Chart {
 			scales: {x: {range: () => whole(this.#picture.range ?? [0, 1])}, y: {range: () => this.#extent()}},
 			series: [{}, {paths: () => null, points: {show: false}, stroke: () => color('--accent')}],
 			axes: [
-				{...axis, space: 76, filter: (_u, ticks) => (this.#picture.range ? ticks : ticks.map(() => null)), values: [[864e5, '{YYYY}-{MM}-{DD}', null, null, null, null, null, null, 1], times(6e4, '{HH}:{mm}'), times(1e3, '{HH}:{mm}:{ss}'), times(1, '{mm}:{ss}.{fff}')]},
+				{...axis, space: 76, filter: (_u, ticks) => (this.#picture.range ? ticks : []), values: [[864e5, '{YYYY}-{MM}-{DD}', null, null, null, null, null, null, 1], times(6e4, '{HH}:{mm}'), times(1e3, '{HH}:{mm}:{ss}'), times(1, '{mm}:{ss}.{fff}')]},
 				{...axis, values: (_u, ticks, _axis, _space, step) => ticks.map((v) => this.#label(v, step, about.boolean)), size: (_u, labels) => 20 + 7 * Math.max(3, ...(labels ?? []).map((l) => l.length))},
 			],
 			cursor: {y: false, points: {size: about.lines ? 0 : 8}, drag: {setScale: false, dist: 8}, bind: {dblclick: () => null}},

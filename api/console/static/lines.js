@@ -87,7 +87,7 @@ class Comparison {
 			caption.textContent = `The query failed: ${/** @type {Error} */ (err).message}`;
 			caption.classList.add('failed');
 			if (!(err instanceof Failure && [400, 404, 422].includes(err.status))) { // these would fail again
-				this.#due = 0;
+				this.#due = Date.now() + Math.min(Date.now() - began, refreshMaxMs); // a query that timed out must not run continuously
 				throw err;
 			}
 			this.#data = null;

@@ -19,7 +19,7 @@ import {local} from './times.js';
  * @property {string} [anomaly]
  * @property {string[]} [peers]
  */
-/** @typedef {{rows: Row[], learning: ?number, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
+/** @typedef {{rows: Row[], learning: ?number, rollups?: boolean, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
 /** @typedef {{from?: number, to?: number, before?: number, limit?: number, fixed?: boolean}} Period what is not fixed moves on with new readings */
 
 const steps = 400; // into which a period is thinned out, with up to three readings each
@@ -148,6 +148,7 @@ class Plot {
 		for (const p of got.peers) lines.set(p.device, [...(lines.get(p.device) ?? []), ...p.rows]);
 		return {
 			...got, rows: have.rows.concat(got.rows), learning: got.learning ?? have.learning, peers: [...lines].map(([device, rows]) => ({device, rows})),
+			rollups: got.rollups ?? have.rollups,
 			anomalies: [...new Map([...have.anomalies, ...got.anomalies].map((a) => [a.id, a])).values()],
 		};
 	}
@@ -193,7 +194,7 @@ class Plot {
 
 	/** Says in words what the plot shows. */
 	#caption() {
-		const {rows, learning, whole, problem, anomalies} = this.#series, values = rows.map((r) => r[1]);
+		const {rows, learning, rollups, whole, problem, anomalies} = this.#series, values = rows.map((r) => r[1]);
 		const shown = anomalies.filter((a) => Date.parse(a.opened) <= this.#range[1]).length;
 		const caption = this.#part('figcaption'), {boolean} = this.#settings;
 		const extent = boolean ? '' : ` from ${Math.min(...values)} to ${Math.max(...values)}, ${rows.filter(outside).length} outside the band`;
@@ -206,6 +207,7 @@ class Plot {
 			problem && `Some data could not be loaded: ${problem}.`,
 			rows.length === 0 && !problem && 'No readings in this period.',
 			rows.length > 0 && `${rows.length.toLocaleString('en')} ${rows.length === 1 ? 'reading' : 'readings'}${extent}; ${shown} ${shown === 1 ? 'anomaly' : 'anomalies'}.`,
+			rollups && 'Older readings have expired: their lowest and highest values come from hourly rollups, without exact times.',
 			rows.length > steps / 2 && this.#step > 0 && 'Dense data is downsampled to the lowest, highest and most anomalous readings.',
 			learning !== null && learning === rows.at(-1)?.[0] && 'The detector is still learning: it raises no anomalies during the first 200 readings.',
 			!boolean && learning !== null && learning >= this.#range[0] && learning !== rows.at(-1)?.[0] && `The detector was learning until ${local(new Date(learning))}; the band stays wide for a while afterwards.`,
