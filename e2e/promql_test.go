@@ -17,6 +17,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/device"
 )
 
 // promStart is the beginning of the 90 minutes of promFleet.
@@ -121,6 +122,14 @@ func makePromCases(t *testing.T, n *devcluster.Node) {
 	succeeds(t, n, "group", "add", "north", "tank", "valve")
 	succeeds(t, n, "group", "add", "water", "valve")
 	shadowHTTP(t, n, "POST", "/write?precision=s", fmt.Sprintf("disk,host=web1,path=/var used=5 %d\ndisk,host=web1,path=/ used=6 %[1]d", promStart.Unix()))
+	var lines strings.Builder
+	for i := range 6 { // some of these devices move in a resize
+		fmt.Fprintf(&lines, "env,host=long%d,building=%s,zone=%d power=1,volts=2 %d\n", i, strings.Repeat("b", 200), i%2, promStart.Unix())
+	}
+	for i := range device.SeriesMax + 4 {
+		fmt.Fprintf(&lines, "truck,host=gateway,fleet=%d,truck=%d fuel=1 %d\n", i%2, i, promStart.Unix())
+	}
+	shadowHTTP(t, n, "POST", "/write?precision=s", lines.String())
 }
 
 func wantPromCases(t *testing.T, cl *client.Client) {
@@ -135,7 +144,29 @@ func wantPromCases(t *testing.T, cl *client.Client) {
 		`count(last_over_time({group="north"}[1d]))`:  "[] 2",
 		`sum_over_time(level[1d])`:                    "[device_id:reused] 7",
 		`sum by (path) (disk.used)`:                   "[path:/] 6; [path:/var] 5",
+		`sum by (instance) (disk.used)`:               "[instance:web1] 11",
+		`sum by (zone) (env.power + env.volts)`:       "[zone:0] 9; [zone:1] 9",
+		`count by (fleet) (truck.fuel)`:               "[fleet:0] 2050; [fleet:1] 2050",
 	})
+}
+
+// compareSplitWithUnsplit relies on sort, which makes the answering node collect all series and aggregate them itself.
+func compareSplitWithUnsplit(t *testing.T, cl *client.Client) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for _, aggregation := range []string{
+		"sum by (site) (%s)", "avg by (site) (%s)", "count(%s)", "min(%s)", "max without (device_id) (%s)", "stddev(%s)",
+		"quantile(0.3, %s)", "sum(topk(2, %s))", "sum(bottomk by (site) (1, %s))", `count_values("v", round(%s, 100))`,
+	} {
+		for _, operand := range []string{"temperature", "rate(kwh[10m] offset 3m)", "kwh / temperature @ end()"} {
+			from := promStart.Add(time.Duration(r.IntN(1800)) * time.Second)
+			q := client.PromQLQuery{Expr: fmt.Sprintf(aggregation, operand), From: from, To: from.Add(time.Hour), Step: time.Duration(60+r.IntN(600)) * time.Second}
+			got := evaluatePromQL(t, cl, q).Series
+			q.Expr = fmt.Sprintf(aggregation, "sort("+operand+")")
+			if want := evaluatePromQL(t, cl, q).Series; len(want) == 0 || !samePromSeries(got, want) {
+				t.Errorf("%+v:\n got %v\nwant %v", q, got, want)
+			}
+		}
+	}
 }
 
 // TestPromQL puts the first hour into the store, and the rest into other shards where it is not flushed.
@@ -153,6 +184,7 @@ func TestPromQL(t *testing.T) {
 		t.Errorf("want stored and unflushed messages: %+v, %v", ledger.Totals, err)
 	}
 	t.Run("Prometheus", func(t *testing.T) { compareWithPrometheus(t, nodes[2]) })
+	t.Run("Split", func(t *testing.T) { compareSplitWithUnsplit(t, cl) })
 	t.Run("Command", func(t *testing.T) { testPromQLCommand(t, nodes[0]) })
 
 	if err := nodes[0].Kill(); err != nil {
@@ -209,7 +241,7 @@ func testGrafanaRequests(t *testing.T, n *devcluster.Node) {
 		{"GET", "metadata", "limit=40000", 200, `"data":{}`},
 		{"GET", "rules", "", 200, `"data":{"groups":[]}`},
 		{"POST", "query_exemplars", "query=test&start=1&end=2", 200, `"data":[]`},
-		{"GET", "label/__name__/values", "start=1772323200&end=1772328600&limit=40000", 200, `["Füllstand.oben","disk.used","flow","kwh","level","temperature"]`},
+		{"GET", "label/__name__/values", "start=1772323200&end=1772328600&limit=40000", 200, `["Füllstand.oben","disk.used","env.power","env.volts","flow","kwh","level","temperature","truck.fuel"]`},
 		{"GET", "label/U__device__id/values", "match[]=kwh&limit=1", 200, `"data":["freezer-0"],"warnings":["results truncated due to limit"]`},
 		{"GET", "label/group/values", "", 200, `["north","water"]`},
 		{"GET", "label/none/values", "", 200, `"data":[]`},

@@ -107,7 +107,7 @@ func writeMessage(b *strings.Builder, m *telemetry.Message) {
 		fmt.Fprintf(b, "    %s = %s\n", k.Sensor, value)
 	}
 	for _, a := range m.Attributes {
-		if text, ok := states[a.Key]; !ok || text != a.Value {
+		if text, ok := states[a.Key]; (!ok || text != a.Value) && !telemetry.IsFullName(a.Key) {
 			fmt.Fprintf(b, "    %s: %s (attribute)\n", a.Key, strings.ReplaceAll(a.Value, "\n", `\n`))
 		}
 	}

@@ -69,7 +69,7 @@ func metric(v gjson.Result, namer *series.Namer, m *Message, out *telemetry.Buil
 		if value.Type == gjson.String {
 			namer.Text(out, []byte(k.Str), value.Str, status)
 		} else {
-			out.Raw(namer.Sensor([]byte(k.Str)), []byte(value.Raw))
+			out.Raw(namer.Describe(out, []byte(k.Str)), []byte(value.Raw))
 			out.Status(status)
 		}
 		return true

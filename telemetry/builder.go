@@ -32,6 +32,7 @@ type Builder struct {
 	begin      int // of the last message in buf; -1 when it is closed or dropped
 	parts      int // it is written in, see sensor
 	sensors    int // of its last part
+	fullNames  int // of the last message
 	count      int
 	closed     bool // by Payload
 }
@@ -42,6 +43,7 @@ func (b *Builder) Begin(device string, time int64) {
 	b.end()
 	b.begin, b.parts = len(b.buf), 1
 	b.device, b.time = device, time
+	b.fullNames = 0
 	b.open()
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
@@ -61,6 +62,9 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 	for i, a := range attributes {
 		key, value := s.block.keys[a.Key], b.Values[a.Value]
 		if key == device.None {
+			if at.Level >= feature.Safeguards && telemetry.IsFullName(b.Keys[a.Key]) {
+				continue
+			}
 			if at.Level >= feature.Safeguards && len(l.of) >= most {
 				if _, known := s.devices.Known(b.Keys[a.Key]); !known { // an ignored name must not be interned
 					s.ignored = true

@@ -217,6 +217,9 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		}
 		s.devices.Seen(dev, e.Received)
 	}
+	if at.Level >= feature.Safeguards {
+		s.FullNames.Observe(dev, e, b)
+	}
 	s.attributes.Observe(at, dev, e, b, s.changed)
 	if s.attributes.Ignored() && !s.quarantine.NearlyFull() {
 		s.quarantine.Note(at.Now, s.devices.Devices.Peek(dev).ID, e.Received, reasonAttributes)

@@ -35,7 +35,9 @@ func (s *State) grows(b *block.Block, e *block.Entry) bool {
 		return !s.discards(id, e)
 	}
 	addsSeries := func(r block.Reading) bool { return s.addsSeries(dev, b.Sensors[r.Sensor]) }
-	addsAttribute := func(a block.Attribute) bool { return s.attributes.Grows(dev, b.Keys[a.Key], b.Values[a.Value]) }
+	addsAttribute := func(a block.Attribute) bool {
+		return !telemetry.IsFullName(b.Keys[a.Key]) && s.attributes.Grows(dev, b.Keys[a.Key], b.Values[a.Value])
+	}
 	return slices.ContainsFunc(b.ReadingsOf(e), addsSeries) || slices.ContainsFunc(b.AttributesOf(e), addsAttribute)
 }
 

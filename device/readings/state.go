@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/device/internal/fullnames"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/device/tombstones"
@@ -56,8 +57,9 @@ type State struct {
 	HasConsumers func() bool
 	// Observer may be nil.
 	Observer Observer
-	// States and Tombstones have their own parts in a snapshot.
+	// States, FullNames and Tombstones have their own parts in a snapshot.
 	States     *states.State
+	FullNames  *fullnames.State
 	Tombstones *tombstones.Set
 
 	shard      telemetry.ShardID
@@ -85,6 +87,7 @@ func New(shard telemetry.ShardID, history bool, devices *device.Registry, attrib
 	s.Sample = func(device.At, uint32, int64, float64) {}
 	s.HasConsumers = func() bool { return false }
 	s.States, s.Tombstones = states.New(devices), &tombstones.Set{}
+	s.FullNames = fullnames.New(devices)
 	devices.PerDevice(&s.windows)
 	return s
 }

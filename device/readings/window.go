@@ -143,6 +143,12 @@ func (w *window) over(oldest, received int64) bool {
 		w.messages > windowMessages && 2*w.messages+w.readings > windowWordsMax
 }
 
+// Newest returns an upper bound on the times of a device's readings, except for those beyond windowAhead.
+func (s *State) Newest(dev uint32) int64 {
+	w := s.windows.Peek(dev)
+	return max(w.latest, w.passed)
+}
+
 // passedBy reports whether an equal message may have left the window.
 func (w *window) passedBy(t, received int64) bool {
 	return t <= w.passed || t > received+windowAhead

@@ -2,10 +2,12 @@ package stamp
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,6 +23,19 @@ type Stamper struct {
 func (s *Stamper) Stamp(pub *telemetry.Publish, msgs []telemetry.Message) {
 	s.mark(pub, msgs)
 	s.identify(pub, msgs)
+	if s.Level == nil || s.Level() < feature.Safeguards {
+		dropFullNames(msgs)
+	}
+}
+
+// dropFullNames removes the full names of shortened sensors, which the previous release would store as attributes.
+func dropFullNames(msgs []telemetry.Message) {
+	isFullName := func(a telemetry.Attribute) bool { return telemetry.IsFullName(a.Key) }
+	for i := range msgs {
+		if m := &msgs[i]; slices.ContainsFunc(m.Attributes, isFullName) {
+			m.Attributes = slices.DeleteFunc(slices.Clone(m.Attributes), isFullName)
+		}
+	}
 }
 
 // identify gives messages without a time of their own, and quarantined ones, the

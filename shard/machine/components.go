@@ -107,6 +107,7 @@ func newState(cfg *Config) *state {
 		{feed.Kind, "feed", 1, s.feed},
 		{anomalies.EdgeKind, "edge alerts", 1, s.anomalies.Edge},
 		{budgetKind, "memory budget", 1, budget{shared, s}},
+		{fullNamesKind, "full names", 1, s.readings.FullNames},
 	}
 	return s
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/sluice-iot/sluice/internal/promql/pushdown"
 )
 
+// fullNamesKind is the number of the component with the full names of shortened sensors. It takes no requests.
+const fullNamesKind device.Kind = 41
+
 // inventoryAtOnce is how many devices, attributes and sensors are copied while apply waits: about 100 us.
 const inventoryAtOnce = 2048
 
@@ -46,6 +49,7 @@ func (m *Machine) appendInventory(buf []pushdown.Device, dev uint32) []pushdown.
 	*d = pushdown.Device{
 		ID: known.ID, Attributes: d.Attributes[:0], Sensors: d.Sensors[:0], LastSeen: pushdown.Millis(known.LastSeen),
 		Full: sensors >= device.SeriesMax, Untracked: sensors == 0 && len(texts) == 0 && known.LastSeen != 0,
+		FullNames: m.readings.FullNames.Of(dev), Newest: pushdown.Millis(m.readings.Newest(dev)),
 	}
 	m.attributes.EachWithVolatility(dev, func(key, value string, volatile bool) {
 		// A text reading also sets an attribute, whose present value says nothing about the past.

@@ -248,9 +248,9 @@ func (r *Reader) write(at int64) {
 			r.namer.Text(b, f.key, string(f.value), r.status)
 			continue
 		case f.value != nil:
-			b.Raw(r.namer.Sensor(f.key), f.value)
+			b.Raw(r.namer.Describe(b, f.key), f.value)
 		default:
-			b.Reading(r.namer.Sensor(f.key), f.number)
+			b.Reading(r.namer.Describe(b, f.key), f.number)
 		}
 		b.Status(r.status)
 	}

@@ -312,7 +312,7 @@ func (r *Reader) sample(b []byte) error {
 	case math.IsNaN(number) || math.IsInf(number, 0):
 		r.Stats.NotFinite++
 	case r.begin(at):
-		r.builder.Reading(r.namer.Sensor(nil), telemetry.FloatValue(number))
+		r.builder.Reading(r.namer.Describe(&r.builder, nil), telemetry.FloatValue(number))
 	default:
 		return nil
 	}
@@ -350,9 +350,12 @@ func (r *Reader) histogram(b []byte) error {
 	}
 	r.pending.Histograms++
 	r.name("_count")
-	r.builder.Reading(r.namer.Sensor(nil), telemetry.FloatValue(count))
+	r.builder.Reading(r.namer.Describe(&r.builder, nil), telemetry.FloatValue(count))
 	r.name("_sum")
-	r.builder.Reading(r.namer.Sensor(nil), telemetry.FloatValue(sum))
+	if r.merge && !r.builder.HasRoomForFullName() {
+		r.begin(at)
+	}
+	r.builder.Reading(r.namer.Describe(&r.builder, nil), telemetry.FloatValue(sum))
 	return nil
 }
 
@@ -363,7 +366,7 @@ func (r *Reader) begin(at int64) bool {
 		return false
 	}
 	device := r.namer.Device()
-	if r.merge && r.builder.Count() > 0 && device == r.device && at == r.time {
+	if r.merge && r.builder.Count() > 0 && device == r.device && at == r.time && r.builder.HasRoomForFullName() {
 		return true
 	}
 	r.device, r.time = device, at

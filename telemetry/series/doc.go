@@ -9,7 +9,8 @@
 //
 // Labels are sorted. A field named value is left out of the name. Names that hold a character
 // which would make that ambiguous, or which no name may have, get it as ~ and two hexadecimal
-// digits; names that are too long are cut and end in a hash of the whole.
+// digits; names that are too long are cut and end in a hash of the whole. The message then also
+// carries the full name.
 //
 // It owns nothing, and a Namer serves one goroutine at a time.
 package series

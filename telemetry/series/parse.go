@@ -4,8 +4,6 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Label is a label in the name of a sensor.
@@ -49,17 +47,4 @@ func unescape(text string) string {
 		out = append(out, c)
 	}
 	return string(out)
-}
-
-// ParseShortened splits a sensor name that a Namer has cut within its labels. It returns the labels that are complete.
-func ParseShortened(sensor string) (metric string, labels []Label, ok bool) {
-	end := len(sensor) - hashDigits - len("~")
-	if len(sensor) <= telemetry.NameBytesMax-utf8.UTFMax || sensor[end] != '~' || strings.Trim(sensor[end+1:], "0123456789abcdef") != "" {
-		return "", nil, false
-	}
-	metric, _, ok = strings.Cut(sensor, "{")
-	if comma := strings.LastIndexByte(sensor, ','); comma > len(metric) {
-		_, labels = Parse(sensor[:comma] + "}")
-	}
-	return metric, labels, ok && metric != ""
 }

@@ -40,6 +40,9 @@ type Namer struct {
 	suffix  []byte // {label=value,...}, empty without labels
 	sensor  []byte
 
+	full      []byte // the name before it was shortened, or empty
+	described bool   // see Describe
+
 	device string // of the latest series that had one, whose label said from
 	from   []byte
 }
@@ -57,7 +60,7 @@ func (n *Namer) Begin(metric []byte) {
 	n.text = append(n.text[:0], metric...)
 	n.metric = len(metric)
 	n.labels = n.labels[:0]
-	n.settled = false
+	n.settled, n.described = false, false
 }
 
 // Label adds a label; the order does not matter. One without a value is none.
@@ -120,7 +123,8 @@ func (n *Namer) Sensor(field []byte) string {
 		s = escape(append(s, '.'), field, '.')
 	}
 	s = append(s, n.suffix...)
-	if len(s) > telemetry.NameBytesMax {
+	if n.full = n.full[:0]; len(s) > telemetry.NameBytesMax {
+		n.full = append(n.full, s...)
 		s = shorten(s, telemetry.NameBytesMax)
 	}
 	n.sensor = s

@@ -139,7 +139,7 @@ func TestGeneratedQueriesAreBounded(t *testing.T) {
 		limits.Timeout = 200 * time.Millisecond
 		e := mixedFleet(50).engine(limits)
 		answered, refused := 0, 0
-		for seed := range uint64(80) {
+		for seed := range uint64(130) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			q := over(generate(r, 1+r.IntN(3)), epoch, epoch+hour, []int64{0, second, minute}[r.IntN(3)])
 			t.Logf("seed %d: %.100s", seed, q.Expr) // the last line explains a crash

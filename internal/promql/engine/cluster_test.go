@@ -77,6 +77,7 @@ func (c *memoryCluster) addValues(id, sensor string, times []int64, value func(i
 	}
 	c.stored[id] = append(c.stored[id], s)
 	d, last := c.device(id), len(times)-1
+	d.Newest = max(d.Newest, times[last])
 	if !d.Full {
 		d.Sensors = append(d.Sensors, pushdown.Sensor{Name: sensor, Known: true, Time: times[last], Value: s.Values[last]})
 		d.Full = len(d.Sensors) == device.SeriesMax

@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
+	seriesname "github.com/sluice-iot/sluice/telemetry/series"
 )
 
 func wantResults(t *testing.T, e *Engine, now int64, want map[string]string) {
@@ -77,6 +78,49 @@ func TestInstanceIsTheNameOfTheDevice(t *testing.T) {
 	if got, _, err := e.LabelValues(t.Context(), "instance", Selection{}); err != nil || !slices.Equal(got, instances) {
 		t.Errorf("got the values %q, %v, want %q", got, err, instances)
 	}
+}
+
+func TestShortenedSeriesHasAllLabelsOrAWarning(t *testing.T) {
+	t.Parallel()
+	namer, path := seriesname.NewNamer(seriesname.Rule{}), strings.Repeat("p", 200)
+	namer.Begin([]byte("x"))
+	namer.Label([]byte("app"), []byte("a"))
+	namer.Label([]byte("path"), []byte(path))
+	c, sensor := &memoryCluster{}, namer.Sensor(nil)
+	c.add("known", sensor, epoch)
+	c.add("unknown", sensor, epoch)
+	c.device("known").FullNames = []string{"x{app=a,path=" + path + "}"}
+	for expr, want := range map[string]string{
+		`count(x{app="a"})`:                        "2 series, 0 warnings",
+		`count({"` + sensor + `"})`:                "2 series, 0 warnings",
+		`count(last_over_time(x{path=~"p+"}[1h]))`: "1 series, 1 warnings",
+	} {
+		got, warnings, err := matrixOf(t, c.engine(patient), at(expr, epoch))
+		if len(got) != 1 || fmt.Sprintf("%v series, %d warnings", got[0].Floats[0].F, len(warnings)) != want {
+			t.Errorf("%s: got %s, %v, %v, want %s", expr, got, warnings, err, want)
+		}
+	}
+	if list, _, err := c.engine(patient).Series(t.Context(), Selection{}); len(list) != 2 || list[0].Get("path") != path {
+		t.Errorf("got the series %v, %v, want the first with its path", list, err)
+	}
+}
+
+func TestSilentDeviceIsReadOnceUntilItSendsAgain(t *testing.T) {
+	t.Parallel()
+	c := &memoryCluster{}
+	c.add("d", "x", every(minute, 20)...)
+	e := c.engine(patient)
+	for _, want := range []int64{2, 0} {
+		if got := evaluate(t, e, at("x", epoch+3*day)); got != "" || c.scans.Load() != want {
+			t.Errorf("got %q from %d scans, want nothing from %d", got, c.scans.Load(), want)
+		}
+		c.scans.Store(0)
+	}
+	c.add("slow", "y", epoch)
+	wantResults(t, e, epoch+2*day, map[string]string{"count(y)": ""})
+	c.stored["slow"][0].Columns = scan.Columns{Times: []int64{(epoch - day) * 1000, epoch * 1000}, Values: []float64{1, 1}}
+	c.device("slow").LastSeen++ // a late reading shows that it reports daily
+	wantResults(t, e, epoch+2*day, map[string]string{"count(y)": "{} 1"})
 }
 
 // expire replaces the readings of a series before a time by rollups.

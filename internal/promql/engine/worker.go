@@ -20,6 +20,7 @@ import (
 type Worker struct {
 	evaluator
 	memory      *querymem.Pool
+	silences    pushdown.Silences
 	batchSeries int
 }
 
@@ -65,6 +66,7 @@ func (w *Worker) evaluate(ctx context.Context, shard pushdown.Shard, f *fragment
 	memory := w.memory.Open()
 	defer memory.Close()
 	b := newBatcher(w.newEvaluation(memory, f.lookback, f.named), f, expr, aggregation, w.batchSeries)
+	b.query.Silences = &w.silences
 	release, err := admit(ctx, b.query.DeviceIDs())
 	if err != nil {
 		return nil, err

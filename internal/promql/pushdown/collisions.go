@@ -15,7 +15,7 @@ const sensorLabel = "sensor"
 // Separate gives distinct labels to the series of one device, because a single duplicate fails a query for all devices.
 // The type and unit labels do not distinguish series: most operations drop them.
 func Separate(list []*Series, warn func(error)) {
-	if len(list) < 2 || !slices.ContainsFunc(list, func(s *Series) bool { return strings.Contains(s.Sensor, "{") }) {
+	if len(list) < 2 || !slices.ContainsFunc(list, func(s *Series) bool { return strings.ContainsAny(s.Sensor, "{~") }) {
 		return
 	}
 	same := map[uint64][]*Series{}

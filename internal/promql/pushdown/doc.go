@@ -1,10 +1,9 @@
-// Package pushdown is the part of a PromQL query that runs in a shard, and the messages that request it.
+// Package pushdown selects the series and samples of a PromQL query in a shard.
 //
-// A selector takes two steps. A [ListRequest] applies the label matchers to the devices and sensors that the shard has in memory,
-// so a query that exceeds the series limit is refused before any reading is loaded. A [SampleRequest] then reads many series at
-// once, and returns only the samples that the evaluation can see. Both are paged, which bounds the memory of the shard and the
-// frames that share a connection with Raft.
+// [Load] applies the label matchers to the devices that the shard has in memory, and reads their series in one scan. It keeps only
+// the samples that the evaluation can see. A [ListRequest] serves the series and label routes. Together with a [SampleRequest], it
+// also serves queries while a cluster has nodes of the previous release. Both are paged.
 //
-// The package defines how readings become series (labels.go) and how long a sample stays current (window.go). It owns nothing;
-// the shard supplies its state through [Inventory] and [ReadFunc]. FORMAT.md describes the messages.
+// The package defines how readings and rollups become series (labels.go, rollups.go) and how long a sample stays current
+// (window.go). It owns nothing; the caller supplies a [Shard]. FORMAT.md describes the messages.
 package pushdown

@@ -50,9 +50,10 @@ type ListResponse struct {
 
 // Match is a device with its matching sensors.
 type Match struct {
-	ID      string
-	Labels  []labels.Label
-	Sensors []Sensor
+	ID        string
+	Labels    []labels.Label
+	Sensors   []Sensor
+	FullNames []string // of those whose names are shortened
 }
 
 // Sensor is a numeric sensor of a device.
@@ -68,9 +69,11 @@ type Device struct {
 	ID         string
 	Attributes []Attribute
 	Sensors    []Sensor
-	LastSeen   int64 // the receive time of its latest message
-	Full       bool  // the shard does not track further sensors
-	Untracked  bool  // it has sent messages but has no latest values, as happens if its clock is ahead
+	FullNames  []string // of sensors whose names are shortened; read-only
+	Newest     int64    // no reading has a later time
+	LastSeen   int64    // the receive time of its latest message
+	Full       bool     // the shard does not track further sensors
+	Untracked  bool     // it has sent messages but has no latest values, as happens if its clock is ahead
 }
 
 // Inventory gives access to the devices of a shard. Both methods overwrite and reuse the memory of buf.
@@ -150,7 +153,7 @@ func (l *lister) add(ctx context.Context, d *Device) error {
 			l.out.Unlisted = d.ID
 		}
 	}
-	var sensors []Sensor
+	found := Match{ID: d.ID}
 	for _, s := range d.Sensors {
 		if err := ctx.Err(); err != nil { // a regular expression can take milliseconds per series
 			return err
@@ -159,19 +162,28 @@ func (l *lister) add(ctx context.Context, d *Device) error {
 			continue
 		}
 		if l.request.Kind == ListSeries {
-			sensors = append(sensors, s)
-			l.bytes += len(s.Name) + sampleBytesMax
+			l.addSensor(&found, s)
 		} else {
 			l.addStrings()
 		}
 	}
-	if len(sensors) > 0 {
-		l.out.Devices = append(l.out.Devices, Match{ID: d.ID, Labels: slices.Clone(m.deviceLabels), Sensors: sensors})
+	if len(found.Sensors) > 0 {
+		found.Labels = slices.Clone(m.deviceLabels)
+		l.out.Devices = append(l.out.Devices, found)
 		for _, label := range m.deviceLabels {
 			l.bytes += len(label.Name) + len(label.Value)
 		}
 	}
 	return nil
+}
+
+func (l *lister) addSensor(found *Match, s Sensor) {
+	found.Sensors = append(found.Sensors, s)
+	l.bytes += len(s.Name) + sampleBytesMax
+	if full := l.matcher.fullName(s.Name); full != "" {
+		found.FullNames = append(found.FullNames, full)
+		l.bytes += len(full)
+	}
 }
 
 func (l *lister) addStrings() {

@@ -17,6 +17,7 @@ type Query struct {
 	Named     []string // labels that are included even if they are omitted by default
 	OnlyNamed bool     // the result does not depend on other attributes
 	SeriesMax int      // bounds the untracked sensors of one device
+	Silences  *Silences
 }
 
 // DeviceIDs returns the sorted IDs of the only devices that can match, or nil if a selector does not enumerate them.
@@ -46,7 +47,7 @@ type Consumer interface {
 // The others share one scan.
 func Load(ctx context.Context, shard Shard, q *Query, consumer Consumer) error {
 	l := &loader{
-		shard: shard, query: q, consumer: consumer, now: time.Now().UnixMilli(),
+		shard: shard, query: q, consumer: consumer, horizon: time.Now().Add(time.Hour).UnixMilli(),
 		work: background.Query(), search: sensorSearch{source: shard},
 	}
 	for i := range q.Selectors {
@@ -62,7 +63,7 @@ func Load(ctx context.Context, shard Shard, q *Query, consumer Consumer) error {
 	}
 	for _, s := range l.selections {
 		if s.doubtful.Device != "" {
-			consumer.Warn(fmt.Errorf("sensor %q of device %s was stored under a shortened name: its last labels cannot be selected or grouped",
+			consumer.Warn(fmt.Errorf("sensor %q of device %s has a shortened name, and its last labels are unknown: it may be missing or in the wrong group",
 				s.doubtful.Sensor, s.doubtful.Device))
 		}
 	}
@@ -78,7 +79,7 @@ type loader struct {
 	query      *Query
 	consumer   Consumer
 	selections []*selection
-	now        int64
+	horizon    int64 // Device.Newest is not trusted for later times, because it ignores readings far in the future
 	work       *background.Work
 	search     sensorSearch
 
@@ -133,7 +134,7 @@ func (l *loader) loadLatest(ctx context.Context) error {
 func (l *loader) addLatest(ctx context.Context, d *Device) error {
 	stored := false
 	for _, s := range l.selections {
-		if s.begin(d); (d.Full || d.Untracked && !l.retired(s, d, d.LastSeen)) && s.mayMatchDevice() {
+		if s.begin(d); (d.Full || d.Untracked && d.Newest >= s.Window.From-LookbackMin) && s.mayMatchDevice() {
 			stored, s.names = true, nil
 		}
 		err := l.eachMatch(ctx, s, func(sensor *Sensor) error {
@@ -160,9 +161,14 @@ func (l *loader) addLatest(ctx context.Context, d *Device) error {
 	return nil
 }
 
-// retired reports whether a device and a sensor's latest reading precede the longest look-back of a selector about the past.
-func (l *loader) retired(s *selection, d *Device, latest int64) bool {
-	return s.Window.Adaptive && s.Window.To <= l.now && max(latest, d.LastSeen) <= s.Window.From-LookbackMax
+// retired reports whether a series is known to be stale at all steps.
+func (l *loader) retired(s *selection, sensor *Sensor) bool {
+	w, d := &s.Window, s.device
+	newest := max(sensor.Time, d.Newest)
+	if !w.Adaptive || !sensor.Known || newest >= w.From-LookbackMin || w.To > l.horizon {
+		return false
+	}
+	return newest <= w.From-LookbackMax || l.query.Silences.isStale(silence{Ref{Device: d.ID, Sensor: sensor.Name}, d.LastSeen, sensor.Time}, w.From)
 }
 
 // eachMatch visits the matching sensors of the current device, while the matcher has their labels.
@@ -172,7 +178,7 @@ func (l *loader) eachMatch(ctx context.Context, s *selection, visit func(*Sensor
 		if (len(s.ofLabels) > 0 || s.exactName == "") && ctx.Err() != nil { // a regular expression can take milliseconds
 			return ctx.Err()
 		}
-		if sensor.Known && l.retired(s, s.device, sensor.Time) || !s.match(sensor.Name) {
+		if !s.match(sensor.Name) || l.retired(s, sensor) {
 			continue
 		}
 		if err := visit(sensor); err != nil {

@@ -26,9 +26,10 @@ type matcher struct {
 	cacheMax         int
 
 	device       *Device
-	deviceLabels []labels.Label // empty until they are needed
-	series       []labels.Label // of the latest match, unsorted
-	doubtful     Ref            // a series that may have lost a named label when its name was shortened
+	deviceLabels []labels.Label    // empty until they are needed
+	series       []labels.Label    // of the latest match, unsorted
+	fullNames    map[uint64]string // by hash; nil until they are needed
+	doubtful     Ref               // a series that may have lost a named label when its name was shortened
 }
 
 func newMatcher(matchers []*labels.Matcher, choice labelChoice) *matcher {
@@ -48,7 +49,24 @@ func newMatcher(matchers []*labels.Matcher, choice labelChoice) *matcher {
 }
 
 // begin continues with another device.
-func (m *matcher) begin(d *Device) { m.device, m.deviceLabels = d, m.deviceLabels[:0] }
+func (m *matcher) begin(d *Device) {
+	m.device, m.deviceLabels, m.fullNames = d, m.deviceLabels[:0], nil
+}
+
+// fullName returns the full name of a shortened sensor of the device, or "".
+func (m *matcher) fullName(sensor string) string {
+	hash, ok := series.ShortenedHash(sensor)
+	if !ok {
+		return ""
+	}
+	if m.fullNames == nil {
+		m.fullNames = make(map[uint64]string, len(m.device.FullNames))
+		for _, name := range m.device.FullNames {
+			m.fullNames[series.Hash(name)] = name
+		}
+	}
+	return m.fullNames[hash]
+}
 
 func (m *matcher) labelsOfDevice() []labels.Label {
 	if len(m.deviceLabels) == 0 {
@@ -62,7 +80,17 @@ func (m *matcher) mayMatchDevice() bool {
 	return !slices.ContainsFunc(m.ofLabels, func(x *labels.Matcher) bool { return reserved(x.Name) && !matches(x, m.labelsOfDevice()) })
 }
 
+// metric returns nil if the metric name of a sensor does not match.
 func (m *matcher) metric(sensor string) *Metric {
+	if len(m.device.FullNames) > 0 && strings.HasPrefix(sensor, m.exactName[:min(len(m.exactName), series.KeptBytesMin)]) {
+		if full := m.fullName(sensor); full != "" && m.cached(full) != nil {
+			sensor = full
+		}
+	}
+	return m.cached(sensor)
+}
+
+func (m *matcher) cached(sensor string) *Metric {
 	if !strings.HasPrefix(sensor, m.exactName) {
 		return nil
 	}
@@ -128,7 +156,8 @@ func (m *matcher) sensors() (out scan.Sensors) {
 	}
 	for i, name := range out.Names {
 		out.Names[i] = strings.ReplaceAll(strings.ToValidUTF8(name, "?"), "\x00", "?") // a database rejects such names
-		out.Prefixes = append(out.Prefixes, out.Names[i]+"{")
+		prefix := out.Names[i] + "{"
+		out.Prefixes = append(out.Prefixes, strings.ToValidUTF8(prefix[:min(len(prefix), series.KeptBytesMin)], ""))
 	}
 	slices.Sort(out.Names)
 	return out
@@ -145,7 +174,10 @@ func NewLabeler(r *ListRequest) Labeler {
 // Labels returns the labels of a sensor of a device.
 func (l Labeler) Labels(d *Match, sensor string) labels.Labels {
 	m := l.matcher
-	m.device, m.deviceLabels = &Device{ID: d.ID}, d.Labels
+	if m.device == nil || m.device.ID != d.ID {
+		m.begin(&Device{ID: d.ID, FullNames: d.FullNames})
+		m.deviceLabels = d.Labels
+	}
 	metric := m.metric(sensor)
 	if metric == nil {
 		metric = new(ParseMetric(sensor))

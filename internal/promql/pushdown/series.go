@@ -2,6 +2,7 @@ package pushdown
 
 import (
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -38,6 +39,8 @@ type Series struct {
 type builder struct {
 	sampler
 	rolled []Sample // from rollups; not passed to the sampler yet
+
+	newest, lastSeen int64 // of the device
 }
 
 // A query of a million series reuses the memory of a few thousand.
@@ -55,7 +58,7 @@ func (s *Series) Release() {
 // begin prepares the series for add.
 func (s *Series) begin(w *Window) {
 	s.builder = builderPool.Get().(*builder)
-	*s.builder = builder{sampler: sampler{window: w, out: s.Samples}}
+	*s.builder = builder{sampler: sampler{window: w, out: s.Samples}, newest: math.MaxInt64}
 }
 
 // add takes the readings of the next slice. It reports whether rollups make the selector's result approximate.

@@ -58,7 +58,9 @@ func (l *loader) beginStored(ctx context.Context, d *Device) error {
 		}
 		err := l.eachMatch(ctx, s, func(sensor *Sensor) error {
 			series, err := l.newSeries(ctx, s, sensor.Name)
-			series.begin(&s.Window)
+			if series.begin(&s.Window); s.Window.To <= l.horizon {
+				series.builder.newest, series.builder.lastSeen = max(d.Newest, sensor.Time), d.LastSeen
+			}
 			return err
 		})
 		if err != nil {
@@ -155,6 +157,11 @@ func (l *loader) deliverWaiting(ctx context.Context) error {
 			return err
 		}
 	}
+	for _, s := range l.waiting {
+		if s.builder.silent() {
+			l.query.Silences.record(s)
+		}
+	}
 	for rest := l.waiting; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].Device == rest[0].Device {
@@ -178,17 +185,22 @@ func addOutside(ctx context.Context, source scan.Source, w *Window, list []*Seri
 		before.Count = historyReadings
 	}
 	incomplete := slices.DeleteFunc(slices.Clone(list), func(s *Series) bool { return !s.builder.needsHistory() })
-	if err := lookUp(ctx, source, before, incomplete, (*builder).prepend); err != nil || !w.Lookahead {
+	incomplete, err := lookUpSilent(ctx, source, before, incomplete)
+	if err != nil {
 		return err
 	}
-	return lookUp(ctx, source, scan.Lookup{From: to, To: end, Count: 1, First: true}, list, func(b *builder, next []scan.Reading) {
+	prepend := func(s *Series, history []scan.Reading) { s.builder.prepend(history) }
+	if err := lookUp(ctx, source, before, incomplete, prepend); err != nil || !w.Lookahead {
+		return err
+	}
+	return lookUp(ctx, source, scan.Lookup{From: to, To: end, Count: 1, First: true}, list, func(s *Series, next []scan.Reading) {
 		for _, r := range next {
-			b.out = append(b.out, Sample{Millis(r.Time), r.Value})
+			s.builder.out = append(s.builder.out, Sample{Millis(r.Time), r.Value})
 		}
 	})
 }
 
-func lookUp(ctx context.Context, source scan.Source, lookup scan.Lookup, list []*Series, use func(*builder, []scan.Reading)) error {
+func lookUp(ctx context.Context, source scan.Source, lookup scan.Lookup, list []*Series, use func(*Series, []scan.Reading)) error {
 	slices.SortFunc(list, compareSeries)
 	lookup.Rollups = true
 	lookup.Series = make([]Ref, len(list))
@@ -205,7 +217,7 @@ func lookUp(ctx context.Context, source scan.Source, lookup scan.Lookup, list []
 		if s.Ref != lookup.Series[n] {
 			n++
 		}
-		use(s.builder, found[n])
+		use(s, found[n])
 	}
 	return nil
 }

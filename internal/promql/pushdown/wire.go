@@ -64,12 +64,16 @@ func DecodeListRequest(b []byte) (*ListRequest, error) {
 func (r *ListResponse) Append(b []byte) []byte {
 	b = wire.AppendString(wire.AppendUint(b, uint64(r.Next)), r.Unlisted)
 	b = appendList(b, r.Strings, wire.AppendString[string])
-	return appendList(b, r.Devices, func(b []byte, d Match) []byte {
+	b = appendList(b, r.Devices, func(b []byte, d Match) []byte {
 		b = appendList(wire.AppendString(b, d.ID), d.Labels, func(b []byte, l labels.Label) []byte { return appendPair(b, l.Name, l.Value) })
 		return appendList(b, d.Sensors, func(b []byte, s Sensor) []byte {
 			return wire.AppendFloat(wire.AppendInt(wire.AppendBool(wire.AppendString(b, s.Name), s.Known), s.Time), s.Value)
 		})
 	})
+	for _, d := range r.Devices {
+		b = appendList(b, d.FullNames, wire.AppendString[string])
+	}
+	return b
 }
 
 // DecodeListResponse is the inverse of ListResponse.Append.
@@ -83,6 +87,9 @@ func DecodeListResponse(b []byte) (*ListResponse, error) {
 			Sensors: readList(in, func() Sensor { return Sensor{Name: in.String(), Known: in.Bool(), Time: in.Int(), Value: in.Float()} }),
 		}
 	})
+	for i := 0; i < len(r.Devices) && in.Len() > 0; i++ { // the previous release sends none
+		r.Devices[i].FullNames = readList(in, in.String)
+	}
 	return r, decoded("series response", in)
 }
 
