@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/reshard"
 	"github.com/sluice-iot/sluice/internal/feature"
 	"github.com/sluice-iot/sluice/internal/gate"
+	"github.com/sluice-iot/sluice/internal/stream"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -78,6 +79,10 @@ type earlierShards struct{ n *node }
 
 func (e earlierShards) Readings(ctx context.Context, id telemetry.ShardID, q store.Query) ([]store.Point, error) {
 	return route.Earlier{Router: e.n.router}.Readings(ctx, id, q)
+}
+
+func (e earlierShards) Scan(ctx context.Context, id telemetry.ShardID, request []byte) (*stream.Reader, error) {
+	return route.Earlier{Router: e.n.router}.Scan(ctx, id, request)
 }
 
 func (e earlierShards) Buckets(ctx context.Context, id telemetry.ShardID, q store.Aggregate) ([]store.Bucket, error) {
