@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -107,7 +108,7 @@ func (b *batch) scan(ctx context.Context, positions []int) error {
 			return err
 		}
 		if b.device.err == nil && b.wanted > 0 && b.hasEnough(b.device.series, reached(slice)) {
-			return b.use(&b.device) // returns errPageFull
+			return cmp.Or(b.use(&b.device), errPageFull)
 		}
 		return nil
 	})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"math"
 )
 
 // firstSharesMax times its share is the most that a shard returns at first, even if that divides a device.
@@ -21,6 +22,13 @@ func (c *coordinator) list(ctx context.Context) ([]Row, error) {
 	rows := make([]Row, 0, min(wanted, c.fetchedRowsMax()))
 	values := make([]float64, 0, cap(rows)*len(c.Funcs))
 	for p := c.lowest(); p != nil; p = c.lowest() {
+		if !p.ready {
+			p.request.After = &Position{Owner: p.next, Start: math.MinInt64}
+			if err := c.fetch(ctx, p, c.share(wanted-len(rows)), wanted-len(rows)); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		for owner := p.rows.row.Owner; p.ready && p.rows.row.Owner == owner; {
 			row := &p.rows.row
 			values = append(values, row.Values...)
@@ -50,16 +58,24 @@ func (c *coordinator) fetchedRowsMax() int {
 // lowest returns the part with the next device, or nil.
 func (c *coordinator) lowest() (best *part) {
 	for _, p := range c.parts {
-		if p.ready && (best == nil || p.rows.row.Owner < best.rows.row.Owner) {
+		if p.device() != "" && (best == nil || p.device() < best.device()) {
 			best = p
 		}
 	}
 	return best
 }
 
+// device returns the part's next device, whose rows may not be fetched yet. It is empty at the end.
+func (p *part) device() string {
+	if p.ready {
+		return p.rows.row.Owner
+	}
+	return p.next
+}
+
 // step moves a part to its next row.
 func (c *coordinator) step(ctx context.Context, p *part, missing int) error {
-	if p.ready = p.rows.next(); p.ready || !p.more || p.rows.in.Err() != nil {
+	if p.ready = p.rows.next(); p.ready || !p.more || p.next != "" || p.rows.in.Err() != nil {
 		return p.rows.in.Err()
 	}
 	p.request.After = &p.rows.row.Position

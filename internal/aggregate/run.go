@@ -72,6 +72,7 @@ type part struct {
 	shard   telemetry.ShardID
 	request request
 	more    bool
+	next    string      // see outcome.Next
 	rows    *rowDecoder // of a list
 	ready   bool        // rows.row has not been consumed
 }
@@ -121,7 +122,7 @@ func (c *coordinator) ask(ctx context.Context, p *part, kind byte, use func([]by
 		}
 		return c.outcome.merge(&out)
 	})
-	p.more = out.More
+	p.more, p.next = out.More, out.Next
 	return err
 }
 

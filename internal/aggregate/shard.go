@@ -187,8 +187,13 @@ func (j *job) list(ctx context.Context, ids []string, limit int) (err error) {
 		return nil
 	})
 	j.deliver(func(d *device) error {
-		if err := maker.addDevice(d); err != nil || j.out.rows < j.share {
+		if err := maker.addDevice(d); err != nil || !j.hasShare() {
 			return err
+		}
+		if i, _ := slices.BinarySearch(ids, d.id); i+1 < len(ids) {
+			j.outcome.Next = ids[i+1]
+		} else if j.IDs != nil || len(ids) < limit {
+			return nil // it was the last device
 		}
 		return errPageFull
 	})
@@ -206,9 +211,16 @@ func (j *job) list(ctx context.Context, ids []string, limit int) (err error) {
 	}
 }
 
+// hasShare reports whether a list can end. With a few large devices it ends early, because another request costs less than
+// a device that turns out to be on the next page.
+func (j *job) hasShare() bool {
+	const fewDevices = 8
+	return j.out.rows > 0 && (j.out.rows >= j.share || j.devices <= fewDevices && 2*j.out.rows >= j.share)
+}
+
 // resume skips the readings that precede the cursor.
 func (j *job) resume(ctx context.Context, ids []string) error {
-	if len(ids) > 0 && j.After != nil && ids[0] == j.After.Owner && j.resumable() {
+	if len(ids) > 0 && j.After != nil && ids[0] == j.After.Owner && j.After.Start > j.From && j.resumable() {
 		rest := newEvaluator(j.Query, j.shard, j.memory, j.outcome)
 		rest.From = max(j.From, j.After.Start)
 		rest.use, rest.wanted = j.use, j.wanted

@@ -24,6 +24,7 @@ type outcome struct {
 	Devices  int      // selected for groups
 	Fields   uint64   // bit i: one of them has a value for By[i]
 	More     bool     // the shard may have further rows
+	Next     string   `json:",omitempty"` // the device with which they begin, if known and not that of the last row
 }
 
 // warn keeps one warning more than a page shows.
