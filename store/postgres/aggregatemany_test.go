@@ -51,8 +51,11 @@ func TestTheLastToArriveIsTheLastValue(t *testing.T) {
 	db := open(t, config(server(t).Database(t)))
 	b := &telemetry.Batch{Shard: 5, To: 1, Term: 3, Devices: []string{"a", "b"}, Sensors: []string{"s"}}
 	for device := range uint32(2) {
+		for i := range int64(device) * tieLookupRows { // enough for a lookup by time
+			b.Rows = append(b.Rows, telemetry.Row{Device: device, Time: t0 + i, Received: t0})
+		}
 		for value, arrival := range []int64{1, 3, 2} {
-			b.Rows = append(b.Rows, telemetry.Row{Device: device, Time: t0, Received: t0 + arrival, Value: float64(value)})
+			b.Rows = append(b.Rows, telemetry.Row{Device: device, Time: t0 + tieLookupRows, Received: t0 + arrival, Value: float64(value)})
 		}
 	}
 	write(t, db, b)

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -30,15 +31,32 @@ func (t lastTies) add(s *stretch, device string, buckets []store.Bucket) {
 	}
 }
 
-// resolve applies the deletions of q.
+// tieLookupRows readings take about as long to search as one statement takes to plan.
+const tieLookupRows = 4000
+
+// resolve applies the deletions of q. It looks up each time separately if that skips many readings.
 func (t lastTies) resolve(ctx context.Context, c *conn, q *store.Aggregate) error {
-	if len(t) == 0 {
-		return nil
+	byTime, readings := map[int64][]readingTime{}, uint64(0)
+	for key, b := range t {
+		byTime[key.time] = append(byTime[key.time], key)
+		readings += b.Count
 	}
+	if readings < tieLookupRows*uint64(len(byTime)) {
+		return t.search(ctx, c, q, slices.Collect(maps.Keys(t)))
+	}
+	for _, keys := range byTime {
+		if err := t.search(ctx, c, q, keys); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t lastTies) search(ctx context.Context, c *conn, q *store.Aggregate, keys []readingTime) error {
 	var devices, sensors []string
 	var times []time.Time
 	period := gap{timeMax, timeMin}
-	for key := range t {
+	for _, key := range keys {
 		devices = append(devices, key.device)
 		sensors = append(sensors, key.sensor)
 		times = append(times, time.UnixMicro(key.time))
