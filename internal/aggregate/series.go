@@ -152,7 +152,8 @@ func (s *series) addRollup(x *stats, noFirst bool) {
 	switch _, end := e.around(x.firstTime); {
 	case e.holds || e.percentiles || noFirst && e.needs(kindFirst):
 		e.fail(errExpired(s.sensor))
-	case x.firstTime < e.From || x.lastTime >= min(end, e.To):
+	case x.firstTime < e.From || x.lastTime >= min(end, e.To),
+		e.Step%hour != 0: // even if the rollup fits: delete-readings detects rollups by this refusal
 		e.fail(errDividedRollup(s.sensor, x.firstTime))
 	default:
 		s.at(x.firstTime).add(x)
