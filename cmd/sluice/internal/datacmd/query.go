@@ -34,7 +34,7 @@ type QueryCmd struct {
 	Order   string   `default:"asc" enum:"asc,desc" help:"Sort order: asc (oldest first) or desc (newest first)."`
 	Step    string   `placeholder:"LENGTH" help:"Aggregate readings into buckets of this size: 30s, 1m, 1h, 1d, 1w, 1mo, or all for a single bucket."`
 	TZ      string   `name:"tz" placeholder:"ZONE" help:"Time zone for dates and for aligning buckets, such as Europe/Berlin."`
-	Agg     string   `placeholder:"LIST" help:"Aggregates: avg, min, max, last, count (the default five), sum, first, increase, twa, integral, p95 etc., duration:STATE, share:STATE."`
+	Agg     string   `placeholder:"LIST" help:"Aggregates: avg, min, max, last, count (defaults), sum, first, increase, twa, integral, p95, duration:STATE, share:STATE."`
 	Fill    string   `placeholder:"VALUE" help:"Also print buckets without readings, filled with null, previous, linear or a number."`
 	By      []string `placeholder:"FIELD" help:"Combine devices by these attributes or by group; sensor alone combines all. Selects all devices by default."`
 	Top     int      `placeholder:"N" help:"Per bucket and sensor, print only the N devices or groups with the highest first aggregate."`
