@@ -31,6 +31,9 @@ func (s *splitter) fetch(ctx context.Context, expr parser.Expr, aggregation *par
 	}
 	pinPlaceholders(expr, g, false)
 	f := fragment{expr: expr.String(), aggregated: aggregation != nil, grid: g, lookback: s.lookback, named: s.named}
+	if _, err := grammar.ParseExpr(f.expr); err != nil { // Prometheus prints labels such as "inf" without their quotes
+		return nil, pushdown.ErrUnsupported
+	}
 	f.inputs = map[string]promql.Matrix{}
 	for _, name := range placeholdersOf(expr) {
 		f.inputs[name.Value] = s.results[name.Value]

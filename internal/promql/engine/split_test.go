@@ -121,6 +121,34 @@ func TestSplitAndUnsplitResultsAreEqual(t *testing.T) {
 	}
 }
 
+// These expressions have gone wrong in other sharded engines, or are hard to print for a shard.
+func TestUnusualExpressionsSurviveSplitting(t *testing.T) {
+	t.Parallel()
+	c := regularFleet(8, 20)
+	for _, sensor := range []string{"inf", "sum", "on", "1.5", "h{le=1}", "h{le=+Inf}"} {
+		c.add("odd", sensor, every(minute, 20)...)
+	}
+	e := c.engine(patient)
+	for _, expr := range []string{
+		"avg(x) by (site)[10m:5m]", "(x > 3)[10m:5m]", "(x[3m])", "x anchored or x",
+		"avg by (model) (rate(x[5m]) * on (site) group_left (model) avg by (site, model) (x))",
+		`sum(absent_over_time(x{site="2"}[1h:1m])) or count_values without (job) ("value", absent({series="7"}))`,
+		"histogram_quantile(0.4, sum by (le) (rate(h[5m])))", "quantile without (__name__) (--pi(), x)",
+		`{"inf"} + {"sum"} + {"on"} + {"1.5"}`, `sum by ("a b", "1", ".5", "by") (x{"a.b"!='"\\', "1"=""})`,
+		`sum by ("inf", "NaN", "without") (x)`, `x + ignoring ("nan") group_left ("Inf") x`,
+		"-2 ^ x + (-2) ^ x - - x", "x * 1e-300 < +Inf != NaN", "x offset (1m) + 3", "x offset -(1m + 1s) * 2", "x * 1ms", "Inf ^ x",
+		`count_values("__name__", x)`, `count_values without (v) ("v", x)`, "sum by (site, site) (x)",
+		`topk(scalar(count(label_replace(x, "a", "", "", ""))), x)`,
+	} {
+		c.unsplit = true
+		want, _, wantErr := matrixOf(t, e, at(expr, epoch+15*minute))
+		c.unsplit = false
+		if got, _, err := matrixOf(t, e, at(expr, epoch+15*minute)); len(want) == 0 || !sameMatrix(got, want) {
+			t.Errorf("%s:\n got %.200s, %v\nwant %.200s, %v", expr, got, err, want, wantErr)
+		}
+	}
+}
+
 // regularFleet has four sites, and a reading per minute whose value is the number of the device.
 func regularFleet(devices, readings int) *memoryCluster {
 	c, times := &memoryCluster{}, every(minute, readings)
