@@ -69,7 +69,7 @@ func (c *counter) resolve(time int64, value float64) {
 	switch last := &c.doubtful[len(c.doubtful)-1]; {
 	case value == last.value:
 		last.last = time
-	case c.returns(value):
+	case c.returns(value) && !c.climbs(time, value):
 		c.time = last.last // the fault is no gap to be filled: a range that ends within it cannot know the growth
 		c.doubtful = c.doubtful[:0]
 		c.faults++
@@ -90,6 +90,13 @@ func (c *counter) returns(value float64) bool {
 	}
 	depth := c.level - first
 	return !isFall(c.level, value) && last-first <= tolerance*depth && value-last > depth/2
+}
+
+// climbs reports whether a counter that has grown since its fall can have reached a value by counting, as during a long gap.
+func (c *counter) climbs(time int64, value float64) bool {
+	first, last := c.doubtful[0], c.doubtful[len(c.doubtful)-1]
+	pace := (last.value - first.value) / float64(max(second, last.last-first.first))
+	return pace > 0 && value-last.value <= paceFactor*pace*float64(time-last.last)
 }
 
 // confirm accepts the first doubtful value, and judges the others again.
