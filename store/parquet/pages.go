@@ -20,7 +20,10 @@ func (s *Store) PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint
 		return plan, err
 	}
 	began, leave := time.Now(), s.retired.enter()
-	sc := &pageScanner{store: s, decoder: s.decoder(), request: r, deleted: deleted, groups: map[groupKey]*scannedGroup{}}
+	sc := &pageScanner{
+		store: s, decoder: s.decoder(), request: r, deleted: deleted,
+		groups: map[groupKey]*scannedGroup{}, misfits: map[int64]int{},
+	}
 	plan.Release = func() {
 		s.metrics.readSeconds.Observe(time.Since(began).Seconds())
 		s.decoders.Put(sc.decoder)
@@ -48,7 +51,8 @@ type pageScanner struct {
 
 	groups     map[groupKey]*scannedGroup
 	groupBytes int
-	runs       []seriesRun // of the current page
+	misfits    map[int64]int // by the period of summaries
+	runs       []seriesRun   // of the current page
 }
 
 // pageRef locates a page. A file can be rewritten under its name, which changes its digest or size.

@@ -113,16 +113,29 @@ func (d *decoder) selectedValues(f *segmentFile, g *rowGroup, page int, dict []f
 	}
 	d.values = slices.Grow(d.values[:0], rows)[:rows]
 	for _, r := range runs {
-		for row := int(r.lo); row < int(r.hi); row++ {
+		for row := int(r.lo); row < int(r.hi); row = h.hi {
 			for h.hi <= row {
 				h.next()
 			}
-			if h.packed == nil {
-				d.values[row] = dict[h.value]
-			} else {
-				d.values[row] = dict[h.unpack(row)]
-			}
+			h.lookUp(d.values[row:min(int(r.hi), h.hi)], row, dict)
 		}
 	}
 	return nil
+}
+
+// lookUp fills out with the values of the current run, starting at a row.
+func (h *hybrid) lookUp(out []float64, row int, dict []float64) {
+	packed, width := h.packed, h.width
+	if packed == nil {
+		for i := range out {
+			out[i] = dict[h.value]
+		}
+		return
+	}
+	bit, mask := uint(row-h.lo)*width, uint64(1)<<width-1
+	for i := range out {
+		at := bit / 8
+		out[i] = dict[le64(packed[at:at+8:at+8])>>(bit%8)&mask]
+		bit += width
+	}
 }

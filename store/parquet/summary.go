@@ -152,9 +152,12 @@ func (d *decoder) summaryEntries(f *segmentFile, p pieceOfFile, q *store.Aggrega
 	return out, true, page.Err()
 }
 
+// misfitsMax more useless than useful summaries show that their period does not fit the buckets of a scan.
+const misfitsMax = 32
+
 // loadSummary adds the summary of a page to a scan. It reports false if the scan needs the rows instead.
 func (sc *pageScanner) loadSummary(f *segmentFile, place summaryPlace, rows *scan.Rows) (ok bool, err error) {
-	if !rows.Summarize || place.period == 0 {
+	if !rows.Summarize || place.period == 0 || sc.misfits[place.period] > misfitsMax {
 		return false, nil
 	}
 	if err := sc.decoder.piece(f, place.pieceOfFile); err != nil {
@@ -171,9 +174,11 @@ func (sc *pageScanner) loadSummary(f *segmentFile, place summaryPlace, rows *sca
 			return false, nil
 		}
 		if ok, err := sc.addEntries(device, rows.Name(stored), entries, rows); !ok {
+			sc.misfits[place.period]++
 			return false, err
 		}
 	}
+	sc.misfits[place.period]--
 	return true, page.Err()
 }
 

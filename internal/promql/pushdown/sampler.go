@@ -54,9 +54,24 @@ func (s *sampler) addAll(times []int64, values []float64) {
 	for i := 0; i < len(times); i++ {
 		s.add(Sample{Millis(times[i]), values[i]})
 		if s.count >= historyReadings || s.window.Lookback == 0 {
+			i += s.unseen(times[i+1:])
 			i += s.addRegular(times[i+1:], values[i+1:])
 		}
 	}
+}
+
+// unseen counts the next readings that neither the next step nor its look-back depends on.
+func (s *sampler) unseen(times []int64) int {
+	w := s.window
+	if w.Step == 0 || len(times) <= 2*historyReadings {
+		return 0
+	}
+	s.evaluated = nextStep(s.evaluated, w.Step, s.current.Time)
+	if Millis(times[2*historyReadings]) > s.evaluated {
+		return 0
+	}
+	n, _ := slices.BinarySearch(times, micros(s.evaluated+1))
+	return n - historyReadings
 }
 
 // addRegular is the fast path of add. It stops at a gap that may need a staleness marker, and returns the number of readings taken.
