@@ -50,3 +50,19 @@ func wantRollupFingerprint(t *testing.T, n *devcluster.Node) {
 	eventuallyPrints(t, n, "status", "+ pending 0")
 	eventuallyPrints(t, n, "query cooler --sensor hum --step 1h --agg min,max,count --format csv", "hum,3,5,3")
 }
+
+// makeHistory stores a device that moves, and a series whose labels exceed a sensor's name.
+func makeHistory(t *testing.T, n *devcluster.Node) {
+	t.Helper()
+	post(t, n, `{"device_id":"cooler","timestamp":"2026-02-01T00:00:00Z","backfill":true,"sensors":{"load":3},"metadata":{"yard":"east"}}
+{"device_id":"cooler","timestamp":"2026-02-02T00:00:00Z","backfill":true,"sensors":{"load":4},"metadata":{"yard":"west"}}`)
+	shadowHTTP(t, n, "POST", "/write?db=x&precision=s", "env,device_id=cooler,building="+strings.Repeat("b", 130)+",wing=north power=7 1770000000")
+	wantHistory(t, n)
+}
+
+func wantHistory(t *testing.T, n *devcluster.Node) {
+	t.Helper()
+	const byYard = "query cooler --by yard --attributes-at reading --sensor load --step 1d --agg sum --format csv"
+	eventuallyPrints(t, n, byYard, "east,2026-02-01T00:00:00.000000Z,load,3")
+	eventuallyPrints(t, n, "promql sum(env.power)by(wing) --at @1770000000", "north")
+}

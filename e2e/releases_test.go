@@ -136,6 +136,7 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 	}
 	if level >= feature.Safeguards {
 		wantRollupFingerprint(t, b)
+		wantHistory(t, b)
 	}
 }
 
@@ -213,6 +214,9 @@ func TestMakeReleaseData(t *testing.T) {
 	}
 	if st.FeatureLevel >= feature.Analytics {
 		makeAnalytics(t, a)
+	}
+	if st.FeatureLevel >= feature.Safeguards {
+		makeHistory(t, a)
 	}
 	if st.FeatureLevel >= feature.Prediction {
 		makePrediction(t, a)
