@@ -86,7 +86,7 @@ func TestExportIsCompleteOrAborted(t *testing.T) {
 		total += n.cluster.Insert(fmt.Sprintf("d%02d", i), points...)
 	}
 
-	failure.Store(new(error(&api.UnavailableError{Reason: "no leader"})))
+	failure.Store(new(fmt.Errorf("no leader: %w", store.ErrUnavailable)))
 	lines := strings.Split(strings.TrimSpace(n.get("/api/v1/export").body), "\n")[1:]
 	for i := 1; i < len(lines); i++ {
 		if lines[i] <= lines[i-1] {

@@ -41,6 +41,11 @@ func (e *exportScan) checkClosing() error {
 	}
 }
 
+// isUnavailable covers the errors of this node and those of shards.
+func isUnavailable(err error) bool {
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, store.ErrUnavailable)
+}
+
 // read runs one query. An export can last for hours, so it does not hold up a resize between queries. Once the response
 // has begun, a query is retried while a shard is unavailable.
 func (e *exportScan) read(ctx context.Context, query func() error) error {
@@ -54,7 +59,7 @@ func (e *exportScan) read(ctx context.Context, query func() error) error {
 			err = query()
 			leave()
 		}
-		if !errors.Is(err, ErrUnavailable) || !e.begun.Load() || time.Now().After(deadline) ||
+		if !isUnavailable(err) || !e.begun.Load() || time.Now().After(deadline) ||
 			!retry.Wait(ctx, retry.Delay(attempt, 100*time.Millisecond, 2*time.Second)) {
 			return err
 		}
@@ -105,7 +110,7 @@ func (e *exportScan) run(ctx context.Context, write func(*Device, []store.Point)
 		if e.stream.Start != start {
 			attempt, deadline = 0, time.Now().Add(exportRetryFor)
 		}
-		if !errors.Is(err, ErrUnavailable) || time.Now().After(deadline) || !retry.Wait(ctx, retry.Delay(attempt, 100*time.Millisecond, 2*time.Second)) {
+		if !isUnavailable(err) || time.Now().After(deadline) || !retry.Wait(ctx, retry.Delay(attempt, 100*time.Millisecond, 2*time.Second)) {
 			return err
 		}
 	}
