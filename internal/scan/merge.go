@@ -45,12 +45,7 @@ func Merge(ctx context.Context, r *Request, plan Plan, visit func(*Slice) error)
 	}
 	m := &merger{request: r, visit: visit, work: background.Query(), from: math.MinInt64}
 	for {
-		pages, release, err := plan(ctx)
-		if err == nil {
-			m.start(pages)
-			err = m.run(ctx)
-			release()
-		}
+		err := m.runPlan(ctx, plan)
 		if m.plans++; !errors.Is(err, ErrStale) || m.stopped || m.plans == plansMax {
 			return err
 		}
@@ -91,6 +86,16 @@ type nameEntry struct {
 	position int // in that slice
 }
 
+func (m *merger) runPlan(ctx context.Context, plan Plan) error {
+	pages, release, err := plan(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	m.start(pages)
+	return m.run(ctx)
+}
+
 func (m *merger) start(pages []Page) {
 	m.pages, m.active, m.waiting = nil, nil, make([]*Rows, len(m.request.Devices))
 	m.names, m.numbers, m.namesMax = nil, map[string]Name{}, 0
@@ -127,13 +132,14 @@ func (m *merger) run(ctx context.Context) error {
 		slices.Reverse(m.active) // mostly the order of the previous device
 		for loaded := 0; len(m.pages) > 0 && m.pages[0].First == m.device; {
 			p := heap.Pop(&m.pages).(*Page)
-			if loaded >= sliceRows && p.MinTime > m.from {
+			if loaded >= sliceRows && p.MinTime != m.from { // before m.from, emit only frees pages that a new plan has loaded again
 				if err := m.emit(ctx, p.MinTime); err != nil {
 					return err
 				}
 				loaded = 0
 			}
-			n, err := m.load(ctx, p, m.request.Buckets != nil)
+			// After a new plan, a summary could span both visited and remaining readings.
+			n, err := m.load(ctx, p, m.request.Buckets != nil && p.MinTime >= m.from)
 			if err != nil {
 				return err
 			}

@@ -167,3 +167,41 @@ func FuzzSliceRead(f *testing.F) {
 		}
 	})
 }
+
+// densePage has readings of one device at the times [from, to), which it summarizes if allowed.
+func densePage(name string, from, to int64, summarizes bool) scan.Page {
+	return scan.Page{MinTime: from, Size: int(to - from), Load: func(_ context.Context, rows *scan.Rows) error {
+		if summarizes && rows.Summarize {
+			rows.AddSummary(0, rows.Name(name), &scan.Summary{Count: uint64(to - from), FirstTime: from, LastTime: to - 1})
+			return nil
+		}
+		for time := from; time < to; time++ {
+			rows.Add(0, rows.Name(name), &telemetry.Row{Time: time})
+		}
+		return nil
+	}}
+}
+
+func TestANewPlanContinuesWithinASummary(t *testing.T) {
+	plans, count := 0, 0
+	plan := func(context.Context) ([]scan.Page, func(), error) {
+		last := densePage("a", 80_000, 90_000, false)
+		if plans++; plans == 1 {
+			last.Load = func(context.Context, *scan.Rows) error { return scan.ErrStale }
+		}
+		return []scan.Page{densePage("b", 0, 90_000, true), densePage("a", 0, 40_000, false), densePage("a", 40_000, 80_000, false), last}, func() {}, nil
+	}
+	r := &scan.Request{Devices: []string{"d"}, To: second, Buckets: func(int64) (int64, int64) { return 0, second }}
+	err := scan.Merge(t.Context(), r, plan, func(slice *scan.Slice) error {
+		for _, s := range slice.Series {
+			count += len(s.Times)
+			for _, summary := range s.Summaries {
+				count += int(summary.Count)
+			}
+		}
+		return nil
+	})
+	if err != nil || plans != 2 || count != 180_000 {
+		t.Errorf("%d plans found %d of 180000 readings: %v", plans, count, err)
+	}
+}
