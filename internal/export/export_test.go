@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/sluice-iot/sluice/internal/devicescan"
 	"github.com/sluice-iot/sluice/internal/scan"
@@ -134,4 +136,30 @@ func TestAnExportContinuesWithinADeviceAfterAResize(t *testing.T) {
 	if err != nil || !maps.Equal(names, map[string]int{"[site mode]": 700}) {
 		t.Errorf("attribute names: %v, %v", names, err)
 	}
+}
+
+// slowCluster searches for a minute before each shard finds its first row.
+type slowCluster struct{ *cluster }
+
+func (c slowCluster) OpenExport(ctx context.Context, id telemetry.ShardID, body []byte) (*stream.Reader, error) {
+	return c.open(ctx, id, body, func(ctx context.Context, s Shard, body []byte, write func([]byte) error) error {
+		time.Sleep(time.Minute)
+		return Serve(ctx, s, body, write)
+	})
+}
+
+func TestNoStreamExpiresWhileShardsSearchForTheirFirstRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{shards: 200, points: map[string][]store.Point{"a": {{Sensor: "t"}}, "b": {{Sensor: "t"}}}}
+		defer c.Close()
+		r := Reader{Cluster: slowCluster{c}, Request: Request{Readings: scan.Request{To: math.MaxInt64}}}
+		got := ""
+		err := r.Read(t.Context(), func(id string, _ map[string]string, _ []store.Point) error {
+			got += id
+			return nil
+		})
+		if got != "ab" || err != nil {
+			t.Errorf("exported the devices %q: %v", got, err)
+		}
+	})
 }

@@ -50,7 +50,8 @@ type cursor struct {
 
 type opener func(Cluster, context.Context, telemetry.ShardID, []byte) (*stream.Reader, error)
 
-// open returns the streams of the shards that can have selected devices, also with an error.
+// open returns the streams of the shards that can have selected devices, also with an error. It waits for their first
+// frames at the same time: a stream expires unless it is polled, and a Read needs a frame of each to make progress.
 func (r *Reader) open(ctx context.Context, open opener) (all []*stream.Reader, err error) {
 	if r.Cluster == nil {
 		return nil, errors.ErrUnsupported
@@ -64,19 +65,22 @@ func (r *Reader) open(ctx context.Context, open opener) (all []*stream.Reader, e
 		body := r.encode()
 		var mu sync.Mutex
 		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(opensAtOnce)
+		opening := make(chan struct{}, opensAtOnce)
 		for id := range shards {
 			if r.IDs != nil && !needed[id] {
 				continue
 			}
+			opening <- struct{}{}
 			g.Go(func() error {
 				frames, err := open(r.Cluster, ctx, telemetry.ShardID(id), body)
-				if err == nil {
-					mu.Lock()
-					defer mu.Unlock()
-					all = append(all, frames)
+				<-opening
+				if err != nil {
+					return err
 				}
-				return err
+				mu.Lock()
+				all = append(all, frames)
+				mu.Unlock()
+				return frames.Wait(ctx)
 			})
 		}
 		return g.Wait()

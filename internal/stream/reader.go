@@ -38,28 +38,46 @@ func (r *Reader) add(response []byte) error {
 	return in.Err()
 }
 
-// Next returns a frame, which is valid until the next call, or io.EOF after the last one.
-func (r *Reader) Next(ctx context.Context) ([]byte, error) {
-	for {
-		rest := r.buffer[r.read:]
-		size, n := binary.Uvarint(rest)
-		switch {
-		case n > 0 && size <= uint64(len(rest)-n):
-			r.read += n + int(size)
-			return rest[n:][:size:size], nil
-		case r.id == 0 && len(rest) == 0:
-			return nil, io.EOF
-		case r.id == 0:
-			return nil, io.ErrUnexpectedEOF
+// Wait polls until Next has a result that needs no poll.
+func (r *Reader) Wait(ctx context.Context) error {
+	for r.id != 0 {
+		if _, size := r.peek(); size > 0 {
+			break
 		}
 		response, err := r.remote.Poll(ctx, r.id)
 		if err == nil {
 			err = r.add(response)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
+	return nil
+}
+
+// peek returns the next frame and its encoded size, which is 0 if the frame is incomplete.
+func (r *Reader) peek() (frame []byte, size int) {
+	rest := r.buffer[r.read:]
+	length, n := binary.Uvarint(rest)
+	if n <= 0 || length > uint64(len(rest)-n) {
+		return nil, 0
+	}
+	return rest[n:][:length:length], n + int(length)
+}
+
+// Next returns a frame, which is valid until the next call, or io.EOF after the last one.
+func (r *Reader) Next(ctx context.Context) ([]byte, error) {
+	if err := r.Wait(ctx); err != nil {
+		return nil, err
+	}
+	switch frame, size := r.peek(); {
+	case size > 0:
+		r.read += size
+		return frame, nil
+	case r.read == len(r.buffer):
+		return nil, io.EOF
+	}
+	return nil, io.ErrUnexpectedEOF
 }
 
 // Close cancels the query unless it has ended.
