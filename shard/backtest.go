@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/rules"
@@ -24,6 +25,8 @@ func (q *streamQuery) backtest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	release = sync.OnceFunc(release)
+	defer release()
 	result, err := rule.Backtest(ctx, q.rows, ids, request)
 	release()
 	if err != nil {

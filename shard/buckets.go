@@ -10,6 +10,7 @@ func (q *streamQuery) buckets(ctx context.Context) error {
 	source := q.rows.ForBuckets()
 	source.Admit = q.admit
 	memory := q.host.bucketMemory.Open()
+	defer memory.Close()
 	frames, err := source.Serve(ctx, q.request, memory)
 	memory.Close() // the reader may be waiting for a query that needs this turn
 	for i := 0; i < len(frames) && err == nil; i++ {

@@ -231,6 +231,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	h := &Host{
+		streams:      stream.Server{Logger: logger},
 		bucketMemory: querymem.NewPool(querymem.DefaultBytes, bucketQueriesSmall),
 		largeQueries: make(chan struct{}, largeQueriesMax()),
 		promQL:       engine.NewWorker(logger, engine.DefaultLimits),

@@ -3,7 +3,10 @@ package stream
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -30,6 +33,8 @@ var (
 
 // Server owns the running queries of a node. The zero value is ready for use.
 type Server struct {
+	Logger *slog.Logger // may be nil
+
 	mu      sync.Mutex
 	streams map[uint64]*Writer
 	closed  bool
@@ -68,11 +73,26 @@ func (s *Server) Open(ctx context.Context, query func(context.Context, *Writer) 
 	s.streams[id] = w
 	s.running.Go(func() {
 		defer s.Cancel(id)
-		err := query(queryCtx, w)
+		err := s.guard(func() error { return query(queryCtx, w) })
 		_ = w.send(part{bytes: w.buffer, last: true, err: err}) // fails only without a reader
 	})
 	s.mu.Unlock()
 	return s.Poll(ctx, id)
+}
+
+// guard turns a panic into an error. A query runs on every node, so it would otherwise stop the whole cluster.
+func (s *Server) guard(query func() error) (err error) {
+	defer func() {
+		cause := recover()
+		if cause == nil {
+			return
+		}
+		err = fmt.Errorf("internal error in the query: %v", cause)
+		if s.Logger != nil {
+			s.Logger.Error("query panicked", "err", err, "stack", string(debug.Stack()))
+		}
+	}()
+	return query()
 }
 
 // Poll returns the next response, or the error of the query.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,6 +43,17 @@ func TestFramesOfAnySizeArriveFromASlowQuery(t *testing.T) {
 		}
 		if _, err := r.Next(t.Context()); !errors.Is(err, io.EOF) {
 			t.Errorf("the stream ends with %v", err)
+		}
+	})
+}
+
+func TestAPanicFailsOnlyItsQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Server
+		defer s.Close()
+		_, err := s.Open(t.Context(), func(context.Context, *Writer) error { panic("a defect") })
+		if err == nil || !strings.Contains(err.Error(), "a defect") {
+			t.Errorf("the query ends with %v", err)
 		}
 	})
 }

@@ -32,13 +32,17 @@ func (c deviceCatalog) Select(_ context.Context, s aggregate.Selection, after st
 
 // each calls visit under the lock, which it releases often. visit returns the number of items that it has handled.
 func (c deviceCatalog) each(ctx context.Context, ids []string, visit func(i int, dev uint32, known bool) int) error {
-	for i := 0; i < len(ids) && ctx.Err() == nil; {
+	i := 0
+	visitSome := func() {
 		c.m.mu.Lock()
+		defer c.m.mu.Unlock()
 		for work := 0; i < len(ids) && work < 2*devicesAtOnce; i++ {
 			dev, known := c.m.devices.Find(ids[i])
 			work += 1 + visit(i, dev, known)
 		}
-		c.m.mu.Unlock()
+	}
+	for i < len(ids) && ctx.Err() == nil {
+		visitSome()
 	}
 	return ctx.Err()
 }
