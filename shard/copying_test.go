@@ -35,7 +35,7 @@ func holdCopies(t *testing.T, s *pgtest.Server, url string) copies {
 func (c copies) another(than []int32) (pids []int32) {
 	c.t.Helper()
 	eventually(c.t, "the server copies", func() bool {
-		pids = scan[int32](c.t, c.url, "select pid from pg_stat_activity where query like 'copy telemetry%' and state = 'active' and wait_event = 'advisory'")
+		pids = sqlColumn[int32](c.t, c.url, "select pid from pg_stat_activity where query like 'copy telemetry%' and state = 'active' and wait_event = 'advisory'")
 		return slices.ContainsFunc(pids, func(pid int32) bool { return !slices.Contains(than, pid) })
 	})
 	return pids

@@ -34,7 +34,7 @@ func newDatabaseCluster(t *testing.T, nodes int, shards uint32) (*testCluster, *
 	return c, s, url
 }
 
-func scan[T any](t *testing.T, url, sql string, args ...any) []T {
+func sqlColumn[T any](t *testing.T, url, sql string, args ...any) []T {
 	t.Helper()
 	ctx := context.Background()
 	conn, err := pgx.Connect(ctx, url)
@@ -70,16 +70,16 @@ func (c *testCluster) flushed(id telemetry.ShardID) {
 func (p *publisher) once(url string) {
 	p.c.t.Helper()
 	const sql = "select count(*)::text || ' rows, ' || count(distinct (time, sensor, value))::text || ' different' from telemetry where device_id = $1"
-	if got, want := scan[string](p.c.t, url, sql, p.device)[0], fmt.Sprintf("%d rows, %[1]d different", 3*p.acked); got != want {
+	if got, want := sqlColumn[string](p.c.t, url, sql, p.device)[0], fmt.Sprintf("%d rows, %[1]d different", 3*p.acked); got != want {
 		p.c.t.Fatalf("%s: the database has %s, want %s", p.device, got, want)
 	}
 	const changes = `select count(*)::text || ' changes, ' || count(distinct value)::text || ' of them different and in their time'
 		from device_changes where device_id = $1 and attribute = 'step' and changed = timestamptz 'epoch' + ($2 + 3 * value::bigint) * interval '1 second'`
 	steps := (p.acked + 2) / 3
-	if got, want := scan[string](p.c.t, url, changes, p.device, epoch2026/second)[0], fmt.Sprintf("%d changes, %[1]d of them different and in their time", steps); got != want {
+	if got, want := sqlColumn[string](p.c.t, url, changes, p.device, epoch2026/second)[0], fmt.Sprintf("%d changes, %[1]d of them different and in their time", steps); got != want {
 		p.c.t.Fatalf("%s: the database has %s, want %s", p.device, got, want)
 	}
-	if n := scan[int64](p.c.t, url, "select count(*) from device_changes where device_id = $1", p.device)[0]; n != int64(steps)+1 {
+	if n := sqlColumn[int64](p.c.t, url, "select count(*) from device_changes where device_id = $1", p.device)[0]; n != int64(steps)+1 {
 		p.c.t.Fatalf("%s: the database has %d changes, want %d and the one that told the model", p.device, n, steps)
 	}
 }
@@ -175,12 +175,12 @@ func TestDatabaseThatLostItsTailIsRefilled(t *testing.T) {
 	p.check(c.nodes[1]) // what is missing comes from the log already
 	p.publish(2)
 	eventually(t, "the rows are back", func() bool {
-		return scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
+		return sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
 	})
 	c.flushed(0)
 	p.once(url)
 	p.check(c.nodes[2])
-	if seen := scan[int64](t, url, "select (extract(epoch from last_seen) * 1000000)::bigint from devices where device_id = $1", p.device); len(seen) != 1 || seen[0] != p.received {
+	if seen := sqlColumn[int64](t, url, "select (extract(epoch from last_seen) * 1000000)::bigint from devices where device_id = $1", p.device); len(seen) != 1 || seen[0] != p.received {
 		t.Errorf("the device was last seen at %v, want %d", seen, p.received)
 	}
 	c.sameDigests(0)
@@ -212,7 +212,7 @@ func TestDatabaseThatLostItsTailDuringAPlannedStopIsRefilled(t *testing.T) {
 	}
 	p.publish(1)
 	eventually(t, "the rows are back", func() bool {
-		return scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
+		return sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
 	})
 	p.once(url)
 }
@@ -255,10 +255,10 @@ func TestWhatTheLogNoLongerHasIsSaidAndAccepted(t *testing.T) {
 	if len(said) == 0 {
 		t.Fatalf("no time in %q", sh.Status(false).Lost)
 	}
-	if kept := scan[bool](t, url, "select max(received) < $1 from telemetry", said[1])[0]; !kept {
+	if kept := sqlColumn[bool](t, url, "select max(received) < $1 from telemetry", said[1])[0]; !kept {
 		t.Errorf("rows that the copy has were received after %s, from when on none are lost", said[1])
 	}
-	if n := scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0]; n != int64(3*before) {
+	if n := sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0]; n != int64(3*before) {
 		t.Errorf("%d rows before the loss is accepted, want the %d of the copy", n, 3*before)
 	}
 	if err := sh.flush.AcceptLoss(); err != nil {
@@ -268,11 +268,11 @@ func TestWhatTheLogNoLongerHasIsSaidAndAccepted(t *testing.T) {
 	eventually(t, "what the log has is written", func() bool { return sh.Status(false).Lost == "" })
 	p.publish(2)
 	c.flushed(0)
-	n := scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0]
+	n := sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0]
 	if n <= int64(3*before) || n > int64(3*p.acked) || n < int64(3*(p.acked-lost)) {
 		t.Errorf("%d rows in the end, of %d acknowledged and at most %d lost", n, 3*p.acked, 3*lost)
 	}
-	if got := scan[string](t, url, "select kind || ' ' || shard from dead_letters"); len(got) != 1 || got[0] != "lost 0" {
+	if got := sqlColumn[string](t, url, "select kind || ' ' || shard from dead_letters"); len(got) != 1 || got[0] != "lost 0" {
 		t.Errorf("dead letters %q", got)
 	}
 	if err := sh.flush.AcceptLoss(); err == nil {
@@ -284,7 +284,7 @@ func TestWhatTheLogNoLongerHasIsSaidAndAccepted(t *testing.T) {
 func noted(t *testing.T, url string) {
 	t.Helper()
 	eventually(t, "the database notes that there are readings", func() bool {
-		return scan[int64](t, url, "select count(*) from flush_watermarks where lane = 3 and last_index > 0")[0] == 1
+		return sqlColumn[int64](t, url, "select count(*) from flush_watermarks where lane = 3 and last_index > 0")[0] == 1
 	})
 }
 
@@ -320,7 +320,7 @@ func TestEmptiedTableIsRefilled(t *testing.T) {
 	a.publish(1)
 	for id, p := range []*publisher{a, b} {
 		eventually(t, "the rows are back", func() bool {
-			return scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
+			return sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
 		})
 		c.flushed(telemetry.ShardID(id))
 		p.once(url)
@@ -351,7 +351,7 @@ func TestABackupPutBackAfterAllEndsTheAlarm(t *testing.T) {
 	c.empty(s, url)
 	p.publish(1)
 	eventually(t, "the loss is said", func() bool { return strings.Contains(sh.Status(false).Lost, "timescaledb_pre_restore()") })
-	if n := scan[int64](t, url, "select count(*) from telemetry")[0]; n != 0 {
+	if n := sqlColumn[int64](t, url, "select count(*) from telemetry")[0]; n != 0 {
 		t.Errorf("%d rows written into a database that has lost what was before them", n)
 	}
 	if err := s.FailOver(); err != nil {
@@ -376,8 +376,8 @@ func TestLateRowsTakeTheirOwnLane(t *testing.T) {
 	c.flushed(0)
 	p.once(url)
 	p.check(c.nodes[0])
-	lanes := scan[int64](t, url, "select count(*) from flush_watermarks where last_index > 0 and lane < 2")[0]
-	if late := scan[int64](t, url, "select count(*) from telemetry where time < received - interval '10 minutes'")[0]; lanes != 2 || late != 20*10*3 {
+	lanes := sqlColumn[int64](t, url, "select count(*) from flush_watermarks where last_index > 0 and lane < 2")[0]
+	if late := sqlColumn[int64](t, url, "select count(*) from telemetry where time < received - interval '10 minutes'")[0]; lanes != 2 || late != 20*10*3 {
 		t.Errorf("%d lanes, %d late rows", lanes, late)
 	}
 	l := c.awaitLeader(0)
@@ -462,11 +462,11 @@ func TestEveryChangeOfAnAttributeIsARow(t *testing.T) {
 			from device_changes where device_id = $1 order by changed, position, attribute`
 		var got []string
 		eventually(t, "all changes are there", func() bool {
-			got = scan[string](t, url, sql, p.device, epoch2026/second)
+			got = sqlColumn[string](t, url, sql, p.device, epoch2026/second)
 			return len(got) >= len(want)
 		})
 		c.flushed(0)
-		if got = scan[string](t, url, sql, p.device, epoch2026/second); !slices.Equal(got, want) {
+		if got = sqlColumn[string](t, url, sql, p.device, epoch2026/second); !slices.Equal(got, want) {
 			t.Fatalf("the history is\n%q, want\n%q", got, want)
 		}
 	}
@@ -536,13 +536,13 @@ func TestWhatNoStandbyHasStaysInTheLog(t *testing.T) {
 	}
 	before := p.acked
 	rows := func() int64 {
-		return scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0]
+		return sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0]
 	}
 	turn := 0
 	cancelWaits := func() int { // a timeout's way, and that of an administrator
 		turn++
 		how := []string{"pg_cancel_backend", "pg_terminate_backend"}[turn%2]
-		return len(scan[bool](t, s.URL("postgres"), "select "+how+"(pid) from pg_stat_activity where wait_event = 'SyncRep'"))
+		return len(sqlColumn[bool](t, s.URL("postgres"), "select "+how+"(pid) from pg_stat_activity where wait_event = 'SyncRep'"))
 	}
 	l := c.awaitLeader(0)
 	p.publish(5)

@@ -227,7 +227,7 @@ func TestCorrectionsInADatabaseThatFailsOver(t *testing.T) {
 		q.Include = telemetry.QualityMarked
 		points, _, err := c.awaitLeader(0).db.Read(t.Context(), 0, q)
 		numbers := len(x.expected(correctedSensors[0], 0)) + len(x.expected(correctedSensors[1], 0))
-		return err == nil && len(points) == len(x.want) && scan[int](t, url, "select count(*) from telemetry")[0] == numbers
+		return err == nil && len(points) == len(x.want) && sqlColumn[int](t, url, "select count(*) from telemetry")[0] == numbers
 	}
 	x.story(removed)
 	if err := server.Save(); err != nil {

@@ -81,14 +81,14 @@ func (c *testCluster) gapIsOpen(p *publisher, url string) {
 // gapIn is how many entries the gap in the database has.
 func gapIn(t *testing.T, url string) int64 {
 	t.Helper()
-	return scan[int64](t, url, "select coalesce(sum(until - last_index), 0)::bigint from flush_watermarks where lane = 2")[0]
+	return sqlColumn[int64](t, url, "select coalesce(sum(until - last_index), 0)::bigint from flush_watermarks where lane = 2")[0]
 }
 
 // newest reports whether the database has the latest reading.
 func (p *publisher) newest(url string) bool {
 	p.c.t.Helper()
 	at := epoch2026 + int64(p.acked-1)*second
-	return scan[int64](p.c.t, url, "select count(*) from telemetry where device_id = $1 and time = to_timestamp($2::bigint / 1e6)", p.device, at)[0] == 3
+	return sqlColumn[int64](p.c.t, url, "select count(*) from telemetry where device_id = $1 and time = to_timestamp($2::bigint / 1e6)", p.device, at)[0] == 3
 }
 
 // drained lets the backlog in and checks that everything is there once.
@@ -139,7 +139,7 @@ func TestWhatIsNewGoesBeforeTheBacklog(t *testing.T) {
 	if err := sh.snapshot(sh.raft); err != nil {
 		t.Fatal(err)
 	}
-	gapFrom := uint64(scan[int64](t, url, "select last_index from flush_watermarks where lane = 2")[0])
+	gapFrom := uint64(sqlColumn[int64](t, url, "select last_index from flush_watermarks where lane = 2")[0])
 	for _, n := range c.nodes {
 		if _, first := n.entries(0); first > gapFrom+1 || n.status(0).Durable > gapFrom {
 			t.Fatalf("%s: the log begins at %d, stored for good up to %d, the gap begins at %d", n.peer, first, n.status(0).Durable, gapFrom)
@@ -161,7 +161,7 @@ func TestWhatIsNewGoesBeforeTheBacklog(t *testing.T) {
 	l.start()
 	l.hold()
 	// The database goes away again.
-	ends := scan[int64](t, url, "select until from flush_watermarks where lane = 2")[0]
+	ends := sqlColumn[int64](t, url, "select until from flush_watermarks where lane = 2")[0]
 	if err := s.Stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -170,7 +170,7 @@ func TestWhatIsNewGoesBeforeTheBacklog(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.gapIsOpen(p, url)
-	if again := scan[int64](t, url, "select until from flush_watermarks where lane = 2")[0]; again != ends {
+	if again := sqlColumn[int64](t, url, "select until from flush_watermarks where lane = 2")[0]; again != ends {
 		t.Errorf("the gap ended at %d, and now at %d", ends, again)
 	}
 	whole()
@@ -216,7 +216,7 @@ func TestDatabaseFallsBackAroundAGap(t *testing.T) {
 	back()
 	c.flushed(0)
 	eventually(t, "the gap is drained again", func() bool {
-		return scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
+		return sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
 	})
 	p.once(url)
 	p.check(c.nodes[1])

@@ -141,7 +141,7 @@ func TestDatabaseFromTheAbandonedHistoryIsRefilledFromTheFork(t *testing.T) {
 	}
 	b.check(n)
 	eventually(t, "the rows are back", func() bool {
-		return scan[int64](t, url, "select count(*) from telemetry where device_id = 'b'")[0] >= int64(3*b.acked)
+		return sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = 'b'")[0] >= int64(3*b.acked)
 	})
 	a.once(url)
 	b.once(url)
@@ -244,10 +244,10 @@ func TestDeletionAfterARollbackRemovesTheRowsOfTheAbandonedHistory(t *testing.T)
 	}
 	for _, table := range []string{"telemetry", "devices", "device_changes", "dead_letters", "dead_messages", "anomalies"} {
 		eventually(t, table+" has nothing of the device", func() bool {
-			return scan[int64](t, url, "select count(*) from "+table+" where device_id = $1", a.device)[0] == 0
+			return sqlColumn[int64](t, url, "select count(*) from "+table+" where device_id = $1", a.device)[0] == 0
 		})
 	}
-	if got := scan[int64](t, url, "select count(*) from dead_letters where device_id = 'b'")[0]; got != 20 {
+	if got := sqlColumn[int64](t, url, "select count(*) from dead_letters where device_id = 'b'")[0]; got != 20 {
 		t.Errorf("%d dead letters of the other device, want 20", got)
 	}
 }
@@ -266,7 +266,7 @@ func TestReplayOfADeadLetterStoresAResentReadingOnce(t *testing.T) {
 	resent.publish(2)
 	c.flushed(0)
 	s.Exec(t, url, "alter table telemetry drop constraint refuse")
-	for _, id := range scan[int64](t, url, "select id from dead_letters") {
+	for _, id := range sqlColumn[int64](t, url, "select id from dead_letters") {
 		if err := n.db.ReplayDeadLetter(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
@@ -296,7 +296,7 @@ func TestElectionsAndUpgradeUnderLoadAreNoDivergence(t *testing.T) {
 		sh, _ := l.host.Shard(0)
 		return sh.machine.Timeline().ID != 0 && !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n != l && !sh.sharesHistory(n.peer) })
 	})
-	if got := scan[string](t, url, "select lineage::text from flush_watermarks where lane = 6 or lineage ?| array['loss', 'abandoned']"); len(got) > 0 {
+	if got := sqlColumn[string](t, url, "select lineage::text from flush_watermarks where lane = 6 or lineage ?| array['loss', 'abandoned']"); len(got) > 0 {
 		t.Errorf("a divergence is recorded: %v", got)
 	}
 	for _, n := range c.nodes {

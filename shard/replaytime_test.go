@@ -78,7 +78,7 @@ func TestDatabaseIsRefilledFromBeforeTheSnapshotAfterARestart(t *testing.T) {
 	}
 	p.publish(1)
 	eventually(t, "the rows are back", func() bool {
-		return scan[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
+		return sqlColumn[int64](t, url, "select count(*) from telemetry where device_id = $1", p.device)[0] == int64(3*p.acked)
 	})
 	p.once(url)
 }

@@ -39,7 +39,7 @@ func TestReadsSeeEveryReadingOnceWhileRowsMove(t *testing.T) {
 		c.database = func(*testNode) string { return url }
 		c.start()
 		hammerUnion(t, c)
-		if gaps := scan[int64](t, url, "select count(*) from flush_watermarks where lane = 2 and until > 0")[0]; gaps == 0 {
+		if gaps := sqlColumn[int64](t, url, "select count(*) from flush_watermarks where lane = 2 and until > 0")[0]; gaps == 0 {
 			t.Error("no gap was left")
 		}
 	})
