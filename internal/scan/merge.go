@@ -60,7 +60,7 @@ type merger struct {
 	device  int   // the current one
 	from    int64 // its earlier readings have been visited
 	plans   int   // since the latest slice
-	stopped bool  // by visit
+	stopped bool  // a new plan cannot help
 	worked  int   // rows since the latest yield
 
 	planned  time.Time
@@ -74,10 +74,11 @@ type merger struct {
 	numbers  map[string]Name
 	namesMax int
 
-	slice     Slice
-	serial    int // of slice
-	sorter    sorter
-	spareRuns []run
+	slice      Slice
+	serial     int    // of slice
+	openRollup moment // the end of the latest visited rollup that reaches beyond its slice
+	sorter     sorter
+	spareRuns  []run
 }
 
 type nameEntry struct {

@@ -205,3 +205,28 @@ func TestANewPlanContinuesWithinASummary(t *testing.T) {
 		t.Errorf("%d plans found %d of 180000 readings: %v", plans, count, err)
 	}
 }
+
+func TestAnHourThatExpiresWhileItIsReadIsAnError(t *testing.T) {
+	const half = 1800 * second
+	readings := scan.Page{Load: func(_ context.Context, rows *scan.Rows) error {
+		for i := range int64(40_000) {
+			rows.Add(0, rows.Name("a"), &telemetry.Row{Time: i})
+		}
+		return nil
+	}}
+	rollup := scan.Page{Load: func(_ context.Context, rows *scan.Rows) error {
+		rows.AddSummary(0, rows.Name("a"), &scan.Summary{Rollup: true, Count: 9, LastTime: half + 1})
+		return nil
+	}}
+	stale := scan.Page{MinTime: half, Load: func(context.Context, *scan.Rows) error { return scan.ErrStale }}
+	for fails, first := range map[bool][]scan.Page{true: {readings, stale}, false: {rollup, readings, stale}} {
+		source := scantest.Planned(func(context.Context, *scan.Request) (pages []scan.Page, release func(), err error) {
+			pages, first = first, []scan.Page{rollup}
+			return pages, func() {}, nil
+		})
+		err := source.Scan(t.Context(), &scan.Request{Devices: []string{"d"}, To: 2 * half, Rollups: true}, func(*scan.Slice) error { return nil })
+		if fails != (err != nil) {
+			t.Errorf("the rollup is new: %t; got %v", fails, err)
+		}
+	}
+}

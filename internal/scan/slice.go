@@ -3,9 +3,18 @@ package scan
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 )
+
+// errExpiredMeanwhile ends a scan that has visited only some of the readings that a new rollup replaces.
+var errExpiredMeanwhile = errors.New("readings expired during the query: retry it")
+
+type moment struct {
+	device int
+	time   int64
+}
 
 // emit visits the readings of the current device that precede a time.
 func (m *merger) emit(ctx context.Context, to int64) error {
@@ -16,6 +25,9 @@ func (m *merger) emit(ctx context.Context, to int64) error {
 		if err := m.expand(ctx, overlaps); err != nil {
 			return err
 		}
+	}
+	if m.stopped {
+		return errExpiredMeanwhile
 	}
 	m.from = max(m.from, to)
 	m.active = slices.DeleteFunc(m.active, func(r *Rows) bool {
@@ -93,6 +105,11 @@ func (m *merger) collectSummaries(r *Rows, x run, to int64) {
 		case start >= m.from:
 			s := m.series(^x.name)
 			s.Summaries = append(s.Summaries, r.summaries[i])
+			if r.summaries[i].Rollup && start+hour > to {
+				m.openRollup = moment{m.device, start + hour}
+			}
+		case r.summaries[i].Rollup && m.from < start+hour && m.openRollup != moment{m.device, start + hour}:
+			m.stopped = true
 		}
 	}
 }
