@@ -144,8 +144,8 @@ func (s *server) encodeAttributes(ids []string, first int) {
 				kind = kindState
 			}
 		}
-		b := append(s.attributes[device], kind)
-		s.attributes[device] = wire.AppendString(wire.AppendString(b, name), value)
+		b := wire.AppendString(append(s.attributes[device], kind), name)
+		s.attributes[device] = wire.AppendString(b, value)
 	})
 }
 

@@ -59,6 +59,7 @@ func (s *splitter) resolve(ctx context.Context, place *parser.Expr, g partial.Gr
 		}
 		return local, nil
 	}
+	where = constant
 	places := operands(*place)
 	scopes := make([]scope, len(places))
 	for i, operand := range places {
