@@ -33,7 +33,8 @@ const (
 type Work struct {
 	began, resumed time.Time
 	within         time.Duration
-	pacer          *pacer // of a query
+	slice          time.Duration // if not 0, it does not grow
+	pacer          *pacer        // of a query
 }
 
 // New is work that is due from now on.
@@ -44,6 +45,12 @@ func Within(d time.Duration) *Work {
 	now := time.Now()
 	return &Work{began: now, resumed: now, within: d}
 }
+
+// steadySlice leaves work two thirds of a core.
+const steadySlice = 2 * time.Millisecond
+
+// Steady is work that must keep up with ingestion. Its slices are longer than those of new work, but never grow.
+func Steady() *Work { return &Work{resumed: time.Now(), slice: steadySlice} }
 
 type key struct{}
 
@@ -71,7 +78,11 @@ func (w *Work) Yield() {
 		w.pacer.yield(now)
 		return
 	}
-	if age := now.Sub(w.began); age < w.within && now.Sub(w.resumed) >= sliceMin<<(doublings*age/w.within) {
+	slice := w.slice
+	if age := now.Sub(w.began); slice == 0 && age < w.within {
+		slice = sliceMin << (doublings * age / w.within)
+	}
+	if slice > 0 && now.Sub(w.resumed) >= slice {
 		time.Sleep(rest)
 		w.resumed = time.Now()
 	}

@@ -6,19 +6,22 @@ import (
 	"time"
 )
 
-// All queries of a process rest at the same time, so that their number does not matter to acknowledgements. The slice
-// between two rests shrinks while the process is busy.
+// All queries of a process rest at the same time, so that their number does not matter to acknowledgements. The CPU time
+// that the process uses during the rests shows how busy it is with other work, and sets the queries' share of the time.
 const (
-	querySliceMax = 2 * time.Millisecond
-	// busyShare of the cores is the load above which latency rises steeply.
-	busyShare   = 0.7
-	adjustEvery = 100 * time.Millisecond
+	// The share falls from shareMax at calmLoad to shareMin at busyLoad. Loads are fractions of all cores.
+	shareMax, shareMin = 0.8, 0.12
+	calmLoad, busyLoad = 0.1, 0.35
+	// cycle is the usual length of a slice and the following rest.
+	cycle = 5 * time.Millisecond
 	// idleAfter without a call, no query is running, and a new one need not rest first.
-	idleAfter = 5 * time.Millisecond
+	idleAfter = 10 * time.Millisecond
+	// memory is the time over which the load is averaged.
+	memory = 300 * time.Millisecond
 )
 
 // queries is global because the cores are.
-var queries = pacer{cpu: processCPU, slice: querySliceMax}
+var queries = pacer{cpu: processCPU}
 
 // Query is work that a user waits for. Unlike other work, it never stops yielding: it times out instead.
 func Query() *Work { return &Work{pacer: &queries} }
@@ -26,49 +29,46 @@ func Query() *Work { return &Work{pacer: &queries} }
 type pacer struct {
 	cpu func() time.Duration
 
-	mu       sync.Mutex
-	slice    time.Duration
-	began    time.Time // of the current slice
-	resting  bool      // the slice has ended
-	adjusted time.Time
-	used     time.Duration // cpu at that time
+	mu      sync.Mutex
+	load    float64
+	began   time.Time // of the current slice or rest
+	resting bool
+	used    time.Duration // cpu when the rest began
 }
+
+// waitsMax rests in a row bound the wait of one query among many.
+const waitsMax = 16
 
 func (p *pacer) yield(now time.Time) {
-	if d := p.pause(now); d > 0 {
+	for d, n := p.pause(now, true), 0; d > 0 && n < waitsMax; d, n = p.pause(time.Now(), false), n+1 {
 		time.Sleep(d)
-		p.pause(time.Now())
 	}
 }
 
-// pause returns the remaining time of the current rest, and starts a new slice after it.
-func (p *pacer) pause(now time.Time) time.Duration {
+func (p *pacer) slice() time.Duration {
+	busy := min(1, max(0, (p.load-calmLoad)/(busyLoad-calmLoad)))
+	return time.Duration(float64(cycle) * (shareMax - busy*(shareMax-shareMin)))
+}
+
+// pause returns the remaining time of the current rest, and starts a new slice after it. A rest counts from the last
+// query that has worked.
+func (p *pacer) pause(now time.Time, worked bool) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch elapsed := now.Sub(p.began).Abs(); {
-	case elapsed < p.slice:
-	case !p.resting && elapsed < p.slice+idleAfter:
-		p.began, p.resting = now.Add(-p.slice), true
-		return rest
-	case elapsed < p.slice+rest:
-		return p.slice + rest - elapsed
+	elapsed, slice := now.Sub(p.began).Abs(), p.slice()
+	switch {
+	case !p.resting && elapsed < slice:
+	case !p.resting && elapsed < slice+idleAfter, p.resting && worked && elapsed < rest:
+		p.began, p.resting, p.used = now, true, p.cpu()
+		return cycle - slice
+	case p.resting && elapsed < cycle-slice:
+		return cycle - slice - elapsed
 	default:
+		if p.resting {
+			load := float64(p.cpu()-p.used) / float64(elapsed) / float64(runtime.GOMAXPROCS(0))
+			p.load += (min(1, load) - p.load) * min(1, float64(elapsed)/float64(memory))
+		}
 		p.began, p.resting = now, false
-		p.adjust(now)
 	}
 	return 0
-}
-
-func (p *pacer) adjust(now time.Time) {
-	elapsed := now.Sub(p.adjusted).Abs()
-	if elapsed < adjustEvery {
-		return
-	}
-	used := p.cpu()
-	if float64(used-p.used) > busyShare*float64(runtime.GOMAXPROCS(0))*float64(elapsed) {
-		p.slice = max(sliceMin, p.slice*2/3)
-	} else {
-		p.slice = min(querySliceMax, p.slice*5/4)
-	}
-	p.adjusted, p.used = now, used
 }

@@ -171,7 +171,7 @@ func (m *Manager) compute(ctx context.Context, model string, f func(*background.
 	}
 	defer func() { <-m.cores }()
 	start := time.Now()
-	f(background.Query())
+	f(background.Steady())
 	m.metrics.busy.WithLabelValues(model).Add(time.Since(start).Seconds())
 	return ctx.Err()
 }
