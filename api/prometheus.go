@@ -34,7 +34,7 @@ func (s *Server) prometheusRoutes(mux *http.ServeMux) {
 	a := &prometheusAPI{s: s, engine: engine.New(s.logger, engine.DefaultLimits, s.backend.PromQL)}
 	text := func(name, doc string) *huma.Param { return queryParam(name, doc, stringSchema()) }
 	query, limit := required(text("query", "PromQL expression")), text("limit", "maximum number of results; 0 is all")
-	timeout := text("timeout", "a timeout below the node's own")
+	timeout := text("timeout", "default: 30s; an evaluation can ask for up to 2m")
 	evaluation := []*huma.Param{
 		query, limit, timeout, afterWriteParam(), text("lookback_delta", "fixed look-back, such as 5m; by default it adapts to each series"),
 		text("max_age", "accept the result of an identical query that began up to this long ago; ignored with after_write"),
@@ -83,9 +83,9 @@ func (a *prometheusAPI) serve(ctx context.Context, w http.ResponseWriter, p *pro
 	if a.s.backend.PromQL == nil {
 		return newProblem(http.StatusNotFound, "this server does not evaluate PromQL")
 	}
-	if timeout := p.duration("timeout"); timeout > 0 {
+	if p.timeout = p.duration("timeout"); p.timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
+		ctx, cancel = context.WithTimeout(ctx, p.timeout)
 		defer cancel()
 	}
 	return handle(ctx, w, p)
@@ -119,6 +119,7 @@ func (a *prometheusAPI) evaluate(ctx context.Context, w http.ResponseWriter, p *
 	p.require("query")
 	q.Expr, q.Lookback = p.query.Get("query"), p.duration("lookback_delta")
 	limit, writes := p.resultLimit(), a.s.afterWrite(&p.params)
+	q.Timeout = p.timeout
 	if !p.query.Has("after_write") {
 		q.MaxAge = p.duration("max_age")
 	}

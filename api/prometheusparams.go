@@ -26,6 +26,8 @@ type prometheusParams struct {
 	params
 	// ignored names unknown parameters. Other routes refuse them, but clients add some for other Prometheus-compatible servers.
 	ignored annotations.Annotations
+
+	timeout time.Duration // 0 unless the request has one
 }
 
 func readPrometheusParams(w http.ResponseWriter, r *http.Request, known []*huma.Param) (*prometheusParams, error) {

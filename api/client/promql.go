@@ -22,6 +22,7 @@ type PromQLQuery struct {
 	Step     time.Duration
 	Lookback time.Duration // a fixed look-back as in Prometheus; 0 adapts it to each series
 	MaxAge   time.Duration // accepts the result of an identical query that began up to this long ago
+	Timeout  time.Duration // 0 is 30 seconds; over a minute, the client needs an HTTP client that waits as long
 }
 
 func (q *PromQLQuery) request() (route string, form url.Values) {
@@ -36,6 +37,9 @@ func (q *PromQLQuery) request() (route string, form url.Values) {
 	}
 	if q.Lookback != 0 {
 		form.Set("lookback_delta", strconv.FormatFloat(q.Lookback.Seconds(), 'f', -1, 64))
+	}
+	if q.Timeout != 0 {
+		form.Set("timeout", strconv.FormatFloat(q.Timeout.Seconds(), 'f', -1, 64))
 	}
 	if q.MaxAge != 0 {
 		form.Set("max_age", strconv.FormatFloat(q.MaxAge.Seconds(), 'f', -1, 64))

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/sluice-iot/sluice/api/internal/dashboard"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -21,7 +22,7 @@ const (
 func explorePages() []page {
 	return []page{
 		{pattern: "GET /explore", role: auth.Viewer, title: "Explore", menu: 16, handle: explore},
-		{pattern: "GET /explore/lines", role: auth.Viewer, handle: readLines},
+		{pattern: "GET /explore/lines", role: auth.Viewer, handle: readLines, timeout: panelTimeout + time.Second},
 		{pattern: "GET /explore/download", role: auth.Viewer, title: "Download", download: true, handle: downloadPanel},
 	}
 }

@@ -7,6 +7,8 @@ import (
 )
 
 const (
+	// panelTimeout lets a large fleet's panel finish on a node that leaves most of its time to ingestion.
+	panelTimeout = 2 * time.Minute
 	// slowQuery is the duration from which viewers share the result of a panel.
 	slowQuery = 250 * time.Millisecond
 	// A slow panel is evaluated again after restFactor times its duration, however many viewers it has.
@@ -49,13 +51,18 @@ func (p *pacer) begin(of *panel) (w window, rest time.Duration, end func()) {
 	if state.rest > 0 && now.Before(state.until) {
 		return state.window, state.rest, func() {}
 	}
+	if running := now.Sub(state.window.to); now.Before(state.until) && running >= slowQuery { // the first evaluation
+		w = state.window
+		w.maxAge = running + slowQuery
+		return w, 0, func() {}
+	}
 	if state.coarse {
 		w = w.withStep(stepOf(coarseFactor * w.to.Sub(w.from)))
 	}
 	if state.rest > 0 {
-		w.maxAge = min(2*state.rest, restMax) + visitMax
+		w.maxAge = min(2*state.rest, restMax) + panelTimeout
 	}
-	state.window, state.until = w, now.Add(visitMax)
+	state.window, state.until = w, now.Add(panelTimeout)
 	return w, state.rest, func() { p.end(key, state, time.Since(now)) }
 }
 

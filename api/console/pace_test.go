@@ -39,3 +39,15 @@ func TestViewersOfASlowPanelShareItsWindow(t *testing.T) {
 		})
 	}
 }
+
+func TestAViewerJoinsASlowFirstEvaluation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pacer
+		of := &panel{v1.Panel{PromQL: "avg(x)", Period: "5m"}}
+		first, _, _ := p.begin(of)
+		time.Sleep(3 * time.Second)
+		if second, _, _ := p.begin(of); !second.to.Equal(first.to) || second.maxAge <= 3*time.Second {
+			t.Errorf("the second viewer gets %+v, want to share %+v", second, first)
+		}
+	})
+}

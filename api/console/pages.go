@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sluice-iot/sluice/auth"
 )
@@ -41,6 +42,8 @@ type page struct {
 	handle  func(*visit) (answer, error)
 
 	download bool // a file, which has no time limit and no frame
+
+	timeout time.Duration // if longer than visitMax
 }
 
 func (p *page) path() string {

@@ -20,7 +20,7 @@ import (
 const metricLabel = "__name__"
 
 func queryRange(v *visit, expression string, w window) (v1.PromQLResult, error) {
-	return v.api.PromQL(v.ctx(), client.PromQLQuery{Expr: expression, From: w.from, To: w.to, Step: w.step, MaxAge: w.maxAge})
+	return v.api.PromQL(v.ctx(), client.PromQLQuery{Expr: expression, From: w.from, To: w.to, Step: w.step, MaxAge: w.maxAge, Timeout: panelTimeout})
 }
 
 // evaluate adds a line for each series of a PromQL expression.

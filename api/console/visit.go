@@ -48,7 +48,7 @@ func (c *Console) handler(p *page) http.Handler {
 		ctx := r.Context()
 		if !p.download {
 			var cancel func()
-			ctx, cancel = context.WithTimeout(ctx, visitMax)
+			ctx, cancel = context.WithTimeout(ctx, max(visitMax, p.timeout))
 			defer cancel()
 		}
 		protect(w.Header())

@@ -46,6 +46,9 @@ var DefaultLimits = Limits{
 	Timeout: 30 * time.Second, Running: 4, Queued: 128,
 }
 
+// timeoutFactor lets a query ask for two minutes, which is the default of Prometheus.
+const timeoutFactor = 4
+
 // Version is the Prometheus release that the engine comes from. Clients derive the supported features from it.
 const Version = "3.16.0"
 
@@ -92,6 +95,7 @@ type Query struct {
 	Start, End time.Time
 	Step       time.Duration
 	Lookback   time.Duration // a fixed look-back as in Prometheus; 0 adapts it to each series
+	Timeout    time.Duration // if longer, it replaces Limits.Timeout, up to timeoutFactor times that
 	MaxAge     time.Duration // accepts the result of an identical query that began up to this long ago
 }
 
@@ -106,7 +110,7 @@ func (q *Query) grid() partial.Grid {
 // Evaluate passes the result of a query to use, which must neither retain nor modify its series. The query counts as running
 // until use returns.
 func (e *Engine) Evaluate(ctx context.Context, q Query, use func(*promql.Result) error) error {
-	return e.enqueue(ctx, func(ctx context.Context) error {
+	return e.enqueue(ctx, q.Timeout, func(ctx context.Context) error {
 		return e.flights.do(ctx, &q, func(use func(*promql.Result) error) error {
 			return e.inTurn(ctx, func(ctx context.Context) error { return e.evaluate(ctx, &q, use) })
 		}, use)
@@ -188,7 +192,7 @@ func (e *Engine) Admit(ctx context.Context, query func(context.Context) error) e
 	if ctx.Value(allowanceKey{}) != nil {
 		return query(ctx)
 	}
-	return e.enqueue(ctx, func(ctx context.Context) error { return e.inTurn(ctx, query) })
+	return e.enqueue(ctx, 0, func(ctx context.Context) error { return e.inTurn(ctx, query) })
 }
 
 // inTurn waits until a query may run, and gives it an allowance.
@@ -205,7 +209,7 @@ func (e *Engine) inTurn(ctx context.Context, query func(context.Context) error) 
 }
 
 // enqueue applies the bound of the queue and the timeout.
-func (e *Engine) enqueue(ctx context.Context, query func(context.Context) error) (err error) {
+func (e *Engine) enqueue(ctx context.Context, timeout time.Duration, query func(context.Context) error) (err error) {
 	select {
 	case e.admitted <- struct{}{}:
 		defer func() { <-e.admitted }()
@@ -213,7 +217,7 @@ func (e *Engine) enqueue(ctx context.Context, query func(context.Context) error)
 		return ErrBusy
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, e.limits.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, min(max(timeout, e.limits.Timeout), timeoutFactor*e.limits.Timeout))
 	defer cancel()
 	err = query(ctx)
 	switch deadline, _ := ctx.Deadline(); {

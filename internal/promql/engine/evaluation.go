@@ -28,7 +28,7 @@ type evaluator struct {
 
 func newEvaluator(logger *slog.Logger, limits Limits) evaluator {
 	return evaluator{limits, promql.NewEngine(promql.EngineOpts{
-		Logger: logger, Parser: grammar, MaxSamples: limits.EngineSamples, Timeout: limits.Timeout,
+		Logger: logger, Parser: grammar, MaxSamples: limits.EngineSamples, Timeout: timeoutFactor * limits.Timeout,
 		LookbackDelta:    time.Duration(pushdown.LookbackMax) * time.Millisecond,
 		EnableAtModifier: true, EnableNegativeOffset: true,
 		NoStepSubqueryIntervalFn: func(int64) int64 { return subqueryStep.Milliseconds() },

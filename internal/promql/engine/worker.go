@@ -49,7 +49,7 @@ func (w *Worker) Evaluate(ctx context.Context, shard pushdown.Shard, request []b
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.limits.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeoutFactor*w.limits.Timeout) // the answering node usually cancels earlier
 	defer cancel()
 	frames, err := w.evaluate(ctx, shard, f, admit)
 	if r, ok := errors.AsType[refusal](err); ok && ctx.Err() == nil {
