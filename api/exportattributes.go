@@ -42,6 +42,7 @@ func (e *exportScan) namedAttributes(ctx context.Context, list string) ([]string
 	for i := range names {
 		names[i] = strings.TrimSpace(names[i])
 	}
+	e.stream.Attributes = names
 	missing, devices := slices.Clone(names), 0
 	err := e.eachAttributeName(ctx, func(found []string, n int) {
 		devices += n
@@ -58,10 +59,13 @@ func (e *exportScan) namedAttributes(ctx context.Context, list string) ([]string
 
 // eachAttributeName visits the attribute names of the selected devices, and refuses unknown ones.
 func (e *exportScan) eachAttributeName(ctx context.Context, visit func(names []string, devices int)) error {
-	if e.sel.ids == nil {
-		if err := e.read(ctx, func() error { return e.stream.EachAttributeName(ctx, visit) }); !errors.Is(err, errors.ErrUnsupported) {
+	if e.sel.ids != nil {
+		if err := e.devices(ctx, func([]Device) error { return nil }); err != nil {
 			return err
 		}
+	}
+	if err := e.read(ctx, func() error { return e.stream.EachAttributeName(ctx, visit) }); !errors.Is(err, errors.ErrUnsupported) {
+		return err
 	}
 	return e.devices(ctx, func(page []Device) error {
 		for i := range page {
