@@ -107,6 +107,8 @@ vet: ## gofmt and go vet
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run make fmt"; exit 1; }
 	$(GO) vet -tags deploy ./...
 
+# Cached findings name the files of the checkout that produced them, so checkouts cannot share the cache.
+lint-go: export GOLANGCI_LINT_CACHE := $(CURDIR)/bin/lint-cache
 lint-go: ## go mod tidy and golangci-lint, which includes gofmt and vet
 	$(GO) mod tidy -diff && cd bench/rivals && $(GO) mod tidy -diff
 	tools=$$(deploy/tools.sh golangci-lint) && GOGC=400 GOMEMLIMIT=4GiB $$tools/golangci-lint run --build-tags deploy ./...
