@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
 // stateVersion is the first byte of a serialised State; FORMAT.md draws it.

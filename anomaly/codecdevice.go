@@ -3,7 +3,7 @@ package anomaly
 import (
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
 // deviceVersion is the first byte of a serialised DeviceState; of those from

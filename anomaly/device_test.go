@@ -8,8 +8,8 @@ import (
 	"testing"
 	"unsafe"
 
-	"github.com/sluice-iot/sluice/internal/prefetch"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/lib/prefetch"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // deviceAlarms counts the alerts of devices whose sensors are stationary noise

@@ -18,7 +18,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/httpingest"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,10 +6,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/audit"
-	"github.com/sluice-iot/sluice/internal/aggregate"
-	"github.com/sluice-iot/sluice/internal/devicetag"
-	"github.com/sluice-iot/sluice/internal/export"
-	"github.com/sluice-iot/sluice/internal/promql/engine"
+	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
+	"github.com/sluice-iot/sluice/internal/query/aggregate"
+	"github.com/sluice-iot/sluice/internal/query/export"
+	"github.com/sluice-iot/sluice/internal/query/promql/engine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

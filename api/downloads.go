@@ -13,7 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
 // Downloads decides which firmware a device may download. It is implemented by *firmware.Library, which has the contracts.

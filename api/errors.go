@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/httpingest/reply"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
 // RetryAfterDefault is what a 503 without a better estimate suggests: about the

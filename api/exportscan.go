@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/export"
-	"github.com/sluice-iot/sluice/internal/retry"
-	"github.com/sluice-iot/sluice/internal/scan"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/query/export"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
 )
 

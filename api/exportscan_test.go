@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/devicescan"
-	"github.com/sluice-iot/sluice/internal/export"
-	"github.com/sluice-iot/sluice/internal/stream"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/query/devicescan"
+	"github.com/sluice-iot/sluice/internal/query/export"
+	"github.com/sluice-iot/sluice/internal/query/stream"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

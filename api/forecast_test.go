@@ -8,7 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/forecast"
+	"github.com/sluice-iot/sluice/internal/model/forecast"
 	"github.com/sluice-iot/sluice/store"
 )
 

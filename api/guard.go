@@ -8,8 +8,8 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
-	"github.com/sluice-iot/sluice/internal/httpingest"
-	"github.com/sluice-iot/sluice/internal/sigv4"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
+	"github.com/sluice-iot/sluice/internal/protocol/sigv4"
 )
 
 // Guard decides who may use a route. It is implemented by *httpauth.Guard.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/httpingest"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 )
 
 func TestWriteRoutesAcceptTheDocumentedParameters(t *testing.T) {

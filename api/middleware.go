@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/audit"
-	"github.com/sluice-iot/sluice/internal/httpingest"
-	"github.com/sluice-iot/sluice/internal/sigv4"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
+	"github.com/sluice-iot/sluice/internal/protocol/sigv4"
 )
 
 // info travels with a request so that the outermost handler learns what the

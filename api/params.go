@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/httpingest"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/httpingest"
-	"github.com/sluice-iot/sluice/internal/httpingest/reply"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 	"github.com/sluice-iot/sluice/store"
 )
 

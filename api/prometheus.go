@@ -17,7 +17,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/promql/engine"
+	"github.com/sluice-iot/sluice/internal/query/promql/engine"
 )
 
 const prometheusPath = "/prometheus/api/v1/"

@@ -19,8 +19,8 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/background"
-	"github.com/sluice-iot/sluice/internal/promql/engine"
+	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/query/promql/engine"
 )
 
 // prometheusNotesMax bounds the warnings and the infos of a response, as in Prometheus.

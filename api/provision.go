@@ -18,7 +18,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/identity/provision"
+	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 )
 
 // Entry lets devices in. It is implemented by *provision.Service. Its errors say what a device may know.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/consumers"
-	"github.com/sluice-iot/sluice/internal/gate"
+	"github.com/sluice-iot/sluice/internal/control/consumers"
+	"github.com/sluice-iot/sluice/internal/lib/gate"
 )
 
 // observedFeed calls during for each read.

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/httpingest"
-	"github.com/sluice-iot/sluice/internal/querymem"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
+	"github.com/sluice-iot/sluice/internal/query/querymem"
 )
 
 const (

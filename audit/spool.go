@@ -12,9 +12,9 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/device/audit/chain"
-	"github.com/sluice-iot/sluice/internal/atrest"
-	"github.com/sluice-iot/sluice/internal/vfs"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 )
 
 const (

@@ -6,7 +6,7 @@ import "net/netip"
 type Client struct {
 	Identity  string // as its credential names it; "" is nobody in particular
 	Device    string // id of the device that it is; "" if it is none
-	Claim     string // with which it wants to become one, see package internal/identity/provision
+	Claim     string // with which it wants to become one, see package internal/control/identity/provision
 	ID        string // client id
 	Assigned  bool   // the broker has chosen the id
 	Tentative bool   // it has not proven yet who it is

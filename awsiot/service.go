@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/mqttingest"
+	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 )
 
 // Handler does what a device asks, and sends the answer. It may take its time until ctx ends. The device's publish is

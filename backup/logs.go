@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/api/transfer"
-	"github.com/sluice-iot/sluice/internal/atrest"
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

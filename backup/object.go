@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/wal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/report"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // GatewayConfig of the scenario of gateways that lose a leader.

@@ -179,7 +179,7 @@ var stageOf = []struct{ part, stage string }{
 	{"sluice/telemetry.", "parse"},
 	{"sluice/ingest.", "gather and encode block"},
 	{"sluice/wal.", "log (write, fsync)"},
-	{"sluice/internal/vfs.", "log (write, fsync)"},
+	{"sluice/internal/lib/vfs.", "log (write, fsync)"},
 	{"sluice/cluster/mux.", "transport"},
 	{"sluice/shard/machine.", "apply (dedup, state)"},
 	{"sluice/device/", "apply (dedup, state)"},

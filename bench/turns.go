@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // The speed of a shared machine changes by a third within seconds, which hides any difference of a few percent between two

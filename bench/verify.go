@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // Tally counts messages as their publishers saw them; one that was sent again counts once.

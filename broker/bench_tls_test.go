@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // startMosquitto runs the broker that most people compare with.

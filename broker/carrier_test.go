@@ -19,7 +19,7 @@ import (
 	proxyproto "github.com/pires/go-proxyproto"
 
 	"github.com/sluice-iot/sluice/broker/poll"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // slicer is a client's socket whose writes the test can hold back and let go in pieces.

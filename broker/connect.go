@@ -11,7 +11,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/internal/stamp"
+	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 )
 
 var errNotConnect = errors.New("first packet is not CONNECT")

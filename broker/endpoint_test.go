@@ -21,8 +21,8 @@ import (
 	proxyproto "github.com/pires/go-proxyproto"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testenv"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // authority signs the certificates of a test's broker and clients.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/testenv"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // startTLS is a broker with an endpoint for TLS, whose certificate has so many names.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/mqttingest"
+	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 )
 
 var codeNoMemory = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: device.ErrNoMemory.Error()}

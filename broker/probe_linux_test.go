@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // TestOnlyClientsWithoutKeepAliveAreProbed: what an idle client costs must not grow with the clients beyond

@@ -8,7 +8,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 func TestDevicesWithSmallBuffersGetSmallRecords(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/xuri/excelize/v2"
 	"golang.org/x/text/transform"
 
-	"github.com/sluice-iot/sluice/internal/devicetag"
+	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 )
 
 // File is an input whose form is known.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/internal/devicetag"
+	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/telemetry"
 	lineprotocol "github.com/sluice-iot/sluice/telemetry/influx"
 	naming "github.com/sluice-iot/sluice/telemetry/series"

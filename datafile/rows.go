@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/text/encoding"
 
-	"github.com/sluice-iot/sluice/internal/spreadsheet"
+	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

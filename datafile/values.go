@@ -12,7 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sluice-iot/sluice/internal/spreadsheet"
+	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/sluice-iot/sluice/internal/prefetch"
+	"github.com/sluice-iot/sluice/internal/lib/prefetch"
 )
 
 // Column has one value for each device of a shard, or for each series, by its number. It grows

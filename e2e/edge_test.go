@@ -13,8 +13,8 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/devedge"
 	"github.com/sluice-iot/sluice/bench/relay"
-	"github.com/sluice-iot/sluice/internal/publisher"
-	"github.com/sluice-iot/sluice/internal/testbin"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )
 
 // withEdge prepares a cluster for edge agents.

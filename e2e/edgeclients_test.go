@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devedge"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // crashingDevice receives a command with paho, and exits before it acknowledges.

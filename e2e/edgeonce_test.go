@@ -13,8 +13,8 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/devedge"
-	"github.com/sluice-iot/sluice/internal/clock"
-	"github.com/sluice-iot/sluice/internal/testbin"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )
 
 // count publishes the values from to to-1. They have no timestamps, so only the agent can tell a retransmission.

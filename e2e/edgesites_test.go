@@ -19,8 +19,8 @@ import (
 	"github.com/sluice-iot/sluice/bench/devedge"
 	"github.com/sluice-iot/sluice/bench/sitesim"
 	"github.com/sluice-iot/sluice/internal/edge/identity"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/sites"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/services/sites"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestForecasts goes through docs/guides/forecast.md with both stores. With the embedded one, it kills a node before the rule fires.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // What others wrote to talk to a broker, each client on a node of its own choice.

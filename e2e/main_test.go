@@ -17,7 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )
 
 // binary is the sluice executable, built once for all tests.

@@ -16,7 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/million"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/bench/report"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // smallMillion runs the benchmark with a small fleet, and requires all checks to pass that do not depend on speed.

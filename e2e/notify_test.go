@@ -20,9 +20,9 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/alertmanagertest"
-	"github.com/sluice-iot/sluice/internal/smtptest"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/alertmanagertest"
+	"github.com/sluice-iot/sluice/internal/testing/smtptest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const notifySecret = "planted-secret-of-a-receiver"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestPoliciesHoldForClientsWithCertificates: a fleet of mosquitto's clients goes from no policies over a dry run to strict

@@ -19,7 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/identity/provision"
+	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 )
 
 const lampTemplate = `Parameters:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/trained"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestRemainingLifeExample runs examples/remaining-life with the Python that `make test-remaining-life` installs.

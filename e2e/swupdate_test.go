@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/firmware/rollout"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // board is a device with SWUpdate, whose system is one file that has its version.

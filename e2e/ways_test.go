@@ -26,7 +26,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // balancer passes connections on to a port as a load balancer does that leaves TLS to the node. It has the address 127.0.0.2,

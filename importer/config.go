@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/publisher"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
 // Config says what to send, whereto and how.

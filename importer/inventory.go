@@ -14,7 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/internal/extsort"
+	"github.com/sluice-iot/sluice/internal/storage/extsort"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/publisher"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
 // Counts says what became of lines.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/publisher"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
 // ErrInterrupted says that ctx has ended an import before the end of its input.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/internal/gate"
-	"github.com/sluice-iot/sluice/internal/stamp"
-	"github.com/sluice-iot/sluice/internal/tick"
+	"github.com/sluice-iot/sluice/internal/lib/gate"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
+	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/ingest/traffic"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )

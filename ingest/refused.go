@@ -1,7 +1,7 @@
 package ingest
 
 import (
-	"github.com/sluice-iot/sluice/internal/mqttingest"
+	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )

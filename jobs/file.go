@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/bom"
+	"github.com/sluice-iot/sluice/internal/lib/bom"
 	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/devicetag"
+	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 )
 
 func TestTelegrafMetricsFollowTheDeviceTags(t *testing.T) {

@@ -3,7 +3,7 @@ package mapping
 import (
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func (m *Mapper) level() uint32 {

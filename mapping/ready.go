@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/nearest"
+	"github.com/sluice-iot/sluice/internal/lib/nearest"
 )
 
 //go:embed ready/*.yaml

@@ -9,8 +9,8 @@ import (
 
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/wal"
 )
 

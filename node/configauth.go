@@ -8,7 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/jwt"
 	"github.com/sluice-iot/sluice/auth/token"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // HTTPAuthConfig is who may use the API. Tokens of the cluster (`sluice token`) need no key here.

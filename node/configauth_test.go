@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/identity/devices"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/control/identity/devices"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 func TestWhoMayUseTheAPIIsCheckedAndToldWhileItIsOpen(t *testing.T) {

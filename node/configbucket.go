@@ -3,7 +3,7 @@ package node
 import (
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/store/bucket"
 )
 

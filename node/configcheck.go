@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // Check looks at what the configuration names on this machine: files, directories, addresses.

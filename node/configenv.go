@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/nearest"
+	"github.com/sluice-iot/sluice/internal/lib/nearest"
 )
 
 // envPrefix begins every variable that overrides a key of the file.

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // HTTPConfig is the API's listener.

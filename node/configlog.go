@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"net"
 
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
 // LogConfig is what the node says on stderr.

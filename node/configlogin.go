@@ -6,8 +6,8 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/jwt"
 	"github.com/sluice-iot/sluice/auth/webhook"
-	"github.com/sluice-iot/sluice/internal/identity/devices"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/control/identity/devices"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // MQTTAuthConfig is who vouches for devices, beside the credentials that the cluster has

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // MQTTConfig is where clients reach the broker, and what they may ask of it.

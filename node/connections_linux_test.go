@@ -21,7 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/simnet"
-	"github.com/sluice-iot/sluice/internal/collector"
+	"github.com/sluice-iot/sluice/internal/lib/collector"
 )
 
 // BenchmarkInMemoryConnections connects b.N clients to a whole node over an in-memory listener, so it measures neither

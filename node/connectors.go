@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/backup/host"
-	"github.com/sluice-iot/sluice/internal/connector"
+	"github.com/sluice-iot/sluice/internal/services/connector"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

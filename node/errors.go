@@ -6,8 +6,8 @@ import (
 	"os"
 	"sync"
 
-	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/internal/sentry"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/sentry"
 )
 
 // ErrorsConfig is a server that collects errors.

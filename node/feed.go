@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/consumers"
+	"github.com/sluice-iot/sluice/internal/control/consumers"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/sluice-iot/sluice/firmware/rollout"
 	"github.com/sluice-iot/sluice/firmware/stream"
 	"github.com/sluice-iot/sluice/ingest/backlog"
-	"github.com/sluice-iot/sluice/internal/clock"
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/store/bucket"
 )
 

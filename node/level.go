@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // followLevel keeps the cluster's feature level in the data directory, says in the log what it is, and ends a node that

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 func (c *MQTTTLSConfig) files() tlsfiles.Files {

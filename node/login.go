@@ -7,9 +7,9 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/identity/devices"
-	"github.com/sluice-iot/sluice/internal/identity/provision"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/control/identity/devices"
+	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // openLogin prepares what decides who an MQTT client is. It is used once the cluster is joined.

@@ -3,10 +3,10 @@ package node
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/background"
-	"github.com/sluice-iot/sluice/internal/capacity"
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/memory"
+	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/lib/capacity"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/control/agreement"
-	"github.com/sluice-iot/sluice/internal/migration"
+	"github.com/sluice-iot/sluice/internal/services/migration"
 	"github.com/sluice-iot/sluice/shard"
 )
 

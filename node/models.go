@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/firmware/blob"
-	"github.com/sluice-iot/sluice/internal/model/serving"
+	"github.com/sluice-iot/sluice/internal/services/serving"
 )
 
 // keepModelFiles tells the firmware file store which models it has to keep.

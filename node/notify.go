@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/notify"
-	"github.com/sluice-iot/sluice/internal/secretbox"
+	"github.com/sluice-iot/sluice/internal/alerting/notify"
+	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 )
 
 // settingsKeys encrypts the secrets in settings.

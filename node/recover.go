@@ -13,7 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/recovery"
-	"github.com/sluice-iot/sluice/internal/fencing"
+	"github.com/sluice-iot/sluice/internal/storage/fencing"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // SharedConfig is one port for everything.

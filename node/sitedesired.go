@@ -6,9 +6,9 @@ import (
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
-	"github.com/sluice-iot/sluice/internal/sites"
-	"github.com/sluice-iot/sluice/internal/sites/desired"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/services/sites"
+	"github.com/sluice-iot/sluice/internal/services/sites/desired"
 	"github.com/sluice-iot/sluice/pubsub"
 )
 

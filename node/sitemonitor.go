@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/model/serving"
-	"github.com/sluice-iot/sluice/internal/sites"
-	"github.com/sluice-iot/sluice/internal/sites/analytics"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/services/serving"
+	"github.com/sluice-iot/sluice/internal/services/sites"
+	"github.com/sluice-iot/sluice/internal/services/sites/analytics"
 )
 
 func (n *node) openSiteMonitor() {

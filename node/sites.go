@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lineage"
-	"github.com/sluice-iot/sluice/internal/sites"
+	"github.com/sluice-iot/sluice/internal/services/sites"
+	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

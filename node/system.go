@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster/gossip"
-	"github.com/sluice-iot/sluice/internal/clock"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
-	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/internal/sentry"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/sentry"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // system is what a node takes from its machine: the network, the disk, the wall

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/tick"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

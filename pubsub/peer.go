@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/precedence"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/precedence"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // peer is what the hub has to do with one other node.

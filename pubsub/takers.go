@@ -3,7 +3,7 @@ package pubsub
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // takers says whose member gets a publish of QoS 2, for each shared group. The first

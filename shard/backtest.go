@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
 )
 
 // backtest serves rpc.StreamBacktest.

@@ -1,7 +1,7 @@
 package shard
 
 import (
-	"github.com/sluice-iot/sluice/internal/scan"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/memory"
+	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 

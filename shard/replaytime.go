@@ -6,8 +6,8 @@ import (
 	"sort"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/background"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 const (

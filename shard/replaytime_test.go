@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/background"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func TestReplayTimeAndSnapshotOverheadAreBoundedAtAnyUptime(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
-	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/lib/background"
 )
 
 // turns lets only a few replicas of a node apply a large batch at a time. Go gives each goroutine that computes 10 ms in

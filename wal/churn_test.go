@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 func TestManyWritersLoseNothingInACrash(t *testing.T) { inBothForms(t, manyWritersLoseNothing) }

@@ -11,8 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/sluice-iot/sluice/internal/testenv"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // crashPoint is a disk as a power loss left it while step n was under way.

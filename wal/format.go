@@ -8,7 +8,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
 // Sizes of the format; FORMAT.md has the drawing.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 var fuzzKey = newSegmentKey([16]byte{1}, 1)

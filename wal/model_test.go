@@ -9,7 +9,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/hashicorp/raft"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // modelGroup is what a group should hold, in the simplest form that can be wrong

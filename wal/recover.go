@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/mutate"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/mutate"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // Torn is the end of a group commit that was being written when power or process

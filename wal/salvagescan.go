@@ -7,7 +7,7 @@ import (
 	"io"
 	"syscall"
 
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // zeroFillFile reads unreadable and missing pages as zeros.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/tick"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
 // scrubBytes is read at once; between two reads the segment may be recycled.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // segment is one file of the log that is in use or prepared for use.

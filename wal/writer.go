@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/mutate"
+	"github.com/sluice-iot/sluice/internal/lib/mutate"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/atrest"
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 )
 
 // Config says where events go.

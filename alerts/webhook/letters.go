@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/atrest"
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 )
 
 // deadLetter is a line of the file.

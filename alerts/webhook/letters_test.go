@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/atrest"
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 )
 
 func TestDeadLettersAreEncryptedAndReadBack(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/devicetag"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 )
 
 // DeviceTags implements api.DeviceTags.

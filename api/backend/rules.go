@@ -14,9 +14,9 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/internal/duration"
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 var _ api.Rules = (*Backend)(nil)

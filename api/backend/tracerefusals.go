@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/identity/devices"
+	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // SendCommand gives a device a command, and returns when the cluster has it. One without an id gets a new one, so that

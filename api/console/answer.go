@@ -12,7 +12,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
 // answer is what a handler returns. write fails before it has written anything, or not at all.

@@ -16,7 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
 // functions are those of the templates.

@@ -3,7 +3,7 @@ package transfer
 import (
 	"errors"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // EntryKind says what a state machine does with an entry.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // release is a program and the nodes that run it.

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/httpingest/reply"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
 // Errors a Backend returns, wrapped with what it was doing; everything else is

@@ -1,13 +1,13 @@
 // Package devices keeps an import path of release 0e649e7 working.
 //
-// Deprecated: the code moved to internal/identity/devices. Other programs should use
+// Deprecated: the code moved to internal/control/identity/devices. Other programs should use
 // [github.com/sluice-iot/sluice/api/client].
 package devices
 
 import (
 	"log/slog"
 
-	"github.com/sluice-iot/sluice/internal/identity/devices"
+	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 )
 
 type (

@@ -22,8 +22,8 @@ import (
 	"github.com/sluice-iot/sluice/auth/jwt"
 	"github.com/sluice-iot/sluice/auth/slowdown"
 	"github.com/sluice-iot/sluice/auth/token"
-	"github.com/sluice-iot/sluice/internal/clock"
-	"github.com/sluice-iot/sluice/internal/sigv4"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/protocol/sigv4"
 )
 
 // Config says who has which role.

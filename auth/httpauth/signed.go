@@ -4,8 +4,8 @@ import (
 	"net/http"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/clock"
-	"github.com/sluice-iot/sluice/internal/sigv4"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/protocol/sigv4"
 )
 
 // Prepare returns the request to use in place of r. An AWS signature covers the body, so Prepare reads up to bytesMax of a

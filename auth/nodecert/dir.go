@@ -19,7 +19,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/cluster"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

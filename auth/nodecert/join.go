@@ -18,7 +18,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
 // RefusedError is the last word of the cluster: another try with the same token is of no use.

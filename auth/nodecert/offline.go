@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/auth/authority"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/goccy/go-yaml/parser"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/nearest"
-	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/internal/yamldoc"
+	"github.com/sluice-iot/sluice/internal/lib/nearest"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/yamldoc"
 )
 
 // TextBytesMax bounds one document.

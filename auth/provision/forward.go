@@ -1,6 +1,6 @@
 // Package provision keeps an import path of release 0e649e7 working.
 //
-// Deprecated: the code moved to internal/identity/provision. Other programs should use
+// Deprecated: the code moved to internal/control/identity/provision. Other programs should use
 // [github.com/sluice-iot/sluice/api/client].
 package provision
 
@@ -9,7 +9,7 @@ import (
 	"log/slog"
 
 	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/internal/identity/provision"
+	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 )
 
 type (

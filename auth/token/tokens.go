@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // ErrUnknown is for a token that was never made, or was revoked.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/nearest"
+	"github.com/sluice-iot/sluice/internal/lib/nearest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

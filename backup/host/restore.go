@@ -20,10 +20,10 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
-	"github.com/sluice-iot/sluice/internal/alertlog"
+	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/model/serving"
-	"github.com/sluice-iot/sluice/internal/secretbox"
+	"github.com/sluice-iot/sluice/internal/lib/secretbox"
+	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/store/postgres"
 	"github.com/sluice-iot/sluice/telemetry"
 )

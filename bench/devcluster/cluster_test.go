@@ -20,7 +20,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/internal/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devedge"
-	"github.com/sluice-iot/sluice/internal/testbin"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // Commands to devices, in every run beside the telemetry: whoever sends one goes from

@@ -10,8 +10,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/faults/disk"
 	"github.com/sluice-iot/sluice/bench/faults/zones"
-	"github.com/sluice-iot/sluice/internal/testbin"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }

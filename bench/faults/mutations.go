@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/mutate"
+	"github.com/sluice-iot/sluice/internal/lib/mutate"
 )
 
 // Mutation says which fault has to notice a mistake, and by which check.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestAccuracyAndCoverageMeetTheirGoals(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/forecast"
+	"github.com/sluice-iot/sluice/internal/model/forecast"
 )
 
 const (

@@ -3,7 +3,7 @@ package lasting
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func dataDir(t *testing.T, name string) string {

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/publisher"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
 // Pauses between two writes of a kind. They grow during a step, so that a slow machine does not get more work.

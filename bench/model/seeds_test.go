@@ -19,8 +19,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/natstest"
 	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/internal/testbin"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // interrupted ends the runs at Ctrl-C, which does not reach the nodes and the database.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func loadCorpus(t testing.TB) *Corpus {

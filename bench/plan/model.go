@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/sluice-iot/sluice/internal/capacity"
+	"github.com/sluice-iot/sluice/internal/lib/capacity"
 )
 
 // layout is a cluster, and how much of the whole its fullest node has.

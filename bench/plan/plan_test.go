@@ -13,7 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/capacity"
+	"github.com/sluice-iot/sluice/internal/lib/capacity"
 )
 
 // Only the comparison with a measured run depends on the values of the constants.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/bench/report"
-	"github.com/sluice-iot/sluice/internal/capacity"
+	"github.com/sluice-iot/sluice/internal/lib/capacity"
 )
 
 // Report is the plan for people.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/report"
-	"github.com/sluice-iot/sluice/internal/duration"
+	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
 // quantity is a number, whose digits may be in groups, and a unit. A comma is never a decimal one: 1,5M does not match.

@@ -23,7 +23,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // Speed makes the scrape of every second one of every 30 s, as the chart has it.

@@ -1,6 +1,6 @@
 // Package sim holds the simulation of a shard's replicas: hosts with the real
 // ingest path, raft, state machine, transport and log, on a simulated network
-// (bench/simnet) and disks that lose what was not synced (internal/vfs), in
+// (bench/simnet) and disks that lose what was not synced (internal/lib/vfs), in
 // the simulated time of testing/synctest. A minute of partitions and power
 // losses takes a few seconds, and its schedule follows from a seed.
 //

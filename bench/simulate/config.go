@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/publisher"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 
 	"github.com/sluice-iot/sluice/telemetry"
 )

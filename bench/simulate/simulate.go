@@ -13,7 +13,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/sluice-iot/sluice/internal/publisher"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
 // schedulerShare is how many connections one goroutine drives: a thousand

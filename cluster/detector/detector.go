@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/internal/tick"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
 // signalQueue bounds the signals that wait for the loop: ten for each of 99

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/sluice-iot/sluice/cluster"
-	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/cluster/placement"
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

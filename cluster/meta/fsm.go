@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
 const (

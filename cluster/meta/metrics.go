@@ -3,7 +3,7 @@ package meta
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
 type metrics struct {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
 const (

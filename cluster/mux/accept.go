@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 const (

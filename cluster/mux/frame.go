@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"sync"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
 // Kind says what a frame is for. 64..127 are the application's; of these the

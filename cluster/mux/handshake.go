@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // The handshake: hello -> challenge -> proof -> verdict. Each side signs, with

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // firstEvent subscribes and returns a channel with the events of one kind.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/tick"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
 var errSilent = errors.New("peer is not responding")

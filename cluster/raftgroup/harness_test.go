@@ -21,7 +21,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/simnet"
 	"github.com/sluice-iot/sluice/cluster/mux"
-	"github.com/sluice-iot/sluice/internal/snapfile"
+	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 )
 
 const (

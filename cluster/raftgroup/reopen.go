@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // Two things leave a raft instance that is of no use any more, and only a new one helps:

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // TestDeadLeaderIsReplacedWithoutWaitingForTimers, and a group that starts together has a leader as soon.

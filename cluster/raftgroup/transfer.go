@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/serverid"
+	"github.com/sluice-iot/sluice/internal/storage/serverid"
 )
 
 const (

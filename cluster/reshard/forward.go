@@ -12,7 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/internal/control/reshard"
-	"github.com/sluice-iot/sluice/internal/gate"
+	"github.com/sluice-iot/sluice/internal/lib/gate"
 )
 
 type (

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/sluice-iot/sluice/internal/edge/agent"
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
 func runCommand(flags *flag.FlagSet) action {

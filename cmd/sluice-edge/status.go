@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge/agent"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 func statusCommand(flags *flag.FlagSet) action {

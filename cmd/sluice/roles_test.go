@@ -21,7 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // asked are arguments with which each command asks the API for all that it can ask. A new command has its line here.

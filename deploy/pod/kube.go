@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/retry"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // account is where Kubernetes puts the credentials of a pod.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # missing.sh STEP REASON: reports a step that cannot run on this machine, and adds it to the summary of make test.
-# Fails if CI is set. Go tests use internal/testenv instead.
+# Fails if CI is set. Go tests use internal/testing/testenv instead.
 set -euo pipefail
 
 if [ -n "${CI:-}" ]; then

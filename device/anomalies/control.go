@@ -5,9 +5,9 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // What operators say about anomalies, and what a leader does for them, comes as a request that

@@ -3,7 +3,7 @@ package anomalies
 import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // detectors are those of a shard's series, by their numbers. They are packed from feature.Packed on. Before that they

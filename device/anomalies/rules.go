@@ -7,11 +7,11 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Rules on readings (package internal/rules) have their own list, of the same type as that of findings. An anomaly leaves it only
+// Rules on readings (package internal/alerting/rules) have their own list, of the same type as that of findings. An anomaly leaves it only
 // when it is closed and stored, so a fleet that fires at once loses none, and displaces none of the detectors'.
 
 // RuleAlertsMax bounds that list, to about 20 MB. Anomalies that are closed and stored make room.

@@ -1,6 +1,6 @@
 package attributes
 
-import "github.com/sluice-iot/sluice/internal/wire"
+import "github.com/sluice-iot/sluice/internal/lib/wire"
 
 // VersionHistory is the version of the snapshot part that includes the history.
 const VersionHistory = 3

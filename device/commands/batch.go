@@ -2,7 +2,7 @@ package commands
 
 import (
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Bounds of a Batch.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Report is what a device says of a command.

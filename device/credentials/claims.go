@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // claim is what a shard knows of a claim: a credential that many devices share to get one of their own.

@@ -3,7 +3,7 @@ package credentials
 import (
 	"strconv"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Method is how a credential is shown. The numbers are part of the formats.

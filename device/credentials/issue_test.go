@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func TestAClaimBringsInADeviceThatNobodyHasLoggedInAs(t *testing.T) {

@@ -3,7 +3,7 @@ package credentials
 import (
 	"errors"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Proof is what a client has shown to be a device.

@@ -4,7 +4,7 @@ import (
 	"hash/maphash"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // table has texts, each with a key in it. A text is replaced as a whole, so that a view keeps the old one; none is

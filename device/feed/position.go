@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/sluice-iot/sluice/internal/lineage"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/store"
 )
 

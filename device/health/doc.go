@@ -13,7 +13,7 @@
 // its devices every few seconds, some at a time, and proposes what is to open and to close. The replicated state has only which rules are
 // open for which device, so a new leader raises nothing twice. The anomalies themselves are those of package device/anomalies.
 //
-// Rules on readings are documents of the same kind, but package internal/rules evaluates them.
+// Rules on readings are documents of the same kind, but package internal/alerting/rules evaluates them.
 //
 // DESIGN.md has the reasons, FORMAT.md the bytes.
 //

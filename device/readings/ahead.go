@@ -4,7 +4,7 @@ import (
 	"unsafe"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/prefetch"
+	"github.com/sluice-iot/sluice/internal/lib/prefetch"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // flatWindow remembers the identities (time, sensor, value bits) of a device's

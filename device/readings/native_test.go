@@ -3,7 +3,7 @@ package readings
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // FuzzNativeWindow uses any window that the decoder accepts.

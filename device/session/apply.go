@@ -3,7 +3,7 @@ package session
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Apply applies one entry of the log: the leader's clock in microseconds and a

@@ -3,7 +3,7 @@ package session
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // prove is connect for a client that has to have the right to its id.

@@ -2,7 +2,7 @@ package session
 
 import (
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Notice is a device.Notice on its way to connected clients and to other shards. The numbers of a shard ascend, and

@@ -3,7 +3,7 @@ package session
 import (
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 func (st *State) receive(s *state, id uint16, takers string) (Status, []byte) {

@@ -3,8 +3,8 @@ package session
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // message brings a message to the durable sessions whose subscriptions match, and

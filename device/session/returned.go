@@ -4,7 +4,7 @@ import (
 	"github.com/google/btree"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // When a member of a shared subscription ends, its unacknowledged messages go back to the group (MQTT 5.0, 4.8.2). The

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"unique"
 
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // The format versions of a state.

@@ -7,8 +7,8 @@ import (
 	"io"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Queued and retained messages may fill most of a node's memory, so snapshots stream them instead of buffering a copy.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/btree"
 
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // View is a state as it was at one moment, while the state goes on: what is small is

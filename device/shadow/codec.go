@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Operation is what a request does; the numbers are part of the log format.

@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 	"sync"
 
-	"github.com/sluice-iot/sluice/internal/atrest"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 )
 
 const (

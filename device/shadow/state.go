@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Kind is the number of the component.

@@ -10,7 +10,7 @@
 //   - A Fleet is a function of the log, and so is a [Cursor]: a component may keep one, and go on in a later entry.
 //
 // It owns nothing. A Set in a request or snapshot is the count of its ids and each of them, the same of its groups, and the expression;
-// package internal/wire has the encodings.
+// package internal/lib/wire has the encodings.
 //
 //	m, err := set.For(shard, shards).Compile(at.Now)
 //	for c := targets.Cursor(0); c != targets.Done; {

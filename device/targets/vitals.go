@@ -1,6 +1,6 @@
 package targets
 
-import "github.com/sluice-iot/sluice/internal/wire"
+import "github.com/sluice-iot/sluice/internal/lib/wire"
 
 // Vitals are what a rollout wants to know of a device. Times are microseconds.
 type Vitals struct {

@@ -4,7 +4,7 @@ import (
 	"path"
 
 	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
 // downloadPathMax is the longest path and query that older versions of Zephyr accept (DOWNLOAD_HTTP_SIZE - 1).

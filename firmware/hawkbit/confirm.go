@@ -6,7 +6,7 @@ import (
 	"time"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/duration"
+	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
 // FieldError is an invalid setting.

@@ -122,9 +122,9 @@ func TestImportsFollowLayers(t *testing.T) {
 }
 
 func TestViolationsAreReported(t *testing.T) {
-	g := graph{"shard": {"cluster/meta", "session"}, "cluster/meta": {"shard"}, "internal/clock": {"shard"}, "shardy": nil}
+	g := graph{"shard": {"cluster/meta", "session"}, "cluster/meta": {"shard"}, "internal/lib/clock": {"shard"}, "shardy": nil}
 	want := []string{
-		"cluster/meta imports shard from a higher layer", "internal/clock imports shard from a higher layer",
+		"cluster/meta imports shard from a higher layer", "internal/lib/clock imports shard from a higher layer",
 		"shard imports the forwarder session", "shardy is in no layer",
 	}
 	if got := g.violations(readLayers(t)); !slices.Equal(got, want) {
@@ -150,7 +150,7 @@ func TestClientImportsNoServerCode(t *testing.T) {
 	packages := strings.Fields(`api/client api/transfer api/v1 auth store telemetry ingest/backlog/fill
 		jobs/jobspec firmware/manifest firmware/rolloutspec
 		device device/audit/chain device/filter device/firmware/cohort device/firmware/watch device/jobs device/targets
-		internal/duration internal/feature internal/format internal/httpingest/reply internal/prefetch internal/retry internal/wire`)
+		internal/lib/duration internal/lib/feature internal/lib/format internal/protocol/httpingest/reply internal/lib/prefetch internal/lib/retry internal/lib/wire`)
 	modules := strings.Fields(`github.com/cespare/xxhash github.com/danielgtaylor/huma github.com/google/btree
 		github.com/klauspost/compress github.com/netresearch/go-cron`)
 	chains := readGraph(t).dependencies("api/client")

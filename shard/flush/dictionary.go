@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/strsort"
+	"github.com/sluice-iot/sluice/internal/lib/strsort"
 )
 
 // dictionary numbers the strings of many blocks in order of appearance and ranks them at the end.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/alertlog"
+	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

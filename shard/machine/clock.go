@@ -2,7 +2,7 @@ package machine
 
 import (
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // Times of receipt and the shard's own clock only grow. If the clock of a node was ahead for a

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/feed"
-	"github.com/sluice-iot/sluice/internal/lineage"
+	"github.com/sluice-iot/sluice/internal/storage/lineage"
 )
 
 // Feed is what a reader of the feed needs to know of the state at one entry.

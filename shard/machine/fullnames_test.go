@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/promql/pushdown"
-	"github.com/sluice-iot/sluice/internal/stamp"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/protocol/stamp"
+	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/influx"
 	"github.com/sluice-iot/sluice/telemetry/remotewrite"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/states"
-	"github.com/sluice-iot/sluice/internal/promql/pushdown"
+	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
 )
 
 // fullNamesKind is the number of the component with the full names of shortened sensors. It takes no requests.

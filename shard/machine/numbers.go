@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // RowNumbers is a set of rows of a range of the log. Rows are numbered from 0 in the order of the log, without

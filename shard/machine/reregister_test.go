@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/device/quarantine"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

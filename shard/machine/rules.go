@@ -3,7 +3,7 @@ package machine
 import (
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
 )
 
 // newRules makes the component that evaluates rules on readings.

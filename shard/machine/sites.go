@@ -10,8 +10,8 @@ import (
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/device/lifecycle"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 // Queries to [Devices] for edge agents, by their first byte.

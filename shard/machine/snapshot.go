@@ -7,9 +7,9 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/feature"
-	"github.com/sluice-iot/sluice/internal/format"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // A snapshot is: magic, then, compressed, sections of length and bytes: a head, the parts of the

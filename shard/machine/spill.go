@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/atrest"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 )
 
 // marksMax bounds the marks a shard keeps in memory (8 bytes each): half a

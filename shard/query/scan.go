@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/sluice-iot/sluice/internal/devicescan"
-	"github.com/sluice-iot/sluice/internal/scan"
+	"github.com/sluice-iot/sluice/internal/query/devicescan"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"

@@ -10,7 +10,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/tick"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )

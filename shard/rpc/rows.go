@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/tombstones"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/blocktest"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/store"
 )
 

@@ -2,7 +2,7 @@ package rpc
 
 import (
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/lineage"
+	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/blocktest"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/feed"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/repair"

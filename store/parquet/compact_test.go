@@ -17,7 +17,7 @@ import (
 
 	pq "github.com/parquet-go/parquet-go"
 
-	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 	"github.com/zeebo/xxh3"
 
-	versions "github.com/sluice-iot/sluice/internal/format"
+	versions "github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

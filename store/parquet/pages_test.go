@@ -11,9 +11,9 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/sluice-iot/sluice/internal/devicescan"
-	"github.com/sluice-iot/sluice/internal/scan"
-	"github.com/sluice-iot/sluice/internal/scan/scantest"
+	"github.com/sluice-iot/sluice/internal/query/devicescan"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/internal/storage/scan/scantest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

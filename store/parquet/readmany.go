@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/background"
+	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

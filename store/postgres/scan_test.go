@@ -6,9 +6,9 @@ import (
 	"math"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/devicescan"
-	"github.com/sluice-iot/sluice/internal/scan"
-	"github.com/sluice-iot/sluice/internal/scan/scantest"
+	"github.com/sluice-iot/sluice/internal/query/devicescan"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/internal/storage/scan/scantest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

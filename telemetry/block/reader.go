@@ -1,6 +1,6 @@
 package block
 
-import "github.com/sluice-iot/sluice/internal/wire"
+import "github.com/sluice-iot/sluice/internal/lib/wire"
 
 // reader takes a block apart from the front.
 type reader struct{ wire.Reader }

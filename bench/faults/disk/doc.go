@@ -22,7 +22,7 @@
 // Everything else is lost by Restore(nil), and survives in any combination with
 // Restore(rng): each unsynced sector of 512 bytes is old or new, and any prefix
 // of the unsynced name changes has happened. This is the model of
-// internal/vfs.Mem, for real processes.
+// internal/lib/vfs.Mem, for real processes.
 //
 // # What it does not do
 //

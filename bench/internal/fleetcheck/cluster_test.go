@@ -24,10 +24,10 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/browser"
 	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/internal/alertmanagertest"
-	"github.com/sluice-iot/sluice/internal/smtptest"
-	"github.com/sluice-iot/sluice/internal/testbin"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/alertmanagertest"
+	"github.com/sluice-iot/sluice/internal/testing/smtptest"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/internal/reference"
 	"github.com/sluice-iot/sluice/bench/internal/usage"
-	"github.com/sluice-iot/sluice/internal/testbin"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }

@@ -19,7 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/promtest"
 	"github.com/sluice-iot/sluice/bench/simulate"
 	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/deploy/test/engine"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // The commands are read from the runbook, and run against three machines under load.

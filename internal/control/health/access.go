@@ -2,7 +2,7 @@ package health
 
 import (
 	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/internal/identity/devices"
+	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 )
 
 // access tells that clients may do everything, and how that ends.

@@ -2,7 +2,7 @@ package health
 
 import (
 	"github.com/sluice-iot/sluice/auth/authority"
-	"github.com/sluice-iot/sluice/internal/clock"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
 // ending tells of an authority that will soon sign no more, and what it has signed will end with it.

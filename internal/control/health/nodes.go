@@ -8,7 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/ingest/backlog"
-	"github.com/sluice-iot/sluice/internal/obs"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
 func quorum(c *Cluster, f *Findings) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
-	"github.com/sluice-iot/sluice/internal/gate"
+	"github.com/sluice-iot/sluice/internal/lib/gate"
 )
 
 // Meta is the meta group, see package meta.

@@ -21,8 +21,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/monitor"
 	"github.com/sluice-iot/sluice/internal/edge/queue"
 	"github.com/sluice-iot/sluice/internal/edge/uplink"
-	"github.com/sluice-iot/sluice/internal/retry"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // Options are the command line of an agent.

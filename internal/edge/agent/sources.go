@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/config"
 	"github.com/sluice-iot/sluice/internal/edge/modbus"
 	"github.com/sluice-iot/sluice/internal/edge/opcua"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 // client reads from a Modbus or OPC UA server.

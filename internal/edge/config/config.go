@@ -13,7 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/opcua"
 	"github.com/sluice-iot/sluice/internal/edge/queue"
 	"github.com/sluice-iot/sluice/internal/edge/uplink"
-	"github.com/sluice-iot/sluice/internal/yamldoc"
+	"github.com/sluice-iot/sluice/internal/lib/yamldoc"
 )
 
 // BytesMax limits a configuration file.

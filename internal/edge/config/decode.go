@@ -14,8 +14,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"github.com/sluice-iot/sluice/internal/nearest"
-	"github.com/sluice-iot/sluice/internal/yamldoc"
+	"github.com/sluice-iot/sluice/internal/lib/nearest"
+	"github.com/sluice-iot/sluice/internal/lib/yamldoc"
 )
 
 // expansionsMax bounds the work of aliases that refer to aliases.

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/bom"
+	"github.com/sluice-iot/sluice/internal/lib/bom"
 )
 
 // TLS returns the configuration for a connection to host. If now is not confirmed, it is only a lower bound, and

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/auth/slowdown"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 // account is a Client that is ready for logins.

@@ -10,7 +10,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/auth/slowdown"
-	"github.com/sluice-iot/sluice/internal/stamp"
+	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 )
 
 const (

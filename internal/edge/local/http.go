@@ -14,8 +14,8 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/slowdown"
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/httpingest"
-	"github.com/sluice-iot/sluice/internal/httpingest/reply"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/httpingest/reply"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

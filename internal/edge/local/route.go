@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/relay"
-	"github.com/sluice-iot/sluice/internal/mqttingest"
+	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 // chunkTimeout lets a chunk pass a link of 1 kbit/s.

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 // Deps are the dependencies of a Manager.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 	"github.com/sluice-iot/sluice/mapping"
 )
 

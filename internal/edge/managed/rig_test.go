@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 // rig runs a Manager in a synctest bubble, and plays both the rest of the agent and the cluster.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 // The delays before an incomplete change is resumed, such as one that met a full disk.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/internal/edge/config"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 	"github.com/sluice-iot/sluice/mapping"
 )
 

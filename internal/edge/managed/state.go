@@ -3,7 +3,7 @@ package managed
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 // localFile is the part that holds a config.Source as JSON. The cluster does not see it.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 // stateFiles hold the same content, because the blobs are useless without it.

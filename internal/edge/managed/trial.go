@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/duration"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 const noConnection = "the new uplink settings did not reach the cluster"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/goburrow/serial"
 
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 const (

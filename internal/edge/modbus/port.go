@@ -11,7 +11,7 @@ import (
 
 	"github.com/goburrow/serial"
 
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 const (

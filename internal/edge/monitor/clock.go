@@ -2,7 +2,7 @@ package monitor
 
 import (
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 // leapMax is the largest credible step of a device's clock that the agent's clock cannot confirm, in microseconds.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 func (h *host) configure(cfg Config, a edgeproto.Analytics) {

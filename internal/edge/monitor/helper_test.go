@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
 	"github.com/sluice-iot/sluice/internal/model/baseline"
-	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/reduce"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/rules"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 var high = rules.Spec{Condition: "a > 100"}

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 // The fixture is a gateway without a clock after a power cut, and must never be regenerated. Messages 0 to 9 were

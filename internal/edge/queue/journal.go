@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/internal/edge/disklog"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/retry"
-	"github.com/sluice-iot/sluice/internal/stamp"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/internal/edge/disklog"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
 // The lanes of the log. Those of the Outbox are in order of priority.

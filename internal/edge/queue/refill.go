@@ -3,8 +3,8 @@ package queue
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 // The batches after the latest checkpoint are sent again if the agent reconnects after an election, which it cannot tell

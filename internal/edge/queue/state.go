@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/internal/edge/edgeclock"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 const formatVersion = 1

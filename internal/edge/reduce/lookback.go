@@ -3,8 +3,8 @@ package reduce
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/wire"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

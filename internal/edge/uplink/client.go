@@ -16,7 +16,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 const (

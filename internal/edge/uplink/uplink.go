@@ -17,8 +17,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/identity"
 	"github.com/sluice-iot/sluice/internal/edge/queue"
-	"github.com/sluice-iot/sluice/internal/edgeproto"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/format"
+	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
 func checkResult(r Result) error {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/internal/termsafe"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/termsafe"
 )
 
 // The alternate screen, without a cursor, and without wrapping, which a wide character could cause.

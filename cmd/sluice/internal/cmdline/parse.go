@@ -9,7 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/sluice-iot/sluice/internal/duration"
+	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
 // New returns a parser for grammar, a pointer to a struct of commands.

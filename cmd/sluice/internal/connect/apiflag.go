@@ -13,7 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // APIFlags is the node that a client command asks.

@@ -7,7 +7,7 @@ import (
 	"net"
 	"net/url"
 
-	"github.com/sluice-iot/sluice/internal/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
 // DialBroker connects to an mqtt:// or mqtts:// URL. ca names an optional PEM file of trusted CAs.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/internal/publisher"
+	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
 // PublishTarget is where a command sends telemetry.

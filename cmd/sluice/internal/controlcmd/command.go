@@ -19,7 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/internal/bom"
+	"github.com/sluice-iot/sluice/internal/lib/bom"
 )
 
 // CommandCmd is the command "sluice command".

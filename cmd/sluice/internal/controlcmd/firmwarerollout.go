@@ -16,7 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/device/firmware/cohort"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/firmware/rollout"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 type rolloutCmd struct {

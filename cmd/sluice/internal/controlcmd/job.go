@@ -19,7 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/internal/retry"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/jobs"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/bom"
-	"github.com/sluice-iot/sluice/internal/duration"
+	"github.com/sluice-iot/sluice/internal/lib/bom"
+	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/jobs"
 )
 

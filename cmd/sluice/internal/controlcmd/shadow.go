@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/bom"
+	"github.com/sluice-iot/sluice/internal/lib/bom"
 )
 
 // ShadowCmd is the command "sluice shadow".

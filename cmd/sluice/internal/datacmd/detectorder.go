@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/extsort"
+	"github.com/sluice-iot/sluice/internal/storage/extsort"
 )
 
 // reorder scores the rows of a file in the order of their times, and prints them in that of the file.

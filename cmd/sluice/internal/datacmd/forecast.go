@@ -17,7 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/forecast"
+	"github.com/sluice-iot/sluice/internal/model/forecast"
 )
 
 // ForecastCmd is the command "sluice forecast".

@@ -16,8 +16,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/seriesfile"
 	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/forecast"
-	"github.com/sluice-iot/sluice/internal/nearest"
+	"github.com/sluice-iot/sluice/internal/lib/nearest"
+	"github.com/sluice-iot/sluice/internal/model/forecast"
 )
 
 // forecastReadingsMax bounds the readings in memory, at 16 bytes each.

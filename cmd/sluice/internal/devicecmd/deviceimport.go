@@ -16,7 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/spreadsheet"
+	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 )
 
 type deviceImportCmd struct {

@@ -13,9 +13,9 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
-	"github.com/sluice-iot/sluice/internal/retry"
-	"github.com/sluice-iot/sluice/internal/yamldoc"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/yamldoc"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 type configCmd struct {

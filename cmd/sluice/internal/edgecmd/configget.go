@@ -8,7 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/edgeproto/manifest"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 )
 
 type configGetCmd struct {

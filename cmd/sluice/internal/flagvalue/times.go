@@ -5,7 +5,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/duration"
+	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
 // ParseTime implements the grammar of all time flags: an absolute time as in the HTTP API, "now",

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/internal/spreadsheet"
+	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 )
 
 // csvList writes rows below a heading, which stands there without rows too.

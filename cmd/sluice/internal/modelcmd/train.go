@@ -14,7 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/model/baseline"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
-	"github.com/sluice-iot/sluice/internal/model/serving"
+	"github.com/sluice-iot/sluice/internal/services/serving"
 )
 
 type trainCmd struct {

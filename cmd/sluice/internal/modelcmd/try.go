@@ -10,7 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
-	"github.com/sluice-iot/sluice/internal/model/serving"
+	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/sluice-iot/sluice/internal/spreadsheet"
-	"github.com/sluice-iot/sluice/internal/termsafe"
+	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
+	"github.com/sluice-iot/sluice/internal/lib/termsafe"
 )
 
 // Commands print to these instead of os.Stdout and os.Stderr: any text may come from a device. They pass newlines, so a

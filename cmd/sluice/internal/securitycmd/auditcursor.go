@@ -18,7 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/device/audit/chain"
-	"github.com/sluice-iot/sluice/internal/vfs"
+	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
 // auditCursor is how far the audit log has been read. A cluster that was restored, rolled back or recovered gives the same numbers to

@@ -10,10 +10,10 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
-	"github.com/sluice-iot/sluice/internal/capacity"
-	"github.com/sluice-iot/sluice/internal/collector"
-	"github.com/sluice-iot/sluice/internal/obs"
-	"github.com/sluice-iot/sluice/internal/tick"
+	"github.com/sluice-iot/sluice/internal/lib/capacity"
+	"github.com/sluice-iot/sluice/internal/lib/collector"
+	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/node"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/alerts/webhook"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/internal/snapfile"
+	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/node"
 	"github.com/sluice-iot/sluice/wal"
 )

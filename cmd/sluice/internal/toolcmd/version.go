@@ -7,7 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/feature"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // VersionCmd is the command "sluice version".

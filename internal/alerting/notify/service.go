@@ -1,0 +1,254 @@
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/secretbox"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// Shards reaches the leaders of shards. It is implemented by *route.Router.
+type Shards interface {
+	Peek(ctx context.Context, id telemetry.ShardID, kind device.Kind, request []byte) ([]byte, error)
+	Call(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error)
+	Acknowledge(ctx context.Context, anomaly, user string) error
+}
+
+// Meta is the meta group. It is implemented by *meta.Meta.
+type Meta interface {
+	settings.Group
+	IsLeader() bool
+	Leader() string // peer id, or ""
+}
+
+// Deps are the parts of the node that the service uses.
+type Deps struct {
+	Node     telemetry.NodeID
+	Nodes    *noderpc.Nodes
+	Meta     Meta
+	Settings *settings.Settings
+	Shards   Shards
+	Keys     secretbox.Keyring
+	Now      func() time.Time
+}
+
+// Service manages and sends notifications. All methods may be called from any goroutine, Run once.
+type Service struct {
+	logger  *slog.Logger
+	metrics *metrics
+	deps    Deps
+	parsed  atomic.Pointer[config]
+	changes atomic.Uint64 // rises when an alert has changed in any shard
+
+	mu      sync.Mutex
+	workers map[string]*worker // by receiver; empty unless this node sends
+}
+
+var (
+	askStatus = noderpc.Method[struct{}, map[string]v1.ReceiverStatus]{Name: "notify-status"}
+	askTest   = noderpc.Method[string, v1.ReceiverTest]{Name: "notify-test"}
+)
+
+// New returns a service that answers other nodes at once, and sends while Run runs.
+func New(logger *slog.Logger, reg prometheus.Registerer, deps Deps) *Service {
+	s := &Service{logger: logger, metrics: newMetrics(reg), deps: deps, workers: map[string]*worker{}}
+	s.parsed.Store(&config{})
+	askStatus.Handle(deps.Nodes, func(context.Context, struct{}) (map[string]v1.ReceiverStatus, error) { return s.statuses(), nil })
+	askTest.Handle(deps.Nodes, s.test)
+	return s
+}
+
+// classified has the text of one error, and also matches another.
+type classified struct {
+	error
+	class error
+}
+
+func (e classified) Is(target error) bool { return target == e.class }
+
+func invalid(err error) error { return classified{err, v1.ErrInvalid} }
+
+func (s *Service) available() error {
+	st := s.deps.Meta.State()
+	if st.Shards == 0 {
+		return &api.UnavailableError{Reason: "the cluster is not initialised"}
+	}
+	if err := feature.Require(st.Feature, feature.Analytics, "notifications"); err != nil {
+		return classified{err, v1.ErrConflict}
+	}
+	return nil
+}
+
+func (s *Service) change(ctx context.Context, kind, name string, edit func(old string) (string, error)) error {
+	err := s.deps.Settings.Change(ctx, kind, name, edit)
+	if errors.As(err, new(*settings.InvalidError)) {
+		return invalid(err)
+	}
+	return err
+}
+
+func (s *Service) remove(ctx context.Context, kind, noun, name string) error {
+	return s.change(ctx, kind, name, func(old string) (string, error) {
+		if old == "" {
+			return "", fmt.Errorf("%s %.140q: %w", noun, name, v1.ErrNotFound)
+		}
+		return "", nil
+	})
+}
+
+// Receivers implements api.Notifications.
+func (s *Service) Receivers(ctx context.Context) (out []v1.Receiver, _ error) {
+	texts := s.deps.Settings.Texts(ctx, receiversKind)
+	var statuses map[string]v1.ReceiverStatus
+	if leader := s.deps.Meta.Leader(); leader != "" && len(texts) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, shardTimeout)
+		defer cancel()
+		statuses, _ = askStatus.Ask(ctx, s.deps.Nodes, leader, struct{}{}) // the list shows that the status is missing
+	}
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		var doc document
+		if err := json.Unmarshal([]byte(texts[name]), &doc); err != nil {
+			return nil, fmt.Errorf("decode receiver %s: %w", name, err)
+		}
+		r := v1.Receiver{Name: name, ReceiverSettings: doc.ReceiverSettings, Destination: doc.Destination}
+		if status, ok := statuses[name]; ok {
+			r.Status = &status
+		}
+		out = append(out, r)
+	}
+	return out, nil
+}
+
+// PutReceiver implements api.Notifications.
+func (s *Service) PutReceiver(ctx context.Context, name string, req v1.ReceiverRequest) (v1.Receiver, error) {
+	if !telemetry.ValidDeviceID(name) {
+		return v1.Receiver{}, invalid(fmt.Errorf("invalid receiver name %.140q: use letters, digits and . _ : @ = ~ -", name))
+	}
+	if err := s.available(); err != nil {
+		return v1.Receiver{}, err
+	}
+	var r *receiver
+	err := s.change(ctx, receiversKind, name, func(text string) (_ string, err error) {
+		req := req
+		if old, err := openReceiver(s.deps.Keys, name, text); err == nil {
+			inherit(&req, old)
+		}
+		if r, err = newReceiver(name, req); err != nil {
+			return "", invalid(err)
+		}
+		return r.seal(s.deps.Keys)
+	})
+	if err != nil {
+		return v1.Receiver{}, err
+	}
+	s.awaitShards(ctx, name, true)
+	return v1.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, nil
+}
+
+// RemoveReceiver implements api.Notifications.
+func (s *Service) RemoveReceiver(ctx context.Context, name string) error {
+	err := s.remove(ctx, receiversKind, "receiver", name)
+	if err == nil {
+		s.awaitShards(ctx, name, false)
+	}
+	return err
+}
+
+// awaitShards gives the shards a few seconds to learn of a change, so that the caller's next alert counts. A shard without a
+// leader follows later.
+func (s *Service) awaitShards(ctx context.Context, name string, present bool) {
+	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
+	defer cancel()
+	s.eachShard(ctx, s.deps.Meta.State().Shards, func(ctx context.Context, id telemetry.ShardID) {
+		for {
+			status, err := s.shardStatus(ctx, id)
+			if err == nil && slices.Contains(status.Receivers, name) == present || !retry.Wait(ctx, 50*time.Millisecond) {
+				return
+			}
+		}
+	})
+}
+
+// TestReceiver implements api.Notifications. The test comes from the node that sends notifications, because firewalls and
+// trusted CAs may differ between nodes.
+func (s *Service) TestReceiver(ctx context.Context, name string) (v1.ReceiverTest, error) {
+	if s.deps.Settings.Texts(ctx, receiversKind)[name] == "" {
+		return v1.ReceiverTest{}, fmt.Errorf("receiver %.140q: %w", name, v1.ErrNotFound)
+	}
+	leader := s.deps.Meta.Leader()
+	if leader == "" {
+		return v1.ReceiverTest{}, &api.UnavailableError{Reason: "the cluster has no leader, so no node sends notifications"}
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout+shardTimeout)
+	defer cancel()
+	result, err := askTest.Ask(ctx, s.deps.Nodes, leader, name)
+	if err != nil {
+		return result, &api.UnavailableError{Reason: "the node that sends notifications did not respond", Err: err}
+	}
+	return result, nil
+}
+
+func (s *Service) test(ctx context.Context, name string) (v1.ReceiverTest, error) {
+	result := v1.ReceiverTest{Node: string(s.deps.Node)}
+	r, err := openReceiver(s.deps.Keys, name, s.deps.Meta.State().Settings[receiversKind].Texts[name])
+	if err != nil {
+		result.Response = "cannot read the receiver: " + err.Error()
+		return result, nil
+	}
+	now := s.deps.Now()
+	out := r.send(ctx, []alertlog.Item{testItem(now)}, now)
+	result.Delivered, result.Response = out.delivered && !out.partial, out.response
+	return result, nil
+}
+
+// Acknowledge implements api.Notifications.
+func (s *Service) Acknowledge(ctx context.Context, anomaly, user string) error {
+	if err := s.available(); err != nil {
+		return err
+	}
+	return s.deps.Shards.Acknowledge(ctx, anomaly, clip(user, patternBytesMax))
+}
+
+func (s *Service) statuses() map[string]v1.ReceiverStatus {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := map[string]v1.ReceiverStatus{}
+	for name, w := range s.workers {
+		out[name] = *w.published.Load()
+	}
+	return out
+}
+
+// alarmAfter is how long a receiver must have failed: long enough for a few retries.
+const alarmAfter = 10 * time.Second
+
+// Alarms names the receivers that fail.
+func (s *Service) Alarms() (out []string) {
+	for name, st := range s.statuses() {
+		if st.FailingSince != nil && s.deps.Now().Sub(st.FailingSince.Time()) >= alarmAfter {
+			out = append(out, fmt.Sprintf("notifications to receiver %s are failing since %s, with %d alerts waiting: %s; check it with `sluice notify test %s`",
+				name, st.FailingSince.Time().Format(time.RFC3339), st.Waiting, st.LastError, name))
+		}
+	}
+	slices.Sort(out)
+	return out
+}

@@ -1,0 +1,239 @@
+package rules
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/internal/lib/nearest"
+)
+
+// The first byte of a query.
+const (
+	askText   = 't'
+	askStatus = 's'
+	askSurvey = 'v'
+)
+
+const (
+	// devicesAtOnce are examined while entries wait: about 100 us.
+	devicesAtOnce = 256
+	// namesMax bounds the sensor names that a shard offers as corrections.
+	namesMax = 1000
+)
+
+// TextQuery asks for the document of a rule. The response is empty if the shard has no such rule.
+func TextQuery(name string) []byte { return append([]byte{askText}, name...) }
+
+// StatusQuery asks for the Status of each rule, as a JSON object.
+func StatusQuery() []byte { return []byte{askStatus} }
+
+// SurveyQuery asks for the Survey of a rule, as JSON. The rule need not be installed.
+func SurveyQuery(r *Rule) []byte { return append([]byte{askSurvey}, r.Text...) }
+
+// Counters count since the rule was created.
+type Counters struct {
+	Missed        uint64 // conditions that ended while the list of anomalies was full
+	Actions       uint64
+	ActionsFailed uint64
+	Error         string // of the latest failed action
+	ErrorTime     int64
+}
+
+// Status is the state of a rule in a shard, or in several.
+type Status struct {
+	Counters
+	Pending, Firing int      // devices
+	Learning        int      // devices for which a forecast rule has too few samples
+	Full            bool     // some are pending while the list of anomalies is full
+	Reported        []string // the sensors of the rule that any device has
+}
+
+// Add adds the status of another shard.
+func (s *Status) Add(other *Status) {
+	s.Missed, s.Actions, s.ActionsFailed = s.Missed+other.Missed, s.Actions+other.Actions, s.ActionsFailed+other.ActionsFailed
+	if other.Error != "" && other.ErrorTime >= s.ErrorTime {
+		s.Error, s.ErrorTime = other.Error, other.ErrorTime
+	}
+	s.Pending, s.Firing, s.Full = s.Pending+other.Pending, s.Firing+other.Firing, s.Full || other.Full
+	s.Learning, s.Reported = s.Learning+other.Learning, union(s.Reported, other.Reported)
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// Query implements device.Component.
+func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
+	if len(request) == 0 {
+		return nil, format.Unknown("rules query")
+	}
+	switch rest := string(request[1:]); request[0] {
+	case askText:
+		lock.Lock()
+		defer lock.Unlock()
+		return []byte(s.index.texts[rest]), nil
+	case askStatus:
+		return json.Marshal(s.status(lock))
+	case askSurvey:
+		r, err := Parse("survey", rest)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", device.ErrInvalid, err)
+		}
+		return json.Marshal(s.survey(lock, r, SurveyDevicesMax))
+	default:
+		return nil, format.Unknown("rules query %d", request[0])
+	}
+}
+
+// eachDevice holds the lock for some devices at a time.
+func (s *State) eachDevice(lock sync.Locker, visit func(dev uint32)) {
+	for dev, more := uint32(0), true; more; {
+		lock.Lock()
+		n := s.deps.Devices.Devices.Len()
+		for end := min(dev+devicesAtOnce, n); dev < end; dev++ {
+			if s.id(dev) != "" {
+				visit(dev)
+			}
+		}
+		more = dev < n
+		lock.Unlock()
+	}
+}
+
+// eachSensor calls visit for the sensors of a device. One that has reported both numbers and texts comes twice.
+func (s *State) eachSensor(dev uint32, visit func(name string, isText bool)) {
+	g := s.deps.Devices
+	for n := range g.EachSeries(dev) {
+		visit(g.Name(g.Series.Peek(n).Sensor), false)
+	}
+	for _, text := range s.deps.Texts.Of(dev) {
+		visit(text.Name, true)
+	}
+}
+
+func (s *State) status(lock sync.Locker) map[string]*Status {
+	out, reported := map[string]*Status{}, map[string]bool{}
+	lock.Lock()
+	x, full := s.index, s.deps.Anomalies.RuleAlertsFull()
+	for name, r := range s.rules {
+		out[name] = &Status{Counters: r.counters, Reported: r.Sensors()}
+	}
+	lock.Unlock()
+	s.eachDevice(lock, func(dev uint32) {
+		if len(reported) < len(x.byName) {
+			s.eachSensor(dev, func(name string, _ bool) {
+				if x.byName[name] != nil {
+					reported[name] = true
+				}
+			})
+		}
+		if dev >= s.devices.Len() {
+			return
+		}
+		for _, t := range s.devices.Peek(dev).trends {
+			if status := out[t.rule.Name]; status != nil && t.line.span == 0 {
+				status.Learning++
+			}
+		}
+		for _, t := range s.devices.Peek(dev).tracks {
+			switch status := out[t.rule.Name]; {
+			case status == nil: // created meanwhile
+			case t.phase == pending:
+				status.Pending, status.Full = status.Pending+1, full
+			default:
+				status.Firing++
+			}
+		}
+	})
+	for _, status := range out {
+		status.Reported = slices.DeleteFunc(status.Reported, func(name string) bool { return !reported[name] })
+	}
+	return out
+}
+
+// Survey is what the devices that a rule selects have reported so far.
+type Survey struct {
+	Selected       int      // devices
+	Devices        []string // up to SurveyDevicesMax+1 of them that have a sensor of the rule
+	Numbers, Texts []string // the sensors of the rule, by the type of their readings
+	Others         []string // some other sensors
+}
+
+// SurveyDevicesMax bounds the devices that are read one by one.
+const SurveyDevicesMax = 10_000
+
+// Add adds the survey of another shard.
+func (v *Survey) Add(other *Survey) {
+	v.Selected, v.Devices = v.Selected+other.Selected, append(v.Devices, other.Devices...)
+	v.Numbers, v.Texts, v.Others = union(v.Numbers, other.Numbers), union(v.Texts, other.Texts), union(v.Others, other.Others)
+}
+
+// Devices returns the sorted IDs of all devices that a rule selects and that have one of its sensors.
+func (s *State) Devices(lock sync.Locker, r *Rule) []string {
+	ids := s.survey(lock, r, math.MaxInt).Devices
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func (s *State) survey(lock sync.Locker, r *Rule, limit int) (v Survey) {
+	numbers, texts, others := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	s.eachDevice(lock, func(dev uint32) {
+		if !s.selects(r, dev) {
+			return
+		}
+		v.Selected++
+		has := false
+		s.eachSensor(dev, func(name string, isText bool) {
+			switch {
+			case !slices.Contains(r.sensors, name):
+				if len(others) < namesMax {
+					others[name] = true
+				}
+			case isText:
+				texts[name], has = true, true
+			default:
+				numbers[name], has = true, true
+			}
+		})
+		if has && len(v.Devices) <= limit {
+			v.Devices = append(v.Devices, s.id(dev))
+		}
+	})
+	v.Numbers, v.Texts, v.Others = slices.Sorted(maps.Keys(numbers)), slices.Sorted(maps.Keys(texts)), slices.Sorted(maps.Keys(others))
+	return v
+}
+
+// Warnings returns the reasons why a rule may never fire or clear on the surveyed devices.
+func (v *Survey) Warnings(r *Rule) (out []string) {
+	devices := "device"
+	if r.devices != nil {
+		if devices = "selected device"; v.Selected == 0 {
+			return []string{"no device matches " + r.Devices}
+		}
+	}
+	r.eachTest(func(sensor string, t *filter.Test) {
+		var warning string
+		switch numbers, texts := slices.Contains(v.Numbers, sensor), slices.Contains(v.Texts, sensor); {
+		case !numbers && !texts:
+			warning = fmt.Sprintf("no %s has reported the sensor %q", devices, sensor)
+			if len(v.Others) > 0 {
+				warning += fmt.Sprintf("; the closest name is %q", nearest.Name(sensor, slices.Values(v.Others)))
+			}
+		case t.Numeric && !numbers:
+			warning = fmt.Sprintf("the sensor %q has reported only texts: compare it with a quoted string", sensor)
+		case !t.Numeric && !texts:
+			warning = fmt.Sprintf("the sensor %q has reported only numbers or Booleans: compare it with a value without quotes", sensor)
+		}
+		if warning != "" && !slices.Contains(out, warning) {
+			out = append(out, warning)
+		}
+	})
+	return out
+}

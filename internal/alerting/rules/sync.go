@@ -1,0 +1,105 @@
+package rules
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+)
+
+const (
+	// requestBytesMax ends a request; the remaining changes follow in the next one.
+	requestBytesMax = 256 << 10
+	// Without a quorum in the meta group, the leader is held up for refreshTimeout once in retryInterval.
+	refreshTimeout = 500 * time.Millisecond
+	retryInterval  = 2 * time.Second
+)
+
+// Source has the documents of the kind health.Settings.
+type Source interface {
+	// Documents returns them as this node knows them, and a number that changes with them. It does not block.
+	Documents() (texts map[string]string, version uint64)
+	// Refresh returns when this node has every change that was acknowledged before the call.
+	Refresh(context.Context) error
+}
+
+// Set is the rules of a shard at one moment. Two Sets are equal if no rule was changed between them.
+type Set struct{ index *index }
+
+// Installed returns the rules as they are now.
+func (s *State) Installed() Set { return Set{s.index} }
+
+// Request sets rules in a shard, by their documents. An empty document removes a rule.
+func Request(texts map[string]string) []byte {
+	level := byte(feature.Analytics)
+	for _, text := range texts {
+		var spec Spec
+		if json.Unmarshal([]byte(text), &spec) == nil && spec.Within != 0 {
+			level = feature.Prediction
+		}
+	}
+	b := device.Request(Kind, level)
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		if b = wire.AppendString(wire.AppendString(b, name), texts[name]); len(b) > requestBytesMax {
+			break
+		}
+	}
+	return b
+}
+
+// Sync copies the rules of the cluster into a shard, for its leader. The zero value is ready; it is for one goroutine.
+type Sync struct {
+	// The shard's rules were equal to the cluster's at these.
+	set     Set
+	version uint64
+
+	retry time.Time
+}
+
+// Next returns the request that the leader should propose, or nil.
+func (y *Sync) Next(ctx context.Context, source Source, have Set, now time.Time) ([]byte, error) {
+	texts, version := source.Documents()
+	if have == y.set && version == y.version || now.Before(y.retry) {
+		return nil, nil
+	}
+	changes := have.changes(texts)
+	if len(changes) > 0 { // a node that lags must not take back what an earlier leader has installed
+		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
+		if err := source.Refresh(ctx); err != nil {
+			y.retry = now.Add(retryInterval)
+			return nil, err
+		}
+		texts, version = source.Documents()
+		changes = have.changes(texts)
+	}
+	if len(changes) > 0 {
+		return Request(changes), nil
+	}
+	y.set, y.version = have, version
+	return nil, nil
+}
+
+// changes returns the argument of Request that turns the set into the rules among texts.
+func (set Set) changes(texts map[string]string) map[string]string {
+	have, changes := set.index.texts, map[string]string{}
+	for name, text := range texts {
+		if have[name] == text {
+			continue
+		}
+		if _, err := Parse(name, text); err == nil { // otherwise it is a health rule, or the status reports it
+			changes[name] = text
+		}
+	}
+	for name := range have {
+		if !OnReadings(texts[name]) {
+			changes[name] = ""
+		}
+	}
+	return changes
+}

@@ -1,0 +1,83 @@
+package testbin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
+)
+
+// Variant selects an executable. The zero value is the regular sluice binary.
+type Variant struct {
+	Package string // main package; default cmd/sluice
+	Tags    string // comma-separated build tags
+	Version string // overrides main.version
+}
+
+// builds maps a Variant to the function that builds it once.
+var builds sync.Map
+
+// Sluice returns the path of the regular binary. It skips the test under -short.
+func Sluice(tb testing.TB) string {
+	tb.Helper()
+	return Variant{}.Path(tb)
+}
+
+// Mutations returns the path of the binary with injectable bugs and an
+// adjustable clock. It leaves the test to "make test-all".
+func Mutations(tb testing.TB) string {
+	tb.Helper()
+	testenv.Extended(tb)
+	return Variant{Tags: "mutations"}.Path(tb)
+}
+
+// Path is like Build, but fails the test on an error and skips it under -short.
+func (v Variant) Path(tb testing.TB) string {
+	tb.Helper()
+	testenv.Long(tb)
+	binary, err := v.Build()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return binary
+}
+
+// Build returns the path of the executable, which it builds on first use.
+func (v Variant) Build() (string, error) {
+	once, _ := builds.LoadOrStore(v, sync.OnceValues(v.build))
+	return once.(func() (string, error))()
+}
+
+func (v Variant) build() (string, error) {
+	if dir == "" {
+		return "", errors.New("TestMain must call testbin.Run")
+	}
+	target, err := os.MkdirTemp(dir, "bin-")
+	if err != nil {
+		return "", err
+	}
+	pkg := cmp.Or(v.Package, "github.com/sluice-iot/sluice/cmd/sluice")
+	binary := filepath.Join(target, path.Base(pkg))
+	// Unlike "go build", "go run" strips the executable and keeps it in the build
+	// cache, so test packages share one link. "-exec cp" copies it from there.
+	args := []string{"run", "-exec", "cp", "-tags=" + v.Tags}
+	if v.Version != "" {
+		args = append(args, "-ldflags=-X main.version="+v.Version)
+	}
+	if testenv.Race {
+		args = append(args, "-race")
+	}
+	cmd := exec.Command("go", append(args, pkg, binary)...)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
+	}
+	return binary, nil
+}
