@@ -3,9 +3,7 @@ package api
 import (
 	"math"
 
-	"github.com/sluice-iot/sluice/anomaly"
-	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/alerting"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -30,24 +28,4 @@ func pointOf(r *Reading) store.Point {
 }
 
 // AnomalyOf is the wire form of an anomaly.
-func AnomalyOf(a *telemetry.Anomaly) Anomaly {
-	shares, detail, threshold := anomalies.Explain(a)
-	w := Anomaly{
-		ID: a.ID, DeviceID: a.Device, Sensor: a.Sensor, Opened: Time(a.Opened),
-		Severity: Float(a.Severity), Cause: a.Cause,
-		Value: Float(a.Value), Expected: Float(a.Expected), Low: Float(a.Low), High: Float(a.High),
-		Grade: anomaly.Grade(a.Severity), Shares: shares, Normal: a.Normal, Source: a.Source(),
-		Detail: detail, Past: a.Past(), Rule: anomalies.RuleOf(a),
-	}
-	if threshold {
-		w.Threshold = new(w.Expected)
-	}
-	if a.AckedBy != "" {
-		w.Acknowledged = &v1.Acknowledgement{By: a.AckedBy, Time: Time(a.Acked)}
-	}
-	if a.Closed != 0 {
-		closed := Time(a.Closed)
-		w.Closed = &closed
-	}
-	return w
-}
+func AnomalyOf(a *telemetry.Anomaly) Anomaly { return alerting.AnomalyOf(a) }

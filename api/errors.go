@@ -1,9 +1,7 @@
 package api
 
 import (
-	"fmt"
-	"time"
-
+	"github.com/sluice-iot/sluice/internal/lib/apitype"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
@@ -17,25 +15,5 @@ type ReadyButError struct{ Cause string }
 
 func (e *ReadyButError) Error() string { return e.Cause }
 
-// UnavailableError is an ErrUnavailable that knows when to come back.
-type UnavailableError struct {
-	Reason     string        // what is missing, "shard 7 has no leader"
-	RetryAfter time.Duration // 0 is RetryAfterDefault
-	Err        error         // the cause, may be nil
-}
-
-func (e *UnavailableError) Error() string {
-	if e.Err == nil {
-		return e.Reason
-	}
-	if e.Reason == "" {
-		return e.Err.Error()
-	}
-	return fmt.Sprintf("%s: %v", e.Reason, e.Err)
-}
-
-// Unwrap gives the cause.
-func (e *UnavailableError) Unwrap() error { return e.Err }
-
-// Is makes errors.Is(err, ErrUnavailable) true.
-func (e *UnavailableError) Is(target error) bool { return target == ErrUnavailable }
+// UnavailableError is an ErrUnavailable with a Reason, a cause Err, and the time RetryAfter (0 is RetryAfterDefault).
+type UnavailableError = apitype.UnavailableError

@@ -201,7 +201,16 @@ type Anomaly struct {
 	// Wave is the id of the anomaly of a whole model that this one has become a part
 	// of, "" for none. Such an anomaly is not listed by itself.
 	Wave string
-	// AckedBy is the user who acknowledged it, "" for none, and Acked is when. Stores have neither.
+	// AckedBy is the user who acknowledged it, "" for none, and Acked is when. Stores have both only if Kind is set.
 	AckedBy string
 	Acked   int64
+
+	// The remaining fields are zero in an untyped record; see Typed.
+	Kind       AlertKind       `json:",omitempty"`
+	Rule       string          `json:",omitempty"` // name of the rule
+	Detail     string          `json:",omitempty"` // the readings in words
+	Gateway    string          `json:",omitempty"` // name of the edge site whose agent raised the alert
+	Attributes AlertAttributes `json:",omitempty"` // of the device when the alert opened
+	Backlog    bool            `json:",omitempty"` // see Past
+	Compared   bool            `json:",omitempty"` // Expected is the threshold of a rule, or NaN
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/apitype"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
@@ -11,10 +12,10 @@ import (
 // answered with 500 and logged. context.DeadlineExceeded and
 // store.ErrUnavailable count as ErrUnavailable.
 var (
-	ErrNotFound    = device.ErrNotFound                               // 404
-	ErrInvalid     = device.ErrInvalid                                // 400; the text is shown to the user
-	ErrConflict    = errors.New("conflicts with the cluster's state") // 409; the text is shown to the user
-	ErrUnavailable = errors.New("unavailable")                        // 503 with Retry-After
+	ErrNotFound    = device.ErrNotFound     // 404
+	ErrInvalid     = device.ErrInvalid      // 400; the text is shown to the user
+	ErrConflict    = apitype.ErrConflict    // 409; the text is shown to the user
+	ErrUnavailable = apitype.ErrUnavailable // 503 with Retry-After
 	// ErrPrecondition answers a write under a precondition that did not hold.
 	ErrPrecondition = errors.New("precondition failed") // 412
 )

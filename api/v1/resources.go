@@ -37,6 +37,7 @@ type Status struct {
 	ZoneSafe         bool             `json:"zone_safe" doc:"every shard keeps its quorum if any one zone is lost"`
 	Replicas         int              `json:"replicas_wanted,omitempty" doc:"replication factor, reached once there are enough nodes"`
 	Alarms           []string         `json:"alarms,omitempty" doc:"problems that need an operator's attention"`
+	AlarmDetails     []Alarm          `json:"alarm_details,omitempty" doc:"the same problems with code, severity, subject and runbook"`
 	Notices          []string         `json:"notices,omitempty" doc:"ongoing activity that needs no action"`
 	Nodes            []Node           `json:"nodes" nullable:"false"`
 	Shards           []Shard          `json:"shards" nullable:"false"`
@@ -166,38 +167,6 @@ type Reading struct {
 	Text     *string          `json:"text,omitempty" doc:"text state; value is null"`
 	Status   telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain" doc:"quality reported by the source; absent if good"`
 	Overflow bool             `json:"overflow,omitempty" doc:"only in states: the sensor has exceeded the limit on distinct texts, so new ones are stored as (other)"`
-}
-
-// Anomaly is an alert about a device; the sensor is the one with the largest
-// share, empty for missing data.
-type Anomaly struct {
-	ID       string `json:"id"`
-	DeviceID string `json:"device_id"`
-	Sensor   string `json:"sensor"`
-	Opened   Time   `json:"opened"`
-	Closed   *Time  `json:"closed" doc:"null while open"`
-	Severity Float  `json:"severity" doc:"peak severity so far, 0 to 100"`
-	Cause    string `json:"cause" example:"spike"`
-	Value    Float  `json:"value" doc:"what was unusual: a reading, or the statistic that detail names"`
-	Expected Float  `json:"expected"`
-	Low      Float  `json:"low"`
-	High     Float  `json:"high"`
-	Grade    string `json:"grade" enum:"normal,notice,warning,critical" doc:"severity level"`
-	Shares   string `json:"shares,omitempty" example:"temperature 0.62, pressure 0.38" doc:"each sensor's contribution to a multi-sensor anomaly; only for listed anomalies from recent weeks"`
-	Normal   bool   `json:"normal,omitempty" doc:"an operator marked the anomaly as normal"`
-	Source   string `json:"source,omitempty" doc:"external detector that reported the anomaly; absent for built-in detectors"`
-
-	Rule         string           `json:"rule,omitempty" doc:"name of the rule that raised the anomaly"`
-	Threshold    *Float           `json:"threshold,omitempty" doc:"number with which a rule on readings compared value; also in expected"`
-	Detail       string           `json:"detail,omitempty" example:"temperature is -12.5 (> -15)" doc:"the unusual statistic, or the readings that triggered a rule or a trained detector, in words"`
-	Past         bool             `json:"past,omitempty" doc:"found in a backlog: in readings that arrived after newer ones"`
-	Acknowledged *Acknowledgement `json:"acknowledged,omitempty" doc:"absent unless a user has acknowledged the anomaly"`
-}
-
-// TransformSchema says that closed may be null, which no tag can say of a Time.
-func (Anomaly) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
-	s.Properties["closed"].Nullable = true
-	return s
 }
 
 // Device is what the cluster knows of a device. A list of devices leaves Latest,

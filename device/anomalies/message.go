@@ -11,11 +11,8 @@ import (
 
 // Explain returns the shares and the detail of an anomaly for display, and whether Expected is a rule's threshold.
 func Explain(a *telemetry.Anomaly) (shares, detail string, threshold bool) {
-	if IsRuleAlert(a) || a.Source() != "" { // of all findings, only those of trained detectors have a detail
-		return "", a.Shares, a.Source() == "" && !math.IsNaN(a.Expected)
-	}
-	shares, detail = a.Description()
-	return DescribeShares(a.Device, shares), detail, false
+	typed := a.Typed()
+	return DescribeShares(a.Device, typed.Shares), typed.Detail, typed.Compared && !math.IsNaN(a.Expected)
 }
 
 // published has the JSON of the API's anomaly, whose package is too large for the edge agent.

@@ -10,9 +10,9 @@ import (
 	"unicode"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api"
-	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/alerting"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -40,11 +40,11 @@ type alert struct {
 	Status  string   `json:"status"`
 	Summary string   `json:"summary"`
 	Groups  []string `json:"groups,omitempty"`
-	v1.Anomaly
+	alertapi.Anomaly
 }
 
 func alertOf(a *alertlog.Alert) alert {
-	out := alert{Status: statusFiring, Summary: summary(a), Groups: slices.Collect(telemetry.Items(a.Groups)), Anomaly: api.AnomalyOf(&a.Anomaly)}
+	out := alert{Status: statusFiring, Summary: summary(a), Groups: slices.Collect(telemetry.Items(a.Groups)), Anomaly: alerting.AnomalyOf(&a.Anomaly)}
 	if a.Ended != 0 {
 		out.Status = statusResolved
 	}

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 )
@@ -38,14 +38,14 @@ const (
 
 // document is a receiver as it is stored.
 type document struct {
-	v1.ReceiverSettings
+	alertapi.ReceiverSettings
 	Destination string `json:"destination"`
-	Sealed      []byte `json:"sealed"` // v1.ReceiverSecrets as JSON
+	Sealed      []byte `json:"sealed"` // alertapi.ReceiverSecrets as JSON
 }
 
 // receiver is a validated receiver. It is immutable.
 type receiver struct {
-	v1.ReceiverRequest
+	alertapi.ReceiverRequest
 	name             string
 	interval, repeat time.Duration
 	roots            *x509.CertPool // nil: those of the system
@@ -68,7 +68,7 @@ func openReceiver(keys secretbox.Keyring, name, text string) (*receiver, error) 
 	if err != nil {
 		return nil, err
 	}
-	req := v1.ReceiverRequest{ReceiverSettings: doc.ReceiverSettings}
+	req := alertapi.ReceiverRequest{ReceiverSettings: doc.ReceiverSettings}
 	if err := json.Unmarshal(plain, &req.ReceiverSecrets); err != nil {
 		return nil, errors.New("cannot decode its secrets")
 	}
@@ -90,22 +90,22 @@ func (r *receiver) seal(keys secretbox.Keyring) (string, error) {
 
 // destination omits the user, path and query of a URL, any of which may be the secret.
 func (r *receiver) destination() string {
-	if r.Type == v1.ReceiverMail {
+	if r.Type == alertapi.ReceiverMail {
 		return strings.Join(r.To, ", ")
 	}
 	return r.url.Scheme + "://" + r.url.Host
 }
 
 // inherit copies the secrets of the receiver that a request replaces, unless they could then reach a different server.
-func inherit(req *v1.ReceiverRequest, old *receiver) {
+func inherit(req *alertapi.ReceiverRequest, old *receiver) {
 	if reflect.ValueOf(req.ReceiverSecrets).IsZero() && req.Type == old.Type && req.Server == old.Server && req.Username == old.Username &&
-		req.CA == old.CA && (req.Type != v1.ReceiverMail || tlsMode(req) == old.TLS) {
+		req.CA == old.CA && (req.Type != alertapi.ReceiverMail || tlsMode(req) == old.TLS) {
 		req.ReceiverSecrets = old.ReceiverSecrets
 	}
 }
 
 // newReceiver validates a request and fills in its defaults. Errors quote no secret.
-func newReceiver(name string, req v1.ReceiverRequest) (r *receiver, err error) {
+func newReceiver(name string, req alertapi.ReceiverRequest) (r *receiver, err error) {
 	r = &receiver{ReceiverRequest: req, name: name}
 	if err := errors.Join(r.checkFields(), checkMatcher(&r.Match)); err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func newReceiver(name string, req v1.ReceiverRequest) (r *receiver, err error) {
 			return nil, errors.New("ca must contain PEM certificates, and no private key")
 		}
 	}
-	if r.Type == v1.ReceiverMail {
+	if r.Type == alertapi.ReceiverMail {
 		return r, r.parseMail()
 	}
 	return r, r.parseHTTP()
@@ -127,10 +127,10 @@ func newReceiver(name string, req v1.ReceiverRequest) (r *receiver, err error) {
 // checkFields refuses fields that the type would ignore.
 func (r *receiver) checkFields() error {
 	allowed, ok := map[string][]string{
-		v1.ReceiverMail:         {"server", "tls", "username", "password", "from", "to"},
-		v1.ReceiverSlack:        {"url"},
-		v1.ReceiverAlertmanager: {"url", "headers"},
-		v1.ReceiverWebhook:      {"url", "headers", "template", "secret", "content_type", "max_alerts"},
+		alertapi.ReceiverMail:         {"server", "tls", "username", "password", "from", "to"},
+		alertapi.ReceiverSlack:        {"url"},
+		alertapi.ReceiverAlertmanager: {"url", "headers"},
+		alertapi.ReceiverWebhook:      {"url", "headers", "template", "secret", "content_type", "max_alerts"},
 	}[r.Type]
 	if !ok {
 		return fmt.Errorf("invalid type %.40q: use mail, slack, alertmanager or webhook", r.Type)
@@ -150,7 +150,7 @@ func (r *receiver) checkFields() error {
 	return nil
 }
 
-func checkMatcher(m *v1.AlertMatcher) error {
+func checkMatcher(m *alertapi.AlertMatcher) error {
 	if !(m.SeverityMin >= 0 && m.SeverityMin <= 100) {
 		return fmt.Errorf("invalid severity_min %v: use 0 to 100", m.SeverityMin)
 	}
@@ -168,9 +168,9 @@ func checkMatcher(m *v1.AlertMatcher) error {
 
 func (r *receiver) parseTimes() (err error) {
 	switch r.Type {
-	case v1.ReceiverMail, v1.ReceiverSlack:
+	case alertapi.ReceiverMail, alertapi.ReceiverSlack:
 		r.Interval = cmp.Or(r.Interval, "1m")
-	case v1.ReceiverAlertmanager:
+	case alertapi.ReceiverAlertmanager:
 		r.Repeat = cmp.Or(r.Repeat, "1m") // as Prometheus does
 	}
 	if r.interval, err = duration.Parse(cmp.Or(r.Interval, "0s")); err != nil || r.interval < 0 || r.interval > 12*time.Hour {
@@ -192,7 +192,7 @@ const (
 	tlsNone     = "none"
 )
 
-func tlsMode(req *v1.ReceiverRequest) string {
+func tlsMode(req *alertapi.ReceiverRequest) string {
 	if strings.HasSuffix(req.Server, ":465") {
 		return cmp.Or(req.TLS, tlsImplicit)
 	}
@@ -244,7 +244,7 @@ func (r *receiver) parseHTTP() (err error) {
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: r.roots}, IdleConnTimeout: 30 * time.Second},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	if r.Type != v1.ReceiverWebhook {
+	if r.Type != alertapi.ReceiverWebhook {
 		return nil
 	}
 	r.ContentType, r.MaxAlerts = cmp.Or(r.ContentType, contentJSON), cmp.Or(r.MaxAlerts, batchDefault)

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 )
 
@@ -25,9 +25,9 @@ type outcome struct {
 // batchSize is the number of alerts in one message or request.
 func (r *receiver) batchSize() int {
 	switch r.Type {
-	case v1.ReceiverWebhook:
+	case alertapi.ReceiverWebhook:
 		return r.MaxAlerts
-	case v1.ReceiverAlertmanager:
+	case alertapi.ReceiverAlertmanager:
 		return batchMax
 	}
 	return math.MaxInt
@@ -40,11 +40,11 @@ func (r *receiver) send(ctx context.Context, items []alertlog.Item, now time.Tim
 	var out outcome
 	var err error
 	switch r.Type {
-	case v1.ReceiverMail:
+	case alertapi.ReceiverMail:
 		out, err = r.sendMail(ctx, newMessage(r.name, items), now)
-	case v1.ReceiverSlack:
+	case alertapi.ReceiverSlack:
 		out, err = r.postJSON(ctx, r.url, slackBody(newMessage(r.name, items)))
-	case v1.ReceiverAlertmanager:
+	case alertapi.ReceiverAlertmanager:
 		out, err = r.postJSON(ctx, alertmanagerURL(r.url), r.alertmanagerBody(items, now))
 	default:
 		out, err = r.sendWebhook(ctx, newMessage(r.name, items), now)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/alerts/webhook"
-	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/internal/testing/smtptest"
@@ -28,7 +28,7 @@ func itemWith(sensor string) []alertlog.Item {
 	return []alertlog.Item{item}
 }
 
-func requestOf(t *testing.T, format string, args ...any) (req v1.ReceiverRequest) {
+func requestOf(t *testing.T, format string, args ...any) (req alertapi.ReceiverRequest) {
 	t.Helper()
 	if err := json.Unmarshal(fmt.Appendf(nil, format, args...), &req); err != nil {
 		t.Fatal(err)

@@ -14,12 +14,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/api"
-	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/lib/apitype"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
@@ -64,15 +64,15 @@ type Service struct {
 }
 
 var (
-	askStatus = noderpc.Method[struct{}, map[string]v1.ReceiverStatus]{Name: "notify-status"}
-	askTest   = noderpc.Method[string, v1.ReceiverTest]{Name: "notify-test"}
+	askStatus = noderpc.Method[struct{}, map[string]alertapi.ReceiverStatus]{Name: "notify-status"}
+	askTest   = noderpc.Method[string, alertapi.ReceiverTest]{Name: "notify-test"}
 )
 
 // New returns a service that answers other nodes at once, and sends while Run runs.
 func New(logger *slog.Logger, reg prometheus.Registerer, deps Deps) *Service {
 	s := &Service{logger: logger, metrics: newMetrics(reg), deps: deps, workers: map[string]*worker{}}
 	s.parsed.Store(&config{})
-	askStatus.Handle(deps.Nodes, func(context.Context, struct{}) (map[string]v1.ReceiverStatus, error) { return s.statuses(), nil })
+	askStatus.Handle(deps.Nodes, func(context.Context, struct{}) (map[string]alertapi.ReceiverStatus, error) { return s.statuses(), nil })
 	askTest.Handle(deps.Nodes, s.test)
 	return s
 }
@@ -85,15 +85,15 @@ type classified struct {
 
 func (e classified) Is(target error) bool { return target == e.class }
 
-func invalid(err error) error { return classified{err, v1.ErrInvalid} }
+func invalid(err error) error { return classified{err, device.ErrInvalid} }
 
 func (s *Service) available() error {
 	st := s.deps.Meta.State()
 	if st.Shards == 0 {
-		return &api.UnavailableError{Reason: "the cluster is not initialised"}
+		return &apitype.UnavailableError{Reason: "the cluster is not initialised"}
 	}
 	if err := feature.Require(st.Feature, feature.Analytics, "notifications"); err != nil {
-		return classified{err, v1.ErrConflict}
+		return classified{err, apitype.ErrConflict}
 	}
 	return nil
 }
@@ -109,16 +109,16 @@ func (s *Service) change(ctx context.Context, kind, name string, edit func(old s
 func (s *Service) remove(ctx context.Context, kind, noun, name string) error {
 	return s.change(ctx, kind, name, func(old string) (string, error) {
 		if old == "" {
-			return "", fmt.Errorf("%s %.140q: %w", noun, name, v1.ErrNotFound)
+			return "", fmt.Errorf("%s %.140q: %w", noun, name, device.ErrNotFound)
 		}
 		return "", nil
 	})
 }
 
 // Receivers implements api.Notifications.
-func (s *Service) Receivers(ctx context.Context) (out []v1.Receiver, _ error) {
+func (s *Service) Receivers(ctx context.Context) (out []alertapi.Receiver, _ error) {
 	texts := s.deps.Settings.Texts(ctx, receiversKind)
-	var statuses map[string]v1.ReceiverStatus
+	var statuses map[string]alertapi.ReceiverStatus
 	if leader := s.deps.Meta.Leader(); leader != "" && len(texts) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, shardTimeout)
 		defer cancel()
@@ -129,7 +129,7 @@ func (s *Service) Receivers(ctx context.Context) (out []v1.Receiver, _ error) {
 		if err := json.Unmarshal([]byte(texts[name]), &doc); err != nil {
 			return nil, fmt.Errorf("decode receiver %s: %w", name, err)
 		}
-		r := v1.Receiver{Name: name, ReceiverSettings: doc.ReceiverSettings, Destination: doc.Destination}
+		r := alertapi.Receiver{Name: name, ReceiverSettings: doc.ReceiverSettings, Destination: doc.Destination}
 		if status, ok := statuses[name]; ok {
 			r.Status = &status
 		}
@@ -139,12 +139,12 @@ func (s *Service) Receivers(ctx context.Context) (out []v1.Receiver, _ error) {
 }
 
 // PutReceiver implements api.Notifications.
-func (s *Service) PutReceiver(ctx context.Context, name string, req v1.ReceiverRequest) (v1.Receiver, error) {
+func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.ReceiverRequest) (alertapi.Receiver, error) {
 	if !telemetry.ValidDeviceID(name) {
-		return v1.Receiver{}, invalid(fmt.Errorf("invalid receiver name %.140q: use letters, digits and . _ : @ = ~ -", name))
+		return alertapi.Receiver{}, invalid(fmt.Errorf("invalid receiver name %.140q: use letters, digits and . _ : @ = ~ -", name))
 	}
 	if err := s.available(); err != nil {
-		return v1.Receiver{}, err
+		return alertapi.Receiver{}, err
 	}
 	var r *receiver
 	err := s.change(ctx, receiversKind, name, func(text string) (_ string, err error) {
@@ -158,10 +158,10 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req v1.ReceiverR
 		return r.seal(s.deps.Keys)
 	})
 	if err != nil {
-		return v1.Receiver{}, err
+		return alertapi.Receiver{}, err
 	}
 	s.awaitShards(ctx, name, true)
-	return v1.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, nil
+	return alertapi.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, nil
 }
 
 // RemoveReceiver implements api.Notifications.
@@ -190,25 +190,25 @@ func (s *Service) awaitShards(ctx context.Context, name string, present bool) {
 
 // TestReceiver implements api.Notifications. The test comes from the node that sends notifications, because firewalls and
 // trusted CAs may differ between nodes.
-func (s *Service) TestReceiver(ctx context.Context, name string) (v1.ReceiverTest, error) {
+func (s *Service) TestReceiver(ctx context.Context, name string) (alertapi.ReceiverTest, error) {
 	if s.deps.Settings.Texts(ctx, receiversKind)[name] == "" {
-		return v1.ReceiverTest{}, fmt.Errorf("receiver %.140q: %w", name, v1.ErrNotFound)
+		return alertapi.ReceiverTest{}, fmt.Errorf("receiver %.140q: %w", name, device.ErrNotFound)
 	}
 	leader := s.deps.Meta.Leader()
 	if leader == "" {
-		return v1.ReceiverTest{}, &api.UnavailableError{Reason: "the cluster has no leader, so no node sends notifications"}
+		return alertapi.ReceiverTest{}, &apitype.UnavailableError{Reason: "the cluster has no leader, so no node sends notifications"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout+shardTimeout)
 	defer cancel()
 	result, err := askTest.Ask(ctx, s.deps.Nodes, leader, name)
 	if err != nil {
-		return result, &api.UnavailableError{Reason: "the node that sends notifications did not respond", Err: err}
+		return result, &apitype.UnavailableError{Reason: "the node that sends notifications did not respond", Err: err}
 	}
 	return result, nil
 }
 
-func (s *Service) test(ctx context.Context, name string) (v1.ReceiverTest, error) {
-	result := v1.ReceiverTest{Node: string(s.deps.Node)}
+func (s *Service) test(ctx context.Context, name string) (alertapi.ReceiverTest, error) {
+	result := alertapi.ReceiverTest{Node: string(s.deps.Node)}
 	r, err := openReceiver(s.deps.Keys, name, s.deps.Meta.State().Settings[receiversKind].Texts[name])
 	if err != nil {
 		result.Response = "cannot read the receiver: " + err.Error()
@@ -228,10 +228,10 @@ func (s *Service) Acknowledge(ctx context.Context, anomaly, user string) error {
 	return s.deps.Shards.Acknowledge(ctx, anomaly, clip(user, patternBytesMax))
 }
 
-func (s *Service) statuses() map[string]v1.ReceiverStatus {
+func (s *Service) statuses() map[string]alertapi.ReceiverStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := map[string]v1.ReceiverStatus{}
+	out := map[string]alertapi.ReceiverStatus{}
 	for name, w := range s.workers {
 		out[name] = *w.published.Load()
 	}

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
@@ -31,7 +31,7 @@ func ReceiversKind(keys secretbox.Keyring) settings.Kind {
 
 // SilencesKind describes the settings of silences.
 func SilencesKind() settings.Kind {
-	return checkedKind(silencesKind, silencesMax, silenceBytesMax, func(_, text string) error { return json.Unmarshal([]byte(text), new(v1.Silence)) })
+	return checkedKind(silencesKind, silencesMax, silenceBytesMax, func(_, text string) error { return json.Unmarshal([]byte(text), new(alertapi.Silence)) })
 }
 
 // checkedKind only checks documents, so that a node reports those it cannot read. The service reads them itself.
@@ -56,7 +56,7 @@ type config struct {
 
 	names     []string             // of all receivers, sorted
 	receivers map[string]*receiver // those that this node can read
-	silences  []v1.Silence
+	silences  []alertapi.Silence
 }
 
 // config returns the settings as this node has them now.

@@ -11,8 +11,10 @@ import (
 	"strings"
 	"time"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/lib/apitype"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
@@ -24,14 +26,16 @@ const (
 )
 
 // parseSilences returns the readable ones, by their end.
-func parseSilences(texts map[string]string) (out []v1.Silence) {
+func parseSilences(texts map[string]string) (out []alertapi.Silence) {
 	for _, text := range texts {
-		var s v1.Silence
+		var s alertapi.Silence
 		if json.Unmarshal([]byte(text), &s) == nil {
 			out = append(out, s)
 		}
 	}
-	slices.SortFunc(out, func(a, b v1.Silence) int { return cmp.Or(cmp.Compare(a.Ends, b.Ends), strings.Compare(a.ID, b.ID)) })
+	slices.SortFunc(out, func(a, b alertapi.Silence) int {
+		return cmp.Or(cmp.Compare(a.Ends, b.Ends), strings.Compare(a.ID, b.ID))
+	})
 	return out
 }
 
@@ -44,28 +48,28 @@ func (c *config) activeSilences(now time.Time) (out []alertlog.Matcher) {
 	return out
 }
 
-func timeOf(t time.Time) v1.Time { return v1.Time(t.UnixMicro()) }
+func timeOf(t time.Time) apitype.Time { return apitype.Time(t.UnixMicro()) }
 
 // Silences implements api.Notifications.
-func (s *Service) Silences(ctx context.Context) ([]v1.Silence, error) {
+func (s *Service) Silences(ctx context.Context) ([]alertapi.Silence, error) {
 	now := timeOf(s.deps.Now())
-	return slices.DeleteFunc(parseSilences(s.deps.Settings.Texts(ctx, silencesKind)), func(x v1.Silence) bool { return x.Ends <= now }), nil
+	return slices.DeleteFunc(parseSilences(s.deps.Settings.Texts(ctx, silencesKind)), func(x alertapi.Silence) bool { return x.Ends <= now }), nil
 }
 
 // CreateSilence implements api.Notifications.
-func (s *Service) CreateSilence(ctx context.Context, user string, req v1.SilenceRequest) (v1.Silence, error) {
+func (s *Service) CreateSilence(ctx context.Context, user string, req alertapi.SilenceRequest) (alertapi.Silence, error) {
 	if err := s.available(); err != nil {
-		return v1.Silence{}, err
+		return alertapi.Silence{}, err
 	}
 	now := timeOf(s.deps.Now())
 	silence, err := newSilence(&req, now)
 	if err != nil {
-		return v1.Silence{}, invalid(err)
+		return alertapi.Silence{}, invalid(err)
 	}
 	silence.ID, silence.CreatedBy = strings.ToLower(rand.Text()[:10]), user
 	text, err := json.Marshal(silence)
 	if err != nil {
-		return v1.Silence{}, err
+		return alertapi.Silence{}, err
 	}
 	// Each new silence removes up to two expired ones, so that those never count against the limit.
 	all := parseSilences(s.deps.Settings.Texts(ctx, silencesKind))
@@ -73,16 +77,16 @@ func (s *Service) CreateSilence(ctx context.Context, user string, req v1.Silence
 		if old.Ends > now {
 			break
 		}
-		if err := s.RemoveSilence(ctx, old.ID); err != nil && !errors.Is(err, v1.ErrNotFound) {
-			return v1.Silence{}, err
+		if err := s.RemoveSilence(ctx, old.ID); err != nil && !errors.Is(err, device.ErrNotFound) {
+			return alertapi.Silence{}, err
 		}
 	}
 	return silence, s.change(ctx, silencesKind, silence.ID, func(string) (string, error) { return string(text), nil })
 }
 
-func newSilence(req *v1.SilenceRequest, now v1.Time) (v1.Silence, error) {
+func newSilence(req *alertapi.SilenceRequest, now apitype.Time) (alertapi.Silence, error) {
 	m := &req.Match
-	s := v1.Silence{Match: *m, Starts: now, Comment: req.Comment}
+	s := alertapi.Silence{Match: *m, Starts: now, Comment: req.Comment}
 	if req.Starts != nil {
 		s.Starts = *req.Starts
 	}
@@ -100,9 +104,9 @@ func newSilence(req *v1.SilenceRequest, now v1.Time) (v1.Silence, error) {
 		if err != nil {
 			return s, fmt.Errorf("duration: %w", err)
 		}
-		s.Ends = s.Starts + v1.Time(length.Microseconds())
+		s.Ends = s.Starts + apitype.Time(length.Microseconds())
 	}
-	if s.Ends <= max(now, s.Starts) || s.Ends-now > v1.Time(silenceMax.Microseconds()) {
+	if s.Ends <= max(now, s.Starts) || s.Ends-now > apitype.Time(silenceMax.Microseconds()) {
 		return s, fmt.Errorf("invalid end %v: it must be in the future, after the start, and within 366 days", s.Ends)
 	}
 	return s, checkMatcher(m)

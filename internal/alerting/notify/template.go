@@ -12,8 +12,8 @@ import (
 	"text/template"
 	"time"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/lib/apitype"
 )
 
 const (
@@ -43,8 +43,8 @@ func printValue(v any) string {
 	if r := reflect.ValueOf(v); !r.IsValid() || r.Kind() == reflect.Pointer && r.IsNil() {
 		return "null"
 	}
-	if f, ok := v.(v1.Float); ok {
-		return string(v1.AppendFloat(nil, float64(f), 64))
+	if f, ok := v.(apitype.Float); ok {
+		return string(apitype.AppendFloat(nil, float64(f), 64))
 	}
 	return fmt.Sprint(v)
 }

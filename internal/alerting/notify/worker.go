@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -29,10 +29,10 @@ type worker struct {
 	name      string
 	cancel    context.CancelFunc
 	done      chan struct{}
-	published atomic.Pointer[v1.ReceiverStatus]
+	published atomic.Pointer[alertapi.ReceiverStatus]
 
 	// The rest belongs to the worker's goroutine.
-	status     v1.ReceiverStatus
+	status     alertapi.ReceiverStatus
 	unrecorded [][][]byte // by shard: requests that are not yet committed
 	gathering  bool       // alerts were due in the last round
 	notBefore  time.Time  // of the next attempt
@@ -47,7 +47,7 @@ type due struct {
 }
 
 func startWorker(ctx context.Context, s *Service, name string) *worker {
-	w := &worker{Service: s, name: name, done: make(chan struct{}), status: v1.ReceiverStatus{Node: string(s.deps.Node)}}
+	w := &worker{Service: s, name: name, done: make(chan struct{}), status: alertapi.ReceiverStatus{Node: string(s.deps.Node)}}
 	ctx, w.cancel = context.WithCancel(ctx)
 	s.metrics.add(name)
 	w.publish()
@@ -120,7 +120,7 @@ func (w *worker) collect(ctx context.Context, c *config, r *receiver) (all []due
 	now, shards := w.deps.Now(), w.deps.Meta.State().Shards
 	q := alertlog.Query{
 		Receiver: w.name, Route: alertlog.Matcher(r.Match), Silences: c.activeSilences(now), Now: now.UnixMicro(),
-		Repeat: r.repeat.Microseconds(), KeepAlive: r.Type == v1.ReceiverAlertmanager, Expired: now.Add(-keepFor).UnixMicro(),
+		Repeat: r.repeat.Microseconds(), KeepAlive: r.Type == alertapi.ReceiverAlertmanager, Expired: now.Add(-keepFor).UnixMicro(),
 	}
 	request, _ := json.Marshal(q) // its numbers are finite
 	if len(w.unrecorded) != int(shards) {

@@ -48,8 +48,10 @@ const (
 
 	Safeguards = 15 // store migration, review of restores, and bounds on the state that clients can grow
 
+	Alerting = 16 // one type of rule, typed alerts with limits per device, and grouping on delivery
+
 	// Latest is the highest that this program knows.
-	Latest = Safeguards
+	Latest = Alerting
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -72,6 +74,7 @@ var brings = map[uint32]string{
 	Prediction: "alerts for lasting and slow faults, forecast rules, trained models",
 	Edge:       "edge agents",
 	Safeguards: "online migration to a database, safer restores, memory bounds",
+	Alerting:   "rules with arithmetic and schedules, an alert for every device, grouped notifications",
 }
 
 // Between lists what a cluster gains on its way from one level to another.

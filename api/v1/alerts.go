@@ -1,0 +1,45 @@
+package v1
+
+import (
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
+)
+
+// Alert is an alert of a rule, a detector, a model or another program. It has all fields of an [Anomaly], and Kind,
+// Gateway, Attributes and Groups.
+type Alert = alertapi.Alert
+
+// Anomaly is an alert as /api/v1/anomalies and the event stream return it.
+type Anomaly = alertapi.Anomaly
+
+// Alarm is a problem of the cluster, with Code, Severity, Subject, Text and Runbook.
+type Alarm = alarm.Alarm
+
+// AlertList is the response to GET /api/v1/alerts.
+type AlertList struct {
+	Alerts   []Alert  `json:"alerts" nullable:"false"`
+	Next     string   `json:"next,omitempty" doc:"cursor of the next page; absent on the last page"`
+	Warnings []string `json:"warnings,omitempty" doc:"why closed alerts may be missing, such as a database outage"`
+}
+
+// AlertSummary is the response to GET /api/v1/alerts/summary. It counts open alerts.
+type AlertSummary struct {
+	Open         int            `json:"open"`
+	Devices      int            `json:"devices" doc:"number of devices with an open alert"`
+	Acknowledged int            `json:"acknowledged"`
+	Grades       map[string]int `json:"grades" doc:"open alerts by grade"`
+	Rules        map[string]int `json:"rules" doc:"open alerts by rule"`
+}
+
+// AcknowledgeRequest is the body of POST /api/v1/alerts/ack. It needs either IDs or All.
+type AcknowledgeRequest struct {
+	IDs  []string `json:"ids,omitempty" doc:"at most 10,000"`
+	All  bool     `json:"all,omitempty" doc:"select all open alerts that match the query parameters"`
+	Undo bool     `json:"undo,omitempty" doc:"withdraw the acknowledgements"`
+}
+
+// AcknowledgeResult is the response to POST /api/v1/alerts/ack.
+type AcknowledgeResult struct {
+	Alerts  int      `json:"alerts" doc:"number of selected alerts, including those that needed no change"`
+	Unknown []string `json:"unknown,omitempty" doc:"IDs of alerts that do not exist, or that closed too long ago to be changed"`
+}

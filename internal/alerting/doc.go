@@ -1,0 +1,9 @@
+// Package alerting converts stored alerts to their documents. Its subpackages take an alert from a condition to a
+// notification:
+//
+//   - rules evaluates conditions in shards and edge agents. Rules, detectors and models open alerts in the list of
+//     their shard (package device/anomalies), from which they are flushed to the store.
+//   - alertlog records in each shard which alerts each receiver has accepted.
+//   - notify groups the alerts of all shards and sends them.
+//   - alertapi defines the documents.
+package alerting
