@@ -10,7 +10,10 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-const controlAcknowledge = 29
+const (
+	controlAcknowledge    = 29
+	controlAcknowledgeAll = 30
+)
 
 // Acknowledge records that a user is handling an anomaly. An empty user withdraws the acknowledgement.
 func Acknowledge(id, user string) []byte {
@@ -18,84 +21,68 @@ func Acknowledge(id, user string) []byte {
 	return wire.AppendString(wire.AppendString(b, id), user)
 }
 
-// acknowledge keeps an existing acknowledgement, so that a repeated request changes nothing. The store has no
-// acknowledgements, so the anomaly is not flushed again.
-func (s *State) acknowledge(at device.At, id, user string) error {
-	var a *alert
-	for listed := range s.all {
-		if listed.ID == id {
-			a = listed
-			break
+// AcknowledgeAll is Acknowledge for many alerts. The response has FindingChanged or FindingUnknown for each.
+func AcknowledgeAll(list []telemetry.Anomaly, user string) []byte {
+	b := append(device.Request(Kind, feature.Alerting), controlAcknowledgeAll)
+	b = wire.AppendUint(wire.AppendString(b, user), uint64(len(list)))
+	for i := range list {
+		b = wire.AppendString(b, list[i].ID)
+	}
+	return b
+}
+
+func (s *State) acknowledgeAll(at device.At, ids []string, user string) []byte {
+	outcomes := make(map[string]Outcome, len(ids))
+	for _, id := range ids {
+		outcomes[id] = FindingUnknown
+	}
+	for a := range s.alerts.all {
+		if outcomes[a.ID] == FindingUnknown {
+			outcomes[a.ID] = FindingChanged
+			s.setAcknowledged(at, a, user)
 		}
 	}
-	switch {
-	case a == nil:
+	response := make([]byte, len(ids))
+	for i, id := range ids {
+		response[i] = byte(outcomes[id])
+	}
+	return response
+}
+
+func (s *State) acknowledge(at device.At, id, user string) error {
+	a := s.alerts.find(id)
+	if a == nil {
 		return fmt.Errorf("anomaly %q: %w", id, device.ErrNotFound)
+	}
+	s.setAcknowledged(at, a, user)
+	return nil
+}
+
+// setAcknowledged keeps an existing acknowledgement, so that a repeated request changes nothing.
+func (s *State) setAcknowledged(at device.At, a *alert, user string) {
+	switch {
 	case (user == "") == (a.AckedBy == ""):
-		return nil
+		return
 	case user == "":
 		a.AckedBy, a.Acked = "", 0
 	default:
 		a.AckedBy, a.Acked = user, at.Now
 	}
-	s.tell(at, &a.Anomaly, anomaly.Updated, Streams&^a.waits)
+	if s.typed() && a.hasRow() {
+		s.changedFor(at, a, anomaly.Updated, Streams)
+	} else {
+		s.tell(at, &a.Anomaly, anomaly.Updated, Streams&^a.waits)
+	}
 	if s.Observer != nil {
 		s.Observer(at, &a.Anomaly, anomaly.Updated)
-	}
-	return nil
-}
-
-// all yields the anomalies of all three lists.
-func (s *State) all(yield func(*alert) bool) {
-	for i := range s.alerts.list {
-		if a := &s.alerts.list[i]; a.ID != "" && !yield(a) {
-			return
-		}
-	}
-	for _, list := range [...]sorted{s.findings.list, s.ruled.list} {
-		for _, a := range list {
-			if !yield(a) {
-				return
-			}
-		}
 	}
 }
 
 // Announced yields the open anomalies whose opening was sent to receivers. They must not be changed.
 func (s *State) Announced(yield func(*telemetry.Anomaly) bool) {
-	for a := range s.all {
+	for a := range s.alerts.all {
 		if a.Closed == 0 && a.Wave == "" && !a.quiet && a.waits&Receivers == 0 && !yield(&a.Anomaly) {
 			return
 		}
 	}
-}
-
-// Evicting reports whether anomalies have left the list of the detectors, the only one that drops open ones.
-func (s *State) Evicting() bool { return s.alerts.base > 1 }
-
-// encodeAcks returns the snapshot section of acknowledgements, which is empty if there are none.
-func (s *State) encodeAcks() (b []byte) {
-	for a := range s.all {
-		if a.AckedBy != "" {
-			b = wire.AppendInt(wire.AppendString(wire.AppendString(b, a.ID), a.AckedBy), a.Acked)
-		}
-	}
-	return b
-}
-
-func (s *State) decodeAcks(r *wire.Reader) error {
-	byID := map[string]*alert{}
-	for a := range s.all {
-		if byID[a.ID] == nil { // the first, as in acknowledge
-			byID[a.ID] = a
-		}
-	}
-	for r.Err() == nil && r.Len() > 0 {
-		if a := byID[r.String()]; a != nil {
-			a.AckedBy, a.Acked = r.String(), r.Int()
-		} else {
-			r.Fail()
-		}
-	}
-	return r.Err()
 }

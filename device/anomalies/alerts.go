@@ -1,168 +1,206 @@
 package anomalies
 
 import (
+	"cmp"
+	"iter"
+	"math"
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/google/btree"
+
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// alertsMax bounds the anomalies a shard lists from memory; older ones are in
-// the store. With 24 shards this is a quarter of a million alerts.
-const alertsMax = 10_000
+// section is the way in which the state that owns an alert refers to it.
+type section byte
+
+const (
+	numbered section = iota // by a sequence number, which fits the columns of the detectors
+	posted                  // by opening and ID: findings of models and other programs
+	ruled                   // by opening and ID: alerts of rules and of edge agents
+	sections
+)
+
+type key struct {
+	section section
+	number  uint64
+	opened  int64
+	id      string
+}
+
+func namedKey(in section, opened int64, id string) key {
+	return key{section: in, opened: opened, id: id}
+}
 
 type alert struct {
 	telemetry.Anomaly
-	changed uint64   // raft index of the latest change; 0 once that is flushed
-	waits   Audience // who does not hear of it yet
+	number  uint64 // 0 unless it is numbered
+	changed uint64 // raft index of the latest change; 0 once that is flushed
+	section section
+	waits   Audience // the audience that has not been told yet
 	quiet   bool     // opened by imported history
+
+	countedOpen, countedActive bool // see alerts.account
 }
 
-// alerts is the list of a shard's latest anomalies; sequence numbers ascend
-// from 1, list[0] has number base.
+func (a *alert) key() key {
+	if a.section == numbered {
+		return key{number: a.number}
+	}
+	return namedKey(a.section, a.Opened, a.ID)
+}
+
+// done reports whether the alert is closed and stored. Otherwise it is active.
+func (a *alert) done() bool { return a.Closed != 0 && a.changed == 0 }
+
+type item struct {
+	key
+	alert *alert
+}
+
+func (a item) less(b item) bool {
+	return cmp.Or(
+		cmp.Compare(a.section, b.section), cmp.Compare(a.number, b.number), cmp.Compare(a.opened, b.opened), strings.Compare(a.id, b.id),
+	) < 0
+}
+
+// alerts is the list of a shard: its active alerts, and the latest of those that are done.
 type alerts struct {
-	list []alert
-	base uint64
+	tree       *btree.BTreeG[item]
+	devices    map[string][]*alert // in no particular order
+	base, next uint64              // the range of sequence numbers
+
+	// The latest opening of the findings that have left the list, by device and, from earlier levels, for the whole shard.
+	horizons map[string]int64
+	horizon  int64
+
+	counts [sections]struct{ listed, open, active int }
+	active map[quota]int
 }
 
-func newAlerts() alerts { return alerts{base: 1} }
+func newAlerts() alerts {
+	return alerts{
+		tree: btree.NewG(16, item.less), devices: map[string][]*alert{}, base: 1, next: 1,
+		horizons: map[string]int64{}, active: map[quota]int{},
+	}
+}
 
-// at returns the anomaly with a sequence number, nil when it is not listed.
-func (a *alerts) at(seq uint64) *alert {
-	if seq < a.base || seq-a.base >= uint64(len(a.list)) || a.list[seq-a.base].ID == "" {
+// get returns nil if the alert is not listed.
+func (l *alerts) get(k key) *alert {
+	found, _ := l.tree.Get(item{key: k})
+	return found.alert
+}
+
+// at returns the alert with a sequence number, or nil.
+func (l *alerts) at(seq uint64) *alert {
+	if seq < l.base {
 		return nil
 	}
-	return &a.list[seq-a.base]
+	return l.get(key{number: seq})
 }
 
-// forget empties the places of a device's anomalies.
-func (a *alerts) forget(device string) {
-	for i := range a.list {
-		if a.list[i].Device == device {
-			a.list[i] = alert{}
-		}
-	}
-}
-
-func (a *alerts) open(an telemetry.Anomaly) uint64 {
-	a.list = append(a.list, alert{Anomaly: an})
-	if len(a.list) > alertsMax {
-		a.list[0] = alert{}
-		a.list = a.list[1:] // moves nothing; append makes a new array now and then
-		a.base++
-	}
-	return a.base + uint64(len(a.list)) - 1
-}
-
-// changes copies what changed since the last flush, sorted by id.
-func (a *alerts) changes() []telemetry.Anomaly {
-	var out []telemetry.Anomaly
-	for i := range a.list {
-		if a.list[i].changed != 0 {
-			out = append(out, a.list[i].Anomaly)
-		}
-	}
-	slices.SortFunc(out, func(x, y telemetry.Anomaly) int { return strings.Compare(x.ID, y.ID) })
-	return out
-}
-
-// all copies the list, sorted by id.
-func (a *alerts) all() []telemetry.Anomaly {
-	var out []telemetry.Anomaly
-	for i := range a.list {
-		if x := &a.list[i]; x.Wave != x.ID { // otherwise the shard of its group has it
-			out = append(out, x.Anomaly)
-		}
-	}
-	slices.SortFunc(out, func(x, y telemetry.Anomaly) int { return strings.Compare(x.ID, y.ID) })
-	return out
-}
-
-// settle forgets the changes up to an index, which a flush has taken along.
-func (a *alerts) settle(to uint64) {
-	for i := range a.list {
-		if a.list[i].changed <= to {
-			a.list[i].changed = 0
-		}
-	}
-}
-
-// find returns the listed anomaly with an id, nil when there is none.
-func (a *alerts) find(id string) *alert {
-	for i := range a.list {
-		if a.list[i].ID == id && id != "" {
-			return &a.list[i]
+// find scans the list for an ID.
+func (l *alerts) find(id string) *alert {
+	for a := range l.all {
+		if a.ID == id {
+			return a
 		}
 	}
 	return nil
 }
 
-// seq is the sequence number of a listed anomaly.
-func (a *alerts) seq(x *alert) uint64 {
-	for i := range a.list {
-		if &a.list[i] == x {
-			return a.base + uint64(i)
+// all yields the alerts in the same order on every replica. The caller must not add or remove any meanwhile.
+func (l *alerts) all(yield func(*alert) bool) {
+	l.tree.Ascend(func(i item) bool { return yield(i.alert) })
+}
+
+// in is all for one section.
+func (l *alerts) in(s section) iter.Seq[*alert] {
+	return func(yield func(*alert) bool) {
+		first := item{key: namedKey(s, math.MinInt64, "")}
+		l.tree.AscendGreaterOrEqual(first, func(i item) bool { return i.section == s && yield(i.alert) })
+	}
+}
+
+// openNamed returns the open alerts of a device that are not numbered, in the order of the list.
+func (l *alerts) openNamed(device string) (open []*alert) {
+	for _, a := range l.devices[device] {
+		if a.Closed == 0 && a.section != numbered {
+			open = append(open, a)
 		}
 	}
-	return 0
+	slices.SortFunc(open, func(a, b *alert) int {
+		return cmp.Or(cmp.Compare(a.section, b.section), NewestFirst(b.Anomaly, a.Anomaly))
+	})
+	return open
 }
 
-func (a *alerts) append(b []byte) []byte {
-	b = wire.AppendUint(b, a.base)
-	b = wire.AppendUint(b, uint64(len(a.list)))
-	for i := range a.list {
-		b = wire.AppendUint(b, a.list[i].changed)
-		b = appendAnomaly(b, &a.list[i].Anomaly)
+// insert lists a copy of an alert under its key.
+func (l *alerts) insert(a alert) *alert {
+	if old := l.get(a.key()); old != nil {
+		l.remove(old)
 	}
-	return b
+	a.countedOpen, a.countedActive = false, false
+	l.tree.ReplaceOrInsert(item{a.key(), &a})
+	l.devices[a.Device] = append(l.devices[a.Device], &a)
+	l.counts[a.section].listed++
+	l.account(&a)
+	return &a
 }
 
-func (a *alerts) decode(r *wire.Reader) {
-	a.base = max(1, r.Uint())
-	for range r.Count(50) {
-		a.list = append(a.list, alert{changed: r.Uint(), Anomaly: decodeAnomaly(r)})
+func (l *alerts) remove(list ...*alert) {
+	removed, devices := map[*alert]bool{}, map[string]bool{}
+	for _, a := range list {
+		l.tree.Delete(item{key: a.key()})
+		l.counts[a.section].listed--
+		l.count(a, false, false)
+		removed[a], devices[a.Device] = true, true
+	}
+	for id := range devices {
+		l.devices[id] = slices.DeleteFunc(l.devices[id], func(a *alert) bool { return removed[a] })
+		if len(l.devices[id]) == 0 {
+			delete(l.devices, id)
+		}
 	}
 }
 
-func appendAnomaly(b []byte, a *telemetry.Anomaly) []byte {
-	b = wire.AppendString(b, a.ID)
-	b = wire.AppendString(b, a.Device)
-	b = wire.AppendString(b, a.Sensor)
-	b = wire.AppendInt(b, a.Opened)
-	b = wire.AppendInt(b, a.Closed)
-	b = wire.AppendString(b, a.Cause)
-	b = wire.AppendString(b, a.Shares)
-	b = wire.AppendString(b, a.Wave)
-	b = wire.AppendBool(b, a.Normal)
-	for _, f := range [...]float64{a.Severity, a.Value, a.Expected, a.Low, a.High} {
-		b = wire.AppendFloat(b, f)
-	}
-	return b
+// forget removes the alerts of a device.
+func (l *alerts) forget(device string) {
+	l.remove(l.devices[device]...)
+	delete(l.horizons, device)
 }
 
-func decodeAnomaly(r *wire.Reader) telemetry.Anomaly {
-	a := telemetry.Anomaly{ID: r.String(), Device: r.String(), Sensor: r.String(), Opened: r.Int(), Closed: r.Int(), Cause: r.String(), Shares: r.String(), Wave: r.String(), Normal: r.Bool()}
-	for _, f := range [...]*float64{&a.Severity, &a.Value, &a.Expected, &a.Low, &a.High} {
-		*f = r.Float()
-	}
-	return a
+// touch sets the index of an alert's latest change, or 0 if the store has it.
+func (l *alerts) touch(a *alert, index uint64) {
+	a.changed = index
+	l.account(a)
 }
 
-// AppendList encodes anomalies, which ReadList reads.
-func AppendList(b []byte, as []telemetry.Anomaly) []byte {
-	b = wire.AppendUint(b, uint64(len(as)))
-	for i := range as {
-		b = appendAnomaly(b, &as[i])
+// account updates the counts after an alert has changed.
+func (l *alerts) account(a *alert) { l.count(a, a.Closed == 0, !a.done()) }
+
+func (l *alerts) count(a *alert, open, active bool) {
+	l.counts[a.section].open += change(&a.countedOpen, open)
+	delta := change(&a.countedActive, active)
+	if delta == 0 {
+		return
 	}
-	return b
+	l.counts[a.section].active += delta
+	for _, q := range [...]quota{{kind: a.Kind}, deviceQuota(&a.Anomaly)} {
+		if l.active[q] += delta; l.active[q] == 0 {
+			delete(l.active, q)
+		}
+	}
 }
 
-// ReadList reads what AppendList wrote; errors latch in r.
-func ReadList(r *wire.Reader) []telemetry.Anomaly {
-	var as []telemetry.Anomaly
-	for range r.Count(49) {
-		as = append(as, decodeAnomaly(r))
+// change sets a flag and returns the difference in a count of such flags.
+func change(flag *bool, to bool) int {
+	if *flag == to {
+		return 0
 	}
-	return as
+	if *flag = to; to {
+		return 1
+	}
+	return -1
 }

@@ -104,9 +104,8 @@ func (s *State) Backlog(at device.At, pos int, dev uint32, e *block.Entry, again
 	}
 	switch a := s.alerts.at(b.open[0]); {
 	case v.Alert == anomaly.Opened && !e.Monitored && !s.suppressed(dev, e.Received) && !s.covered(b):
-		b.open[0] = s.alerts.open(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-p%d", s.shard, at.Index, pos), Device: b.device, Opened: e.Time})
+		b.open[0] = s.openNumbered(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-p%d", s.shard, at.Index, pos), Device: b.device, Opened: e.Time}, e.Quiet)
 		a = s.alerts.at(b.open[0])
-		a.quiet = e.Quiet
 		s.describePast(a, b, &v)
 		s.changed(at, a, anomaly.Opened)
 	case v.Alert == anomaly.Updated && a != nil && a.Closed == 0:
@@ -194,12 +193,11 @@ func (s *State) describePast(a *alert, b *backlog, v *anomaly.DeviceVerdict) {
 // covered reports whether the alert that a backlog has just opened already has an anomaly.
 func (s *State) covered(b *backlog) bool {
 	sensor := b.sensors[s.row.Evidence().Sensor]
-	for i := range s.alerts.list {
-		a := &s.alerts.list[i].Anomaly
-		if a.Opened > b.time || a.Device != b.device || a.Sensor == "" {
+	for _, a := range s.alerts.devices[b.device] {
+		if a.section != numbered || a.Opened > b.time || a.Sensor == "" {
 			continue
 		}
-		if s.level < feature.Edge && b.time <= a.Closed || s.level >= feature.Edge && sameFault(a, sensor, b.time) {
+		if s.level < feature.Edge && b.time <= a.Closed || s.level >= feature.Edge && sameFault(&a.Anomaly, sensor, b.time) {
 			return true
 		}
 	}

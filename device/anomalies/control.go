@@ -76,6 +76,15 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	case controlAcknowledge:
 		id, user := r.String(), r.String()
 		do = func() error { return s.acknowledge(at, id, user) }
+	case controlAcknowledgeAll:
+		user := r.String()
+		ids := make([]string, r.Count(1))
+		for i := range ids {
+			ids[i] = r.String()
+		}
+		if r.Err() == nil {
+			return s.acknowledgeAll(at, ids, user), nil
+		}
 	case controlJoin:
 		p := readPart(r)
 		if r.Err() == nil {

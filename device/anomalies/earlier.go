@@ -35,14 +35,17 @@ func (s *State) Raise(at device.At) {
 	if at.Level >= feature.Prediction {
 		s.trends.begin(s.devices)
 	}
+	if s.typed() {
+		s.beginTypes()
+	}
 }
 
 // beginGroups makes anomalies of models parts of groups: those under way go on and end as such, and those that
 // are over are listed once.
 func (s *State) beginGroups(at device.At) {
 	s.grouping = true
-	for i := range s.alerts.list {
-		a, number := &s.alerts.list[i], s.alerts.base+uint64(i)
+	for a := range s.alerts.in(numbered) {
+		number := a.number
 		if !ofGroup(&a.Anomaly) {
 			continue
 		}
@@ -68,7 +71,7 @@ func (s *State) beginGroups(at device.At) {
 
 // ReadLists reads the anomalies and what belongs to them as earlier versions wrote them.
 func (s *State) ReadLists(in *wire.Reader) error {
-	s.alerts.decode(in)
+	s.alerts.decodeNumbered(in)
 	for range in.Count(5) {
 		p := part{model: in.String(), last: in.Int(), count: uint32(in.Uint()), alert: in.Uint()}
 		for range in.Count(1) {

@@ -77,8 +77,11 @@ func (g *Edge) full(d *edgeDevice, a *telemetry.Anomaly) bool {
 	if d != nil && len(d.open) >= edgeOpenMax {
 		return true
 	}
-	if a.Source() != "" {
-		return g.s.findings.opened >= FindingsOpenMax || len(g.s.findings.list) >= RuleAlertsMax
+	if g.s.typed() {
+		return g.s.roomForAlert(a) != HasRoom
+	}
+	if count := g.s.alerts.counts[posted]; a.Source() != "" {
+		return count.open >= FindingsOpenMax || count.listed >= RuleAlertsMax
 	}
 	return g.s.RuleAlertsFull()
 }
@@ -88,8 +91,8 @@ func (g *Edge) obsolete(dev uint32, a *telemetry.Anomaly) bool {
 	if d := g.devices[dev]; isMissing(a) && d != nil && !d.monitored && d.direct != 0 && g.s.devices.Devices.Peek(dev).LastSeen > a.Opened-int64(a.Value)*1_000_000 {
 		return true
 	}
-	for x := range g.s.all {
-		if x.Device != a.Device || x.quiet {
+	for _, x := range g.s.alerts.devices[a.Device] {
+		if x.quiet {
 			continue
 		}
 		covers := x.Opened <= a.Opened && (x.Closed == 0 || a.Opened < x.Closed)
@@ -150,19 +153,21 @@ func (g *Edge) open(at device.At, dev uint32, site string, a *telemetry.Anomaly,
 	return len(d.open) - 1
 }
 
-func (g *Edge) listOf(a *telemetry.Anomaly) *findings {
-	if a.Source() != "" {
-		return &g.s.findings
+func (r *edgeRecord) section() section {
+	if r.Source() != "" {
+		return posted
 	}
-	return &g.s.ruled.findings
+	return ruled
 }
 
 func (g *Edge) list(at device.At, dev uint32, r *edgeRecord, announced bool) {
-	a := &alert{Anomaly: r.Anomaly}
-	if a.Source() != "" {
-		g.s.findings.trim(FindingsMax - 1)
+	opening := alert{Anomaly: r.Anomaly, section: r.section()}
+	if g.s.typed() {
+		opening.Gateway = r.site
+	} else if opening.section == posted {
+		g.s.alerts.trimFindings(FindingsMax - 1)
 	}
-	g.listOf(&r.Anomaly).add(a)
+	a := g.s.open(opening)
 	if announced {
 		g.s.changedFor(at, a, anomaly.Opened, 0)
 	} else {
@@ -180,9 +185,8 @@ func (g *Edge) adopt(at device.At, dev uint32, a *telemetry.Anomaly, announced b
 
 // listed returns the anomaly of a record while it is open, otherwise nil.
 func (g *Edge) listed(r *edgeRecord) *alert {
-	open := g.listOf(&r.Anomaly).open[r.Device]
-	if i, ok := open.search(&r.Anomaly); ok {
-		return open[i]
+	if a := g.s.alerts.get(namedKey(r.section(), r.Opened, r.ID)); a != nil && a.Closed == 0 {
+		return a
 	}
 	return nil
 }
@@ -206,6 +210,10 @@ func (g *Edge) update(at device.At, dev uint32, i int, a *telemetry.Anomaly, cle
 }
 
 func redescribe(a, from *telemetry.Anomaly) {
+	if a.Kind != "" {
+		from = new(from.Typed())
+		a.Detail = from.Detail
+	}
 	a.Severity, a.Sensor, a.Cause, a.Shares = from.Severity, from.Sensor, from.Cause, from.Shares
 	a.Value, a.Expected, a.Low, a.High = from.Value, from.Expected, from.Low, from.High
 }
@@ -213,8 +221,7 @@ func redescribe(a, from *telemetry.Anomaly) {
 func (g *Edge) close(at device.At, dev uint32, r *edgeRecord, time int64, cleared bool) {
 	r.Closed = max(time, 1)
 	if a := g.listed(r); a != nil {
-		g.listOf(&r.Anomaly).close(a, r.Closed)
-		g.s.changed(at, a, anomaly.Closed)
+		g.s.close(at, a, r.Closed)
 	}
 	if r.adopted {
 		g.Rules.Release(at, dev, &r.Anomaly, cleared)
@@ -234,7 +241,7 @@ func (g *Edge) closeIf(at device.At, dev uint32, time int64, selects func(*edgeR
 // Normal returns the AgentIDs of the listed alerts that agents have raised and operators have marked as normal, by device.
 func (g *Edge) Normal() map[string][]string {
 	normal := map[string][]string{}
-	for a := range g.s.all {
+	for a := range g.s.alerts.all {
 		if !a.Normal {
 			continue
 		}

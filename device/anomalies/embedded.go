@@ -2,7 +2,6 @@ package anomalies
 
 import (
 	"math"
-	"slices"
 )
 
 // These methods are for the edge agent, which has no store, no alert groups and no regular tick.
@@ -24,15 +23,13 @@ func (s *State) NextDue(since int64) int64 {
 
 // Compact forgets all events, and the closed anomalies that are not to be kept.
 func (s *State) Compact(keep func(id string) bool) {
-	drop := func(a *alert) bool { return a.ID == "" || a.Closed != 0 && !keep(a.ID) }
 	s.outbox = nil
-	s.findings.list, s.ruled.list = slices.DeleteFunc(s.findings.list, drop), slices.DeleteFunc(s.ruled.list, drop)
 	old, numbers := s.alerts, map[uint64]uint64{}
 	s.alerts = newAlerts()
-	for i := range old.list {
-		if !drop(&old.list[i]) {
-			s.alerts.list = append(s.alerts.list, old.list[i])
-			numbers[old.base+uint64(i)] = uint64(len(s.alerts.list))
+	s.alerts.horizon, s.alerts.horizons = old.horizon, old.horizons
+	for a := range old.all {
+		if a.Closed == 0 || keep(a.ID) {
+			numbers[a.number] = s.add(*a).number
 		}
 	}
 	for dev := range s.watches.Len() {

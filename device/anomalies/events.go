@@ -57,7 +57,7 @@ func (s *State) changedFor(at device.At, a *alert, t anomaly.Transition, who Aud
 	if a.quiet {
 		who &^= Receivers
 	}
-	a.changed = at.Index
+	s.alerts.touch(a, at.Index)
 	if at.Level >= feature.Operations || a.Source() != "" {
 		s.newest = at.Index
 	}
@@ -71,7 +71,7 @@ func (s *State) tell(at device.At, a *telemetry.Anomaly, t anomaly.Transition, w
 	e := Event{ID: a.ID, Shard: s.shard, Index: at.Index, For: who, Transition: t, Anomaly: *a}
 	s.events = append(s.events, e)
 	if who&Receivers != 0 {
-		s.outbox.add(e, s.ruled.outboxLimit())
+		s.enqueue(e)
 		if s.Observer != nil {
 			s.Observer(at, a, t)
 		}

@@ -74,13 +74,13 @@ func TestFindingsFollowTheirDevice(t *testing.T) {
 	if len(s.Open(0)) != 0 || s.CountOpen() != 1 {
 		t.Errorf("out of service, it has %+v open", s.Open(0))
 	}
-	var moved findings
-	moved.take(&s.findings, &device.Move{Has: func(id string) bool { return id == other }, Index: 7})
-	if len(moved.list) != 1 || moved.list[0].changed != 7 || len(moved.open[other]) != 1 {
-		t.Errorf("moved: %+v", moved)
+	moved := newSite(t, 1)
+	moved.takeNamed(&s.alerts, &device.Move{Has: func(id string) bool { return id == other }, Index: 7})
+	if open := moved.alerts.openNamed(other); len(moved.All()) != 1 || len(open) != 1 || open[0].changed != 7 {
+		t.Errorf("moved: %+v", moved.All())
 	}
 	s.Forget(s.at(), other, true)
-	if list := s.listed(""); len(list) != 2 || s.CountOpen() != 0 || len(s.findings.open) != 0 {
+	if list := s.listed(""); len(list) != 2 || s.CountOpen() != 0 {
 		t.Errorf("after a deletion: %+v", list)
 	}
 }

@@ -78,7 +78,8 @@ func (s *State) join(at device.At, p *Part) (id string) {
 // merge brings the anomaly of a group in line with its parts.
 func (s *State) merge(at device.At, g *group, a *alert) {
 	devices, of, closed := g.sum()
-	a.Shares, a.changed = sharesOfGroup(devices, of), at.Index
+	a.Shares = sharesOfGroup(devices, of)
+	defer s.alerts.touch(a, at.Index)
 	switch {
 	case a.Normal: // closed by an operator
 	case g.told == 0: // it is told when the other shards have had time for their parts
@@ -150,7 +151,7 @@ func (s *State) newGroup(at device.At, p *Part) *group {
 		}
 	}
 	id := fmt.Sprintf("%d-%d-w0", s.shard, at.Index)
-	seq := s.alerts.open(telemetry.Anomaly{ID: id, Device: p.Finding.Device, Opened: p.Finding.Opened})
+	seq := s.openNumbered(telemetry.Anomaly{ID: id, Device: p.Finding.Device, Opened: p.Finding.Opened}, false)
 	s.hold(seq, everybody, at.Now+holdFor)
 	s.groups = append(s.groups, group{id: id, alert: seq})
 	return &s.groups[len(s.groups)-1]

@@ -157,8 +157,8 @@ func relay(group *site, unreliable bool, from ...*site) {
 // listed are the anomalies that all shards list, with their end.
 func listed(sites ...*site) (out []string) {
 	for _, s := range sites {
-		for i := range s.alerts.list {
-			if a := &s.alerts.list[i].Anomaly; a.Wave == "" {
+		for listed := range s.alerts.all {
+			if a := &listed.Anomaly; a.Wave == "" {
 				out = append(out, fmt.Sprintf("%s %s %t", a.Device, a.Shares, a.Closed != 0))
 			}
 		}
@@ -275,7 +275,7 @@ func TestAnomaliesOfModelsFromEarlierVersionsBecomeGroups(t *testing.T) {
 		"model:m1 16 of 20 devices of the model true", "model:m1 16 of 20 devices of the model false",
 		"model:m1 16 of 20 devices of the model true", "model:m1 16 of 20 devices of the model false")
 	known := ""
-	for _, a := range sites[0].alerts.list {
+	for a := range sites[0].alerts.all {
 		if a.Closed == 0 {
 			known = a.ID
 		}
@@ -295,7 +295,7 @@ func TestAnomaliesOfModelsFromEarlierVersionsBecomeGroups(t *testing.T) {
 		relay(group, false, s)
 	}
 	equal(t, "told", group.told, "closed model:m1 40 of 40 devices of the model")
-	if ends := group.alerts.list[0]; ends.ID != known || ends.Closed == 0 {
+	if ends := group.alerts.at(1); ends.ID != known || ends.Closed == 0 {
 		t.Errorf("what receivers know as %s is now %+v", known, ends)
 	}
 }

@@ -113,10 +113,10 @@ func (s *State) applySilence(at device.At, since int64) {
 			return
 		}
 		limit := float64(due-max(d.LastSeen, since)) / 1e6
-		seq := s.alerts.open(telemetry.Anomaly{
+		seq := s.openNumbered(telemetry.Anomaly{
 			ID: fmt.Sprintf("%d-%d-s%d", s.shard, at.Index, dev), Device: d.ID, Opened: now, Severity: silentGrade, Cause: anomaly.CauseMissing.String(),
 			Value: float64(now-d.LastSeen) / 1e6, Expected: float64(w.gap()) / 1e6, High: limit,
-		})
+		}, false)
 		s.watches.At(dev).silent = seq
 		s.changed(at, s.alerts.at(seq), anomaly.Opened)
 	}
@@ -243,14 +243,15 @@ func (s *State) raise(at device.At, pos int, dev uint32, e *block.Entry, v *anom
 		s.withhold(dev)
 		return
 	}
-	if !e.Quiet && s.counted(at, pos, dev, e, v) {
+	groupable := !e.Quiet && !s.typed()
+	if groupable && s.counted(at, pos, dev, e, v) {
 		return
 	}
 	w := s.watches.At(dev)
-	w.alert = s.alerts.open(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-%d", s.shard, at.Index, pos), Device: s.devices.Devices.Peek(dev).ID, Opened: e.Time})
+	w.alert = s.openNumbered(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-%d", s.shard, at.Index, pos), Device: s.devices.Devices.Peek(dev).ID, Opened: e.Time}, e.Quiet)
 	a := s.alerts.at(w.alert)
 	s.describeIncident(&a.Anomaly, v)
-	if a.quiet = e.Quiet; !a.quiet {
+	if groupable {
 		s.precedes(dev, w.alert, e.Received)
 	}
 	s.changed(at, a, anomaly.Opened)
@@ -322,12 +323,6 @@ func SharesOf(row *anomaly.Row, name func(i int) string) string {
 // applyNormal closes an anomaly. If its fault lasts, the device's detectors accept that as the new normal; otherwise they take
 // its pattern as less surprising.
 func (s *State) applyNormal(at device.At, id string) error {
-	if telemetry.SourceOf(id) != "" {
-		return s.normalFinding(at, id)
-	}
-	if s.normalRuleAlert(at, id) {
-		return nil
-	}
 	a := s.alerts.find(id)
 	if a == nil {
 		return fmt.Errorf("anomaly %q: %w", id, device.ErrNotFound)
@@ -335,12 +330,16 @@ func (s *State) applyNormal(at device.At, id string) error {
 	if a.Normal {
 		return nil
 	}
+	if a.section != numbered {
+		s.normalNamed(at, a)
+		return nil
+	}
 	a.Normal = true
 	ends := at.Now // of a group, whose name is no device
 	dev, ok := s.devices.Find(a.Device)
 	if ok {
 		ends = s.devices.Devices.Peek(dev).LastSeen
-		if !s.accept(dev, s.alerts.seq(a)) {
+		if !s.accept(dev, a.number) {
 			s.excuse(dev, &a.Anomaly)
 		}
 	}
@@ -348,10 +347,10 @@ func (s *State) applyNormal(at device.At, id string) error {
 	if a.Closed == 0 {
 		a.Closed, t = max(a.Opened, ends), anomaly.Closed
 		if ok {
-			s.watches.At(dev).forget(s.alerts.seq(a))
+			s.watches.At(dev).forget(a.number)
 		}
 	}
-	seq := s.alerts.seq(a)
+	seq := a.number
 	if i := slices.IndexFunc(s.parts, func(p part) bool { return p.alert == seq }); i >= 0 {
 		s.changedPart(at, &s.parts[i], t)
 	} else {
@@ -373,7 +372,7 @@ func (w *watch) forget(seq uint64) {
 
 // excuse tells the detectors: that of the sensor named, or of the device.
 func (s *State) excuse(dev uint32, a *telemetry.Anomaly) {
-	if strings.HasPrefix(a.Cause, RulePrefix) {
+	if RuleOf(a) != "" {
 		return // no detector has raised it
 	}
 	cause := anomaly.CauseOf(a.Cause)

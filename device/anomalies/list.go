@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,44 +22,67 @@ type Filter struct {
 	Limit     int
 }
 
-func (q *Filter) matches(a *telemetry.Anomaly) bool {
-	if q.ID != "" {
-		return a.ID == q.ID
+func (f *Filter) query() alertquery.Query {
+	q := alertquery.All(f.Limit)
+	if f.ID != "" {
+		q.IDs = []string{f.ID}
+		return q
 	}
-	return a.Wave == "" && a.ID != "" && (q.Device == "" || q.Device == a.Device) && (q.Open == nil || *q.Open == (a.Closed == 0)) &&
-		a.Opened >= q.From && a.Opened < q.To && a.IsFrom(q.Source) &&
-		(q.AfterID == "" || newestFirst(q.AfterTime, q.AfterID, a.Opened, a.ID) < 0)
+	q.Device, q.Source, q.Open = f.Device, f.Source, f.Open
+	q.OpenedFrom, q.OpenedTo = f.From, f.To
+	if f.AfterID != "" {
+		q.After = &alertquery.Position{Opened: f.AfterTime, ID: f.AfterID}
+	}
+	return q
 }
 
 // NewestFirst compares anomalies in the order in which they are listed.
-func NewestFirst(a, b telemetry.Anomaly) int { return newestFirst(a.Opened, a.ID, b.Opened, b.ID) }
-
-func newestFirst(t1 int64, id1 string, t2 int64, id2 string) int {
-	if c := cmp.Compare(t2, t1); c != 0 {
-		return c
-	}
-	return strings.Compare(id2, id1)
+func NewestFirst(a, b telemetry.Anomaly) int {
+	return cmp.Or(cmp.Compare(b.Opened, a.Opened), strings.Compare(b.ID, a.ID))
 }
 
-func (s *State) list(lock sync.Locker, q Filter) []telemetry.Anomaly {
-	lock.Lock()
-	var out []telemetry.Anomaly
-	for i := range s.alerts.list {
-		if a := &s.alerts.list[i].Anomaly; q.matches(a) {
-			out = append(out, *a)
+func (s *State) list(lock sync.Locker, f Filter) []telemetry.Anomaly {
+	page := alertquery.NewPage(f.query())
+	s.Scan(lock, page.Query.Device, func(a *telemetry.Anomaly) { page.Offer(a, nil) })
+	return page.Alerts()
+}
+
+// scanChunk alerts take well under a millisecond.
+const scanChunk = 1024
+
+// Scan calls visit for the listed alerts of a device, or of all devices if id is empty. It holds the lock during the
+// calls, but releases it in between. visit must not keep or change an alert.
+func (s *State) Scan(lock sync.Locker, id string, visit func(*telemetry.Anomaly)) {
+	if id != "" {
+		lock.Lock()
+		defer lock.Unlock()
+		for _, a := range slices.Backward(s.alerts.devices[id]) {
+			visit(&a.Anomaly)
 		}
+		return
 	}
-	for _, list := range [...]sorted{s.findings.list, s.ruled.list} {
-		before := len(out)
-		for _, a := range slices.Backward(list) {
-			if len(out)-before < q.Limit && q.matches(&a.Anomaly) {
-				out = append(out, a.Anomaly)
+	for next, more := (item{key: key{section: sections}}), true; more; {
+		visited := 0
+		more = false
+		lock.Lock()
+		s.alerts.tree.DescendLessOrEqual(next, func(i item) bool {
+			if visited++; visited > scanChunk {
+				next, more = i, true
+				return false
 			}
-		}
+			visit(&i.alert.Anomaly)
+			return true
+		})
+		lock.Unlock()
 	}
-	lock.Unlock()
-	slices.SortFunc(out, NewestFirst)
-	return out[:max(0, min(q.Limit, len(out)))] // the limit may come from another node
+}
+
+// Attribute returns the current value of a device's attribute, or "".
+func (s *State) Attribute(id, key string) (value string) {
+	if dev, ok := s.devices.Find(id); ok {
+		value, _ = s.attributes.Value(dev, key)
+	}
+	return value
 }
 
 // Open lists the open anomalies of a device.
@@ -69,19 +93,17 @@ func (s *State) Open(dev uint32) (open []telemetry.Anomaly) {
 			open = append(open, a.Anomaly)
 		}
 	}
-	for _, f := range [...]*findings{&s.findings, &s.ruled.findings} {
-		for _, a := range f.open[s.devices.Devices.Peek(dev).ID] {
-			open = append(open, a.Anomaly)
-		}
+	for _, a := range s.alerts.openNamed(s.devices.Devices.Peek(dev).ID) {
+		open = append(open, a.Anomaly)
 	}
 	return open
 }
 
 // CountOpen counts the open anomalies that are listed, findings included.
 func (s *State) CountOpen() int {
-	n := s.findings.opened + s.ruled.opened
-	for i := range s.alerts.list {
-		if a := &s.alerts.list[i]; a.Closed == 0 && a.ID != "" && a.Wave == "" {
+	n := s.alerts.counts[posted].open + s.alerts.counts[ruled].open
+	for a := range s.alerts.in(numbered) {
+		if a.Closed == 0 && a.Wave == "" {
 			n++
 		}
 	}
@@ -93,7 +115,17 @@ func (s *State) MaintenanceUntil(dev uint32) int64 { return s.watches.Peek(dev).
 
 // Changes lists the anomalies that changed since the last flush, sorted by id.
 func (s *State) Changes() []telemetry.Anomaly {
-	return s.ruled.merged(s.findings.merged(s.alerts.changes(), false), false)
+	return s.sortedByID(func(a *alert) bool { return a.changed != 0 })
+}
+
+func (s *State) sortedByID(selects func(*alert) bool) (out []telemetry.Anomaly) {
+	for a := range s.alerts.all {
+		if selects(a) {
+			out = append(out, a.Anomaly)
+		}
+	}
+	slices.SortFunc(out, func(x, y telemetry.Anomaly) int { return strings.Compare(x.ID, y.ID) })
+	return out
 }
 
 // ChangedAt reports whether the entry that was applied last, which has this index, has changed an anomaly. Below feature level 8
@@ -102,26 +134,27 @@ func (s *State) ChangedAt(index uint64) bool { return s.newest == index }
 
 // All lists all anomalies as Changes would: for a database that has lost some.
 func (s *State) All() []telemetry.Anomaly {
-	return s.ruled.merged(s.findings.merged(s.alerts.all(), true), true)
+	return s.sortedByID((*alert).hasRow)
 }
+
+// hasRow is false if the shard of an alert group stores the row with this ID.
+func (a *alert) hasRow() bool { return a.Wave != a.ID }
 
 // MarkUnflushed notes the anomalies that All lists as changed at an index.
 func (s *State) MarkUnflushed(index uint64) {
-	for i := range s.alerts.list {
-		if a := &s.alerts.list[i]; a.Wave != a.ID {
-			a.changed = index
+	for a := range s.alerts.all {
+		if a.hasRow() {
+			s.alerts.touch(a, index)
 		}
 	}
-	for _, a := range slices.Concat(s.findings.list, s.ruled.list) {
-		a.changed = index
-	}
-	s.ruled.recount()
 }
 
 // Flushed forgets the changes up to an index.
 func (s *State) Flushed(to uint64) {
-	s.alerts.settle(to)
-	s.findings.settle(to)
-	s.ruled.settle(to)
-	s.ruled.prune()
+	for a := range s.alerts.all {
+		if a.changed != 0 && a.changed <= to {
+			s.alerts.touch(a, 0)
+		}
+	}
+	s.prune()
 }

@@ -2,7 +2,6 @@ package anomalies
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
@@ -18,10 +17,8 @@ const RulePrefix = "health: "
 // It is quiet if the latest values of the device are imported.
 func (s *State) Report(at device.At, pos int, a telemetry.Anomaly) uint64 {
 	a.ID, a.Opened = fmt.Sprintf("%d-%d-h%d", s.shard, at.Index, pos), at.Now
-	seq := s.alerts.open(a)
-	if dev, ok := s.devices.Find(a.Device); ok {
-		s.alerts.at(seq).quiet = s.watches.Peek(dev).imported()
-	}
+	dev, known := s.devices.Find(a.Device)
+	seq := s.openNumbered(a, known && s.watches.Peek(dev).imported())
 	s.changed(at, s.alerts.at(seq), anomaly.Opened)
 	return seq
 }
@@ -56,9 +53,8 @@ func (s *State) Mute(at device.At, dev uint32) {
 		s.withhold(dev) // and the earlier one that has taken its place
 		s.endBacklog(at, id)
 	}
-	s.closeFindings(at, id)
-	for _, a := range slices.Clone(s.ruled.open[id]) {
-		s.CloseRuleAlert(at, RuleAlert{a.Opened, a.ID}, at.Now)
+	for _, a := range s.alerts.openNamed(id) {
+		s.close(at, a, at.Now)
 	}
 }
 

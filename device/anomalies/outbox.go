@@ -21,6 +21,15 @@ const (
 	outboxKept = outboxMax / 2
 )
 
+// enqueue leaves room for both events of every alert of a flood, so that a failover loses none.
+func (s *State) enqueue(e Event) {
+	limit := outboxMax
+	if s.typed() || s.alerts.counts[ruled].listed > 0 {
+		limit += 2 * RuleAlertsMax
+	}
+	s.outbox.add(e, limit)
+}
+
 func (o *outbox) add(e Event, limit int) {
 	e.For = Receivers
 	*o = append(*o, e)

@@ -12,6 +12,8 @@ import (
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
+// Alert groups begin only below feature.Alerting. From then on, every device has its own alert.
+
 // part counts the anomalies that open among the devices of one model: many at about the same time
 // have one reason (a firmware release, the weather), and become one anomaly, that of an alert group.
 // A shard can be deterministic about its own devices alone, so it has its part of the group. Times
@@ -67,7 +69,7 @@ func (s *State) counted(at device.At, pos int, dev uint32, e *block.Entry, v *an
 		if p.count%partLeast != 0 || int(p.count)*partShare < s.peers(p.model) {
 			return false
 		}
-		p.alert = s.alerts.open(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-w%d", s.shard, at.Index, pos), Device: GroupOf(p.model), Opened: e.Time})
+		p.alert = s.openNumbered(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-w%d", s.shard, at.Index, pos), Device: GroupOf(p.model), Opened: e.Time}, false)
 		a = s.alerts.at(p.alert)
 		s.describeIncident(&a.Anomaly, v)
 		s.describePart(a, p)
@@ -213,7 +215,9 @@ func (s *State) changedPart(at device.At, p *part, t anomaly.Transition) {
 	case !s.grouping:
 		s.changed(at, a, t)
 	case a.Wave != a.ID: // otherwise the group has the row with this id
-		a.changed = at.Index
+		s.alerts.touch(a, at.Index)
+	default:
+		s.alerts.account(a)
 	}
 }
 
@@ -279,13 +283,14 @@ func (s *State) joined(at device.At, number, index uint64, group string) {
 			continue
 		}
 		if a := s.alerts.at(number); a != nil && a.Wave == "" {
-			for i := range s.alerts.list { // what was folded into it
-				if x := &s.alerts.list[i]; x.Wave == a.ID {
-					x.Wave, x.changed = group, at.Index
+			for x := range s.alerts.in(numbered) { // what was folded into it
+				if x.Wave == a.ID {
+					x.Wave = group
+					s.alerts.touch(x, at.Index)
 				}
 			}
 			if a.Wave = group; group != a.ID {
-				a.changed = at.Index
+				s.alerts.touch(a, at.Index)
 			}
 		}
 		if p.changed <= index {

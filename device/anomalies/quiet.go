@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
@@ -56,25 +55,5 @@ func (s *State) supersede(at device.At, dev uint32, e *block.Entry, v *anomaly.D
 			s.row.Explain(v)
 		}
 		v.Alert, v.Score = anomaly.Opened, max(v.Score, alertScore)
-	}
-}
-
-// encodeQuiet returns the numbers of the quiet anomalies. There are none below feature.Marks.
-func (a *alerts) encodeQuiet() (b []byte) {
-	for i := range a.list {
-		if a.list[i].quiet {
-			b = wire.AppendUint(b, a.base+uint64(i))
-		}
-	}
-	return b
-}
-
-func (a *alerts) decodeQuiet(r *wire.Reader) {
-	for r.Err() == nil && r.Len() > 0 && r.Rest()[0] != 0 {
-		if x := a.at(r.Uint()); x != nil {
-			x.quiet = true
-		} else {
-			r.Fail()
-		}
 	}
 }

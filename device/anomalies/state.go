@@ -23,6 +23,7 @@ const (
 	Version          = 2 // detectors of series are packed
 	VersionAcks      = 3 // written only while an anomaly is acknowledged
 	VersionLasting   = 4 // from feature.Prediction on
+	VersionTyped     = 5 // from feature.Alerting on
 )
 
 // State has the detectors of a shard's devices and what they have found.
@@ -52,8 +53,7 @@ type State struct {
 	trends     trends
 	backlogs   backlogs
 	alerts     alerts
-	findings   findings
-	ruled      ruleAlerts
+	opened     ruleCount
 	outbox     outbox
 	grouping   bool // every node knows alert groups
 	parts      []part
@@ -109,9 +109,6 @@ func (s *State) Forget(at device.At, id string, data bool) {
 	}
 	if data {
 		s.alerts.forget(id)
-		s.findings.forget(id)
-		s.ruled.forget(id)
-		s.ruled.recount()
 		s.outbox.forget(id)
 	}
 }
@@ -180,15 +177,20 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	}
 	b := wire.AppendUint(nil, arithmetic)
 	b = s.ranges.append(wire.AppendFloat(b, s.target))
-	b = s.outbox.append(s.alerts.append(wire.AppendBool(b, s.grouping)))
-	quiet := s.ruled.append(s.alerts.encodeQuiet())
-	b = s.findings.append(s.appendGroups(s.appendParts(s.appendHeld(b))), len(quiet) > 0)
-	b = append(b, quiet...)
-	acks := s.encodeAcks()
-	if len(acks) > 0 {
+	b = wire.AppendBool(b, s.grouping)
+	if !s.typed() {
+		b = s.alerts.appendNumbered(b)
+	}
+	b = s.appendGroups(s.appendParts(s.appendHeld(s.outbox.append(b))))
+	v := &view{s: s, head: b, watches: s.watches.View(), joints: s.joints.View(), series: s.series.view()}
+	if s.typed() {
+		v.list, v.trends = s.alerts.view(), s.viewTrends()
+		return v, VersionTyped
+	}
+	v.head, v.acks = s.alerts.appendNamed(b), s.encodeAcks()
+	if len(v.acks) > 0 {
 		version = VersionAcks
 	}
-	v := &view{s, b, acks, s.watches.View(), s.joints.View(), s.series.view(), nil}
 	if s.trends.on() {
 		v.trends, version = s.viewTrends(), VersionLasting
 	}
@@ -197,6 +199,7 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 
 type view struct {
 	s       *State
+	list    *listView // nil below feature.Alerting
 	head    []byte
 	acks    []byte
 	watches device.ColumnView[watch]
@@ -218,10 +221,15 @@ func (v *view) Release() {
 
 // Write implements device.View.
 func (v *view) Write(w device.Writer) error {
+	if v.list != nil {
+		if err := v.list.write(w); err != nil {
+			return err
+		}
+	}
 	if err := w.Section(v.head); err != nil {
 		return err
 	}
-	if len(v.acks) > 0 || v.trends != nil {
+	if len(v.acks) > 0 || v.trends != nil && v.list == nil {
 		if err := w.Section(v.acks); err != nil {
 			return err
 		}
@@ -248,6 +256,12 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 	if version > versionUnrounded {
 		s.series.pack()
 	}
+	typed := version >= VersionTyped
+	if typed {
+		if err := s.alerts.restore(r); err != nil {
+			return err
+		}
+	}
 	err := r.Section("anomalies", func(in *wire.Reader) error {
 		if err := CheckVersion(in.Uint()); err != nil {
 			return err
@@ -256,17 +270,17 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 			return err
 		}
 		s.grouping = in.Bool()
-		s.alerts.decode(in)
+		if !typed {
+			s.alerts.decodeNumbered(in)
+		}
 		s.outbox.decode(in, s.shard, false)
 		s.decodeHeld(in)
 		s.decodeParts(in)
 		s.decodeGroups(in)
-		s.findings.decode(in)
-		s.alerts.decodeQuiet(in)
-		s.ruled.decode(in)
+		s.alerts.decodeNamed(in)
 		return in.Err()
 	})
-	if err == nil && version >= VersionAcks {
+	if err == nil && version >= VersionAcks && !typed {
 		err = r.Section("acknowledgements", s.decodeAcks)
 	}
 	if err != nil {

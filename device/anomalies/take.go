@@ -16,8 +16,7 @@ func (s *State) Take(from device.Component, m *device.Move) {
 	} else {
 		s.takeAlerts(other, m)
 	}
-	s.findings.take(&other.findings, m)
-	s.ruled.take(&other.ruled, m)
+	s.takeNamed(&other.alerts, m)
 	for _, h := range other.held {
 		if h.alert = m.Anomaly(h.alert); s.alerts.at(h.alert) != nil {
 			s.held = append(s.held, h)
@@ -50,30 +49,48 @@ func (s *State) keyed(seq uint64) bool {
 func (s *State) keep(old *State, m *device.Move) {
 	s.detector, s.target, s.ranges = old.detector, old.target, old.ranges
 	s.outbox, s.parts, s.events = old.outbox, old.parts, old.events // a view has encoded them at once
-	s.alerts = alerts{list: slices.Clone(old.alerts.list), base: old.alerts.base}
-	for i := range s.alerts.list {
-		if old.keyed(old.alerts.base+uint64(i)) && !m.Has(s.alerts.list[i].Device) {
-			s.alerts.list[i] = alert{}
+	s.alerts = newAlerts()
+	s.alerts.base, s.alerts.next = old.alerts.next, old.alerts.next
+	for a := range old.alerts.in(numbered) {
+		if !old.keyed(a.number) || m.Has(a.Device) {
+			s.alerts.insert(*a)
+			s.alerts.base = min(s.alerts.base, a.number)
 		}
-	}
-	for len(s.alerts.list) > 0 && s.alerts.list[0].ID == "" {
-		s.alerts.list, s.alerts.base = s.alerts.list[1:], s.alerts.base+1
 	}
 }
 
 // takeAlerts appends those of another shard. One that is over and stored pushes no other out of the list.
 func (s *State) takeAlerts(other *State, m *device.Move) {
 	m.Anomalies = map[uint64]uint64{}
-	for i, a := range other.alerts.list {
-		seq := other.alerts.base + uint64(i)
-		done := a.Closed != 0 && a.changed == 0 && a.waits == 0
-		if !other.keyed(seq) || !m.Has(a.Device) || done && len(s.alerts.list) >= alertsMax {
-			continue
+	for a := range other.alerts.in(numbered) {
+		full := !s.typed() && s.alerts.next-s.alerts.base >= alertsMax
+		if other.keyed(a.number) && m.Has(a.Device) && !(full && a.done() && a.waits == 0) {
+			m.Anomalies[a.number] = s.takeAlert(*a, m).number
 		}
-		m.Anomalies[seq] = s.alerts.open(a.Anomaly)
-		taken := s.alerts.at(m.Anomalies[seq])
-		taken.changed, taken.waits, taken.quiet = m.Changed(a.changed), a.waits, a.quiet
 	}
+}
+
+func (s *State) takeAlert(a alert, m *device.Move) *alert {
+	a.changed = m.Changed(a.changed)
+	return s.add(a)
+}
+
+func (s *State) takeNamed(from *alerts, m *device.Move) {
+	s.alerts.horizon = max(s.alerts.horizon, from.horizon)
+	for id, horizon := range from.horizons {
+		if m.Has(id) {
+			s.alerts.horizons[id] = horizon
+		}
+	}
+	for a := range from.all {
+		if a.section != numbered && m.Has(a.Device) {
+			s.takeAlert(*a, m)
+		}
+	}
+	if !s.typed() {
+		s.alerts.trimFindings(FindingsMax)
+	}
+	s.prune()
 }
 
 // Packed reports whether the detectors are, as Take needs them.

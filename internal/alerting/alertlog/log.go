@@ -258,6 +258,7 @@ func (l *Log) Forget(at device.At, id string, data bool) {
 		if data {
 			blank, nan := *e, math.NaN()
 			blank.Value, blank.Expected, blank.Low, blank.High, blank.Shares = nan, nan, nan, nan, ""
+			blank.Detail, blank.Attributes = "", ""
 			l.entries[i] = &blank
 			for _, name := range l.receivers {
 				if _, notified := e.mark(name); !notified {

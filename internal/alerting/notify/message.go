@@ -10,7 +10,6 @@ import (
 	"unicode"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/internal/alerting"
 	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
@@ -57,8 +56,8 @@ func summary(a *alertlog.Alert) string {
 	if a.Past() {
 		text += " (past)"
 	}
-	if (anomalies.IsRuleAlert(&a.Anomaly) || a.Source() != "") && a.Shares != "" {
-		text += ", " + a.Shares
+	if typed := a.Typed(); typed.Kind != telemetry.AlertDetector && typed.Detail != "" {
+		text += ", " + typed.Detail
 	} else if _, detail := a.Description(); detail != "" {
 		text += ", " + a.Sensor + ": " + detail
 	} else if a.Sensor != "" {

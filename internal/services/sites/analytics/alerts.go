@@ -33,6 +33,7 @@ var validID = regexp.MustCompile(`^(edge-r?|model\.[A-Za-z][A-Za-z0-9_-]{0,47}:)
 // device.ErrInvalid is final.
 func (s *Service) Alert(ctx context.Context, site string, alert *edgeproto.Alert) error {
 	a := alert.Anomaly
+	a.Kind, a.Rule, a.Backlog, a.Compared = "", "", false, false // the shard derives them from the validated fields
 	if alert.Inventory {
 		open, err := s.open(ctx, site)
 		if err != nil {
