@@ -1,28 +1,63 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/store/archive"
 )
 
-// addAlarms lists who has alarms. All nodes show them.
+// addAlarms registers the sources of alarms. Every node shows the alarms of all nodes.
 func (n *node) addAlarms() {
-	one := func(alarm func() string) func() []string { return func() []string { return []string{alarm()} } }
-	n.alarms.Add(n.waitsForCluster, n.fence.Alarms, n.lossAlarms)
-	n.alarms.AddOwn(
-		n.admission.Alarms, n.memoryAlarms, one(n.clocks.Alarm), n.unconnected,
-		n.certificates.Alarms, n.settings.Troubles, n.alertTroubles, n.damagedReplicas, n.host.KeptRows, n.host.Diverged,
+	n.alarms.Register(
+		health.Coded(alarm.NodeWaiting, n.waitsForCluster),
+		health.Coded(alarm.NodeFenced, n.fence.Alarms),
+		health.Coded(alarm.NodeRolledBack, n.lossAlarms),
 	)
-	n.alarms.AddOwn(n.retention.Alarms)
-	n.alarms.Add(n.retention.Holds, n.migration.Alarms)
-	n.alarms.Add(n.feed.Alarms, n.connectors.Alarms, n.models.Alarms)
-	n.alarms.Add(n.host.QuarantineAlarms, n.host.SubscriberAlarms)
-	n.alarms.Add(n.gossip.Twins, n.segmentTroubles, n.stores.alarms)
-	n.alarms.AddOwn(func() []string { return n.aws.Troubles(time.Now()) })
-	n.alarms.AddOwn(func() []string { return archive.Alarms(n.copies.Load(), n.stores.hold, time.Now()) }, one(n.storeAlarm), one(n.stores.alarm))
+	n.alarms.RegisterOwn(
+		n.admission.AlarmDetails, n.certificates.Alarms, n.retention.Alarms,
+		singleAlarm(alarm.MemoryFilling, func() string { return n.memory.Alarm(n.budgetsMemory()) }),
+		health.Coded(alarm.GrowthRefused, n.host.MemoryAlarms),
+		singleAlarm(alarm.ClockSkew, n.clocks.Alarm),
+		health.Coded(alarm.NodeUnconnected, n.unconnected),
+		health.Coded(alarm.SettingsUnreadable, n.settings.Troubles),
+		health.Coded(alarm.WebhookFailing, n.alertTroubles),
+		health.Coded(alarm.DataDamaged, n.damagedReplicas),
+		health.Coded(alarm.DeletionPending, n.host.KeptRows),
+		health.Coded(alarm.HistoryDiverged, n.host.Diverged),
+	)
+	n.alarms.Register(
+		n.feed.Alarms, n.connectors.Alarms, n.models.Alarms, n.host.SubscriberAlarmDetails, n.stores.alarms, n.sites.Alarms,
+		health.Coded(alarm.RetentionHeld, n.retention.Holds),
+		health.Coded(alarm.MigrationStalled, n.migration.Alarms),
+		health.Coded(alarm.QuarantineFull, n.host.QuarantineAlarms),
+		health.Coded(alarm.NodeDuplicated, n.gossip.Twins),
+		health.Coded(alarm.DataDamaged, n.segmentTroubles),
+	)
+	n.alarms.RegisterOwn(
+		health.Coded(alarm.TopicUnsupported, func() []string { return n.aws.Troubles(time.Now()) }),
+		func() []alarm.Alarm { return archive.AlarmDetails(n.copies.Load(), n.stores.hold, time.Now()) },
+		singleAlarm(alarm.StoreMismatch, n.storeAlarm),
+		singleAlarm(alarm.DatabaseDown, n.stores.alarm),
+	)
+}
+
+// singleAlarm is the source for a component that returns one text, or "" while it is healthy.
+func singleAlarm(code alarm.Code, text func() string) health.Source {
+	return func() []alarm.Alarm { return alarm.FromTexts(code, "", text()) }
+}
+
+// exportedAlarms returns the cluster's alarms on the leader of the meta group, and on every node while there is no quorum.
+func (n *node) exportedAlarms(ctx context.Context) ([]alarm.Alarm, error) {
+	if !n.meta.IsLeader() && n.backend.NoQuorum() == "" {
+		return nil, nil
+	}
+	status, err := n.backend.Status(ctx)
+	return status.AlarmDetails, err
 }
 
 func (n *node) waitsForCluster() []string {

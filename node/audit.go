@@ -13,7 +13,9 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/recovery"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -25,7 +27,7 @@ func (n *node) openAudit() {
 		disk = vfs.OS{}
 	}
 	n.audit = audit.OpenEncrypted(n.logger, disk, n.sys.dir(n.cfg.Node.Data, "audit"), string(n.identity.Node()), n.keyring)
-	n.alarms.AddOwn(n.audit.Troubles)
+	n.alarms.RegisterOwn(health.Coded(alarm.AuditFailing, n.audit.Troubles))
 }
 
 // sendAudit brings records to the shard that keeps the log.

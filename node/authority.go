@@ -14,6 +14,8 @@ import (
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
@@ -25,7 +27,7 @@ func (n *node) openAuthority(ctx context.Context) {
 	cfg := nodecert.Config{Node: n.cfg.Node.ID, Hosts: n.cfg.names(), Life: n.cfg.Cluster.CertificateLife}
 	own := nodecert.Open(n.logger, cfg, n.cfg.ownCredentials(), n.authority)
 	n.running.Go(func() { own.Run(ctx) })
-	n.alarms.AddOwn(own.Troubles)
+	n.alarms.RegisterOwn(health.Coded(alarm.CertificateRenewalFailing, own.Troubles))
 }
 
 func (n *node) authorityKind() settings.Kind {

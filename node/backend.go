@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/backend"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -59,8 +60,10 @@ type report = backend.Report
 // report is what this node says of itself.
 func (n *node) report() report {
 	joined := n.joined.Load()
+	alarms := n.alarms.Details()
 	return report{
-		State: n.admission.State(), Damages: n.sys.found.list(), Alarms: n.alarms.List(), PassesOn: n.admission.Refusal() == "", Refused: n.refused(),
+		Alarms: alarm.Texts(alarms), AlarmDetails: alarms,
+		State: n.admission.State(), Damages: n.sys.found.list(), PassesOn: n.admission.Refusal() == "", Refused: n.refused(),
 		Starting:     joined == nil || time.Since(*joined) < startingMax,
 		FeatureLevel: feature.Latest, RetentionHolds: n.retention.Holds(), Ready: n.serving.Load() && n.host.Replaying() == 0,
 		Store: n.sys.store.Named(), Uses: n.sys.store.Uses(n.stores.kind), Settings: n.cfg.shared(), InForce: n.settings.InForce(), Open: slices.Concat(n.cfg.Cluster.open(), n.cfg.HTTP.open(), n.cfg.MQTT.open(n.login.Mode(), n.policies.Enforced()), n.cfg.readable(n.login.Mode()), n.deviceTags.Notices()), Expiring: n.expiring.count(n.host),

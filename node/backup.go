@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/sluice-iot/sluice/backup/host"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
 // openBackups lets this node take part in backups and restores.
@@ -23,7 +24,7 @@ func (n *node) openBackups() {
 	if n.stores.database != nil {
 		n.stores.database.SetAncestor(n.backups.RestoredFrom)
 	}
-	n.alarms.Add(func() []string { return []string{n.backups.Waits()} })
+	n.alarms.Register(singleAlarm(alarm.RestorePending, n.backups.Waits))
 }
 
 // origin is what digests of passwords are salted with.

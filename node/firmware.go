@@ -16,6 +16,8 @@ import (
 	"github.com/sluice-iot/sluice/firmware/rollout"
 	"github.com/sluice-iot/sluice/firmware/stream"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -74,7 +76,7 @@ func (n *node) openFirmware() (err error) {
 		DeviceLinks: func() bool { return n.meta.State().Feature >= feature.DeviceLinks },
 	}, firmwareDocuments{n.settings, n}, u.files)
 	stream.Serve(n.aws, u.library)
-	n.alarms.AddOwn(func() []string { return u.library.Troubles(clock.Now()) })
+	n.alarms.RegisterOwn(health.Coded(alarm.FirmwareUnavailable, func() []string { return u.library.Troubles(clock.Now()) }))
 	n.openRollouts()
 	return nil
 }
@@ -93,7 +95,7 @@ func (n *node) openRollouts() {
 	u.hawkBit = &hawkbit.Service{Sleep: n.cfg.Firmware.Poll, Library: u.library, Shards: n.router, Count: count, Ask: n.jobs.Ask, Artefact: u.rollouts.Artefact}
 	u.library.Needed, u.library.Fleet = u.rollouts.Needed, firmwareFleet{n}
 	n.jobs.Expand = func(id string, document []byte) []byte { return u.library.ExpandFor(id, document, clock.Now()) }
-	n.alarms.Add(func() []string { return u.rollouts.Troubles(time.Now()) })
+	n.alarms.Register(func() []alarm.Alarm { return u.rollouts.AlarmDetails(time.Now()) })
 }
 
 // runFirmware keeps the copies of this node until ctx ends.

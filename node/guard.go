@@ -6,6 +6,8 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/auth/jwt"
+	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
@@ -22,17 +24,17 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 	}
 	n.tokens.Give(c.AdminToken, auth.Admin)
 	n.tokens.Give(c.ViewerToken, auth.Viewer)
-	n.alarms.AddOwn(n.tokens.KeyTroubles)
+	n.alarms.RegisterOwn(health.Coded(alarm.AccessKeyUnusable, n.tokens.KeyTroubles))
 	var issuer *jwt.Verifier
 	if c.JWT.Issuer != "" {
 		if issuer, err = jwt.New(n.logger, c.JWT.verifier()); err != nil {
 			return nil, err
 		}
 		n.running.Go(func() { issuer.Run(ctx) })
-		n.alarms.AddOwn(issuer.Troubles)
+		n.alarms.RegisterOwn(health.Coded(alarm.IssuerUnreachable, issuer.Troubles))
 	}
-	n.alarms.Add(func() []string { return n.tokens.Troubles(clock.Now()) }) // the same on all nodes
-	n.settings.Follow()                                                     // the tokens of before the start count at once
+	n.alarms.Register(func() []alarm.Alarm { return n.tokens.AlarmDetails(clock.Now()) }) // the same on all nodes
+	n.settings.Follow()                                                                   // the tokens of before the start count at once
 	return httpauth.New(n.logger, httpauth.Config{
 		Anonymous: c.Anonymous, Certificates: certificates, Claim: c.JWT.Claim, Claims: claims,
 		Settled: func() bool { return n.joined.Load() != nil },

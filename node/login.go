@@ -7,8 +7,11 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
@@ -25,8 +28,8 @@ func (n *node) openLogin() error {
 		return n.provision.Enroll(ctx, provision.Caller{Authority: of.Authority, Client: c.Client, From: from}, of.Template, leaf, trust.Parameters(leaf))
 	}
 	n.login = devices.NewLogin(n.logger, &devices.Registry{Count: n.meta.Shards, Resized: n.resized}, cfg)
-	n.alarms.Add(n.login.Troubles)
-	n.alarms.AddOwn(n.login.OwnTroubles)
+	n.alarms.Register(func() []alarm.Alarm { return n.login.Authorities.AlarmDetails(clock.Now()) })
+	n.alarms.RegisterOwn(health.Coded(alarm.DeviceLoginFailing, n.login.OwnTroubles))
 	return nil
 }
 

@@ -55,10 +55,6 @@ func (n *node) memoryRoom(peers []string) (memory.Room, bool) {
 	return room.Min(n.rooms.Min(time.Now(), peers)), known
 }
 
-func (n *node) memoryAlarms() []string {
-	return append([]string{n.memory.Alarm(n.budgetsMemory())}, n.host.MemoryAlarms()...)
-}
-
 // measuredNode implements memory.Node.
 type measuredNode struct{ *node }
 

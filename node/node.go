@@ -135,6 +135,7 @@ type node struct {
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
 	sites        *sites.Service
+	exporter     *health.AlarmCollector
 	desired      *desired.Service // settings of the sites
 	siteMonitor  *analytics.Service
 	commands     *commands.Service  // to devices
@@ -557,6 +558,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.expeller().Run(ctx) })
 	following.Go(func() { n.shareTickets(ctx) })
 	following.Go(func() { n.login.Run(ctx) })
+	following.Go(func() { n.exporter.Run(ctx, n.exportedAlarms) })
 	following.Go(func() { n.sites.Run(ctx) })
 	n.openSiteMonitor()
 	following.Go(func() { n.siteMonitor.Run(ctx) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/repair"
@@ -143,11 +144,11 @@ func (s *stores) drop(id telemetry.ShardID) error {
 }
 
 // alarms are about the database as a whole, and the same on all nodes.
-func (s *stores) alarms() []string {
+func (s *stores) alarms() []alarm.Alarm {
 	if s.database == nil {
 		return nil
 	}
-	return s.database.Alarms()
+	return s.database.AlarmDetails()
 }
 
 // alarm says what is wrong with the store, "" when nothing is known to be.

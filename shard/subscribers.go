@@ -6,10 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
 // SubscriberAlarms names, for each shard led here, the fleet-wide subscriber that is closest to losing messages.
-func (h *Host) SubscriberAlarms() (out []string) {
+func (h *Host) SubscriberAlarms() []string { return alarm.Texts(h.SubscriberAlarmDetails()) }
+
+// SubscriberAlarmDetails is SubscriberAlarms with codes and subjects.
+func (h *Host) SubscriberAlarmDetails() (out []alarm.Alarm) {
 	for _, s := range h.all() {
 		if s.raft.State() != raft.Leader {
 			continue
@@ -17,7 +21,7 @@ func (h *Host) SubscriberAlarms() (out []string) {
 		var list []session.Laggard
 		s.machine.Sessions(func(st *session.State) { list = st.Laggards() })
 		if len(list) > 0 {
-			out = append(out, subscriberAlarm(list))
+			out = append(out, alarm.New(alarm.SubscriberSlow, fmt.Sprint("shard/", s.id), subscriberAlarm(list)))
 		}
 	}
 	return out

@@ -62,7 +62,10 @@ func (b *Backend) Live(ctx context.Context, devices int) (api.Live, error) {
 
 // liveOf adds up what the nodes have measured.
 func liveOf(st *api.Status, answers map[telemetry.NodeID]noderpc.Answer[measured]) api.Live {
-	out := api.Live{ClusterID: st.ClusterID, Node: st.Node, Window: traffic.Seconds, Alarms: st.Alarms, Notices: st.Notices}
+	out := api.Live{
+		ClusterID: st.ClusterID, Node: st.Node, Window: traffic.Seconds,
+		Alarms: st.Alarms, AlarmDetails: st.AlarmDetails, Notices: st.Notices,
+	}
 	var all traffic.Rates
 	shards := make([]traffic.Rates, len(st.Shards))
 	for _, n := range st.Nodes {

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -51,6 +52,8 @@ type Report struct {
 
 	Ready          bool     `json:"ready,omitempty"`           // it serves clients, and its replicas have applied their logs
 	RetentionHolds []string `json:"retention_holds,omitempty"` // reasons why expired readings are kept
+
+	AlarmDetails []alarm.Alarm `json:"alarm_details,omitempty"` // Alarms with their codes
 }
 
 var report = noderpc.Method[struct{}, Report]{Name: "report"}
@@ -110,9 +113,11 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		known.Nodes = append(known.Nodes, health.Node{
 			ID: n.ID, Zone: n.Zone, State: stateOf(seen, n.ID), Starting: n.Starting, Damaged: len(n.Damages) > 0,
 			Backlog: n.Backlog, PassesOn: r.PassesOn, Settings: r.Settings, Alarms: r.Alarms, Open: r.Open, Expiring: r.Expiring,
+			AlarmDetails: r.AlarmDetails,
 		})
 	}
 	found := health.Examine(&known)
+	out.AlarmDetails = found.AlarmDetails
 	out.Alarms, out.Notices = found.Alarms, slices.Concat(found.Notices, resizeNotices(st))
 	for _, c := range guard.Announced(st, time.Now()) {
 		out.Notices = append(out.Notices, c.String())

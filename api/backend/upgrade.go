@@ -75,4 +75,5 @@ func (b *Backend) addUpgrade(ctx context.Context, st *meta.State, reports map[te
 		out.Notices = append(out.Notices, upgrade.Describe(out))
 	}
 	out.Alarms = append(out.Alarms, upgrade.Alarms(out)...)
+	out.AlarmDetails = append(upgrade.AlarmDetails(out), out.AlarmDetails...)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -131,7 +132,7 @@ func judge(s api.Shard, t api.Traffic, nodes map[telemetry.NodeID]*node) shard {
 
 type overview struct {
 	cluster
-	Alarms           []alarm
+	Alarms           []alarm.Alarm
 	Exposures        []string // notices that the API requires no authentication
 	Tiles            []shard
 	Anomalies        []api.Anomaly // the newest open ones
@@ -156,7 +157,7 @@ func showOverview(v *visit) (answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Alarms, o.Tiles = alarmsOf(&o.Status), o.Shards
+	o.Alarms, o.Tiles = alarm.OrTexts(o.Status.AlarmDetails, o.Status.Alarms), o.Shards
 	o.Status.Notices = slices.DeleteFunc(slices.Clone(o.Status.Notices), func(notice string) bool {
 		exposure := strings.Contains(notice, "http.auth.anonymous")
 		if exposure {

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/jobs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -53,7 +53,12 @@ func siteWith(t *testing.T, status api.Status) *browser {
 }
 
 func TestOverviewOfALargeClusterInTroubleIsSmallAndSaysWhatToDo(t *testing.T) {
-	status := api.Status{ClusterID: "c1", Alarms: []string{"node n2 (zone c) is dead", "1 of 4096 shards have no leader", "node n0: `<new>` trouble"}}
+	status := api.Status{ClusterID: "c1", AlarmDetails: []alarm.Alarm{
+		alarm.New(alarm.ZoneLost, "zone/c", "zone c is lost"),
+		alarm.New(alarm.NodeDown, "node/n2", "node n2 (zone c) is dead"),
+		alarm.New(alarm.ShardsLeaderless, "", "1 of 4096 shards have no leader"),
+		alarm.New(alarm.Other, "node/n0", "node n0: `<new>` trouble"),
+	}}
 	for i := range 99 {
 		n := api.Node{ID: telemetry.NodeID(fmt.Sprint("n", i)), Zone: telemetry.Zone('a' + rune(i%3)), State: api.NodeAlive, MQTT: "10.0.0.1:1883"}
 		if n.Zone == "c" {
@@ -66,7 +71,7 @@ func TestOverviewOfALargeClusterInTroubleIsSmallAndSaysWhatToDo(t *testing.T) {
 	}
 	status.Shards[4000].Leader = ""
 	r := siteWith(t, status).get("/").has(http.StatusOK, "66 of 99 nodes up in 3 zones", "4,095 of 4,096 shards", "Shard 4000: no leader",
-		"runbooks/zone-lost.md", "runbooks/node-lost.md", "runbooks/quorum-lost.md", "<code>&lt;new&gt;</code>", "guides/failures.md")
+		"runbooks/zone-lost.md", "runbooks/node-lost.md", "runbooks/quorum-lost.md", "<code>&lt;new&gt;</code>", "sluice nodes evict n2")
 	if len(r.body) > 70_000 {
 		t.Errorf("%d bytes before compression", len(r.body))
 	}
@@ -78,13 +83,10 @@ func TestOverviewBeforeThereIsACluster(t *testing.T) {
 	b.get("/shards").has(http.StatusOK, "sluice cluster init")
 }
 
-func TestRemediesLeadToPagesThatExist(t *testing.T) {
-	for _, r := range remedies {
-		regexp.MustCompile(r.words)
-		if _, err := os.Stat("../../docs/" + r.page); err != nil {
-			t.Error(err)
-		}
-	}
+func TestRemedyFollowsTheCodeAndNotTheText(t *testing.T) {
+	failing := alarm.New(alarm.ConnectorFailing, "sink/timeclock", "sink timeclock has been failing")
+	b := siteWith(t, api.Status{ClusterID: "c1", AlarmDetails: []alarm.Alarm{failing}})
+	b.get("/").has(http.StatusOK, "guides/connectors.md", "!NTP")
 }
 
 func TestAMessageThatIsNotReplayedStaysWithWhatWasTyped(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
@@ -82,10 +83,14 @@ func Describe(st *api.Status) string {
 }
 
 // Alarms name nodes that run although they do not understand the cluster's level.
-func Alarms(st *api.Status) (out []string) {
+func Alarms(st *api.Status) []string { return alarm.Texts(AlarmDetails(st)) }
+
+// AlarmDetails is Alarms with codes and subjects.
+func AlarmDetails(st *api.Status) (out []alarm.Alarm) {
 	for _, n := range st.Nodes {
 		if n.FeatureLevel > 0 && n.FeatureLevel < st.FeatureLevel {
-			out = append(out, fmt.Sprintf("node %s is older than the cluster: %s supports feature level %d, but the cluster is at %d; restart it now with the same release as the other nodes", n.ID, n.Version, n.FeatureLevel, st.FeatureLevel))
+			out = append(out, alarm.Newf(alarm.NodeOutdated, alarm.Node(n.ID),
+				"node %s is older than the cluster: %s supports feature level %d, but the cluster is at %d; restart it now with the same release as the other nodes", n.ID, n.Version, n.FeatureLevel, st.FeatureLevel))
 		}
 	}
 	return out

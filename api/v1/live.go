@@ -41,6 +41,7 @@ type Live struct {
 	HoursLeft       *float64 `json:"hours_left,omitempty" doc:"estimated hours until the first node rejects writes; absent if no backlog is growing"`
 	Partial         bool     `json:"partial,omitempty" doc:"at least one node is missing from the totals; see its error"`
 	Alarms          []string `json:"alarms,omitempty" doc:"same as in /api/v1/status"`
+	AlarmDetails    []Alarm  `json:"alarm_details,omitempty" doc:"same as in /api/v1/status"`
 	Notices         []string `json:"notices,omitempty" doc:"same as in /api/v1/status"`
 
 	Nodes   []LiveNode  `json:"nodes" nullable:"false"`

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
@@ -144,13 +144,17 @@ const (
 )
 
 // Troubles names tokens in use that end soon, or have just ended.
-func (t *Tokens) Troubles(now time.Time) (out []string) {
+func (t *Tokens) Troubles(now time.Time) []string { return alarm.Texts(t.AlarmDetails(now)) }
+
+// AlarmDetails is Troubles with codes and subjects.
+func (t *Tokens) AlarmDetails(now time.Time) (out []alarm.Alarm) {
 	for _, k := range *t.byID.Load() {
 		if k.Used < day(now.Add(-usedLately)) || k.Expires.Sub(k.Created) < lifeLong || k.Expires.Sub(now) > expiresSoon {
 			continue
 		}
-		out = append(out, fmt.Sprintf("token %s is in use and valid only until %s: create a replacement with sluice token create, then revoke the old token", k.name, k.Expires.Format(time.RFC3339)))
+		out = append(out, alarm.Newf(alarm.TokenExpiring, "token/"+k.name,
+			"token %s is in use and valid only until %s: create a replacement with sluice token create, then revoke the old token", k.name, k.Expires.Format(time.RFC3339)))
 	}
-	slices.Sort(out)
+	alarm.Sort(out)
 	return out
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
 // Anchors are the authorities in force on a node. The zero value has none.
@@ -164,16 +166,22 @@ func (s *set) explain(shown []*x509.Certificate, now time.Time, err error) error
 const expiresSoon = 30 * 24 * time.Hour
 
 // Troubles say what operators have to renew.
-func (a *Anchors) Troubles(now time.Time) (out []string) {
+func (a *Anchors) Troubles(now time.Time) []string { return alarm.Texts(a.AlarmDetails(now)) }
+
+// AlarmDetails is Troubles with codes and subjects.
+func (a *Anchors) AlarmDetails(now time.Time) (out []alarm.Alarm) {
 	for _, x := range a.get().all {
 		switch end := x.certificate.NotAfter; {
 		case now.After(end):
-			out = append(out, fmt.Sprintf("device CA %s has expired (%s) and cannot register new devices: add its replacement with sluice ca add, then run sluice ca remove %s", x.name, end.Format(time.DateTime), x.name))
+			out = append(out, alarm.Newf(alarm.DeviceCAExpiring, "ca/"+x.name,
+				"device CA %s has expired (%s) and cannot register new devices: add its replacement with sluice ca add, then run sluice ca remove %s", x.name, end.Format(time.DateTime), x.name))
 		case now.Add(expiresSoon).After(end):
-			out = append(out, fmt.Sprintf("device CA %s expires at %s: add its replacement with sluice ca add", x.name, end.Format(time.DateTime)))
+			out = append(out, alarm.Newf(alarm.DeviceCAExpiring, "ca/"+x.name,
+				"device CA %s expires at %s: add its replacement with sluice ca add", x.name, end.Format(time.DateTime)))
 		}
 		if l := x.Revoked; l != nil && !l.Next.IsZero() && now.After(l.Next) {
-			out = append(out, fmt.Sprintf("the revocation list of CA %s was due for an update at %s and is still enforced: upload a new one with sluice ca revoked %s FILE", x.name, l.Next.Format(time.DateTime), x.name))
+			out = append(out, alarm.Newf(alarm.RevocationListOutdated, "ca/"+x.name,
+				"the revocation list of CA %s was due for an update at %s and is still enforced: upload a new one with sluice ca revoked %s FILE", x.name, l.Next.Format(time.DateTime), x.name))
 		}
 	}
 	return out

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/firmware/cohort"
 	"github.com/sluice-iot/sluice/device/firmware/watch"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/jobs"
 )
 
@@ -302,19 +303,25 @@ const (
 )
 
 // Troubles are for the operator. All nodes tell of a halt in the same words.
-func (s *Service) Troubles(at time.Time) (out []string) {
+func (s *Service) Troubles(at time.Time) []string { return alarm.Texts(s.AlarmDetails(at)) }
+
+// AlarmDetails is Troubles with codes and subjects.
+func (s *Service) AlarmDetails(at time.Time) (out []alarm.Alarm) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.known() {
 		switch l := s.lookout[r.ID]; {
 		case l != nil && !l.failing.IsZero():
 			if at.Sub(l.failing) > troubleAfter {
-				out = append(out, fmt.Sprintf("cannot monitor or advance rollout %s: %s", r.ID, l.trouble))
+				out = append(out, alarm.Newf(alarm.RolloutStalled, "rollout/"+r.ID,
+					"cannot monitor or advance rollout %s: %s", r.ID, l.trouble))
 			}
 		case l != nil && l.trouble != "" && r.State == Running:
-			out = append(out, fmt.Sprintf("rollout %[1]s is held: %s: continue with sluice firmware rollout advance %[1]s, or revert with rollback", r.ID, l.trouble))
+			out = append(out, alarm.Newf(alarm.RolloutStalled, "rollout/"+r.ID,
+				"rollout %[1]s is held: %s: continue with sluice firmware rollout advance %[1]s, or revert with rollback", r.ID, l.trouble))
 		case (r.State == Halted || r.State == Halting) && at.Sub(r.Ended) < haltedFor:
-			out = append(out, fmt.Sprintf("rollout %[1]s was halted: %s: see sluice firmware rollout show %[1]s", r.ID, r.Reason))
+			out = append(out, alarm.Newf(alarm.RolloutHalted, "rollout/"+r.ID,
+				"rollout %[1]s was halted: %s: see sluice firmware rollout show %[1]s", r.ID, r.Reason))
 		}
 	}
 	return out

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -230,22 +231,27 @@ func (c *Control) wasFull() string {
 }
 
 // Alarms are about the disk of the log.
-func (c *Control) Alarms() (out []string) {
+func (c *Control) Alarms() []string { return alarm.Texts(c.AlarmDetails()) }
+
+// AlarmDetails is Alarms with codes and subjects.
+func (c *Control) AlarmDetails() (out []alarm.Alarm) {
 	u := c.log.Usage()
 	room, inodes := c.free()+u.Bytes-u.InUse, backlog.Inodes(c.cfg.Data)
 	if why := c.Refusal(); why != "" && c.noRoom() == "" {
-		out = append(out, "rejecting telemetry because "+why)
+		out = append(out, alarm.New(alarm.TelemetryRejected, "", "rejecting telemetry because "+why))
 	}
 	if why := c.wasFull(); why != "" {
 		what := "; its clients are served through the other nodes"
 		if c.Refusal() != "" {
 			what = "; rejecting telemetry until then"
 		}
-		out = append(out, why+what)
+		out = append(out, alarm.New(alarm.DiskFull, "", why+what))
 	} else if c.free() >= 0 && room < segmentsNear*c.cfg.SegmentBytes && c.State().Level == backlog.OK {
-		out = append(out, fmt.Sprintf("its disk is nearly full, with space for %d MiB of log: free some space or enlarge the disk", room>>20))
+		out = append(out, alarm.Newf(alarm.DiskFilling, "",
+			"its disk is nearly full, with space for %d MiB of log: free some space or enlarge the disk", room>>20))
 	} else if inodes >= 0 && inodes < inodesNear {
-		out = append(out, fmt.Sprintf("its disk has %d inodes left: delete unneeded files", inodes))
+		out = append(out, alarm.Newf(alarm.DiskFilling, "",
+			"its disk has %d inodes left: delete unneeded files", inodes))
 	}
 	return out
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -52,9 +53,9 @@ type DB struct {
 	said     layout // what announce has told
 	// aggregates is true while telemetry_1m and telemetry_1h are materialised.
 	aggregates bool
-	apache     bool     // the edition of TimescaleDB that has neither them nor jobs
-	ranges     bool     // TimescaleDB notes what a refresh is at, see selectRanges
-	alarms     []string // see Alarms
+	apache     bool          // the edition of TimescaleDB that has neither them nor jobs
+	ranges     bool          // TimescaleDB notes what a refresh is at, see selectRanges
+	alarms     []alarm.Alarm // see Alarms
 
 	claims     claims
 	ancestor   atomic.Pointer[func(telemetry.ShardID) (string, uint64)] // see SetAncestor

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
@@ -72,7 +73,7 @@ const (
 
 // state returns one of jobStates and the alarm, or nothing for a healthy job. known is how long
 // this process has known the job.
-func (j *job) state(known time.Duration) (state, alarm string) {
+func (j *job) state(known time.Duration) (state, text string) {
 	name := fmt.Sprintf("database: TimescaleDB job %d (%s of %s)", j.ID, j.Proc, j.Rel)
 	switch {
 	case !j.Scheduled:
@@ -103,7 +104,10 @@ type monitor struct {
 
 // Alarms lists the problems of a database that accepts rows: background jobs that do not run, scattered
 // chunks, and rows that queries do not see. Their text is the same on all nodes. It does not block.
-func (db *DB) Alarms() []string {
+func (db *DB) Alarms() []string { return alarm.Texts(db.AlarmDetails()) }
+
+// AlarmDetails is Alarms with codes and subjects.
+func (db *DB) AlarmDetails() []alarm.Alarm {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	if !db.ready {
@@ -117,7 +121,7 @@ func (db *DB) checkTimescale(now time.Time) {
 	if now.Sub(db.monitor.checked) < monitorEvery {
 		return
 	}
-	var alarms []string
+	var alarms []alarm.Alarm
 	var err error
 	if db.Hypertable() {
 		err = db.withConn(db.ctx, db.reads, func(ctx context.Context, c *conn, _ string) (err error) {
@@ -130,20 +134,20 @@ func (db *DB) checkTimescale(now time.Time) {
 	}
 	db.monitor.checked = now
 	if err != nil {
-		alarms = append(alarms, "database: cannot check TimescaleDB's jobs: "+obs.OneLine(err.Error()))
+		alarms = append(alarms, alarm.New(alarm.DatabaseSchedulerDown, "", "database: cannot check TimescaleDB's jobs: "+obs.OneLine(err.Error())))
 	}
 	db.mu.Lock()
 	before := db.alarms
 	db.alarms = alarms
 	db.mu.Unlock()
-	for _, alarm := range alarms {
-		if !slices.Contains(before, alarm) {
-			db.logger.Warn("TimescaleDB needs attention", "err", alarm)
+	for _, a := range alarms {
+		if !slices.Contains(before, a) {
+			db.logger.Warn("TimescaleDB needs attention", "err", a.Text)
 		}
 	}
 }
 
-func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time) (alarms []string, err error) {
+func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time) (alarms []alarm.Alarm, err error) {
 	stranded, err := db.stranded(ctx, c)
 	if err != nil {
 		return nil, err
@@ -153,7 +157,7 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 	}
 	if db.m.stranded.Set(0); stranded {
 		db.m.stranded.Set(1)
-		alarms = append(alarms, strandedAlarm)
+		alarms = append(alarms, alarm.New(alarm.DatabaseRowsHidden, "", strandedAlarm))
 	}
 	db.mu.Lock()
 	aggregates := db.aggregates
@@ -174,7 +178,7 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 	m.noScheduler = !scheduler
 	if db.m.schedulerDown.Set(0); down {
 		db.m.schedulerDown.Set(1)
-		alarms = append(alarms, schedulerAlarm)
+		alarms = append(alarms, alarm.New(alarm.DatabaseSchedulerDown, "", schedulerAlarm))
 	}
 	counts, firstSeen := map[string]float64{}, map[int32]time.Time{}
 	for i := range jobs {
@@ -182,17 +186,18 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 		if firstSeen[j.ID] = m.firstSeen[j.ID]; firstSeen[j.ID].IsZero() || j.Late != nil || j.Started != nil {
 			firstSeen[j.ID] = now
 		}
-		state, alarm := j.state(now.Sub(firstSeen[j.ID]))
+		state, text := j.state(now.Sub(firstSeen[j.ID]))
 		counts[state]++
-		if alarm != "" && (state != jobOverdue || scheduler) { // else one alarm has the cause of all
-			alarms = append(alarms, alarm)
+		if text != "" && (state != jobOverdue || scheduler) { // else one alarm has the cause of all
+			alarms = append(alarms, alarm.New(alarm.DatabaseJobFailing, "job/"+j.Proc+":"+j.Rel, text))
 		}
 	}
 	m.firstSeen = firstSeen
 	for _, p := range db.policies(history{keepMinutes: true}) {
 		if aggregates && p.on && !slices.ContainsFunc(jobs, func(j job) bool { return j.Proc == p.proc && j.Rel == p.rel }) {
 			counts[jobMissing]++
-			alarms = append(alarms, fmt.Sprintf("database: TimescaleDB job %s of %s is missing: run sluice database migrate as the owner of the tables", p.proc, p.rel))
+			alarms = append(alarms, alarm.Newf(alarm.DatabaseJobFailing, "job/"+p.proc+":"+p.rel,
+				"database: TimescaleDB job %s of %s is missing: run sluice database migrate as the owner of the tables", p.proc, p.rel))
 		}
 	}
 	for _, state := range jobStates {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -37,7 +38,7 @@ func alarmsAt(t *testing.T, db *DB, m *monitor, now time.Time) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join(alarms, "\n")
+	return strings.Join(alarm.Texts(alarms), "\n")
 }
 
 func wantRestoreMode(t *testing.T, what string, err error) {

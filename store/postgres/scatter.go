@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
 const (
@@ -63,10 +65,10 @@ func (s *scatter) check(ctx context.Context, q querier, chunks []gap, now time.T
 	return nil
 }
 
-func (db *DB) scatterAlarms(ctx context.Context, c *conn, s *scatter, now time.Time) ([]string, error) {
+func (db *DB) scatterAlarms(ctx context.Context, c *conn, s *scatter, now time.Time) ([]alarm.Alarm, error) {
 	chunks, err := db.newRoom(ctx, c)
 	if err == nil {
 		err = s.check(ctx, c, chunks.there, now)
 	}
-	return slices.Clone(s.alarms), err
+	return alarm.FromTexts(alarm.DatabaseChunksScattered, "", s.alarms...), err
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -67,7 +68,7 @@ func TestScatteredChunksRaiseAnAlarmThatNamesTheDevice(t *testing.T) {
 	err := db.withConn(t.Context(), db.reads, func(ctx context.Context, c *conn, _ string) error {
 		for _, want := range []bool{true, false} {
 			alarms, err := db.findAlarms(ctx, c, &monitor{}, time.Now())
-			if err != nil || strings.Contains(strings.Join(alarms, "\n"), "readings of drifter") != want {
+			if err != nil || strings.Contains(strings.Join(alarm.Texts(alarms), "\n"), "readings of drifter") != want {
 				t.Errorf("got the alarms %q, %v; want one for the device: %v", alarms, err, want)
 			}
 			if _, err := c.Exec(ctx, "update telemetry set received = received - interval '2 days'"); err != nil {

@@ -2,7 +2,6 @@ package consumers
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/shard/tail"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -153,14 +153,16 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 func (s *Service) report(list []Consumer, now time.Time) {
-	var alarms []string
+	var alarms []alarm.Alarm
 	for i := range list {
 		// The texts name no shard or figure, so that the nodes' alarms for one consumer are equal.
 		switch c := &list[i]; {
 		case len(c.Dropped) > 0:
-			alarms = append(alarms, fmt.Sprintf("feed consumer %s has lost unread records and cannot continue: skip them with `sluice feed accept-loss %[1]s`", c.Name))
+			alarms = append(alarms, alarm.Newf(alarm.ConsumerRecordsLost, "consumer/"+c.Name,
+				"feed consumer %s has lost unread records and cannot continue: skip them with `sluice feed accept-loss %[1]s`", c.Name))
 		case c.AtRisk(now):
-			alarms = append(alarms, fmt.Sprintf("feed consumer %s lags by more than half of the retention and will lose unread records: resume it, raise the retention or delete it (see `sluice feed consumers`)", c.Name))
+			alarms = append(alarms, alarm.Newf(alarm.ConsumerLagging, "consumer/"+c.Name,
+				"feed consumer %s lags by more than half of the retention and will lose unread records: resume it, raise the retention or delete it (see `sluice feed consumers`)", c.Name))
 		}
 	}
 	s.alarms.Store(&alarms)
@@ -168,7 +170,7 @@ func (s *Service) report(list []Consumer, now time.Time) {
 }
 
 // Alarms names the consumers that have lost unread records in the shards that this node leads, or are about to.
-func (s *Service) Alarms() []string {
+func (s *Service) Alarms() []alarm.Alarm {
 	if alarms := s.alarms.Load(); alarms != nil {
 		return slices.Clone(*alarms)
 	}

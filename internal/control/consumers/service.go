@@ -16,6 +16,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/feed"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/shard/tail"
@@ -52,7 +53,7 @@ type Service struct {
 	cfg     Config
 	router  Router
 	metrics *metrics
-	alarms  atomic.Pointer[[]string]
+	alarms  atomic.Pointer[[]alarm.Alarm]
 }
 
 // New returns a service. Its lag metrics and alarms need Run.

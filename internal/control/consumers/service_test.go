@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/sluice-iot/sluice/device/feed"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/tail"
 	"github.com/sluice-iot/sluice/store"
@@ -48,7 +49,7 @@ func TestAlarmPrecedesTheLoss(t *testing.T) {
 			alarm string
 		}{{3 * time.Minute, ""}, {6 * time.Minute, "consumer slow lags"}, {11 * time.Minute, "sluice feed accept-loss slow"}} {
 			time.Sleep(time.Until(received.Add(step.age + time.Second)))
-			if got := s.Alarms(); len(got) != min(1, len(step.alarm)) || !strings.Contains(strings.Join(got, ""), step.alarm) {
+			if got := alarm.Texts(s.Alarms()); len(got) != min(1, len(step.alarm)) || !strings.Contains(strings.Join(got, ""), step.alarm) {
 				t.Errorf("after %v: alarms %q, want %q", step.age, got, step.alarm)
 			}
 			records, seconds := testutil.ToFloat64(s.metrics.lagRecords.WithLabelValues("slow")), testutil.ToFloat64(s.metrics.lagSeconds.WithLabelValues("slow"))

@@ -8,6 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -33,6 +34,8 @@ type Node struct {
 	Alarms   []string             // see Alarms
 	Open     []string             // notices with their remedies, such as unrestricted access
 	Expiring credentials.Expiring // devices of the shards that it leads
+
+	AlarmDetails []alarm.Alarm // Alarms with their codes; nil from a node of an earlier release
 }
 
 // Shard is a shard as its leader sees it.
@@ -51,11 +54,21 @@ type Replica struct {
 }
 
 // Findings are what is wrong with a cluster, and what is under way.
-type Findings struct{ Alarms, Notices []string }
+type Findings struct {
+	Alarms, Notices []string
+	AlarmDetails    []alarm.Alarm // one per code and subject
+}
 
-func (f *Findings) alarm(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(f.Alarms, text) { // several nodes may say it
-		f.Alarms = append(f.Alarms, text)
+func (f *Findings) alarm(code alarm.Code, subject, format string, args ...any) {
+	f.add(alarm.Newf(code, subject, format, args...))
+}
+
+func (f *Findings) add(list ...alarm.Alarm) {
+	f.AlarmDetails = append(f.AlarmDetails, list...)
+	for _, a := range list {
+		if !slices.Contains(f.Alarms, a.Text) { // several nodes may report it
+			f.Alarms = append(f.Alarms, a.Text)
+		}
 	}
 }
 
@@ -64,13 +77,16 @@ func (f *Findings) notice(format string, args ...any) {
 }
 
 // checks are what Examine looks at, in the order in which it is told.
-var checks = []func(*Cluster, *Findings){quorum, nodes, leaders, repairs, drains, copies, losses, settings, reported, expiring, ending, access, open}
+var checks = []func(*Cluster, *Findings){
+	quorum, lostZones, nodes, leaders, repairs, drains, copies, losses, settings, reported, expiring, ending, access, open,
+}
 
 // Examine judges a cluster, or the nodes that wait for one.
 func Examine(c *Cluster) (f Findings) {
 	for _, check := range checks {
 		check(c, &f)
 	}
+	f.AlarmDetails = alarm.Merge(f.AlarmDetails)
 	return f
 }
 

@@ -9,9 +9,9 @@
 //     it registers its metrics. The node sends them to whoever examines the cluster, so that every
 //     node shows those of all.
 //
-// An alarm needs an operator, now or soon, and names the remedy. A notice can wait. Both are
-// sentences for people; nothing is decided by them.
+// An alarm needs an operator, now or soon, and names the remedy. A notice can wait. Programs go by the code and
+// subject of an alarm, never by its text.
 //
-//	alarms.OfNode(func() []string { return certificates.Warnings() })
+//	alarms.RegisterOwn(certificates.Alarms)
 //	found := health.Examine(&health.Cluster{State: meta.State(), Nodes: nodes, Shards: shards})
 package health

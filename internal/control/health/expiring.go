@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
 // expiring tells of devices that will soon have nothing to log in with. Each node knows those of the shards that it leads.
@@ -25,6 +26,7 @@ func expiring(c *Cluster, f *Findings) {
 	if all.Devices > len(some) {
 		more = ", ..."
 	}
-	f.alarm("the certificates of %d devices are expiring or expired and have not been renewed: %s%s. `sluice device credentials --expires 30d` lists them (docs/guides/security/provisioning.md#renew)",
+	f.alarm(alarm.DeviceCertificatesExpiring, "",
+		"the certificates of %d devices are expiring or expired and have not been renewed: %s%s. `sluice device credentials --expires 30d` lists them (docs/guides/security/provisioning.md#renew)",
 		all.Devices, strings.Join(some, ", "), more)
 }

@@ -8,19 +8,37 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
 func quorum(c *Cluster, f *Findings) {
 	if c.NoQuorum != "" {
-		f.alarm("%s", c.NoQuorum)
+		f.alarm(alarm.QuorumLost, "", "%s", c.NoQuorum)
+	}
+}
+
+// lostZones names the zones with several nodes, all of which are dead.
+func lostZones(c *Cluster, f *Findings) {
+	dead, lives := map[string][]string{}, map[string]bool{}
+	for _, n := range c.Nodes {
+		if zone := string(n.Zone); n.State == gossip.Dead {
+			dead[zone] = append(dead[zone], string(n.ID))
+		} else {
+			lives[zone] = true
+		}
+	}
+	for _, zone := range slices.Sorted(maps.Keys(dead)) {
+		if len(dead[zone]) > 1 && !lives[zone] {
+			f.alarm(alarm.ZoneLost, "zone/"+zone, "zone %s is lost: none of %s is reachable", zone, strings.Join(dead[zone], ", "))
+		}
 	}
 }
 
 func nodes(c *Cluster, f *Findings) {
 	for _, n := range c.Nodes {
 		if n.State != gossip.Alive {
-			f.alarm("node %s (zone %s) is %s", n.ID, n.Zone, n.State)
+			f.alarm(alarm.NodeDown, alarm.Node(n.ID), "node %s (zone %s) is %s", n.ID, n.Zone, n.State)
 		}
 	}
 }
@@ -44,16 +62,26 @@ func settings(c *Cluster, f *Findings) {
 		for _, value := range slices.Sorted(maps.Keys(values[key])) {
 			parts = append(parts, fmt.Sprintf("%q on %s", value, strings.Join(values[key][value], ", ")))
 		}
-		f.alarm("%s should be the same on all nodes, but is %s", key, strings.Join(parts, " and "))
+		f.alarm(alarm.ConfigDiffers, "setting/"+key, "%s should be the same on all nodes, but is %s", key, strings.Join(parts, " and "))
 	}
 }
 
 // reported is what the nodes say of themselves.
 func reported(c *Cluster, f *Findings) {
+	known := map[string]bool{} // a node of an earlier release may repeat a text for which another node has a code
+	for i := range c.Nodes {
+		for _, a := range c.Nodes[i].AlarmDetails {
+			known[a.Text] = true
+		}
+	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
-		for _, a := range n.Alarms {
-			f.alarm("%s", a)
+		f.add(n.AlarmDetails...)
+		for _, text := range n.Alarms {
+			if !known[text] {
+				known[text] = true
+				f.add(alarm.New(alarm.Other, alarm.Node(n.ID), text))
+			}
 		}
 		if n.Backlog == nil || n.Backlog.Level == backlog.OK {
 			continue
@@ -68,6 +96,6 @@ func reported(c *Cluster, f *Findings) {
 		if n.Backlog.HoursLeft >= 0 {
 			text += fmt.Sprintf(", %s left at the current rate", obs.Hours(n.Backlog.HoursLeft))
 		}
-		f.alarm("%s", text)
+		f.alarm(alarm.BacklogGrowing, alarm.Node(n.ID), "%s", text)
 	}
 }

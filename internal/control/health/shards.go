@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/internal/control/rebalance"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -30,7 +31,7 @@ func leaders(c *Cluster, f *Findings) {
 		}
 	}
 	if lost > 0 {
-		f.alarm("%d of %d shards have no leader", lost, len(c.Shards))
+		f.alarm(alarm.ShardsLeaderless, "", "%d of %d shards have no leader", lost, len(c.Shards))
 	}
 	if first > 0 {
 		f.notice("the cluster is starting: %d of %d shards have no leader yet", first, len(c.Shards))
@@ -54,7 +55,7 @@ func repairs(c *Cluster, f *Findings) {
 		case n.Starting && !rebuilt[n.ID] && !n.Damaged && !replaced(c.State, n.ID):
 			f.notice("node %s is starting: %d of its replicas do not vote yet", n.ID, k)
 		default:
-			f.alarm("node %s: %d replicas do not vote yet, they are being rebuilt from their peers", n.ID, k)
+			f.alarm(alarm.ReplicasRebuilding, alarm.Node(n.ID), "node %s: %d replicas do not vote yet, they are being rebuilt from their peers", n.ID, k)
 		}
 	}
 }
@@ -74,7 +75,8 @@ func drains(c *Cluster, f *Findings) {
 	leaving := c.leaving()
 	for _, n := range c.Nodes {
 		if left := c.State.Table.Held(n.ID); leaving[n.ID] && left > 0 && !rebalance.CanLeave(c.State, leaving) {
-			f.alarm("node %s is draining but keeps its %d replicas: moving them to the other nodes would reduce fault tolerance", n.ID, left)
+			f.alarm(alarm.DrainBlocked, alarm.Node(n.ID),
+				"node %s is draining but keeps its %d replicas: moving them to the other nodes would reduce fault tolerance", n.ID, left)
 		}
 	}
 }
@@ -96,25 +98,29 @@ func copies(c *Cluster, f *Findings) {
 	missing := wanted - len(st.Nodes)
 	switch {
 	case o.Short > 0 && st.Replicas < wanted:
-		f.alarm("%s: replicas will be added once every node runs this version; upgrade the other nodes, and evict any that are lost", short)
+		f.alarm(alarm.ReplicasMissing, "",
+			"%s: replicas will be added once every node runs this version; upgrade the other nodes, and evict any that are lost", short)
 	case o.Short > 0 && missing > 0:
 		where := ""
 		if len(zones) < wanted {
 			where = " in other zones"
 		}
-		f.alarm("%s. Nodes missing: %d. Start them%s; replicas are then added automatically", short, missing, where)
+		f.alarm(alarm.ReplicasMissing, "",
+			"%s. Nodes missing: %d. Start them%s; replicas are then added automatically", short, missing, where)
 	case o.Short > 0 && o.Underway > 0:
-		f.alarm("%s: replicas are being added, no action is needed", short)
+		f.alarm(alarm.ReplicasMissing, "", "%s: replicas are being added, no action is needed", short)
 	case o.Short > 0:
-		f.alarm("%s", short)
+		f.alarm(alarm.ReplicasMissing, "", "%s", short)
 	case safe || o.Safe && o.Underway > 0 && o.Waiting == 0: // the notice below says it
 	case wanted < meta.ReplicasDefault:
-		f.alarm("with replicas set to %d, the loss of one zone would stop some shards: change the replication factor with `sluice cluster replicas %d`", wanted, meta.ReplicasDefault)
+		f.alarm(alarm.ZoneUnsafe, "",
+			"with replicas set to %d, the loss of one zone would stop some shards: change the replication factor with `sluice cluster replicas %d`", wanted, meta.ReplicasDefault)
 	default:
-		f.alarm("the loss of one zone would stop some shards: run nodes in three zones")
+		f.alarm(alarm.ZoneUnsafe, "", "the loss of one zone would stop some shards: run nodes in three zones")
 	}
 	if o.Waiting > 0 {
-		f.alarm("%d of %d shards cannot add or move replicas without %s: start the offline nodes, or evict them if permanently lost (`sluice nodes evict %s`); other shards are not affected",
+		f.alarm(alarm.ReplicasBlocked, "",
+			"%d of %d shards cannot add or move replicas without %s: start the offline nodes, or evict them if permanently lost (`sluice nodes evict %s`); other shards are not affected",
 			o.Waiting, len(c.Shards), strings.Join(o.Away, ", "), o.Away[0])
 	}
 	if o.Underway > 0 && o.Short == 0 && !safe && o.Safe {
@@ -130,9 +136,10 @@ const lossesMax = 3
 func losses(c *Cluster, f *Findings) {
 	lost := slices.DeleteFunc(slices.Clone(c.Shards), func(sh Shard) bool { return sh.Lost == "" })
 	for _, sh := range lost[:min(lossesMax, len(lost))] {
-		f.alarm("%s", sh.Lost)
+		f.alarm(alarm.RowsLost, "", "%s", sh.Lost)
 	}
 	if more := len(lost) - lossesMax; more > 0 {
-		f.alarm("%d more shards have lost rows: `sluice shards accept-loss` lists them, and accepts the losses with --all", more)
+		f.alarm(alarm.RowsLost, "",
+			"%d more shards have lost rows: `sluice shards accept-loss` lists them, and accepts the losses with --all", more)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
@@ -257,17 +258,18 @@ func applyToDatabase(ctx context.Context, deps *Deps, e *store.Expiry, deleted m
 }
 
 // Alarms reports rules that cannot be kept.
-func (w *Worker) Alarms() (out []string) {
+func (w *Worker) Alarms() (out []alarm.Alarm) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.rules.Selectors() {
 		if keep, limit := w.rules[s], store.Keep(w.cfg.Limit); limit > 0 && keep > limit {
-			out = append(out, fmt.Sprintf("store.retention deletes readings after %s, but the retention rule for %v is %s: raise store.retention, or change the rule",
+			out = append(out, alarm.Newf(alarm.RetentionConflict, "",
+				"store.retention deletes readings after %s, but the retention rule for %v is %s: raise store.retention, or change the rule",
 				FormatKeep(limit), s, FormatKeep(keep)))
 		}
 	}
 	if w.failure != nil && time.Since(w.since) >= alarmAfter {
-		out = append(out, "retention rules are not being applied: "+obs.OneLine(w.failure.Error()))
+		out = append(out, alarm.New(alarm.RetentionFailing, "", "retention rules are not being applied: "+obs.OneLine(w.failure.Error())))
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
@@ -16,10 +17,10 @@ import (
 const watchEvery = 30 * time.Second
 
 // Watch tells before certificates expire. Renewed files are read by those that use them.
-type Watch struct{ warnings atomic.Pointer[[]string] }
+type Watch struct{ warnings atomic.Pointer[[]alarm.Alarm] }
 
 // Alarms are the warnings, each with its setting.
-func (w *Watch) Alarms() []string {
+func (w *Watch) Alarms() []alarm.Alarm {
 	if list := w.warnings.Load(); list != nil {
 		return *list
 	}
@@ -43,23 +44,25 @@ func (w *Watch) Run(ctx context.Context, logger *slog.Logger, reg prometheus.Reg
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
-		var warnings []string
+		var warnings []alarm.Alarm
 		for setting, f := range files {
 			e, err := f.Expiry()
 			if err != nil {
-				warnings = append(warnings, setting+": "+err.Error()+"; the previously loaded files remain in use")
+				warnings = append(warnings, alarm.New(alarm.CertificateExpiring, "setting/"+setting,
+					setting+": "+err.Error()+"; the previously loaded files remain in use"))
 				continue
 			}
 			expiry.WithLabelValues(setting).Set(float64(e.Until.Unix()))
 			due.WithLabelValues(setting).Set(float64(e.due().Unix()))
 			if text := e.Warning(clock.Now()); text != "" {
-				warnings = append(warnings, setting+": "+text+"; the new file is loaded without a restart")
+				warnings = append(warnings, alarm.New(alarm.CertificateExpiring, "setting/"+setting,
+					setting+": "+text+"; the new file is loaded without a restart"))
 			}
 		}
-		slices.Sort(warnings)
-		for _, text := range warnings {
-			if !slices.Contains(w.Alarms(), text) {
-				logger.Warn("certificate needs attention", "err", text)
+		alarm.Sort(warnings)
+		for _, a := range warnings {
+			if !slices.Contains(w.Alarms(), a) {
+				logger.Warn("certificate needs attention", "err", a.Text)
 			}
 		}
 		w.warnings.Store(&warnings)

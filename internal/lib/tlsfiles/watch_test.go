@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
 func TestCertificateWarnsUntilItIsRenewed(t *testing.T) {
@@ -37,7 +38,7 @@ func TestCertificateWarnsUntilItIsRenewed(t *testing.T) {
 			step.change()
 			time.Sleep(watchEvery)
 			synctest.Wait()
-			got := strings.Join(w.Alarms(), "; ")
+			got := strings.Join(alarm.Texts(w.Alarms()), "; ")
 			if !strings.Contains(got, step.want) || (step.want == "") != (got == "") {
 				t.Errorf("%q, want %q", got, step.want)
 			}

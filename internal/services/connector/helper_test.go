@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -159,7 +160,7 @@ func (n *testNode) awaitError(text string) {
 func (n *testNode) awaitAlarm(text string) {
 	n.t.Helper()
 	n.await("an alarm has "+text, func(v1.ConnectorStatus) bool {
-		return slices.ContainsFunc(n.Alarms(), func(a string) bool { return strings.HasPrefix(a, "source test") && strings.Contains(a, text) })
+		return slices.ContainsFunc(n.Alarms(), func(a alarm.Alarm) bool { return a.Subject == "source/test" && strings.Contains(a.Text, text) })
 	})
 }
 

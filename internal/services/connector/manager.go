@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -172,10 +173,10 @@ func (m *Manager) Reports() (reports []Report) {
 }
 
 // Alarms names the connectors on this node that keep failing, or that have lost records recently.
-func (m *Manager) Alarms() (alarms []string) {
+func (m *Manager) Alarms() (alarms []alarm.Alarm) {
 	for _, w := range m.running() {
 		alarms = append(alarms, w.alarms(time.Now())...)
 	}
-	slices.Sort(alarms)
+	alarm.Sort(alarms)
 	return alarms
 }

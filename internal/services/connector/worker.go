@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
@@ -175,15 +176,18 @@ func (w *worker) report() Report {
 	return Report{Direction: w.def.direction, Name: w.def.name, Updated: w.def.Updated, Started: w.started, Status: w.status}
 }
 
-func (w *worker) alarms(now time.Time) (alarms []string) {
+func (w *worker) alarms(now time.Time) (alarms []alarm.Alarm) {
+	subject := string(w.def.direction) + "/" + w.def.name
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.failingSince.IsZero() && now.Sub(w.failingSince) >= alarmAfter {
-		alarms = append(alarms, fmt.Sprintf("%s has been failing since %s: %s; see `sluice feed %s list`",
+		alarms = append(alarms, alarm.Newf(alarm.ConnectorFailing, subject,
+			"%s has been failing since %s: %s; see `sluice feed %s list`",
 			w.def.id, w.failingSince.UTC().Format(time.RFC3339), w.status.LastError, w.def.direction))
 	}
 	if l := w.checkpoint.Loss; l.Text != "" && now.Sub(l.At) < lossAlarmFor {
-		alarms = append(alarms, fmt.Sprintf("%s has lost records: %s; set it again to clear this alarm", w.def.id, l.Text))
+		alarms = append(alarms, alarm.Newf(alarm.ConnectorRecordsLost, subject,
+			"%s has lost records: %s; set it again to clear this alarm", w.def.id, l.Text))
 	}
 	return alarms
 }

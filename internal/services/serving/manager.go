@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/internal/control/consumers"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -183,12 +184,12 @@ func (m *Manager) running() []*worker {
 }
 
 // Alarms names the models that keep failing on this node.
-func (m *Manager) Alarms() (alarms []string) {
+func (m *Manager) Alarms() (alarms []alarm.Alarm) {
 	for _, w := range m.running() {
-		if alarm := w.status.alarm(time.Now()); alarm != "" {
-			alarms = append(alarms, alarm)
+		if text := w.status.alarm(time.Now()); text != "" {
+			alarms = append(alarms, alarm.New(alarm.ModelFailing, "model/"+w.status.model, text))
 		}
 	}
-	slices.Sort(alarms)
+	alarm.Sort(alarms)
 	return alarms
 }

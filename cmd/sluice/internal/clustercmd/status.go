@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -55,6 +56,14 @@ func (c *StatusCmd) Run(ctx context.Context) error {
 	})
 }
 
+// printAlarms gives each text a line, for scripts that search for ALARM. The code and runbook follow on the next line.
+func printAlarms(w io.Writer, st *api.Status) {
+	for _, a := range alarm.OrTexts(st.AlarmDetails, st.Alarms) {
+		fmt.Fprintln(w, "ALARM:", a.Text)
+		fmt.Fprintf(w, "       %s, %s: %s\n", a.Severity, strings.TrimSpace(string(a.Code)+" "+a.Subject), a.Runbook)
+	}
+}
+
 // shardsShown is how many shards the status lists one by one; of more it lists
 // those that need attention.
 const shardsShown = 32
@@ -62,9 +71,7 @@ const shardsShown = 32
 func printStatus(w io.Writer, st *fullStatus) error {
 	if st.ClusterID == "" {
 		fmt.Fprintf(w, "The cluster is not initialised; nodes discovered: %d. Initialise it with: sluice cluster init --shards N\n", len(st.Nodes))
-		for _, a := range st.Alarms {
-			fmt.Fprintln(w, "ALARM:", a)
-		}
+		printAlarms(w, &st.Status)
 		fmt.Fprintln(w)
 		return printNodes(w, &st.Status)
 	}
@@ -72,9 +79,7 @@ func printStatus(w io.Writer, st *fullStatus) error {
 	if !st.ZoneSafe {
 		fmt.Fprintln(w, "NOT ZONE SAFE: the loss of one zone would stop some shards")
 	}
-	for _, a := range st.Alarms {
-		fmt.Fprintln(w, "ALARM:", a)
-	}
+	printAlarms(w, &st.Status)
 	for _, n := range st.Notices {
 		fmt.Fprintln(w, "note:", n)
 	}

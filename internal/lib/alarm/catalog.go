@@ -1,0 +1,312 @@
+package alarm
+
+// kind describes all alarms with one code.
+type kind struct {
+	code     Code
+	severity Severity
+	subject  string // form of the subject; empty for the whole cluster
+	page     string // runbook, relative to docs/
+	meaning  string
+	remedy   string // empty if the alarm's text has the remedy; NODE stands for the affected node
+}
+
+// catalog is the source of docs/reference/alarms.md. After a change, run: go test ./internal/lib/alarm -update
+var catalog = []kind{
+	{
+		code: QuorumLost, severity: Critical, page: "runbooks/quorum-lost.md",
+		meaning: "A majority of the nodes is unreachable.",
+		remedy:  "Start the offline nodes. The cluster recovers once a majority is available.",
+	},
+	{
+		code: ShardsLeaderless, severity: Critical, page: "runbooks/quorum-lost.md",
+		meaning: "Shards have no leader. An election takes about a second.",
+		remedy:  "Messages for these shards are not acknowledged, so devices will resend them. Start the offline nodes.",
+	},
+	{
+		code: ZoneLost, severity: Critical, subject: "zone/ZONE", page: "runbooks/zone-lost.md",
+		meaning: "All nodes of a zone with several nodes are down.",
+		remedy:  "Restore the zone, and do not stop any other node until then.",
+	},
+	{
+		code: NodeDown, severity: Critical, subject: "node/NODE", page: "runbooks/node-lost.md",
+		meaning: "A node is unreachable, possibly after a planned stop.",
+		remedy: "Restart the node; it catches up automatically. If it is permanently lost, run `sluice nodes evict NODE` and start a" +
+			" replacement in the same zone.",
+	},
+	{
+		code: NodeWaiting, severity: Warning, subject: "node/NODE", page: "guides/repair.md#replace-a-node-or-disk",
+		meaning: "A node cannot join the cluster.",
+		remedy:  "Restore the quorum, or stop the node's previous process.",
+	},
+	{
+		code: NodeUnconnected, severity: Warning, subject: "node/NODE", page: "runbooks/network-degraded.md",
+		meaning: "A node cannot connect to other nodes.",
+		remedy:  "Check that the nodes can reach each other's ports and use the same `cluster.secret` and CA.",
+	},
+	{
+		code: NodeDuplicated, severity: Critical, page: "guides/repair.md#disk-snapshots-and-clones",
+		meaning: "Two nodes run with the same ID.",
+	},
+	{
+		code: NodeFenced, severity: Critical, page: "guides/repair.md#disk-snapshots-and-clones",
+		meaning: "A process is refused because its data directory is a clone or an older copy.",
+	},
+	{
+		code: NodeOutdated, severity: Critical, subject: "node/NODE", page: "runbooks/failed-deployment.md",
+		meaning: "A node does not support the cluster's feature level.",
+	},
+	{
+		code: NodeRolledBack, severity: Critical, subject: "node/NODE", page: "guides/repair.md#disk-snapshots-and-clones",
+		meaning: "A node resumed from an older copy of its disk, and later data may be lost.",
+	},
+	{
+		code: DrainBlocked, severity: Warning, subject: "node/NODE", page: "guides/scaling.md",
+		meaning: "A draining node keeps its replicas.",
+		remedy:  "Add a node in the same zone.",
+	},
+	{
+		code: ReplicasRebuilding, severity: Warning, subject: "node/NODE", page: "guides/repair.md",
+		meaning: "Replicas do not vote yet.",
+		remedy:  "This resolves automatically once the node is running and has caught up. Do not stop any other node until then.",
+	},
+	{
+		code: ReplicasMissing, severity: Warning, page: "guides/scaling.md",
+		meaning: "Shards have fewer replicas than configured.",
+	},
+	{
+		code: ReplicasBlocked, severity: Warning, page: "runbooks/node-lost.md",
+		meaning: "Replicas cannot be added or moved while a node is offline.",
+	},
+	{
+		code: ZoneUnsafe, severity: Warning, page: "guides/scaling.md",
+		meaning: "The loss of one zone would stop some shards.",
+	},
+	{
+		code: ConfigDiffers, severity: Warning, subject: "setting/KEY", page: "reference/configuration.md",
+		meaning: "A configuration key differs between nodes.",
+		remedy:  "Set the same value on all nodes, and restart them one at a time.",
+	},
+	{
+		code: SettingsUnreadable, severity: Warning, subject: "node/NODE", page: "guides/upgrade.md",
+		meaning: "A node ignores cluster settings that it cannot read.",
+	},
+	{
+		code: ClockSkew, severity: Warning, subject: "node/NODE", page: "runbooks/clock-skew.md",
+		meaning: "A node's clock is wrong.",
+		remedy:  "Synchronise that machine's clock with NTP.",
+	},
+	{
+		code: MemoryFilling, severity: Warning, subject: "node/NODE", page: "runbooks/memory-filling.md",
+		meaning: "A node is short of memory.",
+	},
+	{
+		code: GrowthRefused, severity: Critical, page: "runbooks/memory-filling.md",
+		meaning: "Shards refuse new devices, or have quarantined messages, for lack of memory.",
+	},
+	{
+		code: DiskFilling, severity: Warning, subject: "node/NODE", page: "runbooks/disk-filling.md",
+		meaning: "A disk is nearly out of space or inodes.",
+		remedy:  "Free or add space on that disk.",
+	},
+	{
+		code: DiskFull, severity: Critical, subject: "node/NODE", page: "runbooks/disk-filling.md",
+		meaning: "A disk has no space for the log.",
+		remedy:  "Free or add space on that disk.",
+	},
+	{
+		code: TelemetryRejected, severity: Critical, subject: "node/NODE", page: "runbooks/disk-filling.md",
+		meaning: "A node rejects telemetry because the log cannot grow.",
+	},
+	{
+		code: BacklogGrowing, severity: Warning, subject: "node/NODE", page: "runbooks/backlog-growing.md",
+		meaning: "The log uses much of its disk budget.",
+		remedy:  "Rows are arriving faster than the store can write them. Find the cause, or increase `wal.max_mib`.",
+	},
+	{
+		code: DataDamaged, severity: Warning, subject: "node/NODE", page: "runbooks/data-damaged.md",
+		meaning: "A log, snapshot or segment is damaged.",
+		remedy:  "The replica is rebuilt from its peers. Check that node's disk.",
+	},
+	{
+		code: HistoryDiverged, severity: Critical, subject: "node/NODE", page: "guides/repair.md#diverged-histories",
+		meaning: "Acknowledged entries were lost when other nodes came back from older disks.",
+	},
+	{
+		code: RowsLost, severity: Critical, page: "guides/backup.md#restore-only-the-database",
+		meaning: "Shards have stopped because the store and the log disagree about their rows.",
+	},
+	{
+		code: DeletionPending, severity: Warning, subject: "node/NODE", page: "guides/database.md#deleted-readings",
+		meaning: "Deleted rows are hidden from queries, but still in the store.",
+	},
+	{
+		code: DatabaseDown, severity: Critical, subject: "node/NODE", page: "runbooks/database-down.md",
+		meaning: "A node cannot write to the database.",
+		remedy:  "No data is lost while the log has space. Bring the database back online; pending rows are written automatically.",
+	},
+	{
+		code: DatabaseJobFailing, severity: Warning, subject: "job/NAME", page: "guides/database.md#background-jobs",
+		meaning: "A TimescaleDB job is missing, paused, overdue or failing.",
+	},
+	{
+		code: DatabaseSchedulerDown, severity: Warning, page: "guides/database.md#background-jobs",
+		meaning: "TimescaleDB's job scheduler is not running or cannot be checked.",
+	},
+	{
+		code: DatabaseChunksScattered, severity: Warning, page: "guides/database.md#chunk-limit",
+		meaning: "Readings are scattered over many nearly empty chunks.",
+	},
+	{
+		code: DatabaseRowsHidden, severity: Critical, page: "guides/database.md#readings-in-the-parent-table",
+		meaning: "The parent table has readings that queries do not see.",
+	},
+	{
+		code: StoreMismatch, severity: Warning, subject: "node/NODE", page: "guides/database.md#change-the-store",
+		meaning: "A node is configured with a different store than the cluster uses.",
+	},
+	{
+		code: MigrationStalled, severity: Warning, page: "guides/database.md#move-from-the-embedded-store",
+		meaning: "The store migration has failed or is waiting.",
+	},
+	{
+		code: RestorePending, severity: Warning, page: "guides/backup.md",
+		meaning: "A restore has not finished.",
+	},
+	{
+		code: ArchiveFailing, severity: Warning, subject: "node/NODE", page: "guides/archive.md#retention",
+		meaning: "Uploads to the archive fail.",
+	},
+	{
+		code: ArchiveLate, severity: Critical, subject: "node/NODE", page: "guides/archive.md#retention",
+		meaning: "Expired rows are not archived yet and will be deleted.",
+	},
+	{
+		code: ArchiveRowsLost, severity: Critical, subject: "node/NODE", page: "guides/archive.md#retention",
+		meaning: "Rows were deleted without a copy in the archive.",
+	},
+	{
+		code: RetentionConflict, severity: Warning, subject: "node/NODE", page: "guides/retention.md#the-limit-for-all-readings",
+		meaning: "A retention rule is longer than `store.retention`.",
+	},
+	{
+		code: RetentionFailing, severity: Warning, subject: "node/NODE", page: "guides/retention.md#rules",
+		meaning: "Retention rules are not being applied.",
+	},
+	{
+		code: RetentionHeld, severity: Warning, page: "guides/retention.md#rules",
+		meaning: "Retention rules are paused or wait for a feed consumer.",
+	},
+	{
+		code: QuarantineFull, severity: Warning, page: "guides/mapping.md",
+		meaning: "The quarantine of some shards is nearly full.",
+	},
+	{
+		code: SubscriberSlow, severity: Warning, subject: "shard/ID", page: "reference/mqtt.md",
+		meaning: "An MQTT subscriber's queue is filling.",
+	},
+	{
+		code: ConsumerLagging, severity: Warning, subject: "consumer/NAME", page: "guides/feed.md#lag-and-retention",
+		meaning: "A feed consumer is about to lose unread records.",
+	},
+	{
+		code: ConsumerRecordsLost, severity: Critical, subject: "consumer/NAME", page: "guides/feed.md#lag-and-retention",
+		meaning: "A feed consumer has lost unread records.",
+	},
+	{
+		code: ConnectorFailing, severity: Warning, subject: "sink/NAME or source/NAME", page: "guides/connectors.md#monitoring",
+		meaning: "A Kafka or NATS connector keeps retrying.",
+	},
+	{
+		code: ConnectorRecordsLost, severity: Critical, subject: "source/NAME", page: "guides/connectors.md#monitoring",
+		meaning: "Records were deleted before a source read them. The alarm clears after a day.",
+	},
+	{
+		code: ModelFailing, severity: Warning, subject: "model/NAME", page: "guides/models.md#monitoring",
+		meaning: "A model keeps retrying.",
+	},
+	{
+		code: GatewayOffline, severity: Warning, subject: "gateway/ID", page: "guides/edge/sites.md#monitoring",
+		meaning: "A gateway has been out of contact for longer than its limit.",
+		remedy:  "Check the gateway's power and uplink. A running agent queues its readings and sends them when it reconnects.",
+	},
+	{
+		code: ReceiverFailing, severity: Warning, subject: "receiver/NAME", page: "guides/notifications.md",
+		meaning: "Notifications to a receiver fail and are retried.",
+	},
+	{
+		code: NotificationsRefused, severity: Warning, subject: "receiver/NAME", page: "guides/notifications.md",
+		meaning: "A receiver has refused notifications.",
+	},
+	{
+		code: NotificationsLost, severity: Critical, subject: "receiver/NAME", page: "guides/notifications.md",
+		meaning: "Notifications were dropped before they reached a receiver.",
+	},
+	{
+		code: WebhookFailing, severity: Warning, subject: "node/NODE", page: "runbooks/status-alarm.md",
+		meaning: "Events for `alerts.webhook` are late or could not be delivered.",
+	},
+	{
+		code: FirmwareUnavailable, severity: Warning, subject: "node/NODE", page: "guides/firmware.md",
+		meaning: "A firmware file cannot be fetched, or a job refers to an unknown one.",
+	},
+	{
+		code: RolloutStalled, severity: Warning, subject: "rollout/ID", page: "guides/firmware.md",
+		meaning: "A rollout is held or cannot be monitored.",
+	},
+	{
+		code: RolloutHalted, severity: Warning, subject: "rollout/ID", page: "guides/firmware.md",
+		meaning: "A rollout was halted.",
+	},
+	{
+		code: TopicUnsupported, severity: Warning, subject: "node/NODE", page: "guides/aws-iot.md",
+		meaning: "Devices publish on AWS IoT Core topics that Sluice does not implement.",
+	},
+	{
+		code: CertificateExpiring, severity: Warning, subject: "node/NODE/setting/KEY", page: "runbooks/certificate-expiring.md",
+		meaning: "A certificate file is expiring, expired or unreadable.",
+	},
+	{
+		code: CertificateRenewalFailing, severity: Warning, subject: "node/NODE", page: "runbooks/certificate-expiring.md",
+		meaning: "A node cannot renew its certificate.",
+	},
+	{
+		code: ClusterCAExpiring, severity: Warning, page: "guides/security/nodes.md",
+		meaning: "The cluster's CA is expiring.",
+	},
+	{
+		code: DeviceCAExpiring, severity: Warning, subject: "ca/NAME", page: "guides/security/devices.md",
+		meaning: "A device CA is expiring or expired.",
+	},
+	{
+		code: RevocationListOutdated, severity: Warning, subject: "ca/NAME", page: "guides/security/devices.md",
+		meaning: "A CA's revocation list is due for an update.",
+	},
+	{
+		code: DeviceCertificatesExpiring, severity: Warning, page: "guides/security/provisioning.md#renew",
+		meaning: "Devices have not renewed their certificates.",
+	},
+	{
+		code: DeviceLoginFailing, severity: Warning, subject: "node/NODE", page: "guides/security/devices.md",
+		meaning: "The JWT issuer or webhook of `mqtt.auth` is failing or not in use.",
+	},
+	{
+		code: IssuerUnreachable, severity: Warning, subject: "node/NODE", page: "guides/security/people.md",
+		meaning: "The keys of the HTTP API's JWT issuer cannot be refreshed.",
+	},
+	{
+		code: TokenExpiring, severity: Warning, subject: "token/NAME", page: "guides/security/people.md",
+		meaning: "An API token in use is expiring.",
+	},
+	{
+		code: AccessKeyUnusable, severity: Warning, subject: "node/NODE", page: "guides/aws-iot.md",
+		meaning: "A node cannot decrypt the AWS access key of a token.",
+	},
+	{
+		code: AuditFailing, severity: Critical, subject: "node/NODE", page: "guides/security/audit.md",
+		meaning: "Audit records cannot be written or replicated.",
+	},
+	{
+		code: Other, severity: Warning, subject: "node/NODE", page: "runbooks/status-alarm.md",
+		meaning: "A node of an earlier release reports a problem without a code.",
+	},
+}
