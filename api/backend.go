@@ -77,6 +77,8 @@ type Backend struct {
 
 	Dashboards Dashboards // nil: there are none
 
+	Alerts Alerts // nil omits /api/v1/alerts, and anomalies come from Reader
+
 	Live     Meter    // nil: nothing is measured
 	Findings Findings // nil: other programs have no say
 

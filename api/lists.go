@@ -91,7 +91,7 @@ func (s *Server) listRoutes() {
 		DefaultStatus: http.StatusOK,
 	}, s.listAnomalies)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "anomaly", Method: http.MethodGet, Path: "/api/v1/anomalies/{id}", Summary: "Get an anomaly, if it is among the latest 10,000 in its shard",
+		OperationID: "anomaly", Method: http.MethodGet, Path: "/api/v1/anomalies/{id}", Summary: "Get an anomaly",
 		Parameters: []*huma.Param{pathParam("id", "anomaly id")}, DefaultStatus: http.StatusOK,
 	}, s.getAnomaly)
 	register(s, auth.Viewer, huma.Operation{
@@ -138,6 +138,9 @@ func (s *Server) listDevices(ctx context.Context, p *params) (DeviceList, error)
 }
 
 func (s *Server) listAnomalies(ctx context.Context, p *params) (list AnomalyList, err error) {
+	if s.backend.Alerts != nil {
+		return s.listStoredAnomalies(ctx, p)
+	}
 	q := AnomalyQuery{Device: p.device(), Source: p.source(), Open: p.boolean("open"), After: p.position()}
 	q.From, q.To = p.period()
 	limit := p.limit(ReadingsLimitMax)
@@ -156,6 +159,10 @@ func (s *Server) listAnomalies(ctx context.Context, p *params) (list AnomalyList
 }
 
 func (s *Server) getAnomaly(ctx context.Context, p *params) (Anomaly, error) {
+	if s.backend.Alerts != nil {
+		alert, err := s.getAlert(ctx, p)
+		return alert.Anomaly, err
+	}
 	id := p.path("id")
 	found, _, err := listed(ctx, s, p, 1, AnomalyQuery{ID: id, From: math.MinInt64, To: math.MaxInt64, Limit: 1}, s.backend.Reader.Anomalies, nil)
 	switch {

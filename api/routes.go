@@ -116,7 +116,9 @@ func marshalBody(w io.Writer, v any) error {
 	case DeviceList:
 		return writeList(w, "devices", l.Devices, l.Next)
 	case AnomalyList:
-		return writeList(w, "anomalies", l.Anomalies, l.Next)
+		if len(l.Warnings) == 0 {
+			return writeList(w, "anomalies", l.Anomalies, l.Next)
+		}
 	case QuarantineList:
 		return writeList(w, "quarantine", l.Quarantine, l.Next)
 	case v1.StateIntervalList:
@@ -316,6 +318,7 @@ func (s *Server) plainRoutes(mux *http.ServeMux) {
 	s.watchRoutes(mux)
 	s.findingRoutes(mux)
 	s.notificationRoutes(mux)
+	s.alertRoutes()
 	s.streamRoutes(mux)
 }
 

@@ -422,6 +422,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts := n.backend.API()
 	parts.Events, parts.Gatherer, parts.Audit = n.hub, n.registry, n.audit
+	parts.Alerts = n.alertHistory()
 	parts.Buckets = n.router
 	parts.Exports = n.router
 	parts.PromQL = n.router

@@ -24,6 +24,8 @@ type streamQuery struct {
 // run is called after the proof of leadership.
 func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
 	switch kind {
+	case rpc.StreamAlerts:
+		return q.rows.ServeAlerts(ctx, q.request, q.out.Write)
 	case rpc.StreamAttributes:
 		return export.ServeNames(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
 	case rpc.StreamExport:

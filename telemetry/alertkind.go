@@ -16,6 +16,7 @@ const (
 	AlertDetector AlertKind = "detector" // the built-in detectors, including missing data
 	AlertRule     AlertKind = "rule"
 	AlertModel    AlertKind = "model"    // a trained model
+	AlertGateway  AlertKind = "gateway"  // an edge gateway is offline, cloned, or has lost data
 	AlertExternal AlertKind = "external" // a finding of another program
 	AlertCluster  AlertKind = "cluster"  // a cluster alarm; only in notifications
 )
@@ -31,6 +32,8 @@ func (a Anomaly) Typed() Anomaly {
 	switch source := a.Source(); {
 	case strings.HasPrefix(source, "model."):
 		a.Kind, a.Shares, a.Detail = AlertModel, "", a.Shares
+	case source == "edge-site":
+		a.Kind, a.Shares, a.Detail = AlertGateway, "", a.Shares
 	case source != "":
 		a.Kind, a.Shares, a.Detail = AlertExternal, "", a.Shares
 	case isRule:

@@ -17,7 +17,7 @@ import (
 type AlertQuery struct {
 	Device, Sensor, Rule, Group string
 
-	Kind         string   // detector, rule, model or external
+	Kind         string   // detector, rule, model, gateway or external
 	Severity     string   // the minimum: notice, warning, critical, or a number up to 100
 	Attributes   []string // each KEY=VALUE
 	Open         *bool

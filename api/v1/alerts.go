@@ -22,14 +22,9 @@ type AlertList struct {
 	Warnings []string `json:"warnings,omitempty" doc:"why closed alerts may be missing, such as a database outage"`
 }
 
-// AlertSummary is the response to GET /api/v1/alerts/summary. It counts open alerts.
-type AlertSummary struct {
-	Open         int            `json:"open"`
-	Devices      int            `json:"devices" doc:"number of devices with an open alert"`
-	Acknowledged int            `json:"acknowledged"`
-	Grades       map[string]int `json:"grades" doc:"open alerts by grade"`
-	Rules        map[string]int `json:"rules" doc:"open alerts by rule"`
-}
+// AlertSummary is the response to GET /api/v1/alerts/summary. It counts the Open alerts, their Devices and those that are
+// Acknowledged, and has the maps Grades and Rules.
+type AlertSummary = alertapi.AlertSummary
 
 // AcknowledgeRequest is the body of POST /api/v1/alerts/ack. It needs either IDs or All.
 type AcknowledgeRequest struct {

@@ -501,6 +501,7 @@ func (c *Cluster) Everything() api.Backend {
 		api.RetentionResumer
 	}{}
 	b.DeviceTags = struct{ tags }{}
+	b.Alerts = struct{ api.Alerts }{}
 	b.Migration = struct{ api.Migration }{}
 	b.Live, b.Findings = struct{ api.Meter }{}, struct{ api.Findings }{}
 	b.Scaling = struct{ api.Scaling }{}

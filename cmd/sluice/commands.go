@@ -6,6 +6,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/alertcmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/clustercmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/cmdline"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/controlcmd"
@@ -50,6 +51,7 @@ type cli struct {
 	Trace      datacmd.TraceCmd      `cmd:"" role:"viewer" help:"Trace the recent messages of a device."`
 	Anomalies  datacmd.AnomaliesCmd  `cmd:"" help:"List anomalies; configure detection and health rules."`
 	Notify     notifycmd.NotifyCmd   `cmd:"" help:"Send alerts to mail, Slack, Alertmanager and webhooks."`
+	Alert      alertcmd.AlertCmd     `cmd:"" help:"List, count and acknowledge alerts."`
 	Detect     datacmd.DetectCmd     `cmd:"" help:"Find anomalies in a file, without a cluster."`
 	Forecast   datacmd.ForecastCmd   `cmd:"" role:"viewer" help:"Forecast a device or a file; estimate time to a threshold."`
 	Model      modelcmd.ModelCmd     `cmd:"" help:"Train detectors; upload, try and assign ONNX models."`

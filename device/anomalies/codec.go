@@ -7,77 +7,13 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// The flags of an encoded alert.
-const (
-	flagNormal = 1 << iota
-	flagTyped
-	flagBacklog
-	flagCompared
-	flagsEnd
-)
+func appendAnomaly(b []byte, a *telemetry.Anomaly) []byte { return alertquery.Append(b, a) }
 
-func flag(bit byte, set bool) byte {
-	if set {
-		return bit
-	}
-	return 0
-}
-
-func typedTexts(a *telemetry.Anomaly) [6]*string {
-	return [...]*string{(*string)(&a.Kind), &a.Rule, &a.Detail, &a.Gateway, (*string)(&a.Attributes), &a.AckedBy}
-}
-
-func appendAnomaly(b []byte, a *telemetry.Anomaly) []byte {
-	b = wire.AppendString(b, a.ID)
-	b = wire.AppendString(b, a.Device)
-	b = wire.AppendString(b, a.Sensor)
-	b = wire.AppendInt(b, a.Opened)
-	b = wire.AppendInt(b, a.Closed)
-	b = wire.AppendString(b, a.Cause)
-	b = wire.AppendString(b, a.Shares)
-	b = wire.AppendString(b, a.Wave)
-	flags := flag(flagNormal, a.Normal)
-	if a.Kind != "" {
-		flags |= flagTyped | flag(flagBacklog, a.Backlog) | flag(flagCompared, a.Compared)
-	}
-	b = append(b, flags)
-	for _, f := range [...]float64{a.Severity, a.Value, a.Expected, a.Low, a.High} {
-		b = wire.AppendFloat(b, f)
-	}
-	if a.Kind == "" {
-		return b
-	}
-	for _, text := range typedTexts(a) {
-		b = wire.AppendString(b, *text)
-	}
-	return wire.AppendInt(b, a.Acked)
-}
-
-func decodeAnomaly(r *wire.Reader) telemetry.Anomaly {
-	a := telemetry.Anomaly{
-		ID: r.String(), Device: r.String(), Sensor: r.String(), Opened: r.Int(), Closed: r.Int(),
-		Cause: r.String(), Shares: r.String(), Wave: r.String(),
-	}
-	flags := r.Byte()
-	if flags >= flagsEnd {
-		r.Fail()
-	}
-	a.Normal = flags&flagNormal != 0
-	for _, f := range [...]*float64{&a.Severity, &a.Value, &a.Expected, &a.Low, &a.High} {
-		*f = r.Float()
-	}
-	if flags&flagTyped != 0 {
-		a.Backlog, a.Compared = flags&flagBacklog != 0, flags&flagCompared != 0
-		for _, text := range typedTexts(&a) {
-			*text = r.String()
-		}
-		a.Acked = r.Int()
-	}
-	return a
-}
+func decodeAnomaly(r *wire.Reader) telemetry.Anomaly { return alertquery.Read(r) }
 
 // AppendList encodes anomalies, which ReadList reads.
 func AppendList(b []byte, as []telemetry.Anomaly) []byte {

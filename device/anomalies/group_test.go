@@ -41,7 +41,7 @@ func newSite(t *testing.T, shard telemetry.ShardID) *site {
 
 func (s *site) at() device.At {
 	s.index++
-	return device.At{Index: s.index, Now: s.now, Level: feature.Groups}
+	return device.At{Index: s.index, Now: s.now, Level: max(feature.Groups, s.level)}
 }
 
 // body is a request as a component gets it.
@@ -76,6 +76,7 @@ func (s *site) add(model string, devices int) {
 		if _, err := s.attributes.Apply(s.at(), body(p.Request())); err != nil {
 			s.t.Fatal(err)
 		}
+		s.attributes.TakePut()
 	}
 }
 
@@ -108,6 +109,8 @@ func (s *site) pass(seconds int64) {
 func (s *site) restart() {
 	s.t.Helper()
 	fresh := newSite(s.t, s.shard)
+	fresh.SetLevel(s.level)
+	ownView, ownVersion := s.View(nil, s.level)
 	attributesView, version := s.attributes.View(nil, feature.Latest)
 	for _, c := range []struct {
 		from device.View
@@ -115,7 +118,7 @@ func (s *site) restart() {
 	}{
 		{s.devices.View(), func(r device.Reader) error { return fresh.devices.Restore(1, r) }},
 		{attributesView, func(r device.Reader) error { return fresh.attributes.Restore(version, r) }},
-		{viewed(s.State), func(r device.Reader) error { return fresh.Restore(1, r) }},
+		{ownView, func(r device.Reader) error { return fresh.Restore(ownVersion, r) }},
 	} {
 		var b bytes.Buffer
 		if err := c.from.Write(device.Writer{W: &b}); err != nil {
@@ -298,11 +301,6 @@ func TestAnomaliesOfModelsFromEarlierVersionsBecomeGroups(t *testing.T) {
 	if ends := group.alerts.at(1); ends.ID != known || ends.Closed == 0 {
 		t.Errorf("what receivers know as %s is now %+v", known, ends)
 	}
-}
-
-func viewed(c device.Component) device.View {
-	v, _ := c.View(nil, feature.Latest)
-	return v
 }
 
 func TestDescribeSharesNeverCountsMoreDevicesThanThereAre(t *testing.T) {

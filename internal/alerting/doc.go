@@ -5,5 +5,6 @@
 //     their shard (package device/anomalies), from which they are flushed to the store.
 //   - alertlog records in each shard which alerts each receiver has accepted.
 //   - notify groups the alerts of all shards and sends them.
+//   - history lists alerts from the shards and the store.
 //   - alertapi defines the documents.
 package alerting

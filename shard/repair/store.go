@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -111,6 +112,12 @@ func (s *Store) Read(ctx context.Context, id telemetry.ShardID, upTo uint64, q s
 func (s *Store) ReadMany(ctx context.Context, id telemetry.ShardID, upTo uint64, queries []store.Query) ([][]store.Point, error) {
 	points, err := s.Store.ReadMany(ctx, id, upTo, queries)
 	return points, s.damaged(ctx, err)
+}
+
+// Alerts is Read for closed alerts.
+func (s *Store) Alerts(ctx context.Context, id telemetry.ShardID, upTo uint64, q alertquery.Query, current alertquery.Attribute) ([]telemetry.Anomaly, error) {
+	list, err := s.Store.Alerts(ctx, id, upTo, q, current)
+	return list, s.damaged(ctx, err)
 }
 
 // PlanScan is Read for a scan.

@@ -59,6 +59,7 @@ type StreamKind byte
 
 // The kinds of streams. Like methods, they never change their meaning.
 const (
+	StreamAlerts     StreamKind = 'h' // see package history
 	StreamScan       StreamKind = 's' // rows that the shard stored before a resize
 	StreamAttributes StreamKind = 'a' // the attribute names of the devices of an export
 	StreamExport     StreamKind = 'e'

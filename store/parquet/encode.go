@@ -32,6 +32,7 @@ type encoder struct {
 	numbers       numberDict
 	choice        [columns]choice
 	summaries     summaryWriter
+	alerts        alertWriter
 
 	groups  []format.RowGroup
 	indexes [][columns]format.ColumnIndex
@@ -91,6 +92,8 @@ func (e *encoder) encode(b *telemetry.Batch, meta *metadata) ([]byte, error) {
 		e.out = e.fast.EncodeAll(e.extra, e.out)
 		meta.ExtraBytes, meta.ExtraRawBytes = e.at()-meta.ExtraOffset, int64(len(e.extra))
 	}
+	e.addAlerts(b.Anomalies)
+	meta.Alerts = e.writeAlerts()
 	var sums blockSums
 	sums.add(e.out)
 	meta.Body, meta.Blocks = e.at(), sums.end()
@@ -101,6 +104,7 @@ func (e *encoder) encode(b *telemetry.Batch, meta *metadata) ([]byte, error) {
 // begin starts a file.
 func (e *encoder) begin(guessBytes int) {
 	e.base = 0
+	e.alerts = alertWriter{}
 	e.out = append(slices.Grow(e.out[:0], guessBytes), magic...)
 	e.groups, e.indexes, e.offsets = e.groups[:0], e.indexes[:0], e.offsets[:0]
 	e.summaries.frames, e.summaries.index = e.summaries.frames[:0], e.summaries.index[:0]

@@ -41,6 +41,16 @@ type extraAnomaly struct {
 	Shares   text   `json:"shares,omitempty"`
 	Normal   bool   `json:"normal,omitempty"`
 	Wave     text   `json:"wave,omitempty"`
+
+	Kind       text  `json:"kind,omitempty"`
+	Rule       text  `json:"rule,omitempty"`
+	Detail     text  `json:"detail,omitempty"`
+	Gateway    text  `json:"gateway,omitempty"`
+	Attributes text  `json:"attributes,omitempty"`
+	Backlog    bool  `json:"past,omitempty"`
+	Compared   bool  `json:"compared,omitempty"`
+	AckedBy    text  `json:"acknowledged_by,omitempty"`
+	Acked      int64 `json:"acknowledged,omitempty"`
 }
 
 // text is a string that survives JSON although it is not UTF-8: {"base64":"..."}.
@@ -102,11 +112,16 @@ func appendExtra(dst []byte, b *telemetry.Batch) ([]byte, error) {
 	}
 	var e extra
 	for _, a := range b.Anomalies {
+		if a.Kind == "" { // a snapshot of a pending flush lacks the acknowledgement, and replicas must agree
+			a.AckedBy, a.Acked = "", 0
+		}
 		e.Anomalies = append(e.Anomalies, extraAnomaly{
 			ID: text(a.ID), Device: text(a.Device), Sensor: text(a.Sensor), Opened: a.Opened, Closed: a.Closed,
 			Severity: number(a.Severity), Cause: text(a.Cause), Value: number(a.Value),
 			Expected: number(a.Expected), Low: number(a.Low), High: number(a.High),
 			Shares: text(a.Shares), Normal: a.Normal, Wave: text(a.Wave),
+			Kind: text(a.Kind), Rule: text(a.Rule), Detail: text(a.Detail), Gateway: text(a.Gateway), Attributes: text(a.Attributes),
+			Backlog: a.Backlog, Compared: a.Compared, AckedBy: text(a.AckedBy), Acked: a.Acked,
 		})
 	}
 	dst, err1 := appendUpdates(append(dst, extraBegin...), b.Updates)
@@ -178,6 +193,9 @@ func (e *extra) addTo(b *telemetry.Batch) {
 			Severity: float64(a.Severity), Cause: string(a.Cause), Value: float64(a.Value),
 			Expected: float64(a.Expected), Low: float64(a.Low), High: float64(a.High),
 			Shares: string(a.Shares), Normal: a.Normal, Wave: string(a.Wave),
+			Kind: telemetry.AlertKind(a.Kind), Rule: string(a.Rule), Detail: string(a.Detail), Gateway: string(a.Gateway),
+			Attributes: telemetry.AlertAttributes(a.Attributes),
+			Backlog:    a.Backlog, Compared: a.Compared, AckedBy: string(a.AckedBy), Acked: a.Acked,
 		})
 	}
 }

@@ -53,6 +53,7 @@ const (
 	keyBlocks    = "sluice.blocks"
 	keyErased    = "sluice.erased"
 	keySummaries = "sluice.summaries"
+	keyAlerts    = "sluice.alerts"
 	keyRolled    = "sluice.rolled"
 	keySeal      = "sluice.seal"
 )
@@ -77,6 +78,7 @@ type metadata struct {
 	PartsBytes    int64
 	PartsRawBytes int64
 	Summaries     string   // locates the summaries of pages; empty without any
+	Alerts        string   // locates the closed alerts; empty in files of earlier releases
 	Body          int64    // bytes before the footer
 	Blocks        []uint32 // CRC-32C of each block of the body
 }
@@ -106,6 +108,9 @@ func (m *metadata) entries() thrift.Slice[format.KeyValue] {
 	}
 	if m.Summaries != "" {
 		list = append(list, format.KeyValue{Key: keySummaries, Value: m.Summaries})
+	}
+	if m.Alerts != "" {
+		list = append(list, format.KeyValue{Key: keyAlerts, Value: m.Alerts})
 	}
 	if m.Erased > 0 {
 		list = append(list, format.KeyValue{Key: keyErased, Value: u(m.Erased)})
@@ -227,7 +232,7 @@ func parseEntries(list []format.KeyValue) (*metadata, error) {
 	for _, kv := range list {
 		entries[kv.Key] = kv.Value
 	}
-	m := &metadata{Summaries: entries[keySummaries]}
+	m := &metadata{Summaries: entries[keySummaries], Alerts: entries[keyAlerts]}
 	var errs []error
 	u := func(key string, bits int) uint64 {
 		n, err := strconv.ParseUint(entries[key], 10, bits)

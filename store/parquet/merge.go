@@ -372,6 +372,7 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 	shard, ns := m.inputs[0].Shard, m.store.cfg.Namespace
 	meta := metadata{Namespace: ns, Segment: Segment{Shard: shard, From: m.parts[0].From, To: m.parts[len(m.parts)-1].To, Parts: len(m.parts)}}
 	meta.Summaries = e.writeSummaries()
+	meta.Alerts = e.writeAlerts()
 	for i := range m.parts {
 		addPart(&meta.Segment, &m.parts[i])
 	}
@@ -420,6 +421,7 @@ func (m *fileMerger) extras(ctx context.Context, c *cursor) error {
 		if err := m.extra(c, p, c.first+i, &b); err != nil {
 			return m.fault(ctx, c, err)
 		}
+		m.enc.addAlerts(b.Anomalies)
 		if len(m.enc.out) > encoderKeepBytes {
 			if err := m.handOn(); err != nil {
 				return err

@@ -35,6 +35,8 @@ type Store struct {
 	retired retired
 	now     func() time.Time
 
+	alertIndexes alertIndexes
+
 	compactPace, scrubPace pace
 
 	encoders sync.Pool // of *encoder

@@ -14,7 +14,7 @@ import (
 // fork belong to the log that continues, and the later ones must not collide with its new entries.
 
 // entryOfAnomaly is the log index in the id of an anomaly of shard $3, and null for other shards and for findings.
-const entryOfAnomaly = `substring(id from '^' || $3::bigint || '-([0-9]+)-[0-9]+$')::bigint`
+const entryOfAnomaly = `substring(id from '^' || $3::bigint || '-([0-9]+)-[a-z]?[0-9]+(?:-p)?$')::bigint`
 
 // ofShard is entryOfAnomaly after a condition that the primary key can answer. In its collation, "." follows "-".
 const ofShard = `id > $3::bigint || '-' and id < $3::bigint || '.' and ` + entryOfAnomaly

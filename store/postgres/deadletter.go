@@ -195,6 +195,7 @@ type content struct {
 	High       *float64        `json:"high"`
 	Shares     string          `json:"shares"`
 	Detail     string          `json:"detail"`
+	Alert      string          `json:"alert"`
 	Wave       string          `json:"wave"`
 	Normal     bool            `json:"normal"`
 }
@@ -239,10 +240,11 @@ func replay(kind, cluster string, b []byte) (sql string, args []any, err error) 
 		t := clamp(r.Closed)
 		closed = &t
 	}
-	return `insert into anomalies as a (cluster, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, wave, normal, found_by, detail)
-		values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, nullif($14, ''), $15, nullif($16, ''), $17) on conflict (cluster, id) do update set closed = excluded.closed where a.closed is null`,
+	return `insert into anomalies as a (cluster, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, wave, normal, found_by, detail, alert)
+		values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, nullif($14, ''), $15, nullif($16, ''), $17, nullif($18, '')::jsonb)
+		on conflict (cluster, id) do update set closed = excluded.closed where a.closed is null`,
 		[]any{cluster, r.ID, r.Device, r.Sensor, r.Cause, r.Severity, value, telemetry.OrNaN(r.Expected), telemetry.OrNaN(r.Low), telemetry.OrNaN(r.High),
-			clamp(r.Opened), closed, r.Shares, r.Wave, r.Normal, telemetry.SourceOf(r.ID), r.Detail}, nil
+			clamp(r.Opened), closed, r.Shares, r.Wave, r.Normal, telemetry.SourceOf(r.ID), r.Detail, r.Alert}, nil
 }
 
 // DropDeadLetter removes a letter and the row with it.

@@ -193,7 +193,7 @@ func (w *writer) anomalyLetter(i int) letter {
 		"id": a.ID, "device_id": a.Device, "sensor": a.Sensor, "opened_us": a.Opened, "closed_us": a.Closed,
 		"severity": number(a.Severity), "cause": a.Cause, "value": number(a.Value), "value_bits": bits(a.Value),
 		"expected": number(a.Expected), "low": number(a.Low), "high": number(a.High),
-		"shares": shares, "detail": detail, "wave": a.Wave, "normal": a.Normal,
+		"shares": shares, "detail": detail, "wave": a.Wave, "normal": a.Normal, "alert": alertColumn(a),
 	})
 }
 

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"encoding/json"
-	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -49,7 +48,7 @@ func attributesJSON(list []telemetry.Attribute) string {
 
 func (w *writer) upsertAnomalies(ctx context.Context, lo, hi int) error {
 	n := hi - lo
-	var texts [7][]string // id, device, sensor, cause, shares, wave, detail
+	var texts [8][]string // id, device, sensor, cause, shares, wave, detail, alert
 	for i := range texts {
 		texts[i] = make([]string, n)
 	}
@@ -61,6 +60,7 @@ func (w *writer) upsertAnomalies(ctx context.Context, lo, hi int) error {
 	for i, a := range w.anomalies[lo:hi] {
 		texts[0][i], texts[1][i], texts[2][i], texts[3][i] = a.ID, a.Device, a.Sensor, a.Cause
 		texts[4][i], texts[6][i] = descriptionOf(&a)
+		texts[7][i] = alertColumn(&a)
 		texts[5][i], normal[i] = a.Wave, a.Normal
 		numbers[0][i], numbers[1][i], numbers[2][i], numbers[3][i], numbers[4][i] = a.Severity, a.Value, a.Expected, a.Low, a.High
 		opened[i] = time.UnixMicro(a.Opened)
@@ -75,16 +75,14 @@ func (w *writer) upsertAnomalies(ctx context.Context, lo, hi int) error {
 		}
 	}
 	_, err := w.exec(ctx, upsertAnomalies+w.inTransfer(unlessAnomalyIsClosed),
-		w.cluster, texts[0], texts[1], texts[2], texts[3], numbers[0], numbers[1], numbers[2], numbers[3], numbers[4], opened, closed, texts[4], texts[5], normal, texts[6])
+		w.cluster, texts[0], texts[1], texts[2], texts[3], numbers[0], numbers[1], numbers[2], numbers[3], numbers[4], opened, closed, texts[4], texts[5], normal, texts[6], texts[7])
 	return err
 }
 
-// descriptionOf returns the fields as the API has them. Findings and the alerts of rules (SHARD-INDEX-rN) have only a detail.
+// descriptionOf returns the fields as the API has them.
 func descriptionOf(a *telemetry.Anomaly) (shares, detail string) {
-	if a.Source() != "" || strings.Contains(a.ID, "-r") {
-		return "", a.Shares
-	}
-	return a.Description()
+	typed := a.Typed()
+	return typed.Shares, typed.Detail
 }
 
 // deleteForeignAnomalies removes the rows that another history has stored for the same anomalies. A claim adopts those only if
@@ -92,11 +90,13 @@ func descriptionOf(a *telemetry.Anomaly) (shares, detail string) {
 const deleteForeignAnomalies = `delete from anomalies a using unnest($2::text[], $3::text[], $4::timestamptz[]) as u(id, device_id, opened)
 	where a.device_id = u.device_id and a.opened = u.opened and a.id = u.id and a.cluster <> $1`
 
-const upsertAnomalies = `insert into anomalies (cluster, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, wave, normal, found_by, detail)
-	select $1, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, nullif(wave, ''), normal, substring(id from '^(.*):'), detail
+const upsertAnomalies = `insert into anomalies (cluster, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, wave, normal, found_by, detail, alert)
+	select $1, id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, nullif(wave, ''), normal, substring(id from '^(.*):'), detail,
+		nullif(alert, '')::jsonb
 	from unnest($2::text[], $3::text[], $4::text[], $5::text[], $6::float8[], $7::float8[], $8::float8[], $9::float8[], $10::float8[],
-		$11::timestamptz[], $12::timestamptz[], $13::text[], $14::text[], $15::bool[], $16::text[])
-	as u(id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, wave, normal, detail)
+		$11::timestamptz[], $12::timestamptz[], $13::text[], $14::text[], $15::bool[], $16::text[], $17::text[])
+	as u(id, device_id, sensor, cause, severity, value, expected, low, high, opened, closed, shares, wave, normal, detail, alert)
 	on conflict (cluster, id) do update set device_id = excluded.device_id, sensor = excluded.sensor, cause = excluded.cause,
 	severity = excluded.severity, value = excluded.value, expected = excluded.expected, low = excluded.low, high = excluded.high,
-	opened = excluded.opened, closed = excluded.closed, shares = excluded.shares, wave = excluded.wave, normal = excluded.normal, detail = excluded.detail`
+	opened = excluded.opened, closed = excluded.closed, shares = excluded.shares, wave = excluded.wave, normal = excluded.normal, detail = excluded.detail,
+	alert = excluded.alert`

@@ -214,7 +214,7 @@ func TestAnomaliesOfEveryKindHaveTheirDetail(t *testing.T) {
 	db := open(t, config(url))
 	b := &telemetry.Batch{Shard: 3, Term: 1, Anomalies: []telemetry.Anomaly{
 		{ID: "3-4-0", Device: "d", Opened: t0},
-		{ID: "3-4-r0", Device: "d", Opened: t0, Shares: "s is 9"},
+		{ID: "3-4-r0", Device: "d", Opened: t0, Cause: "health: high", Shares: "s is 9"},
 		{ID: "model.m:ab", Device: "d", Opened: t0, Shares: "s is 9 (expected 1)"},
 	}}
 	for _, detail := range []string{"mean 8", "mean 9"} {

@@ -9,7 +9,7 @@ import (
 
 // Alert is an alert of any kind. It has all fields of an Anomaly.
 type Alert struct {
-	Kind telemetry.AlertKind `json:"kind" enum:"detector,rule,model,external,cluster"`
+	Kind telemetry.AlertKind `json:"kind" enum:"detector,rule,model,gateway,external,cluster"`
 	Anomaly
 	Gateway    string            `json:"gateway,omitempty" doc:"edge gateway whose agent raised the alert"`
 	Attributes map[string]string `json:"attributes,omitempty" doc:"attributes of the device when the alert opened"`

@@ -1,4 +1,4 @@
-// Package alertquery selects and orders alerts. A shard's list and both stores answer the same [Query], and a [Page]
+// Package alertquery encodes, selects and orders alerts. A shard's list and both stores answer the same [Query], and a [Page]
 // merges their results.
 //
 // The list has every alert that is open or not yet stored, so stores contribute only closed alerts. Callers read the list

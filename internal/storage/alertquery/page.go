@@ -60,7 +60,7 @@ func (p *Page) Add(a *telemetry.Anomaly) {
 
 func (p *Page) hasRoom(a *telemetry.Anomaly) bool {
 	q, at := &p.Query, PositionOf(a)
-	return q.Limit > 0 && (q.After == nil || q.compare(*q.After, at) < 0) && (p.last == nil || q.compare(at, *p.last) < 0)
+	return q.Limit > 0 && q.Admits(a) && (p.last == nil || q.compare(at, *p.last) < 0)
 }
 
 func (p *Page) trim() {
@@ -81,23 +81,24 @@ type Span struct {
 	OpenedMin, OpenedMax, ClosedMax int64
 }
 
-// SpanOf returns the span of a list of closed alerts, including their earlier versions.
-func SpanOf(list []telemetry.Anomaly) Span {
-	s := Span{math.MaxInt64, math.MinInt64, math.MinInt64}
-	for i := range list {
-		a := &list[i]
-		s = Span{min(s.OpenedMin, a.Opened), max(s.OpenedMax, a.Opened), max(s.ClosedMax, a.Closed)}
-		if movable(a) {
-			s.OpenedMax = max(s.OpenedMax, a.Closed)
-		}
+// EmptySpan returns the span of no alerts.
+func EmptySpan() Span { return Span{math.MaxInt64, math.MinInt64, math.MinInt64} }
+
+// Include extends the span by an alert and its earlier versions.
+func (s *Span) Include(a *telemetry.Anomaly) {
+	*s = Span{min(s.OpenedMin, a.Opened), max(s.OpenedMax, a.Opened), max(s.ClosedMax, a.Closed)}
+	if movable(a) {
+		s.OpenedMax = max(s.OpenedMax, a.Closed)
 	}
-	return s
 }
 
 // Needs reports whether an alert of a span could still enter the page.
 func (p *Page) Needs(s Span) bool {
 	q := &p.Query
 	if s.OpenedMax < q.OpenedFrom || s.OpenedMin >= q.OpenedTo || s.ClosedMax < q.ClosedFrom {
+		return false
+	}
+	if len(q.IDs) > 0 && len(p.alerts) >= len(q.IDs) {
 		return false
 	}
 	if p.last == nil && len(p.alerts) >= q.Limit {

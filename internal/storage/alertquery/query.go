@@ -52,11 +52,19 @@ func (q *Query) compare(a, b Position) int {
 	return cmp.Or(cmp.Compare(b.Opened, a.Opened), strings.Compare(b.ID, a.ID))
 }
 
+// Admits reports whether an alert comes after q.After.
+func (q *Query) Admits(a *telemetry.Anomaly) bool {
+	return q.After == nil || q.compare(*q.After, PositionOf(a)) < 0
+}
+
 // NeedsStore reports whether closed alerts can match.
 func (q *Query) NeedsStore() bool { return q.Open == nil || !*q.Open }
 
 // Attribute returns the current value of a device's attribute, or "". It replaces a value that an alert has not recorded.
 type Attribute func(device, key string) string
+
+// AnyValue is the Attribute of a device that the caller does not know. It matches, so another party must check the result.
+const AnyValue = "\x00"
 
 // matchesFacts checks the fields for which a later version of a closed alert matches whenever an earlier one does.
 func (q *Query) matchesFacts(a *telemetry.Anomaly, current Attribute) bool {
@@ -84,11 +92,15 @@ func (q *Query) matchesDevice(a *telemetry.Anomaly, current Attribute) bool {
 		return current(a.Device, key)
 	}
 	for key, values := range q.Attributes {
-		if !slices.Contains(values, value(key)) {
+		if v := value(key); v != AnyValue && !slices.Contains(values, v) {
 			return false
 		}
 	}
-	return q.Group == "" || slices.Contains(slices.Collect(telemetry.Items(value(telemetry.FleetGroup))), q.Group)
+	if q.Group == "" {
+		return true
+	}
+	groups := value(telemetry.FleetGroup)
+	return groups == AnyValue || slices.Contains(slices.Collect(telemetry.Items(groups)), q.Group)
 }
 
 // Matches reports whether a typed alert is selected, regardless of After and Limit. current may be nil.

@@ -1,0 +1,211 @@
+package alertcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+)
+
+// AlertCmd is the command "sluice alert".
+type AlertCmd struct {
+	List    listCmd    `cmd:"" role:"viewer" default:"withargs" help:"List open and closed alerts."`
+	Show    showCmd    `cmd:"" role:"viewer" help:"Print all fields of an alert as JSON."`
+	Summary summaryCmd `cmd:"" role:"viewer" help:"Count the open alerts by severity and rule."`
+	Ack     ackCmd     `cmd:"" role:"operator" help:"Acknowledge alerts, which stops their notifications until they close."`
+}
+
+// Filter has the flags that select alerts.
+type Filter struct {
+	Device         string   `placeholder:"ID" help:"Filter by device."`
+	Rule           string   `placeholder:"NAME" help:"Filter by rule."`
+	Sensor         string   `placeholder:"NAME" help:"Filter by sensor."`
+	Kind           string   `placeholder:"KIND" help:"Filter by kind: detector, rule, model, gateway or external."`
+	Severity       string   `placeholder:"LEVEL" help:"Minimum severity: notice, warning, critical, or a number up to 100."`
+	Attribute      []string `placeholder:"KEY=VALUE" sep:"none" help:"Filter by an attribute of the device when the alert opened; repeatable."`
+	Group          string   `placeholder:"NAME" help:"Filter by a group of the device when the alert opened."`
+	Unacknowledged bool     `help:"Omit acknowledged alerts."`
+	From           string   `placeholder:"TIME" help:"Omit alerts that closed before this time: RFC 3339, a date, or 2h for two hours ago."`
+	To             string   `placeholder:"TIME" help:"Omit alerts that opened at or after this time."`
+}
+
+func (f *Filter) query() (q client.AlertQuery, err error) {
+	q = client.AlertQuery{
+		Device: f.Device, Rule: f.Rule, Sensor: f.Sensor, Kind: f.Kind, Severity: f.Severity, Attributes: f.Attribute, Group: f.Group,
+	}
+	if f.Unacknowledged {
+		q.Acknowledged = new(false)
+	}
+	now := time.Now()
+	if q.From, err = flagvalue.Time("from", f.From, now); err != nil {
+		return q, err
+	}
+	q.To, err = flagvalue.Time("to", f.To, now)
+	return q, err
+}
+
+type listCmd struct {
+	connect.APIFlags
+	Filter
+	Open  bool `help:"Show only open alerts, most severe first."`
+	Limit int  `default:"100" help:"Maximum number of alerts; 0 for all."`
+	JSON  bool `name:"json" help:"Print JSON, one alert per line."`
+}
+
+// Run prints an incomplete history as far as it is known, and then fails.
+func (c *listCmd) Run(ctx context.Context) error {
+	q, err := c.query()
+	if err != nil {
+		return err
+	}
+	if c.Open {
+		q.Open, q.BySeverity = &c.Open, true
+	}
+	if c.Limit > 0 {
+		q.Page = min(c.Limit+1, v1.ReadingsLimitMax)
+	}
+	return c.With(func(cl *client.Client) error {
+		var incomplete error
+		table := output.NewTable(output.Stdout, "OPENED", "CLOSED", "SEVERITY", "DEVICE", "KIND", "NAME", "ID", "ACKNOWLEDGED", "DETAIL")
+		err := listing.PrintTable(table, c.JSON, c.Limit, alerts(ctx, cl, q, &incomplete), row)
+		return cmp.Or(err, incomplete)
+	})
+}
+
+func alerts(ctx context.Context, cl *client.Client, q client.AlertQuery, incomplete *error) iter.Seq2[v1.Alert, error] {
+	return func(yield func(v1.Alert, error) bool) {
+		for cursor, more := "", true; more; more = cursor != "" {
+			page, err := cl.AlertPage(ctx, q, cursor)
+			if err != nil {
+				yield(v1.Alert{}, err)
+				return
+			}
+			if len(page.Warnings) > 0 {
+				*incomplete = errors.New(page.Warnings[0])
+			}
+			for _, a := range page.Alerts {
+				if !yield(a, nil) {
+					return
+				}
+			}
+			cursor = page.Next
+		}
+	}
+}
+
+func row(a *v1.Alert) []string {
+	closed, acknowledged, name, detail := "open", "-", cmp.Or(a.Rule, a.Cause), cmp.Or(a.Detail, a.Sensor, "-")
+	if a.Closed != nil {
+		closed = a.Closed.Time().Format(time.RFC3339)
+	}
+	if a.Acknowledged != nil {
+		acknowledged = a.Acknowledged.By
+	}
+	if a.Past {
+		name += " (past)"
+	}
+	if !strings.Contains(detail, a.Sensor) {
+		detail = a.Sensor + ": " + detail
+	}
+	return []string{
+		a.Opened.Time().Format(time.RFC3339), closed, fmt.Sprintf("%s %.0f", a.Grade, float64(a.Severity)), a.DeviceID, string(a.Kind),
+		output.Printable(name), a.ID, output.Printable(acknowledged), output.Printable(detail),
+	}
+}
+
+type showCmd struct {
+	connect.APIFlags
+	ID string `arg:"" help:"Alert id."`
+}
+
+// Run implements kong.
+func (c *showCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		a, err := cl.Alert(ctx, c.ID)
+		if err != nil {
+			return err
+		}
+		return output.JSONLine(output.Stdout, a)
+	})
+}
+
+type summaryCmd struct {
+	connect.APIFlags
+	Filter
+	JSON bool `name:"json" help:"Print JSON."`
+}
+
+// Run implements kong.
+func (c *summaryCmd) Run(ctx context.Context) error {
+	q, err := c.query()
+	if err != nil {
+		return err
+	}
+	return c.With(func(cl *client.Client) error {
+		s, err := cl.AlertSummary(ctx, q)
+		if err != nil {
+			return err
+		}
+		if c.JSON {
+			return output.JSONLine(output.Stdout, s)
+		}
+		_, err = fmt.Fprintf(output.Stdout, "open          %d\ndevices       %d\nacknowledged  %d\nby severity   %s\nby rule       %s\n",
+			s.Open, s.Devices, s.Acknowledged, describeCounts(s.Grades), describeCounts(s.Rules))
+		return err
+	})
+}
+
+func describeCounts(counts map[string]int) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprint(name, " ", counts[name]))
+	}
+	return cmp.Or(strings.Join(parts, ", "), "-")
+}
+
+type ackCmd struct {
+	connect.APIFlags
+	Filter
+	ID   []string `arg:"" optional:"" help:"Alert ids."`
+	All  bool     `help:"Select all open alerts that match the filters."`
+	Undo bool     `help:"Withdraw the acknowledgements."`
+}
+
+// Run implements kong.
+func (c *ackCmd) Run(ctx context.Context) error {
+	q, err := c.query()
+	if err != nil {
+		return err
+	}
+	if c.All == (len(c.ID) > 0) || !c.All && !reflect.ValueOf(c.Filter).IsZero() {
+		return errors.New("give either alert ids, or --all with optional filters")
+	}
+	return c.With(func(cl *client.Client) error {
+		result, err := cl.AcknowledgeAlerts(ctx, q, v1.AcknowledgeRequest{IDs: c.ID, All: c.All, Undo: c.Undo})
+		if err != nil {
+			return err
+		}
+		state := "acknowledged"
+		if c.Undo {
+			state = "no longer acknowledged"
+		}
+		_, err = fmt.Fprintf(output.Stdout, "alerts %s: %d\n", state, result.Alerts)
+		if len(result.Unknown) > 0 {
+			return fmt.Errorf("alerts %q do not exist or closed too long ago: sluice alert list --open shows the ids", result.Unknown)
+		}
+		return err
+	})
+}

@@ -1,0 +1,2 @@
+// Package alertcmd implements "sluice alert".
+package alertcmd

@@ -1,0 +1,2 @@
+// Package alerttest checks that a store answers alert queries like a plain list.
+package alerttest

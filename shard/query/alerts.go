@@ -1,0 +1,37 @@
+package query
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/sluice-iot/sluice/internal/alerting/history"
+	"github.com/sluice-iot/sluice/internal/storage/alertquery"
+	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// alertFiles is implemented by a LocalStore that keeps alerts.
+type alertFiles interface {
+	Alerts(context.Context, telemetry.ShardID, uint64, alertquery.Query, alertquery.Attribute) ([]telemetry.Anomaly, error)
+}
+
+// ServeAlerts answers a request of package history.
+func (r *Reader) ServeAlerts(ctx context.Context, request []byte, write func(frame []byte) error) error {
+	shard := r.machine.AlertList()
+	shard.Files, shard.Deleted = r.storedAlerts, r.alertDeleted
+	return history.Serve(ctx, shard, request, write)
+}
+
+func (r *Reader) storedAlerts(ctx context.Context, q alertquery.Query, current alertquery.Attribute) ([]telemetry.Anomaly, error) {
+	files, ok := r.local.(alertFiles)
+	if !ok {
+		return nil, fmt.Errorf("shard %d has moved to a database: %w", r.shard, store.ErrUnavailable)
+	}
+	return files.Alerts(ctx, r.shard, r.machine.Progress().Durable, q, current)
+}
+
+// alertDeleted hides the alerts of a deleted device for as long as a store may have them.
+func (r *Reader) alertDeleted(a *telemetry.Anomaly) bool {
+	d, erased := r.deletion(a.Device)
+	return d.Device != "" && a.Opened <= max(d.At, d.Measured) && (!erased || len(r.earlier(a.Device)) > 0)
+}

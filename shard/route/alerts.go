@@ -1,0 +1,39 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/alerting/history"
+	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// WithLayout implements history.Cluster.
+func (r *Router) WithLayout(ctx context.Context, read func(history.Layout) error) error {
+	_, err := look(ctx, &r.fence, func() (none struct{}, err error) {
+		layout := history.Layout{Shards: r.dir.Shards(), Groups: r.dir.Groups()}
+		if layout.Shards == 0 {
+			return none, fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
+		}
+		return none, read(layout)
+	})
+	return err
+}
+
+// AskAlerts implements history.Cluster.
+func (r *Router) AskAlerts(ctx context.Context, shard telemetry.ShardID, request []byte, use func([]byte) error) error {
+	err := r.EachFrame(ctx, shard, rpc.StreamAlerts, request, use)
+	if errors.Is(err, rpc.ErrVersion) {
+		return fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
+	}
+	return err
+}
+
+// AcknowledgeAll implements history.Cluster.
+func (r *Router) AcknowledgeAll(ctx context.Context, list []telemetry.Anomaly, user string) ([]anomalies.Outcome, error) {
+	return r.postToShards(ctx, func(part []telemetry.Anomaly) []byte { return anomalies.AcknowledgeAll(part, user) }, list)
+}
