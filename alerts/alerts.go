@@ -55,6 +55,8 @@ type Deps struct {
 	Subscribers Subscribers
 	// Peers sends to the Hear of all other nodes, as far as they can be reached.
 	Peers func(body []byte)
+	// Level returns the cluster's feature level. From level 16, the caller delivers through [Alerts.Webhook]. It may be nil.
+	Level func() uint32
 }
 
 // Alerts tell of anomaly events. All methods may be called from any goroutine, Run once.
@@ -85,12 +87,15 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, deps Deps) 
 	return a, nil
 }
 
+// Webhook returns nil if none is configured.
+func (a *Alerts) Webhook() *webhook.Sender { return a.webhook }
+
 // Confirms reports whether events are ever confirmed.
 func (a *Alerts) Confirms() bool { return a.webhook != nil }
 
 // Emit takes events of a shard that is led here, in their order.
 func (a *Alerts) Emit(events []anomalies.Event) {
-	if a.webhook != nil {
+	if a.sends() {
 		a.deliveries.expect(events)
 	}
 	select {
@@ -172,34 +177,13 @@ func kindOf(e *anomalies.Event) api.EventKind {
 
 // deliver gives an event to the webhook and to subscribers.
 func (a *Alerts) deliver(e *anomalies.Event) (err error) {
-	if a.webhook != nil {
+	if a.sends() {
 		err = a.send(*e, new(api.AnomalyOf(&e.Anomaly)))
 	}
 	if !e.Repeat && a.deps.Subscribers.Wanted() {
 		a.deps.Subscribers.Publish(anomalies.Message(&e.Anomaly, e.Transition))
 	}
 	return err
-}
-
-func (a *Alerts) send(e anomalies.Event, shown *api.Anomaly) error {
-	b, err := json.Marshal(shown)
-	if err != nil {
-		return err
-	}
-	a.webhook.Send(webhook.Event{
-		Kind: string(kindOf(&e)), ID: shown.ID, Change: e.Index, Severity: float64(shown.Severity), Grade: shown.Grade, Anomaly: b,
-		Done: func() { a.deliveries.done(&e) }, Moved: func() bool { return a.moved(e.Shard) },
-	})
-	return nil
-}
-
-// moved reports that another node leads a shard, and tells of its events.
-func (a *Alerts) moved(id telemetry.ShardID) bool {
-	if a.deps.Shards.Leads(id) {
-		return false
-	}
-	a.deliveries.forget(id)
-	return true
 }
 
 // Troubles are alarms about events that the receiver does not take.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -282,139 +284,50 @@ func TestScoresGoOnThroughFailover(t *testing.T) {
 	}
 }
 
-// grouped is the one anomaly that is listed, if it is that of a model with the 2,000 devices of these tests.
-func grouped(t *testing.T, via *devcluster.Node, model string) (a api.Anomaly, ok bool) {
-	t.Helper()
-	for x, err := range clientOf(t, via).Anomalies(t.Context(), client.ListQuery{}) {
-		if err != nil || a.ID != "" {
-			return a, false
-		}
-		a = x
-	}
-	return a, a.DeviceID == model && strings.HasSuffix(a.Shares, " of 2000 devices of the model")
-}
-
-// Two thousand devices of a model that break at once, over 24 shards on three
-// nodes, are one alert: in the list, in the event stream and for the receiver.
-func TestChangeOfAFleetIsOneAlert(t *testing.T) {
+// Devices of one model break at once, and the sending node dies during an outage of the receivers. People get one message,
+// and the configured webhook gets the alert of every device.
+func TestChangeOfAFleetIsOneNotification(t *testing.T) {
 	t.Parallel()
-	r := newReceiver(t)
-	c := start(t, withShards(24), withWebhook(r))
-	n := c.Nodes()[0]
-	succeeds(t, n, "anomalies", "range", "celsius", "--min=-40", "--max=125")
-	const devices = 2000
-	for minute, celsius := range []float64{20, 999} {
-		var lines strings.Builder
-		for i := range devices {
-			lines.WriteString(strings.Replace(reading(fmt.Sprintf("fridge-%d", i), minute, celsius), `"sensors"`, `"metadata":{"model":"f7"},"sensors"`, 1))
-		}
-		post(t, c.Nodes()[minute], lines.String())
-	}
-	eventually(t, "one anomaly of the model is listed", func() bool { _, ok := grouped(t, c.Nodes()[2], "model:f7"); return ok })
-	await(t, "the receiver has the alert", func() bool { _, got := r.of("model:f7"); return len(got) > 0 })
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	opened := 0
-	for device, events := range r.taken {
-		for _, e := range events {
-			if e.Kind == "opened" {
-				opened++
-			}
-			if device != "model:f7" {
-				t.Errorf("the receiver was told of %s: %+v", device, e)
-			}
-		}
-	}
-	if opened != 1 {
-		t.Errorf("%d alerts opened at the receiver: %+v", opened, r.taken)
-	}
-}
-
-// The node that has the alert of a model to deliver is killed before the receiver
-// takes it: the next leader of the model's shard delivers it.
-func TestAlertOfAModelOutlivesTheNodeThatHadIt(t *testing.T) {
-	t.Parallel()
+	const devices = 500
 	r := newReceiver(t)
 	r.setDown(true)
-	c := start(t, withWebhook(r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=100"))
-	const model, devices = "model:f8", 2000
-	leader, other := leaderOf(t, c, model)
-	succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125")
+	n := &notifying{T: t, cluster: start(t, withShards(6), withWebhook(r)), slack: newRequestLog(t)}
+	nodes := n.cluster.Nodes()
+	n.via = nodes[0]
+	n.slack.down.Store(true)
+	n.run("anomalies range celsius --min=-40 --max=125")
+	n.run("anomalies range") // waits for the shards to follow
+	n.run("notify set slack ops --kind detector --attribute model=f7 --group-by site --group-wait 0s --to", n.slack.URL)
 	for minute, celsius := range []float64{20, 999} {
 		var lines strings.Builder
 		for i := range devices {
-			lines.WriteString(strings.Replace(reading(fmt.Sprintf("oven-%d", i), minute, celsius), `"sensors"`, `"metadata":{"model":"f8"},"sensors"`, 1))
+			line := reading(fmt.Sprintf("fridge-%d", i), minute, celsius)
+			lines.WriteString(strings.Replace(line, `"sensors"`, `"metadata":{"model":"f7","site":"Oslo"},"sensors"`, 1))
 		}
-		post(t, other, lines.String())
+		post(t, nodes[minute], lines.String())
 	}
-	eventually(t, "the receiver refuses the alert", func() bool { n, _ := r.of(model); return n > 0 })
-	if err := leader.Kill(); err != nil {
+	allWait := func(s *v1.ReceiverStatus) bool { return s.Waiting == devices }
+	sender := n.awaitStatus("alerts.webhook", allWait).Node
+	fails(t, n.via, "built in", "notify", "remove", "alerts.webhook")
+	i := slices.IndexFunc(nodes, func(x *devcluster.Node) bool { return x.ID == sender })
+	n.via = nodes[(i+1)%len(nodes)]
+	if err := nodes[i].Kill(); err != nil {
 		t.Fatal(err)
 	}
 	r.setDown(false)
-	eventually(t, "the receiver has it from the next leader", func() bool { _, got := r.of(model); return len(got) > 0 })
-	_, got := r.of(model)
-	var a api.Anomaly
-	if err := json.Unmarshal(got[0].Anomaly, &a); err != nil || got[0].Kind != "opened" || !strings.Contains(a.Shares, " of 2000 devices of the model") {
-		t.Errorf("the receiver got %+v of %+v, error %v", got[0], a, err)
+	n.awaitStatus("ops", allWait)
+	n.slack.down.Store(false)
+	eventually(t, "one message counts all devices", func() bool { return n.slack.has("[FIRING:500] [site Oslo]", "Oslo: 500 firing") })
+	n.awaitStatus("alerts.webhook", func(s *v1.ReceiverStatus) bool { return s.Sent > 0 && s.Waiting == 0 })
+	for i := range devices {
+		device := fmt.Sprintf("fridge-%d", i)
+		eventually(t, "the webhook has one opening of "+device, func() bool {
+			_, got := r.of(device)
+			return len(got) == 1 && got[0].Kind == "opened"
+		})
 	}
-	if err := leader.Start(); err != nil {
-		t.Fatal(err)
+	if _, got := r.of("model:f7"); len(got) > 0 {
+		t.Errorf("the model has an alert: %+v", got)
 	}
-}
-
-// Between the steps from anomalies of devices to one alert, the node dies that leads the shard of a part, then the one
-// that leads that of the group: one opening and one end reach the receiver.
-func TestAnAlertGroupOutlivesTheLeadersOfItsShards(t *testing.T) {
-	t.Parallel()
-	r := newReceiver(t)
-	r.setDown(true)
-	c := start(t, withShards(6), withWebhook(r))
-	const model, devices = "model:f9", 2000
-	leader, other := leaderOf(t, c, model)
-	succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125")
-	for minute, celsius := range []float64{20, 999} {
-		var lines strings.Builder
-		for i := range devices {
-			lines.WriteString(strings.Replace(reading(fmt.Sprintf("kettle-%d", i), minute, celsius), `"sensors"`, `"metadata":{"model":"f9"},"sensors"`, 1))
-		}
-		post(t, other, lines.String())
-	}
-	kill := func(n *devcluster.Node) {
-		t.Helper()
-		if err := n.Kill(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	kill(other) // with parts that their group may not have
-	eventually(t, "one anomaly is listed", func() bool { _, ok := grouped(t, leader, model); return ok })
-	if err := other.Start(); err != nil {
-		t.Fatal(err)
-	}
-	everybodyVotes(t, leader)
-	eventually(t, "the receiver refuses the alert", func() bool { n, _ := r.of(model); return n > 0 })
-	leader, other = leaderOf(t, c, model)
-	kill(leader) // which has it to deliver
-	r.setDown(false)
-	eventually(t, "the receiver has the alert", func() bool { _, got := r.of(model); return len(got) > 0 })
-	var a api.Anomaly
-	eventually(t, "the anomaly is listed", func() (ok bool) { a, ok = grouped(t, other, model); return ok })
-	eventually(t, "it is called normal", func() bool { return clientOf(t, other).Normal(t.Context(), a.ID) == nil })
-	eventually(t, "the receiver has its end", func() bool { _, got := r.of(model); return len(got) > 0 && got[len(got)-1].Kind == "closed" })
-	if err := leader.Start(); err != nil {
-		t.Fatal(err)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	kinds := map[string]int{}
-	for device, events := range r.taken {
-		for _, e := range events {
-			if kinds[e.Kind]++; device != model || e.ID != a.ID {
-				t.Errorf("the receiver was told of %s: %+v", device, e)
-			}
-		}
-	}
-	if kinds["opened"] != 1 || kinds["closed"] != 1 {
-		t.Errorf("the receiver was told %v", kinds)
-	}
+	wants(t, "the test", n.run("notify test alerts.webhook"), "accepted")
 }

@@ -13,7 +13,7 @@ import (
 
 // AlertsConfig is who is told of anomalies besides the API and MQTT.
 type AlertsConfig struct {
-	// Webhook for [anomaly events](../guides/anomalies.md). Shard leaders call it, so use the same
+	// Webhook for [anomaly events](../guides/anomalies.md). Any node may call it, so use the same
 	// values on all nodes.
 	Webhook WebhookConfig `yaml:"webhook"`
 }
@@ -61,13 +61,18 @@ func (n *node) openAlerts() (err error) {
 			n.logger.Warn("alerts.webhook.secret is empty: webhook requests are not signed")
 		}
 	}
-	n.alerts, err = alerts.New(n.logger, n.registry, cfg, alerts.Deps{Shards: alertShards{n}, Streams: n.hub, Subscribers: subscribers{n}, Peers: func(body []byte) {
-		for _, peer := range n.gossip.Peers() {
-			if err := n.peers.Send(peer, frameAnomaly, 0, body); err != nil {
-				n.logger.Debug("anomaly events not sent", "peer", peer, "err", err)
+	recorded := n.identity.Level() // the meta group may still be replaying its log
+	n.alerts, err = alerts.New(n.logger, n.registry, cfg, alerts.Deps{
+		Shards: alertShards{n}, Streams: n.hub, Subscribers: subscribers{n},
+		Level: func() uint32 { return max(recorded, n.meta.State().Feature) },
+		Peers: func(body []byte) {
+			for _, peer := range n.gossip.Peers() {
+				if err := n.peers.Send(peer, frameAnomaly, 0, body); err != nil {
+					n.logger.Debug("anomaly events not sent", "peer", peer, "err", err)
+				}
 			}
-		}
-	}})
+		},
+	})
 	if err != nil {
 		return err
 	}

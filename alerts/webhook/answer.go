@@ -2,9 +2,9 @@ package webhook
 
 import (
 	"net/http"
-	"strconv"
-	"strings"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/alerting/hook"
 )
 
 // answerError is an answer that does not take the event.
@@ -27,19 +27,6 @@ func judge(res *http.Response, now time.Time) error {
 	return &answerError{status: res.Status, final: true}
 }
 
-// retryAfter reads the header of that name: seconds, or a date by the clock of the
-// receiver, which its header Date shows.
 func retryAfter(h http.Header, now time.Time) time.Duration {
-	text := strings.TrimSpace(h.Get("Retry-After"))
-	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
-		return time.Duration(min(n, uint64(retryAfterMax/time.Second))) * time.Second
-	}
-	at, err := http.ParseTime(text)
-	if err != nil {
-		return 0
-	}
-	if date, err := http.ParseTime(h.Get("Date")); err == nil {
-		now = date
-	}
-	return min(max(0, at.Sub(now)), retryAfterMax)
+	return hook.RetryAfter(h, now, retryAfterMax)
 }

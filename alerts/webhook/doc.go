@@ -2,6 +2,8 @@
 // signed, repeated until it is taken, and written to a file of dead letters when
 // it is not.
 //
+// From feature level 16, nodes queue events in their shards and use only [Sender.Post]. Send and Run serve earlier levels.
+//
 // A Sender owns one goroutine and one file. Send never blocks: it puts an event
 // into a queue of queueMax; what does not fit is a dead letter at once, so that
 // a receiver that is away costs the node a bounded amount of memory and no

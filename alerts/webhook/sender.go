@@ -3,9 +3,6 @@ package webhook
 import (
 	"bytes"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,10 +11,12 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/internal/alerting/hook"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
@@ -60,6 +59,7 @@ type Sender struct {
 	queue   *queue
 	dead    chan deadLetter // events that Send had no room for
 	letters letters
+	backlog atomic.Int64 // see SetWaiting
 
 	// Of the goroutine of Run.
 	failures int       // of the receiver, since it last answered as it should
@@ -76,7 +76,10 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config) (*Sender, e
 		logger: logger, cfg: cfg, queue: newQueue(), dead: make(chan deadLetter, deadMax), letters: letters{path: cfg.DeadLetters, keys: cfg.Keyring},
 		client: &http.Client{Timeout: cfg.Timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }},
 	}
-	s.metrics = newMetrics(reg, func() float64 { n, _, _ := s.queue.late(); return float64(n) })
+	s.metrics = newMetrics(reg, func() float64 {
+		n, _, _ := s.queue.late()
+		return float64(int64(n) + s.backlog.Load())
+	})
 	return s, nil
 }
 
@@ -219,11 +222,7 @@ func (s *Sender) attempt(ctx context.Context, e *Event) error {
 
 // Signature is what a receiver computes too and compares in constant time.
 func Signature(secret, timestamp string, body []byte) string {
-	h := hmac.New(sha256.New, []byte(secret))
-	h.Write([]byte(timestamp))
-	h.Write([]byte{'.'})
-	h.Write(body)
-	return "sha256=" + hex.EncodeToString(h.Sum(nil))
+	return hook.Signature(secret, timestamp, body)
 }
 
 // bury writes a dead letter, durably.

@@ -11,6 +11,8 @@ import (
 // outbox holds the anomaly events that nobody has confirmed yet. It is part of
 // the replicated state: whoever leads next tells them again, so that a node that
 // dies with events in its hands loses none of them. Indexes ascend.
+//
+// From feature level 16 nothing is sent from it. It only keeps recent events until the shard learns of a webhook.
 type outbox []Event
 
 const (
@@ -101,4 +103,11 @@ func (s *State) ConfirmDue(delivered uint64, unheard bool) (upTo uint64, due boo
 		return o[len(o)-1].Index, true
 	}
 	return delivered, len(o) > 0 && o[0].Index <= delivered
+}
+
+// TakeOutbox removes and returns the unconfirmed events. From feature level 16, the alert log keeps them instead.
+func (s *State) TakeOutbox() []Event {
+	events := s.outbox
+	s.outbox = nil
+	return events
 }

@@ -77,7 +77,7 @@ func newState(cfg *Config) *state {
 	s.readings.HasConsumers = func() bool { return s.feed.Since > 0 }
 	rollouts := watch.New(s.devices, s.fleet, s.jobs)
 	s.anomalies.Listener = rollouts
-	alerts := alertlog.New(s.anomalies, s.groupsOf)
+	alerts := alertlog.New(s.anomalies, s.alertFacts)
 	s.anomalies.Observer = alerts.Observe
 	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
 	// devices by their numbers come behind them.
@@ -99,7 +99,7 @@ func newState(cfg *Config) *state {
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
 		{rules.Kind, "rules", rules.VersionTrends, s.rules},
-		{alertlog.Kind, "alert log", 1, alerts},
+		{alertlog.Kind, "alert log", alertlog.Version, alerts},
 		{Handover, "handover", 1, s.handover},
 		{timelinesKind, "timelines", 1, s.timelines},
 		{states.Kind, "states", 1, s.readings.States},

@@ -26,12 +26,13 @@ func (s *state) disabled(id string) bool {
 	return account == credentials.Disabled
 }
 
-// groupsOf returns the groups of a device as one attribute value.
-func (s *state) groupsOf(id string) (groups string) {
+// alertFacts implements alertlog.Devices.
+func (s *state) alertFacts(id string) (groups string, received int64) {
 	if dev, ok := s.devices.Find(id); ok {
 		groups, _ = s.attributes.Value(dev, telemetry.FleetGroup)
+		received = s.devices.Devices.Peek(dev).LastSeen
 	}
-	return groups
+	return groups, received
 }
 
 // mute ends the anomalies of a device that goes out of service.

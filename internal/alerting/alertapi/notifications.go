@@ -2,6 +2,8 @@ package alertapi
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/sluice-iot/sluice/internal/lib/apitype"
@@ -24,16 +26,22 @@ type AlertMatcher struct {
 	Rules       []string `json:"rules,omitempty" doc:"patterns of rule names"`
 	Causes      []string `json:"causes,omitempty" doc:"patterns of causes, such as missing data"`
 	SeverityMin float64  `json:"severity_min,omitempty" doc:"0 to 100: notice from 25, warning from 50, critical from 75"`
+
+	Kinds      []string            `json:"kinds,omitempty" doc:"detector, rule, model, external, gateway or cluster; a receiver gets cluster alarms only if it names that kind"`
+	Attributes map[string][]string `json:"attributes,omitempty" doc:"patterns of values, by attribute name"`
 }
 
 // String describes the matcher for people: "group freezers or coolers, severity at least 75".
 func (m AlertMatcher) String() string {
 	var parts []string
-	names := [...]string{"device", "group", "sensor", "rule", "cause"}
-	for i, patterns := range [...][]string{m.Devices, m.Groups, m.Sensors, m.Rules, m.Causes} {
+	names := [...]string{"kind", "device", "group", "sensor", "rule", "cause"}
+	for i, patterns := range [...][]string{m.Kinds, m.Devices, m.Groups, m.Sensors, m.Rules, m.Causes} {
 		if len(patterns) > 0 {
 			parts = append(parts, names[i]+" "+strings.Join(patterns, " or "))
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Attributes)) {
+		parts = append(parts, name+" = "+strings.Join(m.Attributes[name], " or "))
 	}
 	if m.SeverityMin > 0 {
 		parts = append(parts, fmt.Sprintf("severity at least %g", m.SeverityMin))
@@ -52,24 +60,33 @@ type ReceiverSettings struct {
 	Repeat   string       `json:"repeat,omitempty" example:"4h" doc:"send open, unacknowledged alerts again after this time; default: 1m for alertmanager, otherwise never"`
 	CA       string       `json:"ca,omitempty" doc:"PEM certificates to trust instead of the system's"`
 
+	GroupBy   []string `json:"group_by,omitempty" doc:"send separate notifications by rule, cause, sensor, kind, grade, device, gateway or an attribute; not for alertmanager"`
+	GroupWait string   `json:"group_wait,omitempty" example:"30s" doc:"time to wait for related alerts; default: 5s to 30s, and at most the interval; not for alertmanager"`
+
 	Server   string   `json:"server,omitempty" example:"smtp.example.com:587" doc:"mail: SMTP server"`
 	TLS      string   `json:"tls,omitempty" doc:"mail: starttls, tls or none; default: tls for port 465, otherwise starttls"`
 	Username string   `json:"username,omitempty" doc:"mail: user name for SMTP authentication"`
 	From     string   `json:"from,omitempty" doc:"mail: sender address"`
 	To       []string `json:"to,omitempty" doc:"mail: recipient addresses"`
 
+	OAuthTokenURL string `json:"oauth_token_url,omitempty" doc:"mail: HTTPS token endpoint for XOAUTH2 with client credentials"`
+	OAuthClientID string `json:"oauth_client_id,omitempty" doc:"mail: client ID for XOAUTH2"`
+	OAuthScope    string `json:"oauth_scope,omitempty" example:"https://outlook.office365.com/.default" doc:"mail: scopes for XOAUTH2, separated by spaces"`
+
 	ContentType string `json:"content_type,omitempty" doc:"webhook: application/json (default), application/x-www-form-urlencoded or text/plain"`
 	MaxAlerts   int    `json:"max_alerts,omitempty" doc:"webhook: alerts per request, 1 to 1000; default: 100"`
 }
 
 // ReceiverSecrets are write-only. When a receiver is replaced without any, it keeps its secrets, provided that type, server,
-// TLS mode, CA and user name are unchanged.
+// TLS mode, CA, token URL and user name are unchanged.
 type ReceiverSecrets struct {
 	URL      string            `json:"url,omitempty" doc:"slack, alertmanager, webhook: destination; may include user and password"`
 	Headers  map[string]string `json:"headers,omitempty" doc:"alertmanager, webhook: request headers"`
 	Template string            `json:"template,omitempty" doc:"webhook: Go template of the request body; write-only because it may contain keys"`
 	Secret   string            `json:"secret,omitempty" doc:"webhook: signing key for X-Sluice-Signature, at least 16 bytes"`
 	Password string            `json:"password,omitempty" doc:"mail: password for SMTP authentication"`
+
+	OAuthClientSecret string `json:"oauth_client_secret,omitempty" doc:"mail: client secret for XOAUTH2"`
 }
 
 // ReceiverRequest is the body of PUT /api/v1/receivers/{name}.
@@ -84,6 +101,7 @@ type Receiver struct {
 	ReceiverSettings
 	Destination string          `json:"destination" example:"https://hooks.slack.com" doc:"recipients, or the scheme and host of the URL"`
 	Status      *ReceiverStatus `json:"status,omitempty" doc:"absent while no node is sending"`
+	BuiltIn     bool            `json:"built_in,omitempty" doc:"the receiver is alerts.webhook of the node configuration"`
 }
 
 // ReceiverStatus covers the time since its node began to send notifications.
@@ -96,6 +114,9 @@ type ReceiverStatus struct {
 	LastErrorAt  *apitype.Time `json:"last_error_at,omitempty"`
 	FailingSince *apitype.Time `json:"failing_since,omitempty" doc:"absent if the last attempt succeeded"`
 	Abandoned    uint64        `json:"abandoned,omitempty" doc:"closed alerts that were still undelivered after a day"`
+
+	Refused       int    `json:"refused,omitempty" doc:"waiting alerts that the receiver refuses while it accepts others"`
+	RefusedAlerts string `json:"refused_alerts,omitempty" doc:"IDs and devices of up to ten of them"`
 }
 
 // ReceiverList answers GET /api/v1/receivers.

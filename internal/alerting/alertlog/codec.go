@@ -1,27 +1,39 @@
 package alertlog
 
 import (
+	"iter"
 	"slices"
 	"sync"
 
+	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+// Version is the latest version of the snapshot.
+const Version = 2
+
 // Empty implements device.Sparse.
-func (l *Log) Empty() bool { return len(l.receivers) == 0 && len(l.entries) == 0 }
+func (l *Log) Empty() bool { return len(l.receivers) == 0 && l.byID.Len() == 0 }
 
 // View implements device.Component.
-func (l *Log) View(sync.Locker, uint32) (device.View, uint64) {
-	return &view{l.receivers, slices.Clone(l.entries), l.dropped}, 1
+func (l *Log) View(_ sync.Locker, level uint32) (device.View, uint64) {
+	head := wire.AppendUint(appendStrings(nil, l.receivers), l.dropped)
+	v := &view{head: wire.AppendUint(head, uint64(l.byID.Len())), entries: l.all(), version: 1}
+	if level >= feature.Alerting {
+		v.version = Version
+		v.head = appendLoss(wire.AppendBool(v.head, l.upgraded), l.loss)
+	}
+	return v, v.version
 }
 
 type view struct {
-	receivers []string
-	entries   []*entry
-	dropped   uint64
+	head    []byte
+	entries iter.Seq[*entry]
+	version uint64
 }
 
 // Release implements device.View.
@@ -29,43 +41,92 @@ func (v *view) Release() {}
 
 // Write implements device.View.
 func (v *view) Write(w device.Writer) error {
-	head := wire.AppendUint(appendStrings(nil, v.receivers), v.dropped)
-	if err := w.Section(wire.AppendUint(head, uint64(len(v.entries)))); err != nil {
+	if err := w.Section(v.head); err != nil {
 		return err
 	}
-	return w.Records(uint32(len(v.entries)), func(b []byte, i uint32) []byte {
-		e := v.entries[i]
+	entries := slices.Collect(v.entries)
+	return w.Records(uint32(len(entries)), func(b []byte, i uint32) []byte {
+		e := entries[i]
 		b = wire.AppendUint(appendAlert(b, &e.Alert), uint64(len(e.marks)))
 		for _, m := range e.marks {
 			b = appendMark(wire.AppendString(b, m.receiver), m.Mark)
+		}
+		if v.version >= Version {
+			b = appendExtension(b, e.Labels, e.Events)
 		}
 		return b
 	}, func(uint32) {})
 }
 
 // Restore implements device.Component.
-func (l *Log) Restore(_ uint64, r device.Reader) error {
+func (l *Log) Restore(version uint64, r device.Reader) error {
 	var n uint64
 	err := r.Section("alert log", func(in *wire.Reader) error {
 		l.receivers, l.dropped, n = readStrings(in), in.Uint(), in.Uint()
+		if version >= Version {
+			l.upgraded, l.loss = in.Bool(), readLoss(in)
+		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return r.Records("alerts", uint32(min(n, uint64(device.None))), func(in *wire.Reader, i uint32) error {
+	return r.Records("alerts", uint32(min(n, uint64(device.None))), func(in *wire.Reader, _ uint32) error {
 		e := &entry{Alert: readAlert(in)}
 		for range in.Count(11) {
 			e.marks = append(e.marks, receiverMark{in.String(), readMark(in)})
 		}
-		if i > 0 && l.entries[i-1].ID >= e.ID {
+		if version >= Version {
+			readExtension(in, &e.Alert)
+		}
+		if last, ok := l.byID.Max(); ok && last.ID >= e.ID {
 			in.Fail()
 		}
-		if l.entries = append(l.entries, e); e.Ended != 0 {
-			l.closed++
-		}
+		l.put(e)
 		return in.Err()
 	})
+}
+
+func appendLoss(b []byte, loss Loss) []byte {
+	b = wire.AppendUint(wire.AppendInt(b, loss.Time), uint64(len(loss.Devices)))
+	for _, d := range loss.Devices {
+		b = wire.AppendUint(wire.AppendString(b, d.Device), d.Alerts)
+	}
+	return b
+}
+
+func readLoss(r *wire.Reader) Loss {
+	loss := Loss{Time: r.Int()}
+	for range r.Count(2) {
+		loss.Devices = append(loss.Devices, DeviceLoss{r.String(), r.Uint()})
+	}
+	return loss
+}
+
+func appendExtension(b []byte, labels telemetry.AlertAttributes, events []Event) []byte {
+	b = wire.AppendUint(wire.AppendString(b, string(labels)), uint64(len(events)))
+	for i := range events {
+		e := &events[i]
+		b = wire.AppendUint(wire.AppendInt(wire.AppendInt(b, e.Number), e.Time), e.Index)
+		b = anomalies.AppendList(append(b, byte(e.Transition)), []telemetry.Anomaly{e.Anomaly})
+	}
+	return b
+}
+
+func readExtension(r *wire.Reader, a *Alert) {
+	a.Labels = telemetry.AlertAttributes(r.String())
+	for range r.Count(50) {
+		a.Events = append(a.Events, Event{r.Int(), r.Int(), r.Uint(), anomaly.Transition(r.Byte()), readAnomaly(r)})
+	}
+}
+
+func readAnomaly(r *wire.Reader) telemetry.Anomaly {
+	list := anomalies.ReadList(r)
+	if len(list) != 1 {
+		r.Fail()
+		return telemetry.Anomaly{}
+	}
+	return list[0]
 }
 
 func appendAlert(b []byte, a *Alert) []byte {
@@ -77,11 +138,7 @@ func appendAlert(b []byte, a *Alert) []byte {
 }
 
 func readAlert(r *wire.Reader) (a Alert) {
-	if list := anomalies.ReadList(r); len(list) == 1 {
-		a.Anomaly = list[0]
-	} else {
-		r.Fail()
-	}
+	a.Anomaly = readAnomaly(r)
 	a.AckedBy, a.FirstCause, a.FirstSensor, a.Groups = r.String(), r.String(), r.String(), r.String()
 	a.Acked, a.Raised, a.Ended = r.Int(), r.Int(), r.Int()
 	return a

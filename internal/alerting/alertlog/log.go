@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
@@ -22,15 +21,17 @@ const Kind device.Kind = 29
 // ReceiversSettings is the kind of the cluster settings that define the receivers.
 const ReceiversSettings = "receivers"
 
-// ClosedMax bounds the closed alerts that wait for a receiver, to about 3 MB per shard.
-const ClosedMax = 10_000
-
 // Alert is an anomaly with the facts that must not change while receivers track it.
 type Alert struct {
 	telemetry.Anomaly
 	FirstCause, FirstSensor string // when it opened
 	Groups                  string // of its device when it opened, see telemetry.Items
 	Raised, Ended           int64  // by the clock of the shard; Ended is 0 while it is open
+
+	// Labels are the attributes at the opening. They are empty if a receiver may know the alert without them.
+	Labels telemetry.AlertAttributes
+	// Events wait for the receiver [Webhook], oldest first.
+	Events []Event
 }
 
 // Mark is the last notification of an alert that a receiver has accepted.
@@ -42,7 +43,8 @@ type Mark struct {
 
 type entry struct {
 	Alert
-	marks []receiverMark
+	marks  []receiverMark
+	change uint64 // position in table.byChange; not replicated
 }
 
 type receiverMark struct {
@@ -61,34 +63,35 @@ func (e *entry) mark(receiver string) (Mark, bool) {
 
 func (e *entry) with(receiver string, m Mark) *entry {
 	marks := slices.DeleteFunc(slices.Clone(e.marks), func(m receiverMark) bool { return m.receiver == receiver })
-	return &entry{e.Alert, append(marks, receiverMark{receiver, m})}
+	return &entry{Alert: e.Alert, marks: append(marks, receiverMark{receiver, m})}
 }
 
 // Anomalies is implemented by *anomalies.State.
 type Anomalies interface {
 	Announced(yield func(*telemetry.Anomaly) bool)
 	Evicting() bool
+	TakeOutbox() []anomalies.Event
 }
+
+// Devices returns the attribute telemetry.FleetGroup of a device, and the time at which its last message was received.
+type Devices func(id string) (groups string, received int64)
 
 // Log is the component.
 type Log struct {
 	anomalies Anomalies
-	groups    func(device string) string
+	devices   Devices
 
+	table
 	receivers []string // sorted
-	entries   []*entry // sorted by ID
-	closed    int      // of entries
 	dropped   uint64
+	loss      Loss
+	upgraded  bool   // see catchUp
 	changed   uint64 // index of the last change of an alert; not in snapshots
 }
 
-// New returns an empty log. groups returns the attribute telemetry.FleetGroup of a device.
-func New(a Anomalies, groups func(device string) string) *Log {
-	return &Log{anomalies: a, groups: groups}
-}
-
-func (l *Log) find(id string) (int, bool) {
-	return slices.BinarySearchFunc(l.entries, id, func(e *entry, id string) int { return strings.Compare(e.ID, id) })
+// New returns an empty log.
+func New(a Anomalies, devices Devices) *Log {
+	return &Log{anomalies: a, devices: devices, table: newTable()}
 }
 
 // Observe is the Observer of the shard's anomalies.
@@ -96,54 +99,54 @@ func (l *Log) Observe(at device.At, a *telemetry.Anomaly, t anomaly.Transition) 
 	if len(l.receivers) == 0 {
 		return
 	}
-	switch i, known := l.find(a.ID); {
-	case known && l.entries[i].Ended == 0:
-		e := *l.entries[i]
+	if at.Level >= feature.Alerting {
+		_, received := l.devices(a.Device)
+		at.Now = max(at.Now, received) // telemetry does not advance the clock of the shard
+	}
+	l.update(at, a, t)
+	l.takeEvents(at)
+	l.trim(at, a.Device)
+}
+
+func (l *Log) update(at device.At, a *telemetry.Anomaly, t anomaly.Transition) {
+	switch old, known := l.find(a.ID); {
+	case known && old.Ended == 0:
+		e := *old
 		e.Anomaly = *a
-		if l.entries[i] = &e; a.Closed != 0 {
-			l.end(at, i)
-			l.trim()
+		if a.Closed != 0 {
+			e.end(at)
 		}
+		l.put(&e)
 	case !known && t == anomaly.Opened:
-		alert := Alert{Anomaly: *a, FirstCause: a.Cause, FirstSensor: a.Sensor, Groups: l.groups(a.Device), Raised: at.Now}
-		l.entries = slices.Insert(l.entries, i, &entry{Alert: alert})
+		alert := Alert{Anomaly: *a, FirstCause: a.Cause, FirstSensor: a.Sensor, Raised: at.Now, Labels: a.Attributes}
+		alert.Groups, _ = l.devices(a.Device)
+		l.put(&entry{Alert: alert})
 	default:
 		return
 	}
 	l.changed = at.Index
 }
 
-// end closes an open alert.
-func (l *Log) end(at device.At, i int) {
-	e := *l.entries[i]
-	e.Ended, e.Closed = max(at.Now, e.Raised, 1), cmp.Or(e.Closed, max(at.Now, e.Opened))
-	l.entries[i], l.changed = &e, at.Index
-	l.closed++
+// end closes an alert that is not in the table yet.
+func (a *Alert) end(at device.At) {
+	a.Ended = max(at.Now, a.Raised, 1)
+	a.Closed = cmp.Or(a.Closed, max(at.Now, a.Opened))
 }
 
-// trim drops the oldest tenth of the closed alerts if there are too many.
-func (l *Log) trim() {
-	if l.closed <= ClosedMax {
-		return
+// settle stores an entry, or removes it if it is finished.
+func (l *Log) settle(e *entry) {
+	if l.finished(e) {
+		l.remove(e.ID)
+	} else {
+		l.put(e)
 	}
-	closed := slices.DeleteFunc(slices.Clone(l.entries), func(e *entry) bool { return e.Ended == 0 })
-	slices.SortStableFunc(closed, func(a, b *entry) int { return cmp.Compare(a.Ended, b.Ended) })
-	oldest := map[*entry]bool{}
-	for _, e := range closed[:len(closed)-ClosedMax*9/10] {
-		oldest[e] = true
-	}
-	l.dropped += uint64(len(oldest))
-	l.removeClosed(func(e *entry) bool { return oldest[e] })
-}
-
-func (l *Log) removeClosed(remove func(*entry) bool) {
-	before := len(l.entries)
-	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return e.Ended != 0 && remove(e) })
-	l.closed -= before - len(l.entries)
 }
 
 func (l *Log) finished(e *entry) bool {
-	return !slices.ContainsFunc(l.receivers, func(name string) bool { m, _ := e.mark(name); return !m.Done })
+	return e.Ended != 0 && len(e.Events) == 0 && !slices.ContainsFunc(l.receivers, func(name string) bool {
+		m, _ := e.mark(name)
+		return !m.Done && name != Webhook
+	})
 }
 
 const (
@@ -157,11 +160,16 @@ func SetReceivers(names []string) []byte {
 }
 
 // Record is the request that notes that a receiver has accepted some items of a [Result], or does not need them.
+// For [Webhook] it covers the first event of each item.
 func Record(receiver string, now int64, items []Item) []byte {
 	b := wire.AppendString(append(device.Request(Kind, feature.Analytics), opRecord), receiver)
 	b = wire.AppendUint(b, uint64(len(items)))
 	for i := range items {
-		b = appendMark(wire.AppendString(b, items[i].ID), Mark{items[i].Severity, now, items[i].Ended != 0})
+		m := Mark{items[i].Severity, now, items[i].Ended != 0}
+		if receiver == Webhook {
+			m = Mark{Time: items[i].Events[0].Number}
+		}
+		b = appendMark(wire.AppendString(b, items[i].ID), m)
 	}
 	return b
 }
@@ -193,15 +201,22 @@ func (l *Log) Apply(at device.At, request []byte) ([]byte, error) {
 }
 
 func (l *Log) setReceivers(at device.At, names []string) {
+	if at.Level < feature.Alerting { // the sender repeats its request until the shard has reached the level
+		names = slices.DeleteFunc(names, func(name string) bool { return name == Webhook })
+	}
+	if len(names) == 0 {
+		l.table, l.receivers, l.changed = newTable(), nil, at.Index
+		l.dropped, l.loss, l.upgraded = 0, Loss{}, false
+		return
+	}
 	old := l.receivers
 	slices.Sort(names)
 	l.receivers, l.changed = slices.Compact(names), at.Index
-	if len(names) == 0 {
-		l.entries, l.closed, l.dropped = nil, 0, 0
-		return
-	}
-	for i, e := range l.entries {
+	for e := range l.all() {
 		next := &entry{Alert: e.Alert}
+		if !slices.Contains(l.receivers, Webhook) {
+			next.Events = nil
+		}
 		for _, name := range l.receivers {
 			if m, ok := e.mark(name); ok {
 				next.marks = append(next.marks, receiverMark{name, m})
@@ -209,69 +224,64 @@ func (l *Log) setReceivers(at device.At, names []string) {
 				next.marks = append(next.marks, receiverMark{name, Mark{Done: true}})
 			}
 		}
-		l.entries[i] = next
+		l.settle(next)
 	}
-	l.removeClosed(l.finished)
 	for a := range l.anomalies.Announced {
-		l.Observe(at, a, anomaly.Opened)
+		l.update(at, a, anomaly.Opened)
 	}
+	l.takeEvents(at)
+	l.invalidateCursors()
 }
 
 // record gives the same result in any order of the marks.
 func (l *Log) record(at device.At, receiver string, marks map[string]Mark) {
 	for id, m := range marks {
-		if i, ok := l.find(id); ok {
-			if old, _ := l.entries[i].mark(receiver); !old.Done {
-				l.entries[i] = l.entries[i].with(receiver, m)
-			}
+		e, ok := l.find(id)
+		if !ok {
+			continue
+		}
+		if receiver == Webhook {
+			l.settle(e.withEventsAfter(m.Time))
+		} else if old, _ := e.mark(receiver); !old.Done {
+			l.settle(e.with(receiver, m))
 		}
 	}
-	l.removeClosed(l.finished)
-	if l.anomalies.Evicting() {
-		l.endEvicted(at)
+	if !l.upgraded {
+		l.catchUp(at)
 	}
-}
-
-// endEvicted closes alerts whose anomalies have left the list, because no event ever will.
-func (l *Log) endEvicted(at device.At) {
-	listed := map[string]bool{}
-	for a := range l.anomalies.Announced {
-		if !anomalies.IsRuleAlert(a) { // which are many, and never evicted
-			listed[a.ID] = true
-		}
-	}
-	for i, e := range l.entries {
-		if e.Ended == 0 && !listed[e.ID] && !anomalies.IsRuleAlert(&e.Anomaly) {
-			l.end(at, i)
-		}
-	}
-	l.trim()
 }
 
 // Forget implements device.Forgetter. The alerts of a deleted device close. If its data is deleted too, they remain only
 // for receivers that were notified, and without readings.
 func (l *Log) Forget(at device.At, id string, data bool) {
-	for i, e := range l.entries {
-		if e.Device != id {
-			continue
-		}
+	for _, old := range l.ofDevice(id) {
+		e := new(*old)
 		if data {
-			blank, nan := *e, math.NaN()
-			blank.Value, blank.Expected, blank.Low, blank.High, blank.Shares = nan, nan, nan, nan, ""
-			blank.Detail, blank.Attributes = "", ""
-			l.entries[i] = &blank
-			for _, name := range l.receivers {
-				if _, notified := e.mark(name); !notified {
-					l.entries[i] = l.entries[i].with(name, Mark{Done: true})
-				}
-			}
+			e = l.withoutData(e)
+			l.invalidateCursors()
 		}
 		if e.Ended == 0 {
-			l.end(at, i)
+			e.end(at)
+		}
+		l.settle(e)
+		l.changed = at.Index
+	}
+	if data {
+		l.loss.Devices = slices.DeleteFunc(slices.Clone(l.loss.Devices), func(d DeviceLoss) bool { return d.Device == id })
+	}
+	l.trim(at, id)
+}
+
+func (l *Log) withoutData(e *entry) *entry {
+	nan := math.NaN()
+	e.Value, e.Expected, e.Low, e.High = nan, nan, nan, nan
+	e.Shares, e.Detail, e.Attributes, e.Events = "", "", "", nil
+	for _, name := range l.receivers {
+		if _, notified := e.mark(name); !notified {
+			e = e.with(name, Mark{Done: true})
 		}
 	}
-	l.removeClosed(func(e *entry) bool { return e.Device == id && l.finished(e) })
-	l.trim()
+	return e
 }
 
 // Due implements device.Component.
@@ -284,17 +294,21 @@ func (l *Log) Tick(device.At, int64) {}
 func (l *Log) Take(from device.Component, m *device.Move) {
 	other := from.(*Log)
 	if m.Own {
-		l.dropped = other.dropped
+		l.dropped, l.loss = other.dropped, other.loss
 	}
 	if m.Own || m.Common && len(l.receivers) == 0 {
 		l.receivers = other.receivers
 	}
-	for _, e := range other.entries {
-		if i, known := l.find(e.ID); m.Has(e.Device) && !known {
-			if l.entries = slices.Insert(l.entries, i, e); e.Ended != 0 {
-				l.closed++
-			}
+	l.adopt(other, m.Has)
+	l.changed, l.upgraded = m.Index, false
+}
+
+// adopt copies the unknown alerts of some devices.
+func (l *Log) adopt(other *Log, has func(device string) bool) {
+	other.byID.Ascend(func(e *entry) bool {
+		if _, known := l.find(e.ID); has(e.Device) && !known {
+			l.put(new(*e))
 		}
-	}
-	l.changed = m.Index
+		return true
+	})
 }

@@ -4,16 +4,20 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -24,6 +28,8 @@ type rig struct {
 	at       device.At
 	open     map[string]*telemetry.Anomaly
 	evicting bool
+	outbox   []anomalies.Event
+	received int64
 }
 
 func newRig(t *testing.T, receivers ...string) *rig {
@@ -34,7 +40,7 @@ func newRig(t *testing.T, receivers ...string) *rig {
 }
 
 func (r *rig) blank() *Log {
-	return New(r, func(id string) string { return map[string]string{"cold": "north, freezers"}[id] })
+	return New(r, func(id string) (string, int64) { return map[string]string{"cold": "north, freezers"}[id], r.received })
 }
 
 func (r *rig) Announced(yield func(*telemetry.Anomaly) bool) {
@@ -46,6 +52,12 @@ func (r *rig) Announced(yield func(*telemetry.Anomaly) bool) {
 }
 
 func (r *rig) Evicting() bool { return r.evicting }
+
+func (r *rig) TakeOutbox() []anomalies.Event {
+	events := r.outbox
+	r.outbox = nil
+	return events
+}
 
 func (r *rig) next() device.At {
 	r.at.Index++
@@ -60,12 +72,12 @@ func (r *rig) request(request []byte) {
 		r.t.Fatal(err)
 	}
 	var snapshot bytes.Buffer
-	v, _ := r.View(nil, 0)
+	v, version := r.View(nil, r.at.Level)
 	if err := v.Write(device.Writer{W: &snapshot}); err != nil {
 		r.t.Fatal(err)
 	}
 	r.Log = r.blank()
-	if err := r.Restore(1, device.Reader{R: &snapshot}); err != nil {
+	if err := r.Restore(version, device.Reader{R: &snapshot}); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -126,8 +138,8 @@ func TestReceiversProgressIndependently(t *testing.T) {
 	r.request(SetReceivers([]string{"fast", "slow", "new"}))
 	r.deliver(Query{Receiver: "new"}, "+b")
 	r.deliver(slow, "-a", "+b")
-	if len(r.entries) != 1 || r.closed != 0 {
-		t.Errorf("%d alerts remain, %d closed", len(r.entries), r.closed)
+	if r.byID.Len() != 1 || r.closed != 0 {
+		t.Errorf("%d alerts remain, %d closed", r.byID.Len(), r.closed)
 	}
 	r.close("b")
 	slow.Expired = math.MaxInt64
@@ -206,13 +218,113 @@ func TestAlertsOfDeletedDevicesAndEvictedAnomaliesResolve(t *testing.T) {
 func TestClosedAlertsAreBoundedAndCounted(t *testing.T) {
 	r := newRig(t, "dead")
 	r.raise("open", "d", 50)
-	for i := range ClosedMax + 1 {
+	for i := range earlierClosedMax + 1 {
 		r.raise(fmt.Sprintf("%05d", i), "d", 50)
 		r.close(fmt.Sprintf("%05d", i))
 	}
+	first, _ := r.byID.Min()
 	_, open := r.find("open")
-	if r.closed > ClosedMax || r.closed+int(r.dropped) != ClosedMax+1 || !open || r.entries[0].ID != fmt.Sprintf("%05d", r.dropped) {
-		t.Errorf("%d closed from %s, %d dropped, open alert kept: %v", r.closed, r.entries[0].ID, r.dropped, open)
+	if r.closed > earlierClosedMax || r.closed+int(r.dropped) != earlierClosedMax+1 || !open || first.ID != fmt.Sprintf("%05d", r.dropped) {
+		t.Errorf("%d closed from %s, %d dropped, open alert kept: %v", r.closed, first.ID, r.dropped, open)
+	}
+}
+
+func (r *rig) scan(receiver string, cursor Cursor) Result {
+	r.t.Helper()
+	request, _ := json.Marshal(Query{Receiver: receiver, Cursor: &cursor})
+	response, _ := r.Query(new(sync.Mutex), request)
+	result, err := ReadResult(response)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return result
+}
+
+func (r *rig) flap(dev string, times int, severity float64) {
+	for range times {
+		id := fmt.Sprint(dev, "-", r.at.Index)
+		r.raise(id, dev, severity)
+		r.close(id)
+	}
+}
+
+func TestAFlappingDeviceLosesOnlyItsOwnMildAlerts(t *testing.T) {
+	r := newRig(t, "dead")
+	r.at.Level = feature.Alerting
+	for i := range 20_000 {
+		r.flap(fmt.Sprint("meter", i), 1, 25)
+	}
+	r.flap("loose", 1, 100)
+	r.flap("loose", DeviceClosedMax, 80)
+	r.request(Record("dead", 0, nil))
+	worst := slices.ContainsFunc(r.ofDevice("loose"), func(e *entry) bool { return e.Severity == 100 })
+	if r.closed != 29_000 || r.dropped != 1001 || !worst || !slices.Equal(r.loss.Devices, []DeviceLoss{{"loose", 1001}}) {
+		t.Errorf("%d closed, %d dropped of %v, worst kept: %v", r.closed, r.dropped, r.loss, worst)
+	}
+}
+
+func TestAFullShardDropsByDeviceAndThenBySeverity(t *testing.T) {
+	r := newRig(t, "dead")
+	r.flap("severe", 1, 90)
+	r.flap("loose", 100, 80)
+	r.flap("mild", 5, 30)
+	r.keep(r.at, slices.Collect(r.all()), deviceShare+4)
+	if want := map[string]int{"severe": 1, "loose": deviceShare, "mild": 3}; !maps.Equal(r.closedByDevice, want) {
+		t.Errorf("kept %v, want %v", r.closedByDevice, want)
+	}
+}
+
+func TestACursorReadsOnlyChanges(t *testing.T) {
+	r := newRig(t, "ops")
+	for i := range ItemsMax + 1 {
+		r.raise(strconv.Itoa(i), "d", 50)
+	}
+	first := r.scan("ops", Cursor{})
+	r.update("7", func(a *telemetry.Anomaly) { a.AckedBy = "ops" })
+	second := r.scan("ops", first.Next)
+	if !first.More || second.More || len(second.Items) != 1 || !slices.Equal(second.Settled, []string{"7"}) {
+		t.Errorf("the second page is %+v", second)
+	}
+	if r.Forget(r.next(), "d", true); r.scan("ops", second.Next).Next.Epoch == second.Next.Epoch {
+		t.Error("the sender keeps the alerts of deleted data")
+	}
+}
+
+func TestAnAlertStartsWhenItsMessageIsReceived(t *testing.T) {
+	r := newRig(t, "ops")
+	r.at.Level, r.received = feature.Alerting, 20e6
+	r.raise("a", "d", 50)
+	if got := r.deliver(Query{Receiver: "ops"}, "+a")[0]; got.Raised != r.received {
+		t.Errorf("raised at %d", got.Raised)
+	}
+}
+
+func TestTheWebhookContinuesWithTheUnconfirmedEventsOfTheEarlierLevel(t *testing.T) {
+	r := newRig(t, Webhook)
+	if !r.Empty() {
+		t.Fatal("the webhook is a receiver below its level")
+	}
+	r.raise("confirmed", "d", 50)
+	a := telemetry.Anomaly{ID: "a", Device: "d"}
+	want := []anomalies.Event{{Index: 5, Transition: anomaly.Opened, Anomaly: a}, {Index: 5, Transition: anomaly.Updated, Anomaly: a}}
+	a.Closed = 1
+	want = append(want, anomalies.Event{Index: 6, Transition: anomaly.Closed, Anomaly: a})
+	r.at.Level, r.outbox = feature.Alerting, want
+	r.request(SetReceivers([]string{"ops", Webhook}))
+	r.deliver(Query{Receiver: "ops"}, "+confirmed")
+	for _, event := range want {
+		items := r.scan(Webhook, Cursor{}).Items
+		if len(items) != 1 {
+			t.Fatalf("due: %+v", items)
+		}
+		if got := items[0].Events[0]; got.Index != event.Index || got.Transition != event.Transition || got.Anomaly != event.Anomaly {
+			t.Fatalf("got %+v, want %+v", got, event)
+		}
+		r.request(Record(Webhook, 0, items))
+		r.request(Record(Webhook, 0, items))
+	}
+	if _, ok := r.find("a"); ok {
+		t.Error("the delivered alert remains")
 	}
 }
 
@@ -234,9 +346,13 @@ func TestGlobAgreesWithRegexp(t *testing.T) {
 }
 
 func FuzzDecoders(f *testing.F) {
-	e := &entry{Alert: Alert{Anomaly: telemetry.Anomaly{ID: "a"}}}
+	e := &entry{Alert: Alert{Anomaly: telemetry.Anomaly{ID: "a"}, Events: make([]Event, 1)}}
 	var snapshot bytes.Buffer
-	(&view{[]string{"ops"}, []*entry{e.with("ops", Mark{})}, 1}).Write(device.Writer{W: &snapshot})
+	l := New(nil, nil)
+	l.put(e.with("ops", Mark{}))
+	f.Add((&Query{Receiver: Webhook}).scan(l.byChange, Cursor{}))
+	v, _ := l.View(nil, feature.Alerting)
+	v.Write(device.Writer{W: &snapshot})
 	for _, seed := range [][]byte{SetReceivers([]string{"ops"})[3:], Record("ops", 1, []Item{{Alert: e.Alert}})[3:], new(Query).run([]*entry{e}), snapshot.Bytes()} {
 		for n := range len(seed) + 1 {
 			f.Add(seed[:n])
@@ -248,6 +364,7 @@ func FuzzDecoders(f *testing.F) {
 			t.Errorf("a refused request has changed the receivers to %q", r.receivers)
 		}
 		ReadResult(b)
+		r.blank().Restore(Version, device.Reader{R: bytes.NewReader(b)})
 		r.blank().Restore(1, device.Reader{R: bytes.NewReader(b)})
 	})
 }

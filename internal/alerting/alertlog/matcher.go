@@ -10,14 +10,26 @@ import (
 
 // Matcher selects alerts. Every list that is not empty needs a matching pattern, in which * stands for any text.
 type Matcher struct {
-	Devices, Groups, Sensors, Rules, Causes []string `json:",omitempty"`
-	SeverityMin                             float64  `json:",omitempty"`
+	Devices, Groups, Sensors, Rules, Causes []string            `json:",omitempty"`
+	SeverityMin                             float64             `json:",omitempty"`
+	Kinds                                   []string            `json:",omitempty"`
+	Attributes                              map[string][]string `json:",omitempty"`
 }
 
 // Matches reports whether an alert is selected.
 func (m *Matcher) Matches(a *Alert) bool {
 	return a.Severity >= m.SeverityMin && anyPattern(m.Devices, a.Device) && anyPattern(m.Sensors, a.Sensor) &&
-		anyPattern(m.Rules, a.Rule()) && anyPattern(m.Causes, a.Cause) && m.matchesGroup(a)
+		anyPattern(m.Rules, a.Rule()) && anyPattern(m.Causes, a.Cause) && m.matchesGroup(a) && m.matchesAttributes(a) &&
+		(len(m.Kinds) == 0 || slices.Contains(m.Kinds, string(a.Typed().Kind)))
+}
+
+func (m *Matcher) matchesAttributes(a *Alert) bool {
+	for name, patterns := range m.Attributes {
+		if value, _ := a.Attributes.Value(name); !anyPattern(patterns, value) {
+			return false
+		}
+	}
+	return true
 }
 
 func (m *Matcher) matchesGroup(a *Alert) bool {

@@ -4,12 +4,19 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/telemetry"
 )
+
+// closedFiresFor is how long an alert fires that had closed before Alertmanager could report it. Alertmanager reports only
+// alerts that still fire after its group_wait or group_interval, which default to 30 seconds and 5 minutes.
+const closedFiresFor = 6 * time.Minute
 
 // postableAlert is an element of the body of Alertmanager's POST /api/v2/alerts.
 type postableAlert struct {
@@ -30,18 +37,20 @@ func alertmanagerURL(base *url.URL) *url.URL {
 // alertmanagerBody lets a firing alert expire after four missed repeats, as Prometheus does.
 func (r *receiver) alertmanagerBody(items []alertlog.Item, now time.Time) (out []postableAlert) {
 	expires := now.Add(max(4*max(r.repeat, r.interval), time.Minute))
-	past := func(us int64) time.Time { return time.UnixMicro(min(us, now.UnixMicro())) }
 	for i := range items {
 		item := &items[i]
 		known, grade := lastGrade(item), anomaly.Grade(item.Severity)
-		if item.Ended != 0 {
-			out = append(out, postable(&item.Alert, known, past(item.Raised), past(item.Ended)))
-			continue
+		starts, ends := time.UnixMicro(min(item.Raised, now.UnixMicro())), expires
+		switch {
+		case item.Ended != 0 && (!item.Notified || item.Past()):
+			ends = now.Add(closedFiresFor)
+		case item.Ended != 0:
+			grade, ends = known, time.UnixMicro(min(max(item.Ended, item.Closed), now.UnixMicro()))
 		}
 		if known != grade { // different labels make a different alert
-			out = append(out, postable(&item.Alert, known, past(item.Raised), now))
+			out = append(out, postable(&item.Alert, known, starts, now))
 		}
-		out = append(out, postable(&item.Alert, grade, past(item.Raised), expires))
+		out = append(out, postable(&item.Alert, grade, starts, ends))
 	}
 	return out
 }
@@ -57,8 +66,37 @@ func postable(a *alertlog.Alert, grade string, starts, ends time.Time) postableA
 		Annotations: map[string]string{"summary": summary(a), "acknowledged_by": oneLine(a.AckedBy)},
 		StartsAt:    starts.UTC(), EndsAt: ends.UTC(),
 	}
+	p.Annotations["kind"], p.Annotations["gateway"] = string(a.Typed().Kind), a.Gateway
+	p.Annotations["opened"] = time.UnixMicro(a.Opened).UTC().Format(time.RFC3339)
+	if a.Ended != 0 {
+		p.Annotations["closed"] = time.UnixMicro(a.Closed).UTC().Format(time.RFC3339)
+	}
+	addAttributes(p.Labels, a.Labels)
+	if a.Labels == "" {
+		addAttributes(p.Annotations, a.Attributes)
+	}
+	if a.Kind == telemetry.AlertCluster {
+		p.Labels["kind"], p.Annotations["runbook_url"] = string(a.Kind), p.Labels["runbook"]
+		delete(p.Labels, "runbook")
+	}
 	empty := func(_, value string) bool { return value == "" }
 	maps.DeleteFunc(p.Labels, empty)
 	maps.DeleteFunc(p.Annotations, empty)
 	return p
+}
+
+var notInLabelName = regexp.MustCompile(`[^a-zA-Z0-9_]`)
+
+// addAttributes gives a prefix to names that are taken or invalid, so that a device cannot set its own severity.
+func addAttributes(labels map[string]string, attributes telemetry.AlertAttributes) {
+	for key, value := range attributes.All() {
+		if key == telemetry.FleetGroup {
+			continue
+		}
+		name := notInLabelName.ReplaceAllString(key, "_")
+		if _, taken := labels[name]; taken || name == "kind" || !unicode.IsLetter(rune(name[0])) {
+			name = "attribute_" + name
+		}
+		labels[name] = oneLine(value)
+	}
 }

@@ -1,48 +1,111 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
-	pollEvery    = time.Second
-	shardTimeout = 5 * time.Second // more than an election takes
+	pollEvery     = time.Second
+	idlePollEvery = time.Minute     // without receivers, for those that a restore has left in the shards
+	shardTimeout  = 5 * time.Second // more than an election takes
+	// standInAfter is the time without a leader after which another node sends the cluster alarms.
+	standInAfter = 10 * time.Second
 )
+
+// shardState is the result of polling a shard.
+type shardState struct {
+	status  *alertlog.Status // the last known; nil: none
+	down    bool
+	polling bool
+}
 
 // Run sends notifications whenever this node leads the meta group, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
 	defer s.runWorkers(ctx, nil)
-	var seen []*alertlog.Status
-	var cleared uint64 // version of the settings at which all shards had no receivers
+	running.Go(func() { s.followWebhook(ctx) })
+	running.Go(func() { s.alarms.run(ctx) })
+	hadLeader, polled := time.Now(), time.Now()
 	for ctx.Err() == nil {
-		changed := s.deps.Meta.Watch()
-		var poll <-chan time.Time
-		if version := s.deps.Meta.State().Settings[receiversKind].Version; version != cleared {
-			poll = time.After(pollEvery)
-			if !s.deps.Meta.IsLeader() {
-				s.runWorkers(ctx, nil)
-				seen = nil
-			} else {
-				s.runWorkers(ctx, s.config().names)
-				seen = s.poll(ctx, seen)
-				if len(s.config().names) == 0 && !slices.ContainsFunc(seen, func(st *alertlog.Status) bool { return st == nil || len(st.Receivers) > 0 }) {
-					cleared = version
-				}
-			}
+		changed, leads := s.deps.Meta.Watch(), s.deps.Meta.IsLeader()
+		if s.deps.Meta.Leader() != "" {
+			hadLeader = time.Now()
 		}
+		standsIn := time.Since(hadLeader) >= standInAfter && s.deps.StandsIn()
+		var names []string
+		switch {
+		case leads:
+			names = s.receiverNames(nil)
+			if len(names) > 0 || !s.cleared() || s.noBuiltIn.Load() && time.Since(polled) >= idlePollEvery {
+				polled = time.Now()
+				s.poll(ctx, &running)
+			}
+		case standsIn:
+			names = s.config().alarmReceivers()
+		}
+		s.runWorkers(ctx, names)
+		s.setRole(leads, standsIn)
 		select {
 		case <-ctx.Done():
 		case <-changed:
-		case <-poll:
+		case <-time.After(pollEvery):
 		}
 	}
+}
+
+func (s *Service) setRole(leads, standsIn bool) {
+	s.sends.Store(leads || standsIn)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !leads {
+		s.shardStates = nil
+	}
+}
+
+// receiverNames returns the sorted receivers that a shard should have. It keeps current ones while their existence is unknown.
+func (s *Service) receiverNames(current []string) []string {
+	c := s.config()
+	names := slices.Clone(c.names)
+	if c.receiversVersion == 0 { // a restore brings back the shards before the settings
+		names = slices.DeleteFunc(slices.Clone(current), func(name string) bool { return name == alertlog.Webhook })
+	}
+	if s.builtIn.Load() != nil || !s.noBuiltIn.Load() && slices.Contains(current, alertlog.Webhook) {
+		names = append(names, alertlog.Webhook)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// receiverNamed returns nil if this node cannot read the receiver.
+func (s *Service) receiverNamed(name string) *receiver {
+	if name == alertlog.Webhook {
+		return s.builtIn.Load()
+	}
+	return s.config().receivers[name]
+}
+
+// cleared reports whether no shard is expected to have receivers.
+func (s *Service) cleared() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.shardStates == nil {
+		return s.deps.Meta.State().Settings[receiversKind].Version == 0
+	}
+	return !slices.ContainsFunc(s.shardStates, func(shard *shardState) bool {
+		return shard.polling || shard.status == nil || len(shard.status.Receivers) > 0
+	})
 }
 
 // runWorkers starts and stops workers so that these receivers have one.
@@ -68,41 +131,72 @@ func (s *Service) runWorkers(ctx context.Context, names []string) {
 	}
 }
 
-// poll returns the last known status of each shard, and wakes the workers if an alert has changed.
-func (s *Service) poll(ctx context.Context, seen []*alertlog.Status) []*alertlog.Status {
-	if shards := int(s.deps.Meta.State().Shards); len(seen) != shards {
-		seen = make([]*alertlog.Status, shards)
+// poll starts to read the status of each shard. It does not wait, so that a shard without a leader delays no other.
+func (s *Service) poll(ctx context.Context, running *sync.WaitGroup) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if shards := int(s.deps.Meta.State().Shards); len(s.shardStates) != shards {
+		s.shardStates = nil
+		for range shards {
+			s.shardStates = append(s.shardStates, &shardState{})
+		}
 	}
-	s.eachShard(ctx, uint32(len(seen)), func(ctx context.Context, id telemetry.ShardID) {
-		status, err := s.shardStatus(ctx, id)
-		if err == nil && !slices.Equal(status.Receivers, s.config().names) {
-			if err = s.setReceivers(ctx, id); err == nil {
-				status, err = s.shardStatus(ctx, id)
-			}
+	for id, shard := range s.shardStates {
+		if !shard.polling {
+			shard.polling = true
+			running.Go(func() { s.pollShard(ctx, telemetry.ShardID(id), shard) })
 		}
-		if err != nil {
-			s.logger.Debug("cannot poll alerts", "shard", id, "err", err)
-			return
-		}
-		old := seen[id]
-		if seen[id] = status; old == nil || old.Changed != status.Changed {
-			s.changes.Add(1)
-		}
-		if old != nil && status.Dropped > old.Dropped {
-			s.metrics.dropped.Add(float64(status.Dropped - old.Dropped))
-			s.logger.Error("closed alerts dropped before every receiver had them", "shard", id, "count", status.Dropped-old.Dropped)
-		}
-	})
-	return seen
+	}
 }
 
-// setReceivers syncs first, because a node that is still replaying its settings would erase the state of newer receivers.
-func (s *Service) setReceivers(ctx context.Context, id telemetry.ShardID) error {
-	if err := s.deps.Meta.Sync(ctx); err != nil {
-		return err
+// pollShard wakes the workers if an alert has changed.
+func (s *Service) pollShard(ctx context.Context, id telemetry.ShardID, shard *shardState) {
+	status, err := s.syncShard(ctx, id)
+	s.mu.Lock()
+	old := shard.status
+	*shard = shardState{status: cmp.Or(status, old), down: status == nil}
+	s.mu.Unlock()
+	if err != nil {
+		s.logger.Debug("cannot poll alerts", "shard", id, "err", err)
 	}
-	_, err := s.deps.Shards.Call(ctx, id, alertlog.SetReceivers(s.config().names))
-	return err
+	if status == nil {
+		return
+	}
+	if old == nil || old.Changed != status.Changed || old.Epoch != status.Epoch {
+		s.changes.Add(1)
+	}
+	if old != nil && status.Dropped > old.Dropped {
+		s.metrics.dropped.Add(float64(status.Dropped - old.Dropped))
+		s.logger.Error("closed alerts dropped before every receiver had them", "shard", id, "count", status.Dropped-old.Dropped,
+			"devices", nameLosses(status.Loss, len(status.Loss.Devices)))
+	}
+}
+
+// syncShard gives a shard the current receivers. It returns the shard's status if it has one, even with an error.
+func (s *Service) syncShard(ctx context.Context, id telemetry.ShardID) (*alertlog.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
+	defer cancel()
+	status, err := s.shardStatus(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	var request []byte
+	switch {
+	case !slices.Equal(status.Receivers, s.receiverNames(status.Receivers)):
+		// A node that is still replaying its settings would erase the state of newer receivers.
+		if err := s.deps.Meta.Sync(ctx); err != nil {
+			return status, err
+		}
+		request = alertlog.SetReceivers(s.receiverNames(status.Receivers))
+	case status.Outdated && len(status.Receivers) > 0 && s.deps.Meta.State().Feature >= feature.Alerting:
+		request = alertlog.Record(status.Receivers[0], 0, nil)
+	default:
+		return status, nil
+	}
+	if _, err := s.deps.Shards.Call(ctx, id, request); err != nil {
+		return status, err
+	}
+	return s.shardStatus(ctx, id)
 }
 
 func (s *Service) shardStatus(ctx context.Context, id telemetry.ShardID) (*alertlog.Status, error) {
@@ -114,13 +208,59 @@ func (s *Service) shardStatus(ctx context.Context, id telemetry.ShardID) (*alert
 	return status, json.Unmarshal(response, status)
 }
 
-// eachShard calls do for all shards at once, with a timeout, and waits.
-func (s *Service) eachShard(ctx context.Context, shards uint32, do func(context.Context, telemetry.ShardID)) {
+// shardSource is the alert log of a shard. It fails at once while polls fail, so that workers do not wait for it.
+type shardSource struct {
+	*Service
+	id telemetry.ShardID
+}
+
+func (s shardSource) check() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if int(s.id) >= len(s.shardStates) || s.shardStates[s.id].down {
+		return fmt.Errorf("shard %d is unavailable", s.id)
+	}
+	return nil
+}
+
+func (s shardSource) query(ctx context.Context, request []byte) ([]byte, error) {
+	if err := s.check(); err != nil {
+		return nil, err
+	}
+	return s.deps.Shards.Peek(ctx, s.id, alertlog.Kind, request)
+}
+
+func (s shardSource) call(ctx context.Context, request []byte) error {
+	if err := s.check(); err != nil {
+		return err
+	}
+	_, err := s.deps.Shards.Call(ctx, s.id, request)
+	return err
+}
+
+// awaitRegistration waits for a few seconds until all shards that are up know a receiver. Its first notification then has the
+// most severe alert of the cluster.
+func (s *Service) awaitRegistration(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
+	defer cancel()
+	pending := func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return slices.ContainsFunc(s.shardStates, func(shard *shardState) bool {
+			return !shard.down && (shard.status == nil || !slices.Contains(shard.status.Receivers, name))
+		})
+	}
+	for pending() && retry.Wait(ctx, 50*time.Millisecond) {
+	}
+}
+
+// inParallel calls do n times at once, with the timeout for shards, and waits.
+func inParallel(ctx context.Context, n int, do func(ctx context.Context, i int)) {
 	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
 	defer cancel()
 	var running sync.WaitGroup
-	for id := range telemetry.ShardID(shards) {
-		running.Go(func() { do(ctx, id) })
+	for i := range n {
+		running.Go(func() { do(ctx, i) })
 	}
 	running.Wait()
 }

@@ -10,11 +10,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
+	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/alerts/webhook"
+	"github.com/sluice-iot/sluice/internal/alerting/hook"
 )
 
 const (
@@ -37,7 +39,7 @@ func (r *receiver) sendWebhook(ctx context.Context, m *message, now time.Time) (
 	if r.Secret != "" {
 		stamp := strconv.FormatInt(now.Unix(), 10)
 		header.Set("X-Sluice-Timestamp", stamp)
-		header.Set("X-Sluice-Signature", webhook.Signature(r.Secret, stamp, body))
+		header.Set("X-Sluice-Signature", hook.Signature(r.Secret, stamp, body))
 	}
 	return r.post(ctx, r.url, header, body)
 }
@@ -51,6 +53,8 @@ func (r *receiver) postJSON(ctx context.Context, to *url.URL, v any) (outcome, e
 }
 
 func (r *receiver) post(ctx context.Context, to *url.URL, header http.Header, body []byte) (outcome, error) {
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), bytes.NewReader(body))
 	if err != nil {
 		return outcome{}, errors.New("invalid url")
@@ -65,7 +69,7 @@ func (r *receiver) post(ctx context.Context, to *url.URL, header http.Header, bo
 		err = u.Err // without the URL
 	}
 	if err != nil {
-		return outcome{}, fmt.Errorf("post to %s: %w", to.Host, err)
+		return outcome{unavailable: !connected.Load()}, fmt.Errorf("post to %s: %w", to.Host, err)
 	}
 	defer func() { _ = res.Body.Close() }()
 	out := outcome{delivered: res.StatusCode/100 == 2, response: res.Status}
@@ -73,13 +77,9 @@ func (r *receiver) post(ctx context.Context, to *url.URL, header http.Header, bo
 	if text = bytes.TrimSpace(text); len(text) > 0 {
 		out.response += ": " + string(text)
 	}
-	switch res.StatusCode {
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		out.rejected = true
-	}
-	if seconds, err := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 32); err == nil {
-		out.retryAfter = min(time.Duration(seconds)*time.Second, retryAfterMax)
-	}
+	out.retryAfter = hook.RetryAfter(res.Header, time.Now(), retryAfterMax)
+	out.unavailable = out.retryAfter > 0 || res.StatusCode == http.StatusTooManyRequests || res.StatusCode == http.StatusUnauthorized
+	out.clientError = res.StatusCode/100 == 4
 	return out, nil
 }
 

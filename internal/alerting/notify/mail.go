@@ -2,7 +2,6 @@ package notify
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -20,39 +19,72 @@ import (
 	"unicode/utf8"
 )
 
-// sendMail counts a message as delivered if any recipient is accepted, because a retry would reach that one again.
-func (r *receiver) sendMail(ctx context.Context, m *message, now time.Time) (outcome, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.Server)
+// sendMail counts a message as delivered if any recipient is accepted. If only is set, it lists the addresses to use.
+func (r *receiver) sendMail(ctx context.Context, text []byte, only string) (outcome, error) {
+	conn, err := (&net.Dialer{Timeout: sendTimeout}).DialContext(ctx, "tcp", r.Server)
 	if err != nil {
 		return outcome{}, err
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	c, err := r.startSession(conn)
+	_ = conn.SetDeadline(time.Now().Add(envelopeTimeout)) // it fails only if the connection is closed
+	c, err := r.startSession(ctx, conn)
 	if err != nil {
 		return outcome{}, err
 	}
 	if err := c.Mail(r.from.Address); err != nil {
 		return outcome{}, smtpError("sender "+r.from.Address, err)
 	}
-	var refused []error
+	accepted, deferred, refused := r.addRecipients(c, only)
+	if accepted == 0 {
+		return outcome{delivered: refused == nil}, refused // nil if the deferred recipients have been removed
+	}
+	_ = conn.SetDeadline(time.Time{})
+	response, err := sendData(c.Text, text)
+	if err != nil {
+		return outcome{clientError: permanent(err)}, smtpError("send message", err)
+	}
+	_ = conn.SetDeadline(time.Now().Add(time.Second))
+	_ = c.Quit() // the server has accepted the message
+	if refused != nil {
+		response = refused.Error() + "; other recipients: " + response
+	}
+	return outcome{delivered: true, partial: refused != nil, deferred: deferred, response: response}, nil
+}
+
+func (r *receiver) addRecipients(c *smtp.Client, only string) (accepted int, deferred []string, refused error) {
 	for _, to := range r.to {
-		if err := c.Rcpt(to.Address); err != nil {
-			refused = append(refused, smtpError("recipient "+to.Address, err))
+		if only != "" && !slices.Contains(strings.Split(only, "\n"), to.Address) {
+			continue
+		}
+		err := c.Rcpt(to.Address)
+		if err == nil {
+			accepted++
+			continue
+		}
+		refused = errors.Join(refused, smtpError("recipient "+to.Address, err))
+		if !permanent(err) {
+			deferred = append(deferred, to.Address)
 		}
 	}
-	if len(refused) == len(r.to) {
-		return outcome{}, errors.Join(refused...)
+	return accepted, deferred, refused
+}
+
+func permanent(err error) bool {
+	var reply *textproto.Error
+	return errors.As(err, &reply) && reply.Code >= 500
+}
+
+// helloName returns a fully qualified host name, or else an address literal, as RFC 5321 4.1.4 requires.
+func helloName(hostname string, local net.Addr) string {
+	addr, ok := local.(*net.TCPAddr)
+	switch {
+	case !ok, strings.Contains(hostname, ".") && net.ParseIP(hostname) == nil:
+		return hostname
+	case addr.IP.To4() != nil:
+		return "[" + addr.IP.String() + "]"
 	}
-	response, err := sendData(c.Text, r.mailText(m, now))
-	if err != nil {
-		return outcome{}, smtpError("send message", err)
-	}
-	_ = c.Quit() // the server has accepted the message
-	if len(refused) > 0 {
-		response = errors.Join(refused...).Error() + "; other recipients: " + response
-	}
-	return outcome{delivered: true, partial: len(refused) > 0, response: response}, nil
+	return "[IPv6:" + addr.IP.String() + "]"
 }
 
 func smtpError(step string, err error) error {
@@ -63,7 +95,7 @@ func smtpError(step string, err error) error {
 }
 
 // startSession never falls back to plain text.
-func (r *receiver) startSession(conn net.Conn) (*smtp.Client, error) {
+func (r *receiver) startSession(ctx context.Context, conn net.Conn) (*smtp.Client, error) {
 	host, _, _ := net.SplitHostPort(r.Server)
 	config := &tls.Config{ServerName: host, RootCAs: r.roots}
 	if r.TLS == tlsImplicit {
@@ -73,8 +105,8 @@ func (r *receiver) startSession(conn net.Conn) (*smtp.Client, error) {
 	if err != nil {
 		return nil, smtpError("read greeting with tls="+r.TLS, err)
 	}
-	self, _ := os.Hostname() // some relays refuse the default, localhost
-	if err := c.Hello(cmp.Or(self, "localhost")); err != nil {
+	self, _ := os.Hostname() // without it, the address is used
+	if err := c.Hello(helloName(self, conn.LocalAddr())); err != nil {
 		return nil, smtpError("EHLO", err)
 	}
 	if r.TLS == tlsStart {
@@ -84,6 +116,9 @@ func (r *receiver) startSession(conn net.Conn) (*smtp.Client, error) {
 		if err := c.StartTLS(config); err != nil {
 			return nil, smtpError("STARTTLS", err)
 		}
+	}
+	if r.tokens != nil {
+		return c, r.tokens.authenticate(ctx, c, r.Username)
 	}
 	if r.Username != "" {
 		if err := c.Auth(&passwordAuth{username: r.Username, password: r.Password}); err != nil {
@@ -151,7 +186,7 @@ func (r *receiver) mailText(m *message, now time.Time) []byte {
 		r.from, strings.Join(to, ",\r\n "), encodeHeader(m.Title), now.Format(time.RFC1123Z), rand.Text(), domain)
 	b.WriteString("Auto-Submitted: auto-generated\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n")
 	body := quotedprintable.NewWriter(&b)
-	fmt.Fprintf(body, "%s\nSent by Sluice to the receiver %s. Acknowledge an alert with: sluice anomalies ack ID\n", m.Text, m.Receiver)
+	fmt.Fprintf(body, "%s\nSent by Sluice to the receiver %s. Acknowledge an alert with: sluice alert ack ID\n", m.Text, m.Receiver)
 	_ = body.Close() // a buffer does not fail
 	return b.Bytes()
 }

@@ -3,6 +3,7 @@ package notify
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -13,15 +14,13 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting"
 	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
 	statusFiring   = "firing"
 	statusResolved = "resolved"
-
-	linesMax        = 50  // alerts that a text lists; the rest are counted
-	summaryBytesMax = 250 // keeps an escaped text within Slack's 50 blocks
 )
 
 // message is one notification: the data of a template, and the default body of a webhook.
@@ -33,65 +32,64 @@ type message struct {
 	Firing   int     `json:"firing"`
 	Resolved int     `json:"resolved"`
 	Alerts   []alert `json:"alerts"`
+
+	Group  map[string]string `json:"group,omitempty"` // the values of group_by
+	Totals *totals           `json:"totals"`
 }
 
 type alert struct {
-	Status  string   `json:"status"`
-	Summary string   `json:"summary"`
-	Groups  []string `json:"groups,omitempty"`
-	alertapi.Anomaly
+	Status  string `json:"status"`
+	Summary string `json:"summary"`
+	alertapi.Alert
+	Alarm alarm.Alarm `json:"alarm,omitzero"`
+}
+
+func statusOf(a *alertlog.Alert) string {
+	if a.Ended != 0 {
+		return statusResolved
+	}
+	return statusFiring
 }
 
 func alertOf(a *alertlog.Alert) alert {
-	out := alert{Status: statusFiring, Summary: summary(a), Groups: slices.Collect(telemetry.Items(a.Groups)), Anomaly: alerting.AnomalyOf(&a.Anomaly)}
-	if a.Ended != 0 {
-		out.Status = statusResolved
+	out := alert{Status: statusOf(a), Summary: summary(a), Alert: alerting.AlertOf(&a.Anomaly)}
+	out.Groups = slices.Collect(telemetry.Items(a.Groups))
+	if a.Kind == telemetry.AlertCluster {
+		out.Alarm = alarmOf(&a.Anomaly)
 	}
 	return out
 }
 
-// summary is one line: "freezer-7: too-warm, temperature is -12.5 (> -15)".
-func summary(a *alertlog.Alert) string {
-	text := a.Device + ": " + cmp.Or(a.Rule(), a.Cause, "finding")
-	if a.Past() {
-		text += " (past)"
-	}
-	if typed := a.Typed(); typed.Kind != telemetry.AlertDetector && typed.Detail != "" {
-		text += ", " + typed.Detail
-	} else if _, detail := a.Description(); detail != "" {
-		text += ", " + a.Sensor + ": " + detail
-	} else if a.Sensor != "" {
-		if text += ", " + a.Sensor; !math.IsNaN(a.Value) {
-			text += fmt.Sprintf(" = %.8g", a.Value)
-		}
-	}
-	if a.IsGroup() && a.Shares != "" {
-		text += " (" + a.Shares + ")"
-	}
-	return oneLine(text)
+// newMessage returns the message for a webhook without grouping.
+func newMessage(name string, items []alertlog.Item) *message {
+	return (&receiver{name: name}).message(&notification{items: items})
 }
 
-func newMessage(receiver string, items []alertlog.Item) *message {
-	m := &message{Receiver: receiver, Status: statusFiring}
-	for i := range items {
-		if m.Alerts = append(m.Alerts, alertOf(&items[i].Alert)); items[i].Ended == 0 {
-			m.Firing++
-		} else {
-			m.Resolved++
+func (r *receiver) message(n *notification) *message {
+	m := &message{Receiver: r.name, Group: map[string]string{}}
+	worst := make([]*alertlog.Alert, len(n.items))
+	for i := range n.items {
+		worst[i] = &n.items[i].Alert
+		if !r.summarizes() {
+			m.Alerts = append(m.Alerts, alertOf(worst[i]))
 		}
 	}
-	if m.Firing == 0 {
-		m.Status = statusResolved
-	}
-	worst := slices.Clone(m.Alerts)
-	slices.SortStableFunc(worst, func(a, b alert) int {
-		return cmp.Or(strings.Compare(a.Status, b.Status), cmp.Compare(b.Severity, a.Severity))
+	slices.SortStableFunc(worst, func(a, b *alertlog.Alert) int {
+		return cmp.Or(strings.Compare(statusOf(a), statusOf(b)), cmp.Compare(b.Severity, a.Severity))
 	})
-	m.Title, m.Text = m.title(&worst[0]), listText(worst)
+	for _, name := range r.GroupBy {
+		m.Group[name] = field(worst[0], name)
+	}
+	own := totalsOf(worst)
+	m.Firing, m.Resolved, m.Totals = own.Firing, own.Resolved, cmp.Or(n.totals, own)
+	m.Status, m.Title, m.Text = statusOf(worst[0]), m.title(worst[0]), listText(worst)
+	if len(worst) > smallMax {
+		m.Text = own.text() + m.Text
+	}
 	return m
 }
 
-func (m *message) title(worst *alert) string {
+func (m *message) title(worst *alertlog.Alert) string {
 	var counts []string
 	if m.Firing > 0 {
 		counts = append(counts, fmt.Sprintf("FIRING:%d", m.Firing))
@@ -99,29 +97,19 @@ func (m *message) title(worst *alert) string {
 	if m.Resolved > 0 {
 		counts = append(counts, fmt.Sprintf("RESOLVED:%d", m.Resolved))
 	}
-	title := "[" + strings.Join(counts, ", ") + "] " + clip(worst.Summary, 150)
-	if more := len(m.Alerts) - 1; more > 0 {
+	title := "[" + strings.Join(counts, ", ") + "] "
+	var labels []string
+	for _, name := range slices.Sorted(maps.Keys(m.Group)) {
+		labels = append(labels, name+" "+cmp.Or(m.Group[name], "(none)"))
+	}
+	if len(labels) > 0 {
+		title += "[" + clip(oneLine(strings.Join(labels, ", ")), nameBytesMax) + "] "
+	}
+	title += clip(summary(worst), 150)
+	if more := m.Firing + m.Resolved - 1; more > 0 {
 		title += fmt.Sprintf(" and %d more", more)
 	}
 	return title
-}
-
-func listText(alerts []alert) string {
-	var b strings.Builder
-	for _, a := range alerts[:min(len(alerts), linesMax)] {
-		state, period := a.Grade, "since "+a.Opened.Time().Format(time.RFC3339)
-		if a.Closed != nil {
-			state, period = a.Status, a.Opened.Time().Format(time.RFC3339)+" to "+a.Closed.Time().Format(time.RFC3339)
-		}
-		if a.Acknowledged != nil {
-			period += ", acknowledged by " + oneLine(a.Acknowledged.By)
-		}
-		fmt.Fprintf(&b, "%s %s\n  %s, id %s\n", strings.ToUpper(state), clip(a.Summary, summaryBytesMax), period, a.ID)
-	}
-	if more := len(alerts) - linesMax; more > 0 {
-		fmt.Fprintf(&b, "%d more are not shown. List them with: sluice anomalies\n", more)
-	}
-	return b.String()
 }
 
 // testItem is the alert of a test notification.

@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
@@ -32,6 +33,7 @@ const (
 	patternsMax      = 100
 	patternBytesMax  = 256
 	secretBytesMin   = 16
+	groupByMax       = 8
 	batchDefault     = 100
 	batchMax         = 1000
 )
@@ -48,10 +50,14 @@ type receiver struct {
 	alertapi.ReceiverRequest
 	name             string
 	interval, repeat time.Duration
+	groupWait        time.Duration
+	stored           string         // its document
+	builtIn          *builtIn       // nil for receivers in the settings
 	roots            *x509.CertPool // nil: those of the system
 
-	from *mail.Address
-	to   []*mail.Address
+	from   *mail.Address
+	to     []*mail.Address
+	tokens *tokenCache // nil without XOAUTH2
 
 	url      *url.URL
 	client   *http.Client
@@ -99,7 +105,7 @@ func (r *receiver) destination() string {
 // inherit copies the secrets of the receiver that a request replaces, unless they could then reach a different server.
 func inherit(req *alertapi.ReceiverRequest, old *receiver) {
 	if reflect.ValueOf(req.ReceiverSecrets).IsZero() && req.Type == old.Type && req.Server == old.Server && req.Username == old.Username &&
-		req.CA == old.CA && (req.Type != alertapi.ReceiverMail || tlsMode(req) == old.TLS) {
+		req.CA == old.CA && req.OAuthTokenURL == old.OAuthTokenURL && (req.Type != alertapi.ReceiverMail || tlsMode(req) == old.TLS) {
 		req.ReceiverSecrets = old.ReceiverSecrets
 	}
 }
@@ -110,7 +116,7 @@ func newReceiver(name string, req alertapi.ReceiverRequest) (r *receiver, err er
 	if err := errors.Join(r.checkFields(), checkMatcher(&r.Match)); err != nil {
 		return nil, err
 	}
-	if err := r.parseTimes(); err != nil {
+	if err := errors.Join(r.parseTimes(), r.parseGrouping()); err != nil {
 		return nil, err
 	}
 	if r.CA != "" {
@@ -127,7 +133,7 @@ func newReceiver(name string, req alertapi.ReceiverRequest) (r *receiver, err er
 // checkFields refuses fields that the type would ignore.
 func (r *receiver) checkFields() error {
 	allowed, ok := map[string][]string{
-		alertapi.ReceiverMail:         {"server", "tls", "username", "password", "from", "to"},
+		alertapi.ReceiverMail:         {"server", "tls", "username", "password", "from", "to", "oauth"},
 		alertapi.ReceiverSlack:        {"url"},
 		alertapi.ReceiverAlertmanager: {"url", "headers"},
 		alertapi.ReceiverWebhook:      {"url", "headers", "template", "secret", "content_type", "max_alerts"},
@@ -139,6 +145,7 @@ func (r *receiver) checkFields() error {
 	for field, set := range map[string]bool{
 		"server": r.Server != "", "tls": r.TLS != "", "username": r.Username != "", "password": r.Password != "", "from": r.From != "", "to": len(r.To) > 0,
 		"url": r.URL != "", "headers": len(r.Headers) > 0, "template": r.Template != "", "secret": r.Secret != "", "content_type": r.ContentType != "", "max_alerts": r.MaxAlerts != 0,
+		"oauth": r.usesOAuth(),
 	} {
 		if set && !slices.Contains(allowed, field) {
 			extra = append(extra, field)
@@ -154,7 +161,21 @@ func checkMatcher(m *alertapi.AlertMatcher) error {
 	if !(m.SeverityMin >= 0 && m.SeverityMin <= 100) {
 		return fmt.Errorf("invalid severity_min %v: use 0 to 100", m.SeverityMin)
 	}
-	patterns := slices.Concat(m.Devices, m.Groups, m.Sensors, m.Rules, m.Causes)
+	patterns := slices.Concat(m.Devices, m.Groups, m.Sensors, m.Rules, m.Causes, m.Kinds)
+	for _, kind := range m.Kinds {
+		switch telemetry.AlertKind(kind) {
+		case telemetry.AlertDetector, telemetry.AlertRule, telemetry.AlertModel, telemetry.AlertExternal,
+			telemetry.AlertGateway, telemetry.AlertCluster:
+		default:
+			return fmt.Errorf("invalid kind %.40q: use detector, rule, model, external, gateway or cluster", kind)
+		}
+	}
+	for name, values := range m.Attributes {
+		if name == "" || len(name) > patternBytesMax || len(values) == 0 {
+			return fmt.Errorf("invalid attribute %.40q: use a name of 1 to %d bytes and at least one pattern", name, patternBytesMax)
+		}
+		patterns = append(patterns, values...)
+	}
 	if len(patterns) > patternsMax {
 		return fmt.Errorf("match has %d patterns, the limit is %d: use a group or a wildcard", len(patterns), patternsMax)
 	}
@@ -185,6 +206,19 @@ func (r *receiver) parseTimes() (err error) {
 	return nil
 }
 
+func (r *receiver) parseGrouping() (err error) {
+	r.groupWait, err = duration.Parse(cmp.Or(r.GroupWait, "0s"))
+	switch {
+	case r.Type == alertapi.ReceiverAlertmanager && (len(r.GroupBy) > 0 || r.GroupWait != ""):
+		return errors.New("a receiver of type alertmanager does not use group_by or group_wait: set them in Alertmanager's route")
+	case err != nil || r.groupWait < 0 || r.groupWait > time.Hour:
+		return fmt.Errorf("invalid group_wait %.40q: use 0s to 1h", r.GroupWait)
+	case len(r.GroupBy) > groupByMax || slices.Contains(r.GroupBy, ""):
+		return fmt.Errorf("invalid group_by: use up to %d names, such as rule or site", groupByMax)
+	}
+	return nil
+}
+
 // The TLS modes of mail.
 const (
 	tlsStart    = "starttls"
@@ -208,7 +242,7 @@ func (r *receiver) parseMail() (err error) {
 		return errors.New("invalid server: use HOST:PORT, such as smtp.example.com:587")
 	case r.TLS != tlsStart && r.TLS != tlsImplicit && r.TLS != tlsNone:
 		return fmt.Errorf("invalid tls %.40q: use starttls, tls or none", r.TLS)
-	case (r.Username == "") != (r.Password == ""):
+	case !r.usesOAuth() && (r.Username == "") != (r.Password == ""):
 		return errors.New("username and password must be given together")
 	case r.Password != "" && r.TLS == tlsNone:
 		return errors.New("a password requires encryption: set tls to starttls or tls")
@@ -225,6 +259,9 @@ func (r *receiver) parseMail() (err error) {
 		}
 		r.to = append(r.to, to)
 	}
+	if r.usesOAuth() {
+		return r.parseOAuth()
+	}
 	return nil
 }
 
@@ -240,10 +277,7 @@ func (r *receiver) parseHTTP() (err error) {
 			return fmt.Errorf("the header %s cannot be set: it follows from url and content_type", name)
 		}
 	}
-	r.client = &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: r.roots}, IdleConnTimeout: 30 * time.Second},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
+	r.client = r.newClient()
 	if r.Type != alertapi.ReceiverWebhook {
 		return nil
 	}
@@ -261,13 +295,20 @@ func (r *receiver) parseHTTP() (err error) {
 	return err
 }
 
+func (r *receiver) newClient() *http.Client {
+	return &http.Client{
+		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: r.roots}, IdleConnTimeout: 30 * time.Second},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
 // keyLike finds the parts of URLs, headers and templates that are long enough to be keys.
 var keyLike = regexp.MustCompile(`[A-Za-z0-9_-]{12,}`)
 
 // redact makes a response or an error fit for logs and users. Servers often quote the request.
 func (r *receiver) redact(text string) string {
 	const responseBytesMax = 300
-	secrets := append(keyLike.FindAllString(r.Template, -1), r.Password, r.Secret)
+	secrets := append(keyLike.FindAllString(r.Template, -1), r.Password, r.Secret, r.OAuthClientSecret, url.QueryEscape(r.OAuthClientSecret))
 	for _, value := range r.Headers {
 		secrets = append(secrets, value, value[strings.LastIndexByte(value, ' ')+1:])
 	}

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -10,49 +11,101 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 )
 
-// sendTimeout bounds one message or request.
-const sendTimeout = 15 * time.Second
+const (
+	// sendTimeout bounds a request or a test.
+	sendTimeout = 15 * time.Second
+	// envelopeTimeout bounds a mail session up to the message. Some servers delay their greeting on purpose.
+	envelopeTimeout = time.Minute
+	// mailTimeout bounds a whole mail session. Giving up earlier causes duplicates, see RFC 5321 4.5.3.2.6.
+	mailTimeout = 10 * time.Minute
+)
 
-// outcome is the result of one message or request.
+// notification is the content of one message or request.
+type notification struct {
+	items      []alertlog.Item // at least one, the most urgent first
+	totals     *totals         // nil: those of the items
+	recipients string          // see due
+	attempt    int             // from 1; 0 is a test
+}
+
+// outcome is the result of one message or request. A failure that is neither rejected nor unavailable may have either cause.
 type outcome struct {
-	delivered  bool
-	response   string // or the error
-	partial    bool   // delivered, but not to every recipient
-	rejected   bool   // because of its content, so other alerts may succeed
-	retryAfter time.Duration
+	delivered bool
+	response  string // or the error
+
+	rejected    bool // the alerts have caused the failure
+	unavailable bool // the receiver would not accept other alerts either
+	clientError bool // the receiver works well enough to refuse the request
+	retryAfter  time.Duration
+
+	partial  bool     // mail: delivered, but not to every recipient
+	deferred []string // mail: recipients with a temporary error
+
+	deadLetter   bool // built-in webhook: the event was given up
+	notAttempted bool // built-in webhook: its node did not respond
+}
+
+// cost is the part of the breaker's allowance that a failure uses.
+func (o *outcome) cost() time.Duration {
+	switch {
+	case o.rejected, o.unavailable:
+		return 0
+	case o.clientError:
+		return clientErrorCost
+	}
+	return serverErrorCost
+}
+
+// summarizes reports whether the receiver gets a summary for people instead of every alert.
+func (r *receiver) summarizes() bool {
+	return r.Type == alertapi.ReceiverMail || r.Type == alertapi.ReceiverSlack
 }
 
 // batchSize is the number of alerts in one message or request.
 func (r *receiver) batchSize() int {
-	switch r.Type {
-	case alertapi.ReceiverWebhook:
-		return r.MaxAlerts
-	case alertapi.ReceiverAlertmanager:
-		return batchMax
+	if r.summarizes() {
+		return math.MaxInt
 	}
-	return math.MaxInt
+	return cmp.Or(r.MaxAlerts, batchMax)
 }
 
-// send makes one attempt to deliver at least one alert.
+// send delivers alerts that are in no queue.
 func (r *receiver) send(ctx context.Context, items []alertlog.Item, now time.Time) outcome {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	return r.notify(ctx, &notification{items: items}, now)
+}
+
+// notify makes one attempt.
+func (r *receiver) notify(ctx context.Context, n *notification, now time.Time) outcome {
+	if r.builtIn != nil {
+		return r.builtIn.post(ctx, webhookEvent(&n.items[0], n.attempt))
+	}
+	timeout := sendTimeout
+	if r.Type == alertapi.ReceiverMail {
+		timeout = mailTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var out outcome
 	var err error
 	switch r.Type {
 	case alertapi.ReceiverMail:
-		out, err = r.sendMail(ctx, newMessage(r.name, items), now)
+		out, err = r.sendMail(ctx, r.mailText(r.message(n), now), n.recipients)
 	case alertapi.ReceiverSlack:
-		out, err = r.postJSON(ctx, r.url, slackBody(newMessage(r.name, items)))
+		out, err = r.postJSON(ctx, r.url, slackBody(r.message(n)))
 	case alertapi.ReceiverAlertmanager:
-		out, err = r.postJSON(ctx, alertmanagerURL(r.url), r.alertmanagerBody(items, now))
+		out, err = r.postJSON(ctx, alertmanagerURL(r.url), r.alertmanagerBody(n.items, now))
 	default:
-		out, err = r.sendWebhook(ctx, newMessage(r.name, items), now)
+		out, err = r.sendWebhook(ctx, r.message(n), now)
 	}
 	if err != nil {
 		if out.response = err.Error(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			out.response = "timeout after " + sendTimeout.String() + ": " + out.response
+			out.response = "timeout after " + timeout.String() + ": " + out.response
 		}
+	}
+	if r.summarizes() && !out.delivered && !out.clientError { // a passing failure must not split a summary
+		out.unavailable = true
 	}
 	out.response = r.redact(out.response)
 	return out

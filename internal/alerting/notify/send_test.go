@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/alerts/webhook"
 	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/alerting/hook"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/internal/testing/smtptest"
 )
@@ -147,7 +147,7 @@ func TestWebhookIsSignedAndItsResponseRedacted(t *testing.T) {
 	const key = "a key of sixteen bytes"
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		if r.Header.Get("X-Sluice-Signature") != webhook.Signature(key, r.Header.Get("X-Sluice-Timestamp"), body) {
+		if r.Header.Get("X-Sluice-Signature") != hook.Signature(key, r.Header.Get("X-Sluice-Timestamp"), body) {
 			t.Error("wrong signature")
 		}
 		w.Header().Set("Retry-After", "7")

@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/apitype"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -49,6 +50,12 @@ type Deps struct {
 	Shards   Shards
 	Keys     secretbox.Keyring
 	Now      func() time.Time
+	Webhook  Webhook // nil if this node does not configure one
+	// Alarms returns the alarms of the whole cluster, also while shards, the store or the meta group are down.
+	Alarms func(context.Context) ([]alarm.Alarm, error)
+	// StandsIn reports whether this node sends the cluster alarms if the meta group has no leader. It should be true for one
+	// of the nodes that can reach each other.
+	StandsIn func() bool
 }
 
 // Service manages and sends notifications. All methods may be called from any goroutine, Run once.
@@ -58,22 +65,32 @@ type Service struct {
 	deps    Deps
 	parsed  atomic.Pointer[config]
 	changes atomic.Uint64 // rises when an alert has changed in any shard
+	alarms  *clusterAlarms
+	sends   atomic.Bool // this node leads or stands in
 
-	mu      sync.Mutex
-	workers map[string]*worker // by receiver; empty unless this node sends
+	builtIn   atomic.Pointer[receiver] // nil unless this node leads and has found a Webhook
+	noBuiltIn atomic.Bool              // all nodes have answered that they have none
+
+	mu          sync.Mutex
+	workers     map[string]*worker // by receiver; empty unless this node sends
+	shardStates []*shardState      // empty unless this node leads
 }
 
 var (
-	askStatus = noderpc.Method[struct{}, map[string]alertapi.ReceiverStatus]{Name: "notify-status"}
-	askTest   = noderpc.Method[string, alertapi.ReceiverTest]{Name: "notify-test"}
+	askStatus  = noderpc.Method[struct{}, map[string]alertapi.ReceiverStatus]{Name: "notify-status"}
+	askTest    = noderpc.Method[string, alertapi.ReceiverTest]{Name: "notify-test"}
+	askBuiltIn = noderpc.Method[struct{}, *alertapi.Receiver]{Name: "notify-built-in"}
 )
 
 // New returns a service that answers other nodes at once, and sends while Run runs.
 func New(logger *slog.Logger, reg prometheus.Registerer, deps Deps) *Service {
 	s := &Service{logger: logger, metrics: newMetrics(reg), deps: deps, workers: map[string]*worker{}}
 	s.parsed.Store(&config{})
+	s.alarms = newClusterAlarms(s)
 	askStatus.Handle(deps.Nodes, func(context.Context, struct{}) (map[string]alertapi.ReceiverStatus, error) { return s.statuses(), nil })
 	askTest.Handle(deps.Nodes, s.test)
+	askBuiltIn.Handle(deps.Nodes, s.describeBuiltIn)
+	s.serveWebhook()
 	return s
 }
 
@@ -96,6 +113,26 @@ func (s *Service) available() error {
 		return classified{err, apitype.ErrConflict}
 	}
 	return nil
+}
+
+// requireAlerting refuses settings that nodes of earlier releases would ignore.
+func (s *Service) requireAlerting(used bool, what string) error {
+	if err := feature.Require(s.deps.Meta.State().Feature, feature.Alerting, what); used && err != nil {
+		return classified{err, apitype.ErrConflict}
+	}
+	return nil
+}
+
+// builtInReceiver returns nil if there is none, or if the leader does not respond.
+func (s *Service) builtInReceiver(ctx context.Context) *alertapi.Receiver {
+	leader := s.deps.Meta.Leader()
+	if leader == "" || s.deps.Meta.State().Feature < feature.Alerting {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
+	defer cancel()
+	r, _ := askBuiltIn.Ask(ctx, s.deps.Nodes, leader, struct{}{})
+	return r
 }
 
 func (s *Service) change(ctx context.Context, kind, name string, edit func(old string) (string, error)) error {
@@ -135,6 +172,9 @@ func (s *Service) Receivers(ctx context.Context) (out []alertapi.Receiver, _ err
 		}
 		out = append(out, r)
 	}
+	if r := s.builtInReceiver(ctx); r != nil {
+		out = append(out, *r)
+	}
 	return out, nil
 }
 
@@ -144,6 +184,10 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 		return alertapi.Receiver{}, invalid(fmt.Errorf("invalid receiver name %.140q: use letters, digits and . _ : @ = ~ -", name))
 	}
 	if err := s.available(); err != nil {
+		return alertapi.Receiver{}, err
+	}
+	recent := len(req.Match.Kinds)+len(req.Match.Attributes)+len(req.GroupBy) > 0 || req.GroupWait != "" || req.OAuthTokenURL != ""
+	if err := s.requireAlerting(recent, "grouping, XOAUTH2 and routes by kind or attribute"); err != nil {
 		return alertapi.Receiver{}, err
 	}
 	var r *receiver
@@ -169,6 +213,8 @@ func (s *Service) RemoveReceiver(ctx context.Context, name string) error {
 	err := s.remove(ctx, receiversKind, "receiver", name)
 	if err == nil {
 		s.awaitShards(ctx, name, false)
+	} else if name == builtInName && errors.Is(err, device.ErrNotFound) && s.builtInReceiver(ctx) != nil {
+		return invalid(errors.New("this receiver is built in: remove alerts.webhook from the configuration of every node"))
 	}
 	return err
 }
@@ -176,11 +222,9 @@ func (s *Service) RemoveReceiver(ctx context.Context, name string) error {
 // awaitShards gives the shards a few seconds to learn of a change, so that the caller's next alert counts. A shard without a
 // leader follows later.
 func (s *Service) awaitShards(ctx context.Context, name string, present bool) {
-	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
-	defer cancel()
-	s.eachShard(ctx, s.deps.Meta.State().Shards, func(ctx context.Context, id telemetry.ShardID) {
+	inParallel(ctx, int(s.deps.Meta.State().Shards), func(ctx context.Context, id int) {
 		for {
-			status, err := s.shardStatus(ctx, id)
+			status, err := s.shardStatus(ctx, telemetry.ShardID(id))
 			if err == nil && slices.Contains(status.Receivers, name) == present || !retry.Wait(ctx, 50*time.Millisecond) {
 				return
 			}
@@ -191,7 +235,7 @@ func (s *Service) awaitShards(ctx context.Context, name string, present bool) {
 // TestReceiver implements api.Notifications. The test comes from the node that sends notifications, because firewalls and
 // trusted CAs may differ between nodes.
 func (s *Service) TestReceiver(ctx context.Context, name string) (alertapi.ReceiverTest, error) {
-	if s.deps.Settings.Texts(ctx, receiversKind)[name] == "" {
+	if s.deps.Settings.Texts(ctx, receiversKind)[name] == "" && (name != builtInName || s.builtInReceiver(ctx) == nil) {
 		return alertapi.ReceiverTest{}, fmt.Errorf("receiver %.140q: %w", name, device.ErrNotFound)
 	}
 	leader := s.deps.Meta.Leader()
@@ -209,7 +253,11 @@ func (s *Service) TestReceiver(ctx context.Context, name string) (alertapi.Recei
 
 func (s *Service) test(ctx context.Context, name string) (alertapi.ReceiverTest, error) {
 	result := alertapi.ReceiverTest{Node: string(s.deps.Node)}
-	r, err := openReceiver(s.deps.Keys, name, s.deps.Meta.State().Settings[receiversKind].Texts[name])
+	text := s.deps.Meta.State().Settings[receiversKind].Texts[name]
+	r, err := openReceiver(s.deps.Keys, name, text)
+	if configured := s.builtIn.Load(); text == "" && name == builtInName && configured != nil {
+		r, err = configured, nil
+	}
 	if err != nil {
 		result.Response = "cannot read the receiver: " + err.Error()
 		return result, nil
@@ -228,27 +276,20 @@ func (s *Service) Acknowledge(ctx context.Context, anomaly, user string) error {
 	return s.deps.Shards.Acknowledge(ctx, anomaly, clip(user, patternBytesMax))
 }
 
-func (s *Service) statuses() map[string]alertapi.ReceiverStatus {
+func (s *Service) reports() map[string]report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := map[string]alertapi.ReceiverStatus{}
+	out := map[string]report{}
 	for name, w := range s.workers {
 		out[name] = *w.published.Load()
 	}
 	return out
 }
 
-// alarmAfter is how long a receiver must have failed: long enough for a few retries.
-const alarmAfter = 10 * time.Second
-
-// Alarms names the receivers that fail.
-func (s *Service) Alarms() (out []string) {
-	for name, st := range s.statuses() {
-		if st.FailingSince != nil && s.deps.Now().Sub(st.FailingSince.Time()) >= alarmAfter {
-			out = append(out, fmt.Sprintf("notifications to receiver %s are failing since %s, with %d alerts waiting: %s; check it with `sluice notify test %s`",
-				name, st.FailingSince.Time().Format(time.RFC3339), st.Waiting, st.LastError, name))
-		}
+func (s *Service) statuses() map[string]alertapi.ReceiverStatus {
+	out := map[string]alertapi.ReceiverStatus{}
+	for name, r := range s.reports() {
+		out[name] = r.ReceiverStatus
 	}
-	slices.Sort(out)
 	return out
 }

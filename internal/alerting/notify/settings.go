@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
@@ -71,13 +72,26 @@ func (s *Service) config() *config {
 	if old.receiversVersion != receivers.Version {
 		c.names, c.receivers = slices.Sorted(maps.Keys(receivers.Texts)), map[string]*receiver{}
 		for name, text := range receivers.Texts {
-			if r, err := openReceiver(s.deps.Keys, name, text); err == nil {
+			if r := old.receivers[name]; r != nil && r.stored == text { // its worker keeps its backoff
+				c.receivers[name] = r
+			} else if r, err := openReceiver(s.deps.Keys, name, text); err == nil {
+				r.stored = text
 				c.receivers[name] = r
 			}
 		}
 	}
 	s.parsed.Store(c)
 	return c
+}
+
+// alarmReceivers returns the names of the receivers of cluster alarms.
+func (c *config) alarmReceivers() (names []string) {
+	for _, name := range c.names {
+		if r := c.receivers[name]; r != nil && slices.Contains(r.Match.Kinds, string(telemetry.AlertCluster)) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Reseal encrypts all receivers with the node's first secret, so that the other one can be retired. It returns when that is

@@ -61,6 +61,9 @@ func (s *Service) CreateSilence(ctx context.Context, user string, req alertapi.S
 	if err := s.available(); err != nil {
 		return alertapi.Silence{}, err
 	}
+	if err := s.requireAlerting(len(req.Match.Kinds)+len(req.Match.Attributes) > 0, "silences by kind or attribute"); err != nil {
+		return alertapi.Silence{}, err
+	}
 	now := timeOf(s.deps.Now())
 	silence, err := newSilence(&req, now)
 	if err != nil {
@@ -91,8 +94,8 @@ func newSilence(req *alertapi.SilenceRequest, now apitype.Time) (alertapi.Silenc
 		s.Starts = *req.Starts
 	}
 	switch {
-	case len(slices.Concat(m.Devices, m.Groups, m.Sensors, m.Rules, m.Causes)) == 0:
-		return s, errors.New("a silence needs a device, group, sensor, rule or cause: use the device pattern * for all alerts")
+	case len(slices.Concat(m.Devices, m.Groups, m.Sensors, m.Rules, m.Causes, m.Kinds))+len(m.Attributes) == 0:
+		return s, errors.New("a silence needs a device, group, sensor, rule, cause, kind or attribute: use the device pattern * for all devices")
 	case len(req.Comment) > commentBytesMax:
 		return s, fmt.Errorf("comment has %d bytes, the limit is %d", len(req.Comment), commentBytesMax)
 	case (req.Ends == nil) == (req.Duration == ""):

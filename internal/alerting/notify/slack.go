@@ -1,9 +1,14 @@
 package notify
 
-import "strings"
+import (
+	"strings"
+)
 
 // slackSectionMax is the limit of a section's text, in characters.
 const slackSectionMax = 3000
+
+// slackBlocksMax is the limit of a message.
+const slackBlocksMax = 50
 
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
@@ -18,6 +23,7 @@ func slackBody(m *message) map[string]any {
 		}
 		sections[len(sections)-1] += line
 	}
+	sections = sections[:min(len(sections), slackBlocksMax)]
 	blocks := make([]any, len(sections))
 	for i, text := range sections {
 		blocks[i] = map[string]any{"type": "section", "text": map[string]any{"type": "plain_text", "text": text, "emoji": false}}

@@ -106,7 +106,7 @@ func (t *bodyTemplate) render(ctx context.Context, m *message) ([]byte, error) {
 		return nil, err
 	}
 	var body boundedBuffer
-	if err := run.Funcs(budgetFuncs(ctx)).Execute(&body, m); err != nil {
+	if err := run.Option("missingkey=zero").Funcs(budgetFuncs(ctx)).Execute(&body, m); err != nil {
 		return nil, err
 	}
 	var syntax *json.SyntaxError

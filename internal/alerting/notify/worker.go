@@ -3,7 +3,8 @@ package notify
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,11 +17,11 @@ import (
 )
 
 const (
-	recheckEvery = 5 * time.Second  // without a change, for repeats and the end of silences
-	gatherMax    = 5 * time.Second  // wait for related alerts before the first message
-	roundMax     = 10 * time.Second // of sending, before progress is recorded
-	backoffMax   = time.Minute
-	keepFor      = 24 * time.Hour // closed alerts that cannot be delivered
+	roundEvery  = pollEvery / 4
+	rescanEvery = time.Minute      // for expired alerts
+	keepFor     = 24 * time.Hour   // closed alerts that cannot be delivered
+	retryMin    = 10 * time.Minute // before this node gives up an alert
+	namedMax    = 10               // alerts in a status or a log message
 )
 
 // worker delivers the alerts of one receiver.
@@ -29,25 +30,37 @@ type worker struct {
 	name      string
 	cancel    context.CancelFunc
 	done      chan struct{}
-	published atomic.Pointer[alertapi.ReceiverStatus]
+	published atomic.Pointer[report]
 
 	// The rest belongs to the worker's goroutine.
-	status     alertapi.ReceiverStatus
-	unrecorded [][][]byte // by shard: requests that are not yet committed
-	gathering  bool       // alerts were due in the last round
-	notBefore  time.Time  // of the next attempt
-	failures   int        // in a row
-	partial    bool       // the last message missed some recipients
+	receiver    *receiver
+	status      report
+	shards      []*queue
+	alarmQueue  *queue
+	silences    []alertlog.Matcher
+	scanned     time.Time
+	changesSeen uint64
+	schedule    schedule
+	breaker     breaker
+	inFlight    int
+	results     chan *request
+	finished    map[*queue][]alertlog.Item // not yet encoded as records
 }
 
-// due is an item and its shard.
-type due struct {
-	alertlog.Item
-	shard telemetry.ShardID
+// report is the state of a worker for other goroutines.
+type report struct {
+	alertapi.ReceiverStatus
+	down            bool // no request has succeeded since a failure
+	abandonedAt     time.Time
+	abandonedAlerts string
 }
 
 func startWorker(ctx context.Context, s *Service, name string) *worker {
-	w := &worker{Service: s, name: name, done: make(chan struct{}), status: alertapi.ReceiverStatus{Node: string(s.deps.Node)}}
+	w := &worker{
+		Service: s, name: name, done: make(chan struct{}), alarmQueue: newQueue(s.alarms), schedule: newSchedule(),
+		results: make(chan *request, inFlightMax), finished: map[*queue][]alertlog.Item{},
+	}
+	w.status.Node = string(s.deps.Node)
 	ctx, w.cancel = context.WithCancel(ctx)
 	s.metrics.add(name)
 	w.publish()
@@ -55,184 +68,204 @@ func startWorker(ctx context.Context, s *Service, name string) *worker {
 	return w
 }
 
-func (w *worker) publish() {
-	status := w.status
-	w.published.Store(&status)
-	w.metrics.waiting.WithLabelValues(w.name).Set(float64(status.Waiting))
-}
-
 func (w *worker) run(ctx context.Context) {
 	defer close(w.done)
-	var used *config
-	var changes uint64
-	var last time.Time
-	for ; ctx.Err() == nil; retry.Wait(ctx, pollEvery/2) {
-		c, now := w.config(), time.Now()
-		r := c.receivers[w.name]
-		if r == nil {
-			w.status.LastError = "this node cannot read the receiver: see sluice status"
-			w.publish()
-			continue
-		}
-		if used != nil && used.receiversVersion != c.receiversVersion && w.failures > 0 {
-			w.notBefore, w.partial = now, false // it may have been corrected
-		}
-		ready := !now.Before(w.notBefore) && (w.status.Waiting > 0 || changes != w.changes.Load())
-		if ready || c != used || now.Sub(last) >= min(recheckEvery, cmp.Or(r.repeat, recheckEvery)) {
-			used, changes, last = c, w.changes.Load(), now
-			w.round(ctx, c, r)
-			w.publish()
+	w.awaitRegistration(ctx, w.name)
+	for ctx.Err() == nil {
+		more := w.round(ctx)
+		if w.publish(); !more {
+			// A round visits every waiting alert, so a long queue gets fewer rounds.
+			retry.Wait(ctx, roundEvery*time.Duration(min(1+w.status.Waiting/5000, 4)))
 		}
 	}
+	for w.inFlight > 0 {
+		w.finish(ctx, <-w.results)
+	}
+	w.record(ctx)
 }
 
-// round sends what is due, unless it is too early.
-func (w *worker) round(ctx context.Context, c *config, r *receiver) {
+// round sends the alerts that are due, and reports whether the next round should follow at once.
+func (w *worker) round(ctx context.Context) bool {
+	for len(w.results) > 0 {
+		w.finish(ctx, <-w.results)
+	}
+	w.record(ctx)
+	r := w.receiverNamed(w.name)
+	if r == nil {
+		w.status.LastError = "this node cannot read the receiver: see sluice status"
+		return false
+	}
 	defer w.record(ctx)
-	all, complete := w.collect(ctx, c, r)
-	var send, unsent []due
-	for _, d := range all {
-		if d.Action == alertlog.Send {
-			send = append(send, d)
-		} else {
-			unsent = append(unsent, d)
-		}
-	}
-	w.settle(unsent)
-	now, gather := time.Now(), min(r.interval, gatherMax)
-	switch {
-	case len(send) == 0:
-		if w.gathering = false; complete && !w.partial {
-			w.failures, w.status.FailingSince = 0, nil
-		}
-		w.status.Waiting = 0
-	case !w.gathering && gather > 0:
-		if w.gathering = true; w.notBefore.Before(now.Add(gather)) {
-			w.notBefore = now.Add(gather)
-		}
-	case !now.Before(w.notBefore):
-		w.deliver(ctx, r, send)
-	}
+	w.fetch(ctx, r)
+	waiting := w.triage(ctx)
+	return w.deliver(ctx, w.schedule.release(r, waiting, time.Now()))
 }
 
-// collect asks the shards what is due, and reports whether all have answered.
-func (w *worker) collect(ctx context.Context, c *config, r *receiver) (all []due, complete bool) {
-	now, shards := w.deps.Now(), w.deps.Meta.State().Shards
-	q := alertlog.Query{
-		Receiver: w.name, Route: alertlog.Matcher(r.Match), Silences: c.activeSilences(now), Now: now.UnixMicro(),
+func (w *worker) queues() []*queue { return append(slices.Clip(w.shards), w.alarmQueue) }
+
+// fetch updates the queues if anything may have changed.
+func (w *worker) fetch(ctx context.Context, r *receiver) {
+	now := w.deps.Now()
+	if shards := int(w.deps.Meta.State().Shards); len(w.shards) != shards && w.inFlight == 0 {
+		w.shards = nil
+		for id := range telemetry.ShardID(shards) {
+			w.shards = append(w.shards, newQueue(shardSource{w.Service, id}))
+		}
+	}
+	w.configure(r, w.config().activeSilences(now))
+	query := alertlog.Query{
+		Receiver: w.name, Route: alertlog.Matcher(r.Match), Silences: w.silences, Now: now.UnixMicro(),
 		Repeat: r.repeat.Microseconds(), KeepAlive: r.Type == alertapi.ReceiverAlertmanager, Expired: now.Add(-keepFor).UnixMicro(),
 	}
-	request, _ := json.Marshal(q) // its numbers are finite
-	if len(w.unrecorded) != int(shards) {
-		w.unrecorded = make([][][]byte, shards)
-	}
-	results := make([]*alertlog.Result, shards)
-	w.eachShard(ctx, shards, func(ctx context.Context, id telemetry.ShardID) {
-		// A shard that cannot commit would offer the same alerts again and again.
-		if len(w.unrecorded[id]) > 0 {
-			return
+	changes := w.changes.Load()
+	outdated := slices.DeleteFunc(w.queues(), func(q *queue) bool { return q.current && changes == w.changesSeen })
+	w.changesSeen = changes
+	limit := max(queuedMax/max(len(w.shards), 1), alertlog.ItemsMax)
+	inParallel(ctx, len(outdated), func(ctx context.Context, i int) {
+		if err := outdated[i].fetch(ctx, query, r, limit); err != nil {
+			w.logger.Debug("cannot read due alerts", "receiver", w.name, "err", err)
 		}
-		response, err := w.deps.Shards.Peek(ctx, id, alertlog.Kind, request)
-		var result alertlog.Result
-		if err == nil {
-			result, err = alertlog.ReadResult(response)
-		}
-		if err != nil {
-			w.logger.Debug("cannot read due alerts", "shard", id, "err", err)
-			return
-		}
-		results[id] = &result
 	})
-	w.status.Waiting = 0
-	for id, result := range results {
-		if result == nil {
-			continue
-		}
-		w.status.Waiting += result.Waiting
-		for _, item := range result.Items {
-			all = append(all, due{item, telemetry.ShardID(id)})
-		}
-	}
-	slices.SortFunc(all, func(a, b due) int { return cmp.Or(cmp.Compare(a.Raised, b.Raised), strings.Compare(a.ID, b.ID)) })
-	return all, !slices.Contains(results, nil)
 }
 
-// deliver stops at the first failure, unless only the content of one request was rejected.
-func (w *worker) deliver(ctx context.Context, r *receiver, send []due) {
-	var delivered []due
-	var failed *outcome
-	began := time.Now()
-	for batch := range slices.Chunk(send, r.batchSize()) {
-		out := r.send(ctx, itemsOf(batch), w.deps.Now())
-		if out.delivered {
-			delivered = append(delivered, batch...)
-			w.status.Sent++
-			w.status.LastSent = new(timeOf(w.deps.Now()))
-			w.metrics.sent.WithLabelValues(w.name).Inc()
-		}
-		if !out.delivered || out.partial {
-			failed = &out
-		}
-		if !out.delivered && !out.rejected || time.Since(began) > roundMax {
-			break
+// configure starts new scans if the settings have changed, or if alerts may have become due with time.
+func (w *worker) configure(r *receiver, silences []alertlog.Matcher) {
+	changed := r != w.receiver || !reflect.DeepEqual(silences, w.silences)
+	if r != w.receiver { // it may have been corrected
+		w.breaker = breaker{}
+		for d := range w.alerts {
+			d.batchLimit, d.refusals, d.notBefore = 0, 0, time.Time{}
+			d.suspected, d.demoted = false, false
 		}
 	}
-	w.settle(delivered)
-	w.status.Waiting -= len(delivered)
-	w.gathering, w.partial, w.notBefore = w.status.Waiting > 0, false, time.Now().Add(r.interval)
-	if failed == nil {
-		w.failures, w.status.FailingSince = 0, nil
-	} else if ctx.Err() == nil {
-		w.fail(failed)
+	w.receiver, w.silences = r, silences
+	every := rescanEvery
+	if r.repeat > 0 && w.status.Waiting < alertlog.ItemsMax {
+		every = min(every, r.repeat/10)
+	}
+	if !changed && time.Since(w.scanned) < every {
+		return
+	}
+	w.scanned = time.Now()
+	w.schedule.expire(r, w.scanned)
+	for _, q := range w.queues() {
+		q.cursor, q.current = alertlog.Cursor{}, false
+		if changed {
+			q.scan++ // an alert is not sent until its source has applied the new settings
+		}
 	}
 }
 
-func (w *worker) fail(out *outcome) {
-	now := timeOf(w.deps.Now())
-	w.status.LastError, w.status.LastErrorAt, w.status.FailingSince = out.response, &now, cmp.Or(w.status.FailingSince, &now)
-	w.metrics.failures.WithLabelValues(w.name).Inc()
-	if w.partial = out.partial; !w.partial {
-		w.notBefore = time.Now().Add(max(out.retryAfter, retry.Delay(w.failures, time.Second, backoffMax)))
-	}
-	if w.failures++; w.failures&(w.failures-1) == 0 { // powers of two, so that an outage does not flood the log
-		w.logger.Warn("notification failed", "receiver", w.name, "err", out.response, "failures", w.failures)
-	}
-}
-
-func itemsOf(list []due) []alertlog.Item {
-	items := make([]alertlog.Item, len(list))
-	for i := range list {
-		items[i] = list[i].Item
-	}
-	return items
-}
-
-// settle queues the requests that record items in their shards.
-func (w *worker) settle(list []due) {
-	byShard, abandoned := map[telemetry.ShardID][]alertlog.Item{}, 0
-	for _, d := range list {
-		if byShard[d.shard] = append(byShard[d.shard], d.Item); d.Action == alertlog.Abandon {
-			abandoned++
-		}
-	}
-	for id, items := range byShard {
-		w.unrecorded[id] = append(w.unrecorded[id], alertlog.Record(w.name, w.deps.Now().UnixMicro(), items))
-	}
-	if abandoned > 0 {
-		w.status.Abandoned += uint64(abandoned)
-		w.metrics.abandoned.WithLabelValues(w.name).Add(float64(abandoned))
-		w.logger.Error("closed alerts abandoned after a day without delivery", "receiver", w.name, "count", abandoned)
-	}
-}
-
-// record commits the queued requests. It outlives ctx, so that a planned change of leader causes no duplicates.
-func (w *worker) record(ctx context.Context) {
-	w.eachShard(context.WithoutCancel(ctx), uint32(len(w.unrecorded)), func(ctx context.Context, id telemetry.ShardID) {
-		for ; len(w.unrecorded[id]) > 0; w.unrecorded[id] = w.unrecorded[id][1:] {
-			if _, err := w.deps.Shards.Call(ctx, id, w.unrecorded[id][0]); err != nil {
-				w.logger.Debug("cannot record notifications", "shard", id, "err", err)
+// alerts yields the queued alerts.
+func (w *worker) alerts(yield func(*due) bool) {
+	for _, q := range w.queues() {
+		for _, d := range q.alerts {
+			if d.scan == q.scan && !yield(d) {
 				return
 			}
 		}
+	}
+}
+
+// triage settles the alerts that need no delivery, and returns those that could be sent now.
+func (w *worker) triage(ctx context.Context) (waiting []*due) {
+	var abandoned []*due
+	now, deadline := time.Now(), time.Now().Add(roundMax)
+	for d := range w.alerts {
+		switch {
+		case d.sending:
+		case d.Action == alertlog.Skip, w.receiver.builtIn != nil && d.Severity < w.receiver.Match.SeverityMin:
+			w.settle(d, &d.Item)
+		case w.expire(ctx, d, deadline):
+			w.settle(d, &d.Item)
+			abandoned = append(abandoned, d)
+		case !now.Before(d.notBefore):
+			waiting = append(waiting, d)
+		}
+	}
+	w.abandon(abandoned)
+	return waiting
+}
+
+// expire reports whether an alert is given up. Even an old alert gets some retries, because the cluster may have been down.
+func (w *worker) expire(ctx context.Context, d *due, deadline time.Time) bool {
+	if w.breaker.failures == 0 && d.refusals == 0 || time.Since(d.since) < retryMin {
+		return false
+	}
+	if w.receiver.builtIn != nil {
+		return time.Now().Before(deadline) && w.expireEvent(ctx, d)
+	}
+	return d.Action == alertlog.Abandon
+}
+
+func (w *worker) abandon(list []*due) {
+	if len(list) == 0 {
+		return
+	}
+	w.status.Abandoned += uint64(len(list))
+	w.status.abandonedAt, w.status.abandonedAlerts = time.Now(), nameAlerts(list)
+	w.metrics.abandoned.WithLabelValues(w.name).Add(float64(len(list)))
+	w.logger.Error("undeliverable alerts abandoned", "receiver", w.name, "count", len(list), "alerts", w.status.abandonedAlerts)
+}
+
+// nameAlerts names the most severe alerts of a list, which it sorts.
+func nameAlerts(list []*due) string {
+	slices.SortFunc(list, func(a, b *due) int { return cmp.Or(cmp.Compare(b.Severity, a.Severity), strings.Compare(a.ID, b.ID)) })
+	var names []string
+	for _, d := range list[:min(len(list), namedMax)] {
+		names = append(names, d.ID+" ("+subjectOf(&d.Alert)+")")
+	}
+	return strings.Join(names, ", ")
+}
+
+// settle removes an alert from its queue. If it has changed since the given state, its source offers it again.
+func (w *worker) settle(d *due, state *alertlog.Item) {
+	delete(d.queue.alerts, d.ID)
+	d.scan, d.queue.current = 0, false
+	w.finished[d.queue] = append(w.finished[d.queue], *state)
+}
+
+// record writes the settled alerts to their sources. It outlives ctx, so that a planned change of leader causes no duplicates.
+func (w *worker) record(ctx context.Context) {
+	queues := slices.Collect(maps.Keys(w.finished))
+	for _, q := range queues {
+		for items := range slices.Chunk(w.finished[q], alertlog.ItemsMax) {
+			q.unrecorded = append(q.unrecorded, alertlog.Record(w.name, w.deps.Now().UnixMicro(), items))
+		}
+	}
+	clear(w.finished)
+	if ctx.Err() != nil {
+		queues = w.queues() // no fetch follows that would retry earlier records
+	}
+	inParallel(context.WithoutCancel(ctx), len(queues), func(ctx context.Context, i int) {
+		if err := queues[i].flush(ctx); err != nil {
+			w.logger.Debug("cannot record notifications", "receiver", w.name, "err", err)
+		}
 	})
+}
+
+func (w *worker) publish() {
+	var refused []*due
+	waiting, deferred, complete := 0, false, true
+	for _, q := range w.queues() {
+		waiting += q.omitted
+		complete = complete && q.current
+	}
+	for d := range w.alerts {
+		waiting += max(1, d.EventCount*len(d.Events))
+		deferred = deferred || d.recipients != ""
+		if d.refusals > 0 {
+			refused = append(refused, d)
+		}
+	}
+	if waiting == 0 && complete {
+		w.breaker.failures = 0
+	}
+	if w.breaker.failures == 0 && len(refused) == 0 && !deferred && !w.breaker.partial {
+		w.status.FailingSince = nil
+	}
+	w.status.Waiting, w.status.Refused, w.status.RefusedAlerts = waiting, len(refused), nameAlerts(refused)
+	w.status.down = w.breaker.failures > 0
+	w.published.Store(new(w.status))
+	w.metrics.waiting.WithLabelValues(w.name).Set(float64(waiting))
 }

@@ -1,2 +1,2 @@
-// Package alertmanagertest runs a real Prometheus Alertmanager on loopback for tests. It forwards no alerts.
+// Package alertmanagertest runs a real Prometheus Alertmanager on loopback for tests.
 package alertmanagertest

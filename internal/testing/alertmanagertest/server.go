@@ -16,13 +16,24 @@ var listening = regexp.MustCompile(`msg="Listening on" address=(\S+)\s`)
 // Start runs a server until the test ends, and returns its URL.
 func Start(t testing.TB) string {
 	t.Helper()
+	return start(t, "route: {receiver: none}\nreceivers: [{name: none}]\n")
+}
+
+// StartForwarding is Start for a server that notifies a webhook.
+func StartForwarding(t testing.TB, url string) string {
+	t.Helper()
+	return start(t, "route: {receiver: hook, group_wait: 200ms}\nreceivers: [{name: hook, webhook_configs: [{url: '"+url+"'}]}]\n")
+}
+
+func start(t testing.TB, yaml string) string {
+	t.Helper()
 	program, err := exec.LookPath("prometheus-alertmanager")
 	if err != nil {
 		testenv.Missing(t, "%v: make test-deps installs it", err)
 	}
 	dir := t.TempDir()
 	config := filepath.Join(dir, "config.yaml")
-	if err := os.WriteFile(config, []byte("route: {receiver: none}\nreceivers: [{name: none}]\n"), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte(yaml), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	log, err := os.Create(filepath.Join(dir, "log"))

@@ -1,4 +1,5 @@
 // Package smtptest runs an SMTP server on loopback for tests. It refuses recipients whose address starts with "unknown".
+// It defers the first recipient whose address starts with "greylisted".
 package smtptest
 
 import (
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/emersion/go-sasl"
@@ -28,6 +30,7 @@ type Options struct {
 	TLS      string // starttls, tls or none
 	Password string // "" accepts mail without authentication
 	Login    bool   // offer the mechanism LOGIN instead of PLAIN
+	OAuth    bool   // offer only XOAUTH2, with Password as the token
 }
 
 // Mail is a received message, decoded.
@@ -42,9 +45,10 @@ type Server struct {
 	Addr string
 	CA   string // PEM
 
-	options Options
-	mu      sync.Mutex
-	mails   []Mail
+	options    Options
+	greylisted atomic.Bool
+	mu         sync.Mutex
+	mails      []Mail
 }
 
 // Start runs a server until the test ends.
@@ -85,6 +89,9 @@ type session struct {
 }
 
 func (s *session) AuthMechanisms() []string {
+	if s.server.options.OAuth {
+		return []string{"XOAUTH2"}
+	}
 	if s.server.options.Login {
 		return []string{sasl.Login}
 	}
@@ -101,7 +108,26 @@ func (s *session) Auth(string) (sasl.Server, error) {
 	if s.server.options.Login {
 		return &login{check: check}, nil
 	}
+	if s.server.options.OAuth {
+		return &xoauth2{check: check}, nil
+	}
 	return sasl.NewPlainServer(check), nil
+}
+
+// xoauth2 sends a challenge before it reports an error, as Gmail does.
+type xoauth2 struct {
+	check sasl.PlainAuthenticator
+	err   error
+}
+
+func (x *xoauth2) Next(reply []byte) ([]byte, bool, error) {
+	if x.err == nil {
+		user, token, _ := strings.Cut(string(reply), "\x01auth=Bearer ")
+		if x.err = x.check("", strings.TrimPrefix(user, "user="), strings.TrimSuffix(token, "\x01\x01")); x.err != nil {
+			return []byte(`{"status":"401"}`), false, nil
+		}
+	}
+	return nil, true, x.err
 }
 
 type login struct {
@@ -129,6 +155,9 @@ func (s *session) Mail(string, *smtp.MailOptions) error {
 func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	if strings.HasPrefix(to, "unknown") {
 		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such user"}
+	}
+	if strings.HasPrefix(to, "greylisted") && !s.server.greylisted.Swap(true) {
+		return &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 1}, Message: "try again later"}
 	}
 	s.to = append(s.to, to)
 	return nil

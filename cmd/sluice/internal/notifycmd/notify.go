@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
@@ -52,6 +53,8 @@ func describe(st *v1.ReceiverStatus) string {
 	switch {
 	case st == nil:
 		return "unknown: no node is sending"
+	case st.FailingSince != nil && st.Refused > 0:
+		return fmt.Sprintf("failing since %s: %s; %d refused: %s", brief(*st.FailingSince), st.LastError, st.Refused, st.RefusedAlerts)
 	case st.FailingSince != nil:
 		return "failing since " + brief(*st.FailingSince) + ": " + st.LastError
 	case st.LastError != "" && st.LastSent == nil:
@@ -108,10 +111,23 @@ type MatchFlags struct {
 	Rule     []string `group:"Matching alerts:" placeholder:"PATTERN" help:"Rule names."`
 	Cause    []string `group:"Matching alerts:" placeholder:"PATTERN" sep:"none" help:"Cause, such as \"missing data\"; repeatable."`
 	Severity string   `group:"Matching alerts:" placeholder:"MIN" help:"Minimum severity: notice, warning, critical, or 0 to 100."`
+
+	Kind      []string `group:"Matching alerts:" placeholder:"KIND" help:"Kinds: detector, rule, model, external, gateway, or cluster for cluster alarms. By default, a receiver gets all but cluster."`
+	Attribute []string `group:"Matching alerts:" placeholder:"NAME=PATTERN" sep:"none" help:"Attribute of the device, such as site=Oslo; repeatable."`
 }
 
 func (f *MatchFlags) matcher() (m v1.AlertMatcher, err error) {
-	m = v1.AlertMatcher{Devices: f.Device, Groups: f.Group, Sensors: f.Sensor, Rules: f.Rule, Causes: f.Cause}
+	m = v1.AlertMatcher{Devices: f.Device, Groups: f.Group, Sensors: f.Sensor, Rules: f.Rule, Causes: f.Cause, Kinds: f.Kind}
+	for _, text := range f.Attribute {
+		name, pattern, ok := strings.Cut(text, "=")
+		if !ok {
+			return m, fmt.Errorf("invalid --attribute %q: use NAME=PATTERN", text)
+		}
+		if m.Attributes == nil {
+			m.Attributes = map[string][]string{}
+		}
+		m.Attributes[name] = append(m.Attributes[name], pattern)
+	}
 	var named bool
 	if m.SeverityMin, named = map[string]float64{"": 0, "notice": 25, "warning": 50, "critical": 75}[f.Severity]; named {
 		return m, nil

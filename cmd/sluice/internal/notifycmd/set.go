@@ -30,6 +30,12 @@ type ReceiverFlags struct {
 	ReceiverCA string `name:"receiver-ca" placeholder:"FILE" help:"PEM certificates that verify the receiver; default: those of the system."`
 }
 
+// GroupFlags apply to receivers that do not group alerts themselves.
+type GroupFlags struct {
+	GroupBy   []string `placeholder:"NAME" help:"Send separate notifications by rule, cause, sensor, kind, grade, device, gateway, or an attribute such as site."`
+	GroupWait string   `placeholder:"DURATION" help:"Time to wait for related alerts; default: 5s to 30s, and at most the interval."`
+}
+
 // fileFlag is a file whose text goes into a field of the request.
 type fileFlag struct {
 	path string
@@ -66,12 +72,18 @@ func (f *ReceiverFlags) put(ctx context.Context, req *v1.ReceiverRequest, files 
 
 type mailCmd struct {
 	ReceiverFlags
+	GroupFlags
 	SMTP         string   `name:"smtp" required:"" placeholder:"HOST:PORT" help:"SMTP server."`
 	From         string   `required:"" placeholder:"ADDRESS" help:"Sender."`
 	To           []string `required:"" placeholder:"ADDRESS" help:"Recipients."`
 	SMTPTLS      string   `name:"smtp-tls" placeholder:"MODE" help:"Encryption: starttls, tls or none; default: tls for port 465, otherwise starttls."`
 	Username     string   `help:"User name for SMTP authentication."`
 	PasswordFile string   `placeholder:"FILE" help:"File with the SMTP password; - for standard input."`
+
+	OAuthTokenURL   string `name:"oauth-token-url" placeholder:"URL" help:"Token endpoint, to authenticate with XOAUTH2 instead of a password."`
+	OAuthClientID   string `name:"oauth-client-id" placeholder:"ID" help:"Client ID for XOAUTH2."`
+	OAuthSecretFile string `name:"oauth-secret-file" placeholder:"FILE" help:"File with the client secret for XOAUTH2; - for standard input."`
+	OAuthScope      string `name:"oauth-scope" placeholder:"SCOPE" help:"Scopes for XOAUTH2, separated by spaces."`
 }
 
 // Help implements kong.
@@ -82,7 +94,9 @@ func (mailCmd) Help() string {
 // Run implements kong.
 func (c *mailCmd) Run(ctx context.Context) error {
 	req := v1.ReceiverRequest{ReceiverSettings: v1.ReceiverSettings{Type: v1.ReceiverMail, Server: c.SMTP, TLS: c.SMTPTLS, Username: c.Username, From: c.From, To: c.To}}
-	return c.put(ctx, &req, fileFlag{c.PasswordFile, &req.Password})
+	req.GroupBy, req.GroupWait = c.GroupBy, c.GroupWait
+	req.OAuthTokenURL, req.OAuthClientID, req.OAuthScope = c.OAuthTokenURL, c.OAuthClientID, c.OAuthScope
+	return c.put(ctx, &req, fileFlag{c.PasswordFile, &req.Password}, fileFlag{c.OAuthSecretFile, &req.OAuthClientSecret})
 }
 
 // URLFlags give the destination of an HTTP receiver.
@@ -124,6 +138,7 @@ func (f *HeaderFlags) headers() (out map[string]string, err error) {
 
 type slackCmd struct {
 	ReceiverFlags
+	GroupFlags
 	URLFlags
 }
 
@@ -135,6 +150,7 @@ func (slackCmd) Help() string {
 // Run implements kong.
 func (c *slackCmd) Run(ctx context.Context) error {
 	req, url := c.request(v1.ReceiverSlack)
+	req.GroupBy, req.GroupWait = c.GroupBy, c.GroupWait
 	return c.put(ctx, req, url)
 }
 
@@ -160,6 +176,7 @@ func (c *alertmanagerCmd) Run(ctx context.Context) (err error) {
 
 type webhookCmd struct {
 	ReceiverFlags
+	GroupFlags
 	URLFlags
 	HeaderFlags
 	TemplateFile string `placeholder:"FILE" help:"Go template of the request body; default: the notification as JSON."`
@@ -176,6 +193,7 @@ func (webhookCmd) Help() string {
 // Run implements kong.
 func (c *webhookCmd) Run(ctx context.Context) (err error) {
 	req, url := c.request(v1.ReceiverWebhook)
+	req.GroupBy, req.GroupWait = c.GroupBy, c.GroupWait
 	req.ContentType, req.MaxAlerts = c.ContentType, c.MaxAlerts
 	if req.Headers, err = c.headers(); err != nil {
 		return err

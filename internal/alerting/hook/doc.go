@@ -1,0 +1,2 @@
+// Package hook implements the HTTP headers that all webhooks share.
+package hook
