@@ -81,6 +81,8 @@ func auditDetails(body any) map[string]string {
 		return out
 	case *HealthRuleRequest:
 		return ruleDetails(r)
+	case *v1.RuleDefinition:
+		return definitionDetails(r)
 	case *ResizeRequest:
 		return map[string]string{"shards": strconv.Itoa(r.Shards)}
 	case *RolloutRequest:

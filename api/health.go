@@ -73,7 +73,10 @@ func (s *Server) healthRuleRoutes(f Fleet) {
 		return saveRule(ctx, f, p.path("name"), *rule)
 	})
 	if rules, ok := f.(Rules); ok {
-		s.backtestRoute(rules)
+		testRoute(s, "backtest-rule", path+"/backtest", rules.Backtest)
+	}
+	if rules, ok := f.(AlertRules); ok {
+		s.alertRuleRoutes(f, rules)
 	}
 	s.act(auth.Operator, huma.Operation{
 		OperationID: "remove-health-rule", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Delete a rule and close its anomalies", Parameters: name,

@@ -26,17 +26,17 @@ func saveRule(ctx context.Context, f Fleet, name string, rule HealthRuleRequest)
 	return v1.SavedRule{HealthRuleRequest: rule}, f.PutHealthRule(ctx, name, rule)
 }
 
-func (s *Server) backtestRoute(rules Rules) {
+func testRoute[Request any](s *Server, id, path string, test func(context.Context, Request) (v1.Backtest, error)) {
 	receive(s, auth.Viewer, huma.Operation{
-		OperationID: "backtest-rule", Method: http.MethodPost, Path: "/api/v1/health-rules/backtest", Summary: "Evaluate a rule on stored readings",
+		OperationID: id, Method: http.MethodPost, Path: path, Summary: "Evaluate a rule on stored readings",
 		Description: "Saves nothing and runs no actions. Devices are selected by their current attributes.", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, req *v1.BacktestRequest) (v1.Backtest, error) {
+	}, func(ctx context.Context, req *Request) (v1.Backtest, error) {
 		release, err := s.acquireRead(ctx)
 		if err != nil {
 			return v1.Backtest{}, err
 		}
 		defer release()
-		result, err := rules.Backtest(ctx, *req)
+		result, err := test(ctx, *req)
 		result.Alerts = notNil(result.Alerts)
 		return result, err
 	})

@@ -20,14 +20,14 @@ func (q *streamQuery) backtest(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", device.ErrInvalid, err)
 	}
-	ids := q.machine.RuleDevices(rule)
-	release, err := q.admit(ctx, len(ids))
+	targets := q.machine.RuleDevices(rule)
+	release, err := q.admit(ctx, len(targets))
 	if err != nil {
 		return err
 	}
 	release = sync.OnceFunc(release)
 	defer release()
-	result, err := rule.Backtest(ctx, q.rows, ids, request)
+	result, err := rule.Backtest(ctx, q.rows, targets, request)
 	release()
 	if err != nil {
 		return err

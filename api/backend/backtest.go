@@ -28,17 +28,22 @@ const (
 	backtestRemedy  = "shorten the period, or select fewer devices"
 )
 
-// Backtest implements api.Rules.
-func (b *Backend) Backtest(ctx context.Context, req v1.BacktestRequest) (out v1.Backtest, err error) {
-	if _, err := b.fleetShards(); err != nil {
-		return out, err
-	}
-	r, err := b.compileRule("backtest", &req.HealthRuleRequest)
+// TestRule implements api.AlertRules.
+func (b *Backend) TestRule(ctx context.Context, req v1.RuleTestRequest) (v1.Backtest, error) {
+	r, err := b.compileCurrent("backtest", &req.RuleDefinition)
 	if err != nil {
-		return out, err
+		return v1.Backtest{}, err
 	}
-	out.To = *cmp.Or(req.To, new(api.Time(clock.Micros(time.Now()))))
-	out.From = *cmp.Or(req.From, new(out.To-api.Time(backtestPeriod.Microseconds())))
+	return b.backtest(ctx, r, req.From, req.To)
+}
+
+func (b *Backend) backtest(ctx context.Context, r *rules.Rule, from, to *v1.Time) (out v1.Backtest, err error) {
+	if r.Polled() {
+		return out, kindError{errors.New("of the health fields, only battery and signal have a history to test: " +
+			"sluice device health --where lists the devices that match now"), api.ErrInvalid}
+	}
+	out.To = *cmp.Or(to, new(api.Time(clock.Micros(time.Now()))))
+	out.From = *cmp.Or(from, new(out.To-api.Time(backtestPeriod.Microseconds())))
 	if out.From >= out.To {
 		return out, kindError{fmt.Errorf("from (%v) must be before to (%v)", out.From, out.To), api.ErrInvalid}
 	}
@@ -47,9 +52,6 @@ func (b *Backend) Backtest(ctx context.Context, req v1.BacktestRequest) (out v1.
 		return out, err
 	}
 	out.Warnings = survey.Warnings(r)
-	if isHealthRule(&req.HealthRuleRequest) {
-		out.Warnings = append(out.Warnings, "this would be saved as a rule on device health, but was tested on the sensors of exactly these names: set for to save what was tested")
-	}
 	return out, b.replay(ctx, r, survey, &out)
 }
 
@@ -69,7 +71,7 @@ func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Surve
 			return kindError{fmt.Errorf("during an upgrade, a backtest reads at most %d devices: select fewer with devices", rules.SurveyDevicesMax), api.ErrInvalid}
 		}
 		slices.Sort(survey.Devices)
-		result, err = r.Backtest(limited, devicescan.Source(b.Shards.Readings), slices.Compact(survey.Devices), request)
+		result, err = r.Backtest(limited, devicescan.Source(b.Shards.Readings), r.TargetsOf(slices.Compact(survey.Devices)), request)
 	}
 	if err != nil && ctx.Err() == nil && limited.Err() != nil {
 		return kindError{fmt.Errorf("the backtest timed out after %v: %s", backtestTimeout, backtestRemedy), api.ErrInvalid}

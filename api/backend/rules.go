@@ -4,41 +4,43 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
-var _ api.Rules = (*Backend)(nil)
+var _ api.AlertRules = (*Backend)(nil)
 
-// isHealthRule reports whether a request is for a rule on device health. If its expression is valid for neither kind, it picks
-// the one that understands more of it, whose error is the more useful.
-func isHealthRule(req *api.HealthRuleRequest) bool {
-	if req.For != "" || req.Within != "" || req.Clear != "" || req.Devices != "" || req.OnOpen != nil || req.OnClear != nil {
-		return false
+// ruleSeverity is the default. It is the severity of missing data.
+const ruleSeverity = 60
+
+// compileCurrent compiles a request to /api/v1/rules. During an upgrade, it accepts the rules that all nodes understand.
+func (b *Backend) compileCurrent(name string, req *v1.RuleDefinition) (*rules.Rule, error) {
+	r, err := b.compileRule(name, req, rules.CurrentVersion)
+	if err != nil {
+		return nil, err
 	}
-	_, err := filter.Parse(req.Where, time.Time{})
-	asHealth, invalid := errors.AsType[*filter.Error](err)
-	if !invalid {
-		return true
+	switch err := feature.Require(b.Meta.State().Feature, feature.Alerting, "rules with health fields, expressions or schedules"); {
+	case err == nil:
+		return r, nil
+	case r.Portable():
+		return b.compileRule(name, req, 0)
+	default:
+		return nil, kindError{err, api.ErrConflict}
 	}
-	_, err = filter.ParseCondition(req.Where)
-	asReadings, invalid := errors.AsType[*filter.Error](err)
-	return invalid && asHealth.At > asReadings.At
 }
 
-// compileRule makes a rule on readings of a request.
-func (b *Backend) compileRule(name string, req *api.HealthRuleRequest) (*rules.Rule, error) {
+// compileRule compiles a request as a version of rules.Spec.
+func (b *Backend) compileRule(name string, req *v1.RuleDefinition, version int) (*rules.Rule, error) {
+	if _, err := b.fleetShards(); err != nil {
+		return nil, err
+	}
 	if err := feature.Require(b.Meta.State().Feature, feature.Analytics, "rules on readings"); err != nil {
 		return nil, kindError{err, api.ErrConflict}
 	}
@@ -47,7 +49,16 @@ func (b *Backend) compileRule(name string, req *api.HealthRuleRequest) (*rules.R
 			return nil, kindError{err, api.ErrConflict}
 		}
 	}
-	var invalid error
+	spec, invalid := b.specOf(req)
+	spec.Version = version
+	r, err := rules.Compile(name, spec)
+	if err = cmp.Or(invalid, err); err != nil {
+		return nil, kindError{err, api.ErrInvalid}
+	}
+	return r, nil
+}
+
+func (b *Backend) specOf(req *v1.RuleDefinition) (spec rules.Spec, invalid error) {
 	parse := func(field, text string) time.Duration {
 		d, err := duration.Parse(cmp.Or(text, "0s"))
 		if err != nil {
@@ -68,18 +79,19 @@ func (b *Backend) compileRule(name string, req *api.HealthRuleRequest) (*rules.R
 		}
 		return out
 	}
-	r, err := rules.Compile(name, rules.Spec{
-		Condition: req.Where, Clear: req.Clear, Devices: req.Devices, Severity: cmp.Or(req.Severity, ruleSeverity), Within: parse("within", req.Within),
+	spec = rules.Spec{
+		Condition: req.Condition, Clear: req.Clear, Devices: req.Devices, Severity: cmp.Or(req.Severity, ruleSeverity), Within: parse("within", req.Within),
 		For: parse("for", req.For), ClearAfter: parse("clear_after", req.ClearAfter), OnOpen: action("on_open", req.OnOpen), OnClear: action("on_clear", req.OnClear),
-	})
-	if err = cmp.Or(invalid, err); err != nil {
-		return nil, kindError{err, api.ErrInvalid}
+		Schedule: req.Schedule, TimeZone: req.TimeZone,
 	}
-	return r, nil
+	if req.TimeZone != "" && invalid == nil {
+		spec.Offsets, invalid = rules.ZoneOffsets(req.TimeZone, time.Now())
+	}
+	return spec, invalid
 }
 
-// requestOfRule is the inverse of compileRule. It always sets For, so that the result describes a rule on readings.
-func requestOfRule(r *rules.Rule) api.HealthRuleRequest {
+// definitionOf is the inverse of compileRule.
+func definitionOf(r *rules.Rule) v1.RuleDefinition {
 	action := func(a *rules.Action) *v1.RuleAction {
 		if a == nil {
 			return nil
@@ -90,38 +102,44 @@ func requestOfRule(r *rules.Rule) api.HealthRuleRequest {
 		}
 		return out
 	}
-	req := api.HealthRuleRequest{
-		Where: r.Condition, Severity: r.Severity, ClearAfter: r.ClearAfter.String(), For: r.For.String(), Clear: r.Clear, Devices: r.Devices,
+	format := func(d time.Duration) string {
+		if d == 0 {
+			return ""
+		}
+		return duration.Format(d)
+	}
+	return v1.RuleDefinition{
+		Condition: r.Condition, Clear: r.Clear, Devices: r.Devices, Severity: r.Severity, Schedule: r.Schedule, TimeZone: r.TimeZone,
+		For: format(r.For), ClearAfter: format(r.ClearAfter), Within: format(r.Within),
 		OnOpen: action(r.OnOpen), OnClear: action(r.OnClear),
 	}
-	if r.Within > 0 {
-		req.Within = duration.Format(r.Within)
-	}
-	return req
 }
 
-// SaveRule implements api.Rules.
-func (b *Backend) SaveRule(ctx context.Context, name string, req api.HealthRuleRequest) (v1.SavedRule, error) {
-	if _, err := b.fleetShards(); err != nil {
-		return v1.SavedRule{}, err
-	}
-	if isHealthRule(&req) {
-		return v1.SavedRule{HealthRuleRequest: req, Kind: v1.RuleKindHealth}, b.putHealthRule(ctx, name, req)
-	}
-	r, err := b.compileRule(name, &req)
+// SetRule implements api.AlertRules.
+func (b *Backend) SetRule(ctx context.Context, name string, definition v1.RuleDefinition) (v1.Rule, error) {
+	r, err := b.compileCurrent(name, &definition)
 	if err != nil {
-		return v1.SavedRule{}, err
+		return v1.Rule{}, err
 	}
+	warnings, err := b.storeRule(ctx, r)
+	if err != nil {
+		return v1.Rule{}, err
+	}
+	saved, err := b.AlertRule(ctx, name)
+	saved.Warnings = warnings
+	return saved, err
+}
+
+func (b *Backend) storeRule(ctx context.Context, r *rules.Rule) (warnings []string, err error) {
 	survey, err := b.survey(ctx, r)
 	if err != nil {
-		return v1.SavedRule{}, err
+		return nil, err
 	}
-	err = b.changeRule(ctx, name, func(string) (string, error) { return r.Text, nil })
-	warnings := survey.Warnings(r)
-	if err == nil && r.Within > 0 {
+	err = b.changeRule(ctx, r.Name, func(string) (string, error) { return r.Text, nil })
+	if warnings = survey.Warnings(r); err == nil && r.Within > 0 {
 		warnings = append(warnings, b.seedRule(ctx, r, survey.Devices)...)
 	}
-	return v1.SavedRule{HealthRuleRequest: req, Kind: v1.RuleKindReadings, Warnings: warnings}, err
+	return warnings, err
 }
 
 // askRules queries the rules of all shards, and passes each decoded answer to add.
@@ -148,13 +166,13 @@ func (b *Backend) survey(ctx context.Context, r *rules.Rule) (*rules.Survey, err
 // ruleInstallMax is how long a change waits for the shards, whose leaders check four times a second.
 const ruleInstallMax = 20 * time.Second
 
-// awaitRule returns when every shard has the cluster's current version of a rule on readings, or has removed it.
+// awaitRule returns when every shard has the cluster's current version of a rule, or has removed it.
 func (b *Backend) awaitRule(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, ruleInstallMax)
 	defer cancel()
 	for {
 		want := b.Meta.State().Settings[health.Settings].Texts[name]
-		if !rules.OnReadings(want) {
+		if !b.hasAlerting() && !rules.OnReadings(want) {
 			want = ""
 		}
 		have, err := b.Shards.QueryAll(ctx, rules.Kind, rules.TextQuery(name))
@@ -173,41 +191,31 @@ func (b *Backend) awaitRule(ctx context.Context, name string) error {
 	}
 }
 
-// readingRules describes the rules on readings, given their documents.
-func (b *Backend) readingRules(ctx context.Context, texts map[string]string) (out []api.HealthRule, err error) {
-	if len(texts) == 0 {
-		return nil, nil
+// RemoveHealthRule implements api.Fleet.
+func (b *Backend) RemoveHealthRule(ctx context.Context, name string) error {
+	return b.changeRule(ctx, name, func(old string) (string, error) {
+		if old == "" {
+			return "", noSuchRule(name)
+		}
+		return "", nil
+	})
+}
+
+func (b *Backend) changeRule(ctx context.Context, name string, edit func(string) (string, error)) error {
+	if _, err := b.fleetShards(); err != nil {
+		return err
 	}
-	var shards []map[string]*rules.Status
-	if err := askRules(ctx, b, rules.StatusQuery(), func(part *map[string]*rules.Status) { shards = append(shards, *part) }); err != nil {
-		return nil, err
+	inShards := false // the old or the new version is in the logs of the shards
+	err := b.Documents.Change(ctx, health.Settings, name, func(old string) (string, error) {
+		text, err := edit(old)
+		inShards = b.hasAlerting() || rules.OnReadings(old) || rules.OnReadings(text)
+		return text, err
+	})
+	if err != nil {
+		return refused(err)
 	}
-	for name, text := range texts {
-		r, err := rules.Parse(name, text)
-		if err != nil {
-			continue // the cluster status names it
-		}
-		var sum rules.Status
-		installed := true
-		for _, shard := range shards {
-			if status := shard[name]; status != nil {
-				sum.Add(status)
-			} else {
-				installed = false
-			}
-		}
-		rule := api.HealthRule{
-			Name: name, HealthRuleRequest: requestOfRule(r), Kind: v1.RuleKindReadings, Raised: sum.Firing, Pending: sum.Pending, Full: sum.Full,
-			Missed: sum.Missed, Actions: sum.Actions, ActionsFailed: sum.ActionsFailed, ActionError: sum.Error,
-		}
-		if missing := slices.DeleteFunc(r.Sensors(), func(s string) bool { return slices.Contains(sum.Reported, s) }); !installed {
-			rule.Warning = "some shards have not applied the rule yet"
-		} else if len(missing) > 0 {
-			rule.Warning = `no device has reported the sensor "` + strings.Join(missing, `" or "`) + `"`
-		} else if sum.Learning > 0 {
-			rule.Warning = learningWarning(r, sum.Learning)
-		}
-		out = append(out, rule)
+	if err := b.inForce(ctx, health.Settings); err != nil || !inShards {
+		return err
 	}
-	return out, nil
+	return b.awaitRule(ctx, name)
 }

@@ -51,6 +51,7 @@ type cli struct {
 	Trace      datacmd.TraceCmd      `cmd:"" role:"viewer" help:"Trace the recent messages of a device."`
 	Anomalies  datacmd.AnomaliesCmd  `cmd:"" help:"List anomalies; configure detection and health rules."`
 	Notify     notifycmd.NotifyCmd   `cmd:"" help:"Send alerts to mail, Slack, Alertmanager and webhooks."`
+	Rule       datacmd.RuleCmd       `cmd:"" help:"Manage alert rules."`
 	Alert      alertcmd.AlertCmd     `cmd:"" help:"List, count and acknowledge alerts."`
 	Detect     datacmd.DetectCmd     `cmd:"" help:"Find anomalies in a file, without a cluster."`
 	Forecast   datacmd.ForecastCmd   `cmd:"" role:"viewer" help:"Forecast a device or a file; estimate time to a threshold."`

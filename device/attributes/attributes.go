@@ -31,6 +31,8 @@ type Attributes struct {
 type State struct {
 	// Sample gets the first value that a device reports of an attribute in each period of its time, before that is the present one.
 	Sample func(at device.At, dev, key uint32, time int64, value string)
+	// OnChange is called after an attribute of a device was set, changed or removed. It may be nil.
+	OnChange func(dev, key uint32)
 
 	devices *device.Registry
 	lists   device.Column[list] // by device

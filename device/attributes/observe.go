@@ -103,6 +103,7 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 		}
 		if s.change(&at, l, old, attribute{key: key, value: s.block.values[a.Value], time: time}, e) {
 			changed(e.Attributes.From + uint32(i))
+			s.announce(dev, key)
 		}
 	}
 }
@@ -130,3 +131,9 @@ func (s *State) change(at *device.At, l *list, old *attribute, to attribute, e *
 // Ignored reports whether the last call of Observe skipped attributes because the device has too many.
 // It is false below feature.Safeguards.
 func (s *State) Ignored() bool { return s.ignored }
+
+func (s *State) announce(dev uint32, keys ...uint32) {
+	for i := 0; s.OnChange != nil && i < len(keys); i++ {
+		s.OnChange(dev, keys[i])
+	}
+}

@@ -185,12 +185,13 @@ func (s *State) put(at device.At, p *Put) Result {
 	}
 	s.devices.Changed(at.Index, dev)
 	res.Revision = at.Serial()
-	before := *s.lists.Peek(dev)
+	before, announced := *s.lists.Peek(dev), len(s.changed)
 	if p.groupsWere != nil {
 		s.regroup(dev, at, p)
 	} else {
 		s.replace(dev, at, p)
 	}
+	s.announce(dev, s.changed[announced:]...)
 	s.recordPut(at, dev, before, p.Received)
 	return res
 }

@@ -24,12 +24,14 @@ type Latest struct {
 type Condition struct {
 	// Sensors are the names that it uses, in order of appearance. Holds takes their values in the same order.
 	Sensors []string
+	// Inputs has the source of each name. ParseCondition yields only sensors.
+	Inputs []Input
 	// Tests are its comparisons, in order of appearance. A list has one for each value.
 	Tests []*Test
 	root  clause
 }
 
-// Test compares one sensor with a literal.
+// Test compares one sensor with a literal, or two terms.
 type Test struct {
 	Sensor  int    // in Condition.Sensors
 	Op      string // = != < <= > >= like, or "not like"; enclosing negations are already applied
@@ -37,7 +39,10 @@ type Test struct {
 	Boolean bool    // Number was written as true or false
 	Number  float64 // if Numeric
 	Text    string  // otherwise
-	pattern like
+	// Left and Right replace Number in a computed test. Sensor is then the first sensor of Left.
+	Left, Right *Term
+	pattern     like
+	selects     bool // its input is a filter, which describes an alert less well than a reading
 }
 
 // matches makes a Test a node for the parser. ParseCondition converts such trees, and never evaluates them on a Device.
@@ -53,6 +58,10 @@ type clause struct {
 // ParseCondition parses a condition on readings. The error is an *Error.
 func ParseCondition(text string) (*Condition, error) {
 	p := parser{lexer: lexer{text: text}, readings: &Condition{}}
+	return p.parseCondition()
+}
+
+func (p *parser) parseCondition() (*Condition, error) {
 	e, err := p.parse()
 	if err != nil {
 		return nil, err
@@ -89,14 +98,14 @@ func clauseOf(n node, negated bool) (c clause) {
 func (c *Condition) Holds(values []Latest) *Test { return c.root.holds(values) }
 
 func (c *clause) holds(values []Latest) (first *Test) {
-	if c.test != nil && c.test.holds(&values[c.test.Sensor]) {
+	if c.test != nil && c.test.holds(values) {
 		return c.test
 	}
 	for i := range c.parts {
 		switch t := c.parts[i].holds(values); {
 		case (t == nil) == c.all:
 			return t
-		case first == nil:
+		case first == nil, first.selects:
 			first = t
 		}
 	}
@@ -107,7 +116,11 @@ func (c *clause) holds(values []Latest) (first *Test) {
 // followed it.
 func (t *Test) Orders() bool { return t.Op[0] == '<' || t.Op[0] == '>' }
 
-func (t *Test) holds(v *Latest) bool {
+func (t *Test) holds(values []Latest) bool {
+	if t.Left != nil {
+		return t.holdsComputed(values)
+	}
+	v := &values[t.Sensor]
 	if t.Orders() {
 		return v.HasNumber && (&comparison{op: t.Op}).holds(cmp.Compare(v.Number, t.Number), true)
 	}
@@ -133,27 +146,29 @@ var deviceFields = []string{"id", "group", "first_seen", "last_seen", "anomaly",
 
 // sensor reads the name of a sensor, and returns its position in Condition.Sensors.
 func (p *parser) sensor() (int, error) {
+	name, err := p.sensorName()
+	return p.input(name, Input{Key: name}), err
+}
+
+func (p *parser) sensorName() (string, error) {
 	t := p.token
+	p.names = append(p.names, t)
 	name, prefixed := strings.CutPrefix(t.text, sensorPrefix)
 	_, notNumber := strconv.ParseFloat(t.text, 64)
 	switch {
 	case t.kind != tokenWord, notNumber == nil, t.text == "and", t.text == "or":
-		return 0, p.expected(`a sensor, such as temperature or sensors."flow rate"`)
+		return "", p.expected(`a sensor, such as temperature or sensors."flow rate"`)
 	case slices.Contains(deviceFields, t.text), strings.HasPrefix(t.text, "attributes."), strings.HasPrefix(t.text, telemetry.FleetPrefix):
-		return 0, &Error{At: t.at + 1, Text: fmt.Sprintf("%s is not a reading: select devices with the rule's devices filter, or write sensors.%[1]s for a sensor of that name", t.text)}
+		return "", &Error{At: t.at + 1, Text: fmt.Sprintf("%s is not a reading: select devices with the rule's devices filter, or write sensors.%[1]s for a sensor of that name", t.text)}
 	}
 	if p.advance(); prefixed && name == "" && p.token.kind == tokenString {
 		name = p.token.text
 		p.advance()
 	}
 	if name == "" || len(name) > telemetry.NameBytesMax || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' }) {
-		return 0, &Error{At: t.at + 1, Text: fmt.Sprintf("a sensor name has 1 to %d bytes and no control characters", telemetry.NameBytesMax)}
+		return "", &Error{At: t.at + 1, Text: fmt.Sprintf("a sensor name has 1 to %d bytes and no control characters", telemetry.NameBytesMax)}
 	}
-	c := p.readings
-	if !slices.Contains(c.Sensors, name) {
-		c.Sensors = append(c.Sensors, name)
-	}
-	return slices.Index(c.Sensors, name), nil
+	return name, nil
 }
 
 // sensorCondition is condition for readings.
@@ -162,6 +177,11 @@ func (p *parser) sensorCondition() (node, error) {
 	if err != nil {
 		return nil, err
 	}
+	return p.literalCondition(sensor)
+}
+
+// literalCondition reads the comparison of an input with one or more literals.
+func (p *parser) literalCondition(sensor int) (node, error) {
 	if p.word("in") {
 		return p.sensorList(sensor)
 	}
@@ -217,6 +237,5 @@ func (p *parser) test(sensor int, op string) (node, error) {
 		return nil, p.expected("a number, true, false or a quoted string")
 	}
 	p.advance()
-	p.readings.Tests = append(p.readings.Tests, t)
-	return t, nil
+	return p.addTest(t), nil
 }

@@ -87,9 +87,10 @@ const (
 
 // value is a literal: a text, or a number (times are numbers of microseconds).
 type value struct {
-	text    string
-	number  float64
-	numeric bool
+	text     string
+	number   float64
+	numeric  bool
+	relative bool // a time before now
 }
 
 func (n anyOf) matches(d Device) bool {
@@ -175,6 +176,9 @@ func (f *field) compare(d Device, v *value) (int, bool) {
 		first, last := d.Seen()
 		if have = float64(first); f.kind == fieldLastSeen {
 			have = float64(last)
+		}
+		if at, ok := d.(*DeviceAt); ok && v.relative {
+			have -= float64(at.Now)
 		}
 	case fieldSeverity:
 		have, _ = d.Worst()

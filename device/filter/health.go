@@ -29,6 +29,7 @@ func (m Measure) String() string { return measureNames[m] }
 // uses is what an expression looks at.
 type uses struct {
 	state, anomalies bool
+	seen             bool // first_seen or last_seen
 	measures         []Measure
 	attributes       []string
 }

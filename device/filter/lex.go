@@ -22,9 +22,15 @@ type token struct {
 	at   int // byte where it begins
 }
 
+// is reports whether the token is a given word or symbol.
+func (t token) is(text string) bool {
+	return t.text == text && (t.kind == tokenWord || t.kind == tokenSymbol)
+}
+
 type lexer struct {
-	text string
-	at   int
+	text       string
+	at         int
+	arithmetic bool // set by ParseRuleCondition
 }
 
 func (l *lexer) next() token {
@@ -38,7 +44,9 @@ func (l *lexer) next() token {
 	switch c := l.text[at]; {
 	case c == '"':
 		return l.quoted()
-	case strings.IndexByte("(),=", c) >= 0:
+	case l.arithmetic && (c == '&' || c == '|'):
+		return token{tokenBad, fmt.Sprintf(`unknown operator "%c": use "and", "or" or bit(SENSOR, NUMBER)`, c), at}
+	case strings.IndexByte("(),=", c) >= 0, l.arithmetic && (c == '*' || c == '/'):
 		l.at++
 		return token{tokenSymbol, string(c), at}
 	case strings.IndexByte("<>!", c) >= 0:

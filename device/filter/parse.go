@@ -39,6 +39,8 @@ type parser struct {
 	token      token
 	now        time.Time
 	conditions int
+	operands   int
+	names      []token // of sensors
 	uses       uses
 	durations  []durationToken
 	readings   *Condition // set by ParseCondition
@@ -111,7 +113,7 @@ func (p *parser) factor(depth int) (node, error) {
 		}
 		n, err := p.factor(depth + 1)
 		return not{n}, err
-	case p.symbol("("):
+	case !p.opensTerm() && p.symbol("("):
 		n, err := p.expression(depth + 1)
 		if err == nil && !p.symbol(")") {
 			err = p.expected(`"and", "or" or ")"`)
@@ -129,6 +131,8 @@ func (p *parser) condition() (node, error) {
 		return nil, err
 	}
 	switch {
+	case p.readings != nil && p.arithmetic:
+		return p.ruleCondition()
 	case p.readings != nil:
 		return p.sensorCondition()
 	case p.word("anomaly"):
@@ -250,6 +254,7 @@ func (p *parser) list(f field) (node, error) {
 func (p *parser) value(f field) (value, error) {
 	t := p.token
 	seen := f.kind == fieldFirstSeen || f.kind == fieldLastSeen
+	p.uses.seen = p.uses.seen || seen
 	switch {
 	case seen && t.kind == tokenString:
 		at, err := time.Parse(time.RFC3339Nano, t.text)
@@ -265,7 +270,7 @@ func (p *parser) value(f field) (value, error) {
 		}
 		p.durations = append(p.durations, durationToken{t, d})
 		p.advance()
-		return value{number: float64(p.now.Add(-d).UnixMicro()), numeric: true}, nil
+		return value{number: float64(p.now.Add(-d).UnixMicro()), numeric: true, relative: true}, nil
 	case seen:
 		return value{}, p.expected(`a quoted time, or -1h for an hour ago`)
 	case f.kind == fieldState && t.kind == tokenString:

@@ -62,9 +62,10 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		switch {
 		case !ok:
 		case !f.holds:
-			s.lower(at, dev, f.rule)
-		case !s.listed(dev, f.rule) && !s.anomalies.Muted(f.device):
-			if s.lower(at, dev, f.rule); s.counts[f.rule] < RaisedMax {
+			s.Lower(at, dev, f.rule)
+		case at.Level >= feature.Alerting: // see Watch.Superseded
+		case !s.Raised(dev, f.rule) && !s.anomalies.Muted(f.device):
+			if s.Lower(at, dev, f.rule); s.counts[f.rule] < RaisedMax {
 				a := telemetry.Anomaly{Device: f.device, Sensor: f.sensor, Severity: f.severity, Cause: anomalies.RulePrefix + f.rule, Value: f.value}
 				s.note(dev, raised{f.rule, s.anomalies.Report(at, i, a)})
 			}
@@ -77,9 +78,9 @@ func (s *State) find(dev uint32, rule string) int {
 	return slices.IndexFunc(s.raised[dev], func(x raised) bool { return x.rule == rule })
 }
 
-// listed reports whether the anomaly of a rule is in the list. One that newer ones have pushed out is raised again: what is still so must
+// Raised reports whether the anomaly of a rule is in the list. One that newer ones have pushed out is raised again: what is still so must
 // not vanish from the inbox. So is a quiet one once the device is live, which notifies receivers.
-func (s *State) listed(dev uint32, rule string) bool {
+func (s *State) Raised(dev uint32, rule string) bool {
 	i := s.find(dev, rule)
 	return i >= 0 && s.anomalies.Listed(s.raised[dev][i].alert) != nil && !s.anomalies.Superseded(dev, s.raised[dev][i].alert)
 }
@@ -89,7 +90,8 @@ func (s *State) note(dev uint32, x raised) {
 	s.counts[x.rule]++
 }
 
-func (s *State) lower(at device.At, dev uint32, rule string) {
+// Lower closes the anomaly that a Watch has opened for a rule, if there is one.
+func (s *State) Lower(at device.At, dev uint32, rule string) {
 	i := s.find(dev, rule)
 	if i < 0 {
 		return
@@ -107,7 +109,7 @@ func (s *State) lower(at device.At, dev uint32, rule string) {
 // Mute ends what rules have open of a device.
 func (s *State) Mute(at device.At, dev uint32) {
 	for _, x := range s.raised[dev] {
-		s.lower(at, dev, x.rule)
+		s.Lower(at, dev, x.rule)
 	}
 }
 

@@ -47,6 +47,17 @@ func plain(name string) string {
 	}, name[strings.LastIndexAny(name, "./")+1:])
 }
 
+// Rank returns the part that a sensor or attribute measures. The lowest rank counts; it is 0 for any other name.
+func Rank(name string) (part Part, rank int) {
+	short := plain(name)
+	for p := range sensorNames {
+		if i := slices.Index(sensorNames[p], short); i >= 0 && !strings.HasPrefix(name, telemetry.FleetPrefix) {
+			return Part(p), i + 1
+		}
+	}
+	return 0, 0
+}
+
 // meaning is what a name stands for.
 type meaning struct {
 	part uint8
@@ -57,13 +68,8 @@ func (m meaning) of(p Part) bool { return m.rank != 0 && Part(m.part) == p }
 
 func (s *State) meaningOf(sensor uint32) meaning {
 	for int(sensor) >= len(s.meanings) {
-		m, name := meaning{}, s.devices.Name(uint32(len(s.meanings)))
-		for p := range sensorNames {
-			if i := slices.Index(sensorNames[p], plain(name)); i >= 0 && !strings.HasPrefix(name, telemetry.FleetPrefix) {
-				m = meaning{uint8(p), uint8(i + 1)}
-			}
-		}
-		s.meanings = append(s.meanings, m)
+		part, rank := Rank(s.devices.Name(uint32(len(s.meanings))))
+		s.meanings = append(s.meanings, meaning{uint8(part), uint8(rank)})
 	}
 	return s.meanings[sensor]
 }

@@ -27,6 +27,10 @@ type Devices interface {
 
 // Watch applies rules to the devices of a shard, for its leader. The zero value is ready; it is for one goroutine.
 type Watch struct {
+	// Superseded is set from feature.Alerting on, when the rule engine evaluates health rules. The Watch then only closes
+	// its earlier anomalies of rules that no longer exist.
+	Superseded bool
+
 	rules *Rules // at the last look
 	next  time.Time
 	clear map[pair]time.Time // since when a rule that is raised has not held
@@ -42,19 +46,19 @@ func (w *Watch) Due(rules *Rules, now time.Time) bool {
 // Look returns a request that brings the anomalies in line with the rules, nil if they are. It takes the lock for some devices at a time.
 // micros is now by the clock of the cluster.
 func (w *Watch) Look(lock sync.Locker, s *State, devices Devices, rules *Rules, now time.Time, micros int64) []byte {
-	l := look{s: s, now: now, micros: micros, was: w.clear, clear: map[pair]time.Time{}, opening: map[string]int{}}
+	l := look{s: s, superseded: w.Superseded, now: now, micros: micros, was: w.clear, clear: map[pair]time.Time{}, opening: map[string]int{}}
 	for _, r := range *rules {
 		if e, err := filter.Parse(r.Where, time.UnixMicro(micros)); err == nil { // it was checked
 			l.rules = append(l.rules, compiled{r, e})
 		}
 	}
 	lock.Lock()
-	idle, pairs := len(l.rules)+len(s.raised) == 0, int(s.devices.Devices.Len())*len(l.rules)
+	idle, pairs := len(s.raised) == 0 && (len(l.rules) == 0 || w.Superseded), int(s.devices.Devices.Len())*len(l.rules)
 	for _, n := range s.counts {
 		l.total += n
 	}
 	lock.Unlock()
-	if *w = (Watch{rules: rules, clear: l.clear}); idle {
+	if *w = (Watch{Superseded: w.Superseded, rules: rules, clear: l.clear}); idle {
 		return nil
 	}
 	for at := targets.Cursor(0); at != targets.Done; {
@@ -80,6 +84,7 @@ type compiled struct {
 type look struct {
 	s          *State
 	rules      []compiled
+	superseded bool
 	now        time.Time
 	micros     int64
 	was, clear map[pair]time.Time
@@ -99,12 +104,15 @@ func (l *look) judge(d filter.Device) {
 			l.findings = append(l.findings, finding{device: id, rule: x.rule})
 		}
 	}
+	if l.superseded {
+		return
+	}
 	for i := range l.rules {
 		r := &l.rules[i]
 		switch holds, raised := r.where.Matches(d), s.find(dev, r.Name) >= 0; {
 		case raised && !holds:
 			l.calm(pair{id, r.Name}, time.Duration(r.ClearAfter)*time.Second)
-		case !holds, s.listed(dev, r.Name), !raised && (s.counts[r.Name]+l.opening[r.Name] >= RaisedMax || l.total >= RaisedTotalMax):
+		case !holds, s.Raised(dev, r.Name), !raised && (s.counts[r.Name]+l.opening[r.Name] >= RaisedMax || l.total >= RaisedTotalMax):
 		case d.State() == lifecycle.Active.String() && l.micros >= s.anomalies.MaintenanceUntil(dev):
 			l.opening[r.Name]++
 			l.total++

@@ -39,8 +39,9 @@ type scratch struct {
 	keys       []key // of the block's sensors; empty if none is marked
 	amendments Amendments
 
-	observed bool // the Observer follows this block
-	told     bool // it has heard of a reading of this message
+	observed bool         // the Observer follows this block
+	told     bool         // it has heard of a reading of this message
+	skipped  SkipObserver // set once it has heard of one
 
 	clockBehind bool // see ApplyMessage
 
@@ -356,8 +357,11 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 			k.Quality |= telemetry.QualityBool
 		}
 		if s.scratch.marked(readings[i].Sensor) {
-			s.applyMarked(dev, e.Time, e.Readings.From+uint32(i), b, k)
+			s.applyMarked(dev, e, e.Readings.From+uint32(i), b, k)
 			continue
+		}
+		if s.scratch.observed && (future || s.outdated(s.scratch.series[i], e.Time)) {
+			s.skip(dev, e, b, e.Readings.From+uint32(i), k)
 		}
 		if future {
 			continue
@@ -384,9 +388,8 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 	if len(late) > 0 {
 		s.scoreBacklog(at, pos, dev, again, e, late)
 	}
-	if s.scratch.told {
-		s.scratch.told = false
-		s.Observer.Message(at, dev, e)
+	if s.scratch.observed {
+		s.endObserved(at, dev, e)
 	}
 }
 

@@ -47,16 +47,23 @@ func (m *scratch) readingOf(r *block.Reading) reading {
 }
 
 // applyMarked applies reading n of a block, which is a text or not good.
-func (s *State) applyMarked(dev uint32, time int64, n uint32, b *block.Block, mark *Mark) {
+func (s *State) applyMarked(dev uint32, e *block.Entry, n uint32, b *block.Block, mark *Mark) {
 	k := &s.scratch.keys[b.Readings[n].Sensor]
 	mark.Quality |= k.quality
-	if k.IsText && !s.States.Observe(dev, k.Key, time, mark.Quality) {
+	replaced := k.IsText && !s.States.Observe(dev, k.Key, e.Time, mark.Quality)
+	if replaced {
 		s.scratch.amendments.add(markOther, n)
 	}
-	if s.scratch.observed && mark.Quality&(telemetry.QualityBad|telemetry.QualityFuture) == 0 {
-		if latest := s.States.Latest(dev, k.Sensor); latest != nil && latest.Time == time {
-			s.scratch.told = true
-			s.Observer.Text(k.Sensor)
-		}
+	if !s.scratch.observed {
+		return
+	}
+	latest := s.States.Latest(dev, k.Sensor)
+	moved := mark.Quality&(telemetry.QualityBad|telemetry.QualityFuture) == 0 && latest != nil && latest.Time == e.Time
+	if (replaced || !moved) && s.skip(dev, e, b, n, mark) {
+		return
+	}
+	if moved {
+		s.scratch.told = true
+		s.Observer.Text(k.Sensor)
 	}
 }

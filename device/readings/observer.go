@@ -2,6 +2,7 @@ package readings
 
 import (
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
@@ -18,4 +19,48 @@ type Observer interface {
 	Message(at device.At, dev uint32, e *block.Entry)
 	// Reset is called when the latest values of a device change without a message.
 	Reset(dev uint32)
+}
+
+// Skipped is a new reading that does not become the latest value of its sensor: it is older than that, from the future, not
+// good, or beyond a limit of series or texts.
+type Skipped struct {
+	telemetry.Key
+	Number float64
+	Future bool
+}
+
+// SkipObserver is an optional part of an Observer.
+type SkipObserver interface {
+	// Skipped must not retain the strings of the reading. If it returns true, Message is called.
+	Skipped(dev uint32, e *block.Entry, reading Skipped) bool
+	// EndSkipped ends a message for which Skipped was called.
+	EndSkipped(at device.At, dev uint32)
+}
+
+// skip passes reading n of a block to the SkipObserver, and returns its result.
+func (s *State) skip(dev uint32, e *block.Entry, b *block.Block, n uint32, mark *Mark) bool {
+	observer, ok := s.Observer.(SkipObserver)
+	if !ok || !s.scratch.observed {
+		return false
+	}
+	key := telemetry.ParseKey(b.Sensors[b.Readings[n].Sensor])
+	taken := observer.Skipped(dev, e, Skipped{key, s.scratch.numbers[n], mark.Quality&telemetry.QualityFuture != 0})
+	s.scratch.skipped, s.scratch.told = observer, s.scratch.told || taken
+	return taken
+}
+
+// endObserved ends a message for the Observer.
+func (s *State) endObserved(at device.At, dev uint32, e *block.Entry) {
+	if s.scratch.told {
+		s.Observer.Message(at, dev, e)
+	}
+	if s.scratch.skipped != nil {
+		s.scratch.skipped.EndSkipped(at, dev)
+	}
+	s.scratch.told, s.scratch.skipped = false, nil
+}
+
+// outdated reports whether a series has no room for a reading, or a newer one.
+func (s *State) outdated(n uint32, time int64) bool {
+	return n == device.None || s.devices.Series.Peek(n).Known && time < s.devices.Series.Peek(n).Time
 }

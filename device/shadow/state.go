@@ -28,6 +28,8 @@ const (
 // State is the shadows of one shard.
 type State struct {
 	Budget *device.Budget // may be nil
+	// Changed is called after a shadow of a thing was updated or deleted. It may be nil.
+	Changed func(thing string)
 
 	records *records
 	notify  device.Notify
@@ -128,6 +130,9 @@ func tooLarge(size, most int) *Error {
 func (s *State) store(at device.At, r *request, d *document) {
 	d.remember(r.identity, at.Now)
 	s.records.put(r.id.key(), d.encode())
+	if s.Changed != nil {
+		s.Changed(r.id.Thing)
+	}
 }
 
 // makeRoom says why there can be no further shadow, if letting go of a deleted one of its thing does not help.

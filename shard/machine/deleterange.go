@@ -111,6 +111,7 @@ func (c ranges) delete(at device.At, d *telemetry.RangeDeletion, previous *store
 	if err := c.CheckLimits(d); err != nil {
 		return nil, err
 	}
+	c.s.rules.DeleteRange(dev, d)
 	c.s.readings.DeleteRange(dev, d, previous)
 	earlier := EarlierShards(d.Device, c.s.handover.count, c.s.handover.earlier)
 	b := wire.AppendUint(tombstones.Append(nil, d), uint64(len(earlier)))

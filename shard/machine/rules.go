@@ -3,6 +3,7 @@ package machine
 import (
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 )
 
@@ -11,13 +12,25 @@ func (s *state) newRules(commands *commands.State) {
 	x := &subject{s: s}
 	s.rules = rules.New(rules.Deps{
 		Devices: s.devices, Attributes: s.attributes, Texts: s.readings.States, Anomalies: s.anomalies, Commands: commands, Shadows: s.shadows,
+		Health: s.health, Level: func() uint32 { return s.level }, Shadow: s.shadowValue,
 		Device: func(dev uint32) filter.Device {
 			x.id, x.dev = s.devices.Devices.Peek(dev).ID, dev
 			return x
 		},
 	})
 	s.readings.Observer = s.rules
+	s.attributes.OnChange = s.rules.AttributeChanged
+	s.shadows.Changed = func(id string) {
+		if s.rules.ShadowChanged(id) {
+			s.siteRevision = s.index
+		}
+	}
 	s.anomalies.Edge.Rules, s.anomalies.Edge.Barred = s.rules, s.credentials.Deleted
+}
+
+func (s *state) shadowValue(id, key string) (string, bool) {
+	name, path := filter.SplitShadowKey(key)
+	return s.shadows.Value(shadow.ID{Thing: id, Name: name}, path)
 }
 
 // Rules returns the rules on readings that the shard has.

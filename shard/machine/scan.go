@@ -95,10 +95,10 @@ func (m *Machine) EachAttribute(ids []string, visit func(device int, name, value
 	}
 }
 
-// RuleDevices returns the sorted IDs of the devices that a rule selects and that have one of its sensors.
-func (m *Machine) RuleDevices(r *rules.Rule) []string {
+// RuleDevices returns the devices that a rule selects and that have one of its sensors.
+func (m *Machine) RuleDevices(r *rules.Rule) rules.Targets {
 	m.mu.Lock()
 	state := m.rules
 	m.mu.Unlock()
-	return state.Devices(&m.mu, r)
+	return state.Targets(&m.mu, r)
 }

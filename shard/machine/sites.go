@@ -24,6 +24,7 @@ const (
 type SiteQuery struct {
 	Devices    edgeproto.Devices
 	Attributes []string
+	Shadow     []string `json:",omitempty"` // see rules.Rule.ShadowKeys
 }
 
 // Encode returns the request.
@@ -66,13 +67,18 @@ func (s *state) querySite(lock sync.Locker, request []byte) ([]byte, error) {
 	lock.Unlock()
 	out, x := map[string]edgeproto.DeviceSettings{}, &subject{s: s}
 	devices{s}.scan(lock, &selection{registered: true}, q.Devices.Contains, func(id string) {
-		d := edgeproto.DeviceSettings{Attributes: map[string]string{}, Muted: s.anomalies.Muted(id), Normal: normal[id]}
+		d := edgeproto.DeviceSettings{Attributes: map[string]string{}, Shadow: map[string]string{}, Muted: s.anomalies.Muted(id), Normal: normal[id]}
 		if x.find(id); x.dev != device.None {
 			d.MaintenanceUntil = s.anomalies.MaintenanceUntil(x.dev)
 		}
 		for _, key := range q.Attributes {
 			if value, ok := x.Attribute(key); ok {
 				d.Attributes[key] = value
+			}
+		}
+		for _, key := range q.Shadow {
+			if value, ok := s.shadowValue(id, key); ok {
+				d.Shadow[key] = value
 			}
 		}
 		out[id] = d

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -21,9 +22,17 @@ const (
 	queuedMax = 64
 	// actionsPerTick keeps one entry to a few milliseconds. The leader ticks four times a second.
 	actionsPerTick = 512
-	// staleAfter is the age at receipt from which a reading causes no action. It is the default timeout of a command.
-	staleAfter = time.Hour
+	// inOrderMax actions of a device run within a second, so they keep their order whatever their severity.
+	inOrderMax = 4
 )
+
+// staleAfter is the age at receipt from which a reading is a backlog, and causes no action.
+func (s *State) staleAfter() int64 {
+	if s.legacy() {
+		return 60 * minute
+	}
+	return 10 * minute
+}
 
 // Action sends a command, sets the desired state of a shadow, or both.
 type Action struct {
@@ -67,9 +76,12 @@ func (a *Action) desired(rule string) *shadow.Desired {
 	return &shadow.Desired{Name: a.Shadow, State: a.Desired, Writer: "rule " + rule, BytesMax: a.ShadowBytesMax}
 }
 
-// command has an id in the form of a UUID, which devices built for AWS expect.
-func (a *Action) command(at device.At, id string) *commands.Spec {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d", id, at.Serial(), at.Now))
+// command has an id in the form of a UUID, which devices built for AWS expect. It depends only on the event.
+func (a *Action) command(at device.At, id string, q queued) *commands.Spec {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d %t", id, q.rule.Name, q.event, q.onClear))
+	if q.event == 0 {
+		sum = sha256.Sum256(fmt.Appendf(nil, "%s %d %d", id, at.Serial(), at.Now))
+	}
 	spec := &commands.Spec{
 		ID:   fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16]),
 		Name: a.Command, ContentType: "application/json", Payload: a.Payload,
@@ -84,6 +96,7 @@ func (a *Action) command(at device.At, id string) *commands.Spec {
 type queued struct {
 	rule    *installed
 	onClear bool
+	event   int64 // the time that identifies the event; 0 below feature.Alerting
 }
 
 func (q queued) action() *Action {
@@ -95,19 +108,56 @@ func (q queued) action() *Action {
 
 // enqueue queues an action, if the rule has one.
 func (s *State) enqueue(at device.At, dev uint32, q queued, stale bool) {
-	if q.action() == nil || s.deps.Cleared != nil {
+	if q.action() == nil || s.inAgent() {
 		return
 	}
 	if stale {
-		s.failed(at, dev, q, fmt.Errorf("skipped, because the reading arrived more than %v late", staleAfter))
+		s.failed(at, dev, q, fmt.Errorf("skipped, because the reading arrived more than %v late", time.Duration(s.staleAfter())*time.Microsecond))
 		return
 	}
-	list := s.queue[dev]
-	if len(list) >= queuedMax {
-		s.failed(at, dev, list[0], fmt.Errorf("skipped, because %d newer actions are waiting", queuedMax))
-		list = slices.Delete(list, 0, 1)
+	if s.legacy() {
+		q.event = 0
+	} else {
+		q.event = s.devices.At(dev).history(q.rule).eventTime(q.event, q.onClear)
 	}
-	s.queue[dev] = append(list, q)
+	list := append(s.queue[dev], q)
+	if len(list) > queuedMax {
+		i := s.expendable(list)
+		s.failed(at, dev, list[i], fmt.Errorf("skipped, because %d newer actions are waiting", queuedMax))
+		list = slices.Delete(list, i, i+1)
+	}
+	s.queue[dev] = list
+}
+
+func lessSevere(a, b queued) int { return cmp.Compare(a.rule.Severity, b.rule.Severity) }
+
+// expendable returns the oldest action of the lowest severity, preferably among those that a later one of their rule supersedes.
+func (s *State) expendable(list []queued) int {
+	if s.legacy() {
+		return 0
+	}
+	best := -1
+	for i, q := range list {
+		superseded := slices.ContainsFunc(list[i+1:], func(later queued) bool { return later.rule == q.rule })
+		if superseded && (best < 0 || lessSevere(q, list[best]) < 0) {
+			best = i
+		}
+	}
+	if best < 0 {
+		return slices.Index(list, slices.MinFunc(list, lessSevere))
+	}
+	return best
+}
+
+// dequeue returns the next action of a device.
+func (s *State) dequeue(dev uint32) queued {
+	list, i := s.queue[dev], 0
+	if len(list) > inOrderMax && !s.legacy() {
+		i = slices.Index(list, slices.MaxFunc(list, lessSevere))
+	}
+	q := list[i]
+	s.setQueue(dev, slices.Delete(list, i, i+1))
+	return q
 }
 
 func (s *State) failed(at device.At, dev uint32, q queued, err error) {
@@ -116,19 +166,23 @@ func (s *State) failed(at device.At, dev uint32, q queued, err error) {
 	c.Error, c.ErrorTime = s.id(dev)+": "+err.Error(), at.Now
 }
 
-// runActions executes the oldest action of each device. It starts at another device each time, so that none starves.
+// runActions executes one action of each device, by severity. Among equals it starts at another device each time, so that none starves.
 func (s *State) runActions(at device.At) {
 	devices := slices.Sorted(maps.Keys(s.queue))
-	for i := range min(len(devices), actionsPerTick) {
+	order := make([]urgent, len(devices))
+	for i := range order {
 		dev := devices[(at.Index*actionsPerTick+uint64(i))%uint64(len(devices))]
-		q := s.queue[dev][0]
-		s.setQueue(dev, s.queue[dev][1:])
+		order[i] = urgent{dev, slices.MaxFunc(s.queue[dev], lessSevere).rule.Severity}
+	}
+	s.sortUrgent(order)
+	for _, next := range order[:min(len(order), actionsPerTick)] {
+		dev, q := next.dev, s.dequeue(next.dev)
 		a := q.action()
 		if a == nil { // the rule has been edited
 			continue
 		}
 		if a.Command != "" {
-			s.count(at, dev, q, s.deps.Commands.Create(at, a.command(at, s.id(dev)), s.id(dev), a.Timeout))
+			s.count(at, dev, q, s.deps.Commands.Create(at, a.command(at, s.id(dev), q), s.id(dev), a.Timeout))
 		}
 		if len(a.Desired) > 0 {
 			s.count(at, dev, q, s.deps.Shadows.SetDesired(at, s.id(dev), a.desired(q.rule.Name)))

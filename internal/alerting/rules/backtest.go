@@ -49,11 +49,11 @@ func (b *Backtest) truncate(limit int) {
 	b.Alerts = b.Alerts[:min(len(b.Alerts), limit)]
 }
 
-// Backtest replays the rule on devices, whose IDs are sorted.
-func (r *Rule) Backtest(ctx context.Context, source scan.Source, ids []string, q BacktestRequest) (b Backtest, err error) {
-	b.Devices = len(ids)
+// Backtest replays the rule on devices.
+func (r *Rule) Backtest(ctx context.Context, source scan.Source, targets Targets, q BacktestRequest) (b Backtest, err error) {
+	b.Devices = len(targets)
 	previous, cutoff := "", int64(math.MaxInt64)
-	b.Readings, err = r.Replay(ctx, source, ids, q.From, q.To, func(a Alert) {
+	b.Readings, err = r.replay(ctx, source, targets, q.From, q.To, func(a Alert) {
 		if b.Total++; a.Device != previous {
 			b.FiringDevices++
 			previous = a.Device

@@ -3,10 +3,10 @@ package rules
 import (
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -18,11 +18,17 @@ func (s *State) delegated(dev uint32, t *track) bool {
 	return t.phase == firing && s.deps.Anomalies.Edge.Owns(dev, t.alert.ID)
 }
 
+// leftToAgent reports whether the cluster ignores a condition that holds in a monitored message. It cannot tell the release
+// of the agent, so it evaluates the forms that older agents lack, except in periods for which the agent has reported.
+func (s *State) leftToAgent(d *perDevice, r *installed, time int64) bool {
+	return r.portable && s.live.tags == "" || time <= d.findHistory(r).agentUntil
+}
+
 // Adopt implements anomalies.EdgeRules.
 func (s *State) Adopt(at device.At, dev uint32, a *telemetry.Anomaly) bool {
 	t := s.adopt(at, dev, a)
 	if t != nil {
-		s.enqueue(at, dev, queued{t.rule, false}, t.stale)
+		s.enqueue(at, dev, queued{t.rule, false, a.Opened}, t.stale)
 	}
 	return t != nil
 }
@@ -38,7 +44,7 @@ func (s *State) adopt(at device.At, dev uint32, a *telemetry.Anomaly) *track {
 	if r == nil {
 		return nil
 	}
-	i, found := slices.BinarySearchFunc(d.tracks, r.Name, func(t track, name string) int { return strings.Compare(t.rule.Name, name) })
+	i, found := d.findTrack(r)
 	switch {
 	case !found:
 		d.tracks = slices.Insert(d.tracks, i, track{})
@@ -46,12 +52,13 @@ func (s *State) adopt(at device.At, dev uint32, a *telemetry.Anomaly) *track {
 		return nil
 	}
 	t := &d.tracks[i]
-	s.abandon(at, t, a.Opened)
+	s.abandon(at, dev, t, a.Opened)
 	*t = track{
-		rule: r, progress: progress{firing, a.Opened, Cause{Sensor: a.Sensor, Value: a.Value, Threshold: a.Expected}}, received: at.Now,
-		alert: anomalies.RuleAlert{Opened: a.Opened, ID: a.ID}, stale: at.Now-a.Opened > staleAfter.Microseconds(),
+		rule: r, progress: progress{phase: firing, since: a.Opened, cause: Cause{Sensor: a.Sensor, Value: a.Value, Threshold: a.Expected}}, received: at.Now,
+		alert: anomalies.RuleAlert{Opened: a.Opened, ID: a.ID}, stale: at.Now-a.Opened > s.staleAfter(),
 	}
-	d.settled = settled{}
+	r.fitWindow(&t.progress, a.Opened)
+	d.cache.settled = false
 	return t
 }
 
@@ -62,22 +69,42 @@ func (s *State) Release(at device.At, dev uint32, a *telemetry.Anomaly, cleared 
 		if t.phase < firing || t.alert.ID != a.ID {
 			return
 		}
+		if !s.legacy() {
+			h := s.devices.At(dev).history(t.rule)
+			h.add(a.Opened, a.Closed)
+			h.agentUntil = a.Closed
+		}
 		if t.phase = idle; cleared {
-			s.enqueue(at, dev, queued{t.rule, true}, t.stale && at.Now-a.Closed > staleAfter.Microseconds())
+			s.enqueue(at, dev, queued{t.rule, true, a.Closed}, t.stale && at.Now-a.Closed > s.staleAfter())
 		}
 	})
 }
 
-// Attributes returns the keys of the attributes that select the rule's devices.
-func (r *Rule) Attributes() []string {
-	if r.devices == nil {
-		return nil
+// Attributes returns the keys of the attributes that the rule uses.
+func (r *Rule) Attributes() (keys []string) {
+	if r.devices != nil {
+		keys = r.devices.Attributes()
 	}
-	return r.devices.Attributes()
+	for _, in := range r.inputs {
+		switch in.Kind {
+		case filter.InputAttribute:
+			keys = append(keys, in.Key)
+		case filter.InputFilter:
+			keys = append(keys, in.Filter.Attributes()...)
+		}
+	}
+	return keys
 }
 
-// Uses reports whether a rule selects devices by an attribute.
-func (s *State) Uses(attribute string) bool { return slices.Contains(s.index.attributes, attribute) }
+// ShadowKeys returns the keys of the shadow values that the rule uses.
+func (r *Rule) ShadowKeys() (keys []string) {
+	for _, in := range r.inputs {
+		if in.Kind == filter.InputShadow {
+			keys = append(keys, in.Key)
+		}
+	}
+	return keys
+}
 
 // Replace installs exactly the given rules, for the agent. It takes ownership of the map.
 func (s *State) Replace(at device.At, rules map[string]*Rule) {
@@ -90,9 +117,12 @@ func (s *State) Replace(at device.At, rules map[string]*Rule) {
 }
 
 // NextDue returns the earliest time at which a timer expires, or math.MaxInt64.
-func (s *State) NextDue(since int64) int64 {
+func (s *State) NextDue(now, since int64) int64 {
 	next := int64(math.MaxInt64)
 	for dev := range s.devices.Len() {
+		if s.devices.Peek(dev).changed {
+			return now
+		}
 		tracks := s.devices.Peek(dev).tracks
 		for i := range tracks {
 			next = min(next, s.deadline(dev, &tracks[i], since))
@@ -104,5 +134,12 @@ func (s *State) NextDue(since int64) int64 {
 // Shift moves the timers of a device along with a jump of the receiving clock, and of the device's time.
 func (s *State) Shift(dev uint32, received, measured int64) {
 	s.of(dev)
-	s.update(dev, func(t *track) { t.received, t.since = t.received+received, t.since+measured })
+	s.update(dev, func(t *track) {
+		if t.received += received; t.until == 0 || t.phase == clearing {
+			t.since += measured
+		} else if t.phase == pending && max(measured, -measured) > s.staleAfter() { // its window was found by another clock
+			t.phase = idle
+			s.Changed(dev)
+		}
+	})
 }

@@ -31,8 +31,10 @@ func (r *Rule) checkForecast() error {
 		return nil
 	case r.Within < withinMin || r.Within > withinMax:
 		return fmt.Errorf("within is %v: must be 1s to 365 days", r.Within)
-	case len(r.condition.Tests) != 1 || !r.condition.Tests[0].Orders():
+	case len(r.condition.Tests) != 1 || !r.condition.Tests[0].Orders() || r.condition.Tests[0].Left != nil:
 		return errors.New("within: the condition must be a single comparison with <, <=, > or >=, such as level <= 0")
+	case r.inputs[0].Kind != filter.InputSensor || !r.indexed:
+		return errors.New("within: the rule must compare a sensor: write sensors.NAME, or use battery_days for a battery")
 	}
 	return nil
 }
@@ -53,37 +55,31 @@ func (r *Rule) direction() float64 {
 	return -1
 }
 
-// inputs are what a rule is evaluated on.
-type inputs struct {
-	values []filter.Latest // of Rule.sensors
-	line   line            // zero unless it is a forecast rule
-}
-
 // remaining returns the microseconds until the trend reaches the threshold from the latest value, or +Inf.
-func (r *Rule) remaining(in inputs) float64 {
+func (r *Rule) remaining(in *inputs) float64 {
 	if !(in.line.slope > 0) || !in.values[0].HasNumber {
 		return math.Inf(1)
 	}
 	return r.direction() * (r.condition.Tests[0].Number - in.values[0].Number) / in.line.slope
 }
 
-func (r *Rule) lookahead(in inputs) float64 {
+func (r *Rule) lookahead(in *inputs) float64 {
 	return min(float64(r.Within.Microseconds()), trendReach*in.line.span)
 }
 
 // holds reports whether the condition is satisfied, now or by the trend.
-func (r *Rule) holds(in inputs) bool {
+func (r *Rule) holds(in *inputs) bool {
 	return r.condition.Holds(in.values) != nil || in.line.significant && r.remaining(in) <= r.lookahead(in)
 }
 
 // ended reports whether an anomaly may close, given that the condition does not hold.
-func (r *Rule) ended(in inputs) bool {
+func (r *Rule) ended(in *inputs) bool {
 	return r.remaining(in) > withinMargin*r.lookahead(in) && (r.clear == nil || r.clear.Holds(in.values[len(r.condition.Sensors):]) != nil)
 }
 
 // follow adds the latest number of the rule's sensor to a trend.
-func (r *Rule) follow(t *trend, values []filter.Latest) {
-	if v := &values[0]; v.HasNumber && !v.IsText {
+func (r *Rule) follow(t *trend, v filter.Latest) {
+	if v.HasNumber && !v.IsText {
 		t.add(r, v.Time, v.Number)
 	}
 }
@@ -112,21 +108,12 @@ func (d *perDevice) changeTrend(r *installed, change func(*trend)) {
 }
 
 // followTrend brings the trend of a forecast rule up to date, or drops it if the rule does not select the device.
-func (s *State) followTrend(dev uint32, r *installed) {
-	if d := s.devices.At(dev); s.selects(r.Rule, dev) {
-		d.changeTrend(r, func(t *trend) { r.follow(t, s.latest(dev, r.Rule)) })
+func (s *State) followTrend(d *perDevice, r *installed, selected bool) {
+	if selected {
+		d.changeTrend(r, func(t *trend) { r.follow(t, s.live.trendValue(r.Rule)) })
 	} else if i, found := d.findTrend(r); found {
 		d.trends = slices.Delete(d.trends, i, i+1)
 	}
-}
-
-// inputs returns those of a rule for a device. They are valid until the next call.
-func (s *State) inputs(dev uint32, r *installed) inputs {
-	in, d := inputs{values: s.latest(dev, r.Rule)}, s.devices.Peek(dev)
-	if i, found := d.findTrend(r); found {
-		in.line = d.trends[i].line
-	}
-	return in
 }
 
 // Seed is the stored history of a device's sensor, in ascending order of time, at most one sample per Rule.TrendStep.
@@ -186,12 +173,12 @@ func (s *State) applySeeds(in *wire.Reader) error {
 		if !ok || !s.selects(r.Rule, dev) {
 			continue
 		}
-		d, latest := s.of(dev), s.latest(dev, r.Rule)[0]
+		d, latest := s.of(dev), s.stored(dev, sensor)
 		history := slices.DeleteFunc(seed.Samples, func(x Sample) bool {
 			return !latest.HasNumber || x.Time > latest.Time || !(math.Abs(x.Value) <= trendValueMax)
 		})
 		d.changeTrend(r, func(t *trend) { t.seed(r.Rule, history) })
-		d.settled = settled{}
+		d.cache.settled = false
 	}
 	return nil
 }

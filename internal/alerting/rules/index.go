@@ -2,29 +2,61 @@ package rules
 
 import (
 	"cmp"
+	"encoding/binary"
 	"maps"
 	"math"
 	"math/bits"
 	"slices"
 	"sort"
+	"strings"
 
 	"github.com/sluice-iot/sluice/device/filter"
 )
 
 // index finds the rules that a reading may affect. It is replaced whenever the rules change.
 type index struct {
-	rules      []*installed      // sorted by name
-	texts      map[string]string // their documents; unlike rules, safe to read without the lock
+	rules  []*installed      // sorted by name
+	texts  map[string]string // their documents; unlike rules, safe to read without the lock
+	legacy bool              // it was built below feature.Alerting
+
+	indexed, unindexed bitset       // the rules that messages evaluate
+	swept, polled      []*installed // those that are evaluated without a message, by severity
+
+	attributes      []string // that the rules use, sorted
+	statics         []*input // distinct
+	bounds          []bound
+	sensors         map[string]bool // the names that rules use, with their tags if they have any
+	gauges, shadows bool            // some rule uses one
+
+	// These grow on demand.
+	byNumber   []*watched // by the registry's number of the name
 	byName     map[string]*watched
-	byNumber   []*watched // by the registry's number of the name, as far as it was needed
-	attributes []string   // that the rules' device filters use
+	uses       map[string]*uses // shared by the series of one sensor
+	selections map[string]bitset
 }
 
-// watched is a sensor that rules use.
+// cachedMax bounds index.byName and index.selections.
+const cachedMax = 1 << 14
+
+// bound is a threshold that differs between devices.
+type bound struct {
+	rule   *installed
+	offset int // see Rule.eachTest
+	term   *filter.Term
+}
+
+// watched is a series that rules read.
 type watched struct {
-	name       string
-	rules      []int       // all that use it
-	forecasts  []int       // those that follow its trend, and so need every reading
+	*seriesName
+	*uses
+}
+
+// uses has the rules that read a series.
+type uses struct {
+	all        bitset
+	always     bitset      // those that need every reading
+	computed   bitset      // those that need every change
+	bounds     []int       // in index.bounds
 	thresholds []threshold // ascending
 	// No threshold lies strictly between these. It is the gap that the last search found; most devices of a fleet are in the same one.
 	gapLow, gapHigh float64
@@ -39,51 +71,149 @@ type threshold struct {
 }
 
 func (s *State) reindex() {
-	x := &index{texts: map[string]string{}, byName: map[string]*watched{}}
-	for number, name := range slices.Sorted(maps.Keys(s.rules)) {
-		r := s.rules[name]
-		r.number, x.rules, x.texts[name] = number, append(x.rules, r), r.Text
-		r.eachTest(func(sensor string, t *filter.Test) {
-			w := x.byName[sensor]
-			if w == nil {
-				w = &watched{name: sensor}
-				x.byName[sensor] = w
-			}
-			if w.rules = append(w.rules, number); t.Numeric {
-				w.thresholds = append(w.thresholds, threshold{t.Number, number})
-			}
-		})
-		if r.Within > 0 {
-			w := x.byName[r.TrendSensor()]
-			w.forecasts = append(w.forecasts, number)
-		}
-		if r.devices != nil {
-			x.attributes = append(x.attributes, r.devices.Attributes()...)
-		}
+	words := (len(s.rules) + 63) / 64
+	x := &index{
+		texts: map[string]string{}, legacy: s.legacy(), indexed: make(bitset, words), unindexed: make(bitset, words),
+		sensors: map[string]bool{}, byName: map[string]*watched{}, uses: map[string]*uses{}, selections: map[string]bitset{},
 	}
-	for _, w := range x.byName {
-		w.rules = slices.Compact(w.rules)
-		slices.SortFunc(w.thresholds, func(a, b threshold) int { return cmp.Compare(a.value, b.value) })
+	slots := map[string]int{}
+	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
+		x.addRule(s.rules[name])
+		x.addInputs(s.rules[name], slots)
 	}
+	slices.SortFunc(x.swept, bySeverity)
+	slices.SortFunc(x.polled, bySeverity)
 	x.attributes = slices.Compact(slices.Sorted(slices.Values(x.attributes)))
-	s.index, s.dirty = x, make(bitset, (len(x.rules)+63)/64)
+	s.index, s.dirty = x, make(bitset, words)
 }
 
-// watched returns the sensor with a number in the registry, or nil if no rule uses it.
-func (s *State) watched(sensor uint32) *watched {
+func (x *index) addRule(r *installed) {
+	r.number = len(x.rules)
+	x.rules = append(x.rules, r)
+	x.texts[r.Name] = r.Text
+	x.attributes = append(x.attributes, r.Attributes()...)
+	if r.indexed {
+		x.indexed.set(r.number)
+	} else if !r.Health {
+		x.unindexed.set(r.number)
+	}
+	if r.polled {
+		x.polled = append(x.polled, r)
+	} else if r.Version != 0 {
+		x.swept = append(x.swept, r)
+	}
+	r.eachTest(func(offset int, t *filter.Test) {
+		dynamic := func(i int) bool { return !r.inputs[offset+i].isStatic() }
+		if r.indexed && t.Left != nil && t.Left.IsInput() && !slices.ContainsFunc(t.Right.Inputs(), dynamic) {
+			x.bounds = append(x.bounds, bound{r, offset, t.Right})
+		}
+	})
+}
+
+// addInputs registers the inputs of a rule. slots has the positions in statics by name.
+func (x *index) addInputs(r *installed, slots map[string]int) {
+	r.slots = slices.Repeat([]int{-1}, len(r.inputs))
+	for i, name := range r.sensors {
+		switch in := &r.inputs[i]; {
+		case in.series != nil:
+			x.sensors[in.Key] = true
+		case in.isGauge():
+			x.gauges = true
+		case in.isStatic():
+			if _, ok := slots[name]; !ok {
+				slots[name] = len(x.statics)
+				x.statics = append(x.statics, in)
+			}
+			r.slots[i] = slots[name]
+			x.shadows = x.shadows || in.Kind == filter.InputShadow
+		}
+	}
+}
+
+// intern lets devices with the same selection share it.
+func (x *index) intern(selected bitset) bitset {
+	var key []byte
+	for _, word := range selected {
+		key = binary.LittleEndian.AppendUint64(key, word)
+	}
+	if shared, ok := x.selections[string(key)]; ok {
+		return shared
+	}
+	if len(x.selections) < cachedMax {
+		x.selections[string(key)] = selected
+	}
+	return selected
+}
+
+// watchedName returns a series, or nil if no rule reads it. It does not retain name.
+func (x *index) watchedName(name string) *watched {
+	w, ok := x.byName[name]
+	if !ok {
+		if len(x.byName) >= cachedMax {
+			clear(x.byName)
+		}
+		name = strings.Clone(name)
+		w = x.watch(name)
+		x.byName[name] = w
+	}
+	return w
+}
+
+func (x *index) watch(name string) *watched {
+	n := parseSeriesName(name)
+	key := n.base
+	if x.sensors[name] {
+		key = name
+	} else if !x.sensors[key] && (n.rank == 0 || !x.gauges) {
+		return nil
+	}
+	if x.uses[key] == nil {
+		x.uses[key] = x.usesOf(n)
+	}
+	if x.uses[key].all.empty() {
+		return nil
+	}
+	return &watched{n, x.uses[key]}
+}
+
+func (x *index) usesOf(n *seriesName) *uses {
+	words := len(x.indexed)
+	u := &uses{all: make(bitset, words), always: make(bitset, words), computed: make(bitset, words)}
+	for _, r := range x.rules {
+		if !r.reads(n) {
+			continue
+		}
+		if u.all.set(r.number); r.Within > 0 || !r.indexed {
+			u.always.set(r.number)
+			continue
+		}
+		r.eachTest(func(offset int, t *filter.Test) {
+			reads := func(i int) bool { return r.inputs[offset+i].reads(n) }
+			switch i := slices.Index(x.bounds, bound{r, offset, t.Right}); {
+			case t.Left == nil && t.Numeric && reads(t.Sensor):
+				u.thresholds = append(u.thresholds, threshold{t.Number, r.number})
+			case i >= 0 && reads(t.Sensor):
+				u.bounds = append(u.bounds, i)
+			case slices.ContainsFunc(append(t.Left.Inputs(), t.Right.Inputs()...), reads):
+				u.computed.set(r.number)
+			}
+		})
+	}
+	slices.SortFunc(u.thresholds, func(a, b threshold) int { return cmp.Compare(a.value, b.value) })
+	return u
+}
+
+// watchedNumber returns the series with a number in the registry, or nil if no rule uses it.
+func (s *State) watchedNumber(sensor uint32) *watched {
 	x := s.index
 	for int(sensor) >= len(x.byNumber) {
-		x.byNumber = append(x.byNumber, x.byName[s.deps.Devices.Name(uint32(len(x.byNumber)))])
+		x.byNumber = append(x.byNumber, x.watch(s.deps.Devices.Name(uint32(len(x.byNumber)))))
 	}
 	return x.byNumber[sensor]
 }
 
 // markAll marks every rule that uses the sensor.
-func (w *watched) markAll(dirty bitset) {
-	for _, rule := range w.rules {
-		dirty.set(rule)
-	}
-}
+func (w *watched) markAll(dirty bitset) { dirty.add(w.all) }
 
 // markBetween marks the rules that have a threshold in [low, high].
 func (w *watched) markBetween(dirty bitset, low, high float64) {
@@ -104,6 +234,24 @@ func (w *watched) markBetween(dirty bitset, low, high float64) {
 type bitset []uint64
 
 func (b bitset) set(i int) { b[i/64] |= 1 << (i % 64) }
+
+func (b bitset) has(i int) bool { return b[i/64]&(1<<(i%64)) != 0 }
+
+func (b bitset) empty() bool {
+	return !slices.ContainsFunc(b, func(word uint64) bool { return word != 0 })
+}
+
+func (b bitset) add(other bitset) {
+	for i := range b {
+		b[i] |= other[i]
+	}
+}
+
+func (b bitset) keep(other bitset) {
+	for i := range b {
+		b[i] &= other[i]
+	}
+}
 
 // drain yields the members in ascending order, and empties the set. The caller must not stop early.
 func (b bitset) drain(yield func(int) bool) {

@@ -4,11 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/nearest"
@@ -19,6 +20,7 @@ const (
 	askText   = 't'
 	askStatus = 's'
 	askSurvey = 'v'
+	askGaps   = 'g'
 )
 
 const (
@@ -81,12 +83,18 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 		return []byte(s.index.texts[rest]), nil
 	case askStatus:
 		return json.Marshal(s.status(lock))
+	case askGaps:
+		var q GapQuery
+		if err := json.Unmarshal(request[1:], &q); err != nil || q.Limit < 0 {
+			return nil, fmt.Errorf("%w: query for unevaluated devices", device.ErrInvalid)
+		}
+		return json.Marshal(s.gaps(lock, &q))
 	case askSurvey:
 		r, err := Parse("survey", rest)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", device.ErrInvalid, err)
 		}
-		return json.Marshal(s.survey(lock, r, SurveyDevicesMax))
+		return json.Marshal(s.survey(lock, r))
 	default:
 		return nil, format.Unknown("rules query %d", request[0])
 	}
@@ -116,21 +124,36 @@ func (s *State) eachSensor(dev uint32, visit func(name string, isText bool)) {
 	for _, text := range s.deps.Texts.Of(dev) {
 		visit(text.Name, true)
 	}
+	for _, o := range s.of(dev).overrides {
+		if known(&o.value) {
+			visit(o.name, o.value.IsText)
+		}
+	}
+}
+
+// baseName returns the sensor of a series, without its tags.
+func (s *State) baseName(name string) string {
+	if !s.legacy() {
+		name, _, _ = strings.Cut(name, "{")
+	}
+	return name
 }
 
 func (s *State) status(lock sync.Locker) map[string]*Status {
 	out, reported := map[string]*Status{}, map[string]bool{}
 	lock.Lock()
-	x, full := s.index, s.deps.Anomalies.RuleAlertsFull()
+	x := s.index
 	for name, r := range s.rules {
 		out[name] = &Status{Counters: r.counters, Reported: r.Sensors()}
 	}
 	lock.Unlock()
 	s.eachDevice(lock, func(dev uint32) {
-		if len(reported) < len(x.byName) {
+		if len(reported) < len(x.sensors) {
 			s.eachSensor(dev, func(name string, _ bool) {
-				if x.byName[name] != nil {
-					reported[name] = true
+				for _, name := range [...]string{name, s.baseName(name)} {
+					if x.sensors[name] {
+						reported[name] = true
+					}
 				}
 			})
 		}
@@ -146,7 +169,8 @@ func (s *State) status(lock sync.Locker) map[string]*Status {
 			switch status := out[t.rule.Name]; {
 			case status == nil: // created meanwhile
 			case t.phase == pending:
-				status.Pending, status.Full = status.Pending+1, full
+				status.Pending++
+				status.Full = status.Full || s.room(dev, &t) != anomalies.HasRoom
 			default:
 				status.Firing++
 			}
@@ -161,6 +185,7 @@ func (s *State) status(lock sync.Locker) map[string]*Status {
 // Survey is what the devices that a rule selects have reported so far.
 type Survey struct {
 	Selected       int      // devices
+	Unset          int      // of these, the devices that lack an attribute or shadow value of the rule
 	Devices        []string // up to SurveyDevicesMax+1 of them that have a sensor of the rule
 	Numbers, Texts []string // the sensors of the rule, by the type of their readings
 	Others         []string // some other sensors
@@ -171,28 +196,54 @@ const SurveyDevicesMax = 10_000
 
 // Add adds the survey of another shard.
 func (v *Survey) Add(other *Survey) {
+	v.Unset += other.Unset
 	v.Selected, v.Devices = v.Selected+other.Selected, append(v.Devices, other.Devices...)
 	v.Numbers, v.Texts, v.Others = union(v.Numbers, other.Numbers), union(v.Texts, other.Texts), union(v.Others, other.Others)
 }
 
-// Devices returns the sorted IDs of all devices that a rule selects and that have one of its sensors.
-func (s *State) Devices(lock sync.Locker, r *Rule) []string {
-	ids := s.survey(lock, r, math.MaxInt).Devices
-	slices.Sort(ids)
-	return slices.Compact(ids)
+// Targets returns all devices that a rule selects and that have one of its sensors.
+func (s *State) Targets(lock sync.Locker, r *Rule) (targets Targets) {
+	names := seriesNames{}
+	s.eachDevice(lock, func(dev uint32) {
+		if !s.selects(r, dev) {
+			return
+		}
+		t := target{id: s.id(dev)}
+		s.eachSensor(dev, func(name string, _ bool) {
+			if r.reads(names.parse(name)) && !slices.Contains(t.series, name) {
+				t.series = append(t.series, name)
+			}
+		})
+		if len(t.series) > 0 {
+			t.values = s.deviceInputs(dev, r)
+			targets = append(targets, t)
+		}
+	})
+	slices.SortFunc(targets, func(a, b target) int { return strings.Compare(a.id, b.id) })
+	return slices.CompactFunc(targets, func(a, b target) bool { return a.id == b.id })
 }
 
-func (s *State) survey(lock sync.Locker, r *Rule, limit int) (v Survey) {
+func (s *State) survey(lock sync.Locker, r *Rule) (v Survey) {
+	sensors := r.Sensors()
 	numbers, texts, others := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	s.eachDevice(lock, func(dev uint32) {
 		if !s.selects(r, dev) {
 			return
 		}
 		v.Selected++
+		for i := range r.inputs {
+			if in := &r.inputs[i]; in.isStatic() && in.Required && !known(new(s.deviceInput(dev, in, 0))) {
+				v.Unset++
+				break
+			}
+		}
 		has := false
 		s.eachSensor(dev, func(name string, isText bool) {
+			if !slices.Contains(sensors, name) {
+				name = s.baseName(name)
+			}
 			switch {
-			case !slices.Contains(r.sensors, name):
+			case !slices.Contains(sensors, name):
 				if len(others) < namesMax {
 					others[name] = true
 				}
@@ -202,7 +253,7 @@ func (s *State) survey(lock sync.Locker, r *Rule, limit int) (v Survey) {
 				numbers[name], has = true, true
 			}
 		})
-		if has && len(v.Devices) <= limit {
+		if has && len(v.Devices) <= SurveyDevicesMax {
 			v.Devices = append(v.Devices, s.id(dev))
 		}
 	})
@@ -218,22 +269,31 @@ func (v *Survey) Warnings(r *Rule) (out []string) {
 			return []string{"no device matches " + r.Devices}
 		}
 	}
-	r.eachTest(func(sensor string, t *filter.Test) {
-		var warning string
+	if v.Unset > 0 {
+		out = append(out, fmt.Sprintf("%d of %d devices lack an attribute or shadow value of the rule: coalesce(VALUE, DEFAULT) sets a default", v.Unset, v.Selected))
+	}
+	for i, in := range r.inputs {
+		sensor, warning := in.Key, ""
 		switch numbers, texts := slices.Contains(v.Numbers, sensor), slices.Contains(v.Texts, sensor); {
+		case in.Kind == filter.InputMeasure && !in.isGauge() && slices.Contains(v.Others, r.sensors[i]):
+			warning = fmt.Sprintf("%s is the health field: write sensors.%[1]s for the sensor of that name", r.sensors[i])
+		case in.series == nil:
 		case !numbers && !texts:
 			warning = fmt.Sprintf("no %s has reported the sensor %q", devices, sensor)
 			if len(v.Others) > 0 {
 				warning += fmt.Sprintf("; the closest name is %q", nearest.Name(sensor, slices.Values(v.Others)))
 			}
-		case t.Numeric && !numbers:
+			if r.Version != 0 && strings.ContainsAny(sensor, "+-") {
+				warning += "; for arithmetic, put spaces around + and -"
+			}
+		case in.Number && !numbers:
 			warning = fmt.Sprintf("the sensor %q has reported only texts: compare it with a quoted string", sensor)
-		case !t.Numeric && !texts:
+		case in.Text && !texts:
 			warning = fmt.Sprintf("the sensor %q has reported only numbers or Booleans: compare it with a value without quotes", sensor)
 		}
 		if warning != "" && !slices.Contains(out, warning) {
 			out = append(out, warning)
 		}
-	})
+	}
 	return out
 }

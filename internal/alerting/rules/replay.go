@@ -7,7 +7,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -23,26 +22,64 @@ type Alert struct {
 // sorted. Readings of the same time count as one message. It calls found for each alert, device by device, and returns the
 // number of readings.
 func (r *Rule) Replay(ctx context.Context, source scan.Source, ids []string, from, to int64, found func(Alert)) (n int64, err error) {
-	request := scan.Request{Devices: ids, From: from, To: to, Include: telemetry.QualityText, Details: true}
-	request.Sensors.Names = slices.Sorted(slices.Values(r.Sensors()))
-	if from > math.MinInt64+r.Within.Microseconds() { // the trend of a forecast rule needs this history
-		request.From -= r.Within.Microseconds()
+	return r.replay(ctx, source, r.TargetsOf(ids), from, to, found)
+}
+
+// Targets are the devices of a replay, sorted by ID.
+type Targets []target
+
+type target struct {
+	id     string
+	series []string        // that the rule reads
+	values []filter.Latest // the inputs that are not readings, or nil
+}
+
+// TargetsOf returns devices without tags, attributes or shadows.
+func (r *Rule) TargetsOf(ids []string) Targets {
+	targets, sensors := make(Targets, len(ids)), r.Sensors()
+	for i, id := range ids {
+		targets[i] = target{id: id, series: sensors}
 	}
-	seeds := seeds{source: source, request: &request}
+	return targets
+}
+
+// request selects the readings of a replay, including the history that trends and changes need.
+func (r *Rule) request(targets Targets, from, to int64) scan.Request {
+	request := scan.Request{From: from, To: to, Include: telemetry.QualityText, Details: true}
+	names := r.Sensors()
+	for _, t := range targets {
+		request.Devices, names = append(request.Devices, t.id), append(names, t.series...)
+	}
+	slices.Sort(names)
+	request.Sensors.Names = slices.Compact(names)
+	history := r.Within
+	for _, in := range r.inputs {
+		history = max(history, in.Window)
+	}
+	if from > math.MinInt64+history.Microseconds() {
+		request.From -= history.Microseconds()
+	}
+	return request
+}
+
+func (r *Rule) replay(ctx context.Context, source scan.Source, targets Targets, from, to int64, found func(Alert)) (n int64, err error) {
+	request := r.request(targets, from, to)
+	seeds := seeds{source: source, request: &request, targets: targets, names: seriesNames{}}
 	var p *replay
 	var order []scan.Position
 	err = source.Scan(ctx, &request, func(slice *scan.Slice) error {
-		if id := ids[slice.Device]; p == nil || p.device != id {
+		if t := &targets[slice.Device]; p == nil || p.device != t.id {
 			if p != nil {
 				p.end(to)
 			}
-			p = &replay{rule: r, device: id, found: found, values: make([]filter.Latest, len(r.sensors))}
+			p = newReplay(r, t.id, t.values)
+			p.found = found
 			if err := seeds.apply(ctx, slice.Device, p); err != nil {
 				return err
 			}
 		}
 		order = slice.ByArrival(order)
-		n += p.addSlice(slice, order, from)
+		n += p.addSlice(slice, order, from, seeds.names)
 		return nil
 	})
 	if err == nil && p != nil {
@@ -58,22 +95,27 @@ const seedDevices = 8192
 type seeds struct {
 	source     scan.Source
 	request    *scan.Request
+	targets    Targets
+	names      seriesNames
+	offsets    []int               // of each device in found
 	first, end int                 // the devices of found
 	found      [2][][]scan.Reading // numbers, and then readings of either type
 }
 
 // apply does nothing for a rule with one sensor, which is first evaluated on a new reading of that sensor.
 func (s *seeds) apply(ctx context.Context, device int, p *replay) (err error) {
-	sensors := s.request.Sensors.Names
-	if len(sensors) == 1 {
+	sensors := s.targets[device].series
+	if len(sensors) == 1 && !p.rule.usesChange {
 		return nil
 	}
 	if device >= s.end {
 		s.first, s.end = device, min(device+seedDevices, len(s.request.Devices))
 		lookup := scan.Lookup{From: math.MinInt64, To: s.request.From, Count: 1}
-		for _, id := range s.request.Devices[s.first:s.end] {
-			for _, sensor := range sensors {
-				lookup.Series = append(lookup.Series, scan.Ref{Device: id, Sensor: sensor})
+		s.offsets = s.offsets[:0]
+		for _, t := range s.targets[s.first:s.end] {
+			s.offsets = append(s.offsets, len(lookup.Series))
+			for _, sensor := range t.series {
+				lookup.Series = append(lookup.Series, scan.Ref{Device: t.id, Sensor: sensor})
 			}
 		}
 		for i, include := range []telemetry.Quality{0, telemetry.QualityText} {
@@ -84,95 +126,106 @@ func (s *seeds) apply(ctx context.Context, device int, p *replay) (err error) {
 		}
 	}
 	for _, found := range s.found {
-		for _, reading := range slices.Concat(found[(device-s.first)*len(sensors):][:len(sensors)]...) {
-			p.set(&store.Point{Sensor: reading.Name, Time: reading.Time, Value: reading.Value})
+		for _, reading := range slices.Concat(found[s.offsets[device-s.first]:][:len(sensors)]...) {
+			name, value := s.names.storedValue(reading.Name, reading.Time, reading.Value)
+			p.set(name, &value)
 		}
 	}
+	p.followChanges(p.rule)
 	return nil
 }
 
 // replay is the state of one device.
 type replay struct {
+	evaluator
 	rule     *Rule
 	device   string
 	found    func(Alert)
-	values   []filter.Latest
 	trend    trend
 	progress progress
 	alert    Alert
 	now      int64
 	unseen   bool // readings of the time now have not been evaluated
+	holds    bool
 }
 
-// addSlice returns the number of readings from a time on. Earlier ones only set the latest values and the trend.
-func (p *replay) addSlice(slice *scan.Slice, order []scan.Position, from int64) (n int64) {
+// newReplay takes the inputs that are not readings, or nil.
+func newReplay(r *Rule, id string, values []filter.Latest) *replay {
+	p := &replay{rule: r, device: id}
+	p.changes = &changeWindows{}
+	p.prepare(r)
+	copy(p.values, values)
+	return p
+}
+
+// storedValue converts a stored reading.
+func (names seriesNames) storedValue(name string, time int64, x float64) (*seriesName, filter.Latest) {
+	key := telemetry.ParseKey(name)
+	return names.parse(key.Sensor), filter.Latest{HasNumber: !key.IsText, Number: x, IsText: key.IsText, Text: key.Text, Time: time}
+}
+
+// addSlice returns the number of readings from a time on. Earlier ones only set the latest values, the changes and the trend.
+func (p *replay) addSlice(slice *scan.Slice, order []scan.Position, from int64, names seriesNames) (n int64) {
+	series := make([]row, len(slice.Series))
+	for i := range series {
+		series[i].seriesName, series[i].value = names.storedValue(slice.Series[i].Name, 0, 0)
+	}
 	for _, at := range order {
-		s := &slice.Series[at.Series]
-		reading := store.Point{Sensor: s.Name, Time: at.Time, Value: s.Values[at.Index], Quality: s.Qualities[at.Index]}
-		switch {
-		case at.Time >= from:
-			p.add(&reading)
+		x := &series[at.Series]
+		x.value.Time, x.value.Number = at.Time, slice.Series[at.Series].Values[at.Index]
+		if at.Time >= from {
+			p.add(x.seriesName, &x.value)
 			n++
-		case reading.Quality&telemetry.QualityFuture == 0:
-			if p.set(&reading); s.Name == p.rule.TrendSensor() {
-				p.trend.add(p.rule, at.Time, reading.Value)
-			}
+		} else {
+			p.set(x.seriesName, &x.value)
+			p.follow()
 		}
 	}
 	return n
 }
 
-// set makes a reading the latest value of its sensor.
-func (p *replay) set(reading *store.Point) {
-	key := telemetry.ParseKey(reading.Sensor)
-	for i, sensor := range p.rule.sensors {
-		if sensor != key.Sensor {
-			continue
-		}
-		v := &p.values[i]
-		if v.IsText, v.Time = key.IsText, reading.Time; key.IsText {
-			v.Text = key.Text
-		} else {
-			v.HasNumber, v.Number = true, reading.Value
-		}
+// set makes a reading the latest value of its series.
+func (p *replay) set(n *seriesName, v *filter.Latest) { setValue(&p.row(n).value, v) }
+
+func (p *replay) add(n *seriesName, v *filter.Latest) {
+	if v.Time != p.now {
+		p.passTime(v.Time)
+	}
+	p.set(n, v)
+	p.now, p.unseen = v.Time, true
+}
+
+func (p *replay) follow() {
+	if p.rule.Within > 0 {
+		p.rule.follow(&p.trend, p.trendValue(p.rule))
+	} else if p.rule.usesChange {
+		p.followChanges(p.rule)
 	}
 }
 
-func (p *replay) add(reading *store.Point) {
-	if reading.Quality&telemetry.QualityFuture != 0 {
-		return
-	}
-	if reading.Time != p.now {
-		p.passTime(reading.Time)
-	}
-	p.set(reading)
-	p.now, p.unseen = reading.Time, true
-}
-
-func (p *replay) evaluate() {
+// passTime ends the phases and windows that are due before a time, as the timers of a shard would.
+func (p *replay) passTime(to int64) {
 	if p.unseen {
-		if p.rule.Within > 0 {
-			p.rule.follow(&p.trend, p.values)
+		p.follow()
+		if p.holds = p.choose(p.rule, &p.progress, p.trend.line); p.holds || p.progress.phase != idle {
+			p.rule.step(&p.progress, &p.evaluator, p.holds, p.now, p)
 		}
-		p.rule.step(&p.progress, inputs{p.values, p.trend.line}, p.now, p)
 		p.unseen = false
 	}
-}
-
-// passTime ends a phase that is due before a time, as the timers of a shard would.
-func (p *replay) passTime(to int64) {
-	p.evaluate()
-	if p.rule.elapsed(&p.progress, to-1) {
-		p.rule.advance(&p.progress, inputs{p.values, p.trend.line}, p)
+	if p.rule.passWindows(&p.progress, to-1, p); p.rule.elapsed(&p.progress, to-1) {
+		p.rule.advance(&p.progress, &p.evaluator, p.holds, p)
 	}
 }
 
+// end reports an alert that is still open, and starts over.
 func (p *replay) end(to int64) {
-	p.passTime(to)
-	if p.alert.Open {
+	if p.passTime(to); p.alert.Open {
 		p.found(p.alert)
 	}
+	p.progress, p.alert, *p.changes = progress{}, Alert{}, nil
 }
+
+func (*replay) began(bool) {}
 
 func (p *replay) open(time int64, cause Cause) bool {
 	p.alert = Alert{Cause: cause, Device: p.device, Opened: time, Open: true}

@@ -16,6 +16,9 @@ import (
 // DurationMax bounds Spec.For and Spec.ClearAfter.
 const DurationMax = 30 * 24 * time.Hour
 
+// CurrentVersion is the Spec.Version of rules from feature.Alerting on.
+const CurrentVersion = 2
+
 // Spec is a rule as a settings document.
 type Spec struct {
 	Condition  string        `json:"condition"` // health rules have "where" instead
@@ -27,6 +30,12 @@ type Spec struct {
 	Severity   float64       `json:"severity"`
 	OnOpen     *Action       `json:"on_open,omitempty"`
 	OnClear    *Action       `json:"on_clear,omitempty"`
+
+	// Version is 0 for a rule in which every name is a sensor, and which is evaluated only on readings.
+	Version  int      `json:"version,omitempty"`
+	Schedule string   `json:"schedule,omitempty"`
+	TimeZone string   `json:"time_zone,omitempty"`
+	Offsets  []Offset `json:"offsets,omitempty"` // of TimeZone
 }
 
 // Rule is a valid, compiled Spec. It is immutable.
@@ -34,17 +43,27 @@ type Rule struct {
 	Spec
 	Name string
 	Text string // the document
+	// Health marks a health rule. Its Condition is a filter expression.
+	Health bool
 
 	condition *filter.Condition
 	clear     *filter.Condition  // may be nil
 	devices   *filter.Expression // nil selects all
-	sensors   []string           // those of condition, then those of clear
+	sensors   []string           // the names of inputs
+	inputs    []input            // those of condition, then those of clear
+	schedule  *schedule          // nil is always
+
+	indexed    bool // its result depends only on latest values, attributes and shadows
+	polled     bool // its result depends on the time
+	usesChange bool
+	portable   bool  // it means the same with Version 0
+	grace      int64 // how long a new leader waits before it polls the rule
 }
 
 // Compile validates a rule. An error in an expression names the field, the position and the cause.
 func Compile(name string, spec Spec) (*Rule, error) {
 	r := &Rule{Spec: spec, Name: name}
-	if err := cmp.Or(r.parseExpressions(), r.check()); err != nil {
+	if err := cmp.Or(r.parseExpressions(), r.check(), r.parseSchedule()); err != nil {
 		return nil, err
 	}
 	if err := r.checkForecast(); err != nil {
@@ -70,15 +89,22 @@ func Parse(name, text string) (*Rule, error) {
 }
 
 func (r *Rule) parseExpressions() (err error) {
-	if r.condition, err = filter.ParseCondition(r.Condition); err != nil {
-		return err
+	parse, field := filter.ParseCondition, "where"
+	if r.Health {
+		parse = filter.ParseFilterCondition
+	} else if r.Version != 0 {
+		parse, field = filter.ParseRuleCondition, "condition"
 	}
-	r.sensors = r.condition.Sensors
+	if r.condition, err = parse(r.Condition); err != nil {
+		return inField(field, err)
+	}
+	r.indexed, r.polled, r.portable = !r.Health, r.Health, !r.Health && r.Schedule == ""
+	r.addInputs(r.condition, r.Condition)
 	if r.Clear != "" {
-		if r.clear, err = filter.ParseCondition(r.Clear); err != nil {
+		if r.clear, err = parse(r.Clear); err != nil {
 			return inField("clear", err)
 		}
-		r.sensors = slices.Concat(r.sensors, r.clear.Sensors)
+		r.addInputs(r.clear, r.Clear)
 	}
 	if r.Devices != "" {
 		if r.devices, err = filter.ParseSelector(r.Devices); err != nil {
@@ -87,6 +113,40 @@ func (r *Rule) parseExpressions() (err error) {
 	}
 	return nil
 }
+
+// addInputs adds the inputs of a condition, and classifies the rule by them.
+func (r *Rule) addInputs(c *filter.Condition, text string) {
+	r.sensors = append(r.sensors, c.Sensors...)
+	for _, source := range c.Inputs {
+		in := input{Input: source}
+		switch {
+		case in.Kind == filter.InputSensor:
+			in.series = parseSeriesName(in.Key)
+		case in.Kind == filter.InputChange:
+			in.series = parseSeriesName(in.Key)
+			r.indexed, r.usesChange = false, true
+		case !in.isStatic():
+			r.indexed, r.polled = false, r.polled || !in.isGauge()
+		}
+		r.inputs = append(r.inputs, in)
+		r.portable = r.portable && in.Kind == filter.InputSensor
+	}
+	for _, t := range c.Tests {
+		if r.portable = r.portable && t.Left == nil; c.Inputs[t.Sensor].Kind == filter.InputSilence {
+			r.grace = max(r.grace, min(int64(t.Number)*second, reconnectGrace))
+		}
+	}
+	if r.portable && r.Version != 0 {
+		_, err := filter.ParseCondition(text)
+		r.portable = err == nil
+	}
+}
+
+// Portable reports whether releases before feature.Alerting understand the rule.
+func (r *Rule) Portable() bool { return r.portable }
+
+// Polled reports whether the rule depends on the time or on statistics that only a shard has. Agents and replays cannot run it.
+func (r *Rule) Polled() bool { return r.polled }
 
 // inField names the field of a syntax error, whose own text always says "where".
 func inField(field string, err error) error {
@@ -100,6 +160,8 @@ func (r *Rule) check() error {
 	switch {
 	case !telemetry.ValidDeviceID(r.Name):
 		return fmt.Errorf("rule %.140q: the name must be 1 to 128 letters, digits and . _ : @ = ~ -", r.Name)
+	case r.Version != CurrentVersion && (r.Version != 0 || r.Schedule != ""):
+		return fmt.Errorf("the rule has version %d, but this program reads version %d", r.Version, CurrentVersion)
 	case !(r.Severity >= 1 && r.Severity <= 100):
 		return fmt.Errorf("severity is %v: must be 1 to 100", r.Severity)
 	case r.For < 0 || r.For > DurationMax:
@@ -117,14 +179,34 @@ func (r *Rule) check() error {
 }
 
 // Sensors returns the distinct sensors of the rule, sorted.
-func (r *Rule) Sensors() []string { return slices.Compact(slices.Sorted(slices.Values(r.sensors))) }
-
-// eachTest calls visit for the comparisons of both conditions.
-func (r *Rule) eachTest(visit func(sensor string, t *filter.Test)) {
-	for _, c := range []*filter.Condition{r.condition, r.clear} {
-		for i := 0; c != nil && i < len(c.Tests); i++ {
-			visit(c.Sensors[c.Tests[i].Sensor], c.Tests[i])
+func (r *Rule) Sensors() (names []string) {
+	for _, in := range r.inputs {
+		if in.series != nil {
+			names = append(names, in.Key)
 		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// describes reports whether the condition can have a cause with a sensor.
+func (r *Rule) describes(sensor string) bool {
+	if r.Health || slices.Contains(r.condition.Sensors, sensor) {
+		return true
+	}
+	n := parseSeriesName(sensor)
+	return slices.ContainsFunc(r.inputs[:len(r.condition.Inputs)], func(in input) bool {
+		return in.reads(n) || in.Kind == filter.InputFilter && sensor == filterSensor
+	})
+}
+
+// eachTest calls visit for the comparisons of both conditions. offset is the position of the condition's first input.
+func (r *Rule) eachTest(visit func(offset int, t *filter.Test)) {
+	for _, t := range r.condition.Tests {
+		visit(0, t)
+	}
+	for i := 0; r.clear != nil && i < len(r.clear.Tests); i++ {
+		visit(len(r.condition.Inputs), r.clear.Tests[i])
 	}
 }
 

@@ -37,6 +37,10 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 		}
 	}
 	v := &view{rules: b, forecasts: slices.ContainsFunc(s.index.rules, func(r *installed) bool { return r.Within > 0 })}
+	version := uint64(VersionTrends)
+	if !s.legacy() {
+		v.forecasts, v.devices, version = true, s.deviceSections(), VersionAlerting
+	}
 	if !v.forecasts {
 		return v, 1
 	}
@@ -45,7 +49,7 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 			v.trends = append(v.trends, viewedTrend{dev, t.rule.number, t.trend})
 		}
 	}
-	return v, VersionTrends
+	return v, version
 }
 
 // view has the encoded rules, and the trends, which are too large to encode under the lock.
@@ -53,6 +57,7 @@ type view struct {
 	rules     []byte
 	forecasts bool
 	trends    []viewedTrend
+	devices   [][]byte
 }
 
 type viewedTrend struct {
@@ -68,6 +73,14 @@ func (v *view) Write(w device.Writer) error {
 	if err := w.Section(v.rules); err != nil || !v.forecasts {
 		return err
 	}
+	err := v.writeTrends(w)
+	for i := 0; err == nil && i < len(v.devices); i++ {
+		err = w.Section(v.devices[i])
+	}
+	return err
+}
+
+func (v *view) writeTrends(w device.Writer) error {
 	for rest := v.trends; ; {
 		n := min(len(rest), trendsPerSection)
 		b := wire.AppendUint(nil, uint64(n))
@@ -112,6 +125,9 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 			return nil
 		})
 	}
+	if err == nil && version >= VersionAlerting {
+		return s.restoreDevices(r)
+	}
 	return err
 }
 
@@ -132,7 +148,7 @@ func (s *State) restoreRules(r device.Reader) error {
 	return r.Section("rules", func(in *wire.Reader) error {
 		for range in.Count(7) {
 			name, text := in.String(), in.String()
-			rule, err := Parse(name, text)
+			rule, err := ParseAny(name, text)
 			if err != nil {
 				return fmt.Errorf("rule %.140q: %w", name, err)
 			}
@@ -162,7 +178,7 @@ func (s *State) readDevice(in *wire.Reader, dev uint32) {
 	d := s.of(dev)
 	for range in.Count(29) {
 		t := track{
-			rule: rule(), progress: progress{phase(in.Byte()), in.Int(), Cause{in.String(), in.Float(), in.Float(), in.String(), in.String(), in.Bool()}},
+			rule: rule(), progress: progress{phase: phase(in.Byte()), since: in.Int(), cause: readCause(in)},
 			received: in.Int(), alert: anomalies.RuleAlert{Opened: in.Int(), ID: in.String()}, quiet: in.Bool(), stale: in.Bool(), late: in.Bool(),
 		}
 		if t.phase == idle || t.phase > clearing {
@@ -171,6 +187,10 @@ func (s *State) readDevice(in *wire.Reader, dev uint32) {
 		d.tracks = append(d.tracks, t)
 	}
 	for range in.Count(2) {
-		s.queue[dev] = append(s.queue[dev], queued{rule(), in.Bool()})
+		s.queue[dev] = append(s.queue[dev], queued{rule: rule(), onClear: in.Bool()})
 	}
+}
+
+func readCause(in *wire.Reader) Cause {
+	return Cause{Sensor: in.String(), Value: in.Float(), Threshold: in.Float(), text: in.String(), op: in.String(), boolean: in.Bool()}
 }

@@ -2,17 +2,18 @@ package rules
 
 import (
 	"fmt"
-	"hash/maphash"
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/device/states"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -27,6 +28,11 @@ type Deps struct {
 	Anomalies  *anomalies.State
 	Commands   *commands.State
 	Shadows    *shadow.State
+	Health     *health.State
+	// Level returns the feature level of the shard. nil is the latest.
+	Level func() uint32
+	// Shadow returns a value in the shadows of a device, by the key of a filter.InputShadow.
+	Shadow func(id, key string) (string, bool)
 	// Device returns a device for filters. The result is valid until the next call.
 	Device func(dev uint32) filter.Device
 	// Cleared is set in an edge agent, which runs no actions. It is called when the condition of an anomaly ends.
@@ -35,49 +41,74 @@ type Deps struct {
 
 // State has the rules of a shard and their progress for each device.
 type State struct {
-	deps    Deps
-	rules   map[string]*installed
-	devices device.Column[perDevice] // grows on demand
-	queue   map[uint32][]queued      // by device, oldest first
+	deps     Deps
+	rules    map[string]*installed
+	devices  device.Column[perDevice] // grows on demand
+	queue    map[uint32][]queued      // by device, oldest first
+	nextPoll int64
 
 	// The rest is derived, and not replicated.
-	index   *index
-	seed    maphash.Seed
-	dirty   bitset // rules that the current message may affect
-	scratch []filter.Latest
-	effects effects
+	index       *index
+	backlogSize int    // readings of all devices
+	dirty       bitset // rules that the current message may affect
+	moved       []move // by the current message
+	ahead       bool   // the current message is dated in the future
+	live        evaluator
+	subject     filter.DeviceAt
+	effects     effects
 }
 
 // installed is a rule in a shard. An edit replaces Rule and keeps the rest.
 type installed struct {
 	*Rule
 	counters Counters
-	number   int // in index.rules
+	number   int   // in index.rules
+	slots    []int // of its inputs in index.statics, or -1
 }
 
 type perDevice struct {
-	tracks  []track     // of the rules that are not idle, sorted by name
-	trends  []ruleTrend // of the forecast rules that select the device, sorted by name
-	settled settled
+	tracks    []track     // of the rules that are not idle, sorted by name
+	trends    []ruleTrend // of the forecast rules that select the device, sorted by name
+	changes   changeWindows
+	histories []history // sorted by rule
+	overrides []override
+	backlog   *backlog
+	changed   bool // an attribute or shadow has changed since the rules were evaluated
+	cache     cache
+}
+
+func (d *perDevice) findTrack(r *installed) (int, bool) {
+	if len(d.tracks) == 0 {
+		return 0, false
+	}
+	return slices.BinarySearchFunc(d.tracks, r.Name, func(t track, name string) int { return strings.Compare(t.rule.Name, name) })
 }
 
 // track is a rule that is not idle for a device.
 type track struct {
 	progress
-	rule     *installed
-	received int64 // receive time of the message that began pending or clearing
-	alert    anomalies.RuleAlert
-	quiet    bool // imported history has started it
-	stale    bool // the anomaly was opened by a reading older than staleAfter
-	late     bool // the message that began pending or clearing was such a reading
+	rule      *installed
+	received  int64 // receive time of the message that began pending or clearing
+	alert     anomalies.RuleAlert
+	quiet     bool  // imported history has started it
+	stale     bool  // the anomaly was opened by a reading older than staleAfter
+	late      bool  // the message that began pending or clearing was such a reading
+	monitored bool  // an edge agent has evaluated that message
+	skew      int64 // see effects.skew
+	pace      pace  // of the readings since a stale opening
 }
 
 // New returns the component without rules.
 func New(deps Deps) *State {
-	s := &State{deps: deps, rules: map[string]*installed{}, queue: map[uint32][]queued{}, seed: maphash.MakeSeed()}
+	s := &State{deps: deps, rules: map[string]*installed{}, queue: map[uint32][]queued{}}
 	s.reindex()
 	return s
 }
+
+// legacy reports whether the shard must decide as releases before feature.Alerting do.
+func (s *State) legacy() bool { return s.deps.Level != nil && s.deps.Level() < feature.Alerting }
+
+func (s *State) inAgent() bool { return s.deps.Cleared != nil }
 
 func (s *State) id(dev uint32) string { return s.deps.Devices.Devices.Peek(dev).ID }
 
@@ -94,14 +125,15 @@ func (s *State) selects(r *Rule, dev uint32) bool {
 
 // obsolete reports whether a track must end because its rule, or the attributes of its device, have changed.
 func (s *State) obsolete(dev uint32, t *track) bool {
-	return s.rules[t.rule.Name] != t.rule || !slices.Contains(t.rule.condition.Sensors, t.cause.Sensor) ||
+	return s.rules[t.rule.Name] != t.rule || !t.rule.describes(t.cause.Sensor) ||
+		s.legacy() && !slices.Contains(t.rule.condition.Sensors, t.cause.Sensor) ||
 		!s.selects(t.rule.Rule, dev) && !s.delegated(dev, t) // an alert can arrive before the attributes
 }
 
 // abandon ends a track without an action.
-func (s *State) abandon(at device.At, t *track, time int64) {
+func (s *State) abandon(at device.At, dev uint32, t *track, time int64) {
 	if t.phase >= firing {
-		s.deps.Anomalies.CloseRuleAlert(at, t.alert, time)
+		s.closeAlert(at, dev, t, time)
 	}
 	t.phase = idle
 }
@@ -115,7 +147,7 @@ func (s *State) update(dev uint32, change func(*track)) {
 	if d.tracks = slices.DeleteFunc(d.tracks, func(t track) bool { return t.phase == idle }); len(d.tracks) == 0 {
 		d.tracks = nil
 	}
-	d.settled = settled{}
+	d.cache.settled = false
 }
 
 // Apply implements device.Component. The request, from Sync, sets and removes rules, or is a SeedRequest. It is harmless to repeat.
@@ -129,7 +161,7 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		if changes[name] = nil; text == "" {
 			continue
 		}
-		r, err := Parse(name, text)
+		r, err := ParseAny(name, text)
 		if err != nil {
 			return nil, fmt.Errorf("%w: rule %.140q: %w", device.ErrInvalid, name, err)
 		}
@@ -142,43 +174,10 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// install sets rules, and removes those that are nil.
-func (s *State) install(at device.At, changes map[string]*Rule) {
-	redefined, otherTrend := map[*installed]bool{}, map[*installed]bool{}
-	for name, r := range changes {
-		switch old := s.rules[name]; {
-		case r == nil:
-			delete(s.rules, name)
-		case old == nil:
-			s.rules[name] = &installed{Rule: r}
-		default:
-			redefined[old] = old.Condition != r.Condition || old.Clear != r.Clear || old.Within != r.Within
-			otherTrend[old] = r.Within == 0 || old.Within != r.Within || old.TrendSensor() != r.TrendSensor() || old.direction() != r.direction()
-			old.Rule = r
-		}
-	}
-	s.reindex()
-	for dev := range s.devices.Len() {
-		d := s.devices.At(dev)
-		d.trends = slices.DeleteFunc(d.trends, func(t ruleTrend) bool { return s.rules[t.rule.Name] != t.rule || otherTrend[t.rule] })
-		s.update(dev, func(t *track) {
-			switch {
-			case s.obsolete(dev, t), redefined[t.rule] && t.phase == pending:
-				s.abandon(at, t, at.Now)
-			case redefined[t.rule]:
-				t.phase = firing
-			}
-		})
-	}
-	for _, dev := range slices.Collect(maps.Keys(s.queue)) {
-		s.setQueue(dev, slices.DeleteFunc(s.queue[dev], func(q queued) bool { return s.rules[q.rule.Name] != q.rule }))
-	}
-}
-
 // Mute ends the anomalies and cancels the actions of a device that goes out of service.
 func (s *State) Mute(at device.At, dev uint32) {
 	if dev < s.devices.Len() {
-		s.update(dev, func(t *track) { s.abandon(at, t, at.Now) })
+		s.update(dev, func(t *track) { s.abandon(at, dev, t, at.Now) })
 	}
 	delete(s.queue, dev)
 }
@@ -187,7 +186,8 @@ func (s *State) Mute(at device.At, dev uint32) {
 func (s *State) Forget(at device.At, id string, _ bool) {
 	if dev, ok := s.deps.Devices.Find(id); ok {
 		if s.Mute(at, dev); dev < s.devices.Len() {
-			s.devices.At(dev).trends = nil
+			s.dropBacklog(s.devices.At(dev))
+			s.devices.Clear(dev)
 		}
 	}
 }
@@ -208,6 +208,7 @@ func (s *State) Take(from device.Component, m *device.Move) {
 		if dev.From >= other.devices.Len() {
 			continue
 		}
+		s.takeDevice(s.of(dev.To), other.devices.Peek(dev.From))
 		for _, t := range other.devices.Peek(dev.From).tracks {
 			t.rule = s.rules[t.rule.Name]
 			s.of(dev.To).tracks = append(s.of(dev.To).tracks, t)
@@ -218,8 +219,7 @@ func (s *State) Take(from device.Component, m *device.Move) {
 			}
 		}
 		for _, q := range other.queue[dev.From] {
-			s.of(dev.To)
-			s.queue[dev.To] = append(s.queue[dev.To], queued{s.rules[q.rule.Name], q.onClear})
+			s.queue[dev.To] = append(s.queue[dev.To], queued{s.rules[q.rule.Name], q.onClear, q.event})
 		}
 	}
 }

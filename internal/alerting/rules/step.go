@@ -1,13 +1,6 @@
 package rules
 
-import (
-	"fmt"
-	"math"
-	"strconv"
-	"time"
-
-	"github.com/sluice-iot/sluice/internal/lib/duration"
-)
+import "time"
 
 // phase is how far a rule has come for one device. The numbers are in snapshots.
 //
@@ -21,29 +14,28 @@ const (
 	clearing       // the condition has ended, and Spec.ClearAfter has not passed
 )
 
-// Cause is the reading that satisfies a condition.
-type Cause struct {
-	Sensor    string
-	Value     float64 // NaN for a text
-	Threshold float64 // NaN unless the reading is compared with a number
-
-	text    string // the reading if Value is NaN; otherwise empty, or the time until a trend reaches Threshold
-	op      string // that compares it with Threshold
-	boolean bool   // Threshold was written as true or false
-}
-
 // progress is the state of one rule for one device.
 type progress struct {
 	phase phase
-	since int64 // device time at which pending or clearing began
-	cause Cause // when pending began, then when the anomaly opened
+	since int64  // device time at which pending or clearing began
+	cause Cause  // the latest one up to the opening
+	tags  string // of the series for which the condition holds
+
+	// Only with a schedule:
+	until   int64 // the end of the window; since may lie in the future, at its start
+	holding bool  // the condition held at the latest evaluation
 }
+
+// noProgress is that of an idle rule. It is never changed.
+var noProgress progress
 
 // transitions receives what a step decides. Times are those of the device.
 type transitions interface {
 	// open returns false if the anomaly cannot open now. The rule then stays pending.
 	open(time int64, cause Cause) bool
 	close(time int64)
+	// began is called when a phase begins or a window ends. onTime is false if the schedule determines the time.
+	began(onTime bool)
 }
 
 // delay is how long a pending or clearing phase lasts.
@@ -59,99 +51,102 @@ func (r *Rule) due(p *progress) int64 { return p.since + r.delay(p).Microseconds
 
 // elapsed reports whether a pending or clearing phase has lasted long enough at a device time.
 func (r *Rule) elapsed(p *progress, now int64) bool {
-	return (p.phase == pending || p.phase == clearing) && (now >= r.due(p) || r.delay(p) == 0)
+	return (p.phase == pending || p.phase == clearing) && (now >= r.due(p) || r.delay(p) == 0 && (p.until == 0 || p.phase == clearing))
 }
 
 // step evaluates the rule after a message with the device time now.
 // A value holds until the next one replaces it, so a phase that was due before now ends whatever the new values are.
-func (r *Rule) step(p *progress, in inputs, now int64, out transitions) {
-	holds := r.holds(in)
-	ended := !holds && r.ended(in)
-	start := now // the sensors of a device may report out of order with each other
-	for i := range in.values {
-		if v := &in.values[i]; v.HasNumber || v.IsText {
-			start = max(start, v.Time)
-		}
+func (r *Rule) step(p *progress, e *evaluator, holds bool, now int64, out transitions) {
+	ended := !holds && r.ended(&e.inputs)
+	start := max(now, e.newest()) // the sensors of a device may report out of order with each other
+	if r.schedule != nil {
+		now = start
+		r.passWindows(p, now, out)
 	}
 	if p.phase == clearing && !ended {
 		if now > r.due(p) {
-			r.advance(p, in, out)
+			r.advance(p, e, holds, out)
 		} else {
 			p.phase = firing
 		}
 	}
 	if p.phase == idle && holds {
-		*p = progress{pending, start, r.cause(in)}
+		r.begin(p, start, r.cause(&e.inputs))
+		out.began(p.since == start)
 	}
 	if p.phase == pending && (holds && r.elapsed(p, now) || now > r.due(p)) {
-		r.advance(p, in, out)
+		r.advance(p, e, holds, out)
 	}
 	if p.phase == pending && !holds {
 		p.phase = idle
 	}
 	if p.phase == firing && ended {
 		p.phase, p.since = clearing, start
+		out.began(true)
 	}
 	if p.phase == clearing && r.elapsed(p, now) {
-		r.advance(p, in, out)
+		r.advance(p, e, holds, out)
+	}
+	p.tags, p.holding = e.tags, holds && p.until != 0
+	if holds && !e.legacy && (p.phase == pending && start <= r.due(p) || p.phase == firing && p.until != 0) {
+		p.cause = r.cause(&e.inputs)
+	}
+}
+
+// begin starts the pending phase, at the earliest in the next window that is long enough.
+func (r *Rule) begin(p *progress, start int64, cause Cause) {
+	p.phase, p.since, p.cause = pending, start, cause
+	r.fitWindow(p, start)
+}
+
+// fitWindow finds the window of a progress from a time on.
+func (r *Rule) fitWindow(p *progress, now int64) {
+	switch {
+	case r.schedule == nil:
+		p.until, p.holding = 0, false
+	case p.phase == pending:
+		p.since, p.until = r.schedule.window(now, r.For)
+	default:
+		p.until = r.schedule.first(now, false)
+	}
+}
+
+// windowsMax bounds the alerts for the windows between two readings.
+const windowsMax = 32
+
+// passWindows ends the windows before a time. A condition that still holds is pending for the next one.
+func (r *Rule) passWindows(p *progress, now int64, out transitions) {
+	for n := 1; p.phase != idle && p.until != 0 && now >= p.until; n++ {
+		switch {
+		case p.phase == clearing && r.due(p) < p.until:
+			out.close(r.due(p))
+		case p.phase != pending || out.open(r.due(p), p.cause):
+			out.began(false)
+			out.close(p.until)
+		}
+		switch {
+		case !p.holding:
+			p.phase = idle
+		case n < windowsMax:
+			r.begin(p, p.until, p.cause)
+		default:
+			r.begin(p, now, p.cause)
+		}
 	}
 }
 
 // advance ends a pending or clearing phase whose time has passed.
-func (r *Rule) advance(p *progress, in inputs, out transitions) {
+func (r *Rule) advance(p *progress, e *evaluator, holds bool, out transitions) {
 	if p.phase == clearing {
 		out.close(r.due(p))
 		p.phase = idle
 		return
 	}
 	cause := p.cause
-	if r.holds(in) {
-		cause = r.cause(in)
+	if holds && (e.legacy || e.newest() <= r.due(p)) {
+		cause = r.cause(&e.inputs)
 	}
 	if out.open(r.due(p), cause) {
 		p.phase, p.cause = firing, cause
 	}
-}
-
-// cause describes inputs for which the condition holds.
-func (r *Rule) cause(in inputs) Cause {
-	t := r.condition.Holds(in.values)
-	if t == nil { // the trend satisfies it
-		t = r.condition.Tests[0]
-		left := duration.Approximate(time.Duration(r.remaining(in)) * time.Microsecond)
-		return Cause{Sensor: r.TrendSensor(), Value: in.values[0].Number, Threshold: t.Number, op: t.Op, text: left}
-	}
-	v := &in.values[t.Sensor]
-	c := Cause{Sensor: r.sensors[t.Sensor], Value: v.Number, Threshold: math.NaN(), boolean: t.Boolean}
-	if t.Numeric {
-		c.Threshold, c.op = t.Number, t.Op
-	}
-	if v.IsText && !t.Orders() {
-		c.Value, c.text = math.NaN(), v.Text
-	}
-	return c
-}
-
-// Detail describes the reading in words.
-func (c *Cause) Detail() string {
-	switch {
-	case math.IsNaN(c.Value):
-		return c.Sensor + ` is "` + c.text + `"` // not %q: what it escapes depends on the Go version, and replicas must agree
-	case c.text != "":
-		return fmt.Sprintf("%s is %s, expected %s %s in %s", c.Sensor, formatNumber(c.Value), c.op, formatNumber(c.Threshold), c.text)
-	case c.boolean && (c.Value == 0 || c.Value == 1):
-		return fmt.Sprintf("%s is %t", c.Sensor, c.Value == 1)
-	case c.op != "" && c.op != "=":
-		return fmt.Sprintf("%s is %s (%s %s)", c.Sensor, formatNumber(c.Value), c.op, formatNumber(c.Threshold))
-	default:
-		return c.Sensor + " is " + formatNumber(c.Value)
-	}
-}
-
-// formatNumber uses an exponent only where JSON does.
-func formatNumber(x float64) string {
-	if size := math.Abs(x); size != 0 && (size < 1e-6 || size >= 1e21) {
-		return strconv.FormatFloat(x, 'g', -1, 64)
-	}
-	return strconv.FormatFloat(x, 'f', -1, 64)
 }

@@ -29,18 +29,25 @@ type Source interface {
 }
 
 // Set is the rules of a shard at one moment. Two Sets are equal if no rule was changed between them.
-type Set struct{ index *index }
+type Set struct {
+	index  *index
+	legacy bool
+}
 
 // Installed returns the rules as they are now.
-func (s *State) Installed() Set { return Set{s.index} }
+func (s *State) Installed() Set { return Set{s.index, s.legacy()} }
 
 // Request sets rules in a shard, by their documents. An empty document removes a rule.
 func Request(texts map[string]string) []byte {
 	level := byte(feature.Analytics)
 	for _, text := range texts {
 		var spec Spec
-		if json.Unmarshal([]byte(text), &spec) == nil && spec.Within != 0 {
-			level = feature.Prediction
+		switch {
+		case json.Unmarshal([]byte(text), &spec) != nil:
+		case spec.Version != 0 || spec.Condition == "":
+			level = feature.Alerting
+		case spec.Within != 0:
+			level = max(level, feature.Prediction)
 		}
 	}
 	b := device.Request(Kind, level)
@@ -92,12 +99,13 @@ func (set Set) changes(texts map[string]string) map[string]string {
 		if have[name] == text {
 			continue
 		}
-		if _, err := Parse(name, text); err == nil { // otherwise it is a health rule, or the status reports it
+		// The status reports invalid rules.
+		if r, err := ParseAny(name, text); err == nil && (!set.legacy || !r.Health && r.Version == 0) {
 			changes[name] = text
 		}
 	}
 	for name := range have {
-		if !OnReadings(texts[name]) {
+		if texts[name] == "" || set.legacy && !OnReadings(texts[name]) {
 			changes[name] = ""
 		}
 	}

@@ -1,58 +1,90 @@
 package rules
 
 import (
+	"cmp"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/anomalies"
 )
 
 // A device that reports only changes sends nothing while its door stays open. So a pending or clearing phase also ends by the clock
 // of the shard, counted from the receipt of the reading that began it.
 
-// reconnectGrace is how long a new leader waits before it trusts a silence: after an outage, devices need time to send what they
-// have buffered.
-const reconnectGrace = time.Minute
+const (
+	// reconnectGrace is how long a new leader waits before it trusts a silence: after an outage, devices need time to send
+	// their buffers.
+	reconnectGrace = minute
+	// agentGrace lets an edge agent that evaluates a rule report its alert first.
+	agentGrace = 30 * second
+	// transitionsPerTick keeps one entry to some tens of milliseconds. The leader checks timers every 5 s.
+	transitionsPerTick = 5000
+)
 
-// transitionsPerTick keeps one entry to some tens of milliseconds. The leader checks timers every 5 s.
-const transitionsPerTick = 5000
-
-// expired reports whether the clock ends the phase of a track. since is when the leader began to listen.
-func (s *State) expired(dev uint32, t *track, now, since int64) bool {
-	return now >= s.deadline(dev, t, since)
-}
-
-// deadline is the time at which a track expires, or math.MaxInt64.
-func (s *State) deadline(dev uint32, t *track, since int64) int64 {
-	if t.phase == firing || t.quiet || t.phase != clearing && s.deps.Anomalies.RuleAlertsFull() {
+// phaseEnd is the time at which the clock ends a pending or clearing phase, or math.MaxInt64. since is when the leader began to listen.
+func (s *State) phaseEnd(dev uint32, t *track, since int64) int64 {
+	if t.phase == firing || t.quiet || t.phase == pending && s.room(dev, t) != anomalies.HasRoom {
 		return math.MaxInt64
 	}
-	delay := t.rule.delay(&t.progress)
-	due := max(t.received+delay.Microseconds(), since+min(delay, reconnectGrace).Microseconds())
+	delay := t.rule.delay(&t.progress).Microseconds()
+	due := max(t.received+delay, since+min(delay, reconnectGrace))
 	if t.phase == clearing {
 		return due
+	}
+	if t.until != 0 {
+		due = max(due, s.wallTime(dev, t, t.rule.due(&t.progress)))
+	}
+	if t.monitored {
+		due += agentGrace
 	}
 	return max(due, s.deps.Anomalies.MaintenanceUntil(dev))
 }
 
-func (s *State) timerDue(dev uint32, now, since int64) bool {
+// windowEnd is the time at which the clock ends the window of a track's schedule, or math.MaxInt64.
+func (s *State) windowEnd(dev uint32, t *track) int64 {
+	if t.until == 0 || t.quiet || s.delegated(dev, t) {
+		return math.MaxInt64
+	}
+	return s.wallTime(dev, t, t.until)
+}
+
+// wallTime postpones a time of a schedule while a backlog may still be arriving.
+func (s *State) wallTime(dev uint32, t *track, time int64) int64 {
+	if t.late {
+		return max(time, s.lastSeen(dev)+backlogPatience)
+	}
+	return time
+}
+
+// deadline is the time at which a track expires, or math.MaxInt64.
+func (s *State) deadline(dev uint32, t *track, since int64) int64 {
+	return min(s.phaseEnd(dev, t, since), s.windowEnd(dev, t))
+}
+
+// limited reports whether only a limit keeps a pending track from opening.
+func (s *State) limited(dev uint32, t *track, now int64) bool {
+	return now >= t.since+t.rule.For.Microseconds() && s.room(dev, t) != anomalies.HasRoom
+}
+
+// dueSeverity returns the highest severity among the tracks of a device that have expired or are obsolete, or 0.
+func (s *State) dueSeverity(dev uint32, now, since int64) (severity float64) {
 	tracks := s.devices.Peek(dev).tracks
 	for i := range tracks {
-		if s.expired(dev, &tracks[i], now, since) || s.obsolete(dev, &tracks[i]) {
-			return true
+		if t := &tracks[i]; now >= s.deadline(dev, t, since) || s.obsolete(dev, t) {
+			severity = max(severity, t.rule.Severity)
 		}
 	}
-	return false
+	return severity
 }
 
 // Due implements device.Component.
 func (s *State) Due(now, since int64) bool {
-	if len(s.queue) > 0 {
+	if len(s.queue) > 0 || since > 0 && s.pollDue(now) {
 		return true
 	}
 	for dev := uint32(0); since > 0 && dev < s.devices.Len(); dev++ {
-		if s.timerDue(dev, now, since) {
+		if d := s.devices.Peek(dev); d.changed || now >= d.backlog.deadline() || s.dueSeverity(dev, now, since) > 0 {
 			return true
 		}
 	}
@@ -61,21 +93,70 @@ func (s *State) Due(now, since int64) bool {
 
 // Tick implements device.Component.
 func (s *State) Tick(at device.At, since int64) {
-	for dev, n := uint32(0), 0; since > 0 && dev < s.devices.Len() && n < transitionsPerTick; dev++ {
-		if !s.timerDue(dev, at.Now, since) {
+	if since > 0 {
+		if s.sweepChanged(at); s.pollDue(at.Now) {
+			s.poll(at, since)
+		}
+		s.tickTimers(at, since)
+		s.tickBacklogs(at)
+	}
+	s.runActions(at)
+}
+
+// urgent is a device with the severity of its waiting work.
+type urgent struct {
+	dev      uint32
+	severity float64
+}
+
+// sortUrgent puts the highest severity first.
+func (s *State) sortUrgent(list []urgent) {
+	if !s.legacy() {
+		slices.SortStableFunc(list, func(a, b urgent) int { return cmp.Compare(b.severity, a.severity) })
+	}
+}
+
+func (s *State) tickTimers(at device.At, since int64) {
+	var due []urgent
+	for dev := range s.devices.Len() {
+		if severity := s.dueSeverity(dev, at.Now, since); severity > 0 {
+			due = append(due, urgent{dev, severity})
+		}
+	}
+	s.sortUrgent(due)
+	for n := 0; len(due) > 0 && n < transitionsPerTick; due = due[1:] {
+		dev := due[0].dev
+		if s.dueSeverity(dev, at.Now, since) == 0 { // the shard has filled up
 			continue
 		}
+		d := s.load(dev)
 		s.update(dev, func(t *track) {
 			if s.obsolete(dev, t) {
-				s.abandon(at, t, at.Now)
-			} else if s.expired(dev, t, at.Now, since) {
-				s.effects = effects{s: s, at: at, dev: dev, track: t, now: at.Now, late: t.late}
-				t.rule.advance(&t.progress, s.inputs(dev, t.rule), &s.effects)
+				s.abandon(at, dev, t, at.Now)
+			} else if at.Now >= s.deadline(dev, t, since) {
+				s.expire(at, dev, d, t)
 			}
 		})
 		n++
 	}
-	s.runActions(at)
+}
+
+// expire ends the phase or the window of a track.
+func (s *State) expire(at device.At, dev uint32, d *perDevice, t *track) {
+	holds := s.holds(dev, d, t.rule, &t.progress, at.Now)
+	s.effects = effects{s: s, at: at, dev: dev, track: t, time: at.Now, now: at.Now, late: t.late, holds: holds}
+	switch {
+	case at.Now >= s.windowEnd(dev, t):
+		t.holding = holds
+		t.rule.passWindows(&t.progress, at.Now, &s.effects)
+		if t.received, t.late = min(t.since, at.Now), t.late && t.since < at.Now; s.effects.full {
+			s.miss(dev, t.rule)
+		}
+	case (t.rule.polled || d.changed) && holds != (t.phase == pending): // since the last sweep
+		s.reconcileTrack(s.effects)
+	default:
+		t.rule.advance(&t.progress, &s.live, holds, &s.effects)
+	}
 }
 
 // Latest implements device.Clocked. Receive times are those of the registry, which reports them.
@@ -84,10 +165,14 @@ func (s *State) Latest() int64 { return 0 }
 // PutBack implements device.Clocked: phases that began by a clock that was ahead begin now.
 func (s *State) PutBack(_ device.At, now, latest int64) {
 	for dev := range s.devices.Len() {
+		if b := s.devices.Peek(dev).backlog; b != nil && b.received > latest {
+			b.received, b.waiting, b.due = now, now, now
+		}
 		if slices.ContainsFunc(s.devices.Peek(dev).tracks, func(t track) bool { return t.received > latest }) {
 			s.update(dev, func(t *track) {
 				if t.received > latest {
 					t.received, t.since = now, min(t.since, now)
+					t.rule.fitWindow(&t.progress, now)
 				}
 			})
 		}

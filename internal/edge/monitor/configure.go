@@ -17,6 +17,7 @@ func (h *host) configure(cfg Config, a edgeproto.Analytics) {
 	})
 	readmit := !sameModels || cfg.MaxSensors != h.Config.MaxSensors || cfg.ModelMemory != h.Config.ModelMemory ||
 		cfg.Monitor != h.Config.Monitor || !slices.Equal(a.Scope, h.Analytics.Scope)
+	previous := h.Analytics.Devices
 	shrink := cfg.MaxSensors < h.Config.MaxSensors
 	if h.Config, h.Analytics = cfg, a; readmit {
 		clear(h.problems)
@@ -30,6 +31,9 @@ func (h *host) configure(cfg Config, a edgeproto.Analytics) {
 		}
 		if h.muted(id) {
 			h.mute(dev)
+		}
+		if was, is := previous[id], a.Devices[id]; !maps.Equal(was.Attributes, is.Attributes) || !maps.Equal(was.Shadow, is.Shadow) {
+			h.rules.Changed(dev)
 		}
 		h.maintain(dev, id)
 		h.updateStreams(dev, id)
@@ -65,6 +69,11 @@ func (h *host) loadRules() (err error) {
 	for _, name := range slices.Sorted(maps.Keys(h.Analytics.Rules)) {
 		if parsed[name], err = rules.Parse(name, h.Analytics.Rules[name]); err != nil {
 			return fmt.Errorf("rule %.140q: %w", name, err)
+		}
+	}
+	for name, text := range h.Analytics.ExtendedRules {
+		if r, err := rules.Parse(name, text); err == nil && !r.Polled() { // otherwise the cluster evaluates it
+			parsed[name] = r
 		}
 	}
 	h.rules.Replace(h.next(), parsed)

@@ -16,7 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// level is the feature level of the components.
+// level is the feature level of the components, except for the rules, which use the latest.
 const level = feature.Edge
 
 // host is the state that a snapshot replaces.
@@ -62,10 +62,15 @@ func newHost() *host {
 	h.readings = readings.New(0, false, h.devices, h.attributes, h.anomalies, &quarantine.State{})
 	h.rules = rules.New(rules.Deps{
 		Devices: h.devices, Attributes: h.attributes, Texts: h.readings.States, Anomalies: h.anomalies,
-		Device:  func(dev uint32) filter.Device { h.subject.dev = dev; return &h.subject },
+		Device: func(dev uint32) filter.Device { h.subject.dev = dev; return &h.subject },
+		Shadow: func(id, key string) (string, bool) {
+			value, ok := h.Analytics.Devices[id].Shadow[key]
+			return value, ok
+		},
 		Cleared: func(id string) { h.cleared = append(h.cleared, id) },
 	})
 	h.readings.Observer = h.rules
+	h.attributes.OnChange = h.rules.AttributeChanged
 	h.devices.Raise(level)
 	h.readings.Raise(level)
 	h.anomalies.Raise(device.At{Level: level})

@@ -76,7 +76,7 @@ func (m *Monitor) Process(now int64, epoch uint32, messages []edgeproto.Message,
 
 func (m *Monitor) schedule() {
 	h := m.host
-	m.due = min(h.anomalies.NextDue(h.Since), h.rules.NextDue(h.Since))
+	m.due = min(h.anomalies.NextDue(h.Since), h.rules.NextDue(h.Now, h.Since))
 }
 
 // Due implements edge.Processor.

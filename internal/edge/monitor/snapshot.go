@@ -19,7 +19,7 @@ import (
 )
 
 // snapshotVersion must also rise with level. FORMAT.md has the layout.
-const snapshotVersion = 1
+const snapshotVersion = 2
 
 const snapshotBufferBytes = 32 << 10
 

@@ -13,11 +13,15 @@ type Analytics struct {
 	Rules                map[string]string         `json:"rules,omitempty"`                   // documents by name
 	Models               []Model                   `json:"models,omitempty"`                  // sorted by name and version
 	Devices              map[string]DeviceSettings `json:"devices,omitempty"`                 // by ID, without empty ones
+
+	// ExtendedRules are those that agents before feature level 16 would reject or misread. Such agents ignore the field.
+	ExtendedRules map[string]string `json:"extended_rules,omitempty"`
 }
 
 // DeviceSettings are the operators' decisions about one device.
 type DeviceSettings struct {
-	Attributes       map[string]string `json:"attributes,omitempty"` // only those that select rules and models
+	Attributes       map[string]string `json:"attributes,omitempty"` // only those that rules and models use
+	Shadow           map[string]string `json:"shadow,omitempty"`     // the values that rules use
 	MaintenanceUntil int64             `json:"maintenance_until,omitempty"`
 	Muted            bool              `json:"muted,omitempty"`  // it is out of service
 	Normal           []string          `json:"normal,omitempty"` // IDs of the latest alerts that were marked as normal

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
@@ -22,7 +21,7 @@ import (
 type healthRuleCmd struct {
 	List   healthRuleListCmd   `cmd:"" role:"viewer" help:"List rules and the number of devices that trigger each."`
 	Set    healthRuleSetCmd    `cmd:"" role:"operator" help:"Create or replace a rule that raises an anomaly for every active device matching a condition."`
-	Test   ruleTestCmd         `cmd:"" role:"viewer" help:"Show the anomalies that a rule would have raised on stored readings."`
+	Test   healthRuleTestCmd   `cmd:"" role:"viewer" help:"Show the anomalies that a rule would have raised on stored readings."`
 	Remove healthRuleRemoveCmd `cmd:"" role:"operator" help:"Remove a rule and close its anomalies."`
 }
 
@@ -47,35 +46,17 @@ func (c *healthRuleListCmd) Run(ctx context.Context) error {
 		}
 		t := output.NewTable(output.Stdout, columns...)
 		for _, r := range rules {
+			options := r.Definition()
+			options.For, options.ClearAfter = "", "" // they have columns
 			cells := []string{
 				r.Name, view.Brief(api.Float(r.Severity)), r.ClearAfter, strconv.Itoa(r.Raised), output.Printable(r.Where),
-				cmp.Or(r.For, "-"), strconv.Itoa(r.Pending), output.Printable(ruleOptions(&r)),
+				cmp.Or(r.For, "-"), strconv.Itoa(r.Pending), output.Printable(ruleOptions(&options)),
 			}
 			t.Row(cells[:len(columns)]...)
 			warnAboutRule(&r)
 		}
 		return t.Flush()
 	})
-}
-
-func ruleOptions(r *api.HealthRule) string {
-	var options []string
-	if r.Within != "" {
-		options = append(options, "within: "+r.Within)
-	}
-	if r.Devices != "" {
-		options = append(options, "devices: "+r.Devices)
-	}
-	if r.Clear != "" {
-		options = append(options, "clear: "+r.Clear)
-	}
-	if r.OnOpen != nil {
-		options = append(options, "on open: "+r.OnOpen.Summary())
-	}
-	if r.OnClear != nil {
-		options = append(options, "on clear: "+r.OnClear.Summary())
-	}
-	return cmp.Or(strings.Join(options, "; "), "-")
 }
 
 func warnAboutRule(r *api.HealthRule) {
@@ -90,9 +71,7 @@ func warnAboutRule(r *api.HealthRule) {
 	if r.Missed > 0 {
 		warn(fmt.Sprintf("%s: anomalies missed because of the limit: %d", r.Name, r.Missed))
 	}
-	if r.ActionsFailed > 0 {
-		warn(fmt.Sprintf("%s: %d of %d actions failed, most recently for %s", r.Name, r.ActionsFailed, r.Actions+r.ActionsFailed, r.ActionError))
-	}
+	warnOfActions(r.Name, r.Actions, r.ActionsFailed, r.ActionError)
 }
 
 func warn(warnings ...string) {
@@ -182,27 +161,28 @@ func (c *healthRuleSetCmd) Run(ctx context.Context) (err error) {
 	})
 }
 
-type ruleTestCmd struct {
+type healthRuleTestCmd struct {
 	connect.APIFlags
-	Where string    `arg:"" name:"condition" help:"Condition on readings."`
-	Rule  ruleFlags `embed:""`
-	From  string    `placeholder:"TIME" help:"Start of the period: RFC 3339, a date, or 7d for a week ago; default: 24 hours before its end."`
-	To    string    `placeholder:"TIME" help:"End of the period; default: now."`
-	JSON  bool      `name:"json" help:"Print JSON."`
+	Where string        `arg:"" name:"condition" help:"Condition on readings."`
+	Rule  ruleFlags     `embed:""`
+	Test  backtestFlags `embed:""`
+}
+
+type backtestFlags struct {
+	From string `placeholder:"TIME" help:"Start of the period: RFC 3339, a date, or 7d for a week ago; default: 24 hours before its end."`
+	To   string `placeholder:"TIME" help:"End of the period; default: now."`
+	JSON bool   `name:"json" help:"Print JSON."`
 }
 
 // Help is shown with --help.
-func (ruleTestCmd) Help() string {
+func (healthRuleTestCmd) Help() string {
 	return `  sluice anomalies rule test 'temperature > -15' --for 10m --clear 'temperature < -17' --from 7d`
 }
 
 // Run implements kong.
-func (c *ruleTestCmd) Run(ctx context.Context) (err error) {
-	req, now := v1.BacktestRequest{HealthRuleRequest: c.Rule.request(c.Where)}, time.Now()
-	if req.From, err = optionalTime("from", c.From, now); err != nil {
-		return err
-	}
-	if req.To, err = optionalTime("to", c.To, now); err != nil {
+func (c *healthRuleTestCmd) Run(ctx context.Context) (err error) {
+	req := v1.BacktestRequest{HealthRuleRequest: c.Rule.request(c.Where)}
+	if req.From, req.To, err = c.Test.period(); err != nil {
 		return err
 	}
 	return c.With(func(cl *client.Client) error {
@@ -210,10 +190,7 @@ func (c *ruleTestCmd) Run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if c.JSON {
-			return output.JSON(output.Stdout, result)
-		}
-		return printBacktest(&result)
+		return c.Test.print(&result, "anomalies")
 	})
 }
 
@@ -225,7 +202,18 @@ func optionalTime(flag, text string, now time.Time) (*v1.Time, error) {
 	return new(v1.Time(t.UnixMicro())), nil
 }
 
-func printBacktest(result *v1.Backtest) error {
+func (f *backtestFlags) period() (from, to *v1.Time, err error) {
+	now := time.Now()
+	if from, err = optionalTime("from", f.From, now); err == nil {
+		to, err = optionalTime("to", f.To, now)
+	}
+	return from, to, err
+}
+
+func (f *backtestFlags) print(result *v1.Backtest, noun string) error {
+	if f.JSON {
+		return output.JSON(output.Stdout, result)
+	}
 	warn(result.Warnings...)
 	t := output.NewTable(output.Stdout, "OPENED", "CLOSED", "DEVICE", "READING")
 	for _, a := range result.Alerts {
@@ -238,10 +226,10 @@ func printBacktest(result *v1.Backtest) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(output.Stderr, "anomalies: %d, on %d of %d devices; readings: %d, from %v to %v\n",
-		result.Total, result.FiringDevices, result.Devices, result.Readings, result.From, result.To)
+	fmt.Fprintf(output.Stderr, "%s: %d, on %d of %d devices; readings: %d, from %v to %v\n",
+		noun, result.Total, result.FiringDevices, result.Devices, result.Readings, result.From, result.To)
 	if len(result.Alerts) < result.Total {
-		warn(fmt.Sprintf("only the earliest %d anomalies are listed", len(result.Alerts)))
+		warn(fmt.Sprintf("only the earliest %d %s are listed", len(result.Alerts), noun))
 	}
 	return nil
 }

@@ -136,21 +136,35 @@ func (s *Service) build(ctx context.Context, t, old *site) error {
 	for sensor, r := range settings.Ranges {
 		a.Ranges[sensor] = [2]float64{r.Min, r.Max}
 	}
-	var attributes []string
-	for name, text := range s.texts(health.Settings) {
-		if r, err := rules.Parse(name, text); err == nil { // otherwise it is a health rule, or the shards skip it too
-			a.Rules[name], attributes = text, append(attributes, r.Attributes()...)
-		}
-	}
-	slices.Sort(attributes)
-	attributes = slices.Compact(attributes)
-	t.query = (&machine.SiteQuery{Devices: a.Scope, Attributes: append(attributes, telemetry.FleetGroup)}).Encode()
+	attributes, shadow := addRules(a, s.texts(health.Settings))
+	t.query = (&machine.SiteQuery{Devices: a.Scope, Attributes: append(attributes, telemetry.FleetGroup), Shadow: shadow}).Encode()
 	if err := s.scan(ctx, t, old); err != nil {
 		return err
 	}
 	groups := trimDevices(a.Devices, slices.Contains(attributes, telemetry.FleetGroup))
 	a.Models, err = s.deps.Models.Export(ctx, s.texts(serving.Kind), a.Scope, groups)
 	return err
+}
+
+// addRules adds the rules that an agent can evaluate, and returns the attributes and shadow values that they use.
+func addRules(a *edgeproto.Analytics, texts map[string]string) (attributes, shadow []string) {
+	for name, text := range texts {
+		r, err := rules.Parse(name, text)
+		switch {
+		case err != nil || r.Polled():
+			continue
+		case r.Portable():
+			a.Rules[name] = text
+		case a.ExtendedRules == nil:
+			a.ExtendedRules = map[string]string{name: text}
+		default:
+			a.ExtendedRules[name] = text
+		}
+		attributes, shadow = append(attributes, r.Attributes()...), append(shadow, r.ShadowKeys()...)
+	}
+	slices.Sort(attributes)
+	slices.Sort(shadow)
+	return slices.Compact(attributes), slices.Compact(shadow)
 }
 
 // scan sets the devices of a site. It asks only the shards that have changed.
@@ -184,7 +198,7 @@ func trimDevices(devices map[string]edgeproto.DeviceSettings, keepGroups bool) m
 		if groups[id] = d.Attributes[telemetry.FleetGroup]; !keepGroups {
 			delete(d.Attributes, telemetry.FleetGroup)
 		}
-		if devices[id] = d; len(d.Attributes)+len(d.Normal) == 0 && d.MaintenanceUntil == 0 && !d.Muted {
+		if devices[id] = d; len(d.Attributes)+len(d.Shadow)+len(d.Normal) == 0 && d.MaintenanceUntil == 0 && !d.Muted {
 			delete(devices, id)
 		}
 	}

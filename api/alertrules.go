@@ -1,0 +1,90 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/auth"
+)
+
+// AlertRules is an optional extension of Fleet, for /api/v1/rules. Its methods return ErrNotFound for an unknown rule, and
+// ErrInvalid for an invalid one.
+type AlertRules interface {
+	// AlertRules lists all rules by name.
+	AlertRules(context.Context) ([]v1.Rule, error)
+	AlertRule(ctx context.Context, name string) (v1.Rule, error)
+	// SetRule returns when every shard evaluates the rule.
+	SetRule(ctx context.Context, name string, rule v1.RuleDefinition) (v1.Rule, error)
+	// TestRule evaluates a rule on stored readings.
+	TestRule(context.Context, v1.RuleTestRequest) (v1.Backtest, error)
+	// UnevaluatedDevices lists devices by ID.
+	UnevaluatedDevices(context.Context, UnevaluatedQuery) ([]v1.UnevaluatedDevice, error)
+}
+
+// UnevaluatedQuery selects devices for which a rule cannot be evaluated.
+type UnevaluatedQuery struct {
+	Rule   string
+	Reason string // "" is any
+	After  string // device
+	Limit  int
+}
+
+const rulesPath = "/api/v1/rules"
+
+func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
+	name := []*huma.Param{pathParam("name", "rule name")}
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "rules", Method: http.MethodGet, Path: rulesPath, Summary: "List alert rules", DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, _ *params) (v1.RuleList, error) {
+		list, err := rules.AlertRules(ctx)
+		return v1.RuleList{Rules: notNil(list)}, err
+	})
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "rule", Method: http.MethodGet, Path: rulesPath + "/{name}", Summary: "Get an alert rule",
+		Parameters: name, DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (v1.Rule, error) { return rules.AlertRule(ctx, p.path("name")) })
+	receiveAt(s, auth.Operator, huma.Operation{
+		OperationID: "set-rule", Method: http.MethodPut, Path: rulesPath + "/{name}", Summary: "Create or replace an alert rule", Parameters: name,
+	}, func(ctx context.Context, p *params, rule *v1.RuleDefinition) (v1.Rule, error) {
+		return rules.SetRule(ctx, p.path("name"), *rule)
+	})
+	s.act(auth.Operator, huma.Operation{
+		OperationID: "remove-rule", Method: http.MethodDelete, Path: rulesPath + "/{name}", Summary: "Delete a rule and close its alerts",
+		Parameters: name,
+	}, func(ctx context.Context, p *params) error { return f.RemoveHealthRule(ctx, p.path("name")) })
+	testRoute(s, "test-rule", rulesPath+"/test", rules.TestRule)
+	s.unevaluatedRoute(rules)
+}
+
+func (s *Server) unevaluatedRoute(rules AlertRules) {
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "unevaluated-devices", Method: http.MethodGet, Path: rulesPath + "/{name}/unevaluated",
+		Summary: "List the devices for which a rule cannot be evaluated, by id", DefaultStatus: http.StatusOK,
+		Parameters: append([]*huma.Param{
+			pathParam("name", "rule name"), queryParam("reason", "only devices with this reason", stringSchema()),
+		}, pageParams(ReadingsLimitMax)...),
+	}, func(ctx context.Context, p *params) (list v1.UnevaluatedList, err error) {
+		limit := p.limit(ReadingsLimitMax)
+		q := UnevaluatedQuery{Rule: p.path("name"), Reason: p.query.Get("reason"), Limit: limit + 1}
+		if c := p.query.Get("cursor"); c != "" {
+			if q.After, err = decodeDeviceCursor(c); err != nil {
+				p.problem("%v", err)
+			}
+		}
+		cursor := func(d *v1.UnevaluatedDevice) string { return encodeDeviceCursor(d.DeviceID) }
+		list.Devices, list.Next, err = listed(ctx, s, p, limit, q, rules.UnevaluatedDevices, cursor)
+		return list, err
+	})
+}
+
+// definitionDetails is ruleDetails for /api/v1/rules.
+func definitionDetails(r *v1.RuleDefinition) map[string]string {
+	d := ruleDetails(new(r.HealthRuleRequest()))
+	if r.Schedule != "" {
+		d["schedule"], d["time_zone"] = r.Schedule, r.TimeZone
+	}
+	return d
+}

@@ -1,0 +1,196 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// gapExamples is the number of devices that a rule names for each reason.
+const gapExamples = 3
+
+// ruleState is a rule with its state in all shards.
+type ruleState struct {
+	*rules.Rule
+	status  rules.Status
+	partial bool // some shards lack it
+	gaps    map[rules.Reason]*rules.GapGroup
+}
+
+func (b *Backend) hasAlerting() bool { return b.Meta.State().Feature >= feature.Alerting }
+
+// ruleStates returns one rule, or all by name if name is empty. It omits invalid ones, which the cluster status names.
+func (b *Backend) ruleStates(ctx context.Context, name string) (states []*ruleState, err error) {
+	texts := b.Documents.Texts(ctx, health.Settings)
+	for _, other := range slices.Sorted(maps.Keys(texts)) {
+		if name != "" && other != name {
+			continue
+		}
+		if r, err := rules.ParseAny(other, texts[other]); err == nil {
+			states = append(states, &ruleState{Rule: r})
+		}
+	}
+	switch {
+	case len(states) == 0:
+		return nil, nil
+	case !b.hasAlerting():
+		onHealth := slices.DeleteFunc(slices.Clone(states), func(r *ruleState) bool { return !r.Health })
+		onReadings := slices.DeleteFunc(slices.Clone(states), func(r *ruleState) bool { return r.Health })
+		return states, cmp.Or(b.addWatchStatus(ctx, onHealth), b.addRuleStatus(ctx, onReadings))
+	}
+	gaps, err := b.ruleGaps(ctx, rules.GapQuery{Rule: name, Limit: gapExamples})
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range states {
+		r.gaps = gaps[r.Name]
+	}
+	return states, b.addRuleStatus(ctx, states)
+}
+
+func (b *Backend) addRuleStatus(ctx context.Context, states []*ruleState) error {
+	if len(states) == 0 {
+		return nil
+	}
+	return askRules(ctx, b, rules.StatusQuery(), func(shard *map[string]*rules.Status) {
+		for _, r := range states {
+			if status := (*shard)[r.Name]; status != nil {
+				r.status.Add(status)
+			} else {
+				r.partial = true
+			}
+		}
+	})
+}
+
+// addWatchStatus is addRuleStatus for health rules below feature.Alerting.
+func (b *Backend) addWatchStatus(ctx context.Context, states []*ruleState) error {
+	if len(states) == 0 {
+		return nil
+	}
+	parts, err := b.Shards.QueryAll(ctx, health.Kind, nil)
+	if err != nil {
+		return err
+	}
+	for id, part := range parts {
+		var raised map[string]int
+		if err := json.Unmarshal(part, &raised); err != nil {
+			return fmt.Errorf("decode raised rules of shard %d: %w", id, err)
+		}
+		total := 0
+		for _, n := range raised {
+			total += n
+		}
+		for _, r := range states {
+			r.status.Add(&rules.Status{Firing: raised[r.Name], Full: raised[r.Name] >= health.RaisedMax || total >= health.RaisedTotalMax})
+		}
+	}
+	return nil
+}
+
+func (b *Backend) ruleGaps(ctx context.Context, q rules.GapQuery) (rules.Gaps, error) {
+	sum := rules.Gaps{}
+	q.Now = clock.Micros(time.Now())
+	return sum, askRules(ctx, b, q.Encode(), func(part *rules.Gaps) { sum.Add(*part, q.Limit) })
+}
+
+// warning returns the most important reason why the rule may not fire, or "".
+func (r *ruleState) warning() string {
+	switch missing := slices.DeleteFunc(r.Sensors(), func(s string) bool { return slices.Contains(r.status.Reported, s) }); {
+	case r.partial:
+		return "some shards have not applied the rule yet"
+	case len(missing) > 0:
+		return `no device has reported the sensor "` + strings.Join(missing, `" or "`) + `"`
+	case r.status.Learning > 0:
+		return learningWarning(r.Rule, r.status.Learning)
+	}
+	return ""
+}
+
+func describeGaps(gaps []rules.Gap) (devices []v1.UnevaluatedDevice) {
+	for _, gap := range gaps {
+		devices = append(devices, v1.UnevaluatedDevice{DeviceID: gap.Device, Reason: string(gap.Reason), Detail: gap.Detail})
+	}
+	return devices
+}
+
+func (r *ruleState) unevaluated() (counts []v1.UnevaluatedCount) {
+	for _, reason := range rules.Reasons {
+		if group := r.gaps[reason]; group != nil {
+			counts = append(counts, v1.UnevaluatedCount{Reason: string(reason), Devices: group.Count, Examples: describeGaps(group.First)})
+		}
+	}
+	return counts
+}
+
+// document writes the conditions of older rules so that they mean the same when they are saved again.
+func (r *ruleState) document() v1.Rule {
+	s := &r.status
+	out := v1.Rule{
+		Name: r.Name, RuleDefinition: definitionOf(r.Rule), Firing: s.Firing, Pending: s.Pending, Unevaluated: r.unevaluated(),
+		Missed: s.Missed, Actions: s.Actions, ActionsFailed: s.ActionsFailed, ActionError: s.Error,
+	}
+	if r.Version == 0 && !r.Health {
+		out.Condition, out.Clear = filter.QualifySensors(r.Condition), filter.QualifySensors(r.Clear)
+		out.Warnings = ambiguity(r.Rule)
+	}
+	if warning := r.warning(); warning != "" {
+		out.Warnings = append(out.Warnings, warning)
+	}
+	if s.Full && r.gaps == nil {
+		out.Warnings = append(out.Warnings, "a shard has reached its limit of alerts, so more devices may match")
+	}
+	return out
+}
+
+// AlertRules implements api.AlertRules.
+func (b *Backend) AlertRules(ctx context.Context) (list []v1.Rule, err error) {
+	states, err := b.ruleStates(ctx, "")
+	for _, r := range states {
+		list = append(list, r.document())
+	}
+	return list, err
+}
+
+func noSuchRule(name string) error { return fmt.Errorf("rule %q: %w", name, api.ErrNotFound) }
+
+// AlertRule implements api.AlertRules.
+func (b *Backend) AlertRule(ctx context.Context, name string) (v1.Rule, error) {
+	states, err := b.ruleStates(ctx, name)
+	if err != nil || len(states) == 0 {
+		return v1.Rule{}, cmp.Or(err, noSuchRule(name))
+	}
+	return states[0].document(), nil
+}
+
+// UnevaluatedDevices implements api.AlertRules. Below feature.Alerting, the list is empty.
+func (b *Backend) UnevaluatedDevices(ctx context.Context, q api.UnevaluatedQuery) (list []v1.UnevaluatedDevice, err error) {
+	reason := rules.Reason(q.Reason)
+	switch {
+	case reason != "" && !slices.Contains(rules.Reasons, reason):
+		return nil, kindError{fmt.Errorf("unknown reason %.80q: use one of %v", reason, rules.Reasons), api.ErrInvalid}
+	case b.Documents.Texts(ctx, health.Settings)[q.Rule] == "":
+		return nil, noSuchRule(q.Rule)
+	case !b.hasAlerting():
+		return nil, nil
+	}
+	gaps, err := b.ruleGaps(ctx, rules.GapQuery{Rule: q.Rule, Reason: reason, After: q.After, Limit: q.Limit})
+	for _, group := range gaps[q.Rule] {
+		list = append(list, describeGaps(group.First)...)
+	}
+	slices.SortFunc(list, func(x, y v1.UnevaluatedDevice) int { return cmp.Compare(x.DeviceID, y.DeviceID) })
+	return list[:min(len(list), q.Limit)], err
+}

@@ -1,0 +1,74 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/sluice-iot/sluice/device/filter"
+)
+
+// changeSteps is the resolution of change(): it compares with a reading at most this fraction of its duration too early.
+// A window keeps between one and two samples per step.
+const changeSteps = 24
+
+// changeWindow has the readings of a series that change() needs.
+type changeWindow struct {
+	series  string
+	length  time.Duration
+	samples []Sample // ascending, from the one that held at the start of the window to the latest
+}
+
+type changeWindows []changeWindow
+
+func (ws *changeWindows) find(series string, length time.Duration) *changeWindow {
+	for i := 0; ws != nil && i < len(*ws); i++ {
+		if w := &(*ws)[i]; w.length == length && w.series == series {
+			return w
+		}
+	}
+	return nil
+}
+
+// of returns the change of a series. It is unknown before the second reading.
+func (ws *changeWindows) of(source *row, length time.Duration) filter.Latest {
+	w := ws.find(source.name, length)
+	if w == nil || len(w.samples) < 2 || !source.value.HasNumber {
+		return filter.Latest{}
+	}
+	return filter.Latest{HasNumber: true, Number: filter.Difference(source.value.Number, w.samples[0].Value), Time: source.value.Time}
+}
+
+// add takes the latest reading. Repeating it changes nothing.
+func (w *changeWindow) add(x Sample) {
+	list, length := w.samples, w.length.Microseconds()
+	for len(list) > 0 && list[len(list)-1].Time >= x.Time {
+		list = list[:len(list)-1]
+	}
+	if n := len(list); n >= 2 && x.Time-list[n-2].Time <= length/changeSteps {
+		list = list[:n-1]
+	}
+	expired := 0
+	for expired+1 < len(list) && list[expired+1].Time <= x.Time-length {
+		expired++
+	}
+	w.samples = append(slices.Delete(list, 0, expired), x)
+}
+
+// followChanges adds the latest readings to the windows that a rule needs.
+func (e *evaluator) followChanges(r *Rule) {
+	for i := range r.inputs {
+		in := &r.inputs[i]
+		for k := 0; in.Kind == filter.InputChange && k < len(e.rows); k++ {
+			source := &e.rows[k]
+			if !in.reads(source.seriesName) || !source.value.HasNumber || source.value.IsText {
+				continue
+			}
+			w := e.changes.find(source.name, in.Window)
+			if w == nil {
+				*e.changes = append(*e.changes, changeWindow{series: source.name, length: in.Window})
+				w = &(*e.changes)[len(*e.changes)-1]
+			}
+			w.add(Sample{source.value.Time, source.value.Number})
+		}
+	}
+}

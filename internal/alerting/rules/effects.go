@@ -1,0 +1,123 @@
+package rules
+
+import (
+	"math"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/telemetry/block"
+)
+
+// effects carries out the transitions of one track.
+type effects struct {
+	s       *State
+	at      device.At
+	dev     uint32
+	track   *track
+	message *block.Entry // nil if no message causes the step
+	time    int64        // device time
+	skew    int64        // from time to the time that identifies the event
+	now     int64        // receive time
+	late    bool         // the reading is too old for an action
+	holds   bool         // the condition
+	full    bool         // a limit has refused the alert
+}
+
+// step advances a track on the inputs of the live evaluator.
+func (s *State) step(step effects) {
+	s.effects = step
+	x, t := &s.effects, step.track
+	phase, since := t.phase, t.since
+	t.rule.step(&t.progress, &s.live, x.holds, x.time, x)
+	if t.phase != phase || t.since != since {
+		t.received, t.late = x.now, x.late
+		if !s.live.legacy {
+			t.monitored = x.message != nil && x.message.Monitored && !t.rule.polled
+			t.late = t.late && t.since < x.now
+		}
+	}
+	if t.phase == idle && x.full {
+		s.miss(x.dev, t.rule)
+	}
+	x.confirm()
+}
+
+// miss records an alert that a limit has suppressed.
+func (s *State) miss(dev uint32, r *installed) {
+	if r.counters.Missed++; !s.legacy() {
+		s.devices.At(dev).history(r).missed = true
+	}
+}
+
+// record returns an alert of the rule.
+func (r *Rule) record(id string, opened int64, c *Cause) telemetry.Anomaly {
+	return telemetry.Anomaly{
+		Device: id, Sensor: c.Sensor, Opened: opened, Severity: r.Severity, Cause: anomalies.RulePrefix + r.Name,
+		Value: c.Value, Expected: c.Threshold, Low: math.NaN(), High: math.NaN(), Shares: c.Detail(),
+	}
+}
+
+func (x *effects) began(onTime bool) {
+	if x.track.skew = 0; onTime {
+		x.track.skew = x.skew
+	}
+}
+
+func (x *effects) open(time int64, c Cause) bool {
+	s, t := x.s, x.track
+	if x.now < s.deps.Anomalies.MaintenanceUntil(x.dev) {
+		return false
+	}
+	if x.full = s.room(x.dev, t) != anomalies.HasRoom; x.full {
+		return false
+	}
+	if t.rule.Health {
+		c = s.healthCause(x.dev, t.rule.Rule, x.now)
+	}
+	t.alert, _ = s.deps.Anomalies.OpenRuleAlert(x.at, t.rule.record(s.id(x.dev), time, &c), t.quiet)
+	over := !x.holds || t.until != 0 && x.time >= t.until
+	t.stale = x.late || over && !s.legacy() && x.now-time > s.staleAfter()
+	if t.pace = (pace{}); !t.quiet {
+		s.enqueue(x.at, x.dev, queued{t.rule, false, time + t.skew}, t.stale)
+	}
+	return true
+}
+
+// confirm runs the action that a backlog has skipped, once a current reading shows that the condition still holds.
+func (x *effects) confirm() {
+	s, t, e := x.s, x.track, x.message
+	if !t.stale || t.phase != firing || !x.holds || e == nil || e.Quiet || s.live.legacy || s.live.newest() != x.time {
+		return
+	}
+	if t.pace.follow(e); !x.late || t.pace.confirms(e) {
+		t.stale = false
+		s.enqueue(x.at, x.dev, queued{t.rule, false, t.alert.Opened + t.skew}, false)
+	}
+}
+
+// close acts even on a late reading if the opening did, so that a device that was switched on is switched off.
+func (x *effects) close(time int64) {
+	s, t := x.s, x.track
+	if s.inAgent() {
+		s.deps.Cleared(t.alert.ID)
+	}
+	if s.closeAlert(x.at, x.dev, t, time); !t.quiet {
+		s.enqueue(x.at, x.dev, queued{t.rule, true, time + t.skew}, t.stale && x.late)
+	}
+}
+
+func (s *State) closeAlert(at device.At, dev uint32, t *track, time int64) {
+	if t.inherited() {
+		s.deps.Health.Lower(at, dev, t.rule.Name)
+		return
+	}
+	s.deps.Anomalies.CloseRuleAlert(at, t.alert, time)
+	if !s.legacy() && !s.inAgent() && s.rules[t.rule.Name] == t.rule {
+		s.devices.At(dev).history(t.rule).add(t.alert.Opened, time)
+	}
+}
+
+func (s *State) room(dev uint32, t *track) anomalies.Room {
+	return s.deps.Anomalies.RoomFor(s.id(dev), t.rule.Name, t.rule.Severity)
+}

@@ -1,0 +1,255 @@
+package rules
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/device/health"
+)
+
+// seriesName is the name of a series, such as temperature{room=1}.
+type seriesName struct {
+	name       string
+	base, tags string // the parts of name; tags includes the braces
+	part       health.Part
+	rank       int // as a source of part; 0 if it is none
+}
+
+func parseSeriesName(name string) *seriesName {
+	n := &seriesName{name: name, base: name}
+	if i := strings.IndexByte(name, '{'); i > 0 {
+		n.base, n.tags = name[:i], name[i:]
+	}
+	n.part, n.rank = health.Rank(n.base)
+	return n
+}
+
+// seriesNames parses each name once.
+type seriesNames map[string]*seriesName
+
+func (names seriesNames) parse(name string) *seriesName {
+	if names[name] == nil {
+		names[name] = parseSeriesName(name)
+	}
+	return names[name]
+}
+
+// input is a value that a rule needs.
+type input struct {
+	filter.Input
+	series *seriesName // of a sensor or a change
+}
+
+// isGauge reports whether the input is the level of the battery or the signal.
+func (in *input) isGauge() bool {
+	return in.Kind == filter.InputMeasure && (in.Measure == filter.Battery || in.Measure == filter.Signal)
+}
+
+// reads reports whether a series can supply the input.
+func (in *input) reads(n *seriesName) bool {
+	if in.series != nil {
+		return in.series.base == n.base && (in.series.tags == "" || in.series.tags == n.tags)
+	}
+	return n.rank > 0 && in.isGauge() && health.PartOf(in.Measure) == n.part
+}
+
+func (r *Rule) reads(n *seriesName) bool {
+	return slices.ContainsFunc(r.inputs, func(in input) bool { return in.reads(n) })
+}
+
+// row is the latest value of a series.
+type row struct {
+	*seriesName
+	value   filter.Latest
+	deleted bool // a newer reading was deleted, so the value must not open an alert
+}
+
+func known(v *filter.Latest) bool { return v.HasNumber || v.IsText }
+
+// evaluator supplies rules with the values of one device, for live data, backlogs and backtests alike.
+type evaluator struct {
+	rows    []row
+	tagged  bool // some rows have tags, and all are sorted by base and tags
+	changes *changeWindows
+	legacy  bool // below feature.Alerting
+
+	inputs
+	tagSets []string
+}
+
+// inputs are the values on which a rule is evaluated.
+type inputs struct {
+	values  []filter.Latest // of Rule.inputs
+	sources []*row          // of values; nil for those that are not readings
+	tags    string          // of the series that were chosen
+	line    line            // zero unless it is a forecast rule
+}
+
+// newest returns the time of the latest reading, or math.MinInt64.
+func (in *inputs) newest() int64 {
+	newest := int64(math.MinInt64)
+	for _, source := range in.sources {
+		if source != nil && known(&source.value) {
+			newest = max(newest, source.value.Time)
+		}
+	}
+	return newest
+}
+
+func (r *row) compare(base, tags string) int {
+	return cmp.Or(strings.Compare(r.base, base), strings.Compare(r.tags, tags))
+}
+
+// sortRows must follow the addition of rows.
+func (e *evaluator) sortRows() {
+	if e.tagged = slices.ContainsFunc(e.rows, func(r row) bool { return r.tags != "" }); e.tagged {
+		slices.SortFunc(e.rows, func(a, b row) int { return a.compare(b.base, b.tags) })
+	}
+}
+
+func (e *evaluator) search(base, tags string) (int, bool) {
+	return slices.BinarySearchFunc(e.rows, base, func(r row, base string) int { return r.compare(base, tags) })
+}
+
+// exact returns the row of a series, or nil.
+func (e *evaluator) exact(base, tags string) *row {
+	if e.tagged {
+		if i, found := e.search(base, tags); found {
+			return &e.rows[i]
+		}
+		return nil
+	}
+	for i := range e.rows {
+		if r := &e.rows[i]; r.base == base && tags == "" {
+			return r
+		}
+	}
+	return nil
+}
+
+// row returns the row of a series, which it adds if necessary.
+func (e *evaluator) row(n *seriesName) *row {
+	if r := e.exact(n.base, n.tags); r != nil {
+		return r
+	}
+	e.rows = append(e.rows, row{seriesName: n})
+	e.sortRows()
+	return e.exact(n.base, n.tags)
+}
+
+// gauge returns the series that measures the battery or the signal, or nil.
+func (e *evaluator) gauge(in *input) (best *row) {
+	for i := range e.rows {
+		if r := &e.rows[i]; r.value.HasNumber && in.reads(r.seriesName) && (best == nil || r.rank < best.rank) {
+			best = r
+		}
+	}
+	return best
+}
+
+// source returns the series of an input that has the given tags, or else the one without tags, or else the only one.
+func (e *evaluator) source(in *input, tags string) *row {
+	var base string
+	switch {
+	case in.series == nil:
+		best := e.gauge(in)
+		if best == nil || !e.tagged {
+			return best
+		}
+		base = best.base
+	case !e.tagged, e.legacy, in.series.tags != "":
+		return e.exact(in.series.base, in.series.tags)
+	default:
+		base = in.series.base
+	}
+	if r := e.exact(base, tags); r != nil {
+		return r
+	}
+	has := func(i int) bool { return i < len(e.rows) && e.rows[i].base == base }
+	if i, untagged := e.search(base, ""); untagged || has(i) && !has(i+1) {
+		return &e.rows[i]
+	}
+	return nil
+}
+
+// prepare makes room for the inputs of a rule. The caller then sets those that are not readings.
+func (e *evaluator) prepare(r *Rule) {
+	n := len(r.inputs)
+	if cap(e.values) < n {
+		e.values, e.sources = make([]filter.Latest, n), make([]*row, n)
+	}
+	e.values, e.sources = e.values[:n], e.sources[:n]
+}
+
+// gather sets the inputs that are readings, for one set of tags.
+func (e *evaluator) gather(r *Rule, tags string, open bool) {
+	e.tags = tags
+	for i := range r.inputs {
+		in := &r.inputs[i]
+		if in.series == nil && !in.isGauge() {
+			e.sources[i] = nil
+			continue
+		}
+		source := e.source(in, tags)
+		switch e.sources[i] = source; {
+		case source == nil && in.series == nil && e.gauge(in) == nil: // an attribute may have supplied it
+		case source == nil, source.deleted && !open:
+			e.values[i] = filter.Latest{}
+		case in.Kind == filter.InputChange:
+			e.values[i] = e.changes.of(source, in.Window)
+		default:
+			e.values[i] = source.value
+		}
+	}
+}
+
+// tagSetsOf returns the distinct tags of the series that a rule reads, sorted. There is at least one.
+func (e *evaluator) tagSetsOf(r *Rule) []string {
+	sets := e.tagSets[:0]
+	for i := 0; e.tagged && !e.legacy && i < len(e.rows); i++ {
+		if r.reads(e.rows[i].seriesName) {
+			sets = append(sets, e.rows[i].tags)
+		}
+	}
+	if len(sets) == 0 {
+		sets = append(sets, "")
+	}
+	slices.Sort(sets)
+	e.tagSets = slices.Compact(sets)
+	return e.tagSets
+}
+
+// choose gathers the inputs for which the condition holds. It prefers the tags of the progress, and falls back on them.
+// The trend belongs to the first set of tags.
+func (e *evaluator) choose(r *Rule, p *progress, trend line) (holds bool) {
+	open := p.phase >= firing
+	if !e.tagged {
+		e.line = trend
+		e.gather(r, "", open)
+		return r.holds(&e.inputs)
+	}
+	sets := e.tagSetsOf(r)
+	try := func(tags string) bool {
+		if e.line = (line{}); tags == sets[0] {
+			e.line = trend
+		}
+		e.gather(r, tags, open)
+		return r.holds(&e.inputs)
+	}
+	own := sets[0]
+	if p.phase != idle && slices.Contains(sets, p.tags) {
+		own = p.tags
+	}
+	return try(own) || slices.ContainsFunc(sets, try) || try(own)
+}
+
+// trendValue returns the latest value of the series that a forecast rule follows.
+func (e *evaluator) trendValue(r *Rule) filter.Latest {
+	if source := e.source(&r.inputs[0], e.tagSetsOf(r)[0]); source != nil {
+		return source.value
+	}
+	return filter.Latest{}
+}

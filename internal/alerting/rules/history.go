@@ -1,0 +1,78 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+)
+
+// spansMax bounds the alerts that a rule remembers for a device. Beyond it, the two closest ones are merged.
+const spansMax = 32
+
+// span is the period of an alert, in device time.
+type span struct{ opened, closed int64 }
+
+// history has the closed alerts of a rule for a device, so that readings that come again do not repeat them.
+type history struct {
+	rule       string
+	spans      []span   // by opening
+	agentUntil int64    // when the latest alert of an edge agent closed
+	missed     bool     // a limit has suppressed the latest alert
+	events     [2]event // of the actions on opening and on clearing
+}
+
+// findHistory returns the zero value if the rule has none.
+func (d *perDevice) findHistory(r *installed) history {
+	for i := range d.histories {
+		if d.histories[i].rule == r.Name {
+			return d.histories[i]
+		}
+	}
+	return history{}
+}
+
+func (d *perDevice) history(r *installed) *history {
+	i, found := slices.BinarySearchFunc(d.histories, r.Name, func(h history, name string) int { return cmp.Compare(h.rule, name) })
+	if !found {
+		d.histories = slices.Insert(d.histories, i, history{rule: r.Name})
+	}
+	return &d.histories[i]
+}
+
+func (h *history) add(opened, closed int64) {
+	i, _ := slices.BinarySearchFunc(h.spans, opened, func(x span, time int64) int { return cmp.Compare(x.opened, time) })
+	list := slices.Insert(h.spans, i, span{opened, max(opened, closed)})
+	if len(list) > spansMax {
+		gap := func(i int) int64 { return list[i].opened - list[i-1].closed }
+		closest := 1
+		for i := 2; i < len(list); i++ {
+			if gap(i) < gap(closest) {
+				closest = i
+			}
+		}
+		list[closest-1].closed = max(list[closest-1].closed, list[closest].closed)
+		list = slices.Delete(list, closest, closest+1)
+	}
+	h.spans, h.missed = list, false
+}
+
+// repeats reports whether an alert in a backlog is the same event as the span. That includes one that begins slightly
+// earlier, because its readings have overtaken each other.
+func (x span) repeats(a *Alert) bool {
+	return a.Opened == x.opened || a.Opened < x.closed && (a.Closed > x.opened || a.Closed == x.opened && a.Opened > x.opened-minute)
+}
+
+// eventTime identifies a transition. Several at one device time, as from a clock that has stopped, get consecutive numbers.
+func (h *history) eventTime(time int64, onClear bool) int64 {
+	last := &h.events[0]
+	if onClear {
+		last = &h.events[1]
+	}
+	if last.time != time {
+		*last = event{time: time}
+	}
+	last.count++
+	return time + last.count
+}
+
+// event counts the transitions at the latest device time.
+type event struct{ time, count int64 }

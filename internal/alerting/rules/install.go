@@ -1,0 +1,82 @@
+package rules
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/filter"
+)
+
+// install sets rules, and removes those that are nil.
+func (s *State) install(at device.At, changes map[string]*Rule) {
+	before := map[*installed]*Rule{} // of the rules that differ; nil for a new one
+	for name, r := range changes {
+		switch old := s.rules[name]; {
+		case r == nil:
+			delete(s.rules, name)
+		case old == nil:
+			s.rules[name] = &installed{Rule: r}
+			before[s.rules[name]] = nil
+		case old.Text != r.Text:
+			before[old], old.Rule = old.Rule, r
+		}
+	}
+	s.reindex()
+	for dev := range s.devices.Len() {
+		s.update(dev, func(t *track) { s.editTrack(at, dev, t, before[t.rule]) })
+		s.dropUnused(s.devices.At(dev), before)
+	}
+	for _, dev := range slices.Collect(maps.Keys(s.queue)) {
+		s.setQueue(dev, slices.DeleteFunc(s.queue[dev], func(q queued) bool { return s.rules[q.rule.Name] != q.rule }))
+	}
+	s.nextPoll = 0
+	unchanged := func(r *installed) bool {
+		_, differs := before[r]
+		return !differs
+	}
+	for _, r := range s.index.polled {
+		if r.Health && !unchanged(r) {
+			s.inherit(at, r)
+		}
+	}
+	if fresh := slices.DeleteFunc(slices.Clone(s.index.swept), unchanged); len(fresh) > 0 {
+		s.sweepNew(at, fresh)
+	}
+}
+
+// editTrack adapts a track to a change of the rules. old is nil unless its own rule was edited.
+func (s *State) editTrack(at device.At, dev uint32, t *track, old *Rule) {
+	r := t.rule
+	redefined := old != nil && (old.Condition != r.Condition || old.Clear != r.Clear || old.Within != r.Within ||
+		old.Schedule != r.Schedule || old.TimeZone != r.TimeZone || r.schedule != nil && old.For != r.For)
+	switch {
+	case s.obsolete(dev, t), redefined && t.phase == pending:
+		s.abandon(at, dev, t, at.Now)
+	case redefined:
+		t.phase = firing
+		r.fitWindow(&t.progress, at.Now)
+	}
+}
+
+// dropUnused removes the state of a device that the rules no longer need.
+func (s *State) dropUnused(d *perDevice, before map[*installed]*Rule) {
+	d.trends = slices.DeleteFunc(d.trends, func(t ruleTrend) bool {
+		r, old := t.rule, before[t.rule]
+		return s.rules[r.Name] != r ||
+			old != nil && (old.Within != r.Within || old.TrendSensor() != r.TrendSensor() || old.direction() != r.direction())
+	})
+	d.histories = slices.DeleteFunc(d.histories, func(h history) bool { return s.rules[h.rule] == nil })
+	d.overrides = slices.DeleteFunc(d.overrides, func(o override) bool { return s.index.watchedName(o.name) == nil })
+	d.changes = slices.DeleteFunc(d.changes, func(w changeWindow) bool {
+		series := s.index.watchedName(w.series)
+		needs := func(in input) bool {
+			return in.Kind == filter.InputChange && in.Window == w.length && in.reads(series.seriesName)
+		}
+		return series == nil || !slices.ContainsFunc(s.index.rules, func(r *installed) bool { return r.usesChange && slices.ContainsFunc(r.inputs, needs) })
+	})
+	if d.cache = (cache{}); len(s.rules) == 0 {
+		s.dropBacklog(d)
+		d.changed = false
+	}
+}
