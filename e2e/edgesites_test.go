@@ -240,8 +240,18 @@ func (r *siteRig) outageIsOneAlert() {
 		list := strings.Join(strings.Fields(r.edge("list")), " ")
 		return strings.Contains(list, "p1 offline") && strings.Contains(list, "4711 3 0 1 1.2.3") && strings.Contains(r.edge("show", "p1"), "modbus: timeout")
 	})
+	offlineAlarm := func(want bool) func() bool {
+		return func() bool {
+			st, err := r.api.Status(r.Context())
+			return err == nil && want == slices.ContainsFunc(st.AlarmDetails, func(a v1.Alarm) bool {
+				return a.Code == "gateway_offline" && a.Subject == "gateway/p1"
+			})
+		}
+	}
+	r.await("the outage is a cluster alarm", offlineAlarm(true))
 	offlineAfter("1h")
 	r.connect(r.node, status)
+	r.await("the alarm clears", offlineAlarm(false))
 	r.awaitAlerts("closed site_offline", "site_cloned", "site_data_loss")
 	r.must(r.api.DeleteDevice(r.Context(), "p1"))
 	r.awaitAlerts("closed site_cloned", "closed site_data_loss", "closed site_offline")

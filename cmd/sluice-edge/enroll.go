@@ -44,7 +44,7 @@ func enrollCommand(flags *flag.FlagSet) action {
 	return func(ctx context.Context) (err error) {
 		e.Code = strings.TrimSpace(cmp.Or(e.Code, os.Getenv("SLUICE_EDGE_CODE")))
 		if e.Code == "" || len(e.Addresses) == 0 {
-			return usageError{errors.New("--cluster and --code are required: `sluice edge create SITE` prints the whole command")}
+			return usageError{errors.New("--cluster and --code are required: `sluice gateway create ID` prints the whole command")}
 		}
 		if e.Proxy == "" { // the service does not have the environment of this shell
 			if e.Proxy, err = uplink.EnvironmentProxy(e.Addresses[0]); err != nil {

@@ -35,7 +35,7 @@ type command struct {
 
 // The commands use package flag, because kong's reflection would keep the linker from removing unused methods.
 var commands = []command{
-	{"enroll", "Obtain a certificate with the code from `sluice edge create`", enrollCommand},
+	{"enroll", "Obtain a certificate with the code from `sluice gateway create`", enrollCommand},
 	{"run", "Run the agent; SIGHUP reloads the configuration", runCommand},
 	{"status", "Show the connection, backlog and problems of the running agent", statusCommand},
 	{"check", "Validate a configuration file", checkCommand},

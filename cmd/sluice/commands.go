@@ -64,7 +64,7 @@ type cli struct {
 	Group    devicecmd.GroupCmd    `cmd:"" help:"Manage device groups."`
 	Template devicecmd.TemplateCmd `cmd:"" help:"Manage provisioning templates."`
 	Claim    devicecmd.ClaimCmd    `cmd:"" help:"Manage claim credentials for provisioning."`
-	Edge     edgecmd.EdgeCmd       `cmd:"" help:"Enroll, monitor and configure edge sites."`
+	Gateway  edgecmd.EdgeCmd       `cmd:"" formerly:"edge" help:"Enroll, monitor and configure edge gateways."`
 	AWS      devicecmd.AWSCmd      `cmd:"" name:"aws" help:"Migrate devices from AWS IoT Core."`
 
 	Shadow   controlcmd.ShadowCmd   `cmd:"" section:"Device control and MQTT" help:"Manage device shadows (digital twins)."`

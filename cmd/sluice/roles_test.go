@@ -59,8 +59,8 @@ var asked = map[string]string{
 	"firmware rollout start": "m 1", "firmware rollout list": "", "firmware rollout show": "r", "firmware rollout pause": "r", "firmware rollout resume": "r",
 	"firmware rollout advance": "r", "firmware rollout cancel": "r", "firmware rollout rollback": "r", "firmware rollout delete": "r",
 	"firmware list": "", "firmware show": "m 1", "firmware download": "m 1 FILE", "firmware delete": "m 1",
-	"edge create": "s --devices d", "edge code": "s", "edge list": "", "edge show": "s", "edge set": "s --devices d", "edge delete": "s",
-	"edge config get": "s", "edge config set": "-", "edge config retry": "-", "edge config delete": "-", // they need a site, then update its shadow
+	"gateway create": "s --devices d", "gateway code": "s", "gateway list": "", "gateway show": "s", "gateway set": "s --devices d", "gateway delete": "s",
+	"gateway config get": "s", "gateway config set": "-", "gateway config retry": "-", "gateway config delete": "-", // they need a site, then update its shadow
 	"claim create": "t", "claim list": "", "claim revoke": "c",
 	"notify list": "", "notify test": "r", "notify remove": "r", "notify silence add": "--device d --for 1h", "notify silence list": "", "notify silence remove": "s", "anomalies ack": "1",
 	"notify set mail": "r --smtp 127.0.0.1:25 --from a@b --to c@d", "notify set slack": "r", "notify set alertmanager": "r", "notify set webhook": "r",

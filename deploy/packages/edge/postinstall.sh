@@ -17,7 +17,7 @@ fi
 # $2 is the previous version. An upgrade leaves a disabled service alone.
 if [ -z "${2:-}" ]; then
 	systemctl --quiet enable sluice-edge || true
-	echo "sluice-edge: to enroll this gateway, run as root the command that 'sluice edge create' prints"
+	echo "sluice-edge: to enroll this gateway, run as root the command that 'sluice gateway create' prints"
 fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true

@@ -23,7 +23,7 @@ import (
 var files = [...]string{"identity.json", "identity.json.copy"}
 
 // ErrNotEnrolled is returned by Load for a directory without an identity.
-var ErrNotEnrolled = errors.New("the agent is not enrolled: run the command that `sluice edge create` prints")
+var ErrNotEnrolled = errors.New("the agent is not enrolled: run the command that `sluice gateway create` prints")
 
 // Identity is stored as one file, so that key and certificate change together.
 type Identity struct {

@@ -98,7 +98,7 @@ func (s *Service) Create(ctx context.Context, req *v1.SiteRequest) (out v1.SiteE
 		case old == "":
 			return "", fmt.Errorf("%s is a device with credentials: choose another ID for the site: %w", req.ID, v1.ErrConflict)
 		}
-		return "", fmt.Errorf("site %s already exists: to enroll a replacement gateway, run sluice edge code %[1]s: %w", req.ID, v1.ErrConflict)
+		return "", fmt.Errorf("site %s already exists: to enroll a replacement gateway, run sluice gateway code %[1]s: %w", req.ID, v1.ErrConflict)
 	})
 	if errors.As(err, new(*settings.InvalidError)) {
 		return out, invalid("%v", err)

@@ -165,7 +165,7 @@ func (c *Conn) foreign(id string) string {
 	if c.service.all.Load().owns(c.site, id) {
 		return fmt.Sprintf("a policy denies site %s the telemetry of device %.128q", c.site, id)
 	}
-	return fmt.Sprintf("device %.128q does not belong to site %s: see sluice edge set --devices", id, c.site)
+	return fmt.Sprintf("device %.128q does not belong to site %s: see sluice gateway set --devices", id, c.site)
 }
 
 func (b *batch) quarantine(m *telemetry.Message, reason string) {

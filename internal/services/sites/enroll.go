@@ -92,7 +92,7 @@ func (e Entry) Provision(ctx context.Context, who provision.Caller, request []by
 	}
 	site, err := e.Sites.change(ctx, id, func(site *Site) error {
 		if why := site.Claim.redeem(who.Template, digest(csr.RawSubjectPublicKeyInfo), now); why != "" {
-			return &provision.Error{Status: http.StatusForbidden, Message: "the code " + why + ": create a new one with sluice edge code " + id}
+			return &provision.Error{Status: http.StatusForbidden, Message: "the code " + why + ": create a new one with sluice gateway code " + id}
 		}
 		return nil
 	})

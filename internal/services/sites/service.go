@@ -154,7 +154,7 @@ const (
 	codeMalformed     = 0x99
 )
 
-var errNoSite = &broker.Refusal{Code: codeNotAuthorized, Reason: "the client is not an edge site, or the site was deleted: see sluice edge list"}
+var errNoSite = &broker.Refusal{Code: codeNotAuthorized, Reason: "the client is not an edge site, or the site was deleted: see sluice gateway list"}
 
 // Handle serves a topic below edgeproto.TopicPrefix. It must be called before clients connect.
 func (s *Service) Handle(topic string, h Handler) {

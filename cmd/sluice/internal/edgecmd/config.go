@@ -45,7 +45,7 @@ func (a *SiteArg) withShadow(ctx context.Context, f func(*client.Client, *manife
 			return err
 		}
 		if site.State == v1.SiteNew || site.State == v1.SiteOffline {
-			fmt.Fprintf(output.Stderr, "site %s is not connected; it receives changes when it connects\n", a.Site)
+			fmt.Fprintf(output.Stderr, "gateway %s is not connected; it receives changes when it connects\n", a.Site)
 		}
 		s, err := a.readShadow(ctx, cl)
 		if err != nil {
@@ -93,9 +93,9 @@ func (c *ChangeFlags) conclude(status *configStatus, file string) error {
 	status.print(output.Stdout, file)
 	switch {
 	case c.Wait && (status.has(manifest.Refused) || status.has(manifest.RolledBack)):
-		return fmt.Errorf("site %s keeps its previous settings", c.Site)
+		return fmt.Errorf("gateway %s keeps its previous settings", c.Site)
 	case c.Wait && status.has(manifest.Pending):
-		return fmt.Errorf("no outcome within %v; the change stays pending: see sluice edge show %s for the site's connection and problems", c.Timeout, c.Site)
+		return fmt.Errorf("no outcome within %v; the change stays pending: see sluice gateway show %s for the gateway's connection and problems", c.Timeout, c.Site)
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (c *configSetCmd) Run(ctx context.Context) error {
 	if body, err := yamldoc.Parse(name, text); err != nil {
 		return err
 	} else if body == nil {
-		return fmt.Errorf("%s contains no settings: to remove the configuration, use sluice edge config delete", name)
+		return fmt.Errorf("%s contains no settings: to remove the configuration, use sluice gateway config delete", name)
 	}
 	if plainPassword.MatchString(text) {
 		fmt.Fprintln(output.Stderr, "warning: every viewer can read the plain passwords in this configuration; use password_hash, or keep them in the agent's local file")

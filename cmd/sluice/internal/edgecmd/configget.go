@@ -25,7 +25,7 @@ func (c *configGetCmd) Run(ctx context.Context) error {
 		}
 		status.print(output.Stderr, manifest.ConfigName)
 		if status.Config == "" {
-			fmt.Fprintf(output.Stderr, "site %s has no remote configuration\n", c.Site)
+			fmt.Fprintf(output.Stderr, "gateway %s has no remote configuration\n", c.Site)
 			return nil
 		}
 		fmt.Fprintln(output.Stderr)

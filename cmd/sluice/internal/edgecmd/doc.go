@@ -1,2 +1,2 @@
-// Package edgecmd implements "sluice edge", which manages the sites of edge agents.
+// Package edgecmd implements "sluice gateway", which manages the gateways that run edge agents. The API calls them sites.
 package edgecmd

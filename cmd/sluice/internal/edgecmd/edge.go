@@ -11,26 +11,26 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
-// EdgeCmd is the command "sluice edge".
+// EdgeCmd is the command "sluice gateway".
 type EdgeCmd struct {
-	Create createCmd `cmd:"" role:"operator" help:"Create a site and print the command that enrolls its gateway."`
+	Create createCmd `cmd:"" role:"operator" help:"Create a gateway and print the command that enrolls it."`
 	Code   codeCmd   `cmd:"" role:"operator" help:"Print a new enrollment command, for example for a replaced gateway."`
-	List   listCmd   `cmd:"" role:"viewer" help:"List sites with their state, backlog and version."`
-	Show   showCmd   `cmd:"" role:"viewer" help:"Show the settings, losses and problems of a site."`
-	Set    setCmd    `cmd:"" role:"operator" help:"Change the devices or other settings of a site."`
-	Config configCmd `cmd:"" help:"Manage the configuration of a site's agent."`
-	Delete deleteCmd `cmd:"" role:"operator" help:"Delete a site and its credentials; its devices and readings remain."`
+	List   listCmd   `cmd:"" role:"viewer" help:"List gateways with their state, backlog and version."`
+	Show   showCmd   `cmd:"" role:"viewer" help:"Show the settings, losses and problems of a gateway."`
+	Set    setCmd    `cmd:"" role:"operator" help:"Change the devices or other settings of a gateway."`
+	Config configCmd `cmd:"" help:"Manage the configuration of a gateway's agent."`
+	Delete deleteCmd `cmd:"" role:"operator" help:"Delete a gateway and its credentials; its devices and readings remain."`
 }
 
 // SiteArg selects a site.
 type SiteArg struct {
 	connect.APIFlags
-	Site string `arg:"" help:"ID of the site."`
+	Site string `arg:"" name:"gateway" help:"ID of the gateway."`
 }
 
 // SettingsFlags are the fields of v1.SiteSettings.
 type SettingsFlags struct {
-	Devices             []string `placeholder:"PATTERN" help:"All devices that the site may speak for; * matches any text, as in 'plant1-*'."`
+	Devices             []string `placeholder:"PATTERN" help:"All devices that the gateway may speak for; * matches any text, as in 'plant1-*'."`
 	OfflineAfter        string   `placeholder:"TIME" help:"Time without a connection before the outage alert opens; initially 10m."`
 	CertificateLifetime string   `placeholder:"TIME" help:"Lifetime of new certificates, which the agent renews; initially 365d."`
 }
@@ -53,7 +53,7 @@ func (f *CodeFlags) print(e v1.SiteEnrollment, err error) error {
 	if f.JSON {
 		return output.JSONLine(output.Stdout, e)
 	}
-	fmt.Fprintf(output.Stderr, "run this on the gateway of site %s; the code works once, until %s:\n", e.Site, formatTime(e.Expires))
+	fmt.Fprintf(output.Stderr, "run this on gateway %s; the code works once, until %s:\n", e.Site, formatTime(e.Expires))
 	fmt.Fprintln(output.Stdout, e.Command)
 	return nil
 }
@@ -67,7 +67,7 @@ type createCmd struct {
 // Run implements kong.
 func (c *createCmd) Run(ctx context.Context) error {
 	if len(c.Devices) == 0 {
-		return fmt.Errorf("specify the devices of the site, for example --devices '%s-*'", c.Site)
+		return fmt.Errorf("specify the devices of the gateway, for example --devices '%s-*'", c.Site)
 	}
 	return c.With(func(cl *client.Client) error {
 		return c.print(cl.CreateSite(ctx, v1.SiteRequest{ID: c.Site, SiteSettings: v1.SiteSettings(c.SettingsFlags), SiteCodeRequest: c.request()}))
@@ -111,7 +111,7 @@ func (c *deleteCmd) Run(ctx context.Context) error {
 		if err := cl.DeleteSite(ctx, c.Site); err != nil {
 			return err
 		}
-		fmt.Fprintf(output.Stdout, "deleted site %s; its devices and their readings remain\n", c.Site)
+		fmt.Fprintf(output.Stdout, "deleted gateway %s; its devices and their readings remain\n", c.Site)
 		return nil
 	})
 }

@@ -16,7 +16,7 @@ import (
 
 type listCmd struct {
 	connect.APIFlags
-	JSON bool `name:"json" help:"Print JSON, one site per line."`
+	JSON bool `name:"json" help:"Print JSON, one gateway per line."`
 }
 
 // Run implements kong.

@@ -10,7 +10,7 @@ func (l *Login) isSite(id string) bool { return l.cfg.IsSite != nil && l.cfg.IsS
 
 // site identifies an edge site. In every mode, only a certificate that is registered in its account proves it.
 func (l *Login) site(ctx context.Context, c *broker.Credentials, w *claim) (broker.Identity, error) {
-	remedy := "enroll the gateway with a new code: sluice edge code " + c.Client
+	remedy := "enroll the gateway with a new code: sluice gateway code " + c.Client
 	if c.TLS == nil || len(c.TLS.PeerCertificates) == 0 {
 		return broker.Identity{}, refuse("the client id belongs to an edge site, but the client presented no certificate", "", "use another client id")
 	}

@@ -40,7 +40,7 @@ func (s *Service) enroll(ctx context.Context, who Caller, c *Claim, d *Device, o
 	case a.State != credentials.Enabled:
 		return denied("device %s is %s: re-enable it with sluice device enable or sluice device register", d.ID, a.State)
 	case s.siteLife(d.ID) > 0:
-		return denied("%s is an edge site: enroll its gateway with sluice edge code", d.ID)
+		return denied("%s is an edge site: enroll its gateway with sluice gateway code", d.ID)
 	case known:
 	case c == nil:
 		if err := s.describe(ctx, d); err != nil {

@@ -42,7 +42,7 @@ func (t *site) writeShadow(ctx context.Context, stored *manifest.Shadow, digests
 	// The configuration has nearly filled the shadow.
 	brief := manifest.Report{Digests: r.Digests, Retry: r.Retry, Failures: map[manifest.Part]manifest.Failure{}}
 	for part, f := range r.Failures {
-		f.Cause = "the shadow is full: see sluice edge show"
+		f.Cause = "the shadow is full: see sluice gateway show"
 		brief.Failures[part] = f
 	}
 	return t.patchShadow(ctx, stored, digests, &brief)
