@@ -25,6 +25,7 @@ func alertParams() []*huma.Param {
 		queryParam("sensor", "sensor name", stringSchema()),
 		queryParam("rule", "rule name", stringSchema()),
 		queryParam("kind", "detector, rule, model, gateway or external", stringSchema()),
+		queryParam("source", "program that posted the alert, or sluice for the built-in detectors and rules", stringSchema()),
 		queryParam("severity", "minimum severity: notice, warning, critical, or a number up to 100", stringSchema()),
 		attribute,
 		queryParam("group", "group of the device when the alert opened", stringSchema()),
@@ -41,6 +42,7 @@ func (p *params) alertQuery() alertquery.Query {
 	q.Device, q.Sensor, q.Rule, q.Group = p.device(), text("sensor"), text("rule"), text("group")
 	q.Open, q.Acknowledged = p.boolean("open"), p.boolean("acknowledged")
 	q.ClosedFrom, q.OpenedTo = p.period()
+	q.Source = p.source()
 	q.SeverityMin = p.minimumSeverity()
 	q.Kind = telemetry.AlertKind(strings.ToLower(text("kind")))
 	kinds := []telemetry.AlertKind{

@@ -81,7 +81,7 @@ func RunConsole(ctx context.Context, cfg ConsoleConfig) (out *Console, err error
 		{Name: "expression that matches few", Path: "/devices?where=" + url.QueryEscape(`attributes.site = "site-7" and battery < 10`), shows: consoleDevice(7)},
 		{Name: "number of all devices", Path: "/device-count?registered=true", shows: fmt.Sprintf(":%d}", cfg.Devices)},
 		{Name: "a device", Path: "/devices/" + consoleDevice(last), shows: "humidity"},
-		{Name: "Anomalies", Path: "/anomalies", shows: "Anomalies"},
+		{Name: "Anomalies", Path: "/alerts", shows: "Matching alerts"},
 	}}
 	for i := range out.Pages {
 		p := &out.Pages[i]

@@ -45,9 +45,14 @@ func (b dashboards) Dashboard(ctx context.Context, name string) (v1.Dashboard, e
 }
 
 func (b dashboards) PutDashboard(ctx context.Context, name string, req v1.DashboardRequest) (v1.Dashboard, error) {
-	d := v1.Dashboard{Name: name, Panels: req.Panels}
+	d := v1.Dashboard{Name: name, Panels: req.Panels, Variables: req.Variables}
 	if err := feature.Require(b.Meta.State().Feature, feature.Analytics, "dashboards"); err != nil {
 		return d, kindError{err, api.ErrConflict}
+	}
+	if dashboard.Extended(&d) { // an older node would drop these fields when it edits the dashboard
+		if err := feature.Require(b.Meta.State().Feature, feature.Alerting, "panel types and dashboard variables"); err != nil {
+			return d, kindError{err, api.ErrConflict}
+		}
 	}
 	err := b.Documents.Change(ctx, dashboard.Kind, name, func(old string) (string, error) {
 		current, _ := dashboard.Decode(name, old) // revision 0 if there is none

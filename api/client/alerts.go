@@ -18,6 +18,7 @@ type AlertQuery struct {
 	Device, Sensor, Rule, Group string
 
 	Kind         string   // detector, rule, model, gateway or external
+	Source       string   // "sluice", or the program that posted a finding
 	Severity     string   // the minimum: notice, warning, critical, or a number up to 100
 	Attributes   []string // each KEY=VALUE
 	Open         *bool
@@ -32,6 +33,7 @@ func (q *AlertQuery) values(cursor string) url.Values {
 	v := listValues(q.Page, cursor, q.From, q.To)
 	texts := map[string]string{
 		"device": q.Device, "sensor": q.Sensor, "rule": q.Rule, "group": q.Group, "kind": q.Kind, "severity": q.Severity,
+		"source": q.Source,
 	}
 	for name, text := range texts {
 		if text != "" {

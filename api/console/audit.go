@@ -14,7 +14,7 @@ import (
 
 func auditPages() []page {
 	return []page{
-		{pattern: "GET /audit", role: auth.Admin, title: "Audit", menu: 60, handle: listAudit},
+		{pattern: "GET /audit", role: auth.Admin, title: "Audit", handle: listAudit},
 		{pattern: "GET /audit/check", role: auth.Admin, title: "Audit log verification", handle: checkAudit},
 	}
 }

@@ -13,8 +13,8 @@ import (
 // A client id is any text, including "..", so it is a parameter instead of a path segment.
 func clientPages() []page {
 	return []page{
-		{pattern: "GET /clients", role: auth.Viewer, title: "MQTT clients", section: "/devices", handle: listClients},
-		{pattern: "POST /clients", role: auth.Operator, title: "MQTT clients", section: "/devices", handle: disconnectClient},
+		{pattern: "GET /clients", role: auth.Viewer, title: "MQTT clients", handle: listClients},
+		{pattern: "POST /clients", role: auth.Operator, title: "MQTT clients", handle: disconnectClient},
 	}
 }
 

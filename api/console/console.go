@@ -44,7 +44,6 @@ type Console struct {
 	cookies cookies
 	mux     *http.ServeMux
 	pages   map[string]*page // by pattern
-	menu    []*page
 	pacer   pacer
 }
 

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // site is a node with a console, on a cluster in memory.
 type site struct {
+	alerts  *memoryAlerts
 	t       *testing.T
 	url     string
 	handler http.Handler
@@ -54,6 +55,8 @@ func newSite(t *testing.T, everybody auth.Role, change ...func(*api.Backend)) *s
 	must(t, s.tokens.Set(texts))
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
 	backend := s.cluster.Backend()
+	s.alerts = &memoryAlerts{cluster: s.cluster}
+	backend.Alerts = s.alerts
 	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: everybody, Certificates: map[string]auth.Role{"alice": auth.Admin}, Settled: func() bool { return true }}, s.tokens, nil)
 	for _, f := range change {
 		f(&backend)
@@ -206,10 +209,10 @@ func TestTheAPIDecidesWhateverAPageClaims(t *testing.T) {
 func TestALoginCountsAtThePagesUntilItsTokenEnds(t *testing.T) {
 	s := newSite(t, auth.None)
 	b := s.browser(auth.Admin)
-	b.get("/quarantine").has(http.StatusOK, `href="/audit"`)
+	b.get("/shards").has(http.StatusOK, `href="/audit"`)
 	b.get("/api/v1/status").has(http.StatusUnauthorized)
 	must(t, s.tokens.Set(nil))
-	b.get("/quarantine?device=d1").has(http.StatusUnauthorized, "may have been revoked", `value="/quarantine?device=d1"`, `!href="/audit"`)
+	b.get("/shards?device=d1").has(http.StatusUnauthorized, "may have been revoked", `value="/shards?device=d1"`, `!href="/audit"`)
 	b.get("/", refreshHeader, "1").has(http.StatusUnauthorized, `"detail"`)
 	b.post("/quarantine/1", url.Values{"do": {"drop"}}, "Referer", s.url+"/quarantine/1").has(http.StatusUnauthorized, "Nothing was done", `value="/quarantine/1"`)
 }
@@ -220,12 +223,12 @@ func TestALoginThatHasEndedHidesNoOtherCredential(t *testing.T) {
 	secret, proxy, err := token.Make(auth.Viewer, time.Hour, time.Now())
 	must(t, err)
 	must(t, s.tokens.Set(map[string]string{"proxy": proxy.Text()}))
-	b.get("/quarantine", "Authorization", "Bearer "+secret).has(http.StatusOK, "proxy", `!href="/audit"`)
+	b.get("/shards", "Authorization", "Bearer "+secret).has(http.StatusOK, "proxy", `!href="/audit"`)
 }
 
 func TestACertificateTakesThePlaceOfALogin(t *testing.T) {
 	s := newSite(t, auth.None)
-	r := httptest.NewRequest(http.MethodGet, "https://sluice.example/quarantine", nil)
+	r := httptest.NewRequest(http.MethodGet, "https://sluice.example/shards", nil)
 	r.TLS.VerifiedChains = [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: "alice"}, NotAfter: time.Now().Add(time.Hour)}}}
 	w := httptest.NewRecorder()
 	s.handler.ServeHTTP(w, r)
@@ -279,7 +282,7 @@ func TestWhatEverybodyMayNeedsNoLogin(t *testing.T) {
 	b.get(path).has(http.StatusOK, ">Log in</a>", "!Replay")
 
 	open := newSite(t, auth.Admin).browser(auth.None)
-	open.get("/quarantine").has(http.StatusOK, `href="/audit"`, "!Log in")
+	open.get("/shards").has(http.StatusOK, `href="/audit"`, "!Log in")
 	open.post("/login", url.Values{"token": {"sluice_x"}}).has(http.StatusUnauthorized, "continue without one")
 }
 

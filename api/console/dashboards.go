@@ -15,7 +15,7 @@ import (
 
 func dashboardPages() []page {
 	return []page{
-		{pattern: "GET /dashboards", role: auth.Viewer, title: "Dashboards", menu: 13, handle: showDashboard},
+		{pattern: "GET /dashboards", role: auth.Viewer, title: "Dashboards", handle: showDashboard},
 		{pattern: "GET /dashboards/{name}", role: auth.Viewer, title: "Dashboards", handle: showDashboard},
 		{pattern: "POST /dashboards", role: auth.Operator, title: "Dashboards", handle: savePanel},
 		{pattern: "POST /dashboards/{name}", role: auth.Operator, title: "Dashboards", handle: changeDashboard},
@@ -23,14 +23,15 @@ func dashboardPages() []page {
 }
 
 type dashboardPage struct {
-	All     []v1.Dashboard
-	Shown   v1.Dashboard // without a name if there is none
-	Panels  []shownPanel
-	Periods []string
+	All       []v1.Dashboard
+	Shown     v1.Dashboard // without a name if there is none
+	Panels    []shownPanel
+	Periods   []string
+	Variables []variable
 }
 
 type shownPanel struct {
-	panel        // with the period of the page
+	panel        // with the period and variables of the page
 	Edit  string // URL
 }
 
@@ -49,11 +50,15 @@ func showDashboard(v *visit) (answer, error) {
 	} else if name != "" {
 		return nil, failure(http.StatusNotFound, "Dashboard %.80q does not exist. See the Dashboards page.", name)
 	}
+	data.Variables = readVariables(v, data.Shown.Variables)
 	for i, saved := range data.Shown.Panels {
 		p := panel{saved}
 		edit := p.URL("/explore", "dashboard", data.Shown.Name, "revision", strconv.FormatUint(data.Shown.Revision, 10), "panel", strconv.Itoa(i), "title", p.Title)
 		if period != "" {
 			p.Period, p.From, p.To = period, nil, nil
+		}
+		if err := p.narrow(data.Variables); err != nil {
+			return nil, err
 		}
 		data.Panels = append(data.Panels, shownPanel{p, edit})
 	}
@@ -83,8 +88,13 @@ func savePanel(v *visit) (answer, error) {
 	if err != nil && !errors.Is(err, v1.ErrNotFound) {
 		return nil, err
 	}
-	_, err = v.api.PutDashboard(v.ctx(), name, v1.DashboardRequest{Revision: &d.Revision, Panels: append(d.Panels, p.Panel)})
-	return seeOther{to: dashboardPath(name), notice: "Panel added."}, err
+	d.Panels = append(d.Panels, p.Panel)
+	return putDashboard(v, name, &d, "Panel added.")
+}
+
+func putDashboard(v *visit, name string, d *v1.Dashboard, notice string) (answer, error) {
+	_, err := v.api.PutDashboard(v.ctx(), name, v1.DashboardRequest{Revision: &d.Revision, Panels: d.Panels, Variables: d.Variables})
+	return seeOther{to: dashboardPath(name) + querySuffix(v), notice: notice}, err
 }
 
 func changeDashboard(v *visit) (answer, error) {
@@ -92,6 +102,8 @@ func changeDashboard(v *visit) (answer, error) {
 	switch act := v.r.PostForm.Get("do"); act {
 	case "delete":
 		return seeOther{to: "/dashboards", notice: "Dashboard " + name + " was deleted."}, v.api.RemoveDashboard(v.ctx(), name)
+	case "variables":
+		return saveVariables(v, name)
 	case "remove":
 		return editPanels(v, name, "Panel removed.", func(panels []v1.Panel, i int) []v1.Panel { return slices.Delete(panels, i, i+1) })
 	case "up":
@@ -100,7 +112,7 @@ func changeDashboard(v *visit) (answer, error) {
 			return panels
 		})
 	default:
-		return nil, unknownAct(act, "up, remove or delete")
+		return nil, unknownAct(act, "up, remove, variables or delete")
 	}
 }
 
@@ -114,6 +126,6 @@ func editPanels(v *visit, name, notice string, edit func(panels []v1.Panel, i in
 	if err != nil || i < 0 || i >= len(d.Panels) || v.r.PostForm.Get("revision") != strconv.FormatUint(d.Revision, 10) {
 		return nil, failure(http.StatusConflict, "nothing was done: dashboard %q has changed since you opened it; reload it and retry", name)
 	}
-	_, err = v.api.PutDashboard(v.ctx(), name, v1.DashboardRequest{Revision: &d.Revision, Panels: edit(d.Panels, i)})
-	return seeOther{to: dashboardPath(name), notice: notice}, err
+	d.Panels = edit(d.Panels, i)
+	return putDashboard(v, name, &d, notice)
 }

@@ -30,7 +30,7 @@ func maintainDevice(v *visit) (answer, error) {
 	if err != nil {
 		return nil, failure(http.StatusBadRequest, "Invalid maintenance duration %.40q: use a value such as 4h or 7d.", length)
 	}
-	return backToDevice(v, id+" will raise no anomalies for "+length+".", v.api.Maintain(v.ctx(), id, time.Now().Add(d)))
+	return backToDevice(v, id+" will raise no alerts for "+length+".", v.api.Maintain(v.ctx(), id, time.Now().Add(d)))
 }
 
 func desireOfDevice(v *visit) (answer, error) {

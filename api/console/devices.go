@@ -22,7 +22,7 @@ const (
 
 func devicePages() []page {
 	return []page{
-		{pattern: "GET /devices", role: auth.Viewer, title: "Devices", menu: 20, handle: listDevices},
+		{pattern: "GET /devices", role: auth.Viewer, title: "Devices", handle: listDevices},
 		{pattern: "GET /device-count", role: auth.Viewer, handle: countDevices},
 		{pattern: "GET /devices/{id}", role: auth.Viewer, title: "Device", handle: showDevice},
 		{pattern: "GET /devices/{id}/series", role: auth.Viewer, handle: readSeries},
@@ -41,7 +41,7 @@ type deviceFilter struct{ Name, Label, Where string }
 
 var deviceFilters = []deviceFilter{
 	{"", "All devices", ""},
-	{"anomaly", "With an open anomaly", "anomaly"},
+	{"anomaly", "With an open alert", "anomaly"},
 	{"recent", "Seen in the last hour", `last_seen >= -1h and state != "made"`},
 	{"silent", "Silent for an hour", `last_seen < -1h and state = "active"`},
 	{"made", "Never seen", `state = "made"`},

@@ -58,7 +58,7 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 	s := newSite(t, auth.Viewer)
 	s.cluster.Insert("pump-1", store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: 1})
 	b := s.browser(auth.Operator)
-	b.get("/anomalies").has(http.StatusOK, "No anomalies")
+	b.get("/anomalies").has(http.StatusOK, "No matching alerts")
 	for i, c := range []struct {
 		telemetry.Anomaly
 		want []string
@@ -67,6 +67,9 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 		{telemetry.Anomaly{Device: "pump-1", Cause: "health: low", Sensor: "battery", Value: 12}, []string{"<dd>12</dd>", "!Expected"}},
 		{telemetry.Anomaly{Device: "pump-1", Cause: "spike", Sensor: "t", Value: 1e9 + 9, Expected: 1e9, Low: 1e9 - 1, High: 1e9 + 1}, []string{"999999999.00 to 1000000001.00"}},
 		{telemetry.Anomaly{Device: "model:m1", Cause: "drift", Sensor: "t", Shares: "12 of 40 devices"}, []string{"many devices of model m1", "12 of 40", "data-plot", "!maintenance"}},
+		{telemetry.Anomaly{Device: "plant", Kind: telemetry.AlertGateway, Cause: "site_offline"}, []string{"gateway offline", "/gateways/plant"}},
+		{ruleAlert("t is 9 (> 8)"), []string{`class="threshold"`, "&#34;value&#34;:8", `!class="band"`}},
+		{ruleAlert("t - u is 9 (> 8)"), []string{`!class="threshold"`}},
 		{telemetry.Anomaly{Device: "deleted", Cause: "spike", Sensor: "t"}, []string{"no readings to plot", "Mark as normal"}},
 	} {
 		c.ID, c.Opened, c.Severity = fmt.Sprint("0-1-", i), 2e6, 60
@@ -75,4 +78,8 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 	}
 	b.post("/devices/pump-1/maintenance", url.Values{"for": {"soon"}}).has(http.StatusBadRequest, "4h or 7d")
 	s.browser(auth.Viewer).post("/anomalies/0-1-0/normal", nil).has(http.StatusForbidden)
+}
+
+func ruleAlert(detail string) telemetry.Anomaly {
+	return telemetry.Anomaly{Device: "pump-1", Sensor: "t", Kind: telemetry.AlertRule, Rule: "hot", Compared: true, Value: 9, Expected: 8, Detail: detail}
 }

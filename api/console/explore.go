@@ -21,8 +21,9 @@ const (
 
 func explorePages() []page {
 	return []page{
-		{pattern: "GET /explore", role: auth.Viewer, title: "Explore", menu: 16, handle: explore},
+		{pattern: "GET /explore", role: auth.Viewer, title: "Explore", handle: explore},
 		{pattern: "GET /explore/lines", role: auth.Viewer, handle: readLines, timeout: panelTimeout + time.Second},
+		{pattern: "GET /explore/panel", role: auth.Viewer, title: "Panel", handle: showPanel, timeout: panelTimeout + time.Second},
 		{pattern: "GET /explore/download", role: auth.Viewer, title: "Download", download: true, handle: downloadPanel},
 	}
 }
@@ -80,9 +81,12 @@ func explore(v *visit) (answer, error) {
 	return view{template: "explore", data: e}, nil
 }
 
-// sensorChoices lists the chosen sensors, and the numeric sensors of the first selected devices.
+// sensorChoices lists the chosen sensors, and those of the first selected devices. A line plot needs numeric ones.
 func sensorChoices(v *visit, p *panel) (out []sensorChoice, _ error) {
 	list, err := get[v1.DeviceReadingList](v, "/api/v1/latest", url.Values{"devices": {p.DeviceList()}, "where": {p.Where}, "limit": {strconv.Itoa(devicesSampled)}})
+	if p.Type != v1.PanelLines {
+		list.Readings = append(list.Readings, list.States...)
+	}
 	chosen := map[string]bool{}
 	for _, name := range offeredSensors(list.Readings) {
 		chosen[name] = false

@@ -19,6 +19,7 @@ func TestPanelSurvivesItsURL(t *testing.T) {
 	for _, want := range []v1.Panel{
 		{PromQL: "sum(a{b=\"&=+\"})\n/ 2", Period: "7d"},
 		{Sensors: []string{"a,b=c", "t °C"}, Devices: []string{"d1", "d=2"}, Agg: "max", Split: true, From: new(v1.Time(1_700_000_000_000_001)), To: new(v1.Time(1_800_000_000_000_000))},
+		{PromQL: "t", Type: v1.PanelValue, Unit: "°C"},
 		{Sensors: []string{"t"}, Where: `attributes.site = "A & B"`},
 	} {
 		query, err := url.ParseQuery(panel{want}.Encoded())

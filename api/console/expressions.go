@@ -7,15 +7,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/internal/dashboard"
 	"github.com/sluice-iot/sluice/device/filter"
 )
 
 // Expressions of package filter, as pages put them together.
 
 // quoted is a text as a value, or as the name of an attribute.
-func quoted(text string) string {
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + `"`
-}
+func quoted(text string) string { return dashboard.Quote(text) }
 
 // allOf holds if all do that are not empty.
 func allOf(expressions ...string) string {

@@ -67,16 +67,6 @@ type link struct {
 	Current    bool
 }
 
-// Menu has the pages that the visitor may see.
-func (f *frame) Menu() (out []link) {
-	for _, p := range f.console.menu {
-		if f.May(p.role) {
-			out = append(out, link{Path: p.path(), Text: cmp.Or(p.label, p.title), Current: f.page.under(p)})
-		}
-	}
-	return out
-}
-
 // Nodes are this page at each node, for those who may see the status.
 func (f *frame) Nodes() (out []link) {
 	if f.console.cfg.Nodes == nil || !f.May(auth.Viewer) {
@@ -153,8 +143,8 @@ func (v *visit) here() string {
 // cameFrom is the page with the form that was posted, else the entry of the navigation above this page.
 func (v *visit) cameFrom() string {
 	section := "/"
-	if i := slices.IndexFunc(v.console.menu, v.page.under); i >= 0 {
-		section = v.console.menu[i].path()
+	if groupOf(v.page) != nil {
+		section = v.page.entry()
 	}
 	if u, err := url.Parse(v.r.Referer()); err == nil && u.Host != "" && v.r.Method == http.MethodPost {
 		return localPath(u.RequestURI(), section)

@@ -15,7 +15,7 @@ import (
 
 func jobPages() []page {
 	return []page{
-		{pattern: "GET /jobs", role: auth.Viewer, title: "Jobs", menu: 50, handle: listJobs},
+		{pattern: "GET /jobs", role: auth.Viewer, title: "Jobs", handle: listJobs},
 		{pattern: "GET /jobs/{id}", role: auth.Viewer, title: "Job", handle: showJob},
 		{pattern: "POST /jobs/{id}", role: auth.Operator, title: "Job", handle: actOnJob},
 	}

@@ -24,7 +24,7 @@ const (
 
 func modelPages() []page {
 	return []page{
-		{pattern: "GET /models", role: auth.Viewer, title: "Models", menu: 34, handle: listModels},
+		{pattern: "GET /models", role: auth.Viewer, title: "Models", handle: listModels},
 		{pattern: "GET /models/{name}", role: auth.Viewer, title: "Model", handle: showModel},
 	}
 }

@@ -11,11 +11,10 @@ import (
 func notificationPages() []page {
 	const title = "Notifications"
 	return []page{
-		{pattern: "GET /notifications", role: auth.Viewer, title: title, menu: 36, handle: showNotifications},
+		{pattern: "GET /notifications", role: auth.Viewer, title: title, handle: showNotifications},
 		{pattern: "POST /notifications/receivers/{name}/test", role: auth.Operator, title: title, handle: testReceiver},
 		{pattern: "POST /notifications/silences", role: auth.Operator, title: title, handle: addSilence},
 		{pattern: "POST /notifications/silences/{id}/end", role: auth.Operator, title: title, handle: endSilence},
-		{pattern: "POST /anomalies/{id}/ack", role: auth.Operator, title: "Anomalies", handle: acknowledge},
 	}
 }
 
@@ -54,14 +53,7 @@ func testReceiver(v *visit) (answer, error) {
 
 func addSilence(v *visit) (answer, error) {
 	field := func(name string) string { return strings.TrimSpace(v.r.PostFormValue(name)) }
-	patterns := func(name string) (list []string) {
-		for p := range strings.SplitSeq(field(name), ",") {
-			if p = strings.TrimSpace(p); p != "" {
-				list = append(list, p)
-			}
-		}
-		return list
-	}
+	patterns := func(name string) []string { return commaList(field(name)) }
 	s, err := v.api.CreateSilence(v.ctx(), v1.SilenceRequest{
 		Match:    v1.AlertMatcher{Devices: patterns("device"), Groups: patterns("group"), Sensors: patterns("sensor"), Rules: patterns("rule"), Causes: patterns("cause")},
 		Duration: field("for"), Comment: field("comment"),
@@ -74,12 +66,4 @@ func addSilence(v *visit) (answer, error) {
 
 func endSilence(v *visit) (answer, error) {
 	return seeOther{to: "/notifications", notice: "The silence has ended."}, v.api.RemoveSilence(v.ctx(), v.r.PathValue("id"))
-}
-
-func acknowledge(v *visit) (answer, error) {
-	change, notice := v.api.Acknowledge, "Acknowledged. No further notifications are sent until it closes."
-	if v.r.PostFormValue("do") == "undo" {
-		change, notice = v.api.Unacknowledge, "The acknowledgement was withdrawn."
-	}
-	return seeOther{to: localPath(v.r.PostFormValue("back"), "/anomalies"), notice: notice}, change(v.ctx(), v.r.PathValue("id"))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -18,14 +19,15 @@ const (
 	// shardTilesMax are drawn. Of more, only those are that lack something.
 	shardTilesMax = 128
 	shortListMax  = 5
+	alarmsShown   = 12 // an uplink outage can take hundreds of gateways offline
 	// extraMax is how long the Overview waits for what needs every shard: it matters most when one does not answer.
 	extraMax = 1500 * time.Millisecond
 )
 
 func overviewPages() []page {
 	return []page{
-		{pattern: "GET /{$}", role: auth.Viewer, title: "Overview", menu: 10, handle: showOverview},
-		{pattern: "GET /shards", role: auth.Viewer, title: "Shards", section: "/", handle: showShards},
+		{pattern: "GET /{$}", role: auth.Viewer, title: "Overview", handle: showOverview},
+		{pattern: "GET /shards", role: auth.Viewer, title: "Shards", handle: showShards},
 	}
 }
 
@@ -132,13 +134,17 @@ func judge(s api.Shard, t api.Traffic, nodes map[telemetry.NodeID]*node) shard {
 
 type overview struct {
 	cluster
-	Alarms           []alarm.Alarm
-	Exposures        []string // notices that the API requires no authentication
-	Tiles            []shard
-	Anomalies        []api.Anomaly // the newest open ones
-	AnomaliesProblem string
-	Devices          *int64 // nil if they could not be counted
+	Alarms     []alarm.Alarm
+	Exposures  []string // notices that the API requires no authentication
+	Tiles      []shard
+	Alerts     section[v1.AlertList] // the most severe open ones
+	Firing     section[v1.AlertSummary]
+	MoreAlarms int    // beyond alarmsShown
+	Devices    *int64 // nil if they could not be counted
 }
+
+// FirstAlarms returns the alarms that are listed.
+func (o overview) FirstAlarms() []alarm.Alarm { return o.Alarms[:len(o.Alarms)-o.MoreAlarms] }
 
 func showOverview(v *visit) (answer, error) {
 	var o overview
@@ -146,11 +152,12 @@ func showOverview(v *visit) (answer, error) {
 	together(
 		func() { o.cluster, err = askCluster(v) },
 		func() {
-			l, err := getWithin[api.AnomalyList](v, extraMax, "/api/v1/anomalies", url.Values{"open": {"true"}, "limit": {strconv.Itoa(shortListMax)}})
-			o.Anomalies, o.AnomaliesProblem = l.Anomalies, detail(err)
+			query := url.Values{"open": {"true"}, "order": {"severity"}, "limit": {strconv.Itoa(shortListMax)}}
+			o.Alerts.take(getWithin[v1.AlertList](v, extraMax, "/api/v1/alerts", query))
 		},
+		func() { o.Firing.take(getWithin[v1.AlertSummary](v, extraMax, "/api/v1/alerts/summary", nil)) },
 		func() {
-			n, _ := getWithin[struct{ Devices *int64 }](v, extraMax, "/api/v1/device-count", nil) // the anomalies say why not
+			n, _ := getWithin[struct{ Devices *int64 }](v, extraMax, "/api/v1/device-count", nil) // the alerts say why not
 			o.Devices = n.Devices
 		},
 	)
@@ -158,6 +165,7 @@ func showOverview(v *visit) (answer, error) {
 		return nil, err
 	}
 	o.Alarms, o.Tiles = alarm.OrTexts(o.Status.AlarmDetails, o.Status.Alarms), o.Shards
+	o.MoreAlarms = max(0, len(o.Alarms)-alarmsShown)
 	o.Status.Notices = slices.DeleteFunc(slices.Clone(o.Status.Notices), func(notice string) bool {
 		exposure := strings.Contains(notice, "http.auth.anonymous")
 		if exposure {

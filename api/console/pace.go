@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/api/internal/dashboard"
 )
 
 const (
@@ -29,7 +31,10 @@ type pacer struct {
 	panels map[pacedKey]*pacedPanel
 }
 
-type pacedKey struct{ expression, period string }
+type pacedKey struct {
+	expression, period string
+	instant            bool
+}
 
 type pacedPanel struct {
 	window window
@@ -41,7 +46,7 @@ type pacedPanel struct {
 // begin returns the window of a panel, and its rest if it is slow. The caller calls end after the query.
 func (p *pacer) begin(of *panel) (w window, rest time.Duration, end func()) {
 	w, now := windowOf(of), time.Now()
-	key := pacedKey{of.PromQL, of.Span()}
+	key := pacedKey{of.PromQL, of.Span(), dashboard.Instant(of.Type)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	state := p.find(key, now)

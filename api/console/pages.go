@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -22,7 +21,7 @@ func pages() []page {
 		rulePages(),
 		modelPages(),
 		sitePages(),
-		anomalyPages(),
+		alertPages(),
 		quarantinePages(),
 		notificationPages(),
 		deadLetterPages(),
@@ -36,8 +35,6 @@ type page struct {
 	pattern string    // of http.ServeMux, with its method
 	role    auth.Role // without it a visitor sees the login
 	title   string    // "" for data that a script asks for
-	menu    int       // place in the navigation, 0 is none
-	label   string    // in the navigation, if not the title
 	section string    // path of the entry of the navigation that it belongs to, if not its own first segment
 	handle  func(*visit) (answer, error)
 
@@ -51,10 +48,6 @@ func (p *page) path() string {
 	return strings.TrimSuffix(path, "{$}")
 }
 
-func (p *page) under(entry *page) bool {
-	return p.pattern != "" && cmp.Or(p.section, "/"+firstSegment(p.path())) == entry.path()
-}
-
 func firstSegment(path string) string {
 	first, _, _ := strings.Cut(strings.TrimLeft(path, "/"), "/")
 	return first
@@ -63,10 +56,6 @@ func firstSegment(path string) string {
 func (c *Console) add(p page) {
 	c.pages[p.pattern] = &p
 	c.mux.Handle(p.pattern, c.handler(&p))
-	if p.menu > 0 {
-		c.menu = append(c.menu, &p)
-		slices.SortFunc(c.menu, func(a, b *page) int { return a.menu - b.menu })
-	}
 }
 
 // unknownPage says what there is in place of an address that does not exist.
@@ -75,8 +64,8 @@ var unknownPage = page{role: auth.Anybody, title: "Page not found", handle: func
 		Path, Meant string
 		Pages       []link
 	}{Path: v.r.URL.Path, Meant: v.console.meant(v.r.URL.EscapedPath())}
-	for _, p := range v.console.menu {
-		data.Pages = append(data.Pages, link{Path: p.path(), Text: p.title})
+	for _, group := range menu {
+		data.Pages = append(data.Pages, group.entries...)
 	}
 	return view{template: "unknown", status: http.StatusNotFound, data: data}, nil
 }}

@@ -79,7 +79,7 @@ func TestOverviewOfALargeClusterInTroubleIsSmallAndSaysWhatToDo(t *testing.T) {
 
 func TestOverviewBeforeThereIsACluster(t *testing.T) {
 	b := siteWith(t, api.Status{Nodes: []api.Node{{ID: "n0", Zone: "a", State: api.NodeAlive}}})
-	b.get("/").has(http.StatusOK, "sluice cluster init", "!no alarms")
+	b.get("/").has(http.StatusOK, "sluice cluster init", "!cluster healthy")
 	b.get("/shards").has(http.StatusOK, "sluice cluster init")
 }
 

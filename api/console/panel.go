@@ -26,6 +26,13 @@ func panelOf(query url.Values) (p panel, err error) {
 		Sensors: slices.Compact(slices.Sorted(slices.Values(query["sensor"]))), Split: query.Has("split"), Period: query.Get("period"),
 		Devices: strings.FieldsFunc(strings.Join(query["devices"], ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }),
 	}
+	// The form also submits the fields of the other types.
+	if p.Type = v1.PanelType(query.Get("type")); p.Type != v1.PanelLines {
+		p.Agg, p.Split = "", false
+	}
+	if dashboard.Instant(p.Type) {
+		p.Unit = strings.TrimSpace(query.Get("unit"))
+	}
 	if p.From, err = timeOf(query, "from"); err == nil {
 		p.To, err = timeOf(query, "to")
 	}
@@ -61,6 +68,8 @@ func validPanelOf(query url.Values) (panel, error) {
 // values is the inverse of panelOf.
 func (p panel) values() url.Values {
 	query := url.Values{"promql": {p.PromQL}, "sensor": p.Sensors, "devices": {p.DeviceList()}, "where": {p.Where}, "agg": {p.Agg}, "period": {p.Period}}
+	query.Set("type", string(p.Type))
+	query.Set("unit", p.Unit)
 	if p.Split {
 		query.Set("split", "1")
 	}

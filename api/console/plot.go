@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
@@ -29,6 +30,7 @@ type plot struct {
 	Sensor string `json:"sensor"`
 
 	Boolean bool `json:"boolean,omitempty"` // drawn as steps, without a band
+	Rule    bool `json:"rule,omitempty"`    // about the alert of a rule, to which the detector's band is irrelevant
 
 	From   int64 `json:"from,omitempty"`
 	To     int64 `json:"to,omitempty"` // of a period, which moves on with new readings
@@ -40,7 +42,15 @@ type plot struct {
 	Anomaly string   `json:"anomaly,omitempty"` // that it is about
 	Peers   []string `json:"peers,omitempty"`
 
+	Thresholds []threshold `json:"thresholds,omitempty"`
+
 	Earlier bool `json:"-"` // the period ends with the latest reading, because there is none in the one that ends now
+}
+
+// threshold is a number with which a rule compares the plotted sensor.
+type threshold struct {
+	Rule  string    `json:"rule"`
+	Value api.Float `json:"value"`
 }
 
 func newPlot(device, sensor string) *plot {
@@ -82,6 +92,10 @@ func isBoolean(r *api.Reading) bool { return r != nil && r.Quality&telemetry.Qua
 func plotAround(device, sensor string, a *api.Anomaly) *plot {
 	p := newPlot(device, sensor)
 	p.From, p.Before, p.Limit, p.Anomaly = a.Opened.Time().UnixMilli(), readingsPlotted/4, readingsPlotted/2, a.ID
+	p.Rule = a.Rule != ""
+	if a.Threshold != nil && a.Sensor == sensor && strings.HasPrefix(a.Detail, sensor+" is ") { // not that of a computed value
+		p.Thresholds = []threshold{{Rule: a.Rule, Value: *a.Threshold}}
+	}
 	return p
 }
 

@@ -17,7 +17,10 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 )
 
-const metricLabel = "__name__"
+const (
+	metricLabel = "__name__"
+	deviceLabel = "device_id"
+)
 
 func queryRange(v *visit, expression string, w window) (v1.PromQLResult, error) {
 	return v.api.PromQL(v.ctx(), client.PromQLQuery{Expr: expression, From: w.from, To: w.to, Step: w.step, MaxAge: w.maxAge, Timeout: panelTimeout})
@@ -74,8 +77,8 @@ func labelNames(all []v1.PromQLSeries) []string {
 // distinguishingLabels returns the labels that a legend needs. A series has all attributes of its device, which are too many.
 func distinguishingLabels(all []v1.PromQLSeries) (out []string) {
 	names := labelNames(all)
-	if i := slices.Index(names, "device_id"); i >= 0 {
-		names = slices.Insert(slices.Delete(names, i, i+1), 0, "device_id")
+	if i := slices.Index(names, deviceLabel); i >= 0 {
+		names = slices.Insert(slices.Delete(names, i, i+1), 0, deviceLabel)
 	}
 	distinct := 0
 	for _, name := range names {
@@ -94,7 +97,7 @@ func seriesLabel(labels map[string]string, names []string) string {
 	var out []byte
 	for _, name := range names {
 		value := cmp.Or(labels[name], `""`)
-		if name != "device_id" && name != metricLabel || labels[name] == "" {
+		if name != deviceLabel && name != metricLabel || labels[name] == "" {
 			value = name + "=" + value
 		}
 		out = append(append(out, ' '), visible(value)...)

@@ -18,7 +18,7 @@ const rowsMax = 50
 func quarantinePages() []page {
 	const title = "Rejected data"
 	return []page{
-		{pattern: "GET /quarantine", role: auth.Viewer, title: title, label: "Rejected data", menu: 40, handle: listQuarantine},
+		{pattern: "GET /quarantine", role: auth.Viewer, title: title, handle: listQuarantine},
 		{pattern: "GET /quarantine/{id}", role: auth.Viewer, title: "Quarantined message", handle: showQuarantined},
 		{pattern: "POST /quarantine/{id}", role: auth.Operator, title: "Quarantined message", handle: settleQuarantined},
 	}

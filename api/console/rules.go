@@ -19,7 +19,7 @@ var backtestPeriods = []string{"1h", "24h", "7d", "30d"}
 
 func rulePages() []page {
 	return []page{
-		{pattern: "GET /rules", role: auth.Viewer, title: "Rules", menu: 32, handle: listRules},
+		{pattern: "GET /rules", role: auth.Viewer, title: "Rules", handle: listRules},
 		{pattern: "GET /rules/edit", role: auth.Viewer, title: "Rule", handle: editRule},
 		{pattern: "POST /rules/edit", role: auth.Operator, title: "Rule", handle: saveRule},
 		{pattern: "POST /rules/delete", role: auth.Operator, title: "Rules", handle: deleteRule},

@@ -46,6 +46,10 @@ type laneName struct {
 	Group string // "" for one state; for a lane that combines several, its CSS class
 }
 
+func (n laneName) compare(other laneName) int {
+	return cmp.Or(cmp.Compare(n.Group, other.Group), cmp.Compare(n.Label, other.Label))
+}
+
 type lane struct {
 	laneName
 	Total time.Duration
@@ -107,8 +111,10 @@ func (t *timeline) chooseRange(v *visit, p *plot) (err error) {
 	return nil
 }
 
-func (t *timeline) draw(spans []span) {
-	names, lanes := laneNames(spans), map[laneName]*lane{}
+func (t *timeline) draw(spans []span) { t.drawLanes(spans, laneNames(spans)) }
+
+func (t *timeline) drawLanes(spans []span, names []laneName) {
+	lanes := map[laneName]*lane{}
 	whole := float64(t.To - t.From)
 	for i, s := range spans {
 		l := lanes[names[i]]
@@ -124,7 +130,7 @@ func (t *timeline) draw(spans []span) {
 		l.Share += share
 		l.addBar(float64(s.From-t.From)/whole*timelineWidth, share*timelineWidth)
 	}
-	slices.SortFunc(t.Lanes, func(a, b *lane) int { return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Label, b.Label)) })
+	slices.SortFunc(t.Lanes, func(a, b *lane) int { return a.compare(b.laneName) })
 }
 
 // addBar joins bars that touch, which bounds the size of the page.

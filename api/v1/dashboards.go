@@ -5,9 +5,22 @@ type Dashboard struct {
 	Name     string  `json:"name" example:"freezers"`
 	Revision uint64  `json:"revision" doc:"starts at 1 and increases with every change"`
 	Panels   []Panel `json:"panels" nullable:"false"`
+
+	Variables []string `json:"variables,omitempty" doc:"attributes such as site, or group or device_id, by which viewers narrow all panels"`
 }
 
-// Panel is one plot. It has either a PromQL expression or sensors.
+// PanelType is the way in which a panel shows its query.
+type PanelType string
+
+// The types of panels.
+const (
+	PanelLines    PanelType = ""
+	PanelValue    PanelType = "value"    // the current value of each series, in large type
+	PanelTable    PanelType = "table"    // the current values, with a row per device or series
+	PanelTimeline PanelType = "timeline" // the states of each series over time
+)
+
+// Panel is one query of a dashboard. It has either a PromQL expression or sensors.
 type Panel struct {
 	Title  string `json:"title" example:"Temperature by site"`
 	PromQL string `json:"promql,omitempty" example:"avg by (site) (temperature)"`
@@ -21,6 +34,9 @@ type Panel struct {
 	Period string `json:"period,omitempty" example:"24h" doc:"length of a time range that ends now; default: 1h"`
 	From   *Time  `json:"from,omitempty" doc:"start of a fixed time range, instead of period"`
 	To     *Time  `json:"to,omitempty" doc:"end of that range; default: now"`
+
+	Type PanelType `json:"type,omitempty" doc:"value, table or timeline; omit it for a line plot"`
+	Unit string    `json:"unit,omitempty" doc:"shown after the numbers of a value or table panel, such as °C"`
 }
 
 // DashboardRequest is the body of PUT /api/v1/dashboards/{name}.
@@ -28,6 +44,8 @@ type DashboardRequest struct {
 	Revision *uint64 `json:"revision,omitempty" doc:"fail with 409 unless this is the current revision; 0 requires that the dashboard does not exist"`
 	Panels   []Panel `json:"panels" nullable:"false"`
 	Name     string  `json:"name,omitempty" doc:"ignored, so that the response to GET can be submitted"`
+
+	Variables []string `json:"variables,omitempty" doc:"attributes such as site, or group or device_id, by which viewers narrow all panels"`
 }
 
 // DashboardList answers GET /api/v1/dashboards.

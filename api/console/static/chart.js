@@ -7,6 +7,7 @@ const uPlot = /** @type {any} */ (window).uPlot;
 
 /** @typedef {[time: number, value: number, expected: ?number, low: ?number, high: ?number, score: number]} Row time in milliseconds */
 /** @typedef {{id: string, sensor: string, opened: string, closed: ?string, value: ?number, normal?: boolean}} Anomaly */
+/** @typedef {{rule: string, value: number}} Threshold */
 /** @typedef {{device: string, rows: [time: number, mean: number][]}} Peer */
 /** @typedef {{index: number, rows: [time: number, value: number][]}} Line index chooses colour and dashes */
 /** @typedef {[time: number, value: number, low80: number, high80: number, low95: number, high95: number]} ForecastPoint */
@@ -18,6 +19,7 @@ const uPlot = /** @type {any} */ (window).uPlot;
  * @property {number} step by which rows are thinned out, in milliseconds
  * @property {Anomaly[]} anomalies
  * @property {Peer[]} peers
+ * @property {Threshold[]} [thresholds]
  * @property {Forecast} [forecast] its points follow the rows, also for the cursor
  * @property {Line[]} [lines] instead of rows
  * @property {number[]} [times] of the lines, at which the cursor stops
@@ -139,20 +141,22 @@ export class Chart {
 	}
 
 	/**
-	 * All readings are in view. The band and peers are as far as they leave the readings a seventh of the height.
+	 * All readings and the nearest threshold are in view. The band and peers are as far as they leave the readings a seventh of the height.
 	 * @returns {[number, number]}
 	 */
 	#extent() {
 		const {rows, peers, forecast, lines = []} = this.#picture, points = forecast?.points ?? [];
 		const values = [...rows, ...points, ...lines.flatMap((l) => l.rows)].map((r) => r[1]);
-		const bounds = [...points.flatMap((p) => [p[4], p[5]]), forecast?.threshold ?? values[0]];
+		const limits = this.#picture.thresholds?.map((t) => t.value) ?? [];
+		const bounds = [...limits, ...points.flatMap((p) => [p[4], p[5]]), forecast?.threshold ?? values[0]];
 		/** @type {(values: number[]) => [number, number]} */
 		const span = (values) => values.reduce(([lo, hi], v) => [Math.min(lo, bounded(v)), Math.max(hi, bounded(v))], [Infinity, -Infinity]);
 		if (values.length === 0) return [0, 1];
 		const [least, most] = span(values);
 		const [below, above] = span([least, most, ...bounds, ...rows.flatMap((r) => [r[3] ?? r[1], r[4] ?? r[1]]), ...peers.flatMap((p) => p.rows.map((r) => r[1]))]);
 		const reach = 3 * (most - least) || Infinity;
-		const lo = Math.max(below, least - reach), hi = Math.min(above, most + reach);
+		const nearest = limits.toSorted((a, b) => Math.abs(a - most) - Math.abs(b - most)).slice(0, 1);
+		const [lo, hi] = span([Math.max(below, least - reach), Math.min(above, most + reach), ...nearest]);
 		const margin = Math.max(0.06 * (hi - lo) || 0.01 * Math.abs(hi) || 1, 1e-11 * Math.abs(hi), 1e-25);
 		return [lo - margin, hi + margin];
 	}
@@ -231,6 +235,26 @@ export class Chart {
 		}
 		rows.filter(outside).forEach((r) => dot(r, bad, 3));
 		worst.forEach((r) => dot(r, bad, 7, true));
+		this.#drawThresholds(u);
 		ctx.restore();
+	}
+
+	/** @param {UPlot} u */
+	#drawThresholds(u) {
+		const {ctx, bbox} = u, px = uPlot.pxRatio, tone = color('--warn');
+		Object.assign(ctx, {globalAlpha: 1, fillStyle: tone, font: `${12 * px}px system-ui, sans-serif`, textAlign: 'left', textBaseline: 'bottom'});
+		let left = bbox.left + 6 * px; // labels stand side by side, so that close thresholds stay legible
+		for (const {rule, value} of this.#picture.thresholds ?? []) {
+			const y = u.valToPos(bounded(value), 'y', true), label = `${rule}: ${value}`;
+			if (y < bbox.top || y > bbox.top + bbox.height) continue;
+			Object.assign(ctx, {strokeStyle: tone, lineWidth: 2 * px});
+			ctx.setLineDash(dashes[1].map((n) => n * px));
+			ctx.stroke(new Path2D(`M${bbox.left} ${y}h${bbox.width}`));
+			ctx.setLineDash([]);
+			Object.assign(ctx, {strokeStyle: color('--surface'), lineWidth: 3 * px});
+			ctx.strokeText(label, left, y - 3 * px);
+			ctx.fillText(label, left, y - 3 * px);
+			left += ctx.measureText(label).width + 16 * px;
+		}
 	}
 }

@@ -37,10 +37,6 @@ document.title = document.querySelector('main')?.dataset.title ?? document.title
 const follow = document.querySelector('a[data-follow]');
 if (follow instanceof HTMLAnchorElement) location.replace(follow.href);
 
-// On a narrow screen the navigation scrolls sideways.
-const current = document.querySelector('.bar nav [aria-current]');
-if (current instanceof HTMLElement) current.parentElement?.scrollTo({left: current.offsetLeft - (innerWidth - current.offsetWidth) / 2});
-
 offerThemes();
 nameZone();
 localizeTimes(document);

@@ -1,9 +1,10 @@
-// Makes a plot of several series from each <figure data-lines>. All plots of a page zoom together. chart.js draws.
+// A plot of several series, with its legend. chart.js draws.
 import {Chart, tones} from './chart.js';
-import {Failure, every, getJSON} from './live.js';
-import {clamped, instant, keyed, moved} from './range.js';
+import {getJSON} from './live.js';
+import {clamped, keyed} from './range.js';
 import {local} from './times.js';
 
+/** @import {Outcome} from './panels.js' */
 /** @import {Range} from './range.js' */
 /**
  * The type lines of lines.go. Times are milliseconds.
@@ -16,27 +17,22 @@ import {local} from './times.js';
  * @property {string[]} notes
  */
 
-const refreshMinMs = 5000; // a refresh runs the whole query again
-const refreshMaxMs = 300_000;
-
 /** @param {number} value */
 const brief = (value) => String(Number(value.toPrecision(Math.min(15, Math.max(5, Math.ceil(Math.log10(Math.abs(value) + 1)) + 1)))));
 
-/** @type {?Range} null until the user zooms */
-let zoomed = null;
-
-class Comparison {
+export class Comparison {
 	/** @type {?Lines} */ #data = null;
 	/** @type {number[]} */ #times = [];
 	/** @type {?number} */ #pointed = null;
 	/** @type {?string} */ #alone = null; // label of the only line that is shown
-	#asking = new AbortController();
-	#due = Infinity; // time of the next refresh
 	#figure;
 	#chart;
 
-	/** @param {HTMLElement} figure */
-	constructor(figure) {
+	/**
+	 * @param {HTMLElement} figure
+	 * @param {(range: Range) => void} zoom
+	 */
+	constructor(figure, zoom) {
 		this.#figure = figure;
 		const area = this.#part('.plot-area');
 		this.#chart = new Chart(area, {sensor: '', lines: true}, (i) => this.#point(i === null ? null : this.#times[i]), (from, to) => zoom(clamped(from, to)));
@@ -60,40 +56,25 @@ class Comparison {
 		return this.#data && [this.#data.from, this.#data.to];
 	}
 
-	/** Loads the current range, and shows a failure in the caption. */
-	async load() {
-		this.#figure.setAttribute('aria-busy', 'true');
-		this.#part('figcaption').textContent = 'Loading…';
-		await this.#fetch().catch(() => {}); // the next refresh reports it, too
+	/**
+	 * @param {string} url
+	 * @param {AbortSignal} signal
+	 * @returns {Promise<Outcome>}
+	 */
+	async read(url, signal) {
+		const data = /** @type {Lines} */ (await getJSON(url, signal));
+		this.#show(data);
+		const notes = data.lines.length === 0 ? ['No data in this period.', ...data.notes] : data.notes;
+		return {live: data.live, step: data.step, caption: notes.join(' ')};
 	}
 
-	async refresh() {
-		if (Date.now() >= this.#due) await this.#fetch();
+	clear() {
+		this.#show(null);
 	}
 
-	async #fetch() {
-		this.#asking.abort();
-		const {signal} = this.#asking = new AbortController(), caption = this.#part('figcaption');
-		const url = new URL(this.#figure.dataset.lines ?? '', location.href), began = Date.now();
-		if (zoomed) ['from', 'to'].forEach((name, i) => url.searchParams.set(name, instant(zoomed?.[i] ?? 0)));
-		this.#due = Infinity;
-		try {
-			const data = this.#data = /** @type {Lines} */ (await getJSON(url.href, signal));
-			if (data.live) this.#due = Date.now() + Math.min(Math.max(refreshMinMs, data.step / 2, 10 * (Date.now() - began)), refreshMaxMs);
-			caption.textContent = (data.lines.length === 0 ? ['No data in this period.', ...data.notes] : data.notes).join(' ');
-			caption.classList.remove('failed');
-		} catch (err) {
-			if (signal.aborted) return;
-			caption.textContent = `The query failed: ${/** @type {Error} */ (err).message}`;
-			caption.classList.add('failed');
-			if (!(err instanceof Failure && [400, 404, 422].includes(err.status))) { // these would fail again
-				this.#due = Date.now() + Math.min(Date.now() - began, refreshMaxMs); // a query that timed out must not run continuously
-				throw err;
-			}
-			this.#data = null;
-		} finally {
-			if (!signal.aborted) this.#figure.setAttribute('aria-busy', 'false');
-		}
+	/** @param {?Lines} data */
+	#show(data) {
+		this.#data = data;
 		this.#legend();
 		this.#draw();
 	}
@@ -135,27 +116,4 @@ class Comparison {
 			element.textContent = row ? brief(row[1]) : '–';
 		});
 	}
-}
-
-const plots = [.../** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-lines]'))].map((figure) => new Comparison(figure));
-
-/**
- * Changes the range of all plots. The document gets the event "sluice:range" with it as its detail.
- * @param {?Range} range null is that of each plot's query
- */
-function zoom(range) {
-	zoomed = range;
-	document.dispatchEvent(new CustomEvent('sluice:range', {detail: range}));
-	for (const plot of plots) void plot.load();
-}
-
-for (const button of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-move]'))) {
-	button.addEventListener('click', () => {
-		const range = zoomed ?? plots.find((p) => p.range)?.range;
-		zoom(range ? moved(range, button.dataset.move) : null);
-	});
-}
-for (const plot of plots) {
-	void plot.load();
-	every(() => plot.refresh(), refreshMinMs);
 }

@@ -146,11 +146,21 @@ export function every(task, firstMs = 0) {
 /** @type {{createHTML(text: string): string} | undefined} the only one that the content security policy allows */
 const policy = /** @type {any} */ (window).trustedTypes?.createPolicy('page', {createHTML: (/** @type {string} */ text) => text});
 
-/** Brings the elements with data-live up to date. The document gets the event "sluice:refresh" then. */
-async function refresh() {
-	const text = await getText(location.href);
+/**
+ * @param {string} url of a page of the console
+ * @param {AbortSignal} [unwanted]
+ * @returns {Promise<Document>}
+ */
+export async function getPage(url, unwanted) {
+	const text = await getText(url, unwanted);
 	const page = new DOMParser().parseFromString(policy?.createHTML(text) ?? text, 'text/html');
 	localizeTimes(page);
+	return page;
+}
+
+/** Brings the elements with data-live up to date. The document gets the event "sluice:refresh" then. */
+async function refresh() {
+	const page = await getPage(location.href);
 	if (paused) return;
 	for (const old of document.querySelectorAll('[data-live], #nodes')) {
 		const fresh = page.getElementById(old.id);

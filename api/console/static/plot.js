@@ -4,13 +4,14 @@ import {every, getJSON} from './live.js';
 import {clamped, instant, keyed, moved} from './range.js';
 import {local} from './times.js';
 
-/** @import {Anomaly, Forecast, ForecastPoint, Peer, Row} from './chart.js' */
+/** @import {Anomaly, Forecast, ForecastPoint, Peer, Row, Threshold} from './chart.js' */
 /**
  * The type plot of plot.go. Times are milliseconds.
  * @typedef {object} Settings
  * @property {string} series
  * @property {string} sensor
  * @property {boolean} [boolean]
+ * @property {boolean} [rule]
  * @property {number} [from]
  * @property {number} [to]
  * @property {number} [before]
@@ -18,6 +19,7 @@ import {local} from './times.js';
  * @property {string} [forecast] its address
  * @property {string} [anomaly]
  * @property {string[]} [peers]
+ * @property {Threshold[]} [thresholds]
  */
 /** @typedef {{rows: Row[], learning: ?number, rollups?: boolean, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
 /** @typedef {{from?: number, to?: number, before?: number, limit?: number, fixed?: boolean}} Period what is not fixed moves on with new readings */
@@ -143,7 +145,8 @@ class Plot {
 		if (this.#step) query.set('step', `${this.#step}ms`);
 		if (peers) query.set('peers', peers.join());
 		const got = /** @type {Series} */ (await getJSON(`${series}?${query}`, this.#asking.signal));
-		if (this.#settings.boolean || this.#settings.forecast) got.rows = got.rows.map(([time, value, , , , score]) => [time, value, null, null, null, score]);
+		if (this.#settings.boolean || this.#settings.rule || this.#settings.forecast) got.rows = got.rows.map(([time, value, , , , score]) => [time, value, null, null, null, score]);
+		if (this.#settings.rule) Object.assign(got, {learning: null, whole: true});
 		const lines = new Map(have.peers.map((p) => [p.device, p.rows]));
 		for (const p of got.peers) lines.set(p.device, [...(lines.get(p.device) ?? []), ...p.rows]);
 		return {
@@ -187,7 +190,7 @@ class Plot {
 		}
 		series.anomalies = series.anomalies.filter((a) => !a.closed || Date.parse(a.closed) >= this.#range[0]);
 		this.#series = series;
-		this.#chart.show({...series, forecast: this.#forecast && {...this.#forecast, points: this.#ahead}, range: series.rows.length > 0 || from !== undefined ? this.#range : null, step: this.#step});
+		this.#chart.show({...series, thresholds: this.#settings.thresholds, forecast: this.#forecast && {...this.#forecast, points: this.#ahead}, range: series.rows.length > 0 || from !== undefined ? this.#range : null, step: this.#step});
 		this.#point(this.#stops.find((r) => r[0] === this.#pointed));
 		this.#caption();
 	}
@@ -196,8 +199,8 @@ class Plot {
 	#caption() {
 		const {rows, learning, rollups, whole, problem, anomalies} = this.#series, values = rows.map((r) => r[1]);
 		const shown = anomalies.filter((a) => Date.parse(a.opened) <= this.#range[1]).length;
-		const caption = this.#part('figcaption'), {boolean} = this.#settings;
-		const extent = boolean ? '' : ` from ${Math.min(...values)} to ${Math.max(...values)}, ${rows.filter(outside).length} outside the band`;
+		const caption = this.#part('figcaption'), {boolean, rule} = this.#settings;
+		const extent = boolean || rule ? '' : ` from ${Math.min(...values)} to ${Math.max(...values)}, ${rows.filter(outside).length} outside the band`;
 		caption.classList.toggle('failed', Boolean(problem || this.#noForecast));
 		if (this.#settings.forecast) {
 			caption.textContent = [problem && `Some data could not be loaded: ${problem}.`, this.#noForecast, this.#forecast?.summary].filter(Boolean).join(' ');
@@ -206,10 +209,11 @@ class Plot {
 		caption.textContent = [
 			problem && `Some data could not be loaded: ${problem}.`,
 			rows.length === 0 && !problem && 'No readings in this period.',
-			rows.length > 0 && `${rows.length.toLocaleString('en')} ${rows.length === 1 ? 'reading' : 'readings'}${extent}; ${shown} ${shown === 1 ? 'anomaly' : 'anomalies'}.`,
+			rows.length > 0 && `${rows.length.toLocaleString('en')} ${rows.length === 1 ? 'reading' : 'readings'}${extent}; ${shown} ${shown === 1 ? 'alert' : 'alerts'}.`,
+			...(this.#settings.thresholds ?? []).map((t) => `Threshold of ${t.rule}: ${t.value}.`),
 			rollups && 'Older readings have expired: their lowest and highest values come from hourly rollups, without exact times.',
 			rows.length > steps / 2 && this.#step > 0 && 'Dense data is downsampled to the lowest, highest and most anomalous readings.',
-			learning !== null && learning === rows.at(-1)?.[0] && 'The detector is still learning: it raises no anomalies during the first 200 readings.',
+			learning !== null && learning === rows.at(-1)?.[0] && 'The detector is still learning: it raises no alerts during the first 200 readings.',
 			!boolean && learning !== null && learning >= this.#range[0] && learning !== rows.at(-1)?.[0] && `The detector was learning until ${local(new Date(learning))}; the band stays wide for a while afterwards.`,
 			!boolean && !whole && 'The band is computed from recent history only and may differ from the one used for detection.',
 			this.#busy && 'Loading more…',
@@ -230,7 +234,7 @@ class Plot {
 	/** @param {Row} row */
 	#describe(row) {
 		const [, value, expected, low, high, score] = row, near = (/** @type {number} */ v) => written(v, ((high ?? 0) - (low ?? 0)) / 10 || 1e-15);
-		if (this.#settings.forecast) return String(value);
+		if (this.#settings.forecast || this.#settings.rule && !this.#settings.boolean) return String(value);
 		const band = expected === null || low === null || high === null ? 'no forecast yet' : `expected ${near(expected)} (${near(low)} to ${near(high)})`;
 		const what = this.#settings.boolean ? String(value !== 0) : `${value}, ${band}${outside(row) ? ', outside' : ''}`;
 		return `${what}, score ${score.toFixed(2)}`;
@@ -259,10 +263,5 @@ class Plot {
 }
 
 for (const figure of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-plot]'))) {
-	const shown = new ResizeObserver(() => { // a phone hides the anomaly that nobody has chosen
-		if (figure.clientWidth === 0) return;
-		shown.disconnect();
-		requestAnimationFrame(() => new Plot(figure));
-	});
-	shown.observe(figure);
+	requestAnimationFrame(() => new Plot(figure));
 }

@@ -24,8 +24,9 @@ const (
 )
 
 const (
-	sensorsMax = 10
-	periodMax  = 3660 * 24 * time.Hour
+	sensorsMax   = 10
+	unitBytesMax = 32
+	periodMax    = 3660 * 24 * time.Hour
 )
 
 // Aggs lists the aggregates that a panel can plot.
@@ -34,6 +35,9 @@ func Aggs() []string { return []string{"avg", "min", "max", "last", "count"} }
 // CheckQuery validates everything but the title of a panel.
 func CheckQuery(p *v1.Panel) error {
 	if _, _, err := Range(p, time.Now()); err != nil {
+		return err
+	}
+	if err := checkType(p); err != nil {
 		return err
 	}
 	if p.PromQL == "" {
@@ -48,6 +52,23 @@ func CheckQuery(p *v1.Panel) error {
 	}
 	if t := expr.Type(); t != parser.ValueTypeVector && t != parser.ValueTypeScalar {
 		return fmt.Errorf("an expression of type %s cannot be plotted: use an instant vector or a scalar", parser.DocumentedType(t))
+	}
+	return nil
+}
+
+// Instant reports whether a type of panel shows current values rather than a period.
+func Instant(t v1.PanelType) bool { return t == v1.PanelValue || t == v1.PanelTable }
+
+func checkType(p *v1.Panel) error {
+	switch {
+	case !slices.Contains([]v1.PanelType{v1.PanelLines, v1.PanelValue, v1.PanelTable, v1.PanelTimeline}, p.Type):
+		return fmt.Errorf("unknown type %.40q: use value, table or timeline, or omit it for a line plot", p.Type)
+	case p.Type != v1.PanelLines && (p.Agg != "" || p.Split):
+		return fmt.Errorf("a %s panel cannot have agg or split: aggregate with PromQL, as in max_over_time(temperature[1h])", p.Type)
+	case p.Unit != "" && !Instant(p.Type):
+		return errors.New("only value and table panels can have a unit")
+	case len(p.Unit) > unitBytesMax:
+		return fmt.Errorf("the unit %.60q is longer than %d bytes", p.Unit, unitBytesMax)
 	}
 	return nil
 }

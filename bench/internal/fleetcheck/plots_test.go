@@ -33,6 +33,8 @@ func plotPages(f ref.Fleet) []check {
 		{path: "/explore", want: shows(`Sensors battery .*humidity .*kwh .*running .*temperature `)},
 		{path: "/explore/lines?promql=" + url.QueryEscape("avg by (site) (humidity)") + history,
 			want: plotsHistory(f, daily("humidity", ref.BySite, ref.Samples, ref.Mean))},
+		{path: "/explore/panel?type=table&sensor=temperature&devices=sim-00000,flapper", want: shows(`flapper -18 .* sim-00000 `)},
+		{path: "/dashboards/Demo?var-site=oslo", want: matches(`<option value="oslo" selected>`)},
 		{path: "/explore/download?sensor=humidity" + history, want: exported(f, "humidity", ref.Start)},
 	}...)
 }

@@ -21,7 +21,7 @@ import (
 const setupScript = `
 xargs "$BINARY" device retire --reason sold < retired
 sluice job create service --where 'attributes.model = "pump"' --document '{"operation":"service"}' --rate 60
-sluice edge create plant --devices 'plant-*'
+sluice gateway create plant --devices 'plant-*'
 sluice notify set slack night-shift --to https://hooks.slack.com/services/KEY
 sluice anomalies rule set tamper 'tamper > 0'
 sluice group add training freezer-1
@@ -48,10 +48,10 @@ func (c *cluster) prepare(t *testing.T, f reference.Fleet) {
 	must(t, os.WriteFile(filepath.Join(c.dir, "retired"), []byte(strings.Join(f.Where(retired).IDs(), "\n")), 0o600))
 	_, err := c.shell(t.Context(), setupScript)
 	must(t, err)
-	_, err = c.api.PutDashboard(t.Context(), "Demo", v1.DashboardRequest{Panels: simulate.DemoPanels()})
+	_, err = c.api.PutDashboard(t.Context(), "Demo", v1.DashboardRequest{Panels: simulate.DemoPanels(), Variables: []string{"site"}})
 	must(t, err)
 	c.connect(t, "sim-00001")
-	c.ids["ANOMALY"] = c.awaitMatch(t, "/anomalies?device=sim-00001", `href="/anomalies/([^"?]+).*\n.*\n.*tamper`)
+	c.ids["ANOMALY"] = c.awaitMatch(t, "/alerts?device=sim-00001&rule=tamper", `href="/alerts/([^"?]+)`)
 	c.ids["QUARANTINED"] = c.awaitMatch(t, "/quarantine", `href="/quarantine/([^"?]+)`)
 	if c.database != "" {
 		c.ids["LETTER"] = c.awaitMatch(t, "/deadletters", `href="/deadletters/([^"?]+)`)

@@ -1,4 +1,4 @@
-// Devices, a device's page and the inbox, over the fleet of consoledevices_test.go.
+// Devices, a device's page and alerts, over the fleet of consoledevices_test.go.
 import {assert, ask, check, go, look, open, painted, run} from './harness.mjs';
 
 const markup = `</td><img src=x onerror="window.ran=1">'&amp;{{.}}\\`;
@@ -62,7 +62,7 @@ check('a forecast has intervals and a threshold, or says what history it needs',
 
 check('a plot has readings, band and anomaly, and is read and moved by keyboard', async () => {
 	const page = await open('/devices/oven-0?sensor=heat', {role: 'viewer'});
-	await caption(page, /560 readings .* [1-9]\d* outside the band; [1-9] anomal/);
+	await caption(page, /560 readings .* [1-9]\d* outside the band; [1-9] alert/);
 	assert(await painted(page, '--accent') > 500, 'line');
 	assert(await painted(page, '--accent', true) > 5000, 'band');
 	assert(await painted(page, '--bad') > 50, 'anomaly');
@@ -74,7 +74,7 @@ check('a plot has readings, band and anomaly, and is read and moved by keyboard'
 	for (const key of ['End', ...Array(4).fill('PageUp'), ...Array(9).fill('ArrowLeft')]) await page.keyboard.press(key);
 	assert.match(await page.locator('.plot-reading').textContent(), /: 20\d[.\d]*, expected 18[.\d]+ \(1[.\d]+ to 1[.\d]+\), outside, score 0\.[5-9]/);
 	await page.getByRole('button', {name: 'Zoom in'}).press('Enter');
-	await caption(page, /^2[78]\d readings .* 0 anomalies/);
+	await caption(page, /^2[78]\d readings .* 0 alerts/);
 	await page.getByRole('button', {name: 'Later'}).press('Enter');
 	await caption(page, /to 20\d/);
 	await page.getByRole('button', {name: 'Reset'}).press('Enter');
@@ -152,17 +152,17 @@ check('what is not there says so', async () => {
 	const page = await open('/devices/oven-9', {role: 'viewer', javaScript: false});
 	await sees(page, 'Device not found');
 	for (const [path, text] of [['/devices/oven-boxed', 'no telemetry yet'], ['/devices/oven-0?sensor=cold', 'such as heat, power'], ['/devices/oven-0?period=long', '6h or 7d'],
-		['/devices/a%20b', 'Invalid device id'], ['/anomalies/7-7-7', 'no longer among'], ['/devices?q=nothing-like-it', 'No matching devices']]) {
+		['/devices/a%20b', 'Invalid device id'], ['/anomalies/7-7-7', 'has expired'], ['/devices?q=nothing-like-it', 'No matching devices']]) {
 		await page.goto(path);
 		await sees(page, text);
 	}
 });
 
-check('the inbox shows a reading in its plot among peers, and takes an operator\'s word', async () => {
+check('an alert shows a reading in its plot among peers, and takes an operator\'s word', async () => {
 	const page = await open('/anomalies?source=sluice&device=oven-0', {role: 'operator'});
 	await go(page, () => page.getByRole('link', {name: /spike of heat/}).first().press('Enter'));
 	await caption(page, /to 20\d.* [1-9] outside the band/);
-	await sees(page, /4 in model ov-2, \d with an open anomaly/);
+	await sees(page, /4 in model ov-2, \d with an open alert/);
 	await page.getByRole('row', {name: /oven-2/}).waitFor();
 	await go(page, () => page.getByRole('button', {name: 'Start maintenance'}).press('Enter'));
 	await sees(page, 'in maintenance until');
@@ -172,17 +172,16 @@ check('the inbox shows a reading in its plot among peers, and takes an operator\
 	assert.equal(await page.getByRole('button', {name: /Mark as normal|End maintenance/}).count(), 0);
 });
 
-check('findings of other programs stand in the inbox, also on a phone', async () => {
+check('findings of other programs are alerts, also on a phone', async () => {
 	const page = await open('/anomalies', {role: 'viewer'});
-	await page.getByRole('link', {name: /oven-1.*unlike its history of power by forest/}).waitFor();
+	await page.getByRole('row', {name: /unlike its history of power.*oven-1.*by forest/}).waitFor();
+	assert.equal(await page.locator('main form[method=post], [type=checkbox]').count(), 0);
 	await go(page, () => page.getByRole('link', {name: /spike of heat/}).first().click());
 	await caption(page, 'readings');
 	assert.equal(await page.locator('main form[method=post]').count(), 0);
-	await look(page, 'anomalies');
 
 	const phone = await open('/anomalies?source=forest', {role: 'operator', phone: true, dark: true});
-	assert.equal(await phone.locator('.incident').first().isVisible(), false);
-	await go(phone, () => phone.getByRole('link', {name: /odd:1@x/}).click());
+	await go(phone, () => phone.getByRole('row', {name: /odd:1@x/}).getByRole('link').first().click());
 	await caption(phone, '60 readings');
 	await sees(phone.locator('#incident'), markup);
 	await staysText(phone);

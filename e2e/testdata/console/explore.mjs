@@ -57,12 +57,17 @@ check('sensors of several devices are compared, zoomed, shared and downloaded', 
 	await page.goto(`/explore?sensor=heat&from=${repeatedHour}&to=2025-10-27`);
 	await click(page, 'Run query');
 	assert.equal(new URL(page.url()).searchParams.get('from'), repeatedHour);
+	await page.addInitScript(() => {
+		window.labels = [];
+		window.CanvasRenderingContext2D.prototype.fillText = (text) => window.labels.push(text);
+	});
 	await page.goto('/explore?sensor=on');
 	assert.equal((await legend(page)).length, 30);
 	await sees(page, 'Only the first 30 devices');
+	assert.doesNotMatch(await page.evaluate(() => window.labels.join()), /1970/, 'a loading plot has no dates');
 });
 
-check('a PromQL query becomes a panel that other nodes show', async () => {
+check('a PromQL query becomes a panel that other nodes show, and a variable narrows all types of panels', async () => {
 	const page = await open('/explore?mode=promql', {role: 'operator'});
 	await page.getByLabel('Expression').fill('avg by (site)\n(battery))');
 	await go(page, () => page.keyboard.press('Control+Enter'));
@@ -77,13 +82,12 @@ check('a PromQL query becomes a panel that other nodes show', async () => {
 	await click(page, 'Add to dashboard');
 	await page.goto('/explore?sensor=heat&period=7d');
 	await click(page, 'Add to dashboard');
+	await click(page, 'Edit dashboard', 'link');
 	await click(page, 'Move up');
 	await go(page, () => page.getByRole('link', {name: 'Edit'}).first().click());
 	await page.getByLabel('Devices').fill('oven-2');
 	await click(page, 'Run query');
 	await click(page, 'Replace panel');
-	await legend(page);
-	await look(page, 'dashboard');
 
 	const other = await open('/dashboards', {node: 2});
 	assert.deepEqual(await other.locator('h2').allTextContents(), ['heat', markup]);
@@ -93,6 +97,26 @@ check('a PromQL query becomes a panel that other nodes show', async () => {
 
 	const remove = () => page.request.post(page.url(), {form: {do: 'remove', panel: '0', revision: '4'}});
 	assert.deepEqual([(await remove()).status(), (await remove()).status()], [200, 409], 'a repeated click removes no second panel');
+
+	await page.request.post(page.url(), {form: {do: 'variables', variables: 'site'}});
+	for (const [title, query] of Object.entries({
+		Bulbs: 'type=value&unit=lamps&promql=count(last_over_time(battery{device_id=~"bulb.*"}[1h]))',
+		Charge: 'type=table&sensor=battery&sensor=on&devices=bulb-001,bulb-002',
+		Modes: 'type=timeline&sensor=hvac&period=7d',
+	})) await page.request.post('/dashboards', {form: {dashboard: 'Städte 1', title, query}, maxRedirects: 0});
+	await page.reload();
+	await sees(page, '120 lamps');
+	await page.getByRole('row', {name: 'bulb-002 2 true'}).waitFor();
+	await sees(page.getByRole('list', {name: 'States'}), 'cool');
+	assert.equal(await page.locator('main img').count(), 0);
+	await look(page, 'dashboard');
+	await page.getByRole('combobox', {name: 'site'}).selectOption('Kiruna');
+	await click(page, 'Apply');
+	assert.equal(new URL(page.url()).search, '?var-site=Kiruna');
+	await sees(page, '60 lamps');
+	await sees(page, 'bulb-001');
+	assert.equal(await page.getByText('bulb-002').count(), 0);
+	assert.deepEqual(await legend(page), ['site=Kiruna']);
 });
 
 check('a rule is corrected, tried on history, saved and deleted', async () => {

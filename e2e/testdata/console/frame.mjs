@@ -16,7 +16,7 @@ check('a login by keyboard leads to the page that was asked for, and a logout en
 	await page.keyboard.press('Enter');
 	await heading(page, 'Rejected data');
 	assert.equal(page.url(), `${urls[0]}/quarantine?device=boiler-2`);
-	assert.ok(!(await menu(page)).includes('Audit'));
+	assert.deepEqual(await menu(page), ['Dashboards', 'Explore', 'Rejected data']);
 	assert.equal(await page.evaluate(() => document.cookie), '');
 
 	await page.waitForLoadState();
@@ -37,10 +37,11 @@ check('a login by keyboard leads to the page that was asked for, and a logout en
 check('the Overview is live, keeps the focus, pauses, and says when its token is revoked', async () => {
 	const page = await open('/', {role: 'leaver'});
 	await page.getByText('3 of 3 nodes up in 3 zones').waitFor();
-	await page.getByRole('link', {name: 'All anomalies'}).focus();
+	assert.deepEqual(await menu(page), ['Overview', 'Shards'], 'a viewer has no Audit');
+	await page.getByRole('link', {name: 'All alerts'}).focus();
 	await ask('publish');
 	await page.getByRole('link', {name: 'newcomer'}).waitFor();
-	assert.equal(await focused(page), 'All anomalies');
+	assert.equal(await focused(page), 'All alerts');
 	await page.locator('#rate dd', {hasText: /^(0\.)?[1-9]/}).waitFor();
 	await page.locator('#latency dd', {hasText: /^[\d.]+ (µs|ms|s)/}).waitFor();
 	await page.getByRole('button', {name: 'Live'}).click();

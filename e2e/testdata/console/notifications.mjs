@@ -1,5 +1,5 @@
 // The receiver on-call accepts notifications and tickets refuses them. The device notifier has an open finding.
-import {assert, check, look, open, run} from './harness.mjs';
+import {assert, check, go, look, open, run} from './harness.mjs';
 
 check('an operator tests receivers, and adds and ends a silence', async () => {
 	const page = await open('/notifications', {role: 'operator'});
@@ -26,13 +26,28 @@ check('an operator tests receivers, and adds and ends a silence', async () => {
 	await page.getByText('No silences.').waitFor();
 });
 
-check('an operator acknowledges an anomaly, and withdraws that', async () => {
-	const page = await open('/anomalies?device=notifier', {role: 'operator'});
-	await page.getByRole('button', {name: 'Acknowledge', exact: true}).click();
+check('an operator acknowledges alerts singly and in bulk, and withdraws that', async () => {
+	const page = await open('/alerts', {role: 'operator'});
+	const click = (name, role = 'button') => go(page, () => page.getByRole(role, {name}).click());
+	await page.getByLabel('Device', {exact: true}).fill('notifier');
+	await page.getByLabel('Kind').selectOption('external');
+	await click('Apply');
+	assert.equal(new URL(page.url()).search, '?kind=external&device=notifier');
+	await page.getByLabel('Select page').check();
+	await look(page, 'alerts');
+	await click('Acknowledge selected');
+	await page.getByText('Acknowledged 1 alert.').waitFor();
+
+	await go(page, () => page.locator('tbody th a').click());
 	await page.getByText('Acknowledged by operator').waitFor();
-	await look(page, 'acknowledged');
-	await page.getByRole('button', {name: 'Withdraw acknowledgement'}).click();
-	await page.getByRole('button', {name: 'Acknowledge', exact: true}).waitFor();
+	await click('Withdraw acknowledgement');
+	await click('Acknowledge');
+	await click('← Alerts', 'link');
+	await page.getByLabel('Select the alert of notifier').check();
+	await click('Unacknowledge');
+	page.once('dialog', (d) => d.accept());
+	await click('Acknowledge all 1 matching');
+	await page.getByRole('row', {name: /notifier.*acknowledged/}).waitFor();
 });
 
 await run();

@@ -3,14 +3,14 @@ import {assert, check, open, run, tokens} from './harness.mjs';
 
 const caption = (page, text) => page.locator('[aria-busy=false] figcaption').filter({hasText: text}).waitFor();
 
-check('a login over TLS leads to search, plot and inbox', async () => {
+check('a login over TLS leads to search, plot and alert', async () => {
 	const page = await open('/devices?q=g%C3%B6teborg', {role: null});
 	await page.getByLabel('Token').fill(tokens.viewer);
 	await page.keyboard.press('Enter');
 	await page.getByRole('link', {name: 'oven-0'}).click();
 	const logins = (await page.context().cookies()).filter((c) => c.httpOnly);
 	assert.deepEqual(logins.map((c) => c.secure), [true]);
-	await caption(page, /560 readings .* [1-9]\d* outside the band; [1-9] anomal/);
+	await caption(page, /560 readings .* [1-9]\d* outside the band; [1-9] alert/);
 	await page.locator('#messages').getByText('stored', {exact: true}).first().waitFor();
 	await page.locator('#anomalies').getByRole('link', {name: 'spike'}).first().click();
 	await caption(page, /^2\d\d readings .* [1-9]\d* outside the band/);

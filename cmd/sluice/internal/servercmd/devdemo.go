@@ -3,6 +3,7 @@ package servercmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -13,6 +14,25 @@ var demoSites = []string{"Berlin", "Lisbon", "Oslo", "Turin"}
 
 // demoRule fires at any time of day: simulated batteries start between 30 and 100 percent.
 var demoRule = v1.HealthRuleRequest{Where: "battery < 33", For: "10s", Clear: "battery > 40", Devices: `id like "sim-*"`}
+
+func demoDashboard() v1.DashboardRequest {
+	values := []v1.Panel{
+		{Title: "Devices reporting", Type: v1.PanelValue, PromQL: "count(temperature)"},
+		{Title: "Average temperature", Type: v1.PanelValue, PromQL: "avg(temperature)", Unit: "°C"},
+		{Title: "Average humidity", Type: v1.PanelValue, PromQL: "avg(humidity)", Unit: "%"},
+		{Title: "Lowest battery", Type: v1.PanelValue, PromQL: "min(battery)", Unit: "%"},
+	}
+	details := []v1.Panel{
+		{Title: "Devices with a low battery", Type: v1.PanelTable, Sensors: []string{"battery", "temperature"}, Where: "battery < 35"},
+		{
+			Title: "Temperature rising (1) or falling (0)", Type: v1.PanelTimeline, Period: "5m",
+			PromQL: `deriv(temperature{device_id=~"sim-0000[0-7]"}[1m]) > bool 0`,
+		},
+	}
+	return v1.DashboardRequest{
+		Revision: new(uint64(0)), Variables: []string{"site"}, Panels: slices.Concat(values, simulate.DemoPanels(), details),
+	}
+}
 
 // seedDemo adds a dashboard and a rule for the simulated devices. It leaves a cluster that already has devices alone, so that
 // the user's changes and deletions last.
@@ -25,7 +45,7 @@ func seedDemo(ctx context.Context, n *devcluster.NodeInfo) error {
 	for _, err := range cl.Devices(ctx, "") {
 		return err
 	}
-	if _, err := cl.PutDashboard(ctx, "Demo", v1.DashboardRequest{Revision: new(uint64(0)), Panels: simulate.DemoPanels()}); err != nil {
+	if _, err := cl.PutDashboard(ctx, "Demo", demoDashboard()); err != nil {
 		return fmt.Errorf("create dashboard: %w", err)
 	}
 	if err := cl.PutHealthRule(ctx, "demo-low-battery", demoRule); err != nil {

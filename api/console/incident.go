@@ -1,0 +1,80 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// incident is the page of one alert.
+type incident struct {
+	v1.Alert
+	Query  string // of the list, with its question mark
+	Model  string // of an alert group, which has no device
+	Of     section[api.Device]
+	Peers  section[peers]
+	Plot   *plot
+	Sensed bool // it is about a reading, not about silence or a rule
+
+	Boolean bool // the reading is true or false, so a forecast means nothing
+}
+
+func showAlert(v *visit) (answer, error) {
+	id := v.r.PathValue("id")
+	a, err := v.api.Alert(v.ctx(), id)
+	if errors.Is(err, api.ErrNotFound) {
+		return nil, failure(http.StatusNotFound, "Alert %.140q does not exist or has expired. See the Alerts page.", id)
+	} else if err != nil {
+		return nil, err
+	}
+	return view{template: "alert", data: describeIncident(v, &a)}, nil
+}
+
+func describeIncident(v *visit, a *v1.Alert) *incident {
+	in := &incident{Alert: *a, Query: querySuffix(v), Sensed: a.Sensor != "" && a.Kind != telemetry.AlertRule}
+	model, grouped := strings.CutPrefix(a.DeviceID, anomalies.GroupOf(""))
+	if grouped {
+		in.Model = model
+	} else {
+		in.Of.take(v.api.Device(v.ctx(), a.DeviceID))
+	}
+	in.Boolean = isBoolean(latestOf(in.Of.Value.Latest, a.Sensor))
+	if v.refresh {
+		return in
+	}
+	device, sensor := a.DeviceID, a.Sensor
+	if latest := in.Of.Value.Latest; len(latest) > 0 && !hasSensor(in.Of.Value.AllLatest(), sensor) { // silence shows in any
+		sensor = latest[0].Sensor
+	}
+	in.Peers.take(peersOf(v, &in.Of.Value, cmp.Or(in.Model, in.Of.Value.Attributes[modelAttribute]), sensor))
+	others := in.Peers.Value.ids()
+	if grouped && len(others) > 0 {
+		device, others = others[0], others[1:]
+	} else if len(in.Of.Value.Latest) == 0 && !hasSensor(in.Of.Value.States, sensor) {
+		return in
+	}
+	in.Plot = plotAround(device, sensor, &a.Anomaly)
+	in.Plot.Peers, in.Plot.Boolean = others, isBoolean(latestOf(in.Of.Value.Latest, sensor))
+	return in
+}
+
+func markNormal(v *visit) (answer, error) {
+	if err := v.api.Normal(v.ctx(), v.r.PathValue("id")); err != nil {
+		return nil, err
+	}
+	return seeOther{to: localPath(v.r.PostFormValue("back"), "/alerts"), notice: "Marked as normal."}, nil
+}
+
+func acknowledge(v *visit) (answer, error) {
+	change, notice := v.api.Acknowledge, "Acknowledged. No further notifications are sent until it closes."
+	if v.r.PostFormValue("do") == "undo" {
+		change, notice = v.api.Unacknowledge, "The acknowledgement was withdrawn."
+	}
+	return seeOther{to: localPath(v.r.PostFormValue("back"), "/alerts"), notice: notice}, change(v.ctx(), v.r.PathValue("id"))
+}

@@ -1,0 +1,158 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/api/internal/dashboard"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+)
+
+const (
+	valuesMax    = 12
+	tableRowsMax = 100
+	latestPage   = 500 // devices per request; many may lack the panel's sensors
+)
+
+// panelContent is a panel that the node renders as HTML: any but a line plot.
+type panelContent struct {
+	panel
+	Values []panelValue
+	Table  panelTable
+	States stateChart
+	Notes  []string
+}
+
+type panelValue struct {
+	Label, Text, Unit string
+	Time              v1.Time // of a reading; 0 for the result of an expression
+}
+
+type panelTable struct {
+	Labels, Columns []string // headings
+	Rows            []panelRow
+}
+
+type panelRow struct {
+	Labels []string
+	Values []panelValue // by column
+	Time   v1.Time      // of the oldest reading
+}
+
+func showPanel(v *visit) (answer, error) {
+	p, err := validPanelOf(v.r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	c := &panelContent{panel: p}
+	switch {
+	case p.Type == v1.PanelLines:
+		return seeOther{to: p.URL("/explore")}, nil
+	case dashboard.Instant(p.Type) && p.PromQL != "":
+		err = c.evaluateValues(v)
+	case dashboard.Instant(p.Type):
+		err = c.readValues(v)
+	case p.PromQL != "":
+		err = c.evaluateStates(v)
+	default:
+		err = c.readStates(v)
+	}
+	return view{template: "panel", data: c}, err
+}
+
+func (c *panelContent) note(format string, args ...any) {
+	c.Notes = append(c.Notes, sentence(fmt.Sprintf(format, args...)))
+}
+
+func (c *panelContent) limit() int {
+	return map[v1.PanelType]int{v1.PanelValue: valuesMax, v1.PanelTable: tableRowsMax, v1.PanelTimeline: stateRowsMax}[c.Type]
+}
+
+// latest returns the latest numbers and texts of the first devices that have one of the panel's sensors.
+func (c *panelContent) latest(v *visit) (out []v1.DeviceReading, _ error) {
+	q := client.LatestQuery{Devices: c.Devices, Where: c.Where, Sensors: c.Sensors, States: true, Page: latestPage}
+	devices := 0
+	for r, err := range v.api.Latest(v.ctx(), q) {
+		if unknown, ok := errors.AsType[*client.UnknownDevicesError](err); ok {
+			c.note("%s", clip(300, unknown.Error()))
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		if len(out) == 0 || out[len(out)-1].DeviceID != r.DeviceID {
+			if devices == c.limit() || c.Type != v1.PanelTable && len(out) >= c.limit() {
+				c.note("only the first %d devices are shown: narrow the selection", devices)
+				break
+			}
+			devices++
+		}
+		out = append(out, r)
+	}
+	return out, nil
+}
+
+func (c *panelContent) labelOf(r *v1.DeviceReading) string {
+	if len(c.Sensors) > 1 {
+		return r.DeviceID + " " + visible(r.Sensor)
+	}
+	return r.DeviceID
+}
+
+func (c *panelContent) readValues(v *visit) error {
+	readings, err := c.latest(v)
+	if c.To != nil {
+		c.note("these are the latest readings, regardless of the time range")
+	}
+	t := &c.Table
+	t.Labels, t.Columns = []string{deviceLabel}, c.Sensors
+	for i := range readings {
+		r := &readings[i]
+		value := panelValue{Label: c.labelOf(r), Text: reading(r.Reading), Time: r.Time}
+		if r.Text == nil && !isBoolean(&r.Reading) {
+			value.Unit = c.Unit
+		}
+		c.Values = append(c.Values, value)
+		if i == 0 || readings[i-1].DeviceID != r.DeviceID {
+			t.Rows = append(t.Rows, panelRow{Labels: []string{r.DeviceID}, Values: make([]panelValue, len(c.Sensors)), Time: r.Time})
+		}
+		row := &t.Rows[len(t.Rows)-1]
+		row.Time = min(row.Time, r.Time)
+		if column := slices.Index(c.Sensors, r.Sensor); column >= 0 {
+			row.Values[column] = value
+		}
+	}
+	return err
+}
+
+// evaluateValues runs an instant query at the end of the time range. It keeps the order of the result, as of sort_desc.
+func (c *panelContent) evaluateValues(v *visit) error {
+	w, _, end := v.console.pacer.begin(&c.panel)
+	result, err := v.api.PromQL(v.ctx(), client.PromQLQuery{Expr: c.PromQL, At: w.to, MaxAge: w.maxAge, Timeout: panelTimeout})
+	end()
+	for _, text := range slices.Concat(result.Warnings, result.Infos) {
+		c.note("%s", visible(text))
+	}
+	shown := result.Series[:min(len(result.Series), c.limit())]
+	if len(shown) < len(result.Series) {
+		c.note("only the first %d of %s series are shown: aggregate, or use topk", len(shown), count(len(result.Series)))
+	}
+	names := distinguishingLabels(shown)
+	c.Table = panelTable{Labels: labelNames(shown), Columns: []string{"Value"}}
+	if slices.Contains(c.Table.Labels, deviceLabel) { // such series have all attributes of their devices
+		c.Table.Labels = names
+	}
+	for _, s := range shown {
+		var row panelRow
+		for _, name := range c.Table.Labels {
+			row.Labels = append(row.Labels, s.Labels[name])
+		}
+		for _, point := range s.Points {
+			row.Values = append(row.Values, panelValue{Label: seriesLabel(s.Labels, names), Text: number(point.Value), Unit: c.Unit})
+		}
+		c.Values = append(c.Values, row.Values...)
+		c.Table.Rows = append(c.Table.Rows, row)
+	}
+	return err
+}

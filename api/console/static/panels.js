@@ -1,0 +1,127 @@
+// Loads and refreshes each <figure data-lines> and <figure data-panel>. All panels of a page zoom together.
+import {Comparison} from './lines.js';
+import {Failure, every, getPage} from './live.js';
+import {morph} from './morph.js';
+import {instant, moved} from './range.js';
+
+/** @import {Range} from './range.js' */
+/** @typedef {{live: boolean, step: number, caption: string}} Outcome of a query; step is its resolution in milliseconds */
+
+const refreshMinMs = 5000; // a refresh runs the whole query again
+const refreshMaxMs = 300_000;
+const timelineSteps = 400;
+
+/** @type {?Range} null until the user zooms */
+let zoomed = null;
+
+/** Values, a table or a timeline, which the node renders. */
+class Rendered {
+	#content;
+
+	/** @param {HTMLElement} figure */
+	constructor(figure) {
+		this.#content = /** @type {HTMLElement} */ (figure.querySelector('.panel-content'));
+	}
+
+	/** @returns {?Range} */
+	get range() {
+		const {from, to} = /** @type {?HTMLElement} */ (this.#content.querySelector('.states'))?.dataset ?? {};
+		return from && to ? [Date.parse(from), Date.parse(to)] : null;
+	}
+
+	/**
+	 * @param {string} url
+	 * @param {AbortSignal} signal
+	 * @returns {Promise<Outcome>}
+	 */
+	async read(url, signal) {
+		const page = await getPage(url, signal);
+		morph(this.#content, /** @type {Element} */ (page.querySelector('.panel-content')));
+		const [from, to] = this.range ?? [0, 0];
+		return {live: 'current' in this.#content.dataset, step: (to - from) / timelineSteps, caption: ''};
+	}
+
+	clear() {
+		this.#content.replaceChildren();
+	}
+}
+
+class Panel {
+	#asking = new AbortController();
+	#due = Infinity; // time of the next refresh
+	#figure;
+	#caption;
+	#view;
+
+	/** @param {HTMLElement} figure */
+	constructor(figure) {
+		this.#figure = figure;
+		this.#caption = /** @type {HTMLElement} */ (figure.querySelector('figcaption'));
+		this.#view = figure.dataset.lines ? new Comparison(figure, zoom) : new Rendered(figure);
+	}
+
+	/** @returns {?Range} */
+	get range() {
+		return this.#view.range;
+	}
+
+	/** Loads the current range, and shows a failure in the caption. */
+	async load() {
+		this.#figure.setAttribute('aria-busy', 'true');
+		this.#caption.textContent = 'Loading…';
+		await this.#fetch().catch(() => {}); // the next refresh reports it, too
+	}
+
+	async refresh() {
+		if (Date.now() >= this.#due) await this.#fetch();
+	}
+
+	async #fetch() {
+		this.#asking.abort();
+		const {signal} = this.#asking = new AbortController(), caption = this.#caption;
+		const url = new URL(this.#figure.dataset.lines ?? this.#figure.dataset.panel ?? '', location.href), began = Date.now();
+		if (zoomed) ['from', 'to'].forEach((name, i) => url.searchParams.set(name, instant(zoomed?.[i] ?? 0)));
+		this.#due = Infinity;
+		try {
+			const data = await this.#view.read(url.href, signal);
+			if (data.live) this.#due = Date.now() + Math.min(Math.max(refreshMinMs, data.step / 2, 10 * (Date.now() - began)), refreshMaxMs);
+			caption.textContent = data.caption;
+			caption.classList.remove('failed');
+		} catch (err) {
+			if (signal.aborted) return;
+			caption.textContent = `The query failed: ${/** @type {Error} */ (err).message}`;
+			caption.classList.add('failed');
+			if (!(err instanceof Failure && [400, 404, 422].includes(err.status))) { // these would fail again
+				this.#due = Date.now() + Math.min(Date.now() - began, refreshMaxMs); // a query that timed out must not run continuously
+				throw err;
+			}
+			this.#view.clear();
+		} finally {
+			if (!signal.aborted) this.#figure.setAttribute('aria-busy', 'false');
+		}
+	}
+}
+
+const figures = /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-lines], [data-panel]'));
+const panels = [...figures].map((figure) => new Panel(figure));
+
+/**
+ * Changes the range of all panels. The document gets the event "sluice:range" with it as its detail.
+ * @param {?Range} range null is that of each panel's query
+ */
+function zoom(range) {
+	zoomed = range;
+	document.dispatchEvent(new CustomEvent('sluice:range', {detail: range}));
+	for (const panel of panels) void panel.load();
+}
+
+for (const button of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-move]'))) {
+	button.addEventListener('click', () => {
+		const range = zoomed ?? panels.find((p) => p.range)?.range;
+		zoom(range ? moved(range, button.dataset.move) : null);
+	});
+}
+for (const panel of panels) {
+	void panel.load();
+	every(() => panel.refresh(), refreshMinMs);
+}
