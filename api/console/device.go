@@ -50,6 +50,7 @@ type devicePage struct {
 	Latest     []api.Reading
 	Attributes []deviceAttribute
 
+	Thresholds  section[[]threshold]
 	Connection  section[api.MQTTClient]
 	Anomalies   section[api.AnomalyList]
 	Trace       section[api.Trace]
@@ -111,6 +112,9 @@ func showDevice(v *visit) (answer, error) {
 	}
 	if p.Timeline != nil {
 		p.Timeline.read(v, p.Plot)
+	} else if p.Plot != nil && !v.refresh {
+		p.Thresholds.take(readThresholds(v, &p.Device, p.Plot.Sensor))
+		p.Plot.Thresholds = p.Thresholds.Value
 	}
 	return view{template: "device", title: p.ID, data: p}, nil
 }

@@ -54,10 +54,18 @@ func testReceiver(v *visit) (answer, error) {
 func addSilence(v *visit) (answer, error) {
 	field := func(name string) string { return strings.TrimSpace(v.r.PostFormValue(name)) }
 	patterns := func(name string) []string { return commaList(field(name)) }
-	s, err := v.api.CreateSilence(v.ctx(), v1.SilenceRequest{
-		Match:    v1.AlertMatcher{Devices: patterns("device"), Groups: patterns("group"), Sensors: patterns("sensor"), Rules: patterns("rule"), Causes: patterns("cause")},
-		Duration: field("for"), Comment: field("comment"),
-	})
+	match := v1.AlertMatcher{
+		Devices: patterns("device"), Groups: patterns("group"), Sensors: patterns("sensor"),
+		Rules: patterns("rule"), Causes: patterns("cause"), Kinds: patterns("kind"),
+	}
+	if text := field("attribute"); text != "" {
+		key, values, _ := strings.Cut(text, "=")
+		if len(commaList(values)) == 0 {
+			return notificationsView(v, http.StatusBadRequest, "write the attribute as NAME=VALUE, such as site=Oslo")
+		}
+		match.Attributes = map[string][]string{strings.TrimSpace(key): commaList(values)}
+	}
+	s, err := v.api.CreateSilence(v.ctx(), v1.SilenceRequest{Match: match, Duration: field("for"), Comment: field("comment")})
 	if mistyped(err) {
 		return notificationsView(v, http.StatusBadRequest, detail(err))
 	}

@@ -47,12 +47,6 @@ type plot struct {
 	Earlier bool `json:"-"` // the period ends with the latest reading, because there is none in the one that ends now
 }
 
-// threshold is a number with which a rule compares the plotted sensor.
-type threshold struct {
-	Rule  string    `json:"rule"`
-	Value api.Float `json:"value"`
-}
-
 func newPlot(device, sensor string) *plot {
 	return &plot{Series: "/devices/" + url.PathEscape(device) + "/series", Device: device, Sensor: sensor}
 }

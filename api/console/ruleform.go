@@ -12,13 +12,18 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
-// ruleForm is a rule as it is typed. The fields have the names of v1.HealthRuleRequest; "rule" names a saved rule.
+// ruleForm is a rule as it is typed. The fields have the names of v1.RuleDefinition, but "where" is the condition
+// and "rule" names a saved rule.
 type ruleForm struct{ url.Values }
 
-var ruleFieldInError = regexp.MustCompile(`\b(name|where|clear_after|clear|devices|for|within|severity|on_open|on_clear)(?:, character|:| is -?\d)`)
+var ruleFieldInError = regexp.MustCompile(
+	`\b(name|where|condition|schedule|time_zone|clear_after|clear|devices|for|within|severity|on_open|on_clear)(?:, character|:| is -?\d)`)
 
-func formOfRule(r *v1.HealthRule) ruleForm {
-	f := url.Values{"rule": {r.Name}, "where": {r.Where}, "for": {r.For}, "within": {r.Within}, "clear": {r.Clear}, "clear_after": {r.ClearAfter}, "devices": {r.Devices}}
+func formOfRule(r *v1.Rule) ruleForm {
+	f := url.Values{
+		"rule": {r.Name}, "where": {r.Condition}, "for": {r.For}, "within": {r.Within}, "clear": {r.Clear}, "clear_after": {r.ClearAfter},
+		"devices": {r.Devices}, "schedule": {r.Schedule}, "time_zone": {r.TimeZone},
+	}
 	if r.Severity != 0 {
 		f.Set("severity", strconv.FormatFloat(r.Severity, 'f', -1, 64))
 	}
@@ -35,8 +40,11 @@ func formOfRule(r *v1.HealthRule) ruleForm {
 func (f ruleForm) text(name string) string { return strings.TrimSpace(f.Get(name)) }
 
 // request leaves expressions as they are, so that the positions in errors refer to what was typed.
-func (f ruleForm) request() (r v1.HealthRuleRequest, err error) {
-	r = v1.HealthRuleRequest{Where: f.Get("where"), For: f.text("for"), Within: f.text("within"), ClearAfter: f.text("clear_after")}
+func (f ruleForm) request() (r v1.RuleDefinition, err error) {
+	r = v1.RuleDefinition{
+		Condition: f.Get("where"), For: f.text("for"), Within: f.text("within"), ClearAfter: f.text("clear_after"),
+		Schedule: f.text("schedule"), TimeZone: f.text("time_zone"),
+	}
 	if f.text("clear") != "" {
 		r.Clear = f.Get("clear")
 	}

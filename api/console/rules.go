@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -21,14 +22,24 @@ func rulePages() []page {
 	return []page{
 		{pattern: "GET /rules", role: auth.Viewer, title: "Rules", handle: listRules},
 		{pattern: "GET /rules/edit", role: auth.Viewer, title: "Rule", handle: editRule},
+		{pattern: "GET /rules/unevaluated", role: auth.Viewer, title: "Rule", handle: listUnevaluated},
 		{pattern: "POST /rules/edit", role: auth.Operator, title: "Rule", handle: saveRule},
 		{pattern: "POST /rules/delete", role: auth.Operator, title: "Rules", handle: deleteRule},
 	}
 }
 
 func listRules(v *visit) (answer, error) {
-	rules, err := v.api.HealthRules(v.ctx())
+	rules, err := v.api.Rules(v.ctx())
 	return view{template: "rules", data: rules}, err
+}
+
+func listUnevaluated(v *visit) (answer, error) {
+	query := v.r.URL.Query()
+	if query.Get("rule") == "" {
+		return seeOther{to: "/rules"}, nil
+	}
+	list, err := v.api.UnevaluatedDevices(v.ctx(), query.Get("rule"), query.Get("reason"), query.Get("cursor"), rowsMax)
+	return view{template: "unevaluated", data: list}, err
 }
 
 type ruleEditor struct {
@@ -51,7 +62,7 @@ func (e ruleEditor) refuse(err error) (answer, error) {
 		return nil, err
 	}
 	if m := ruleFieldInError.FindStringSubmatch(p.Detail); m != nil {
-		e.Field = m[1]
+		e.Field = strings.Replace(m[1], "condition", "where", 1)
 	}
 	e.Problem = mistakeIn(e.Get(e.Field), p.Detail)
 	return view{template: "rule", status: p.Status, data: e}, nil
@@ -77,12 +88,15 @@ func editRule(v *visit) (answer, error) {
 	return view{template: "rule", data: e}, nil
 }
 
-func ruleNamed(v *visit, name string) (*v1.HealthRule, error) {
-	rules, err := v.api.HealthRules(v.ctx())
-	if i := slices.IndexFunc(rules, func(r v1.HealthRule) bool { return r.Name == name }); i >= 0 {
-		return &rules[i], nil
+// ruleNamed returns nil if the rule does not exist.
+func ruleNamed(v *visit, name string) (*v1.Rule, error) {
+	rule, err := v.api.Rule(v.ctx(), name)
+	if errors.Is(err, v1.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
-	return nil, err
+	return &rule, nil
 }
 
 func (e *ruleEditor) backtest(v *visit) error {
@@ -94,7 +108,7 @@ func (e *ruleEditor) backtest(v *visit) error {
 	if err != nil {
 		return failure(http.StatusBadRequest, "period: %v", err)
 	}
-	result, err := v.api.BacktestRule(v.ctx(), v1.BacktestRequest{HealthRuleRequest: rule, From: new(v1.Time(time.Now().Add(-length).UnixMicro()))})
+	result, err := v.api.TestRule(v.ctx(), v1.RuleTestRequest{RuleDefinition: rule, From: new(v1.Time(time.Now().Add(-length).UnixMicro()))})
 	if err != nil {
 		return err
 	}
@@ -134,15 +148,26 @@ func saveRule(v *visit) (answer, error) {
 			return e.refuse(err)
 		}
 	}
-	saved, err := v.api.SaveRule(v.ctx(), name, rule)
+	warnings, err := setRule(v, name, &rule)
 	if err != nil {
 		return e.refuse(err)
 	}
 	notice := "Rule " + name + " was saved."
-	for _, warning := range saved.Warnings {
+	for _, warning := range warnings {
 		notice += " " + sentence(warning)
 	}
 	return seeOther{to: "/rules", notice: notice}, nil
+}
+
+// setRule falls back to the earlier route, which alone accepts health fields until an upgrade is finished.
+func setRule(v *visit, name string, rule *v1.RuleDefinition) (warnings []string, _ error) {
+	saved, err := v.api.SetRule(v.ctx(), name, *rule)
+	if errors.Is(err, v1.ErrConflict) && rule.Schedule == "" {
+		if earlier, err := v.api.SaveRule(v.ctx(), name, rule.HealthRuleRequest()); err == nil {
+			return earlier.Warnings, nil
+		}
+	}
+	return saved.Warnings, err
 }
 
 // newRuleName keeps a new rule from replacing another.
@@ -160,5 +185,5 @@ func newRuleName(v *visit, form url.Values) (string, error) {
 
 func deleteRule(v *visit) (answer, error) {
 	name := v.r.PostForm.Get("rule")
-	return seeOther{to: "/rules", notice: "Rule " + name + " was deleted."}, v.api.RemoveHealthRule(v.ctx(), name)
+	return seeOther{to: "/rules", notice: "Rule " + name + " was deleted."}, v.api.RemoveRule(v.ctx(), name)
 }

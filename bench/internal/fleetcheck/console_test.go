@@ -68,6 +68,7 @@ func operationPages(f ref.Fleet) []check {
 		{path: "/rules", want: shows(`tamper firing on 1 device `)},
 		{path: "/rules/edit?try=1&where=" + url.QueryEscape("battery < 35") + "&for=0s&clear=" + url.QueryEscape("battery > 40"),
 			want: shows(`fired %s times? on %[1]s device`, grouped(len(f.Where(lowBattery))))},
+		{path: "/rules/unevaluated?rule=tamper", want: shows(`tamper cannot be evaluated`)},
 		{path: "/notifications", want: shows(`night-shift`)},
 		{path: "/models", want: shows(`cold detector .*scored`)},
 		{path: "/models/cold", want: listsDevices(f.Only("sim-00000"))},

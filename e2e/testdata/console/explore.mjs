@@ -134,10 +134,17 @@ check('a rule is corrected, tried on history, saved and deleted', async () => {
 	await click(page, 'Try on history');
 	await sees(page, 'Would have fired 1 time on 1 device');
 	assert.deepEqual(await legend(page), ['oven-0']);
+	await page.getByLabel('Schedule').fill('Mon-Fri 22:00-06:00');
+	await page.getByLabel('Time zone').fill('Europe/Oslo');
 	await look(page, 'rule');
 	await click(page, 'Save rule');
 	await sees(page.getByRole('row', {name: /too-hot/}), 'heat > 200');
+	await sees(page, 'Mon-Fri 22:00-06:00 (Europe/Oslo)');
 	await look(page, 'rules');
+	await page.goto('/devices/oven-1?sensor=heat');
+	await sees(page, 'Threshold of too-hot: 200.');
+	assert(await painted(page, '--warn') > 300, 'a threshold beyond the readings is in view');
+	await page.goto('/rules');
 	const again = await page.request.post('/rules/edit', {form: {name: 'too-hot', where: 'heat > 1'}});
 	assert.equal(again.status(), 409, 'a new rule replaces no other');
 	await click(page, 'too-hot', 'link');
