@@ -25,6 +25,7 @@ type breaker struct {
 	pausedUntil time.Time     // no request at all is sent before this time
 	refilledAt  time.Time     // when the allowance is complete again
 	unexplained [][]*due      // failed batches; a success in the same round blames their alerts
+	postponed   []*due        // the last batch that got Retry-After, until a probe has followed
 	latency     time.Duration // of the last success
 	partial     bool          // the last mail missed some recipients for good
 }

@@ -44,6 +44,9 @@ func (w *worker) deliver(ctx context.Context, list []*due) bool {
 	batches, sums := w.receiver.batches(list), w.receiver.totalsByGroup(list)
 	began, sent := time.Now(), w.status.Sent
 	defer func() { w.breaker.unexplained = nil }()
+	if w.probeAfterPause(ctx, list, sums) {
+		return w.status.Sent > sent
+	}
 	for _, batch := range batches {
 		if !w.canSend(ctx) || time.Since(began) > roundMax {
 			break
@@ -82,6 +85,23 @@ func (w *worker) probe(ctx context.Context, list []*due, sums map[string]*totals
 		}
 		w.attempt(ctx, &request{batch: []*due{d}, probe: true}, sums)
 	}
+}
+
+// probeAfterPause gives every other turn to a probe while the receiver keeps answering with Retry-After, because that may be
+// its answer to one alert. It reports whether it has sent one.
+func (w *worker) probeAfterPause(ctx context.Context, list []*due, sums map[string]*totals) bool {
+	b := &w.breaker
+	if b.postponed == nil || b.failures < demoteAfter || w.receiver.summarizes() || !w.canSend(ctx) {
+		return false
+	}
+	b.unexplained, b.postponed = [][]*due{b.postponed}, nil
+	d := w.nextProbe(list)
+	if d == nil {
+		b.unexplained = nil
+		return false
+	}
+	w.attempt(ctx, &request{batch: []*due{d}, probe: true}, sums)
+	return true
 }
 
 // nextProbe begins with the most urgent alert. It then prefers the newest of the least tried ones, at random among equals,
@@ -227,18 +247,14 @@ func (w *worker) fail(req *request) {
 		if !out.notAttempted {
 			d.attempts++
 		}
-		if len(req.batch) == 1 && !out.unavailable {
+		if len(req.batch) == 1 && (!out.unavailable || out.retryAfter > 0) {
 			d.probes++
 		}
 	}
 	w.breaker.charge(out.cost(), now)
 	switch {
 	case out.unavailable:
-		w.breaker.fail(out, false, now)
-		if out.rejected {
-			w.blame(req.batch)
-			req.batch[0].demoted = true
-		}
+		w.pause(req, now)
 	case out.rejected, req.batch[0].suspected, w.status.Sent > req.sentBefore:
 		w.blame(req.batch)
 	default:
@@ -248,6 +264,24 @@ func (w *worker) fail(req *request) {
 		} else {
 			w.split(req.batch) // its alerts cannot serve as probes while it hangs
 		}
+	}
+}
+
+// pause handles a failure after which the receiver gets no request for a time.
+func (w *worker) pause(req *request, now time.Time) {
+	out, first := &req.outcome, req.batch[0]
+	w.breaker.fail(out, req.probe, now)
+	switch {
+	case out.rejected:
+		w.blame(req.batch)
+		first.demoted = true
+	case out.retryAfter > 0 && first.suspected:
+		if w.blame(req.batch); len(req.batch) == 1 {
+			first.demoted = true
+			first.notBefore = first.notBefore.Add(min(10*out.retryAfter, time.Hour)) // each retry pauses all alerts
+		}
+	case out.retryAfter > 0 && !req.probe:
+		w.breaker.postponed = req.batch
 	}
 }
 

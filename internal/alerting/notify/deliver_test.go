@@ -2,6 +2,7 @@ package notify
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,6 +39,7 @@ func TestARefusedAlertDelaysNoOther(t *testing.T) {
 		"400 in a batch":   {"", 400, 3, 3 * time.Second},
 		"500 in a batch":   {"", 500, 3, 3 * time.Second},
 		"503 alone":        {`,"max_alerts":1`, 503, 10, 7 * time.Second},
+		"429 in a batch":   {"", 429, 1, 3 * time.Second},
 		"template":         {failingTemplate, 200, 3, 3 * time.Second},
 		"timeout alone":    {`,"max_alerts":1`, 0, 1, 9 * time.Second},
 		"timeout in batch": {"", 0, 1, 2*sendTimeout + 8*time.Second},
@@ -80,6 +82,19 @@ func TestANewAlertDoesNotWaitForTheBackoffOfTheOnlyOther(t *testing.T) {
 	}, webhookType)
 }
 
+func TestRetryAfterPausesTheReceiverButOneAlertCannotBlockIt(t *testing.T) {
+	inCluster(t, func(c *testCluster, _ *Service) {
+		write(c, &c.header, http.Header{"Retry-After": {"10"}})
+		write(c, &c.respond, func(p *posted) int { return map[bool]int{true: 503, false: 200}[p.has("unknown")] })
+		c.raise("unknown", 1, "warm", "Oslo", 90)
+		c.raise("freezer", 50, "warm", "Oslo", 50)
+		if c.expect(0, 25*time.Second); read(c, &c.requests) != 3 {
+			c.Errorf("%d requests, want 3", read(c, &c.requests))
+		}
+		c.expect(50, time.Minute)
+	}, webhookType)
+}
+
 func TestOneFailureDoesNotPutACriticalAlertBehindAStorm(t *testing.T) {
 	inCluster(t, func(c *testCluster, _ *Service) {
 		write(c, &c.respond, func(*posted) int { return map[bool]int{true: 502, false: 200}[c.requests == 1] })
@@ -93,7 +108,7 @@ func TestOneFailureDoesNotPutACriticalAlertBehindAStorm(t *testing.T) {
 
 func TestAnOutageCostsFewRequestsAndEndsWithTheCriticalAlert(t *testing.T) {
 	t.Parallel()
-	for status, requestsMax := range map[int]int{503: 20, 429: 8, 404: 95, 0: 15} {
+	for status, requestsMax := range map[int]int{503: 20, 429: 20, 404: 95, 0: 15} {
 		t.Run(strconv.Itoa(status), func(t *testing.T) {
 			inCluster(t, func(c *testCluster, _ *Service) {
 				write(c, &c.respond, always(status))

@@ -78,8 +78,8 @@ func (r *receiver) post(ctx context.Context, to *url.URL, header http.Header, bo
 		out.response += ": " + string(text)
 	}
 	out.retryAfter = hook.RetryAfter(res.Header, time.Now(), retryAfterMax)
-	out.unavailable = out.retryAfter > 0 || res.StatusCode == http.StatusTooManyRequests || res.StatusCode == http.StatusUnauthorized
-	out.clientError = res.StatusCode/100 == 4
+	out.unavailable = out.retryAfter > 0
+	out.clientError = res.StatusCode/100 == 4 && res.StatusCode != http.StatusTooManyRequests && res.StatusCode != http.StatusUnauthorized
 	return out, nil
 }
 

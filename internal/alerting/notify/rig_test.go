@@ -43,6 +43,7 @@ type testCluster struct {
 	downShards map[telemetry.ShardID]bool
 	alarms     []alarm.Alarm
 	respond    func(*posted) int // the status; 0 never responds
+	header     http.Header       // of every response
 	requests   int
 	accepted   []*posted
 }
@@ -177,7 +178,7 @@ func (c *testCluster) RoundTrip(req *http.Request) (*http.Response, error) {
 		<-req.Context().Done()
 		return nil, req.Context().Err()
 	}
-	return &http.Response{StatusCode: status, Status: strconv.Itoa(status), Body: http.NoBody}, nil
+	return &http.Response{StatusCode: status, Status: strconv.Itoa(status), Header: read(c, &c.header), Body: http.NoBody}, nil
 }
 
 // raise opens an alert of a rule for each of n devices. The last device is furthest from the threshold.
