@@ -18,10 +18,14 @@ var findingResults = map[anomalies.Outcome]api.FindingResult{
 	anomalies.FindingNormal:     {Outcome: api.FindingNormal},
 	anomalies.FindingSuppressed: {Outcome: api.FindingSuppressed, Reason: "the device is under maintenance or out of service"},
 	anomalies.FindingUnknown:    {Outcome: api.FindingRefused, Reason: "the device has never sent telemetry or was deleted: see sluice device list"},
-	anomalies.FindingTooOld: {Outcome: api.FindingRefused, Reason: fmt.Sprintf(
-		"finding is older than the latest %d findings in its shard and cannot be deduplicated: post history oldest first", anomalies.FindingsMax)},
-	anomalies.FindingTooMany: {Outcome: api.FindingRefused, Reason: fmt.Sprintf(
-		"%d findings are open in this device's shard: close some by posting them again with closed set; see sluice anomalies --open", anomalies.FindingsOpenMax)},
+	anomalies.FindingTooOld: {
+		Outcome: api.FindingRefused,
+		Reason:  "finding is older than the findings that its shard remembers and cannot be deduplicated: post history oldest first",
+	},
+	anomalies.FindingTooMany: {
+		Outcome: api.FindingRefused,
+		Reason:  "too many findings are open for this device or its shard: close some by posting them again with closed set",
+	},
 }
 
 // PostFindings implements api.Findings.
@@ -34,7 +38,7 @@ func (b *Backend) PostFindings(ctx context.Context, list []telemetry.Anomaly) ([
 	for i, o := range outcomes {
 		if o == anomalies.FindingUnstored {
 			return nil, &api.UnavailableError{RetryAfter: 10 * time.Second, Reason: fmt.Sprintf(
-				"all %d findings in the shard of %s are open or waiting to be stored; it is safe to retry after the next flush", anomalies.FindingsMax, list[i].Device)}
+				"too many findings of %s or its shard are open or waiting to be stored; it is safe to retry after the next flush", list[i].Device)}
 		}
 		out[i] = findingResults[o]
 		out[i].ID = list[i].ID

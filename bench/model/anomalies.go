@@ -10,14 +10,17 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // Anomalies are posted as findings, which are stored like those of the detectors but do not depend on statistics. The
-// API lists the anomalies in the state of the shards and never reads the table, so the two are separate kinds.
+// API reads closed ones from the store, and open ones only from the shards, so the two are separate kinds.
 const (
-	anomalyRowKind = "anomaly row"
-	anomalyKind    = "anomaly"
-	anomalySource  = "model"
+	anomalyKind   = "anomaly"
+	anomalySource = "model"
+
+	ackKind   = "acknowledged alert"
+	ackSource = "model-ack"
 )
 
 func anomalyKey(kind, device string, opened int64) key {
@@ -32,19 +35,36 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 	}
 	at := api.Time(time.Now().UnixMicro())
 	finding := api.Finding{Source: anomalySource, DeviceID: device, Opened: &at, Closed: &at, Severity: new(60.0)}
-	keys := []key{anomalyKey(anomalyKind, device, int64(at)), anomalyKey(anomalyRowKind, device, int64(at))} // a migration adds the row
-	return w.setAll(ctx, keys, present, func(ctx context.Context, cl *client.Client) error {
+	kind := anomalyKind
+	if !w.plan.Previous && w.rng.IntN(3) == 0 {
+		kind, finding.Source, finding.Closed = ackKind, ackSource, nil
+	}
+	return w.set(ctx, anomalyKey(kind, device, int64(at)), present, func(ctx context.Context, cl *client.Client) error {
 		res, err := cl.PostFindings(ctx, finding)
 		if err == nil && res[0].Reason != "" {
 			err = fmt.Errorf("finding is %s: %s", res[0].Outcome, res[0].Reason)
+		}
+		if err == nil && kind == ackKind {
+			_, err = cl.AcknowledgeAlerts(ctx, client.AlertQuery{}, v1.AcknowledgeRequest{IDs: []string{res[0].ID}})
 		}
 		return err
 	})
 }
 
 func (r *run) readAnomalies(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Anomalies(ctx, client.ListQuery{Source: anomalySource}), func(a api.Anomaly) {
-		into.add(anomalyKey(anomalyKind, a.DeviceID, int64(a.Opened)), present)
+	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a api.Anomaly) {
+		if a.Source == anomalySource || a.Source == siteAlertSource {
+			into.add(anomalyKey(anomalyKind, a.DeviceID, int64(a.Opened)), present)
+		}
+	})
+}
+
+func (r *run) readAcknowledged(ctx context.Context, cl *client.Client, into observed) error {
+	if r.plan.Previous {
+		return nil
+	}
+	return each(cl.Alerts(ctx, client.AlertQuery{Kind: "external", Open: new(true), Acknowledged: new(true)}), func(a v1.Alert) {
+		into.add(anomalyKey(ackKind, a.DeviceID, int64(a.Opened)), present)
 	})
 }
 
@@ -53,9 +73,9 @@ func selectAnomalies(ctx context.Context, conn *pgx.Conn, into observed) error {
 		device string
 		opened time.Time
 	)
-	rows, _ := conn.Query(ctx, "select device_id, opened from anomalies where found_by = $1", anomalySource) // ForEachRow returns the error
+	rows, _ := conn.Query(ctx, "select device_id, opened from anomalies where found_by in ($1, $2)", anomalySource, siteAlertSource) // ForEachRow returns the error
 	_, err := pgx.ForEachRow(rows, []any{&device, &opened}, func() error {
-		into.add(anomalyKey(anomalyRowKind, device, opened.UnixMicro()), present)
+		into.add(anomalyKey(anomalyKind, device, opened.UnixMicro()), present)
 		return nil
 	})
 	return err

@@ -124,7 +124,7 @@ func (r *run) publishTanks(ctx context.Context, messages []message) error {
 
 func (r *run) readTankAlerts(ctx context.Context, cl *client.Client, into observed) error {
 	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a api.Anomaly) {
-		if !strings.HasPrefix(a.Sensor, tankPrefix) {
+		if !strings.HasPrefix(a.Sensor, tankPrefix) || r.postgres && a.Closed != nil { // a database keeps the alerts of abandoned histories
 			return
 		}
 		k, value := key{lastingKind, a.DeviceID, a.Cause}, alertOpen

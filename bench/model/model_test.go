@@ -35,7 +35,7 @@ func TestModelPermitsOnlyLegitimateOutcomes(t *testing.T) {
 		{"fail-over without an alarm", func(m *model) { write(m); m.failOver(observed{}) }, []int{1}},
 		{"fail-over with an alarm", func(m *model) { write(m); m.failOver(observed{}); m.reportLoss() }, []int{0, 1}},
 		{"alarm about other rows", func(m *model) {
-			m.begin(key{kind: anomalyKind}, present)
+			m.begin(key{kind: ackKind}, present)
 			write(m)
 			m.failOver(observed{k: present})
 			m.reportLoss()

@@ -17,7 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// An edge site relays readings of all devices. Its report, its alerts and one of its settings are the items of siteKind.
+// An edge site relays readings of all devices. Its report and one of its settings are the items of siteKind.
 const (
 	siteKind        = "site"
 	siteID          = "plant"
@@ -64,7 +64,7 @@ func (r *run) relay(ctx context.Context, messages []message, record bool, alerts
 		keys = slices.Concat(messages...)
 	}
 	for _, a := range alerts {
-		keys = append(keys, anomalyKey(siteKind, a.Device, a.Opened))
+		keys = append(keys, anomalyKey(anomalyKind, a.Device, a.Opened))
 	}
 	for _, k := range keys {
 		r.model.begin(k, present)
@@ -153,7 +153,5 @@ func (r *run) readSite(ctx context.Context, cl *client.Client, into observed) er
 	}
 	into.add(siteSettingKey, strings.Join(site.Devices, ","))
 	into.add(siteReportKey, site.Version)
-	return each(cl.Anomalies(ctx, client.ListQuery{Source: siteAlertSource}), func(a v1.Anomaly) {
-		into.add(anomalyKey(siteKind, a.DeviceID, int64(a.Opened)), present)
-	})
+	return nil
 }

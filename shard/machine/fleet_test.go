@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -185,7 +186,8 @@ func TestDeviceOutOfServiceRaisesNothingAndCannotConnect(t *testing.T) {
 }
 
 func TestVitalsKnowDevicesWhoseAnomalyIsThatOfTheirModel(t *testing.T) {
-	r := newFleetRig(t)
+	r := newRig(t)
+	r.entry(FeatureEntry(feature.Alerting - 1))
 	const devices = 30
 	at := epoch2026
 	for step := range 601 {

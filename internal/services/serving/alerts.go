@@ -57,7 +57,7 @@ func (w *worker) report(ctx context.Context, send findingsSender, findings []tel
 	for i, outcome := range outcomes {
 		if outcome == anomalies.FindingTooMany || outcome == anomalies.FindingTooOld {
 			w.manager.metrics.errors.WithLabelValues(w.name).Inc()
-			w.status.note(fmt.Errorf("an anomaly of %s was refused: its shard has %d open findings, or %d later ones", findings[i].Device, anomalies.FindingsOpenMax, anomalies.FindingsMax))
+			w.status.note(fmt.Errorf("an anomaly of %s was refused: too many are open, or it is older than the shard remembers", findings[i].Device))
 		}
 	}
 	return err
