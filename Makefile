@@ -85,6 +85,11 @@ fleet: $(if $(BINARY),,build) ## check the cookbook and the console against the 
 		FLEET_STORE=$(if $(DATABASE),postgres,$(or $(STORE),embedded)) FLEET_DATABASE='$(DATABASE)' FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -run TestReferenceFleet
 
+.PHONY: bench-rules
+bench-rules: $(if $(BINARY),,build) ## the CPU time of ingest in two clusters, without rules and with 100 (DEVICES=100000 RATE=5000)
+	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),5000) \
+		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestRuleCost
+
 .PHONY: elasticity-drill
 elasticity-drill: ## scale from 3 to 15 nodes and back under a fivefold load, without rejected messages (NODES=9 DEVICES=100)
 	SLUICE_DRILL_NODES=$(or $(NODES),15) SLUICE_DRILL_DEVICES=$(or $(DEVICES),60) $(GO) test -count 1 -timeout 60m -v -run ElasticityDrill ./e2e

@@ -41,7 +41,8 @@ type cluster struct {
 	*devcluster.Cluster
 	api             *client.Client
 	store, database string
-	dir             string // of scripts
+	server          *pgtest.Server // nil unless the test has started the database
+	dir             string         // of scripts
 	environ         []string
 	addresses       *strings.Replacer // from the printed addresses to the real ones
 	ids             map[string]string // that the cluster has assigned
@@ -64,7 +65,7 @@ func startCluster(t *testing.T, store string) *cluster {
 	}
 	c := &cluster{store: store, dir: t.TempDir(), ids: map[string]string{}}
 	if store == "postgres" {
-		c.database = emptyDatabase(t)
+		c.database = c.emptyDatabase(t)
 	}
 	binary := os.Getenv("FLEET_BINARY")
 	if binary == "" {
@@ -83,10 +84,11 @@ func startCluster(t *testing.T, store string) *cluster {
 	return c
 }
 
-func emptyDatabase(t *testing.T) string {
+func (c *cluster) emptyDatabase(t *testing.T) string {
 	url := os.Getenv("FLEET_DATABASE")
 	if url == "" {
-		return pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
+		c.server = pgtest.Start(t, pgtest.Options{FromTemplate: true})
+		return c.server.Database(t)
 	}
 	conn, err := bench.ConnectEmpty(t.Context(), url)
 	must(t, err)

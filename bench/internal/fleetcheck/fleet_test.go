@@ -48,7 +48,7 @@ func TestReferenceFleet(t *testing.T) {
 		t.Fatalf("STORE is %q: use one of %v", store, stores)
 	}
 	fleet := reference.New(devices, uint64(seed))
-	checks := selectChecks(t, fleet)
+	checks, withStorm := selectChecks(t, fleet)
 	for _, store := range stores {
 		t.Run(store, func(t *testing.T) {
 			c := startCluster(t, store)
@@ -61,22 +61,26 @@ func TestReferenceFleet(t *testing.T) {
 				c.run(t, one)
 			}
 			c.run(t, stop())
+			if withStorm {
+				c.runStorm(t, fleet)
+			}
 		})
 	}
 }
 
 // selectChecks puts the cookbook last, because it deletes readings.
-func selectChecks(t *testing.T, f reference.Fleet) []check {
+func selectChecks(t *testing.T, f reference.Fleet) (_ []check, withStorm bool) {
 	only, err := regexp.Compile(os.Getenv("FLEET_ONLY"))
 	if err != nil {
 		t.Fatalf("ONLY: %v", err)
 	}
 	checks := slices.Concat(queryChecks(f), consoleChecks(f), cookbookChecks(t, f))
 	checks = slices.DeleteFunc(checks, func(c check) bool { return !only.MatchString(c.name) })
-	if len(checks) == 0 {
+	withStorm = only.MatchString(stormName)
+	if len(checks) == 0 && !withStorm {
 		t.Fatalf("no check matches %s", only)
 	}
-	return checks
+	return checks, withStorm
 }
 
 func (c *cluster) run(t *testing.T, one check) {
