@@ -4,26 +4,25 @@
 //
 // # What it owns
 //
-// Per series and per device a detector, per device its reporting rate and maintenance, the shard's
-// latest 10,000 anomalies, an outbox of events, the physical ranges of sensors and the target of
-// false alarms. Beside them it keeps the latest 5,000 findings of other programs (findings.go).
+// Per series and per device a detector, per device its reporting rate and maintenance, the physical ranges of sensors and
+// the target of false alarms. It also has the shard's one list of alerts (alerts.go), which rules, models and edge agents
+// share with the detectors, each within a quota (quota.go).
 //
-// Many devices of one model that raise anomalies at about the same time are one alert group. Each
-// shard counts its own devices (part.go). The shard to which the name "model:NAME" belongs merges the
-// parts into one anomaly, which is listed and told like any other (group.go).
+// Alert groups (part.go, group.go), the outbox and untyped.go serve only levels below feature.Alerting.
 //
 // # Who calls what
 //
 //   - package readings calls Heard for every message, then Begin, Add for each reading, and Finish.
 //   - The shard's leader proposes what the functions of control.go encode, replays Unconfirmed events
 //     to package alerts after an election, and offers it Parts until their groups know them.
-//   - Queries use a Filter.
+//   - Package internal/alerting/history queries the list with Scan.
 //
 // # Invariants
 //
 //   - An anomaly is told to receivers as opened once and as closed once, in this order, or not at all
 //     because it became part of a group before they heard of it, or is quiet (quiet.go). An event may be
 //     replayed, with the same ID, Index and Transition.
+//   - From feature.Alerting on, an alert leaves the list only when it is closed and stored.
 //   - A part is listed by itself until its group has taken it, and never in both places afterwards.
 //
 // # What it does not do
