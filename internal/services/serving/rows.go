@@ -69,6 +69,9 @@ func (w *worker) formRows(ctx context.Context, d *device, t *track) (err error) 
 		return err
 	}
 	t.stream, t.passed = c.stream, max(t.passed, c.times[len(c.times)-1])
+	if c.stream.Time() < c.lastInput && c.stream.Lacks() != "" { // a late row has ended unscored, and its other sensors may follow
+		t.stream = nil
+	}
 	d.rows = slices.DeleteFunc(d.rows, func(r scoring.Row) bool { return c.scored[r.Time] || d.Monitored.Contains(r.Time) && !r.Imported })
 	w.status.lacks(d.ID, c.stream.Lacks())
 	return nil

@@ -303,6 +303,17 @@ func TestEveryRowIsScoredOnceInAnyOrder(t *testing.T) {
 	})
 }
 
+func TestLateRowIsScoredWhenItsSensorsArriveSeparately(t *testing.T) {
+	r := newRig()
+	for _, p := range slices.Backward(recording(rand.New(rand.NewPCG(1, 2)), false)[:6]) {
+		r.store(p)
+		r.page(100)
+	}
+	if scores := r.outputs("m.score"); len(scores) != 3 {
+		t.Errorf("the scores are %v, want one for each of three rows", scores)
+	}
+}
+
 func TestImportedFaultsAreQuietUntilLiveRowsContinueThem(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
