@@ -92,4 +92,20 @@ func TestRulesOnReadings(t *testing.T) {
 	if open := m.raised(); len(open) > 0 {
 		t.Errorf("a removed rule has the anomalies %v", open)
 	}
+
+	report(22, `"battery_level":5,"supply":60,"return":50`, freezers[:2]...)
+	m.says("ambiguous", "anomalies", "rule", "set", "low", "battery < 20", "--for", "1s")
+	m.says("sensors.battery < 20", "rule", "list")
+	m.says("no_sensor for 8 devices: f2", "rule", "set", "low", "battery < 20")
+	m.says("low 60 2 0 8 battery < 20", "rule", "list")
+	m.says("office no_sensor battery has not been reported", "rule", "show", "low")
+	first, _ := cl.UnevaluatedDevices(t.Context(), "low", "", "", 5)
+	if rest, err := cl.UnevaluatedDevices(t.Context(), "low", "", first.Next, 5); err != nil || len(rest.Devices) != 3 || rest.Next != "" {
+		t.Errorf("the pages are %+v and %+v, want 5 and 3 devices: %v", first, rest, err)
+	}
+	m.says("alerts: 2, on 2 of 2 devices", "rule", "test", "supply - return > coalesce(attributes.spread, 8) and battery < 20")
+	m.says("is active", "anomalies", "rule", "set", "away", "last_seen < -1h", "--devices", `group = "freezers"`)
+	m.says("!condition, character 10: found", "rule", "set", "x", "supply - > 8")
+	m.says("!unknown zone", "rule", "set", "x", "supply > 8", "--schedule", "Sat", "--time-zone", "Oslo")
+	m.says("removed", "rule", "remove", "low")
 }

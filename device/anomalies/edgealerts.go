@@ -16,6 +16,8 @@ const (
 	edgeOpenMax = 256 // open alerts of a device
 	// cloneSkewMax is the time within which two agents' detectors report the same fault.
 	cloneSkewMax = 10 * 1_000_000
+	// ruleSkewMax is the time within which an agent and the cluster, each by its own clock, react to a new rule or threshold.
+	ruleSkewMax = 60 * 1_000_000
 )
 
 // edgeRecord is an alert that an agent has open. Its anomaly may have been closed by an operator.
@@ -95,7 +97,11 @@ func (g *Edge) obsolete(dev uint32, a *telemetry.Anomaly) bool {
 		if x.quiet {
 			continue
 		}
-		covers := x.Opened <= a.Opened && (x.Closed == 0 || a.Opened < x.Closed)
+		earliest := x.Opened
+		if x.Kind == telemetry.AlertRule && x.Closed == 0 {
+			earliest -= ruleSkewMax
+		}
+		covers := earliest <= a.Opened && (x.Closed == 0 || a.Opened < x.Closed)
 		if AgentID(x.ID) == AgentID(a.ID) || covers && sameKind(&x.Anomaly, a) && !isMissing(a) && g.native(dev, x) {
 			return true
 		}

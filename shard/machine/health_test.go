@@ -139,7 +139,7 @@ func TestRateOfADeviceThatSendsBatchesIsThatOfItsReadings(t *testing.T) {
 }
 
 func TestRuleIsOneAnomalyWhileALevelHovers(t *testing.T) {
-	r, at := newFleetRig(t), epoch2026
+	r, at := newWatchRig(t), epoch2026
 	w, rules := &health.Watch{}, &health.Rules{{Name: "low", Where: "battery < 20", Severity: 70, ClearAfter: 60}}
 	step := func(x float64) {
 		at += 10 * second
@@ -178,7 +178,7 @@ func TestRuleIsOneAnomalyWhileALevelHovers(t *testing.T) {
 }
 
 func TestOneRuleCannotFillTheInbox(t *testing.T) {
-	r := newFleetRig(t)
+	r := newWatchRig(t)
 	var ms []telemetry.Message
 	for i := range health.RaisedMax + 50 {
 		ms = append(ms, reading(fmt.Sprint("d", i), epoch2026, "battery", 1))
@@ -227,7 +227,7 @@ func TestDeviceCannotKeepItselfOutOfAGroup(t *testing.T) {
 }
 
 func TestDamagedFleetRequestsLeaveAStateThatRestores(t *testing.T) {
-	r, rnd := newFleetRig(t), rand.New(rand.NewPCG(5, 6))
+	r, rnd := newWatchRig(t), rand.New(rand.NewPCG(5, 6))
 	r.block(reading("a", epoch2026, "battery", 1), reading("b", epoch2026, "rssi", 1))
 	put, _ := attributes.Regroup("a", "", "g", true, epoch2026)
 	good := [][]byte{

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -108,7 +108,8 @@ func TestImportNeitherCausesNorEndsMissingData(t *testing.T) {
 func TestHealthRuleIsQuietUntilTheDeviceIsLive(t *testing.T) {
 	s := newImportSite(t)
 	look := func() {
-		s.of(s.id).look(&health.Watch{}, &health.Rules{{Name: "low", Where: "battery < 20", Severity: 70}}, s.at)
+		s.all(rules.Request(map[string]string{"low": lowBattery}))
+		s.of(s.id).both(TimeEntry(s.at, epoch2026))
 	}
 	s.send(telemetry.BackfillQuiet, 1, 5)
 	s.handOver()

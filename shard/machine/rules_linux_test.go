@@ -16,12 +16,38 @@ import (
 // BenchmarkRules applies the same blocks to a shard without rules and to one with 100, and compares the CPU time of the two.
 // Every message has four sensors with 25 rules each. Half of the rules select other devices, and their conditions are true.
 func BenchmarkRules(b *testing.B) {
-	b.Run("steady", func(b *testing.B) { benchmarkRules(b, 0) })
-	b.Run("crossing", func(b *testing.B) { benchmarkRules(b, 2) })
+	b.Run("steady", func(b *testing.B) { benchmarkRules(b, 0, false) })
+	b.Run("crossing", func(b *testing.B) { benchmarkRules(b, 2, false) })
+	b.Run("mixed", func(b *testing.B) { benchmarkRules(b, 0, true) })
+}
+
+// mixedRule replaces 40 of the rules with other forms, which apply to all devices.
+func mixedRule(i int, spec rules.Spec) rules.Spec {
+	sensor, other := "sensors."+sensorNames[i%4], "sensors."+sensorNames[(i+1)%4]
+	out := rules.Spec{Version: rules.CurrentVersion}
+	switch {
+	case i < 12:
+		out.Condition = fmt.Sprintf("%s > coalesce(attributes.limit%d, 2000) + %d", sensor, i%4, i)
+	case i < 16:
+		out.Condition = fmt.Sprintf("%s > coalesce(shadow.desired.limit, 2000)", sensor)
+	case i < 22:
+		out.Condition, out.Schedule = sensor+" > 2000", "Mon-Fri 22:00-06:00"
+	case i < 30:
+		out.Condition = fmt.Sprintf("abs(%s - %s) > %d", sensor, other, 2000+i)
+	case i < 34:
+		out.Condition = fmt.Sprintf("bit(%s, %d)", sensor, i)
+	case i < 38:
+		out.Condition = fmt.Sprintf("change(%s, 10m) > 100", sensor)
+	case i < 40:
+		out.Condition = []string{"battery < 20", "last_seen < -1h"}[i%2]
+	default:
+		return spec
+	}
+	return out
 }
 
 // benchmarkRules puts the thresholds of some rules at the median of their sensor, which 76% of the readings then cross.
-func benchmarkRules(b *testing.B, crossed int) {
+func benchmarkRules(b *testing.B, crossed int, mixed bool) {
 	const devices, size = 2000, 250
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -33,6 +59,9 @@ func benchmarkRules(b *testing.B, crossed int) {
 			spec.Condition = fmt.Sprintf("%s > %g", sensor, median)
 		} else if i/4%2 == 1 {
 			spec = rules.Spec{Condition: fmt.Sprintf("%s > %g", sensor, median-float64(i)), Devices: fmt.Sprintf(`group = "g%d"`, i)}
+		}
+		if mixed {
+			spec = mixedRule(i, spec)
 		}
 		texts[fmt.Sprint("r", i)] = compileRule(b, "r", spec).Text
 	}

@@ -116,7 +116,7 @@ func (s *ruleSite) expect(want ...string) {
 		if a.Closed != 0 {
 			closed = fmt.Sprint((a.Closed - epoch2026) / ruleMinute)
 		}
-		got = append(got, fmt.Sprintf("%d-%s %s", (a.Opened-epoch2026)/ruleMinute, closed, a.Shares))
+		got = append(got, fmt.Sprintf("%d-%s %s", (a.Opened-epoch2026)/ruleMinute, closed, a.Detail))
 	}
 	if !slices.Equal(got, want) {
 		s.t.Fatalf("anomalies are %q, want %q", got, want)
@@ -191,14 +191,11 @@ func TestRuleScenarios(t *testing.T) {
 			s.expect("10- " + warm)
 			s.expectSent("cool", "opened")
 		},
-		"older, bad, future and text values are ignored": func(s *ruleSite) {
+		"older, bad and text values are ignored": func(s *ruleSite) {
 			s.say(5, "t", -12)
 			s.say(4, "t", -20)
 			s.say(6, telemetry.Key{Sensor: "t", Status: telemetry.StatusBad}.String(), -20)
 			s.say(7, "t", "unavailable")
-			future := s.at(60, "t", -20)
-			future.Received = epoch2026 + 8*ruleMinute
-			s.deliver(future)
 			s.tick(15, 0)
 			s.expect("15- " + warm)
 		},
@@ -354,7 +351,7 @@ func TestRuleFloodIsNeverSilent(t *testing.T) {
 	t.Parallel()
 	const ruleCount, devices = 256, 200
 	const beyond = ruleCount*devices - anomalies.RuleAlertsMax
-	r, texts := newFleetRig(t), map[string]string{}
+	r, texts := newWatchRig(t), map[string]string{}
 	for i := range ruleCount {
 		texts[fmt.Sprint("r", i)] = compileRule(t, "r", rules.Spec{Condition: fmt.Sprint("t > ", i)}).Text
 	}
@@ -407,6 +404,33 @@ func randomRule(rnd *rand.Rand) rules.Spec {
 	return spec
 }
 
+// extendRule adds the forms of the current version to half of the rules.
+func extendRule(rnd *rand.Rand, spec rules.Spec) rules.Spec {
+	forms := []string{"a > attributes.site * 4", "a - b > 1", "bit(c, 1)", "change(a, 5m) > 2", "coalesce(a, 0) < 2", "b = c", "attributes.other = 1", "battery < 3"}
+	if rnd.IntN(2) == 0 {
+		spec.Version = rules.CurrentVersion
+		spec.Condition += []string{" and ", " or "}[rnd.IntN(2)] + forms[rnd.IntN(len(forms))]
+		spec.Schedule = []string{"", "", "01:00-03:00, 04:00-09:00, 12:00-17:00, 18:00-23:00"}[rnd.IntN(3)]
+	}
+	return spec
+}
+
+// disturb gives some messages tags, bad values, batteries or wrong clocks.
+func disturb(rnd *rand.Rand, m *telemetry.Message) {
+	switch r := &m.Readings[0]; rnd.IntN(20) {
+	case 0, 1, 2:
+		if m.Device == "d0" {
+			r.Sensor += fmt.Sprintf("{n=%d}", rnd.IntN(2))
+		}
+	case 3:
+		r.Sensor = telemetry.Key{Sensor: r.Sensor, Status: telemetry.StatusBad}.String()
+	case 4:
+		r.Sensor = "batt"
+	case 5:
+		m.Time += rnd.Int64N(30 * ruleMinute)
+	}
+}
+
 func randomRuleMessage(rnd *rand.Rand, id string, at int64) telemetry.Message {
 	pairs := []any{string(rune('a' + rnd.IntN(2))), rnd.IntN(8)}
 	switch rnd.IntN(6) {
@@ -427,7 +451,7 @@ func TestRuleCacheChangesNothing(t *testing.T) {
 		id := fmt.Sprint("d", rnd.IntN(3))
 		switch n := rnd.IntN(200); {
 		case step < 12 || n == 0:
-			spec := randomRule(rnd)
+			spec := extendRule(rnd, randomRule(rnd))
 			spec.Devices = []string{"", `attributes.site = "1"`}[rnd.IntN(2)]
 			p.must(rules.Request(map[string]string{fmt.Sprint("r", rnd.IntN(12)): compileRule(t, "r", spec).Text}))
 		case n < 15:
@@ -444,6 +468,7 @@ func TestRuleCacheChangesNothing(t *testing.T) {
 			var ms []telemetry.Message
 			for range 1 + rnd.IntN(2) {
 				m := randomRuleMessage(rnd, id, now-rnd.Int64N(3*ruleMinute))
+				disturb(rnd, &m)
 				if m.Received = now; rnd.IntN(15) == 0 {
 					m.Backfill = telemetry.BackfillQuiet
 				}
@@ -469,7 +494,7 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 	rnd, r, now := rand.New(rand.NewPCG(34, 2)), newFleetRig(t), epoch2026
 	var all []*rules.Rule
 	for i := range 60 {
-		all = append(all, compileRule(t, fmt.Sprint("r", i), randomRule(rnd)))
+		all = append(all, compileRule(t, fmt.Sprint("r", i), extendRule(rnd, randomRule(rnd))))
 		r.request(rules.Request(map[string]string{all[i].Name: all[i].Text}))
 	}
 	var points []store.Point
@@ -482,10 +507,12 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 		r.block(m)
 	}
 	now += hour
-	r.entry(TimeEntry(now, epoch2026))
+	for r.rules.Due(now, epoch2026) {
+		r.entry(TimeEntry(now, epoch2026))
+	}
 	raised := map[string][]string{}
 	for _, a := range r.ruleAlerts() {
-		raised[anomalies.RuleOf(&a)] = append(raised[anomalies.RuleOf(&a)], fmt.Sprint(a.Opened, a.Closed))
+		raised[anomalies.RuleOf(&a)] = append(raised[anomalies.RuleOf(&a)], fmt.Sprint(a.Opened, a.Closed, a.Detail))
 	}
 	read := func(_ context.Context, q store.Query) ([]store.Point, error) {
 		return slices.DeleteFunc(slices.Clone(points), func(p store.Point) bool {
@@ -494,7 +521,7 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 	}
 	for _, rule := range all {
 		var found []string
-		_, err := rule.Replay(t.Context(), devicescan.Source(read), []string{"d"}, epoch2026, now, func(a rules.Alert) { found = append(found, fmt.Sprint(a.Opened, a.Closed)) })
+		_, err := rule.Replay(t.Context(), devicescan.Source(read), []string{"d"}, epoch2026, now, func(a rules.Alert) { found = append(found, fmt.Sprint(a.Opened, a.Closed, a.Detail())) })
 		if err != nil || !slices.Equal(found, raised[rule.Name]) {
 			t.Errorf("%s: the replay finds %v, the shard raised %v: %v", rule.Text, found, raised[rule.Name], err)
 		}

@@ -24,12 +24,14 @@ const (
 	actionsPerTick = 512
 	// inOrderMax actions of a device run within a second, so they keep their order whatever their severity.
 	inOrderMax = 4
+	// legacyStaleAfter is the default timeout of a command.
+	legacyStaleAfter = 60 * minute
 )
 
 // staleAfter is the age at receipt from which a reading is a backlog, and causes no action.
 func (s *State) staleAfter() int64 {
 	if s.legacy() {
-		return 60 * minute
+		return legacyStaleAfter
 	}
 	return 10 * minute
 }

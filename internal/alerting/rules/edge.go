@@ -35,7 +35,11 @@ func (s *State) Adopt(at device.At, dev uint32, a *telemetry.Anomaly) bool {
 
 // Resume is Adopt for an alert whose action has already run.
 func (s *State) Resume(at device.At, dev uint32, a *telemetry.Anomaly) bool {
-	return s.adopt(at, dev, a) != nil
+	t := s.adopt(at, dev, a)
+	if t != nil && !s.legacy() {
+		t.stale = false
+	}
+	return t != nil
 }
 
 // adopt returns the track that now fires for an anomaly, or nil.
@@ -53,9 +57,13 @@ func (s *State) adopt(at device.At, dev uint32, a *telemetry.Anomaly) *track {
 	}
 	t := &d.tracks[i]
 	s.abandon(at, dev, t, a.Opened)
+	due := a.Opened
+	if !s.legacy() { // an alert that maintenance has deferred is no backlog
+		due = max(due, s.deps.Anomalies.MaintenanceUntil(dev))
+	}
 	*t = track{
 		rule: r, progress: progress{phase: firing, since: a.Opened, cause: Cause{Sensor: a.Sensor, Value: a.Value, Threshold: a.Expected}}, received: at.Now,
-		alert: anomalies.RuleAlert{Opened: a.Opened, ID: a.ID}, stale: at.Now-a.Opened > s.staleAfter(),
+		alert: anomalies.RuleAlert{Opened: a.Opened, ID: a.ID}, stale: at.Now-due > s.staleAfter(),
 	}
 	r.fitWindow(&t.progress, a.Opened)
 	d.cache.settled = false

@@ -91,9 +91,19 @@ func (x *effects) confirm() {
 		return
 	}
 	if t.pace.follow(e); !x.late || t.pace.confirms(e) {
-		t.stale = false
-		s.enqueue(x.at, x.dev, queued{t.rule, false, t.alert.Opened + t.skew}, false)
+		s.catchUp(x.at, x.dev, t)
 	}
+}
+
+// catchUp runs the opening action of a stale track, which then no longer counts as failed.
+func (s *State) catchUp(at device.At, dev uint32, t *track) {
+	if c := &t.rule.counters; t.rule.OnOpen != nil && c.ActionsFailed > 0 {
+		if c.ActionsFailed--; c.ActionsFailed == 0 {
+			c.Error = ""
+		}
+	}
+	t.stale = false
+	s.enqueue(at, dev, queued{t.rule, false, t.alert.Opened + t.skew}, false)
 }
 
 // close acts even on a late reading if the opening did, so that a device that was switched on is switched off.

@@ -103,11 +103,11 @@ func (s *State) markDevice(d *perDevice, x *effects) {
 	}
 	if s.dirty.keep(d.cache.selected); !d.cache.settled {
 		s.dirty.add(s.index.indexed)
-		d.cache.settled = true
+		d.cache.settled = !slices.ContainsFunc(d.overrides, func(o override) bool { return o.deleted }) // see row.deleted
 	}
 	for i := range d.tracks {
 		t := &d.tracks[i]
-		follows := !s.index.legacy && (t.phase == pending || t.stale || t.until != 0 || !t.rule.indexed || len(d.overrides) > 0)
+		follows := !s.index.legacy && (t.phase == pending || t.stale || t.until != 0 || !t.rule.indexed)
 		if !t.rule.Health && (follows || t.quiet != x.message.Quiet || t.rule.elapsed(&t.progress, x.time)) {
 			s.dirty.set(t.rule.number)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/store"
 )
@@ -68,7 +69,7 @@ func (s *laggingSource) Refresh(context.Context) error {
 }
 
 func TestLaggingLeaderRemovesNoRule(t *testing.T) {
-	s, now := New(Deps{}), time.Now()
+	s, now := New(Deps{Level: func() uint32 { return feature.Alerting - 1 }}), time.Now()
 	source := &laggingSource{latest: map[string]string{"r": mustCompile(t, Spec{Condition: "t > 1"}).Text, "h": `{"where":"battery < 1"}`}}
 	source.texts = source.latest
 	next := func() bool {

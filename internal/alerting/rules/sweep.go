@@ -64,6 +64,10 @@ func (s *State) eachNumber(yield func(uint32) bool) {
 // sweepNew evaluates new and edited rules on the values that the devices have.
 func (s *State) sweepNew(at device.At, rules []*installed) {
 	for dev := range s.eachNumber {
+		if s.inAgent() { // its clock advances only with the next message or tick
+			s.Changed(dev)
+			continue
+		}
 		d := s.load(dev)
 		for _, r := range rules {
 			s.holds(dev, d, r, &noProgress, at.Now)

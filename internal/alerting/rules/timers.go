@@ -59,7 +59,17 @@ func (s *State) wallTime(dev uint32, t *track, time int64) int64 {
 
 // deadline is the time at which a track expires, or math.MaxInt64.
 func (s *State) deadline(dev uint32, t *track, since int64) int64 {
-	return min(s.phaseEnd(dev, t, since), s.windowEnd(dev, t))
+	return min(s.phaseEnd(dev, t, since), s.windowEnd(dev, t), s.catchUpTime(t))
+}
+
+// catchUpTime is when a rule of version 0 acts on an alert that a backlog has left open, or math.MaxInt64. Such rules
+// accept readings up to legacyStaleAfter.
+func (s *State) catchUpTime(t *track) int64 {
+	if !t.stale || t.phase != firing || t.quiet || t.rule.Version != 0 || t.rule.OnOpen == nil ||
+		t.received-t.alert.Opened > legacyStaleAfter || s.legacy() || s.inAgent() {
+		return math.MaxInt64
+	}
+	return t.received + 2*backlogPause
 }
 
 // limited reports whether only a limit keeps a pending track from opening.
@@ -146,6 +156,8 @@ func (s *State) expire(at device.At, dev uint32, d *perDevice, t *track) {
 	holds := s.holds(dev, d, t.rule, &t.progress, at.Now)
 	s.effects = effects{s: s, at: at, dev: dev, track: t, time: at.Now, now: at.Now, late: t.late, holds: holds}
 	switch {
+	case at.Now >= s.catchUpTime(t):
+		s.catchUp(at, dev, t)
 	case at.Now >= s.windowEnd(dev, t):
 		t.holding = holds
 		t.rule.passWindows(&t.progress, at.Now, &s.effects)

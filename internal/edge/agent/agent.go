@@ -139,7 +139,7 @@ func (a *agent) apply(ctx context.Context, s managed.Settings) error {
 			return a.queueErr
 		}
 	}
-	a.queue.SetClusterRules(len(s.Analytics.Scope) == 0 || len(s.Analytics.Rules) > 0) // no scope: not yet known
+	a.queue.SetClusterRules(len(s.Analytics.Scope) == 0 || len(s.Analytics.Rules)+len(s.Analytics.ExtendedRules) > 0) // no scope: not yet known
 	if err := a.queue.ConfigureProcessor(ctx, func() error { return a.monitor.Configure(cfg.Processing, s.Analytics) }); err != nil {
 		return err
 	}

@@ -29,6 +29,8 @@ type shard struct {
 }
 
 func describe(a telemetry.Anomaly) string {
+	a = a.Typed()
+	a.Gateway, a.Attributes = "", "" // only the cluster adds them
 	a.ID = fmt.Sprint("past=", a.Past())
 	return fmt.Sprintf("%+v", a)
 }
@@ -37,6 +39,7 @@ func newShard(t *testing.T, a edgeproto.Analytics) *shard {
 	s := &shard{t: t, Machine: machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams())})}
 	s.apply(machine.FeatureEntry(machine.FeatureLevel))
 	s.apply(device.Stamp(rules.Request(a.Rules), start))
+	s.apply(device.Stamp(rules.Request(a.ExtendedRules), start))
 	s.apply(device.Stamp(anomalies.Target(a.AlarmsPerDeviceMonth), start))
 	for sensor, r := range a.Ranges {
 		s.apply(device.Stamp(anomalies.Measures(anomalies.Range{Sensor: sensor, Min: r[0], Max: r[1]}, true), start))
@@ -106,7 +109,9 @@ func TestSameResultsAsTheCluster(t *testing.T) {
 		rules.Spec{Condition: "a > 20", Clear: "a < 5", For: 12 * time.Minute, Devices: `id = "step"`},
 		rules.Spec{Condition: `door = "s1"`, For: time.Hour, ClearAfter: time.Minute, Devices: `attributes.room = "cold"`},
 		rules.Spec{Condition: "a <= 0", Within: 48 * time.Hour, Devices: `id = "tank"`},
-		rules.Spec{Condition: "a = 1", Devices: `id = "flapping"`})
+		rules.Spec{Condition: "a = 1", Devices: `id = "flapping"`},
+		rules.Spec{Version: rules.CurrentVersion, Condition: "abs(a - b) > 20", Clear: "a - b < 5", Devices: `id = "pipe"`},
+		rules.Spec{Version: rules.CurrentVersion, Condition: "change(c, 20m) < -50"})
 	a.AlarmsPerDeviceMonth, a.Ranges = 5, map[string][2]float64{"c": {-50, 50}}
 	r, direct, behind, random := newRig(t, DefaultConfig(), a), newShard(t, a), newShard(t, a), rand.New(rand.NewPCG(3, 6))
 	var local []string
@@ -131,7 +136,7 @@ func TestSameResultsAsTheCluster(t *testing.T) {
 			r.restart()
 		}
 	}
-	for _, kind := range []string{"r0", "r1", "r2", "missing data", "physical range", "decoupled", "past=true"} {
+	for _, kind := range []string{"r0", "r1", "r2", "r4", "r5", "missing data", "physical range", "decoupled", "past=true"} {
 		if !strings.Contains(fmt.Sprint(direct.events), kind) {
 			t.Errorf("the input raises no anomaly with %q", kind)
 		}

@@ -40,12 +40,16 @@ func check(t testing.TB, err error) {
 }
 
 func analytics(t testing.TB, specs ...rules.Spec) edgeproto.Analytics {
-	a := edgeproto.Analytics{Scope: edgeproto.Devices{"*"}, Rules: map[string]string{}}
+	a := edgeproto.Analytics{Scope: edgeproto.Devices{"*"}, Rules: map[string]string{}, ExtendedRules: map[string]string{}}
 	for i, spec := range specs {
 		spec.Severity = 80
 		r, err := rules.Compile(fmt.Sprint("r", i), spec)
 		check(t, err)
-		a.Rules[r.Name] = r.Text
+		if r.Portable() {
+			a.Rules[r.Name] = r.Text
+		} else {
+			a.ExtendedRules[r.Name] = r.Text
+		}
 	}
 	return a
 }

@@ -301,3 +301,23 @@ func FuzzRestore(f *testing.F) {
 		}
 	})
 }
+
+func TestThresholdsAndSchedulesNeedNoReading(t *testing.T) {
+	a := analytics(t, rules.Spec{Version: rules.CurrentVersion, Condition: "a > shadow.desired.limit + attributes.margin", Schedule: "08:01-08:05"})
+	a.ExtendedRules["newer"] = `{"version":99}`
+	r := newRig(t, DefaultConfig(), a) // at 08:00 UTC
+	r.send("d", 9)
+	a.Devices = map[string]edgeproto.DeviceSettings{
+		"d": {Attributes: map[string]string{"margin": "1"}, Shadow: map[string]string{"shadow.desired.limit": "7"}},
+	}
+	check(t, r.Configure(DefaultConfig(), a))
+	r.restart()
+	r.wait(30 * second)
+	r.expect()
+	r.wait(minute)
+	if got := r.expect("d health: r0+")[0].Anomaly; got.Expected != 8 || got.Opened != start+minute {
+		t.Errorf("the alert is %+v, want the threshold 8 at 08:01", got)
+	}
+	r.wait(5 * minute)
+	r.expect("d health: r0")
+}
