@@ -160,3 +160,28 @@ func (t *Test) holdsComputed(values []Latest) bool {
 		return x == y && (t.Op == "=" || t.Op == "<=" || t.Op == ">=")
 	}
 }
+
+// Rebind returns a condition for Holds alone, which finds input i at positions[i] of the values.
+func (c *Condition) Rebind(positions []int) *Condition {
+	return &Condition{root: c.root.rebind(positions)}
+}
+
+func (c *clause) rebind(positions []int) clause {
+	out := clause{all: c.all}
+	if t := c.test; t != nil {
+		out.test = new(*t)
+		out.test.Sensor = positions[t.Sensor]
+		out.test.Left, out.test.Right = t.Left.rebind(positions), t.Right.rebind(positions)
+	}
+	for i := range c.parts {
+		out.parts = append(out.parts, c.parts[i].rebind(positions))
+	}
+	return out
+}
+
+func (t *Term) rebind(positions []int) *Term {
+	if t == nil {
+		return nil
+	}
+	return &Term{op: t.op, number: t.number, input: positions[t.input], left: t.left.rebind(positions), right: t.right.rebind(positions)}
+}

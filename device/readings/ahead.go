@@ -49,6 +49,7 @@ func (a *ahead) to(dev uint32, s *State) {
 			device.Prefetch(s.devices.Devices.Peek(d))
 			device.Prefetch(s.windows.Peek(d))
 			s.attributes.Prefetch(d)
+			s.prefetchObserver(d, 0)
 		}
 	}
 	for ; a.steps[2] < min(dev+aheadRest, n); a.steps[2]++ {
@@ -61,6 +62,7 @@ func (a *ahead) to(dev uint32, s *State) {
 // prefetch asks for what a device points to.
 func (s *State) prefetch(dev uint32) {
 	s.anomalies.Prefetch(dev)
+	s.prefetchObserver(dev, 1)
 	if w := s.windows.Peek(dev); len(w.bytes) > 0 { // all of it is moved now and then
 		prefetch.Lines(unsafe.Pointer(unsafe.SliceData(w.bytes)), uintptr(min(len(w.bytes), aheadWindow)))
 	}

@@ -331,6 +331,7 @@ func (s *State) qualityOf(at *device.At, e *block.Entry) (q telemetry.Quality) {
 // applyReadings scores what is new and moves the latest values. again says that the window no longer knows
 // whether the message is a repeat.
 func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *block.Entry, b *block.Block, p *Applied) {
+	s.prefetchObserver(dev, 2)
 	base := s.qualityOf(&at, e)
 	future := base&telemetry.QualityFuture != 0
 	if !future {

@@ -64,3 +64,18 @@ func (s *State) endObserved(at device.At, dev uint32, e *block.Entry) {
 func (s *State) outdated(n uint32, time int64) bool {
 	return n == device.None || s.devices.Series.Peek(n).Known && time < s.devices.Series.Peek(n).Time
 }
+
+// Prefetcher is an optional part of an Observer.
+type Prefetcher interface {
+	// Prefetch requests the memory of a device that lies behind 0, 1 or 2 pointers. It changes nothing.
+	Prefetch(dev uint32, depth int)
+}
+
+func (s *State) prefetchObserver(dev uint32, depth int) {
+	if !s.scratch.observed {
+		return
+	}
+	if p, ok := s.Observer.(Prefetcher); ok {
+		p.Prefetch(dev, depth)
+	}
+}

@@ -35,7 +35,7 @@ func mixedRule(i int, spec rules.Spec) rules.Spec {
 	case i < 30:
 		out.Condition = fmt.Sprintf("abs(%s - %s) > %d", sensor, other, 2000+i)
 	case i < 34:
-		out.Condition = fmt.Sprintf("bit(%s, %d)", sensor, i)
+		out.Condition = fmt.Sprintf("bit(status, %d)", i)
 	case i < 38:
 		out.Condition = fmt.Sprintf("change(%s, 10m) > 100", sensor)
 	case i < 40:
@@ -76,6 +76,9 @@ func benchmarkRules(b *testing.B, crossed int, mixed bool) {
 		var ms []telemetry.Message
 		for range size {
 			ms = append(ms, section3(n%devices, n/devices))
+			if m := &ms[len(ms)-1]; mixed { // a status word that changes in every 20th message
+				m.Readings = append(m.Readings, telemetry.Reading{Sensor: "status", Value: telemetry.FloatValue(float64(n / devices / 20 % 2))})
+			}
 			n++
 		}
 		seq := uint64(n / size)

@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/device/filter"
@@ -29,9 +28,22 @@ func (ws *changeWindows) find(series string, length time.Duration) *changeWindow
 	return nil
 }
 
-// of returns the change of a series. It is unknown before the second reading.
-func (ws *changeWindows) of(source *row, length time.Duration) filter.Latest {
+// follow adds the latest reading of a series to its window. It returns the window, or nil.
+func (ws *changeWindows) follow(source *row, length time.Duration) *changeWindow {
 	w := ws.find(source.name, length)
+	if !source.value.HasNumber || source.value.IsText {
+		return w
+	}
+	if w == nil {
+		*ws = append(*ws, changeWindow{series: source.name, length: length})
+		w = &(*ws)[len(*ws)-1]
+	}
+	w.add(Sample{source.value.Time, source.value.Number})
+	return w
+}
+
+// change is unknown before the second reading. The window may be nil.
+func (w *changeWindow) change(source *row) filter.Latest {
 	if w == nil || len(w.samples) < 2 || !source.value.HasNumber {
 		return filter.Latest{}
 	}
@@ -51,7 +63,7 @@ func (w *changeWindow) add(x Sample) {
 	for expired+1 < len(list) && list[expired+1].Time <= x.Time-length {
 		expired++
 	}
-	w.samples = append(slices.Delete(list, 0, expired), x)
+	w.samples = append(list[expired:], x)
 }
 
 // followChanges adds the latest readings to the windows that a rule needs.
@@ -59,16 +71,9 @@ func (e *evaluator) followChanges(r *Rule) {
 	for i := range r.inputs {
 		in := &r.inputs[i]
 		for k := 0; in.Kind == filter.InputChange && k < len(e.rows); k++ {
-			source := &e.rows[k]
-			if !in.reads(source.seriesName) || !source.value.HasNumber || source.value.IsText {
-				continue
+			if in.reads(e.rows[k].seriesName) {
+				e.changes.follow(&e.rows[k], in.Window)
 			}
-			w := e.changes.find(source.name, in.Window)
-			if w == nil {
-				*e.changes = append(*e.changes, changeWindow{series: source.name, length: in.Window})
-				w = &(*e.changes)[len(*e.changes)-1]
-			}
-			w.add(Sample{source.value.Time, source.value.Number})
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"unique"
 
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
@@ -19,6 +20,7 @@ type seriesName struct {
 }
 
 func parseSeriesName(name string) *seriesName {
+	name = unique.Make(name).Value() // equal names then compare by their addresses
 	n := &seriesName{name: name, base: name}
 	if i := strings.IndexByte(name, '{'); i > 0 {
 		n.base, n.tags = name[:i], name[i:]
@@ -199,7 +201,7 @@ func (e *evaluator) gather(r *Rule, tags string, open bool) {
 		case source == nil, source.deleted && !open:
 			e.values[i] = filter.Latest{}
 		case in.Kind == filter.InputChange:
-			e.values[i] = e.changes.of(source, in.Window)
+			e.values[i] = e.changes.find(source.name, in.Window).change(source)
 		default:
 			e.values[i] = source.value
 		}

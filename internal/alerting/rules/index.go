@@ -28,6 +28,8 @@ type index struct {
 	sensors         map[string]bool // the names that rules use, with their tags if they have any
 	gauges, shadows bool            // some rule uses one
 
+	screen screen
+
 	// These grow on demand.
 	byNumber   []*watched // by the registry's number of the name
 	byName     map[string]*watched
@@ -76,10 +78,12 @@ func (s *State) reindex() {
 		texts: map[string]string{}, legacy: s.legacy(), indexed: make(bitset, words), unindexed: make(bitset, words),
 		sensors: map[string]bool{}, byName: map[string]*watched{}, uses: map[string]*uses{}, selections: map[string]bitset{},
 	}
+	x.screen.positions = map[screenKey]int{}
 	slots := map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		x.addRule(s.rules[name])
 		x.addInputs(s.rules[name], slots)
+		x.screen.add(s.rules[name])
 	}
 	slices.SortFunc(x.swept, bySeverity)
 	slices.SortFunc(x.polled, bySeverity)

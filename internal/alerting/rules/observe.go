@@ -83,8 +83,11 @@ func (s *State) Message(at device.At, dev uint32, e *block.Entry) {
 		return
 	}
 	s.load(dev)
+	s.index.screen.message++
 	for number := range s.dirty.drain {
-		s.evaluate(d, s.index.rules[number], &x)
+		if !s.dismisses(dev, d, number) {
+			s.evaluate(d, s.index.rules[number], &x)
+		}
 	}
 }
 
