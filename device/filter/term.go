@@ -87,9 +87,14 @@ func (t *Term) Inputs() []int {
 
 // Value returns NaN if an input is missing or the result is undefined.
 func (t *Term) Value(values []Latest) float64 {
-	switch t.op {
-	case opNumber:
+	if t.op == opNumber {
 		return t.number
+	}
+	return t.compute(values)
+}
+
+func (t *Term) compute(values []Latest) float64 {
+	switch t.op {
 	case opInput:
 		if v := &values[t.input]; v.HasNumber {
 			return v.Number

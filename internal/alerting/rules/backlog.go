@@ -170,13 +170,16 @@ func (s *State) replayBacklog(at device.At, dev uint32, patient bool) (complete 
 		return true
 	}
 	complete = true
-	gapMax := b.gapMax()
+	gapMax, ranges := b.gapMax(), b.ranges(s.live.rows)
 	for _, r := range s.index.rules {
 		if r.polled || !d.cache.selected.has(r.number) {
 			continue
 		}
-		p := newReplay(r.Rule, s.id(dev), s.deviceInputs(dev, r.Rule))
-		b.replay(p, s.live.rows, gapMax, func(a Alert, whole bool) {
+		values := s.deviceInputs(dev, r.Rule)
+		if !r.mayHold(ranges, values) {
+			continue
+		}
+		b.replay(newReplay(r.Rule, s.id(dev), values), s.live.rows, gapMax, func(a Alert, whole bool) {
 			if whole || !patient {
 				s.raisePast(at, d, r, &a)
 			} else {
@@ -185,60 +188,6 @@ func (s *State) replayBacklog(at device.At, dev uint32, patient bool) (complete 
 		})
 	}
 	return complete
-}
-
-// gapMax is the longest time between a live and a late reading in which no other reading is presumed.
-func (b *backlog) gapMax() int64 {
-	var gaps []int64
-	for i := 1; i < len(b.readings); i++ {
-		if gap := b.readings[i].value.Time - b.readings[i-1].value.Time; gap > 0 {
-			gaps = append(gaps, gap)
-		}
-	}
-	if len(gaps) < 2 {
-		return minute
-	}
-	slices.Sort(gaps)
-	return 4 * gaps[(len(gaps)-1)/2]
-}
-
-// replay runs a rule over the sorted readings. latest supplies the sensors that have not reported since.
-func (b *backlog) replay(p *replay, latest []row, gapMax int64, found func(a Alert, whole bool)) {
-	var last *lateReading
-	first, lastLate := int64(math.MaxInt64), int64(math.MinInt64)
-	p.found = func(a Alert) {
-		if a.Open {
-			a.Closed = last.value.Time
-		}
-		if began := a.Opened - p.rule.For.Microseconds(); began <= lastLate || p.rule.schedule != nil {
-			found(a, (!a.Open || last.live) && (began > first || !b.descending))
-		}
-	}
-	latest = slices.DeleteFunc(slices.Clone(latest), func(r row) bool { return r.deleted || !p.rule.reads(r.seriesName) })
-	slices.SortStableFunc(latest, func(x, y row) int { return cmp.Compare(x.value.Time, y.value.Time) })
-	for i := range b.readings {
-		x := &b.readings[i]
-		if !p.rule.reads(x.seriesName) {
-			continue
-		}
-		if last != nil && (x.live || last.live) && x.value.Time-last.value.Time > gapMax {
-			p.end(last.value.Time + 1)
-		}
-		for ; len(latest) > 0 && latest[0].value.Time <= x.value.Time; latest = latest[1:] {
-			if last == nil {
-				p.set(latest[0].seriesName, &latest[0].value)
-			} else {
-				p.add(latest[0].seriesName, &latest[0].value)
-			}
-		}
-		p.add(x.seriesName, &x.value)
-		if last, first = x, min(first, x.value.Time); !x.live {
-			lastLate = x.value.Time
-		}
-	}
-	if last != nil {
-		p.end(last.value.Time + 1)
-	}
 }
 
 // raisePast lists an alert of a backlog, unless the event is known.
