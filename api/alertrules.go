@@ -15,6 +15,8 @@ import (
 type AlertRules interface {
 	// AlertRules lists all rules by name.
 	AlertRules(context.Context) ([]v1.Rule, error)
+	// RuleDefinitions is AlertRules without the state, for which every shard examines its devices.
+	RuleDefinitions(context.Context) []v1.Rule
 	AlertRule(ctx context.Context, name string) (v1.Rule, error)
 	// SetRule returns when every shard evaluates the rule.
 	SetRule(ctx context.Context, name string, rule v1.RuleDefinition) (v1.Rule, error)
@@ -38,7 +40,15 @@ func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
 	name := []*huma.Param{pathParam("name", "rule name")}
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "rules", Method: http.MethodGet, Path: rulesPath, Summary: "List alert rules", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, _ *params) (v1.RuleList, error) {
+		Parameters: []*huma.Param{
+			queryParam("state", "false returns only the definitions, with counts of 0, which is faster", &huma.Schema{Type: huma.TypeBoolean}),
+		},
+	}, func(ctx context.Context, p *params) (v1.RuleList, error) {
+		if state := p.boolean("state"); p.err() != nil {
+			return v1.RuleList{}, p.err()
+		} else if state != nil && !*state {
+			return v1.RuleList{Rules: notNil(rules.RuleDefinitions(ctx))}, nil
+		}
 		list, err := rules.AlertRules(ctx)
 		return v1.RuleList{Rules: notNil(list)}, err
 	})

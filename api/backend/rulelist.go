@@ -32,8 +32,8 @@ type ruleState struct {
 
 func (b *Backend) hasAlerting() bool { return b.Meta.State().Feature >= feature.Alerting }
 
-// ruleStates returns one rule, or all by name if name is empty. It omits invalid ones, which the cluster status names.
-func (b *Backend) ruleStates(ctx context.Context, name string) (states []*ruleState, err error) {
+// storedRules returns one rule, or all by name if name is empty. It omits invalid ones, which the cluster status names.
+func (b *Backend) storedRules(ctx context.Context, name string) (states []*ruleState) {
 	texts := b.Documents.Texts(ctx, health.Settings)
 	for _, other := range slices.Sorted(maps.Keys(texts)) {
 		if name != "" && other != name {
@@ -43,6 +43,12 @@ func (b *Backend) ruleStates(ctx context.Context, name string) (states []*ruleSt
 			states = append(states, &ruleState{Rule: r})
 		}
 	}
+	return states
+}
+
+// ruleStates is storedRules with the state in the shards.
+func (b *Backend) ruleStates(ctx context.Context, name string) ([]*ruleState, error) {
+	states := b.storedRules(ctx, name)
 	switch {
 	case len(states) == 0:
 		return nil, nil
@@ -163,6 +169,14 @@ func (b *Backend) AlertRules(ctx context.Context) (list []v1.Rule, err error) {
 		list = append(list, r.document())
 	}
 	return list, err
+}
+
+// RuleDefinitions implements api.AlertRules.
+func (b *Backend) RuleDefinitions(ctx context.Context) (list []v1.Rule) {
+	for _, r := range b.storedRules(ctx, "") {
+		list = append(list, v1.Rule{Name: r.Name, RuleDefinition: r.document().RuleDefinition})
+	}
+	return list
 }
 
 func noSuchRule(name string) error { return fmt.Errorf("rule %q: %w", name, api.ErrNotFound) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
@@ -60,6 +61,10 @@ func describeIncident(v *visit, a *v1.Alert) *incident {
 		return in
 	}
 	in.Plot = plotAround(device, sensor, &a.Anomaly)
+	if a.Rule != "" && a.Threshold == nil && a.Closed == nil { // the alerts of older health rules do not record it
+		current, _ := readThresholds(v, &in.Of.Value, sensor) // the plot is useful without it
+		in.Plot.Thresholds = slices.DeleteFunc(current, func(t threshold) bool { return t.Rule != a.Rule })
+	}
 	in.Plot.Peers, in.Plot.Boolean = others, isBoolean(latestOf(in.Of.Value.Latest, sensor))
 	return in
 }

@@ -133,7 +133,7 @@ func (l *lines) readBuckets(v *visit, p *panel, w window) error {
 		}
 	}
 	if len(l.Lines) == 0 {
-		l.Notes = append(l.Notes, "Text states and bad values are not plotted: see the device's timeline.")
+		l.Notes = append(l.Notes, "Text states and bad values are not plotted: show them as a timeline.")
 	}
 	slices.SortFunc(l.Lines, func(a, b *line) int { return strings.Compare(a.Label, b.Label) })
 	return nil

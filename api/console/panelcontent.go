@@ -1,9 +1,12 @@
 package console
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
+	"net/url"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/internal/dashboard"
@@ -13,7 +16,10 @@ import (
 const (
 	valuesMax    = 12
 	tableRowsMax = 100
-	latestPage   = 500 // devices per request; many may lack the panel's sensors
+
+	// Devices per request. The first page fills a panel unless its sensors are rare, and each page scans the fleet.
+	latestFirstPage  = 200
+	latestLaterPages = 10_000
 )
 
 // panelContent is a panel that the node renders as HTML: any but a line plot.
@@ -72,25 +78,41 @@ func (c *panelContent) limit() int {
 
 // latest returns the latest numbers and texts of the first devices that have one of the panel's sensors.
 func (c *panelContent) latest(v *visit) (out []v1.DeviceReading, _ error) {
-	q := client.LatestQuery{Devices: c.Devices, Where: c.Where, Sensors: c.Sensors, States: true, Page: latestPage}
-	devices := 0
-	for r, err := range v.api.Latest(v.ctx(), q) {
-		if unknown, ok := errors.AsType[*client.UnknownDevicesError](err); ok {
-			c.note("%s", clip(300, unknown.Error()))
-			break
-		} else if err != nil {
+	query := url.Values{"devices": {c.DeviceList()}, "where": {c.Where}, "sensor": c.Sensors, "limit": {strconv.Itoa(latestFirstPage)}}
+	for {
+		page, err := get[v1.DeviceReadingList](v, "/api/v1/latest", query)
+		if err != nil {
 			return nil, err
 		}
-		if len(out) == 0 || out[len(out)-1].DeviceID != r.DeviceID {
-			if devices == c.limit() || c.Type != v1.PanelTable && len(out) >= c.limit() {
-				c.note("only the first %d devices are shown: narrow the selection", devices)
-				break
-			}
-			devices++
+		if len(page.Unknown) > 0 {
+			c.note("unknown devices: %s", clip(300, strings.Join(page.Unknown, ", ")))
 		}
-		out = append(out, r)
+		out = slices.Concat(out, page.Readings, page.States)
+		if shown := c.firstDevices(out); len(shown) < len(out) || page.Next == "" {
+			return shown, nil
+		}
+		query.Set("cursor", page.Next)
+		query.Set("limit", strconv.Itoa(latestLaterPages))
 	}
-	return out, nil
+}
+
+// firstDevices sorts readings, and returns those of the devices that fit into the panel.
+func (c *panelContent) firstDevices(readings []v1.DeviceReading) []v1.DeviceReading {
+	slices.SortFunc(readings, func(a, b v1.DeviceReading) int {
+		return cmp.Or(cmp.Compare(a.DeviceID, b.DeviceID), cmp.Compare(a.Sensor, b.Sensor))
+	})
+	devices := 0
+	for i := range readings {
+		if i > 0 && readings[i-1].DeviceID == readings[i].DeviceID {
+			continue
+		}
+		if devices == c.limit() || c.Type != v1.PanelTable && i >= c.limit() {
+			c.note("only the first %d devices are shown: narrow the selection", devices)
+			return readings[:i]
+		}
+		devices++
+	}
+	return readings
 }
 
 func (c *panelContent) labelOf(r *v1.DeviceReading) string {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -40,7 +41,7 @@ func (d ruleDevice) Attribute(key string) (string, bool) {
 
 // readThresholds returns the current thresholds for a sensor of a device, whether or not their rules fire.
 func readThresholds(v *visit, device *v1.Device, sensor string) (out []threshold, _ error) {
-	list, err := getWithin[v1.RuleList](v, extraMax, "/api/v1/rules", nil)
+	list, err := getWithin[v1.RuleList](v, extraMax, "/api/v1/rules", url.Values{"state": {"false"}})
 	var shadows section[shadowState]
 	d := ruleDevice{record: device, shadow: func(name string) shadowState {
 		shadows.take(shadowOf(v, client.ShadowID{Device: device.ID, Name: name}))

@@ -115,14 +115,14 @@ export async function reloadUntil(page, locator) {
 	}
 }
 
-/** Runs the checks; with CONSOLE_CHECK only those that have it in their name. */
+/** Runs the checks; with CONSOLE_CHECK only those whose name matches that regular expression. */
 export async function run() {
 	browser = await chromium.launch({
 		executablePath: process.env.CONSOLE_CHROMIUM, timeout: patienceMs,
 		args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync',
 			'--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost'],
 	});
-	for (const {name, body} of checks.filter((c) => c.name.includes(process.env.CONSOLE_CHECK ?? ''))) {
+	for (const {name, body} of checks.filter((c) => c.name.match(process.env.CONSOLE_CHECK ?? ''))) {
 		const began = Date.now();
 		try {
 			await body();

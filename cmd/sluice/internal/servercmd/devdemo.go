@@ -13,7 +13,7 @@ import (
 var demoSites = []string{"Berlin", "Lisbon", "Oslo", "Turin"}
 
 // demoRule fires at any time of day: simulated batteries start between 30 and 100 percent.
-var demoRule = v1.HealthRuleRequest{Where: "battery < 33", For: "10s", Clear: "battery > 40", Devices: `id like "sim-*"`}
+var demoRule = v1.RuleDefinition{Condition: "battery < 33", For: "10s", Clear: "battery > 40", Devices: `id like "sim-*"`}
 
 func demoDashboard() v1.DashboardRequest {
 	values := []v1.Panel{
@@ -48,7 +48,7 @@ func seedDemo(ctx context.Context, n *devcluster.NodeInfo) error {
 	if _, err := cl.PutDashboard(ctx, "Demo", demoDashboard()); err != nil {
 		return fmt.Errorf("create dashboard: %w", err)
 	}
-	if err := cl.PutHealthRule(ctx, "demo-low-battery", demoRule); err != nil {
+	if _, err := cl.SetRule(ctx, "demo-low-battery", demoRule); err != nil {
 		return fmt.Errorf("create rule: %w", err)
 	}
 	return nil
