@@ -60,7 +60,9 @@ func (c *StatusCmd) Run(ctx context.Context) error {
 func printAlarms(w io.Writer, st *api.Status) {
 	for _, a := range alarm.OrTexts(st.AlarmDetails, st.Alarms) {
 		fmt.Fprintln(w, "ALARM:", a.Text)
-		fmt.Fprintf(w, "       %s, %s: %s\n", a.Severity, strings.TrimSpace(string(a.Code)+" "+a.Subject), a.Runbook)
+		if a.Code != alarm.Other { // an earlier release gives no severity
+			fmt.Fprintf(w, "       %s, %s: %s\n", a.Severity, strings.TrimSpace(string(a.Code)+" "+a.Subject), a.Runbook)
+		}
 	}
 }
 

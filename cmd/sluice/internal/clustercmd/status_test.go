@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/clitest"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -69,5 +70,14 @@ func TestStatusIsReadable(t *testing.T) {
 		if n := strings.Count(b.String(), "\n"); n > 50 {
 			t.Errorf("%s: %d lines do not fit on a screen", name, n)
 		}
+	}
+}
+
+func TestAlarmsHaveCodeAndRunbook(t *testing.T) {
+	a := alarm.New(alarm.NodeDown, "node/n2", "node n2 is dead")
+	var out strings.Builder
+	printAlarms(&out, &api.Status{Alarms: []string{a.Text}, AlarmDetails: []alarm.Alarm{a}})
+	if want := "ALARM: node n2 is dead\n       critical, node_down node/n2: " + a.Runbook + "\n"; out.String() != want {
+		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }
