@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/reference"
 	"github.com/sluice-iot/sluice/bench/internal/usage"
@@ -52,6 +53,7 @@ func (c *cluster) runStorm(t *testing.T, f reference.Fleet) {
 		return s.lists(client.AlertQuery{Open: new(true), BySeverity: true}, s.expected("", 0))
 	})
 
+	await(t, "all alerts to wait for the receiver", func() bool { return s.pagerStatus().Waiting >= len(s.Hot)+1+s.flaps })
 	s.pager.accept(1)
 	s.step("the critical alert is in the first notification", func() error { return s.pager.beganWith("storm-fire " + s.Burning.ID) })
 	s.killSender()
@@ -157,13 +159,23 @@ func (s *storm) publish(lines [][]byte) {
 	}
 }
 
+// pagerStatus is zero while no node sends notifications.
+func (s *storm) pagerStatus() v1.ReceiverStatus {
+	list, _ := s.api.Receivers(s.t.Context())
+	for _, r := range list {
+		if r.Name == "pager" && r.Status != nil {
+			return *r.Status
+		}
+	}
+	return v1.ReceiverStatus{}
+}
+
 // killSender kills the node that sends notifications, and starts it again without waiting for it.
 func (s *storm) killSender() {
 	sender := -1
 	await(s.t, "a node that sends notifications", func() bool {
-		if list, _ := s.api.Receivers(s.t.Context()); len(list) > 0 && list[0].Status != nil {
-			sender = slices.IndexFunc(s.Nodes(), func(n *devcluster.Node) bool { return n.ID == list[0].Status.Node })
-		}
+		id := s.pagerStatus().Node
+		sender = slices.IndexFunc(s.Nodes(), func(n *devcluster.Node) bool { return n.ID == id })
 		return sender >= 0
 	})
 	must(s.t, s.Nodes()[sender].Kill())
