@@ -29,6 +29,9 @@ func (s *State) enqueue(e Event) {
 	if s.typed() || s.alerts.counts[ruled].listed > 0 {
 		limit += 2 * RuleAlertsMax
 	}
+	if s.typed() { // add would scan a full outbox for every event
+		s.outbox = s.outbox[max(0, len(s.outbox)+1-limit):]
+	}
 	s.outbox.add(e, limit)
 }
 

@@ -277,3 +277,10 @@ func TestClusterAlarms(t *testing.T) {
 		c.expect(1, 10*time.Second)
 	}, webhookType, webhookType+`,"match":{"kinds":["cluster"]}`)
 }
+
+func TestPastTenseLeavesTheTextOfDevices(t *testing.T) {
+	got := pastTense(`lid is up is "door is open"`, "lid is up")
+	if want := `lid is up was "door is open"`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -41,7 +41,7 @@ func summary(a *alertlog.Alert) string {
 	if a.Ended != 0 { // the readings are those of the alert, not the current ones
 		verb = "was"
 		if typed.Kind == telemetry.AlertRule {
-			typed.Detail = strings.ReplaceAll(typed.Detail, " is ", " was ")
+			typed.Detail = pastTense(typed.Detail, a.Sensor)
 		} else if typed.Kind == telemetry.AlertCluster {
 			typed.Detail = "was: " + typed.Detail
 		}
@@ -126,4 +126,14 @@ func listText(alerts []*alertlog.Alert) string {
 		fmt.Fprintf(&b, "%d more are not shown. List them with: sluice alert list\n", more)
 	}
 	return b.String()
+}
+
+// pastTense changes the verbs in the detail of a rule's alert, but not the name of its sensor or a quoted text.
+func pastTense(detail, sensor string) string {
+	rest := strings.TrimPrefix(detail, sensor)
+	parts := strings.Split(rest, `"`)
+	for i := 0; i < len(parts); i += 2 {
+		parts[i] = strings.ReplaceAll(parts[i], " is ", " was ")
+	}
+	return detail[:len(detail)-len(rest)] + strings.Join(parts, `"`)
 }
