@@ -13,8 +13,8 @@ import (
 // AlertRules is an optional extension of Fleet, for /api/v1/rules. Its methods return ErrNotFound for an unknown rule, and
 // ErrInvalid for an invalid one.
 type AlertRules interface {
-	// AlertRules lists all rules by name.
-	AlertRules(context.Context) ([]v1.Rule, error)
+	// ListRules lists all rules by name.
+	ListRules(context.Context) ([]v1.Rule, error)
 	// RuleDefinitions is AlertRules without the state, for which every shard examines its devices.
 	RuleDefinitions(context.Context) []v1.Rule
 	AlertRule(ctx context.Context, name string) (v1.Rule, error)
@@ -49,7 +49,7 @@ func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
 		} else if state != nil && !*state {
 			return v1.RuleList{Rules: notNil(rules.RuleDefinitions(ctx))}, nil
 		}
-		list, err := rules.AlertRules(ctx)
+		list, err := rules.ListRules(ctx)
 		return v1.RuleList{Rules: notNil(list)}, err
 	})
 	register(s, auth.Viewer, huma.Operation{

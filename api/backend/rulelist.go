@@ -162,8 +162,8 @@ func (r *ruleState) document() v1.Rule {
 	return out
 }
 
-// AlertRules implements api.AlertRules.
-func (b *Backend) AlertRules(ctx context.Context) (list []v1.Rule, err error) {
+// ListRules implements api.AlertRules.
+func (b *Backend) ListRules(ctx context.Context) (list []v1.Rule, err error) {
 	states, err := b.ruleStates(ctx, "")
 	for _, r := range states {
 		list = append(list, r.document())

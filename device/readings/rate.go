@@ -1,5 +1,7 @@
 package readings
 
+import "slices"
+
 const (
 	hourMicros = 3600 * 1_000_000
 	// rateAfter is how long a device has to be known for a rate: the window keeps times of receipt to about a second.
@@ -35,3 +37,14 @@ func (s *State) Rate(dev uint32, now int64) (perHour float64, ok bool) {
 
 // HasSent reports whether a device has sent a reading.
 func (s *State) HasSent(dev uint32) bool { return s.windows.Peek(dev).messages > 0 }
+
+// RecentTimes returns the distinct times of a device's latest messages, ascending.
+func (s *State) RecentTimes(dev uint32) (times []int64) {
+	var at scan
+	for at.begin(&s.windows.Peek(dev).packed, s.codec.shapes); at.next(); {
+		times = append(times, at.time)
+	}
+	times = slices.Clone(times[max(0, len(times)-windowMessagesMin):])
+	slices.Sort(times)
+	return slices.Compact(times)
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -249,7 +250,7 @@ func TestDamagedFleetRequestsLeaveAStateThatRestores(t *testing.T) {
 func BenchmarkFleet(b *testing.B) {
 	const n = 15_625
 	r := newRig(b)
-	r.entry(FeatureEntry(FeatureLevel))
+	r.entry(FeatureEntry(feature.Alerting - 1))
 	for i := range n {
 		r.inGroups(fmt.Sprintf("sensor-%04d", i), "north,lamps")
 		r.block(section3(i, 0))

@@ -301,6 +301,56 @@ func TestRuleEventsActOnce(t *testing.T) {
 			s.tick(51, 0)
 			s.expectSent("cool", "opened closed opened")
 		},
+		"a backlog that ends and resumes a condition": func(s *ruleSite) {
+			s.deliver(s.at(0, "t", 9), s.sent(1, 30, "t", 1), s.sent(2, 30, "t", 9))
+			s.tick(31, 0)
+			s.expectSent("cool", "opened closed opened")
+			s.deliver(s.sent(3, 32, "t", 1))
+			s.tick(33, 0)
+			s.expectSent("cool rest", "opened closed opened closed")
+		},
+		"an old value with a new threshold acts neither way": func(s *ruleSite) {
+			s.set(current("t > attributes.limit", 0))
+			s.say(0, "t", 9)
+			s.attribute("limit", "8")
+			s.tick(100, 0)
+			s.say(101, "t", 1)
+			s.tick(102, 0)
+			s.expectSent("", "opened closed")
+		},
+		"a lost threshold does not clear": func(s *ruleSite) {
+			s.set(current("t > attributes.limit", 0))
+			s.attribute("limit", "8")
+			s.say(0, "t", 9)
+			s.attribute("limit", "n/a")
+			s.tick(1, 0)
+			s.say(2, "t", 10)
+			s.expectSent("cool", "opened")
+		},
+		"every series that has fired must clear": func(s *ruleSite) {
+			s.set(rules.Spec{Condition: "h > 90", Clear: "h < 60"})
+			s.say(0, "h{r=1}", 95, "h{r=2}", 95, "h{r=3}", 70)
+			s.deliver(s.at(1, "h{r=1}", 85), s.at(2, "h{r=2}", 10), s.at(3, "h{r=1}", 10))
+			s.expect("0-3 h{r=1} is 95 (> 90)")
+		},
+		"an excursion between many known alerts": func(s *ruleSite) {
+			for i := range int64(200) {
+				s.of(s.id).send(s.at(10*i, "t", 9-int(i%2)))
+			}
+			s.deliver(s.sent(13, 2000, "t", 9), s.sent(14, 2000, "t", 1))
+			if s.tick(2001, 0); len(s.of(s.id).ruleAlerts()) != 101 {
+				s.t.Errorf("there are %d alerts, want 101", len(s.of(s.id).ruleAlerts()))
+			}
+		},
+		"resent samples between live ones make no duration": func(s *ruleSite) {
+			s.set(current("t > 8", 10))
+			for i := range int64(30) {
+				s.of(s.id).send(s.at(2*i, "t", 4))
+			}
+			s.deliver(s.sent(11, 60, "t", 9), s.sent(41, 60, "t", 9))
+			s.tick(62, 0)
+			s.expect()
+		},
 		"stray late readings make no duration": func(s *ruleSite) {
 			s.set(current("t > 8", 10))
 			s.deliver(s.at(1, "t", 1), s.sent(0, 1, "t", 9), s.at(31, "t", 1), s.sent(30, 31, "t", 9))
@@ -463,11 +513,16 @@ func naiveAlerts(minutes, duration int, holds func(minute int) bool) (alerts []s
 // randomHistory sends readings and thresholds, with failovers and shard moves in between.
 func (s *ruleSite) randomHistory(minutes int) (states []naiveState) {
 	var now naiveState
+	var latest int64 // reading of a
 	for minute := range int64(minutes) {
+		if minute >= latest+7 {
+			now.change = 0
+		}
 		switch x, n := s.rnd.IntN(8), s.rnd.IntN(8); {
 		case minute == 0:
 			s.of(s.id).send(s.at(0, "a", 0, "b", 0))
 		case n < 2:
+			latest = minute
 			now.a, now.change = float64(x), float64(x)-states[max(0, minute-7)].a
 			s.of(s.id).send(s.at(minute, "a", x))
 		case n < 4:

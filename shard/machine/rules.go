@@ -12,7 +12,7 @@ func (s *state) newRules(commands *commands.State) {
 	x := &subject{s: s}
 	s.rules = rules.New(rules.Deps{
 		Devices: s.devices, Attributes: s.attributes, Texts: s.readings.States, Anomalies: s.anomalies, Commands: commands, Shadows: s.shadows,
-		Health: s.health, Level: func() uint32 { return s.level }, Shadow: s.shadowValue,
+		Health: s.health, Level: func() uint32 { return s.level }, Shadow: s.shadowValue, RecentTimes: s.readings.RecentTimes,
 		Device: func(dev uint32) filter.Device {
 			x.id, x.dev = s.devices.Devices.Peek(dev).ID, dev
 			return x

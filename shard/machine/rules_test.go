@@ -500,6 +500,9 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 	var points []store.Point
 	for range 200 {
 		now += (1 + rnd.Int64N(3)) * 47 * second
+		for r.rules.Due(now-1, epoch2026) {
+			r.entry(TimeEntry(now-1, epoch2026))
+		}
 		m := randomRuleMessage(rnd, "d", now)
 		for _, x := range m.Readings {
 			points = append(points, store.Point{Time: now, Sensor: x.Sensor, Value: x.Value.Float64()})

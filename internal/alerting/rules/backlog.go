@@ -35,6 +35,7 @@ type lateReading struct {
 }
 
 type backlog struct {
+	liveTimes  []int64 // of the messages that preceded the first late reading, ascending
 	readings   []lateReading
 	received   int64 // of the latest late reading
 	time       int64 // the device's time of that reading
@@ -84,6 +85,9 @@ func (s *State) addBacklog(dev uint32, n *seriesName, e *block.Entry, v, latest 
 	d := s.devices.At(dev)
 	if d.backlog == nil {
 		d.backlog = &backlog{}
+		if !s.inAgent() {
+			d.backlog.liveTimes = s.deps.RecentTimes(dev)
+		}
 	}
 	b := d.backlog
 	b.pace.follow(e)
@@ -199,10 +203,10 @@ func (s *State) raisePast(at device.At, d *perDevice, r *installed, a *Alert) {
 		}
 	}
 	h := d.history(r)
-	if i := slices.IndexFunc(h.spans, func(x span) bool { return x.repeats(a) }); i >= 0 {
+	if i := h.find(a); i >= 0 {
 		known := h.spans[i] // it grows, because the next part of a long backlog may overlap only this one
 		h.spans = slices.Delete(h.spans, i, i+1)
-		h.add(min(a.Opened, known.opened), max(a.Closed, known.closed))
+		d.remember(r, min(a.Opened, known.opened), max(a.Closed, known.closed))
 		return
 	}
 	record := r.record(a.Device, a.Opened, &a.Cause)
@@ -214,5 +218,5 @@ func (s *State) raisePast(at device.At, d *perDevice, r *installed, a *Alert) {
 		return
 	}
 	s.deps.Anomalies.CloseRuleAlert(at, alert, a.Closed)
-	h.add(a.Opened, a.Closed)
+	d.remember(r, a.Opened, a.Closed)
 }

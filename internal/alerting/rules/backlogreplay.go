@@ -73,6 +73,16 @@ func (b *backlog) gapMax() int64 {
 	return 4 * gaps[(len(gaps)-1)/2]
 }
 
+// interrupted reports whether the device had other readings between two consecutive ones of the backlog.
+func (b *backlog) interrupted(x, y *lateReading, gapMax int64) bool {
+	from, _ := slices.BinarySearch(b.liveTimes, x.value.Time+1)
+	to, _ := slices.BinarySearch(b.liveTimes, y.value.Time)
+	return to-from >= interruptionMin || (x.live || y.live) && y.value.Time-x.value.Time > gapMax
+}
+
+// interruptionMin live messages are more than a few that have overtaken the backlog.
+const interruptionMin = 3
+
 // replay runs a rule over the sorted readings. latest supplies the sensors that have not reported since.
 func (b *backlog) replay(p *replay, latest []row, gapMax int64, found func(a Alert, whole bool)) {
 	var last *lateReading
@@ -92,7 +102,7 @@ func (b *backlog) replay(p *replay, latest []row, gapMax int64, found func(a Ale
 		if !p.rule.reads(x.seriesName) {
 			continue
 		}
-		if last != nil && (x.live || last.live) && x.value.Time-last.value.Time > gapMax {
+		if last != nil && b.interrupted(last, x, gapMax) {
 			p.end(last.value.Time + 1)
 		}
 		for ; len(latest) > 0 && latest[0].value.Time <= x.value.Time; latest = latest[1:] {

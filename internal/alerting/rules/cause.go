@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -22,6 +23,7 @@ type Cause struct {
 	boolean bool   // Threshold was written as true or false
 	term    string // the expression that has Value, if that is not the sensor's
 	silence bool   // Value and Threshold are seconds since the device was last seen
+	test    int64  // the position of the comparison in the condition, for a rule of CurrentVersion
 }
 
 // termBytesMax keeps the detail of an alert short.
@@ -39,6 +41,9 @@ func (r *Rule) cause(in *inputs) Cause {
 	c := Cause{Sensor: r.sensors[t.Sensor], Value: v.Number, Threshold: math.NaN(), boolean: t.Boolean, silence: kind == filter.InputSilence}
 	if kind == filter.InputChange || kind == filter.InputFilter {
 		c.Sensor, c.term = cmp.Or(r.inputs[t.Sensor].Key, filterSensor), c.Sensor
+	}
+	if r.Version != 0 {
+		c.test = int64(slices.Index(r.condition.Tests, t))
 	}
 	if source := in.sources[t.Sensor]; source != nil {
 		c.Sensor = source.name
@@ -60,6 +65,15 @@ func (r *Rule) cause(in *inputs) Cause {
 		c.term = "the expression"
 	}
 	return c
+}
+
+// undecided reports whether the comparison behind a cause has lost its result, for example with its threshold.
+func (r *Rule) undecided(c *Cause, in *inputs) bool {
+	if r.polled || c.test < 0 || c.test >= int64(len(r.condition.Tests)) {
+		return false
+	}
+	t := r.condition.Tests[c.test]
+	return t.Left != nil && !t.ComparesTexts(in.values) && (math.IsNaN(t.Left.Value(in.values)) || math.IsNaN(t.Right.Value(in.values)))
 }
 
 // filterSensor is the sensor of an alert whose cause is a comparison of the device's ID, groups or attributes.

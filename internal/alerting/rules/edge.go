@@ -28,7 +28,7 @@ func (s *State) leftToAgent(d *perDevice, r *installed, time int64) bool {
 func (s *State) Adopt(at device.At, dev uint32, a *telemetry.Anomaly) bool {
 	t := s.adopt(at, dev, a)
 	if t != nil {
-		s.enqueue(at, dev, queued{t.rule, false, a.Opened}, t.stale)
+		s.actOnOpen(at, dev, t, a.Opened)
 	}
 	return t != nil
 }
@@ -79,11 +79,11 @@ func (s *State) Release(at device.At, dev uint32, a *telemetry.Anomaly, cleared 
 		}
 		if !s.legacy() {
 			h := s.devices.At(dev).history(t.rule)
-			h.add(a.Opened, a.Closed)
+			s.devices.At(dev).remember(t.rule, a.Opened, a.Closed)
 			h.agentUntil = a.Closed
 		}
 		if t.phase = idle; cleared {
-			s.enqueue(at, dev, queued{t.rule, true, a.Closed}, t.stale && at.Now-a.Closed > s.staleAfter())
+			s.actOnClear(at, dev, t, heldClear{a.Closed, at.Now}, at.Now-a.Closed > s.staleAfter())
 		}
 	})
 }
@@ -141,8 +141,12 @@ func (s *State) NextDue(now, since int64) int64 {
 
 // Shift moves the timers of a device along with a jump of the receiving clock, and of the device's time.
 func (s *State) Shift(dev uint32, received, measured int64) {
-	s.of(dev)
+	windows := s.of(dev).changes
+	for i := range windows {
+		windows[i].received += received
+	}
 	s.update(dev, func(t *track) {
+		t.checked += received
 		if t.received += received; t.until == 0 || t.phase == clearing {
 			t.since += measured
 		} else if t.phase == pending && max(measured, -measured) > s.staleAfter() { // its window was found by another clock

@@ -29,6 +29,9 @@ func (s *State) step(step effects) {
 	s.effects = step
 	x, t := &s.effects, step.track
 	phase, since := t.phase, t.since
+	if t.rule.usesChange {
+		t.checked = x.now
+	}
 	t.rule.step(&t.progress, &s.live, x.holds, x.time, x)
 	if t.phase != phase || t.since != since {
 		t.received, t.late = x.now, x.late
@@ -79,7 +82,7 @@ func (x *effects) open(time int64, c Cause) bool {
 	over := !x.holds || t.until != 0 && x.time >= t.until
 	t.stale = x.late || over && !s.legacy() && x.now-time > s.staleAfter()
 	if t.pace = (pace{}); !t.quiet {
-		s.enqueue(x.at, x.dev, queued{t.rule, false, time + t.skew}, t.stale)
+		s.actOnOpen(x.at, x.dev, t, time+t.skew)
 	}
 	return true
 }
@@ -113,7 +116,7 @@ func (x *effects) close(time int64) {
 		s.deps.Cleared(t.alert.ID)
 	}
 	if s.closeAlert(x.at, x.dev, t, time); !t.quiet {
-		s.enqueue(x.at, x.dev, queued{t.rule, true, time + t.skew}, t.stale && x.late)
+		s.actOnClear(x.at, x.dev, t, heldClear{time + t.skew, x.now}, x.late)
 	}
 }
 
@@ -124,7 +127,7 @@ func (s *State) closeAlert(at device.At, dev uint32, t *track, time int64) {
 	}
 	s.deps.Anomalies.CloseRuleAlert(at, t.alert, time)
 	if !s.legacy() && !s.inAgent() && s.rules[t.rule.Name] == t.rule {
-		s.devices.At(dev).history(t.rule).add(t.alert.Opened, time)
+		s.devices.At(dev).remember(t.rule, t.alert.Opened, time)
 	}
 }
 

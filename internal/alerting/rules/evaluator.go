@@ -79,7 +79,11 @@ type evaluator struct {
 	legacy  bool // below feature.Alerting
 
 	inputs
-	tagSets []string
+	tagSets  []string
+	received int64 // the receive time of the evaluation
+	// active has the tags for which the condition has held and not ended, one set per line.
+	active string
+	gauges [2]*row // by health.Part; nil if it has not been found since the rows changed
 }
 
 // inputs are the values on which a rule is evaluated.
@@ -107,6 +111,7 @@ func (r *row) compare(base, tags string) int {
 
 // sortRows must follow the addition of rows.
 func (e *evaluator) sortRows() {
+	clear(e.gauges[:])
 	if e.tagged = slices.ContainsFunc(e.rows, func(r row) bool { return r.tags != "" }); e.tagged {
 		slices.SortFunc(e.rows, func(a, b row) int { return a.compare(b.base, b.tags) })
 	}
@@ -134,8 +139,14 @@ func (e *evaluator) exact(base, tags string) *row {
 
 // row returns the row of a series, which it adds if necessary.
 func (e *evaluator) row(n *seriesName) *row {
+	clear(e.gauges[:])
 	if r := e.exact(n.base, n.tags); r != nil {
 		return r
+	}
+	if e.tagged {
+		i, _ := e.search(n.base, n.tags)
+		e.rows = slices.Insert(e.rows, i, row{seriesName: n})
+		return &e.rows[i]
 	}
 	e.rows = append(e.rows, row{seriesName: n})
 	e.sortRows()
@@ -144,11 +155,16 @@ func (e *evaluator) row(n *seriesName) *row {
 
 // gauge returns the series that measures the battery or the signal, or nil.
 func (e *evaluator) gauge(in *input) (best *row) {
+	cached := &e.gauges[health.PartOf(in.Measure)]
+	if *cached != nil {
+		return *cached
+	}
 	for i := range e.rows {
 		if r := &e.rows[i]; r.value.HasNumber && in.reads(r.seriesName) && (best == nil || r.rank < best.rank) {
 			best = r
 		}
 	}
+	*cached = best
 	return best
 }
 
@@ -201,7 +217,7 @@ func (e *evaluator) gather(r *Rule, tags string, open bool) {
 		case source == nil, source.deleted && !open:
 			e.values[i] = filter.Latest{}
 		case in.Kind == filter.InputChange:
-			e.values[i] = e.changes.find(source.name, in.Window).change(source)
+			e.values[i] = e.changes.find(source.name, in.Window).change(source, e.received)
 		default:
 			e.values[i] = source.value
 		}
@@ -224,12 +240,12 @@ func (e *evaluator) tagSetsOf(r *Rule) []string {
 	return e.tagSets
 }
 
-// choose gathers the inputs for which the condition holds. It prefers the tags of the progress, and falls back on them.
+// choose gathers the inputs for which the condition holds. Otherwise it prefers those for which it has not ended.
 // The trend belongs to the first set of tags.
 func (e *evaluator) choose(r *Rule, p *progress, trend line) (holds bool) {
 	open := p.phase >= firing
 	if !e.tagged {
-		e.line = trend
+		e.line, e.active = trend, ""
 		e.gather(r, "", open)
 		return r.holds(&e.inputs)
 	}
@@ -241,11 +257,27 @@ func (e *evaluator) choose(r *Rule, p *progress, trend line) (holds bool) {
 		e.gather(r, tags, open)
 		return r.holds(&e.inputs)
 	}
-	own := sets[0]
-	if p.phase != idle && slices.Contains(sets, p.tags) {
-		own = p.tags
+	var before, holding, lasting, ended []string
+	if open {
+		before = strings.Split(p.tags, "\n")
 	}
-	return try(own) || slices.ContainsFunc(sets, try) || try(own)
+	for _, tags := range sets {
+		switch _, held := slices.BinarySearch(before, tags); {
+		case try(tags):
+			holding, lasting = append(holding, tags), append(lasting, tags)
+		case held && r.ended(&e.inputs):
+			ended = append(ended, tags)
+		case held:
+			lasting = append(lasting, tags)
+		}
+	}
+	if lasting == nil {
+		lasting = ended // they decide whether the clearing phase continues
+	}
+	if e.active = ""; !e.legacy && lasting != nil {
+		e.active = strings.Join(lasting, "\n")
+	}
+	return try(slices.Concat(holding, lasting, sets[:1])[0])
 }
 
 // trendValue returns the latest value of the series that a forecast rule follows.

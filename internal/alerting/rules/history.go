@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// spansMax bounds the alerts that a rule remembers for a device. Beyond it, the two closest ones are merged.
-const spansMax = 32
+// spansMax bounds the alerts that a rule remembers for a device. While the device has a backlog, which may be replayed
+// again, the bound is backlogMax. An older event that is resent gives a second past alert, but no action.
+const spansMax = 64
 
 // span is the period of an alert, in device time.
 type span struct{ opened, closed int64 }
@@ -18,6 +19,7 @@ type history struct {
 	agentUntil int64    // when the latest alert of an edge agent closed
 	missed     bool     // a limit has suppressed the latest alert
 	events     [2]event // of the actions on opening and on clearing
+	held       heldClear
 }
 
 // findHistory returns the zero value if the rule has none.
@@ -38,21 +40,30 @@ func (d *perDevice) history(r *installed) *history {
 	return &d.histories[i]
 }
 
-func (h *history) add(opened, closed int64) {
+func (h *history) search(opened int64) int {
 	i, _ := slices.BinarySearchFunc(h.spans, opened, func(x span, time int64) int { return cmp.Compare(x.opened, time) })
-	list := slices.Insert(h.spans, i, span{opened, max(opened, closed)})
-	if len(list) > spansMax {
-		gap := func(i int) int64 { return list[i].opened - list[i-1].closed }
-		closest := 1
-		for i := 2; i < len(list); i++ {
-			if gap(i) < gap(closest) {
-				closest = i
-			}
+	return i
+}
+
+// find returns the position of the span that an alert repeats, or -1.
+func (h *history) find(a *Alert) int {
+	next := h.search(a.Opened)
+	for i := max(next-1, 0); i <= next && i < len(h.spans); i++ {
+		if h.spans[i].repeats(a) {
+			return i
 		}
-		list[closest-1].closed = max(list[closest-1].closed, list[closest].closed)
-		list = slices.Delete(list, closest, closest+1)
 	}
-	h.spans, h.missed = list, false
+	return -1
+}
+
+// remember adds a closed alert to the history of a rule.
+func (d *perDevice) remember(r *installed, opened, closed int64) {
+	h, limit := d.history(r), spansMax
+	if d.backlog != nil {
+		limit = backlogMax
+	}
+	list := slices.Insert(h.spans, h.search(opened), span{opened, max(opened, closed)})
+	h.spans, h.missed = list[max(0, len(list)-limit):], false
 }
 
 // repeats reports whether an alert in a backlog is the same event as the span. That includes one that begins slightly

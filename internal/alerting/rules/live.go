@@ -121,6 +121,7 @@ func (s *State) load(dev uint32) *perDevice {
 // holds evaluates the condition of a rule for the device that is loaded, and leaves the inputs in the live evaluator.
 func (s *State) holds(dev uint32, d *perDevice, r *installed, p *progress, now int64) bool {
 	e := &s.live
+	e.received = now
 	e.prepare(r.Rule)
 	for i, slot := range r.slots {
 		switch in := &r.inputs[i]; {

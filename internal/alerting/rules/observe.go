@@ -83,6 +83,7 @@ func (s *State) Message(at device.At, dev uint32, e *block.Entry) {
 		return
 	}
 	s.load(dev)
+	s.live.received = x.now
 	s.index.screen.message++
 	for number := range s.dirty.drain {
 		if !s.dismisses(dev, d, number) {

@@ -185,7 +185,10 @@ func (p *replay) addSlice(slice *scan.Slice, order []scan.Position, from int64, 
 }
 
 // set makes a reading the latest value of its series.
-func (p *replay) set(n *seriesName, v *filter.Latest) { setValue(&p.row(n).value, v) }
+func (p *replay) set(n *seriesName, v *filter.Latest) {
+	setValue(&p.row(n).value, v)
+	p.received = v.Time
+}
 
 func (p *replay) add(n *seriesName, v *filter.Latest) {
 	if v.Time != p.now {
@@ -211,6 +214,15 @@ func (p *replay) passTime(to int64) {
 			p.rule.step(&p.progress, &p.evaluator, p.holds, p.now, p)
 		}
 		p.unseen = false
+	}
+	for p.rule.usesChange && p.progress.phase != idle {
+		end, _ := p.changes.nextEnd(p.rule, p.received)
+		if end >= to {
+			break
+		}
+		p.received = end
+		p.holds = p.choose(p.rule, &p.progress, line{})
+		p.rule.step(&p.progress, &p.evaluator, p.holds, end, p)
 	}
 	if p.rule.passWindows(&p.progress, to-1, p); p.rule.elapsed(&p.progress, to-1) {
 		p.rule.advance(&p.progress, &p.evaluator, p.holds, p)

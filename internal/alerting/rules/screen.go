@@ -78,7 +78,7 @@ func (s *State) fill(v *filter.Latest, dev uint32, d *perDevice, r *installed, i
 		*v = s.deviceInput(dev, in, 0)
 		return
 	case in.Kind == filter.InputChange:
-		*v = d.changes.follow(source, in.Window).change(source)
+		*v = d.changes.follow(source, in.Window, s.live.received).change(source, s.live.received)
 	default:
 		*v = source.value
 	}

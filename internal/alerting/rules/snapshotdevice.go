@@ -58,7 +58,7 @@ func (s *State) restoreDevices(r device.Reader) error {
 func (d *perDevice) append(b []byte, queue []queued) []byte {
 	for i := range d.tracks {
 		t := &d.tracks[i]
-		b = appendInts(b, t.until, t.skew, t.pace.received, t.pace.lag)
+		b = appendInts(b, t.until, t.skew, t.pace.received, t.pace.lag, t.checked, t.cause.test)
 		b = wire.AppendString(wire.AppendString(b, t.tags), t.cause.term)
 		b = appendBools(b, t.holding, t.monitored, t.cause.silence)
 	}
@@ -73,6 +73,7 @@ func (d *perDevice) append(b []byte, queue []queued) []byte {
 	b = wire.AppendUint(b, uint64(len(d.changes)))
 	for _, w := range d.changes {
 		b = appendSamples(wire.AppendInt(wire.AppendString(b, w.series), int64(w.length)), w.samples)
+		b = wire.AppendInt(b, w.received)
 	}
 	b = wire.AppendUint(b, uint64(len(d.histories)))
 	for i := range d.histories {
@@ -88,7 +89,7 @@ func (d *perDevice) append(b []byte, queue []queued) []byte {
 func (d *perDevice) read(in *wire.Reader, queue []queued) {
 	for i := range d.tracks {
 		t := &d.tracks[i]
-		readInts(in, &t.until, &t.skew, &t.pace.received, &t.pace.lag)
+		readInts(in, &t.until, &t.skew, &t.pace.received, &t.pace.lag, &t.checked, &t.cause.test)
 		t.tags, t.cause.term = in.String(), in.String()
 		t.holding, t.monitored, t.cause.silence = in.Bool(), in.Bool(), in.Bool()
 	}
@@ -99,7 +100,7 @@ func (d *perDevice) read(in *wire.Reader, queue []queued) {
 		d.overrides = append(d.overrides, override{parseSeriesName(in.String()), readValue(in), in.Int(), in.Bool(), in.Bool()})
 	}
 	for range in.Count(3) {
-		d.changes = append(d.changes, changeWindow{in.String(), time.Duration(in.Int()), readSamples(in)})
+		d.changes = append(d.changes, changeWindow{in.String(), time.Duration(in.Int()), readSamples(in), in.Int()})
 	}
 	for range in.Count(8) {
 		d.histories = append(d.histories, readHistory(in))
@@ -111,7 +112,7 @@ func (d *perDevice) read(in *wire.Reader, queue []queued) {
 
 func (h *history) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendString(b, h.rule), h.missed)
-	b = appendInts(b, h.agentUntil, h.events[0].time, h.events[0].count, h.events[1].time, h.events[1].count)
+	b = appendInts(b, h.agentUntil, h.events[0].time, h.events[0].count, h.events[1].time, h.events[1].count, h.held.event, h.held.received)
 	b = wire.AppendUint(b, uint64(len(h.spans)))
 	for _, x := range h.spans {
 		b = appendInts(b, x.opened, x.closed)
@@ -121,7 +122,7 @@ func (h *history) append(b []byte) []byte {
 
 func readHistory(in *wire.Reader) history {
 	h := history{rule: in.String(), missed: in.Bool()}
-	readInts(in, &h.agentUntil, &h.events[0].time, &h.events[0].count, &h.events[1].time, &h.events[1].count)
+	readInts(in, &h.agentUntil, &h.events[0].time, &h.events[0].count, &h.events[1].time, &h.events[1].count, &h.held.event, &h.held.received)
 	for range in.Count(2) {
 		h.spans = append(h.spans, span{in.Int(), in.Int()})
 	}
@@ -135,7 +136,7 @@ func (b *backlog) append(out []byte) []byte {
 		x := &b.readings[i]
 		out = wire.AppendBool(appendValue(wire.AppendString(out, x.name), &x.value), x.live)
 	}
-	return out
+	return appendInts(wire.AppendUint(out, uint64(len(b.liveTimes))), b.liveTimes...)
 }
 
 func readBacklog(in *wire.Reader) *backlog {
@@ -144,6 +145,9 @@ func readBacklog(in *wire.Reader) *backlog {
 	b.descending = in.Bool()
 	for range in.Count(5) {
 		b.readings = append(b.readings, lateReading{names.parse(in.String()), readValue(in), in.Bool()})
+	}
+	for range in.Count(1) {
+		b.liveTimes = append(b.liveTimes, in.Int())
 	}
 	return b
 }

@@ -29,6 +29,8 @@ type Deps struct {
 	Commands   *commands.State
 	Shadows    *shadow.State
 	Health     *health.State
+	// RecentTimes returns the times of a device's latest messages, ascending.
+	RecentTimes func(dev uint32) []int64
 	// Level returns the feature level of the shard. nil is the latest.
 	Level func() uint32
 	// Shadow returns a value in the shadows of a device, by the key of a filter.InputShadow.
@@ -96,6 +98,7 @@ type track struct {
 	monitored bool  // an edge agent has evaluated that message
 	skew      int64 // see effects.skew
 	pace      pace  // of the readings since a stale opening
+	checked   int64 // receive time of the latest step, if the rule uses change()
 }
 
 // New returns the component without rules.

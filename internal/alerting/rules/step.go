@@ -19,7 +19,7 @@ type progress struct {
 	phase phase
 	since int64  // device time at which pending or clearing began
 	cause Cause  // the latest one up to the opening
-	tags  string // of the series for which the condition holds
+	tags  string // see evaluator.active
 
 	// Only with a schedule:
 	until   int64 // the end of the window; since may lie in the future, at its start
@@ -57,7 +57,7 @@ func (r *Rule) elapsed(p *progress, now int64) bool {
 // step evaluates the rule after a message with the device time now.
 // A value holds until the next one replaces it, so a phase that was due before now ends whatever the new values are.
 func (r *Rule) step(p *progress, e *evaluator, holds bool, now int64, out transitions) {
-	ended := !holds && r.ended(&e.inputs)
+	ended := !holds && r.ended(&e.inputs) && !r.undecided(&p.cause, &e.inputs)
 	start := max(now, e.newest()) // the sensors of a device may report out of order with each other
 	if r.schedule != nil {
 		now = start
@@ -87,7 +87,7 @@ func (r *Rule) step(p *progress, e *evaluator, holds bool, now int64, out transi
 	if p.phase == clearing && r.elapsed(p, now) {
 		r.advance(p, e, holds, out)
 	}
-	p.tags, p.holding = e.tags, holds && p.until != 0
+	p.tags, p.holding = e.active, holds && p.until != 0
 	if holds && !e.legacy && (p.phase == pending && start <= r.due(p) || p.phase == firing && p.until != 0) {
 		p.cause = r.cause(&e.inputs)
 	}

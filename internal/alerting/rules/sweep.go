@@ -70,12 +70,7 @@ func (s *State) sweepNew(at device.At, rules []*installed) {
 		}
 		d := s.load(dev)
 		for _, r := range rules {
-			s.holds(dev, d, r, &noProgress, at.Now)
-			x := effects{s: s, at: at, dev: dev, time: at.Now, now: at.Now}
-			if newest := s.live.newest(); newest != math.MinInt64 {
-				x.late = at.Now-newest > s.staleAfter()
-			}
-			s.reconcile(d, r, x)
+			s.reconcile(d, r, effects{s: s, at: at, dev: dev, time: at.Now, now: at.Now})
 		}
 	}
 }
@@ -118,7 +113,7 @@ func (s *State) reconcile(d *perDevice, r *installed, x effects) {
 	if !d.cache.selected.has(r.number) {
 		return
 	}
-	if r.usesChange {
+	if s.live.received = x.now; r.usesChange {
 		s.live.followChanges(r.Rule)
 	}
 	i, found := d.findTrack(r)
@@ -136,6 +131,9 @@ func (s *State) reconcile(d *perDevice, r *installed, x effects) {
 	}
 	if !s.delegated(x.dev, t) && (t.phase < firing || !d.correcting(r.Rule, math.MinInt64)) {
 		x.track, x.holds = t, s.holds(x.dev, d, r, &t.progress, x.now)
+		if newest := s.live.newest(); !r.polled && x.holds && newest != math.MinInt64 {
+			x.late = x.now-newest > s.staleAfter()
+		}
 		s.reconcileTrack(x)
 	}
 	if t.phase != phase && r.indexed {
@@ -148,7 +146,7 @@ func (s *State) reconcile(d *perDevice, r *installed, x effects) {
 
 func (s *State) reconcileTrack(x effects) {
 	t := x.track
-	switch ended := !x.holds && t.rule.ended(&s.live.inputs); {
+	switch ended := !x.holds && t.rule.ended(&s.live.inputs) && !t.rule.undecided(&t.cause, &s.live.inputs); {
 	case t.phase == pending && !x.holds:
 		if t.phase = idle; s.limited(x.dev, t, x.now) {
 			s.miss(x.dev, t.rule)

@@ -49,6 +49,14 @@ func (s *State) windowEnd(dev uint32, t *track) int64 {
 	return s.wallTime(dev, t, t.until)
 }
 
+// changeEnd is changeWindows.nextEnd for a track.
+func (s *State) changeEnd(dev uint32, t *track) (received, time int64) {
+	if !t.rule.usesChange || t.quiet || s.delegated(dev, t) {
+		return math.MaxInt64, 0
+	}
+	return s.devices.Peek(dev).changes.nextEnd(t.rule.Rule, t.checked)
+}
+
 // wallTime postpones a time of a schedule while a backlog may still be arriving.
 func (s *State) wallTime(dev uint32, t *track, time int64) int64 {
 	if t.late {
@@ -59,7 +67,8 @@ func (s *State) wallTime(dev uint32, t *track, time int64) int64 {
 
 // deadline is the time at which a track expires, or math.MaxInt64.
 func (s *State) deadline(dev uint32, t *track, since int64) int64 {
-	return min(s.phaseEnd(dev, t, since), s.windowEnd(dev, t), s.catchUpTime(t))
+	settles, _ := s.changeEnd(dev, t)
+	return min(settles, s.phaseEnd(dev, t, since), s.windowEnd(dev, t), s.catchUpTime(t))
 }
 
 // catchUpTime is when a rule of version 0 acts on an alert that a backlog has left open, or math.MaxInt64. Such rules
@@ -94,7 +103,7 @@ func (s *State) Due(now, since int64) bool {
 		return true
 	}
 	for dev := uint32(0); since > 0 && dev < s.devices.Len(); dev++ {
-		if d := s.devices.Peek(dev); d.changed || now >= d.backlog.deadline() || s.dueSeverity(dev, now, since) > 0 {
+		if d := s.devices.Peek(dev); d.changed || now >= min(d.backlog.deadline(), s.heldUntil(dev)) || s.dueSeverity(dev, now, since) > 0 {
 			return true
 		}
 	}
@@ -109,6 +118,7 @@ func (s *State) Tick(at device.At, since int64) {
 		}
 		s.tickTimers(at, since)
 		s.tickBacklogs(at)
+		s.releaseHeld(at)
 	}
 	s.runActions(at)
 }
@@ -155,7 +165,10 @@ func (s *State) tickTimers(at device.At, since int64) {
 func (s *State) expire(at device.At, dev uint32, d *perDevice, t *track) {
 	holds := s.holds(dev, d, t.rule, &t.progress, at.Now)
 	s.effects = effects{s: s, at: at, dev: dev, track: t, time: at.Now, now: at.Now, late: t.late, holds: holds}
-	switch {
+	switch settles, time := s.changeEnd(dev, t); {
+	case at.Now >= settles:
+		s.effects.time = time
+		s.step(s.effects)
 	case at.Now >= s.catchUpTime(t):
 		s.catchUp(at, dev, t)
 	case at.Now >= s.windowEnd(dev, t):
