@@ -238,7 +238,7 @@ var catalog = []kind{
 		meaning: "A receiver has refused notifications.",
 	},
 	{
-		code: NotificationsLost, severity: Critical, subject: "receiver/NAME", page: "guides/notifications.md",
+		code: NotificationsLost, severity: Critical, subject: "receiver/NAME or shard/ID", page: "guides/notifications.md",
 		meaning: "Notifications were dropped before they reached a receiver.",
 	},
 	{
