@@ -138,6 +138,9 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 		wantRollupFingerprint(t, b)
 		wantHistory(t, b)
 	}
+	if level >= feature.Alerting {
+		wantAlerting(t, b)
+	}
 }
 
 // subscribed is what mosquitto_sub prints.
@@ -217,6 +220,9 @@ func TestMakeReleaseData(t *testing.T) {
 	}
 	if st.FeatureLevel >= feature.Safeguards {
 		makeHistory(t, a)
+	}
+	if st.FeatureLevel >= feature.Alerting {
+		makeAlerting(t, a)
 	}
 	if st.FeatureLevel >= feature.Prediction {
 		makePrediction(t, a)

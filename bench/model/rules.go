@@ -5,6 +5,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // ruleKind is the open anomaly of a rule on latestSensor. It follows from stateKind, whose writer records both.
@@ -33,6 +34,12 @@ func (w *writer) saveRule(ctx context.Context) error {
 		// This rule never fires. It puts the trends of all devices into snapshots, backups, digests and handovers.
 		if err := cl.PutHealthRule(ctx, "forecast", api.HealthRuleRequest{Where: "v > 1e300", Within: "1m"}); err != nil {
 			return err
+		}
+		if !w.plan.Previous { // the same for the windows of changes, backlogs and schedules
+			rule := v1.RuleDefinition{Condition: "change(v, 1m) > coalesce(attributes.limit, 1e300)", Schedule: "Mon-Sat"}
+			if _, err := cl.SetRule(ctx, "change", rule); err != nil {
+				return err
+			}
 		}
 		return cl.PutHealthRule(ctx, ruleName, api.HealthRuleRequest{Where: ruleCondition})
 	})

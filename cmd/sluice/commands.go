@@ -42,17 +42,17 @@ type cli struct {
 	Rebalance clustercmd.RebalanceCmd `cmd:"" role:"viewer" help:"Spread replicas, leaders and clients evenly."`
 	Log       clustercmd.LogCmd       `cmd:"" help:"Show or change the log level of running nodes."`
 
-	Query      datacmd.QueryCmd      `cmd:"" role:"viewer" section:"Telemetry and anomalies" help:"Print readings or aggregates."`
+	Query      datacmd.QueryCmd      `cmd:"" role:"viewer" section:"Telemetry and alerts" help:"Print readings or aggregates."`
 	Feed       feedcmd.FeedCmd       `cmd:"" help:"Stream accepted readings to named consumers."`
 	PromQL     datacmd.PromQLCmd     `cmd:"" name:"promql" role:"viewer" help:"Evaluate a PromQL expression over readings."`
 	Export     datacmd.ExportCmd     `cmd:"" role:"viewer" help:"Export readings and attributes as CSV or Parquet."`
 	Import     datacmd.ImportCmd     `cmd:"" role:"viewer" help:"Import readings from a file."`
 	Simulate   datacmd.SimulateCmd   `cmd:"" role:"viewer" help:"Publish readings from simulated devices."`
 	Trace      datacmd.TraceCmd      `cmd:"" role:"viewer" help:"Trace the recent messages of a device."`
-	Anomalies  datacmd.AnomaliesCmd  `cmd:"" help:"List anomalies; configure detection and health rules."`
-	Notify     notifycmd.NotifyCmd   `cmd:"" help:"Send alerts to mail, Slack, Alertmanager and webhooks."`
 	Rule       datacmd.RuleCmd       `cmd:"" help:"Manage alert rules."`
 	Alert      alertcmd.AlertCmd     `cmd:"" help:"List, count and acknowledge alerts."`
+	Notify     notifycmd.NotifyCmd   `cmd:"" help:"Send alerts to mail, Slack, Alertmanager and webhooks."`
+	Anomalies  datacmd.AnomaliesCmd  `cmd:"" help:"Follow anomalies and tune their detection."`
 	Detect     datacmd.DetectCmd     `cmd:"" help:"Find anomalies in a file, without a cluster."`
 	Forecast   datacmd.ForecastCmd   `cmd:"" role:"viewer" help:"Forecast a device or a file; estimate time to a threshold."`
 	Model      modelcmd.ModelCmd     `cmd:"" help:"Train detectors; upload, try and assign ONNX models."`
@@ -60,14 +60,14 @@ type cli struct {
 	Quarantine datacmd.QuarantineCmd `cmd:"" help:"List, replay or drop invalid messages."`
 	Deadletter datacmd.DeadletterCmd `cmd:"" help:"List, replay or drop rows that the database rejected."`
 
-	Device   devicecmd.DeviceCmd   `cmd:"" section:"Device registry and provisioning" help:"Manage devices, their attributes and credentials."`
+	Device   devicecmd.DeviceCmd   `cmd:"" section:"Devices and MQTT" help:"Manage devices, their attributes and credentials."`
 	Group    devicecmd.GroupCmd    `cmd:"" help:"Manage device groups."`
 	Template devicecmd.TemplateCmd `cmd:"" help:"Manage provisioning templates."`
 	Claim    devicecmd.ClaimCmd    `cmd:"" help:"Manage claim credentials for provisioning."`
 	Gateway  edgecmd.EdgeCmd       `cmd:"" formerly:"edge" help:"Enroll, monitor and configure edge gateways."`
 	AWS      devicecmd.AWSCmd      `cmd:"" name:"aws" help:"Migrate devices from AWS IoT Core."`
 
-	Shadow   controlcmd.ShadowCmd   `cmd:"" section:"Device control and MQTT" help:"Manage device shadows (digital twins)."`
+	Shadow   controlcmd.ShadowCmd   `cmd:"" help:"Manage device shadows (digital twins)."`
 	Command  controlcmd.CommandCmd  `cmd:"" help:"Send commands to devices and show the results."`
 	Job      controlcmd.JobCmd      `cmd:"" help:"Run jobs on many devices."`
 	Firmware controlcmd.FirmwareCmd `cmd:"" help:"Manage signed firmware and OTA rollouts."`
