@@ -166,7 +166,7 @@ func (t *Test) holdsComputed(values []Latest) bool {
 	}
 }
 
-// Rebind returns a condition for Holds alone, which finds input i at positions[i] of the values.
+// Rebind returns a condition for Holds and Required alone, which finds input i at positions[i] of the values.
 func (c *Condition) Rebind(positions []int) *Condition {
 	return &Condition{root: c.root.rebind(positions)}
 }

@@ -135,10 +135,10 @@ func (b *backlog) deadline() int64 {
 }
 
 // tickBacklogs replays the backlogs that are due, the longest waiting first.
-func (s *State) tickBacklogs(at device.At) {
+func (s *State) tickBacklogs(at device.At, devices []uint32) {
 	var due []uint32
 	deadline := func(dev uint32) int64 { return s.devices.Peek(dev).backlog.deadline() }
-	for dev := range s.devices.Len() {
+	for _, dev := range devices {
 		if at.Now >= deadline(dev) {
 			due = append(due, dev)
 		}

@@ -46,8 +46,8 @@ func (s *State) heldUntil(dev uint32) int64 {
 	return until
 }
 
-func (s *State) releaseHeld(at device.At) {
-	for dev := range s.devices.Len() {
+func (s *State) releaseHeld(at device.At, devices []uint32) {
+	for _, dev := range devices {
 		if at.Now < s.heldUntil(dev) {
 			continue
 		}

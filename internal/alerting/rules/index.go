@@ -78,7 +78,7 @@ func (s *State) reindex() {
 		texts: map[string]string{}, legacy: s.legacy(), indexed: make(bitset, words), unindexed: make(bitset, words),
 		sensors: map[string]bool{}, byName: map[string]*watched{}, uses: map[string]*uses{}, selections: map[string]bitset{},
 	}
-	x.screen.positions = map[screenKey]int{}
+	x.screen = screen{positions: map[screenKey]int{}, idle: make(bitset, words)}
 	slots := map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		x.addRule(s.rules[name])
@@ -238,6 +238,17 @@ func (w *watched) markBetween(dirty bitset, low, high float64) {
 type bitset []uint64
 
 func (b bitset) set(i int) { b[i/64] |= 1 << (i % 64) }
+
+func (b bitset) unset(i int) { b[i/64] &^= 1 << (i % 64) }
+
+func (b bitset) intersects(other bitset) bool {
+	for i := range b {
+		if b[i]&other[i] != 0 {
+			return true
+		}
+	}
+	return false
+}
 
 func (b bitset) has(i int) bool { return b[i/64]&(1<<(i%64)) != 0 }
 

@@ -85,6 +85,7 @@ func (s *State) Message(at device.At, dev uint32, e *block.Entry) {
 	s.load(dev)
 	s.live.received = x.now
 	s.index.screen.message++
+	s.dismissGuarded(dev, d)
 	for number := range s.dirty.drain {
 		if !s.dismisses(dev, d, number) {
 			s.evaluate(d, s.index.rules[number], &x)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/filter"
 )
 
 // A condition can also begin or end without a reading: when the rule, an attribute or a shadow changes, or as time passes.
@@ -98,7 +99,14 @@ func (s *State) pollDue(now int64) bool {
 func (s *State) poll(at device.At, since int64) {
 	pairs := int64(s.deps.Devices.Count() * len(s.index.polled))
 	s.nextPoll = at.Now + min(max(pairs*pollPerPair, pollMin), pollMax)
+	silenceMin := math.Inf(1)
+	for _, r := range s.index.polled {
+		silenceMin = min(silenceMin, r.silenceMin())
+	}
 	for dev := range s.eachNumber {
+		if s.silence(dev, at.Now) < silenceMin && (dev >= s.devices.Len() || len(s.devices.Peek(dev).tracks) == 0) {
+			continue
+		}
 		d := s.load(dev)
 		for _, r := range s.index.polled {
 			if at.Now >= since+r.grace {
@@ -106,6 +114,16 @@ func (s *State) poll(at device.At, since int64) {
 			}
 		}
 	}
+}
+
+// silenceMin returns the seconds for which a device must be silent before a poll can affect the idle rule.
+func (r *Rule) silenceMin() (seconds float64) {
+	for _, t := range r.condition.Required() {
+		if t.Left == nil && r.inputs[t.Sensor].Kind == filter.InputSilence && t.Op[0] == '>' && !r.usesChange {
+			seconds = max(seconds, t.Number)
+		}
+	}
+	return seconds
 }
 
 // reconcile brings a rule in line with its condition for the device that is loaded. Durations are left to the timers.

@@ -116,11 +116,22 @@ func (s *State) Tick(at device.At, since int64) {
 		if s.sweepChanged(at); s.pollDue(at.Now) {
 			s.poll(at, since)
 		}
-		s.tickTimers(at, since)
-		s.tickBacklogs(at)
-		s.releaseHeld(at)
+		timed := s.timedDevices()
+		s.tickTimers(at, since, timed)
+		s.tickBacklogs(at, timed)
+		s.releaseHeld(at, timed)
 	}
 	s.runActions(at)
+}
+
+// timedDevices returns the devices that may have a deadline.
+func (s *State) timedDevices() (list []uint32) {
+	for dev := range s.devices.Len() {
+		if d := s.devices.Peek(dev); len(d.tracks)+len(d.histories) > 0 || d.backlog != nil {
+			list = append(list, dev)
+		}
+	}
+	return list
 }
 
 // urgent is a device with the severity of its waiting work.
@@ -136,9 +147,9 @@ func (s *State) sortUrgent(list []urgent) {
 	}
 }
 
-func (s *State) tickTimers(at device.At, since int64) {
+func (s *State) tickTimers(at device.At, since int64, devices []uint32) {
 	var due []urgent
-	for dev := range s.devices.Len() {
+	for _, dev := range devices {
 		if severity := s.dueSeverity(dev, at.Now, since); severity > 0 {
 			due = append(due, urgent{dev, severity})
 		}
