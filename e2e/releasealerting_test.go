@@ -10,7 +10,8 @@ import (
 // makeAlerting leaves a closed alert of a device that has moved since, and the window of a change.
 func makeAlerting(t *testing.T, n *devcluster.Node) {
 	t.Helper()
-	succeeds(t, n, "rule", "set", "rising", "change(brine, 20d) > attributes.step", "--schedule", "Mon-Sun", "--time-zone", "Europe/Oslo")
+	const rule = `{"condition":"change(brine, 20d) > attributes.step","schedule":"Mon-Sun","time_zone":"Europe/Oslo"}`
+	wants(t, "rule", shadowHTTP(t, n, "PUT", "/api/v1/rules/rising", rule), "HTTP 200")
 	succeeds(t, n, "notify", "set", "webhook", "by-hall", "--to", "http://127.0.0.1:9/", "--attribute", "hall=none", "--group-by", "hall")
 	for _, brine := range []int{10, 20, 11} {
 		post(t, n, fmt.Sprintf(`{"device_id":"cooler","sensors":{"brine":%d},"metadata":{"step":5,"hall":"east"}}`, brine))
