@@ -45,6 +45,8 @@ var asked = map[string]string{
 	"top":                 "--count 1",
 	"device health":       "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
 	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule remove": "r", "anomalies rule test": "t>1",
+	"rule list": "", "rule show": "r", "rule set": "r t>1", "rule remove": "r", "rule test": "t>1",
+	"alert list": "", "alert show": "1", "alert summary": "", "alert ack": "1",
 	"device import": "-", // it needs a CSV file, then does what register does
 	"query":         "d", "anomalies list": "", "anomalies maintenance": "d --clear", "anomalies normal": "1", "anomalies target": "2", "anomalies range": "t --clear",
 	"feed sink list": "", "feed sink delete": "s", "feed sink set": "s --kafka 127.0.0.1:1 --topic t --no-wait",

@@ -46,6 +46,8 @@ func (l *lexer) next() token {
 		return l.quoted()
 	case l.arithmetic && (c == '&' || c == '|'):
 		return token{tokenBad, fmt.Sprintf(`unknown operator "%c": use "and", "or" or bit(SENSOR, NUMBER)`, c), at}
+	case l.arithmetic && strings.HasPrefix(l.text[at:], "=="):
+		return token{tokenBad, `unknown operator "==": use =`, at}
 	case strings.IndexByte("(),=", c) >= 0, l.arithmetic && (c == '*' || c == '/'):
 		l.at++
 		return token{tokenSymbol, string(c), at}

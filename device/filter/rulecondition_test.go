@@ -40,6 +40,7 @@ func TestRuleConditionErrorsHavePositionAndCause(t *testing.T) {
 		"a / 0 > 1":        "5: division by zero",
 		"bit(a, 64)":       `8: found "64", expected a bit number`,
 		"change(a) > 1":    `9: found ")", expected "," and a duration`,
+		"a == 4":           "3: unknown operator",
 		"a & 4 = 4":        "3: unknown operator",
 		"a > shadow.limit": "5: invalid shadow value",
 		"1 < 2":            "1: the comparison has only numbers",

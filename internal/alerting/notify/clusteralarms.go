@@ -140,7 +140,7 @@ func (c *clusterAlarms) merge(texts map[string]string) {
 			err = c.log.Merge(snapshot)
 		}
 		if err != nil {
-			c.logger.Warn("cannot read the notifications of cluster alarms; they will be repeated", "node", node, "err", err)
+			c.logger.Warn("cannot read the notifications of cluster alarms; they will be repeated", "member", node, "err", err)
 		}
 	}
 }
