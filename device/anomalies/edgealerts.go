@@ -52,7 +52,11 @@ func (g *Edge) report(at device.At, site string, a *telemetry.Anomaly, cleared, 
 	if !known && !g.s.devices.Budget.Allows(device.QueueGrowth) { // an alert is worth the reserve
 		return fmt.Errorf("add device %s: %w", a.Device, device.ErrNoMemory)
 	}
-	obsolete := known && g.obsolete(dev, a)
+	var obsolete bool
+	var shared *alert
+	if known {
+		obsolete, shared = g.obsolete(dev, a)
+	}
 	if !known { // alerts overtake readings
 		dev = g.s.devices.Add(a.Device, at.Now)
 		g.s.devices.Seen(dev, at.Now)
@@ -62,8 +66,19 @@ func (g *Edge) report(at device.At, site string, a *telemetry.Anomaly, cleared, 
 	d.seen = append(d.seen[max(0, len(d.seen)+1-edgeSeenMax):], xxhash.Sum64String(id))
 	if !obsolete {
 		g.update(at, dev, g.open(at, dev, site, a, announced), a, cleared)
+	} else if shared != nil && g.monitor(dev, min(a.Opened, at.Now)).monitored {
+		g.update(at, dev, g.delegate(at, d, site, id, shared), a, cleared)
 	}
 	return nil
+}
+
+// delegate lets an agent close an alert that the cluster's rule has opened first, and returns the index of its record. The
+// agent's reports overtake its readings, so the alert would otherwise stay open for long enough to hide the next one.
+func (g *Edge) delegate(at device.At, d *edgeDevice, site, id string, a *alert) int {
+	a.Gateway = site
+	g.s.changedFor(at, a, anomaly.Updated, 0)
+	d.open = append(d.open, edgeRecord{Anomaly: a.Anomaly, site: site, alias: id, received: at.Now, adopted: true})
+	return len(d.open) - 1
 }
 
 // deleted reports whether an alert would bring back a deleted device or its data.
@@ -89,9 +104,10 @@ func (g *Edge) full(d *edgeDevice, a *telemetry.Anomaly) bool {
 }
 
 // obsolete reports whether an incident is listed already, or whether a missing device has only left its agent.
-func (g *Edge) obsolete(dev uint32, a *telemetry.Anomaly) bool {
+// If only an open alert of a rule covers it, that one is returned.
+func (g *Edge) obsolete(dev uint32, a *telemetry.Anomaly) (_ bool, shared *alert) {
 	if d := g.devices[dev]; isMissing(a) && d != nil && !d.monitored && d.direct != 0 && g.s.devices.Devices.Peek(dev).LastSeen > a.Opened-int64(a.Value)*1_000_000 {
-		return true
+		return true, nil
 	}
 	for _, x := range g.s.alerts.devices[a.Device] {
 		if x.quiet {
@@ -103,10 +119,16 @@ func (g *Edge) obsolete(dev uint32, a *telemetry.Anomaly) bool {
 		}
 		covers := earliest <= a.Opened && (x.Closed == 0 || a.Opened < x.Closed)
 		if AgentID(x.ID) == AgentID(a.ID) || covers && sameKind(&x.Anomaly, a) && !isMissing(a) && g.native(dev, x) {
-			return true
+			lasts := x.Closed == 0 && (a.Closed == 0 || a.Closed > x.Opened)
+			if !lasts || x.Kind != telemetry.AlertRule || x.section != ruled || !g.native(dev, x) {
+				return true, nil
+			}
+			if shared == nil || x.ID > shared.ID { // the order of the list differs between replicas
+				shared = x
+			}
 		}
 	}
-	return false
+	return shared != nil, shared
 }
 
 // native reports whether the cluster has raised an anomaly, or has taken it over.

@@ -105,6 +105,22 @@ func TestEdgeRuleAlerts(t *testing.T) {
 	}
 }
 
+func TestAlertOfTheClusterDoesNotHideTheNextOneOfAnAgent(t *testing.T) {
+	s := newRuleSite(t, freezerRule())
+	s.say(0, "t", -12)
+	s.say(10, "t", -12)
+	s.tick(21, 0)
+	s.report(21, 0)
+	s.report(21, 22)
+	s.report(33, 0) // ahead of the readings
+	s.relay(22, "t", -20)
+	s.relay(23, "t", -12)
+	s.relay(34, "t", -12)
+	s.tick(35, 0)
+	s.expect("10-22 t is -12 (> -15)", "33- agent")
+	s.expectSent("cool rest cool", "opened closed opened")
+}
+
 func TestEdgeAlertLostInARestoreIsNotAnnouncedAgain(t *testing.T) {
 	s := newRuleSite(t, freezerRule())
 	a := telemetry.Anomaly{ID: "0-1-r0", Device: s.id, Sensor: "t", Cause: "health: r", Shares: "agent", Opened: epoch2026 + 10*ruleMinute}
