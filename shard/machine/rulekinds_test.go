@@ -318,6 +318,12 @@ func TestRuleEventsActOnce(t *testing.T) {
 			s.tick(102, 0)
 			s.expectSent("", "opened closed")
 		},
+		"a released rule acts when a current reading ends an old alert": func(s *ruleSite) {
+			s.set(freezerRule())
+			s.deliver(s.sent(0, 200, "t", 9), s.sent(10, 200, "t", 9), s.at(200, "t", -20))
+			s.tick(201, 0)
+			s.expectSent("rest", "opened closed")
+		},
 		"a lost threshold does not clear": func(s *ruleSite) {
 			s.set(current("t > attributes.limit", 0))
 			s.attribute("limit", "8")

@@ -26,13 +26,14 @@ func (s *State) actOnOpen(at device.At, dev uint32, t *track, event int64) {
 	s.enqueue(at, dev, queued{t.rule, false, event}, t.stale)
 }
 
-// actOnClear queues the clearing action of a track, unless its opening action was skipped.
+// actOnClear queues the clearing action of a track, unless its opening action was skipped. A rule of version 0 acts on a
+// current reading even then.
 func (s *State) actOnClear(at device.At, dev uint32, t *track, action heldClear, late bool) {
 	if late && !t.stale && t.rule.OnClear != nil && !s.legacy() && !s.inAgent() {
 		s.devices.At(dev).history(t.rule).held = action
 		return
 	}
-	s.enqueue(at, dev, queued{t.rule, true, action.event}, t.stale && (late || t.rule.OnOpen != nil && !s.legacy()))
+	s.enqueue(at, dev, queued{t.rule, true, action.event}, t.stale && (late || t.rule.OnOpen != nil && t.rule.Version != 0))
 }
 
 // heldUntil returns the time at which the held actions of a device run, or math.MaxInt64.
