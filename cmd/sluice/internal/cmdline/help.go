@@ -31,7 +31,7 @@ func (h *HelpCmd) Run(k *kong.Context) error {
 		return err
 	}
 	if h.All && len(c.Node.Children) > 0 {
-		return kong.DefaultHelpPrinter(kong.HelpOptions{ValueFormatter: kong.DefaultHelpValueFormatter}, topic)
+		return printAll(kong.HelpOptions{ValueFormatter: kong.DefaultHelpValueFormatter}, topic)
 	}
 	return topic.PrintUsage(false)
 }
@@ -42,7 +42,7 @@ func (e Examples) printHelp(options kong.HelpOptions, k *kong.Context) error {
 	n := k.Selected()
 	if n == nil {
 		if all {
-			return kong.DefaultHelpPrinter(options, k)
+			return printAll(options, k)
 		}
 		return printOverview(k.Stdout, k.Model.Node)
 	}
@@ -59,6 +59,26 @@ func (e Examples) printHelp(options kong.HelpOptions, k *kong.Context) error {
 	if lines := e[n.Path()]; err == nil && len(lines) > 0 {
 		_, err = fmt.Fprintf(k.Stdout, "\nExamples:\n  %s\n", strings.Join(lines, "\n  "))
 	}
+	return err
+}
+
+// printAll also lists the former names of commands, because they still work.
+func printAll(options kong.HelpOptions, k *kong.Context) error {
+	if err := kong.DefaultHelpPrinter(options, k); err != nil || k.Selected() != nil {
+		return err
+	}
+	var b strings.Builder
+	for _, n := range k.Model.Children {
+		for _, leaf := range n.Leaves(true) {
+			if former := n.Tag.Get("formerly"); former != "" {
+				fmt.Fprintf(&b, "  %s%s\n    Same as %s.\n", former, strings.TrimPrefix(leaf.Summary(), n.Name), leaf.Path())
+			}
+		}
+	}
+	if b.Len() == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(k.Stdout, "\nAliases:\n%s", &b)
 	return err
 }
 
