@@ -2,7 +2,7 @@
 // node, and a webhook (package webhook).
 //
 // A shard's leader gives the events of its shard to Emit. Streams and subscribers hear of an
-// event once, as it happens, because they can read the list. 
+// event once, as it happens, because they can read the list.
 //
 // From feature level 16, package internal/alerting/notify delivers to the webhook, and there are no alert groups.
 // Below that level, the webhook gets an event at least once from here:

@@ -122,7 +122,8 @@ func (s *State) enqueue(at device.At, dev uint32, q queued, stale bool) {
 	} else {
 		q.event = s.devices.At(dev).history(q.rule).eventTime(q.event, q.onClear)
 	}
-	list := append(s.queue[dev], q)
+	list := s.queue[dev]
+	list = append(list, q)
 	if len(list) > queuedMax {
 		i := s.expendable(list)
 		s.failed(at, dev, list[i], fmt.Errorf("skipped, because %d newer actions are waiting", queuedMax))

@@ -85,7 +85,8 @@ func (w *changeWindow) add(x Sample) {
 	for expired+1 < len(list) && list[expired+1].Time <= x.Time-length {
 		expired++
 	}
-	w.samples = append(list[expired:], x)
+	list = append(list, x)
+	w.samples = list[expired:]
 }
 
 // followChanges adds the latest readings to the windows that a rule needs.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,8 @@ func TestScheduleFollowsLocalTime(t *testing.T) {
 		for at := start; at.Year() < 2042; at = at.Add(15 * time.Minute) {
 			local := at.In(zone)
 			day, m := local.Weekday().String()[:3], local.Hour()*60+local.Minute()
-			want := day == "Wed" || m >= 22*60 && strings.Contains("Fri Sat Sun", day) || m < 150 && strings.Contains("Sat Sun Mon", day)
+			want := day == "Wed" || m >= 22*60 && slices.Contains(strings.Fields("Fri Sat Sun"), day) ||
+				m < 150 && slices.Contains(strings.Fields("Sat Sun Mon"), day)
 			if at.UnixMicro() >= to {
 				from, to = s.window(at.UnixMicro(), 0)
 			}
