@@ -86,8 +86,8 @@ fleet: $(if $(BINARY),,build) ## check the cookbook and the console against the 
 		$(GO) test -count 1 -timeout 0 -run TestReferenceFleet
 
 .PHONY: bench-rules
-bench-rules: $(if $(BINARY),,build) ## the CPU time of ingest in two clusters, without rules and with 100 (DEVICES=100000 RATE=5000)
-	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),5000) \
+bench-rules: $(if $(BINARY),,build) ## the CPU time of ingest in two clusters, without rules and with 100 (DEVICES=100000 RATE=8000)
+	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestRuleCost
 
 .PHONY: elasticity-drill
