@@ -147,6 +147,6 @@ func freezerAlerts(f ref.Fleet) expectation {
 		if err := sameList(got, want[:min(len(want), v1.BacktestAlertsMax)]); err != nil {
 			return err
 		}
-		return matches(`anomalies: %s, `, grouped(len(want)))(output{text: out.stderr})
+		return matches(`alerts: %s, `, grouped(len(want)))(output{text: out.stderr})
 	}
 }
