@@ -249,6 +249,8 @@ func (m *model) compare(views []view) []Difference {
 			switch {
 			case !slices.Contains(want, got) && (ok || !want.permitAbsence()):
 				diffs = append(diffs, Difference{v.kind, v.source, k.String(), got, strings.Join(want, " or ")})
+			case k.kind == anomalyKind && (m.removed[k] || m.atRisk[k]): // a shard may still list an alert whose row is gone
+				settled[k] = want
 			case len(want) > 1:
 				settled[k] = values{got}
 			}
@@ -262,7 +264,7 @@ func (m *model) compare(views []view) []Difference {
 
 func (m *model) settle(settled state) {
 	for k, v := range settled {
-		if m.atRisk[k] && v.is(absent) {
+		if m.atRisk[k] && slices.Contains(v, absent) {
 			m.removed[k] = true
 			if m.now[k].is(present) {
 				m.lost[k.kind]++
