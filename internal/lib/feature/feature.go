@@ -50,8 +50,10 @@ const (
 
 	Alerting = 16 // one type of rule, typed alerts with limits per device, and grouping on delivery
 
+	Efficiency = 17 // formats that lower the cost of a message in large fleets
+
 	// Latest is the highest that this program knows.
-	Latest = Alerting
+	Latest = Efficiency
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -75,6 +77,7 @@ var brings = map[uint32]string{
 	Edge:       "edge agents",
 	Safeguards: "online migration to a database, safer restores, memory bounds",
 	Alerting:   "rules with arithmetic and schedules, an alert for every device, grouped notifications",
+	Efficiency: "less CPU time and memory in large fleets",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
