@@ -3,40 +3,109 @@ package parquet
 import (
 	"cmp"
 	"encoding/binary"
+	"iter"
 	"math"
 	"slices"
 	"sort"
 
 	"github.com/parquet-go/parquet-go/encoding/delta"
 	"github.com/parquet-go/parquet-go/encoding/rle"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// chunkWriter appends one column of one row group to the encoder's file.
+// chunkWriter encodes one column of one row group. It holds the pages back, because the dictionary precedes them in the file.
 type chunkWriter struct {
 	*encoder
 	delta  delta.BinaryPackedEncoding
 	dict   rle.DictionaryEncoding
 	col    column
-	rows   []telemetry.Row
+	rows   []telemetry.Row // of the group
 	meta   format.ColumnMetaData
 	index  *format.ColumnIndex
-	offset *format.OffsetIndex
+	offset *format.OffsetIndex // relative to pages until the chunk ends
+
+	pages   []byte
+	names   []string   // the dictionary of device_id or sensor
+	numbers numberDict // the dictionary of value, score or quality
+	varied  bool       // the numbers repeat too rarely for one dictionary
 }
 
-// eachPage calls write for every page of rows.
-func (w *chunkWriter) eachPage(write func(lo int, rows []telemetry.Row) error) error {
-	for lo := 0; lo < len(w.rows); {
-		hi := pageEnd(w.rows, lo)
-		if err := write(lo, w.rows[lo:hi]); err != nil {
+// begin starts the chunk, or starts it again.
+func (w *chunkWriter) begin() {
+	w.meta = format.ColumnMetaData{
+		Type: physicalTypes()[w.col], PathInSchema: thrift.Slice[string]{columnNames()[w.col]},
+		Codec: format.Zstd, NumValues: int64(len(w.rows)),
+	}
+	*w.index, *w.offset = format.ColumnIndex{}, format.OffsetIndex{}
+	w.pages = w.pages[:0]
+	w.varied = false
+	w.numbers.reset()
+}
+
+// add encodes the page of the rows from lo to hi.
+func (w *chunkWriter) add(lo, hi int) error {
+	switch rows := w.rows[lo:hi]; {
+	case w.col == colTime || w.col == colReceived:
+		return w.timestamps(lo, rows)
+	case w.col == colDevice || w.col == colSensor:
+		return w.strings(lo, rows)
+	case w.varied:
+		return nil
+	default:
+		bits := w.bitsOf(rows)
+		limit := numberDictMax
+		if hi >= pageRows {
+			limit = min(limit, 3*hi/4)
+		}
+		if w.varied = !w.number(bits, limit); w.varied {
+			return nil
+		}
+		least, most := w.bounds(bits)
+		return w.pageOfNumbers(lo, w.small, least, most)
+	}
+}
+
+// end appends the dictionary and the pages to the file.
+func (w *chunkWriter) end() error {
+	if w.col != colQuality && (w.varied || 2*len(w.numbers.bits) > len(w.rows)) {
+		if err := w.variedReals(); err != nil {
 			return err
 		}
-		lo = hi
-		w.work.Yield()
 	}
+	w.plain = w.appendBits(w.plain[:0], w.numbers.bits)
+	w.hints = w.hints[:0]
+	for i, s := range w.names {
+		if i > 0 {
+			w.hints.Add(len(w.plain), 4+len(w.names[i-1]))
+		}
+		w.plain = append(binary.LittleEndian.AppendUint32(w.plain, uint32(len(s))), s...)
+	}
+	if entries := len(w.names) + len(w.numbers.bits); entries > 0 {
+		if err := w.dictionary(entries, len(w.names) > 0); err != nil {
+			return err
+		}
+	}
+	w.meta.DataPageOffset = w.at()
+	for i := range w.offset.PageLocations {
+		w.offset.PageLocations[i].Offset += w.at()
+	}
+	w.out = append(w.out, w.pages...)
+	w.finish()
 	return nil
+}
+
+// pagesOf yields the first row and the end of each page.
+func pagesOf(rows []telemetry.Row) iter.Seq2[int, int] {
+	return func(yield func(lo, hi int) bool) {
+		for lo, hi := 0, 0; lo < len(rows); lo = hi {
+			if hi = pageEnd(rows, lo); !yield(lo, hi) {
+				return
+			}
+		}
+	}
 }
 
 // pageEnd is where the page that begins at lo ends: with the device in its row
@@ -67,139 +136,135 @@ func seriesRows(rows []telemetry.Row) int {
 	return sort.Search(len(rows), func(i int) bool { return rows[i].Device != rows[0].Device || rows[i].Sensor != rows[0].Sensor })
 }
 
-// timestamps are plain while series are short: zstd then finds the times of one
-// message again under its next sensor, for longer ones at a stronger level. Long
-// series do better as packed deltas.
-func (w *chunkWriter) timestamps() error {
-	return w.eachPage(func(lo int, rows []telemetry.Row) error {
-		v := w.ints[:0]
-		if w.col == colTime {
-			for i := range rows {
-				v = append(v, rows[i].Time)
-			}
-		} else {
-			for i := range rows {
-				v = append(v, rows[i].Received)
-			}
-		}
-		w.ints = v
-		least, most := v[0], v[0]
-		for _, t := range v {
-			least, most = min(least, t), max(most, t)
-		}
-		enc, err := w.packTimes(v, rows[len(rows)-1].Device-rows[0].Device+1)
-		if err != nil {
-			return err
-		}
-		return w.page(lo, len(rows), enc, i64bytes(least), i64bytes(most))
-	})
-}
+// resized returns n elements with undefined content, in the memory of s if they fit.
+func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
 
-// strings is a dictionary column; dict is sorted, so are bounds of numbers.
-func (w *chunkWriter) strings(dict []string, number func(*telemetry.Row) uint32) error {
-	raw := w.plain[:0]
-	for _, s := range dict {
-		raw = binary.LittleEndian.AppendUint32(raw, uint32(len(s)))
-		raw = append(raw, s...)
+func (w *chunkWriter) timestamps(lo int, rows []telemetry.Row) error {
+	v := resized(w.ints, len(rows))
+	w.ints = v
+	received := w.col == colReceived
+	least, most := int64(math.MaxInt64), int64(math.MinInt64)
+	for i := range rows {
+		t := rows[i].Time
+		if received {
+			t = rows[i].Received
+		}
+		v[i] = t
+		least, most = min(least, t), max(most, t)
 	}
-	w.plain = raw
-	if err := w.dictionary(len(dict), true); err != nil {
+	enc, err := w.packTimes(v, rows)
+	if err != nil {
 		return err
 	}
-	return w.eachPage(func(lo int, rows []telemetry.Row) error {
-		v := w.small[:0]
-		least, most := uint32(math.MaxUint32), uint32(0)
-		for i := range rows {
-			n := number(&rows[i])
-			least, most = min(least, n), max(most, n)
-			v = append(v, int32(n))
-		}
-		w.small = v
-		return w.pageOfNumbers(lo, v, []byte(dict[least]), []byte(dict[most]))
-	})
+	return w.page(lo, len(rows), enc, i64bytes(least), i64bytes(most))
 }
 
-// reals are a dictionary while numbers repeat: devices send decimals of few
-// digits. Otherwise they are plain. bits are the low width bytes of the result.
-func (w *chunkWriter) reals(width int, bits func(*telemetry.Row) uint64) error {
-	all := w.repeats(bits)
-	var some []int
-	if !all {
-		some = w.repeatingPages(bits)
-	}
-	if all || len(some) > 0 {
-		w.plain = w.plain[:0]
-		for _, v := range w.numbers.bits {
-			w.plain = appendBits(w.plain, width, v)
-		}
-		if err := w.dictionary(len(w.numbers.bits), false); err != nil {
-			return err
-		}
-	}
-	return w.eachPage(func(lo int, rows []telemetry.Row) error {
-		least, most := realBounds(width, rows, bits)
-		if all || slices.Contains(some, lo) {
-			return w.pageOfNumbers(lo, w.numbered[lo:lo+len(rows)], least, most)
-		}
-		w.plain = w.plain[:0]
+// strings writes a page of names. Their dictionary is sorted, so the bounds of the numbers give those of the names.
+func (w *chunkWriter) strings(lo int, rows []telemetry.Row) error {
+	v := resized(w.small, len(rows))
+	w.small = v
+	least, most := int32(math.MaxInt32), int32(0)
+	if first := w.rows[0].Device; w.col == colDevice {
 		for i := range rows {
-			w.plain = appendBits(w.plain, width, bits(&rows[i]))
+			v[i] = int32(rows[i].Device - first)
 		}
-		w.packed = w.fast.EncodeAll(w.plain, w.packed[:0])
-		return w.page(lo, len(rows), format.Plain, least, most)
-	})
+		least, most = v[0], v[len(v)-1]
+	} else {
+		for i := range rows {
+			v[i] = int32(rows[i].Sensor)
+			least, most = min(least, v[i]), max(most, v[i])
+		}
+	}
+	return w.pageOfNumbers(lo, v, []byte(w.names[least]), []byte(w.names[most]))
 }
 
-// repeatingPages is repeats for the pages of long series, and returns their first rows. One counter would otherwise make
-// all values plain, which decode several times slower.
-func (w *chunkWriter) repeatingPages(bits func(*telemetry.Row) uint64) (starts []int) {
-	w.numbered = slices.Grow(w.numbered[:0], len(w.rows))[:len(w.rows)]
-	number := func(lo, limit int) bool {
-		for i, hi := lo, pageEnd(w.rows, lo); i < hi; i++ {
+// bitsOf returns the values, scores or qualities of rows as bit patterns, which are valid until the next call.
+func (w *chunkWriter) bitsOf(rows []telemetry.Row) []uint64 {
+	v := resized(w.bits, len(rows))
+	w.bits = v
+	switch w.col {
+	case colValue:
+		for i := range rows {
+			v[i] = math.Float64bits(rows[i].Value)
+		}
+	case colScore:
+		for i := range rows {
+			v[i] = uint64(math.Float32bits(rows[i].Score))
+		}
+	default:
+		for i := range rows {
+			v[i] = uint64(rows[i].Quality)
+		}
+	}
+	return v
+}
+
+// number fills small with the positions of bits in the dictionary. It gives up if that would exceed limit entries.
+func (w *chunkWriter) number(bits []uint64, limit int) bool {
+	v := resized(w.small, len(bits))
+	w.small = v
+	previous, n := ^bits[0], int32(0)
+	for i, b := range bits {
+		if b != previous {
 			if len(w.numbers.bits) >= limit {
 				return false
 			}
-			w.numbered[i] = w.numbers.number(bits(&w.rows[i]))
+			previous, n = b, w.numbers.number(b)
 		}
-		w.work.Yield()
-		return true
+		v[i] = n
 	}
-	for lo, hi := 0, 0; lo < len(w.rows); lo = hi {
-		hi = pageEnd(w.rows, lo)
+	return true
+}
+
+// variedReals writes all pages again. They are plain, except those of long series with few distinct numbers: one counter
+// would otherwise make all values plain, which decode several times slower.
+func (w *chunkWriter) variedReals() error {
+	var repeating []int
+	for lo, hi := range pagesOf(w.rows) {
 		if seriesRows(w.rows[lo:hi]) < longSeriesRows {
 			continue
 		}
-		if w.numbers.reset(); number(lo, (hi-lo)/4) {
-			starts = append(starts, lo)
+		if w.numbers.reset(); w.number(w.bitsOf(w.rows[lo:hi]), (hi-lo)/4) {
+			repeating = append(repeating, lo)
 		}
+		w.work.Yield()
 	}
-	w.numbers.reset()
-	return slices.DeleteFunc(starts, func(lo int) bool { return !number(lo, numberDictMax) })
+	w.begin()
+	for lo, hi := range pagesOf(w.rows) {
+		bits := w.bitsOf(w.rows[lo:hi])
+		least, most := w.bounds(bits)
+		var err error
+		if slices.Contains(repeating, lo) && w.number(bits, numberDictMax) {
+			err = w.pageOfNumbers(lo, w.small, least, most)
+		} else {
+			w.plain = w.appendBits(w.plain[:0], bits)
+			w.packed = w.fast.EncodeAll(w.plain, w.packed[:0])
+			err = w.page(lo, hi-lo, format.Plain, least, most)
+		}
+		if err != nil {
+			return err
+		}
+		w.work.Yield()
+	}
+	return nil
 }
 
-// repeats fills the dictionary and the rows' numbers in it, and reports whether
-// it is worth having.
-func (w *chunkWriter) repeats(bits func(*telemetry.Row) uint64) bool {
-	w.numbers.reset()
-	w.numbered = w.numbered[:0]
-	for i := range w.rows {
-		w.numbered = append(w.numbered, w.numbers.number(bits(&w.rows[i])))
-		if n := len(w.numbers.bits); n > numberDictMax || (i&(pageRows-1) == pageRows-1 && 4*n > 3*i) {
-			return false
+// bounds follow Parquet's rules: none if there is a NaN, -0 for a least zero and +0 for a greatest.
+func (w *chunkWriter) bounds(bits []uint64) (least, most []byte) {
+	if w.col == colQuality {
+		return i32bytes(int32(slices.Min(bits))), i32bytes(int32(slices.Max(bits)))
+	}
+	lo, hi, single := math.Inf(1), math.Inf(-1), w.col == colScore
+	for _, b := range bits {
+		f := math.Float64frombits(b)
+		if single {
+			f = float64(math.Float32frombits(uint32(b)))
+		}
+		if !(f >= lo && f <= hi) { // cheaper than min and max, and also true for NaN
+			lo, hi = min(lo, f), max(hi, f)
 		}
 	}
-	return 2*len(w.numbers.bits) <= len(w.rows)
-}
-
-// realBounds are as Parquet wants them: none when a NaN is among the numbers, -0
-// for a least zero, +0 for a greatest.
-func realBounds(width int, rows []telemetry.Row, bits func(*telemetry.Row) uint64) (least, most []byte) {
-	lo, hi := math.Inf(1), math.Inf(-1)
-	for i := range rows {
-		f := asFloat(width, bits(&rows[i]))
-		lo, hi = min(lo, f), max(hi, f)
-	}
-	if lo != lo {
+	if math.IsNaN(lo) {
 		return nil, nil
 	}
 	if lo == 0 {
@@ -208,52 +273,21 @@ func realBounds(width int, rows []telemetry.Row, bits func(*telemetry.Row) uint6
 	if hi == 0 {
 		hi = 0 // of either sign before
 	}
-	if width == 4 {
+	if single {
 		return i32bytes(int32(math.Float32bits(float32(lo)))), i32bytes(int32(math.Float32bits(float32(hi))))
 	}
 	return i64bytes(int64(math.Float64bits(lo))), i64bytes(int64(math.Float64bits(hi)))
 }
 
-func asFloat(width int, bits uint64) float64 {
-	if width == 4 {
-		return float64(math.Float32frombits(uint32(bits)))
+// appendBits appends numbers in the plain encoding of the column.
+func (w *chunkWriter) appendBits(dst []byte, bits []uint64) []byte {
+	if w.col == colValue {
+		return append(dst, bytesOf(bits)...)
 	}
-	return math.Float64frombits(bits)
-}
-
-func appendBits(dst []byte, width int, bits uint64) []byte {
-	if width == 4 {
-		return binary.LittleEndian.AppendUint32(dst, uint32(bits))
+	for _, b := range bits {
+		dst = binary.LittleEndian.AppendUint32(dst, uint32(b))
 	}
-	return binary.LittleEndian.AppendUint64(dst, bits)
-}
-
-func (w *chunkWriter) quality() error {
-	raw := w.plain[:0]
-	var number [256]int32 // of a quality, + 1
-	n := int32(0)
-	for i := range w.rows {
-		if q := w.rows[i].Quality; number[q] == 0 {
-			n++
-			number[q] = n
-			raw = binary.LittleEndian.AppendUint32(raw, uint32(q))
-		}
-	}
-	w.plain = raw
-	if err := w.dictionary(int(n), false); err != nil {
-		return err
-	}
-	return w.eachPage(func(lo int, rows []telemetry.Row) error {
-		v := w.small[:0]
-		least, most := rows[0].Quality, rows[0].Quality
-		for i := range rows {
-			q := rows[i].Quality
-			least, most = min(least, q), max(most, q)
-			v = append(v, number[q]-1)
-		}
-		w.small = v
-		return w.pageOfNumbers(lo, v, i32bytes(int32(least)), i32bytes(int32(most)))
-	})
+	return dst
 }
 
 func i64bytes(v int64) []byte { return binary.LittleEndian.AppendUint64(nil, uint64(v)) }

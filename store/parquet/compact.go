@@ -141,13 +141,22 @@ func (s *Store) merge(ctx context.Context, inputs []Segment) (Segment, error) {
 }
 
 // mergeInto writes the merged file, without the rows that x takes out; x may be nil.
-func (s *Store) mergeInto(ctx context.Context, temp string, inputs []Segment, x *erasure) (seg Segment, err error) {
+func (s *Store) mergeInto(ctx context.Context, temp string, inputs []Segment, x *erasure) (Segment, error) {
+	seg, err := s.runMerger(ctx, temp, &fileMerger{store: s, inputs: inputs, without: x, byDigest: x != nil})
+	if errors.Is(err, errRowSum) { // the digests show which input is wrong
+		s.log.Warn("row checksums differ, compacting again with digests", "shard", inputs[0].Shard)
+		return s.runMerger(ctx, temp, &fileMerger{store: s, inputs: inputs, byDigest: true})
+	}
+	return seg, err
+}
+
+func (s *Store) runMerger(ctx context.Context, temp string, m *fileMerger) (seg Segment, err error) {
 	enc, err := s.encoder(ctx)
 	if err != nil {
 		return Segment{}, err
 	}
 	defer s.putEncoder(enc)
-	m := &fileMerger{store: s, inputs: inputs, enc: enc, without: x}
+	m.enc = enc
 	defer m.close()
 	if err := m.open(ctx, s.compactPace.wait); err != nil {
 		return Segment{}, err

@@ -2,10 +2,10 @@ package parquet
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -25,6 +25,10 @@ type cursor struct {
 	runs []byte // of the row group's lineage, what is behind the run at hand
 	part int    // of the run at hand
 	left uint64 // rows of the run at hand
+
+	// For fileMerger.copyDevice.
+	deviceEnd int      // first row of the next device
+	merged    []uint32 // for each sensor of dicts, its number in the merged group plus one; 0 if not looked up
 }
 
 // head is the row at hand when ready last said that there is one.
@@ -63,9 +67,11 @@ func (c *cursor) ready(ctx context.Context) (ok bool, err error) {
 			}
 		}
 	}
-	c.head = head{c.device(c.row), c.sensor(c.row), c.dec.times[c.row]}
+	c.readHead()
 	return true, nil
 }
+
+func (c *cursor) readHead() { c.head = head{c.device(c.row), c.sensor(c.row), c.dec.times[c.row]} }
 
 // ended reports, after ready, that there is no row left.
 func (c *cursor) ended() bool { return c.row >= c.rows }
@@ -85,6 +91,7 @@ func (c *cursor) load(ctx context.Context) (err error) {
 		if c.dicts, err = d.groupDicts(c.file, g); err != nil {
 			return err
 		}
+		c.merged = make([]uint32, len(c.dicts.sensors))
 		if err := c.loadLineage(g); err != nil {
 			return err
 		}
@@ -145,15 +152,25 @@ func (c *cursor) sensor(i int) string { return c.dicts.sensors[c.dec.sensors[i]]
 
 // take gives the part of the row at hand and moves behind it.
 func (c *cursor) take() (part int, err error) {
-	for c.left == 0 {
-		r := wire.NewReader(c.runs)
-		c.part, c.left = int(r.Uint()), r.Uint()
-		if r.Err() != nil || c.part < 0 || c.part >= len(c.table.parts) {
-			return 0, errors.New("lineage does not cover the row group")
+	if c.left == 0 {
+		if err := c.nextRun(); err != nil {
+			return 0, err
 		}
-		c.runs = r.Rest()
 	}
 	c.left--
 	c.row++
 	return c.part, nil
+}
+
+// nextRun reads the lineage up to the next run with rows.
+func (c *cursor) nextRun() error {
+	for c.left == 0 {
+		part, n := binary.Uvarint(c.runs)
+		rows, m := binary.Uvarint(c.runs[max(n, 0):])
+		if n <= 0 || m <= 0 || part >= uint64(len(c.table.parts)) {
+			return errors.New("lineage does not cover the row group")
+		}
+		c.part, c.left, c.runs = int(part), rows, c.runs[n+m:]
+	}
+	return nil
 }

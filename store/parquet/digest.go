@@ -3,6 +3,7 @@ package parquet
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -21,10 +22,22 @@ const digestVersion = 2
 // many ranges stream by.
 func Digest(b *telemetry.Batch) [16]byte {
 	d := newDigester(b.Namespace, b.Shard, Range{From: b.From, To: b.To}, digestBufBytes)
+	buf := d.buf
 	for i := range b.Rows {
 		r := &b.Rows[i]
-		d.row(b.Devices[r.Device], b.Sensors[r.Sensor], r)
+		newDevice := i == 0 || r.Device != b.Rows[i-1].Device
+		if newDevice {
+			buf = appendText(append(buf, tagDevice), b.Devices[r.Device])
+		}
+		if newDevice || r.Sensor != b.Rows[i-1].Sensor {
+			buf = appendText(append(buf, tagSensor), b.Sensors[r.Sensor])
+		}
+		if buf = appendRow(buf, r); len(buf) > digestBufBytes/2 {
+			_, _ = d.h.Write(buf) // never fails
+			buf = buf[:0]
+		}
 	}
+	d.buf, d.rows = buf, uint64(len(b.Rows))
 	return d.end(b.Messages, b.Updates, b.Anomalies)
 }
 
@@ -82,27 +95,35 @@ func newDigester(namespace uint32, shard telemetry.ShardID, r Range, bufBytes in
 
 // row takes the next row in the order of the batch.
 func (d *digester) row(device, sensor string, r *telemetry.Row) {
+	d.room(2*(1+4) + len(device) + len(sensor) + rowBytes)
+	buf := d.buf
 	if device != d.device || d.rows == 0 {
 		d.device, d.sensor = device, ""
-		d.byte(tagDevice)
-		d.text(device)
+		buf = appendText(append(buf, tagDevice), device)
 	}
 	if sensor != d.sensor {
 		d.sensor = sensor
-		d.byte(tagSensor)
-		d.text(sensor)
+		buf = appendText(append(buf, tagSensor), sensor)
 	}
 	d.rows++
-	d.room(rowBytes)
-	n := len(d.buf)
-	p := d.buf[n : n+rowBytes]
+	d.buf = appendRow(buf, r)
+}
+
+func appendText(buf []byte, s string) []byte {
+	return append(binary.LittleEndian.AppendUint32(buf, uint32(len(s))), s...)
+}
+
+func appendRow(buf []byte, r *telemetry.Row) []byte {
+	n := len(buf)
+	buf = slices.Grow(buf, rowBytes)
+	p := buf[n : n+rowBytes]
 	p[0] = tagRow
 	binary.LittleEndian.PutUint64(p[1:], uint64(r.Time))
 	binary.LittleEndian.PutUint64(p[9:], uint64(r.Received))
 	binary.LittleEndian.PutUint64(p[17:], math.Float64bits(r.Value))
 	binary.LittleEndian.PutUint32(p[25:], math.Float32bits(r.Score))
 	p[29] = byte(r.Quality)
-	d.buf = d.buf[:n+rowBytes]
+	return buf[:n+rowBytes]
 }
 
 func (d *digester) end(messages uint64, updates []telemetry.DeviceUpdate, anomalies []telemetry.Anomaly) [16]byte {
@@ -153,20 +174,20 @@ func (d *digester) f64(v float64) {
 }
 
 func (d *digester) text(s string) {
-	d.u32(uint32(len(s)))
-	d.room(len(s))
-	d.buf = append(d.buf, s...)
+	d.room(4 + len(s))
+	d.buf = appendText(d.buf, s)
 }
 
 func (d *digester) update(u *telemetry.DeviceUpdate) {
-	d.text(u.Device)
-	d.u64(uint64(u.FirstSeen))
-	d.u64(uint64(u.LastSeen))
-	d.u64(uint64(len(u.Attributes)))
+	d.room(cap(d.buf) / 2) // a larger update makes the buffer grow
+	buf := appendText(d.buf, u.Device)
+	buf = binary.LittleEndian.AppendUint64(buf, uint64(u.FirstSeen))
+	buf = binary.LittleEndian.AppendUint64(buf, uint64(u.LastSeen))
+	buf = binary.LittleEndian.AppendUint64(buf, uint64(len(u.Attributes)))
 	for _, a := range u.Attributes {
-		d.text(a.Key)
-		d.text(a.Value)
+		buf = appendText(appendText(buf, a.Key), a.Value)
 	}
+	d.buf = buf
 }
 
 func (d *digester) anomaly(a *telemetry.Anomaly) {

@@ -1,9 +1,7 @@
 package parquet
 
 import (
-	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"unsafe"
 
@@ -12,6 +10,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/lib/zhint"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -19,17 +18,20 @@ import (
 // reused. A file is smaller than the batch it is made of, so the batch bounds
 // the memory.
 type encoder struct {
-	fast, strong *zstd.Encoder
-	work         *background.Work // yields between pages
-	base         int64            // bytes of the file that were handed on already
-	out          []byte           // the file from base on
+	fast   *zstd.Encoder
+	hinted zhint.Encoder
+	hints  zhint.Hints      // about plain or extra
+	work   *background.Work // yields between pages
+	base   int64            // bytes of the file that were handed on already
+	out    []byte           // the file from base on
 
 	plain, packed []byte // the page at hand, encoded and compressed
 	extra         []byte // device updates and anomalies, before they are compressed
 	ints          []int64
 	small         []int32
-	numbered      []int32 // a column of a row group as numbers of its dictionary
-	numbers       numberDict
+	bits          []uint64
+	chunks        [columns]chunkWriter
+	rowSum        rowSum
 	choice        [columns]choice
 	summaries     summaryWriter
 	alerts        alertWriter
@@ -45,9 +47,9 @@ type choice struct {
 	left int // pages until all are tried again
 }
 
-// choicePages: trying every way on one page in eight costs little and follows
+// choicePages: trying every way on one page in sixteen costs little and follows
 // data that changes its shape within a file.
-const choicePages = 8
+const choicePages = 16
 
 // windowBytes holds the largest page of numbers. An encoder allocates twice its window, by default 8 and 16 MiB.
 const windowBytes = 8 * pageRowsMax
@@ -56,16 +58,28 @@ func newEncoder() (*encoder, error) {
 	// SpeedFastest is the rule: slower levels save 5 to 10 % of the bytes and cost
 	// two to three times the time. Pages carry their own checksum; single segments
 	// carry their size, which the decoder insists on.
-	level := func(l zstd.EncoderLevel) (*zstd.Encoder, error) {
-		return zstd.NewWriter(nil, zstd.WithEncoderLevel(l), zstd.WithEncoderConcurrency(1),
-			zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true), zstd.WithWindowSize(windowBytes))
+	fast, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true), zstd.WithWindowSize(windowBytes))
+	if err != nil {
+		return nil, fmt.Errorf("create zstd encoder: %w", err)
 	}
-	fast, err1 := level(zstd.SpeedFastest)
-	strong, err2 := level(zstd.SpeedDefault)
-	if err := errors.Join(err1, err2); err != nil {
-		return nil, fmt.Errorf("create zstd encoders: %w", err)
+	return &encoder{fast: fast}, nil
+}
+
+// compress appends a frame of src. It follows e.hints if that costs at most a tenth more space on a sample.
+func (e *encoder) compress(dst, src []byte) []byte {
+	const sampleBytesMin = 8 << 10
+	if len(e.hints) == 0 || len(src) < 8*sampleBytesMin {
+		return e.fast.EncodeAll(src, dst)
 	}
-	return &encoder{fast: fast, strong: strong}, nil
+	e.hinted.RawLiterals = false
+	sample := src[:max(sampleBytesMin, len(src)/64)]
+	dst = slices.Grow(dst, len(sample))
+	searched := len(e.fast.EncodeAll(sample, dst)) - len(dst)
+	if hinted := len(e.hinted.Append(dst, sample, e.hints)) - len(dst); 10*hinted > 11*searched {
+		return e.fast.EncodeAll(src, dst)
+	}
+	return e.hinted.Append(dst, src, e.hints)
 }
 
 // encode returns the bytes of the batch's file, valid until the next call. meta
@@ -82,14 +96,16 @@ func (e *encoder) encode(b *telemetry.Batch, meta *metadata) ([]byte, error) {
 	if err := e.pageIndex(); err != nil {
 		return nil, err
 	}
+	meta.RowSum = e.rowSum.sum
 	meta.Summaries = e.writeSummaries()
 	var err error
-	if e.extra, err = appendExtra(e.extra[:0], b); err != nil {
+	e.hints = e.hints[:0]
+	if e.extra, err = appendHintedExtra(e.extra[:0], b, &e.hints); err != nil {
 		return nil, err
 	}
 	if len(e.extra) > 0 {
 		meta.ExtraOffset = e.at()
-		e.out = e.fast.EncodeAll(e.extra, e.out)
+		e.out = e.compress(e.out, e.extra)
 		meta.ExtraBytes, meta.ExtraRawBytes = e.at()-meta.ExtraOffset, int64(len(e.extra))
 	}
 	e.addAlerts(b.Anomalies)
@@ -104,6 +120,7 @@ func (e *encoder) encode(b *telemetry.Batch, meta *metadata) ([]byte, error) {
 // begin starts a file.
 func (e *encoder) begin(guessBytes int) {
 	e.base = 0
+	e.rowSum.sum = 0
 	e.alerts = alertWriter{}
 	e.out = append(slices.Grow(e.out[:0], guessBytes), magic...)
 	e.groups, e.indexes, e.offsets = e.groups[:0], e.indexes[:0], e.offsets[:0]
@@ -127,51 +144,50 @@ func groupEnd(rows []telemetry.Row, lo int) int {
 	return lo + n
 }
 
+// group writes a row group. It encodes all columns of a page while its rows are in the processor's cache.
 func (e *encoder) group(b *telemetry.Batch, rows []telemetry.Row) error {
 	g := format.RowGroup{
 		Columns: make(thrift.Slice[format.ColumnChunk], columns), NumRows: int64(len(rows)),
 		SortingColumns: sortingColumns(), FileOffset: e.at(), Ordinal: int16(len(e.groups)),
 	}
-	e.indexes = append(e.indexes, [columns]format.ColumnIndex{})
-	e.offsets = append(e.offsets, [columns]format.OffsetIndex{})
-	first, last := rows[0].Device, rows[len(rows)-1].Device
+	e.beginChunks(b, rows)
+	e.rowSum.setSensors(b.Sensors)
+	for lo, hi := range pagesOf(rows) {
+		e.rowSum.add(b.Devices, rows[lo:hi])
+		for c := range columns {
+			if err := e.chunks[c].add(lo, hi); err != nil {
+				return fmt.Errorf("column %s: %w", columnNames()[c], err)
+			}
+			e.work.Yield()
+		}
+		e.summarize(b, rows[lo:hi])
+	}
 	for c := range columns {
-		w := chunkWriter{
-			encoder: e, col: c, rows: rows,
-			index: &e.indexes[len(e.indexes)-1][c], offset: &e.offsets[len(e.offsets)-1][c],
-		}
-		w.meta = format.ColumnMetaData{
-			Type: physicalTypes()[c], PathInSchema: thrift.Slice[string]{columnNames()[c]},
-			Codec: format.Zstd, NumValues: int64(len(rows)),
-		}
-		var err error
-		switch c {
-		case colTime, colReceived:
-			err = w.timestamps()
-		case colDevice:
-			err = w.strings(b.Devices[first:last+1], func(r *telemetry.Row) uint32 { return r.Device - first })
-		case colSensor:
-			err = w.strings(b.Sensors, func(r *telemetry.Row) uint32 { return r.Sensor })
-		case colValue:
-			err = w.reals(8, func(r *telemetry.Row) uint64 { return math.Float64bits(r.Value) })
-		case colScore:
-			err = w.reals(4, func(r *telemetry.Row) uint64 { return uint64(math.Float32bits(r.Score)) })
-		case colQuality:
-			err = w.quality()
-		}
-		if err != nil {
+		w := &e.chunks[c]
+		if err := w.end(); err != nil {
 			return fmt.Errorf("column %s: %w", columnNames()[c], err)
 		}
-		w.finish()
 		g.Columns[c] = format.ColumnChunk{MetaData: w.meta}
 		g.TotalByteSize += w.meta.TotalUncompressedSize
 		g.TotalCompressedSize += w.meta.TotalCompressedSize
 	}
 	e.groups = append(e.groups, g)
-	return (&chunkWriter{encoder: e, rows: rows}).eachPage(func(_ int, page []telemetry.Row) error {
-		e.summarize(b, page)
-		return nil
-	})
+	return nil
+}
+
+func (e *encoder) beginChunks(b *telemetry.Batch, rows []telemetry.Row) {
+	e.indexes = append(e.indexes, [columns]format.ColumnIndex{})
+	e.offsets = append(e.offsets, [columns]format.OffsetIndex{})
+	for c := range columns {
+		w := &e.chunks[c]
+		*w = chunkWriter{
+			encoder: e, col: c, rows: rows, pages: w.pages, numbers: w.numbers,
+			index: &e.indexes[len(e.indexes)-1][c], offset: &e.offsets[len(e.offsets)-1][c],
+		}
+		w.begin()
+	}
+	e.chunks[colDevice].names = b.Devices[rows[0].Device : rows[len(rows)-1].Device+1]
+	e.chunks[colSensor].names = b.Sensors
 }
 
 // pageIndex writes column and offset indexes behind the row groups.
@@ -206,11 +222,14 @@ func (e *encoder) pageIndex() error {
 
 // release drops buffers that a rare large batch has left behind.
 func (e *encoder) release() {
+	for c := range e.chunks {
+		e.chunks[c].rows, e.chunks[c].names = nil, nil
+	}
 	if cap(e.out) > encoderKeepBytes {
 		e.out = nil
 	}
 	if cap(e.extra) > encoderKeepBytes {
-		e.extra = nil
+		e.extra, e.hints = nil, nil
 	}
 }
 
@@ -222,7 +241,7 @@ const encoderKeepBytes = 8 << 20
 const rowGuessBytes = 8
 
 // bytesOf is the memory of s, little endian on every platform we build for.
-func bytesOf[T int32 | int64 | float32 | float64](s []T) []byte {
+func bytesOf[T int32 | int64 | uint64 | float32 | float64](s []T) []byte {
 	if len(s) == 0 {
 		return nil
 	}
@@ -260,7 +279,7 @@ func (d *numberDict) insert(bits, slot uint64) int32 {
 	d.bits = append(d.bits, bits)
 	n := int32(len(d.bits) - 1)
 	d.slots[slot] = uint32(n) + 1
-	if 2*len(d.bits) > len(d.slots) {
+	if 4*len(d.bits) > len(d.slots) {
 		d.slots = make([]uint32, 2*len(d.slots))
 		mask := uint64(len(d.slots) - 1)
 		for k, v := range d.bits {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sluice-iot/sluice/internal/lib/zhint"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -107,6 +108,11 @@ func (n *number) UnmarshalJSON(b []byte) error {
 
 // appendExtra appends nothing when the batch has no updates, anomalies or entry index.
 func appendExtra(dst []byte, b *telemetry.Batch) ([]byte, error) {
+	return appendHintedExtra(dst, b, new(zhint.Hints))
+}
+
+// appendHintedExtra also notes where the result repeats.
+func appendHintedExtra(dst []byte, b *telemetry.Batch, hints *zhint.Hints) ([]byte, error) {
 	if len(b.Updates) == 0 && len(b.Anomalies) == 0 && len(b.Entries) == 0 {
 		return dst, nil
 	}
@@ -124,10 +130,13 @@ func appendExtra(dst []byte, b *telemetry.Batch) ([]byte, error) {
 			Backlog: a.Backlog, Compared: a.Compared, AckedBy: text(a.AckedBy), Acked: a.Acked,
 		})
 	}
-	dst, err1 := appendUpdates(append(dst, extraBegin...), b.Updates)
+	dst, err1 := appendUpdates(append(dst, extraBegin...), b.Updates, hints)
 	anomalies, err2 := json.Marshal(e.Anomalies)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, fmt.Errorf("encode device updates and anomalies: %w", err)
+	}
+	if len(anomalies)+len(b.Entries) > len(dst)/100 { // these would hardly shrink without a search
+		*hints = (*hints)[:0]
 	}
 	dst = append(append(dst, extraMiddle...), anomalies...)
 	if len(b.Entries) > 0 {

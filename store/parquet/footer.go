@@ -55,6 +55,7 @@ const (
 	keySummaries = "sluice.summaries"
 	keyAlerts    = "sluice.alerts"
 	keyRolled    = "sluice.rolled"
+	keyRowSum    = "sluice.row_sum"
 	keySeal      = "sluice.seal"
 )
 
@@ -79,6 +80,7 @@ type metadata struct {
 	PartsRawBytes int64
 	Summaries     string   // locates the summaries of pages; empty without any
 	Alerts        string   // locates the closed alerts; empty in files of earlier releases
+	RowSum        uint64   // see rowSum; 0 without rows, and in files of earlier releases
 	Body          int64    // bytes before the footer
 	Blocks        []uint32 // CRC-32C of each block of the body
 }
@@ -111,6 +113,9 @@ func (m *metadata) entries() thrift.Slice[format.KeyValue] {
 	}
 	if m.Alerts != "" {
 		list = append(list, format.KeyValue{Key: keyAlerts, Value: m.Alerts})
+	}
+	if m.RowSum != 0 {
+		list = append(list, format.KeyValue{Key: keyRowSum, Value: u(m.RowSum)})
 	}
 	if m.Erased > 0 {
 		list = append(list, format.KeyValue{Key: keyErased, Value: u(m.Erased)})
@@ -258,6 +263,9 @@ func parseEntries(list []format.KeyValue) (*metadata, error) {
 	m.MinTime, m.MaxTime, m.MaxReceived = i(keyMinTime), i(keyMaxTime), i(keyReceived)
 	if entries[keyErased] != "" {
 		m.Erased = u(keyErased, 64)
+	}
+	if entries[keyRowSum] != "" {
+		m.RowSum = u(keyRowSum, 64)
 	}
 	m.Rolled = entries[keyRolled] != ""
 	digest := make([]byte, hex.DecodedLen(len(entries[keyDigest]))) // of any length: hex.Decode does not check

@@ -24,7 +24,7 @@ func storeOfBatches(t *testing.T) (dir string, rows []string) {
 	s := open(t, dir)
 	m := flushes(t, s, 1, 40)
 	compactAll(t, s, 1)
-	large := []*telemetry.Batch{fleet(2, 0, 7, 7, 800, t0), withCounters(3)}
+	large := []*telemetry.Batch{fleet(2, 0, 7, 7, 800, t0), withCounters(3), sparse(40)}
 	for _, b := range large {
 		if _, err := s.Write(t.Context(), b); err != nil {
 			t.Fatal(err)

@@ -4,19 +4,17 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
+	"sync"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // fileMerger merges the rows of neighbouring files into one file. It holds a page
-// of each, one row group of the result and a digest per part: every part's digest
-// is taken while its rows pass, so that damage is found and never written again.
+// of each and one row group of the result. It checks the rows that pass, so that damage is found and never written again.
 type fileMerger struct {
 	store   *Store
 	inputs  []Segment
-	cursors []*cursor // heap: the first has the next device
 	heads   []*cursor // in the order of inputs
 	enc     *encoder
 	out     func([]byte) error
@@ -29,6 +27,9 @@ type fileMerger struct {
 	without *erasure // nil: every row stays
 	roller  *roller  // nil: none expires
 
+	// byDigest checks the digest of every part instead of the row sums, which is several times slower.
+	byDigest bool
+
 	ofDevice, ofSeries []*cursor // memory of device and series
 	moved              int       // rows
 }
@@ -39,6 +40,8 @@ type groupBuilder struct {
 	line []byte // lineage of the runs that are over
 	part int    // of the run at hand
 	run  uint64 // its rows
+
+	partRows []uint64 // of each part, in all groups so far
 }
 
 // dictionaryOf numbers strings in order of appearance.
@@ -63,6 +66,11 @@ func (m *fileMerger) open(ctx context.Context, pace func(context.Context, int64)
 		c.first, c.pace = len(m.parts), pace
 		m.heads = append(m.heads, c)
 		m.parts = append(m.parts, c.table.parts...)
+		m.byDigest = m.byDigest || f.meta.RowSum == 0 && f.meta.Rows > 0
+	}
+	m.group.partRows = make([]uint64, len(m.parts))
+	if !m.byDigest {
+		return nil
 	}
 	for i := range m.parts {
 		r := Range{From: m.parts[i].From, To: m.parts[i].To}
@@ -83,22 +91,28 @@ func (m *fileMerger) close() {
 	}
 }
 
+// groupMemory keeps the 20 MiB of a row group for the next merge, because the shards of a node are due one after the other.
+var groupMemory = sync.Pool{New: func() any { return new([]telemetry.Row) }}
+
 // run writes the merged file and returns its segment.
 func (m *fileMerger) run(ctx context.Context) (Segment, error) {
-	m.enc.begin(encoderKeepBytes)
+	m.enc.begin(0)
 	var rows uint64
 	for i := range m.inputs {
 		rows += m.inputs[i].Rows
 	}
-	m.group.rows = make([]telemetry.Row, 0, min(rows, groupRows))
+	memory := groupMemory.Get().(*[]telemetry.Row)
+	defer groupMemory.Put(memory)
+	*memory = slices.Grow(*memory, int(min(rows, groupRows)))
+	m.group.rows = *memory
 	m.group.reset()
 	for _, c := range m.heads {
-		if err := m.enter(ctx, c); err != nil {
-			return Segment{}, err
+		if _, err := c.ready(ctx); err != nil {
+			return Segment{}, m.fault(ctx, c, err)
 		}
 	}
-	for len(m.cursors) > 0 {
-		if err := m.device(ctx); err != nil {
+	for have := m.nextDevice(); len(have) > 0; have = m.nextDevice() {
+		if err := m.device(ctx, have); err != nil {
 			return Segment{}, err
 		}
 	}
@@ -110,7 +124,19 @@ func (m *fileMerger) run(ctx context.Context) (Segment, error) {
 	if err := m.endGroup(); err != nil {
 		return Segment{}, err
 	}
+	if !m.byDigest && !m.sumsMatch() {
+		return Segment{}, errRowSum
+	}
 	return m.finish(ctx)
+}
+
+// sumsMatch reports whether the result has the rows that the inputs were written with.
+func (m *fileMerger) sumsMatch() bool {
+	var want uint64
+	for _, c := range m.heads {
+		want += c.file.meta.RowSum
+	}
+	return m.enc.rowSum.sum == want && slices.EqualFunc(m.parts, m.group.partRows, func(p part, rows uint64) bool { return p.Rows == rows })
 }
 
 // fault names the input whose content is wrong.
@@ -118,65 +144,30 @@ func (m *fileMerger) fault(ctx context.Context, c *cursor, err error) error {
 	return m.store.damage(ctx, &m.inputs[slices.Index(m.heads, c)], err)
 }
 
-// enter puts a cursor that is in no heap where its row belongs, unless it is at
-// its end.
-func (m *fileMerger) enter(ctx context.Context, c *cursor) error {
-	ok, err := c.ready(ctx)
-	if err != nil {
-		return m.fault(ctx, c, err)
-	}
-	if ok {
-		m.push(c)
-	}
-	return nil
-}
-
-func (m *fileMerger) push(c *cursor) {
-	m.cursors = append(m.cursors, c)
-	for i := len(m.cursors) - 1; i > 0; {
-		up := (i - 1) / 2
-		if !before(m.cursors[i], m.cursors[up]) {
-			break
-		}
-		m.cursors[i], m.cursors[up] = m.cursors[up], m.cursors[i]
-		i = up
-	}
-}
-
-func (m *fileMerger) pop() *cursor {
-	top, last := m.cursors[0], len(m.cursors)-1
-	m.cursors[0] = m.cursors[last]
-	m.cursors = m.cursors[:last]
-	for i := 0; ; {
-		least := i
-		for _, c := range [2]int{2*i + 1, 2*i + 2} {
-			if c < last && before(m.cursors[c], m.cursors[least]) {
-				least = c
-			}
-		}
-		if least == i {
-			return top
-		}
-		m.cursors[i], m.cursors[least] = m.cursors[least], m.cursors[i]
-		i = least
-	}
-}
-
-// before orders cursors by the device at hand, and in log order.
-func before(a, b *cursor) bool {
-	c := strings.Compare(a.head.device, b.head.device)
-	return c < 0 || c == 0 && a.first < b.first
-}
-
-// device moves all rows of the next device, sensor by sensor. The heap is asked once for each input and device, because in
-// a large fleet a series has one row in an input.
-func (m *fileMerger) device(ctx context.Context) error {
-	device := m.cursors[0].head.device
+// nextDevice returns the cursors that stand at the least device, in log order. Most devices are in most inputs, so a heap
+// would compare more.
+func (m *fileMerger) nextDevice() []*cursor {
 	have := m.ofDevice[:0]
-	for len(m.cursors) > 0 && m.cursors[0].head.device == device {
-		have = append(have, m.pop())
+	for _, c := range m.heads {
+		switch {
+		case c.ended():
+		case len(have) == 0 || c.head.device == have[0].head.device:
+			have = append(have, c)
+		case c.head.device < have[0].head.device:
+			have = append(have[:0], c)
+		}
 	}
-	for m.ofDevice = have; len(have) > 0; {
+	m.ofDevice = have
+	return have
+}
+
+// device moves all rows of the device at which the cursors stand, sensor by sensor.
+func (m *fileMerger) device(ctx context.Context, have []*cursor) error {
+	device := have[0].head.device
+	if !m.byDigest && m.isInPages(device, have) {
+		return m.copyDevice(ctx, device, have)
+	}
+	for len(have) > 0 {
 		sensor, in := have[0].head.sensor, m.ofSeries[:0]
 		for _, c := range have {
 			if c.head.sensor != sensor {
@@ -195,8 +186,6 @@ func (m *fileMerger) device(ctx context.Context) error {
 		for _, c := range have {
 			if c.head.device == device && !c.ended() {
 				still = append(still, c)
-			} else if !c.ended() {
-				m.push(c)
 			}
 		}
 		have = still
@@ -266,7 +255,9 @@ func (m *fileMerger) move(ctx context.Context, c *cursor, device, sensor string,
 		if err != nil {
 			return m.fault(ctx, c, err)
 		}
-		m.digests[c.first+p].row(device, sensor, &r)
+		if m.byDigest {
+			m.digests[c.first+p].row(device, sensor, &r)
+		}
 		if m.roller != nil {
 			if err := m.roller.add(device, namedRow{r, sensor, c.first + p}); err != nil {
 				return err
@@ -294,11 +285,11 @@ func (m *fileMerger) emit(device string, r *namedRow) error {
 	return nil
 }
 
-// yieldRows take about 100 us to merge.
+// yieldRows take 50 to 300 us to merge.
 const yieldRows = 1024
 
 func (g *groupBuilder) reset() {
-	g.rows, g.devices, g.line, g.run, g.part = g.rows[:0], nil, nil, 0, 0
+	g.rows, g.devices, g.line, g.run, g.part = g.rows[:0], g.devices[:0], g.line[:0], 0, 0
 	g.sensors = dictionaryOf{index: map[string]uint32{}}
 }
 
@@ -310,6 +301,11 @@ func (g *groupBuilder) full(device string) bool {
 
 func (g *groupBuilder) add(device, sensor string, r telemetry.Row, p int) {
 	g.batchBuilder.add(device, sensor, r)
+	g.countRow(p)
+}
+
+// countRow adds a row of a part to the lineage.
+func (g *groupBuilder) countRow(p int) {
 	if p != g.part {
 		g.endRun()
 	}
@@ -319,6 +315,7 @@ func (g *groupBuilder) add(device, sensor string, r telemetry.Row, p int) {
 
 func (g *groupBuilder) endRun() {
 	if g.run > 0 {
+		g.partRows[g.part] += g.run
 		g.line = wire.AppendUint(wire.AppendUint(g.line, uint64(g.part)), g.run)
 	}
 	g.run = 0
@@ -338,6 +335,9 @@ func (m *fileMerger) endGroup() error {
 	m.lines = append(m.lines, m.enc.fast.EncodeAll(g.line, nil))
 	m.rows = append(m.rows, int64(len(g.line)))
 	g.reset()
+	for _, c := range m.heads {
+		clear(c.merged)
+	}
 	return m.handOn()
 }
 
@@ -371,6 +371,7 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 	table.parts = m.parts
 	shard, ns := m.inputs[0].Shard, m.store.cfg.Namespace
 	meta := metadata{Namespace: ns, Segment: Segment{Shard: shard, From: m.parts[0].From, To: m.parts[len(m.parts)-1].To, Parts: len(m.parts)}}
+	meta.RowSum = e.rowSum.sum
 	meta.Summaries = e.writeSummaries()
 	meta.Alerts = e.writeAlerts()
 	for i := range m.parts {
@@ -404,29 +405,60 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 	return meta.Segment, m.out(e.out)
 }
 
-// extras copies the device updates and anomalies of a file's parts, and compares
-// the digests, for which they are the last that was missing.
+// extras copies the device updates and anomalies of a file's parts. They are decoded only to complete the digests.
 func (m *fileMerger) extras(ctx context.Context, c *cursor) error {
-	dec := m.heads[0].dec // the rows are through, and each decoder that unpacks these grows by megabytes
-	for i := range c.table.parts {
-		p := &m.parts[c.first+i]
+	for i := c.first; i < c.first+len(c.table.parts); i++ {
 		var b telemetry.Batch
-		if err := dec.extraOf(c.file, p, &b); err != nil {
-			return m.fault(ctx, c, err)
+		if m.byDigest {
+			if err := m.checkDigest(c, i, &b); err != nil {
+				return m.fault(ctx, c, err)
+			}
 		}
-		if have := m.digests[c.first+i].end(p.Messages, b.Updates, b.Anomalies); have != p.Digest {
-			return m.fault(ctx, c, &DigestError{Shard: m.inputs[0].Shard, From: p.From, To: p.To, Have: have, Want: p.Digest})
-		}
-		m.digests[c.first+i] = nil
-		if err := m.extra(c, p, c.first+i, &b); err != nil {
+		if err := m.extra(c, &m.parts[i], i, &b); err != nil {
 			return m.fault(ctx, c, err)
 		}
 		m.enc.addAlerts(b.Anomalies)
-		if len(m.enc.out) > encoderKeepBytes {
+		if len(m.enc.out) > extrasAtOnceBytes {
 			if err := m.handOn(); err != nil {
 				return err
 			}
 		}
+	}
+	if !m.byDigest {
+		if err := m.copyAlerts(ctx, c); err != nil {
+			return m.fault(ctx, c, err)
+		}
+	}
+	return nil
+}
+
+// extrasAtOnceBytes keeps small extras from being written one by one.
+const extrasAtOnceBytes = 1 << 20
+
+// checkDigest decodes the extra of part i into b. All rows must have passed.
+func (m *fileMerger) checkDigest(c *cursor, i int, b *telemetry.Batch) error {
+	p := &m.parts[i]
+	if err := m.heads[0].dec.extraOf(c.file, p, b); err != nil { // each decoder that unpacks extras grows by megabytes
+		return err
+	}
+	if have := m.digests[i].end(p.Messages, b.Updates, b.Anomalies); have != p.Digest {
+		return &DigestError{Shard: m.inputs[0].Shard, From: p.From, To: p.To, Have: have, Want: p.Digest}
+	}
+	m.digests[i] = nil
+	return nil
+}
+
+func (m *fileMerger) copyAlerts(ctx context.Context, c *cursor) error {
+	frames, err := c.dec.alertFrames(ctx, c.file)
+	if err != nil {
+		return err
+	}
+	for i := range frames {
+		list, err := c.dec.alerts(c.file, &frames[i], nil)
+		if err != nil {
+			return err
+		}
+		m.enc.addAlerts(list)
 	}
 	return nil
 }
@@ -446,7 +478,7 @@ func (m *fileMerger) extra(c *cursor, p *part, i int, b *telemetry.Batch) error 
 		p.extra.at, p.extra.raw = e.at(), int64(len(raw))
 		e.out = e.fast.EncodeAll(raw, e.out)
 	} else {
-		raw, err := c.file.read(old.at, old.size, &c.dec.raw)
+		raw, err := c.file.read(old.at, old.size, &m.heads[0].dec.raw)
 		if err != nil {
 			return err
 		}

@@ -35,8 +35,9 @@ type summaryWriter struct {
 // summarize adds the summary of the next page.
 func (e *encoder) summarize(b *telemetry.Batch, rows []telemetry.Row) {
 	w := &e.summaries
+	dense := hasLongSeries(rows)
 	for _, period := range []time.Duration{time.Hour, 24 * time.Hour} {
-		if e.encodeSummary(b, rows, period.Microseconds()) {
+		if dense && e.encodeSummary(b, rows, period.Microseconds()) {
 			before := len(w.frames)
 			w.frames = e.fast.EncodeAll(e.plain, w.frames)
 			for _, n := range []int{int(period / time.Hour), len(w.frames) - before, len(e.plain)} {
@@ -46,6 +47,17 @@ func (e *encoder) summarize(b *telemetry.Batch, rows []telemetry.Row) {
 		}
 	}
 	w.index = wire.AppendUint(w.index, 0)
+}
+
+// hasLongSeries reports whether the series have at least summaryRowsMin rows on average.
+func hasLongSeries(rows []telemetry.Row) bool {
+	left := len(rows) / summaryRowsMin
+	for i := 1; i < len(rows) && left > 0; i++ {
+		if rows[i].Device != rows[i-1].Device || rows[i].Sensor != rows[i-1].Sensor {
+			left--
+		}
+	}
+	return left > 0
 }
 
 // encodeSummary fills e.plain. It gives up if the summary would be too large, or if a series has two rows with the same

@@ -1,12 +1,14 @@
 package parquet
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sluice-iot/sluice/internal/lib/zhint"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -14,41 +16,76 @@ import (
 // the rows take. So updates are written here, byte for byte as that package does, and read here if they are in that form.
 
 // appendUpdates writes the JSON array of updates.
-func appendUpdates(b []byte, updates []telemetry.DeviceUpdate) (_ []byte, err error) {
+func appendUpdates(b []byte, updates []telemetry.DeviceUpdate, hints *zhint.Hints) ([]byte, error) {
 	if len(updates) == 0 {
 		return append(b, "null"...), nil
 	}
-	str := func(before, s string) {
-		if b = append(b, before...); isPlain(s) {
-			b = append(append(append(b, '"'), s...), '"')
-			return
-		}
-		quoted, failed := text(s).MarshalJSON()
-		if b = append(b, quoted...); failed != nil {
-			err = failed
-		}
-	}
+	w := updateWriter{hints: hints}
 	b = append(slices.Grow(b, plainUpdatesBytes(updates)), '[')
 	for i := range updates {
 		u := &updates[i]
-		if i > 0 {
-			b = append(b, ',')
-		}
-		str(`{"device_id":`, u.Device)
-		b = strconv.AppendInt(append(b, `,"first_seen":`...), u.FirstSeen, 10)
-		b = strconv.AppendInt(append(b, `,"last_seen":`...), u.LastSeen, 10)
+		b = w.appendText(append(b, `{"device_id":`...), u.Device)
+		w.hint(0, len(b))
+		b = appendMicros(append(b, `,"first_seen":`...), u.FirstSeen)
+		b = appendMicros(append(b, `,"last_seen":`...), u.LastSeen)
 		b = append(b, `,"attributes":[`...)
 		for k, a := range u.Attributes {
 			if k > 0 {
 				b = append(b, ',')
 			}
-			str("[", a.Key)
-			str(",", a.Value)
+			b = w.appendText(append(b, '['), a.Key)
+			b = w.appendText(append(b, ','), a.Value)
+			w.hint(1+k, len(b))
 			b = append(b, ']')
 		}
-		b = append(b, "]}"...)
+		b = append(b, "]},"...)
 	}
-	return append(b, ']'), err
+	b[len(b)-1] = ']'
+	return b, w.err
+}
+
+type updateWriter struct {
+	hints *zhint.Hints
+	ends  []int // of the latest device ID, and of the latest attribute at each position
+	err   error
+}
+
+// hint notes that a field of variable length is followed by the same text as in the previous update.
+func (w *updateWriter) hint(field, end int) {
+	if field == len(w.ends) {
+		w.ends = append(w.ends, end)
+	}
+	w.hints.Add(end-len(`"`), end-w.ends[field])
+	w.ends[field] = end
+}
+
+func (w *updateWriter) appendText(b []byte, s string) []byte {
+	if isPlain(s) {
+		return append(append(append(b, '"'), s...), '"')
+	}
+	quoted, err := text(s).MarshalJSON()
+	if err != nil {
+		w.err = err
+	}
+	return append(b, quoted...)
+}
+
+// appendMicros is strconv.AppendInt, but faster for the 16 digits of a time between 2001 and 2286.
+func appendMicros(b []byte, t int64) []byte {
+	if t < 1e15 || t >= 1e16 {
+		return strconv.AppendInt(b, t, 10)
+	}
+	b = binary.LittleEndian.AppendUint64(b, eightDigits(uint64(t)/1e8))
+	return binary.LittleEndian.AppendUint64(b, eightDigits(uint64(t)%1e8))
+}
+
+// eightDigits splits a number into two, four and eight lanes of a word. The multiplications divide each lane by 100 and by 10.
+func eightDigits(v uint64) uint64 {
+	v = v/1e4 | v%1e4<<32
+	high := v * 10486 >> 20 & 0x0000007f_0000007f
+	v = high | (v-100*high)<<16
+	high = v * 103 >> 10 & 0x000f_000f_000f_000f
+	return high | (v-10*high)<<8 | 0x30303030_30303030
 }
 
 // plainUpdatesBytes is the length of updates without escapes, with times of this era.
