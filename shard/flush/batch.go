@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/lib/strsort"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -21,58 +22,41 @@ import (
 // what it has lost is written again, long after it has followed the deletion. Files get it, because all replicas must
 // write the same.
 func (f *Flusher) batch(work *background.Work, from, to uint64, blocks []*machine.Block, want lanes, known machine.RowNumbers) (*telemetry.Batch, error) {
-	stored, number := known.Ascending(), uint64(0)
-	rows := 0
+	rows, messages := 0, 0
 	for _, p := range blocks {
 		rows += want.rows(p)
+		messages += int(p.Messages(telemetry.LaneLive) + p.Messages(telemetry.LaneLate))
 	}
-	// In one piece: growing it from block to block took as long as all the rest.
-	devices := min(rows, f.machine.Progress().Devices)
-	g := gatherer{devices: newDictionary(devices), sensors: newDictionary(0), memory: &f.node.memory, rows: f.node.memory.take(rows)}
-	var change func(telemetry.Lane, telemetry.Change)
-	deleted, index := uint64(0), uint64(0)
+	messages = min(messages, rows)
+	g := gatherer{
+		flusher: f, want: want, sorter: sorters.Get().(*sorter),
+		devices: newDictionary(min(messages, f.machine.Progress().Devices)), sensors: newDictionary(0),
+	}
+	defer sorters.Put(g.sorter)
+	g.reset(messages, rows)
+	if len(known) > 0 {
+		g.known = known.Ascending()
+	}
 	if f.node.shared != nil {
-		deleted = f.machine.LatestDeletion()
-		keep := g.changed(want)
-		change = func(l telemetry.Lane, c telemetry.Change) {
-			if index >= deleted || !f.machine.DeletedAfter(c.Device, index) {
-				keep(l, c)
-			}
-		}
+		g.deleted = f.machine.LatestDeletion()
+		g.onChange = g.addChange
 	}
-	var entries *telemetry.EntryIndexBuilder
 	if f.machine.NeedsEntryIndex(to) {
-		entries = new(telemetry.EntryIndexBuilder)
+		g.entries = new(telemetry.EntryIndexBuilder)
 	}
 	for _, p := range blocks {
-		index = p.Index()
-		g.devices.next()
-		g.sensors.next()
-		err := f.machine.Read(p, &g.block, func(e *block.Entry, rd *block.Reading, k readings.Mark) {
-			number++
-			if !want.has(k.Lane) || stored(number-1) || index < deleted && f.isDeleted(index, &g.block, e, rd) {
-				return
-			}
-			g.rows = append(g.rows, telemetry.Row{
-				Time: e.Time, Received: e.Received, Value: rd.Value.Float64(),
-				Device: g.devices.of(e.Device, g.block.Devices), Sensor: g.sensors.of(rd.Sensor, g.block.Sensors),
-				Score: k.Score, Quality: k.Quality, Again: k.Again(),
-			})
-			if entries != nil {
-				entries.Add(index, g.block.Devices[e.Device], g.block.Sensors[rd.Sensor], &g.rows[len(g.rows)-1])
-			}
-		}, change)
-		if err != nil {
+		if err := g.addBlock(p); err != nil {
 			return nil, err
 		}
 		work.Yield()
 	}
 	b := &telemetry.Batch{
 		Namespace: device.Namespace, Shard: f.id, From: from, To: to,
-		Devices: g.devices.sort(), Sensors: g.sensors.sort(), Rows: g.sorted(), Changes: g.sortedChanges(),
+		Devices: g.devices.sort(), Sensors: g.sensors.sort(), Changes: g.sortedChanges(),
 	}
-	if entries != nil {
-		b.Entries = entries.Encode()
+	b.Rows = g.sorted(f.node.memory.take(len(g.cells)), g.devices.rank, g.sensors.rank)
+	if g.entries != nil {
+		b.Entries = g.entries.Encode()
 	}
 	return b, nil
 }
@@ -83,40 +67,108 @@ func (f *Flusher) isDeleted(index uint64, b *block.Block, e *block.Entry, rd *bl
 	return f.machine.DeletedAfter(id, index) || f.machine.DeletedRanges(id).Covers(b.Sensors[rd.Sensor], e.Time, e.Received)
 }
 
+// gatherer selects the readings and changes of one batch.
 type gatherer struct {
-	block            block.Block
+	*sorter
+	flusher  *Flusher
+	want     lanes
+	known    func(number uint64) bool               // nil if no row is known to be stored
+	deleted  uint64                                 // blocks before this index may have deleted readings
+	entries  *telemetry.EntryIndexBuilder           // nil if the feed needs none
+	onChange func(telemetry.Lane, telemetry.Change) // nil if the store takes no changes
+
+	index  uint64 // of the current block
+	number uint64 // of the next row in the range
+
 	devices, sensors dictionary
-	memory           *rowMemory
-	rows             []telemetry.Row
 	changes          []telemetry.Change
 	texts            map[string]string // of changes: most repeat
 }
 
-// changed takes the changes of attributes that messages of some lanes have made.
-func (g *gatherer) changed(want lanes) func(telemetry.Lane, telemetry.Change) {
-	keep := func(s string) string { // the block's memory is reused
-		kept, ok := g.texts[s]
-		if !ok {
-			if g.texts == nil {
-				g.texts = map[string]string{}
-			}
-			kept = strings.Clone(s)
-			g.texts[kept] = kept
-		}
-		return kept
+func (g *gatherer) addBlock(p *machine.Block) error {
+	g.index = p.Index()
+	marks, err := g.flusher.machine.Marks(p, &g.block, g.onChange)
+	if len(marks) == 0 {
+		return err
 	}
-	return func(lane telemetry.Lane, c telemetry.Change) {
-		if want.has(lane) {
-			c.Device, c.Attribute, c.Value = keep(c.Device), keep(c.Attribute), keep(c.Value)
-			g.changes = append(g.changes, c)
+	g.devices.next(g.block.Devices)
+	g.sensors.next(g.block.Sensors)
+	for i := range g.block.Messages {
+		e := &g.block.Messages[i]
+		g.addMessage(e, marks[e.Readings.From:e.Readings.To])
+	}
+	return nil
+}
+
+func (g *gatherer) addMessage(e *block.Entry, marks []readings.Mark) {
+	b := &g.block
+	values := b.ReadingsOf(e)
+	var current *report
+	for i := range marks {
+		k, rd := &marks[i], &values[i]
+		if !k.Stored() {
+			continue
+		}
+		g.number++
+		if !g.want.has(k.Lane) || g.known != nil && g.known(g.number-1) || g.index < g.deleted && g.flusher.isDeleted(g.index, b, e, rd) {
+			continue
+		}
+		if current == nil || current.quality != k.Quality || current.again != k.Again() {
+			g.reports = append(g.reports, report{
+				time: e.Time, received: e.Received, device: g.devices.of(e.Device),
+				from: uint32(len(g.cells)), quality: k.Quality, again: k.Again(),
+			})
+			current = &g.reports[len(g.reports)-1]
+		}
+		g.cells = append(g.cells, cell{value: rd.Value.Float64(), score: k.Score, sensor: g.sensors.of(rd.Sensor)})
+		current.to = uint32(len(g.cells))
+		if g.entries != nil {
+			var row telemetry.Row
+			current.fill(&row, &g.cells[len(g.cells)-1])
+			g.entries.Add(g.index, b.Devices[e.Device], b.Sensors[rd.Sensor], &row)
 		}
 	}
 }
 
+// addChange takes the change of an attribute, unless it is of another lane or its device was deleted.
+func (g *gatherer) addChange(lane telemetry.Lane, c telemetry.Change) {
+	if !g.want.has(lane) || g.index < g.deleted && g.flusher.machine.DeletedAfter(c.Device, g.index) {
+		return
+	}
+	c.Device, c.Attribute, c.Value = g.devices.keep(c.Device), g.intern(c.Attribute), g.intern(c.Value)
+	g.changes = append(g.changes, c)
+}
+
+// intern copies a text, because the block's memory is reused.
+func (g *gatherer) intern(s string) string {
+	kept, ok := g.texts[s]
+	if !ok {
+		if g.texts == nil {
+			g.texts = map[string]string{}
+		}
+		kept = strings.Clone(s)
+		g.texts[kept] = kept
+	}
+	return kept
+}
+
 // sortedChanges brings those of a device together and keeps their order.
 func (g *gatherer) sortedChanges() []telemetry.Change {
-	slices.SortStableFunc(g.changes, func(a, b telemetry.Change) int { return strings.Compare(a.Device, b.Device) })
-	return g.changes
+	if len(g.changes) == 0 {
+		return nil
+	}
+	devices, order := strsort.Sorted(len(g.changes), func(i uint32) string { return g.changes[i].Device })
+	for from, to := 0, 1; to <= len(order); to++ {
+		if to == len(order) || devices[to] != devices[from] {
+			slices.Sort(order[from:to]) // strsort is not stable
+			from = to
+		}
+	}
+	sorted := make([]telemetry.Change, len(order))
+	for k, i := range order {
+		sorted[k] = g.changes[i]
+	}
+	return sorted
 }
 
 // rowMemory keeps the memory of batches for the next ones: a batch takes 10 MB, and
@@ -142,41 +194,6 @@ func (m *rowMemory) take(n int) []telemetry.Row {
 // give takes back what nobody uses any more.
 func (m *rowMemory) give(rows []telemetry.Row) { m.pool.Put(&rows) }
 
-// sorted renames the rows to the sorted dictionaries and sorts them by device,
-// sensor, time and log order: a stable counting sort by series, and a sort of those
-// series whose readings did not come in the order of their time.
-func (g *gatherer) sorted() []telemetry.Row {
-	for i := range g.rows {
-		r := &g.rows[i]
-		r.Device, r.Sensor = g.devices.rank[r.Device], g.sensors.rank[r.Sensor]
-	}
-	rows, spare := g.memory.take(len(g.rows))[:len(g.rows)], g.rows
-	devices, sensors := len(g.devices.names), len(g.sensors.names)
-	if devices*sensors <= max(len(rows), seriesMin) {
-		countingSort(rows, g.rows, devices*sensors, func(r *telemetry.Row) int { return int(r.Device)*sensors + int(r.Sensor) })
-	} else { // too many pairs to count: by sensor first, then by device
-		countingSort(rows, g.rows, sensors, func(r *telemetry.Row) int { return int(r.Sensor) })
-		countingSort(g.rows, rows, devices, func(r *telemetry.Row) int { return int(r.Device) })
-		rows, spare = g.rows, rows
-	}
-	g.memory.give(spare)
-	byTime := func(a, b telemetry.Row) int { return cmp.Compare(a.Time, b.Time) }
-	for from := 0; from < len(rows); {
-		to := from + 1
-		for to < len(rows) && rows[to].Device == rows[from].Device && rows[to].Sensor == rows[from].Sensor {
-			to++
-		}
-		if series := rows[from:to]; !slices.IsSortedFunc(series, byTime) {
-			slices.SortStableFunc(series, byTime)
-		}
-		from = to
-	}
-	return rows
-}
-
-// seriesMin is how many pairs of device and sensor are counted in any case: 32 KiB.
-const seriesMin = 4096
-
 const dayMicros = 24 * 3600 * 1_000_000
 
 // byDay brings the rows of one day (UTC) together and keeps their order: chunks
@@ -190,22 +207,6 @@ func byDay(rows []telemetry.Row) {
 		return d
 	}
 	slices.SortStableFunc(rows, func(a, b telemetry.Row) int { return cmp.Compare(day(&a), day(&b)) })
-}
-
-// countingSort copies src to dst in the order of key, which is below n.
-func countingSort(dst, src []telemetry.Row, n int, key func(*telemetry.Row) int) {
-	starts := make([]int, n+1)
-	for i := range src {
-		starts[key(&src[i])+1]++
-	}
-	for k := range n {
-		starts[k+1] += starts[k]
-	}
-	for i := range src {
-		k := key(&src[i])
-		dst[starts[k]] = src[i]
-		starts[k]++
-	}
 }
 
 // lanes is a set of lanes, a bit each.

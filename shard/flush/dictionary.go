@@ -3,7 +3,6 @@ package flush
 import (
 	"hash/maphash"
 	"math/bits"
-	"slices"
 	"strings"
 
 	"github.com/sluice-iot/sluice/internal/lib/strsort"
@@ -19,6 +18,7 @@ type dictionary struct {
 	names []string
 	text  strings.Builder // of the latest names
 	rank  []uint32        // number of appearance -> number in sorted order
+	block []string        // of the current block
 	local []uint32        // number in the block at hand -> number of appearance + 1, 0 not looked up yet
 }
 
@@ -34,20 +34,18 @@ func newDictionary(names int) dictionary {
 	return dictionary{seed: maphash.MakeSeed(), slots: make([]uint64, slots), names: make([]string, 0, names)}
 }
 
-// next begins another block.
-func (d *dictionary) next() { d.local = d.local[:0] }
+// next begins another block, which has these strings.
+func (d *dictionary) next(block []string) { d.block, d.local = block, zeros(d.local, len(block)) }
 
-// of is the number of a string that the block at hand has as its i-th.
-func (d *dictionary) of(i uint32, block []string) uint32 {
-	if len(d.local) == 0 {
-		d.local = slices.Grow(d.local, len(block))[:len(block)]
-		clear(d.local)
-	}
+// of is the number of the block's i-th string.
+func (d *dictionary) of(i uint32) uint32 {
 	if d.local[i] == 0 {
-		d.local[i] = d.number(block[i]) + 1
+		d.lookUp(i)
 	}
 	return d.local[i] - 1
 }
+
+func (d *dictionary) lookUp(i uint32) { d.local[i] = d.number(d.block[i]) + 1 }
 
 func (d *dictionary) number(s string) uint32 {
 	hash, mask := maphash.String(d.seed, s)&^numberBits, uint64(len(d.slots)-1)

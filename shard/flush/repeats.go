@@ -140,7 +140,7 @@ func (f *Flusher) findHere(ctx context.Context, from, to uint64, repeat func(*te
 // the place of the time of receipt. Deleted rows are omitted, because they make no other row a duplicate.
 func (f *Flusher) doubtful(from, to uint64, blocks []*machine.Block) (*telemetry.Batch, error) {
 	devices := map[string]bool{}
-	g := gatherer{devices: newDictionary(0), sensors: newDictionary(0), memory: &f.node.memory}
+	g := gatherer{devices: newDictionary(0), sensors: newDictionary(0), sorter: new(sorter)}
 	for _, p := range blocks {
 		if !p.Again() {
 			continue
@@ -156,19 +156,20 @@ func (f *Flusher) doubtful(from, to uint64, blocks []*machine.Block) (*telemetry
 	}
 	number, deleted := int64(0), f.machine.DeletedRangesByDevice(slices.Collect(maps.Keys(devices)))
 	for _, p := range blocks {
-		g.devices.next()
-		g.sensors.next()
 		var last *block.Entry
 		wanted := false
 		err := f.machine.Readings(p, &g.block, func(e *block.Entry, rd *block.Reading, k readings.Mark) {
+			if last == nil {
+				g.devices.next(g.block.Devices)
+				g.sensors.next(g.block.Sensors)
+			}
 			if e != last {
 				last, wanted = e, devices[g.block.Devices[e.Device]]
 			}
 			if wanted && !deleted[g.block.Devices[e.Device]].Covers(g.block.Sensors[rd.Sensor], e.Time, e.Received) {
-				g.rows = append(g.rows, telemetry.Row{
-					Time: e.Time, Received: number, Value: rd.Value.Float64(), Again: k.Again(),
-					Device: g.devices.of(e.Device, g.block.Devices), Sensor: g.sensors.of(rd.Sensor, g.block.Sensors),
-				})
+				at := uint32(len(g.cells))
+				g.reports = append(g.reports, report{time: e.Time, received: number, device: g.devices.of(e.Device), from: at, to: at + 1, again: k.Again()})
+				g.cells = append(g.cells, cell{value: rd.Value.Float64(), sensor: g.sensors.of(rd.Sensor)})
 			}
 			number++
 		})
@@ -176,9 +177,11 @@ func (f *Flusher) doubtful(from, to uint64, blocks []*machine.Block) (*telemetry
 			return nil, err
 		}
 	}
-	return &telemetry.Batch{
-		Namespace: device.Namespace, Shard: f.id, From: from, To: to, Devices: g.devices.sort(), Sensors: g.sensors.sort(), Rows: g.sorted(), Deleted: deleted,
-	}, nil
+	b := &telemetry.Batch{
+		Namespace: device.Namespace, Shard: f.id, From: from, To: to, Devices: g.devices.sort(), Sensors: g.sensors.sort(), Deleted: deleted,
+	}
+	b.Rows = g.sorted(make([]telemetry.Row, 0, len(g.cells)), g.devices.rank, g.sensors.rank)
+	return b, nil
 }
 
 // unique leaves out rows that equal an earlier one, and calls repeat for each of them. The rows are sorted by series

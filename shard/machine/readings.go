@@ -39,35 +39,9 @@ func (m *Machine) Names(p *Block, b *block.Block, device string) (bool, error) {
 // change for every attribute that the block has changed, in the order of the log, with the
 // lane of the message. The texts of a change are valid until change returns. change may be nil.
 func (m *Machine) Read(p *Block, b *block.Block, fn func(*block.Entry, *block.Reading, readings.Mark), change func(telemetry.Lane, telemetry.Change)) error {
-	if p.marked == 0 {
-		return nil
-	}
-	data, err := m.blockData(p)
-	if err != nil {
+	marks, err := m.decodePending(p, b, b.Decode, change)
+	if len(marks) == 0 {
 		return err
-	}
-	marks, err := m.blockMarks(p)
-	if err != nil {
-		return err
-	}
-	if Kind(data) != EntryBlock {
-		return m.readPut(p, data, marks, change)
-	}
-	if err := b.Decode(data); err != nil {
-		return fmt.Errorf("decode pending block %d: %w", p.index, err)
-	}
-	marks, amendments := readings.CutAmendments(marks)
-	n := len(b.Readings)
-	if len(marks) < n || len(marks) > n && !marks[n].Changes() {
-		return fmt.Errorf("pending block %d has %d readings, %d are marked", p.index, n, len(marks))
-	}
-	if change != nil { // before the amendments, because lanes follow the original receive time
-		if err := readChanges(p, m.serial(p.index), b, marks[n:], change); err != nil {
-			return err
-		}
-	}
-	if err := amendments.Apply(b); err != nil {
-		return fmt.Errorf("read pending block %d: %w", p.index, err)
 	}
 	for i := range b.Messages {
 		e := &b.Messages[i]
@@ -78,6 +52,49 @@ func (m *Machine) Read(p *Block, b *block.Block, fn func(*block.Entry, *block.Re
 		}
 	}
 	return nil
+}
+
+// Marks is Read without a call per reading: it returns the mark of each of b.Readings, which must not be changed. If it
+// returns none, the content of b is undefined. If change is nil, b is filled by [block.Block.DecodeReadings].
+func (m *Machine) Marks(p *Block, b *block.Block, change func(telemetry.Lane, telemetry.Change)) ([]readings.Mark, error) {
+	if change == nil {
+		return m.decodePending(p, b, b.DecodeReadings, nil)
+	}
+	return m.decodePending(p, b, b.Decode, change)
+}
+
+func (m *Machine) decodePending(p *Block, b *block.Block, decode func([]byte) error, change func(telemetry.Lane, telemetry.Change)) ([]readings.Mark, error) {
+	if p.marked == 0 {
+		return nil, nil
+	}
+	data, err := m.blockData(p)
+	if err != nil {
+		return nil, err
+	}
+	marks, err := m.blockMarks(p)
+	if err != nil {
+		return nil, err
+	}
+	if Kind(data) != EntryBlock {
+		return nil, m.readPut(p, data, marks, change)
+	}
+	if err := decode(data); err != nil {
+		return nil, fmt.Errorf("decode pending block %d: %w", p.index, err)
+	}
+	marks, amendments := readings.CutAmendments(marks)
+	n := len(b.Readings)
+	if len(marks) < n || len(marks) > n && !marks[n].Changes() {
+		return nil, fmt.Errorf("pending block %d has %d readings, %d are marked", p.index, n, len(marks))
+	}
+	if change != nil { // before the amendments, because lanes follow the original receive time
+		if err := readChanges(p, m.serial(p.index), b, marks[n:], change); err != nil {
+			return nil, err
+		}
+	}
+	if err := amendments.Apply(b); err != nil {
+		return nil, fmt.Errorf("read pending block %d: %w", p.index, err)
+	}
+	return marks[:n], nil
 }
 
 // readChanges reports the changes of a block. They are in the order of its attributes, which

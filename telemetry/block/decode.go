@@ -24,6 +24,24 @@ func (b *Block) Decode(data []byte) error {
 	return b.columns(&columns, &text)
 }
 
+// DecodeReadings is Decode for callers that need only devices, times and readings. It omits attributes, nulls, dup keys
+// and the content of quarantined messages.
+func (b *Block) DecodeReadings(data []byte) error {
+	var columns [columnQuarantine + 1][]byte
+	if err := b.open(data, &columns); err != nil {
+		return err
+	}
+	text, err := b.begin(&columns)
+	if err != nil {
+		return err
+	}
+	if !b.readMessages(columns[columnMessages]) || !b.readReadings(columns[columnReadings], &text) || !b.readAttributes(nil, nil) {
+		return fmt.Errorf("%w: column", ErrCorrupt)
+	}
+	clear(b.Quarantine)
+	return nil
+}
+
 // Names reports whether the block has a message of the device. It decodes the ids
 // alone, and leaves the content of b undefined.
 func (b *Block) Names(data []byte, device string) (bool, error) {
