@@ -52,6 +52,15 @@ func (s *systems) loadSluice(ctx context.Context, d *dataSet) error {
 		}
 		body = make([]byte, 0, cap(body))
 	}
+	return s.waitFlushed(ctx)
+}
+
+func (s *systems) waitFlushed(ctx context.Context) error {
+	cl, err := s.node.Client()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
 	for retry.Wait(ctx, time.Second) {
 		if ledger, err := cl.Ledger(ctx); err != nil || ledger.Totals.Pending == 0 {
 			return err

@@ -5,6 +5,7 @@
 //   - scaling compares Sluice's CPU time on the fleet with that on a tenth of it.
 //   - dashboard measures the memory that the demo dashboard needs with a million devices.
 //   - latency measures PUBACK at half the sustainable rate, with and without ten open dashboards.
+//   - trucks compares the CPU time of ingesting line protocol in Sluice and VictoriaMetrics.
 //
 // Readings are loaded in order of time, and the data directories are kept for later runs. The systems take turns in each
 // round, and the report shows medians. All answers to a query must agree. Result caches are disabled, and files are in the
@@ -35,6 +36,7 @@ type options struct {
 	parts, profile                string
 	only                          regexp.Regexp
 	rounds, devices, nodes, port  int
+	reports                       int
 	alone, prepare                bool
 	duration                      time.Duration
 }
@@ -45,15 +47,17 @@ var parts = map[string]func(context.Context, *options) error{
 	"scaling":   measureScaling,
 	"dashboard": measureDashboard,
 	"latency":   measureLatency,
+	"trucks":    compareTrucks,
 }
 
 func main() {
 	var opt options
-	flag.StringVar(&opt.parts, "parts", "year,fleet,scaling", "comma-separated list of year, fleet, scaling, dashboard and latency")
+	flag.StringVar(&opt.parts, "parts", "year,fleet,scaling", "comma-separated list of year, fleet, scaling, dashboard, latency and trucks")
 	flag.TextVar(&opt.only, "only", regexp.MustCompile(""), "run the cases or panels that match this regular expression")
 	flag.IntVar(&opt.rounds, "rounds", 3, "measurements per case and system")
 	flag.IntVar(&opt.devices, "devices", 0, "size of the fleet (default 100000, and 1000000 for dashboard)")
 	flag.IntVar(&opt.nodes, "nodes", 1, "number of nodes for dashboard and latency")
+	flag.IntVar(&opt.reports, "reports", 360, "number of reports per truck, ten seconds apart")
 	flag.DurationVar(&opt.duration, "duration", time.Minute, "length of one measurement of latency")
 	flag.BoolVar(&opt.alone, "alone", false, "leave out VictoriaMetrics and DuckDB")
 	flag.BoolVar(&opt.prepare, "prepare", false, "load the data sets without measuring")
@@ -77,8 +81,8 @@ func main() {
 var errNoCases = errors.New("nothing to measure: check -only and -parts")
 
 func run(ctx context.Context, opt *options) error {
-	if opt.rounds < 1 || opt.nodes < 1 || opt.devices != 0 && opt.devices < 100 {
-		return errors.New("-rounds and -nodes must be at least 1, and -devices at least 100")
+	if opt.rounds < 1 || opt.nodes < 1 || opt.reports < 1 || opt.devices != 0 && opt.devices < 100 {
+		return errors.New("-rounds, -nodes and -reports must be at least 1, and -devices at least 100")
 	}
 	names := strings.Split(opt.parts, ",")
 	for _, name := range names {
