@@ -20,12 +20,19 @@ const (
 	readBufferBytes = 64 << 10
 )
 
+// DecodedIngestor is an Ingestor that also takes publishes with [telemetry.Publish.Decoded] instead of a payload.
+type DecodedIngestor interface {
+	Ingestor
+	AcceptsDecoded()
+}
+
 func (s *Server) newIngest() *httpingest.Server {
+	_, decoded := s.backend.Ingest.(DecodedIngestor)
 	return httpingest.New(httpingest.Config{
 		Name: "the cluster", BodyBytesMax: s.cfg.BodyBytesMax, WholeBytesMax: s.cfg.BodyBytesMax, FormBytesMax: controlBodyBytesMax,
 		MessageBytesMax: s.cfg.MessageBytesMax, InflightBytesMax: s.cfg.InflightBytesMax, AnswersBytesMax: answersBytesMax,
 		ReadBufferBytes: readBufferBytes, CommitTimeout: s.cfg.CommitTimeout, ProgressTimeout: s.cfg.ProgressTimeout,
-		DeviceTags: s.backend.TagTracker,
+		DeviceTags: s.backend.TagTracker, AcceptsDecoded: decoded,
 	}, ingestBackend{s}, s.metrics)
 }
 

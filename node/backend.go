@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -46,6 +47,11 @@ func (n *node) openBackend() {
 
 // announcingIngest is the way into the log for telemetry that does not arrive over MQTT. Subscribers get it, too.
 type announcingIngest struct{ n *node }
+
+// AcceptsDecoded implements api.DecodedIngestor.
+func (announcingIngest) AcceptsDecoded() {}
+
+var _ api.DecodedIngestor = announcingIngest{}
 
 // Publish implements api.Ingestor.
 func (a announcingIngest) Publish(p *telemetry.Publish, done func(telemetry.Result)) {

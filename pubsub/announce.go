@@ -54,7 +54,7 @@ func messagesOf(p *telemetry.Publish) (out []*session.Message) {
 	scanner := scanners.Get().(*telemetry.Scanner)
 	defer scanners.Put(scanner)
 	var parsed []telemetry.Message
-	for _, payload := range elements(p.Payload) {
+	for _, payload := range elements(p.JSON()) {
 		parsed, _ = scanner.Parse(p.Device, payload, p.Received, parsed[:0]) // after an error there is no message
 		if len(parsed) > 0 && parsed[0].Reason == "" {
 			out = append(out, &session.Message{Topic: "devices/" + parsed[0].Device + "/telemetry", Payload: payload, QoS: 1})

@@ -46,6 +46,16 @@ func parseNumber(text []byte) (Value, bool) {
 	return v, true
 }
 
+// ScanNumber reads the JSON number at the beginning of text, as a Scanner does. Its length is 0 if there is none.
+func ScanNumber(text []byte) (v Value, length int) {
+	if len(text) > 0 {
+		if v, end, ok := value(text, 0); ok {
+			return v, end
+		}
+	}
+	return Value{}, 0
+}
+
 func decimalValue(mantissa int64, scale int) Value {
 	if scale == 0 {
 		return Value{Kind: KindInt64, Mantissa: mantissa}

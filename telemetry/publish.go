@@ -37,6 +37,10 @@ type Publish struct {
 	// Parsed, if not nil, replaces Payload with valid messages from an edge agent. They enter the log unchanged.
 	Parsed []Message
 
+	// Decoded, if not empty, replaces Payload with the messages that a Scanner would make of it. Their Device, Time, NoTime,
+	// Readings and Attributes are used, and must be valid. Client must be empty, because no payload identifies a repeat.
+	Decoded []Message
+
 	// Unread are the parts of Source that gave no message. They go to quarantine one by one.
 	Unread []Unread
 
@@ -68,7 +72,7 @@ func (p *Publish) Messages(s *Scanner, dst []Message) ([]Message, error) {
 		m.Readings, m.Marked = append(m.Readings, d.Readings...), append(m.Marked, d.Marked...)
 		return dst, nil
 	}
-	dst, err := s.Parse(p.Device, p.Payload, p.Received, dst)
+	dst, err := p.parse(s, dst)
 	if err != nil {
 		return dst, err
 	}
@@ -90,6 +94,46 @@ func (p *Publish) Messages(s *Scanner, dst []Message) ([]Message, error) {
 	return dst, nil
 }
 
+func (p *Publish) parse(s *Scanner, dst []Message) ([]Message, error) {
+	if len(p.Decoded) == 0 {
+		return s.Parse(p.Device, p.Payload, p.Received, dst)
+	}
+	for i := range p.Decoded {
+		d := &p.Decoded[i]
+		dst = next(dst, d.Device, p.Received)
+		m := &dst[len(dst)-1]
+		if m.Time, m.NoTime = d.Time, d.NoTime; d.NoTime {
+			m.Time = p.Received
+		}
+		m.Readings = append(m.Readings, d.Readings...)
+		m.Attributes = append(m.Attributes, d.Attributes...)
+	}
+	return dst, nil
+}
+
+// JSON returns Payload, or builds the payload that Decoded replaces.
+func (p *Publish) JSON() []byte {
+	if len(p.Decoded) == 0 {
+		return p.Payload
+	}
+	var b Builder
+	for i := range p.Decoded {
+		m := &p.Decoded[i]
+		if m.NoTime {
+			b.Begin(m.Device, NoTime)
+		} else {
+			b.Begin(m.Device, m.Time)
+		}
+		for _, r := range m.Readings {
+			b.Reading(r.Sensor, r.Value)
+		}
+		for _, a := range m.Attributes {
+			b.Attribute(a.Key, a.Value)
+		}
+	}
+	return b.Payload()
+}
+
 // PublishOverhead is what a publish in flight costs a node beside its payload: its
 // record, its place in a block, the record of who published it. It keeps a flood of
 // empty publishes inside the bounds.
@@ -97,7 +141,7 @@ const PublishOverhead = 512
 
 // Cost is what the publish counts against bounds of what is in flight, in bytes.
 func (p *Publish) Cost() int64 {
-	return int64(len(p.Payload)+len(p.Parsed)*parsedBytes) + PublishOverhead
+	return int64(len(p.Payload)+(len(p.Parsed)+len(p.Decoded))*parsedBytes) + PublishOverhead
 }
 
 // parsedBytes is the memory of a parsed message with a few readings.

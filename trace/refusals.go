@@ -175,7 +175,7 @@ func (r *Recorder) note(kind Kind, p *telemetry.Publish, reason string) {
 		return
 	}
 	seen := map[string]bool{owner: true, one.Client: true}
-	for device := range named(p.Payload) {
+	for device := range named(p.JSON()) {
 		if !seen[device] {
 			seen[device] = true
 			x.add(device, &one)

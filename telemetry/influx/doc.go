@@ -2,7 +2,8 @@
 // github.com/influxdata/line-protocol; what a point means is decided by package series and by
 // telemetry/PAYLOAD.md.
 //
-// A line that is no point costs itself: Reader goes on behind it and remembers why.
+// A line that is no point costs itself: Reader goes on behind it and remembers why. [Reader.NextMessages]
+// decodes the common kind of line without the detour through JSON.
 //
 //	r := influx.NewReader(body, rule, influx.Nanosecond)
 //	for {

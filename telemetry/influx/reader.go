@@ -43,6 +43,12 @@ type Reader struct {
 	status    telemetry.Status // of these fields
 	rejected  []Rejection
 	dropped   int
+
+	// For plain lines.
+	key      seriesKey
+	shapes   shapes
+	time     int64  // of the previous point
+	timeText []byte // as it was written
 }
 
 // field is a field of the point at hand; its slices point into the line.
@@ -54,7 +60,7 @@ type field struct {
 
 // NewReader reads from r. Times are in units of precision.
 func NewReader(r io.Reader, rule series.Rule, precision Precision) *Reader {
-	return &Reader{lines: lines{r: r, number: 1}, namer: series.NewNamer(rule), precision: precision}
+	return &Reader{lines: lines{r: r, number: 1}, namer: series.NewNamer(rule), shapes: newShapes(rule), precision: precision}
 }
 
 // Next appends the messages of the following points to dst as one payload, and gives the line of

@@ -130,7 +130,11 @@ func (s *Server) publishPoints(w http.ResponseWriter, r *http.Request, p *params
 		}
 	}
 	reader := parse(points)
-	counts, err := s.publish(r, payloads(reader.Next), key)
+	var source splitter = payloads(reader.Next)
+	if s.cfg.AcceptsDecoded && key == "" { // with a key, the payloads identify a repeat
+		source = decodingSplitter{source, reader.NextMessages}
+	}
+	counts, err := s.publish(r, source, key)
 	return counts, reader, err
 }
 

@@ -31,6 +31,8 @@ type Config struct {
 	ProgressTimeout time.Duration // as passed to RequireProgress
 
 	DeviceTags *devicetag.Tracker // nil means only the built-in tags
+
+	AcceptsDecoded bool // the Backend takes telemetry.Publish.Decoded
 }
 
 // Backend stores messages. Each ctx is that of a request.

@@ -32,6 +32,7 @@ const quotaRetryAfter = 30 * time.Second
 type line struct {
 	publish telemetry.Publish
 	buf     []byte
+	decoded []telemetry.Message // replaces buf if not empty
 	server  *Server
 	tally   *tally
 	number  int
@@ -45,6 +46,26 @@ func newLine() *line {
 	return l
 }
 
+// decodingSplitter can deliver some messages without a payload.
+type decodingSplitter struct {
+	splitter
+	decode func(dst []telemetry.Message) (messages []telemetry.Message, number, bytes int) // may be nil
+}
+
+// read takes the next messages of a body.
+func (l *line) read(source decodingSplitter) (number int, err error) {
+	if source.decode != nil {
+		var bytes int
+		if l.decoded, number, bytes = source.decode(l.decoded); len(l.decoded) > 0 {
+			l.weight = min(int64(bytes), l.server.cfg.InflightBytesMax)
+			return number, nil
+		}
+	}
+	l.buf, number, err = source.next(l.buf[:0])
+	l.weight = int64(len(l.buf))
+	return number, err
+}
+
 func (l *line) finish(r telemetry.Result) {
 	s, t, number := l.server, l.tally, l.number
 	s.inflight.Release(l.weight)
@@ -52,10 +73,10 @@ func (l *line) finish(r telemetry.Result) {
 	t.record(number, &r)
 }
 
-// recycle forgets everything but the buffer.
+// recycle forgets everything but the buffers.
 func (l *line) recycle() {
 	s := l.server
-	*l = line{buf: l.buf[:0], done: l.done}
+	*l = line{buf: l.buf[:0], decoded: l.decoded[:0], done: l.done}
 	s.lines.Put(l)
 }
 
@@ -130,8 +151,9 @@ func (s *Server) publish(r *http.Request, messages splitter, key string) (reply.
 	ctx, t := r.Context(), newTally()
 	timer := time.NewTimer(s.cfg.CommitTimeout)
 	defer timer.Stop()
-	messages = &clocklessJoiner{from: messages, tally: t, now: s.backend.Now(), bytesMax: int(min(telemetry.PayloadBytesMax, s.cfg.InflightBytesMax))}
-	number, err := s.submit(r, messages, key, t, timer)
+	source, _ := messages.(decodingSplitter)
+	source.splitter = &clocklessJoiner{from: messages, tally: t, now: s.backend.Now(), bytesMax: int(min(telemetry.PayloadBytesMax, s.cfg.InflightBytesMax))}
+	number, err := s.submit(r, source, key, t, timer)
 	gone := ctx.Done()
 	var timeout net.Error
 	stalled := errors.As(err, &timeout) && timeout.Timeout()
@@ -149,7 +171,7 @@ func (s *Server) publish(r *http.Request, messages splitter, key string) (reply.
 }
 
 // submit reads the body to its end, or to the first unknown outcome.
-func (s *Server) submit(r *http.Request, messages splitter, key string, t *tally, timer *time.Timer) (number int, err error) {
+func (s *Server) submit(r *http.Request, source decodingSplitter, key string, t *tally, timer *time.Timer) (number int, err error) {
 	ctx, parent := r.Context(), r.Header.Get("Traceparent")
 	for n := 0; ; n++ {
 		if n == tracedLinesMax {
@@ -157,7 +179,7 @@ func (s *Server) submit(r *http.Request, messages splitter, key string, t *tally
 		}
 		l := s.lines.Get().(*line)
 		l.server = s
-		l.buf, number, err = messages.next(l.buf[:0])
+		number, err = l.read(source)
 		if err != nil {
 			if errors.Is(err, errTooLong) {
 				t.refuse(number, telemetry.RefusalTooLarge, s.TooLong("", l.buf, parent))
@@ -174,7 +196,7 @@ func (s *Server) submit(r *http.Request, messages splitter, key string, t *tally
 			return number, nil
 		}
 		l.tally, l.number = t, number
-		l.publish = telemetry.Publish{Payload: l.buf, Received: s.backend.Now(), QoS: 1, Token: true, TraceParent: parent}
+		l.publish = telemetry.Publish{Payload: l.buf, Decoded: l.decoded, Received: s.backend.Now(), QoS: 1, Token: true, TraceParent: parent}
 		if key != "" {
 			l.publish.Client, l.publish.PacketID, l.publish.Dup = keyOfLine(key, number), uint16(number), true
 		}
@@ -204,7 +226,6 @@ func (s *Server) reserve(ctx context.Context, l *line, t *tally, timer *time.Tim
 			return false
 		}
 	}
-	l.weight = int64(len(l.buf))
 	if s.inflight.TryAcquire(l.weight) {
 		return true
 	}
