@@ -100,6 +100,9 @@ type Config struct {
 	// Replayed is when the node was last at work on the logs that it has started with; nil: never. No commit deadline begins
 	// before. It does not block.
 	Replayed func() time.Time
+	// Progress is the time since which every shard that telemetry waits for has committed some; nil or the zero time if
+	// unknown. The commit deadline of telemetry does not begin before. It does not block.
+	Progress func() time.Time
 
 	// SessionExpiryMax bounds how long a session outlives its connection; a 3.1.1
 	// client without clean session gets exactly this. Default 24 h.

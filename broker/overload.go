@@ -10,6 +10,9 @@ import (
 // the deadline, it would close every connection just before its turn: all is committed, nothing is acknowledged, all is
 // sent again, and the node never gets out of that. So it waits while publishes that have waited long do get committed.
 //
+// The publish of a gateway needs every shard, so a long queue may complete none for a whole deadline. Telemetry therefore
+// waits for as long as all shards make progress (Config.Progress): sending it again would only lengthen the queue.
+//
 // It also waits while the node replays its logs. After a power failure no other node is further, and what a fleet sends
 // again every few seconds would take most of the CPU from the replay.
 
@@ -59,11 +62,15 @@ func (b *Broker) commitContext(parent context.Context, since time.Time) (context
 // sinceLocked is when the commit deadline of p began: the time without room, or of a replay, does not count. A client
 // that has gone waits for no replay, because no limit counts its connection.
 func (c *conn) sinceLocked(p *publish) time.Time {
-	var replayed time.Time
-	if c.b.cfg.Replayed != nil && !c.tail && !p.unanswerable() {
+	var replayed, progress time.Time
+	answerable := !c.tail && !p.unanswerable()
+	if c.b.cfg.Replayed != nil && answerable {
 		replayed = c.b.cfg.Replayed()
 	}
-	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.held), replayed}, time.Time.Compare)
+	if c.b.cfg.Progress != nil && answerable && !p.plain && !p.request && p.state <= publishSubmitted {
+		progress = c.b.cfg.Progress()
+	}
+	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.held), replayed, progress}, time.Time.Compare)
 }
 
 // unanswerable reports whether only the end of its connection gets p, and those behind it, any further.

@@ -72,3 +72,29 @@ func TestOnlyWhatCanBeAnsweredWaitsForTheReplay(t *testing.T) {
 	m.next(t).decide(telemetry.Result{Unknown: 1})
 	unknown.closed(0x89)
 }
+
+func TestTelemetryWaitsWhileAllShardsMakeProgress(t *testing.T) {
+	t.Parallel()
+	m := newMemory()
+	const deadline = 200 * time.Millisecond
+	var stalled atomic.Pointer[time.Time]
+	progress := func() time.Time { return *cmp.Or(stalled.Load(), new(time.Now())) }
+	b := start(t, Config{CommitDeadline: deadline, Progress: progress}, m)
+	queued, _ := dial(t, b, 5, "c1", connectOptions{})
+	queued.publish(pub{topic: topic1, qos: 1, id: 1})
+	first := m.next(t)
+
+	unknown, _ := dial(t, b, 5, "c2", connectOptions{})
+	unknown.publish(pub{topic: topic1, qos: 1, id: 1})
+	m.next(t).decide(telemetry.Result{Unknown: 1})
+	unknown.closed(0x89)
+
+	time.Sleep(overloadDeadlines * deadline)
+	first.apply()
+	queued.expect(packets.Puback, 1)
+
+	stalled.Store(new(time.Now()))
+	queued.publish(pub{topic: topic1, qos: 1, id: 2})
+	defer m.next(t).apply()
+	queued.closed(0x89)
+}

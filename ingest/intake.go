@@ -56,6 +56,14 @@ func (i *Intake) Behind() bool {
 	return pl != nil && pl.pace.behind(time.Now())
 }
 
+// Progress is Pipeline.Progress, or the zero time before the pipeline is open.
+func (i *Intake) Progress() time.Time {
+	if pl := i.pipeline.Load(); pl != nil {
+		return pl.Progress()
+	}
+	return time.Time{}
+}
+
 // Drain waits until what was taken has its outcome. The pipeline must be open.
 func (i *Intake) Drain(ctx context.Context) error { return i.pipeline.Load().Drain(ctx) }
 

@@ -566,7 +566,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
 		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: n.cfg.WAL.batchDelay(),
-		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Replayed,
+		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Recovered,
 		Level: func() uint32 { return max(recorded, n.meta.State().Feature) },
 	}, n.router)
 	if err != nil {
@@ -586,7 +586,8 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	cfg.OthersServe, cfg.Full = n.othersServe, func() bool { return n.admission.Refusal() != "" }
-	cfg.Version, cfg.Stored, cfg.Replayed = n.version, n.host.SessionCounts, n.host.Replayed
+	cfg.Version, cfg.Stored, cfg.Replayed = n.version, n.host.SessionCounts, n.host.Recovered
+	cfg.Progress = n.intake.Progress
 	cfg.OutOfMemory = func() bool { return n.memory.Level() == memory.RefuseQueues }
 	n.askClients(&cfg)
 	n.limitConnections(&cfg)

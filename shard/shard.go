@@ -408,7 +408,7 @@ func (s *Shard) tellTime(ctx context.Context, now time.Time) {
 	since := int64(0)
 	if now.Sub(s.silenceSeen) >= silenceCheck {
 		s.silenceSeen = now
-		s.putClockBack(ctx, now)
+		s.putClockBack(ctx, time.Now()) // under overload, the tick can be a minute old by now
 		began := s.listening
 		if moved := s.clock.Stepped(); moved.After(began) { // times of receipt from before say nothing
 			began = moved

@@ -18,12 +18,13 @@ import (
 // all others are busy with what is sent again and again.
 type turns struct {
 	current, behind chan struct{}
+	started         time.Time
 	replays         atomic.Int32              // replicas that have or await a turn for the log that they have started with
 	replayed        atomic.Pointer[time.Time] // when the last such turn ended
 }
 
 func newTurns(cores int) *turns {
-	return &turns{current: make(chan struct{}, cores), behind: make(chan struct{}, cores)}
+	return &turns{current: make(chan struct{}, cores), behind: make(chan struct{}, cores), started: time.Now()}
 }
 
 // turnBytes of blocks are some fifty messages, which take a few hundred microseconds.
@@ -66,6 +67,19 @@ func (h *Host) Replayed() time.Time {
 		return *at
 	}
 	return time.Time{}
+}
+
+// peerReplayMax bounds the time that Recovered allows for other nodes.
+const peerReplayMax = time.Minute
+
+// Recovered is like Replayed, but allows other nodes twice the time that this one needed. After a power failure, the first
+// node to finish has no quorum yet, and messages that its clients send again would delay the others.
+func (h *Host) Recovered() time.Time {
+	own := h.Replayed()
+	if own.IsZero() {
+		return own
+	}
+	return own.Add(min(own.Sub(h.turns.started), peerReplayMax, time.Since(own)))
 }
 
 // Load says whether clients wait for the node, so that what can be put off should be. A replica that only waits for its quorum

@@ -111,3 +111,23 @@ func TestANodeThatIsBehindLetsTwiceAsMuchLogGatherBeforeASnapshot(t *testing.T) 
 	growTo(s.limits.SnapshotLogBytes * 2)
 	eventually(t, "it takes one all the same", func() bool { return s.snapIndex.Load() > 0 })
 }
+
+func TestRecoveryAllowsForSlowerNodes(t *testing.T) {
+	for replay, grace := range map[time.Duration]time.Duration{20 * time.Second: 20 * time.Second, time.Hour: peerReplayMax} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &Host{turns: newTurns(1)}
+			if at := h.Recovered(); !at.IsZero() {
+				t.Errorf("recovered at %v without a replay, want the zero time", at)
+			}
+			done := h.turns.take(slices.Repeat([]*raft.Log{{Index: 100}}, raftgroup.AppendEntriesMax), 1000)
+			time.Sleep(replay)
+			done()
+			for _, want := range []time.Duration{0, 0, grace / 2} {
+				time.Sleep(grace / 2)
+				if ago := time.Since(h.Recovered()); ago != want {
+					t.Errorf("replay of %v: recovered %v ago, want %v", replay, ago, want)
+				}
+			}
+		})
+	}
+}
