@@ -23,6 +23,14 @@ const sectionRecords = 256
 // Writer writes sections.
 type Writer struct{ W io.Writer }
 
+// Uncompressed returns a Writer to the same snapshot, for data that does not repay compression.
+func (w Writer) Uncompressed() Writer {
+	if c, ok := w.W.(interface{ Uncompressed() io.Writer }); ok {
+		return Writer{c.Uncompressed()}
+	}
+	return w
+}
+
 // Section writes one section.
 func (w Writer) Section(b []byte) error {
 	if err := w.Begin(int64(len(b))); err != nil {
@@ -76,15 +84,17 @@ func (r Reader) Begin() (*io.LimitedReader, error) {
 }
 
 // Bytes reads one section. Memory grows with what arrives, not with what the length promises.
-func (r Reader) Bytes() ([]byte, error) {
+func (r Reader) Bytes() ([]byte, error) { return r.readInto(new(bytes.Buffer)) }
+
+func (r Reader) readInto(b *bytes.Buffer) ([]byte, error) {
 	section, err := r.Begin()
 	if err != nil {
 		return nil, err
 	}
 	size := section.N
-	var b bytes.Buffer
+	b.Reset()
 	b.Grow(int(min(size, 1<<20)) + bytes.MinRead) // without the spare room, reading the end doubles the buffer
-	if _, err := io.CopyN(&b, r.R, size); err != nil {
+	if _, err := io.CopyN(b, r.R, size); err != nil {
 		return nil, fmt.Errorf("section of %d bytes ends after %d: %w", size, b.Len(), err)
 	}
 	return b.Bytes(), nil
@@ -93,7 +103,11 @@ func (r Reader) Bytes() ([]byte, error) {
 // Section reads one section, of which decode has to read everything. Its errors latch in the
 // wire.Reader, or are returned.
 func (r Reader) Section(name string, decode func(*wire.Reader) error) error {
-	b, err := r.Bytes()
+	return r.decodeSection(new(bytes.Buffer), name, decode)
+}
+
+func (r Reader) decodeSection(buffer *bytes.Buffer, name string, decode func(*wire.Reader) error) error {
+	b, err := r.readInto(buffer)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
@@ -112,8 +126,18 @@ func (r Reader) Section(name string, decode func(*wire.Reader) error) error {
 
 // Records reads n records.
 func (r Reader) Records(name string, n uint32, record func(in *wire.Reader, i uint32) error) error {
+	return r.records(func() *bytes.Buffer { return new(bytes.Buffer) }, name, n, record)
+}
+
+// BorrowedRecords is Records for a decoder that keeps no reference to its input. It leaves no garbage.
+func (r Reader) BorrowedRecords(name string, n uint32, record func(in *wire.Reader, i uint32) error) error {
+	var buffer bytes.Buffer
+	return r.records(func() *bytes.Buffer { return &buffer }, name, n, record)
+}
+
+func (r Reader) records(buffer func() *bytes.Buffer, name string, n uint32, record func(*wire.Reader, uint32) error) error {
 	for i := uint32(0); i < n; {
-		err := r.Section(name, func(in *wire.Reader) error {
+		err := r.decodeSection(buffer(), name, func(in *wire.Reader) error {
 			for to := min(i+sectionRecords, n); i < to; i++ {
 				if err := record(in, i); err != nil {
 					return fmt.Errorf("number %d: %w", i, err)

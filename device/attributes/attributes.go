@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unsafe"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/prefetch"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -44,9 +46,9 @@ type State struct {
 }
 
 type list struct {
-	of       []attribute // sorted by key
-	revision uint64      // raft index of the latest change, 0 before the first
-	past     *history    // nil until an attribute changes
+	of       []attribute   // sorted by key
+	revision uint64        // raft index of the latest change, 0 before the first
+	past     packedHistory // empty until an attribute changes
 }
 
 type attribute struct {
@@ -109,10 +111,14 @@ func (s *State) Reported(dev uint32) bool {
 // Prefetch asks for the memory of what is kept of a device, PrefetchList for that of its attributes.
 func (s *State) Prefetch(dev uint32) { device.Prefetch(s.lists.Peek(dev)) }
 
+// prefetchedAttributes fill five cache lines; the hardware sees the pattern of more.
+const prefetchedAttributes = 8
+
 // PrefetchList comes some time after Prefetch.
 func (s *State) PrefetchList(dev uint32) {
-	if of := s.lists.Peek(dev).of; len(of) > 0 {
-		device.Prefetch(&of[0])
+	l := s.lists.Peek(dev)
+	if len(l.of) > 0 {
+		prefetch.Lines(unsafe.Pointer(&l.of[0]), uintptr(min(len(l.of), prefetchedAttributes))*unsafe.Sizeof(l.of[0]))
 	}
 }
 
@@ -229,7 +235,7 @@ func (v *view) Write(w device.Writer) error {
 
 // Restore implements device.Component.
 func (s *State) Restore(version uint64, r device.Reader) error {
-	return r.Records("attributes", s.lists.Len(), func(in *wire.Reader, dev uint32) error {
+	return r.BorrowedRecords("attributes", s.lists.Len(), func(in *wire.Reader, dev uint32) error {
 		if err := s.ReadDevice(in, dev, in.Uint(), true); err != nil || version < versionChurn {
 			return err
 		}
@@ -238,7 +244,7 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 			of[i].churn = min(churn(in.Byte()), churnMax)
 		}
 		if version >= VersionHistory {
-			s.readHistory(in, s.lists.At(dev))
+			s.lists.At(dev).readHistory(in)
 		}
 		return in.Err()
 	})
@@ -248,8 +254,10 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 func (s *State) ReadDevice(in *wire.Reader, dev uint32, revision uint64, timed bool) error {
 	l := s.lists.At(dev)
 	l.revision = revision
-	for range in.Count(2) {
-		a := attribute{key: uint32(in.Uint()), value: s.values.of(in.String())}
+	count := in.Count(2)
+	l.of = slices.Grow(l.of, count)
+	for range count {
+		a := attribute{key: uint32(in.Uint()), value: s.values.of(borrowString(in))}
 		if timed {
 			a.time = in.Int()
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// history has the timelines of a device's attributes that have changed. It is immutable, so views and shards share it.
+// history has the timelines of a device's attributes that have changed. It is stored as a packedHistory.
 type history struct {
 	timelines []timeline
 	forgotten int64 // 0, or the time before which removed attributes are unknown
@@ -26,16 +26,13 @@ const (
 )
 
 func (h *history) bytes() (bytes int) {
-	for i := 0; h != nil && i < len(h.timelines); i++ {
+	for i := range h.timelines {
 		bytes += h.timelines[i].bytes()
 	}
 	return bytes
 }
 
 func (h *history) index(name string) int {
-	if h == nil {
-		return -1
-	}
 	return slices.IndexFunc(h.timelines, func(t timeline) bool { return t.name == name })
 }
 
@@ -48,17 +45,16 @@ func (s *State) named(l *list, name string) *attribute {
 
 // timeline returns a copy of the timeline of any name. a is the current attribute, or nil.
 func (l *list) timeline(name string, a *attribute) timeline {
-	t := timeline{name: name}
-	switch i := l.past.index(name); {
+	t, past := timeline{name: name}, l.past.unpack()
+	switch i := past.index(name); {
 	case i >= 0:
-		t = l.past.timelines[i]
-		t.runs = append(make([]run, 0, len(t.runs)+1), t.runs...)
+		t = past.timelines[i]
 	case a != nil:
 		t.origin = a.origin
 		t.runs = append(make([]run, 0, 2), run{from: a.since, last: a.since, value: a.value})
-	case l.past != nil && l.past.forgotten != 0:
+	case past.forgotten != 0:
 		t.origin = originUnknown
-		t.runs = []run{{from: l.past.forgotten, last: l.past.forgotten}}
+		t.runs = []run{{from: past.forgotten, last: past.forgotten}}
 	}
 	return t
 }
@@ -93,10 +89,7 @@ func (s *State) History(dev uint32, names, values []string) iter.Seq[int64] {
 
 // keep stores a timeline. While the history exceeds a limit, the largest timeline loses its oldest run. l.of must be writable.
 func (s *State) keep(l *list, t timeline, limit int) {
-	var next history
-	if l.past != nil {
-		next = history{slices.Clone(l.past.timelines), l.past.forgotten}
-	}
+	next := l.past.unpack()
 	i := next.index(t.name)
 	if i < 0 {
 		i = len(next.timelines)
@@ -106,12 +99,10 @@ func (s *State) keep(l *list, t timeline, limit int) {
 	for s.settle(l, &next, i); next.bytes() > limit; s.settle(l, &next, i) {
 		largest := slices.MaxFunc(next.timelines, func(a, b timeline) int { return a.bytes() - b.bytes() })
 		i = next.index(largest.name)
-		next.timelines[i] = timeline{largest.name, originUnknown, slices.Clone(largest.runs[1:])}
+		next.timelines[i] = timeline{largest.name, originUnknown, largest.runs[1:]}
 	}
 	s.devices.Budget.Charge(next.bytes() - l.past.bytes())
-	if l.past = nil; len(next.timelines) > 0 || next.forgotten != 0 {
-		l.past = new(next)
-	}
+	l.past = next.pack()
 }
 
 // settle copies the start of a timeline's final run to the attribute, which replaces a timeline that has no other runs.
@@ -149,7 +140,7 @@ func (s *State) reportLimit(l *list) int {
 // recordLate records a report that does not change the current value.
 func (s *State) recordLate(l *list, a *attribute, time int64, value string) {
 	name := s.devices.Name(a.key)
-	if time < a.since && l.past.index(name) < 0 {
+	if time < a.since && !l.past.has(name) {
 		if a.origin == originUnknown {
 			return
 		}
@@ -160,7 +151,7 @@ func (s *State) recordLate(l *list, a *attribute, time int64, value string) {
 	}
 	t := l.timeline(name, a)
 	t.final().last = max(t.final().last, a.time)
-	t.insert(time, s.values.of(value))
+	t.insert(time, value)
 	t.end(time, a.value)
 	s.keep(l, t, s.reportLimit(l))
 }
@@ -170,12 +161,14 @@ func (s *State) recordChange(l *list, a, old *attribute, e *block.Entry) {
 	name, time := s.devices.Name(a.key), reportTime(e)
 	volatile := old != nil && a.churn >= churnVolatile && time-old.since < volatileMicros
 	switch {
-	case old == nil && l.past == nil:
+	case old == nil && l.past == "":
 		a.since = time
-	case volatile && a.origin == originUnknown && l.past.index(name) < 0:
+	case volatile && a.origin == originUnknown && !l.past.has(name):
 		a.since = max(a.since, time)
 	case volatile && a.churn == churnMax:
 		s.keep(l, timeline{name, originUnknown, []run{{from: max(a.since, time), value: a.value}}}, historyBytesMax)
+	case old != nil && l.past.extend(name, a, old, time, s.reportLimit(l)):
+		s.devices.Budget.Charge(runBytes + len(a.value))
 	default:
 		t := l.timeline(name, old)
 		if old != nil {
@@ -233,17 +226,16 @@ func (s *State) BeginHistory(now int64) {
 }
 
 // putBack returns the history with no time after now.
-func (h *history) putBack(now int64) *history {
-	if h == nil {
-		return nil
+func (p packedHistory) putBack(now int64) packedHistory {
+	if p == "" {
+		return ""
 	}
-	out := &history{forgotten: min(h.forgotten, now)}
+	h := p.unpack()
+	h.forgotten = min(h.forgotten, now)
 	for _, t := range h.timelines {
-		t.runs = slices.Clone(t.runs)
 		for i, r := range t.runs {
 			t.runs[i].from, t.runs[i].last = min(r.from, now), min(r.last, now)
 		}
-		out.timelines = append(out.timelines, t)
 	}
-	return out
+	return h.encode()
 }

@@ -111,19 +111,23 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 // change sets an attribute from a message. old is nil for a new one, which is ignored if the device has too many.
 func (s *State) change(at *device.At, l *list, old *attribute, to attribute, e *block.Entry) bool {
 	var before *attribute
+	current := old
 	if old != nil {
 		before = new(*old)
 		if at.Level >= feature.Analytics {
 			old.churn = old.churn.changed()
 		}
-	}
-	if !l.set(at.Serial(), to.key, s.devices.Names(), to.value, to.time) {
+		old.value, old.time = to.value, to.time
+		l.revision = at.Serial()
+	} else if l.set(at.Serial(), to.key, s.devices.Names(), to.value, to.time) {
+		current = l.find(0, to.key)
+	} else {
 		s.ignored = at.Level >= feature.Safeguards
 		return false
 	}
 	s.devices.Budget.Charge(growth(before, to.value))
 	if at.Level >= feature.Safeguards {
-		s.recordChange(l, l.find(0, to.key), before, e)
+		s.recordChange(l, current, before, e)
 	}
 	return true
 }
