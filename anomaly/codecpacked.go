@@ -22,12 +22,7 @@ func DecodePacked(b []byte, p *Packed) (rest []byte, err error) {
 	var got Packed
 	c := packedCoder{b: (*[packedBytes]byte)(b), decode: true}
 	c.walk(&got)
-	var s State
-	got.Unpack(&s, Newest{})
-	if c.nonFinite != 0 || !s.finite() {
-		return nil, fmt.Errorf("%w: non-finite number in packed state", ErrState)
-	}
-	if err := s.check(); err != nil {
+	if err := got.Validate(); err != nil {
 		return nil, err
 	}
 	*p = got
@@ -38,10 +33,9 @@ const packedBytes = 256
 
 // packedCoder copies between a Packed and its bytes. Unlike a coder, it is inlined: a snapshot has millions of series.
 type packedCoder struct {
-	b         *[packedBytes]byte
-	at        int
-	decode    bool
-	nonFinite float64 // NaN once a decoded number is not finite
+	b      *[packedBytes]byte
+	at     int
+	decode bool
 }
 
 func (c *packedCoder) u8(v *uint8) {
@@ -89,7 +83,6 @@ func (c *packedCoder) u32(v *uint32) {
 func (c *packedCoder) f32(v *float32) {
 	if c.decode {
 		*v = math.Float32frombits(binary.LittleEndian.Uint32(c.b[c.at:]))
-		c.nonFinite += float64(*v - *v)
 	} else {
 		binary.LittleEndian.PutUint32(c.b[c.at:], math.Float32bits(*v))
 	}
@@ -99,7 +92,6 @@ func (c *packedCoder) f32(v *float32) {
 func (c *packedCoder) f64(v *float64) {
 	if c.decode {
 		*v = math.Float64frombits(binary.LittleEndian.Uint64(c.b[c.at:]))
-		c.nonFinite += *v - *v
 	} else {
 		binary.LittleEndian.PutUint64(c.b[c.at:], math.Float64bits(*v))
 	}
@@ -142,17 +134,4 @@ func (c *packedCoder) walk(p *Packed) {
 	if c.decode {
 		p.side, p.votes = int16(side), int8(votes)
 	}
-}
-
-// finite reports whether the numbers are finite that were narrow ones in a Packed.
-func (s *State) finite() bool {
-	sum := s.cadence + s.cov + s.vr + s.bias + s.noise
-	for _, part := range [...][]float32{
-		s.profile[:], s.week[:], s.q[:], {s.noiseHigh, s.noiseLow, s.grain, s.cycle.period, s.slope, s.resid, s.peak, s.slow, s.lasting},
-	} {
-		for _, x := range part {
-			sum += float64(x)
-		}
-	}
-	return sum-sum == 0
 }

@@ -25,8 +25,8 @@ func DecodeTrend(b []byte, t *Trend) (rest []byte, err error) {
 	c := packedCoder{b: new([packedBytes]byte), decode: true}
 	copy(c.b[:], b[:trendBytes])
 	c.walkTrend(&got)
-	if c.nonFinite != 0 || got.span < 0 || got.scale < 0 {
-		return nil, fmt.Errorf("%w: trend field out of range", ErrState)
+	if err := got.Validate(); err != nil {
+		return nil, err
 	}
 	*t = got
 	return b[trendBytes:], nil

@@ -422,7 +422,7 @@ func (g *Registry) Restore(version uint64, r Reader) error {
 	if err != nil {
 		return err
 	}
-	err = r.Records("devices", devices, func(in *wire.Reader, _ uint32) error {
+	err = r.BorrowedRecords("devices", devices, func(in *wire.Reader, _ uint32) error {
 		dev, err := g.ReadDevice(in)
 		if changed := in.Uint(); err == nil && changed > 0 {
 			g.Changed(changed, dev)
@@ -432,7 +432,7 @@ func (g *Registry) Restore(version uint64, r Reader) error {
 	if err != nil {
 		return err
 	}
-	err = r.Records("series", series, func(in *wire.Reader, _ uint32) error { _, err := g.ReadSeries(in); return err })
+	err = r.BorrowedRecords("series", series, func(in *wire.Reader, _ uint32) error { _, err := g.ReadSeries(in); return err })
 	if err != nil || version == 1 {
 		return err
 	}

@@ -36,7 +36,8 @@ type fsm struct {
 
 	single atomic.Int64 // entries since the last snapshot that are one request each: of shadows, commands, jobs
 
-	coveredCost atomic.Int64 // machine.ApplyCost at the last snapshot
+	coveredCost    atomic.Int64  // machine.ApplyCost at the last snapshot
+	persistedIndex atomic.Uint64 // last entry that the machine had applied in the last snapshot taken
 
 	retainFrom func() uint64     // index after which a snapshot includes stored blocks; may be nil
 	trimMu     sync.Mutex        // held while stored blocks are trimmed, before the machine's lock
@@ -131,6 +132,8 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := sink.Close(); err != nil {
 		return err
 	}
+	s.fsm.wholeBytes.Store(size.Whole)
+	s.fsm.persistedIndex.Store(s.Progress().Applied)
 	s.fsm.coveredCost.Store(int64(s.applyCost))
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"runtime"
 	"slices"
 	"time"
@@ -126,18 +125,11 @@ func (s *Shard) snapshotCost() int64 {
 }
 
 func (s *Shard) snapshot(r *raftgroup.Replica) error {
-	f := r.Snapshot()
-	if err := f.Error(); err != nil {
+	if err := r.Snapshot().Error(); err != nil {
 		return err
 	}
-	meta, rc, err := f.Open()
-	if err != nil {
-		return fmt.Errorf("open snapshot just taken: %w", err)
-	}
-	s.snapIndex.Store(meta.Index)
-	s.fsm.wholeBytes.Store(meta.Size)
-	_ = rc.Close() // opened for its size only
+	s.snapIndex.Store(s.fsm.persistedIndex.Load())
 	s.metrics.snapshots.Inc()
-	s.metrics.snapshotBytes.Add(float64(meta.Size))
+	s.metrics.snapshotBytes.Add(float64(s.fsm.wholeBytes.Load()))
 	return nil
 }

@@ -24,6 +24,7 @@ const (
 	VersionAcks      = 3 // written only while an anomaly is acknowledged
 	VersionLasting   = 4 // from feature.Prediction on
 	VersionTyped     = 5 // from feature.Alerting on
+	VersionFlat      = 6 // in checkpoints, from feature.Efficiency on
 )
 
 // State has the detectors of a shard's devices and what they have found.
@@ -219,8 +220,8 @@ func (v *view) Release() {
 	}
 }
 
-// Write implements device.View.
-func (v *view) Write(w device.Writer) error {
+// writeHead writes the sections before those of the devices.
+func (v *view) writeHead(w device.Writer) error {
 	if v.list != nil {
 		if err := v.list.write(w); err != nil {
 			return err
@@ -230,9 +231,15 @@ func (v *view) Write(w device.Writer) error {
 		return err
 	}
 	if len(v.acks) > 0 || v.trends != nil && v.list == nil {
-		if err := w.Section(v.acks); err != nil {
-			return err
-		}
+		return w.Section(v.acks)
+	}
+	return nil
+}
+
+// Write implements device.View.
+func (v *view) Write(w device.Writer) error {
+	if err := v.writeHead(w); err != nil {
+		return err
 	}
 	var joint anomaly.DeviceState // a copy, because encoding writes back what it has read
 	err := w.Records(v.watches.Len(), func(b []byte, dev uint32) []byte {
@@ -248,7 +255,7 @@ func (v *view) Write(w device.Writer) error {
 	if err := v.series.Write(w); err != nil || v.trends == nil {
 		return err
 	}
-	return v.trends.write(w)
+	return v.trends.write(w, v.trends.writeSeries)
 }
 
 // Restore implements device.Component.
@@ -286,13 +293,16 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 	if err != nil {
 		return err
 	}
+	if version == VersionFlat {
+		return s.restoreFlat(r)
+	}
 	if err := r.Records("per-device anomaly state", s.watches.Len(), s.ReadDevice); err != nil {
 		return err
 	}
 	if err := r.Records("detectors", s.devices.Series.Len(), s.ReadSeries); err != nil || version < VersionLasting {
 		return err
 	}
-	return s.restoreTrends(r)
+	return s.restoreTrends(r, s.trends.readSeries)
 }
 
 // CheckVersion refuses the state of detectors that this program does not know.

@@ -171,7 +171,11 @@ func (s *State) viewTrends() *trendsView {
 	return v
 }
 
-func (v *trendsView) write(w device.Writer) error {
+func (v *trendsView) writeSeries(w device.Writer) error {
+	return w.Records(v.series.Len(), func(b []byte, n uint32) []byte { return anomaly.AppendTrend(b, v.series.At(n)) }, v.series.Pass)
+}
+
+func (v *trendsView) write(w device.Writer, writeSeries func(device.Writer) error) error {
 	if err := w.Section(v.head); err != nil {
 		return err
 	}
@@ -179,15 +183,21 @@ func (v *trendsView) write(w device.Writer) error {
 	if err != nil {
 		return err
 	}
-	err = w.Records(v.series.Len(), func(b []byte, n uint32) []byte { return anomaly.AppendTrend(b, v.series.At(n)) }, v.series.Pass)
-	if err != nil {
+	if err := writeSeries(w); err != nil {
 		return err
 	}
 	slices.SortFunc(v.backlogs, byDevice)
 	return w.Records(uint32(len(v.backlogs)), func(b []byte, i uint32) []byte { return v.backlogs[i].append(b) }, func(uint32) {})
 }
 
-func (s *State) restoreTrends(r device.Reader) error {
+func (t *trends) readSeries(r device.Reader) error {
+	return r.BorrowedRecords("trends", t.series.Len(), func(in *wire.Reader, n uint32) error {
+		rest, err := anomaly.DecodeTrend(in.Rest(), t.series.At(n))
+		return skipTo(in, rest, err)
+	})
+}
+
+func (s *State) restoreTrends(r device.Reader, readSeries func(device.Reader) error) error {
 	s.trends.begin(s.devices)
 	var backlogs uint32
 	err := r.Section("lasting faults", func(in *wire.Reader) error {
@@ -204,18 +214,14 @@ func (s *State) restoreTrends(r device.Reader) error {
 	if err != nil {
 		return err
 	}
-	err = r.Records("device trends", s.trends.devices.Len(), func(in *wire.Reader, dev uint32) error {
+	err = r.BorrowedRecords("device trends", s.trends.devices.Len(), func(in *wire.Reader, dev uint32) error {
 		rest, err := anomaly.DecodeDeviceTrend(in.Rest(), s.trends.devices.At(dev))
 		return skipTo(in, rest, err)
 	})
 	if err != nil {
 		return err
 	}
-	err = r.Records("trends", s.trends.series.Len(), func(in *wire.Reader, n uint32) error {
-		rest, err := anomaly.DecodeTrend(in.Rest(), s.trends.series.At(n))
-		return skipTo(in, rest, err)
-	})
-	if err != nil {
+	if err := readSeries(r); err != nil {
 		return err
 	}
 	return r.Records("backlogs", backlogs, func(in *wire.Reader, _ uint32) error { return s.backlogs.read(in) })

@@ -181,7 +181,7 @@ func (s *State) Restore(_ uint64, r device.Reader) error {
 		return nil
 	})
 	for p := 0; p < len(chunks) && err == nil; p++ {
-		err = r.Records("trends", uint32(min(chunks[p], uint64(device.None))), s.trends[p].read)
+		err = r.BorrowedRecords("trends", uint32(min(chunks[p], uint64(device.None))), s.trends[p].read)
 	}
 	return err
 }

@@ -32,14 +32,14 @@ func (v nativeView) Write(w device.Writer) error {
 	if err := w.Section(appendShapes(nil, v.shapes)); err != nil {
 		return err
 	}
-	return w.Records(v.windows.Len(), func(b []byte, dev uint32) []byte { return v.windows.At(dev).appendNative(b) }, v.windows.Pass)
+	return w.Uncompressed().Records(v.windows.Len(), func(b []byte, dev uint32) []byte { return v.windows.At(dev).appendNative(b) }, v.windows.Pass)
 }
 
 func (s *State) restoreNative(r device.Reader) error {
 	if err := r.Section("shapes", s.codec.readShapes); err != nil {
 		return err
 	}
-	return r.Records("windows", s.windows.Len(), func(in *wire.Reader, dev uint32) error { return s.windows.At(dev).readNative(&s.codec, in) })
+	return r.BorrowedRecords("windows", s.windows.Len(), func(in *wire.Reader, dev uint32) error { return s.windows.At(dev).readNative(&s.codec, in) })
 }
 
 func appendShapes(b []byte, shapes [][]uint64) []byte {

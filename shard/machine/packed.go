@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
@@ -34,10 +35,38 @@ type packer interface {
 // fastBlock is the unit of S2 compression: a few sections, which stay in the CPU cache.
 const fastBlock = 256 << 10
 
+// fastPacker writes S2 streams with and without compression in turn. Their concatenation is one valid stream.
+type fastPacker struct{ compressed, plain alternate }
+
+func newFastPacker(w io.Writer) *fastPacker {
+	compressed := s2.NewWriter(w, s2.WriterConcurrency(1), s2.WriterBlockSize(fastBlock))
+	plain := s2.NewWriter(w, s2.WriterConcurrency(1), s2.WriterBlockSize(fastBlock), s2.WriterUncompressed())
+	return &fastPacker{compressed: alternate{compressed, plain}, plain: alternate{plain, compressed}}
+}
+
+func (p *fastPacker) Write(b []byte) (int, error) { return p.compressed.Write(b) }
+
+// Uncompressed serves device.Writer.Uncompressed.
+func (p *fastPacker) Uncompressed() io.Writer { return p.plain }
+
+func (p *fastPacker) Flush() error { return errors.Join(p.compressed.own.Flush(), p.plain.own.Flush()) }
+
+func (p *fastPacker) Close() error { return errors.Join(p.compressed.own.Close(), p.plain.own.Close()) }
+
+// alternate is one of two buffered writers to the same destination.
+type alternate struct{ own, other *s2.Writer }
+
+func (a alternate) Write(b []byte) (int, error) {
+	if err := a.other.Flush(); err != nil {
+		return 0, err
+	}
+	return a.own.Write(b)
+}
+
 // packerFor returns the compressor that belongs to a magic.
 func packerFor(magic string, w io.Writer) (packer, error) {
 	if magic == checkpointMagic {
-		return s2.NewWriter(w, s2.WriterConcurrency(1), s2.WriterBlockSize(fastBlock)), nil
+		return newFastPacker(w), nil
 	}
 	return newPacker(w)
 }

@@ -4,9 +4,11 @@
 TEXT ·Lines(SB), NOSPLIT, $0-16
 	MOVD p+0(FP), R0
 	MOVD bytes+8(FP), R1
+	ADD R0, R1
+	AND $-64, R0 // an unaligned range can end in one more line
 next:
 	PRFM (R0), PLDL1KEEP
 	ADD $64, R0
-	SUBS $64, R1
-	BHI next
+	CMP R1, R0
+	BLO next
 	RET
