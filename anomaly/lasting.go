@@ -87,14 +87,20 @@ func (d *Detector) AddLasting(r *Row, sensor Sensor, newest Newest, t int64, x f
 	if v.Cause != CauseNone {
 		y.explain(&r.reading)
 	}
-	if dt := t - newest.Time; dt >= 0 && (s.n > firstIgnored+1 || d.level13) {
-		trend.add(d.level13, k, prev, s.prev, dt, s.cadence)
+	d.addToTrend(r, y, t-newest.Time)
+	return v
+}
+
+// addToTrend adds a reading, dt after the previous one, to the window of its series.
+func (d *Detector) addToTrend(r *Row, y *rowSensor, dt int64) {
+	s, trend := y.state, y.trend
+	if dt >= 0 && (s.n > firstIgnored+1 || d.level13) {
+		trend.add(d.level13, y.kind, y.prev, s.prev, dt, s.cadence)
 	}
 	r.shared = r.shared || trend.age >= judgeAfter && !d.level13
 	if trend.is(flagHeld) {
 		r.held = true
 	}
-	return v
 }
 
 // FinishLasting is Finish for a device whose readings were added with AddLasting. The alert also opens for slow faults, and stays
@@ -112,7 +118,8 @@ func (d *Detector) FinishLasting(s *DeviceState, w *DeviceTrend, r *Row, sensors
 	if !due && out.Alert == None && w.flags == 0 && !r.held {
 		return out
 	}
-	a := alerting{d: d, s: s, w: w, r: r, sensors: sensors, t: t, out: &out}
+	r.verdict = out // a pointer to out would move it to the heap for every message
+	a := alerting{d: d, s: s, w: w, r: r, sensors: sensors, t: t, out: &r.verdict}
 	a.expire()
 	a.sudden()
 	for i := 0; r.held && i < len(r.sensors); i++ {
@@ -125,7 +132,7 @@ func (d *Detector) FinishLasting(s *DeviceState, w *DeviceTrend, r *Row, sensors
 	}
 	a.conclude()
 	r.evidence.precise = !d.level13
-	return out
+	return r.verdict
 }
 
 // Evidence says why the alert of the message has opened or changed. It is valid until the next message.

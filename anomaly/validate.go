@@ -6,9 +6,9 @@ import (
 	"unsafe"
 )
 
-// finite reports whether the terms of a sum of float32 values were all finite.
-func finite(sum float64) bool { return sum-sum == 0 }
+func finite(x float64) bool { return x-x == 0 }
 
+// sumOf is finite if all values are.
 func sumOf(values ...float32) (sum float64) {
 	for _, x := range values {
 		sum += float64(x)

@@ -139,6 +139,9 @@ func (s *State) setDetector(p anomaly.Params) {
 // SetLevel selects the behaviour of a feature level. Unlike Raise it converts no state, so it can precede Restore.
 func (s *State) SetLevel(level uint32) {
 	s.level = level
+	if level >= feature.Packed && s.devices.Series.Len() == 0 {
+		s.series.pack() // or a restore would first allocate every detector in the larger form
+	}
 	s.setDetector(s.detector.Params())
 }
 

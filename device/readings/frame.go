@@ -79,7 +79,7 @@ func (f *frame) from(k int) int64 {
 func (f *frame) fit(b []byte, i uint8, m *message) ([]byte, bool) {
 	late := m.time - f.base
 	if f.unit > 1 {
-		units := late / f.unit
+		units := late / 1000 // the only other unit; dividing by a variable takes up to 90 cycles
 		if units*f.unit != late {
 			return b, false
 		}

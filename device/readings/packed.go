@@ -163,6 +163,36 @@ func (s *scan) next() bool {
 	return true
 }
 
+// nextAt goes on to the next message with a time, and reports whether there is one.
+func (s *scan) nextAt(t int64) bool {
+	for s.next() {
+		if s.time == t {
+			return true
+		}
+		s.skipOthers(t)
+	}
+	return false
+}
+
+// skipOthers passes the messages of the current frame whose position rules out a time, without decoding them.
+func (s *scan) skipOthers(t int64) {
+	f := &s.frame
+	if f.widths[fieldTime] > timeMax {
+		return
+	}
+	reach, step := uint64(f.unit)<<f.widths[fieldTime], f.unit*f.step
+	offset := t - f.base - int64(s.number)*step
+	at, skipped := s.at, uint32(0)
+	for skipped < s.left && s.b[at]&1 != 0 && uint64(offset) >= reach {
+		at += f.size
+		offset -= step
+		skipped++
+	}
+	s.at = at
+	s.left -= skipped
+	s.number += uint8(skipped)
+}
+
 // count is the number of readings of the present message.
 func (s *scan) count() int {
 	if s.frame.masked {

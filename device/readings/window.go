@@ -57,10 +57,7 @@ func (w *window) repeated(c *codec, t int64, identities []uint64, seen []bool) b
 	}
 	found := false
 	s := &c.scan
-	for s.begin(&w.packed, c.shapes); s.next(); {
-		if s.time != t {
-			continue
-		}
+	for s.begin(&w.packed, c.shapes); s.nextAt(t); {
 		s.load()
 		for _, r := range s.readings {
 			h := r.identity()
