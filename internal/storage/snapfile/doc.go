@@ -8,7 +8,9 @@
 //
 // It also gives meta.json, which says at which index the snapshot ends and who is
 // a member, a checksum: raft's covers the state alone. The third file of a
-// snapshot, meta.sum, is the line "crc32c " and eight hexadecimal digits.
+// snapshot, meta.sum, is the line "crc32c " and eight hexadecimal digits. A large
+// snapshot also has state.sum, such a line for state.bin, which is faster to verify
+// than raft's checksum. Readers may ignore it.
 //
 // A snapshot counts as taken when Close of its sink has returned nil, and is
 // durable then. A crash before that leaves the snapshot before it, which the

@@ -48,11 +48,12 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 	if err != nil {
 		return nil, err
 	}
-	state, err := s.keys.NewWriter(files)
+	sum := new(checksum)
+	state, err := s.keys.NewWriter(io.MultiWriter(files, sum))
 	if err != nil {
 		return nil, errors.Join(err, files.Cancel())
 	}
-	return &sink{SnapshotSink: files, state: state, store: s}, nil
+	return &sink{SnapshotSink: files, state: state, sum: sum, store: s}, nil
 }
 
 // Open implements raft.SnapshotStore. Raft's own checksum covers the state; who
@@ -70,7 +71,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if string(sum) != sumOf(meta) {
 		return nil, nil, fmt.Errorf("snapshot %s is damaged: %s does not match the checksum in %s", id, metaFile, sumFile)
 	}
-	m, file, err := s.FileSnapshotStore.Open(id)
+	m, file, err := s.openState(id, meta)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -98,13 +99,14 @@ const (
 	sumFile  = "meta.sum" // sumOf of metaFile
 )
 
-func sumOf(meta []byte) string {
-	return fmt.Sprintf("crc32c %08x\n", crc32.Checksum(meta, crc32.MakeTable(crc32.Castagnoli)))
-}
+func sumOf(data []byte) string { return sumLine(crc32.Checksum(data, castagnoli)) }
+
+func sumLine(crc uint32) string { return fmt.Sprintf("crc32c %08x\n", crc) }
 
 type sink struct {
 	raft.SnapshotSink
 	state io.WriteCloser // encrypts into the SnapshotSink
+	sum   *checksum      // of the bytes in the SnapshotSink
 	store *Store
 	done  bool
 }
@@ -128,6 +130,11 @@ func (s *sink) Close() error {
 	meta, err := os.ReadFile(filepath.Join(dir, metaFile))
 	if err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
+	}
+	if s.sum.bytes >= stateSumBytesMin {
+		if err := writeSynced(filepath.Join(dir, stateSumFile), sumLine(s.sum.crc)); err != nil {
+			return fmt.Errorf("finish snapshot: %w", err)
+		}
 	}
 	if err := writeSynced(filepath.Join(dir, sumFile), sumOf(meta)); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
