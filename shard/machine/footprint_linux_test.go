@@ -167,7 +167,7 @@ func TestDeviceKeepsToItsMemory(t *testing.T) {
 // BenchmarkMemoryOfMillion is what a node takes with a million devices of four sensors, which have reported for a while and
 // were restored from snapshots. Its process has nothing else.
 func BenchmarkMemoryOfMillion(b *testing.B) {
-	collector.Bound(512 << 20)
+	collector.Bound(256 << 20)
 	const devices, shards = 15_625, 64
 	f := reporting{devices: devices, every: 10 * second, sensors: 4, rnd: rand.New(rand.NewPCG(1, 2))}
 	first, seq := upToDate(machineOn(nowhere{})), uint64(0)

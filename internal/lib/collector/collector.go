@@ -2,7 +2,7 @@
 // much as is live, which pays where the heap is full of pointers that it has to follow. The state of a shard has hardly
 // any: with a million devices, 4 GB of it take the collector 0.4 s of CPU, and 4 GB more to save that are a bad bargain.
 //
-//	collector.Bound(512 << 20)
+//	collector.Bound(256 << 20)
 //	go collector.Release(ctx)
 //	go collector.UseHugePages(ctx)
 package collector
@@ -12,16 +12,27 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 // percentMax is Go's default.
 const percentMax = 100
 
+// A small heap that is allocated from quickly may grow by what it allocates in busyInterval, up to busyBytesMax. Otherwise
+// the collector runs many times a second, and takes a fifth of the CPU.
+const (
+	busyInterval = time.Second
+	busyBytesMax = 64 << 20
+)
+
 // cycle is garbage that is found by every run of the collector.
 type cycle struct {
 	most    uint64
 	percent int
-	samples [2]metrics.Sample
+	samples [3]metrics.Sample
+
+	at        time.Time // of the previous run
+	allocated uint64    // until then
 }
 
 // Bound lets the process allocate most bytes between two runs of the collector: less while its heap is small, and as much
@@ -32,6 +43,7 @@ func Bound(most uint64) {
 	}
 	c := &cycle{most: most, percent: percentMax}
 	c.samples[0].Name, c.samples[1].Name = "/gc/heap/live:bytes", "/gc/scan/heap:bytes"
+	c.samples[2].Name = "/gc/heap/allocs:bytes"
 	c.ran()
 }
 
@@ -39,13 +51,23 @@ func Bound(most uint64) {
 func (c *cycle) ran() {
 	metrics.Read(c.samples[:])
 	live, scan := c.samples[0].Value.Uint64(), c.samples[1].Value.Uint64()
-	percent := percentMax
-	if room := max(c.most, scan); room < live {
-		percent = max(1, int(percentMax*room/live))
-	}
+	now, allocated := time.Now(), c.samples[2].Value.Uint64()
+	busy := float64(allocated-c.allocated) * float64(busyInterval) / float64(max(now.Sub(c.at), time.Millisecond))
+	c.at, c.allocated = now, allocated
+	percent := percentFor(live, scan, c.most, uint64(busy))
 	if off := percent - c.percent; off > c.percent/16 || -off > c.percent/16 { // setting it stops the program for a moment
 		debug.SetGCPercent(percent)
 		c.percent = percent
 	}
 	runtime.SetFinalizer(c, (*cycle).ran)
+}
+
+// heapBytesMin is the smallest heap to which the runtime applies its percentage.
+const heapBytesMin = 4 << 20
+
+// percentFor returns the growth of the heap until the next run. busy is the allocation in one busyInterval.
+func percentFor(live, scan, most, busy uint64) int {
+	live = max(live, heapBytesMin)
+	room := min(max(live, min(busy, busyBytesMax)), max(most, scan))
+	return max(1, int(percentMax*room/live))
 }

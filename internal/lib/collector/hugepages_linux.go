@@ -23,6 +23,8 @@ const (
 	// A smaller heap has too few TLB misses to repay the copying.
 	hugeHeapBytesMin = 256 << 20
 	collapseEvery    = 10 * time.Second
+	// A process that grows by more than this share between two rounds is restoring its state, which the copying would delay.
+	growingShare = 16
 )
 
 // UseHugePages moves a large heap to transparent huge pages, until ctx ends. Each message of a large fleet touches a dozen
@@ -34,9 +36,13 @@ func UseHugePages(ctx context.Context) {
 	if !hugePagesOnRequest() {
 		return
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}}
+	var mapped uint64
 	for retry.Sleep(ctx, collapseEvery) == nil {
-		if metrics.Read(live); live[0].Value.Uint64() < hugeHeapBytesMin {
+		metrics.Read(samples)
+		before := mapped
+		mapped = samples[1].Value.Uint64()
+		if samples[0].Value.Uint64() < hugeHeapBytesMin || mapped > before+before/growingShare {
 			continue
 		}
 		for _, m := range anonymousMappings() {

@@ -50,7 +50,7 @@ func joinToken(file string) (*nodecert.Token, error) {
 
 // garbageMax is what a node with much state has for garbage, in bytes: at 100,000 messages a second the collector runs every
 // few seconds.
-const garbageMax = 512 << 20
+const garbageMax = 256 << 20
 
 // NodeCmd is the command "sluice node".
 type NodeCmd struct {
