@@ -53,12 +53,29 @@ func nextSnapshot(debts []replayDebt, cores int, target time.Duration, load back
 	}
 	// A large replica that has to wait must not cause a stream of snapshots of the small ones.
 	share := target * time.Duration(min(cores, len(debts))) / time.Duration(len(debts))
+	ratio := time.Duration(replayRatio)
+	if bunched(debts, patience) {
+		ratio /= 2
+	}
 	for i, d := range debts {
-		if d.replay >= patience*max(share, replayRatio*d.snapshot) && (next < 0 || d.replay > debts[next].replay) {
+		if d.replay >= patience*max(share, ratio*d.snapshot) && (next < 0 || d.replay > debts[next].replay) {
 			next = i
 		}
 	}
 	return next
+}
+
+// bunched reports whether the replicas have more to replay than if their snapshots were evenly spaced. Taking one early
+// then spaces them, which nearly halves the longest restart at the same rate of snapshots.
+func bunched(debts []replayDebt, patience time.Duration) bool {
+	var replay, snapshots time.Duration
+	for _, d := range debts {
+		replay += d.replay
+		snapshots += d.snapshot
+	}
+	n := time.Duration(len(debts))
+	// Even spacing has (n+1)/2 full periods. The margin keeps it from raising the rate.
+	return replay >= patience*replayRatio*snapshots*(n+2)/(2*n)
 }
 
 // boundReplay takes snapshots until HostConfig.ReplayTime is met, or the next snapshotCheck is due.

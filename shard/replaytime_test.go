@@ -82,3 +82,26 @@ func TestDatabaseIsRefilledFromBeforeTheSnapshotAfterARestart(t *testing.T) {
 	})
 	p.once(url)
 }
+
+func TestSnapshotsOfEqualReplicasAreEvenlySpaced(t *testing.T) {
+	const replicas, periods, steps = 24, 20, 200
+	const period = replayRatio * time.Second
+	debts := make([]replayDebt, replicas)
+	taken, longest := 0, time.Duration(0)
+	for range periods * steps {
+		for i := range debts {
+			debts[i] = replayDebt{debts[i].replay + period/steps, time.Second}
+		}
+		longest = max(longest, replayTime(debts, 1))
+		if i := nextSnapshot(debts, 1, time.Second, background.Calm); i >= 0 {
+			debts[i].replay = 0
+			taken++
+		}
+	}
+	if most := replicas * period * 55 / 100; longest > most {
+		t.Errorf("longest replay %v, want at most %v", longest, most)
+	}
+	if most := replicas * periods * 105 / 100; taken > most {
+		t.Errorf("%d snapshots, want at most %d", taken, most)
+	}
+}
