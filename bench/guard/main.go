@@ -29,7 +29,7 @@ import (
 )
 
 // lastRelease is the revision that the guard compares with unless it is told another.
-const lastRelease = "4e0a2cd"
+const lastRelease = "e31e947"
 
 // errSlower is the finding that the guard is for.
 var errSlower = errors.New("slower")
@@ -92,6 +92,9 @@ func guard(ctx context.Context, cfg config, out, progress io.Writer) (err error)
 	now := &tree{name: "the working tree", dir: cfg.dir, tmp: filepath.Join(tmp, "now")}
 	base := &tree{name: cfg.base, dir: filepath.Join(tmp, "source"), tmp: filepath.Join(tmp, "base")}
 	if err := unpack(ctx, cfg.dir, cfg.base, base.dir); err != nil {
+		return err
+	}
+	if err := base.adopt(ctx, now, cfg.stages); err != nil {
 		return err
 	}
 	var found []finding

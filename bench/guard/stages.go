@@ -12,6 +12,16 @@ type stage struct {
 	metric     string
 	metricNs   float64
 	unitsPerOp float64
+	// file, if not empty, declares the benchmark in pkg. A base revision that lacks it gets a copy.
+	file string
+}
+
+// largeFleet is a stage of a fleet that exceeds the CPU caches.
+func largeFleet(name, benchmark, unit string, ops int) stage {
+	return stage{
+		name: "large fleet, " + name, pkg: "shard/machine", file: "largefleet_linux_test.go",
+		benchmark: "LargeFleet/" + benchmark, ops: ops, unit: unit, metric: "cpu-ns/" + unit, metricNs: 1,
+	}
 }
 
 // stages are in the order in which a message passes them.
@@ -26,6 +36,10 @@ var stages = []stage{
 	{name: "decode block", pkg: "telemetry/block", benchmark: "Decode/section3", ops: 6_000, unit: "message", unitsPerOp: 256},
 	{name: "apply", pkg: "shard/machine", benchmark: "Apply/block=256", ops: 200_000, unit: "message", unitsPerOp: 1},
 	{name: "detectors", pkg: "anomaly", benchmark: "MessageOfFour", ops: 200_000, unit: "message", unitsPerOp: 1},
+	largeFleet("fresh", "after=8/apply", "message", 32),
+	largeFleet("warmed up", "after=800/apply", "message", 32),
+	largeFleet("snapshot", "after=800/checkpoint", "device", 96),
+	largeFleet("restore", "after=800/restore", "device", 48),
 	{name: "flush", pkg: "shard/flush", benchmark: "Batch", ops: 60, unit: "batch", unitsPerOp: 1},
 	{name: "store", pkg: "store/parquet", benchmark: "Write/rows=60", ops: 30, unit: "reading", metric: "cpu-ns/sample", metricNs: 1},
 }

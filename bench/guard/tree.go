@@ -60,6 +60,35 @@ func withOutput(err error, out []byte) error {
 	return fmt.Errorf("%w\n%s", err, out)
 }
 
+// adopt copies the benchmark files that the tree lacks from another one, unless it is too old to compile them.
+func (t *tree) adopt(ctx context.Context, from *tree, stages []stage) error {
+	for _, s := range stages {
+		target := filepath.Join(t.dir, s.pkg, s.file)
+		if s.file == "" || exists(target) || !exists(filepath.Dir(target)) {
+			continue
+		}
+		source, err := os.ReadFile(filepath.Join(from.dir, s.pkg, s.file))
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(target, source, 0o600); err != nil {
+			return err
+		}
+		if _, err := output(ctx, t.dir, "go", "test", "-c", "-vet=off", "-o", os.DevNull, "./"+s.pkg); err == nil {
+			continue
+		}
+		if err := os.Remove(target); err != nil { // the stage is then reported as absent from this tree
+			return err
+		}
+	}
+	return nil
+}
+
+func exists(name string) bool {
+	_, err := os.Stat(name)
+	return err == nil
+}
+
 // prepare builds the benchmark of a stage and tries it.
 func (t *tree) prepare(ctx context.Context, s stage) (*benchmark, error) {
 	pkg, err := t.locate(s)
