@@ -235,6 +235,9 @@ func (c *codec) rhythm(t, n int64) field {
 	case n == 1: // a new rhythm, or none
 		h.step = (t - begin) / h.unit
 		wide = 2*wide + spanFirst
+		if f.step != 0 { // the miss shows the jitter, which doubling would take several frames to reach
+			wide = max(wide, min(rhythmKnown*max(late, -late), h.step))
+		}
 	}
 	return span{-wide, wide}.field() // a gap
 }
