@@ -120,6 +120,9 @@ func (s *State) PrefetchList(dev uint32) {
 	if len(l.of) > 0 {
 		prefetch.Lines(unsafe.Pointer(&l.of[0]), uintptr(min(len(l.of), prefetchedAttributes))*unsafe.Sizeof(l.of[0]))
 	}
+	if l.past != "" && len(l.past) <= packBuffer { // a changing attribute copies it
+		prefetch.Lines(unsafe.Pointer(unsafe.StringData(string(l.past))), uintptr(len(l.past)))
+	}
 }
 
 // find finds an attribute, nil if the device has none of the key. hint is where

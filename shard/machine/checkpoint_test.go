@@ -51,7 +51,7 @@ func TestReplicaFromACheckpointAgreesWithTheOthers(t *testing.T) {
 
 func TestTruncatedOrCorruptCheckpointIsRejected(t *testing.T) {
 	r := newRig(t)
-	r.entry(FeatureEntry(feature.FastSnapshots))
+	r.entry(FeatureEntry(feature.Efficiency))
 	plant(r, 0, 3)
 	file := checkpointOf(t, r.Machine)
 	for i := range file {
