@@ -33,7 +33,7 @@ type window struct {
 	packed
 	latest int64
 	passed int64
-	index  map[uint64]struct{}
+	index  *index
 }
 
 const (
@@ -55,6 +55,11 @@ func (w *window) repeated(c *codec, t int64, identities []uint64, seen []bool) b
 	if w.messages > windowIndexFrom {
 		return w.lookup(c, t, identities, seen)
 	}
+	return w.search(c, t, identities, seen)
+}
+
+// search is repeated without an index.
+func (w *window) search(c *codec, t int64, identities []uint64, seen []bool) bool {
 	found := false
 	s := &c.scan
 	for s.begin(&w.packed, c.shapes); s.nextAt(t); {
@@ -71,34 +76,6 @@ func (w *window) repeated(c *codec, t int64, identities []uint64, seen []bool) b
 	return found
 }
 
-func (w *window) lookup(c *codec, t int64, identities []uint64, seen []bool) bool {
-	if w.index == nil {
-		w.index = make(map[uint64]struct{}, w.readings)
-		s := &c.scan
-		for s.begin(&w.packed, c.shapes); s.next(); {
-			s.load()
-			w.enter(&s.message)
-		}
-	}
-	found := false
-	for k, h := range identities {
-		if _, ok := w.index[place(t, h)]; ok {
-			seen[k], found = true, true
-		}
-	}
-	return found
-}
-
-// place is an identity's key in the index.
-func place(t int64, identity uint64) uint64 { return avalanche(identity ^ uint64(t)*prime1) }
-
-// enter adds a message to the index.
-func (w *window) enter(m *message) {
-	for _, r := range m.readings {
-		w.index[place(m.time, r.identity())] = struct{}{}
-	}
-}
-
 // coarseShift makes a time of receipt about a second coarse, see coarsened.
 const coarseShift = 20
 
@@ -109,7 +86,7 @@ func coarsened(time, received int64) int64 { return received + (time-received)&(
 // push adds a message and lets old ones go. A view that shares the window keeps those that it sees, see packed.
 func (w *window) push(c *codec, m *message, shared bool) {
 	if w.index != nil {
-		w.enter(m)
+		w.index.enter(m)
 	}
 	now := m.received
 	if c.coarse {
@@ -129,7 +106,7 @@ func (w *window) push(c *codec, m *message, shared bool) {
 	for s.begin(&w.packed, c.shapes); w.messages > windowMessagesMin && s.next() && (c.short || w.over(s.received, now)); {
 		w.release(s)
 	}
-	if w.index != nil && w.messages <= windowIndexFrom/2 {
+	if w.index != nil && (w.messages <= windowIndexFrom/2 || w.index.full()) {
 		w.index = nil
 	}
 }
@@ -162,10 +139,7 @@ func (w *window) pass(m *message) {
 func (w *window) release(s *scan) {
 	w.pass(&s.message)
 	if w.index != nil {
-		s.load()
-		for _, r := range s.readings {
-			delete(w.index, place(s.time, r.identity()))
-		}
+		w.index.remove(s)
 	}
 	w.drop(s)
 }
