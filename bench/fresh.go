@@ -35,7 +35,15 @@ func (s *Setup) SetSeed(seed uint64) { s.Seed = seed }
 // Cluster starts a fresh cluster of failoverNodes nodes that serve profiles;
 // environ is added to their environment.
 func (s *Setup) Cluster(ctx context.Context, environ ...string) (*devcluster.Cluster, func() error, error) {
-	return freshCluster(ctx, s.Dir, devcluster.Options{Binary: s.Binary, Nodes: failoverNodes, Shards: s.Shards, Debug: true, Environ: environ})
+	return s.ClusterWith(ctx, devcluster.Options{Environ: environ})
+}
+
+// ClusterWith is Cluster with further options.
+func (s *Setup) ClusterWith(ctx context.Context, opts devcluster.Options) (*devcluster.Cluster, func() error, error) {
+	opts.Binary = s.Binary
+	opts.Nodes, opts.Shards = failoverNodes, s.Shards
+	opts.Debug = true
+	return freshCluster(ctx, s.Dir, opts)
 }
 
 // freshCluster starts a cluster in dir, or in a temporary directory, and waits until

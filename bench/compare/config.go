@@ -18,10 +18,11 @@ import (
 // Config of a comparison; its fields are the flags of sluice bench compare.
 type Config struct {
 	Systems  []string      `default:"sluice,mosquitto,nats,nats-fsync" enum:"sluice,mosquitto,nats,nats-fsync,floor" help:"Systems to start; nats-fsync syncs before acknowledging, and floor is a baseline that only replicates and syncs."`
-	Loads    []string      `default:"idle,500,2000,10000,50x16,3000x1,4000,2000-after" help:"Loads to run: idle; a rate in messages/s; connections x messages in flight; 4,000 in flight; 2,000/s right after full load."`
+	Loads    []string      `default:"idle,500,2000,10000,50x16,3000x1,4000,2000-after" help:"Loads to run: idle; a rate in messages/s; connections x messages in flight; 4,000 in flight; 2,000/s right after full load. With subscribers: p2p, fan-out and fan-in, each also with the suffix -durable, or patterns for all six."`
 	Duration time.Duration `default:"8s" help:"Duration of each load."`
 	Rounds   int           `default:"3" help:"Number of runs per system; results are medians."`
 	Rival    string        `placeholder:"NAME" help:"Baseline system for ratios; default: nats, or the last system."`
+	ZoneRTT  time.Duration `name:"zone-rtt" default:"0s" help:"Round-trip time that relays add between the nodes of Sluice and of nats-server, such as 1ms."`
 	bench.Setup
 	Profiles string `type:"existingdir" placeholder:"DIR" help:"Write a CPU profile of each Sluice node under each load; adds slight overhead."`
 
@@ -51,7 +52,7 @@ func (c *Config) plan() (p plan, err error) {
 		errs = append(errs, fmt.Errorf("%d rounds of %v, %d shards: use 1 to 100, 1s to 10m, and 1 to 256", c.Rounds, c.Duration, c.Shards))
 	}
 	p.loads, err = loadsNamed(c.Loads)
-	errs = append(errs, err, c.strayNames())
+	errs = append(errs, err, c.strayNames(), c.checkZoneRTT())
 	var names []string
 	add := func(s *system, err error) {
 		switch {
@@ -74,7 +75,7 @@ func (c *Config) plan() (p plan, err error) {
 	}
 	for _, name := range []string{"nats", "nats-fsync"} {
 		if slices.Contains(c.Systems, name) {
-			add(nats(name, c.NATSServer, name == "nats-fsync"))
+			add(nats(name, c.NATSServer, name == "nats-fsync", c.ZoneRTT))
 		}
 	}
 	if slices.Contains(c.Systems, "floor") {

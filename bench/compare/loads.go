@@ -13,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/patterns"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
@@ -23,6 +24,8 @@ type load struct {
 	window      int     // of each connection; 0: nobody connects
 	connections int     // 0: the default
 	afterFull   bool    // begins at the end of the heaviest load, while a store is busy with that
+
+	pattern *patterns.Pattern // publishers and subscribers instead of telemetry; may be nil
 }
 
 const (
@@ -35,7 +38,7 @@ const (
 )
 
 // loads are in the order in which they run: what a heavy one leaves to do must not fall on a light one.
-var loads = []load{
+var loads = append([]load{
 	{name: "idle", title: "idle"},
 	{name: "500", title: "500/s", rate: 500, window: fullWindow},
 	{name: "2000", title: "2,000/s", rate: 2000, window: fullWindow},
@@ -44,12 +47,16 @@ var loads = []load{
 	{name: "3000x1", title: "3,000 x 1 in flight", window: 1, connections: 3000},
 	{name: "4000", title: "4,000 in flight", window: fullWindow},
 	{name: "2000-after", title: "2,000/s after full load", rate: 2000, window: fullWindow, afterFull: true},
-}
+}, patternLoads()...)
+
+// allPatterns selects every load with subscribers.
+const allPatterns = "patterns"
 
 func loadsNamed(names []string) (out []load, err error) {
-	var known []string
+	known := []string{allPatterns}
 	for _, l := range loads {
-		if known = append(known, l.name); slices.Contains(names, l.name) {
+		known = append(known, l.name)
+		if slices.Contains(names, l.name) || l.pattern != nil && slices.Contains(names, allPatterns) {
 			out = append(out, l)
 		}
 	}
@@ -81,6 +88,8 @@ type turn struct {
 	prefix  string // of its devices and clients
 	results []*bench.Result
 	tally   bench.Tally
+
+	patternMessages uint64 // acknowledged; not telemetry, and therefore not in tally
 }
 
 // publish runs a load on devices that nothing has used yet, and keeps what the checks need.
@@ -100,6 +109,9 @@ func (t *turn) publish(ctx context.Context, l bench.Load) (*bench.Result, error)
 }
 
 func (t *turn) measure(ctx context.Context, l load) (s Sample, err error) {
+	if l.pattern != nil {
+		return t.measurePattern(ctx, l)
+	}
 	if l.window == 0 {
 		retry.Wait(ctx, min(idleAfter, t.cfg.Duration))
 		_, err = t.watch(ctx, l, &s, func() { retry.Wait(ctx, t.cfg.Duration) })

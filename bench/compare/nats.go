@@ -29,11 +29,11 @@ const natsConfig = `server_name: n%d
 listen: %q
 http: %q
 jetstream { store_dir: %q%s }
-cluster { name: bench, listen: %q, routes: [%s] }
+cluster { name: bench, listen: %q, advertise: %q, routes: [%s] }
 mqtt { listen: %q, stream_replicas: 3 }
 `
 
-func nats(name, program string, fsync bool) (*system, error) {
+func nats(name, program string, fsync bool, rtt time.Duration) (*system, error) {
 	path, err := findProgram(program, "install it for "+name+" with make bench-rivals or go install github.com/nats-io/nats-server/v2@v2.15.3, pass it with --nats-server, or omit it from --systems")
 	if err != nil {
 		return nil, err
@@ -44,29 +44,37 @@ func nats(name, program string, fsync bool) (*system, error) {
 	if fsync {
 		s.AckMeans = "synced to the disks of 2 of 3 nodes; dropped (no subscribers)"
 	}
-	s.start = func(ctx context.Context, dir string) (*server, error) { return startNATS(ctx, path, dir, fsync) }
+	s.start = acrossZones(rtt, func(ctx context.Context, dir string, z *zones) (*server, error) {
+		return startNATS(ctx, path, dir, fsync, z)
+	})
 	return s, nil
 }
 
-func startNATS(ctx context.Context, program, dir string, fsync bool) (*server, error) {
+func startNATS(ctx context.Context, program, dir string, fsync bool, z *zones) (*server, error) {
 	const client, monitor, route, mqtt, kinds = 0, 1, 2, 3, 4
 	first, err := devcluster.FreePorts(kinds * natsNodes)
 	if err != nil {
 		return nil, err
 	}
 	at := func(kind, node int) string { return loopback(first + kind*natsNodes + node) }
-	var routes, monitors, configs []string
+	var advertised, routes, monitors, configs []string
 	for i := range natsNodes {
-		routes = append(routes, strconv.Quote("nats://"+at(route, i)))
+		addr, err := z.advertise(at(route, i))
+		if err != nil {
+			return nil, err
+		}
+		advertised = append(advertised, addr)
+		routes = append(routes, strconv.Quote("nats://"+addr))
 	}
 	sync := ""
 	if fsync {
 		sync = ", sync_interval: always"
 	}
-	s := &server{}
+	s := &server{noSharedSubscriptions: true}
 	for i := range natsNodes {
 		data := filepath.Join(dir, "n"+strconv.Itoa(i))
-		text := fmt.Appendf(nil, natsConfig, i, at(client, i), at(monitor, i), data, sync, at(route, i), strings.Join(routes, ", "), at(mqtt, i))
+		text := fmt.Appendf(nil, natsConfig, i, at(client, i), at(monitor, i), data, sync,
+			at(route, i), advertised[i], strings.Join(routes, ", "), at(mqtt, i))
 		if err := os.WriteFile(data+".conf", text, 0o600); err != nil {
 			return nil, err
 		}
@@ -74,7 +82,7 @@ func startNATS(ctx context.Context, program, dir string, fsync bool) (*server, e
 	}
 	s.check = func(ctx context.Context, t *turn) report.Checks {
 		for end := time.Now().Add(natsCatchUp); ; retry.Wait(ctx, poll) {
-			if checks := checkNATS(ctx, monitors, t.tally.Acked, fsync); checks.Err() == nil || ctx.Err() != nil || time.Now().After(end) {
+			if checks := checkNATS(ctx, monitors, t.tally.Acked+t.patternMessages, fsync); checks.Err() == nil || ctx.Err() != nil || time.Now().After(end) {
 				return checks
 			}
 		}

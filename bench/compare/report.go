@@ -18,6 +18,12 @@ func (res *Result) Report() *report.Report {
 	r := &report.Report{Title: "MQTT brokers under the same loads", Summary: fmt.Sprintf("One generator sent the same messages to each system in turn: "+
 		"%d connections unless stated, about 200 bytes per message at QoS 1, %v per load, %s. "+
 		"Acknowledgement guarantees differ between systems; see the first table when comparing speed.", connections, res.Duration, rounds)}
+	if res.ZoneRTT > 0 {
+		r.Summary += fmt.Sprintf(" Relays added at least %v to each round trip between nodes.", res.ZoneRTT)
+	}
+	if slices.ContainsFunc(loads, func(l load) bool { return l.pattern != nil && slices.Contains(res.Loads, l.name) }) {
+		r.Summary += " Point-to-point, fan-out and fan-in use 16-byte payloads; their rates, latencies and CPU times refer to verified deliveries."
+	}
 	who := r.Table("Systems compared", "system", "version", "an acknowledgement means", "checked by", "verdict")
 	for _, s := range res.Systems {
 		check := s.verdict()

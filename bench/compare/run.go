@@ -20,6 +20,7 @@ type Result struct {
 	Duration time.Duration `json:"load_duration_ns"`
 	Rounds   int           `json:"rounds"`
 	Rival    string        `json:"rival"`
+	ZoneRTT  time.Duration `json:"zone_rtt_ns,omitempty"`
 	Loads    []string      `json:"loads"`
 	Systems  []*System     `json:"systems"`
 }
@@ -49,7 +50,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	res := &Result{Duration: cfg.Duration, Rounds: cfg.Rounds, Rival: p.rival}
+	res := &Result{Duration: cfg.Duration, Rounds: cfg.Rounds, Rival: p.rival, ZoneRTT: cfg.ZoneRTT}
 	for _, l := range p.loads {
 		res.Loads = append(res.Loads, l.name)
 	}

@@ -17,10 +17,12 @@ import (
 // system is a System that can be started, with its files in dir. On return it takes publishes.
 type system struct {
 	System
-	start func(ctx context.Context, dir string) (*server, error)
+	start startFunc
 	// reach tells of a target whether it lets clients in, before time is spent on the others.
 	reach func(context.Context) error
 }
+
+type startFunc func(ctx context.Context, dir string) (*server, error)
 
 // server is a system that runs.
 type server struct {
@@ -31,6 +33,8 @@ type server struct {
 	// check compares what the server has with what it has acknowledged in a turn.
 	check func(context.Context, *turn) report.Checks
 	stop  func() error
+
+	noSharedSubscriptions bool
 }
 
 // usage is the CPU time so far and the resident memory of all processes.
@@ -61,9 +65,9 @@ func (c *Config) sluice(spec string) (*system, error) {
 		System: System{Name: name, Version: versionOf(setup.Binary, "version") + ", three nodes",
 			AckMeans: "synced to the disks of 2 of 3 nodes; parsed, scored and kept", Checked: "ledger; every reading read back",
 			promise: "every message is acknowledged, and stored exactly once"},
-		start: func(ctx context.Context, dir string) (*server, error) {
+		start: acrossZones(c.ZoneRTT, func(ctx context.Context, dir string, z *zones) (*server, error) {
 			setup.Dir = dir
-			cluster, stop, err := setup.Cluster(ctx)
+			cluster, stop, err := setup.ClusterWith(ctx, devcluster.Options{Advertise: z.advertise})
 			if err != nil {
 				return nil, err
 			}
@@ -74,7 +78,7 @@ func (c *Config) sluice(spec string) (*system, error) {
 				s.addrs, s.pids = append(s.addrs, n.MQTT), append(s.pids, n.PID)
 			}
 			return s, nil
-		},
+		}),
 	}, nil
 }
 
@@ -94,6 +98,7 @@ const mosquittoConfig = `listener %d 127.0.0.1
 allow_anonymous true
 set_tcp_nodelay true
 max_inflight_messages 0
+max_queued_messages 0
 log_type error
 log_type warning
 `

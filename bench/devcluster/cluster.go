@@ -51,6 +51,8 @@ type Options struct {
 	SharedPort int
 	// Standby leaves the nodes empty, for a restore: Start returns when they know each other.
 	Standby bool
+	// Advertise returns the address at which other nodes reach a node's cluster port, such as that of a relay. It may be nil.
+	Advertise func(listen string) (string, error)
 }
 
 const (
@@ -244,9 +246,17 @@ func (c *Cluster) configureNode(zone string, at addresses) (*Node, error) {
 	i := len(c.nodes)
 	id := "n" + strconv.Itoa(i)
 	info := NodeInfo{ID: id, Zone: zone, MQTT: at.mqtt, HTTP: at.http, Data: filepath.Join(c.opt.Dir, id)}
+	cluster := map[string]any{"listen": at.mux, "gossip": at.gossip, "seeds": c.seeds}
+	if c.opt.Advertise != nil {
+		addr, err := c.opt.Advertise(at.mux)
+		if err != nil {
+			return nil, err
+		}
+		cluster["advertise"] = addr
+	}
 	cfg := map[string]any{
 		"node":    map[string]any{"id": id, "zone": info.Zone, "data": info.Data},
-		"cluster": map[string]any{"listen": at.mux, "gossip": at.gossip, "seeds": c.seeds},
+		"cluster": cluster,
 		"mqtt":    map[string]any{"listen": info.MQTT},
 		"http":    map[string]any{"listen": info.HTTP},
 		"wal":     map[string]any{"segment_mib": c.opt.segmentMiB(), "max_mib": c.opt.LogMaxMiB},

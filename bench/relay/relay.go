@@ -1,4 +1,4 @@
-// Package relay stands between clients and their TCP server, and cuts their connections.
+// Package relay stands between clients and their TCP server, and delays or cuts their connections.
 package relay
 
 import (
@@ -16,6 +16,8 @@ type Relay struct {
 	Pick func() string
 	// Each returns what one connection sends with; nil sends everything.
 	Each func() Send
+	// Delay is the least time that bytes take in each direction.
+	Delay time.Duration
 
 	listen net.Listener
 	done   sync.WaitGroup
@@ -84,10 +86,16 @@ func (r *Relay) relay(client net.Conn) {
 // pass ends with either side, and ends the other direction then.
 func (r *Relay) pass(to, from net.Conn, up bool, send Send) {
 	defer r.drop(to)
+	var out io.Writer = to
+	if r.Delay > 0 {
+		line := newDelayLine(to, r.Delay)
+		defer line.close()
+		out = line
+	}
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
-		if n > 0 && send(to, up, buf[:n]) != nil || err != nil {
+		if n > 0 && send(out, up, buf[:n]) != nil || err != nil {
 			return
 		}
 	}
