@@ -97,8 +97,7 @@ func (t *Transport) parkHeartbeat(follower raft.ServerID, args *raft.AppendEntri
 
 // parkRepeat keeps an append that tells the follower nothing new, until there may be something. It reports whether it did.
 func (p *pipeline) parkRepeat(args *raft.AppendEntriesRequest) bool {
-	told := p.told
-	p.told = args.LeaderCommitIndex
+	told := p.told.Load()
 	if len(args.Entries) > 0 || told != args.PrevLogEntry || told != args.LeaderCommitIndex || !p.leads() || p.t.awake.Load() > 0 {
 		return false
 	}
@@ -166,7 +165,7 @@ func (p *pipeline) again(args *raft.AppendEntriesRequest, slots chan struct{}) {
 	select {
 	case slots <- struct{}{}:
 		f := &appendFuture{args: args, resp: new(raft.AppendEntriesResponse), slots: slots, unasked: true}
-		if p.send(f) != nil {
+		if p.send(f, false) != nil {
 			_ = p.Close()
 		}
 	default:

@@ -31,12 +31,17 @@ type pipeline struct {
 
 	// See keepalive.go.
 	follower  raft.ServerID
-	term      uint64 // in which it was opened; 0: raft sends its heartbeats itself
-	told      uint64 // commit index of raft's last append
+	term      uint64        // in which it was opened; 0: raft sends its heartbeats itself
+	told      atomic.Uint64 // commit index of the last append
 	heartbeat atomic.Pointer[raft.AppendEntriesRequest]
 	repeat    atomic.Pointer[raft.AppendEntriesRequest]
 	beating   chan struct{} // the slot of a heartbeat
 	stirred   chan struct{}
+
+	// See early.go.
+	mu    sync.Mutex                // keeps appends in order, so it is held while they wait for room
+	next  raft.AppendEntriesRequest // an empty append that would follow the last one
+	early uint64                    // index of the last entry that Replicate has sent
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -60,9 +65,17 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 }
 
 // AppendEntries implements raft.AppendPipeline. It waits while MaxInflight
-// appends are under way. An append that was parked has no future, which raft does not look at.
+// appends are under way. An append that was parked or sent early has no future, which raft does not look at.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.parkRepeat(args) {
+		return nil, nil
+	}
+	if err := p.t.fit(args); err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if args = p.withoutEarly(args); args == nil {
 		return nil, nil
 	}
 	select {
@@ -71,18 +84,15 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		return nil, raft.ErrPipelineShutdown
 	}
 	f := &appendFuture{args: args, resp: resp, slots: p.slots}
-	if err := p.send(f); err != nil {
+	if err := p.send(f, true); err != nil {
 		return nil, err
 	}
+	p.advance(args)
 	return f, nil
 }
 
-// send sends the request of a future that has its slot.
-func (p *pipeline) send(f *appendFuture) error {
-	if err := p.t.fit(f.args); err != nil {
-		<-f.slots
-		return err
-	}
+// send sends the request of a future that has its slot. With wait, it waits for room in the write queue.
+func (p *pipeline) send(f *appendFuture, wait bool) error {
 	f.p, f.start, f.done = p, time.Now(), make(chan struct{})
 	f.call.view, f.call.complete = true, f.complete
 	f.call.deadline = p.t.m.now() + int64(p.t.m.cfg.RPCTimeout)
@@ -91,7 +101,7 @@ func (p *pipeline) send(f *appendFuture) error {
 	if heartbeat(f.args) {
 		kind = kindHeartbeat
 	}
-	if err := p.c.request(header{kind: kind, group: p.t.group}, frame, &f.call, !f.unasked); err != nil {
+	if err := p.c.request(header{kind: kind, group: p.t.group}, frame, &f.call, wait); err != nil {
 		<-f.slots
 		return fmt.Errorf("pipeline of group %d: %w", p.t.group, err)
 	}

@@ -10,10 +10,11 @@ import (
 type keeper interface {
 	KeepAlive(r *raft.Raft, lease time.Duration)
 	Appending(last uint64)
+	Replicate(entries []*raft.Log)
 	StayAwake() (done func())
 }
 
-// watchedLog tells those who rest that entries are coming.
+// watchedLog announces entries to the transport before it stores them.
 type watchedLog struct {
 	raft.LogStore
 	of *Replica
@@ -27,6 +28,7 @@ func (l *watchedLog) StoreLogs(entries []*raft.Log) error {
 	l.of.rt.written.Store(true)
 	if k, ok := l.of.trans.(keeper); ok && len(entries) > 0 {
 		k.Appending(entries[len(entries)-1].Index)
+		k.Replicate(entries)
 	}
 	return l.LogStore.StoreLogs(entries)
 }

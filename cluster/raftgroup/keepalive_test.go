@@ -20,6 +20,9 @@ type counted struct {
 	*raft.InmemStore
 	reads atomic.Int64
 	slow  atomic.Bool // writing the term takes seconds
+
+	syncTime atomic.Int64 // of entries, in ns
+	full     atomic.Bool  // entries are refused after syncTime
 }
 
 func (l *counted) SetUint64(key []byte, value uint64) error {
