@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/internal/lib/gate"
-	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -33,7 +32,7 @@ type Config struct {
 	// node (default 256 MiB). They pile up when a shard has no leader.
 	BytesOpenMax int64
 	// Linger is how often a busy node closes the blocks of all its shards (default 2 ms).
-	// With a Target it does so less often when commits take long. On an idle node messages
+	// It does so less often when commits take long. On an idle node messages
 	// do not wait for it.
 	Linger time.Duration
 	// Target is how long a commit should take under load. Allowance follows from it. With
@@ -90,8 +89,8 @@ type Pipeline struct {
 	router   Router
 	started  time.Time
 	homes    atomic.Pointer[homes]
-	gate     gate.Gate           // see Pause
-	beat     *tick.Group[*queue] // closes the blocks of all busy shards together, so that they share writes and syncs
+	gate     gate.Gate // see Pause
+	rounds   *rounds
 	parsers  sync.Pool
 	open     atomic.Int64 // payload bytes without an outcome
 	pending  atomic.Int64 // publishes without an outcome
@@ -119,7 +118,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 	p := &Pipeline{logger: logger, metrics: newMetrics(reg), cfg: cfg, router: router, started: time.Now(), pace: newPace(cfg.Target, cfg.Shards)}
 	p.stamper.Level = cfg.Level
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
-	p.beat = tick.NewGroup(func() time.Duration { return p.pace.beat(cfg.Linger) }, (*queue).close)
+	p.rounds = &rounds{linger: cfg.Linger, timeout: p.roundTimeout}
 	p.registerGauges(reg)
 	p.place(cfg.Shards)
 	return p, nil
@@ -272,7 +271,7 @@ func (p *Pipeline) Drain(ctx context.Context) error {
 func (p *Pipeline) Close() {
 	p.draining.Store(true)
 	p.gate.Open()
-	p.beat.Stop()
+	p.rounds.stop()
 	for _, q := range p.homes.Load().queues {
 		q.stop()
 	}

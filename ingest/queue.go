@@ -22,7 +22,7 @@ const (
 	// answers than that.
 	inFlightMax = 8
 	// With at most idlePublishes open on the node, a block is sealed without waiting for a
-	// beat, because few other messages would join it.
+	// round, because few other messages would join it.
 	idlePublishes = 8
 	// Resends begin quickly, because a change of leader takes 100 ms at best.
 	retryMin = 10 * time.Millisecond
@@ -45,6 +45,7 @@ type sealed struct {
 	traced  []traced
 	at      time.Time
 	opened  time.Time // when it got its first message
+	round   *round    // nil unless a round closed it
 }
 
 // queue gathers and sends the blocks of one shard.
@@ -62,7 +63,7 @@ type queue struct {
 	blocks  []*sealed // without an answer, in sequence
 	sent    int       // blocks[:sent] are under way in this generation
 	gen     uint64    // raised when everything must be sent again
-	marked  bool      // the next beat closes the block being gathered
+	marked  bool      // the next round closes the block being gathered
 	backoff time.Duration
 	waiting bool // the retry timer is armed
 	retry   *time.Timer
@@ -109,7 +110,7 @@ func (q *queue) add(m *telemetry.Message, t waiter, more bool) {
 	case q.builder.Len() >= blockMessagesMax || q.builder.Size() >= blockBytesMax:
 		q.seal(now)
 	case more:
-	case len(q.blocks) == 0 && q.pipeline.pending.Load() <= idlePublishes:
+	case len(q.blocks) == 0 && q.pipeline.idle():
 		q.seal(now)
 	default:
 		q.mark()
@@ -118,24 +119,30 @@ func (q *queue) add(m *telemetry.Message, t waiter, more bool) {
 	q.pump()
 }
 
-// mark leaves the block being gathered to the next beat. If inFlightMax blocks are under
+// mark leaves the block being gathered to the next round. If inFlightMax blocks are under
 // way, it does nothing, and the next answer calls it again. mu is held.
 func (q *queue) mark() {
 	if !q.marked && len(q.blocks) < inFlightMax {
 		q.marked = true
-		q.pipeline.beat.Add(q)
+		q.pipeline.rounds.add(q)
 	}
 }
 
-// close seals what has been gathered since the beat before.
-func (q *queue) close() {
+// close seals the block being gathered as part of a round, and returns its number of messages. The caller calls pump.
+func (q *queue) close(r *round) int {
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	q.marked = false
-	if q.builder.Len() > 0 && len(q.blocks) < inFlightMax && !q.stopped {
-		q.seal(time.Now())
+	messages, before := q.builder.Len(), len(q.blocks)
+	if messages == 0 || before >= inFlightMax || q.stopped {
+		return 0
 	}
-	q.mu.Unlock()
-	q.pump()
+	q.seal(time.Now())
+	for _, b := range q.blocks[before:] {
+		b.round = r
+		r.open.Add(1)
+	}
+	return messages
 }
 
 // seal closes the block being gathered. mu is held.
@@ -252,6 +259,7 @@ func (q *queue) answered(t transmission, res readings.Result, err error) {
 	q.pump()
 	for _, b := range finished {
 		q.settle(b, outcome, res)
+		q.pipeline.rounds.finish(b.round)
 	}
 }
 

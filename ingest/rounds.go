@@ -1,0 +1,113 @@
+package ingest
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// rounds closes the blocks of all busy shards together, so that they share writes, syncs and wake-ups. A round starts when
+// the previous one is committed, as in a group commit, so blocks grow with the load without any estimate of it.
+type rounds struct {
+	linger  time.Duration        // the shortest wait for a round
+	timeout func() time.Duration // the longest, which keeps a slow shard from holding up the others
+
+	messages atomic.Int64 // in the latest round
+
+	mu      sync.Mutex // may be taken under queue.mu
+	queues  []*queue   // waiting for the next round
+	since   time.Time  // when the first of them was added
+	current *round     // nil once it is committed
+	timer   *time.Timer
+	stopped bool
+}
+
+// round counts its blocks that have no outcome yet.
+type round struct{ open atomic.Int32 }
+
+// add makes the next round close the block of a queue.
+func (r *rounds) add(q *queue) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.queues = append(r.queues, q); len(r.queues) > 1 {
+		return
+	}
+	r.since = time.Now()
+	if r.current == nil {
+		r.startIn(r.linger)
+	} else {
+		r.startIn(r.timeout())
+	}
+}
+
+// startIn sets the timer. mu is held.
+func (r *rounds) startIn(d time.Duration) {
+	switch {
+	case r.stopped:
+	case r.timer == nil:
+		r.timer = time.AfterFunc(d, r.start)
+	default:
+		r.timer.Reset(d)
+	}
+}
+
+// start encodes all blocks before it sends any, so that those for one node leave in one write.
+func (r *rounds) start() {
+	next := new(round)
+	next.open.Store(1) // the round must not end before all of its blocks are counted
+	r.mu.Lock()
+	queues := r.queues
+	if len(queues) == 0 { // the timer was reset while it fired
+		r.mu.Unlock()
+		return
+	}
+	r.queues, r.current = make([]*queue, 0, len(queues)), next
+	r.mu.Unlock()
+
+	messages := 0
+	for _, q := range queues {
+		messages += q.close(next)
+	}
+	r.messages.Store(int64(messages))
+	for _, q := range queues {
+		q.pump()
+	}
+	r.finish(next)
+}
+
+// finish records the outcome of a block. of is nil for a block that was closed outside a round.
+func (r *rounds) finish(of *round) {
+	if of == nil || of.open.Add(-1) > 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.current != of {
+		return
+	}
+	r.current = nil
+	if len(r.queues) > 0 {
+		r.startIn(r.linger - time.Since(r.since))
+	}
+}
+
+func (r *rounds) stop() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stopped = true
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+}
+
+// roundTimeout is three quarters of the mean time from opening a block to its commit. That time includes the wait for the
+// round, so beside a slow shard the timeout settles at three times a commit.
+func (p *Pipeline) roundTimeout() time.Duration {
+	return max(p.cfg.Linger, min(beatMax, p.pace.beat(0)*3/2))
+}
+
+// idle reports whether a block should be sent without waiting for a round. The size of the latest round counts too, because
+// few publishes are open just after a busy node has acknowledged one.
+func (p *Pipeline) idle() bool {
+	return max(p.pending.Load(), p.rounds.messages.Load()) <= idlePublishes
+}
