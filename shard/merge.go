@@ -85,16 +85,28 @@ func (s *Shard) closeBatchLocked() {
 		s.enqueue(blocks[0])
 	default:
 		s.enqueue(proposal{parts: blocks, reply: func(v any, err error) {
-			results, ok := v.([]readings.Result)
-			for i, p := range blocks {
-				if ok {
-					v = results[i]
-				}
-				p.reply(v, err)
-			}
+			s.merges.respond(mergedResponse{blocks, v, err})
 		}})
 	}
 	b.blocks, b.origins, b.messages, b.bytes = make([]proposal, 0, len(blocks)), b.origins[:0], 0, 0
+}
+
+// mergedResponse is the outcome of a merged entry.
+type mergedResponse struct {
+	parts []proposal
+	value any
+	err   error
+}
+
+func (r mergedResponse) send() {
+	results, ok := r.value.([]readings.Result)
+	for i, p := range r.parts {
+		if ok {
+			p.reply(results[i], r.err)
+		} else {
+			p.reply(r.value, r.err)
+		}
+	}
 }
 
 var mergers = sync.Pool{New: func() any { return block.NewMerger() }}

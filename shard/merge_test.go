@@ -121,3 +121,21 @@ func TestMergeDelayGrowsWithQueueingButNotWithASlowDisk(t *testing.T) {
 		t.Errorf("three nodes wait %v, want %v", timer.delay(), least)
 	}
 }
+
+func TestResponsesLeaveTogetherOnlyWhileCommitsQueue(t *testing.T) {
+	for _, queueing := range []time.Duration{0, 20 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			timer := newMergeTimer(100 * time.Millisecond)
+			timer.setTable([]Replica{{Peers: strings.Split("abcdefghi", "")}})
+			timer.queueing.Store(int64(queueing))
+			sent := make(chan time.Time, 2)
+			for range 2 {
+				timer.respond(mergedResponse{parts: []proposal{{reply: func(any, error) { sent <- time.Now() }}}})
+				time.Sleep(time.Millisecond)
+			}
+			if first, second := <-sent, <-sent; first.Equal(second) != (queueing > 0) {
+				t.Errorf("with %v of queueing, the responses were %v apart", queueing, second.Sub(first))
+			}
+		})
+	}
+}

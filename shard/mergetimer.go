@@ -14,6 +14,8 @@ const (
 	// mergeFactorMax. With three nodes, waiting costs more throughput than merging gains. Tuned with sluice bench scale.
 	mergeNodesMin  = 3
 	mergeFactorMax = 6
+	// Responses wait for this fraction of the delay that queueing adds: about the time to apply the entries of one round.
+	responseShare = 4
 	// The mean moves by 1/queueingSmoothing of each difference: about one round over the shards that a node leads.
 	queueingSmoothing = 16
 	// It falls faster if commits are rare, so that a stall is forgotten in about this time.
@@ -25,10 +27,11 @@ const (
 // mergeTimer closes the batches of all shards that a node leads at the same moment, so that their entries share
 // network writes and syncs.
 type mergeTimer struct {
-	group    *tick.Group[*Shard]
-	delayMin time.Duration
-	factor   atomic.Int64
-	queueing atomic.Int64 // mean, ns; written under mu
+	group     *tick.Group[*Shard]
+	responses *tick.Group[mergedResponse]
+	delayMin  time.Duration
+	factor    atomic.Int64
+	queueing  atomic.Int64 // mean, ns; written under mu
 
 	mu       sync.Mutex
 	observed time.Time
@@ -41,10 +44,25 @@ func newMergeTimer(delay time.Duration) *mergeTimer {
 	}
 	t := &mergeTimer{delayMin: delay}
 	t.group = tick.NewGroup(t.delay, (*Shard).closeBatch)
+	t.responses = tick.NewGroup(t.responseDelay, mergedResponse.send)
 	return t
 }
 
 func (t *mergeTimer) schedule(s *Shard) { t.group.Add(s) }
+
+// respond gathers the responses of all shards while commits wait for CPU time. Otherwise each entry would cost a network write
+// for each of its origins. t may be nil.
+func (t *mergeTimer) respond(r mergedResponse) {
+	if t == nil || r.err != nil || t.responseDelay() < time.Millisecond { // timers are no finer
+		r.send()
+		return
+	}
+	t.responses.Add(r)
+}
+
+func (t *mergeTimer) responseDelay() time.Duration {
+	return (t.delay() - t.delayMin) / responseShare
+}
 
 // setTable adapts the delay to the number of nodes.
 func (t *mergeTimer) setTable(table []Replica) {
