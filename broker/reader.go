@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -122,8 +123,27 @@ func (r *readBuffers) grow(full []byte) []byte {
 	return append(full, 0)[:len(full)]
 }
 
+// busy reports whether a connection that has just been woken should keep its goroutine. The time that the client has waited
+// for a response does not count, or slow commits would add the cost of parking to every message.
+func (c *conn) busy(now time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now-c.woken < c.b.cfg.IdleAfter && now-max(c.woken, c.writes) < c.b.cfg.IdleAfter/busyShare
+}
+
+// growStack makes room for handling a PUBLISH while the stack has few frames to adjust. Otherwise the runtime would copy the
+// stack twice, deep in the parser, whenever a connection is woken. Callers pass false: the function's prologue does the work.
+//
+//go:noinline
+func growStack(use bool) {
+	if use {
+		var frame [4 << 10]byte
+		runtime.KeepAlive(&frame)
+	}
+}
+
 func (c *conn) readPackets(now time.Duration) error {
-	busy := now-c.woken < c.b.cfg.IdleAfter/busyShare
+	busy := c.busy(now)
 	c.woken = now
 	in := c.b.buffers.get()
 	defer func() { c.b.buffers.put(in) }()
@@ -133,6 +153,9 @@ func (c *conn) readPackets(now time.Duration) error {
 		return err
 	}
 	for {
+		if len(in) > 0 && in[0]>>4 == packets.Publish {
+			growStack(false)
+		}
 		used, err := c.handlePackets(in)
 		if err != nil {
 			return err

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/auth"
@@ -86,10 +87,11 @@ func (b *Broker) Deliver(m *session.Message, groups []string) {
 	if len(list) > 0 {
 		m.Unwanted = false // the hub does not know the subscriptions of this node one by one
 	}
-	switch {
-	case len(list) == 1:
-		b.deliver(m, list, now)
-	case len(list) > 1:
+	if !slices.ContainsFunc(list, func(v *subscriber) bool { return v.sub.Filter != list[0].sub.Filter }) {
+		for i := range list { // a session has each filter once
+			b.deliver(m, list[i:i+1], now)
+		}
+	} else {
 		bySession := make(map[*live][]*subscriber, len(list))
 		for _, v := range list {
 			bySession[v.s] = append(bySession[v.s], v)

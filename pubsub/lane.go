@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"encoding/binary"
 	"errors"
 	"slices"
 	"sync"
@@ -64,6 +65,14 @@ const (
 	laneRetryMin  = 10 * time.Millisecond
 	laneRetryMax  = 250 * time.Millisecond
 )
+
+// framingBytes is the room that buffers reserve for the kind, lengths and numbers of an operation. More makes them grow.
+const framingBytes = 16
+
+// encodedBytes estimates the size of an encoded message.
+func encodedBytes(m *session.Message) int {
+	return len(m.Topic) + len(m.Payload) + len(m.Props) + len(m.Origin) + framingBytes
+}
 
 // submit queues an operation of a session. done is called exactly once, in the order
 // of submission: with the shard's answer, or with ErrBusy or the hub's end.
@@ -179,8 +188,11 @@ func (s *stream) take() []operation {
 		size += len(s.queue[n].body)
 		n++
 	}
-	batch := slices.Clone(s.queue[:n])
-	clear(s.queue[:n]) // the array lives on
+	batch := s.queue[:n:n]
+	if n < len(s.queue) {
+		batch = slices.Clone(batch)
+		clear(s.queue[:n]) // the array lives on
+	}
 	if s.queue = s.queue[n:]; len(s.queue) == 0 {
 		s.queue = nil
 	}
@@ -211,13 +223,17 @@ func failAll(ops []operation) {
 func (s *stream) send(batch []operation, seq uint64) bool {
 	hub := s.lane.hub
 	bodies := make([][]byte, len(batch))
+	size := len(s.origin) + 2*framingBytes
+	for i := range batch {
+		size += len(batch[i].body) + binary.MaxVarintLen16
+	}
 	type result struct {
 		answer []byte
 		err    error
 	}
 	for pause := laneRetryMin; ; pause = retry.Next(pause, laneRetryMin, laneRetryMax) {
 		results := make(chan result, 1)
-		body := session.AppendBatch(nil, s.origin, hub.cfg.Epoch, seq, render(bodies, batch))
+		body := session.AppendBatch(make([]byte, 0, size), s.origin, hub.cfg.Epoch, seq, render(bodies, batch))
 		hub.shards.Submit(s.lane.shard, body, func(answer []byte, err error) { results <- result{answer, err} })
 		select {
 		case r := <-results:

@@ -219,7 +219,12 @@ func (h *Hub) Hints(_ telemetry.ShardID, hints []session.Hint) {
 // push queues an item, or a hint how far the queue goes, for a client of the peer.
 // One that is lost is found by the next hint.
 func (p *peer) push(ref session.Ref, it *session.Item, last uint64) {
-	b := wire.AppendUint(wire.AppendString([]byte{pieceQueued}, ref.Client), ref.Epoch)
+	size := len(ref.Client) + 2*framingBytes
+	if it != nil {
+		size += encodedBytes(it.Message)
+	}
+	b := append(make([]byte, 0, size), pieceQueued)
+	b = wire.AppendUint(wire.AppendString(b, ref.Client), ref.Epoch)
 	b = wire.AppendUint(b, last)
 	if it != nil {
 		b = session.AppendItems(b, []session.Item{*it})

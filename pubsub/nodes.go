@@ -1,7 +1,6 @@
 package pubsub
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,13 +37,28 @@ func (h *Hub) toNodes(r *route, m *session.Message, key session.Key, done func(e
 
 // allOver returns a function whose nth call calls done, unless nodesMax was over before.
 func allOver(n int, done func(error)) func() {
-	end := sync.OnceFunc(func() { done(nil) })
-	late := time.AfterFunc(nodesMax, end)
-	var calls atomic.Int64
-	return func() {
-		if calls.Add(1) == int64(n) {
-			late.Stop()
-			end()
-		}
+	c := &countdown{done: done}
+	c.left.Store(int32(n))
+	c.timeout = time.AfterFunc(nodesMax, c.end)
+	return c.step
+}
+
+type countdown struct {
+	left    atomic.Int32
+	ended   atomic.Bool
+	timeout *time.Timer
+	done    func(error)
+}
+
+func (c *countdown) step() {
+	if c.left.Add(-1) == 0 {
+		c.timeout.Stop()
+		c.end()
+	}
+}
+
+func (c *countdown) end() {
+	if !c.ended.Swap(true) {
+		c.done(nil)
 	}
 }

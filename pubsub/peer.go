@@ -128,7 +128,7 @@ const (
 // forward queues m for the clients of the peer; print is the fingerprint of a publish
 // of QoS 2. over is called as piece says.
 func (p *peer) forward(m *session.Message, groups []string, print uint64, over func()) {
-	b := make([]byte, 0, m.Bytes()+26)
+	b := make([]byte, 0, encodedBytes(m)+framingBytes)
 	b = wire.AppendUint(m.Append(append(b, pieceMessage)), uint64(len(groups)))
 	for _, g := range groups {
 		b = wire.AppendString(b, g)
@@ -215,6 +215,7 @@ func (p *peer) take() (batch []byte, pieces []piece) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	size := 0
+	pieces = make([]piece, 0, min(p.outbox.Len(), batchMax))
 	for next, ok := p.outbox.Next(); ok && (size == 0 || size+next <= frameBytesMax); next, ok = p.outbox.Next() {
 		size += next
 		pieces = append(pieces, p.outbox.Pop())

@@ -137,7 +137,8 @@ func commandTopic(topic string) bool {
 
 // Ack says that a queued message is the client's.
 func (h *Hub) Ack(ref session.Ref, seq uint64) {
-	h.submitFor(ref.Client, session.AppendAck(nil, ref, seq), h.fencing(ref, nil))
+	body := make([]byte, 0, len(ref.Client)+framingBytes)
+	h.submitFor(ref.Client, session.AppendAck(body, ref, seq), h.fencing(ref, nil))
 }
 
 // Release says that the client has a message of QoS 2; done is called when that is
@@ -387,15 +388,17 @@ func (h *Hub) toShards(r *route, m *session.Message, key session.Key, done func(
 		return
 	}
 	g, urgent := &gathering{left: len(r.shards)}, m.Urgent()
+	logged := func(a session.Answer, err error) {
+		if err == nil {
+			err = a.Status.Err()
+		}
+		if last, err := g.one(err); last {
+			done(err)
+		}
+	}
 	for id, groups := range r.shards {
-		h.submitMessage(urgent, id, session.AppendMessage(nil, m, groups, key, false), func(a session.Answer, err error) {
-			if err == nil {
-				err = a.Status.Err()
-			}
-			if last, err := g.one(err); last {
-				done(err)
-			}
-		})
+		body := make([]byte, 0, encodedBytes(m)+framingBytes)
+		h.submitMessage(urgent, id, session.AppendMessage(body, m, groups, key, false), logged)
 	}
 }
 
