@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +25,7 @@ type ScaleConfig struct {
 	Nodes       []int         `default:"3,9" placeholder:"N,..." help:"Cluster sizes to compare."`
 	Connections int           `default:"3000" help:"Number of devices, each with its own connection and one message in flight."`
 	Rate        float64       `default:"0" help:"Messages per second; 0 for no limit."`
-	Duration    time.Duration `default:"10s" help:"Duration of each load."`
+	Duration    time.Duration `default:"2m" help:"Duration of each load; nodes flush once a minute."`
 	Rounds      int           `default:"3" help:"Runs per cluster size. Sizes alternate, and the run with the median CPU time is reported."`
 	Setup
 }
@@ -48,6 +49,11 @@ type ScaleRun struct {
 	Writes         float64            `json:"network_writes_per_message"`
 	BlockMessages  float64            `json:"messages_per_block"`
 	EntryMessages  float64            `json:"messages_per_entry"`
+	Syncs          float64            `json:"syncs_per_message"`
+	Flushed        float64            `json:"share_flushed"`                // of the acknowledged messages, when the load ends
+	IdleCores      float64            `json:"idle_cores"`                   // of all nodes, before the clients connect
+	Cores          float64            `json:"cores"`                        // of all nodes, under load
+	RoundsCPU      []float64          `json:"cpu_us_per_message_of_rounds"` // ascending
 	Stages         map[string]float64 `json:"cpu_share_by_stage"`
 }
 
@@ -75,7 +81,11 @@ func RunScale(ctx context.Context, cfg ScaleConfig) (*ScaleResult, error) {
 	}
 	for _, rounds := range runs {
 		slices.SortFunc(rounds, func(a, b ScaleRun) int { return cmp.Compare(a.CPU, b.CPU) })
-		res.Sizes = append(res.Sizes, rounds[len(rounds)/2])
+		median := rounds[len(rounds)/2]
+		for _, run := range rounds {
+			median.RoundsCPU = append(median.RoundsCPU, run.CPU)
+		}
+		res.Sizes = append(res.Sizes, median)
 	}
 	return res, nil
 }
@@ -88,6 +98,9 @@ func (cfg *ScaleConfig) run(ctx context.Context, nodes int, dir string) (run Sca
 		return run, nil, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
+	if run.IdleCores, err = coresUsed(ctx, c, min(cfg.Duration, scaleIdle)); err != nil {
+		return run, nil, err
+	}
 	var acked atomic.Uint64
 	res, err := Run(ctx, Load{
 		Addrs: addrs(c), Connections: cfg.Connections, Window: 1, Rate: cfg.Rate, Duration: scaleWarmUp + cfg.Duration, Seed: cfg.Seed,
@@ -105,8 +118,10 @@ func (cfg *ScaleConfig) run(ctx context.Context, nodes int, dir string) (run Sca
 }
 
 const (
-	scaleWarmUp = 4 * time.Second // until the nodes know all leaders, and their batch delays have settled
-	scaleSample = 200             // devices that are read back; the ledger covers all
+	scaleWarmUp     = 4 * time.Second // until the nodes know all leaders, and their batch delays have settled
+	scaleIdle       = 2 * time.Second // four rounds of heartbeats
+	scaleFlushedMin = 0.5             // a run that has flushed a smaller share is reported as too short
+	scaleSample     = 200             // devices that are read back; the ledger covers all
 )
 
 // measure runs the load. CPU time and rate exclude the warm-up and the scrapes; the counters cover the whole load.
@@ -129,7 +144,10 @@ func (run *ScaleRun) measure(ctx context.Context, c *devcluster.Cluster, publish
 		to, toErr := clusterCPU(c)
 		messages := float64(max(acked.Load()-first, 1))
 		run.Rate, run.CPU = messages/time.Since(began).Seconds(), (to-from).Seconds()*1e6/messages
-		return cmp.Or(slept, fromErr, toErr)
+		run.Cores = run.Rate * run.CPU / 1e6
+		ledger, ledgerErr := LedgerOf(ctx, c)
+		run.Flushed = float64(ledger.Flushed) / float64(max(ledger.Applied, 1))
+		return cmp.Or(slept, fromErr, toErr, ledgerErr)
 	})
 	publish()
 	if err := errors.Join(after.read(ctx, c), running.Wait()); err != nil {
@@ -137,6 +155,15 @@ func (run *ScaleRun) measure(ctx context.Context, c *devcluster.Cluster, publish
 	}
 	run.fill(float64(max(acked.Load(), 1)), &before, &after, cost.Stages)
 	return nil
+}
+
+// coresUsed measures the CPU use of all nodes for d.
+func coresUsed(ctx context.Context, c *devcluster.Cluster, d time.Duration) (float64, error) {
+	from, fromErr := clusterCPU(c)
+	began := time.Now()
+	slept := retry.Sleep(ctx, d)
+	to, toErr := clusterCPU(c)
+	return (to - from).Seconds() / time.Since(began).Seconds(), cmp.Or(fromErr, slept, toErr)
 }
 
 func clusterCPU(c *devcluster.Cluster) (total time.Duration, err error) {
@@ -152,17 +179,17 @@ func clusterCPU(c *devcluster.Cluster) (total time.Duration, err error) {
 
 // scaleCounters are totals over all nodes.
 type scaleCounters struct {
-	bytes, crossZone, writes, blocks, entries float64
+	bytes, crossZone, writes, blocks, entries, syncs float64
 }
 
 func (s *scaleCounters) read(ctx context.Context, c *devcluster.Cluster) error {
 	for _, n := range c.Nodes() {
 		v, err := scrape(ctx, n, "sluice_mux_sent_bytes_total", "sluice_mux_cross_zone_sent_bytes_total", "sluice_mux_writes_total",
-			"sluice_ingest_blocks_total", "sluice_shard_proposed_entries_total")
+			"sluice_ingest_blocks_total", "sluice_shard_proposed_entries_total", "sluice_wal_commits_total")
 		if err != nil {
 			return err
 		}
-		*s = scaleCounters{s.bytes + v[0], s.crossZone + v[1], s.writes + v[2], s.blocks + v[3], s.entries + v[4]}
+		*s = scaleCounters{s.bytes + v[0], s.crossZone + v[1], s.writes + v[2], s.blocks + v[3], s.entries + v[4], s.syncs + v[5]}
 	}
 	return nil
 }
@@ -171,6 +198,7 @@ func (run *ScaleRun) fill(messages float64, before, after *scaleCounters, stages
 	run.NodeBytes = (after.bytes - before.bytes) / messages
 	run.CrossZoneBytes = (after.crossZone - before.crossZone) / messages
 	run.Writes = (after.writes - before.writes) / messages
+	run.Syncs = (after.syncs - before.syncs) / messages
 	run.BlockMessages = messages / max(after.blocks-before.blocks, 1)
 	run.EntryMessages = messages / max(after.entries-before.entries, 1)
 	run.Stages = map[string]float64{}
@@ -188,6 +216,7 @@ func (res *ScaleResult) Report() *report.Report {
 	cpu := &report.Bars{Title: "CPU time per message, all nodes", Unit: "us"}
 	r.Add(cpu)
 	sizes := r.Table("Clusters", ">nodes", ">shards", ">acked/s", ">p50 ms", ">p99 ms", ">us/msg", ">B/msg", ">cross-zone B/msg", ">writes/msg", ">msg/block", ">msg/entry")
+	res.conditions(r)
 	stages := r.Table("CPU of all nodes by stage, us per message", "stage")
 	for _, stage := range stageOrder {
 		stages.Row(stage)
@@ -207,4 +236,20 @@ func (res *ScaleResult) Report() *report.Report {
 	}
 	r.Figure(report.Number(last.CrossZoneBytes), fmt.Sprintf("bytes between zones per message on %d nodes", last.Nodes))
 	return r
+}
+
+// conditions reports the figures on which the ratio between sizes depends.
+func (res *ScaleResult) conditions(r *report.Report) {
+	t := r.Table("Conditions", ">nodes", ">cores", ">idle cores", ">syncs/msg", ">% flushed", "us/msg of all rounds")
+	t.Note = "Batches grow when nodes are short of CPU. Use --rate to compare the sizes under the same load."
+	for _, s := range res.Sizes {
+		var rounds []string
+		for _, cpu := range s.RoundsCPU {
+			rounds = append(rounds, report.Number(cpu))
+		}
+		t.Row(s.Nodes, s.Cores, s.IdleCores, s.Syncs, 100*s.Flushed, strings.Join(rounds, ", "))
+	}
+	if slices.ContainsFunc(res.Sizes, func(s ScaleRun) bool { return s.Flushed < scaleFlushedMin }) {
+		r.Summary += " Most messages were not flushed during the load, so the cost is understated: use a longer --duration."
+	}
 }

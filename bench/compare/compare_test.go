@@ -93,8 +93,10 @@ func TestEveryProblemIsNamedBeforeAnythingStarts(t *testing.T) {
 	cfg.Systems, cfg.Loads = []string{"mosquitto", "nats"}, []string{"500", "7"}
 	cfg.Mosquitto, cfg.NATSServer = filepath.Join(t.TempDir(), "none"), "no-nats-server"
 	cfg.Username = map[string]string{"c": "ada"}
+	cfg.ZoneRTT = time.Millisecond
 	_, err := cfg.plan()
-	for _, want := range []string{"apt-get install mosquitto", "go install github.com/nats-io", `duplicate system name "a"`, "--target b=nowhere", "--loads 500,7", `--username refers to "c"`} {
+	for _, want := range []string{"--zone-rtt cannot", "apt-get install mosquitto",
+		"go install github.com/nats-io", `duplicate system name "a"`, "--target b=nowhere", "--loads 500,7", `--username refers to "c"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q in it", err, want)
 		}

@@ -69,3 +69,33 @@ func TestCutServerIsGoneUntilItIsGivenBack(t *testing.T) {
 	}
 	r.Close()
 }
+
+func TestDelayAppliesInBothDirectionsAndKeepsTheLastBytes(t *testing.T) {
+	server, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	go func() {
+		if c, err := server.Accept(); err == nil {
+			io.CopyN(c, c, 4)
+			c.Close()
+		}
+	}()
+	r := &Relay{Target: server.Addr().String(), Delay: 30 * time.Millisecond}
+	if err := r.Listen(); err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	conn, err := net.Dial("tcp", r.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	began := time.Now()
+	io.WriteString(conn, "ping")
+	got, err := io.ReadAll(conn)
+	if took := time.Since(began); err != nil || string(got) != "ping" || took < 2*r.Delay {
+		t.Errorf("got %q after %v, want ping after at least %v: %v", got, took, 2*r.Delay, err)
+	}
+}
