@@ -11,7 +11,6 @@ import (
 	"time"
 
 	mochi "github.com/mochi-mqtt/server/v2"
-	"github.com/mochi-mqtt/server/v2/hooks/auth"
 	"github.com/mochi-mqtt/server/v2/listeners"
 	"github.com/mochi-mqtt/server/v2/packets"
 )
@@ -24,7 +23,13 @@ type fault struct {
 	seen   atomic.Int64
 }
 
-func (*fault) Provides(b byte) bool { return b == mochi.OnPublish }
+func (*fault) Provides(b byte) bool {
+	return b == mochi.OnPublish || b == mochi.OnConnectAuthenticate || b == mochi.OnACLCheck
+}
+
+func (*fault) OnConnectAuthenticate(*mochi.Client, packets.Packet) bool { return true }
+
+func (*fault) OnACLCheck(*mochi.Client, string, bool) bool { return true }
 
 func (f *fault) OnPublish(_ *mochi.Client, p packets.Packet) (packets.Packet, error) {
 	if f.seen.Add(1) == 2 && f.apply != nil {
@@ -36,7 +41,7 @@ func (f *fault) OnPublish(_ *mochi.Client, p packets.Packet) (packets.Packet, er
 func runAgainst(t *testing.T, cfg Config, apply func(*mochi.Server, *packets.Packet)) (Result, error) {
 	s := mochi.New(&mochi.Options{Logger: slog.New(slog.DiscardHandler), InlineClient: true})
 	l := listeners.NewTCP(listeners.Config{ID: "tcp", Address: "127.0.0.1:0"})
-	err := errors.Join(s.AddHook(new(auth.AllowHook), nil), s.AddHook(&fault{server: s, apply: apply}, nil), s.AddListener(l), s.Serve())
+	err := errors.Join(s.AddHook(&fault{server: s, apply: apply}, nil), s.AddListener(l), s.Serve())
 	if err != nil {
 		return Result{}, err
 	}
