@@ -14,7 +14,7 @@ const (
 	// The CPU time of a snapshot, on the scale of machine.ApplyCost (BenchmarkSnapshot there). State that compresses well,
 	// as that of new devices does, costs more than its bytes suggest.
 	snapshotFixedCost  = 5 * time.Millisecond
-	snapshotByteCost   = 4 * time.Nanosecond
+	snapshotByteCost   = 6 * time.Nanosecond
 	snapshotDeviceCost = 4 * time.Microsecond
 	// replayRatio is how much replay a snapshot must save, in multiples of that estimate.
 	replayRatio = 4

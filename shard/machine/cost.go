@@ -7,7 +7,7 @@ import "time"
 const (
 	entryCost   = 15 * time.Microsecond
 	messageCost = 2 * time.Microsecond
-	readingCost = 500 * time.Nanosecond
+	readingCost = 1 * time.Microsecond
 )
 
 // ApplyCost estimates the CPU time of applying all entries that this Machine has been given. It is not part of the replicated state.
