@@ -18,7 +18,10 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
-const truckWorkers = 4
+const (
+	truckWorkers     = 4
+	truckIdlePercent = 5 // of a core; one merge takes more
+)
 
 // compareTrucks loads the trucks into empty servers, one after the other.
 func compareTrucks(ctx context.Context, opt *options) (err error) {
@@ -74,7 +77,7 @@ func (s *systems) ingest(ctx context.Context, name string, load *truckLoad, pid 
 			return err
 		}
 		took = time.Since(began)
-		return errors.Join(flush(ctx), waitIdle(ctx, pid))
+		return errors.Join(flush(ctx), waitBelow(ctx, pid, truckIdlePercent))
 	})
 	if err != nil {
 		return 0, fmt.Errorf("load trucks into %s: %w", name, err)

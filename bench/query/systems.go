@@ -106,11 +106,14 @@ func (s *systems) startVictoria(ctx context.Context) error {
 }
 
 // waitIdle waits for log replay and compaction, which would count as query time.
-func waitIdle(ctx context.Context, pid int) error {
+func waitIdle(ctx context.Context, pid int) error { return waitBelow(ctx, pid, 2) }
+
+// waitBelow waits until a process uses at most so many percent of a core.
+func waitBelow(ctx context.Context, pid, percent int) error {
 	const period = 6 * time.Second // longer than the pause between compactions
 	for began := time.Now(); time.Since(began) < startTimeout; {
 		cpu, err := cpuDuring(pid, func() error { return retry.Sleep(ctx, period) })
-		if err != nil || cpu <= period/50 {
+		if err != nil || cpu <= period*time.Duration(percent)/100 {
 			return err
 		}
 	}

@@ -100,38 +100,63 @@ func appendAlignedDeltas(dst []byte, v []int64, rows []telemetry.Row, hints *zhi
 	dst = binary.AppendUvarint(dst, alignedMiniblocks)
 	dst = binary.AppendUvarint(dst, uint64(len(v)))
 	dst = binary.AppendVarint(dst, v[0])
-	for lo := 0; lo+1 < len(v); lo += alignedBlockValues {
-		dst = appendAlignedBlock(dst, v[lo:min(len(v), lo+alignedBlockValues+1)], rows[lo:], hints)
-	}
-	return dst
-}
-
-// appendAlignedBlock encodes the differences between neighbouring values.
-func appendAlignedBlock(dst []byte, v []int64, rows []telemetry.Row, hints *zhint.Hints) []byte {
-	least, most := int64(math.MaxInt64), int64(math.MinInt64)
+	least, most := int64(math.MaxInt64), int64(math.MinInt64) // of all blocks, so that equal deltas have equal bytes
 	for i := 1; i < len(v); i++ {
 		least, most = min(least, v[i]-v[i-1]), max(most, v[i]-v[i-1])
 	}
-	width := (bits.Len64(uint64(most-least)) + 7) / 8
+	page := alignedPage{start: len(dst), least: least, width: (bits.Len64(uint64(most-least)) + 7) / 8}
+	page.headerBytes = len(binary.AppendVarint(dst, least)) - len(dst) + alignedMiniblocks
+	for lo := 0; lo+1 < len(v); lo += alignedBlockValues {
+		dst = page.appendBlock(dst, v[lo:min(len(v), lo+alignedBlockValues+1)])
+	}
+	page.hint(rows[:len(v)], hints)
+	return dst
+}
+
+// alignedPage is the layout of a page of aligned deltas.
+type alignedPage struct {
+	start       int // of the first block
+	headerBytes int // of each block
+	width       int // of each delta, in bytes
+	least       int64
+}
+
+// appendBlock encodes the differences between neighbouring values.
+func (p alignedPage) appendBlock(dst []byte, v []int64) []byte {
 	used := (len(v) - 1 + alignedMiniblockValues - 1) / alignedMiniblockValues
 	var widths [alignedMiniblocks]byte
 	for i := range used {
-		widths[i] = byte(8 * width)
+		widths[i] = byte(8 * p.width)
 	}
-	dst = append(binary.AppendVarint(dst, least), widths[:]...)
-	at, end := len(dst), len(dst)+used*alignedMiniblockValues*width
+	dst = append(binary.AppendVarint(dst, p.least), widths[:]...)
+	at, end := len(dst), len(dst)+used*alignedMiniblockValues*p.width
 	dst = slices.Grow(dst, end+8-at)[:end+8] // each value is stored as eight bytes, of which the next overwrites some
-	series := 0                              // first row of the current series
 	for i := 1; i < len(v); i++ {
-		if rows[i].Device != rows[i-1].Device {
-			series = i
-		} else if rows[i].Sensor != rows[i-1].Sensor {
-			hints.Add(at, (i-series)*width)
-			series = i
-		}
-		binary.LittleEndian.PutUint64(dst[at:at+8], uint64(v[i]-v[i-1]-least))
-		at += width
+		binary.LittleEndian.PutUint64(dst[at:at+8:at+8], uint64(v[i]-v[i-1]-p.least))
+		at += p.width
 	}
 	clear(dst[at:])
 	return dst[:end]
+}
+
+// position locates the delta that leads to a row.
+func (p alignedPage) position(row int) int {
+	return p.start + (row-1)*p.width + ((row-1)/alignedBlockValues+1)*p.headerBytes
+}
+
+// hint refers each series to the previous one of its device.
+func (p alignedPage) hint(rows []telemetry.Row, hints *zhint.Hints) {
+	first, back := 0, 0 // the first row of the series, and the length of the previous one
+	for i := 1; i < len(rows); i++ {
+		changed := uint(i)%alignedBlockValues == 1 || uint(i-back)%alignedBlockValues == 1 // by a block header
+		if rows[i].Device != rows[i-1].Device {
+			first, back = i, 0
+		} else if rows[i].Sensor != rows[i-1].Sensor {
+			changed = changed || back != i-first
+			first, back = i, i-first
+		}
+		if changed && back > 0 {
+			hints.Add(p.position(i), p.position(i)-p.position(i-back))
+		}
+	}
 }
