@@ -3,6 +3,8 @@ package flush
 import (
 	"math/rand/v2"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/blocktest"
@@ -94,5 +96,33 @@ func TestRowsOfOneSeriesAndTimeKeepTheOrderOfTheLog(t *testing.T) {
 	}
 	if !slices.Equal(values, []float64{3, 2, 1, 9}) {
 		t.Fatalf("values %v, want 3 2 1 of the first time in log order, then 9", values)
+	}
+}
+
+func TestChangesOfADeviceKeepTheOrderOfTheLog(t *testing.T) {
+	var g gatherer
+	for i := range uint64(1000) {
+		g.changes = append(g.changes, telemetry.Change{Device: strconv.FormatUint(i*i%37, 10), Position: i})
+	}
+	want := slices.Clone(g.changes)
+	slices.SortStableFunc(want, func(a, b telemetry.Change) int { return strings.Compare(a.Device, b.Device) })
+	if got := g.sortedChanges(); !slices.Equal(got, want) {
+		t.Errorf("changes are %v, want %v", got, want)
+	}
+}
+
+func TestReadingsOfOneMessageKeepTheirOwnQuality(t *testing.T) {
+	r := newRig(t)
+	m := message("d1", epoch2026, 7, 1, 8)
+	m.Readings[1].Value = telemetry.Value{Kind: telemetry.KindBool, Mantissa: 1}
+	r.block(m)
+	b, err := r.flusher(Config{}, nil, nil).batch(nil, 0, 1, slices.Collect(r.waiting()), bothLanes, nil)
+	if err != nil || len(b.Rows) != 3 {
+		t.Fatalf("the batch is %+v, %v", b, err)
+	}
+	for _, row := range b.Rows {
+		if isBool := row.Quality&telemetry.QualityBool != 0; isBool != (row.Value == 1) {
+			t.Errorf("value %v has quality %b", row.Value, row.Quality)
+		}
 	}
 }

@@ -12,7 +12,7 @@ const (
 	// rowsPerDevice is what a flush into files should hold of each device of the shard: six messages of four sensors. A
 	// file pays for each device in it about what it pays for eight rows, in every compaction again.
 	rowsPerDevice = 24
-	// rowsLarge bounds that: a batch takes 80 bytes a row while it is sorted, and eight such files fit into one.
+	// rowsLarge bounds that: a batch takes about 64 bytes a row while it is sorted, and eight such files fit into one.
 	rowsLarge = 1_000_000
 )
 

@@ -143,3 +143,19 @@ func TestMicrosecondsAreWrittenAsDecimals(t *testing.T) {
 		}
 	}
 }
+
+func TestTimesAreStoredOnceForAllSensorsOfADevice(t *testing.T) {
+	for _, perSeries := range []int{60, 960, 3000} {
+		rows := fleet(1, 0, 1, 1+4000/perSeries, perSeries, t0).Rows
+		times := make([]int64, len(rows))
+		for i := range rows {
+			times[i] = rows[i].Time
+		}
+		var hints zhint.Hints
+		page := appendAlignedDeltas(nil, times, rows, &hints)
+		e := zhint.Encoder{RawLiterals: true}
+		if size := len(e.Append(nil, page, hints)); size > len(page)*28/100 {
+			t.Errorf("with %d rows per series, %d bytes shrink to %d, want about a quarter", perSeries, len(page), size)
+		}
+	}
+}
