@@ -62,8 +62,8 @@ func untidyFleet(r *rig, from, to int) {
 	}
 }
 
-// The hash covers the state and every score. Release e31e947 computed it, without vector code.
-func TestUntidyFleetHasTheStateOfTheLastRelease(t *testing.T) {
+// The hash covers the state and every score. Revision 25de571d computed it, without vector code.
+func TestUntidyFleetHasTheRecordedState(t *testing.T) {
 	r, hash := newRig(t), xxhash.New()
 	r.entry(FeatureEntry(feature.Alerting))
 	for round := 0; round < 1500; round += 250 {
