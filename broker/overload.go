@@ -60,14 +60,15 @@ func (b *Broker) commitContext(parent context.Context, since time.Time) (context
 }
 
 // sinceLocked is when the commit deadline of p began: the time without room, or of a replay, does not count. A client
-// that has gone waits for no replay, because no limit counts its connection.
+// that has gone waits for no replay, because no limit counts its connection. A kept publish also needs the shard of its
+// session, which Progress does not cover.
 func (c *conn) sinceLocked(p *publish) time.Time {
 	var replayed, progress time.Time
 	answerable := !c.tail && !p.unanswerable()
 	if c.b.cfg.Replayed != nil && answerable {
 		replayed = c.b.cfg.Replayed()
 	}
-	if c.b.cfg.Progress != nil && answerable && !p.plain && !p.request && p.state <= publishSubmitted {
+	if c.b.cfg.Progress != nil && answerable && !p.plain && !p.request && !p.kept() && p.state <= publishSubmitted {
 		progress = c.b.cfg.Progress()
 	}
 	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.held), replayed, progress}, time.Time.Compare)

@@ -123,14 +123,6 @@ func (r *readBuffers) grow(full []byte) []byte {
 	return append(full, 0)[:len(full)]
 }
 
-// busy reports whether a connection that has just been woken should keep its goroutine. The time that the client has waited
-// for a response does not count, or slow commits would add the cost of parking to every message.
-func (c *conn) busy(now time.Duration) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return now-c.woken < c.b.cfg.IdleAfter && now-max(c.woken, c.writes) < c.b.cfg.IdleAfter/busyShare
-}
-
 // growStack makes room for handling a PUBLISH while the stack has few frames to adjust. Otherwise the runtime would copy the
 // stack twice, deep in the parser, whenever a connection is woken. Callers pass false: the function's prologue does the work.
 //
@@ -143,7 +135,7 @@ func growStack(use bool) {
 }
 
 func (c *conn) readPackets(now time.Duration) error {
-	busy := c.busy(now)
+	busy := now-c.woken < c.b.cfg.IdleAfter/busyShare
 	c.woken = now
 	in := c.b.buffers.get()
 	defer func() { c.b.buffers.put(in) }()

@@ -167,21 +167,3 @@ func countGoroutines(function string) int {
 	buf := make([]byte, 1<<20)
 	return strings.Count(string(buf[:runtime.Stack(buf, true)]), function)
 }
-
-func TestWaitingForASlowCommitDoesNotMakeAConnectionIdle(t *testing.T) {
-	const ms = time.Millisecond
-	for _, c := range []struct {
-		acked, next time.Duration // after the previous publish
-		busy        bool
-	}{
-		{5 * ms, 100 * ms, true},
-		{5 * ms, 500 * ms, false},
-		{490 * ms, 500 * ms, true},
-		{4990 * ms, 5000 * ms, false},
-	} {
-		conn := &conn{b: &Broker{cfg: Config{IdleAfter: time.Second}}, writes: c.acked}
-		if got := conn.busy(c.next); got != c.busy {
-			t.Errorf("%+v: busy is %t", c, got)
-		}
-	}
-}

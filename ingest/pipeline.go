@@ -118,7 +118,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 	p := &Pipeline{logger: logger, metrics: newMetrics(reg), cfg: cfg, router: router, started: time.Now(), pace: newPace(cfg.Target, cfg.Shards)}
 	p.stamper.Level = cfg.Level
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
-	p.rounds = &rounds{linger: cfg.Linger, timeout: p.roundTimeout}
+	p.rounds = &rounds{linger: p.roundLinger, pending: &p.pending, timeout: p.roundTimeout}
 	p.registerGauges(reg)
 	p.place(cfg.Shards)
 	return p, nil

@@ -128,21 +128,20 @@ func (q *queue) mark() {
 	}
 }
 
-// close seals the block being gathered as part of a round, and returns its number of messages. The caller calls pump.
-func (q *queue) close(r *round) int {
+// close seals the block being gathered as part of a round. The caller calls pump.
+func (q *queue) close(r *round) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.marked = false
-	messages, before := q.builder.Len(), len(q.blocks)
-	if messages == 0 || before >= inFlightMax || q.stopped {
-		return 0
+	before := len(q.blocks)
+	if q.builder.Len() == 0 || before >= inFlightMax || q.stopped {
+		return
 	}
 	q.seal(time.Now())
 	for _, b := range q.blocks[before:] {
 		b.round = r
 		r.open.Add(1)
 	}
-	return messages
 }
 
 // seal closes the block being gathered. mu is held.

@@ -9,10 +9,11 @@ import (
 // rounds closes the blocks of all busy shards together, so that they share writes, syncs and wake-ups. A round starts when
 // the previous one is committed, as in a group commit, so blocks grow with the load without any estimate of it.
 type rounds struct {
-	linger  time.Duration        // the shortest wait for a round
+	linger  func() time.Duration // the shortest wait for a round
 	timeout func() time.Duration // the longest, which keeps a slow shard from holding up the others
 
-	messages atomic.Int64 // in the latest round
+	pending   *atomic.Int64 // publishes without an outcome
+	publishes atomic.Int64  // that were pending at the start of the latest round
 
 	mu      sync.Mutex // may be taken under queue.mu
 	queues  []*queue   // waiting for the next round
@@ -34,7 +35,7 @@ func (r *rounds) add(q *queue) {
 	}
 	r.since = time.Now()
 	if r.current == nil {
-		r.startIn(r.linger)
+		r.startIn(r.linger())
 	} else {
 		r.startIn(r.timeout())
 	}
@@ -64,11 +65,10 @@ func (r *rounds) start() {
 	r.queues, r.current = make([]*queue, 0, len(queues)), next
 	r.mu.Unlock()
 
-	messages := 0
+	r.publishes.Store(r.pending.Load())
 	for _, q := range queues {
-		messages += q.close(next)
+		q.close(next)
 	}
-	r.messages.Store(int64(messages))
 	for _, q := range queues {
 		q.pump()
 	}
@@ -87,7 +87,7 @@ func (r *rounds) finish(of *round) {
 	}
 	r.current = nil
 	if len(r.queues) > 0 {
-		r.startIn(r.linger - time.Since(r.since))
+		r.startIn(r.linger() - time.Since(r.since))
 	}
 }
 
@@ -106,8 +106,17 @@ func (p *Pipeline) roundTimeout() time.Duration {
 	return max(p.cfg.Linger, min(beatMax, p.pace.beat(0)*3/2))
 }
 
+// fastBeat is the beat up to which commits are quick enough for rounds to follow them closely.
+const fastBeat = 10 * time.Millisecond
+
+// roundLinger grows when commits are slow. A round does not wait for blocks that were closed by their size, so it could
+// otherwise cut small ones every Linger on an overloaded node.
+func (p *Pipeline) roundLinger() time.Duration {
+	return max(p.cfg.Linger, p.pace.beat(0)-fastBeat)
+}
+
 // idle reports whether a block should be sent without waiting for a round. The size of the latest round counts too, because
 // few publishes are open just after a busy node has acknowledged one.
 func (p *Pipeline) idle() bool {
-	return max(p.pending.Load(), p.rounds.messages.Load()) <= idlePublishes
+	return max(p.pending.Load(), p.rounds.publishes.Load()) <= idlePublishes
 }

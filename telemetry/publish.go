@@ -141,7 +141,12 @@ const PublishOverhead = 512
 
 // Cost is what the publish counts against bounds of what is in flight, in bytes.
 func (p *Publish) Cost() int64 {
-	return int64(len(p.Payload)+(len(p.Parsed)+len(p.Decoded))*parsedBytes) + PublishOverhead
+	const fieldBytes = 24 // of a reading or an attribute in a payload
+	bytes := len(p.Payload) + len(p.Parsed)*parsedBytes
+	for i := range p.Decoded {
+		bytes += max(parsedBytes, fieldBytes*(len(p.Decoded[i].Readings)+len(p.Decoded[i].Attributes)))
+	}
+	return int64(bytes) + PublishOverhead
 }
 
 // parsedBytes is the memory of a parsed message with a few readings.
