@@ -90,14 +90,12 @@ type Row struct {
 	time    int64   // of the newest reading, whose place in the day all sensors share
 	reading
 	unpacked []*State // of the sensors that are packed, by their places
-	vector   *vector  // nil until AddAll needs it
 
 	shared   bool          // slow faults of some sensor are judged, from feature level 14 on
 	held     bool          // some sensor has flagHeld
 	evidence Evidence      // see FinishLasting
 	device   []Sensor      // scratch for Sensors.Append
 	verdict  DeviceVerdict // scratch for FinishLasting
-	inputs   []Input       // scratch for Monitor.AddAll
 
 	all     summary
 	ordered bool                    // the sensors are the first ones of the device, in the order of their numbers
@@ -109,7 +107,6 @@ type rowSensor struct {
 	packed  *Packed // where the state is kept between messages; nil if that is the state itself
 	was     slot    // of the state before the reading
 	taught  bool    // see reading
-	stepped bool    // by stepVector, so that only its partner remains to be packed
 	v       Verdict
 	part    float64 // of the surprise
 	rest    float64 // strain of the relation to its partner
@@ -136,8 +133,7 @@ func (r *Row) at(t int64) {
 	}
 }
 
-// push appends a sensor to the row.
-func (r *Row) push(s *State, p *Packed) *rowSensor {
+func (d *Detector) add(r *Row, s *State, p *Packed, t int64, x float64) *Verdict {
 	n := len(r.sensors)
 	if n == 0 {
 		r.all, r.ordered = summary{}, true
@@ -148,15 +144,7 @@ func (r *Row) push(s *State, p *Packed) *rowSensor {
 		r.sensors = append(r.sensors, rowSensor{})
 	}
 	y := &r.sensors[n]
-	y.state, y.packed = s, p
-	y.part, y.rest, y.partner = 0, 0, 0
-	return y
-}
-
-func (d *Detector) add(r *Row, s *State, p *Packed, t int64, x float64) *Verdict {
-	n := len(r.sensors)
-	y := r.push(s, p)
-	y.was, y.stepped = s.slot(), false
+	y.state, y.packed, y.was, y.part, y.rest, y.partner = s, p, s.slot(), 0, 0, 0
 	if !d.step(s, t, x, &r.reading, &y.v) { // late, or no number
 		r.apart, r.sensors = y.v, r.sensors[:n]
 		return &r.apart
@@ -198,8 +186,7 @@ func (r *Row) Len() int { return len(r.sensors) }
 // Verdict is that of the i-th sensor added.
 func (r *Row) Verdict(i int) *Verdict { return &r.sensors[i].v }
 
-// State is the state of the i-th sensor added; of a packed one, only the parts that the reading has used, and
-// after AddAll only those that Finish uses.
+// State is the state of the i-th sensor added; of a packed one, only the parts that the reading has used.
 func (r *Row) State(i int) *State { return r.sensors[i].state }
 
 // Finish scores the message as a whole and moves the device's alert. A sensor that is

@@ -32,8 +32,6 @@ func (d *Detector) keep(r *Row) {
 	alone := len(r.sensors) < partnersMin
 	for i := range r.sensors {
 		switch x := &r.sensors[i]; {
-		case x.stepped:
-			x.packed.packPartner(x.state)
 		case x.packed != nil:
 			x.packed.packAfter(x.state, x.was, x.taught, alone)
 		case !d.unrounded:

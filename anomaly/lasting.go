@@ -87,20 +87,14 @@ func (d *Detector) AddLasting(r *Row, sensor Sensor, newest Newest, t int64, x f
 	if v.Cause != CauseNone {
 		y.explain(&r.reading)
 	}
-	d.addToTrend(r, y, t-newest.Time)
-	return v
-}
-
-// addToTrend adds a reading, dt after the previous one, to the window of its series.
-func (d *Detector) addToTrend(r *Row, y *rowSensor, dt int64) {
-	s, trend := y.state, y.trend
-	if dt >= 0 && (s.n > firstIgnored+1 || d.level13) {
-		trend.add(d.level13, y.kind, y.prev, s.prev, dt, s.cadence)
+	if dt := t - newest.Time; dt >= 0 && (s.n > firstIgnored+1 || d.level13) {
+		trend.add(d.level13, k, prev, s.prev, dt, s.cadence)
 	}
 	r.shared = r.shared || trend.age >= judgeAfter && !d.level13
 	if trend.is(flagHeld) {
 		r.held = true
 	}
+	return v
 }
 
 // FinishLasting is Finish for a device whose readings were added with AddLasting. The alert also opens for slow faults, and stays

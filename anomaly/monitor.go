@@ -75,24 +75,6 @@ func (m *Monitor) Add(d *Detector, r *Row, t int64, x Reading) *Verdict {
 	return v
 }
 
-// AddAll is Detector.AddAll for the message that was passed to Begin, whose sensors must differ. It does nothing and
-// returns false if a reading is late or not finite.
-func (m *Monitor) AddAll(d *Detector, r *Row, t int64, message []Reading) bool {
-	r.inputs = r.inputs[:0]
-	for _, x := range message {
-		s := &m.series[x.Sensor]
-		if t < s.newest.Time || !finite(x.Value) {
-			return false
-		}
-		r.inputs = append(r.inputs, Input{Sensor{x.Sensor, &s.packed, &s.trend}, s.newest, x.Value})
-	}
-	d.AddAll(r, r.inputs, t)
-	for _, x := range message {
-		m.series[x.Sensor].newest = Newest{t, x.Value}
-	}
-	return true
-}
-
 // Finish is FinishLasting.
 func (m *Monitor) Finish(d *Detector, r *Row, t int64) DeviceVerdict {
 	return d.FinishLasting(&m.device, &m.trend, r, m, t)

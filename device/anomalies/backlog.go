@@ -49,7 +49,6 @@ type backlogs struct {
 	of      map[string]*backlog
 	series  int
 	message []anomaly.Reading // scratch
-	numbers []uint32          // scratch: the series of message
 }
 
 func (l *backlogs) put(b *backlog) {
@@ -158,9 +157,7 @@ func (s *State) fork(dev uint32) *backlog {
 // stepBacklog scores the late readings of a message. The row is free, because Finish is done with it.
 func (s *State) stepBacklog(b *backlog, time int64) anomaly.DeviceVerdict {
 	message, next := s.backlogs.message[:0], 0
-	series := s.backlogs.numbers[:0]
 	for _, x := range s.late {
-		series = append(series, x.series)
 		name := s.sensorName(x.series)
 		if next >= len(b.sensors) || b.sensors[next] != name { // most messages have the order of the device
 			if next = slices.Index(b.sensors, name); next < 0 {
@@ -171,22 +168,14 @@ func (s *State) stepBacklog(b *backlog, time int64) anomaly.DeviceVerdict {
 		message = append(message, anomaly.Reading{Sensor: uint32(next), Value: x.value})
 		next++
 	}
-	s.backlogs.message, s.backlogs.numbers = message, series
+	s.backlogs.message = message
 	b.monitor.Begin(&s.row, message)
 	b.monitor.Rewind(time, message)
-	scored := distinct(series) && b.monitor.AddAll(s.detector, &s.row, time, message)
 	for i, x := range message {
-		var v *anomaly.Verdict
-		place := i
-		if scored {
-			v = s.row.Verdict(i)
-		} else {
-			v = b.monitor.Add(s.detector, &s.row, time, x)
-			place = s.row.Len() - 1
-		}
+		v := b.monitor.Add(s.detector, &s.row, time, x)
 		s.late[i].Score, s.late[i].Warmup = v.Score, v.Warmup
 		if limit, out := s.ranges.outside(s.devices.Series.Peek(s.late[i].series).Sensor, x.Value); out {
-			s.row.Exceed(place, limit.min, limit.max)
+			s.row.Exceed(s.row.Len()-1, limit.min, limit.max)
 		}
 	}
 	v := b.monitor.Finish(s.detector, &s.row, time)

@@ -64,9 +64,8 @@ type State struct {
 	events  []Event // of the entries applied since TakeEvents
 	newest  uint64  // see ChangedAt
 	row     anomaly.Row
-	inputs  []anomaly.Input // scratch of AddAll
-	members []uint32        // series of row's sensors
-	late    []Late          // readings of the message that are older than the newest of their series
+	members []uint32 // series of row's sensors
+	late    []Late   // readings of the message that are older than the newest of their series
 	sensors deviceSensors
 }
 

@@ -340,8 +340,6 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 	}
 	s.Counts.Nulls += uint64(e.Nulls)
 	s.anomalies.Begin()
-	scored := !future && !e.Derived && s.anomalies.AddAll(s.scratch.series, e.Time, s.scratch.numbers[e.Readings.From:])
-	verdicts := 0
 	lane, flags := LaneOf(e), byte(0)
 	if again {
 		flags = markAgain
@@ -372,11 +370,6 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 		switch n, x := s.scratch.series[i], s.scratch.numbers[int(e.Readings.From)+i]; {
 		case n == device.None:
 			k.Quality |= telemetry.QualityWarmup
-		case scored:
-			k.setVerdict(s.anomalies.Verdict(verdicts))
-			verdicts++
-			s.moveLatest(&at, n, e.Time, x, k)
-			latest, series = k, n
 		case e.Derived || s.devices.Series.Peek(n).Derived():
 			s.moveLatest(&at, n, e.Time, x, k)
 		case s.score(&at, n, e.Time, x, k):
@@ -417,7 +410,10 @@ func (s *State) scoreBacklog(at device.At, pos int, dev uint32, again bool, e *b
 // first one of its series in the message.
 func (s *State) score(at *device.At, n uint32, time int64, x float64, k *Mark) bool {
 	v, first := s.anomalies.Add(n, time, x)
-	k.setVerdict(v)
+	k.Score = v.Score
+	if v.Warmup {
+		k.Quality |= telemetry.QualityWarmup
+	}
 	s.moveLatest(at, n, time, x, k)
 	return first
 }

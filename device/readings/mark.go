@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -42,13 +41,6 @@ var Dropped = Mark{flags: markDrop}
 // the key in the registry's names.
 func Change(number uint32) Mark {
 	return Mark{Score: math.Float32frombits(number), flags: markDrop | markChange}
-}
-
-func (k *Mark) setVerdict(v *anomaly.Verdict) {
-	k.Score = v.Score
-	if v.Warmup {
-		k.Quality |= telemetry.QualityWarmup
-	}
 }
 
 // Stored reports whether the mark is of a reading that becomes a row.

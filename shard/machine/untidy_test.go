@@ -62,7 +62,7 @@ func untidyFleet(r *rig, from, to int) {
 	}
 }
 
-// The hash covers the state and every score. Revision 25de571d computed it, without vector code.
+// The hash covers the state and every score. Revision 25de571d computed it.
 func TestUntidyFleetHasTheRecordedState(t *testing.T) {
 	r, hash := newRig(t), xxhash.New()
 	r.entry(FeatureEntry(feature.Alerting))
