@@ -75,6 +75,8 @@ type Config struct {
 	// GapAfter is how long the live lane of a database may be behind before it leaves
 	// the waiting rows to the backlog lane; default 10 s.
 	GapAfter time.Duration
+	// AdaptInterval lets a database ask for a longer Interval.
+	AdaptInterval bool
 	// Migration can hold all flushes; it may be nil.
 	Migration Migration
 }

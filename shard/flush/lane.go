@@ -32,6 +32,7 @@ type lane struct {
 	checked time.Time     // when the database was last heard to have what it should
 	// caughtUp is when the live lane last had nothing to write, or wrote all.
 	caughtUp time.Time
+	devices  deviceRows
 
 	// Guarded by the flusher's mu: others look at it.
 	fallback fallback
@@ -81,6 +82,7 @@ func (f *Flusher) flushLane(ctx context.Context, l *lane) error {
 		if term == 0 {
 			f.forget(l)
 			l.caughtUp = time.Time{}
+			l.devices = deviceRows{}
 			return nil
 		}
 		if err := f.claim(ctx, term); err != nil {
@@ -95,6 +97,9 @@ func (f *Flusher) flushLane(ctx context.Context, l *lane) error {
 		now := time.Now()
 		if l.lane == telemetry.LaneLive && l.caughtUp.IsZero() {
 			l.caughtUp = f.waitingSince(now)
+		}
+		if err := f.sweepDevices(ctx, l, term, now); err != nil {
+			return err
 		}
 		r, ok := f.laneDue(l, now)
 		if !ok {
@@ -176,6 +181,12 @@ func (f *Flusher) refills(l *lane) bool {
 	return l.fallback.on
 }
 
+// intervalStore is a SharedStore that benefits from larger batches at times.
+type intervalStore interface {
+	// FlushInterval returns the least time between live flushes that it prefers. It does not block.
+	FlushInterval() time.Duration
+}
+
 // laneDue reports the range of a lane that should be flushed now.
 func (f *Flusher) laneDue(l *lane, now time.Time) (span, bool) {
 	if l.lane == telemetry.LaneBacklog {
@@ -188,6 +199,8 @@ func (f *Flusher) laneDue(l *lane, now time.Time) (span, bool) {
 		// Only what has rows moves this watermark.
 		// Live rows go before: what was sent again late may equal one of them.
 		interval, rowsMax, to = interval*lateIntervals, min(rowsMax, f.node.pace.lateRows(now)), max(from, min(p.LastLate, p.Watermarks.Low()))
+	} else if store, ok := f.node.shared.(intervalStore); ok && f.node.cfg.AdaptInterval {
+		interval = max(interval, store.FlushInterval())
 	}
 	if to == from || l.caughtUp.IsZero() {
 		l.caughtUp = now
@@ -223,6 +236,7 @@ func (l *lane) rows(b *machine.Block) int { return b.Weight(l.readings()) }
 
 // flushRange writes one range of a lane and records it in the log.
 func (f *Flusher) flushRange(ctx context.Context, l *lane, term uint64, r span) error {
+	var updates []telemetry.DeviceUpdate
 	repeats, err := f.write(ctx, l, r, func(b *telemetry.Batch) error {
 		b.Term = term
 		switch {
@@ -231,12 +245,17 @@ func (f *Flusher) flushRange(ctx context.Context, l *lane, term uint64, r span) 
 			b.Updates, b.Anomalies = f.machine.Everything()
 		default:
 			b.Updates, b.Anomalies = f.machine.Changes()
+			if l.devices.term == term {
+				updates = l.devices.filter(b.Updates, time.Now())
+				b.Updates = updates
+			}
 		}
 		return nil
 	})
 	if err != nil {
 		return f.uncertain(ctx, l, err)
 	}
+	l.devices.written(updates)
 	f.node.metrics.repeats.Add(float64(repeats))
 	if l.lane == telemetry.LaneBacklog {
 		return f.record(ctx, l, r.drained(), repeats)
@@ -305,7 +324,7 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 	case telemetry.LaneLate:
 		f.node.metrics.late.Add(float64(len(b.Rows)))
 		f.node.pace.late(len(b.Rows), took, f.node.cfg.Interval)
-		f.node.pace.rest(ctx, took)
+		f.node.pace.rest(ctx, min(took, f.node.cfg.GapAfter)) // a longer write has waited for a lock
 	case telemetry.LaneBacklog:
 		f.node.metrics.backlog.Add(float64(len(b.Rows)))
 	default:
