@@ -139,6 +139,7 @@ func (c *Config) defaults() {
 		c.HTTP.Advertise = c.HTTP.Listen
 	}
 	if c.Flush.Interval == 0 {
+		c.Flush.defaultInterval = true
 		c.Flush.Interval = defaultFlushInterval(c.Store.Database != "")
 	}
 }

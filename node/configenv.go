@@ -74,6 +74,9 @@ func valuesOf(cfg *Config) map[string]setting {
 	var add func(group reflect.Value, prefix string)
 	add = func(group reflect.Value, prefix string) {
 		for f, v := range group.Fields() {
+			if !f.IsExported() {
+				continue
+			}
 			if key := prefix + f.Tag.Get("yaml"); v.Kind() == reflect.Struct {
 				add(v, key+".")
 			} else {

@@ -116,6 +116,9 @@ type entry struct {
 
 func entriesOf(group reflect.Value, prefix string, texts map[string]string) (out []entry) {
 	for f, v := range group.Fields() {
+		if !f.IsExported() {
+			continue
+		}
 		e := entry{prefix + f.Tag.Get("yaml"), texts[group.Type().Name()+"."+f.Name], setting{v, f.Tag}}
 		if out = append(out, e); e.isGroup() {
 			out = append(out, entriesOf(v, e.key+".", texts)...)

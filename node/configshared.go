@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -25,6 +26,7 @@ func (c *Config) shared() map[string]string {
 	out["mqtt.auth.jwt.issuer"], out["mqtt.auth.jwt.claim"], out["mqtt.auth.webhook.url"] = m.JWT.Issuer, m.JWT.Claim, m.Webhook.URL
 	if c.Store.Database != "" {
 		out["store.chunk"], out["store.compress_after"] = c.Store.Chunk.String(), c.Store.CompressAfter.String()
+		out["store.columnar"] = cmp.Or(c.Store.Columnar, "auto")
 		out["store.minute_retention"] = c.Store.MinuteRetention.String()
 		out["store.aggregate_retention"], out["store.aggregate_refresh"] = c.Store.AggregateRetention.String(), c.Store.AggregateRefresh.String()
 	} else {

@@ -21,10 +21,12 @@ type StoreConfig struct {
 	Connections int `yaml:"connections" range:"2 to 64" with:"store.database"`
 	// Wait for the schema owner to run `sluice database migrate` instead of migrating at startup.
 	ManualMigrations bool `yaml:"manual_migrations"`
-	// Time span of new database chunks or partitions, in whole days.
+	// Time span of new database chunks or partitions, in whole hours. TimescaleDB chunks are shorter at
+	// [high ingest rates](../guides/database.md#large-fleets).
 	Chunk time.Duration `yaml:"chunk"`
-	// TimescaleDB: age at which chunks move to the columnstore. They are segmented by device and sensor, and ordered by
-	// time. Aggregates move within a day.
+	// TimescaleDB: when to write [columnar batches](../guides/database.md#large-fleets): `auto`, `always` or `never`.
+	Columnar string `yaml:"columnar" zero:"auto"`
+	// TimescaleDB: age at which chunks move to the columnstore. Short chunks move earlier, and aggregates within a day.
 	CompressAfter time.Duration `yaml:"compress_after" zero:"never"`
 	// TimescaleDB: retention of `telemetry_1m` and `telemetry_1h`.
 	AggregateRetention time.Duration `yaml:"aggregate_retention" zero:"forever"`
@@ -73,7 +75,7 @@ type ArchiveConfig struct {
 // FlushConfig says when rows go there.
 type FlushConfig struct {
 	// Time between flushes. The embedded store writes one file per shard and interval, and compacts them later.
-	Interval time.Duration `yaml:"interval" range:"100ms to 1h" zero:"1m embedded, 1s with a database"`
+	Interval time.Duration `yaml:"interval" range:"100ms to 1h" zero:"1m embedded, 1s with a database, 3s with columnar batches"`
 	// Pending rows per shard that trigger a flush. Larger values save CPU and disk, but use more memory and slow queries.
 	RowsMax int `yaml:"rows_max" range:"1000 to 10000000" zero:"100000; embedded, 24 per device if that is more, up to 1000000"`
 	// How much flushed data stays in the log, to rewrite rows that a database loses. Measured from the latest commit. A
@@ -81,6 +83,8 @@ type FlushConfig struct {
 	Retain time.Duration `yaml:"retain" range:"1s to 24h"`
 	// Size limit per shard for `flush.retain`.
 	RetainMiB int `yaml:"retain_mib" range:"1 to 1048576"`
+
+	defaultInterval bool // Interval was not configured
 }
 
 // validateStore checks where rows go. The database's own settings depend on those of the flush.

@@ -344,7 +344,10 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	}
 	n.host, err = shard.OpenHost(n.logger, n.registry, shard.HostConfig{
 		Self: n.identity.Peer(), Dir: filepath.Join(n.cfg.Node.Data, "shards"),
-		Flush:  flush.Config{Interval: n.cfg.Flush.Interval, RowsMax: n.cfg.Flush.RowsMax, AtOnce: n.stores.flushesMax(), Migration: n.migration},
+		Flush: flush.Config{
+			Interval: n.cfg.Flush.Interval, AdaptInterval: n.cfg.Flush.defaultInterval,
+			RowsMax: n.cfg.Flush.RowsMax, AtOnce: n.stores.flushesMax(), Migration: n.migration,
+		},
 		Retain: shard.Retain{For: n.cfg.Flush.Retain, Bytes: int64(n.cfg.Flush.RetainMiB) << 20},
 		Limits: shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
 		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), ReplayTime: n.cfg.WAL.ReplayTime,

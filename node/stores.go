@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/repair"
@@ -46,6 +47,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 	case agreement.InDatabase:
 		pc := databaseConfig(&cfg)
 		pc.Cluster, pc.Admit, pc.Mixed = id.ClusterID, choice.Admit, choice.Mixed
+		pc.Upgraded = func() bool { return id.Level() >= feature.Efficiency }
 		db, err := postgres.Open(logger, reg, pc)
 		if err != nil {
 			return stores{}, fmt.Errorf("store.database: %w", err)
@@ -85,6 +87,7 @@ func databaseConfig(cfg *Config) postgres.Config {
 		URL: cfg.Store.Database, Cluster: func() string { return "" }, Conns: cfg.Store.Connections, Chunk: cfg.Store.Chunk,
 		Retention: cfg.Store.Retention, CompressAfter: cfg.Store.CompressAfter, AggregateRetention: cfg.Store.AggregateRetention,
 		MinuteRetention: cfg.Store.MinuteRetention, RefreshEvery: cfg.Store.AggregateRefresh, ManualMigrations: cfg.Store.ManualMigrations,
+		Columnar: postgres.ColumnarMode(cfg.Store.Columnar),
 	}
 }
 

@@ -60,7 +60,7 @@ func (db *DB) selectBuckets(ctx context.Context, c *conn, q store.Aggregate) ([]
 		return nil, nil
 	}
 	if s.view != "" {
-		if err := s.look(ctx, c); err != nil {
+		if err := s.look(ctx, c, []string{q.Device}); err != nil {
 			return nil, err
 		}
 		s.addDeleted(q)

@@ -35,8 +35,7 @@ type canary struct{ received, measured int64 }
 const (
 	selectCanary = `select last_index, coalesce(until, 0) from flush_watermarks
 		where cluster = $1 and namespace = $2 and shard = 0 and lane = $3`
-	selectAlive = `select exists (select from telemetry
-		where received <= timestamptz 'epoch' + $1 * interval '1 microsecond' and time >= timestamptz 'epoch' + $2 * interval '1 microsecond')`
+	selectAlive = `select exists (select from telemetry where received <= $1 and time >= $2 and time < $3)`
 	// It waits for no standby: where the note is, the readings are, and queries must not wait.
 	renewCanary = `with wait as materialized (select set_config('synchronous_commit', 'off', true))
 		insert into flush_watermarks (cluster, namespace, shard, lane, last_index, until, term) select $1, $2, 0, $3, $4, $5, 0 from wait
@@ -138,9 +137,16 @@ func (db *DB) keeps(ctx context.Context, c *conn, l layout) (time.Duration, erro
 	return keep, nil
 }
 
+// alive looks near the time of receipt first, which spares the server the planning of all other chunks.
 func (y canary) alive(ctx context.Context, q querier) (there bool, err error) {
-	if err := q.QueryRow(ctx, selectAlive, y.received, y.measured).Scan(&there); err != nil {
-		return false, fmt.Errorf("check for readings: %w", err)
+	for _, period := range []gap{{max(y.measured, y.received-hourMicros), y.received + hourMicros}, {y.measured, timeMax}} {
+		args := parameters{clamp(y.received), clamp(period.from), clamp(period.to)}
+		if err := q.QueryRow(ctx, selectAlive, args.planned()...).Scan(&there); err != nil {
+			return false, fmt.Errorf("check for readings: %w", err)
+		}
+		if there {
+			break
+		}
 	}
 	return there, nil
 }

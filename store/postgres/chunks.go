@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"sort"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -31,7 +30,7 @@ type room struct {
 const selectRoom = `select current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / $1,
 		coalesce(array_agg(lo order by lo), '{}'), coalesce(array_agg(hi order by lo), '{}')
 	from (select (extract(epoch from range_start) * 1000000)::bigint, (extract(epoch from range_end) * 1000000)::bigint
-		from timescaledb_information.chunks where hypertable_schema = current_schema() and hypertable_name = 'telemetry') c(lo, hi)`
+		from timescaledb_information.chunks where hypertable_schema = current_schema() and hypertable_name = $2) c(lo, hi)`
 
 // querier is a connection or a transaction.
 type querier interface {
@@ -39,9 +38,13 @@ type querier interface {
 }
 
 func (db *DB) newRoom(ctx context.Context, q querier) (*room, error) {
+	return db.roomOf(ctx, q, tableNames[tableReadings])
+}
+
+func (db *DB) roomOf(ctx context.Context, q querier, table string) (*room, error) {
 	r := &room{chunk: int64(db.cfg.Chunk / time.Microsecond), fresh: map[int64]bool{}}
 	var from, to []int64
-	if err := q.QueryRow(ctx, selectRoom, locksPerChunk).Scan(&r.most, &from, &to); err != nil {
+	if err := q.QueryRow(ctx, selectRoom, locksPerChunk, table).Scan(&r.most, &from, &to); err != nil {
 		return nil, fmt.Errorf("list chunks: %w", err)
 	}
 	for i := range from {
@@ -52,8 +55,7 @@ func (db *DB) newRoom(ctx context.Context, q querier) (*room, error) {
 
 // takes reports whether there is a chunk for a time, or may be one.
 func (r *room) takes(t int64) bool {
-	i := sort.Search(len(r.there), func(i int) bool { return r.there[i].to > t })
-	if i < len(r.there) && r.there[i].from <= t {
+	if _, found := locate(r.there, t); found {
 		return true
 	}
 	n := floorDiv(t, r.chunk)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -28,6 +29,13 @@ type Config struct {
 	// Mixed reports whether nodes of the first release may lead shards. They would write rows
 	// that are still there a second time, if watermarks were taken back. nil: never.
 	Mixed func() bool
+
+	// Upgraded reports whether all nodes can work with layouts that follow the ingest rate, and with
+	// deferred device updates. nil disables both.
+	Upgraded func() bool
+
+	// Columnar defaults to ColumnarAuto, which also requires CompressAfter.
+	Columnar ColumnarMode
 
 	// Namespace of every batch; default 0. Batches of other namespaces are
 	// refused: a namespace needs a schema (search_path) of its own.
@@ -59,8 +67,8 @@ type Config struct {
 	NetworkTimeout time.Duration
 
 	// Chunk is how much time a chunk of the hypertable, or a partition of the
-	// plain table, covers; whole days, default 7 days. It counts for chunks and
-	// partitions that are made from now on.
+	// plain table, covers; whole hours, default 7 days. It counts for chunks and
+	// partitions that are made from now on. Chunks are shorter at high ingest rates.
 	Chunk time.Duration
 
 	// Retention is how long readings are kept, by their time; 0 keeps them for
@@ -149,8 +157,8 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("%s %v: must be between 1ms and 24h, or 0 for the default", t.name, t.d))
 		}
 	}
-	if c.Chunk < 0 || c.Chunk%day != 0 || c.Chunk > chunkLimit {
-		errs = append(errs, fmt.Errorf("chunk %v: must be whole days (24h, 168h), at most %v, or 0 for the default", c.Chunk, chunkLimit))
+	if c.Chunk < 0 || c.Chunk%time.Hour != 0 || c.Chunk > chunkLimit {
+		errs = append(errs, fmt.Errorf("chunk %v: must be whole hours (1h, 168h), at most %v, or 0 for the default", c.Chunk, chunkLimit))
 	}
 	for _, p := range []struct {
 		name string
@@ -159,6 +167,9 @@ func (c Config) Validate() error {
 		if p.d != 0 && p.d < policyMin || p.d%time.Second != 0 {
 			errs = append(errs, fmt.Errorf("%s %v: must be whole seconds and at least %v, or 0 for never", p.name, p.d, policyMin))
 		}
+	}
+	if !slices.Contains([]ColumnarMode{"", ColumnarAuto, ColumnarAlways, ColumnarNever}, c.Columnar) {
+		errs = append(errs, fmt.Errorf("columnar %q: must be auto, always or never", c.Columnar))
 	}
 	if r := c.RefreshEvery; r != 0 && (r < time.Second || r > day || r%time.Second != 0) {
 		errs = append(errs, fmt.Errorf("aggregate refresh %v: must be whole seconds between 1s and 24h, or 0 for the default", r))

@@ -48,6 +48,13 @@ func (r *rowRange) isMarked(row *telemetry.Row) bool {
 	return int(row.Sensor) < len(r.marked) && r.marked[row.Sensor]
 }
 
+func (r *rowRange) table(row *telemetry.Row) int {
+	if r.isMarked(row) {
+		return tableMarked
+	}
+	return tableReadings
+}
+
 func countMarked(parts []rowRange) (n int) {
 	for _, p := range parts {
 		for i := p.next; p.marked != nil && i < p.end; i++ {

@@ -57,14 +57,19 @@ type DB struct {
 	ranges     bool          // TimescaleDB notes what a refresh is at, see selectRanges
 	alarms     []alarm.Alarm // see Alarms
 
-	claims     claims
-	ancestor   atomic.Pointer[func(telemetry.ShardID) (string, uint64)] // see SetAncestor
-	foreign    atomic.Int64                                             // the note of laneForeign, as last read
-	partitions partitions
-	combiner   combiner
-	maintained time.Time // the keeper's: when it last looked after the partitions
-	watched    time.Time // the keeper's: when it last saw that telemetry has its readings
-	monitor    monitor   // the keeper's
+	claims       claims
+	ancestor     atomic.Pointer[func(telemetry.ShardID) (string, uint64)] // see SetAncestor
+	foreign      atomic.Int64                                             // the note of laneForeign, as last read
+	partitions   partitions
+	combiner     combiner
+	scans        readGroups[*scanner]
+	aggregations readGroups[*aggregation]
+	adapter      adapter
+	chunks       chunkLists
+	lag          lagMeter
+	maintained   time.Time // the keeper's: when it last looked after the partitions
+	watched      time.Time // the keeper's: when it last saw that telemetry has its readings
+	monitor      monitor   // the keeper's
 
 	canaryOff atomic.Bool // set by tests that check the canary with a clock of their own
 }
@@ -213,6 +218,7 @@ func (db *DB) keep() {
 			case <-tick.C:
 				db.readmit()
 				db.probe()
+				db.followRate()
 				db.maintain(time.Now())
 				db.watch(time.Now())
 				db.checkTimescale(time.Now())

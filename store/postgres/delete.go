@@ -187,8 +187,11 @@ func (db *DB) deleteDevice(ctx context.Context, shard telemetry.ShardID, d *tele
 		if !d.Left { // otherwise null, with which no comparison holds
 			values[6], values[7] = int64((d.Index+d.Ahead)<<16), clamp(max(d.At, d.Measured))
 		}
+		if _, err := c.Exec(ctx, unpackAll); err != nil {
+			return err
+		}
 		for _, s := range deleteRest {
-			var args []any
+			args := []any{pgx.QueryExecModeSimpleProtocol} // see rowSet.statement
 			for _, i := range s.args {
 				args = append(args, values[i])
 			}

@@ -7,7 +7,7 @@
 // The tables of FORMAT.md in one schema of one database, at most Config.Conns
 // connections, and one goroutine that connects, migrates the schema, asks an idle
 // database every few seconds whether it is still there, checks TimescaleDB's
-// jobs (Alarms), and looks after the partitions of a plain table.
+// jobs (Alarms), adapts its chunks to the ingest rate, and looks after the partitions of a plain table.
 // One database (or schema, with search_path) serves
 // one cluster.
 //

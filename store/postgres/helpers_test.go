@@ -110,7 +110,11 @@ func asRole(tb testing.TB, url, role string) string {
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func config(url string) Config {
-	return Config{URL: url, Cluster: func() string { return "c1" }}
+	cfg := Config{URL: url, Cluster: func() string { return "c1" }}
+	if os.Getenv("TEST_COLUMNAR") != "" { // make test-database repeats the tests that do not depend on the layout
+		cfg.Columnar, cfg.Upgraded = ColumnarAlways, func() bool { return true }
+	}
+	return cfg
 }
 
 func open(tb testing.TB, cfg Config) *DB {

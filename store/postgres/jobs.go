@@ -50,7 +50,7 @@ type job struct {
 }
 
 const (
-	selectJobs = `select j.job_id, j.proc_name::text, coalesce(a.view_name, j.hypertable_name)::text, j.scheduled, j.schedule_interval,
+	selectJobs = `select j.job_id, j.proc_name::text, coalesce(a.view_name, j.hypertable_name, 'telemetry')::text, j.scheduled, j.schedule_interval,
 			coalesce(s.consecutive_failures, 0), coalesce(e.sqlerrcode, ''), coalesce(e.err_message, ''),
 			case when isfinite(s.next_start) then now() - s.next_start end,
 			case when isfinite(s.last_start) and not isfinite(s.last_finish) then now() - s.last_start end,
@@ -62,6 +62,7 @@ const (
 		left join lateral (select sqlerrcode, err_message from timescaledb_information.job_errors
 			where s.consecutive_failures > 0 and job_id = j.job_id and sqlerrcode is not null order by start_time desc limit 1) e on true
 		where coalesce(a.view_schema, j.hypertable_schema) = current_schema() and coalesce(a.view_name, j.hypertable_name) = any($1)
+			or j.proc_schema = current_schema() and j.proc_name in ('sluice_compress', 'sluice_aggregate')
 		order by 1`
 	// Other roles' backend_type is hidden from a role without privileges; application_name is not.
 	selectScheduler = `select exists (select from pg_stat_activity
@@ -113,6 +114,9 @@ func (db *DB) AlarmDetails() []alarm.Alarm {
 	if !db.ready {
 		return nil // Health has the cause
 	}
+	if db.lag.growing(time.Now()) {
+		return append(slices.Clone(db.alarms), db.overloadAlarm(db.layout == layoutHypertable && !db.apache))
+	}
 	return slices.Clone(db.alarms)
 }
 
@@ -155,6 +159,11 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 	if alarms, err = db.scatterAlarms(ctx, c, &m.scatter, now); err != nil {
 		return nil, err
 	}
+	backlog, err := db.layoutAlarms(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	alarms = append(alarms, backlog...)
 	if db.m.stranded.Set(0); stranded {
 		db.m.stranded.Set(1)
 		alarms = append(alarms, alarm.New(alarm.DatabaseRowsHidden, "", strandedAlarm))
@@ -162,7 +171,7 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 	db.mu.Lock()
 	aggregates := db.aggregates
 	db.mu.Unlock()
-	rows, err := c.Query(ctx, selectJobs, []string{"telemetry", aggregateViews[0].Name, aggregateViews[1].Name})
+	rows, err := c.Query(ctx, selectJobs, append([]string{aggregateViews[0].Name, aggregateViews[1].Name}, tableNames[:]...))
 	if err != nil {
 		return alarms, err
 	}
@@ -183,6 +192,9 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 	counts, firstSeen := map[string]float64{}, map[int32]time.Time{}
 	for i := range jobs {
 		j := &jobs[i]
+		if j.Proc == refreshProc && db.layouts()[tableReadings].HourlySince != nil {
+			continue // replaced by sluice_aggregate
+		}
 		if firstSeen[j.ID] = m.firstSeen[j.ID]; firstSeen[j.ID].IsZero() || j.Late != nil || j.Started != nil {
 			firstSeen[j.ID] = now
 		}
@@ -193,7 +205,7 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 		}
 	}
 	m.firstSeen = firstSeen
-	for _, p := range db.policies(history{keepMinutes: true}) {
+	for _, p := range append(db.policies(history{keepMinutes: true}), ownJobs...) {
 		if aggregates && p.on && !slices.ContainsFunc(jobs, func(j job) bool { return j.Proc == p.proc && j.Rel == p.rel }) {
 			counts[jobMissing]++
 			alarms = append(alarms, alarm.Newf(alarm.DatabaseJobFailing, "job/"+p.proc+":"+p.rel,

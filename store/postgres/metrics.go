@@ -29,6 +29,8 @@ type metrics struct {
 	readErrors        prometheus.Counter
 	migrationsDone    prometheus.Counter
 	expiredRows       prometheus.Counter
+	columnarRows      prometheus.Counter
+	chunkSeconds      *prometheus.GaugeVec
 	stranded          prometheus.Gauge
 	schedulerDown     prometheus.Gauge
 	unhealthyJobs     *prometheus.GaugeVec
@@ -55,6 +57,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		connects:      counter("connects_total", "Connections opened."),
 		connectErrors: counter("connect_failures_total", "Attempts to connect or migrate that failed."),
 		writes:        counter("writes_total", "Transactions committed."),
+		columnarRows:  counter("columnar_rows_total", "Readings and attribute changes written to TimescaleDB as compressed batches."),
+		chunkSeconds:  f.NewGaugeVec(prometheus.GaugeOpts{Name: prefix + "chunk_seconds", Help: "Length of new TimescaleDB chunks."}, []string{"table"}),
 		writeBatches: f.NewHistogram(prometheus.HistogramOpts{
 			Name: prefix + "write_batches", Help: "Shard batches per transaction.", Buckets: prometheus.ExponentialBuckets(1, 2, 7),
 		}),

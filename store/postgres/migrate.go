@@ -25,7 +25,7 @@ const (
 	// versionTable holds the number of the last migration.
 	versionTable = "sluice_schema_version"
 	// schemaVersion is that of the newest file in migrations.
-	schemaVersion = 18
+	schemaVersion = 20
 	// serverVersionMin is 14: the first with date_bin.
 	serverVersionMin = 140000
 	// migrateTimeout bounds all migrations together, which no statement timeout
@@ -128,6 +128,9 @@ func (db *DB) prepare(ctx context.Context) error {
 			db.logger.Warn("TimescaleDB's jobs or chunks do not match the configuration: run sluice database migrate as the owner of the tables", "err", err)
 			err = nil
 		}
+	}
+	if err == nil {
+		err = db.prepareLayouts(ctx, c, l)
 	}
 	if err == nil {
 		_, err = db.findReadings(ctx, c, l, time.Now())
@@ -359,7 +362,7 @@ func (db *DB) templateData(ctx context.Context, c *pgx.Conn) (map[string]any, er
 	}
 	return map[string]any{
 		"schema": *schema, "extension": ts, "hypertable": ts != "", "columnstore": community,
-		"days": int(db.cfg.Chunk / day), "lock": partitionLock, "views": aggregateViews,
+		"hours": int(db.cfg.Chunk / time.Hour), "lock": partitionLock, "views": aggregateViews,
 	}, nil
 }
 

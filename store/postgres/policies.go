@@ -94,6 +94,7 @@ type history struct {
 	longChunk   time.Duration // length of the chunk of minutes in use, if it is from before that migration
 	complete    time.Duration // how far back no readings have been dropped by an earlier retention; 0: all the way
 	release     release
+	tables      []string // the hypertables other than telemetry
 }
 
 const selectHistory = `select keep_minutes, coalesce(now() - expired_before, '0'), coalesce((select max(c.range_end - c.range_start)
@@ -123,11 +124,14 @@ func (db *DB) viewChunk(v aggregateView, h history) time.Duration {
 	if keep := db.keepsView(v, h); keep > 0 && keep <= dailyChunksMax {
 		return day
 	}
-	return db.cfg.Chunk
+	return max(db.cfg.Chunk, day)
 }
 
 func (db *DB) policies(h history) []policy {
 	list := []policy{compression("telemetry", db.cfg.CompressAfter), retention("telemetry", db.cfg.Retention)}
+	for _, table := range h.tables {
+		list = append(list, compression(table, db.cfg.CompressAfter))
+	}
 	for _, v := range aggregateViews {
 		after := min(db.cfg.CompressAfter, aggregateCompressAfter)
 		if after > 0 && v.Step == time.Minute && h.longChunk > 0 {
@@ -146,8 +150,8 @@ func compression(rel string, after time.Duration) policy {
 	}
 }
 
-// retentionMin is the least after which TimescaleDB drops a chunk, which covers a
-// day or more anyway: the refresh of the hours needs some of them.
+// retentionMin is the least after which TimescaleDB drops a chunk: the refresh of the
+// hours needs some of them.
 const retentionMin = 6 * time.Hour
 
 func retention(rel string, d time.Duration) policy {
@@ -157,6 +161,8 @@ func retention(rel string, d time.Duration) policy {
 		remove: fmt.Sprintf("select remove_retention_policy('%s')", rel),
 	}
 }
+
+const refreshProc = "policy_refresh_continuous_aggregate"
 
 // refresh materialises all but the youngest buckets, a day in each transaction. TimescaleDB's
 // default of ten buckets takes 13,000 transactions for the minutes of 90 days.
@@ -168,7 +174,7 @@ func (db *DB) refresh(v aggregateView, h history) policy {
 		batches = fmt.Sprintf(", buckets_per_batch => %d, max_batches_per_execution => 0", day/v.Step)
 	}
 	return policy{
-		proc: "policy_refresh_continuous_aggregate", rel: v.Name, every: every, on: true, config: config,
+		proc: refreshProc, rel: v.Name, every: every, on: true, config: config,
 		want: []setting{{"end_offset", 2 * v.Step}, {"start_offset", db.refreshStart(v, h)}},
 		add: fmt.Sprintf("select add_continuous_aggregate_policy('%s', start_offset => $2::interval, end_offset => $1::interval, schedule_interval => interval '%d seconds'%s)",
 			v.Name, int64(every/time.Second), batches),
@@ -196,18 +202,19 @@ func (db *DB) refreshStart(v aggregateView, h history) time.Duration {
 func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error {
 	ctx, cancel := db.bounded(ctx)
 	defer cancel()
-	return pgx.BeginTxFunc(ctx, c.Conn, c.transaction(pgx.TxOptions{}), func(tx pgx.Tx) error {
+	return pgx.BeginTxFunc(ctx, c.Conn, c.transaction(pgx.TxOptions{IsoLevel: pgx.ReadCommitted}), func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, "select pg_advisory_xact_lock($1)", int64(partitionLock)); err != nil {
 			return err
 		}
-		if err := db.applyChunk(ctx, tx, "telemetry", db.cfg.Chunk); err != nil || !aggregates {
+		tables, err := db.applyChunks(ctx, tx)
+		if err != nil || !aggregates {
 			return err
 		}
 		if _, err := tx.Exec(ctx, noteExpired, enforced(db.cfg.Retention)); err != nil {
 			return fmt.Errorf("record which readings have expired: %w", err)
 		}
-		h := history{release: c.timescale}
-		if err := tx.QueryRow(ctx, selectHistory, aggregateViews[0].Name, db.cfg.Chunk).Scan(&h.keepMinutes, &h.complete, &h.longChunk); err != nil {
+		h := history{release: c.timescale, tables: tables}
+		if err := tx.QueryRow(ctx, selectHistory, aggregateViews[0].Name, max(db.cfg.Chunk, day)).Scan(&h.keepMinutes, &h.complete, &h.longChunk); err != nil {
 			return fmt.Errorf("inspect aggregates: %w", err)
 		}
 		if err := db.applyJobSettings(ctx, tx, c.timescale); err != nil {
@@ -226,8 +233,45 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 				return fmt.Errorf("%s of %s: %w", p.proc, p.rel, err)
 			}
 		}
-		return nil
+		_, err = tx.Exec(ctx, scheduleMaintenance)
+		return err
 	})
+}
+
+// ownJobs are the procedures of migration 020.
+var ownJobs = []policy{{proc: "sluice_compress", rel: "telemetry", on: true}, {proc: "sluice_aggregate", rel: "telemetry", on: true}}
+
+// scheduleMaintenance adds ownJobs, and pauses refresh policies that were created again although they are replaced.
+const scheduleMaintenance = `select add_job(name::regproc, '1 minute', fixed_schedule => false) from unnest(array['sluice_compress', 'sluice_aggregate']) name
+	where not exists (select from timescaledb_information.jobs where proc_schema = current_schema() and proc_name = name);
+	select sluice_schedule_aggregates()`
+
+// applyChunks applies Config.Chunk to all hypertables, and lists those other than telemetry.
+func (db *DB) applyChunks(ctx context.Context, tx pgx.Tx) (others []string, err error) {
+	var adaptive bool
+	if err := tx.QueryRow(ctx, "select to_regclass('sluice_layout') is not null").Scan(&adaptive); err != nil {
+		return nil, fmt.Errorf("look for sluice_layout: %w", err)
+	}
+	if !adaptive {
+		return nil, db.applyChunk(ctx, tx, "telemetry", db.cfg.Chunk)
+	}
+	for table, name := range tableNames {
+		var length time.Duration
+		var compressed bool
+		err := tx.QueryRow(ctx, `update sluice_layout set chunk_max = $2 where name = $1 returning least(chunk, chunk_max), exists (
+			select from timescaledb_information.hypertables where hypertable_schema = current_schema() and hypertable_name = $1 and compression_enabled)`,
+			name, db.cfg.Chunk).Scan(&length, &compressed)
+		if err != nil {
+			return nil, fmt.Errorf("record the chunk length of %s: %w", name, err)
+		}
+		if err := db.applyChunk(ctx, tx, name, length); err != nil {
+			return nil, err
+		}
+		if compressed && table != tableReadings {
+			others = append(others, name)
+		}
+	}
+	return others, nil
 }
 
 // applyChunk sets the length of the next chunks of a table or an aggregate.

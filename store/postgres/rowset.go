@@ -25,6 +25,9 @@ func (p *parameters) add(v any) string {
 	return fmt.Sprint("$", len(*p))
 }
 
+// planned returns the arguments for a statement that is planned for their values each time.
+func (p parameters) planned() []any { return append([]any{pgx.QueryExecModeCacheDescribe}, p...) }
+
 // rowSet selects rows of a table with a time column.
 type rowSet struct {
 	table, condition string
@@ -54,7 +57,11 @@ type spanFunc func(ctx context.Context, c *conn, cluster string, span *gap) erro
 
 // eachSpan divides the rows of a period into spans and calls do for each, in its own transaction.
 func (db *DB) eachSpan(ctx context.Context, rows rowSet, period gap, do spanFunc) error {
-	for length := deleteSpan; period.from < period.to; {
+	length := deleteSpan
+	if db.layouts()[tableReadings].Columnar {
+		length = day // each hour decompresses a batch of several devices
+	}
+	for period.from < period.to {
 		span := period
 		err := db.change(ctx, func(ctx context.Context, c *conn, cluster string) error {
 			var oldest time.Time

@@ -46,6 +46,8 @@ type scanner struct {
 	origin  int64 // from, or a later time before which there are no readings
 	width   int64 // of its window, from origin; 0 is the whole period
 	block   scanBlock
+	rows    *scan.Rows           // that receive the block
+	at      telemetry.Watermarks // in its snapshot
 }
 
 func (s *scanner) page(device int) *scan.Page {
@@ -58,13 +60,11 @@ func (s *scanner) page(device int) *scan.Page {
 
 func (s *scanner) load(ctx context.Context, rows *scan.Rows) error {
 	began := time.Now()
-	var at telemetry.Watermarks
-	err := s.db.snapshot(ctx, func(ctx context.Context, c *conn, cluster string) (err error) {
-		if at, err = s.db.requireWatermarks(ctx, c, cluster, s.shard, s.required); err != nil {
-			return err
-		}
-		return s.read(ctx, c, rows)
-	})
+	s.rows = rows
+	err := s.readShared(ctx)
+	if err != nil {
+		err = s.db.snapshot(ctx, s.read)
+	}
 	if err != nil {
 		s.db.m.readErrors.Inc()
 		return fmt.Errorf("read devices from %s: %w", s.request.Devices[rows.First], explain(err))
@@ -73,16 +73,28 @@ func (s *scanner) load(ctx context.Context, rows *scan.Rows) error {
 	s.db.m.readPoints.Add(float64(s.block.count))
 	s.block.addTo(rows)
 	s.advance(rows)
-	return s.check(at)
+	return s.check(s.at)
+}
+
+// readShared fills s.block together with the scans of other shards.
+func (s *scanner) readShared(ctx context.Context) error {
+	for s.db.sharesReads(s.devices, s.window().to) && len(s.request.Devices) > windowDevicesFew {
+		key := fmt.Sprintf("%q %q %d %d", s.request.Sensors.Names, s.request.Sensors.Prefixes, s.request.Include, s.window())
+		err := s.db.scans.join(ctx, key, s.shard, s, func(group []*scanner) error {
+			return s.db.snapshot(ctx, func(ctx context.Context, c *conn, cluster string) error { return readBlocks(ctx, c, cluster, group) })
+		})
+		if err != nil || s.block.count < s.block.limit() {
+			return err
+		}
+		s.devices = max(1, s.devices/scanGrowthMax)
+	}
+	return errReadAlone
 }
 
 // read fills s.block.
-func (s *scanner) read(ctx context.Context, c *conn, rows *scan.Rows) error {
+func (s *scanner) read(ctx context.Context, c *conn, cluster string) error {
 	for {
-		s.devices = min(s.devices, rows.Last+1-rows.First)
-		s.block = scanBlock{scanner: s, first: rows.First, window: s.window(), readings: s.block.readings[:0]}
-		rows.Reset()
-		if err := s.block.read(ctx, c, rows); err != nil || s.block.count < s.block.limit() {
+		if err := readBlocks(ctx, c, cluster, []*scanner{s}); err != nil || s.block.count < s.block.limit() {
 			return err
 		}
 		if s.devices > 1 {

@@ -39,8 +39,10 @@ func (b *scanBlock) ids() []string {
 }
 
 // where selects the devices and sensors of the block in a period.
-func (b *scanBlock) where(p *parameters, period gap) string {
-	where := fmt.Sprintf("device_id = any(%s) and time >= %s and time < %s", p.add(b.ids()), p.add(clamp(period.from)), p.add(clamp(period.to)))
+func (b *scanBlock) where(p *parameters, period gap) string { return b.whereOf(p, b.ids(), period) }
+
+func (b *scanBlock) whereOf(p *parameters, devices []string, period gap) string {
+	where := b.scanner.db.deviceCondition(p, devices, period.from) + period.condition(p)
 	sensors := &b.scanner.request.Sensors
 	switch {
 	case len(sensors.Prefixes) > 0:
@@ -59,45 +61,74 @@ func asTexts(list []string) []string {
 	return out
 }
 
-func (b *scanBlock) read(ctx context.Context, c *conn, out *scan.Rows) error {
-	b.positions = make(map[string]int, len(b.ids()))
-	for i, id := range b.ids() {
-		b.positions[id] = b.first + i
+// readBlocks reads the next block of some scans that differ only in their shards and devices.
+func readBlocks(ctx context.Context, c *conn, cluster string, group []*scanner) (err error) {
+	var ids []string
+	blocks := map[string]*scanBlock{}
+	for _, s := range group {
+		if s.at, err = s.db.requireWatermarks(ctx, c, cluster, s.shard, s.required); err != nil {
+			return err
+		}
+		s.rows.Reset()
+		s.devices = min(s.devices, s.rows.Last+1-s.rows.First)
+		s.block = scanBlock{scanner: s, first: s.rows.First, window: s.window(), readings: s.block.readings[:0], positions: make(map[string]int, s.devices)}
+		for i, id := range s.block.ids() {
+			s.block.positions[id], blocks[id] = s.block.first+i, &s.block
+		}
+		ids = append(ids, s.block.ids()...)
 	}
-	if err := b.readReadings(ctx, c, out); err != nil || !b.scanner.request.Rollups {
-		return err
+	limit := group[0].block.limit()
+	if len(group) > 1 {
+		if limit = len(group) * scanRowsMax; len(blocks) < len(ids) {
+			return errReadAlone
+		}
 	}
-	return b.readRollups(ctx, c, out)
+	count, err := group[0].block.readReadings(ctx, c, ids, blocks, limit)
+	for _, s := range group {
+		if b := &s.block; count == limit {
+			b.count = b.limit() // any block may be incomplete
+		} else if err == nil && s.request.Rollups && b.count < b.limit() {
+			err = b.readRollups(ctx, c, s.rows)
+		}
+	}
+	return err
 }
 
-func (b *scanBlock) readReadings(ctx context.Context, c *conn, out *scan.Rows) error {
+// readReadings applies the conditions of b to all devices, and adds each reading to the block of its device.
+func (b *scanBlock) readReadings(ctx context.Context, c *conn, ids []string, blocks map[string]*scanBlock, limit int) (count int, err error) {
 	var p parameters
-	where := b.where(&p, b.window)
+	where := b.whereOf(&p, ids, b.window)
 	sql := "select time, received, sensor, value, score, quality, device_id from telemetry where " + where
 	if include := b.scanner.request.Include; include&telemetry.QualityMarked != 0 {
 		sql += " union all select time, received, " + markedKey + ", " + markedValue + ", 0::real, quality, device_id " +
 			"from telemetry_marked where " + where + markedIncluded(include)
 	}
-	sql += " limit " + p.add(b.limit())
+	sql += " limit " + p.add(limit)
 	rows, err := c.Query(ctx, sql, append([]any{pgx.QueryResultFormats{pgx.BinaryFormatCode}}, p...)...)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer rows.Close()
-	for names := map[string]string{}; rows.Next(); b.count++ {
+	for names := map[string]string{}; rows.Next(); count++ {
 		values := rows.RawValues()
 		point, err := decodePoint(rows.FieldDescriptions()[0].Format, values, names)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		device, name := b.positions[string(values[len(values)-1])], out.Name(point.Sensor)
-		if name != scan.Unselected && !b.scanner.deleted[device].Covers(point.Sensor, point.Time, point.Received) {
-			row := point.Row()
-			row.Device, row.Sensor = uint32(device), uint32(name)
-			b.readings = append(b.readings, row)
-		}
+		id := values[len(values)-1]
+		blocks[string(id)].add(id, &point)
 	}
-	return rows.Err()
+	return count, rows.Err()
+}
+
+func (b *scanBlock) add(id []byte, point *store.Point) {
+	b.count++
+	device, name := b.positions[string(id)], b.scanner.rows.Name(point.Sensor)
+	if name != scan.Unselected && !b.scanner.deleted[device].Covers(point.Sensor, point.Time, point.Received) {
+		row := point.Row()
+		row.Device, row.Sensor = uint32(device), uint32(name)
+		b.readings = append(b.readings, row)
+	}
 }
 
 // addTo passes the readings on in the order of their arrival.

@@ -318,7 +318,7 @@ func TestBadConfigurationIsRefused(t *testing.T) {
 			t.Errorf("the error tells the password: %v", err)
 		}
 	}
-	err := Config{URL: "postgres://h/x", Conns: 1000, StatementTimeout: -1, Chunk: time.Hour}.Validate()
+	err := Config{URL: "postgres://h/x", Conns: 1000, StatementTimeout: -1, Chunk: 90 * time.Minute}.Validate()
 	for _, want := range []string{"cluster id", "connections 1000", "statement timeout", "chunk 1h"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in %v", want, err)

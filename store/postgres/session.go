@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,6 +31,7 @@ type conn struct {
 	searchPath string // when the session began
 	limits     string // statements that follow the begin of a transaction: its limits where the session lacks them, and guardActive
 	timescale  release
+	columnar   bool // TimescaleDB is one of columnarVersions
 }
 
 // begin is the statement that begins a transaction that writes. Whoever has waited for a lock has to see what its
@@ -50,6 +52,14 @@ func (c *conn) transaction(o pgx.TxOptions) pgx.TxOptions {
 	}
 	o.BeginQuery += c.limits
 	return o
+}
+
+// execCommitted runs a statement in a transaction of its own, whatever the database's default isolation level is.
+func (c *conn) execCommitted(ctx context.Context, sql string, args ...any) error {
+	return pgx.BeginTxFunc(ctx, c.Conn, pgx.TxOptions{BeginQuery: c.begin()}, func(tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, sql, args...)
+		return err
+	})
 }
 
 // Of the ways to find out about sessions.
@@ -115,7 +125,8 @@ func (db *DB) greet(ctx context.Context, c *conn) (shared bool, err error) {
 	}
 	row := answer[0].Rows[0]
 	c.searchPath, c.identity = string(row[1]), string(row[2])
-	c.timescale = parseRelease(string(answer[len(answer)-1].Rows[0][0]))
+	version := string(answer[len(answer)-1].Rows[0][0])
+	c.timescale, c.columnar = parseRelease(version), slices.Contains(columnarVersions, version)
 	return string(row[0]) != strconv.FormatUint(uint64(c.PgConn().PID()), 10), nil
 }
 

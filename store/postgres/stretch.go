@@ -21,6 +21,7 @@ type stretch struct {
 	from, to, lo, hi int64
 	view             string // "": none
 	ranges           bool   // there is selectRanges to ask
+	stale            bool   // there is selectStale to ask
 	step             int64  // of the view
 	expired          int64  // retention may have dropped readings before this time
 	holes            []gap  // ascending, apart from each other, whole buckets of the view
@@ -43,6 +44,7 @@ func (db *DB) newStretch(q store.Aggregate) stretch {
 	aggregates, ranges := db.aggregates, db.ranges
 	db.mu.Unlock()
 	s := stretch{from: max(q.From, timeMin), to: min(q.To, timeMax), ranges: ranges, expired: timeMin}
+	s.stale = db.layouts()[tableReadings].ColumnarSince != nil
 	if db.cfg.Retention > 0 {
 		s.expired = clock.Micros(time.Now().Add(-db.cfg.Retention))
 	}
@@ -102,13 +104,24 @@ const selectRanges = `
 		select i.lowest_modified_value, i.greatest_modified_value
 		from v join _timescaledb_catalog.continuous_aggs_materialization_ranges i on i.materialization_id = v.mat`
 
-// look finds the holes, in addition to known ones.
-func (s *stretch) look(ctx context.Context, c *conn, known ...gap) error {
+// selectStale is the part of selectHoles for the late readings of some devices ($4) that have skipped the lists.
+const selectStale = `
+		union all
+		select (extract(epoch from hour) * 1000000)::bigint, (extract(epoch from hour + interval '1 hour') * 1000000)::bigint - 1
+		from sluice_find_stale($4) hour`
+
+// look finds the holes of some devices, in addition to known ones.
+func (s *stretch) look(ctx context.Context, c *conn, devices []string, known ...gap) error {
 	ranges := ""
 	if s.ranges {
 		ranges = selectRanges
 	}
-	rows, err := c.Query(ctx, fmt.Sprintf(selectHoles, ranges), s.view, s.lo, s.hi)
+	args := []any{s.view, s.lo, s.hi}
+	if s.stale {
+		ranges += selectStale
+		args = append(args, devices)
+	}
+	rows, err := c.Query(ctx, fmt.Sprintf(selectHoles, ranges), args...)
 	if err != nil {
 		return fmt.Errorf("find stale ranges of %s: %w", s.view, err)
 	}

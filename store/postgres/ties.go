@@ -64,10 +64,11 @@ func (t lastTies) search(ctx context.Context, c *conn, q *store.Aggregate, keys 
 	}
 	slices.Sort(devices)
 	slices.Sort(sensors)
-	p := parameters{slices.Compact(devices), slices.Compact(sensors), times}
+	devices = slices.Compact(devices)
+	p := parameters{devices, slices.Compact(sensors), times, devices[0], devices[len(devices)-1]}
 	// "is true" keeps the times a hashed filter. As index keys, they would be tried for every device and chunk.
 	sql := `select device_id, sensor, time, (array_agg(value order by received desc, value desc))[1] from telemetry
-		where device_id = any($1) and sensor = any($2) and (time = any($3)) is true` +
+		where device_id between $4 and $5 and device_id = any($1) and sensor = any($2) and (time = any($3)) is true` +
 		period.condition(&p) + newDeletedFilter(&p, q.Deleted.List()).readings + " group by 1, 2, 3 having count(*) > 1"
 	var device, sensor string
 	var at time.Time

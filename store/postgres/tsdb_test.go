@@ -288,7 +288,7 @@ func jobs(t *testing.T, url string) []string {
 	return ask[string](t, url, `select proc_name || ' ' || hypertable_name || ' ' || case proc_name
 			when 'policy_retention' then config ->> 'drop_after' when 'policy_compression' then config ->> 'compress_after'
 			else coalesce(config ->> 'start_offset', '-') || ' ' || (config ->> 'end_offset') || ' ' || schedule_interval end
-		from timescaledb_information.jobs where job_id >= 1000 order by 1`)
+		from timescaledb_information.jobs where job_id >= 1000 and hypertable_name not in ('telemetry_marked', 'device_changes') order by 1`)
 }
 
 // changePolicies: whatever the configuration says now is altered in place, and a
@@ -468,33 +468,6 @@ func timescaleRefusesARow(t *testing.T, url string, db *DB) {
 	}
 	if n := one[int64](t, url, "select count(*) from dead_letters where reason like '%plausible%' and sqlstate = '23514'"); n != 2 {
 		t.Errorf("%d dead letters, want 2", n)
-	}
-}
-
-// TestDirectCompressNeedsATableWithoutAggregates is why COPY does not use it: once TimescaleDB
-// compresses directly beside a continuous aggregate, it should be measured.
-func TestDirectCompressNeedsATableWithoutAggregates(t *testing.T) {
-	t.Parallel()
-	url := wasm(t)
-	cfg := config(url)
-	cfg.Conns = 1
-	db := open(t, cfg)
-	const week = 7 * 24 * 3600 * 1_000_000
-	write(t, db, fleet(5, 0, 10, 20, 1, t0))
-	ask[int](t, url, "set timescaledb.enable_direct_compress_copy = on") // there is one session
-	compressed := func() []bool {
-		return ask[bool](t, url, "select is_compressed from timescaledb_information.chunks where hypertable_name = 'telemetry' order by range_start")
-	}
-	write(t, db, fleet(5, 10, 40, 20, 300, t0+3*week))
-	if got := compressed(); !slices.Equal(got, []bool{false, false}) {
-		t.Errorf("beside the aggregates, chunks are compressed: %v; measure COPY with it again", got)
-	}
-	for _, v := range aggregateViews {
-		ask[int](t, url, "drop materialized view "+v.Name)
-	}
-	write(t, db, fleet(5, 40, 90, 20, 300, t0+6*week))
-	if got := compressed(); !slices.Equal(got, []bool{false, false, true}) {
-		t.Errorf("without aggregates, chunks are compressed: %v, want the new one", got)
 	}
 }
 

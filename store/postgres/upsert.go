@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -22,7 +23,11 @@ func (w *writer) upsertDevices(ctx context.Context, lo, hi int) error {
 		ids[i], attributes[i] = u.Device, attributesJSON(u.Attributes)
 		first[i], last[i] = time.UnixMicro(u.FirstSeen), time.UnixMicro(u.LastSeen)
 	}
-	_, err := w.exec(ctx, upsertDevices+w.inTransfer(unlessDeviceIsNewer), ids, attributes, first, last)
+	sql := upsertDevices + w.inTransfer(unlessDeviceIsNewer)
+	if w.requests[0].deferred {
+		sql = updateDevices
+	}
+	_, err := w.exec(ctx, sql, ids, attributes, first, last)
 	return err
 }
 
@@ -32,6 +37,34 @@ const upsertDevices = `insert into devices as d (device_id, attributes, first_se
 	on conflict (device_id) do update set attributes = excluded.attributes,
 	first_seen = least(d.first_seen, excluded.first_seen),
 	last_seen = greatest(excluded.last_seen, case when d.last_seen < now() + interval '1 hour' then d.last_seen end)` // else a clock was ahead
+
+// updateDevices inserts nothing, because a device may have been deleted since its state was read.
+const updateDevices = `update devices d set attributes = u.attributes::jsonb,
+	last_seen = greatest(u.last_seen, case when d.last_seen < now() + interval '1 hour' then d.last_seen end)
+	from unnest($1::text[], $2::text[], $3::timestamptz[], $4::timestamptz[]) as u(device_id, attributes, first_seen, last_seen)
+	where d.device_id = u.device_id and (d.last_seen <> u.last_seen or d.attributes <> u.attributes::jsonb)`
+
+// DefersDevices reports whether leaders may omit device updates from batches and pass them to UpdateDevices later.
+func (db *DB) DefersDevices() bool { return db.upgraded() }
+
+// UpdateDevices stores b.Updates in the existing rows of devices. b has no rows, and From and To are the watermark of the
+// live lane, which fences the update like a Write.
+func (db *DB) UpdateDevices(ctx context.Context, b *telemetry.Batch) error {
+	ctx, cancel := db.join(ctx)
+	defer cancel()
+	select {
+	case db.writes <- struct{}{}:
+	case <-ctx.Done():
+		return db.stopped(ctx)
+	}
+	defer func() { <-db.writes }()
+	r := &request{ctx: ctx, batch: b, done: make(chan error, 1), deferred: true}
+	db.writeGroup(ctx, []*request{r})
+	if err := <-r.done; err != nil {
+		return fmt.Errorf("update the devices of shard %d: %w", b.Shard, explain(err))
+	}
+	return nil
+}
 
 // attributesJSON is an object of texts.
 func attributesJSON(list []telemetry.Attribute) string {

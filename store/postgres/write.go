@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -76,6 +77,8 @@ func (db *DB) committed(w *writer, took time.Duration) {
 	db.m.writeSeconds.Observe(took.Seconds())
 	for _, r := range w.requests {
 		db.countExpired(r.batch)
+		db.adapter.count(r.batch)
+		db.lag.observe(r.batch, time.Now())
 		if r.batch.Known != nil {
 			r.batch.Known(r.known)
 		}
@@ -88,6 +91,7 @@ func (db *DB) committed(w *writer, took time.Duration) {
 		}
 	}
 	db.m.writeRows.Add(float64(w.rows - refused))
+	db.m.columnarRows.Add(float64(w.batched))
 	if w.rows > 0 {
 		db.m.copyRows.Observe(float64(w.rows))
 	}
@@ -111,13 +115,17 @@ func (db *DB) attempt(ctx context.Context, w *writer) error {
 	return err
 }
 
-// preparePartitions creates the partitions that the batches need. It runs before their transaction.
+// preparePartitions creates the partitions or chunks that the batches need. It runs before their transaction.
 func (w *writer) preparePartitions(ctx context.Context) (err error) {
 	w.db.mu.Lock()
 	partitioned := w.db.layout == layoutPartitioned
 	w.db.mu.Unlock()
-	for i := 0; partitioned && err == nil && i < len(w.requests); i++ {
-		err = w.db.ensurePartitions(ctx, w.conn, w.requests[i].batch)
+	ensure := w.db.ensureWideChunks
+	if partitioned {
+		ensure = w.db.ensurePartitions
+	}
+	for i := 0; err == nil && i < len(w.requests); i++ {
+		err = ensure(ctx, w.conn, w.requests[i].batch)
 	}
 	return err
 }
@@ -137,11 +145,13 @@ type writer struct {
 	transfer  bool  // the batch comes from the embedded store, see transfer.go
 	letters   []letter
 	messages  []refusedMessage // that letters refer to
-	room      *room            // of a hypertable; nil until a reading is far from the present
+	layouts   *layouts
+	batched   int   // rows written as columnar batches
+	room      *room // of a hypertable; nil until a reading is far from the present
 }
 
 func newWriter(db *DB, cluster string, group []*request, careful bool) *writer {
-	return &writer{db: db, cluster: cluster, requests: slices.Clone(group), careful: careful}
+	return &writer{db: db, cluster: cluster, requests: slices.Clone(group), careful: careful, layouts: db.layouts()}
 }
 
 // gather lists what the batches that are left bring.
@@ -210,6 +220,9 @@ func (w *writer) fill(ctx context.Context) error {
 	if err := w.expect(ctx); err != nil || len(w.requests) == 0 {
 		return err
 	}
+	if err := w.avoidSorts(ctx); err != nil || len(w.requests) == 0 {
+		return err
+	}
 	if err := w.leaveOut(ctx); err != nil {
 		return err
 	}
@@ -276,14 +289,14 @@ func (w *writer) copyRows(ctx context.Context, lo, hi int) error {
 		return err
 	}
 	marked := countMarked(parts)
-	if err := w.copyFrom(ctx, copyTelemetry, &rowReader{parts: slices.Clone(parts)}, hi-lo-marked); err != nil {
+	if err := w.copyTable(ctx, tableReadings, parts, hi-lo-marked); err != nil {
 		return err
 	}
-	return w.copyFrom(ctx, copyMarked, &rowReader{parts: parts, marked: true}, marked)
+	return w.copyTable(ctx, tableMarked, parts, marked)
 }
 
 // copyFrom runs one COPY of a known number of rows, unless that is zero.
-func (w *writer) copyFrom(ctx context.Context, sql string, r *rowReader, rows int) error {
+func (w *writer) copyFrom(ctx context.Context, sql string, r io.Reader, rows int) error {
 	if rows == 0 {
 		return nil
 	}
@@ -299,14 +312,6 @@ func (w *writer) copyFrom(ctx context.Context, sql string, r *rowReader, rows in
 		w.db.logger.Warn("the database stored fewer rows than were sent: a trigger is dropping them", "shard", w.requests[0].batch.Shard, "given", rows, "taken", n)
 	}
 	return nil
-}
-
-// copyChanges copies changes of attributes.
-func (w *writer) copyChanges(ctx context.Context, lo, hi int) error {
-	ctx, cancel := w.db.bounded(ctx)
-	defer cancel()
-	_, err := w.conn.PgConn().CopyFrom(ctx, newChangeReader(w.changes[lo:hi]), copyChanges)
-	return err
 }
 
 func (w *writer) commit(ctx context.Context) error {

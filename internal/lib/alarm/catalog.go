@@ -157,6 +157,10 @@ var catalog = []kind{
 		meaning: "Readings are scattered over many nearly empty chunks.",
 	},
 	{
+		code: DatabaseOverloaded, severity: Warning, subject: "writes, maintenance or locks/TABLE", page: "guides/database.md#capacity",
+		meaning: "The database cannot keep up with the ingest rate.",
+	},
+	{
 		code: DatabaseRowsHidden, severity: Critical, page: "guides/database.md#readings-in-the-parent-table",
 		meaning: "The parent table has readings that queries do not see.",
 	},

@@ -34,6 +34,7 @@ const (
 	DatabaseJobFailing         Code = "database_job_failing"
 	DatabaseSchedulerDown      Code = "database_scheduler_down"
 	DatabaseChunksScattered    Code = "database_chunks_scattered"
+	DatabaseOverloaded         Code = "database_overloaded"
 	DatabaseRowsHidden         Code = "database_rows_hidden"
 	StoreMismatch              Code = "store_mismatch"
 	MigrationStalled           Code = "migration_stalled"

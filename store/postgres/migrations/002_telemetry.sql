@@ -19,7 +19,7 @@ comment on table telemetry is 'Sluice: one row per reading. score 0..1 is how un
 
 {{ if .hypertable -}}
 select {{ .extension }}.create_hypertable('telemetry', 'time',
-    chunk_time_interval => interval '{{ .days }} days', create_default_indexes => false);
+    chunk_time_interval => interval '{{ .hours }} hours', create_default_indexes => false);
 {{ end }}
 create index telemetry_device_idx on telemetry (device_id, time desc);
 create index telemetry_time_idx on telemetry using brin (time) with (pages_per_range = 32);
