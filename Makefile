@@ -70,9 +70,9 @@ sim: ## simulate nodes and shards under faults in virtual time; about two minute
 	SIM_SEEDS=$${SIM_SEEDS:-8} $(GO) test -count 1 -timeout 60m -v -run 'SurviveWhatever|LoseNothingWhatever|DisksThatLie' ./node ./bench/sim
 
 .PHONY: model replay
-model: ## random sequences of operator actions, compared with a model (SEEDS=300 SEED=1 PARALLEL=4, or PLAN='postgres backup restore'; BINARY=FILE, REDUCE=1)
+model: ## random sequences of operator actions, compared with a model (SEEDS=300 SEED=1 PARALLEL=4, or PLAN='postgres backup restore'; BINARY=FILE, REDUCE=1, TIMESCALE=directory of its postgres)
 	MODEL_SEED=$(SEED) MODEL_SEEDS=$(or $(SEEDS),$(if $(SEED),1,300)) MODEL_PLAN='$(PLAN)' MODEL_REDUCE=$(REDUCE) MODEL_BINARY=$(abspath $(BINARY)) \
-		$(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./bench/model
+		MODEL_TIMESCALE=$(abspath $(TIMESCALE)) $(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./bench/model
 
 replay: ## replay the recordings in SLUICE_DATA over MQTT during a migration, kill -9, a resize, a restore and a rollback (DATABASE=TimescaleDB URL)
 	@MODEL_DATABASE='$(or $(DATABASE),local)' MODEL_PLAN='$(PLAN)' MODEL_BINARY=$(abspath $(BINARY)) \
@@ -150,8 +150,14 @@ bin/mosquitto:
 	elif command -v micromamba >/dev/null; then micromamba create -y -q -p "$(CURDIR)/bin/conda" -c conda-forge mosquitto && ln -sf conda/sbin/mosquitto $@; \
 	else echo "mosquitto is missing: apt-get install mosquitto, or install micromamba" >&2; exit 1; fi
 
-bench-million: build ## a million devices for ten minutes, then faults under that load; 12 GiB of memory, half an hour; report in bin/million.html
-	$(SLUICE) bench million --html bin/million.html
+bench-million: build ## a million devices for ten minutes at a rate that this machine sustains, then faults under that load; 12 GiB of memory, half an hour; report in bin/million.html
+	$(SLUICE) bench million --fit --html bin/million.html
+
+.PHONY: bench-database
+bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a local, otherwise idle TimescaleDB, beside the previous release (DATABASE=superuser's URL DEVICES=100000 DURATION=5m)
+	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
+	@base=$(or $(BASE_BINARY),$$(bench/release.sh)) && cd bench/million && COST_BINARIES="$$base:$(abspath $(or $(BINARY),$(SLUICE)))" COST_DATABASE='$(DATABASE)' \
+		COST_DEVICES=$(or $(DEVICES),100000) COST_DURATION=$(or $(DURATION),5m) $(GO) test -count 1 -timeout 0 -run TestDatabaseCost
 
 bench-connections: ## 500,000 clients on one node over an in-memory listener, without sockets; needs 4 GiB of memory (CLIENTS=100000)
 	$(GO) test -run '^$$' -bench InMemoryConnections -benchtime $(or $(CLIENTS),500000)x -timeout 30m ./node

@@ -13,6 +13,7 @@ import (
 type Config struct {
 	Devices          int           `json:"devices" default:"1000000" help:"Number of devices, each with four sensors."`
 	Interval         time.Duration `json:"interval_ns" default:"10s" help:"Interval between a device's messages."`
+	Fit              bool          `json:"fit,omitempty" help:"Lengthen --interval to a rate that this machine sustains, as measured by a short run with a smaller fleet."`
 	Duration         time.Duration `json:"duration_ns" default:"10m" help:"Duration of the steady phase, which starts once every device has published."`
 	Direct           int           `json:"direct" default:"-1" help:"Number of directly connected devices; -1 means one in 200, up to 5000."`
 	GatewayDevices   int           `json:"gateway_devices" default:"1000" help:"Devices per gateway."`
@@ -89,6 +90,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Database == "" && (c.DatabaseRestart != "" || slices.Contains(c.Faults, faultDatabase) && !slices.Equal(c.Faults, allFaults)) {
 		errs = append(errs, errors.New("a database restart requires --database"))
+	}
+	if c.Fit && c.Database != "" {
+		errs = append(errs, errors.New("--fit measures only the embedded store: set --interval for a database"))
 	}
 	if len(errs) == 0 && c.Reference > 0 && c.Database == "" && c.referenceShape().interval < intervalMin {
 		errs = append(errs, fmt.Errorf("%d devices cannot send %.0f messages per second: use more --reference-devices, or --reference 0s", c.ReferenceDevices, c.shape().rate()))

@@ -18,7 +18,7 @@ import (
 const (
 	// simulatedRestart is long enough for the leaders to leave a gap, see package flush.
 	simulatedRestart = 12 * time.Second
-	// databaseLag is the normal wait of a row: the flush interval of a second, and a few transactions.
+	// databaseLag is the normal wait of a row: a flush interval of up to three seconds, and a few transactions.
 	databaseLag = 5 * time.Second
 )
 

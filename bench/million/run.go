@@ -32,11 +32,23 @@ func runOn(ctx context.Context, cfg Config, dir string, available func() (resour
 	if err != nil {
 		return nil, err
 	}
-	if err := have.suffice(cfg.needs(), dir); err != nil {
+	need := cfg.needs()
+	if cfg.Fit {
+		need.disk = diskReserve // the rate is not known yet
+	}
+	if err := have.suffice(need, dir); err != nil {
 		return nil, err
 	}
 	if entries, _ := os.ReadDir(cfg.Dir); len(entries) > 0 { // one that is not there is made
 		return nil, fmt.Errorf("%s is not empty: the ledger must begin at 0, so use another --data", cfg.Dir)
+	}
+	if cfg.Fit {
+		if err := cfg.fit(ctx, available); err != nil {
+			return nil, err
+		}
+		if err := have.suffice(cfg.needs(), dir); err != nil {
+			return nil, err
+		}
 	}
 	s := cfg.shape()
 	res := &Result{Config: cfg, Rate: s.rate(), Gateways: s.gateways()}

@@ -143,3 +143,13 @@ func TestRecoveryTellsTheStoresFromTheFleet(t *testing.T) {
 		t.Errorf("got %+v, although a node has not answered", rec)
 	}
 }
+
+func TestFitKeepsARateThatTheProbeSustains(t *testing.T) {
+	c := Config{Devices: 1_000_000, Interval: 10 * time.Second}
+	if got := c.fittedInterval(&Steady{Offered: 220_000, Acknowledged: 219_000}); got != c.Interval {
+		t.Errorf("a fast machine gets the interval %v, want %v", got, c.Interval)
+	}
+	if got := c.fittedInterval(&Steady{Offered: 220_000, Acknowledged: 25_100 / fitShare}); got != 40*time.Second {
+		t.Errorf("a slow machine gets the interval %v, want 40s", got)
+	}
+}

@@ -68,6 +68,7 @@ var actions = []action{
 	{"db-start", 6, always, func(r *run) []int { return once(r.databaseDown) }, (*run).startDatabase},
 	{"db-copy", 4, optional, func(r *run) []int { return once(r.server != nil && !r.databaseDown && !r.databaseCopied) }, (*run).copyDatabase},
 	{"db-failover", 3, optional, func(r *run) []int { return once(r.databaseCopied) }, (*run).failOver},
+	{"db-sort", 6, optional, func(r *run) []int { return once(r.canSort()) }, (*run).sortChunks},
 
 	{"correct", 3, optional, func(r *run) []int { return upTo(len(devices), r.hasMarks() && !r.databaseDown) }, (*run).correct},
 

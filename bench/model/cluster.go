@@ -33,6 +33,9 @@ func (r *run) start(ctx context.Context) error {
 		return err
 	}
 	environ := slices.Clone(r.cfg.Environ)
+	if r.cfg.Timescale != "" && !r.plan.Previous {
+		environ = append(environ, "SLUICE_STORE_COLUMNAR=always")
+	}
 	if r.hasMarks() {
 		environ = append(environ, "SLUICE_STORE_RETENTION_DELAY=1s")
 	}

@@ -16,7 +16,11 @@ func (r *run) createDatabase() (err error) {
 	if r.databaseURL = r.cfg.Database; r.databaseURL != "" {
 		return nil
 	}
-	if r.server, err = pgtest.New(pgtest.Options{Settings: []string{"shared_buffers = 16MB", "autovacuum = off"}}); err != nil {
+	options := pgtest.Options{Programs: r.cfg.Timescale, Settings: []string{"shared_buffers = 16MB", "autovacuum = off"}}
+	if r.cfg.Timescale != "" {
+		options.Settings = append(options.Settings, "shared_preload_libraries = timescaledb", "timescaledb.telemetry_level = off", "max_worker_processes = 24")
+	}
+	if r.server, err = pgtest.New(options); err != nil {
 		return err
 	}
 	r.databaseURL = r.server.URL("postgres")
@@ -115,6 +119,21 @@ func (r *run) startDatabase(context.Context, int) error {
 	}
 	r.databaseDown = false
 	return r.server.Restart()
+}
+
+// sortChunks sorts the columnar chunks under load, without waiting for their end.
+func (r *run) sortChunks(ctx context.Context, _ int) error {
+	return r.retry(ctx, func(ctx context.Context) error {
+		return r.exec(ctx, `do $$ declare c record; begin
+			for c in select * from sluice_open_chunks('infinity') where status & 2 <> 0 loop
+				perform sluice_sort_chunk(c.chunk, c.period, true);
+				commit;
+			end loop; end $$`)
+	})
+}
+
+func (r *run) canSort() bool {
+	return r.cfg.Timescale != "" && r.postgres && !r.plan.Previous && !r.databaseDown
 }
 
 func (r *run) copyDatabase(context.Context, int) error {

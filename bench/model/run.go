@@ -25,6 +25,8 @@ type Config struct {
 	Database string
 	// NATS is the address of a server with JetStream, for plans with connectors.
 	NATS string
+	// Timescale is the program directory of a PostgreSQL with TimescaleDB, to which the nodes then write columnar batches.
+	Timescale string
 	// Environ is added to the environment of the nodes.
 	Environ []string
 	// Recordings replace the generated readings.

@@ -49,7 +49,7 @@ func configure(t *testing.T, plan Plan) Config {
 	if interrupted.Err() != nil {
 		t.Fatal("interrupted")
 	}
-	cfg := Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	cfg := Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Timescale: os.Getenv("MODEL_TIMESCALE")}
 	var err error
 	if _, err := pgtest.Find(); err != nil {
 		testenv.Missing(t, "%v", err)

@@ -35,6 +35,8 @@ type Options struct {
 	// takes a tenth of the CPU time. All such servers of a process have the
 	// same system identifier, so Sluice regards them as replicas of each other.
 	FromTemplate bool
+	// Programs is the directory of postgres and initdb; the default is that of Find.
+	Programs string
 }
 
 // Server is a running PostgreSQL server.
@@ -101,7 +103,9 @@ func Start(tb testing.TB, o Options) *Server {
 // New makes a database cluster in a temporary directory and starts it.
 func New(o Options) (*Server, error) {
 	bin, err := Find()
-	if err != nil {
+	if o.Programs != "" {
+		bin = o.Programs
+	} else if err != nil {
 		return nil, err
 	}
 	dir, err := os.MkdirTemp("", "pgtest-")

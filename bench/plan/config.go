@@ -22,7 +22,7 @@ type Config struct {
 	Replicas      int    `json:"replicas" default:"3" group:"Cluster" help:"Replication factor."`
 	Zones         int    `json:"zones" default:"3" group:"Cluster" help:"Number of zones, each with the same number of nodes."`
 	Shards        int    `json:"shards,omitempty" group:"Cluster" placeholder:"N" help:"Number of shards; default: 16 per node."`
-	Store         string `json:"store" default:"embedded" enum:"embedded,postgres" group:"Cluster" help:"Store type: embedded or postgres."`
+	Store         string `json:"store" default:"embedded" enum:"embedded,postgres,timescaledb" group:"Cluster" help:"Store type: embedded, postgres or timescaledb."`
 	Outage        Span   `json:"outage_seconds" default:"4h" group:"Cluster" help:"Longest database outage that the logs must buffer."`
 	LatencyBudget Span   `json:"latency_budget_seconds" default:"4ms" group:"Cluster" help:"wal.latency_budget of the nodes."`
 	NodeCores     int    `json:"node_cores_max" default:"16" group:"Cluster" help:"Maximum cores per node."`
@@ -64,7 +64,7 @@ func (c Config) Validate() error {
 	check(c.Replicas >= 1 && c.Replicas <= meta.ReplicasMax, "replicas", c.Replicas, "1 to %d", meta.ReplicasMax)
 	check(c.Zones >= 1 && c.Zones <= zonesMax, "zones", c.Zones, "1 to %d", zonesMax)
 	check(c.Shards >= 0 && c.Shards <= shardsMax, "shards", c.Shards, "1 to %d", shardsMax)
-	check(c.Store == "embedded" || c.database(), "store", c.Store, "embedded or postgres")
+	check(c.Store == "embedded" || c.database(), "store", c.Store, "embedded, postgres or timescaledb")
 	check(c.Outage >= 0 && c.Outage <= 366*day, "outage", c.Outage, "0 to 1y")
 	check(c.LatencyBudget == 0 || c.LatencyBudget >= 0.001 && c.LatencyBudget <= 0.5, "latency-budget", c.LatencyBudget, "1ms to 500ms")
 	check(c.NodeCores >= coresMin, "node-cores", c.NodeCores, "at least %d", coresMin)
@@ -77,7 +77,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (c Config) database() bool { return c.Store == "postgres" }
+func (c Config) database() bool { return c.Store == "postgres" || c.Store == storeTimescale }
 
 // messages and readings are those of a second.
 func (c Config) messages() float64 { return float64(c.Devices) / float64(c.Interval) }

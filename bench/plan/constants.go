@@ -24,6 +24,7 @@ const (
 	byConnections = "go test -run x -bench IdleConnection -benchtime 9000x ./broker"
 	byTransport   = "sluice dev --simulate 200 and 0: sluice_mux_sent_bytes_total + 52 x sluice_mux_writes_total"
 	byTimescale   = "TEST_DATABASE_URL=... go test -v -run BytesPerReading ./store/postgres"
+	byDatabase    = "make bench-database"
 	byTest        = "go test -v -run Constants ./bench/plan" // which fails when the code no longer agrees
 )
 
@@ -73,4 +74,18 @@ var (
 	databaseRate     = measured(268_200, "rows/s", "one connection into PostgreSQL", "go test -run x -bench FlushToDatabase -benchtime 12x ./shard/flush")
 	wireBlock        = measured(170, "B", "framing of a block sent to another node, including the response", byTransport)
 	wireIdle         = measured(480, "B/s", "heartbeats of a follower", byTransport)
+)
+
+// The database server, with all jobs and an attribute that changes in most messages.
+var (
+	cpuPlainReading    = measured(10, "us", "CPU of PostgreSQL per reading", "sluice bench million --database URL")
+	cpuRowReading      = measured(30, "us", "CPU of TimescaleDB per reading, written as rows", byDatabase)
+	cpuColumnarReading = measured(12, "us", "CPU of TimescaleDB per reading, written as columnar batches", byDatabase)
+	cpuColumnarJob     = measured(4, "us", "of that CPU: the slower of sorting and aggregation", byDatabase)
+	walRowReading      = measured(400, "B", "WAL per reading, written as rows", byDatabase)
+	walColumnarReading = measured(70, "B", "WAL per reading, written as columnar batches", byDatabase)
+	batchReading       = measured(22, "B", "a reading in an unsorted columnar chunk", byDatabase)
+	sortedReading      = measured(12, "B", "a reading in a sorted columnar chunk, with times in microseconds", byDatabase)
+	sortSpace          = measured(90, "B", "temporary files per reading of the chunk that is being sorted", byDatabase)
+	minuteBatch        = measured(700, "B", "fixed size of a sensor's compressed minutes of one hour", byDatabase)
 )

@@ -198,21 +198,6 @@ func (c Config) disk(l layout, log, blocks float64) Parts {
 	return append(parts, Part{"store", l.share * c.readings() * (float64(c.Retention) + window) * storedBytes(perSeries)})
 }
 
-// timescale is the size of a TimescaleDB just before its chunks are compressed and dropped. Hours are kept as long as readings.
-func (c Config) timescale() Parts {
-	table := func(step, keep, chunk, compressAfter, plain, compressed float64) float64 {
-		perSecond := float64(c.Devices) * float64(c.Sensors) / max(step, float64(c.Interval))
-		young := min(keep, compressAfter) + chunk
-		return perSecond * (young*plain + (keep+chunk-young)*compressed)
-	}
-	keep := float64(c.Retention)
-	return Parts{
-		{"readings", table(0, keep, chunkSeconds, chunkSeconds, timescaleReading, columnReading)},
-		{"minutes", table(60, min(keep, minuteSeconds), day, day, timescaleBucket, columnBucket)},
-		{"hours", table(3600, keep, hourChunkSeconds, day, timescaleBucket, columnBucket)},
-	}
-}
-
 // node sizes the nodes of a layout.
 func (c Config) node(l layout) Node {
 	n := Node{Connections: math.Ceil(c.connections() / c.survivors(l)), Groups: l.groups, CoresUsed: c.cores(l)}

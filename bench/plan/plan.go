@@ -27,7 +27,8 @@ type Plan struct {
 	ReconnectSeconds float64    `json:"zone_loss_reconnect_seconds,omitempty"`
 	DatabaseBytes    Bytes      `json:"database_bytes,omitempty"` // of one copy
 	// Timescale is the same with TimescaleDB: compressed, with its aggregates.
-	Timescale Parts `json:"timescaledb_bytes,omitempty"`
+	Timescale Parts           `json:"timescaledb_bytes,omitempty"`
+	Database  *DatabaseServer `json:"database_server,omitempty"`
 
 	Month     []Cost     `json:"month"`
 	Spread    Spread     `json:"placement"`
@@ -147,9 +148,8 @@ func (c Config) plan(l layout, s Spread, decidedBy []string) *Plan {
 	cost("memory", nodes*float64(p.Node.Memory)/gib, "GiB-months", c.PriceMemory)
 	cost("disk", nodes*float64(p.Node.Disk)/gib, "GiB-months", c.PriceDisk)
 	if c.database() {
-		p.DatabaseBytes = Bytes(p.Readings * float64(c.Retention) * databaseReading)
-		p.Timescale = c.timescale()
-		cost("disk of the database, one copy", float64(p.DatabaseBytes)/gib, "GiB-months", c.PriceDisk)
+		p.sizeDatabase()
+		cost("disk of the database, one copy", float64(p.Database.Disk)/gib, "GiB-months", c.PriceDisk)
 	}
 	cost("traffic between zones", float64(p.Network.BetweenZones)*month/gib, "GiB", c.PriceCrossZone)
 	p.warn()
@@ -184,5 +184,7 @@ func (p *Plan) warn() {
 	if l, cores, ok := c.withFewShards(); ok && c.Shards == 0 && p.Nodes > 2*c.Zones {
 		add(cores < 0.75*float64(p.Nodes)*p.Node.Cores, "With --shards %d, blocks are fuller and about %d nodes with %v cores in total are enough. That leaves less room to grow, and makes shard moves and restarts slower.", l.shards, l.nodes, Count(cores))
 	}
-	add(c.database() && p.Readings > databaseRate, "The database must ingest %v rows per second, %.1f times the measured rate of one connection. Test yours with sluice bench lag.", Count(p.Readings), p.Readings/databaseRate)
+	if c.database() {
+		p.warnOfDatabase(add)
+	}
 }

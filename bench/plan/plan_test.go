@@ -248,11 +248,26 @@ func TestTimescaleSizeCountsAggregates(t *testing.T) {
 	size := func(interval string) Parts {
 		return mustPlan(t, "--devices 1000 --sensors 4 --retention 90d --store postgres --interval "+interval).Timescale
 	}
-	slow, fast := size("1m"), size("1s")
+	slow, fast := size("1m"), size("30s")
 	if want := 4000 * 1440 * (2*timescaleBucket + 6*columnBucket); math.Abs(slow[1].Value-want) > 1 {
 		t.Errorf("minutes take %v, want %v", slow[1].Value, want)
 	}
-	if math.Abs(fast[0].Value/slow[0].Value-60) > 0.01 || fast[1] != slow[1] || fast[2] != slow[2] {
-		t.Errorf("60 times the messages: %v, against %v; want the same aggregates", fast, slow)
+	if math.Abs(fast[0].Value/slow[0].Value-2) > 0.01 || fast[1] != slow[1] || fast[2] != slow[2] {
+		t.Errorf("twice the messages: %v, against %v; want the same aggregates", fast, slow)
+	}
+}
+
+func TestPlanSaysWhenOneDatabaseServerIsNotEnough(t *testing.T) {
+	for flags, cause := range map[string]string{
+		"--store timescaledb --devices 100k":                "",
+		"--store timescaledb --devices 100k --retention 9y": "volume",
+		"--store timescaledb --devices 2M --retention 7d":   "sorting",
+		"--store postgres --devices 1M":                     "volume",
+	} {
+		p := mustPlan(t, flags)
+		warnings := strings.Join(p.Warnings, " ")
+		if many := cause != ""; many != (p.Database.Servers > 1) || many != strings.Contains(warnings, "not enough") || !strings.Contains(warnings, cause) {
+			t.Errorf("%s: %+v with the warnings %q, want the cause %q", flags, p.Database, warnings, cause)
+		}
 	}
 }

@@ -68,6 +68,7 @@ func (p *Plan) addCluster(r *report.Report) {
 		t.Row("database", p.DatabaseBytes, "one copy, without compression")
 		readings, minutes, hours := p.Timescale[0].Value, p.Timescale[1].Value, p.Timescale[2].Value
 		t.Row("with TimescaleDB", Bytes(p.Timescale.Sum()), fmt.Sprintf("readings %v, minutes %v (store.minute_retention: 168h), hours %v", Bytes(readings), Bytes(minutes), Bytes(hours)))
+		t.Row("database servers", p.Database.Servers, fmt.Sprintf("%s: %.1f busy cores and %v of WAL per second in total, without queries", c.Store, p.Database.Cores, p.Database.WAL))
 	}
 }
 

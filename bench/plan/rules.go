@@ -35,7 +35,7 @@ const (
 	windowSeconds         = 120
 	unflushedBytesMax     = 12 * mib // of a replica
 	flushSeconds          = 60
-	garbageBytes          = 512 * mib // between two collections, or twice what has pointers
+	garbageBytes          = 256 * mib // between two collections, or twice what has pointers
 	logBytesMin           = 256 * mib // segments allocated at the start
 	snapshotLogBytes      = 16 * mib
 	databaseLogBytes      = 64 * mib // in its place, with a database

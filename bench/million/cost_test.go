@@ -1,0 +1,237 @@
+package million
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/bench/pgtest"
+)
+
+// TestDatabaseCost is make bench-database. Each binary stores the same fleet in a database of its own. All jobs that would
+// ever process those rows then run at once, so that a short run has the cost of their whole life.
+func TestDatabaseCost(t *testing.T) {
+	if os.Getenv("COST_DATABASE") == "" {
+		t.Skip("run by make bench-database")
+	}
+	server, err := pgtest.Connect(os.Getenv("COST_DATABASE"))
+	devices, err2 := strconv.Atoi(os.Getenv("COST_DEVICES"))
+	duration, err3 := time.ParseDuration(os.Getenv("COST_DURATION"))
+	if err = errors.Join(err, err2, err3); err != nil {
+		t.Fatal(err)
+	}
+	var runs []*costRun
+	for i, binary := range filepath.SplitList(os.Getenv("COST_BINARIES")) {
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
+			cfg := &Config{
+				Devices: devices, Interval: 10 * time.Second, Duration: duration, Direct: 0, GatewayDevices: 1000, Batch: 100, Window: 16,
+				Database: server.Database(t), DatabaseRestart: "false", Sample: 20, Patience: 20 * time.Minute,
+				Setup: bench.Setup{Shards: 24, Seed: 1, Binary: binary, Progress: io.Discard},
+			}
+			c := &costRun{t: t, run: &run{cfg: cfg, available: func() (resources, error) { return available(os.TempDir()) }}}
+			c.db, err = openDatabase(t.Context(), cfg)
+			c.must(err)
+			c.must(c.with(t.Context(), cfg.shape(), c.measure))
+			runs = append(runs, c)
+		})
+	}
+	if t.Failed() {
+		return
+	}
+	fmt.Printf("\n%-62s %12s %12s %7s\n", "", "before", "now", "ratio")
+	for i, before := range runs[0].figures {
+		now := runs[len(runs)-1].figures[i]
+		fmt.Printf("%-62s %12.1f %12.1f %7.2f\n", before.name, before.value, now.value, now.value/before.value)
+	}
+}
+
+type costFigure struct {
+	name  string
+	value float64
+}
+
+type costRun struct {
+	*run
+	t       *testing.T
+	conn    *pgx.Conn
+	figures []costFigure
+}
+
+func (c *costRun) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *costRun) add(name string, value float64) {
+	fmt.Printf("%s: %.1f\n", name, value)
+	c.figures = append(c.figures, costFigure{name, value})
+}
+
+func (c *costRun) number(sql string) (n float64) {
+	c.t.Helper()
+	c.must(c.conn.QueryRow(c.t.Context(), sql).Scan(&n))
+	return n
+}
+
+func (c *costRun) exec(sql string) {
+	c.t.Helper()
+	_, err := c.conn.Exec(c.t.Context(), sql)
+	c.must(err)
+}
+
+const (
+	selectSize = "select pg_database_size(current_database())"
+	selectWAL  = "select pg_current_wal_lsn() - '0/0'"
+)
+
+// cost returns the server's CPU time in microseconds and its WAL bytes for some work, up to the next checkpoint.
+func (c *costRun) cost(work func()) (cpu, wal float64) {
+	before, position := serverCPU(c.conn), c.number(selectWAL)
+	work()
+	c.exec("checkpoint")
+	return float64((serverCPU(c.conn) - before).Microseconds()), c.number(selectWAL) - position
+}
+
+func (c *costRun) measure(ctx context.Context) (err error) {
+	c.conn, err = pgx.Connect(ctx, c.cfg.Database)
+	c.must(err)
+	defer c.conn.Close(ctx)
+	if serverCPU(c.conn) == 0 {
+		return errors.New("the server's processes are not visible on this machine")
+	}
+	cpu, wal := c.cost(func() { c.ingest(ctx) })
+	c.verify(ctx)
+	readings := float64(c.fleet.count().acked) * float64(len(sensors))
+	c.add("million readings", readings/1e6)
+	c.add("CPU during ingest, us per reading", cpu/readings)
+	c.add("disk after ingest, B per reading", c.number(selectSize)/readings)
+	c.read(ctx, "before the jobs")
+	jobsCPU, jobsWAL, peak := 0.0, 0.0, c.watchDisk(ctx)
+	for _, job := range c.jobs() {
+		cpu, wal := c.cost(func() { c.exec(job) })
+		fmt.Printf("%.1f us and %.1f B of WAL per reading: %.50s\n", cpu/readings, wal/readings, job)
+		jobsCPU, jobsWAL = jobsCPU+cpu, jobsWAL+wal
+	}
+	tables, all := peak()
+	c.add("CPU with all jobs, us per reading", (cpu+jobsCPU)/readings)
+	c.add("WAL with all jobs, B per reading", (wal+jobsWAL)/readings)
+	c.add("peak disk, B per reading", tables/readings)
+	c.add("peak disk with temporary files, B per reading", all/readings)
+	c.add("disk after the jobs, B per reading", c.number(selectSize)/readings)
+	for _, table := range []string{"telemetry", "telemetry_1m"} {
+		c.add("of which "+table, c.number("select hypertable_size('"+table+"')")/readings)
+	}
+	c.verify(ctx)
+	if counted := c.number("select sum(count) from telemetry_1m"); counted != readings {
+		return fmt.Errorf("the minutes count %.0f of %.0f readings", counted, readings)
+	}
+	c.read(ctx, "after the jobs")
+	return nil
+}
+
+// ingest returns when the messages of the configured duration are stored, however long a slow database takes.
+func (c *costRun) ingest(ctx context.Context) {
+	want := int64(c.fleet.rate() * c.cfg.Duration.Seconds())
+	c.must(sleep(ctx, c.cfg.Duration))
+	c.must(c.await(ctx, "send", func() bool { return c.fleet.count().sent >= want }))
+	c.fleet.drain()
+	c.must(c.await(ctx, "flush", func() bool { return c.fleet.running.Load() == 0 && c.unflushed(ctx) == 0 }))
+	c.exec("select alter_job(job_id, scheduled => false) from timescaledb_information.jobs where job_id >= 1000")
+	c.must(c.await(ctx, "wait for running jobs", func() bool {
+		return c.number("select count(*) from pg_stat_activity where application_name ~ '\\[[0-9]+]$' and datname = current_database()") == 0
+	}))
+}
+
+func (c *costRun) verify(ctx context.Context) {
+	audit, err := c.audit(ctx)
+	c.must(err)
+	for _, check := range append(audit.checks(), audit.Tables.check()) {
+		if !check.Passed {
+			c.t.Fatalf("%s: %s", check.Name, check.Detail)
+		}
+	}
+}
+
+// jobs lists the statements that aggregate and compress all rows. Compressing the hours is left out: a short run has far
+// too many of them.
+func (c *costRun) jobs() (list []string) {
+	if c.number("select count(to_regclass('sluice_layout'))") > 0 {
+		until := fmt.Sprintf(`(0, '{"until": "%s"}')`, time.Now().Add(time.Hour).Format(time.RFC3339))
+		list = []string{"call sluice_compress" + until, "call sluice_aggregate" + until}
+	}
+	return append(list,
+		`call refresh_continuous_aggregate('telemetry_1m', now() - interval '1 day', now() + interval '2 hours', options => '{"buckets_per_batch": 0}')`,
+		`call refresh_continuous_aggregate('telemetry_1h', now() - interval '1 day', now() + interval '2 hours', options => '{"buckets_per_batch": 0}')`,
+		"select compress_chunk(format('%I.%I', chunk_schema, chunk_name)::regclass) from timescaledb_information.chunks where not is_compressed and hypertable_name in "+
+			"('telemetry', 'device_changes', (select materialization_hypertable_name from timescaledb_information.continuous_aggregates where view_name = 'telemetry_1m'))")
+}
+
+// watchDisk samples the size of the database, and that with temporary files, until its result is called.
+func (c *costRun) watchDisk(ctx context.Context) (peak func() (tables, all float64)) {
+	ctx, stop := context.WithCancel(ctx)
+	var tables, all float64
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for sleep(ctx, time.Second) == nil {
+			var size, temporary float64
+			if c.db.query(ctx, selectSize+", coalesce(sum(size), 0) from pg_ls_tmpdir()", &size, &temporary) == nil {
+				tables, all = max(tables, size), max(all, size+temporary)
+			}
+		}
+	})
+	return func() (float64, float64) {
+		stop()
+		wg.Wait()
+		return tables, all
+	}
+}
+
+func (c *costRun) read(ctx context.Context, when string) {
+	c.exec("analyze telemetry")
+	median := func(name string, n int, query func(i int)) {
+		times := make([]float64, n)
+		for i := range times {
+			began := time.Now()
+			query(i)
+			times[i] = time.Since(began).Seconds() * 1e3
+		}
+		slices.Sort(times)
+		c.add(name+" "+when+", ms", times[n/2])
+	}
+	end := c.fleet.start.Add(c.cfg.Duration)
+	since := func(d time.Duration) string { return " time > '" + end.Add(-d).Format(time.RFC3339) + "'" }
+	median("SQL, a device's last day", 21, func(i int) {
+		c.exec("select * from telemetry where device_id = '" + deviceID(c.fleet.seed, i) + "' and" + since(24*time.Hour) + " order by time")
+	})
+	median("API, a device's last day", 21, func(i int) {
+		for _, err := range c.clients[0].Readings(ctx, client.ReadingsQuery{Device: deviceID(c.fleet.seed, 100+i), From: end.Add(-24 * time.Hour)}) {
+			c.must(err)
+		}
+	})
+	median("SQL, the fleet's last five minutes", 3, func(int) {
+		c.exec("select sensor, avg(value), max(value) from telemetry where" + since(5*time.Minute) + " group by 1")
+	})
+	began := time.Now()
+	query := client.PromQLQuery{Expr: "avg(avg_over_time(temperature[5m]))", At: end}
+	if _, err := c.clients[0].PromQL(ctx, query); err != nil {
+		fmt.Println(err)
+		c.add("PromQL, the fleet's last five minutes "+when+", ms", math.NaN())
+		return
+	}
+	c.add("PromQL, the fleet's last five minutes "+when+", ms", time.Since(began).Seconds()*1e3)
+}
