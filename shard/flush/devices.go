@@ -44,7 +44,6 @@ type deviceRows struct {
 	rows     map[uint64]deviceRow // by deviceKey
 	deferred int                  // the number of devices that wait for a sweep
 	since    time.Time            // when the first of them began to wait
-	swept    bool                 // in this term
 	share    float64              // of its time after which the next sweep is due, so that shards take turns
 }
 
@@ -63,15 +62,17 @@ func hashAttributes(list []telemetry.Attribute) uint32 {
 	return uint32(h)
 }
 
-// lead forgets everything in a new term. The previous leader may have deferred any of the shard's devices.
-func (d *deviceRows) lead(term uint64, devices int, now time.Time) {
-	if d.term == term {
-		return
+// lead begins a term. The database has all devices that have not changed since the last flush, but the previous leader may
+// have deferred any of them. all must have been read before changed.
+func (d *deviceRows) lead(term uint64, all, changed []telemetry.DeviceUpdate, now time.Time) {
+	*d = deviceRows{term: term, rows: make(map[uint64]deviceRow, len(all))}
+	for i := range all {
+		d.rows[deviceKey(&all[i])] = deviceRow{attributes: hashAttributes(all[i].Attributes), deferred: true}
 	}
-	*d = deviceRows{term: term, rows: map[uint64]deviceRow{}}
-	if devices > promptDevices {
-		d.wait(devices, now)
+	for i := range changed {
+		delete(d.rows, deviceKey(&changed[i]))
 	}
+	d.wait(len(d.rows), now)
 }
 
 func (d *deviceRows) wait(devices int, now time.Time) {
@@ -131,16 +132,15 @@ func (d *deviceRows) sweep(all []telemetry.DeviceUpdate, write func([]telemetry.
 	lagging := slices.DeleteFunc(all, func(u telemetry.DeviceUpdate) bool {
 		key := deviceKey(&u)
 		row, known := d.rows[key]
-		if !known { // it stays unknown, because a sweep inserts no rows
-			return d.swept
+		if known {
+			rows[key] = deviceRow{attributes: row.attributes, changed: row.changed}
 		}
-		rows[key] = deviceRow{attributes: row.attributes, changed: row.changed}
 		return !row.deferred
 	})
 	if err := write(lagging); err != nil {
 		return err
 	}
-	d.rows, d.deferred, d.swept = rows, 0, true
+	d.rows, d.deferred = rows, 0
 	return nil
 }
 
@@ -150,9 +150,12 @@ func (f *Flusher) sweepDevices(ctx context.Context, l *lane, term uint64, now ti
 	if !ok || l.lane != telemetry.LaneLive || l.devices.term != term && !store.DefersDevices() {
 		return nil
 	}
-	p := f.machine.Progress()
-	l.devices.lead(term, p.Devices, now)
-	at := p.Watermarks.To[telemetry.LaneLive]
+	if l.devices.term != term {
+		all, _ := f.machine.Everything()
+		changed, _ := f.machine.Changes()
+		l.devices.lead(term, all, changed, now)
+	}
+	at := f.machine.Progress().Watermarks.To[telemetry.LaneLive]
 	if !l.devices.due(now) || at == 0 || f.Refilling() || f.node.held() {
 		return nil
 	}

@@ -31,7 +31,6 @@ func TestDeferredDevicesReachTheDatabase(t *testing.T) {
 	}
 	for s := range seconds + int(sweepMax.Seconds()) + 10 {
 		now := start.Add(time.Duration(s) * time.Second)
-		rows.lead(uint64(1+min(s/seconds, 1)), devices, now) // the leader changes just as the fleet falls silent
 		for d := s % 10; s < seconds && d < devices; d += 10 {
 			signal := []telemetry.Attribute{{Key: "signal", Value: strconv.Itoa(rng.IntN(3))}}
 			state[d] = telemetry.DeviceUpdate{Device: strconv.Itoa(d), LastSeen: now.UnixMicro(), Attributes: signal}
@@ -41,6 +40,9 @@ func TestDeferredDevicesReachTheDatabase(t *testing.T) {
 		var batch []telemetry.DeviceUpdate
 		for d := range touched {
 			batch = append(batch, state[d])
+		}
+		if s == 0 || s == 5 || s == seconds { // the last leader begins as the fleet falls silent
+			rows.lead(uint64(s+1), state, batch, now)
 		}
 		if batch = rows.filter(batch, now); write(batch) == nil {
 			rows.written(batch)
@@ -66,7 +68,7 @@ func TestDeferredDevicesReachTheDatabase(t *testing.T) {
 func TestNewDevicesAndRareChangesAreNotDeferred(t *testing.T) {
 	var rows deviceRows
 	now := time.Now()
-	rows.lead(1, 0, now)
+	rows.lead(1, nil, nil, now)
 	fleet := make([]telemetry.DeviceUpdate, 100)
 	for i := range fleet {
 		fleet[i].Device = strconv.Itoa(i)
