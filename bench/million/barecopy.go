@@ -41,15 +41,34 @@ func serverCPU(conn *pgx.Conn) time.Duration {
 	if words := strings.Fields(strings.Join(title, " ")); err != nil || !slices.Contains(words, "postgres:") || !slices.Contains(words, conn.Config().Database) {
 		return 0
 	}
-	var total time.Duration
+	for {
+		// A process that exits meanwhile would count twice or not at all.
+		exited, running := exitedChildrenCPU(stat.PPID), runningCPU(stat.PPID)
+		if exited == exitedChildrenCPU(stat.PPID) {
+			return exited + running
+		}
+	}
+}
+
+// runningCPU returns the CPU time of a process and its current children.
+func runningCPU(parent int) (total time.Duration) {
 	all, _ := procfs.AllProcs()
 	for _, p := range all {
-		if s, err := p.Stat(); err == nil && (s.PID == stat.PPID || s.PPID == stat.PPID) {
+		if s, err := p.Stat(); err == nil && (s.PID == parent || s.PPID == parent) {
 			own, _ := bench.CPUOf(s.PID) // it may have exited just now
-			total += own + time.Duration(s.CUTime+s.CSTime)*clockTick
+			total += own
 		}
 	}
 	return total
+}
+
+func exitedChildrenCPU(parent int) time.Duration {
+	p, err := procfs.NewProc(parent)
+	if err != nil {
+		return 0
+	}
+	s, _ := p.Stat() // zero if the server has stopped
+	return time.Duration(s.CUTime+s.CSTime) * clockTick
 }
 
 // clockTick is the unit of times in proc(5).
