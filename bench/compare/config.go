@@ -18,7 +18,7 @@ import (
 // Config of a comparison; its fields are the flags of sluice bench compare.
 type Config struct {
 	Systems  []string      `default:"sluice,mosquitto,nats,nats-fsync" enum:"sluice,mosquitto,nats,nats-fsync,floor" help:"Systems to start; nats-fsync syncs before acknowledging, and floor is a baseline that only replicates and syncs."`
-	Loads    []string      `default:"idle,500,2000,10000,50x16,3000x1,4000,2000-after" help:"Loads to run: idle; a rate in messages/s; connections x messages in flight; 4,000 in flight; 2,000/s right after full load. With subscribers: p2p, fan-out and fan-in, each also with the suffix -durable, or patterns for all six."`
+	Loads    []string      `default:"idle,500,2000,10000,50x16,3000x1,4000,2000-after" help:"Loads: idle; messages/s; connections x window; 4000 in flight; 2000-after full load; p2p, fan-out, fan-in, or all patterns."`
 	Duration time.Duration `default:"8s" help:"Duration of each load."`
 	Rounds   int           `default:"3" help:"Number of runs per system; results are medians."`
 	Rival    string        `placeholder:"NAME" help:"Baseline system for ratios; default: nats, or the last system."`
