@@ -19,7 +19,11 @@ const (
 )
 
 func (r *run) addConstraint(ctx context.Context) error {
-	return r.exec(ctx, "alter table telemetry add constraint model check (sensor <> '"+refusedSensor+"') not valid")
+	check := "sensor <> '" + refusedSensor + "'"
+	if r.cfg.Timescale != "" { // it validates compressed chunks despite NOT VALID
+		check += " or received < '" + time.Now().Format(time.RFC3339Nano) + "'"
+	}
+	return r.exec(ctx, "alter table telemetry add constraint model check ("+check+") not valid")
 }
 
 func (w *writer) writeLetter(ctx context.Context) error {
