@@ -125,7 +125,8 @@ func (c *shapes) of(k *seriesKey) *shape {
 			device, labels = i, labels[:rank]
 		}
 	}
-	signature := append(c.signature[:0], k.text[:k.measurement]...)
+	signature := c.signature[:0]
+	signature = append(signature, k.text[:k.measurement]...)
 	for i, t := range k.tags {
 		if i == device || indexOf(c.rule.Attributes, k.name(i)) >= 0 {
 			t.end = t.value
