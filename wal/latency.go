@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -16,6 +17,12 @@ const (
 	// slowSync, before it is not slow any more: what gives way to it should not come
 	// back between two of its moods.
 	slowHold = 5 * time.Second
+	// A node that is short of CPU, or shares its disk, has brief stalls all the time, and usually so have its peers.
+	// Moving leaders at each would deepen the overload. After unsteadyStalls, each within unsteadyFor of the previous
+	// one, syncs must therefore be slow for lastingStall without a break.
+	unsteadyStalls = 2
+	unsteadyFor    = 2 * time.Minute
+	lastingStall   = 3 * time.Second
 )
 
 // latency judges the disk by the syncs of group commits. The writer notes them,
@@ -25,6 +32,11 @@ type latency struct {
 	began atomic.Int64 // of the sync under way; 0 is none
 	last  atomic.Int64 // how long the one before it took
 	until atomic.Int64 // slow until then
+
+	mu      sync.Mutex
+	stalled time.Duration // the latest time at which syncs were slow
+	stalls  int           // the number of recent slow periods
+	run     time.Duration // the sum of the latest consecutive slow syncs
 }
 
 func newLatency() *latency { return &latency{base: time.Now()} }
@@ -41,14 +53,40 @@ func (l *latency) end() (took time.Duration) {
 	took = now - time.Duration(l.began.Load())
 	l.judge(now, time.Duration(l.last.Load()), took)
 	l.began.Store(0)
+	l.extendRun(took)
 	l.last.Store(int64(took))
 	return took
+}
+
+// extendRun records a completed sync.
+func (l *latency) extendRun(took time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.run += took; took <= slowSync {
+		l.run = 0
+	}
 }
 
 // judge prolongs the slow state by a sync that has taken some time by now, and
 // came after one that took last.
 func (l *latency) judge(now, last, took time.Duration) {
-	if took > hungSync || took > slowSync && last > slowSync || took > slowSync/2 && now < time.Duration(l.until.Load()) {
+	if took <= slowSync/2 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	slow := now < time.Duration(l.until.Load())
+	if took > hungSync || took > slowSync && last > slowSync {
+		if now-l.stalled > unsteadyFor {
+			l.stalls = 0
+		}
+		l.stalled = now
+		if !slow && (l.stalls < unsteadyStalls || l.run+took >= lastingStall) {
+			l.stalls++
+			slow = true
+		}
+	}
+	if slow {
 		l.until.Store(int64(now + slowHold))
 	}
 }
@@ -69,7 +107,8 @@ func (l *Log) SyncLatency() time.Duration {
 
 // Slow reports whether the disk of the log is slow: two syncs in a row, the one
 // under way included, took more than 100 ms, or one has for 400 ms. It is not any
-// more when all of them took less than 50 ms for five seconds.
+// more when all of them took less than 50 ms for five seconds. A disk that
+// stalls repeatedly is slow only when a stall lasts for three seconds.
 func (l *Log) Slow() bool {
 	d := l.latency
 	now, last := d.now(), time.Duration(d.last.Load()) // before what is under way, see end

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -54,7 +55,16 @@ func TestDiskIsSlowByTwoSyncsInARowOrOneThatHangs(t *testing.T) {
 		rest, took time.Duration
 		slow       bool // afterwards
 	}
+	afterStalls := func(more ...step) []step {
+		stall := []step{{0, 500 * ms, true}, {2 * slowHold, 10 * ms, false}}
+		return slices.Concat(stall, stall, more)
+	}
 	for name, steps := range map[string][]step{
+		"unsteady":                afterStalls(step{0, 500 * ms, false}, step{unsteadyFor / 2, 500 * ms, false}, step{unsteadyFor / 2, 500 * ms, false}),
+		"unsteady, then hanging":  afterStalls(step{0, lastingStall, true}),
+		"unsteady, then slow":     afterStalls(step{0, time.Second, false}, step{0, time.Second, false}, step{0, time.Second, true}),
+		"unsteady, with a break":  afterStalls(step{0, 2 * time.Second, false}, step{0, 10 * ms, false}, step{0, 2 * time.Second, false}),
+		"steady again":            afterStalls(step{unsteadyFor, 500 * ms, true}),
 		"one late sync":           {{0, 10 * ms, false}, {0, 150 * ms, false}, {0, 10 * ms, false}, {0, 150 * ms, false}},
 		"two in a row":            {{0, 150 * ms, false}, {0, 150 * ms, true}, {0, 10 * ms, true}},
 		"one that hangs":          {{0, 10 * ms, false}, {0, 500 * ms, true}},
@@ -67,6 +77,7 @@ func TestDiskIsSlowByTwoSyncsInARowOrOneThatHangs(t *testing.T) {
 		for i, s := range steps {
 			now += s.rest + s.took
 			l.judge(now, last, s.took)
+			l.extendRun(s.took)
 			last = s.took
 			if slow := now < time.Duration(l.until.Load()); slow != s.slow {
 				t.Errorf("%s: after sync %d of %v: slow is %v, want %v", name, i, s.took, slow, s.slow)
