@@ -45,6 +45,7 @@ type sealed struct {
 	traced  []traced
 	at      time.Time
 	opened  time.Time // when it got its first message
+	sent    time.Time // of its latest transmission
 	round   *round    // nil unless a round closed it
 }
 
@@ -62,8 +63,9 @@ type queue struct {
 	seq     uint64    // of the last block sealed
 	blocks  []*sealed // without an answer, in sequence
 	sent    int       // blocks[:sent] are under way in this generation
-	gen     uint64    // raised when everything must be sent again
-	marked  bool      // the next round closes the block being gathered
+	sending sendWindow
+	gen     uint64 // raised when everything must be sent again
+	marked  bool   // the next round closes the block being gathered
 	backoff time.Duration
 	waiting bool // the retry timer is armed
 	retry   *time.Timer
@@ -151,7 +153,7 @@ func (q *queue) seal(now time.Time) {
 		Origin: q.pipeline.cfg.Origin, Epoch: q.pipeline.cfg.Epoch<<resetBits | q.resets,
 		Seq: q.seq, Shard: q.id,
 	}
-	data, err := q.builder.Append(nil, h)
+	data, err := encode(q.builder, h)
 	q.builder.Reset()
 	waiters, traced := q.waiters, q.traced
 	q.waiters, q.traced = nil, nil
@@ -186,9 +188,17 @@ func (q *queue) next() []transmission {
 		return nil
 	}
 	var out []transmission
-	for q.sent < len(q.blocks) && q.sent < inFlightMax {
-		out = append(out, transmission{q.blocks[q.sent], q.gen, q.blocks[0].seq})
-		q.sent++
+	messages := 0
+	for i := 0; q.sent < len(q.blocks) && i < inFlightMax; i++ {
+		b := q.blocks[i]
+		if messages += len(b.waiters); !q.sending.allows(messages) {
+			break
+		}
+		if i == q.sent {
+			b.sent = time.Now()
+			out = append(out, transmission{b, q.gen, q.blocks[0].seq})
+			q.sent++
+		}
 	}
 	return out
 }
@@ -265,6 +275,7 @@ func (q *queue) answered(t transmission, res readings.Result, err error) {
 // hear takes note that the shard has committed a block. mu is held.
 func (q *queue) hear(now time.Time, b *sealed) {
 	q.heard = now
+	q.sending.committed(now.Sub(b.sent))
 	if q.stalled || len(b.waiters) == 0 { // the time that this block has waited says nothing about the load
 		q.stalled = false
 		return
@@ -309,7 +320,7 @@ func (q *queue) resolve(b *sealed) []*sealed {
 // later sends everything again after a pause. mu is held.
 func (q *queue) later() {
 	q.gen++
-	q.sent = 0
+	q.sent, q.sending = 0, sendWindow{}
 	if q.waiting {
 		return
 	}
@@ -477,4 +488,14 @@ func (q *queue) stop() {
 	q.builder.Reset()
 	q.mu.Unlock()
 	settleAll(given, telemetry.Unknown)
+}
+
+var encodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// encode allocates once. A slice that grows column by column would leave three times its size as garbage.
+func encode(b *block.Builder, h block.Header) (data []byte, err error) {
+	buffer := encodeBuffers.Get().(*[]byte)
+	defer encodeBuffers.Put(buffer)
+	*buffer, err = b.Append((*buffer)[:0], h)
+	return slices.Clone(*buffer), err
 }
