@@ -25,6 +25,9 @@ const (
 	collapseEvery    = 10 * time.Second
 	// A process that grows by more than this share between two rounds is restoring its state, which the copying would delay.
 	growingShare = 16
+	// collapseRest is the pause after a conversion, in multiples of its duration. A node that has just started needs its
+	// CPU time to catch up.
+	collapseRest = 20
 )
 
 // UseHugePages moves a large heap to transparent huge pages, until ctx ends. Each message of a large fleet touches a dozen
@@ -79,8 +82,12 @@ func collapse(from, to uintptr) error {
 		if errno != 0 || bytes.IndexByte(pages, 0) >= 0 {
 			continue
 		}
+		began := time.Now()
 		if _, _, errno = unix.Syscall(unix.SYS_MADVISE, at, hugePageBytes, unix.MADV_COLLAPSE); errno != 0 && errno != unix.EAGAIN {
 			return errno
+		}
+		if rest := collapseRest * time.Since(began); rest > time.Millisecond { // else the page was huge already
+			time.Sleep(min(rest, time.Second))
 		}
 	}
 	return nil
