@@ -152,6 +152,9 @@ type Batch struct {
 	// Known, if not nil, is told how many rows the store has left out because it had equal ones. It is called
 	// before the write of the batch returns.
 	Known func(rows int)
+	// Repeating returns the devices that may have repeated a reading of a backlog batch, in the log up to an index.
+	// If it is nil or fails, any device may have.
+	Repeating func(upTo uint64) (devices map[string]bool, ok bool)
 }
 
 // Source is the message that a row came in.

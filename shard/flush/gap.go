@@ -1,7 +1,9 @@
 package flush
 
 import (
+	"maps"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/sluice-iot/sluice/device/readings"
@@ -125,4 +127,39 @@ func gapLost(known, have telemetry.Watermarks) telemetry.Gap {
 		return telemetry.Gap{}
 	}
 	return lost
+}
+
+// gapRepeats finds the devices that may have repeated a reading after a gap. It reads each block once.
+type gapRepeats struct {
+	flusher *Flusher
+	gapEnd  uint64
+
+	mu      sync.Mutex // a cancelled write may still be running
+	read    uint64
+	devices map[string]bool
+}
+
+// repeating returns telemetry.Batch.Repeating for a gap.
+func (f *Flusher) repeating(l *lane, gapEnd uint64) func(uint64) (map[string]bool, bool) {
+	if l.repeats == nil || l.repeats.gapEnd != gapEnd {
+		l.repeats = &gapRepeats{flusher: f, gapEnd: gapEnd, read: gapEnd, devices: map[string]bool{}}
+	}
+	return l.repeats.upTo
+}
+
+func (g *gapRepeats) upTo(index uint64) (map[string]bool, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	m := g.flusher.machine
+	if m.Progress().Applied < index || !m.NamesKnown() || m.ResizedIn(m.Progress().Durable, math.MaxUint64) {
+		return nil, false
+	}
+	if index > g.read {
+		blocks := m.Blocks(g.read, index)
+		if m.Progress().Durable > g.read || g.flusher.addRepeating(g.devices, blocks.All()) != nil { // stored blocks may be gone
+			return nil, false
+		}
+		g.read = index
+	}
+	return maps.Clone(g.devices), true
 }

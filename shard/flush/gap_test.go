@@ -1,6 +1,7 @@
 package flush
 
 import (
+	"maps"
 	"testing"
 
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -33,5 +34,25 @@ func TestAPartOfAGapSaysNothingOfTheNextOne(t *testing.T) {
 	report(part.drained())
 	if p := r.Progress(); p.Watermarks != live(90, next) || p.Durable != 50 {
 		t.Errorf("stored as the log knows: %+v, and for good up to %d; want a gap of %v and 50", p.Watermarks, p.Durable, next)
+	}
+}
+
+func TestOnlyDevicesWithRepeatsAfterAGapAreLookedUp(t *testing.T) {
+	r := newRig(t)
+	r.entry(machine.FeatureEntry(machine.FeatureLevel))
+	at := func(device string, minute int64) telemetry.Message {
+		return message(device, epoch2026+60*minute*second, 1)
+	}
+	for minute := range int64(100) { // the first messages leave the windows
+		r.block(at("inside", minute), at("after", minute), at("tidy", minute))
+	}
+	r.block(at("inside", 0))
+	repeating := r.flusher(Config{}, nil, nil).repeating(new(lane), r.next)
+	r.block(at("tidy", 100))
+	r.block(at("tidy", 101), at("after", 0))
+	for i, want := range []map[string]bool{{}, {"after": true}, nil} {
+		if got, ok := repeating(r.next - 1 + uint64(i)); !maps.Equal(got, want) || ok != (want != nil) {
+			t.Errorf("%d entries after the gap: %v, %v; want %v", i+1, got, ok, want)
+		}
 	}
 }

@@ -33,6 +33,7 @@ type lane struct {
 	// caughtUp is when the live lane last had nothing to write, or wrote all.
 	caughtUp time.Time
 	devices  deviceRows
+	repeats  *gapRepeats // of the backlog lane
 
 	// Guarded by the flusher's mu: others look at it.
 	fallback fallback
@@ -62,11 +63,15 @@ func (f *Flusher) runLane(ctx context.Context, l *lane) {
 			return
 		case <-l.signal:
 		}
-		if err := f.flushLane(ctx, l); err != nil && ctx.Err() == nil {
+		switch err := f.flushLane(ctx, l); {
+		case err == nil || ctx.Err() != nil:
+			l.retry = 0
+		case f.replica.Leading() == 0:
+			f.logger.Debug("leadership moved during a flush", "err", err)
+			l.wake()
+		default:
 			f.pause(ctx, &l.retry, err)
 			l.wake()
-		} else {
-			l.retry = 0
 		}
 	}
 }
@@ -82,7 +87,7 @@ func (f *Flusher) flushLane(ctx context.Context, l *lane) error {
 		if term == 0 {
 			f.forget(l)
 			l.caughtUp = time.Time{}
-			l.devices = deviceRows{}
+			l.devices, l.repeats = deviceRows{}, nil
 			return nil
 		}
 		if err := f.claim(ctx, term); err != nil {
@@ -240,6 +245,8 @@ func (f *Flusher) flushRange(ctx context.Context, l *lane, term uint64, r span) 
 	repeats, err := f.write(ctx, l, r, func(b *telemetry.Batch) error {
 		b.Term = term
 		switch {
+		case l.lane == telemetry.LaneBacklog:
+			b.Repeating = f.repeating(l, r.gapEnd)
 		case l.lane != telemetry.LaneLive:
 		case f.machine.ResizedIn(r.from, r.to): // if the database has just lost the devices that arrive, no other shard has them any more
 			b.Updates, b.Anomalies = f.machine.Everything()

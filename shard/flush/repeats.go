@@ -3,6 +3,7 @@ package flush
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -141,18 +142,8 @@ func (f *Flusher) findHere(ctx context.Context, from, to uint64, repeat func(*te
 func (f *Flusher) doubtful(from, to uint64, blocks []*machine.Block) (*telemetry.Batch, error) {
 	devices := map[string]bool{}
 	g := gatherer{devices: newDictionary(0), sensors: newDictionary(0), sorter: new(sorter)}
-	for _, p := range blocks {
-		if !p.Again() {
-			continue
-		}
-		err := f.machine.Readings(p, &g.block, func(e *block.Entry, _ *block.Reading, k readings.Mark) {
-			if id := g.block.Devices[e.Device]; k.Again() && !devices[id] {
-				devices[strings.Clone(id)] = true
-			}
-		})
-		if err != nil {
-			return nil, err
-		}
+	if err := f.addRepeating(devices, slices.Values(blocks)); err != nil {
+		return nil, err
 	}
 	number, deleted := int64(0), f.machine.DeletedRangesByDevice(slices.Collect(maps.Keys(devices)))
 	for _, p := range blocks {
@@ -212,4 +203,23 @@ func unique(rows []telemetry.Row, repeat func(*telemetry.Row)) []telemetry.Row {
 		}
 	}
 	return out
+}
+
+// addRepeating adds the devices with readings that may be repeats.
+func (f *Flusher) addRepeating(devices map[string]bool, blocks iter.Seq[*machine.Block]) error {
+	var b block.Block
+	for p := range blocks {
+		if !p.Again() {
+			continue
+		}
+		err := f.machine.Readings(p, &b, func(e *block.Entry, _ *block.Reading, k readings.Mark) {
+			if id := b.Devices[e.Device]; k.Again() && !devices[id] {
+				devices[strings.Clone(id)] = true
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/sluice-iot/sluice/store"
@@ -161,4 +162,21 @@ func TestRowsWithoutAGapAreWhatTheyWere(t *testing.T) {
 	stored(t, db, url, 1, marks(10, 0, 0, 0), 36)
 	write(t, db, part(1, telemetry.LaneLive, 10, 20, 15))
 	stored(t, db, url, 1, marks(20, 0, 10, 15), 72)
+}
+
+// The live lane stores all rows of the gap again, so each device that is not looked up shows as duplicates.
+func TestBacklogLooksUpTheRepeatingDevicesOrAll(t *testing.T) {
+	t.Parallel()
+	for known, rows := range map[bool]int{true: 36 + 24, false: 36} {
+		url := server(t).Database(t)
+		db := open(t, config(url))
+		live, backlog := part(1, telemetry.LaneLive, 0, 40, 30), part(1, telemetry.LaneBacklog, 0, 30, 30)
+		live.Rows = slices.Clone(backlog.Rows)
+		backlog.Repeating = func(upTo uint64) (map[string]bool, bool) {
+			return map[string]bool{backlog.Devices[1]: upTo == 40}, known
+		}
+		write(t, db, live)
+		write(t, db, backlog)
+		stored(t, db, url, 1, marks(40, 0, 0, 0), rows)
+	}
 }

@@ -48,6 +48,13 @@ func (w *writer) leaveOut(ctx context.Context) error {
 		if err := w.lockStored(ctx, r.batch.Shard); err != nil {
 			return err
 		}
+		if all && !r.batch.Refill && r.batch.Repeating != nil {
+			marked, err := w.markRepeated(ctx, r.batch)
+			if err != nil {
+				return err
+			}
+			all = !marked
+		}
 		b, err := w.missing(ctx, r.batch, all)
 		if err != nil {
 			return fmt.Errorf("look up stored rows: %w", err)
@@ -58,6 +65,22 @@ func (w *writer) leaveOut(ctx context.Context) error {
 		r.batch = b
 	}
 	return nil
+}
+
+// markRepeated marks the rows of a backlog batch whose repeats the live lane may have stored, and reports whether it could.
+// The caller holds lockStored, so a later repeat waits for this transaction and finds its original.
+func (w *writer) markRepeated(ctx context.Context, b *telemetry.Batch) (bool, error) {
+	at, err := w.watermarks(ctx)
+	if err != nil {
+		return false, err
+	}
+	to := watermarksOf(at, b.Shard).To
+	devices, ok := b.Repeating(slices.Max(to[:]))
+	for i := 0; len(devices) > 0 && i < len(b.Rows); i++ {
+		r := &b.Rows[i]
+		r.Again = r.Again || devices[b.Devices[r.Device]]
+	}
+	return ok, nil
 }
 
 // lockStored keeps two writers of a shard from both finding a reading missing. The lock ends with the transaction.
