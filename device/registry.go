@@ -90,6 +90,7 @@ type Registry struct {
 	names    []string          // of sensors and attributes
 	byName   map[string]uint32
 	changed  []uint32 // devices with changes that are not flushed
+	stored   []bool   // by device, see Stored
 
 	ofDevices, ofSeries     []column
 	freeDevices, freeSeries []uint32 // numbers, descending
@@ -173,6 +174,7 @@ func (g *Registry) AddHashed(id string, hash uint32, received int64) uint32 {
 	d.ID = strings.Clone(id)
 	d.FirstSeen, d.firstSeries, d.lastSeries, d.hint = received, None, None, None
 	g.index.add(i, hash)
+	g.setStored(i, false)
 	return i
 }
 
@@ -326,8 +328,19 @@ func (g *Registry) Flushed(to uint64) {
 			return false
 		}
 		g.Devices.At(i).changed = 0
+		g.setStored(i, true)
 		return true
 	})
+}
+
+// Stored reports whether a flush is known to have included the device. The answer can differ between replicas.
+func (g *Registry) Stored(dev uint32) bool { return int(dev) < len(g.stored) && g.stored[dev] }
+
+func (g *Registry) setStored(dev uint32, stored bool) {
+	for int(dev) >= len(g.stored) {
+		g.stored = append(g.stored, false)
+	}
+	g.stored[dev] = stored
 }
 
 // PrefetchSlot asks for the memory where a search for a hash begins.
@@ -426,6 +439,8 @@ func (g *Registry) Restore(version uint64, r Reader) error {
 		dev, err := g.ReadDevice(in)
 		if changed := in.Uint(); err == nil && changed > 0 {
 			g.Changed(changed, dev)
+		} else if err == nil {
+			g.setStored(dev, true)
 		}
 		return err
 	})

@@ -62,15 +62,15 @@ func hashAttributes(list []telemetry.Attribute) uint32 {
 	return uint32(h)
 }
 
-// lead begins a term. The database has all devices that have not changed since the last flush, but the previous leader may
-// have deferred any of them. all must have been read before changed.
-func (d *deviceRows) lead(term uint64, all, changed []telemetry.DeviceUpdate, now time.Time) {
+// lead begins a term. The database has all devices except the added ones, but the previous leader may
+// have deferred any of them. all must have been read before added.
+func (d *deviceRows) lead(term uint64, all, added []telemetry.DeviceUpdate, now time.Time) {
 	*d = deviceRows{term: term, rows: make(map[uint64]deviceRow, len(all))}
 	for i := range all {
 		d.rows[deviceKey(&all[i])] = deviceRow{attributes: hashAttributes(all[i].Attributes), deferred: true}
 	}
-	for i := range changed {
-		delete(d.rows, deviceKey(&changed[i]))
+	for i := range added {
+		delete(d.rows, deviceKey(&added[i]))
 	}
 	d.wait(len(d.rows), now)
 }
@@ -152,8 +152,7 @@ func (f *Flusher) sweepDevices(ctx context.Context, l *lane, term uint64, now ti
 	}
 	if l.devices.term != term {
 		all, _ := f.machine.Everything()
-		changed, _ := f.machine.Changes()
-		l.devices.lead(term, all, changed, now)
+		l.devices.lead(term, all, f.machine.NewDevices(), now)
 	}
 	at := f.machine.Progress().Watermarks.To[telemetry.LaneLive]
 	if !l.devices.due(now) || at == 0 || f.Refilling() || f.node.held() {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -82,5 +83,16 @@ func TestNewDevicesAndRareChangesAreNotDeferred(t *testing.T) {
 	}
 	if got := rows.filter(slices.Clone(fleet[:promptDevices]), now); len(got) != promptDevices {
 		t.Errorf("a small batch keeps %d of %d devices", len(got), promptDevices)
+	}
+}
+
+func TestAChangedDeviceIsNewOnlyUntilItsFirstFlush(t *testing.T) {
+	r := newRig(t)
+	r.block(message("old", epoch2026, 1))
+	r.block(message("new", epoch2026, 1))
+	r.entry(machine.FlushedEntry(telemetry.LaneLive, 1, telemetry.Gap{}))
+	r.block(message("old", epoch2026+second, 1))
+	if got := r.NewDevices(); len(got) != 1 || got[0].Device != "new" {
+		t.Errorf("new devices: %+v", got)
 	}
 }

@@ -158,6 +158,13 @@ func (m *Machine) Changes() ([]telemetry.DeviceUpdate, []telemetry.Anomaly) {
 	return byDevice(u), list
 }
 
+// NewDevices lists the changed devices that the store may lack entirely, in no order.
+func (m *Machine) NewDevices() []telemetry.DeviceUpdate {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.updatesOf(slices.DeleteFunc(slices.Clone(m.devices.Changes()), m.devices.Stored))
+}
+
 // Everything lists all devices and listed anomalies as Changes would: for a database
 // that has lost some.
 func (m *Machine) Everything() ([]telemetry.DeviceUpdate, []telemetry.Anomaly) {

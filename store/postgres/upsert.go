@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -68,15 +69,22 @@ func (db *DB) UpdateDevices(ctx context.Context, b *telemetry.Batch) error {
 
 // attributesJSON is an object of texts.
 func attributesJSON(list []telemetry.Attribute) string {
-	m := make(map[string]string, len(list))
-	for _, a := range list {
-		m[a.Key] = a.Value
+	b := append(make([]byte, 0, 256), '{')
+	for i, a := range list {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendJSONString(append(appendJSONString(b, a.Key), ':'), a.Value)
 	}
-	b, err := json.Marshal(m)
-	if err != nil {
-		return "{}" // a map of strings: it cannot happen
+	return string(append(b, '}'))
+}
+
+func appendJSONString(b []byte, s string) []byte {
+	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+		return append(append(append(b, '"'), s...), '"')
 	}
-	return string(b)
+	quoted, _ := json.Marshal(s) // cannot fail for a string
+	return append(b, quoted...)
 }
 
 func (w *writer) upsertAnomalies(ctx context.Context, lo, hi int) error {
