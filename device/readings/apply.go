@@ -105,8 +105,8 @@ func (s *State) beginBlock(b *block.Block, p *Applied) {
 }
 
 func (s *State) endBlock(p *Applied) {
-	if s.history {
-		p.Marks = append(p.Marks, s.scratch.changes...)
+	if s.history && len(s.scratch.changes) > 0 {
+		p.Marks = slices.Concat(p.Marks, s.scratch.changes) // append would double the memory of retained blocks
 	}
 	p.Marks = append(p.Marks, s.scratch.amendments...)
 }

@@ -141,14 +141,19 @@ func (m *Machine) Spill() error {
 // spillAtOnce is how many bytes of marks make a write worth it.
 const spillAtOnce = 256 << 10
 
+// markBuffers hold encoded marks on their way to and from disk, which all marks of a large fleet take.
+var markBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // spillMarks moves the marks of blocks to disk, those of many in one write. Apply writes marks only before it adds their block.
 func (m *Machine) spillMarks(blocks []*Block) (err error) {
-	var data []byte
+	buffer := markBuffers.Get().(*[]byte)
+	defer markBuffers.Put(buffer)
 	for len(blocks) > 0 {
-		n := 0
-		for data = data[:0]; n < len(blocks) && len(data) < spillAtOnce; n++ {
+		n, data := 0, (*buffer)[:0]
+		for ; n < len(blocks) && len(data) < spillAtOnce; n++ {
 			data = readings.AppendMarks(data, blocks[n].marks)
 		}
+		*buffer = data
 		var file *spillFile
 		var offset int64
 		if len(data) > 0 {
@@ -209,7 +214,10 @@ func (m *Machine) blockMarks(b *Block) ([]readings.Mark, error) {
 	if marks != nil || file == nil {
 		return marks, nil
 	}
-	buf := make([]byte, b.marked*readings.MarkBytes)
+	buffer := markBuffers.Get().(*[]byte)
+	defer markBuffers.Put(buffer)
+	*buffer = slices.Grow((*buffer)[:0], b.marked*readings.MarkBytes)
+	buf := (*buffer)[:b.marked*readings.MarkBytes]
 	if _, err := file.ReadAt(buf, offset); err != nil {
 		return nil, fmt.Errorf("read the marks of block %d: %w", b.index, err)
 	}
