@@ -64,6 +64,7 @@ const (
 		where coalesce(a.view_schema, j.hypertable_schema) = current_schema() and coalesce(a.view_name, j.hypertable_name) = any($1)
 			or j.proc_schema = current_schema() and j.proc_name in ('sluice_compress', 'sluice_aggregate')
 		order by 1`
+	selectHourly = "select exists (select from sluice_layout where hourly_since is not null)"
 	// Other roles' backend_type is hidden from a role without privileges; application_name is not.
 	selectScheduler = `select exists (select from pg_stat_activity
 		where datname = current_database() and application_name = 'TimescaleDB Background Worker Scheduler')`
@@ -189,10 +190,14 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 		db.m.schedulerDown.Set(1)
 		alarms = append(alarms, alarm.New(alarm.DatabaseSchedulerDown, "", schedulerAlarm))
 	}
+	var hourly bool // read after the jobs, because another node may just have paused them
+	if err := c.QueryRow(ctx, selectHourly).Scan(&hourly); err != nil {
+		return alarms, err
+	}
 	counts, firstSeen := map[string]float64{}, map[int32]time.Time{}
 	for i := range jobs {
 		j := &jobs[i]
-		if j.Proc == refreshProc && db.layouts()[tableReadings].HourlySince != nil {
+		if j.Proc == refreshProc && hourly {
 			continue // replaced by sluice_aggregate
 		}
 		if firstSeen[j.ID] = m.firstSeen[j.ID]; firstSeen[j.ID].IsZero() || j.Late != nil || j.Started != nil {
