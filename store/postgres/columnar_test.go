@@ -93,7 +93,7 @@ func adaptive(url string) Config {
 }
 
 // setRate makes the layouts follow a rate of rows per second.
-func setRate(t *testing.T, db *DB, rate int) {
+func setRate(t testing.TB, db *DB, rate int) {
 	t.Helper()
 	err := db.withConn(t.Context(), db.writes, func(ctx context.Context, c *conn, _ string) error {
 		if _, err := c.Exec(ctx, "update sluice_layout set rate = $1, rows = 0", rate); err != nil {
