@@ -291,7 +291,7 @@ func (d *file) tensor(b []byte) (name string, t *tensor) {
 		case 10:
 			t.data = d.appendNumbers(t.data, f, protowire.Fixed64Type)
 		case 13:
-			fail("the model keeps its weights in another file; save it without external data")
+			fail("the model keeps its weights in another file; save it without external data (in PyTorch, external_data=False)")
 		}
 	}
 	t.typ.check()

@@ -221,3 +221,17 @@ func BenchmarkRun(b *testing.B) {
 		}
 	}
 }
+
+func TestDeclaredTransformAppliesWhenNoLeafIsNegative(t *testing.T) {
+	attributes := [][]byte{
+		attributeOf("post_transform", text(4, "LOGISTIC")), intsOf("classlabels_int64s", 0, 1), attributeOf("nodes_modes", text(9, "LEAF")),
+		attributeOf("nodes_values", floats(7, 0)), attributeOf("class_weights", floats(7, 1.45)), text(2, "y"),
+	}
+	for name := range strings.FieldsSeq("nodes_treeids nodes_nodeids nodes_featureids nodes_truenodeids nodes_falsenodeids class_treeids class_nodeids class_ids") {
+		attributes = append(attributes, intsOf(name, 0))
+	}
+	got, err := mustLoad(t, modelOf(pairs, nodeOf("TreeEnsembleClassifier", "x", "label", attributes...))).Run(t.Context(), [][]float64{{1, 2}})
+	if err != nil || math.Abs(got[0][0]-0.19) > 1e-4 || math.Abs(got[0][1]-0.81) > 1e-4 {
+		t.Errorf("probabilities are %v (%v), want 0.19 and 0.81", got, err)
+	}
+}

@@ -81,6 +81,13 @@ var operators = map[string]map[string]operator{
 		"GatherElements": {2, compileGatherElements},
 		"TopK":           {2, compileTopK},
 
+		"BatchNormalization": {5, compileBatchNormalization},
+		"Elu":                {1, compileElu},
+		"Gelu":               {1, compileGelu},
+		"LayerNormalization": {2, compileLayerNormalization},
+		"LeakyRelu":          {1, compileLeakyRelu},
+		"Softplus":           unary(softplus),
+
 		"Gemm":   {2, compileGemm},
 		"MatMul": {2, plain(matMul)},
 

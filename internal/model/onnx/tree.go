@@ -237,10 +237,11 @@ func compileTreeClassifier(n *node) kernel {
 }
 
 // compileBinaryTrees handles two classes with one score, that of the second class. The specification leaves this case open.
-// As in onnxruntime, the score is a probability if no weight is negative, and otherwise a margin.
+// The score is a margin if the model declares a transform or has a negative weight, and otherwise a probability.
+// onnxruntime 1.24 looks only at the weights, and then returns probabilities outside 0 to 1.
 func compileBinaryTrees(n *node, t *ensemble, classes *tensor) kernel {
 	base, transform := n.number("base_values", n.number("base_values_as_tensor", 0)), compileTransform(n)
-	probability := !slices.ContainsFunc(t.weights, func(w weight) bool { return w.value < 0 })
+	probability := n.text("post_transform", "NONE") == "NONE" && !slices.ContainsFunc(t.weights, func(w weight) bool { return w.value < 0 })
 	return func(e *evaluation, in []*tensor) []*tensor {
 		y := t.sums(e, in[0])
 		eachRow(y, func(_ int, row []float64) {
