@@ -90,6 +90,15 @@ bench-rules: $(if $(BINARY),,build) ## the CPU time of ingest in two clusters, w
 	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestRuleCost
 
+.PHONY: bench-peers
+bench-peers: $(if $(BINARY),,build) ## find one faulty meter in the reference fleet, and measure the CPU time that a comparison adds to ingest (DEVICES=100000 RATE=8000)
+	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
+		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestPeer
+
+.PHONY: tune-detector
+tune-detector: ## choose the detector's constants with one set of SLUICE_DATA left out at a time, and remove each of its signals
+	$(GO) test -run '^$$' -bench 'LeaveOneSetOut|WithoutEachSignal' -benchtime 1x -timeout 0 ./anomaly
+
 .PHONY: elasticity-drill
 elasticity-drill: ## scale from 3 to 15 nodes and back under a fivefold load, without rejected messages (NODES=9 DEVICES=100)
 	SLUICE_DRILL_NODES=$(or $(NODES),15) SLUICE_DRILL_DEVICES=$(or $(DEVICES),60) $(GO) test -count 1 -timeout 60m -v -run ElasticityDrill ./e2e

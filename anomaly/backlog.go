@@ -29,11 +29,28 @@ func Fork(s *DeviceState, w *DeviceTrend, sensors []Sensor, newest []Newest) *Mo
 	return m
 }
 
+// ForkSeries is Fork from feature level 19 on.
+func ForkSeries(w *Incident, sensors []Sensor, newest []Newest) *Monitor {
+	m := &Monitor{converted: true, incident: Incident{last: w.last, start: w.last, habit: w.habit}, series: make([]monitored, len(sensors))}
+	for i, sensor := range sensors {
+		m.admit(uint32(i))
+		x := &m.series[i]
+		x.series, x.trend, x.newest = *sensor.Series, *sensor.Trend, newest[i]
+		x.series.resume(&x.trend)
+		x.series.peak, x.series.run, x.series.began = [signals]uint16{}, 0, 0
+		x.trend.flags &^= flagEarlier
+	}
+	return m
+}
+
 func (s *alarm) clear() { s.open, s.quiet, s.worst, s.peak = false, 0, 0, 0 }
 
 // Rewind prepares for a message that may be older than the one before: its readings are then scored as if they had come just as
 // much later. So a backlog can arrive oldest first, newest first, or in several parts. Call it after Begin.
 func (m *Monitor) Rewind(t int64, message []Reading) {
+	if w, back := &m.incident, m.incident.last-t; m.converted && back > 0 {
+		w.last, w.start, w.since, w.earlierSince = t-back, w.start-2*back, w.since-2*back, w.earlierSince-2*back
+	}
 	if back := m.device.last - t; back > 0 {
 		m.device.last = t - back
 		if w := &m.trend; w.start != 0 {
@@ -43,14 +60,14 @@ func (m *Monitor) Rewind(t int64, message []Reading) {
 	for _, x := range message {
 		s := &m.series[x.Sensor]
 		back := s.newest.Time - t
-		if back <= 0 || s.packed.n == 0 {
+		if back <= 0 || m.Readings(x.Sensor) == 0 {
 			continue
 		}
 		s.newest.Time = t - back
-		switch {
+		switch sensor := m.sensor(x.Sensor); {
 		case s.trend.is(flagCounter):
 			s.newest.Value = x.Value - larger(s.newest.Value-x.Value, 0)
-		case float64(back) > mul(gapFactor, s.packed.cadence()): // what was before it is unknown
+		case float64(back) > mul(gapFactor, sensor.cadence()): // what was before it is unknown
 			s.newest.Value = x.Value
 		}
 	}

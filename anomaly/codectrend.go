@@ -118,17 +118,28 @@ func walkHold[C coder](c C, h *hold) {
 	c.u16(&h.calm)
 }
 
+// monitorConverted stands in the place of the version of a DeviceState.
+const monitorConverted = 0x40
+
 // AppendMonitor appends the serialised m to dst, without a version.
 func AppendMonitor(dst []byte, m *Monitor) []byte {
-	device := m.device
-	dst = AppendDeviceTrend(AppendDevice(dst, &device), &m.trend)
+	if device := m.device; m.converted {
+		dst = AppendIncident(append(dst, monitorConverted), &m.incident)
+	} else {
+		dst = AppendDeviceTrend(AppendDevice(dst, &device), &m.trend)
+	}
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(m.order)))
 	for _, n := range m.order {
 		e, newest := encoder{dst: dst}, m.series[n].newest
 		e.u32(&n)
 		e.i64(&newest.Time)
 		e.f64(&newest.Value)
-		dst = AppendTrend(AppendPacked(e.dst, &m.series[n].packed), &m.series[n].trend)
+		if m.converted {
+			dst = AppendSeries(e.dst, &m.series[n].series)
+		} else {
+			dst = AppendPacked(e.dst, &m.series[n].packed)
+		}
+		dst = AppendTrend(dst, &m.series[n].trend)
 	}
 	return dst
 }
@@ -137,10 +148,12 @@ func AppendMonitor(dst []byte, m *Monitor) []byte {
 // what DecodeState refuses.
 func DecodeMonitor(b []byte, m *Monitor, sensors int) (rest []byte, err error) {
 	var got Monitor
-	if b, err = DecodeDevice(b, &got.device); err != nil {
-		return nil, err
+	if got.converted = len(b) > 0 && b[0] == monitorConverted; got.converted {
+		b, err = DecodeIncident(b[1:], &got.incident)
+	} else if b, err = DecodeDevice(b, &got.device); err == nil {
+		b, err = DecodeDeviceTrend(b, &got.trend)
 	}
-	if b, err = DecodeDeviceTrend(b, &got.trend); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	d := decoder{src: b}
@@ -156,7 +169,12 @@ func DecodeMonitor(b []byte, m *Monitor, sensors int) (rest []byte, err error) {
 		}
 		s := &got.series[n]
 		s.newest = newest
-		if d.src, err = DecodePacked(d.src, &s.packed); err != nil {
+		if got.converted {
+			d.src, err = DecodeSeries(d.src, &s.series)
+		} else {
+			d.src, err = DecodePacked(d.src, &s.packed)
+		}
+		if err != nil {
 			return nil, err
 		}
 		if d.src, err = DecodeTrend(d.src, &s.trend); err != nil {

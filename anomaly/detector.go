@@ -6,6 +6,9 @@ import "math"
 // and verdicts for equal readings. Any change of a result raises it.
 const Version = 12
 
+// VersionSeries is the arithmetic of Series and Incident, which replace the other states from feature level 19 on.
+const VersionSeries = 13
+
 // VersionUnrounded is the arithmetic of a Detector that is Unrounded.
 const VersionUnrounded = 11
 
@@ -19,6 +22,7 @@ const (
 
 // Verdict is what a reading is worth.
 type Verdict struct {
+	// For a Series, Score is 0.5 at the limit of a signal, and 0.75 at about three times that. For a State,
 	// Score = 1 - p^(ln 2 / ln(1/p*)): p is the estimated rate, per reading of
 	// this series, of separate episodes at least this surprising, and p* the rate
 	// that the target allows. 0: unremarkable (p = 1); 0.5: exactly as rare as the
@@ -63,6 +67,11 @@ type Detector struct {
 	p         Params
 	unrounded bool
 	level13   bool
+	level18   bool
+
+	tuning *tuning
+	strict int // magnitude by which the false-alarm target is below 1
+	eager  int // magnitude by which usual peaks are lowered, for targets of several alarms a day
 }
 
 // New returns a detector; parameters outside of their range (Params.Validate
@@ -75,19 +84,31 @@ func New(p Params) *Detector {
 	p.AlarmsPerDeviceMonth = smaller(larger(p.AlarmsPerDeviceMonth, 1e-3), 1e4)
 	p.Warmup = min(max(p.Warmup, 64), 1e6)
 	p.CloseAfter = min(max(p.CloseAfter, 1), 60000)
-	return &Detector{p: p}
+	strict := magnitudeOne - magnitude(p.AlarmsPerDeviceMonth)
+	return &Detector{p: p, tuning: &tuned, strict: strict, eager: max(-strict-5*octave, 0) / 12}
 }
 
 // Unrounded returns a detector that leaves a State all of its digits. Others round it after every reading to
 // what a Packed holds, so that both forms of a series give the same verdicts. It is for replicas that have to
 // agree with those of VersionUnrounded.
 func (d *Detector) Unrounded() *Detector {
-	return &Detector{p: d.p, unrounded: true, level13: d.level13}
+	c := *d
+	c.unrounded = true
+	return &c
 }
 
 // Level13 returns a detector that judges slow faults as replicas at feature level 13 do. The stored state is the same.
 func (d *Detector) Level13() *Detector {
-	return &Detector{p: d.p, unrounded: d.unrounded, level13: true}
+	c := d.Level18()
+	c.level13 = true
+	return c
+}
+
+// Level18 returns a detector with which a Monitor computes as replicas at feature levels 14 to 18 do.
+func (d *Detector) Level18() *Detector {
+	c := *d
+	c.level18 = true
+	return &c
 }
 
 // Params are the parameters that are in use.

@@ -97,6 +97,9 @@ type Row struct {
 	device   []Sensor      // scratch for Sensors.Append
 	verdict  DeviceVerdict // scratch for FinishLasting
 
+	sample   sample // of AddSeries
+	eventful bool   // some series has a finding
+
 	all     summary
 	ordered bool                    // the sensors are the first ones of the device, in the order of their numbers
 	places  [numbersMost + 1]uint16 // of the others by their number, from 1 on; all 0 but in relate
@@ -115,7 +118,21 @@ type rowSensor struct {
 }
 
 // Reset empties the row for the next message.
-func (r *Row) Reset() { r.sensors, r.limit, r.held, r.shared = r.sensors[:0], 0, false, false }
+func (r *Row) Reset() {
+	r.sensors, r.limit = r.sensors[:0], 0
+	r.held, r.shared, r.eventful = false, false, false
+}
+
+// next appends a sensor whose fields are stale.
+func (r *Row) next() *rowSensor {
+	n := len(r.sensors)
+	if n < cap(r.sensors) {
+		r.sensors = r.sensors[:n+1]
+	} else {
+		r.sensors = append(r.sensors, rowSensor{})
+	}
+	return &r.sensors[n]
+}
 
 // Add scores a reading as Step does and makes it part of the message. Severity and alert
 // are the device's, see Finish. The verdict is the row's: it is good until the next Add or
@@ -138,12 +155,7 @@ func (d *Detector) add(r *Row, s *State, p *Packed, t int64, x float64) *Verdict
 	if n == 0 {
 		r.all, r.ordered = summary{}, true
 	}
-	if n < cap(r.sensors) {
-		r.sensors = r.sensors[:n+1]
-	} else {
-		r.sensors = append(r.sensors, rowSensor{})
-	}
-	y := &r.sensors[n]
+	y := r.next()
 	y.state, y.packed, y.was, y.part, y.rest, y.partner = s, p, s.slot(), 0, 0, 0
 	if !d.step(s, t, x, &r.reading, &y.v) { // late, or no number
 		r.apart, r.sensors = y.v, r.sensors[:n]
@@ -186,8 +198,15 @@ func (r *Row) Len() int { return len(r.sensors) }
 // Verdict is that of the i-th sensor added.
 func (r *Row) Verdict(i int) *Verdict { return &r.sensors[i].v }
 
-// State is the state of the i-th sensor added; of a packed one, only the parts that the reading has used.
-func (r *Row) State(i int) *State { return r.sensors[i].state }
+// State is the state of the i-th sensor added; of a packed one, only the parts that the reading has used. Of a Series, it has
+// only the number of readings, the cadence and whether an excursion is open.
+func (r *Row) State(i int) *State {
+	y := &r.sensors[i]
+	if y.state != nil {
+		return y.state
+	}
+	return &State{counts: counts{n: y.series.n}, cadence: float64(y.series.cadence), alarm: alarm{open: y.series.quiet > 0, causeOf: y.v.Cause}}
+}
 
 // Finish scores the message as a whole and moves the device's alert. A sensor that is
 // alone in its message has an alert of its own, which may raise its verdict's score.

@@ -179,6 +179,9 @@ func (r *Row) Explain(out *DeviceVerdict) {
 	x, e := &r.sensors[out.Top], &r.evidence
 	s, v := x.state, &x.v
 	switch {
+	case s == nil:
+		r.explainSeries(out)
+		return
 	case out.Cause == CauseLimit:
 		*e = Evidence{statistic: statisticLimit, Value: s.prev, Expected: v.Expected, Low: v.Low, High: v.High}
 	case out.Cause == CauseDecoupled && x.partner > 0 && x.rest > 0 && x.kind.gauge():
@@ -200,8 +203,6 @@ func (r *Row) Explain(out *DeviceVerdict) {
 // explain describes the worst statistic of a window.
 func (w *window) explain() (e Evidence) {
 	t := w.Trend
-	var s State
-	w.Packed.unpackModel(&s, Newest{})
 	length, now := w.length(), float64(t.mean)+w.deviation
 	switch w.worst {
 	case trackStill:
@@ -222,7 +223,7 @@ func (w *window) explain() (e Evidence) {
 	case e.statistic != statisticMean:
 	case t.is(flagCounter):
 		e.Cause, e.statistic, e.Value, e.Low = CauseRate, statisticRate, larger(e.Value, 0), larger(e.Low, 0)
-	case s.grain > 0.99 && s.boolean(0):
+	case w.boolean():
 		e.Cause = CauseDuty
 		e.restrict(kindBoolean, 0)
 	}

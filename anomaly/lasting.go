@@ -40,6 +40,34 @@ type Sensor struct {
 	ID     uint32 // the caller's, for Evidence
 	Packed *Packed
 	Trend  *Trend
+
+	Series *Series // replaces Packed from feature level 19 on
+	// MinChange is the smallest deviation that may alert, in the unit of the sensor. It needs Series.
+	MinChange float64
+}
+
+func (s *Sensor) cadence() float64 {
+	if s.Series != nil {
+		return float64(s.Series.cadence)
+	}
+	return s.Packed.cadence()
+}
+
+// resolution returns the smallest step of the sensor, and the number of its steps.
+func (s *Sensor) resolution() (grain float64, moves uint8) {
+	if s.Series != nil {
+		return float64(s.Series.grain), s.Series.moves
+	}
+	return float64(get24(s.Packed.means[atGrain:])), s.Packed.moves
+}
+
+func (s *Sensor) boolean() bool {
+	if s.Series != nil {
+		return s.Series.boolean()
+	}
+	var state State
+	s.Packed.unpackModel(&state, Newest{})
+	return state.grain > 0.99 && state.boolean(0)
 }
 
 // Sensors are all series of a device. They are asked for about once an hour.
@@ -55,6 +83,10 @@ type traced struct {
 	trend *Trend
 	prev  float64
 	why   Evidence // if the reading has a cause
+
+	// AddSeries sets these instead of rowSensor.state, and prev to the reading itself.
+	series *Series
+	finding
 }
 
 // AddLasting is AddPacked for a device whose messages end with FinishLasting. It also tells counters and booleans from gauges.

@@ -26,7 +26,7 @@ func TestLayoutIsThatOfStoredCheckpoints(t *testing.T) {
 		t.Skip("32-bit platforms do not use the flat encoding")
 	}
 	var got strings.Builder
-	for _, v := range []any{Packed{}, DeviceState{}, Trend{}, envelope{}} {
+	for _, v := range []any{Packed{}, DeviceState{}, Trend{}, envelope{}, Series{}} {
 		record := reflect.TypeOf(v)
 		fmt.Fprintf(&got, "%s: %d bytes\n", record.Name(), record.Size())
 		eachField(record, "", 0, func(t reflect.Type, name string, offset uintptr) {
@@ -39,7 +39,7 @@ func TestLayoutIsThatOfStoredCheckpoints(t *testing.T) {
 }
 
 func TestValidateRejectsEveryInfiniteField(t *testing.T) {
-	for _, v := range []interface{ Validate() error }{new(Packed), new(DeviceState), new(Trend)} {
+	for _, v := range []interface{ Validate() error }{new(Packed), new(DeviceState), new(Trend), new(Series), new(Incident)} {
 		if err := v.Validate(); err != nil {
 			t.Fatalf("fresh %T: %v", v, err)
 		}

@@ -1,19 +1,24 @@
 package anomaly
 
-// Monitor is the complete detector of one device, for callers that have few devices: it does what a shard does with AddLasting
-// and FinishLasting. The zero value is a fresh device. The caller numbers the sensors.
+// Monitor is the complete detector of one device, for callers that have few devices: it does what a shard does with AddSeries
+// and FinishIncident. The zero value is a fresh device. The caller numbers the sensors.
 type Monitor struct {
 	series []monitored // by number
 	order  []uint32    // numbers of those that have a reading, by first appearance
 	device DeviceState
 	trend  DeviceTrend
+
+	incident  Incident
+	converted bool // incident and monitored.series have replaced device, trend and monitored.packed
 }
 
 type monitored struct {
-	packed Packed
-	trend  Trend
-	newest Newest
-	known  bool
+	packed    Packed
+	series    Series
+	minChange float64
+	trend     Trend
+	newest    Newest
+	known     bool
 }
 
 // Reading is the value of a sensor in a message.
@@ -32,6 +37,7 @@ func (m *Monitor) Begin(r *Row, message []Reading) {
 	if len(m.order) > before {
 		for _, n := range m.order {
 			m.series[n].packed.SetSensors(len(m.order))
+			m.series[n].series.SetSensors(len(m.order))
 		}
 	}
 }
@@ -62,21 +68,54 @@ func (m *Monitor) Readings(sensor uint32) int {
 	if int(sensor) >= len(m.series) {
 		return 0
 	}
+	if m.converted {
+		return int(m.series[sensor].series.n)
+	}
 	return int(m.series[sensor].packed.n)
 }
 
-// Add is AddLasting for a reading that was passed to Begin.
-func (m *Monitor) Add(d *Detector, r *Row, t int64, x Reading) *Verdict {
+// SetMinChange sets Sensor.MinChange for a sensor that was passed to Begin. It is not serialised.
+func (m *Monitor) SetMinChange(sensor uint32, change float64) { m.series[sensor].minChange = change }
+
+func (m *Monitor) sensor(n uint32) Sensor {
+	s := &m.series[n]
+	if m.converted {
+		return Sensor{ID: n, Packed: &s.packed, Trend: &s.trend, Series: &s.series, MinChange: s.minChange}
+	}
+	return Sensor{ID: n, Packed: &s.packed, Trend: &s.trend}
+}
+
+func (m *Monitor) convert(d *Detector) {
+	newest := make([]Newest, len(m.order))
+	for i, n := range m.order {
+		newest[i] = m.series[n].newest
+	}
+	m.converted = true
+	m.incident = d.Convert(&m.device, &m.trend, m.AppendSensors(nil), newest)
+}
+
+// Add scores a reading that was passed to Begin.
+func (m *Monitor) Add(d *Detector, r *Row, t int64, x Reading) (v *Verdict) {
+	if !m.converted && !d.level18 {
+		m.convert(d)
+	}
 	s, n := &m.series[x.Sensor], r.Len()
-	v := d.AddLasting(r, Sensor{x.Sensor, &s.packed, &s.trend}, s.newest, t, x.Value)
+	if m.converted {
+		v = d.AddSeries(r, m.sensor(x.Sensor), s.newest, t, x.Value)
+	} else {
+		v = d.AddLasting(r, m.sensor(x.Sensor), s.newest, t, x.Value)
+	}
 	if r.Len() > n {
 		s.newest = Newest{t, x.Value}
 	}
 	return v
 }
 
-// Finish is FinishLasting.
+// Finish ends a message.
 func (m *Monitor) Finish(d *Detector, r *Row, t int64) DeviceVerdict {
+	if m.converted {
+		return d.FinishIncident(&m.incident, r, m, t)
+	}
 	return d.FinishLasting(&m.device, &m.trend, r, m, t)
 }
 
@@ -95,7 +134,7 @@ func (m *Monitor) Len() int { return len(m.order) }
 // AppendSensors implements Sensors.
 func (m *Monitor) AppendSensors(dst []Sensor) []Sensor {
 	for _, n := range m.order {
-		dst = append(dst, Sensor{n, &m.series[n].packed, &m.series[n].trend})
+		dst = append(dst, m.sensor(n))
 	}
 	return dst
 }

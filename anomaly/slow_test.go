@@ -33,6 +33,7 @@ func TestReadingsAndSlowFaultsShareTheTarget(t *testing.T) {
 // The rarer the episodes of a device are, the more nats an ordinary message has.
 func TestOrdinaryMessagesDoNotKeepAnAlertOpen(t *testing.T) {
 	r := newRecording(t, hour)
+	r.d = r.d.Level18()
 	two := func(spike float64) func(_, noise float64) []float64 {
 		return func(_, noise float64) []float64 { return []float64{spike + noise, r.random.NormFloat64()} }
 	}
@@ -116,6 +117,7 @@ func TestBrokenRelationHasItsOwnAlertWhileAnotherFaultLasts(t *testing.T) {
 
 func TestEnvelopesDoNotShrinkWhileARelatedSensorIsFaulty(t *testing.T) {
 	r := newRecording(t, 15*minute)
+	r.d = r.d.Level18() // later ones hold such a step before its windows see it
 	r.until(600, r.array(1, 0))
 	r.until(640, r.array(1, 4))
 	r.wantOpen(600, 640)

@@ -104,9 +104,10 @@ func (w *window) summarize(s Sensor, level13 bool) bool {
 		return false
 	}
 	d := float64(t.sum) / float64(t.span)
+	grain, moves := s.resolution()
 	*w = window{
 		Sensor: s, deviation: d, z: clip(d/t.unit(), deviationMost), spread: math.Sqrt(larger(float64(t.squares)/float64(t.span)-mul(d, d), 0)),
-		grain: float64(get24(s.Packed.means[atGrain:])), still: !t.is(flagMoved), constant: s.Packed.moves < grainAfter, level13: level13,
+		grain: grain, still: !t.is(flagMoved), constant: moves < grainAfter, level13: level13,
 	}
 	t.discard()
 	return level13 || t.age >= judgeAfter || w.screen()
@@ -135,25 +136,35 @@ func (w *window) judge(e *examination) {
 		return
 	}
 	margin := mul(e.caution, marginOld+marginYoung/float64(t.age))
-	least := 0.0
+	least, noise := w.MinChange/t.unit(), 0.0
 	if t.is(flagCounter) {
-		least = larger(mul(rateLeast, float64(t.mean)), w.grain/tracking[trackMean].memory) / t.unit()
+		least = larger(least, larger(mul(rateLeast, float64(t.mean)), w.grain/tracking[trackMean].memory)/t.unit())
 		w.dwell(trackBusy, w.deviation > mul(rateLeast-1, float64(t.mean)), &t.busy, &t.longest[1], margin, busyLeast)
 	} else {
 		if !e.level13 {
 			t.countJumps(w.z)
 		}
+		spreadTrivial := larger(spreadLeast, least/2)
+		if s := w.Series; s != nil {
+			spreadTrivial = larger(spreadTrivial, valueOf(int(s.usual[signalJump])-4*octave)/t.unit()) // learned events are no growing noise
+			// A drift that disappears in the noise or the resolution of single readings is trivial.
+			noise = larger(valueOf(int(s.jitter)), mul(w.grain, float64(bit(s.fine(s.grain))))) / t.unit()
+		}
 		spread, most := w.spread/t.unit(), deviationMost
 		if t.age >= judgeAfter {
 			most = mul(spreadBurst, t.bands[trackSpread].hi.float()+spreadLeast)
 		}
-		w.track(trackSpread, smaller(spread, most), margin, larger(mul(spreadMore, t.bands[trackSpread].hi.float()), spreadLeast), routine)
+		w.track(trackSpread, smaller(spread, most), margin, larger(mul(spreadMore, t.bands[trackSpread].hi.float()), spreadTrivial), routine)
 	}
 	meanMargin := margin
 	if !e.level13 && w.explained() {
 		meanMargin = mul(sharedMargin, margin)
 	}
-	w.track(trackMean, clip(w.z, burstMost), meanMargin, least, routine)
+	z, trivial := clip(w.z, burstMost), larger(least, noise)
+	if w.Series != nil && trivial > burstMost/2 { // the running mean could never reach it
+		z, trivial = mul(z, float64(bit(math.Abs(w.deviation) > mul(trivial, t.unit())))), burstMost/2
+	}
+	w.track(trackMean, z, meanMargin, trivial, routine)
 	if w.unexplained > 0 {
 		w.track(trackResidual, w.residual, margin, least/w.unexplained, routine)
 		w.track(trackMisfit, math.Abs(w.residual), margin, least/w.unexplained, routine)
@@ -368,4 +379,4 @@ func (e *examination) group(sensors []Sensor, members []uint16) {
 }
 
 // length is that of the windows of the series in microseconds: none is shorter than the time between two readings.
-func (w *window) length() float64 { return larger(w.Packed.cadence(), hour) }
+func (w *window) length() float64 { return larger(w.cadence(), hour) }

@@ -58,6 +58,7 @@ type Backend struct {
 
 	Connectors Connectors // nil: there are no sinks and sources
 	Models     Models     // nil: there are no trained models
+	Peers      Peers      // nil: devices are not compared
 
 	Resizer Resizer // nil: the number of shards stays
 	Pause   Pause   // the same

@@ -19,15 +19,16 @@ const seriesBegins = 1_767_225_600 // 2026-01-01, seconds
 // scoredSeries gives pump-1 a reading a second with a spike at one of them, and returns what a detector says of each.
 func scoredSeries(n *node, readings, spike int) (want []api.ExpectedReading) {
 	random, detector := rand.New(rand.NewPCG(1, 2)), anomaly.New(anomaly.DefaultParams())
-	var state anomaly.State
-	state.SetSensors(1)
+	var monitor anomaly.Monitor
+	var row anomaly.Row
 	points := make([]store.Point, readings)
 	for i := range points {
 		p := store.Point{Time: int64(seriesBegins+i) * 1e6, Sensor: "t", Value: 20 + 3*math.Sin(float64(i)/300) + 0.1*random.NormFloat64()}
 		if i == spike {
 			p.Value += 5
 		}
-		v := detector.Step(&state, p.Time, p.Value)
+		monitor.Step(detector, &row, p.Time, []anomaly.Reading{{Value: p.Value}})
+		v := row.Verdict(0)
 		p.Received, p.Score = p.Time, v.Score
 		points[i] = p
 		want = append(want, api.ExpectedReading{Time: api.Time(p.Time), Value: api.Float(p.Value), Score: p.Score, Expected: api.Float(v.Expected), Low: api.Float(v.Low), High: api.Float(v.High)})

@@ -80,6 +80,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.migrationRoutes()
 	s.jobRoutes(mux)
 	s.modelRoutes(mux)
+	s.peerRoutes()
 	s.fleetRoutes()
 	s.feedRoutes()
 	s.dashboardRoutes()

@@ -292,7 +292,7 @@ func (d *decider) why(i int) string {
 	switch {
 	case d.f.Influx && slices.Contains(influxNames, name):
 		return "InfluxDB metadata"
-	case strings.HasPrefix(name, "metadata.") && d.f.Kind != KindCSV:
+	case strings.HasPrefix(name, "metadata.") && d.f.Kind != KindCSV && !slices.Contains(d.opt.Metadata, name[len("metadata."):]):
 		return "metadata"
 	case c.dated+c.both > 0 && c.dated+c.both >= min(c.filled(), datesRows)*9/10 && c.texts > c.numbers:
 		if nameIs(name, endNames) {

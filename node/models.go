@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"sync"
 
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/internal/services/serving"
@@ -24,12 +23,5 @@ func (n *node) modelService() *serving.Service {
 }
 
 func (n *node) runModels(ctx context.Context) (func() error, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { n.models.Run(ctx, n.modelDeps()) })
-	return func() error {
-		cancel()
-		running.Wait()
-		return nil
-	}, nil
+	return untilStopped(ctx, func(ctx context.Context) { n.models.Run(ctx, n.modelDeps()) }), nil
 }

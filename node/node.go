@@ -56,6 +56,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/tickets"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
+	"github.com/sluice-iot/sluice/internal/services/comparing"
 	"github.com/sluice-iot/sluice/internal/services/connector"
 	"github.com/sluice-iot/sluice/internal/services/migration"
 	"github.com/sluice-iot/sluice/internal/services/serving"
@@ -137,6 +138,7 @@ type node struct {
 	feed         *consumers.Service
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
+	comparisons  *comparing.Service
 	sites        *sites.Service
 	exporter     *health.AlarmCollector
 	desired      *desired.Service // settings of the sites
@@ -220,6 +222,7 @@ func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Confi
 		n.serveMQTT,     // a device that connects can publish
 		n.runConnectors, // sources use the mapper, which the broker completes
 		n.runModels,
+		n.runComparisons,
 	} {
 		stop, err := start(ctx)
 		if stop != nil {
@@ -436,6 +439,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Commands = n.commands
 	parts.Notifications = n.notifier
 	parts.Connectors = n.connectorService()
+	parts.Peers = n.openComparisons()
 	parts.Models = n.modelService()
 	parts.Sites, parts.Entry = n.sites, sites.Entry{Service: n.provision, Sites: n.sites}
 	parts.Probes = &probes{node: n}

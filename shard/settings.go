@@ -2,10 +2,12 @@ package shard
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/detection"
 )
 
@@ -35,6 +37,9 @@ func (s *Shard) useSettings(ctx context.Context) {
 	proposals.SetLimit(requestsAtOnce)
 	for _, request := range want.Requests(detection.Of(s.machine.Settings())) {
 		proposals.Go(func() error { return s.request(ctx, request) })
+	}
+	if sensors := want.SensorSettings(); !maps.Equal(sensors, s.machine.SensorSettings()) {
+		proposals.Go(func() error { return s.request(ctx, anomalies.SetSensorSettings(sensors)) })
 	}
 	if err := proposals.Wait(); err != nil { // the next tick tries again
 		s.logger.Debug("settings not applied yet", "err", err)

@@ -2,6 +2,7 @@ package plot
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -18,6 +19,7 @@ type Panel struct {
 	Name              string
 	Times             []int64 // microseconds, ascending
 	Values, Low, High []float64
+	Alerts            []Span // in addition to those of the chart
 }
 
 // Span is an alert.
@@ -107,7 +109,7 @@ func (c *Chart) panel(g canvas, p *Panel, y float64, from, to int64) {
 		f := (v - lo) / (hi - lo)
 		return y + panelHeight*(1-math.Min(math.Max(f, 0), 1))
 	}
-	for _, a := range c.Alerts {
+	for _, a := range slices.Concat(c.Alerts, p.Alerts) {
 		if a.To < from || a.From > to { // of a device that has no panel
 			continue
 		}

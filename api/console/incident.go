@@ -49,6 +49,9 @@ func describeIncident(v *visit, a *v1.Alert) *incident {
 	if v.refresh {
 		return in
 	}
+	if in.Plot = plotAmongPeers(v, a); in.Plot != nil {
+		return in
+	}
 	device, sensor := a.DeviceID, a.Sensor
 	if latest := in.Of.Value.Latest; len(latest) > 0 && !hasSensor(in.Of.Value.AllLatest(), sensor) { // silence shows in any
 		sensor = latest[0].Sensor

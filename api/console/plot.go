@@ -42,6 +42,9 @@ type plot struct {
 	Anomaly string   `json:"anomaly,omitempty"` // that it is about
 	Peers   []string `json:"peers,omitempty"`
 
+	Comparison string `json:"comparison,omitempty"` // whose means and band replace the readings
+	Fixed      bool   `json:"fixed,omitempty"`      // the period does not move on
+
 	Thresholds []threshold `json:"thresholds,omitempty"`
 
 	Earlier bool `json:"-"` // the period ends with the latest reading, because there is none in the one that ends now
@@ -116,6 +119,9 @@ func milliseconds(t api.Time) api.Float { return api.Float(t) / 1000 }
 // readSeries takes the parameters of GET /api/v1/devices/{id}/expected, and peers.
 func readSeries(v *visit) (answer, error) {
 	id, query := v.r.PathValue("id"), v.r.URL.Query()
+	if name := query.Get("comparison"); name != "" {
+		return readPeerBand(v, name, id, query)
+	}
 	peers := query.Get("peers")
 	query.Del("peers")
 	list, err := get[api.ExpectedList](v, "/api/v1/devices/"+url.PathEscape(id)+"/expected", query)

@@ -66,6 +66,7 @@ type ModelStatus struct {
 	Rows        int64  `json:"rows" doc:"rows scored"`
 	Failed      int64  `json:"failed" doc:"rows for which the model returned an error, NaN or an infinity"`
 	Waiting     string `json:"waiting,omitempty" doc:"a device that lacks the history for a row, and why"`
+	Stale       string `json:"stale,omitempty" doc:"present if a detector is in alert most of the time, and probably needs retraining"`
 	LastError   string `json:"last_error,omitempty"`
 	LastErrorAt *Time  `json:"last_error_at,omitempty"`
 }

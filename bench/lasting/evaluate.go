@@ -84,15 +84,21 @@ func (res *Result) play(r *Recording, f *Fault, d Detector, alerts []bool) {
 var defaults = anomaly.New(anomaly.DefaultParams())
 
 // Sluice returns the detector of a cluster and of sluice detect, with its default parameters.
-func Sluice(*Recording) Detector { return &sluice{monitor: new(anomaly.Monitor)} }
+func Sluice(r *Recording) Detector { return With(defaults)(r) }
 
-type sluice struct {
-	monitor *anomaly.Monitor
-	row     anomaly.Row
-	message []anomaly.Reading
+// With is Sluice for another detector.
+func With(d *anomaly.Detector) func(*Recording) Detector {
+	return func(*Recording) Detector { return &sluice{detector: d, monitor: new(anomaly.Monitor)} }
 }
 
-func (s *sluice) Clone() Detector { return &sluice{monitor: s.monitor.Clone()} }
+type sluice struct {
+	detector *anomaly.Detector
+	monitor  *anomaly.Monitor
+	row      anomaly.Row
+	message  []anomaly.Reading
+}
+
+func (s *sluice) Clone() Detector { return &sluice{detector: s.detector, monitor: s.monitor.Clone()} }
 
 func (s *sluice) Step(t int64, row []float64) (opens, open bool) {
 	s.message = s.message[:0]
@@ -101,7 +107,7 @@ func (s *sluice) Step(t int64, row []float64) (opens, open bool) {
 			s.message = append(s.message, anomaly.Reading{Sensor: uint32(k), Value: x})
 		}
 	}
-	v := s.monitor.Step(defaults, &s.row, t, s.message)
+	v := s.monitor.Step(s.detector, &s.row, t, s.message)
 	return v.Alert == anomaly.Opened, v.Open
 }
 

@@ -81,7 +81,10 @@ func (r *run) startTanks(ctx context.Context) error {
 			r.expectTankAlerts(t)
 		}
 	}
-	return r.publishTanks(ctx, history)
+	if err := r.publishTanks(ctx, history); err != nil {
+		return err
+	}
+	return r.startPumps(ctx)
 }
 
 // finishTanks sends the last messages. It follows a check, which settles the deletions. A deleted tank must raise nothing.
@@ -89,7 +92,7 @@ func (r *run) finishTanks(ctx context.Context) error {
 	if !r.hasMarks() {
 		return nil
 	}
-	var last []message
+	last := r.lastPumpMessages()
 	deletions := r.model.keys(deletionKind, present)
 	for _, t := range tanks {
 		last = append(last, t.message(tankHours, time.Now()))

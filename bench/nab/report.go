@@ -24,8 +24,10 @@ const (
 
 // Scores runs the frozen defaults over the corpus. The score of a row is its
 // severity, which is what an operator is shown.
-func (c *Corpus) Scores() [][]float64 {
-	d := anomaly.New(anomaly.DefaultParams())
+func (c *Corpus) Scores() [][]float64 { return c.ScoresOf(anomaly.New(anomaly.DefaultParams())) }
+
+// ScoresOf is Scores for another detector.
+func (c *Corpus) ScoresOf(d *anomaly.Detector) [][]float64 {
 	out := make([][]float64, 0, len(c.Files))
 	var row anomaly.Row
 	for _, f := range c.Files {

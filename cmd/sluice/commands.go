@@ -55,6 +55,7 @@ type cli struct {
 	Anomalies  datacmd.AnomaliesCmd  `cmd:"" help:"Follow anomalies and tune their detection."`
 	Detect     datacmd.DetectCmd     `cmd:"" help:"Find anomalies in a file, without a cluster."`
 	Forecast   datacmd.ForecastCmd   `cmd:"" role:"viewer" help:"Forecast a device or a file; estimate time to a threshold."`
+	Peers      datacmd.PeersCmd      `cmd:"" help:"Compare devices that should behave alike."`
 	Model      modelcmd.ModelCmd     `cmd:"" help:"Train detectors; upload, try and assign ONNX models."`
 	Mapping    datacmd.MappingCmd    `cmd:"" help:"Manage rules that convert payloads to telemetry."`
 	Quarantine datacmd.QuarantineCmd `cmd:"" help:"List, replay or drop invalid messages."`

@@ -49,6 +49,7 @@ var asked = map[string]string{
 	"alert list": "", "alert show": "1", "alert summary": "", "alert ack": "1",
 	"device import": "-", // it needs a CSV file, then does what register does
 	"query":         "d", "anomalies list": "", "anomalies maintenance": "d --clear", "anomalies normal": "1", "anomalies target": "2", "anomalies range": "t --clear",
+	"anomalies min-change": "t 1", "peers list": "", "peers set": "p --sensors t", "peers delete": "p",
 	"feed sink list": "", "feed sink delete": "s", "feed sink set": "s --kafka 127.0.0.1:1 --topic t --no-wait",
 	"feed source list": "", "feed source delete": "s", "feed source set": "s --kafka 127.0.0.1:1 --topic t --no-wait",
 	"mapping list": "", "mapping show": "m", "mapping set": "--ready zigbee2mqtt", "mapping remove": "m",
@@ -138,7 +139,7 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 	rest := maps.Clone(asked)
 	for _, leaf := range kong.Must(&cli{}).Model.Leaves(false) {
 		name := leaf.Path()
-		name = strings.Join(slices.DeleteFunc(strings.Fields(name), func(s string) bool { return strings.ContainsAny(s, "<[=") }), " ")
+		name = strings.Join(slices.DeleteFunc(strings.Fields(name), func(s string) bool { return strings.ContainsAny(s, "<[=(") }), " ")
 		role := auth.Role(leaf.Tag.Get("role"))
 		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "api" }) {
 			if role != "" {

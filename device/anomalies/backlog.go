@@ -18,7 +18,7 @@ const (
 	backlogFrom     = 10 * 1_000_000     // us before the newest reading at which a backlog begins; less is reordering on the way
 	backlogIdle     = 5 * 60 * 1_000_000 // us without a late reading after which it ends or pauses
 	sameFaultWithin = 3600 * 1_000_000   // us between two alerts of a device
-	// BacklogSeriesMax bounds the series of a shard that have a backlog at once, to about 25 MB at worst.
+	// BacklogSeriesMax bounds the series of a shard that have a backlog at once, to about 32 MB at worst.
 	BacklogSeriesMax = 32_768
 )
 
@@ -149,7 +149,11 @@ func (s *State) fork(dev uint32) *backlog {
 		newest[i] = anomaly.Newest{Time: series.Time, Value: series.Value}
 		b.sensors = append(b.sensors, s.devices.Name(series.Sensor))
 	}
-	b.monitor = anomaly.Fork(s.joints.Peek(dev), s.trends.devices.Peek(dev), sensors, newest)
+	if s.converted() {
+		b.monitor = anomaly.ForkSeries(s.incidents.Peek(dev), sensors, newest)
+	} else {
+		b.monitor = anomaly.Fork(s.joints.Peek(dev), s.trends.devices.Peek(dev), sensors, newest)
+	}
 	s.backlogs.put(b)
 	return b
 }
@@ -171,6 +175,9 @@ func (s *State) stepBacklog(b *backlog, time int64) anomaly.DeviceVerdict {
 	s.backlogs.message = message
 	b.monitor.Begin(&s.row, message)
 	b.monitor.Rewind(time, message)
+	for i, name := range b.sensors {
+		b.monitor.SetMinChange(uint32(i), s.sensorSettings[name].MinChange)
+	}
 	for i, x := range message {
 		v := b.monitor.Add(s.detector, &s.row, time, x)
 		s.late[i].Score, s.late[i].Warmup = v.Score, v.Warmup

@@ -22,6 +22,8 @@ const (
 	controlJoined    = 7
 	controlPost      = 8
 	controlPostQuiet = 9
+	controlSensors   = 10
+	controlSettle    = 11
 )
 
 func control(operation byte) []byte { return append(device.Request(Kind, 0), operation) }
@@ -70,6 +72,12 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		x := Range{Sensor: r.String(), Min: r.Float(), Max: r.Float()}
 		set := r.Bool()
 		do = func() error { return s.setRange(x, set) }
+	case controlSensors:
+		settings := readSensorSettings(r)
+		do = func() error { s.sensorSettings = settings; return nil }
+	case controlSettle:
+		list := readSettlement(r)
+		do = func() error { s.settlePending(at, list); return nil }
 	case controlConfirm:
 		index := r.Uint()
 		do = func() error { s.outbox.confirm(index); return nil }
@@ -133,6 +141,8 @@ func (s *State) setTarget(perMonth float64) error {
 func (s *State) setDetector(p anomaly.Params) {
 	if s.detector = anomaly.New(p).Unrounded(); s.level < feature.Edge {
 		s.detector = s.detector.Level13()
+	} else if !s.converted() {
+		s.detector = s.detector.Level18()
 	}
 }
 
@@ -141,6 +151,9 @@ func (s *State) SetLevel(level uint32) {
 	s.level = level
 	if level >= feature.Packed && s.devices.Series.Len() == 0 {
 		s.series.pack() // or a restore would first allocate every detector in the larger form
+	}
+	if level >= feature.Detection && s.devices.Devices.Len() == 0 {
+		s.Convert()
 	}
 	s.setDetector(s.detector.Params())
 }

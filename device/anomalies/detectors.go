@@ -9,39 +9,41 @@ import (
 // detectors are those of a shard's series, by their numbers. They are packed from feature.Packed on. Before that they
 // keep all their digits, as those of replicas do that know no other way. Exactly one of the columns is there.
 type detectors struct {
+	current   *device.Column[anomaly.Series] // from feature.Detection on
 	packed    *device.Column[anomaly.Packed]
 	unrounded *device.Column[anomaly.State]
 }
 
-// Add is device.Column.Add.
-func (d *detectors) Add() uint32 {
-	if d.packed != nil {
-		return d.packed.Add()
-	}
-	return d.unrounded.Add()
+// column has the methods that do not depend on the form.
+type column interface {
+	Add() uint32
+	Clear(n uint32)
+	Trim()
+	Prefetch(first, n uint32)
 }
+
+func (d *detectors) column() column {
+	switch {
+	case d.current != nil:
+		return d.current
+	case d.packed != nil:
+		return d.packed
+	}
+	return d.unrounded
+}
+
+// Add is device.Column.Add.
+func (d *detectors) Add() uint32 { return d.column().Add() }
 
 // Clear is device.Column.Clear.
-func (d *detectors) Clear(n uint32) {
-	if d.packed != nil {
-		d.packed.Clear(n)
-	} else {
-		d.unrounded.Clear(n)
-	}
-}
+func (d *detectors) Clear(n uint32) { d.column().Clear(n) }
 
 // Trim is device.Column.Trim.
-func (d *detectors) Trim() {
-	if d.packed != nil {
-		d.packed.Trim()
-	} else {
-		d.unrounded.Trim()
-	}
-}
+func (d *detectors) Trim() { d.column().Trim() }
 
 // pack packs all of them. A view keeps the column that it was taken of.
 func (d *detectors) pack() {
-	if d.packed != nil {
+	if d.unrounded == nil {
 		return
 	}
 	packed := new(device.Column[anomaly.Packed])
@@ -67,16 +69,8 @@ func (d *detectors) at(n uint32) detector {
 
 // putBack makes now the time of the newest reading. A packed detector takes that from the registry.
 func (d *detectors) putBack(n uint32, now int64) {
-	if d.packed == nil {
+	if d.unrounded != nil {
 		d.unrounded.At(n).PutBack(now)
-	}
-}
-
-func (d *detectors) prefetch(first, n uint32) {
-	if d.packed != nil {
-		d.packed.Prefetch(first, n)
-	} else {
-		d.unrounded.Prefetch(first, n)
 	}
 }
 
@@ -97,6 +91,9 @@ func (d *detectors) read(in *wire.Reader, n uint32) (err error) {
 
 // view is the detectors as they are now.
 func (d *detectors) view() device.View {
+	if d.current != nil {
+		return &columnView[anomaly.Series]{d.current, d.current.View(), anomaly.AppendSeries}
+	}
 	if d.packed != nil {
 		return &columnView[anomaly.Packed]{d.packed, d.packed.View(), anomaly.AppendPacked}
 	}

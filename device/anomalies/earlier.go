@@ -35,6 +35,9 @@ func (s *State) Raise(at device.At) {
 	if at.Level >= feature.Prediction {
 		s.trends.begin(s.devices)
 	}
+	if at.Level >= feature.Detection {
+		s.Convert()
+	}
 	if s.typed() {
 		s.beginTypes()
 	}

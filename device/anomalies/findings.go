@@ -84,6 +84,9 @@ func (s *State) updateFinding(at device.At, a *alert, f *telemetry.Anomaly) Outc
 	case a.Closed != 0 || f.Closed == 0 && f.Severity <= a.Severity:
 		return FindingRepeated
 	}
+	if f.Kind != "" && f.Severity > a.Severity && s.converted() {
+		a.Detail = f.Detail
+	}
 	if a.worsen(f); f.Closed != 0 {
 		s.close(at, a, f.Closed)
 		return FindingClosed

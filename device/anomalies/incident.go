@@ -145,6 +145,8 @@ func (s *State) Begin() {
 func (s *State) Add(n uint32, time int64, x float64) (v *anomaly.Verdict, first bool) {
 	series := s.devices.Series.Peek(n)
 	switch newest := (anomaly.Newest{Time: series.Time, Value: series.Value}); {
+	case s.converted():
+		v = s.detector.AddSeries(&s.row, s.sensor(n), newest, time, x)
 	case s.trends.on():
 		v = s.detector.AddLasting(&s.row, s.sensor(n), newest, time, x)
 	case s.series.packed != nil:
@@ -173,7 +175,11 @@ func (s *State) SetSensors(dev uint32) {
 		}
 	}
 	for n := range s.devices.EachSeries(dev) {
-		s.series.at(n).SetSensors(sensors)
+		if s.converted() {
+			s.series.current.At(n).SetSensors(sensors)
+		} else {
+			s.series.at(n).SetSensors(sensors)
+		}
 	}
 }
 
@@ -202,7 +208,7 @@ func (s *State) verdict(at device.At, pos int, dev uint32, e *block.Entry) {
 		s.watches.At(dev).rhythm |= importedBit
 	} else if v.Open {
 		s.supersede(at, dev, e, &v)
-		if v.Alert != anomaly.None || s.joints.Peek(dev).Open() { // a fault that merely lasts is not new
+		if v.Alert != anomaly.None || s.acute(dev) { // a fault that merely lasts is not new
 			s.tellListener(dev, &v, e.Received)
 		}
 	}
@@ -214,6 +220,8 @@ func (s *State) verdict(at device.At, pos int, dev uint32, e *block.Entry) {
 		if a != nil { // not under maintenance, nor older than the list reaches: then the store has its opening
 			s.describeIncident(&a.Anomaly, &v)
 			s.changedFor(at, a, anomaly.Updated, audienceOf(e))
+		} else if s.converted() { // its anomaly has been merged into an event
+			s.raise(at, pos, dev, e, &v)
 		}
 	case anomaly.Closed:
 		s.closeAt(at, w.alert, e.Time)
@@ -254,6 +262,7 @@ func (s *State) raise(at device.At, pos int, dev uint32, e *block.Entry, v *anom
 	if groupable {
 		s.precedes(dev, w.alert, e.Received)
 	}
+	s.awaitPeers(a, v.Cause, e.Received)
 	s.changed(at, a, anomaly.Opened)
 }
 
@@ -376,9 +385,15 @@ func (s *State) excuse(dev uint32, a *telemetry.Anomaly) {
 		return // no detector has raised it
 	}
 	cause := anomaly.CauseOf(a.Cause)
-	s.joints.At(dev).Excuse(cause)
+	if !s.converted() {
+		s.joints.At(dev).Excuse(cause)
+	}
 	for n := range s.devices.EachSeries(dev) {
-		if s.devices.Name(s.devices.Series.Peek(n).Sensor) == a.Sensor {
+		switch {
+		case s.sensorName(n) != a.Sensor:
+		case s.converted():
+			s.detector.Expect(s.sensor(n), cause, a.Value-a.Expected)
+		default:
 			s.series.at(n).Excuse(cause)
 		}
 	}

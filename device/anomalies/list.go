@@ -20,6 +20,9 @@ type Filter struct {
 	AfterTime int64  // resume behind this position; AfterID "" is the start
 	AfterID   string
 	Limit     int
+
+	// PendingBefore, unless 0, selects only by whether an anomaly has waited for Settle since before this time of receipt.
+	PendingBefore int64 `json:",omitempty"`
 }
 
 func (f *Filter) query() alertquery.Query {
@@ -42,6 +45,9 @@ func NewestFirst(a, b telemetry.Anomaly) int {
 }
 
 func (s *State) list(lock sync.Locker, f Filter) []telemetry.Anomaly {
+	if f.PendingBefore != 0 {
+		return s.pending(lock, f.PendingBefore, f.Limit)
+	}
 	page := alertquery.NewPage(f.query())
 	s.Scan(lock, page.Query.Device, func(a *telemetry.Anomaly) { page.Offer(a, nil) })
 	return page.Alerts()

@@ -74,7 +74,7 @@ func (s *State) AnomalousSince(dev uint32) (since int64, ok bool) {
 	if a := s.alerts.at(s.watches.Peek(dev).alert); a != nil {
 		return a.Opened, true
 	}
-	if !s.joints.Peek(dev).Open() && !(s.trends.on() && s.trends.devices.Peek(dev).Open()) {
+	if !s.detecting(dev) {
 		return 0, false
 	}
 	model := s.modelOf(dev)

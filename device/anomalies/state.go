@@ -48,8 +48,9 @@ type State struct {
 	level      uint32            // see SetLevel
 	target     float64           // of the detector, 0 the default
 	ranges     ranges
-	watches    device.Column[watch]               // by device
-	joints     device.Column[anomaly.DeviceState] // by device
+	watches    device.Column[watch]          // by device
+	joints     optional[anomaly.DeviceState] // by device, until Convert
+	incidents  optional[anomaly.Incident]    // by device, from then on
 	series     detectors
 	trends     trends
 	backlogs   backlogs
@@ -60,6 +61,8 @@ type State struct {
 	parts      []part
 	groups     []group
 	held       []held
+
+	sensorSettings map[string]SensorSetting
 
 	events  []Event // of the entries applied since TakeEvents
 	newest  uint64  // see ChangedAt
@@ -76,7 +79,9 @@ func New(shard telemetry.ShardID, detector *anomaly.Detector, devices *device.Re
 	s.Edge = &Edge{s: s, devices: map[uint32]*edgeDevice{}}
 	s.series.unrounded = new(device.Column[anomaly.State])
 	devices.PerDevice(&s.watches)
+	s.joints.begin(0)
 	devices.PerDevice(&s.joints)
+	devices.PerDevice(&s.incidents)
 	devices.PerSeries(&s.series)
 	devices.PerDevice(&s.trends.devices)
 	devices.PerSeries(&s.trends.series)
@@ -135,6 +140,10 @@ func (s *State) PutBackDevice(dev uint32, now int64, series []uint32) {
 	if w.gap() > now-s.devices.Devices.Peek(dev).FirstSeen { // the jump itself: its rate is learned anew
 		w.learn(0, 0)
 	}
+	if s.converted() {
+		s.incidents.At(dev).PutBack(now)
+		return
+	}
 	s.joints.At(dev).PutBack(now)
 	if s.trends.on() {
 		s.trends.devices.At(dev).PutBack(now)
@@ -147,6 +156,10 @@ func (s *State) PutBackDevice(dev uint32, now int64, series []uint32) {
 // Prefetch asks for the memory of what is known of a device, PrefetchSeries for that of a series.
 func (s *State) Prefetch(dev uint32) {
 	device.Prefetch(s.watches.Peek(dev))
+	if s.converted() {
+		device.Prefetch(s.incidents.Peek(dev))
+		return
+	}
 	device.Prefetch(s.joints.Peek(dev))
 	if s.trends.on() {
 		device.Prefetch(s.trends.devices.Peek(dev))
@@ -155,7 +168,7 @@ func (s *State) Prefetch(dev uint32) {
 
 // PrefetchSeries is Prefetch for the detectors of n series from first on.
 func (s *State) PrefetchSeries(first, n uint32) {
-	s.series.prefetch(first, n)
+	s.series.column().Prefetch(first, n)
 	if s.trends.on() {
 		s.trends.series.Prefetch(first, n)
 	}
@@ -173,17 +186,25 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 // View implements device.Component.
 func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	arithmetic, version := uint64(anomaly.Version), uint64(Version)
-	if s.series.packed == nil {
+	if s.converted() {
+		arithmetic = anomaly.VersionSeries
+	} else if s.series.packed == nil {
 		arithmetic, version = anomaly.VersionUnrounded, versionUnrounded
 	}
 	b := wire.AppendUint(nil, arithmetic)
 	b = s.ranges.append(wire.AppendFloat(b, s.target))
+	if s.converted() {
+		b = appendSensorSettings(b, s.sensorSettings)
+	}
 	b = wire.AppendBool(b, s.grouping)
 	if !s.typed() {
 		b = s.alerts.appendNumbered(b)
 	}
 	b = s.appendGroups(s.appendParts(s.appendHeld(s.outbox.append(b))))
-	v := &view{s: s, head: b, watches: s.watches.View(), joints: s.joints.View(), series: s.series.view()}
+	v := &view{s: s, head: b, watches: s.watches.View(), jointsOf: s.joints.Column, series: s.series.view()}
+	if !s.converted() {
+		v.joints = s.joints.View()
+	}
 	if s.typed() {
 		v.list, v.trends = s.alerts.view(), s.viewTrends()
 		return v, VersionTyped
@@ -199,23 +220,26 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 }
 
 type view struct {
-	s       *State
-	list    *listView // nil below feature.Alerting
-	head    []byte
-	acks    []byte
-	watches device.ColumnView[watch]
-	joints  device.ColumnView[anomaly.DeviceState]
-	series  device.View
-	trends  *trendsView // nil below feature.Prediction
+	s        *State
+	list     *listView // nil below feature.Alerting
+	head     []byte
+	acks     []byte
+	watches  device.ColumnView[watch]
+	joints   device.ColumnView[anomaly.DeviceState]
+	jointsOf *device.Column[anomaly.DeviceState] // nil after Convert
+	series   device.View
+	trends   *trendsView // nil below feature.Prediction
 }
 
 // Release implements device.View.
 func (v *view) Release() {
 	v.s.watches.Release()
-	v.s.joints.Release()
+	if v.jointsOf != nil {
+		v.jointsOf.Release()
+	}
 	v.series.Release()
 	if v.trends != nil {
-		v.s.trends.devices.Release()
+		v.trends.devices.Release()
 		v.s.trends.series.Release()
 	}
 }
@@ -240,6 +264,9 @@ func (v *view) writeHead(w device.Writer) error {
 func (v *view) Write(w device.Writer) error {
 	if err := v.writeHead(w); err != nil {
 		return err
+	}
+	if v.jointsOf == nil {
+		return v.writeConverted(w, false)
 	}
 	var joint anomaly.DeviceState // a copy, because encoding writes back what it has read
 	err := w.Records(v.watches.Len(), func(b []byte, dev uint32) []byte {
@@ -270,11 +297,18 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 		}
 	}
 	err := r.Section("anomalies", func(in *wire.Reader) error {
-		if err := CheckVersion(in.Uint()); err != nil {
+		arithmetic := in.Uint()
+		if err := CheckVersion(arithmetic); err != nil {
 			return err
+		}
+		if converted := arithmetic == anomaly.VersionSeries; converted != s.converted() {
+			s.allocate(converted)
 		}
 		if err := s.ReadSettings(in); err != nil {
 			return err
+		}
+		if s.converted() {
+			s.sensorSettings = readSensorSettings(in)
 		}
 		s.grouping = in.Bool()
 		if !typed {
@@ -293,6 +327,9 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 	if err != nil {
 		return err
 	}
+	if s.converted() {
+		return s.restoreConverted(r, version == VersionFlat)
+	}
 	if version == VersionFlat {
 		return s.restoreFlat(r)
 	}
@@ -307,7 +344,7 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 
 // CheckVersion refuses the state of detectors that this program does not know.
 func CheckVersion(v uint64) error {
-	return format.Check("detector state", v, 1, anomaly.Version)
+	return format.Check("detector state", v, 1, anomaly.VersionSeries)
 }
 
 // ReadSettings reads the target and the ranges.

@@ -11,6 +11,10 @@ import (
 // events that wait for their delivery.
 func (s *State) Take(from device.Component, m *device.Move) {
 	other := from.(*State)
+	if s.converted() != other.converted() { // one shard has not applied the feature level yet
+		s.Convert()
+		other.Convert()
+	}
 	if m.Own {
 		s.keep(other, m)
 	} else {
@@ -31,12 +35,22 @@ func (s *State) Take(from device.Component, m *device.Move) {
 	for _, dev := range m.Devices {
 		w := *other.watches.Peek(dev.From)
 		w.alert, w.silent = m.Anomaly(w.alert), m.Anomaly(w.silent)
-		*s.watches.At(dev.To), *s.joints.At(dev.To) = w, *other.joints.Peek(dev.From)
+		*s.watches.At(dev.To) = w
+		take(s.joints.Column, other.joints.Column, dev.To, dev.From)
+		take(s.incidents.Column, other.incidents.Column, dev.To, dev.From)
 	}
 	for _, n := range m.Series {
-		*s.series.packed.At(n.To) = *other.series.packed.Peek(n.From)
+		take(s.series.packed, other.series.packed, n.To, n.From)
+		take(s.series.current, other.series.current, n.To, n.From)
 	}
 	s.takeTrends(other, m)
+}
+
+// take copies a value if the columns exist at the feature level.
+func take[T any](to, from *device.Column[T], toIndex, fromIndex uint32) {
+	if to != nil {
+		*to.At(toIndex) = *from.Peek(fromIndex)
+	}
 }
 
 // keyed reports whether the anomaly with a sequence number goes where its Device does: that of a device, or of an alert group.
@@ -48,6 +62,7 @@ func (s *State) keyed(seq uint64) bool {
 // keep takes what stays in the shard. Anomalies keep their numbers, by which other shards know parts.
 func (s *State) keep(old *State, m *device.Move) {
 	s.detector, s.target, s.ranges = old.detector, old.target, old.ranges
+	s.sensorSettings = old.sensorSettings
 	s.outbox, s.parts, s.events = old.outbox, old.parts, old.events // a view has encoded them at once
 	s.alerts = newAlerts()
 	s.alerts.base, s.alerts.next = old.alerts.next, old.alerts.next
@@ -94,4 +109,4 @@ func (s *State) takeNamed(from *alerts, m *device.Move) {
 }
 
 // Packed reports whether the detectors are, as Take needs them.
-func (s *State) Packed() bool { return s.series.packed != nil }
+func (s *State) Packed() bool { return s.series.unrounded == nil }

@@ -42,11 +42,14 @@ func (c *optional[T]) Trim() {
 	}
 }
 
-func (c *optional[T]) begin(n uint32) {
-	c.Column = new(device.Column[T])
+func (c *optional[T]) begin(n uint32) { c.Column = newColumn[T](n) }
+
+func newColumn[T any](n uint32) *device.Column[T] {
+	c := new(device.Column[T])
 	for range n {
-		c.Column.Add()
+		c.Add()
 	}
+	return c
 }
 
 func (t *trends) on() bool { return t.series.Column != nil }
@@ -60,6 +63,9 @@ func (t *trends) begin(g *device.Registry) {
 }
 
 func (s *State) sensor(n uint32) anomaly.Sensor {
+	if s.converted() {
+		return anomaly.Sensor{ID: n, Series: s.series.current.At(n), Trend: s.trends.series.At(n), MinChange: s.minChange(n)}
+	}
 	return anomaly.Sensor{ID: n, Packed: s.series.packed.At(n), Trend: s.trends.series.At(n)}
 }
 
@@ -86,8 +92,12 @@ func (s *State) sensorsOf(dev uint32) *deviceSensors {
 }
 
 // finishLasting ends a message, and sees to the earlier anomaly of its device.
-func (s *State) finishLasting(at device.At, dev uint32, e *block.Entry) anomaly.DeviceVerdict {
-	v := s.detector.FinishLasting(s.joints.At(dev), s.trends.devices.At(dev), &s.row, s.sensorsOf(dev), e.Time)
+func (s *State) finishLasting(at device.At, dev uint32, e *block.Entry) (v anomaly.DeviceVerdict) {
+	if s.converted() {
+		v = s.detector.FinishIncident(s.incidents.At(dev), &s.row, s.sensorsOf(dev), e.Time)
+	} else {
+		v = s.detector.FinishLasting(s.joints.At(dev), s.trends.devices.At(dev), &s.row, s.sensorsOf(dev), e.Time)
+	}
 	if v.Alert == anomaly.None && v.Earlier == anomaly.None {
 		return v
 	}
@@ -99,7 +109,7 @@ func (s *State) finishLasting(at device.At, dev uint32, e *block.Entry) anomaly.
 	if v.Earlier == anomaly.Opened && w.alert != 0 {
 		s.trends.earlier[dev], w.alert = w.alert, 0
 	}
-	if v.Alert == anomaly.Opened { // one may be open since before feature.Prediction
+	if v.Alert == anomaly.Opened { // it replaces one that is still open
 		s.closeAt(at, w.alert, e.Time)
 		w.alert = 0
 	}
@@ -114,7 +124,10 @@ func (s *State) promote(dev uint32) {
 
 // withhold tells the detectors that the latest alert of a device has no anomaly.
 func (s *State) withhold(dev uint32) {
-	if s.trends.on() {
+	if s.converted() {
+		s.incidents.At(dev).Withhold(s.sensorsOf(dev))
+		s.promote(dev)
+	} else if s.trends.on() {
 		s.trends.devices.At(dev).Withhold(s.sensorsOf(dev))
 		s.promote(dev)
 	}
@@ -126,7 +139,11 @@ func (s *State) accept(dev uint32, seq uint64) (lasting bool) {
 	if !s.trends.on() || !earlier && seq != s.watches.Peek(dev).alert {
 		return false
 	}
-	lasting = s.detector.Accept(s.trends.devices.At(dev), s.sensorsOf(dev), earlier)
+	if s.converted() {
+		lasting = s.detector.AcceptIncident(s.incidents.At(dev), s.sensorsOf(dev), earlier)
+	} else {
+		lasting = s.detector.Accept(s.trends.devices.At(dev), s.sensorsOf(dev), earlier)
+	}
 	if earlier {
 		delete(s.trends.earlier, dev)
 	} else {
@@ -140,7 +157,7 @@ func (s *State) takeTrends(other *State, m *device.Move) {
 		return
 	}
 	for _, dev := range m.Devices {
-		*s.trends.devices.At(dev.To) = *other.trends.devices.Peek(dev.From)
+		take(s.trends.devices.Column, other.trends.devices.Column, dev.To, dev.From)
 		if seq := m.Anomaly(other.trends.earlier[dev.From]); seq != 0 {
 			s.trends.earlier[dev.To] = seq
 		}
@@ -153,13 +170,18 @@ func (s *State) takeTrends(other *State, m *device.Move) {
 
 type trendsView struct {
 	head     []byte
-	devices  device.ColumnView[anomaly.DeviceTrend]
+	devices  device.View // of anomaly.Incident, or else of anomaly.DeviceTrend
 	series   device.ColumnView[anomaly.Trend]
 	backlogs []*backlog
 }
 
 func (s *State) viewTrends() *trendsView {
-	v := &trendsView{devices: s.trends.devices.View(), series: s.trends.series.View(), backlogs: s.backlogs.view()}
+	v := &trendsView{series: s.trends.series.View(), backlogs: s.backlogs.view()}
+	if s.converted() {
+		v.devices = &columnView[anomaly.Incident]{s.incidents.Column, s.incidents.View(), anomaly.AppendIncident}
+	} else {
+		v.devices = &columnView[anomaly.DeviceTrend]{s.trends.devices.Column, s.trends.devices.View(), anomaly.AppendDeviceTrend}
+	}
 	for i := range s.parts {
 		v.head = wire.AppendBool(wire.AppendInt(v.head, s.parts[i].lasting), s.parts[i].closed)
 	}
@@ -179,8 +201,7 @@ func (v *trendsView) write(w device.Writer, writeSeries func(device.Writer) erro
 	if err := w.Section(v.head); err != nil {
 		return err
 	}
-	err := w.Records(v.devices.Len(), func(b []byte, dev uint32) []byte { return anomaly.AppendDeviceTrend(b, v.devices.At(dev)) }, v.devices.Pass)
-	if err != nil {
+	if err := v.devices.Write(w); err != nil {
 		return err
 	}
 	if err := writeSeries(w); err != nil {
@@ -214,7 +235,11 @@ func (s *State) restoreTrends(r device.Reader, readSeries func(device.Reader) er
 	if err != nil {
 		return err
 	}
-	err = r.BorrowedRecords("device trends", s.trends.devices.Len(), func(in *wire.Reader, dev uint32) error {
+	err = r.BorrowedRecords("device trends", s.watches.Len(), func(in *wire.Reader, dev uint32) error {
+		if s.converted() {
+			rest, err := anomaly.DecodeIncident(in.Rest(), s.incidents.At(dev))
+			return skipTo(in, rest, err)
+		}
 		rest, err := anomaly.DecodeDeviceTrend(in.Rest(), s.trends.devices.At(dev))
 		return skipTo(in, rest, err)
 	})

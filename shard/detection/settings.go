@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/model/peers"
 )
 
 // Kind and Document are where the cluster keeps the settings.
@@ -33,6 +34,10 @@ type Settings struct {
 	AlarmsPerDeviceMonth float64 `json:"alarms_per_device_month,omitempty"`
 	// Ranges are what sensors can measure, by their names.
 	Ranges map[string]Range `json:"ranges,omitempty"`
+	// MinChanges are the smallest deviations that may alert, by sensor.
+	MinChanges map[string]float64 `json:"min_changes,omitempty"`
+	// Peers are the comparisons between devices, by name.
+	Peers map[string]peers.Comparison `json:"peers,omitempty"`
 }
 
 // Range is the least and the largest value.
@@ -105,6 +110,9 @@ func (s *Settings) validate() error {
 	}
 	if len(s.Ranges) > rangesMax {
 		return fmt.Errorf("%w: %d sensors already have a range, which is the limit: clear one first", device.ErrInvalid, rangesMax)
+	}
+	if err := s.validateSensors(); err != nil {
+		return fmt.Errorf("%w: %w", device.ErrInvalid, err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func (r *rig) since(hour float64) []telemetry.Anomaly {
 
 func newLastingRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.entry(FeatureEntry(feature.Prediction))
+	r.entry(FeatureEntry(feature.Latest))
 	return r
 }
 
@@ -93,10 +93,13 @@ func TestLastingFaultStaysOpenFromLevel13AndKeepsWhatWasLearned(t *testing.T) {
 }
 
 func TestShardAndMonitorRaiseTheSameAnomalies(t *testing.T) {
-	r := newLastingRig(t)
+	r := newRig(t)
+	r.entry(FeatureEntry(feature.Prediction))
 	wantAnomaliesOfMonitor(t, r, testDetector().Level13())
-	r = newLastingRig(t)
+	r = newRig(t)
 	r.entry(FeatureEntry(feature.Edge))
+	wantAnomaliesOfMonitor(t, r, testDetector().Level18())
+	r = newLastingRig(t)
 	wantAnomaliesOfMonitor(t, r, testDetector())
 }
 
@@ -157,7 +160,8 @@ func TestFaultThatOutlastsAMaintenanceIsRaised(t *testing.T) {
 }
 
 func TestGroupStaysOpenWhileTheFaultsOfItsDevicesLast(t *testing.T) {
-	r := newLastingRig(t)
+	r := newRig(t)
+	r.entry(FeatureEntry(feature.Prediction)) // later levels raise an alert for every device
 	fleet := func(from, to, level float64) {
 		var ms []telemetry.Message
 		for i := range 12 {
@@ -233,12 +237,19 @@ func TestPastAnomalyEndsWithItsBacklog(t *testing.T) {
 // What a shard takes of another when their number changes.
 func TestLastingFaultAndBacklogMoveWithTheirDevice(t *testing.T) {
 	r := newLastingRig(t)
-	r.send(slices.Concat(fridge("other", 0, 1, 4), fridge("f", 0, 100, 4), fridge("f", 110, 120, 24), fridge("f", 100, 103, 4), fridge("f", 103, 106, 30)))
+	late := func(from, to, level float64) []telemetry.Message {
+		ms := fridge("f", from, to, level)
+		for i := range ms {
+			ms[i].Received = atHour(120)
+		}
+		return ms
+	}
+	r.send(slices.Concat(fridge("other", 0, 1, 4), fridge("f", 0, 100, 4), fridge("f", 110, 120, 24), late(100, 103, 4), late(103, 106, 30)))
 	moved := newLastingRig(t)
 	moved.state = r.blank(r.cfg)
 	moved.take(r.state, device.Move{Has: func(id string) bool { return id == "f" }, Home: func(string) bool { return true }, Common: true, Sources: 1, Index: r.index})
 	moved.next = r.next
-	for _, ms := range [][]telemetry.Message{fridge("f", 106, 110, 4), fridge("f", 120, 140, 24), fridge("f", 140, 150, 4)} {
+	for _, ms := range [][]telemetry.Message{late(106, 110, 4), fridge("f", 120, 140, 24), fridge("f", 140, 150, 4)} {
 		r.send(ms)
 		moved.send(ms)
 		if got, want := moved.since(100), r.since(100); len(want) != 2 || !slices.Equal(got, want) {

@@ -291,6 +291,13 @@ func (m *Machine) Settings() (perMonth float64, ranges []anomalies.Range) {
 	return m.anomalies.Settings()
 }
 
+// SensorSettings returns those of the detectors. The caller must not change the map.
+func (m *Machine) SensorSettings() map[string]anomalies.SensorSetting {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.anomalies.SensorSettings()
+}
+
 // Sessions lets look see the sessions, under the lock: it computes and does not wait.
 func (m *Machine) Sessions(look func(*session.State)) {
 	m.mu.Lock()

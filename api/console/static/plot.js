@@ -19,6 +19,8 @@ import {local} from './times.js';
  * @property {string} [forecast] its address
  * @property {string} [anomaly]
  * @property {string[]} [peers]
+ * @property {string} [comparison]
+ * @property {boolean} [fixed]
  * @property {Threshold[]} [thresholds]
  */
 /** @typedef {{rows: Row[], learning: ?number, rollups?: boolean, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
@@ -143,6 +145,7 @@ class Plot {
 		if (to !== undefined && fixed) query.set('to', instant(to));
 		if (before) query.set('before', String(before));
 		if (this.#step) query.set('step', `${this.#step}ms`);
+		if (this.#settings.comparison) query.set('comparison', this.#settings.comparison);
 		if (peers) query.set('peers', peers.join());
 		const got = /** @type {Series} */ (await getJSON(`${series}?${query}`, this.#asking.signal));
 		if (this.#settings.boolean || this.#settings.rule || this.#settings.forecast) got.rows = got.rows.map(([time, value, , , , score]) => [time, value, null, null, null, score]);
@@ -206,6 +209,10 @@ class Plot {
 			caption.textContent = [problem && `Some data could not be loaded: ${problem}.`, this.#noForecast, this.#forecast?.summary].filter(Boolean).join(' ');
 			return;
 		}
+		if (this.#settings.comparison && !problem) {
+			caption.textContent = `${rows.filter(outside).length} of ${rows.length} means lie outside the band of the peers.`;
+			return;
+		}
 		caption.textContent = [
 			problem && `Some data could not be loaded: ${problem}.`,
 			rows.length === 0 && !problem && 'No readings in this period.',
@@ -224,7 +231,7 @@ class Plot {
 	#point(row) {
 		this.#pointed = row?.[0] ?? null;
 		const {anomaly, from = 0} = this.#settings, {rows} = this.#series;
-		const told = row ?? (anomaly ? rows.find((r) => r[0] >= from) : undefined) ?? rows.at(-1), line = this.#part('.plot-reading');
+		const told = row ?? (anomaly && !this.#settings.comparison ? rows.find((r) => r[0] >= from) : undefined) ?? rows.at(-1), line = this.#part('.plot-reading');
 		if (!told) return line.replaceChildren();
 		const predicted = this.#forecast?.points.find((p) => p === told);
 		const text = `${local(new Date(told[0]))}: ${predicted ? describeForecast(predicted) : this.#describe(/** @type {Row} */ (told))}`;
@@ -235,6 +242,7 @@ class Plot {
 	#describe(row) {
 		const [, value, expected, low, high, score] = row, near = (/** @type {number} */ v) => written(v, ((high ?? 0) - (low ?? 0)) / 10 || 1e-15);
 		if (this.#settings.forecast || this.#settings.rule && !this.#settings.boolean) return String(value);
+		if (this.#settings.comparison) return `${near(value)}, peers ${near(expected ?? 0)} (${near(low ?? 0)} to ${near(high ?? 0)})`;
 		const band = expected === null || low === null || high === null ? 'no forecast yet' : `expected ${near(expected)} (${near(low)} to ${near(high)})`;
 		const what = this.#settings.boolean ? String(value !== 0) : `${value}, ${band}${outside(row) ? ', outside' : ''}`;
 		return `${what}, score ${score.toFixed(2)}`;

@@ -40,13 +40,21 @@ func hundredRules() (rules []v1.RuleDefinition) {
 	return rules
 }
 
-// TestRuleCost sends the same load to two clusters at the same time, and compares their CPU time.
 func TestRuleCost(t *testing.T) {
-	rate := setting(t, "RATE", 0)
-	if rate == 0 {
+	if setting(t, "RATE", 0) == 0 {
 		t.Skip("make bench-rules runs it")
 	}
-	const rounds, goalPercent = 5, 10
+	compareCost(t, 5, 20*time.Second, 10, func(cl *client.Client) {
+		for i, rule := range hundredRules() {
+			_, err := cl.SetRule(t.Context(), fmt.Sprint("rule-", i), rule)
+			must(t, err)
+		}
+	})
+}
+
+// compareCost sends the same load to two clusters at the same time, enables a feature in one, and compares their CPU time.
+func compareCost(t *testing.T, rounds int, length time.Duration, goalPercent float64, enable func(*client.Client)) {
+	rate := setting(t, "RATE", 0)
 	devices := setting(t, "DEVICES", 100_000)
 	var clusters [2]cluster
 	var loads [2]bench.Load
@@ -54,14 +62,11 @@ func TestRuleCost(t *testing.T) {
 		clusters[i].startNodes(t, os.Getenv("FLEET_BINARY"))
 		loads[i] = bench.Load{
 			Addrs: []string{clusters[i].Nodes()[0].MQTT}, Connections: 1, Window: 10_000, Devices: devices, Rate: float64(rate),
-			Duration: max(20*time.Second, time.Duration(devices)*time.Second/time.Duration(rate)),
+			Duration: max(length, time.Duration(devices)*time.Second/time.Duration(rate)),
 			Source:   simulate.NewFleet(simulate.Config{Devices: devices, Seed: 1}),
 		}
 	}
-	for i, rule := range hundredRules() {
-		_, err := clusters[1].api.SetRule(t.Context(), fmt.Sprint("rule-", i), rule)
-		must(t, err)
-	}
+	enable(clusters[1].api)
 	var extra []float64
 	for round := range rounds + 1 {
 		var cost [2]float64
@@ -73,17 +78,17 @@ func TestRuleCost(t *testing.T) {
 			})
 		}
 		must(t, both.Wait())
-		fmt.Printf("round %d: %.1f us per message without rules, %.1f with 100\n", round, cost[0], cost[1])
+		fmt.Printf("round %d: %.1f us per message without, %.1f with\n", round, cost[0], cost[1])
 		if round > 0 { // the first one registers the devices
 			extra = append(extra, 100*(cost[1]/cost[0]-1))
 		}
 	}
-	open, err := clusters[1].api.AlertSummary(t.Context(), client.AlertQuery{Kind: "rule"})
+	open, err := clusters[1].api.AlertSummary(t.Context(), client.AlertQuery{})
 	must(t, err)
 	slices.Sort(extra)
-	fmt.Printf("100 rules add %.1f%% (median; %.1f to %.1f), with %d open alerts\n", extra[rounds/2], extra[0], extra[rounds-1], open.Open)
+	fmt.Printf("the feature adds %.1f%% (median; %.1f to %.1f), with %d open alerts\n", extra[rounds/2], extra[0], extra[rounds-1], open.Open)
 	if extra[rounds/2] > goalPercent {
-		t.Errorf("the goal is at most %d%%", goalPercent)
+		t.Errorf("the goal is at most %v%%", goalPercent)
 	}
 }
 

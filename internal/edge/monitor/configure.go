@@ -61,7 +61,11 @@ func (h *host) loadDetection() error {
 		r := h.Analytics.Ranges[sensor]
 		err = cmp.Or(err, h.request(anomalies.Measures(anomalies.Range{Sensor: sensor, Min: r[0], Max: r[1]}, true)))
 	}
-	return err
+	settings := map[string]anomalies.SensorSetting{}
+	for sensor, change := range h.Analytics.MinChanges {
+		settings[sensor] = anomalies.SensorSetting{MinChange: change}
+	}
+	return cmp.Or(err, h.request(anomalies.SetSensorSettings(settings)))
 }
 
 func (h *host) loadRules() (err error) {

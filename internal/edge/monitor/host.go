@@ -16,7 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// level is the feature level of the components, except for the rules, which use the latest.
+// level is the feature level of the components, except for rules and detectors, which use the latest.
 const level = feature.Edge
 
 // host is the state that a snapshot replaces.
@@ -74,6 +74,7 @@ func newHost() *host {
 	h.devices.Raise(level)
 	h.readings.Raise(level)
 	h.anomalies.Raise(device.At{Level: level})
+	h.anomalies.Convert()
 	return h
 }
 

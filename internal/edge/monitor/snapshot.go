@@ -19,7 +19,7 @@ import (
 )
 
 // snapshotVersion must also rise with level. FORMAT.md has the layout.
-const snapshotVersion = 2
+const snapshotVersion = 3
 
 const snapshotBufferBytes = 32 << 10
 
@@ -114,6 +114,7 @@ func (h *host) restore(in *wire.Reader) error {
 			return err
 		}
 	}
+	h.anomalies.Convert()
 	index := h.Index
 	h.loadSettings()
 	h.Index, in = index, wire.NewReader(parts.Bytes())

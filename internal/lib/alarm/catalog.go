@@ -241,6 +241,14 @@ var catalog = []kind{
 		meaning: "A model keeps retrying.",
 	},
 	{
+		code: ModelStale, severity: Warning, subject: "model/NAME", page: "guides/models.md#monitoring",
+		meaning: "A trained detector is in alert most of the time on the devices of a node, and probably needs retraining.",
+	},
+	{
+		code: PeersFailing, severity: Warning, subject: "peers/NAME", page: "guides/peers.md#monitoring",
+		meaning: "A comparison between devices keeps failing.",
+	},
+	{
 		code: GatewayOffline, severity: Warning, subject: "gateway/ID", page: "guides/edge/sites.md#monitoring",
 		meaning: "A gateway has been out of contact for longer than its limit.",
 		remedy:  "Check the gateway's power and uplink. A running agent queues its readings and sends them when it reconnects.",

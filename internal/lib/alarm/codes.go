@@ -55,6 +55,8 @@ const (
 	ConnectorFailing           Code = "connector_failing"
 	ConnectorRecordsLost       Code = "connector_records_lost"
 	ModelFailing               Code = "model_failing"
+	ModelStale                 Code = "model_stale"
+	PeersFailing               Code = "peers_failing"
 	GatewayOffline             Code = "gateway_offline"
 	ReceiverFailing            Code = "receiver_failing"
 	NotificationsRefused       Code = "notifications_refused"

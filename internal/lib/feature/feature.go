@@ -54,8 +54,10 @@ const (
 
 	Tiering = 18 // catalogs of tiered objects, and records of evicted files
 
+	Detection = 19 // detectors that compare peaks, minimum changes, and comparisons with peers
+
 	// Latest is the highest that this program knows.
-	Latest = Tiering
+	Latest = Detection
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -81,6 +83,7 @@ var brings = map[uint32]string{
 	Alerting:   "rules with arithmetic and schedules, an alert for every device, grouped notifications",
 	Efficiency: "less CPU time and memory in large fleets",
 	Tiering:    "history in object storage",
+	Detection:  "better anomaly detection, comparisons with peers",
 }
 
 // Between lists what a cluster gains on its way from one level to another.

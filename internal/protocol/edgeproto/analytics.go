@@ -16,6 +16,8 @@ type Analytics struct {
 
 	// ExtendedRules are those that agents before feature level 16 would reject or misread. Such agents ignore the field.
 	ExtendedRules map[string]string `json:"extended_rules,omitempty"`
+	// MinChanges are by sensor. Agents before feature level 19 ignore them.
+	MinChanges map[string]float64 `json:"min_changes,omitempty"`
 }
 
 // DeviceSettings are the operators' decisions about one device.

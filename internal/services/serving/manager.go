@@ -183,11 +183,14 @@ func (m *Manager) running() []*worker {
 	return slices.Collect(maps.Values(m.workers))
 }
 
-// Alarms names the models that keep failing on this node.
+// Alarms names the models that keep failing or alerting on this node.
 func (m *Manager) Alarms() (alarms []alarm.Alarm) {
 	for _, w := range m.running() {
 		if text := w.status.alarm(time.Now()); text != "" {
 			alarms = append(alarms, alarm.New(alarm.ModelFailing, "model/"+w.status.model, text))
+		}
+		if advice := w.status.snapshot().Staleness.Advice(); advice != "" {
+			alarms = append(alarms, alarm.New(alarm.ModelStale, "model/"+w.name, fmt.Sprintf("model %s is %s", w.name, advice)))
 		}
 	}
 	alarm.Sort(alarms)

@@ -58,6 +58,7 @@ func (w *worker) publish(ctx context.Context, devices []*device) error {
 		}
 	}
 	w.status.count(rows, failed)
+	w.status.countAlerts(devices)
 	return nil
 }
 

@@ -26,12 +26,12 @@ import (
 // reportTimeout keeps an unresponsive node from delaying a listing.
 const reportTimeout = 3 * time.Second
 
-var reportMethod = noderpc.Method[struct{}, map[string]v1.ModelStatus]{Name: "models"}
+var reportMethod = noderpc.Method[struct{}, map[string]nodeReport]{Name: "models"}
 
 // Serve answers the status requests of other nodes.
 func (m *Manager) Serve(nodes *noderpc.Nodes) {
-	reportMethod.Handle(nodes, func(context.Context, struct{}) (map[string]v1.ModelStatus, error) {
-		reports := map[string]v1.ModelStatus{}
+	reportMethod.Handle(nodes, func(context.Context, struct{}) (map[string]nodeReport, error) {
+		reports := map[string]nodeReport{}
 		for _, w := range m.running() {
 			reports[w.name] = w.status.snapshot()
 		}
@@ -78,9 +78,12 @@ func (s *Service) withStatus(ctx context.Context, docs []*document) (models []v1
 		m := d.describe()
 		if m.State = v1.ModelUnassigned; len(d.Assignments) > 0 {
 			m.State = v1.ModelRunning
+			var staleness scoring.Staleness
 			for _, answer := range answers {
-				addStatus(&m.ModelStatus, answer.Value[d.name])
+				addStatus(&m.ModelStatus, answer.Value[d.name].ModelStatus)
+				staleness.Merge(answer.Value[d.name].Staleness)
 			}
+			m.Stale = staleness.Advice()
 			if c, err := s.Feed.Consumer(ask, consumerOf(d.name)); err == nil {
 				m.Lag = new(int64(c.Records))
 			}

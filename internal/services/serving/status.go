@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/model/scoring"
 )
 
 // alarmAfter keeps a failover out of the cluster's status.
@@ -21,14 +22,21 @@ type status struct {
 
 	mu           sync.Mutex
 	report       v1.ModelStatus
+	staleness    scoring.Staleness
 	failingSince time.Time // zero while batches succeed
 	waiting      string    // the device that report.Waiting names
 }
 
-func (s *status) snapshot() v1.ModelStatus {
+// nodeReport is the status of a model on one node.
+type nodeReport struct {
+	v1.ModelStatus
+	Staleness scoring.Staleness
+}
+
+func (s *status) snapshot() nodeReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	report := s.report
+	report := nodeReport{s.report, s.staleness}
 	if report.State = v1.ModelRunning; !s.failingSince.IsZero() {
 		report.State = v1.ModelFailing
 	}
@@ -42,6 +50,27 @@ func (s *status) count(rows, failed int) {
 	defer s.mu.Unlock()
 	s.report.Rows += int64(rows)
 	s.report.Failed += int64(failed)
+}
+
+// countAlerts takes the stored results of a detector.
+func (s *status) countAlerts(devices []*device) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range devices {
+		previous := d.lastOutput
+		for i := range d.rows {
+			if r := &d.results[i]; r.Verdict != nil {
+				s.staleness.Add(previous, d.rows[i].Time, r.Values[1] == 1)
+			}
+			previous = max(previous, d.rows[i].Time)
+		}
+	}
+}
+
+func (s *status) resetAlerts() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.staleness = scoring.Staleness{}
 }
 
 // lacks records the history that a device lacks; "" is none.

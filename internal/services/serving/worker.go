@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -170,6 +171,9 @@ func (w *worker) refresh(ctx context.Context) error {
 				return err
 			}
 		}
+	}
+	if !maps.Equal(models, w.models) {
+		w.status.resetAlerts()
 	}
 	w.text, w.doc, w.series, w.models = text, doc, doc.series(), models
 	return nil

@@ -377,3 +377,21 @@ func TestTheMostSpecificAssignmentWins(t *testing.T) {
 		}
 	}
 }
+
+func TestDetectorThatIsMostlyInAlertAsksForRetraining(t *testing.T) {
+	r, random, next := newRig(), rand.New(rand.NewPCG(1, 1)), 0
+	r.manager.workers["m"] = r.worker
+	for _, phase := range []struct {
+		rows, alarms int
+		offset       float64
+	}{{200, 0, 0}, {50, 0, 20}, {300, 1, 20}, {400, 0, 0}} {
+		for end := next + phase.rows; next < end; next++ {
+			r.store(store.Point{Time: minute(next), Sensor: "a", Value: phase.offset + random.NormFloat64()/4},
+				store.Point{Time: minute(next), Sensor: "b", Value: random.NormFloat64() / 4})
+		}
+		r.page(math.MaxInt32)
+		if got := r.manager.Alarms(); len(got) != phase.alarms {
+			t.Errorf("after %d rows, the alarms are %v, want %d", next, got, phase.alarms)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
+	"github.com/sluice-iot/sluice/internal/model/peers"
 )
 
 // DetectCmd is the command "sluice detect".
@@ -22,6 +23,9 @@ type DetectCmd struct {
 	Scores   bool     `help:"Print every reading with its score (CSV)."`
 	Alerts   bool     `help:"With --json: print the anomalies instead of the rows."`
 	Plot     string   `placeholder:"FILE" help:"Plot the series, expected range and alerts to FILE.svg or FILE.png."`
+
+	MinChange map[string]float64 `mapsep:"none" placeholder:"NAME=CHANGE" help:"Smallest change of a column that may alert. Repeat for each column."`
+	peerFlags
 }
 
 // Help returns the detailed help text.
@@ -41,6 +45,9 @@ func (c *DetectCmd) Run() error {
 	if c.JSON && c.Scores {
 		return errors.New("--json and --scores cannot be combined")
 	}
+	if (c.Peers || c.PeersBy != nil) && (c.Scores || c.JSON && !c.Alerts) {
+		return errors.New("--peers changes the list of anomalies, not the rows: use it alone, or with --json --alerts")
+	}
 	if err := plotName(c.Plot); err != nil {
 		return err
 	}
@@ -58,6 +65,14 @@ func (c *DetectCmd) Run() error {
 	}
 	if f.rows == 0 {
 		return fmt.Errorf("%s has no data after its header: use --no-header to read the first line as data", c.File)
+	}
+	if err := f.setMinChanges(c.MinChange); err != nil {
+		return err
+	}
+	if f.peers != nil {
+		if err := f.peers.check(f); err != nil {
+			return err
+		}
 	}
 	out := bufio.NewWriterSize(output.ExactOut(), 64<<10)
 	var form func(*bufio.Writer) func(*detectRow) error
@@ -103,6 +118,9 @@ func (c *DetectCmd) print(out *bufio.Writer, f *detection) error {
 	fmt.Fprintf(out, "%s readings of %s series, %s anomalies\n", output.Count(f.readings), output.Count(f.series), output.Count(len(f.found)))
 	if f.readings > 0 && !f.judged {
 		fmt.Fprintf(out, "No row was scored: a device's first %s messages are only used to learn its baseline.\n", output.Count(anomaly.DefaultParams().Warmup))
+	}
+	if f.peers == nil && len(f.devices) >= peers.DevicesMin {
+		fmt.Fprintln(output.Stderr, "if these devices should behave alike, add --peers to compare them")
 	}
 	if len(f.found) == 0 {
 		return nil

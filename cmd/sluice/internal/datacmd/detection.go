@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/importreport"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/seriesfile"
 	"github.com/sluice-iot/sluice/datafile"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -32,6 +33,9 @@ type detection struct {
 	late     int  // rows older than one before them
 	unwound  bool // see unwinder
 	progress *progress.Meter
+
+	minChanges []float64       // of the sensors
+	peers      *fileComparison // nil unless devices are compared
 
 	readings, series int
 	judged           bool // a row was behind the warm-up
@@ -65,15 +69,23 @@ func (c *DetectCmd) read() (*detection, error) {
 	if err != nil {
 		return nil, err
 	}
-	opt.Judge, opt.Spool = true, true
-	src, err := datafile.Open(opt)
+	comparison, err := c.comparison()
+	if err != nil {
+		return nil, err
+	}
+	opt.Judge, opt.Spool, opt.Flatten = true, true, true
+	open := datafile.Open
+	if comparison != nil {
+		open, opt.Metadata = seriesfile.Open, comparison.By // also finds the column of the device
+	}
+	src, err := open(opt)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range src.Notes {
 		fmt.Fprintln(output.Stderr, n)
 	}
-	f := &detection{src: src, sensor: map[string]int{}, device: map[string]int{}}
+	f := &detection{src: src, peers: comparison, sensor: map[string]int{}, device: map[string]int{}}
 	f.progress = progress.Start(c.JSON, "reading the file")
 	defer f.progress.Stop()
 	if err := f.survey(c.Time != datafile.NoTime); err != nil {
@@ -100,6 +112,9 @@ func (f *detection) survey(wanted bool) error {
 			f.progress.Set(0, 0, output.Count(f.rows)+" rows")
 		}
 		counted, relative = !row.Timed, relative && r.time <= relativeMax
+		if !r.lost && f.peers != nil {
+			f.peers.survey(f, r, row)
+		}
 		if !r.lost {
 			plain.add(r.time, r.line)
 			wound.add(r.time+clock.shiftOf(r.time), r.line)
@@ -280,10 +295,15 @@ func (f *detection) detect(p anomaly.Params, out *bufio.Writer, form func(*bufio
 		f.end(d.open, 0)
 		f.series += d.monitor.Len()
 	}
-	slices.SortStableFunc(f.found, func(a, b telemetry.Anomaly) int {
-		return cmp.Or(cmp.Compare(a.Opened, b.Opened), strings.Compare(a.Device, b.Device))
-	})
+	if slices.SortStableFunc(f.found, oldestFirst); f.peers != nil {
+		f.found = f.peers.conclude(f.found)
+		slices.SortStableFunc(f.found, oldestFirst)
+	}
 	return nil
+}
+
+func oldestFirst(a, b telemetry.Anomaly) int {
+	return cmp.Or(cmp.Compare(a.Opened, b.Opened), strings.Compare(a.Device, b.Device), strings.Compare(a.ID, b.ID))
 }
 
 func (f *detection) score(s *scorer, r *detectRow) {
@@ -292,6 +312,9 @@ func (f *detection) score(s *scorer, r *detectRow) {
 	}
 	f.step(s, r)
 	f.follow(r, &s.devices[r.device])
+	if f.peers != nil {
+		f.peers.observe(f, r)
+	}
 	if f.plotted != nil {
 		f.plotted.add(r, len(f.sensors))
 	}
@@ -310,6 +333,7 @@ func (f *detection) step(s *scorer, r *detectRow) {
 	r.verdicts = append(r.verdicts[:0], make([]anomaly.Verdict, len(r.values))...)
 	for _, x := range s.message {
 		f.readings++
+		m.SetMinChange(x.Sensor, f.minChanges[x.Sensor])
 		r.verdicts[x.Sensor] = *m.Add(s.d, row, r.at(), x)
 		f.exceed(row, int(x.Sensor), x.Value)
 	}

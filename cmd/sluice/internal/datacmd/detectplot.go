@@ -118,6 +118,11 @@ func (f *detection) plot(name string) error {
 		}
 		c.Panels = append(c.Panels, *p)
 	}
+	if f.peers != nil {
+		if panels := f.peers.chart(f.found, f.plotted.last); panels != nil {
+			c.Panels, c.Alerts = panels, nil
+		}
+	}
 	w, err := os.Create(name)
 	if err != nil {
 		return fmt.Errorf("plot: %w", err)

@@ -51,6 +51,21 @@ func (f *detection) setRanges(ranges map[string]anomalies.Range) error {
 	return nil
 }
 
+func (f *detection) setMinChanges(changes map[string]float64) error {
+	f.minChanges = make([]float64, len(f.sensors))
+	for name, change := range changes {
+		i := slices.Index(f.sensors, name)
+		if i < 0 {
+			return fmt.Errorf("--min-change for %s: no such value column (available: %s)", name, strings.Join(f.sensors, ", "))
+		}
+		if !(change >= 0 && change <= math.MaxFloat32) {
+			return fmt.Errorf("invalid --min-change %v for %s: use a positive number", change, name)
+		}
+		f.minChanges[i] = change
+	}
+	return nil
+}
+
 // exceed tells the detector that the latest sensor of a row is out of its range.
 func (f *detection) exceed(row *anomaly.Row, k int, x float64) {
 	if r := f.ranges[k]; r != nil && (x < r.Min || x > r.Max) {

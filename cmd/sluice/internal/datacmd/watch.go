@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -85,7 +87,7 @@ func (c *normalCmd) Run(ctx context.Context) error {
 		if err == nil && telemetry.SourceOf(c.ID) != "" {
 			fmt.Fprintf(output.Stdout, "%s is closed and marked as normal\n", c.ID)
 		} else if err == nil {
-			fmt.Fprintf(output.Stdout, "%s is closed; a lasting level is accepted, any other pattern now has less weight\n", c.ID)
+			fmt.Fprintf(output.Stdout, "%s is closed; a lasting level is accepted, and other events of this size are expected from now on\n", c.ID)
 		}
 		return err
 	})
@@ -168,4 +170,33 @@ func (c *rangeCmd) list(ctx context.Context, cl *client.Client) error {
 		t.Row(r.Sensor, strconv.FormatFloat(float64(r.Min), 'g', -1, 64), strconv.FormatFloat(float64(r.Max), 'g', -1, 64))
 	}
 	return t.Flush()
+}
+
+type minChangeCmd struct {
+	connect.APIFlags
+	Sensor string   `arg:"" optional:"" help:"Sensor name, applying to all devices; omit to list the settings."`
+	Change *float64 `arg:"" optional:"" help:"Smallest change that may raise an anomaly, in the unit of the sensor; 0 removes the setting."`
+	JSON   bool     `name:"json" help:"Print JSON."`
+}
+
+func (c *minChangeCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		if c.Change != nil {
+			if err := cl.SetMinChange(ctx, c.Sensor, *c.Change); err != nil {
+				return err
+			}
+		}
+		s, err := cl.WatchSettings(ctx)
+		if err != nil {
+			return err
+		}
+		if c.JSON {
+			return output.JSON(output.Stdout, maps.Collect(maps.All(s.MinChanges)))
+		}
+		t := output.NewTable(output.Stdout, "SENSOR", ">MIN CHANGE")
+		for _, sensor := range slices.Sorted(maps.Keys(s.MinChanges)) {
+			t.Row(sensor, strconv.FormatFloat(s.MinChanges[sensor], 'g', -1, 64))
+		}
+		return t.Flush()
+	})
 }

@@ -36,6 +36,9 @@ func (c *listCmd) Run(ctx context.Context) error {
 		}
 		t := output.NewTable(output.Stdout, "NAME", "KIND", ">LATEST", "STATE", ">LAG", ">ROWS", ">FAILED", "ASSIGNED TO")
 		for _, m := range models {
+			if m.Stale != "" {
+				warn("model %s is %s", m.Name, m.Stale)
+			}
 			latest := strconv.Itoa(m.Versions[len(m.Versions)-1].Version)
 			t.Row(m.Name, m.Kind, latest, m.State, lagOf(&m), output.Count(m.Rows), output.Count(m.Failed), cmp.Or(describeAssignments(m.Assignments), "-"))
 		}
@@ -72,6 +75,7 @@ func (c *showCmd) Run(ctx context.Context) error {
 		for _, field := range [][2]string{
 			{"Kind", m.Kind}, {"State", m.State}, {"Assigned to", describeAssignments(m.Assignments)}, {"Outputs", abridge(m.Series)},
 			{"Lag", lagOf(&m)}, {"Rows", output.Count(m.Rows)}, {"Failed rows", output.Count(m.Failed)}, {"Waiting", m.Waiting}, {"Last error", m.LastError},
+			{"Stale", m.Stale},
 		} {
 			fmt.Fprintf(output.Stdout, "%-12s %s\n", field[0]+":", output.Printable(cmp.Or(field[1], "-")))
 		}

@@ -61,6 +61,9 @@ func (c *tryCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if advice := (scoring.Staleness{Rows: t.rows, Total: float64(t.rows), InAlert: float64(t.alerting)}).Advice(); advice != "" {
+			defer warn("the model is %s", advice)
+		}
 		return out.end()
 	})
 }

@@ -38,6 +38,7 @@ type BenchCmd struct {
 	Jobs        benchJobsCmd        `cmd:"" help:"Measure completion time, CPU and memory of a job for 100,000 simulated devices."`
 	Anomalies   benchAnomaliesCmd   `cmd:"" help:"Measure the detector's recall, delay and false alarms on synthetic telemetry with faults."`
 	Lasting     benchLastingCmd     `cmd:"" help:"Measure the detection of slow and lasting faults in real recordings, beside two baselines."`
+	Labelled    benchLabelledCmd    `cmd:"" help:"Measure anomaly detection on recordings with labelled faults, beside a six-sigma rule."`
 	Trained     benchTrainedCmd     `cmd:"" help:"Score the trained detector on the Tennessee Eastman process and on real recordings, beside a baseline."`
 	ONNX        benchONNXCmd        `cmd:"" name:"onnx" help:"Compare the outputs of ONNX models with those of onnxruntime."`
 	Life        benchLifeCmd        `cmd:"" name:"remaining-life" help:"Measure the error of remaining-life predictions for C-MAPSS on a fresh cluster, beside a baseline."`

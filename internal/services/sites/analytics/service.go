@@ -133,6 +133,7 @@ func (s *Service) build(ctx context.Context, t, old *site) error {
 	}
 	a := &t.analytics
 	a.AlarmsPerDeviceMonth, a.Ranges, a.Rules = settings.AlarmsPerDeviceMonth, map[string][2]float64{}, map[string]string{}
+	a.MinChanges = settings.MinChanges
 	for sensor, r := range settings.Ranges {
 		a.Ranges[sensor] = [2]float64{r.Min, r.Max}
 	}

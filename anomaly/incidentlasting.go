@@ -1,0 +1,173 @@
+package anomaly
+
+import "math"
+
+// lasting reports whether the sensor keeps the latest alert open.
+func (s *Sensor) lasting() bool {
+	return s.Trend.is(flagHeld) && s.Series.is(seriesAnnounced) || s.Trend.is(flagFaulty) && !s.Trend.is(flagEarlier)
+}
+
+func (m *merger) review() {
+	if m.out.Earlier != Opened && m.w.review(m.all()) {
+		m.out.Earlier = Closed
+	}
+}
+
+// review updates the flags of the device from those of its sensors, and reports whether the earlier alert has ended.
+func (w *Incident) review(sensors []Sensor) bool {
+	had := w.is(alertEarlier)
+	w.flags &^= alertSlow | alertEarlier
+	for _, s := range sensors {
+		if !had || !s.Trend.is(flagsAlert) {
+			s.Trend.flags &^= flagEarlier
+		}
+		w.flags |= alertEarlier*bit(s.Trend.is(flagEarlier)) | alertSlow*bit(s.lasting())
+	}
+	return had && !w.is(alertEarlier)
+}
+
+// close ends the latest alert. The earlier one, if there is one, takes its place.
+func (w *Incident) close(sensors []Sensor) {
+	for _, s := range sensors {
+		s.Series.set(seriesAnnounced, s.Trend.is(flagEarlier) && s.Trend.is(flagHeld))
+	}
+	switch {
+	case w.is(alertEarlier):
+		w.flags, w.since = alertOpen|alertLasted, w.earlierSince
+	case w.is(alertLasted):
+		w.flags, w.earlierSince = 0, w.since
+	default:
+		w.flags = 0
+	}
+	w.grace = 0
+	w.review(sensors)
+}
+
+// expire accepts the faults that have lasted too long.
+func (m *merger) expire() {
+	w := m.w
+	if w.is(alertEarlier) && m.t-w.earlierSince >= AcceptAfter {
+		m.d.acceptFaults(m.all(), true)
+	}
+	if w.is(alertSlow) && float64(m.t-w.since) >= m.patience() {
+		m.d.acceptFaults(m.all(), false)
+	}
+}
+
+// patience is the time after which the latest alert is accepted. A slow fault cannot last for more than half of the history before it.
+func (m *merger) patience() (longest float64) {
+	for _, s := range m.all() {
+		if s.lasting() && s.Trend.is(flagHeld) {
+			return AcceptAfter
+		} else if s.lasting() {
+			longest = larger(longest, mul(float64(s.Series.n), s.cadence())/3)
+		}
+	}
+	return smaller(longest, AcceptAfter)
+}
+
+// slow ends the hourly window, and reports its worst fault.
+func (m *merger) slow() {
+	w, sensors := m.w, m.all()
+	w.habit = float32(toward(float64(w.habit), 0, smaller(float64(m.t-w.start)/habitFade, 1)))
+	e := examination{caution: mul(slowCaution, m.d.caution(len(sensors))), routine: w.is(alertRoutine)}
+	e.settled = w.Open() && !w.is(alertEarlier) && m.t-w.since >= separateAfter
+	e.run(sensors)
+	if elapsed := m.t - w.start; elapsed < 2*hour {
+		w.start = m.t
+	} else { // after a gap, windows keep their position in the schedule of the device
+		w.start = m.t - elapsed%hour
+	}
+	m.review()
+	x := &e.worst
+	if x.excess == 0 || m.out.Alert != None || m.r.limit > 0 || x.Series.is(seriesAnnounced) && x.Trend.is(flagHeld) {
+		return
+	}
+	strength := strengthAlert + min(magnitude(x.excess)-magnitudeOne, barMax)
+	age := float64(m.t - w.since)
+	separate := e.settled || !w.is(alertLasted) && age >= overAfter
+	if x.worst == trackStill {
+		separate = age > mul(x.value, x.length())
+	}
+	switch {
+	case !w.Open() || x.begins && separate:
+		x.Trend.flags &^= flagFaulty // it does not belong to the alert that becomes the earlier one
+		m.open(x.Trend)
+		x.Trend.flags |= flagFaulty
+		m.out.Alert = Opened
+	case strength > int(w.top)+worseOver || !w.is(alertLasted) && w.grace == 0:
+		m.out.Alert = Updated
+	default:
+		return
+	}
+	w.flags |= alertSlow | alertLasted
+	w.top = max(w.top, uint16(strength))
+	m.reportWindow(x, strength)
+}
+
+// slowCaution leaves part of the false-alarm target to excursions.
+const slowCaution = 1.05
+
+func (m *merger) reportWindow(x *window, strength int) {
+	e := &m.r.evidence
+	*e = x.explain()
+	e.precise = true
+	m.out.Cause, m.out.Score = e.Cause, grade(scoreOfStrength(strength))
+	for i := range m.r.sensors {
+		y := &m.r.sensors[i]
+		if y.part = 0; y.id == e.Sensor {
+			m.out.Top, y.part = i, 1
+			if e.statistic == statisticUnchanged { // the mean of a window has rounding errors
+				e.span = y.prev
+			}
+		}
+	}
+}
+
+// Withhold says that nobody was told of the latest alert. If its fault lasts, the alert opens again.
+func (w *Incident) Withhold(sensors Sensors) {
+	w.bar, w.habit = 0, max(w.habit-1, 0)
+	w.flags &^= alertLasted
+	w.close(sensors.AppendSensors(nil))
+}
+
+// AcceptIncident ends the latest alert of a device, or the earlier one, without a transition. It reports whether the alert had a
+// lasting fault, which is now normal.
+func (d *Detector) AcceptIncident(w *Incident, sensors Sensors, earlier bool) (lasting bool) {
+	all := sensors.AppendSensors(nil)
+	lasting = earlier || w.is(alertSlow)
+	if d.acceptFaults(all, earlier); earlier {
+		w.review(all)
+	} else {
+		w.close(all)
+	}
+	w.bar = 0
+	return lasting
+}
+
+// acceptFaults makes the faulty sensors of an alert learn anew, together with the healthy ones that they are related with.
+func (d *Detector) acceptFaults(sensors []Sensor, earlier bool) {
+	var groups uint64
+	for _, s := range sensors {
+		if earlier && !s.Trend.is(flagEarlier) || !earlier && !s.lasting() {
+			continue
+		}
+		if s.Trend.is(flagHeld) && s.Series.is(seriesAnnounced) != earlier {
+			d.acceptFault(s.Series, s.Trend)
+		}
+		groups |= s.Trend.group()
+		s.Trend.flags &^= flagFaulty | flagEarlier
+	}
+	for _, s := range sensors {
+		if groups&s.Trend.group() != 0 && !s.Trend.is(flagsAlert) {
+			s.Trend.relearn(acceptedMemory)
+		}
+	}
+}
+
+// expect widens the envelopes, so that an expected event of a size does not return as a slow fault.
+func (t *Trend) expect(size float64) {
+	z := smaller(math.Abs(size)/t.unit(), burstMost)
+	t.bands[trackMean].cover(math.Copysign(z/4, size))
+	t.bands[trackSpread].cover(smaller(math.Abs(size)/t.unit()/8, deviationMost))
+}

@@ -1,0 +1,66 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/auth"
+)
+
+// Peers manages comparisons between devices, and the minimum changes that they share with the detectors. Its methods return
+// ErrNotFound for an unknown comparison, and are harmless to repeat.
+type Peers interface {
+	List(context.Context) ([]v1.Peers, error)
+	Set(ctx context.Context, name string, c v1.PeerComparison) error
+	// Delete also closes the alerts of the comparison.
+	Delete(ctx context.Context, name string) error
+	// Band takes a period in microseconds.
+	Band(ctx context.Context, name, device, sensor string, from, to int64) (v1.PeerBand, error)
+	SetMinChange(ctx context.Context, sensor string, change float64) error
+}
+
+func (s *Server) peerRoutes() {
+	peers := s.backend.Peers
+	if peers == nil {
+		return
+	}
+	const path = "/api/v1/peers/{name}"
+	name := func(more ...*huma.Param) []*huma.Param {
+		return append([]*huma.Param{pathParam("name", "name of the comparison")}, more...)
+	}
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "peers", Method: http.MethodGet, Path: "/api/v1/peers", Summary: "List comparisons between devices, with their status", DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, _ *params) (v1.PeersList, error) {
+		list, err := peers.List(ctx)
+		return v1.PeersList{Comparisons: notNil(list)}, err
+	})
+	receiveAt(s, auth.Operator, huma.Operation{
+		OperationID: "set-peers", Method: http.MethodPut, Path: path, Summary: "Compare devices with their peers", Parameters: name(),
+	}, func(ctx context.Context, p *params, c *v1.PeerComparison) (v1.PeerComparison, error) {
+		return *c, peers.Set(ctx, p.path("name"), *c)
+	})
+	s.act(auth.Operator, huma.Operation{
+		OperationID: "delete-peers", Method: http.MethodDelete, Path: path, Summary: "Delete a comparison and close its alerts", Parameters: name(),
+	}, func(ctx context.Context, p *params) error { return peers.Delete(ctx, p.path("name")) })
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "peer-band", Method: http.MethodGet, Path: path + "/devices/{id}", Summary: "Get a device's means within the band of its peers",
+		Description: "The period has at most 2,000 steps; default: the last 72.", DefaultStatus: http.StatusOK,
+		Parameters: name(append(periodParams(), pathParam("id", "device"), queryParam("sensor", "default: the first of the comparison", stringSchema()))...),
+	}, func(ctx context.Context, p *params) (v1.PeerBand, error) {
+		device := p.pathDevice()
+		from, to := p.period()
+		if err := p.err(); err != nil {
+			return v1.PeerBand{}, err
+		}
+		return peers.Band(ctx, p.path("name"), device, p.query.Get("sensor"), from, to)
+	})
+	receiveAt(s, auth.Operator, huma.Operation{
+		OperationID: "set-min-change", Method: http.MethodPut, Path: "/api/v1/anomalies/min-changes/{sensor}",
+		Summary: "Set the smallest change of a sensor that may raise an anomaly", Parameters: []*huma.Param{pathParam("sensor", "name")},
+	}, func(ctx context.Context, p *params, c *v1.MinChange) (v1.MinChange, error) {
+		return *c, peers.SetMinChange(ctx, p.path("sensor"), c.Change)
+	})
+}

@@ -1,0 +1,97 @@
+package toolcmd
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"sync"
+
+	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/bench/lasting"
+	"github.com/sluice-iot/sluice/bench/nab"
+	"github.com/sluice-iot/sluice/bench/report"
+)
+
+type benchLabelledCmd struct {
+	Data       string `required:"" placeholder:"DIR" help:"Directory with the folders labelled, tep, nab, healthy and unseen."`
+	benchFlags `set:"seed=1"`
+}
+
+func (benchLabelledCmd) Help() string {
+	return "Counts the events found, the false alerts and the healthy time in alert on recordings with labelled faults. Beside it run the detector of feature level 18, and a rule that alerts at six standard deviations of the last 288 readings."
+}
+
+type labelledResult struct {
+	Set        string         `json:"set"`
+	Sluice     lasting.Events `json:"sluice"`
+	Level18    lasting.Events `json:"level_18"`
+	SixSigma   lasting.Events `json:"six_sigma"`
+	Matched    lasting.Events `json:"sigma_with_equal_false_alerts"`
+	inAlertMax float64
+}
+
+type labelledReport struct {
+	Sets     []labelledResult `json:"sets"`
+	NAB      float64          `json:"nab"`
+	Injected []lasting.Result `json:"injected"` // of injectedSets
+}
+
+var injectedSets = []string{"healthy", "unseen"}
+
+func (c *benchLabelledCmd) Run(ctx context.Context) error {
+	return runScenario(ctx, c.benchFlags, c.Data, evaluateLabelled)
+}
+
+func evaluateLabelled(_ context.Context, dir string) (*labelledReport, error) {
+	sets, corpus, err := lasting.LoadLabelled(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, set := range sets {
+		if set.Name == "aiops_kpi" {
+			sets = append(sets, set.Smallest(6))
+		}
+	}
+	r := &labelledReport{Sets: make([]labelledResult, len(sets))}
+	var running sync.WaitGroup
+	defer running.Wait()
+	for i, set := range sets {
+		running.Go(func() {
+			ours, rule := set.Evaluate(lasting.Sluice), lasting.NewSigmaRule(set)
+			earlier := set.Evaluate(lasting.With(anomaly.New(anomaly.DefaultParams()).Level18()))
+			r.Sets[i] = labelledResult{set.Name, ours, earlier, rule.At(6), rule.Matched(ours.FalseAlerts), set.InAlertMax()}
+		})
+	}
+	for _, name := range injectedSets {
+		recordings, err := lasting.Load(filepath.Join(dir, name))
+		if err != nil {
+			return nil, err
+		}
+		r.Injected = append(r.Injected, lasting.Evaluate(recordings, lasting.Sluice))
+	}
+	sheet, err := corpus.Prepare(corpus.Scores())
+	if err == nil {
+		r.NAB = sheet.Best(nab.Standard).Score
+	}
+	return r, err
+}
+
+func (l *labelledReport) Report() *report.Report {
+	r := &report.Report{Title: "Labelled recordings", Summary: "Events found / false alerts / share of healthy time in alert, with default settings."}
+	r.Figure(fixed(l.NAB, 1), "NAB score at the best threshold")
+	cell := func(e lasting.Events) string {
+		return fmt.Sprintf("%d / %d / %.1f%%", e.Found, e.FalseAlerts, e.InAlertPercent())
+	}
+	t := r.Table("Events", "set", ">events", ">sluice", ">F1", ">level 18", ">six sigma", ">sigma, no more false alerts")
+	for _, x := range l.Sets {
+		t.Row(x.Set, x.Sluice.Events, cell(x.Sluice), fixed(x.Sluice.F1(), 2), cell(x.Level18), cell(x.SixSigma), cell(x.Matched))
+		r.Check(fmt.Sprintf("%s: as many events as the sigma rule, and at most %v%% in alert", x.Set, x.inAlertMax),
+			x.Sluice.Found >= x.Matched.Found && x.Sluice.InAlertPercent() <= x.inAlertMax, "%d against %d, %.1f%%", x.Sluice.Found, x.Matched.Found, x.Sluice.InAlertPercent())
+	}
+	t = r.Table("Injected faults", "set", ">faults", ">found", ">other alerts per device-month")
+	for i, x := range l.Injected {
+		faults, found := x.Total()
+		t.Row(injectedSets[i], faults, found, fixed(float64(x.FalseAlarms)/x.Months, 2))
+	}
+	return r
+}
