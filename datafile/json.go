@@ -95,9 +95,12 @@ func (k *keys) flatten(cells [][]byte, raw []byte, prefix string) [][]byte {
 		case '[':
 			n := 0
 			each(value, func(_, _ []byte) { n++ })
-			if n <= listMax {
+			switch {
+			case isReceptionList(name[len(prefix):]):
+				cells = k.bestSignal(cells, value, prefix)
+			case n <= listMax:
 				cells = k.flatten(cells, value, name+".")
-			} else {
+			default:
 				k.omit(name)
 			}
 		case '"':

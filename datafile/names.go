@@ -43,7 +43,7 @@ var (
 	// zoneNames state the zone of local times. Offsets come first: Open-Meteo applies one to a whole response.
 	zoneNames = strings.Fields("utcoffsetseconds utcoffset gmtoffset timezoneoffset tzoffset offsetutc offsetfromutc timezone timezonename timezoneid tzname tzid tz tzcd tzcode timezonecode timezoneabbreviation zeitzone fuseauhoraire zonahoraria")
 
-	deviceNames = []string{"deviceid", "device", "id"}
+	deviceNames = []string{"deviceid", "device", "id", "enddeviceidsdeviceid", "resultenddeviceidsdeviceid", "deviceinfodeveui"}
 	// rowNames number the rows of a table.
 	rowNames = []string{"", "id", "index", "idx", "row", "rowid", "rownumber", "rownum", "line", "lineno", "no", "nr", "num", "#", "unnamed:0", "lfdnr", "recordid", "recordnumber", "rn", "indexlevel0"}
 

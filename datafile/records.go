@@ -208,7 +208,7 @@ func (s *survey) list(path []string) (timed bool, err error) {
 	path = append(path[:len(path):len(path)], "[]")
 	l := list{path: path}
 	defer func() {
-		if l.objects+l.lists == 0 {
+		if l.objects+l.lists == 0 || slices.ContainsFunc(path, isReceptionList) {
 			return
 		}
 		if i := slices.IndexFunc(s.lists, func(o *list) bool { return slices.Equal(o.path, path) }); i >= 0 {

@@ -239,12 +239,15 @@ func (c *context) list(base, name string, keys []string, v gjson.Result, depth i
 			s.add(&p)
 		}
 	}
+	past := c.historyOf(name, keys, elements)
 	for i := 0; i < len(elements) && err == nil; i++ {
 		position := strconv.Itoa(i)
 		switch at := append(slices.Clip(keys), position); {
 		case c.rule.spoken(at):
 		case pairs[i] != nil:
 			err = c.pair(base, at, pairs[i], &s, depth+1)
+		case past != nil && past[i].timeKey != "":
+			err = c.record(&past[i], at, elements[i], depth+1)
 		case elements[i].IsArray() && depth < nestingMax:
 			err = c.list(base, join(name, position), at, elements[i], depth+1)
 		default:

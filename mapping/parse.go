@@ -102,8 +102,11 @@ func (p *reader) keys(n ast.Node, what string, known map[string]func(ast.Node)) 
 			p.wrong(pair.Key, "%s has no value", key)
 		default:
 			read(pair.Value)
-			if key == "quality" || key == "quality_codes" || key == "no_value" {
+			switch key {
+			case "quality", "quality_codes", "no_value":
 				p.current.needsMarks = key
+			case "history", "encoded", "largest":
+				p.current.needsUplinks = key
 			}
 		}
 	}
@@ -232,6 +235,8 @@ func (p *reader) rule(n ast.Node) *rule {
 		"each":           func(n ast.Node) { each = n },
 		"all":            func(n ast.Node) { r.all = p.paths(n) },
 		"all_attributes": func(n ast.Node) { r.allAttributes = p.paths(n) },
+		"history":        func(n ast.Node) { r.history = p.flag(n) },
+		"encoded":        func(n ast.Node) { r.encoded = p.paths(n) },
 		"leave_out":      func(n ast.Node) { r.leaveOut = p.leaveOut(n) },
 		"quality":        func(n ast.Node) { r.quality = p.paths(n) },
 		"quality_codes":  func(n ast.Node) { r.codes = p.qualityCodes(n) },
@@ -279,7 +284,7 @@ func (p *reader) complete(n ast.Node, r *rule, names []string) {
 	}
 	if decoders[r.kind] != nil {
 		if r.sensor != nil || r.time != nil || r.zone != nil || r.each != nil || r.all != nil || r.leaveOut != nil || r.values != nil || r.attributes != nil || r.allAttributes != nil ||
-			r.quality != nil || r.codes != nil || r.noValue != nil {
+			r.quality != nil || r.codes != nil || r.noValue != nil || r.needsUplinks != "" {
 			p.wrong(n, "payload: %s defines its own sensors and times: the rule can only set topic and device", r.kind)
 		}
 		return
@@ -386,6 +391,7 @@ func (p *reader) value(n *ast.MappingNode, v *value) {
 	}
 	p.keys(n, "", map[string]func(ast.Node){
 		"path":     func(n ast.Node) { v.from = p.paths(n) },
+		"largest":  func(n ast.Node) { v.from, v.largest = p.paths(n), true },
 		"unit":     func(n ast.Node) { v.unit = p.text(n) },
 		"scale":    change(func(l *linear, f float64) { l.by = f }),
 		"offset":   change(func(l *linear, f float64) { l.plus = f }),

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -188,13 +189,13 @@ func (c *context) message(v gjson.Result, list *survey) {
 			c.odds++
 		}
 	}
-	switch {
-	case err != nil:
+	if err == nil && len(c.readings)+len(c.attributes) > 0 {
+		c.write()
+	}
+	if err = cmp.Or(err, c.undecoded()); err != nil {
 		u := telemetry.Unread{Device: c.device, Payload: c.alone(v), Reason: err.Error()}
 		c.unread = append(c.unread, u)
 		c.bytes += len(u.Payload)
-	case len(c.readings)+len(c.attributes) > 0:
-		c.write()
 	}
 }
 
@@ -290,6 +291,9 @@ func (c *context) body(list *survey) error {
 // write adds the message to those of the payload. Elements of one device and time that name different
 // sensors, as lists of names with values do, are one message.
 func (c *context) write() {
+	if c.rule.history { // oldest first, for rules and detectors; NoTime is negative, and comes last
+		slices.SortStableFunc(c.readings, func(a, b reading) int { return cmp.Compare(uint64(a.time), uint64(b.time)) })
+	}
 	time := c.time
 	if len(c.readings) > 0 {
 		time = c.readings[0].time

@@ -26,13 +26,16 @@ type rule struct {
 	attributes []attribute
 
 	allAttributes []path
+	history       bool   // list elements under all may have their own times
+	encoded       []path // the raw form of all
 
 	quality []path
 	codes   qualityCodes // nil: not specified
 	noValue literals
 
-	templated  []path // the fields that its templates use
-	needsMarks string // a key that requires feature.Marks; "" for none
+	templated    []path // the fields that its templates use
+	needsMarks   string // a key that requires feature.Marks; "" for none
+	needsUplinks string // likewise for feature.Uplinks
 }
 
 // step is one step of the path to the objects that become messages: a key, or any key.
@@ -44,11 +47,12 @@ type step struct {
 
 // value is a reading that the rule names.
 type value struct {
-	name  text
-	from  []path
-	unit  string
-	words map[string]telemetry.Value // by the text in lower case; nil: none
-	scale *linear
+	name    text
+	from    []path
+	largest bool // from has wildcards
+	unit    string
+	words   map[string]telemetry.Value // by the text in lower case; nil: none
+	scale   *linear
 
 	quality []path
 	noValue literals

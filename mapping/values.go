@@ -158,7 +158,7 @@ func matches(pattern, keys []string) bool {
 // has changed.
 func (c *context) value(want *value) {
 	name, missing := want.name.in(c)
-	found := firstOf(want.from, c)
+	found := want.in(c)
 	if missing != "" || found.Type == gjson.Null {
 		return
 	}

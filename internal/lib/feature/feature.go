@@ -55,6 +55,9 @@ const (
 	Tiering = 18 // catalogs of tiered objects, and records of evicted files
 
 	Detection = 19 // detectors that compare peaks, minimum changes, and comparisons with peers
+	CoAP      = 19 // pre-shared keys, and deduplication keys that expire
+	Uplinks   = 19 // the mapping keys history, encoded and largest
+	Units     = 19 // the units of sensors do not count towards the attributes of a device
 
 	// Latest is the highest that this program knows.
 	Latest = Detection
@@ -83,7 +86,7 @@ var brings = map[uint32]string{
 	Alerting:   "rules with arithmetic and schedules, an alert for every device, grouped notifications",
 	Efficiency: "less CPU time and memory in large fleets",
 	Tiering:    "history in object storage",
-	Detection:  "better anomaly detection, comparisons with peers",
+	Detection:  "better anomaly detection, comparisons with peers, CoAP",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
