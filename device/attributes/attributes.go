@@ -141,14 +141,14 @@ func (l *list) find(hint int, key uint32) *attribute {
 
 // set changes one attribute at an index, unless the device has too many; value must
 // not be reused by the caller.
-func (l *list) set(index uint64, key uint32, names []string, value string, at int64) (changed bool) {
+func (l *list) set(index uint64, key uint32, names []string, value string, at int64, room bool) (changed bool) {
 	i, ok := slices.BinarySearchFunc(l.of, key, func(a attribute, k uint32) int {
 		return strings.Compare(names[a.key], names[k])
 	})
 	switch {
 	case ok:
 		l.of[i].value, l.of[i].time = value, at
-	case len(l.of) < most:
+	case room:
 		l.of = slices.Insert(l.of, i, attribute{key: key, value: value, time: at})
 	default:
 		return false

@@ -65,7 +65,7 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 			if at.Level >= feature.Safeguards && telemetry.IsFullName(b.Keys[a.Key]) {
 				continue
 			}
-			if at.Level >= feature.Safeguards && len(l.of) >= most {
+			if at.Level >= feature.Safeguards && !s.hasRoom(at.Level, l, b.Keys[a.Key], value) {
 				if _, known := s.devices.Known(b.Keys[a.Key]); !known { // an ignored name must not be interned
 					s.ignored = true
 					continue
@@ -119,7 +119,7 @@ func (s *State) change(at *device.At, l *list, old *attribute, to attribute, e *
 		}
 		old.value, old.time = to.value, to.time
 		l.revision = at.Serial()
-	} else if l.set(at.Serial(), to.key, s.devices.Names(), to.value, to.time) {
+	} else if l.set(at.Serial(), to.key, s.devices.Names(), to.value, to.time, s.hasRoom(at.Level, l, s.devices.Name(to.key), to.value)) {
 		current = l.find(0, to.key)
 	} else {
 		s.ignored = at.Level >= feature.Safeguards

@@ -148,12 +148,15 @@ func (p *Put) Check() error {
 		return fmt.Errorf("a group change contains attributes other than %s", telemetry.FleetGroup)
 	}
 	slices.SortFunc(p.Attributes, func(a, b telemetry.Attribute) int { return strings.Compare(a.Key, b.Key) })
-	return telemetry.CheckAttributes(p.Attributes)
+	return checkWithUnits(p.Attributes)
 }
 
 // Apply implements device.Component: the request is a [Put], the response its [Result].
 func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	p, err := decodePut(request)
+	if err == nil && at.Level < feature.Units {
+		err = telemetry.CheckAttributes(p.Attributes)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("decode attribute update: %w", err)
 	}
