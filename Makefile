@@ -95,6 +95,11 @@ bench-peers: $(if $(BINARY),,build) ## find one faulty meter in the reference fl
 	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestPeer
 
+.PHONY: bench-coap
+bench-coap: ## the CPU time of a CoAP message beside MQTT, and the memory of idle DTLS sessions (SESSIONS=100000)
+	@$(GO) test -run '^$$' -bench CoAPBesideMQTT -benchtime 5x ./e2e
+	@$(GO) test -run '^$$' -bench IdleSession -benchtime $(or $(SESSIONS),100000)x ./internal/protocol/coap
+
 .PHONY: tune-detector
 tune-detector: ## choose the detector's constants with one set of SLUICE_DATA left out at a time, and remove each of its signals
 	$(GO) test -run '^$$' -bench 'LeaveOneSetOut|WithoutEachSignal' -benchtime 1x -timeout 0 ./anomaly

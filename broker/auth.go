@@ -67,6 +67,10 @@ type Credentials struct {
 	Refused bool
 	// Final says that no shard is asked afterwards: the client has to have proven who it is.
 	Final bool
+	// Sessionless marks a client that has an ID but no MQTT session, see Login.
+	Sessionless bool
+	// SharedKey is the pre-shared key that a handshake has proven for the device in Username.
+	SharedKey []byte
 }
 
 // ErrBadCredentials and ErrBanned tell the client why; every other error of an

@@ -50,6 +50,7 @@ type Broker struct {
 	buffers                     readBuffers
 	started                     time.Time
 	lateCommit                  atomic.Int64 // since started, see overloaded; 0: none
+	loginGeneration             atomic.Uint64
 	sessions                    sessions
 	cluster                     Cluster
 	subs                        subscribers

@@ -7,6 +7,7 @@ var codeExpelled = packets.Code{Code: packets.ErrNotAuthorized.Code, Reason: "cr
 
 // Expel closes the connections of some identities, and returns how many there were.
 func (b *Broker) Expel(whom func(Identity) bool) (n int) {
+	b.ExpireLogins()
 	for s := range b.sessions.all() {
 		if !whom(s.identity) {
 			continue

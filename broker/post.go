@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -39,7 +40,7 @@ func (p posted) ConnectionState() tls.ConnectionState { return *p.state }
 // Post publishes for a device that speaks HTTP, by the rules for MQTT clients, and returns when the message is durable
 // or has reached its subscribers. A *Refusal says that nothing of it is. open reports whether somebody may
 // publish who has not proven to be anybody: a port for HTTP may be closed to those while one for MQTT is not.
-// Of what, it uses topic, payload, QoS and trace parent.
+// Of what, it uses topic, payload, QoS, trace parent and the fields that identify a repeat.
 func (b *Broker) Post(ctx context.Context, who Credentials, open func() bool, what *telemetry.Publish, retain bool) error {
 	return b.PostFrom(ctx, &Sender{Credentials: who, MaySend: open, MayPublish: open}, what, &PostOptions{Retain: retain})
 }
@@ -85,17 +86,22 @@ func (b *Broker) PostFrom(ctx context.Context, from *Sender, what *telemetry.Pub
 		return err
 	}
 	defer c.rights.Close()
+	return b.post(ctx, c, from.MayPublish, what, opt)
+}
+
+func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what *telemetry.Publish, opt *PostOptions) error {
 	if err := opt.check(what.Topic); err != nil {
 		return err
 	}
 	now := time.Now()
 	p := &publish{conn: c, at: now, bytes: int64(len(what.Payload)) + publishOverhead}
 	p.Publish = telemetry.Publish{Client: c.client, Topic: what.Topic, Payload: what.Payload, Received: clock.Micros(now), QoS: what.QoS, TraceParent: what.TraceParent}
+	p.Source, p.PacketID, p.Number, p.Dup, p.Datagram = what.Source, what.PacketID, what.Number, what.Dup, what.Datagram
 	if opt.Retain || carries(&opt.Properties) {
 		p.special = p.message()
 		p.special.Retain, p.special.Expires, p.special.Props = opt.Retain, expiryOf(&opt.Properties, now), propsOf(&opt.Properties)
 	}
-	if c.classify(p); p.plain && c.anonymous() && !from.MayPublish() {
+	if c.classify(p); p.plain && c.anonymous() && !mayPublish() {
 		return ErrNotTelemetry
 	}
 	if p.refusal.Code == 0 {
@@ -119,7 +125,7 @@ func (b *Broker) PostFrom(ctx context.Context, from *Sender, what *telemetry.Pub
 		if !p.retain() && !b.cluster.Wanted() {
 			return nil
 		}
-		if p.foreign && c.anonymous() && !from.MayPublish() { // a mapping may cover topics that devices take commands from
+		if p.foreign && c.anonymous() && !mayPublish() { // a mapping may cover topics that devices take commands from
 			return nil
 		}
 	}
@@ -148,9 +154,11 @@ func (b *Broker) sender(ctx context.Context, from *Sender) (*conn, error) {
 		return c, nil
 	}
 	if b.cfg.Authenticator != nil {
-		who.Conn, who.Assigned, who.Final = nc, true, true
+		who.Conn, who.Assigned, who.Final = nc, !who.Sessionless, true
 		identity, err := b.cfg.Authenticator.Authenticate(ctx, who)
 		switch {
+		case errors.Is(err, ErrBadCredentials) && who.Sessionless:
+			return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: "missing, invalid or revoked credentials"}
 		case errors.Is(err, ErrBadCredentials) && who.Username == "" && len(who.Password) == 0 && (who.TLS == nil || len(who.TLS.PeerCertificates) == 0):
 			return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
 		case errors.Is(err, ErrBadCredentials), errors.Is(err, ErrBanned):
@@ -164,6 +172,9 @@ func (b *Broker) sender(ctx context.Context, from *Sender) (*conn, error) {
 		return nil, &Refusal{Code: packets.ErrBadUsernameOrPassword.Code, Reason: nothingShown}
 	}
 	c.client = c.identity.Name
+	if who.Sessionless {
+		c.client, c.assigned = cmp.Or(c.client, who.Client), false
+	}
 	if code := c.authorize(ctx); code != packets.CodeSuccess {
 		c.rights.Close()
 		return nil, refusal(code)

@@ -74,6 +74,11 @@ mqtt:                              # MQTT listeners and client limits
   tcp_keep_alive: 5m               # Idle time before a TCP probe, for clients with a longer MQTT keep-alive; 0: none
   commit_target: 0s                # Target commit latency under overload; 0: none
 
+coap:                              # CoAP listeners
+  listen: ""                       # UDP address for unencrypted CoAP, usually with port 5683; empty: off
+  dtls_listen: ""                  # UDP address for CoAP over DTLS, usually with port 5684; empty: off
+  sessions_max: 0                  # Maximum number of DTLS sessions; 0: 250000
+
 devices:                           # Device credentials
   certificate_overlap: 168h        # How long a device's old certificate stays valid after it first uses the renewed one; 0: no overlap
 

@@ -30,6 +30,8 @@ type Config struct {
 	Cluster ClusterConfig `yaml:"cluster"`
 	// MQTT listeners and client limits.
 	MQTT MQTTConfig `yaml:"mqtt"`
+	// [CoAP](../guides/coap.md) listeners.
+	CoAP CoAPConfig `yaml:"coap"`
 	// Device credentials.
 	Devices DevicesConfig `yaml:"devices"`
 	// Device shadows (digital twins).
@@ -159,6 +161,7 @@ func (c *Config) Validate() error {
 	rest.HTTP.validate(problem)
 	rest.MQTT.validate(rest.Shared.Listen, problem)
 	rest.validateShared(problem)
+	rest.CoAP.validate(problem)
 	rest.validateStore(problem)
 	rest.validateBuckets(problem)
 	rest.Firmware.validate(problem)

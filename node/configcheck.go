@@ -70,7 +70,7 @@ func (c *Config) tlsFiles() (out []tlsSetting) {
 	if t := c.Cluster.TLS; t.Cert != "" {
 		out = append(out, tlsSetting{"cluster.tls", t.files(), tlsfiles.Use{Client: true, Hosts: []string{string(c.Node.ID)}}})
 	}
-	if c.MQTT.encrypted() || c.Shared.Listen != "" && c.MQTT.TLS.Cert != "" {
+	if c.MQTT.encrypted() || c.Shared.Listen+c.CoAP.DTLSListen != "" && c.MQTT.TLS.Cert != "" {
 		use := tlsfiles.Use{}
 		if c.MQTT.advertisesTLS() {
 			use.Hosts = hostsOf(c.MQTT.Advertise)

@@ -30,7 +30,7 @@ func (n *node) openLogin() error {
 	n.login = devices.NewLogin(n.logger, &devices.Registry{Count: n.meta.Shards, Resized: n.resized}, cfg)
 	n.alarms.Register(func() []alarm.Alarm { return n.login.Authorities.AlarmDetails(clock.Now()) })
 	n.alarms.RegisterOwn(health.Coded(alarm.DeviceLoginFailing, n.login.OwnTroubles))
-	return nil
+	return n.loadCoAPCertificate()
 }
 
 // Names of protocols for ALPN. Clients of AWS want the first one where HTTPS has the same port.

@@ -120,6 +120,7 @@ type node struct {
 	alerts    *alerts.Alerts     // who is told of them
 	notifier  *notify.Service
 	broker    atomic.Pointer[broker.Broker] // MQTT; nil until the node serves
+	coapTLS   *tls.Config                   // nil without a DTLS certificate
 
 	openedMeta atomic.Pointer[meta.Meta] // for goroutines that start before it
 
@@ -221,6 +222,7 @@ func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Confi
 		n.joinAndIngest, // blocks until the cluster exists and this node is part of it
 		n.serveMQTT,     // a device that connects can publish
 		n.runConnectors, // sources use the mapper, which the broker completes
+		n.serveCoAP,
 		n.runModels,
 		n.runComparisons,
 	} {

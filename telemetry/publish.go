@@ -1,5 +1,7 @@
 package telemetry
 
+import "time"
+
 // Publish is one MQTT PUBLISH on a telemetry topic, or one line of an HTTP
 // request, on its way into the log. The receiver of a Publish owns Payload
 // until it reports the result.
@@ -14,6 +16,10 @@ type Publish struct {
 	QoS      byte
 	Dup      bool // it may have been sent before, as the publisher says or, if there is a Number, as its session knows
 	Token    bool // the publisher wants Result.Writes
+
+	// Datagram limits the recognition of repeats to ExchangeLifetime, after which the publisher may reuse PacketID and
+	// Number. It requires Dup and feature level 19.
+	Datagram bool
 
 	// Shared marks an ordered stream of many devices, which a refusal would block for all of them. Messages that exceed
 	// the memory budget are quarantined instead, while the quarantine has room.
@@ -180,3 +186,9 @@ const (
 
 // ReasonNoMemory explains a message that exceeds the memory budget. Replicas compare it, so it cannot be reworded.
 const ReasonNoMemory = "the cluster is near its memory limit and accepts no new devices, sensors or attributes: see sluice status"
+
+// ExchangeLifetime is the time within which CoAP must not reuse a message ID (RFC 7252, section 4.8.2).
+const ExchangeLifetime = 247 * time.Second
+
+// Expires reports whether a nonzero key is that of a [Publish.Datagram]. All others have their lowest bit set.
+func (k DupKey) Expires() bool { return k[0]&1 == 0 }

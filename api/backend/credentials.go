@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"runtime"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func (b *Backend) registry() *devices.Registry {
@@ -68,7 +71,7 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		c.Expires = r.Expires.Time().Unix()
 	}
 	given := 0
-	for _, is := range []bool{r.Certificate != "", r.Fingerprint != "", r.Request != "", r.Token, r.Password != "", r.PublicKey != ""} {
+	for _, is := range []bool{r.Certificate != "", r.Fingerprint != "", r.Request != "", r.Token, r.Password != "", r.PublicKey != "", r.SharedKey != ""} {
 		if is {
 			given++
 		}
@@ -77,7 +80,7 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 	case api.CheckDeviceID(r.Device) != "":
 		return c, fmt.Errorf("invalid device id %q: %s", r.Device, api.CheckDeviceID(r.Device))
 	case given != 1:
-		return c, errors.New("specify exactly one of certificate, fingerprint, certificate_request, token, password or public_key")
+		return c, errors.New("specify exactly one of certificate, fingerprint, certificate_request, token, password, public_key or psk")
 	case len(r.Note) > credentials.NoteBytesMax:
 		return c, fmt.Errorf("note is %d bytes, the limit is %d", len(r.Note), credentials.NoteBytesMax)
 	case r.Expires != nil && c.Expires <= clock.Now().Unix():
@@ -107,6 +110,10 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		var key credentials.Credential
 		key, err = credentials.OfPublicKey([]byte(r.PublicKey))
 		c.Shown, c.Key = key.Shown, key.Key
+	case r.SharedKey != "":
+		var key credentials.Credential
+		key, err = b.sharedKey(r)
+		c.Shown, c.Key = key.Shown, key.Key
 	case r.Token:
 		answer.Token = credentials.NewToken()
 		c.Shown = credentials.OfToken(answer.Token)
@@ -114,6 +121,17 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		c.Shown = credentials.OfSecret(b.Origin(), r.Device, r.Password)
 	}
 	return c, err
+}
+
+func (b *Backend) sharedKey(r *api.Registration) (credentials.Credential, error) {
+	if b.Meta.State().Feature < feature.CoAP {
+		return credentials.Credential{}, fmt.Errorf("pre-shared keys require feature level %d: run sluice cluster upgrade", feature.CoAP)
+	}
+	key, err := hex.DecodeString(strings.TrimPrefix(strings.Join(strings.Fields(r.SharedKey), ""), "0x"))
+	if err != nil || len(key) < credentials.SharedKeyBytesMin || len(key) > credentials.SharedKeyBytesMax {
+		return credentials.Credential{}, fmt.Errorf("invalid pre-shared key: use %d to %d bytes in hexadecimal", credentials.SharedKeyBytesMin, credentials.SharedKeyBytesMax)
+	}
+	return credentials.OfSharedKey(r.Device, key), nil
 }
 
 func describeAccount(a *credentials.Account) api.DeviceCredentials {

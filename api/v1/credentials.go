@@ -5,7 +5,7 @@ const (
 	RegistrationsMax = 500
 )
 
-// Registration is a credential for a device: exactly one of certificate, fingerprint, request, token, password and public key.
+// Registration is a credential for a device: exactly one of certificate, fingerprint, request, token, password, public key and pre-shared key.
 type Registration struct {
 	Device      string `json:"device_id" example:"pump-7"`
 	Certificate string `json:"certificate,omitempty" doc:"X.509 client certificate for mTLS, in PEM, from any issuer"`
@@ -14,6 +14,7 @@ type Registration struct {
 	Token       bool   `json:"token,omitempty" doc:"generate a token for use as the MQTT password"`
 	Password    string `json:"password,omitempty" doc:"MQTT password; tokens are cheaper to verify"`
 	PublicKey   string `json:"public_key,omitempty" doc:"ES256 or RS256 public key in PEM; the device signs a JWT with its private key and sends it as the password"`
+	SharedKey   string `json:"psk,omitempty" doc:"pre-shared key for CoAP over DTLS: 16 to 64 bytes in hexadecimal"`
 	Expires     *Time  `json:"expires,omitempty" doc:"time at which the credential expires"`
 	Note        string `json:"note,omitempty" doc:"at most 256 bytes"`
 }
@@ -32,7 +33,7 @@ type Registered struct {
 // Credential is one as it is shown.
 type Credential struct {
 	Name    string `json:"credential" doc:"credential name; for a certificate, its fingerprint"`
-	Method  string `json:"method" enum:"certificate,token,password,public-key"`
+	Method  string `json:"method" enum:"certificate,token,password,public-key,psk"`
 	Revoked bool   `json:"revoked,omitempty"`
 	Learned bool   `json:"learned,omitempty" doc:"registered automatically on first use, in learn mode"`
 	Added   Time   `json:"added"`

@@ -29,6 +29,7 @@ type Options struct {
 	Zones    []string // node i is in zone i modulo their number
 	MQTTPort int      // of node 0; node i has MQTTPort+i
 	HTTPPort int      // of node 0
+	CoAPPort int      // node i serves CoAP on CoAPPort+2i unless Secure is set, and DTLS on the next port; 0: off
 	Shards   uint32   // used when the cluster is created
 	Replicas int      // of each shard, likewise; 0 is 3, or as many as there are nodes
 	Database string   // postgres:// URL; "" is the embedded store
@@ -91,6 +92,9 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("%s is %d: use 1 to %d", p.name, p.port, 65536-o.Nodes))
 		}
 	}
+	if o.CoAPPort < 0 || o.CoAPPort+2*o.Nodes > 65536 {
+		errs = append(errs, fmt.Errorf("coap-port is %d: use 1 to %d", o.CoAPPort, 65536-2*o.Nodes))
+	}
 	if apart := o.HTTPPort - o.MQTTPort; len(o.Hosts) == 0 && max(apart, -apart) < o.Nodes {
 		errs = append(errs, fmt.Errorf("mqtt-port %d and http-port %d are too close: nodes use consecutive ports, so %d nodes need them at least %d apart", o.MQTTPort, o.HTTPPort, o.Nodes, o.Nodes))
 	}
@@ -112,6 +116,9 @@ type NodeInfo struct {
 	CA string `json:"ca,omitempty"`
 	// Shared is host:port of the shared port, if Options.Edge asked for it.
 	Shared string `json:"shared,omitempty"`
+	// CoAP and CoAPS are the UDP addresses without and with DTLS, if Options.CoAPPort is set.
+	CoAP  string `json:"coap,omitempty"`
+	CoAPS string `json:"coaps,omitempty"`
 }
 
 type devFile struct {
@@ -264,6 +271,12 @@ func (c *Cluster) configureNode(zone string, at addresses) (*Node, error) {
 	if c.opt.Edge {
 		info.Shared = at.shared
 		cfg["shared"] = map[string]any{"listen": at.shared}
+	}
+	if port := c.opt.CoAPPort; port > 0 {
+		if info.CoAPS = c.addr(i, port+2*i+1); !c.opt.Secure {
+			info.CoAP = c.addr(i, port+2*i)
+		}
+		cfg["coap"] = map[string]any{"listen": info.CoAP, "dtls_listen": info.CoAPS}
 	}
 	if err := c.trust(&info, cfg); err != nil {
 		return nil, err

@@ -2,6 +2,10 @@ locals {
   # Who may talk to whom: each is a rule out of one security group and a rule into another.
   paths = merge(
     { for name, port in local.listeners : name => { from = "balancer", to = "nodes", protocol = "tcp", port = port } },
+    { for name, path in {
+      coap        = { from = "balancer", to = "nodes", protocol = "udp", port = local.coap_port }
+      coap-health = { from = "balancer", to = "nodes", protocol = "tcp", port = 8080 }
+    } : name => path if var.coap },
     {
       cluster    = { from = "nodes", to = "nodes", protocol = "tcp", port = 7400 }
       gossip-tcp = { from = "nodes", to = "nodes", protocol = "tcp", port = 7401 }
@@ -12,7 +16,7 @@ locals {
 
   entrances = {
     for door in concat(
-      setproduct(["balancer"], values(local.listeners), distinct(var.client_cidrs)),
+      setproduct(["balancer"], concat(values(local.listeners), var.coap ? [local.coap_port] : []), distinct(var.client_cidrs)),
       [for cidr in distinct(var.monitoring_cidrs) : ["nodes", 8080, cidr]],
       [for cidr in distinct(var.monitoring_cidrs) : ["database", 5432, cidr]],
     ) : join(" ", door) => { to = door[0], port = door[1], cidr = door[2] }
@@ -51,7 +55,7 @@ resource "aws_vpc_security_group_ingress_rule" "outside" {
 
   security_group_id = aws_security_group.this[each.value.to].id
   cidr_ipv4         = each.value.cidr
-  ip_protocol       = "tcp"
+  ip_protocol       = each.value.port == local.coap_port ? "udp" : "tcp"
   from_port         = each.value.port
   to_port           = each.value.port
 }

@@ -34,8 +34,10 @@ locals {
   }
   store = join("", [var.database == null || local.tiered ? local.stores.archive : "", var.database == null ? "" : local.stores.database])
 
+  coap = var.coap ? yamlencode({ coap = { dtls_listen = "0.0.0.0:5684" } }) : ""
+
   configs = {
-    for id, node in local.nodes : id => join("", [local.store, yamlencode({
+    for id, node in local.nodes : id => join("", [local.store, local.coap, yamlencode({
       node = { id = id, zone = node.zone, data = local.data }
       cluster = {
         listen = "${node.address}:7400"

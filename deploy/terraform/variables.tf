@@ -187,6 +187,12 @@ variable "settings" {
   }
 }
 
+variable "coap" {
+  description = "Serve CoAP over DTLS on UDP port 5684."
+  type        = bool
+  default     = false
+}
+
 variable "protect" {
   description = "Enable deletion protection, and take final snapshots of deleted volumes and databases."
   type        = bool

@@ -54,7 +54,7 @@ func (a arrival) soon(before arrival, o origins) bool {
 // repeat only once per retry, only through another node, and only for as long as a device's
 // window reaches back.
 func (d *dupKeys) repeats(k telemetry.DupKey, retry bool, a arrival, o origins) bool {
-	if retry && d.has(k) {
+	if retry && d.recent(k, a.received) {
 		return true
 	}
 	if overtaken, ok := d.ahead[k]; ok && !retry {
@@ -74,6 +74,16 @@ func (d *dupKeys) repeats(k telemetry.DupKey, retry bool, a arrival, o origins) 
 }
 
 func (d *dupKeys) has(k telemetry.DupKey) bool { return d.count[k] > 0 }
+
+// recent is has for a retry that was received at a given time.
+func (d *dupKeys) recent(k telemetry.DupKey, received int64) bool {
+	if k.Expires() {
+		if first, ok := d.ahead[k]; ok && received-first.received > telemetry.ExchangeLifetime.Microseconds() {
+			return false
+		}
+	}
+	return d.has(k)
+}
 
 func (d *dupKeys) add(k telemetry.DupKey) {
 	if d.count == nil {

@@ -119,3 +119,20 @@ run "changes_touch_no_running_instance" {
     error_message = "The nodes must be called stale, so that deploy.sh replaces them."
   }
 }
+
+run "coap" {
+  command = plan
+
+  variables {
+    coap = true
+  }
+
+  assert {
+    condition = (
+      aws_lb_listener.coap[0].protocol == "UDP" && length(aws_lb_target_group_attachment.coap) == length(local.nodes) &&
+      toset([for rule in aws_vpc_security_group_ingress_rule.outside : rule.from_port if rule.ip_protocol == "udp"]) == toset([5684]) &&
+      yamldecode(local.configs["n0"]).coap.dtls_listen == "0.0.0.0:5684"
+    )
+    error_message = "DTLS must reach every node, and be the only UDP port for clients."
+  }
+}

@@ -57,6 +57,17 @@ func (c *Cache[K, V]) Put(key K, value V, weight int64) (evicted []V) {
 	return evicted
 }
 
+// Delete removes a value and reports whether it was present.
+func (c *Cache[K, V]) Delete(key K) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e, ok := c.entries[key]
+	if ok {
+		c.remove(e)
+	}
+	return ok
+}
+
 // DeleteFunc removes and returns the matching values. match must not use the cache.
 func (c *Cache[K, V]) DeleteFunc(match func(V) bool) (removed []V) {
 	c.mu.Lock()

@@ -104,5 +104,8 @@ func dupKey(pub *telemetry.Publish, sender string, position int) telemetry.DupKe
 	}
 	k := telemetry.DupKey(xxh3.Hash128Seed(sent, seed).Bytes())
 	k[0] |= 1 // never the zero key, which means none
+	if pub.Datagram {
+		k[0] = k[0]&^1 | 2
+	}
 	return k
 }

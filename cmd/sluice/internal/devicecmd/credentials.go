@@ -2,6 +2,8 @@ package devicecmd
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,6 +26,8 @@ type registerCmd struct {
 	Token       bool   `group:"Credential, one of these:" xor:"how" required:"" help:"Generate and print a token for the device to use as its MQTT password."`
 	Password    string `group:"Credential, one of these:" name:"password-file" placeholder:"FILE" xor:"how" required:"" help:"File containing a password; - for standard input."`
 	PublicKey   string `group:"Credential, one of these:" placeholder:"FILE" xor:"how" required:"" help:"Public key (PEM) of a device that signs JWTs with ES256 or RS256."`
+	PSK         bool   `group:"Credential, one of these:" name:"psk" xor:"how" required:"" help:"Generate and print a pre-shared key for CoAP over DTLS, as text."`
+	PSKFile     string `group:"Credential, one of these:" name:"psk-file" placeholder:"FILE" xor:"how" required:"" help:"File containing a pre-shared key in hexadecimal; - for standard input."`
 
 	Expires time.Duration `placeholder:"DURATION" help:"Validity period, such as 720h; default: no expiry."`
 	Note    string        `placeholder:"TEXT" help:"Free-text note."`
@@ -50,7 +54,12 @@ func (c *registerCmd) Run(ctx context.Context) error {
 		end := api.Time(time.Now().Add(c.Expires).UnixMicro())
 		r.Expires = &end
 	}
-	for path, into := range map[string]*string{c.Certificate: &r.Certificate, c.Password: &r.Password, c.PublicKey: &r.PublicKey} {
+	key := ""
+	if c.PSK {
+		key = rand.Text()
+		r.SharedKey = hex.EncodeToString([]byte(key))
+	}
+	for path, into := range map[string]*string{c.PSKFile: &r.SharedKey, c.Certificate: &r.Certificate, c.Password: &r.Password, c.PublicKey: &r.PublicKey} {
 		if path == "" {
 			continue
 		}
@@ -71,12 +80,19 @@ func (c *registerCmd) Run(ctx context.Context) error {
 			return errors.New(out[0].Error)
 		}
 		if c.JSON {
-			return output.JSON(output.Stdout, out[0])
+			return output.JSON(output.Stdout, struct {
+				api.Registered
+				Key string `json:"psk_text,omitempty"`
+			}{out[0], key})
 		}
-		if c.Token {
+		switch {
+		case c.PSK:
+			fmt.Fprintf(output.Stderr, "%s as text (not shown again):\n", out[0].Credential)
+			_, err = fmt.Fprintln(output.Stdout, key)
+		case c.Token:
 			fmt.Fprintln(output.Stderr, "token (not shown again):")
 			_, err = fmt.Fprintln(output.Stdout, out[0].Token)
-		} else {
+		default:
 			_, err = fmt.Fprintf(output.Stdout, "%s has %s\n", c.ID, out[0].Credential)
 		}
 		return err

@@ -24,6 +24,7 @@ type DevCmd struct {
 	Data     string        `default:"sluice-data" type:"path" help:"Data directory; an existing cluster in it is restarted."`
 	MQTTPort int           `name:"mqtt-port" default:"1883" help:"MQTT port of the first node; further nodes use consecutive ports."`
 	HTTPPort int           `name:"http-port" default:"8080" help:"HTTP port of the first node; further nodes use consecutive ports."`
+	CoAPPort int           `name:"coap-port" placeholder:"PORT" help:"Serve CoAP on this UDP port, such as 5683, and DTLS on the next; further nodes use the following pairs."`
 	Simulate int           `default:"0" help:"Number of simulated devices, each publishing once per second."`
 	Database string        `default:"" help:"postgres:// URL of the database to store rows in; default: embedded Parquet files."`
 	Shards   uint32        `default:"24" help:"Number of shards for a new cluster."`
@@ -71,7 +72,7 @@ func (c *DevCmd) Run(ctx context.Context) error {
 		c.Flush = devFlush
 	}
 	cl, err := devcluster.Start(ctx, logger, devcluster.Options{
-		Binary: binary, Dir: c.Data, Nodes: c.Nodes, Zones: c.Zones, MQTTPort: c.MQTTPort, HTTPPort: c.HTTPPort,
+		Binary: binary, Dir: c.Data, Nodes: c.Nodes, Zones: c.Zones, MQTTPort: c.MQTTPort, HTTPPort: c.HTTPPort, CoAPPort: c.CoAPPort,
 		Shards: c.Shards, Database: c.Database, FlushInterval: c.Flush, Secure: c.Secure, Edge: c.Edge, SharedPort: c.SharedPort,
 	})
 	if err != nil {
@@ -134,7 +135,14 @@ func (c *DevCmd) banner(w io.Writer, cl *devcluster.Cluster) {
 	}
 	fmt.Fprintf(&b, "\nsluice %s: %d nodes on this machine, data in %s\n\n", buildinfo.Version, len(cl.Nodes()), c.Data)
 	for _, n := range cl.Nodes() {
-		fmt.Fprintf(&b, "  %s  zone %s  %s://%s  %s\n", n.ID, n.Zone, map[bool]string{false: "mqtt", true: "mqtts"}[c.Secure], n.MQTT, n.URL())
+		fmt.Fprintf(&b, "  %s  zone %s  %s://%s  %s", n.ID, n.Zone, map[bool]string{false: "mqtt", true: "mqtts"}[c.Secure], n.MQTT, n.URL())
+		if n.CoAP != "" {
+			b.WriteString("  coap://" + n.CoAP)
+		}
+		if n.CoAPS != "" {
+			b.WriteString("  coaps://" + n.CoAPS)
+		}
+		b.WriteByte('\n')
 	}
 	if n := cl.Nodes()[0]; c.Edge {
 		api := []string{"--api", n.URL()}

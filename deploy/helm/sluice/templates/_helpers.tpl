@@ -41,6 +41,15 @@ labels:
   helm.sh/chart: {{ printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" }}
 {{- end }}
 
+{{/* The UDP ports for devices, by name. */}}
+{{- define "sluice.coapPorts" -}}
+{{- range $name, $key := dict "coap" "listen" "coaps" "dtls_listen" }}
+{{- with dig "coap" $key "" $.Values.config }}
+{{ $name }}: {{ splitList ":" . | last }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The ports for devices, by name. */}}
 {{- define "sluice.mqttPorts" -}}
 {{- $secure := or .Values.tls.secret .Values.tls.devicesSecret -}}

@@ -20,6 +20,9 @@ spec:
         {{- range include "sluice.mqttPorts" . | fromYaml }}
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
+        {{- range $port, $number := include "sluice.coapPorts" $ | fromYaml }}
+        - {port: {{ $number }}, protocol: UDP}
+        {{- end }}
       {{- with .Values.networkPolicy.mqttFrom }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}

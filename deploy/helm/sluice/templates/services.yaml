@@ -30,6 +30,9 @@ spec:
     {{- range $name, $number := $ports }}
     - {name: {{ $name }}, port: {{ $number }}}
     {{- end }}
+    {{- range $port, $number := include "sluice.coapPorts" $ | fromYaml }}
+    - {name: {{ $port }}, port: {{ $number }}, protocol: UDP}
+    {{- end }}
     - {name: http, port: 8080}
 {{- with .Values.devicesService }}
 {{- if .enabled }}
@@ -58,6 +61,9 @@ spec:
   ports:
     {{- range $name, $number := $ports }}
     - {name: {{ $name }}, port: {{ eq $name "shared" | ternary 443 $number }}, targetPort: {{ $number }}}
+    {{- end }}
+    {{- range $port, $number := include "sluice.coapPorts" $ | fromYaml }}
+    - {name: {{ $port }}, port: {{ $number }}, protocol: UDP}
     {{- end }}
 {{- end }}
 {{- end }}

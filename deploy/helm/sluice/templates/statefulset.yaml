@@ -110,6 +110,9 @@ spec:
             {{- range $port, $number := $ports }}
             - {name: {{ $port }}, containerPort: {{ $number }}}
             {{- end }}
+            {{- range $port, $number := include "sluice.coapPorts" $ | fromYaml }}
+            - {name: {{ $port }}, containerPort: {{ $number }}, protocol: UDP}
+            {{- end }}
             - {name: http, containerPort: 8080}
             - {name: cluster, containerPort: 7400}
             - {name: gossip, containerPort: 7401}

@@ -47,6 +47,7 @@ func (e *Expeller) end(list []credentials.Leaving) int {
 	if b == nil {
 		return 0
 	}
+	b.ExpireLogins()
 	keys := map[string][]uint64{}
 	for _, x := range list {
 		if e.Login.Mode() != Off || e.Login.isSite(x.Device) {

@@ -115,7 +115,11 @@ const several = 1 // no key of a digest is
 
 // Authenticate implements broker.Authenticator.
 func (l *Login) Authenticate(ctx context.Context, c broker.Credentials) (broker.Identity, error) {
-	id, err := l.identify(ctx, &c, l.slow.Suspects(addressOf(c.Remote)))
+	identify := l.identify
+	if c.Sessionless {
+		identify = l.sessionless
+	}
+	id, err := identify(ctx, &c, l.slow.Suspects(addressOf(c.Remote)))
 	if r := (*refusal)(nil); errors.As(err, &r) {
 		err = l.refuse(ctx, &c, r)
 	}
