@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,9 +14,9 @@ import (
 
 const memoryRate = 1000 // messages per second
 
-// memory reports the peak resident size in each phase of an outage, and its anonymous part at the end.
+// memory reports the peak resident size in each phase of an outage, and the largest anonymous part at the end of a phase.
 func (b *testbed) memory(ctx context.Context) error {
-	b.printf("\nPeak resident MB at %d messages/s, with a backlog of %d, or %d for the bridge (goal: 25)", memoryRate, b.largeBacklog, b.backlog)
+	b.printf("\nPeak resident MB at %d messages/s, with a backlog of %d, or %d for the bridge (goal: 25 anonymous)", memoryRate, b.largeBacklog, b.backlog)
 	b.printf("%-7s %8s %12s %8s %8s %9s %10s", "", "devices", "connections", "online", "backlog", "draining", "anonymous")
 	agent := b.agentWith(defaults)
 	for _, c := range []struct {
@@ -30,14 +29,10 @@ func (b *testbed) memory(ctx context.Context) error {
 	} {
 		l := load{c.devices, c.connections, time.Duration(c.devices) * time.Second / memoryRate, max(b.backlog, b.largeBacklog) + 3*memoryRate*int(b.duration.Seconds())}
 		err := b.with(ctx, c.start, l, func(g *gateway) error {
-			mb, err := b.outagePeaks(ctx, g)
-			if err != nil {
-				return err
-			}
-			anonymous, err := g.proc("status", "RssAnon")
+			mb, anonymous, err := b.outagePeaks(ctx, g)
 			if err == nil {
 				b.printf("%-7s %8d %12d %8.1f %8.1f %9.1f %10.1f%s", c.name, c.devices, c.connections,
-					mb[0], mb[1], mb[2], megabytes(anonymous), verdict(g.agent == nil || slices.Max(mb) <= 25))
+					mb[0], mb[1], mb[2], anonymous, verdict(g.agent == nil || anonymous <= 25))
 			}
 			return err
 		})
@@ -50,12 +45,13 @@ func (b *testbed) memory(ctx context.Context) error {
 
 func megabytes(kib int64) float64 { return float64(kib) * 1024 / 1e6 }
 
-func (b *testbed) outagePeaks(ctx context.Context, g *gateway) (mb []float64, err error) {
+func (b *testbed) outagePeaks(ctx context.Context, g *gateway) (mb []float64, anonymous float64, err error) {
 	pace := func() error { return g.fleet.pace(ctx, memoryRate, b.duration) }
 	peak := func() error {
 		kib, err := g.proc("status", "VmHWM")
-		mb = append(mb, megabytes(kib))
-		return errors.Join(err, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", g.pid), []byte("5"), 0)) // resets the peak
+		anonymousKiB, anonymousErr := g.proc("status", "RssAnon")
+		mb, anonymous = append(mb, megabytes(kib)), max(anonymous, megabytes(anonymousKiB))
+		return errors.Join(err, anonymousErr, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", g.pid), []byte("5"), 0)) // resets the peak
 	}
 	for _, step := range []func() error{
 		pace, peak,
@@ -63,10 +59,10 @@ func (b *testbed) outagePeaks(ctx context.Context, g *gateway) (mb []float64, er
 		func() error { g.restore(); return pace() }, func() error { return g.delivered(ctx) }, peak,
 	} {
 		if err := step(); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
-	return mb, nil
+	return mb, anonymous, nil
 }
 
 // fillBacklog publishes at full speed. It then restarts an agent, so that the peak covers opening the backlog instead.

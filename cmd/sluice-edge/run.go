@@ -33,7 +33,7 @@ func runCommand(flags *flag.FlagSet) action {
 		defer log.Close()
 		reload := make(chan os.Signal, 1)
 		signal.Notify(reload, syscall.SIGHUP)
-		go conserveMemory(ctx)
+		conserveMemory()
 		return agent.Run(ctx, slog.New(log), agent.Options{Dir: *dir, File: *file, Version: buildVersion(), Reload: reload})
 	}
 }
