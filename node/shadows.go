@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/sluice-iot/sluice/device/shadow"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
 	"github.com/sluice-iot/sluice/shadows"
 )
 
@@ -16,6 +17,14 @@ type ShadowsConfig struct {
 // openShadows makes what serves shadows, over MQTT and to the API.
 func (n *node) openShadows() {
 	n.shadows = shadow.NewService(n.registry, shadow.Config{BytesMax: n.cfg.Shadows.SizeKiBMax << 10, History: n.cfg.Shadows.History},
-		shadow.Deps{Shards: n.router, Count: n.meta.Shards, NoRoom: n.admission.Refusal, Ingest: n.intake.Publish})
+		shadow.Deps{Shards: n.router, Count: n.meta.Shards, NoRoom: n.admission.Refusal, Ingest: n.intake.Publish, BytesMax: n.siteShadowLimit})
 	shadows.Serve(n.aws, n.shadows)
+}
+
+// siteShadowLimit makes room for a gateway's remote configuration, escaped as a JSON string.
+func (n *node) siteShadowLimit(id shadow.ID) int {
+	if id.Name == manifest.ShadowName && n.isSite(id.Thing) {
+		return manifest.ConfigBytesMax * 3 / 2
+	}
+	return 0
 }

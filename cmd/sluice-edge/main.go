@@ -1,5 +1,9 @@
 // Command sluice-edge is the edge agent: it stores a site's telemetry on a gateway, and forwards it to a Sluice cluster
 // exactly once. docs/guides/edge.md is its manual.
+//
+// Some OPC UA servers generate certificates with a negative serial number.
+//
+//go:debug x509negativeserial=1
 package main
 
 import (
@@ -39,6 +43,9 @@ var commands = []command{
 	{"run", "Run the agent; SIGHUP reloads the configuration", runCommand},
 	{"status", "Show the connection, backlog and problems of the running agent", statusCommand},
 	{"check", "Validate a configuration file", checkCommand},
+	{"browse", "Print a configuration for the variables of an OPC UA server", browseCommand},
+	{"registers", "Print a configuration for a Modbus register list in CSV", registersCommand},
+	{"read", "Read a Modbus register once, in every type and byte order", readCommand},
 	{"password", "Read a password from standard input, and print its hash for the configuration", passwordCommand},
 	{"version", "Print the version", versionCommand},
 }
@@ -93,7 +100,7 @@ func execute(ctx context.Context, args []string) error {
 func printCommands() {
 	fmt.Print("Usage: sluice-edge COMMAND [FLAGS]\n\nStore telemetry on a gateway, and forward it to a Sluice cluster exactly once.\n\n")
 	for _, c := range commands {
-		fmt.Printf("  %-10s%s\n", c.name, c.summary)
+		fmt.Printf("  %-11s%s\n", c.name, c.summary)
 	}
 }
 
@@ -104,7 +111,7 @@ func printFlags(c command, flags *flag.FlagSet) {
 		if value != "" && f.DefValue != "" {
 			usage += " (default: " + f.DefValue + ")"
 		}
-		fmt.Printf("  --%-24s%s\n", f.Name+" "+strings.ToUpper(value), usage)
+		fmt.Printf("  --%-27s%s\n", f.Name+" "+strings.ToUpper(value), usage)
 	})
 }
 

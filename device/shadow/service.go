@@ -36,6 +36,9 @@ type Deps struct {
 	Count  func() uint32 // of the shards; 0 until the cluster exists
 	NoRoom func() string // why no new data is taken; "" if it is
 	Ingest func(p *telemetry.Publish, done func(telemetry.Result))
+
+	// BytesMax raises Config.BytesMax for some shadows. It may be nil.
+	BytesMax func(ID) int
 }
 
 // Service reads and changes shadows from any node. All methods may be called from any goroutine.
@@ -101,6 +104,9 @@ func (s *Service) Do(ctx context.Context, c *Call) (Answer, error) {
 // request makes an entry of a call, with what is wrong with it as far as that can be told here.
 func (s *Service) request(c *Call) *request {
 	r := &request{op: c.Operation, id: c.ID, published: c.Published, writer: c.Writer, bytesMax: s.cfg.BytesMax}
+	if s.deps.BytesMax != nil {
+		r.bytesMax = max(r.bytesMax, s.deps.BytesMax(c.ID))
+	}
 	if c.Version != nil {
 		r.conditional, r.version = true, *c.Version
 	}

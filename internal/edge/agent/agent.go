@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/monitor"
 	"github.com/sluice-iot/sluice/internal/edge/queue"
 	"github.com/sluice-iot/sluice/internal/edge/uplink"
+	"github.com/sluice-iot/sluice/internal/edge/writes"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
@@ -52,6 +53,7 @@ type agent struct {
 	stopQueue func()
 	queueErr  error
 	local     *local.Server
+	writes    *writes.Service
 
 	uplinkConfig  *uplink.Config
 	uplinkConfigs chan uplink.Config
@@ -84,6 +86,7 @@ func Run(ctx context.Context, logger *slog.Logger, options Options) error {
 	a.fail(nil)
 	if a.queue != nil { // it stops last, to answer the publishes in flight
 		a.sources.stop()
+		a.writes.Wait()
 		a.local.Close()
 		a.stopQueue()
 	}
@@ -149,6 +152,7 @@ func (a *agent) apply(ctx context.Context, s managed.Settings) error {
 	if err := a.sources.configure(ctx, a.sourceSpecs(&cfg)); err != nil {
 		return err
 	}
+	a.writes.Configure(a.sources.writables())
 	a.sources.checkDevices(&cfg, a.identity.Site, s.Devices)
 	a.queue.Configure(cfg.Queue, cfg.Uplink.BatchInterval.Duration)
 	if !reflect.DeepEqual(a.uplinkConfig, &cfg.Uplink) {
@@ -175,6 +179,7 @@ func (a *agent) openQueue(ctx context.Context, cfg queue.Config) (err error) {
 		return err
 	}
 	a.local = local.New(a.logger, local.Deps{Site: a.identity.Site, Dir: a.options.Dir, Intake: a.queue})
+	a.writes = writes.Start(ctx, a.logger, a.options.Dir, a.queue, a.local.Relay())
 	var failure error
 	stop := start(context.WithoutCancel(ctx), func(ctx context.Context) {
 		failure = a.queue.Run(ctx)
@@ -198,7 +203,7 @@ func (a *agent) runUplink(ctx context.Context) {
 		case cfg := <-a.uplinkConfigs:
 			stop()
 			u := uplink.New(a.logger, cfg, uplink.Deps{
-				Dir: a.options.Dir, Queue: a.queue, Status: a.report, Services: []edge.Service{a.manager, a.renewer, a.local.Relay()},
+				Dir: a.options.Dir, Queue: a.queue, Status: a.report, Services: []edge.Service{a.manager, a.renewer, a.writes, a.local.Relay()},
 				Subscribed: a.local.Relay().Ready,
 			})
 			a.uplink.Store(u)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/internal/edge/config"
+	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
 	"github.com/sluice-iot/sluice/internal/edge/modbus"
 	"github.com/sluice-iot/sluice/internal/edge/opcua"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
@@ -17,6 +18,7 @@ import (
 type client interface {
 	Run(context.Context)
 	Problems() []string
+	Writables() []fieldbus.Writable
 }
 
 type source struct {
@@ -30,11 +32,11 @@ type source struct {
 
 func (a *agent) sourceSpecs(cfg *config.Config) (specs []source) {
 	for i, c := range cfg.Modbus {
-		open := func() (client, error) { return modbus.New(a.logger, c, a.options.Dir, a.queue) }
+		open := func() (client, error) { return modbus.New(a.logger, c, a.options.Dir, mirror{a.queue, a.local}) }
 		specs = append(specs, source{name: fmt.Sprintf("modbus[%d]", i), config: c, open: open})
 	}
 	for i, c := range cfg.OPCUA {
-		open := func() (client, error) { return opcua.New(a.logger, c, a.options.Dir, a.queue) }
+		open := func() (client, error) { return opcua.New(a.logger, c, a.options.Dir, mirror{a.queue, a.local}) }
 		specs = append(specs, source{name: fmt.Sprintf("opcua[%d]", i), config: c, open: open})
 	}
 	return specs
@@ -94,6 +96,13 @@ func (s *sources) checkDevices(cfg *config.Config, site string, devices edgeprot
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.foreign = slices.Compact(foreign)
+}
+
+func (s *sources) writables() (list []fieldbus.Writable) {
+	for _, running := range s.running {
+		list = append(list, running.client.Writables()...)
+	}
+	return list
 }
 
 func (s *sources) stop() {

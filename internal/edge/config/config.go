@@ -82,10 +82,16 @@ func Parse(file Source, overlays ...Source) (Config, error) {
 func parse(sources []Source, file func(path string) (string, error)) (Config, error) {
 	c := Default()
 	d := decoder{report: report{origins: map[string]origin{}, invalid: map[string]bool{}}}
-	for _, source := range sources {
+	var first Config // an overlay replaces lists, so a shallow copy keeps them
+	for i, source := range sources {
 		source.Text = yamldoc.Text([]byte(source.Text))
 		if err := d.document(source, &c); err != nil {
 			return Config{}, err
+		}
+		if i == 0 {
+			first = c
+		} else {
+			c.inherit(&first, &d.report)
 		}
 	}
 	c.validate(&d.report)

@@ -19,7 +19,7 @@ import (
 )
 
 // expansionsMax bounds the work of aliases that refer to aliases.
-const expansionsMax = 100_000
+const expansionsMax = 300_000
 
 const quoteHint = "put a value with special characters in single quotes"
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge"
@@ -12,9 +13,10 @@ import (
 )
 
 const (
-	batchBytes    = 64 << 10        // keeps the memory small, and payloads far below their limit
-	valueOverhead = 64              // bytes of JSON around a value that has its own message
-	stallAfter    = 5 * time.Second // longer than a sync on a slow SD card
+	batchBytes      = 64 << 10        // keeps the memory small, and payloads far below their limit
+	valueOverhead   = 64              // bytes of JSON around a value that has its own message
+	unitsPerMessage = 64              // stays below the limits for the attributes of one message
+	stallAfter      = 5 * time.Second // longer than a sync on a slow SD card
 )
 
 var errStalled = errors.New("no values are collected because the agent's queue is full or its disk is slow")
@@ -45,11 +47,13 @@ type Reading struct {
 
 // Batch collects readings and stores them. It belongs to one goroutine.
 type Batch struct {
-	intake   edge.Intake
-	problems *Problems
-	moments  telemetry.Moments
-	builder  telemetry.Builder
-	bytes    int
+	intake    edge.Intake
+	problems  *Problems
+	moments   telemetry.Moments
+	builder   telemetry.Builder
+	bytes     int
+	units     int
+	moreUnits []Reading // beyond unitsPerMessage
 }
 
 // NewBatch returns an empty batch that reports back-pressure and refusals to problems.
@@ -60,6 +64,11 @@ func NewBatch(intake edge.Intake, problems *Problems) *Batch {
 // Add appends a reading.
 func (b *Batch) Add(r Reading) {
 	b.bytes += len(r.Device) + len(r.Sensor) + len(r.Value.Data) + valueOverhead
+	if r.Unit != "" && !r.Value.IsText {
+		if b.units++; b.units > unitsPerMessage {
+			b.moreUnits, r.Unit = append(b.moreUnits, r), ""
+		}
+	}
 	if r.Value.IsText {
 		b.moments.State(r.Device, r.Time, r.Sensor, r.Value.Data, r.Status)
 	} else {
@@ -67,10 +76,17 @@ func (b *Batch) Add(r Reading) {
 	}
 }
 
+// Attribute appends an attribute without a reading.
+func (b *Batch) Attribute(device, key, value string) {
+	b.bytes += len(device) + len(key) + len(value) + valueOverhead
+	b.moments.Attribute(device, telemetry.NoTime, key, value)
+}
+
 // Full reports whether the batch should be flushed before it grows further.
 func (b *Batch) Full() bool { return b.bytes >= batchBytes }
 
-// Flush empties the batch and reports whether its readings are synced to disk. It blocks while the queue is full.
+// Flush empties the batch and reports whether the queue has admitted its readings. It blocks while the queue is full, but
+// does not wait for the sync: no source could repeat the readings after a crash, and polls must not wait for commit_delay.
 func (b *Batch) Flush(ctx context.Context) bool { return b.flush(ctx, false) }
 
 // FlushOrDiscard is Flush for polled readings. The queue dates them when it admits them, so they are discarded if they
@@ -81,36 +97,40 @@ func (b *Batch) flush(ctx context.Context, discard bool) bool {
 	if b.bytes == 0 {
 		return true
 	}
-	b.builder.Reset()
-	b.moments.AppendTo(&b.builder)
-	b.moments, b.bytes = telemetry.Moments{}, 0
-
 	admission, cancel := context.WithCancel(ctx)
 	defer cancel()
-	done := make(chan telemetry.Result, 1)
+	var failed atomic.Bool
 	stop := after(stallAfter, func() {
 		b.problems.Set("back-pressure", errStalled)
 		if discard {
 			cancel()
 		}
 	})
-	b.intake.Publish(admission, &telemetry.Publish{Payload: b.builder.Payload()}, func(r telemetry.Result) { done <- r })
-	r := telemetry.Result{Unknown: 1}
-	select {
-	case r = <-done:
-	case <-ctx.Done():
-	}
+	b.intake.Publish(admission, &telemetry.Publish{Payload: b.take()}, func(r telemetry.Result) {
+		failed.Store(r.Refusal != telemetry.RefusalNone || r.Refused+r.Quarantined+r.Unknown > 0)
+		if abandoned := r.Refusal == telemetry.RefusalQuota && admission.Err() != nil; !abandoned && (failed.Load() || r.Note != "") {
+			b.problems.Event("data not stored", cmp.Or(r.Reason, r.Note, "the queue is unavailable"))
+		}
+	})
 	stop()
+	if !failed.Load() || admission.Err() == nil {
+		b.problems.Set("back-pressure", nil)
+	}
+	return !failed.Load()
+}
 
-	stored := r.Refusal == telemetry.RefusalNone && r.Refused+r.Quarantined+r.Unknown == 0
-	if !stored && admission.Err() != nil {
-		return false
+// take empties the batch and returns its payload.
+func (b *Batch) take() []byte {
+	b.builder.Reset()
+	b.moments.AppendTo(&b.builder)
+	for i, r := range b.moreUnits {
+		if i%unitsPerMessage == 0 || r.Device != b.moreUnits[i-1].Device {
+			b.builder.Begin(r.Device, telemetry.NoTime)
+		}
+		b.builder.Attribute(r.Sensor+".unit", r.Unit)
 	}
-	b.problems.Set("back-pressure", nil)
-	if !stored || r.Note != "" {
-		b.problems.Event("data not stored", cmp.Or(r.Reason, r.Note, "the queue is unavailable"))
-	}
-	return stored
+	b.moments, b.bytes, b.units, b.moreUnits = telemetry.Moments{}, 0, 0, nil
+	return b.builder.Payload()
 }
 
 // after is time.AfterFunc with a stop function that waits for a call in progress.

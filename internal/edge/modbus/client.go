@@ -27,6 +27,9 @@ type Client struct {
 	units    []*unit
 	batch    *fieldbus.Batch
 	problems *fieldbus.Problems
+
+	writables []fieldbus.Writable
+	writes    chan func()
 }
 
 // New returns a client that is not yet connected. Modbus keeps no files, so the directory is unused.
@@ -40,7 +43,9 @@ func New(logger *slog.Logger, cfg Config, _ string, intake edge.Intake) (*Client
 		return nil, fmt.Errorf("configure Modbus: %w", err)
 	}
 	problems := fieldbus.NewProblems(logger, "modbus "+l.target)
-	return &Client{line: l, units: units, batch: fieldbus.NewBatch(intake, problems), problems: problems}, nil
+	c := &Client{writes: make(chan func()), line: l, units: units, batch: fieldbus.NewBatch(intake, problems), problems: problems}
+	c.findWritables()
+	return c, nil
 }
 
 // Problems returns the current faults. It is safe for concurrent use.
@@ -59,7 +64,12 @@ func (c *Client) Run(ctx context.Context) {
 			c.restartAt(time.Now().Add(backoff))
 		}
 		next := slices.MinFunc(c.units, func(a, b *unit) int { return a.due.Compare(b.due) })
-		retry.Wait(ctx, time.Until(next.due))
+		select {
+		case write := <-c.writes:
+			write()
+		case <-time.After(time.Until(next.due)):
+		case <-ctx.Done():
+		}
 	}
 }
 
@@ -72,6 +82,11 @@ func (c *Client) restartAt(t time.Time) {
 // pollDue returns an error if the line cannot be opened or ctx has ended.
 func (c *Client) pollDue(ctx context.Context) error {
 	for _, u := range dueUnits(c.units, time.Now()) {
+		select {
+		case write := <-c.writes:
+			write()
+		default:
+		}
 		values, err := c.pollInStep(ctx, u)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -128,43 +143,61 @@ func (c *Client) pollInStep(ctx context.Context, u *unit) (map[*point]fieldbus.V
 
 // poll returns the good values of a unit. It stops at the first request without a valid response.
 func (c *Client) poll(ctx context.Context, u *unit) (map[*point]fieldbus.Value, error) {
+	for _, p := range u.points {
+		p.raw = nil
+	}
+	err := c.fetch(ctx, u)
 	values := make(map[*point]fieldbus.Value, len(u.points))
-	recovered := false
+	for _, p := range u.points {
+		if p.raw == nil {
+			continue
+		}
+		v, err := p.decode(p.raw)
+		if c.problems.Set(p.subject, err); err == nil {
+			values[p] = v
+		}
+	}
+	return values, err
+}
+
+// fetch sets the raw data of the points that can be read.
+func (c *Client) fetch(ctx context.Context, u *unit) error {
+	recovered, alive := false, false
 	for i := 0; i < len(u.requests); i++ {
 		r := u.requests[i]
+		if time.Now().Before(r[0].ignoredUntil) {
+			continue
+		}
 		data, err := c.line.read(ctx, newQuery(u.id, r))
 		switch {
 		case err == nil:
 			recovered = recovered || r[0].rejected
-			c.decode(r, data, values)
-		case err == errTimeout && i > 0:
-			u.postpone(i)
-			return values, fmt.Errorf("no response for %s address %d; check the address, request_delay and max_registers", r[0].table, r[0].address)
+			for _, p := range r {
+				p.raw, p.rejected, p.timedOut, p.ignoredFor = data[2*(p.address-r[0].address):], false, false, 0
+			}
+		case err == errTimeout, err == targetSilent:
+			if u.noteTimeout(i, alive) {
+				c.reject(r[0], err)
+			}
+			if !alive {
+				return err
+			}
+			return fmt.Errorf("no response for %s address %d; check the address, request_delay and max_registers", r[0].table, r[0].address)
 		case !isRejection(err):
 			u.postpone(i)
-			return values, err
+			return err
 		case len(r) > 1:
 			u.split(i)
 			i--
 		default:
 			c.reject(r[0], err)
 		}
+		alive = true
 	}
 	if recovered { // a device may reject everything while it starts
 		u.plan()
 	}
-	return values, nil
-}
-
-func (c *Client) decode(r request, data []byte, values map[*point]fieldbus.Value) {
-	for _, p := range r {
-		v, err := p.decode(data[2*(p.address-r[0].address):])
-		if err == nil {
-			values[p] = v
-		}
-		p.rejected = false
-		c.problems.Set(p.subject, err)
-	}
+	return nil
 }
 
 func (c *Client) reject(p *point, err error) {
@@ -181,7 +214,7 @@ func (c *Client) store(ctx context.Context, u *unit, values map[*point]fieldbus.
 		v, good := values[p]
 		r := fieldbus.Reading{Device: u.device, Sensor: p.name, Time: telemetry.NoTime, Value: v}
 		switch {
-		case !good && p.stored == outcomeBad:
+		case p.name == "", !good && p.stored == outcomeBad:
 			continue
 		case !good:
 			p.stored, r.Value, r.Status = outcomeBad, fieldbus.Placeholder(), telemetry.StatusBad

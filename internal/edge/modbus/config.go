@@ -41,8 +41,10 @@ type Device struct {
 	// MaxGap is the number of unused addresses that a request may span between two sensors.
 	MaxGap int `yaml:"max_gap"`
 	// MaxRegisters limits merged requests. The default is the protocol's limit.
-	MaxRegisters int      `yaml:"max_registers"`
-	Sensors      []Sensor `yaml:"sensors"`
+	MaxRegisters int `yaml:"max_registers"`
+	// WriteMultiple uses function 16 instead of 6 for a single register.
+	WriteMultiple bool     `yaml:"write_multiple"`
+	Sensors       []Sensor `yaml:"sensors"`
 }
 
 // Sensor is a value of a device. Its location is either Register, or Table and Address.
@@ -58,6 +60,8 @@ type Sensor struct {
 	Type string `yaml:"type"`
 	// Bit selects one bit of an integer; 0 is the least significant.
 	Bit Literal `yaml:"bit"`
+	// Bits selects a range such as 4-7, which is read as an unsigned number.
+	Bits string `yaml:"bits"`
 	// Length is the number of registers of a string.
 	Length int `yaml:"length"`
 	// ByteOrder lists the bytes as they are sent; A is the most significant. The default is ABCD.
@@ -65,9 +69,13 @@ type Sensor struct {
 	// Scale and Offset convert a number to raw * Scale + Offset.
 	Scale  Literal `yaml:"scale"`
 	Offset Literal `yaml:"offset"`
+	// ScaleFactor is the Register or Address of a power of ten that also multiplies the raw value.
+	ScaleFactor Literal `yaml:"scale_factor"`
 	// Invalid is the raw value with which the device reports that it has no measurement.
 	Invalid Literal `yaml:"invalid"`
 	Unit    string  `yaml:"unit"`
+	// Write permits commands to write the sensor.
+	Write *fieldbus.Limits `yaml:"write"`
 }
 
 const (
@@ -142,13 +150,17 @@ func (d Device) compile(errs *edge.FieldErrors, path, scheme string, seen *field
 		d.ByteOrder = ""
 	}
 	u := &unit{
-		device: d.Device, id: uint8(id), subject: fmt.Sprintf("device %s (unit %d)", d.Device, id),
+		device: d.Device, id: uint8(id), subject: fmt.Sprintf("device %s (unit %d)", d.Device, id), writeMultiple: d.WriteMultiple,
 		interval: cmp.Or(d.Interval.Duration, defaultInterval), gapMax: d.MaxGap, registersMax: cmp.Or(d.MaxRegisters, registersMax),
 	}
 	var names []string
 	for i, s := range d.Sensors {
 		s.ByteOrder = cmp.Or(s.ByteOrder, d.ByteOrder)
-		p := s.compile(errs, fmt.Sprintf("%s.sensors[%d]", path, i))
+		path := fmt.Sprintf("%s.sensors[%d]", path, i)
+		p := s.compile(errs, path)
+		if s.ScaleFactor != "" {
+			u.addFactor(errs, path, p, s, d.ByteOrder)
+		}
 		p.subject = "sensor " + d.Device + "/" + s.Name
 		u.points, names = append(u.points, p), append(names, s.Name)
 	}

@@ -63,10 +63,14 @@ func (p *point) decode(data []byte) (fieldbus.Value, error) {
 		return fieldbus.Value{}, errInvalid
 	}
 	number := p.format(bits)
-	if p.scale != nil && number != "null" {
+	scale, err := p.currentScale()
+	if err != nil {
+		return fieldbus.Value{}, err
+	}
+	if scale != nil && number != "null" {
 		// Decimal arithmetic, rounded once: in float64, 3 * 0.1 is 0.30000000000000004.
 		r, _ := new(big.Rat).SetString(number)
-		f, _ := r.Add(r.Mul(r, p.scale), p.offset).Float64()
+		f, _ := r.Add(r.Mul(r, scale), p.offset).Float64()
 		number = telemetry.FloatJSON(f)
 	}
 	if number == "null" {
@@ -80,6 +84,8 @@ func (p *point) format(bits uint64) string {
 	switch {
 	case p.kind == kindBool:
 		return strconv.FormatBool(bits&p.mask != 0)
+	case p.kind == kindBits:
+		return strconv.FormatUint((bits&p.mask)/(p.mask&-p.mask), 10) // the divisor is the lowest bit of the range
 	case p.kind == kindUnsigned:
 		return strconv.FormatUint(bits, 10)
 	case p.kind == kindSigned:

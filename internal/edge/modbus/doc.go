@@ -1,4 +1,4 @@
-// Package modbus polls the devices on one Modbus TCP server or serial line. It only reads. The manual is
+// Package modbus polls the devices on one Modbus TCP server or serial line. It writes only on command. The manual is
 // docs/guides/edge/modbus.md.
 //
 // One goroutine owns the connection and sends one request at a time. Readings carry no timestamp, so that the agent dates
@@ -7,6 +7,6 @@
 // An RTU response does not identify its request, so a late or repeated one could be taken for other registers. The line
 // must therefore be silent before each request and after a poll, and a doubtful response is requested again (match.go).
 //
-// The package has its own framing for the four read functions. simonvetter/modbus gives no access to the input between
+// The package has its own framing. simonvetter/modbus gives no access to the input between
 // requests, and restarts its transaction IDs on each connection.
 package modbus

@@ -26,6 +26,7 @@ type exception byte
 
 const (
 	illegalAddress  exception = 2
+	deviceFailure   exception = 4
 	acknowledged    exception = 5
 	deviceBusy      exception = 6
 	pathUnavailable exception = 10
@@ -36,7 +37,7 @@ var exceptionNames = map[exception]string{
 	1:               "illegal function",
 	illegalAddress:  "illegal data address",
 	3:               "illegal data value",
-	4:               "server device failure",
+	deviceFailure:   "server device failure",
 	acknowledged:    "request acknowledged",
 	deviceBusy:      "server device busy",
 	8:               "memory parity error",
@@ -63,11 +64,12 @@ type query struct {
 	unit           uint8
 	table          table
 	address, count int
+	write          string // the encoded request, if it is a write
 }
 
 func newQuery(unit uint8, r request) query {
 	address, count := r.span()
-	return query{unit, r[0].table, address, count}
+	return query{unit: unit, table: r[0].table, address: address, count: count}
 }
 
 // header is the start of a positive response: unit, function code and length. RTU has no other link to the request.
@@ -82,6 +84,9 @@ func (q query) header() header {
 }
 
 func (q query) encode() []byte {
+	if q.write != "" {
+		return []byte(q.write)
+	}
 	body := []byte{q.unit, functionCodes[q.table]}
 	body = binary.BigEndian.AppendUint16(body, uint16(q.address))
 	return binary.BigEndian.AppendUint16(body, uint16(q.count))
@@ -90,8 +95,12 @@ func (q query) encode() []byte {
 // check returns nil for a positive response that fits the query, and otherwise its exception or errGarbled.
 func (q query) check(body []byte) error {
 	want := q.header()
+	positive := len(body) == len(want)+int(want[2]) && header(body) == want
+	if q.write != "" {
+		want[1], positive = q.write[1], string(body) == q.write[:echoBytes]
+	}
 	switch {
-	case len(body) == len(want)+int(want[2]) && header(body) == want:
+	case positive:
 		return nil
 	case len(body) == len(want) && body[1] == want[1]|exceptionBit && (body[0] == q.unit || body[0] == 0xff): // 255 is a gateway
 		return exception(body[2])
@@ -143,7 +152,9 @@ func readRTUFrame(r io.Reader) (body []byte, err error) {
 	} else if err != nil {
 		return nil, errGarbled
 	}
-	if frame[1]&exceptionBit == 0 {
+	if f := frame[1]; f == writeCoil || f == writeRegister || f == writeRegisters {
+		frame = append(frame, make([]byte, echoBytes+2-frameBytesMin)...)
+	} else if f&exceptionBit == 0 {
 		frame = append(frame, make([]byte, frame[2])...)
 	}
 	if _, err := io.ReadFull(r, frame[frameBytesMin:]); err != nil || checksum(frame) != 0 {

@@ -109,6 +109,11 @@ func (l *line) attempt(ctx context.Context, q query) ([]byte, error) {
 	if err := l.prepare(ctx, q.unit); err != nil {
 		return nil, err
 	}
+	return l.send(q)
+}
+
+// send makes one exchange on a prepared line.
+func (l *line) send(q query) ([]byte, error) {
 	sent, p := time.Now(), l.peer(q.unit)
 	body, err := l.exchange(q)
 	l.pause(0)

@@ -5,6 +5,8 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+
+	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
 )
 
 // Literal is a number as it was written. Manuals pad addresses with zeros, which must not be read as octal.
@@ -45,19 +47,9 @@ func (l Literal) rational() *big.Rat {
 	if !isQuotient {
 		divisor = "1"
 	}
-	a, b := parseDecimal(dividend), parseDecimal(divisor)
+	a, b := fieldbus.Number(strings.TrimSpace(dividend)), fieldbus.Number(strings.TrimSpace(divisor))
 	if a == nil || b == nil || b.Sign() == 0 {
 		return nil
 	}
 	return a.Quo(a, b)
-}
-
-// parseDecimal goes through float64, which bounds the size of the result.
-func parseDecimal(text string) *big.Rat {
-	f, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-	if err != nil {
-		return nil
-	}
-	r, _ := new(big.Rat).SetString(strconv.FormatFloat(f, 'g', -1, 64))
-	return r
 }

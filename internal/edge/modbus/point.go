@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
@@ -33,6 +34,7 @@ const (
 	kindFloat
 	kindBool
 	kindString
+	kindBits
 )
 
 type dataType struct {
@@ -52,13 +54,20 @@ type point struct {
 	table               table
 	address             int
 	dataType
-	order         []uint8  // position in the big-endian value of each received byte
-	mask          uint64   // of a boolean
-	scale, offset *big.Rat // both nil without a conversion
-	invalid       *uint64  // bit pattern
+	order         []uint8          // position in the big-endian value of each received byte
+	mask          uint64           // of a boolean or a bit range
+	scale, offset *big.Rat         // both nil without a conversion
+	invalid       *uint64          // bit pattern
+	factor        *point           // has the power of ten
+	reach         int              // address of the last point that should share its request
+	limits        *fieldbus.Limits // nil: read-only
 
-	stored   outcome // of the last poll that reached the queue
-	rejected bool    // the last response was an exception
+	stored       outcome   // of the last poll that reached the queue
+	rejected     bool      // the last response was an exception, or its own request timed out
+	raw          []byte    // from the current poll
+	timedOut     bool      // the last request that included it got no response
+	ignoredUntil time.Time // set if the unit answers other requests, but not this one
+	ignoredFor   time.Duration
 }
 
 type outcome uint8
@@ -70,7 +79,7 @@ const (
 )
 
 func (s Sensor) compile(errs *edge.FieldErrors, path string) *point {
-	p := &point{name: s.Name, unit: s.Unit}
+	p := &point{name: s.Name, unit: s.Unit, limits: s.Write}
 	fieldbus.CheckUnit(errs, path+".unit", s.Unit)
 	p.table, p.address = s.locate(errs, path)
 	if !p.setType(errs, path, s) {
@@ -89,7 +98,27 @@ func (s Sensor) compile(errs *edge.FieldErrors, path string) *point {
 		}
 	}
 	p.setConversion(errs, path, s)
+	if s.Bits != "" {
+		p.setBits(errs, path, s.Bits)
+	}
+	s.Write.Validate(errs, path+".write")
+	if s.Write != nil && (p.table == inputRegisters || p.table == discreteInputs || p.kind == kindString || s.Bit != "" || s.Bits != "") {
+		errs.Addf(path+".write", "applies only to coils, and to numbers that fill their holding registers")
+	}
 	return p
+}
+
+func (p *point) setBits(errs *edge.FieldErrors, path, text string) {
+	from, to, isRange := strings.Cut(strings.NewReplacer("..", "-", ":", "-", " ", "").Replace(text), "-")
+	if !isRange {
+		to = from
+	}
+	a, validFrom := Literal(from).unsigned(8)
+	b, validTo := Literal(to).unsigned(8)
+	if !validFrom || !validTo || int(max(a, b)) >= 16*p.size || p.kind > kindSigned {
+		errs.Addf(path+".bits", "needs an integer type without bit, and must be a range within 0-%d", 16*p.size-1)
+	}
+	p.kind, p.mask = kindBits, 2<<max(a, b)-1<<min(a, b)
 }
 
 func (s Sensor) locate(errs *edge.FieldErrors, path string) (table, int) {
@@ -159,7 +188,7 @@ func (p *point) setConversion(errs *edge.FieldErrors, path string, s Sensor) {
 		}
 		p.kind, p.mask = kindBool, 1<<bit
 	}
-	if s.Scale == "" && s.Offset == "" {
+	if s.Scale == "" && s.Offset == "" && s.ScaleFactor == "" {
 		return
 	}
 	if p.kind == kindBool || p.kind == kindString {

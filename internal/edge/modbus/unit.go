@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // registersMax is the protocol's limit for one request. The limit for coils is the same number of bytes.
@@ -15,6 +17,7 @@ type unit struct {
 	id                   uint8
 	interval             time.Duration
 	gapMax, registersMax int
+	writeMultiple        bool
 	points               []*point
 
 	requests []request
@@ -44,6 +47,7 @@ func (u *unit) plan() {
 		for n < len(rest) && u.fits(rest[:n], rest[n]) {
 			n++
 		}
+		n = cut(rest, n)
 		u.requests, rest = append(u.requests, rest[:n]), rest[n:]
 	}
 }
@@ -54,7 +58,8 @@ func (u *unit) fits(r request, p *point) bool {
 		limit *= 16
 	}
 	address, count := r.span()
-	return p.table == r[0].table && p.address-(address+count) <= u.gapMax && p.address+p.size-address <= max(limit, count)
+	near := p.address-(address+count) <= u.gapMax || r.reaches(p)
+	return p.table == r[0].table && near && p.ignoredFor+r[0].ignoredFor == 0 && p.address+p.size-address <= max(limit, count)
 }
 
 // split replaces a request with its halves.
@@ -68,6 +73,30 @@ func (u *unit) split(i int) {
 func (u *unit) postpone(i int) {
 	r := u.requests[i]
 	u.requests = append(slices.Delete(u.requests, i, i+1), r)
+}
+
+// ignoredMax is the longest pause between attempts to read an ignored address, each of which costs a timeout.
+const ignoredMax = 10 * time.Minute
+
+// noteTimeout postpones a request. After a second timeout, it halves it, or suspends a single point if the unit is alive.
+func (u *unit) noteTimeout(i int, alive bool) (suspended bool) {
+	r := u.requests[i]
+	p, repeated := r[0], r[0].timedOut
+	for _, each := range r {
+		each.timedOut = true
+	}
+	u.postpone(i)
+	if len(r) > 1 {
+		if repeated {
+			u.split(len(u.requests) - 1)
+		}
+		return false
+	}
+	if p.rejected = true; repeated && alive {
+		p.ignoredFor = retry.Next(p.ignoredFor, backoffMax, ignoredMax)
+		p.ignoredUntil = time.Now().Add(p.ignoredFor)
+	}
+	return repeated && alive
 }
 
 // schedule sets the time of the next poll after one that ended at now. Missed polls are skipped.

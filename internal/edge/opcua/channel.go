@@ -48,7 +48,7 @@ func openChannel(ctx context.Context, cfg Config, e endpoint, id identity) (*cha
 		settings.Certificate, settings.LocalKey = id.certificate, id.key
 		settings.RemoteCertificate, settings.Thumbprint = e.certificate, uapolicy.Thumbprint(e.certificate)
 	}
-	failed := make(chan error, 1)
+	failed := make(chan error, 4)
 	if ch.SecureChannel, err = uasc.NewSecureChannel(cfg.url(), conn, settings, failed); err != nil {
 		conn.Close()
 		return nil, err
@@ -65,10 +65,12 @@ func openChannel(ctx context.Context, cfg Config, e endpoint, id identity) (*cha
 func (ch *channel) supervise(conn *uacp.Conn, failed <-chan error) {
 	defer close(ch.closed)
 	defer conn.Close()
-	select {
-	case ch.err = <-failed:
-	case <-ch.stop:
-		ch.err = io.EOF
+	for ch.err == nil || isUndecodable(ch.err) {
+		select {
+		case ch.err = <-failed:
+		case <-ch.stop:
+			ch.err = io.EOF
+		}
 	}
 	ch.Close()
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
@@ -32,21 +33,18 @@ type Client struct {
 	items    []item   // the client handle is the index + 1
 	session  *session // nil if there is none to resume
 
-	checkSizes bool // before monitoring; it costs a request per node, so it is off until a response was too large
+	checkSizes bool // before monitoring; it costs a request per node, so it is off until a response was too large or undecodable
+
+	active        atomic.Pointer[channel] // while the session is usable
+	heard         map[string]bool         // devices with a message since lastHeartbeat
+	lastHeartbeat time.Time
 }
 
 // New returns a client that is not yet connected. If it needs a certificate and dir has none, New generates one, so
 // calls with the same directory must not overlap.
 func New(logger *slog.Logger, cfg Config, dir string, intake edge.Intake) (c *Client, err error) {
-	if errs := cfg.Validate(); len(errs) > 0 {
-		return nil, fmt.Errorf("configure OPC UA: %s: %s", errs[0].Path, errs[0].Message)
-	}
-	cfg.Interval.Duration = cmp.Or(cfg.Interval.Duration, defaultInterval)
-	cfg.SamplingInterval = cmp.Or(cfg.SamplingInterval, cfg.Interval)
-	cfg.Timeout.Duration = cmp.Or(cfg.Timeout.Duration, defaultTimeout)
-	cfg.QueueSize = cmp.Or(cfg.QueueSize, defaultQueueSize)
 	problems := fieldbus.NewProblems(logger, "opcua "+strings.TrimPrefix(cfg.url(), "opc.tcp://"))
-	c = &Client{cfg: cfg, identity: identity{uri: productURI}, now: intake.Now, batch: fieldbus.NewBatch(intake, problems), problems: problems}
+	c = &Client{heard: map[string]bool{}, now: intake.Now, batch: fieldbus.NewBatch(intake, problems), problems: problems}
 	for _, d := range cfg.Devices {
 		for i, s := range d.Sensors {
 			c.items = append(c.items, item{
@@ -55,12 +53,27 @@ func New(logger *slog.Logger, cfg Config, dir string, intake edge.Intake) (c *Cl
 			})
 		}
 	}
-	if cfg.secure() {
-		if c.identity, err = loadIdentity(dir); err != nil {
-			return nil, fmt.Errorf("load the OPC UA client certificate: %w", err)
-		}
+	if err := c.configure(cfg, dir); err != nil {
+		return nil, err
 	}
 	return c, nil
+}
+
+func (c *Client) configure(cfg Config, dir string) (err error) {
+	if errs := cfg.Validate(); len(errs) > 0 {
+		return fmt.Errorf("configure OPC UA: %s: %s", errs[0].Path, errs[0].Message)
+	}
+	cfg.Interval.Duration = cmp.Or(cfg.Interval.Duration, defaultInterval)
+	cfg.SamplingInterval = cmp.Or(cfg.SamplingInterval, cfg.Interval)
+	cfg.Timeout.Duration = cmp.Or(cfg.Timeout.Duration, defaultTimeout)
+	cfg.QueueSize = cmp.Or(cfg.QueueSize, defaultQueueSize)
+	c.cfg, c.identity = cfg, identity{uri: productURI}
+	if cfg.secure() {
+		if c.identity, err = loadIdentity(dir); err != nil {
+			return fmt.Errorf("load the OPC UA client certificate: %w", err)
+		}
+	}
+	return nil
 }
 
 // Problems returns the current faults. It is safe for concurrent use.
@@ -83,24 +96,34 @@ func (c *Client) Run(ctx context.Context) {
 	}
 }
 
-// serve runs one connection until it fails.
-func (c *Client) serve(ctx context.Context) error {
+// connect opens a channel, and creates a session unless there is one to resume.
+func (c *Client) connect(ctx context.Context) (*channel, error) {
 	e, err := discover(ctx, c.cfg)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ch, err := openChannel(ctx, c.cfg, e, c.identity)
 	if err != nil {
-		return c.explainHandshake("open a secure channel", err)
+		return nil, c.explainHandshake("open a secure channel", err)
 	}
-	defer ch.close()
 	if c.session == nil {
 		if c.session, err = createSession(ctx, ch, c.cfg.url(), c.identity); err != nil {
-			return c.explainHandshake("create a session", err)
+			ch.close()
+			return nil, c.explainHandshake("create a session", err)
 		}
 	}
+	return ch, nil
+}
+
+// serve runs one connection until it fails.
+func (c *Client) serve(ctx context.Context) error {
+	ch, err := c.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer ch.close()
 	err = c.runSession(ctx, ch)
-	c.checkSizes = c.checkSizes || isTooLarge(err)
+	c.checkSizes = c.checkSizes || isTooLarge(err) || isUndecodable(err)
 	if ctx.Err() != nil || isRefusal(err) || c.session.subscription == nil {
 		if ctx.Err() == nil && c.session.subscription != nil {
 			c.problems.Event("data gap", "the subscription ended; changes until its renewal are missing")
@@ -123,6 +146,8 @@ func (c *Client) runSession(ctx context.Context, ch *channel) (err error) {
 			return fmt.Errorf("create a subscription: %w", err)
 		}
 	}
+	c.active.Store(ch)
+	defer c.active.Store(nil)
 	var monitorAt time.Time
 	for backoff := time.Duration(0); ; {
 		if time.Now().After(monitorAt) { // a controller's nodes can appear after its server has started
@@ -136,6 +161,7 @@ func (c *Client) runSession(ctx context.Context, ch *channel) (err error) {
 			return fmt.Errorf("receive values: %w", err)
 		}
 		c.problems.Set("connection", nil)
+		c.heartbeat(ctx, time.Now())
 	}
 }
 

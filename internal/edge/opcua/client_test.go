@@ -39,6 +39,7 @@ func TestNodeOPCUA(t *testing.T) {
 		t.Error("the client left its session open")
 	}
 	t.Run("oversize", p.oversize)
+	t.Run("undecodable", p.undecodable)
 	t.Run("status", p.status)
 	t.Run("security", p.security)
 	t.Run("untrusted client", p.untrustedClient)
@@ -262,4 +263,13 @@ func (p *plant) restart(t *testing.T) {
 	if got := in.Series("d/Int16"); !slices.Equal(got, []string{at(-7, 0)}) {
 		t.Errorf("the unchanged value was stored as %q, want once", got)
 	}
+}
+
+func (p *plant) undecodable(t *testing.T) {
+	p.Do(t, "table 1000 0") // too many dimensions; node-opcua does not send an empty matrix as such
+	c, in := p.run(t, Config{}, "Table", "Int16")
+	in.Await(t, "d/Int16", at(-7, 0))
+	fieldbustest.AwaitProblems(t, c, "d/Table: not stored: the value cannot be decoded")
+	p.Do(t, "table 2 1")
+	fieldbustest.AwaitResolved(t, c, "not stored")
 }

@@ -54,6 +54,8 @@ type Sensor struct {
 	// Node is a node ID such as ns=2;s=Tank.Level or nsu=urn:plant;i=1001.
 	Node string `yaml:"node"`
 	Unit string `yaml:"unit"`
+	// Write permits commands to write the variable.
+	Write *fieldbus.Limits `yaml:"write"`
 }
 
 const (
@@ -94,6 +96,11 @@ func (c Config) url() string {
 	return ""
 }
 
+// Login returns a comparable value with the settings that decide which server receives the password, and how.
+func (c Config) Login() any {
+	return [...]any{c.url(), c.mode(), normalize(c.SecurityPolicy), normalize(c.ServerSHA256), c.Username, c.InsecurePassword}
+}
+
 // Validate returns all invalid settings.
 func (c Config) Validate() (errs edge.FieldErrors) {
 	if c.url() == "" {
@@ -121,6 +128,7 @@ func (c Config) Validate() (errs edge.FieldErrors) {
 				errs.Addf(path+".node", `invalid node ID %q: use "ns=INDEX;" or "nsu=URI;" and then i=NUMBER, s=STRING, g=GUID or b=BASE64`, s.Node)
 			}
 			fieldbus.CheckUnit(&errs, path+".unit", s.Unit)
+			s.Write.Validate(&errs, path+".write")
 			names = append(names, s.Name)
 		}
 		seen.CheckDevice(&errs, fmt.Sprintf("devices[%d]", i), d.Device, names)

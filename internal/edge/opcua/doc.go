@@ -1,6 +1,6 @@
 // Package opcua subscribes to the variables of one OPC UA server. The manual is docs/guides/edge/opcua.md.
 //
-// One goroutine sends one Publish request at a time, and acknowledges a notification after it is synced to disk. The
+// One goroutine sends one Publish request at a time, and acknowledges a notification once the queue has admitted it. The
 // backlog therefore stays in the server's queues. After a lost connection, the session is activated on a new secure
 // channel, and missing notifications are requested again.
 //

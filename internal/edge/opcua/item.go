@@ -28,6 +28,7 @@ type item struct {
 	last            change // zero until one is stored
 	elements        int    // of the last value; 0 for a scalar
 	unitSent        bool
+	polled          bool // it has been undecodable, which would end the subscription again
 	dater           dater
 }
 
@@ -38,7 +39,7 @@ type change struct {
 	hash uint64
 }
 
-// store returns when the values are on disk, or their refusal is reported.
+// store returns when the values are queued, or their refusal is reported.
 func (c *Client) store(ctx context.Context, notifications []*ua.MonitoredItemNotification) {
 	for _, n := range notifications {
 		if n.ClientHandle == 0 || n.ClientHandle > uint32(len(c.items)) {
@@ -49,7 +50,11 @@ func (c *Client) store(ctx context.Context, notifications []*ua.MonitoredItemNot
 			c.problems.Event("queue overflow", "the server discarded changes; raise queue_size or sampling_interval")
 		}
 		it := &c.items[n.ClientHandle-1]
+		before := it.last
 		c.problems.Set(it.subject, c.add(it, n.Value))
+		if it.last != before {
+			c.heard[it.device] = true
+		}
 		c.noteRemoval(it, n.Value.Status&codeMask)
 		if c.batch.Full() {
 			c.flush(ctx)

@@ -66,3 +66,16 @@ func FuzzDataValue(f *testing.F) {
 		}
 	})
 }
+
+func TestIdleDeviceSendsHeartbeatsUnlessItsVariablesAreBad(t *testing.T) {
+	for status, want := range map[ua.StatusCode]int{ua.StatusGood: 3, ua.StatusBadNoCommunication: 0} {
+		c, in := notify(t, &ua.DataValue{Value: ua.MustVariant(1.0), Status: status})
+		c.items[0].monitored = true
+		for second := range time.Duration(60) {
+			c.heartbeat(t.Context(), firstSourceTime.Add(second*time.Second))
+		}
+		if got := len(in.Series("d#opcua.heartbeat")); got != want || len(in.Series("d/a")) != 1 {
+			t.Errorf("%v: %d heartbeats, want %d; readings %q", status, got, want, in.Series("d/a"))
+		}
+	}
+}

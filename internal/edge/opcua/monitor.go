@@ -85,17 +85,28 @@ func (c *Client) itemRequests(ctx context.Context, ch *channel, indexes []int, n
 	for _, i := range indexes {
 		req, err := c.itemRequest(i, namespaces)
 		if err == nil && c.checkSizes {
-			if err = checkSize(ctx, ch, *req.ItemToMonitor); err != nil && err != errOversize && !isRefusal(err) {
+			if err = c.examine(ctx, ch, i, req.ItemToMonitor); err != nil && !affectsOneNode(err) {
 				return nil, err
 			}
 		}
 		if err != nil {
 			c.problems.Set(c.items[i].subject, err)
-			continue
+		} else if !c.items[i].polled {
+			requests = append(requests, req)
 		}
-		requests = append(requests, req)
 	}
 	return requests, nil
+}
+
+// examine reads a pending item, and stores its value if it is polled.
+func (c *Client) examine(ctx context.Context, ch *channel, index int, value *ua.ReadValueID) error {
+	it := &c.items[index]
+	v, err := readCarefully(ctx, ch, value)
+	if it.polled = it.polled || err == errUndecodable; it.polled && err == nil {
+		c.problems.Event("sampling of "+it.device+"/"+it.Name, "it is read only every 30 seconds, because some of its values cannot be decoded")
+		c.store(ctx, []*ua.MonitoredItemNotification{{ClientHandle: uint32(index + 1), Value: v}})
+	}
+	return err
 }
 
 func (c *Client) itemRequest(index int, namespaces []string) (*ua.MonitoredItemCreateRequest, error) {

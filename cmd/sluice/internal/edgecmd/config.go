@@ -138,8 +138,8 @@ func (c *configSetCmd) Run(ctx context.Context) error {
 	if name == "-" {
 		name = "stdin"
 	}
-	if len(text) > configBytesMax {
-		return fmt.Errorf("%s has %d bytes, but a shadow holds at most %d KiB", name, len(text), configBytesMax>>10)
+	if len(text) > manifest.ConfigBytesMax {
+		return fmt.Errorf("%s has %d bytes, but a configuration can have at most %d KiB", name, len(text), manifest.ConfigBytesMax>>10)
 	}
 	if body, err := yamldoc.Parse(name, text); err != nil {
 		return err
@@ -151,9 +151,6 @@ func (c *configSetCmd) Run(ctx context.Context) error {
 	}
 	return c.setConfig(ctx, string([]rune(text)), name) // replaces invalid UTF-8 in comments, as JSON would
 }
-
-// configBytesMax is the largest value of shadows.size_kib_max.
-const configBytesMax = 256 << 10
 
 type configDeleteCmd struct{ ChangeFlags }
 

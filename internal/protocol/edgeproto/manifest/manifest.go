@@ -42,6 +42,9 @@ const (
 	RolledBack = "rolled back"
 )
 
+// ConfigBytesMax limits the text of a remote configuration.
+const ConfigBytesMax = 1 << 20
+
 // CauseBytesMax limits Failure.Cause, so that a Report fits into a frame and leaves room in the shadow.
 const CauseBytesMax = 2 << 10
 

@@ -45,7 +45,16 @@ set('Waveform', {dataType: 'Double', arrayType: VariantArrayType.Array, value: n
 set('Spectrum', {dataType: 'Byte', arrayType: VariantArrayType.Array, value: new Uint8Array(70_000)});
 set('Image', {dataType: 'ByteString', value: Buffer.alloc(3 << 20)});
 
+const press = plant.addFolder(space.rootFolder.objects, {browseName: 'Press 1'});
+plant.addAnalogDataItem({
+	componentOf: press, nodeId: 's=Speed', browseName: 'Speed', dataType: 'Int16', value: {dataType: 'Int16', value: 3},
+	engineeringUnits: opcua.standardUnits.degree_celsius, engineeringUnitsRange: {low: -100, high: 100},
+});
+plant.addVariable({componentOf: press, browseName: 'Locked', dataType: 'Boolean', accessLevel: 'CurrentRead', value: {dataType: 'Boolean', value: false}});
+plant.findNode('s=Image').addReference({referenceType: 'Organizes', isForward: false, nodeId: press.nodeId});
+
 const commands = {
+	table: (rank, second) => set('Table', {dataType: 'Double', arrayType: VariantArrayType.Matrix, dimensions: Array(Number(rank)).fill(1), value: [1]}, second),
 	async set(name, value, second, status) {
 		set(name, value === 'null' ? {dataType: 'Null'} : {dataType: 'Double', value: Number(value)}, second, status);
 		await setTimeout(60); // the sampling timer of 50 ms fires first

@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/internal/edge/local"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// mirror is the intake of Modbus and OPC UA. It also gives their messages to local subscribers.
+type mirror struct {
+	edge.Intake
+	local *local.Server
+}
+
+func (m mirror) Publish(ctx context.Context, p *telemetry.Publish, done func(telemetry.Result)) {
+	for _, message := range gjson.ParseBytes(p.Payload).Array() {
+		m.local.Publish(&edge.Packet{Topic: "devices/" + message.Get("device_id").Str + "/telemetry", Payload: []byte(message.Raw)})
+	}
+	m.Intake.Publish(ctx, p, done)
+}
