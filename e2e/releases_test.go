@@ -129,6 +129,14 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 		wants(t, "findings", succeeds(t, a, "anomalies", "--source", "my-model"), "press-5", "worn")
 		wants(t, "shards", succeeds(t, b, "shards"), "no devices")
 	}
+	if level >= feature.Detection {
+		wants(t, "minimum changes", succeeds(t, b, "anomalies", "min-change"), "humidity", "7")
+		eventually(t, "the comparison is listed", func() bool {
+			out, _, _ := try(t, "peers", "list", "--api", b.URL())
+			return strings.Contains(out, "presses")
+		})
+		wants(t, "pre-shared keys", succeeds(t, b, "device", "credentials", "press-4"), "psk-")
+	}
 	if level >= feature.Marks {
 		wantMarks(t, b)
 	}
@@ -234,6 +242,11 @@ func TestMakeReleaseData(t *testing.T) {
 	}
 	if st.FeatureLevel >= feature.Prediction {
 		makePrediction(t, a)
+	}
+	if st.FeatureLevel >= feature.Detection {
+		succeeds(t, a, "anomalies", "min-change", "humidity", "7")
+		succeeds(t, a, "peers", "set", "presses", "--sensors", "humidity")
+		stdoutOf(t, a, "device", "register", "press-4", "--psk")
 	}
 	if st.FeatureLevel >= feature.Edge {
 		makeEdge(t, c)

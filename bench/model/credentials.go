@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +44,17 @@ var fingerprintPadding = strings.Repeat("f", 56)
 
 func (r *run) register(ctx context.Context, device string) error {
 	k := key{credentialKind, device, fmt.Sprintf("%08d", r.unique())}
+	return r.addCredential(ctx, k, api.Registration{Device: device, Fingerprint: k.name + fingerprintPadding})
+}
+
+// registerKey adds a pre-shared key, whose note is its name in the model.
+func (r *run) registerKey(ctx context.Context, device string) error {
+	return r.addCredential(ctx, key{credentialKind, device, "key"}, api.Registration{Device: device, SharedKey: fingerprintPadding, Note: "key"})
+}
+
+func (r *run) addCredential(ctx context.Context, k key, credential api.Registration) error {
 	return r.set(ctx, k, valid, func(ctx context.Context, cl *client.Client) error {
-		res, err := cl.Register(ctx, []api.Registration{{Device: device, Fingerprint: k.name + fingerprintPadding}})
+		res, err := cl.Register(ctx, []api.Registration{credential})
 		if err == nil && res[0].Error != "" {
 			err = errors.New(res[0].Error)
 		}
@@ -75,7 +85,7 @@ func (r *run) readCredentials(ctx context.Context, cl *client.Client, into obser
 			if c.Revoked {
 				value = revoked
 			}
-			into.add(key{credentialKind, d.Device, strings.TrimSuffix(c.Name, fingerprintPadding)}, value)
+			into.add(key{credentialKind, d.Device, cmp.Or(c.Note, strings.TrimSuffix(c.Name, fingerprintPadding))}, value)
 		}
 	})
 }

@@ -22,6 +22,9 @@ func pumpMessage(pump int, at time.Time, power float64) message {
 }
 
 func (r *run) startPumps(ctx context.Context) error {
+	if err := r.registerKey(ctx, "modem"); err != nil {
+		return err
+	}
 	var history []message
 	for pump := range 6 {
 		for i := range pumpReadings {
