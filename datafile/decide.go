@@ -92,6 +92,11 @@ func (d *decider) freeWhere(test func(int) bool) (columns []int) {
 
 // mapped applies --map.
 func (d *decider) mapped() error {
+	for i, name := range d.names {
+		if slices.ContainsFunc(d.opt.Attributes, func(a string) bool { return strings.EqualFold(a, strings.TrimPrefix(name, "metadata.")) }) {
+			d.f.Columns[i].Is = IsAttribute
+		}
+	}
 	for _, m := range d.opt.Map {
 		at := strings.LastIndexByte(m, '=')
 		i, err := d.f.column("map", m[:at])
@@ -292,7 +297,7 @@ func (d *decider) why(i int) string {
 	switch {
 	case d.f.Influx && slices.Contains(influxNames, name):
 		return "InfluxDB metadata"
-	case strings.HasPrefix(name, "metadata.") && d.f.Kind != KindCSV && !slices.Contains(d.opt.Metadata, name[len("metadata."):]):
+	case strings.HasPrefix(name, "metadata.") && d.f.Kind != KindCSV:
 		return "metadata"
 	case c.dated+c.both > 0 && c.dated+c.both >= min(c.filled(), datesRows)*9/10 && c.texts > c.numbers:
 		if nameIs(name, endNames) {

@@ -127,8 +127,8 @@ type Options struct {
 	Judge     bool     // for the detector: nothing is stored, so what is unclear is read the likelier way and said, labels are left out and rows without time are counted
 	Unlimited bool     // rows may have more sensors than a message
 
-	// Metadata lists the members of "metadata" that Flatten keeps as columns.
-	Metadata []string
+	// Attributes lists columns, or members of "metadata", that are read as attributes if the file has them.
+	Attributes []string
 }
 
 // Validate returns every problem that does not depend on the file.

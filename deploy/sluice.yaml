@@ -77,7 +77,7 @@ mqtt:                              # MQTT listeners and client limits
 coap:                              # CoAP listeners
   listen: ""                       # UDP address for unencrypted CoAP, usually with port 5683; empty: off
   dtls_listen: ""                  # UDP address for CoAP over DTLS, usually with port 5684; empty: off
-  sessions_max: 0                  # Maximum number of DTLS sessions; 0: 250000
+  sessions_max: 0                  # Maximum number of DTLS sessions; 0: 32,768 per GiB of memory
 
 devices:                           # Device credentials
   certificate_overlap: 168h        # How long a device's old certificate stays valid after it first uses the renewed one; 0: no overlap

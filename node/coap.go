@@ -23,10 +23,11 @@ type CoAPConfig struct {
 	// UDP address for CoAP over DTLS, usually with port 5684. Certificates require `mqtt.tls.cert`; pre-shared keys do not.
 	DTLSListen string `yaml:"dtls_listen" zero:"off"`
 	// Maximum number of DTLS sessions. The least recently used one is dropped first.
-	SessionsMax int `yaml:"sessions_max" zero:"250000"`
+	SessionsMax int `yaml:"sessions_max" zero:"32,768 per GiB of memory"`
 }
 
-const coapSessionsDefault = 250_000
+// coapMemoryShare gives DTLS sessions an eighth of the memory.
+const coapMemoryShare = 8
 
 func (c *CoAPConfig) validate(problem problems) {
 	for _, l := range c.listeners() {
@@ -51,7 +52,8 @@ func (c *CoAPConfig) listeners() (out []listener) {
 
 func (n *node) serveCoAP(context.Context) (func() error, error) {
 	c := &n.cfg.CoAP
-	cfg := coap.Config{PayloadBytesMax: n.cfg.MQTT.PayloadKiBMax << 10, SessionsMax: cmp.Or(c.SessionsMax, coapSessionsDefault)}
+	sessions := int(cmp.Or(n.cfg.Node.resources().MemoryBytes, 1<<30) / coapMemoryShare / coap.SessionBytes)
+	cfg := coap.Config{PayloadBytesMax: n.cfg.MQTT.PayloadKiBMax << 10, SessionsMax: cmp.Or(c.SessionsMax, sessions)}
 	if files := n.coapTLS; files != nil {
 		cfg.Certificate = func() (*tls.Certificate, error) {
 			current, err := files.GetConfigForClient(nil)

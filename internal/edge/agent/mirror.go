@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -18,7 +19,8 @@ type mirror struct {
 
 func (m mirror) Publish(ctx context.Context, p *telemetry.Publish, done func(telemetry.Result)) {
 	for _, message := range gjson.ParseBytes(p.Payload).Array() {
-		m.local.Publish(&edge.Packet{Topic: "devices/" + message.Get("device_id").Str + "/telemetry", Payload: []byte(message.Raw)})
+		payload := strings.ReplaceAll(message.Raw, `\u000b"`, `"`) // telemetry.Moments marks a text such as "OFF" for the parser
+		m.local.Publish(&edge.Packet{Topic: "devices/" + message.Get("device_id").Str + "/telemetry", Payload: []byte(payload)})
 	}
 	m.Intake.Publish(ctx, p, done)
 }

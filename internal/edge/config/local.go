@@ -11,38 +11,25 @@ import (
 // targets, so that an overlay can neither send a password elsewhere nor point a writable name at another register.
 func (c *Config) inherit(local *Config, r *report) {
 	for i := range c.OPCUA {
-		matched := false
 		for _, known := range local.OPCUA {
 			if s := &c.OPCUA[i]; s.Login() == known.Login() {
-				s.Password, matched = cmp.Or(s.Password, known.Password), true
+				s.Password = cmp.Or(s.Password, known.Password)
 			}
 		}
-		if s := &c.OPCUA[i]; !matched && s.Password == "" && local.hasPassword(s.Username) {
-			path := fmt.Sprintf("opcua[%d].username", i)
-			r.add(path, "the local password is used only with the local address, security settings and server_sha256")
-		}
 	}
-	permitted := map[any]*fieldbus.Limits{}
+	permitted, isLocal := map[any]*fieldbus.Limits{}, map[*fieldbus.Limits]bool{}
 	local.eachSensor(func(_ string, target any, limits **fieldbus.Limits) {
 		if *limits != nil {
-			permitted[target] = *limits
+			permitted[target], isLocal[*limits] = *limits, true
 		}
 	})
 	c.eachSensor(func(path string, target any, limits **fieldbus.Limits) {
-		if *limits != nil && (permitted[target] == nil || **limits != *permitted[target]) {
-			r.add(path+".write", "only the local file can permit writes, and it must define this sensor identically")
+		// Even equal limits are refused: the overlay would otherwise become invalid, and block their removal from the file.
+		if *limits != nil && !isLocal[*limits] {
+			r.add(path+".write", "only the local file can permit writes: remove this key, and the sensor keeps its local permission")
 		}
 		*limits = permitted[target]
 	})
-}
-
-func (c *Config) hasPassword(username string) bool {
-	for _, s := range c.OPCUA {
-		if s.Username == username && s.Password != "" {
-			return true
-		}
-	}
-	return false
 }
 
 // eachSensor visits the sensors of all servers. target holds every setting that affects a write.

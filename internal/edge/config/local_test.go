@@ -19,16 +19,17 @@ opcua: [{address: 127.0.0.1:4840, username: u PASSWORD, devices: [{device: o, se
 	}
 	for _, c := range []struct{ old, new, want string }{
 		{"]}]}]", "]}], timeout: 2s}]", "true true p"},
-		{" WRITE", limits, "true true p"},
+		{" WRITE", limits, "only the local file"},
+		{servers, "queue: {commit_delay: 1s}", "true true p"},
 		{"40001", "40002", "false true p"},
 		{"40001", "40001, scale: 0.01", "false true p"},
 		{"device: m", "device: m, unit_id: 2", "false true p"},
 		{":502", ":503", "false true p"},
 		{"i=1", "i=2", "true false p"},
 		{" WRITE", ", write: {min: 0, max: 10}", "only the local file"},
-		{":4840", ":4841", "the local password"},
-		{" PASSWORD", ", security_mode: None, insecure_password: true", "the local password"},
-		{" PASSWORD", ", server_sha256: " + strings.Repeat("a", 64), "the local password"},
+		{":4840", ":4841", "true false \n"},
+		{" PASSWORD", ", security_mode: None, insecure_password: true", "true false \n"},
+		{" PASSWORD", ", server_sha256: " + strings.Repeat("a", 64), "true false \n"},
 	} {
 		cfg, err := Parse(fill(" WRITE", limits, " PASSWORD", ", password: p"), fill(c.old, c.new))
 		got := fmt.Sprint(err)

@@ -120,6 +120,8 @@ func (o *ListOptions) complete(rows []sheetRow, warn func(string)) error {
 		}
 	}
 	switch {
+	case len(rows) == 0:
+		return errors.New("no rows follow the header")
 	case !slices.Contains([]string{"", modicon, "0", "1"}, o.Numbering):
 		return errors.New("--numbering must be modicon, 0 or 1")
 	case o.Numbering == "" && votes > 0:
@@ -188,7 +190,7 @@ func (o *ListOptions) sensor(r sheetRow, byName map[string]sheetRow) (Sensor, er
 
 // decimal accepts a decimal comma and a multiplication sign. An ambiguous number such as 1,000 stays invalid.
 func decimal(text string) Literal {
-	text = strings.ReplaceAll(strings.TrimLeft(text, "x×* "), "−", "-")
+	text = strings.ReplaceAll(strings.TrimLeft(strings.Join(strings.Fields(text), ""), "x×*"), "−", "-")
 	if whole, ok := strings.CutSuffix(strings.ReplaceAll(text, ".", ","), ",000"); ok && whole != "0" {
 		return Literal(whole + ",000")
 	}

@@ -26,7 +26,7 @@ func TestListAsSpreadsheetsSaveIt(t *testing.T) {
 	want := []Sensor{{Name: "Vorlauf_Süd", Register: "40001", Type: "int16", Scale: "0.1", Unit: "°C"}, {Name: "Power", Register: "30005", Type: "float32"}}
 	for _, text := range []string{
 		clean, "\ufeff" + clean, ansi, wide, "sep=;\r\n" + german, "Meter X,,,,\n,,,,\n" + clean + ",,,,\n",
-		strings.ReplaceAll(clean, "\n", "\r"), strings.ReplaceAll(clean, ",", " , "), strings.NewReplacer("40001", `"40,001"`, "30005", "30005-30006").Replace(clean),
+		strings.ReplaceAll(clean, "40001", "40001.0"), strings.ReplaceAll(clean, "\n", "\r"), strings.ReplaceAll(clean, ",", " , "), strings.NewReplacer("40001", `"40,001"`, "30005", "30005-30006").Replace(clean),
 	} {
 		if got, messages := readList(text, ListOptions{}); !reflect.DeepEqual(got, want) || strings.Contains(messages, "skipped") {
 			t.Errorf("%q gives %+v: %s", text, got, messages)

@@ -130,6 +130,9 @@ func readRows(r *csv.Reader, columns map[string]int, warn func(string)) (rows []
 			}
 			if cell := strings.Trim(strings.TrimSpace(record[at]), `='"`); !slices.Contains([]string{"", "-", "–", "—", "/", "N/A", "n/a"}, cell) {
 				row.cells[name] = cell
+				if whole := strings.TrimSuffix(strings.TrimSuffix(cell, ".0"), ",0"); strings.Trim(whole, "0123456789") == "" {
+					row.cells[name] = whole
+				}
 			}
 		}
 		if len(row.cells) > 0 {

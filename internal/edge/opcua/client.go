@@ -135,7 +135,9 @@ func (c *Client) serve(ctx context.Context) error {
 }
 
 func (c *Client) runSession(ctx context.Context, ch *channel) (err error) {
-	if err := c.session.activate(ctx, ch, c.cfg); err != nil {
+	if err := c.session.activate(ctx, ch, c.cfg); err != nil && c.cfg.Username != "" && c.cfg.Password == "" {
+		return fmt.Errorf("log in without a password: %w; a local password applies only with the local address and security settings", err)
+	} else if err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
 	if s := c.session.subscription; s != nil && (s.inDoubt || s.next == 0) { // the initial values may have been lost

@@ -14,6 +14,7 @@ import (
 	"github.com/pion/dtls/v3/pkg/protocol/handshake"
 	"github.com/pion/logging"
 	"github.com/plgd-dev/go-coap/v3/message/codes"
+	"github.com/zeebo/xxh3"
 	"golang.org/x/crypto/cryptobyte"
 
 	"github.com/sluice-iot/sluice/broker"
@@ -42,6 +43,17 @@ type proof struct {
 	device       string
 	key          []byte
 	certificates [][]byte
+}
+
+// hash is 0 for an anonymous client.
+func (p *proof) hash() uint64 {
+	switch {
+	case p.key != nil:
+		return xxh3.HashString(p.device)
+	case len(p.certificates) > 0:
+		return xxh3.Hash(p.certificates[0])
+	}
+	return 0
 }
 
 func (p *proof) addTo(c *broker.Credentials) error {

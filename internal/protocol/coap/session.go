@@ -32,6 +32,8 @@ type session struct {
 	proof     proof
 	offersKey bool
 
+	credential uint64 // see proof.hash; guarded by sessions.routing
+
 	requests atomic.Int32
 	used     atomic.Bool // the client has sent data, so it no longer needs the end of the handshake
 

@@ -2,6 +2,7 @@ package coap
 
 import (
 	"bytes"
+	"fmt"
 	"net"
 	"runtime"
 	"sync"
@@ -79,8 +80,8 @@ func dial(t testing.TB, table *sessions, from string, options ...dtls.ClientOpti
 	t.Helper()
 	socket := listen(t, from)
 	n := &nat{PacketConn: socket, outside: socket}
-	conn, err := dtls.ClientWithOptions(n, table.socket.conn.LocalAddr(), append(options, dtls.WithPSK(func([]byte) ([]byte, error) { return testKey, nil }),
-		dtls.WithPSKIdentityHint([]byte("d")), dtls.WithCipherSuites(dtls.TLS_PSK_WITH_AES_128_CCM_8))...)
+	conn, err := dtls.ClientWithOptions(n, table.socket.conn.LocalAddr(), append([]dtls.ClientOption{dtls.WithPSK(func([]byte) ([]byte, error) { return testKey, nil }),
+		dtls.WithPSKIdentityHint([]byte("d")), dtls.WithCipherSuites(dtls.TLS_PSK_WITH_AES_128_CCM_8)}, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,6 +131,18 @@ func TestDeviceRestartsOnTheSamePort(t *testing.T) {
 	}
 }
 
+func TestRestartingDeviceDoesNotDisplaceSleepingOnes(t *testing.T) {
+	table := newSessionTable(t)
+	for range credentialSessionsMax + 20 {
+		conn, n := dial(t, table, "127.0.0.1:0")
+		n.rebind(nil)
+		_ = conn.Close()
+	}
+	if got := table.established.Weight(); got > credentialSessionsMax {
+		t.Errorf("one device has %d sessions", got)
+	}
+}
+
 func TestUnansweredHelloIsNotAmplified(t *testing.T) {
 	t.Parallel()
 	table, other := newSessionTable(t), listen(t, "127.0.0.1:0")
@@ -153,8 +166,8 @@ func TestUnansweredHelloIsNotAmplified(t *testing.T) {
 // BenchmarkIdleSession reports the heap of a sleeping device, including its cached response.
 func BenchmarkIdleSession(b *testing.B) {
 	table := newSessionTable(b)
-	for b.Loop() {
-		conn, n := dial(b, table, "127.0.0.1:0")
+	for i := 0; b.Loop(); i++ {
+		conn, n := dial(b, table, "127.0.0.1:0", dtls.WithPSKIdentityHint(fmt.Append(nil, i)))
 		n.rebind(nil)
 		_ = conn.Close()
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -14,9 +15,14 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/lru"
 )
 
+// SessionBytes is the memory to plan for an idle session. One with a longer certificate chain counts as several.
+const SessionBytes = 4 << 10
+
 const (
 	// handshakesMax applies separately before and after the cookie exchange, so forged hellos displace only each other.
 	handshakesMax = 2048
+	// credentialSessionsMax keeps a device that repeats its handshake from displacing the sessions of sleeping ones.
+	credentialSessionsMax = 256
 
 	connectionIDAt = 11 // offset in a record, RFC 9146
 	handshakeAt    = recordlayer.FixedHeaderSize
@@ -31,8 +37,9 @@ type sessions struct {
 
 	unverified, verified, established *lru.Cache[uint64, *session]
 
-	routing sync.Mutex
-	byID    map[uint64]*session
+	routing      sync.Mutex
+	byID         map[uint64]*session
+	byCredential map[uint64][]*session // oldest first
 	// A new handshake replaces the session of its address only once it has succeeded (RFC 6347, section 4.2.8).
 	opening, open map[netip.AddrPort]*session
 }
@@ -41,7 +48,8 @@ func newSessions(s *Server, sock *socket) *sessions {
 	cache := lru.New[uint64, *session]
 	return &sessions{
 		Server: s, socket: sock, unverified: cache(handshakesMax), verified: cache(handshakesMax), established: cache(int64(s.cfg.SessionsMax)),
-		byID: map[uint64]*session{}, opening: map[netip.AddrPort]*session{}, open: map[netip.AddrPort]*session{},
+		byCredential: map[uint64][]*session{},
+		byID:         map[uint64]*session{}, opening: map[netip.AddrPort]*session{}, open: map[netip.AddrPort]*session{},
 	}
 }
 
@@ -119,8 +127,15 @@ func (t *sessions) establish(s *session) {
 		delete(t.opening, s.origin.remote)
 		t.open[s.origin.remote] = s
 	}
+	var oldest *session
+	if s.credential = s.proof.hash(); s.credential != 0 {
+		if t.byCredential[s.credential] = append(t.byCredential[s.credential], s); len(t.byCredential[s.credential]) > credentialSessionsMax {
+			oldest = t.byCredential[s.credential][0]
+		}
+	}
 	t.routing.Unlock()
-	endAll(t.established.Put(s.id, s, 1)...)
+	endAll(oldest)
+	endAll(t.established.Put(s.id, s, 1+int64(len(slices.Concat(s.proof.certificates...))/SessionBytes))...)
 	t.metrics.sessions.Set(float64(t.established.Weight()))
 }
 
@@ -132,6 +147,9 @@ func (t *sessions) remove(s *session) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
 	delete(t.byID, s.id)
+	if t.byCredential[s.credential] = slices.DeleteFunc(t.byCredential[s.credential], func(o *session) bool { return o == s }); len(t.byCredential[s.credential]) == 0 {
+		delete(t.byCredential, s.credential)
+	}
 	for _, index := range []map[netip.AddrPort]*session{t.opening, t.open} {
 		if index[s.origin.remote] == s {
 			delete(index, s.origin.remote)

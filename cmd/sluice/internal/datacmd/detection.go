@@ -76,7 +76,7 @@ func (c *DetectCmd) read() (*detection, error) {
 	opt.Judge, opt.Spool, opt.Flatten = true, true, true
 	open := datafile.Open
 	if comparison != nil {
-		open, opt.Metadata = seriesfile.Open, comparison.By // also finds the column of the device
+		open, opt.Attributes = seriesfile.Open, comparison.By // also finds the column of the device
 	}
 	src, err := open(opt)
 	if err != nil {

@@ -25,7 +25,7 @@ func (l *Login) SharedKey(ctx context.Context, identity string, from net.Addr) (
 			return id, key, nil
 		}
 	}
-	return "", nil, l.Refuse(ctx, &broker.Credentials{Client: id, Remote: from}, "the PSK identity is not a device with a valid pre-shared key", "",
+	return "", nil, l.Refuse(ctx, &broker.Credentials{Client: id[:min(len(id), telemetry.DeviceIDBytesMax)], Remote: from}, "the PSK identity is not a device with a valid pre-shared key", "",
 		"create a key: sluice device register "+shell(id)+" --psk")
 }
 
