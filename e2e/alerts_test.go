@@ -228,8 +228,8 @@ func TestScoresGoOnThroughFailover(t *testing.T) {
 	c := start(t)
 	const device, messages = "mill-1", 900
 	det := anomaly.New(anomaly.DefaultParams())
-	var state anomaly.State
-	state.SetSensors(1)
+	var monitor anomaly.Monitor
+	var row anomaly.Row
 	var want []float64
 	batch := func(from, to int, via *devcluster.Node) {
 		var lines strings.Builder
@@ -239,7 +239,8 @@ func TestScoresGoOnThroughFailover(t *testing.T) {
 				x += 15
 			}
 			at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(i) * time.Minute)
-			want = append(want, float64(det.Step(&state, at.UnixMicro(), x).Score))
+			monitor.Step(det, &row, at.UnixMicro(), []anomaly.Reading{{Value: x}})
+			want = append(want, float64(row.Verdict(0).Score))
 			lines.WriteString(reading(device, i, x))
 		}
 		post(t, via, lines.String())

@@ -26,7 +26,7 @@ import (
 const (
 	pressRows   = 1400
 	pressBroken = 700 // celsius is off
-	pressWorse  = 712 // bar is, too, and celsius more
+	pressWorse  = 708 // bar is, too, and celsius more; soon enough to be the same event
 	pressWhole  = 740
 	pressLimit  = 1200 // amps says what it cannot measure
 )

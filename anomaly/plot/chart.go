@@ -20,6 +20,7 @@ type Panel struct {
 	Times             []int64 // microseconds, ascending
 	Values, Low, High []float64
 	Alerts            []Span // in addition to those of the chart
+	WholeBand         bool   // extend the scale to the band, which may be far from the values
 }
 
 // Span is an alert.
@@ -105,6 +106,11 @@ func (c *Chart) panel(g canvas, p *Panel, y float64, from, to int64) {
 		columns[int(float64(t-from)/float64(to-from)*plotWidth)].add(p, i)
 	}
 	lo, hi := limits(columns)
+	if p.WholeBand {
+		for _, v := range slices.DeleteFunc(slices.Concat(p.Low, p.High), math.IsNaN) {
+			lo, hi = min(lo, v), max(hi, v)
+		}
+	}
 	at := func(v float64) float64 {
 		f := (v - lo) / (hi - lo)
 		return y + panelHeight*(1-math.Min(math.Max(f, 0), 1))

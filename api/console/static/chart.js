@@ -152,7 +152,7 @@ export class Chart {
 		/** @type {(values: number[]) => [number, number]} */
 		const span = (values) => values.reduce(([lo, hi], v) => [Math.min(lo, bounded(v)), Math.max(hi, bounded(v))], [Infinity, -Infinity]);
 		if (values.length === 0) return [0, 1];
-		const [least, most] = span(values);
+		const [least, most] = span([...values, ...rows.map((r) => r[2] ?? r[1])]);
 		const [below, above] = span([least, most, ...bounds, ...rows.flatMap((r) => [r[3] ?? r[1], r[4] ?? r[1]]), ...peers.flatMap((p) => p.rows.map((r) => r[1]))]);
 		const reach = 3 * (most - least) || Infinity;
 		const nearest = limits.toSorted((a, b) => Math.abs(a - most) - Math.abs(b - most)).slice(0, 1);

@@ -159,7 +159,7 @@ func (c *fileComparison) chart(found []telemetry.Anomaly, last int64) (panels []
 		if a.Source() == "" || len(panels) == plot.PanelsMax {
 			continue
 		}
-		p := plot.Panel{Name: a.Device + " " + a.Sensor + ": " + a.Cause, Alerts: []plot.Span{{From: a.Opened, To: cmp.Or(a.Closed, last)}}}
+		p := plot.Panel{Name: a.Device + " " + a.Sensor + ": " + a.Cause, WholeBand: true, Alerts: []plot.Span{{From: a.Opened, To: cmp.Or(a.Closed, last)}}}
 		for _, step := range slices.Sorted(maps.Keys(r.Bands)) {
 			x, known := r.Plots[a.Device][step]
 			if a.Cause == peers.CauseShared {
