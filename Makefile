@@ -98,7 +98,7 @@ bench-peers: $(if $(BINARY),,build) ## find one faulty meter in the reference fl
 .PHONY: bench-coap
 bench-coap: ## the CPU time of a CoAP message beside MQTT, and the memory of idle DTLS sessions (SESSIONS=100000)
 	@$(GO) test -run '^$$' -bench CoAPBesideMQTT -benchtime 5x ./e2e
-	@$(GO) test -run '^$$' -bench IdleSession -benchtime $(or $(SESSIONS),100000)x ./internal/protocol/coap
+	@$(GO) test -run '^$$' -bench IdleSession -benchtime $(or $(SESSIONS),100000)x ./internal/services/coap
 
 .PHONY: tune-detector
 tune-detector: ## choose the detector's constants with one set of SLUICE_DATA left out at a time, and remove each of its signals

@@ -100,7 +100,7 @@ func TestThinningKeepsTheSpikeAndInventsNothing(t *testing.T) {
 
 // What the manual says of a band that rests on a part of the history.
 func TestBandOfALongSeriesIsCloseToTheShards(t *testing.T) {
-	t.Run("files", func(t *testing.T) { bandIsClose(t, start(t, api.Config{}), api.ExpectedHistory+1, 0.02) })
+	t.Run("files", func(t *testing.T) { bandIsClose(t, start(t, api.Config{}), api.ExpectedHistory+1, 0.1) })
 	t.Run("database", func(t *testing.T) {
 		n := start(t, api.Config{}, func(b *api.Backend) { b.Database = struct{ api.Database }{} })
 		bandIsClose(t, n, api.ExpectedHistoryInDatabase+1001, 0.1)

@@ -13,7 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
-	"github.com/sluice-iot/sluice/internal/protocol/coap"
+	"github.com/sluice-iot/sluice/internal/services/coap"
 )
 
 // CoAPConfig configures the CoAP listeners.
