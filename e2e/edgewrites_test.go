@@ -31,7 +31,7 @@ func silentWriter(t *testing.T, writes *atomic.Int32) string {
 				writes.Add(1)
 				continue
 			}
-			reply := append(request[:5:5], 3+2*request[11], request[6], 3, 2*request[11])
+			reply := []byte{request[0], request[1], 0, 0, 0, 3 + 2*request[11], request[6], 3, 2 * request[11]}
 			for range request[11] {
 				reply = append(reply, 0, byte(writes.Load()))
 			}

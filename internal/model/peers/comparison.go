@@ -22,14 +22,16 @@ const (
 	// SourcePrefix precedes the name of a comparison in the source of its alerts.
 	SourcePrefix = "peers."
 
-	// The causes of alerts.
+	sensorsMax     = 16
+	defaultPercent = 4
+)
+
+// The causes of alerts.
+const (
 	CauseAbove   = "above peers"
 	CauseBelow   = "below peers"
 	CauseStopped = "stopped while peers run"
 	CauseShared  = "shared with peers"
-
-	sensorsMax     = 16
-	defaultPercent = 4
 )
 
 // Comparison says which devices are peers.

@@ -101,7 +101,7 @@ func (s *Server) nextCommand(ctx context.Context, r *request, login Login) (*res
 		return nil, err
 	}
 	if len(result.payload) > 0 {
-		result.with(message.ContentFormat, uint32(format))
+		result = result.with(message.ContentFormat, uint32(format))
 	}
 	return result.with(message.MaxAge, 0), nil // proxies must not cache it
 }
