@@ -91,7 +91,7 @@ bench-rules: $(if $(BINARY),,build) ## the CPU time of ingest in two clusters, w
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestRuleCost
 
 .PHONY: bench-peers
-bench-peers: $(if $(BINARY),,build) ## find one faulty meter in the reference fleet, and measure the CPU time that a comparison adds to ingest (DEVICES=100000 RATE=8000)
+bench-peers: test-deps $(if $(BINARY),,build) ## find one faulty meter in the reference fleet, and measure the CPU time that a comparison adds to ingest (DEVICES=100000 RATE=8000)
 	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestPeer
 

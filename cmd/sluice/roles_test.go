@@ -139,7 +139,7 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 	rest := maps.Clone(asked)
 	for _, leaf := range kong.Must(&cli{}).Model.Leaves(false) {
 		name := leaf.Path()
-		name = strings.Join(slices.DeleteFunc(strings.Fields(name), func(s string) bool { return strings.ContainsAny(s, "<[=(") }), " ")
+		name = strings.Join(slices.DeleteFunc(strings.Fields(name), func(s string) bool { return strings.ContainsAny(s, "<[=") }), " ")
 		role := auth.Role(leaf.Tag.Get("role"))
 		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "api" }) {
 			if role != "" {

@@ -58,7 +58,7 @@ func (c *Cursor) Next(word string) error {
 // currentName translates the name in a command's tag "formerly". An alias of kong would appear in every usage line and error.
 func (c *Cursor) currentName(word string) string {
 	for _, n := range c.Node.Children {
-		if c.pending == nil && word != "" && (n.Tag.Get("formerly") == word || slices.Contains(n.Aliases, word)) {
+		if c.pending == nil && word != "" && n.Tag.Get("formerly") == word {
 			return n.Name
 		}
 	}
