@@ -233,6 +233,9 @@ func (j *verdict) recent(v *Values) float64 {
 		return math.NaN()
 	}
 	median, _ := summarize(differences)
+	if n := len(differences); j.noise == 0 && differences[(n-1)/2]*differences[n/2] == 0 {
+		return 0 // among identical peers, any rare event exceeds the limit, so a majority of the steps must differ
+	}
 	return median
 }
 

@@ -135,7 +135,7 @@ func TestHealthyGroupsAreQuiet(t *testing.T) {
 			r, _ := play(n, 10, false, func(device int, _ float64) float64 { return value(size[device]) })
 			alerts += len(r.Alerts)
 		}
-		if alerts > 11 { // a tenth of the detectors' target
+		if alerts > 5 {
 			t.Errorf("%s: %d alerts in 111 device-months", name, alerts)
 		}
 	}

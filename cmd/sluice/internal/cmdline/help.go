@@ -93,6 +93,6 @@ func printOverview(w io.Writer, root *kong.Node) error {
 			fmt.Fprintf(&b, "  %-12s %s\n", n.Name, strings.TrimSuffix(n.Help, "."))
 		}
 	}
-	_, err := fmt.Fprintf(w, "%s\nRun \"sluice help <command>\" for details, \"sluice help --all\" for all commands.\n", &b)
+	_, err := fmt.Fprintf(w, "%sRun \"sluice help <command>\" for details, \"sluice help --all\" for all commands.\n", &b)
 	return err
 }
