@@ -212,6 +212,7 @@ func TestTierSurvivesOperations(t *testing.T) {
 	for _, text := range []string{
 		"parquet tier shards=2 age backup resize:3 correct:1 check restore delete:2 resend add-node",
 		"postgres tier shards=2 age db-copy backup age db-failover resize:3 restore delete:2 resend",
+		"postgres tier nodes=1 shards=2 age backup delete:4 check restore",
 	} {
 		t.Run(strings.Fields(text)[0], func(t *testing.T) {
 			t.Parallel()

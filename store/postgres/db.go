@@ -61,6 +61,7 @@ type DB struct {
 	ancestor     atomic.Pointer[func(telemetry.ShardID) (string, uint64)] // see SetAncestor
 	foreign      atomic.Int64                                             // the note of laneForeign, as last read
 	tier         atomic.Pointer[tierState]                                // see lastTier
+	tierDeleted  atomic.Pointer[tierDeleted]
 	partitions   partitions
 	combiner     combiner
 	scans        readGroups[*scanner]

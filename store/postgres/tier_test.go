@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // exportAll reads all ended periods, and returns those with rows and the rows by device.
@@ -117,4 +118,30 @@ func TestTierCatalogFollowsCheckpointsAndRollbacks(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(1000)
+}
+
+func TestRecordedDeletionsHideTieredRowsWithoutTheShards(t *testing.T) {
+	t.Parallel()
+	url := plainServer(t).Database(t)
+	db, b := open(t, config(url)), fleet(1, 0, 10, 3, 2, hour0)
+	if err := db.ChangeTier(t.Context(), &tier.Change{Progress: tier.Progress{End: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	record := func(d tier.Deletion, hidden ...bool) {
+		if err := db.recordDeletion(t.Context(), d); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, fmt.Sprint("hidden devices: ", hidden), func() bool {
+			resent := *b
+			err := db.addTierDeletions(t.Context(), &resent)
+			return err == nil && slices.EqualFunc(b.Devices, hidden, func(id string, want bool) bool {
+				return resent.Deleted[id].Covers(b.Sensors[0], hour0, 5) == want && !resent.Deleted[id].Covers(b.Sensors[0], hour0, 6)
+			})
+		})
+	}
+	record(tier.OfDevice(&telemetry.Deletion{Device: b.Devices[0], Received: 5}), true, false, false)
+	part := telemetry.RangeDeletion{Device: b.Devices[1], Sensor: b.Sensors[0], From: hour0, To: hour0 + 1, Received: 5}
+	record(tier.Deletion{RangeDeletion: part}, true, true, false)
+	ask[int](t, url, "delete from sluice_tier_deleted where position = 2 returning 1") // a failover of the database
+	record(tier.OfDevice(&telemetry.Deletion{Device: b.Devices[2], Received: 5}), true, false, true)
 }

@@ -156,22 +156,6 @@ func (db *DB) recordDeletion(ctx context.Context, d tier.Deletion) error {
 	})
 }
 
-// TierDeletions lists the deletions since the tier was enabled. Their indexes are serial numbers.
-func (db *DB) TierDeletions(ctx context.Context) (list []tier.Deletion, err error) {
-	err = db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, _ string) (err error) {
-		rows, _ := c.Query(ctx, "select deletion::json, position from sluice_tier_deleted order by position") // CollectRows returns the error
-		list, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (d tier.Deletion, err error) {
-			err = row.Scan(&d, &d.Index)
-			return d, err
-		})
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read the deletions for the tier: %w", explain(err))
-	}
-	return list, nil
-}
-
 // UnerasedInTier returns a function that reports whether objects may still have rows of a deleted device. While the database is
 // unavailable, all may.
 func (db *DB) UnerasedInTier(ctx context.Context) func(device string) bool {
@@ -226,7 +210,11 @@ func (db *DB) tieredRows(ctx context.Context, b *telemetry.Batch) map[telemetry.
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	known, err := db.cfg.KnownInTier(ctx, old)
+	var known []bool
+	err := db.addTierDeletions(ctx, old)
+	if err == nil {
+		known, err = db.cfg.KnownInTier(ctx, old)
+	}
 	if err != nil {
 		db.logger.Warn("cannot check the tier for resent readings", "shard", b.Shard, "err", err)
 	}

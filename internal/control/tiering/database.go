@@ -34,13 +34,29 @@ type Database struct {
 
 // ReadTier answers a query from the objects alone.
 func (d Database) ReadTier(ctx context.Context, q store.Query) ([]store.Point, error) {
+	recorded, err := d.DeletedInTier(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := recorded[q.Device].With(&scan.Deletion{Since: q.Since, Ranges: q.Deleted.List()})
+	q.Since, q.Deleted = all.Since, all.Ranges.Ref()
 	points, _, err := d.Files.Read(ctx, 0, 0, q)
 	return points, err
 }
 
 // PlanTier lists the pages of the objects that a scan needs.
 func (d Database) PlanTier(ctx context.Context, r *scan.Request, deleted scan.Deletions) (scan.Stored, error) {
-	return d.Files.PlanScan(ctx, 0, 0, r, deleted)
+	recorded, err := d.DeletedInTier(ctx)
+	if err != nil {
+		return scan.Stored{}, err
+	}
+	all := scan.Deletions{}
+	for i, id := range r.Devices {
+		if deletion := recorded[id].With(deleted[i]); deletion != nil {
+			all[i] = deletion
+		}
+	}
+	return d.Files.PlanScan(ctx, 0, 0, r, all)
 }
 
 // Led implements Catalogs.

@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -34,6 +35,14 @@ type Deletion struct {
 // Covers reports whether a row is deleted. d may be nil.
 func (d *Deletion) Covers(name string, time, received int64) bool {
 	return d != nil && (d.Since != 0 && received <= d.Since || d.Ranges.Covers(name, time, received))
+}
+
+// With returns a deletion that covers the rows of both. Either may be nil, and neither is changed.
+func (d *Deletion) With(other *Deletion) *Deletion {
+	if d == nil || other == nil {
+		return cmp.Or(d, other)
+	}
+	return &Deletion{Since: max(d.Since, other.Since), Ranges: slices.Concat(d.Ranges, other.Ranges)}
 }
 
 // NeedsReceived reports whether the result has receive times.
