@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/child"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
@@ -103,7 +104,7 @@ func (a *Agent) Start(ctx context.Context) error {
 	}
 	defer log.Close()
 	cmd := a.command(context.WithoutCancel(ctx), "run", "--data", a.Data, "--config", a.Config)
-	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stderr, cmd.SysProcAttr = log, child.Attributes()
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/internal/child"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
@@ -52,7 +52,7 @@ func (b *testbed) mosquitto(ctx context.Context, g *gateway, config string) (add
 	}
 	var log strings.Builder
 	cmd := exec.Command("mosquitto", "-c", path)
-	cmd.Stderr, cmd.SysProcAttr = &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stderr, cmd.SysProcAttr = &log, child.Attributes()
 	if err := cmd.Start(); err != nil {
 		return "", 0, err
 	}

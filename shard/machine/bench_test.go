@@ -77,3 +77,33 @@ func BenchmarkApplyFleet(b *testing.B) {
 		})
 	}
 }
+
+// crowd is a state machine with many devices of four sensors each, and a log
+// behind it that goes on.
+type crowd struct {
+	*Machine
+	devices    int
+	seq, index uint64
+}
+
+func newCrowd(tb tester, devices int) *crowd {
+	c := &crowd{Machine: upToDate(machineOn(nowhere{})), devices: devices}
+	for at := 0; at < devices; at += 512 {
+		c.add(c.entry(tb, at, 512, 1))
+		_, _ = c.pending.flushed(telemetry.LaneLive, c.index, telemetry.Gap{})
+	}
+	return c
+}
+
+// entry is the next block: messages of devices from, from+step, ...
+func (c *crowd) entry(tb tester, from, n, step int) Entry {
+	c.seq++
+	c.index++
+	ms := make([]telemetry.Message, n)
+	for i := range ms {
+		ms[i] = section3((from+i*step)%c.devices, int(c.seq))
+	}
+	return Entry{Index: c.index, Term: 1, Data: encode(tb, block.Header{Origin: "n0.00000001", Epoch: 1, Seq: c.seq, Shard: 3}, ms...)}
+}
+
+func (c *crowd) add(e Entry) { c.Apply([]Entry{e}, make([]any, 1)) }

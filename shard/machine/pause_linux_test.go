@@ -12,38 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sluice-iot/sluice/telemetry"
-	"github.com/sluice-iot/sluice/telemetry/block"
 )
-
-// crowd is a state machine with many devices of four sensors each, and a log
-// behind it that goes on.
-type crowd struct {
-	*Machine
-	devices    int
-	seq, index uint64
-}
-
-func newCrowd(tb tester, devices int) *crowd {
-	c := &crowd{Machine: upToDate(machineOn(nowhere{})), devices: devices}
-	for at := 0; at < devices; at += 512 {
-		c.add(c.entry(tb, at, 512, 1))
-		_, _ = c.pending.flushed(telemetry.LaneLive, c.index, telemetry.Gap{})
-	}
-	return c
-}
-
-// entry is the next block: messages of devices from, from+step, ...
-func (c *crowd) entry(tb tester, from, n, step int) Entry {
-	c.seq++
-	c.index++
-	ms := make([]telemetry.Message, n)
-	for i := range ms {
-		ms[i] = section3((from+i*step)%c.devices, int(c.seq))
-	}
-	return Entry{Index: c.index, Term: 1, Data: encode(tb, block.Header{Origin: "n0.00000001", Epoch: 1, Seq: c.seq, Shard: 3}, ms...)}
-}
-
-func (c *crowd) add(e Entry) { c.Apply([]Entry{e}, make([]any, 1)) }
 
 // BenchmarkPauseOfSnapshot is how long a shard's state machine stands still while
 // a snapshot is taken and written: the longest call of Apply or Snapshot, which

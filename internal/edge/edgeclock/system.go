@@ -30,7 +30,7 @@ var bootID = sync.OnceValue(func() string {
 
 func uptime() int64 {
 	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // every kernel that Go supports has it
+	_ = unix.ClockGettime(uptimeClock, &t) // every kernel that Go supports has it
 	return t.Nano() / 1000
 }
 
@@ -38,11 +38,11 @@ func uptime() int64 {
 func System() Sample {
 	for {
 		// Read before the wall clock, so that the state cannot vouch for a time from before the step.
-		state, err := unix.Adjtimex(&unix.Timex{})
+		disciplined := synchronized()
 		s := Sample{Boot: bootID(), Uptime: uptime()}
 		now := time.Now()
 		s.Wall = clock.Micros(now) // differs from now if a test injects an offset
-		s.Synchronized = err == nil && state != unix.TIME_ERROR && s.Wall == now.UnixMicro()
+		s.Synchronized = disciplined && s.Wall == now.UnixMicro()
 		if uptime()-s.Uptime < tolerance/4 { // a pause between the readings would look like a step
 			return s
 		}
