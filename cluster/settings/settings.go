@@ -71,6 +71,9 @@ const (
 
 // Texts are the documents of a kind, with everything that was acknowledged before if the meta group has a quorum.
 func (s *Settings) Texts(ctx context.Context, kind string) map[string]string {
+	if t := transactionOf(ctx); t != nil {
+		return t.read(kind)
+	}
 	s.sync(ctx)
 	return s.group.State().Settings[kind].Texts
 }
@@ -90,6 +93,9 @@ func (s *Settings) sync(ctx context.Context) {
 // Change replaces a document by what edit makes of it. "" is no document. edit is called again if the documents
 // have changed meanwhile, and its errors are returned. An InvalidError tells what is wrong; nothing is written then.
 func (s *Settings) Change(ctx context.Context, kind, name string, edit func(old string) (string, error)) error {
+	if t := transactionOf(ctx); t != nil {
+		return t.change(kind, name, edit)
+	}
 	for try := 0; ; try++ {
 		docs := s.group.State().Settings[kind]
 		text, err := edit(docs.Texts[name])
