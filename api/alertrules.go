@@ -37,7 +37,6 @@ type UnevaluatedQuery struct {
 const rulesPath = "/api/v1/rules"
 
 func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
-	name := []*huma.Param{pathParam("name", "rule name")}
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "rules", Method: http.MethodGet, Path: rulesPath, Summary: "List alert rules", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{
@@ -52,19 +51,10 @@ func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
 		list, err := rules.ListRules(ctx)
 		return v1.RuleList{Rules: notNil(list)}, err
 	})
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "rule", Method: http.MethodGet, Path: rulesPath + "/{name}", Summary: "Get an alert rule",
-		Parameters: name, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (v1.Rule, error) { return rules.AlertRule(ctx, p.path("name")) })
-	receiveAt(s, auth.Operator, huma.Operation{
-		OperationID: "set-rule", Method: http.MethodPut, Path: rulesPath + "/{name}", Summary: "Create or replace an alert rule", Parameters: name,
-	}, func(ctx context.Context, p *params, rule *v1.RuleDefinition) (v1.Rule, error) {
-		return rules.SetRule(ctx, p.path("name"), *rule)
-	})
-	s.act(auth.Operator, huma.Operation{
-		OperationID: "remove-rule", Method: http.MethodDelete, Path: rulesPath + "/{name}", Summary: "Delete a rule and close its alerts",
-		Parameters: name,
-	}, func(ctx context.Context, p *params) error { return f.RemoveHealthRule(ctx, p.path("name")) })
+	c := collection{Server: s, path: rulesPath, noun: "rule", role: auth.Operator, setVerb: "set"}
+	getRoute(c, rules.AlertRule)
+	setRoute(c, "Create or replace an alert rule", "", rules.SetRule)
+	deleteRoute(c, "Delete a rule and close its alerts", f.RemoveHealthRule)
 	testRoute(s, "test-rule", rulesPath+"/test", rules.TestRule)
 	s.unevaluatedRoute(rules)
 }

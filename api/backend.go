@@ -77,6 +77,7 @@ type Backend struct {
 	Traces  Traces  // the same
 
 	Dashboards Dashboards // nil: there are none
+	Settings   Settings   // nil omits /api/v1/settings
 
 	Alerts Alerts // nil omits /api/v1/alerts, and anomalies come from Reader
 

@@ -3,10 +3,7 @@ package api
 import (
 	"context"
 	"maps"
-	"net/http"
 	"strings"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
@@ -29,22 +26,15 @@ func (s *Server) connectorRoutes() {
 	}
 	for _, d := range []v1.ConnectorDirection{v1.ConnectorSink, v1.ConnectorSource} {
 		noun := string(d)
-		path, name := "/api/v1/feed/"+noun+"s", []*huma.Param{pathParam("name", noun+" name")}
-		register(s, auth.Admin, huma.Operation{
-			OperationID: noun + "s", Method: http.MethodGet, Path: path, Summary: "List Kafka and NATS " + noun + "s with state, lag and last error", DefaultStatus: http.StatusOK,
-		}, func(ctx context.Context, _ *params) (v1.ConnectorList, error) {
-			list, err := connectors.List(ctx, d)
-			return v1.ConnectorList{Connectors: notNil(list)}, err
-		})
-		receiveAt(s, auth.Admin, huma.Operation{
-			OperationID: "put-" + noun, Method: http.MethodPut, Path: path + "/{name}", Summary: "Create or replace a " + noun, Parameters: name,
-			Description: "Replaces the whole definition, including its secrets. The " + noun + " keeps its position.",
-		}, func(ctx context.Context, p *params, cfg *v1.ConnectorConfig) (v1.Connector, error) {
-			return connectors.Put(ctx, d, p.path("name"), *cfg)
-		})
-		s.act(auth.Admin, huma.Operation{
-			OperationID: "delete-" + noun, Method: http.MethodDelete, Path: path + "/{name}", Summary: "Delete a " + noun, Parameters: name,
-		}, func(ctx context.Context, p *params) error { return connectors.Delete(ctx, d, p.path("name")) })
+		c := collection{Server: s, path: "/api/v1/feed/" + noun + "s", noun: noun, role: auth.Admin, readRole: auth.Admin, deleteVerb: "delete"}
+		listRoute(c, "List Kafka and NATS "+noun+"s with state, lag and last error",
+			func(ctx context.Context) ([]v1.Connector, error) { return connectors.List(ctx, d) },
+			func(l []v1.Connector) v1.ConnectorList { return v1.ConnectorList{Connectors: l} })
+		setRoute(c, "Create or replace a "+noun, "Replaces the whole definition, including its secrets. The "+noun+" keeps its position.",
+			func(ctx context.Context, name string, cfg v1.ConnectorConfig) (v1.Connector, error) {
+				return connectors.Put(ctx, d, name, cfg)
+			})
+		deleteRoute(c, "Delete a "+noun, func(ctx context.Context, name string) error { return connectors.Delete(ctx, d, name) })
 	}
 }
 

@@ -2,9 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
@@ -28,23 +25,9 @@ func (s *Server) dashboardRoutes() {
 	if d == nil {
 		return
 	}
-	const path = "/api/v1/dashboards"
-	name := []*huma.Param{pathParam("name", "dashboard name")}
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "dashboards", Method: http.MethodGet, Path: path, Summary: "List the console's dashboards", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, _ *params) (v1.DashboardList, error) {
-		list, err := d.Dashboards(ctx)
-		return v1.DashboardList{Dashboards: notNil(list)}, err
-	})
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "dashboard", Method: http.MethodGet, Path: path + "/{name}", Summary: "Get a dashboard", Parameters: name, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (v1.Dashboard, error) { return d.Dashboard(ctx, p.path("name")) })
-	receiveAt(s, auth.Operator, huma.Operation{
-		OperationID: "put-dashboard", Method: http.MethodPut, Path: path + "/{name}", Summary: "Create or replace a dashboard", Parameters: name,
-	}, func(ctx context.Context, p *params, req *v1.DashboardRequest) (v1.Dashboard, error) {
-		return d.PutDashboard(ctx, p.path("name"), *req)
-	})
-	s.act(auth.Operator, huma.Operation{
-		OperationID: "remove-dashboard", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Delete a dashboard", Parameters: name,
-	}, func(ctx context.Context, p *params) error { return d.RemoveDashboard(ctx, p.path("name")) })
+	c := collection{Server: s, path: "/api/v1/dashboards", noun: "dashboard", role: auth.Operator}
+	listRoute(c, "List the console's dashboards", d.Dashboards, func(l []v1.Dashboard) v1.DashboardList { return v1.DashboardList{Dashboards: l} })
+	getRoute(c, d.Dashboard)
+	setRoute(c, "Create or replace a dashboard", "", d.PutDashboard)
+	deleteRoute(c, "Delete a dashboard", d.RemoveDashboard)
 }

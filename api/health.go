@@ -59,26 +59,17 @@ func (s *Server) healthRoutes(f Fleet) {
 
 func (s *Server) healthRuleRoutes(f Fleet) {
 	const path = "/api/v1/health-rules"
-	name := []*huma.Param{pathParam("name", "rule name")}
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "health-rules", Method: http.MethodGet, Path: path, Summary: "List rules on readings and device health", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, _ *params) (HealthRuleList, error) {
-		rules, err := f.HealthRules(ctx)
-		return HealthRuleList{Rules: notNil(rules)}, err
-	})
-	receiveAt(s, auth.Operator, huma.Operation{
-		OperationID: "put-health-rule", Method: http.MethodPut, Path: path + "/{name}", Summary: "Create or replace a rule", Parameters: name,
-		Description: `Its anomalies have the cause "health: NAME".`,
-	}, func(ctx context.Context, p *params, rule *HealthRuleRequest) (v1.SavedRule, error) {
-		return saveRule(ctx, f, p.path("name"), *rule)
-	})
+	c := collection{Server: s, path: path, noun: "health-rule", role: auth.Operator}
+	listRoute(c, "List rules on readings and device health", f.HealthRules, func(l []HealthRule) HealthRuleList { return HealthRuleList{Rules: l} })
+	setRoute(c, "Create or replace a rule", `Its anomalies have the cause "health: NAME".`,
+		func(ctx context.Context, name string, rule HealthRuleRequest) (v1.SavedRule, error) {
+			return saveRule(ctx, f, name, rule)
+		})
 	if rules, ok := f.(Rules); ok {
 		testRoute(s, "backtest-rule", path+"/backtest", rules.Backtest)
 	}
 	if rules, ok := f.(AlertRules); ok {
 		s.alertRuleRoutes(f, rules)
 	}
-	s.act(auth.Operator, huma.Operation{
-		OperationID: "remove-health-rule", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Delete a rule and close its anomalies", Parameters: name,
-	}, func(ctx context.Context, p *params) error { return f.RemoveHealthRule(ctx, p.path("name")) })
+	deleteRoute(c, "Delete a rule and close its anomalies", f.RemoveHealthRule)
 }

@@ -43,25 +43,19 @@ func (s *Server) notificationRoutes(mux *http.ServeMux) {
 func (s *Server) receiverRoutes(n Notifications) {
 	const path = "/api/v1/receivers"
 	name := []*huma.Param{pathParam("name", "receiver name")}
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "receivers", Method: http.MethodGet, Path: path, Summary: "List notification receivers and their delivery status, without secrets", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, _ *params) (v1.ReceiverList, error) {
-		list, err := n.Receivers(ctx)
-		return v1.ReceiverList{Receivers: notNil(list)}, err
-	})
-	receiveAt(s, auth.Admin, huma.Operation{
-		OperationID: "put-receiver", Method: http.MethodPut, Path: path + "/{name}", Summary: "Create or replace a notification receiver", Parameters: name, MaxBodyBytes: receiverBodyBytesMax,
-		Description: "url, headers, template, secret and password are write-only. If all are omitted, an existing receiver keeps them, provided that type, server, tls, ca and username are unchanged.",
-	}, func(ctx context.Context, p *params, req *v1.ReceiverRequest) (v1.Receiver, error) {
-		r, err := n.PutReceiver(ctx, p.path("name"), *req)
+	c := collection{Server: s, path: path, noun: "receiver", role: auth.Admin, bytesMax: receiverBodyBytesMax}
+	listRoute(c, "List notification receivers and their delivery status, without secrets", n.Receivers,
+		func(l []v1.Receiver) v1.ReceiverList { return v1.ReceiverList{Receivers: l} })
+	const secrets = "url, headers, template, secret and password are write-only. If all are omitted, an existing receiver keeps them, " +
+		"provided that type, server, tls, ca and username are unchanged."
+	setRoute(c, "Create or replace a notification receiver", secrets, func(ctx context.Context, name string, req v1.ReceiverRequest) (v1.Receiver, error) {
+		r, err := n.PutReceiver(ctx, name, req)
 		if err == nil {
 			infoOf(ctx).entry.Detail(map[string]string{"type": r.Type, "destination": r.Destination, "match": r.Match.String()})
 		}
 		return r, err
 	})
-	s.act(auth.Admin, huma.Operation{
-		OperationID: "remove-receiver", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Delete a receiver and its undelivered notifications", Parameters: name,
-	}, func(ctx context.Context, p *params) error { return n.RemoveReceiver(ctx, p.path("name")) })
+	deleteRoute(c, "Delete a receiver and its undelivered notifications", n.RemoveReceiver)
 	register(s, auth.Operator, huma.Operation{
 		OperationID: "test-receiver", Method: http.MethodPost, Path: path + "/{name}/test", Summary: "Send a test notification and return the receiver's response",
 		Parameters: name, DefaultStatus: http.StatusOK,
@@ -72,12 +66,8 @@ func (s *Server) receiverRoutes(n Notifications) {
 
 func (s *Server) silenceRoutes(n Notifications) {
 	const path = "/api/v1/silences"
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "silences", Method: http.MethodGet, Path: path, Summary: "List active and scheduled silences", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, _ *params) (v1.SilenceList, error) {
-		list, err := n.Silences(ctx)
-		return v1.SilenceList{Silences: notNil(list)}, err
-	})
+	listRoute(collection{Server: s, path: path}, "List active and scheduled silences", n.Silences,
+		func(l []v1.Silence) v1.SilenceList { return v1.SilenceList{Silences: l} })
 	receive(s, auth.Operator, huma.Operation{
 		OperationID: "create-silence", Method: http.MethodPost, Path: path, Summary: "Hold back the notifications of matching alerts", DefaultStatus: http.StatusCreated,
 		Description: "Alerts that are still open when the silence ends are sent then.",

@@ -31,20 +31,12 @@ func (s *Server) peerRoutes() {
 	name := func(more ...*huma.Param) []*huma.Param {
 		return append([]*huma.Param{pathParam("name", "name of the comparison")}, more...)
 	}
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "peers", Method: http.MethodGet, Path: "/api/v1/peers", Summary: "List comparisons between devices, with their status", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, _ *params) (v1.PeersList, error) {
-		list, err := peers.List(ctx)
-		return v1.PeersList{Comparisons: notNil(list)}, err
+	c := collection{Server: s, path: "/api/v1/peers", noun: "peers", role: auth.Operator, setVerb: "set", deleteVerb: "delete"}
+	listRoute(c, "List comparisons between devices, with their status", peers.List, func(l []v1.Peers) v1.PeersList { return v1.PeersList{Comparisons: l} })
+	setRoute(c, "Compare devices with their peers", "", func(ctx context.Context, name string, c v1.PeerComparison) (v1.PeerComparison, error) {
+		return c, peers.Set(ctx, name, c)
 	})
-	receiveAt(s, auth.Operator, huma.Operation{
-		OperationID: "set-peers", Method: http.MethodPut, Path: path, Summary: "Compare devices with their peers", Parameters: name(),
-	}, func(ctx context.Context, p *params, c *v1.PeerComparison) (v1.PeerComparison, error) {
-		return *c, peers.Set(ctx, p.path("name"), *c)
-	})
-	s.act(auth.Operator, huma.Operation{
-		OperationID: "delete-peers", Method: http.MethodDelete, Path: path, Summary: "Delete a comparison and close its alerts", Parameters: name(),
-	}, func(ctx context.Context, p *params) error { return peers.Delete(ctx, p.path("name")) })
+	deleteRoute(c, "Delete a comparison and close its alerts", peers.Delete)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "peer-band", Method: http.MethodGet, Path: path + "/devices/{id}", Summary: "Get a device's means within the band of its peers",
 		Description: "The period has at most 2,000 steps; default: the last 72.", DefaultStatus: http.StatusOK,

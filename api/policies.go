@@ -26,14 +26,15 @@ type Policies interface {
 }
 
 func (s *Server) policyRoutes(mux *http.ServeMux) {
-	if s.backend.Policies == nil {
+	b := s.backend.Policies
+	if b == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{OperationID: "policies", Method: http.MethodGet, Path: "/api/v1/policies", Summary: "List MQTT access policies (ACLs)", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (PolicyList, error) {
-			list, err := s.backend.Policies.Policies(ctx)
-			return PolicyList{Policies: notNil(list)}, err
-		})
+	c := collection{Server: s, path: "/api/v1/policies", noun: "policy", role: auth.Admin, bytesMax: policy.TextBytesMax}
+	listRoute(c, "List MQTT access policies (ACLs)", b.Policies, func(l []Policy) PolicyList { return PolicyList{Policies: l} })
+	getTextRoute(c, mux, b.Policies, func(p Policy) (string, string) { return p.Name, p.Text })
+	setTextRoute(c, mux, "Returns once every reachable node has applied the policy, including to open connections.", b.PutPolicy)
+	deleteRoute(c, "Delete a policy; with no policies, all actions are allowed", b.RemovePolicy)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "refusals", Method: http.MethodGet, Path: "/api/v1/refusals", Summary: "List denied MQTT actions, including dry-run denials, newest first",
 		Description: "Each node keeps recent denials for 10,000 clients in memory.",
@@ -52,24 +53,6 @@ func (s *Server) policyRoutes(mux *http.ServeMux) {
 			queryParam("address", "IP address of the client", stringSchema()),
 		}, DefaultStatus: http.StatusOK,
 	}, s.explain)
-
-	const path = "/api/v1/policies/{name}"
-	name := []*huma.Param{pathParam("name", "policy")}
-	text := map[string]*huma.MediaType{"application/yaml": {Schema: stringSchema()}}
-	s.plain(mux, auth.Viewer, huma.Operation{
-		OperationID: "policy", Method: http.MethodGet, Path: path, Summary: "Get a policy document", Parameters: name,
-		Responses: map[string]*huma.Response{"200": {Description: "The document as submitted", Content: text}},
-	}, s.getPolicy)
-	s.plain(mux, auth.Admin, huma.Operation{
-		OperationID: "put-policy", Method: http.MethodPut, Path: path, Summary: "Create or replace a policy", Parameters: name,
-		Description: "Returns once every reachable node has applied the policy, including to open connections.",
-		RequestBody: &huma.RequestBody{Required: true, Description: "the document, at most 64 KiB", Content: text},
-		Responses:   map[string]*huma.Response{"204": {Description: "Applied"}},
-	}, s.putPolicy)
-	s.act(auth.Admin, huma.Operation{OperationID: "remove-policy", Method: http.MethodDelete, Path: path, Summary: "Delete a policy; with no policies, all actions are allowed", Parameters: name},
-		func(ctx context.Context, p *params) error {
-			return s.backend.Policies.RemovePolicy(ctx, p.path("name"))
-		})
 }
 
 func (s *Server) explain(ctx context.Context, p *params) (out policy.Explanation, err error) {
@@ -79,29 +62,4 @@ func (s *Server) explain(ctx context.Context, p *params) (out policy.Explanation
 		return out, invalid("%v", err)
 	}
 	return s.backend.Policies.Explain(ctx, who, action, v.Get("topic"))
-}
-
-func (s *Server) getPolicy(w http.ResponseWriter, r *http.Request, p *params) error {
-	list, err := s.backend.Policies.Policies(r.Context())
-	if err != nil {
-		return err
-	}
-	for i := range list {
-		if list[i].Name == p.path("name") {
-			return writeDocument(w, list[i].Text)
-		}
-	}
-	return newProblem(http.StatusNotFound, "policy %s not found: see GET /api/v1/policies", p.path("name"))
-}
-
-func (s *Server) putPolicy(w http.ResponseWriter, r *http.Request, p *params) error {
-	text, err := s.readDocument(r, policy.TextBytesMax, "the document is empty: use DELETE to remove a policy")
-	if err != nil {
-		return err
-	}
-	if err := s.backend.Policies.PutPolicy(r.Context(), p.path("name"), text); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
 }

@@ -308,6 +308,7 @@ func (s *Server) plainRoutes(mux *http.ServeMux) {
 	s.shadowRoutes(mux)
 	s.topicRoutes(mux)
 	s.thingRetainedRoutes(mux)
+	s.settingRoutes(mux)
 	s.mappingRoutes(mux)
 	s.policyRoutes(mux)
 	s.auditRoutes(mux)

@@ -333,6 +333,6 @@ Resources:
 	if why := comes("c2", ports[0], "gateway"); !strings.Contains(why, "bad user name") {
 		t.Errorf("a certificate without a serial number: %q", why)
 	}
-	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "SerialNumber is missing", "sluice template put")
+	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "SerialNumber is missing", "sluice template set")
 	eventuallyPrints(t, n, "audit --action enroll-certificate", "lamp-7", "authority/factory")
 }

@@ -440,8 +440,9 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.PromQL = n.router
 	parts.Commands = n.commands
 	parts.Notifications = n.notifier
-	parts.Connectors = n.connectorService()
-	parts.Peers = n.openComparisons()
+	services := backend.SettingServices{Receivers: n.notifier, Connectors: n.connectorService(), Peers: n.openComparisons()}
+	parts.Connectors, parts.Peers = services.Connectors, services.Peers
+	parts.Settings = n.backend.DeclaredSettings(services)
 	parts.Models = n.modelService()
 	parts.Sites, parts.Entry = n.sites, sites.Entry{Service: n.provision, Sites: n.sites}
 	parts.Probes = &probes{node: n}

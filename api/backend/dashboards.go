@@ -46,12 +46,12 @@ func (b dashboards) Dashboard(ctx context.Context, name string) (v1.Dashboard, e
 
 func (b dashboards) PutDashboard(ctx context.Context, name string, req v1.DashboardRequest) (v1.Dashboard, error) {
 	d := v1.Dashboard{Name: name, Panels: req.Panels, Variables: req.Variables}
-	if err := feature.Require(b.Meta.State().Feature, feature.Analytics, "dashboards"); err != nil {
-		return d, kindError{err, api.ErrConflict}
+	if err := b.require(feature.Analytics, "dashboards"); err != nil {
+		return d, err
 	}
 	if dashboard.Extended(&d) { // an older node would drop these fields when it edits the dashboard
-		if err := feature.Require(b.Meta.State().Feature, feature.Alerting, "panel types and dashboard variables"); err != nil {
-			return d, kindError{err, api.ErrConflict}
+		if err := b.require(feature.Alerting, "panel types and dashboard variables"); err != nil {
+			return d, err
 		}
 	}
 	err := b.Documents.Change(ctx, dashboard.Kind, name, func(old string) (string, error) {
@@ -70,12 +70,7 @@ func (b dashboards) PutDashboard(ctx context.Context, name string, req v1.Dashbo
 }
 
 func (b dashboards) RemoveDashboard(ctx context.Context, name string) error {
-	return b.Documents.Change(ctx, dashboard.Kind, name, func(old string) (string, error) {
-		if old == "" {
-			return "", dashboardNotFound(name)
-		}
-		return "", nil
-	})
+	return b.Documents.Change(ctx, dashboard.Kind, name, remove(dashboardNotFound(name)))
 }
 
 func dashboardNotFound(name string) error {

@@ -19,12 +19,9 @@ func (b *Backend) SetDeviceTags(ctx context.Context, tags []string) error {
 	if err != nil {
 		return kindError{err, api.ErrInvalid}
 	}
-	if err := feature.Require(b.Meta.State().Feature, feature.Safeguards, "setting device tags"); err != nil {
-		return kindError{err, api.ErrConflict}
+	if err := b.require(feature.Safeguards, "setting device tags"); err != nil {
+		return err
 	}
 	b.Documents.Texts(ctx, devicetag.Kind) // catches up, so that the change is compared with the latest version
-	if err := b.Documents.Change(ctx, devicetag.Kind, devicetag.Kind, func(string) (string, error) { return text, nil }); err != nil {
-		return refused(err)
-	}
-	return b.inForce(ctx, devicetag.Kind)
+	return b.changeDocument(ctx, devicetag.Kind, devicetag.Kind, replace(text))
 }

@@ -40,24 +40,12 @@ func (b *Backend) PutPolicy(ctx context.Context, name, text string) error {
 	if err := feature.Require(b.Meta.State().Feature, feature.AutoDryRun, "dry_run: auto"); err != nil && policy.Auto(text) {
 		return kindError{err, api.ErrInvalid}
 	}
-	return b.changePolicy(ctx, name, func(string) (string, error) { return text, nil })
+	return b.changeDocument(ctx, policy.Kind, name, replace(text))
 }
 
 // RemovePolicy implements api.Policies.
 func (b *Backend) RemovePolicy(ctx context.Context, name string) error {
-	return b.changePolicy(ctx, name, func(old string) (string, error) {
-		if old == "" {
-			return "", fmt.Errorf("policy %s: %w", name, api.ErrNotFound)
-		}
-		return "", nil
-	})
-}
-
-func (b *Backend) changePolicy(ctx context.Context, name string, edit func(string) (string, error)) error {
-	if err := b.Documents.Change(ctx, policy.Kind, name, edit); err != nil {
-		return refused(err)
-	}
-	return b.inForce(ctx, policy.Kind)
+	return b.removeDocument(ctx, policy.Kind, "policy", name)
 }
 
 // Explain implements api.Policies.

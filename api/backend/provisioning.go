@@ -42,14 +42,11 @@ func (b *Backend) PutTemplate(ctx context.Context, name, text string) error {
 		policies := b.Documents.Texts(ctx, policy.Kind)
 		for _, p := range t.PolicyNames() {
 			if _, ok := policies[p]; !ok {
-				return fmt.Errorf("PolicyName %q: no such policy. Create it first (sluice policy put, or sluice policy import for an AWS policy); its rules can select {fleet.policy: %s}: %w", p, p, api.ErrInvalid)
+				return fmt.Errorf("PolicyName %q: no such policy. Create it first (sluice policy set, or sluice policy import for an AWS policy); its rules can select {fleet.policy: %s}: %w", p, p, api.ErrInvalid)
 			}
 		}
 	}
-	if err := b.Documents.Change(ctx, provision.TemplatesKind, name, func(string) (string, error) { return text, nil }); err != nil {
-		return refused(err)
-	}
-	return b.inForce(ctx, provision.TemplatesKind)
+	return b.changeDocument(ctx, provision.TemplatesKind, name, replace(text))
 }
 
 // RemoveTemplate implements api.Provisioning.
@@ -70,7 +67,7 @@ func (b *Backend) RemoveTemplate(ctx context.Context, name string) error {
 
 func (b *Backend) hasTemplate(ctx context.Context, name string) error {
 	if _, ok := b.Documents.Texts(ctx, provision.TemplatesKind)[name]; !ok {
-		return fmt.Errorf("template %q does not exist: create it first (sluice template put %s FILE): %w", name, name, api.ErrInvalid)
+		return fmt.Errorf("template %q does not exist: create it first (sluice template set %s FILE): %w", name, name, api.ErrInvalid)
 	}
 	return nil
 }
@@ -86,19 +83,6 @@ func (b *Backend) provisioned(ctx context.Context, template string, c *x509.Cert
 		return "", fmt.Errorf("template %s cannot provision a device from this certificate: %w", template, err)
 	}
 	return d.ID, nil
-}
-
-func (b *Backend) removeDocument(ctx context.Context, kind, what, name string) error {
-	err := b.Documents.Change(ctx, kind, name, func(old string) (string, error) {
-		if old == "" {
-			return "", fmt.Errorf("%s %s: %w", what, name, api.ErrNotFound)
-		}
-		return "", nil
-	})
-	if err != nil {
-		return refused(err)
-	}
-	return b.inForce(ctx, kind)
 }
 
 // Claims implements api.Provisioning.

@@ -68,8 +68,8 @@ func (b *Backend) retentionDelay() string {
 // ChangeRetention implements api.Retention.
 func (b *Backend) ChangeRetention(ctx context.Context, rule v1.RetentionRule, dryRun, confirm bool) (v1.RetentionChange, error) {
 	out := v1.RetentionChange{Delay: b.retentionDelay()}
-	if err := feature.Require(b.Meta.State().Feature, feature.Analytics, "setting retention rules"); err != nil {
-		return out, kindError{err, api.ErrConflict}
+	if err := b.require(feature.Analytics, "setting retention rules"); err != nil {
+		return out, err
 	}
 	if dryRun {
 		old, next, err := b.editRetention(b.Documents.Texts(ctx, retention.Kind)[retention.Kind], rule)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
@@ -41,12 +42,12 @@ func (b *Backend) compileRule(name string, req *v1.RuleDefinition, version int) 
 	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
-	if err := feature.Require(b.Meta.State().Feature, feature.Analytics, "rules on readings"); err != nil {
-		return nil, kindError{err, api.ErrConflict}
+	if err := b.require(feature.Analytics, "rules on readings"); err != nil {
+		return nil, err
 	}
 	if req.Within != "" {
-		if err := feature.Require(b.Meta.State().Feature, feature.Prediction, "forecast rules"); err != nil {
-			return nil, kindError{err, api.ErrConflict}
+		if err := b.require(feature.Prediction, "forecast rules"); err != nil {
+			return nil, err
 		}
 	}
 	spec, invalid := b.specOf(req)
@@ -135,7 +136,7 @@ func (b *Backend) storeRule(ctx context.Context, r *rules.Rule) (warnings []stri
 	if err != nil {
 		return nil, err
 	}
-	err = b.changeRule(ctx, r.Name, func(string) (string, error) { return r.Text, nil })
+	err = b.changeRule(ctx, r.Name, replace(r.Text))
 	if warnings = survey.Warnings(r); err == nil && r.Within > 0 {
 		warnings = append(warnings, b.seedRule(ctx, r, survey.Devices)...)
 	}
@@ -193,12 +194,7 @@ func (b *Backend) awaitRule(ctx context.Context, name string) error {
 
 // RemoveHealthRule implements api.Fleet.
 func (b *Backend) RemoveHealthRule(ctx context.Context, name string) error {
-	return b.changeRule(ctx, name, func(old string) (string, error) {
-		if old == "" {
-			return "", noSuchRule(name)
-		}
-		return "", nil
-	})
+	return b.changeRule(ctx, name, remove(noSuchRule(name)))
 }
 
 func (b *Backend) changeRule(ctx context.Context, name string, edit func(string) (string, error)) error {
@@ -206,16 +202,13 @@ func (b *Backend) changeRule(ctx context.Context, name string, edit func(string)
 		return err
 	}
 	inShards := false // the old or the new version is in the logs of the shards
-	err := b.Documents.Change(ctx, health.Settings, name, func(old string) (string, error) {
+	err := b.changeDocument(ctx, health.Settings, name, func(old string) (string, error) {
 		text, err := edit(old)
 		inShards = b.hasAlerting() || rules.OnReadings(old) || rules.OnReadings(text)
 		return text, err
 	})
-	if err != nil {
-		return refused(err)
-	}
-	if err := b.inForce(ctx, health.Settings); err != nil || !inShards {
+	if err != nil || !inShards {
 		return err
 	}
-	return b.awaitRule(ctx, name)
+	return settings.AfterCommit(ctx, func(ctx context.Context) error { return b.awaitRule(ctx, name) })
 }

@@ -69,14 +69,5 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 
 // RevokeToken implements api.Tokens.
 func (b *Backend) RevokeToken(ctx context.Context, name string) error {
-	err := b.Documents.Change(ctx, token.Kind, name, func(old string) (string, error) {
-		if old == "" {
-			return "", fmt.Errorf("token %s: %w", name, api.ErrNotFound)
-		}
-		return "", nil
-	})
-	if err != nil {
-		return refused(err)
-	}
-	return b.inForce(ctx, token.Kind)
+	return b.removeDocument(ctx, token.Kind, "token", name)
 }

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -18,10 +16,5 @@ func (c *Client) DeviceTags(ctx context.Context) (v1.DeviceTags, error) {
 
 // SetDeviceTags replaces the additional device tags. An empty list leaves only the built-in ones.
 func (c *Client) SetDeviceTags(ctx context.Context, tags []string) (v1.DeviceTags, error) {
-	body, err := json.Marshal(v1.DeviceTags{Tags: append([]string{}, tags...)})
-	if err != nil {
-		return v1.DeviceTags{}, fmt.Errorf("encode device tags: %w", err)
-	}
-	header := http.Header{"Content-Type": {"application/json"}}
-	return ask[v1.DeviceTags](ctx, c, &call{method: http.MethodPut, path: deviceTagsPath, body: body, header: header})
+	return sendRepeatable[v1.DeviceTags](ctx, c, http.MethodPut, deviceTagsPath, v1.DeviceTags{Tags: append([]string{}, tags...)})
 }

@@ -23,10 +23,7 @@ func (c *Client) Mapping(ctx context.Context, name string) ([]byte, error) {
 
 // PutMapping replaces one, or makes it, and returns when the nodes use it.
 func (c *Client) PutMapping(ctx context.Context, name string, rules []byte) error {
-	_, err := ask[struct{}](ctx, c, &call{
-		method: http.MethodPut, path: "/api/v1/mappings/" + url.PathEscape(name), body: rules, header: http.Header{"Content-Type": {"application/yaml"}},
-	})
-	return err
+	return c.putText(ctx, "/api/v1/mappings/"+url.PathEscape(name), rules)
 }
 
 // RemoveMapping removes one; v1.ErrNotFound when there is none.

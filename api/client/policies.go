@@ -22,10 +22,7 @@ func (c *Client) Policy(ctx context.Context, name string) ([]byte, error) {
 
 // PutPolicy replaces one, or makes it, and returns when the nodes follow it.
 func (c *Client) PutPolicy(ctx context.Context, name string, text []byte) error {
-	_, err := ask[struct{}](ctx, c, &call{
-		method: http.MethodPut, path: "/api/v1/policies/" + url.PathEscape(name), body: text, header: http.Header{"Content-Type": {"application/yaml"}},
-	})
-	return err
+	return c.putText(ctx, "/api/v1/policies/"+url.PathEscape(name), text)
 }
 
 // RemovePolicy removes one; v1.ErrNotFound when there is none.

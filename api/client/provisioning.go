@@ -28,8 +28,7 @@ func (c *Client) Template(ctx context.Context, name string) ([]byte, error) {
 
 // PutTemplate replaces a template, or makes one; v1.ErrInvalid says what has no translation.
 func (c *Client) PutTemplate(ctx context.Context, name string, text []byte) error {
-	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPut, path: templatesPath + "/" + url.PathEscape(name), body: text, header: http.Header{"Content-Type": {"application/yaml"}}})
-	return err
+	return c.putText(ctx, templatesPath+"/"+url.PathEscape(name), text)
 }
 
 // RemoveTemplate removes one.

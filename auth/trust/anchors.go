@@ -174,7 +174,7 @@ func (a *Anchors) AlarmDetails(now time.Time) (out []alarm.Alarm) {
 		switch end := x.certificate.NotAfter; {
 		case now.After(end):
 			out = append(out, alarm.Newf(alarm.DeviceCAExpiring, "ca/"+x.name,
-				"device CA %s has expired (%s) and cannot register new devices: add its replacement with sluice ca add, then run sluice ca remove %s", x.name, end.Format(time.DateTime), x.name))
+				"device CA %s has expired (%s) and cannot register new devices: add its replacement with sluice ca add, then run sluice ca delete %s", x.name, end.Format(time.DateTime), x.name))
 		case now.Add(expiresSoon).After(end):
 			out = append(out, alarm.Newf(alarm.DeviceCAExpiring, "ca/"+x.name,
 				"device CA %s expires at %s: add its replacement with sluice ca add", x.name, end.Format(time.DateTime)))

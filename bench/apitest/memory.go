@@ -508,6 +508,7 @@ func (c *Cluster) Everything() api.Backend {
 	b.Scaling = struct{ api.Scaling }{}
 	b.Dashboards = struct{ boards }{}
 	b.Connectors = struct{ api.Connectors }{}
+	b.Settings = struct{ api.Settings }{}
 	b.Peers = struct{ api.Peers }{}
 	b.Models = struct{ api.Models }{}
 	b.Resizer = struct{ api.Resizer }{}

@@ -41,7 +41,11 @@ func (r *run) startPumps(ctx context.Context) error {
 		if err := cl.SetMinChange(ctx, pumpSensor, 40); err != nil {
 			return err
 		}
-		return cl.SetPeers(ctx, "pumps", v1.PeerComparison{Sensors: []string{pumpSensor}, Where: `id like "pump*"`})
+		_, err := cl.Apply(ctx, v1.ApplyRequest{Settings: []v1.Setting{{
+			SettingID: v1.SettingID{Kind: "peers", Name: "pumps"},
+			Spec:      fmt.Appendf(nil, `{"sensors": [%q], "where": "id like \"pump*\""}`, pumpSensor),
+		}}})
+		return err
 	})
 	if err != nil {
 		return err

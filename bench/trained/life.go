@@ -18,7 +18,7 @@ import (
 // LifeExample locates examples/remaining-life and its requirements.
 type LifeExample struct {
 	Data   string `required:"" placeholder:"DIR" help:"Directory containing the FD001 files of C-MAPSS, directly or in cmapss/."`
-	Python string `default:"python3" placeholder:"PROGRAM" help:"Python 3.12 or later, with scikit-learn and skl2onnx."`
+	Python string `default:"python3" placeholder:"PROGRAM" help:"Python 3.12 or later, with scikit-learn, skl2onnx and clients/python."`
 	Script string `default:"examples/remaining-life/run.py" help:"Script of the example, in the source tree."`
 }
 

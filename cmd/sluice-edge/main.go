@@ -12,6 +12,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"github.com/sluice-iot/sluice/internal/lib/release"
 	"io"
 	"os"
 	"os/signal"
@@ -123,7 +124,7 @@ func buildVersion() string {
 	if info, ok := debug.ReadBuildInfo(); ok && strings.HasPrefix(info.Main.Version, "v") {
 		return cmp.Or(version, info.Main.Version[1:])
 	}
-	return cmp.Or(version, "0.0.0-dev")
+	return cmp.Or(version, release.Version+"-dev")
 }
 
 func versionCommand(*flag.FlagSet) action {

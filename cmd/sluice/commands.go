@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/notifycmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/securitycmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/servercmd"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/storagecmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/toolcmd"
 )
@@ -29,6 +30,8 @@ type cli struct {
 	Dev        servercmd.DevCmd        `cmd:"" section:"Nodes and configuration" help:"Run a local development cluster."`
 	SmokeTest  servercmd.SmokeCmd      `cmd:"" help:"Check that a local cluster stores and returns data."`
 	Node       servercmd.NodeCmd       `cmd:"" help:"Run one node in the foreground."`
+	Apply      settingscmd.ApplyCmd    `cmd:"" role:"operator" help:"Apply rules, policies and other settings from files."`
+	Settings   settingscmd.SettingsCmd `cmd:"" help:"List, export or delete the cluster's settings."`
 	Config     servercmd.ConfigCmd     `cmd:"" help:"Validate or print a node's configuration."`
 	Probe      servercmd.ProbeCmd      `cmd:"" role:"anybody" help:"Check a node's liveness or readiness."`
 	Kubernetes servercmd.KubernetesCmd `cmd:"" help:"Run the pod lifecycle hooks of the Helm chart."`
@@ -81,13 +84,13 @@ type cli struct {
 	CA     securitycmd.CACmd     `cmd:"" name:"ca" help:"Manage CAs trusted for device mTLS."`
 	Audit  securitycmd.AuditCmd  `cmd:"" help:"List, export or verify the audit log."`
 
-	Backup    storagecmd.BackupCmd    `cmd:"" section:"Storage and backups" help:"Create, verify and restore cluster backups."`
+	Backup    storagecmd.BackupCmd    `cmd:"" section:"Storage, backups and tools" help:"Create, verify and restore cluster backups."`
 	Archive   storagecmd.ArchiveCmd   `cmd:"" help:"Restore readings from an archive."`
 	Retention storagecmd.RetentionCmd `cmd:"" help:"Manage retention by sensor or group, with hourly rollups."`
 	Database  storagecmd.DatabaseCmd  `cmd:"" help:"Move to PostgreSQL or TimescaleDB; migrate its schema."`
 	WAL       storagecmd.WALCmd       `cmd:"" name:"wal" help:"Inspect the write-ahead log of a stopped node."`
 
-	Bench      toolcmd.BenchCmd      `cmd:"" section:"Tools" help:"Run benchmarks and plan capacity."`
+	Bench      toolcmd.BenchCmd      `cmd:"" help:"Run benchmarks and plan capacity."`
 	Completion cmdline.CompletionCmd `cmd:"" help:"Print a completion script for bash, zsh or fish."`
 	Help       cmdline.HelpCmd       `cmd:"" help:"Show help for a command."`
 	Version    toolcmd.VersionCmd    `cmd:"" help:"Print the version."`

@@ -13,6 +13,14 @@ var examples = cmdline.Examples{
 		`sluice node --config /etc/sluice/sluice.yaml`,
 		`sluice node --config node.yaml --set mqtt.listen=127.0.0.1:1883`,
 	},
+	"apply": {
+		`sluice apply -f settings --dry-run`,
+		`sluice apply -f settings --prune`,
+	},
+	"settings export": {
+		`sluice settings export -o settings`,
+		`sluice settings export rule dashboard`,
+	},
 	"config validate": {
 		`sluice config validate /etc/sluice/sluice.yaml`,
 	},

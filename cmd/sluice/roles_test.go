@@ -26,6 +26,8 @@ import (
 
 // asked are arguments with which each command asks the API for all that it can ask. A new command has its line here.
 var asked = map[string]string{
+	"settings kinds": "", "settings list": "", "settings export": "", "settings show": "rule r", "settings delete": "rule r", "notify show": "r", "peers show": "p",
+	"apply": "-", "feed sink show": "-", "feed source show": "-", // the kinds decide: TestApplySettings in e2e
 	"trace":      "d",
 	"promql":     "1",
 	"forecast":   "wrong",
@@ -44,30 +46,30 @@ var asked = map[string]string{
 	"device logins":       "learn",
 	"top":                 "--count 1",
 	"device health":       "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
-	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule remove": "r", "anomalies rule test": "t>1",
-	"rule list": "", "rule show": "r", "rule set": "r t>1", "rule remove": "r", "rule test": "t>1",
+	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule delete": "r", "anomalies rule test": "t>1",
+	"rule list": "", "rule show": "r", "rule set": "r t>1", "rule delete": "r", "rule test": "t>1",
 	"alert list": "", "alert show": "1", "alert summary": "", "alert ack": "1",
 	"device import": "-", // it needs a CSV file, then does what register does
 	"query":         "d", "anomalies list": "", "anomalies maintenance": "d --clear", "anomalies normal": "1", "anomalies target": "2", "anomalies range": "t --clear",
 	"anomalies min-change": "t 1", "peers list": "", "peers set": "p --sensors t", "peers delete": "p",
 	"feed sink list": "", "feed sink delete": "s", "feed sink set": "s --kafka 127.0.0.1:1 --topic t --no-wait",
 	"feed source list": "", "feed source delete": "s", "feed source set": "s --kafka 127.0.0.1:1 --topic t --no-wait",
-	"mapping list": "", "mapping show": "m", "mapping set": "--ready zigbee2mqtt", "mapping remove": "m",
-	"policy list": "", "policy get": "p", "policy put": "p FILE", "policy remove": "p", "policy test": "d publish t", "policy refusals": "",
+	"mapping list": "", "mapping show": "m", "mapping set": "--ready zigbee2mqtt", "mapping delete": "m",
+	"policy list": "", "policy show": "p", "policy set": "p FILE", "policy delete": "p", "policy test": "d publish t", "policy refusals": "",
 	"policy import":   "-", // it needs a policy of AWS, then does what put does
 	"aws import":      "-", // it needs lists of AWS, then does what device import, attributes set and policy put do
 	"quarantine list": "", "quarantine replay": "1", "quarantine drop": "1",
-	"template list": "", "template get": "t", "template put": "t FILE", "template remove": "t",
-	"firmware key add": "FILE", "firmware key list": "", "firmware key remove": "k", "firmware upload": "m 1 FILE --signature AA==",
+	"template list": "", "template show": "t", "template set": "t FILE", "template delete": "t",
+	"firmware key add": "FILE", "firmware key list": "", "firmware key delete": "k", "firmware upload": "m 1 FILE --signature AA==",
 	"firmware rollout start": "m 1", "firmware rollout list": "", "firmware rollout show": "r", "firmware rollout pause": "r", "firmware rollout resume": "r",
 	"firmware rollout advance": "r", "firmware rollout cancel": "r", "firmware rollout rollback": "r", "firmware rollout delete": "r",
 	"firmware list": "", "firmware show": "m 1", "firmware download": "m 1 FILE", "firmware delete": "m 1",
 	"gateway create": "s --devices d", "gateway code": "s", "gateway list": "", "gateway show": "s", "gateway set": "s --devices d", "gateway delete": "s",
 	"gateway config get": "s", "gateway config set": "-", "gateway config retry": "-", "gateway config delete": "-", // they need a site, then update its shadow
 	"claim create": "t", "claim list": "", "claim revoke": "c",
-	"notify list": "", "notify test": "r", "notify remove": "r", "notify silence add": "--device d --for 1h", "notify silence list": "", "notify silence remove": "s", "anomalies ack": "1",
+	"notify list": "", "notify test": "r", "notify delete": "r", "notify silence add": "--device d --for 1h", "notify silence list": "", "notify silence delete": "s", "anomalies ack": "1",
 	"notify set mail": "r --smtp 127.0.0.1:25 --from a@b --to c@d", "notify set slack": "r", "notify set alertmanager": "r", "notify set webhook": "r",
-	"ca list": "", "ca add": "FILE --name f --device {serial}", "ca revoked": "f FILE", "ca remove": "f", "ca test": "FILE", "clients refusals": "",
+	"ca list": "", "ca add": "FILE --name f --device {serial}", "ca revoked": "f FILE", "ca delete": "f", "ca test": "FILE", "clients refusals": "",
 	"clients list": "", "clients show": "c", "clients disconnect": "c", "retained list": "", "retained delete": "a --confirm",
 	"deadletter list": "", "deadletter show": "1", "deadletter replay": "1", "deadletter drop": "1",
 	"import": "FILE --state none", "simulate": "--duration 1ms", "log level": "debug", "cluster init": "", "cluster replicas": "3", "drain": "n1",

@@ -189,7 +189,7 @@ func highErrorRate(d *drill) {
 	good, bad := filepath.Join(d.TempDir(), "good.yaml"), filepath.Join(d.TempDir(), "bad.yaml")
 	must(d.T, errors.Join(os.WriteFile(good, fmt.Appendf(nil, policy, "devices"), 0o600), os.WriteFile(bad, fmt.Appendf(nil, policy, "device"), 0o600)))
 	d.export("POLICY=site", "FILE="+good)
-	_, err := d.try("sluice policy put site " + bad)
+	_, err := d.try("sluice policy set site " + bad)
 	must(d.T, err)
 	d.paged(`kind="mqtt"`)
 	d.run("Diagnosis", `outcome="refused"`, `reason="not_authorized"`, "devices/", "site")

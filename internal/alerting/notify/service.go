@@ -204,15 +204,14 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 	if err != nil {
 		return alertapi.Receiver{}, err
 	}
-	s.awaitShards(ctx, name, true)
-	return alertapi.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, nil
+	return alertapi.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, s.awaitShards(ctx, name, true)
 }
 
 // RemoveReceiver implements api.Notifications.
 func (s *Service) RemoveReceiver(ctx context.Context, name string) error {
 	err := s.remove(ctx, receiversKind, "receiver", name)
 	if err == nil {
-		s.awaitShards(ctx, name, false)
+		return s.awaitShards(ctx, name, false)
 	} else if name == builtInName && errors.Is(err, device.ErrNotFound) && s.builtInReceiver(ctx) != nil {
 		return invalid(errors.New("this receiver is built in: remove alerts.webhook from the configuration of every node"))
 	}
@@ -221,15 +220,33 @@ func (s *Service) RemoveReceiver(ctx context.Context, name string) error {
 
 // awaitShards gives the shards a few seconds to learn of a change, so that the caller's next alert counts. A shard without a
 // leader follows later.
-func (s *Service) awaitShards(ctx context.Context, name string, present bool) {
-	inParallel(ctx, int(s.deps.Meta.State().Shards), func(ctx context.Context, id int) {
-		for {
-			status, err := s.shardStatus(ctx, telemetry.ShardID(id))
-			if err == nil && slices.Contains(status.Receivers, name) == present || !retry.Wait(ctx, 50*time.Millisecond) {
-				return
+func (s *Service) awaitShards(ctx context.Context, name string, present bool) error {
+	return settings.AfterCommit(ctx, func(ctx context.Context) error {
+		inParallel(ctx, int(s.deps.Meta.State().Shards), func(ctx context.Context, id int) {
+			for {
+				status, err := s.shardStatus(ctx, telemetry.ShardID(id))
+				if err == nil && slices.Contains(status.Receivers, name) == present || !retry.Wait(ctx, 50*time.Millisecond) {
+					return
+				}
 			}
-		}
+		})
+		return nil
 	})
+}
+
+// Definitions returns the stored receivers with their secrets. One that cannot be decrypted has none.
+func (s *Service) Definitions(ctx context.Context) (map[string]alertapi.ReceiverRequest, error) {
+	all := map[string]alertapi.ReceiverRequest{}
+	for name, text := range s.deps.Settings.Texts(ctx, receiversKind) {
+		var req alertapi.ReceiverRequest
+		if r, err := openReceiver(s.deps.Keys, name, text); err == nil {
+			req = r.ReceiverRequest
+		} else if err := json.Unmarshal([]byte(text), &req.ReceiverSettings); err != nil {
+			return nil, fmt.Errorf("decode receiver %s: %w", name, err)
+		}
+		all[name] = req
+	}
+	return all, nil
 }
 
 // TestReceiver implements api.Notifications. The test comes from the node that sends notifications, because firewalls and

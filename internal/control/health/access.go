@@ -14,7 +14,7 @@ func access(c *Cluster, f *Findings) {
 	switch none, dry := policy.Open(c.State.Settings[policy.Kind].Texts); {
 	case none && mode == devices.Required: // each has what is its own
 	case none:
-		f.notice("every MQTT client may publish and subscribe on all topics: restrict access with `sluice policy put`; a policy with `dry_run: true` previews what it would deny (docs/guides/security.md)")
+		f.notice("every MQTT client may publish and subscribe on all topics: restrict access with `sluice policy set`; a policy with `dry_run: true` previews what it would deny (docs/guides/security.md)")
 	case dry:
 		f.notice("every MQTT client may publish and subscribe on all topics, because all policies are in dry-run mode: `sluice policy refusals` shows what they would deny; remove `dry_run: true` to enforce them")
 	}

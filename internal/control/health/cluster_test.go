@@ -71,7 +71,7 @@ func TestStatusSaysWhatIsMissing(t *testing.T) {
 		"three zones": {zones: "abc"},
 		"no policies": {
 			zones: "abc", change: func(st *meta.State) { st.Settings = nil },
-			notices: []string{"every MQTT client may publish and subscribe on all topics: restrict access with `sluice policy put`"},
+			notices: []string{"every MQTT client may publish and subscribe on all topics: restrict access with `sluice policy set`"},
 		},
 		"policies run dry": {
 			zones: "abc", change: func(st *meta.State) { st.Settings[policy.Kind].Texts["site"] = "dry_run: true" },

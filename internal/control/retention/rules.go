@@ -180,6 +180,12 @@ func (r Rules) shortens(next Rules, groups, sensors []string) bool {
 	return shorter("") || slices.ContainsFunc(sensors, shorter)
 }
 
+// ShortensOnMove reports whether a device keeps any sensor for less time after its groups change.
+func (r Rules) ShortensOnMove(from, to []string) bool {
+	sensors, _ := names(r)
+	return slices.ContainsFunc(append(sensors, ""), func(sensor string) bool { return r.Keep(to, sensor) < r.Keep(from, sensor) })
+}
+
 // ShortensAny is Shortens for any groups that a device could be in. Two suffice: those of the old and the new winning rule.
 func (r Rules) ShortensAny(next Rules) bool {
 	sensors, groups := names(r, next)

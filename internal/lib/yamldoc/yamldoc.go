@@ -29,6 +29,31 @@ func Text(file []byte) string {
 // Parse returns the single document of a Text, or nil if it is empty. Errors have the form "NAME:LINE: cause". The caller
 // checks for duplicate keys.
 func Parse(name, text string) (ast.Node, error) {
+	file, err := parseFile(name, text)
+	if err != nil {
+		return nil, err
+	}
+	var body ast.Node
+	for _, doc := range file.Docs {
+		switch doc.Body.(type) {
+		case nil, *ast.NullNode, *ast.CommentNode, *ast.CommentGroupNode, *ast.DirectiveNode:
+			continue
+		}
+		if body != nil {
+			return nil, fmt.Errorf("%s:%d: a second document begins: remove the --- line", name, doc.Body.GetToken().Position.Line)
+		}
+		body = doc.Body
+	}
+	return body, nil
+}
+
+// SyntaxError returns the first syntax error of a Text with any number of documents, or nil.
+func SyntaxError(name, text string) error {
+	_, err := parseFile(name, text)
+	return err
+}
+
+func parseFile(name, text string) (*ast.File, error) {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		content := strings.TrimLeft(line, " \t")
@@ -50,18 +75,7 @@ func Parse(name, text string) (ast.Node, error) {
 		line, cause := explain(err, lines)
 		return nil, fmt.Errorf("%s:%d: %s", name, line, cause)
 	}
-	var body ast.Node
-	for _, doc := range file.Docs {
-		switch doc.Body.(type) {
-		case nil, *ast.NullNode, *ast.CommentNode, *ast.CommentGroupNode, *ast.DirectiveNode:
-			continue
-		}
-		if body != nil {
-			return nil, fmt.Errorf("%s:%d: a second document begins: remove the --- line", name, doc.Body.GetToken().Position.Line)
-		}
-		body = doc.Body
-	}
-	return body, nil
+	return file, nil
 }
 
 // joinColons corrects the lexer, which splits the address in {addresses: [host:443]} although no space follows the colon.

@@ -116,7 +116,7 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 	if err := s.Control.SetComparison(ctx, name, nil); err != nil {
 		return err
 	}
-	return s.closeAll(ctx, name)
+	return settings.AfterCommit(ctx, func(ctx context.Context) error { return s.closeAll(ctx, name) })
 }
 
 // Band implements api.Peers.

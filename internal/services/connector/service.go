@@ -80,7 +80,10 @@ func (s *Service) Put(ctx context.Context, direction v1.ConnectorDirection, name
 		return v1.Connector{}, requestError{err, v1.ErrInvalid}
 	}
 	if direction == v1.ConnectorSink { // first, so that the sink never runs without a position
-		if err := s.Feed.Create(ctx, d.consumer(), consumers.Start(cfg.From != fromNow)); err != nil {
+		create := func(ctx context.Context) error {
+			return s.Feed.Create(ctx, d.consumer(), consumers.Start(cfg.From != fromNow))
+		}
+		if err := settings.BeforeCommit(ctx, create); err != nil {
 			return v1.Connector{}, fmt.Errorf("create the feed consumer of %s: %w", d.id, err)
 		}
 	}
@@ -134,18 +137,35 @@ func (s *Service) Delete(ctx context.Context, direction v1.ConnectorDirection, n
 	})
 	known := err == nil || errors.Is(err, v1.ErrNotFound)
 	if known && direction == v1.ConnectorSource && s.Level() >= feature.Safeguards {
-		return cmp.Or(s.Settings.Change(ctx, settings.Checkpoints, name, func(string) (string, error) { return "", nil }), err)
+		return settings.AfterCommit(ctx, func(ctx context.Context) error { // checkpoints change too often to be part of a transaction
+			return cmp.Or(s.Settings.Change(ctx, settings.Checkpoints, name, func(string) (string, error) { return "", nil }), err)
+		})
 	}
 	if !known || direction != v1.ConnectorSink || !validName.MatchString(name) || s.Level() < feature.Analytics {
 		return err
 	}
-	switch failed := s.Feed.Delete(ctx, i.consumer()); {
-	case errors.Is(failed, v1.ErrNotFound):
-		return err
-	case failed != nil:
-		return fmt.Errorf("delete the feed consumer of %s: %w", i, failed)
+	return settings.AfterCommit(ctx, func(ctx context.Context) error {
+		switch failed := s.Feed.Delete(ctx, i.consumer()); {
+		case errors.Is(failed, v1.ErrNotFound):
+			return err
+		case failed != nil:
+			return fmt.Errorf("delete the feed consumer of %s: %w", i, failed)
+		}
+		return nil
+	})
+}
+
+// Definitions returns the connectors of a direction with their secrets.
+func (s *Service) Definitions(ctx context.Context, direction v1.ConnectorDirection) (map[string]v1.ConnectorConfig, error) {
+	all := map[string]v1.ConnectorConfig{}
+	for name, text := range s.Settings.Texts(ctx, kind(direction)) {
+		d, err := parse(id{direction, name}, text)
+		if d == nil { // an invalid definition can still be replaced
+			return nil, err
+		}
+		all[name] = d.ConnectorConfig
 	}
-	return nil
+	return all, nil
 }
 
 // requestError has the text of one error and the HTTP status of another.

@@ -6,10 +6,12 @@ import (
 	"regexp"
 	"runtime/debug"
 	"strings"
+
+	"github.com/sluice-iot/sluice/internal/lib/release"
 )
 
 // unversioned is what the linker leaves when it is told nothing.
-const unversioned = "0.0.0-dev"
+const unversioned = release.Version + "-dev"
 
 // Version and Revision identify the binary. They do not change after Init.
 var (

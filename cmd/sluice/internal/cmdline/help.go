@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -68,11 +69,9 @@ func printAll(options kong.HelpOptions, k *kong.Context) error {
 		return err
 	}
 	var b strings.Builder
-	for _, n := range k.Model.Children {
-		for _, leaf := range n.Leaves(true) {
-			if former := n.Tag.Get("formerly"); former != "" {
-				fmt.Fprintf(&b, "  %s%s\n    Same as %s.\n", former, strings.TrimPrefix(leaf.Summary(), n.Name), leaf.Path())
-			}
+	for _, leaf := range k.Model.Leaves(true) {
+		if former := formerPath(leaf); former != leaf.Path() {
+			fmt.Fprintf(&b, "  %s%s\n    Same as %s.\n", former, strings.TrimPrefix(leaf.Summary(), leaf.Path()), leaf.Path())
 		}
 	}
 	if b.Len() == 0 {
@@ -82,9 +81,17 @@ func printAll(options kong.HelpOptions, k *kong.Context) error {
 	return err
 }
 
+// formerPath is the path of a command in earlier releases.
+func formerPath(n *kong.Node) string {
+	if n.Parent == nil {
+		return ""
+	}
+	return strings.TrimSpace(formerPath(n.Parent) + " " + cmp.Or(n.Tag.Get("formerly"), n.Name))
+}
+
 func printOverview(w io.Writer, root *kong.Node) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Usage: %s <command> [flags]\n\n%s\n\n", root.Name, root.Help)
+	fmt.Fprintf(&b, "Usage: %s <command> [flags]\n%s\n\n", root.Name, root.Help)
 	for _, n := range root.Children {
 		if title := n.Tag.Get("section"); title != "" {
 			fmt.Fprintf(&b, "%s:\n", title)

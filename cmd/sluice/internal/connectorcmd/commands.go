@@ -4,20 +4,23 @@ import (
 	"context"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 )
 
 // SinkCmd is the command "sluice feed sink".
 type SinkCmd struct {
-	Set    sinkSetCmd    `cmd:"" role:"admin" help:"Create or replace a sink."`
-	List   sinkListCmd   `cmd:"" role:"admin" help:"List sinks with state, lag and last error."`
-	Delete sinkDeleteCmd `cmd:"" role:"admin" help:"Delete a sink and its position in the feed."`
+	Set    sinkSetCmd         `cmd:"" role:"admin" help:"Create or replace a sink."`
+	List   sinkListCmd        `cmd:"" role:"admin" help:"List sinks with state, lag and last error."`
+	Show   settingscmd.Show   `cmd:"" kind:"sink" role:"admin" help:"Print a sink as YAML, without secrets."`
+	Delete settingscmd.Delete `cmd:"" kind:"sink" role:"admin" help:"Delete a sink and its position in the feed."`
 }
 
 // SourceCmd is the command "sluice feed source".
 type SourceCmd struct {
-	Set    sourceSetCmd    `cmd:"" role:"admin" help:"Create or replace a source."`
-	List   sourceListCmd   `cmd:"" role:"admin" help:"List sources with state, lag and last error."`
-	Delete sourceDeleteCmd `cmd:"" role:"admin" help:"Delete a source. Its consumer group remains."`
+	Set    sourceSetCmd       `cmd:"" role:"admin" help:"Create or replace a source."`
+	List   sourceListCmd      `cmd:"" role:"admin" help:"List sources with state, lag and last error."`
+	Show   settingscmd.Show   `cmd:"" kind:"source" role:"admin" help:"Print a source as YAML, without secrets."`
+	Delete settingscmd.Delete `cmd:"" kind:"source" role:"admin" help:"Delete a source. Its consumer group remains."`
 }
 
 type sinkSetCmd struct {
@@ -46,10 +49,8 @@ func (c *sourceSetCmd) Run(ctx context.Context) error {
 }
 
 type (
-	sinkListCmd     struct{ listFlags }
-	sourceListCmd   struct{ listFlags }
-	sinkDeleteCmd   struct{ deleteFlags }
-	sourceDeleteCmd struct{ deleteFlags }
+	sinkListCmd   struct{ listFlags }
+	sourceListCmd struct{ listFlags }
 )
 
 // Run implements kong.
@@ -57,9 +58,3 @@ func (c *sinkListCmd) Run(ctx context.Context) error { return c.list(ctx, v1.Con
 
 // Run implements kong.
 func (c *sourceListCmd) Run(ctx context.Context) error { return c.list(ctx, v1.ConnectorSource) }
-
-// Run implements kong.
-func (c *sinkDeleteCmd) Run(ctx context.Context) error { return c.delete(ctx, v1.ConnectorSink) }
-
-// Run implements kong.
-func (c *sourceDeleteCmd) Run(ctx context.Context) error { return c.delete(ctx, v1.ConnectorSource) }

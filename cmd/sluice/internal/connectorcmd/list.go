@@ -63,18 +63,3 @@ func printNotice(d v1.ConnectorDirection, c *v1.Connector) {
 		fmt.Fprintf(output.Stderr, "%s %s: duplicates discarded by NATS: %s\n", d, c.Name, output.Count(c.Duplicates))
 	}
 }
-
-type deleteFlags struct {
-	connect.APIFlags
-	Name string `arg:"" help:"Name of the connector."`
-}
-
-func (f *deleteFlags) delete(ctx context.Context, d v1.ConnectorDirection) error {
-	return f.With(func(cl *client.Client) error {
-		if err := cl.DeleteConnector(ctx, d, f.Name); err != nil {
-			return err
-		}
-		fmt.Fprintf(output.Stdout, "%s %s deleted\n", d, f.Name)
-		return nil
-	})
-}

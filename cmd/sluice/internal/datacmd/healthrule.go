@@ -15,14 +15,15 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
 )
 
 type healthRuleCmd struct {
-	List   healthRuleListCmd   `cmd:"" role:"viewer" help:"List rules and the number of devices that trigger each."`
-	Set    healthRuleSetCmd    `cmd:"" role:"operator" help:"Create or replace a rule that raises an anomaly for every active device matching a condition."`
-	Test   healthRuleTestCmd   `cmd:"" role:"viewer" help:"Show the anomalies that a rule would have raised on stored readings."`
-	Remove healthRuleRemoveCmd `cmd:"" role:"operator" help:"Remove a rule and close its anomalies."`
+	List   healthRuleListCmd  `cmd:"" role:"viewer" help:"List rules and the number of devices that trigger each."`
+	Set    healthRuleSetCmd   `cmd:"" role:"operator" help:"Create or replace a rule that raises an anomaly for every active device matching a condition."`
+	Test   healthRuleTestCmd  `cmd:"" role:"viewer" help:"Show the anomalies that a rule would have raised on stored readings."`
+	Delete settingscmd.Delete `cmd:"" kind:"rule" formerly:"remove" role:"operator" help:"Delete a rule and close its anomalies."`
 }
 
 type healthRuleListCmd struct {
@@ -232,20 +233,4 @@ func (f *backtestFlags) print(result *v1.Backtest, noun string) error {
 		warn(fmt.Sprintf("only the earliest %d %s are listed", len(result.Alerts), noun))
 	}
 	return nil
-}
-
-type healthRuleRemoveCmd struct {
-	connect.APIFlags
-	Name string `arg:"" help:"Name of the rule."`
-}
-
-// Run implements kong.
-func (c *healthRuleRemoveCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		if err := cl.RemoveHealthRule(ctx, c.Name); err != nil {
-			return err
-		}
-		fmt.Fprintf(output.Stdout, "rule %s removed\n", c.Name)
-		return nil
-	})
 }

@@ -10,21 +10,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/alecthomas/kong"
 	"github.com/tidwall/gjson"
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 	"github.com/sluice-iot/sluice/mapping"
 )
 
 // MappingCmd is the command "sluice mapping".
 type MappingCmd struct {
 	List     mappingListCmd     `cmd:"" role:"viewer" help:"List the cluster's mappings, or the built-in ones."`
-	Show     mappingShowCmd     `cmd:"" role:"viewer" help:"Print the rules of a mapping."`
+	Show     mappingShowCmd     `cmd:"" kind:"mapping" role:"viewer" help:"Print the rules of a mapping."`
 	Set      mappingSetCmd      `cmd:"" role:"operator" help:"Activate a mapping from a file, or a built-in mapping, on all nodes."`
-	Remove   mappingRemoveCmd   `cmd:"" role:"operator" help:"Remove mappings."`
+	Delete   settingscmd.Delete `cmd:"" kind:"mapping" formerly:"remove" role:"operator" help:"Delete mappings."`
 	Test     mappingTestCmd     `cmd:"" help:"Test rules against recorded messages, offline."`
 	Discover mappingDiscoverCmd `cmd:"" help:"Generate rules from Home Assistant MQTT discovery messages."`
 
@@ -57,12 +59,11 @@ func (c *mappingListCmd) Run(ctx context.Context) error {
 }
 
 type mappingShowCmd struct {
-	connect.APIFlags
-	Name  string `arg:"" help:"Name of the mapping."`
-	Ready bool   `help:"Show the built-in mapping with this name."`
+	settingscmd.Show
+	Ready bool `help:"Show the built-in mapping with this name."`
 }
 
-func (c *mappingShowCmd) Run(ctx context.Context) error {
+func (c *mappingShowCmd) Run(ctx context.Context, k *kong.Context) error {
 	if c.Ready {
 		text, err := mapping.Ready(c.Name)
 		if err == nil {
@@ -70,13 +71,7 @@ func (c *mappingShowCmd) Run(ctx context.Context) error {
 		}
 		return err
 	}
-	return c.With(func(cl *client.Client) error {
-		text, err := cl.Mapping(ctx, c.Name)
-		if err == nil {
-			_, err = output.ExactOut().Write(text)
-		}
-		return err
-	})
+	return c.Show.Run(ctx, k)
 }
 
 // rulesFlag names the rules that a command is about.
@@ -128,23 +123,6 @@ func (c *mappingSetCmd) Run(ctx context.Context) error {
 				return err
 			}
 			fmt.Fprintf(output.Stdout, "mapping %s: %d rules active\n", name, len(mapping.Topics(text)))
-		}
-		return nil
-	})
-}
-
-type mappingRemoveCmd struct {
-	connect.APIFlags
-	Name []string `arg:"" help:"Names of the mappings."`
-}
-
-func (c *mappingRemoveCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		for _, name := range c.Name {
-			if err := cl.RemoveMapping(ctx, name); err != nil {
-				return err
-			}
-			fmt.Fprintln(output.Stdout, name, "removed")
 		}
 		return nil
 	})

@@ -11,14 +11,16 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 	"github.com/sluice-iot/sluice/internal/model/peers"
 )
 
 // PeersCmd is the command "sluice peers".
 type PeersCmd struct {
-	List   peersListCmd   `cmd:"" role:"viewer" default:"withargs" help:"List the comparisons and their status."`
-	Set    peersSetCmd    `cmd:"" role:"operator" help:"Create or replace a comparison."`
-	Delete peersDeleteCmd `cmd:"" role:"operator" help:"Delete a comparison and close its alerts."`
+	List   peersListCmd       `cmd:"" role:"viewer" default:"withargs" help:"List the comparisons and their status."`
+	Set    peersSetCmd        `cmd:"" role:"operator" help:"Create or replace a comparison."`
+	Show   settingscmd.Show   `cmd:"" kind:"peers" role:"viewer" help:"Print a comparison as YAML."`
+	Delete settingscmd.Delete `cmd:"" kind:"peers" role:"operator" help:"Delete a comparison and close its alerts."`
 }
 
 type peersSetCmd struct {
@@ -72,21 +74,5 @@ func (c *peersListCmd) Run(ctx context.Context) error {
 				output.Count(p.Groups), output.Count(p.Compared), output.Count(p.Open), until, cmp.Or(p.LastError, p.Note, "-"))
 		}
 		return t.Flush()
-	})
-}
-
-type peersDeleteCmd struct {
-	connect.APIFlags
-	Name string `arg:"" help:"Name of the comparison."`
-}
-
-// Run implements kong.
-func (c *peersDeleteCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		err := cl.DeletePeers(ctx, c.Name)
-		if err == nil {
-			fmt.Fprintf(output.Stdout, "comparison %s is deleted\n", c.Name)
-		}
-		return err
 	})
 }

@@ -11,15 +11,16 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 )
 
 // RuleCmd is sluice rule.
 type RuleCmd struct {
-	Set    ruleSetCmd    `cmd:"" role:"operator" help:"Create or replace a rule."`
-	List   ruleListCmd   `cmd:"" role:"viewer" help:"List rules with their numbers of firing and unevaluated devices."`
-	Show   ruleShowCmd   `cmd:"" role:"viewer" help:"Show a rule and the devices for which it cannot be evaluated."`
-	Test   ruleTestCmd   `cmd:"" role:"viewer" help:"Show the alerts that a rule would have raised on stored readings."`
-	Remove ruleRemoveCmd `cmd:"" role:"operator" help:"Remove a rule and close its alerts."`
+	Set    ruleSetCmd         `cmd:"" role:"operator" help:"Create or replace a rule."`
+	List   ruleListCmd        `cmd:"" role:"viewer" help:"List rules with their numbers of firing and unevaluated devices."`
+	Show   ruleShowCmd        `cmd:"" role:"viewer" help:"Show a rule and the devices for which it cannot be evaluated."`
+	Test   ruleTestCmd        `cmd:"" role:"viewer" help:"Show the alerts that a rule would have raised on stored readings."`
+	Delete settingscmd.Delete `cmd:"" kind:"rule" formerly:"remove" role:"operator" help:"Delete a rule and close its alerts."`
 }
 
 // definitionFlags define when a rule fires.
@@ -241,21 +242,5 @@ func (c *ruleTestCmd) Run(ctx context.Context) (err error) {
 			return err
 		}
 		return c.Test.print(&result, "alerts")
-	})
-}
-
-type ruleRemoveCmd struct {
-	connect.APIFlags
-	Name string `arg:"" help:"Name of the rule."`
-}
-
-// Run implements kong.
-func (c *ruleRemoveCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		if err := cl.RemoveRule(ctx, c.Name); err != nil {
-			return err
-		}
-		fmt.Fprintf(output.Stdout, "rule %s removed\n", c.Name)
-		return nil
 	})
 }

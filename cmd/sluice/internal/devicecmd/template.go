@@ -10,16 +10,17 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 )
 
 // TemplateCmd is the command "sluice template".
 type TemplateCmd struct {
-	List   templateListCmd   `cmd:"" role:"viewer" help:"List provisioning templates and their parameters."`
-	Get    templateGetCmd    `cmd:"" role:"viewer" help:"Print a template."`
-	Put    templatePutCmd    `cmd:"" role:"admin" help:"Create or replace a template on all nodes."`
-	Test   templateTestCmd   `cmd:"" help:"Evaluate a template file with the given parameters, offline."`
-	Remove templateRemoveCmd `cmd:"" role:"admin" help:"Remove templates; provisioned devices are unaffected."`
+	List   templateListCmd    `cmd:"" role:"viewer" help:"List provisioning templates and their parameters."`
+	Show   settingscmd.Show   `cmd:"" kind:"template" formerly:"get" role:"viewer" help:"Print a template."`
+	Set    templatePutCmd     `cmd:"" formerly:"put" role:"admin" help:"Create or replace a template on all nodes."`
+	Test   templateTestCmd    `cmd:"" help:"Evaluate a template file with the given parameters, offline."`
+	Delete settingscmd.Delete `cmd:"" kind:"template" formerly:"remove" role:"admin" help:"Delete templates; provisioned devices are unaffected."`
 }
 
 type templateListCmd struct{ connect.APIFlags }
@@ -36,22 +37,6 @@ func (c *templateListCmd) Run(ctx context.Context) error {
 			t.Row(one.Name, output.Printable(strings.Join(one.Needed, " ")), output.Printable(strings.Join(one.Optional, " ")))
 		}
 		return t.Flush()
-	})
-}
-
-type templateGetCmd struct {
-	connect.APIFlags
-	Name string `arg:"" help:"Name of the template."`
-}
-
-// Run implements kong.
-func (c *templateGetCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		text, err := cl.Template(ctx, c.Name)
-		if err == nil {
-			_, err = output.ExactOut().Write(text)
-		}
-		return err
 	})
 }
 
@@ -99,22 +84,4 @@ func (c *templateTestCmd) Run(context.Context) error {
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
 	return enc.Encode(d)
-}
-
-type templateRemoveCmd struct {
-	connect.APIFlags
-	Name []string `arg:"" help:"Names of the templates."`
-}
-
-// Run implements kong.
-func (c *templateRemoveCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		for _, name := range c.Name {
-			if err := cl.RemoveTemplate(ctx, name); err != nil {
-				return err
-			}
-			fmt.Fprintln(output.Stdout, name, "removed")
-		}
-		return nil
-	})
 }

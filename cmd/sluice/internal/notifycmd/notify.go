@@ -11,15 +11,17 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 )
 
 // NotifyCmd is the command "sluice notify".
 type NotifyCmd struct {
-	List    listCmd    `cmd:"" role:"viewer" help:"List receivers with their routes and delivery status."`
-	Set     setCmd     `cmd:"" help:"Create or replace a receiver."`
-	Test    testCmd    `cmd:"" role:"operator" help:"Send a test notification and print the receiver's response."`
-	Remove  removeCmd  `cmd:"" role:"admin" help:"Remove a receiver and its undelivered notifications."`
-	Silence silenceCmd `cmd:"" help:"Hold back the notifications of matching alerts for a time."`
+	List    listCmd            `cmd:"" role:"viewer" help:"List receivers with their routes and delivery status."`
+	Set     setCmd             `cmd:"" help:"Create or replace a receiver."`
+	Test    testCmd            `cmd:"" role:"operator" help:"Send a test notification and print the receiver's response."`
+	Show    settingscmd.Show   `cmd:"" kind:"receiver" role:"viewer" help:"Print a receiver as YAML, without secrets."`
+	Delete  settingscmd.Delete `cmd:"" kind:"receiver" formerly:"remove" role:"admin" help:"Delete a receiver and its undelivered notifications."`
+	Silence silenceCmd         `cmd:"" help:"Hold back the notifications of matching alerts for a time."`
 }
 
 type listCmd struct {
@@ -83,22 +85,6 @@ func (c *testCmd) Run(ctx context.Context) error {
 			return fmt.Errorf("the test from node %s to receiver %s failed: %s", result.Node, c.Name, result.Response)
 		}
 		fmt.Fprintf(output.Stdout, "receiver %s accepted the test from node %s: %s\n", c.Name, result.Node, result.Response)
-		return nil
-	})
-}
-
-type removeCmd struct {
-	connect.APIFlags
-	Name string `arg:"" help:"Name of the receiver."`
-}
-
-// Run implements kong.
-func (c *removeCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		if err := cl.RemoveReceiver(ctx, c.Name); err != nil {
-			return err
-		}
-		fmt.Fprintf(output.Stdout, "receiver %s removed\n", c.Name)
 		return nil
 	})
 }

@@ -14,15 +14,16 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 )
 
 // CACmd is the command "sluice ca".
 type CACmd struct {
-	List    caListCmd    `cmd:"" role:"viewer" help:"List the CAs trusted for device mTLS."`
-	Add     caAddCmd     `cmd:"" role:"admin" help:"Add or replace a CA, with a rule that derives the device id."`
-	Test    caTestCmd    `cmd:"" role:"viewer" help:"Show which device a certificate authenticates as, or why it is rejected."`
-	Revoked caRevokedCmd `cmd:"" role:"operator" help:"Update a CA's certificate revocation list (CRL)."`
-	Remove  caRemoveCmd  `cmd:"" role:"admin" help:"Remove CAs; devices that are already registered keep working."`
+	List    caListCmd          `cmd:"" role:"viewer" help:"List the CAs trusted for device mTLS."`
+	Add     caAddCmd           `cmd:"" role:"admin" help:"Add or replace a CA, with a rule that derives the device id."`
+	Test    caTestCmd          `cmd:"" role:"viewer" help:"Show which device a certificate authenticates as, or why it is rejected."`
+	Revoked caRevokedCmd       `cmd:"" role:"operator" help:"Update a CA's certificate revocation list (CRL)."`
+	Delete  settingscmd.Delete `cmd:"" kind:"ca" formerly:"remove" role:"admin" help:"Delete CAs; devices that are already registered keep working."`
 }
 
 type caListCmd struct {
@@ -143,23 +144,5 @@ func (c *caRevokedCmd) Run(ctx context.Context) error {
 			fmt.Fprintf(output.Stdout, "CA %s: %d certificates revoked on all nodes\n", c.Name, n)
 		}
 		return err
-	})
-}
-
-type caRemoveCmd struct {
-	connect.APIFlags
-	Name []string `arg:"" help:"Names of the CAs."`
-}
-
-// Run implements kong.
-func (c *caRemoveCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		for _, name := range c.Name {
-			if err := cl.RemoveDeviceAuthority(ctx, name); err != nil {
-				return err
-			}
-			fmt.Fprintln(output.Stdout, name, "removed")
-		}
-		return nil
 	})
 }

@@ -18,18 +18,19 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
 )
 
 // PolicyCmd is the command "sluice policy".
 type PolicyCmd struct {
-	List     policyListCmd     `cmd:"" role:"viewer" help:"List the cluster's access policies (ACLs)."`
-	Get      policyGetCmd      `cmd:"" role:"viewer" help:"Print a policy."`
-	Put      policyPutCmd      `cmd:"" role:"admin" help:"Create or replace a policy from a file, on all nodes."`
-	Remove   policyRemoveCmd   `cmd:"" role:"admin" help:"Remove policies. With no policies, MQTT clients are unrestricted."`
-	Test     policyTestCmd     `cmd:"" role:"viewer" help:"Check whether a device may perform an action, and which rule decides."`
-	Refusals policyRefusalsCmd `cmd:"" role:"viewer" help:"Show denied requests, including dry-run denials, and the rule that would allow each."`
-	Import   policyImportCmd   `cmd:"" role:"admin" help:"Convert an AWS IoT Core policy and store it."`
+	List     policyListCmd      `cmd:"" role:"viewer" help:"List the cluster's access policies (ACLs)."`
+	Show     settingscmd.Show   `cmd:"" kind:"policy" formerly:"get" role:"viewer" help:"Print a policy."`
+	Set      policyPutCmd       `cmd:"" formerly:"put" role:"admin" help:"Create or replace a policy from a file, on all nodes."`
+	Delete   settingscmd.Delete `cmd:"" kind:"policy" formerly:"remove" role:"admin" help:"Delete policies. With no policies, MQTT clients are unrestricted."`
+	Test     policyTestCmd      `cmd:"" role:"viewer" help:"Check whether a device may perform an action, and which rule decides."`
+	Refusals policyRefusalsCmd  `cmd:"" role:"viewer" help:"Show denied requests, including dry-run denials, and the rule that would allow each."`
+	Import   policyImportCmd    `cmd:"" role:"admin" help:"Convert an AWS IoT Core policy and store it."`
 }
 
 type policyListCmd struct{ connect.APIFlags }
@@ -54,22 +55,6 @@ func policyState(dry bool) string {
 		return "dry run"
 	}
 	return "in force"
-}
-
-type policyGetCmd struct {
-	connect.APIFlags
-	Name string `arg:"" help:"Name of the policy."`
-}
-
-// Run implements kong.
-func (c *policyGetCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		text, err := cl.Policy(ctx, c.Name)
-		if err == nil {
-			_, err = output.ExactOut().Write(text)
-		}
-		return err
-	})
 }
 
 type policyPutCmd struct {
@@ -114,24 +99,6 @@ func putPolicy(ctx context.Context, cl *client.Client, name string, text []byte)
 	}
 	fmt.Fprintf(output.Stdout, "policy %s: %d rules, %s on all nodes\n", name, rules, policyState(dry))
 	return nil
-}
-
-type policyRemoveCmd struct {
-	connect.APIFlags
-	Name []string `arg:"" help:"Names of the policies."`
-}
-
-// Run implements kong.
-func (c *policyRemoveCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		for _, name := range c.Name {
-			if err := cl.RemovePolicy(ctx, name); err != nil {
-				return err
-			}
-			fmt.Fprintln(output.Stdout, name, "removed")
-		}
-		return nil
-	})
 }
 
 type policyTestCmd struct {

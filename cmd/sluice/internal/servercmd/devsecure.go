@@ -119,7 +119,7 @@ read:
   %s
 status:
   %s
-for other commands, such as sluice device register, sluice token create and sluice policy put:
+for other commands, such as sluice device register, sluice token create and sluice policy set:
   export %s SLUICE_TOKEN=%s
 
 All other clients are rejected. %s contains all secrets. Ctrl-C stops the cluster.

@@ -113,7 +113,7 @@ func (l *Login) enroll(ctx context.Context, c *broker.Credentials, w *claim) (br
 	switch {
 	case invalid(err) && of.Device == "":
 		return broker.Identity{}, refuse(fmt.Sprintf("CA %s issued the certificate, but template %s cannot provision a device from it: %v", of.Authority, of.Template, err), "",
-			"correct the template (sluice template put), or register the device individually")
+			"correct the template (sluice template set), or register the device individually")
 	case invalid(err):
 		return broker.Identity{}, refuse(fmt.Sprintf("CA %s issued the certificate, but device %s cannot be registered: %v", of.Authority, of.Device, err), "", "see sluice device credentials "+of.Device)
 	case err != nil:

@@ -231,7 +231,7 @@ func (s *Service) create(ctx context.Context, c *Claim, request []byte) (Issued,
 }
 
 func noTemplate(name string) *Error {
-	return refuse(http.StatusNotFound, "ResourceNotFound", "provisioning template %q not found: create it with sluice template put %s FILE", name, name)
+	return refuse(http.StatusNotFound, "ResourceNotFound", "provisioning template %q not found: create it with sluice template set %s FILE", name, name)
 }
 
 func (s *Service) tokenKey() ([]byte, error) {
@@ -348,7 +348,7 @@ func (s *Service) device(ctx context.Context, who Caller, template string, own c
 			d.Policies[i] = imported
 			d.Attributes[telemetry.FleetPolicy] = strings.Join(d.Policies, ",")
 		default:
-			return d, invalid(fmt.Errorf("template %s requires policy %q, which does not exist: create it with sluice policy put", template, name))
+			return d, invalid(fmt.Errorf("template %s requires policy %q, which does not exist: create it with sluice policy set", template, name))
 		}
 	}
 	return d, nil

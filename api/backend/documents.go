@@ -1,0 +1,54 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// changeDocument edits a setting, and waits until all reachable nodes use it.
+func (b *Backend) changeDocument(ctx context.Context, kind, name string, edit func(old string) (string, error)) error {
+	if err := b.Documents.Change(ctx, kind, name, edit); err != nil {
+		return refused(err)
+	}
+	return settings.AfterCommit(ctx, func(ctx context.Context) error { return b.inForce(ctx, kind) })
+}
+
+// replace is the edit that stores a text.
+func replace(text string) func(string) (string, error) {
+	return func(string) (string, error) { return text, nil }
+}
+
+// remove is the edit that deletes a document, or returns notFound.
+func remove(notFound error) func(string) (string, error) {
+	return func(old string) (string, error) {
+		if old == "" {
+			return "", notFound
+		}
+		return "", nil
+	}
+}
+
+func (b *Backend) removeDocument(ctx context.Context, kind, noun, name string) error {
+	return b.changeDocument(ctx, kind, name, remove(fmt.Errorf("%s %s: %w", noun, name, api.ErrNotFound)))
+}
+
+// require refuses a change until the cluster has a feature level.
+func (b *Backend) require(level uint32, subject string) error {
+	if err := feature.Require(b.Meta.State().Feature, level, subject); err != nil {
+		return kindError{err, api.ErrConflict}
+	}
+	return nil
+}
+
+// refused makes a setting that is not accepted the caller's mistake.
+func refused(err error) error {
+	if errors.As(err, new(*settings.InvalidError)) {
+		return kindError{err, api.ErrInvalid}
+	}
+	return err
+}

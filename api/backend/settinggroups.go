@@ -1,0 +1,208 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/internal/apply"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/control/retention"
+	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// regroupTime bounds the work of one request, because proxies close a connection that is silent for a minute.
+const regroupTime = 20 * time.Second
+
+// groupSpec lists all members of a group: the named devices, and those that match Where when it is applied.
+type groupSpec struct {
+	Where   string   `json:"where,omitempty"`
+	Devices []string `json:"devices"`
+}
+
+// groupEditor edits groups for one request. Members are stored in the shards, outside the transaction. They are added before
+// it commits and removed afterwards, so that no device lacks the group that a policy or retention rule names.
+type groupEditor struct {
+	*Backend
+	names []string // of the groups to read; nil is all
+
+	stored, edited map[string]groupSpec
+	groupsOf       map[string][]string // by known device, as stored
+	joins, leaves  map[string][]string // by device
+	matches        map[string][]string // by filter
+	deadline       time.Time
+}
+
+// namedGroupsMax keeps the filter for the members of named groups short.
+const namedGroupsMax = 16
+
+// namedGroups returns the groups of a request, or nil if all must be read.
+func namedGroups(req *v1.ApplyRequest) (names []string) {
+	ids := slices.Clone(req.Delete)
+	for _, s := range req.Settings {
+		ids = append(ids, s.SettingID)
+	}
+	for _, id := range ids {
+		if id.Kind == "group" {
+			names = append(names, id.Name)
+		}
+	}
+	if slices.Contains(req.Prune, "group") || len(names) > namedGroupsMax ||
+		slices.ContainsFunc(names, func(name string) bool { return telemetry.CheckGroup(name) != nil || strings.ContainsAny(name, `"\`) }) {
+		return nil
+	}
+	return names
+}
+
+// find returns the IDs of devices in order, and records their groups.
+func (g *groupEditor) find(ctx context.Context, q machine.DeviceQuery) (ids []string, _ error) {
+	for m, err := range retention.Members(ctx, g.Shards, q) {
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, m.ID)
+		g.groupsOf[m.ID] = slices.Compact(slices.Sorted(slices.Values(m.Groups)))
+	}
+	return ids, nil
+}
+
+func (g *groupEditor) read(ctx context.Context) (map[string]groupSpec, error) {
+	if g.edited != nil {
+		return g.edited, nil
+	}
+	g.stored, g.groupsOf, g.matches = map[string]groupSpec{}, map[string][]string{}, map[string][]string{}
+	g.joins, g.leaves = map[string][]string{}, map[string][]string{}
+	where := `group like "*"`
+	if g.names != nil {
+		where = `group in ("` + strings.Join(g.names, `", "`) + `")`
+	}
+	ids, err := g.find(ctx, machine.DeviceQuery{Where: where})
+	for _, id := range ids {
+		for _, name := range g.groupsOf[id] {
+			g.stored[name] = groupSpec{Devices: append(g.stored[name].Devices, id)}
+		}
+	}
+	g.edited = maps.Clone(g.stored)
+	return g.edited, err
+}
+
+// fills reports whether a filter names a group that gets its first members.
+func (g *groupEditor) fills(where string) bool {
+	for name := range g.edited {
+		if g.stored[name].Devices == nil && strings.Contains(where, name) {
+			return true
+		}
+	}
+	return false
+}
+
+func (g *groupEditor) set(ctx context.Context, name string, spec groupSpec) error {
+	if err := telemetry.CheckGroup(name); err != nil {
+		return apply.Invalid("name", "%v", err)
+	}
+	for i, id := range spec.Devices {
+		if !telemetry.ValidDeviceID(id) {
+			return apply.Invalid(fmt.Sprint("spec.devices.", i), "invalid device ID %.140q: use letters, digits and . _ : @ = ~ -", id)
+		}
+	}
+	matches, err := g.matching(ctx, spec.Where)
+	if err != nil {
+		return err
+	}
+	unread := slices.DeleteFunc(slices.Clone(spec.Devices), func(id string) bool { _, read := g.groupsOf[id]; return read })
+	for batch := range slices.Chunk(unread, api.DevicesMax) {
+		if _, err := g.find(ctx, machine.DeviceQuery{IDs: batch}); err != nil {
+			return err
+		}
+	}
+	members := slices.Concat(spec.Devices, matches)
+	slices.Sort(members)
+	return g.replace(ctx, name, slices.Compact(members))
+}
+
+func (g *groupEditor) matching(ctx context.Context, where string) ([]string, error) {
+	ids, cached := g.matches[where]
+	if cached || where == "" {
+		return ids, nil
+	}
+	if _, err := filter.ParseSelector(where); err != nil {
+		return nil, apply.Invalid("spec.where", "where: %v", err)
+	}
+	ids, err := g.find(ctx, machine.DeviceQuery{Where: where})
+	g.matches[where] = ids
+	return ids, err
+}
+
+// without returns the difference of two sorted lists.
+func without(all, some []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(id string) bool { _, found := slices.BinarySearch(some, id); return found })
+}
+
+func (g *groupEditor) replace(ctx context.Context, name string, members []string) error {
+	added, removed := without(members, g.stored[name].Devices), without(g.stored[name].Devices, members)
+	for _, id := range removed {
+		g.leaves[id] = append(g.leaves[id], name)
+	}
+	for _, id := range added {
+		if !slices.Contains(g.joins[id], name) {
+			g.joins[id] = append(g.joins[id], name)
+		}
+		if len(g.groupsOf[id])+len(g.joins[id]) > attributes.GroupsMax {
+			return apply.Invalid("name", "device %s would be in more than %d groups", id, attributes.GroupsMax)
+		}
+	}
+	if g.edited[name] = (groupSpec{Devices: members}); len(members) == 0 {
+		delete(g.edited, name)
+	}
+	if err := settings.BeforeCommit(ctx, func(ctx context.Context) error { return g.move(ctx, name, added, true) }); err != nil {
+		return err
+	}
+	return settings.AfterCommit(ctx, func(ctx context.Context) error { return g.move(ctx, name, removed, false) })
+}
+
+func (g *groupEditor) move(ctx context.Context, name string, ids []string, member bool) error {
+	for batch := range slices.Chunk(ids, api.DevicesMax) {
+		if g.deadline.IsZero() {
+			g.deadline = time.Now().Add(regroupTime)
+		} else if time.Now().After(g.deadline) {
+			return apply.ErrPending
+		}
+		if _, err := g.Regroup(ctx, name, batch, member); err != nil {
+			return fmt.Errorf("change the members of group %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// review names new devices, which may be misspelt, and finds a device whose readings would expire sooner in its new groups.
+func (g *groupEditor) review(ctx context.Context, _ string, before, after groupSpec) (review apply.Review, _ error) {
+	rules, err := g.retentionRules(ctx)
+	var unknown []string
+	compared := map[string]bool{}
+	for _, id := range slices.Concat(without(after.Devices, before.Devices), without(before.Devices, after.Devices)) {
+		old, known := g.groupsOf[id]
+		if !known {
+			unknown = append(unknown, id)
+			continue
+		}
+		next := slices.DeleteFunc(slices.Concat(old, g.joins[id]), func(name string) bool { return slices.Contains(g.leaves[id], name) })
+		if key := strings.Join(old, ",") + ",," + strings.Join(next, ","); !compared[key] {
+			compared[key] = true
+			if rules.ShortensOnMove(old, next) {
+				review.Risk = "devices such as " + id + " get a shorter retention, which permanently deletes readings"
+			}
+		}
+	}
+	if len(unknown) > 0 {
+		review.Warnings = []string{fmt.Sprintf("unknown devices are created: %d, such as %s", len(unknown), unknown[0])}
+	}
+	return review, err
+}

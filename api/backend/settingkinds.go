@@ -1,0 +1,210 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/sluice-iot/sluice/api/internal/apply"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/auth/policy"
+	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/control/identity/devices"
+	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/control/retention"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// kinds describes every kind of setting once. Routes, roles, audit records, commands and the file format follow from it.
+func (d declared) kinds(groupNames []string) apply.Kinds {
+	d.groups = &groupEditor{Backend: d.Backend, names: groupNames}
+	receivers, peers, boards, groups := d.services.Receivers, d.services.Peers, dashboards{d.Backend}, d.groups
+	return apply.Kinds{
+		apply.Define(v1.SettingKind{Name: "mapping", Role: auth.Operator}, apply.Store[string]{
+			Read: d.texts(meta.Mappings), Set: d.PutMapping, Delete: d.RemoveMapping,
+		}),
+		apply.Define(v1.SettingKind{Name: "device-tags", Role: auth.Operator, Single: true}, apply.Store[v1.DeviceTags]{
+			Read: func(ctx context.Context) (map[string]v1.DeviceTags, error) {
+				tags, err := d.DeviceTags(ctx)
+				return single(v1.DeviceTags{Tags: tags}, len(tags) > 0), err
+			},
+			Set:    func(ctx context.Context, _ string, t v1.DeviceTags) error { return d.SetDeviceTags(ctx, t.Tags) },
+			Delete: func(ctx context.Context, _ string) error { return d.SetDeviceTags(ctx, nil) },
+		}),
+		apply.Define(v1.SettingKind{Name: "policy", Role: auth.Admin}, apply.Store[string]{
+			Read: d.texts(policy.Kind), Set: d.PutPolicy, Delete: d.RemovePolicy, Review: d.reviewPolicy,
+		}),
+		apply.Define(v1.SettingKind{Name: "template", Role: auth.Admin}, apply.Store[string]{
+			Read: d.texts(provision.TemplatesKind), Set: d.PutTemplate, Delete: d.RemoveTemplate,
+		}),
+		apply.Define(v1.SettingKind{Name: "retention", Role: auth.Admin, Single: true}, apply.Store[retentionSpec]{
+			Read: func(ctx context.Context) (map[string]retentionSpec, error) {
+				list, err := d.RetentionRules(ctx)
+				return single(retentionSpec{list.Rules}, len(list.Rules) > 0), err
+			},
+			Set: d.setRetention, Review: d.reviewRetention,
+			Delete: func(ctx context.Context, name string) error { return d.setRetention(ctx, name, retentionSpec{}) },
+		}),
+		apply.Define(v1.SettingKind{
+			Name: "receiver", Role: auth.Admin, Secrets: []string{"url", "headers", "template", "secret", "password", "oauth_client_secret"},
+		}, apply.Store[v1.ReceiverRequest]{
+			Read: receivers.Definitions, Delete: receivers.RemoveReceiver,
+			Set: func(ctx context.Context, name string, r v1.ReceiverRequest) error {
+				return errorOf(receivers.PutReceiver(ctx, name, r))
+			},
+		}),
+		apply.Define(v1.SettingKind{Name: "rule", Role: auth.Operator}, apply.Store[v1.RuleDefinition]{
+			Read: byName(func(ctx context.Context) ([]v1.Rule, error) { return d.RuleDefinitions(ctx), nil },
+				func(r v1.Rule) (string, v1.RuleDefinition) { return r.Name, r.RuleDefinition }),
+			Set: d.setRule, Delete: d.RemoveHealthRule, Review: d.reviewRule,
+		}),
+		apply.Define(v1.SettingKind{Name: "peers", Role: auth.Operator}, apply.Store[v1.PeerComparison]{
+			Read: byName(peers.List, func(p v1.Peers) (string, v1.PeerComparison) { return p.Name, p.PeerComparison }),
+			Set:  peers.Set, Delete: peers.Delete,
+		}),
+		d.connectorKind(v1.ConnectorSink),
+		d.connectorKind(v1.ConnectorSource),
+		apply.Define(v1.SettingKind{Name: "dashboard", Role: auth.Operator}, apply.Store[dashboardSpec]{
+			Read: byName(boards.Dashboards, func(b v1.Dashboard) (string, dashboardSpec) { return b.Name, dashboardSpec{b.Variables, b.Panels} }),
+			Set: func(ctx context.Context, name string, b dashboardSpec) error {
+				return errorOf(boards.PutDashboard(ctx, name, v1.DashboardRequest{Panels: b.Panels, Variables: b.Variables}))
+			},
+			Delete: boards.RemoveDashboard,
+		}),
+		apply.Define(v1.SettingKind{Name: "group", Role: auth.Operator}, apply.Store[groupSpec]{
+			Read: groups.read, Set: groups.set, Review: groups.review,
+			Delete: func(ctx context.Context, name string) error { return groups.replace(ctx, name, nil) },
+		}),
+	}
+}
+
+func (d declared) connectorKind(direction v1.ConnectorDirection) *apply.Kind {
+	connectors := d.services.Connectors
+	return apply.Define(v1.SettingKind{
+		Name: string(direction), Role: auth.Admin, ReadRole: auth.Admin, Secrets: []string{"key", "password", "token", "credentials"},
+	}, apply.Store[v1.ConnectorConfig]{
+		Read: func(ctx context.Context) (map[string]v1.ConnectorConfig, error) {
+			return connectors.Definitions(ctx, direction)
+		},
+		Set: func(ctx context.Context, name string, c v1.ConnectorConfig) error {
+			return errorOf(connectors.Put(ctx, direction, name, c))
+		},
+		Delete: func(ctx context.Context, name string) error { return connectors.Delete(ctx, direction, name) },
+	})
+}
+
+type dashboardSpec struct {
+	Variables []string   `json:"variables,omitempty"`
+	Panels    []v1.Panel `json:"panels"`
+}
+
+// retentionSpec has all rules, because they override each other.
+type retentionSpec struct {
+	Rules []v1.RetentionRule `json:"rules"`
+}
+
+func (d declared) texts(kind string) func(context.Context) (map[string]string, error) {
+	return func(ctx context.Context) (map[string]string, error) { return d.Documents.Texts(ctx, kind), nil }
+}
+
+func byName[E, T any](list func(context.Context) ([]E, error), split func(E) (string, T)) func(context.Context) (map[string]T, error) {
+	return func(ctx context.Context) (map[string]T, error) {
+		all, err := list(ctx)
+		specs := map[string]T{}
+		for _, element := range all {
+			name, spec := split(element)
+			specs[name] = spec
+		}
+		return specs, err
+	}
+}
+
+func single[T any](spec T, exists bool) map[string]T {
+	if !exists {
+		return nil
+	}
+	return map[string]T{apply.SingleName: spec}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// reviewPolicy also covers the first policy: as a dry run, it lifts the confinement that required logins bring.
+func (d declared) reviewPolicy(ctx context.Context, _, _, _ string) (review apply.Review, _ error) {
+	wasNone, wasDry := policy.Open(d.Meta.State().Settings[policy.Kind].Texts)
+	switch none, dry := policy.Open(d.Documents.Texts(ctx, policy.Kind)); {
+	case !wasNone && !wasDry && (none || dry):
+		review.Risk = "no policy would be enforced any more"
+	case wasNone && dry && d.Login.Mode() == devices.Required:
+		review.Risk = "with only dry-run policies, devices would no longer be confined to their own topics"
+	}
+	return review, nil
+}
+
+// setRule is SetRule without its queries of all devices, which unchanged rules do not need.
+func (d declared) setRule(ctx context.Context, name string, definition v1.RuleDefinition) error {
+	r, err := d.compileCurrent(name, &definition)
+	if err != nil {
+		return err
+	}
+	if err := d.changeRule(ctx, name, replace(r.Text)); err != nil || r.Within == 0 {
+		return err
+	}
+	return settings.AfterCommit(ctx, func(ctx context.Context) error {
+		survey, err := d.survey(ctx, r)
+		d.seedRule(ctx, r, survey.Devices) // the list of rules counts the devices that still lack a history
+		return err
+	})
+}
+
+func (d declared) reviewRule(ctx context.Context, name string, _, _ v1.RuleDefinition) (review apply.Review, _ error) {
+	for _, r := range d.storedRules(ctx, name) {
+		if d.groups.fills(r.Devices) { // the survey would find no device yet
+			continue
+		}
+		survey, err := d.survey(ctx, r.Rule)
+		if err != nil {
+			return review, err
+		}
+		review.Warnings = survey.Warnings(r.Rule)
+	}
+	return review, nil
+}
+
+func (d declared) setRetention(ctx context.Context, _ string, spec retentionSpec) error {
+	if err := d.require(feature.Analytics, "setting retention rules"); err != nil {
+		return err
+	}
+	text := ""
+	for i, rule := range spec.Rules {
+		path := fmt.Sprint("spec.rules.", i)
+		old, next, err := d.editRetention(text, rule)
+		switch {
+		case rule.Keep == "":
+			return apply.Invalid(path, "keep is missing: use a duration such as 30d, or forever")
+		case err != nil:
+			return apply.Invalid(path, "%v", err)
+		case len(next) == len(old):
+			return apply.Invalid(path, "an earlier rule has the same sensor and group")
+		}
+		text = next.Text()
+	}
+	return d.changeDocument(ctx, retention.Kind, retention.Kind, replace(text))
+}
+
+func (d declared) reviewRetention(ctx context.Context, _ string, before, _ retentionSpec) (apply.Review, error) {
+	old := retention.Rules{}
+	for _, rule := range before.Rules {
+		old[retention.Selector{Sensor: rule.Sensor, Group: rule.Group}], _ = retention.ParseKeep(rule.Keep) // it was stored
+	}
+	next, err := d.retentionRules(ctx)
+	if err != nil || !old.ShortensAny(next) {
+		return apply.Review{}, err
+	}
+	effect, err := d.retentionEffect(ctx, old, next)
+	if err != nil {
+		return apply.Review{}, err
+	}
+	return apply.Review{Risk: fmt.Sprintf("a shorter retention permanently deletes readings (with the present groups, at least %d of %d devices at once)",
+		effect.Readings, effect.Devices)}, nil
+}

@@ -1,0 +1,8 @@
+// Package apply compares declared settings with the cluster, and applies the difference.
+//
+// Each kind of setting is one [Kind], made of the functions that also serve its HTTP routes. A request first calls them in a
+// settings.Transaction that is discarded, and reads the result back. That validates everything with the cluster's own checks and
+// fills in defaults, so "60s" does not differ from "1m". Only the settings that differ are then written, in one log entry.
+//
+// Secrets enter as references and leave as references. The package has no state.
+package apply

@@ -1,0 +1,129 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/auth"
+)
+
+// Settings exports and applies the settings of all kinds. No result or error contains a secret.
+type Settings interface {
+	Kinds() []v1.SettingKind
+	// Export returns ErrNotFound for an unknown kind.
+	Export(ctx context.Context, kind string) ([]v1.Setting, error)
+	// Apply is harmless to repeat. Its result may be committed despite an error.
+	Apply(context.Context, *v1.ApplyRequest) (v1.ApplyResult, error)
+}
+
+// applyBodyBytesMax has room for groups with a million members.
+const applyBodyBytesMax = 64 << 20
+
+func (s *Server) settingRoutes(mux *http.ServeMux) {
+	if s.backend.Settings == nil {
+		return
+	}
+	const path = "/api/v1/settings"
+	register(s, auth.Viewer, huma.Operation{
+		OperationID: "setting-kinds", Method: http.MethodGet, Path: path, Summary: "List the kinds of settings", DefaultStatus: http.StatusOK,
+	}, func(context.Context, *params) (v1.SettingKindList, error) {
+		return v1.SettingKindList{Kinds: s.backend.Settings.Kinds()}, nil
+	})
+	s.plain(mux, auth.Viewer, huma.Operation{
+		OperationID: "export-settings", Method: http.MethodGet, Path: path + "/{kind}", Summary: "Export the settings of a kind, without secrets",
+		Parameters: []*huma.Param{pathParam("kind", "kind")}, Description: "Requires the read_role of the kind.",
+		Responses: map[string]*huma.Response{"200": jsonResponse[v1.SettingList](s, "The settings by name")},
+	}, s.exportSettings)
+	s.plain(mux, auth.Operator, huma.Operation{
+		OperationID: "apply-settings", Method: http.MethodPost, Path: path, Summary: "Create, replace and delete settings together",
+		Description: "Requires the role of every kind in the request. If a setting is invalid, nothing is changed.",
+		RequestBody: &huma.RequestBody{Required: true, Content: jsonResponse[v1.ApplyRequest](s, "").Content},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.ApplyResult](s, "The differences")},
+	}, s.applySettings)
+}
+
+// allowKinds checks the roles of the kinds that a request reads or changes.
+func (s *Server) allowKinds(r *http.Request, names ...string) error {
+	for _, k := range s.backend.Settings.Kinds() {
+		role := k.Role
+		if r.Method != http.MethodPost {
+			role = k.ReadRole
+		}
+		if !slices.Contains(names, k.Name) {
+			continue
+		}
+		if refusal := s.checkRole(r, role).refusal(); refusal != nil {
+			s.noteRefusal(r, infoOf(r.Context()).route, refusal)
+			return newProblem(refusal.Status, "kind %s: %s", k.Name, refusal.Text)
+		}
+	}
+	return nil
+}
+
+func (s *Server) exportSettings(w http.ResponseWriter, r *http.Request, p *params) error {
+	if err := errors.Join(p.err(), s.allowKinds(r, p.path("kind"))); err != nil {
+		return err
+	}
+	release, err := s.acquireRead(r.Context())
+	if err != nil {
+		return err
+	}
+	defer release()
+	list, err := s.backend.Settings.Export(r.Context(), p.path("kind"))
+	return respond(w, v1.SettingList{Settings: notNil(list)}, err)
+}
+
+func (s *Server) applySettings(w http.ResponseWriter, r *http.Request, p *params) error {
+	if err := p.err(); err != nil { // ?dry_run=true must not be ignored
+		return err
+	}
+	var req v1.ApplyRequest
+	body := json.NewDecoder(http.MaxBytesReader(w, r.Body, applyBodyBytesMax))
+	body.DisallowUnknownFields()
+	if err := body.Decode(&req); err != nil {
+		return invalid("read the request, which may have up to %d MiB of JSON: %v", applyBodyBytesMax>>20, err)
+	}
+	if body.More() { // reading to the end also lifts the deadline for the body
+		return invalid("the request has more than one JSON value")
+	}
+	kinds := slices.Clone(req.Prune)
+	for _, setting := range req.Settings {
+		kinds = append(kinds, setting.Kind)
+	}
+	for _, id := range req.Delete {
+		kinds = append(kinds, id.Kind)
+	}
+	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
+	infoOf(r.Context()).entry.Detail(map[string]string{"kinds": strings.Join(kinds, " "), "dry_run": strconv.FormatBool(req.DryRun)})
+	if err := s.allowKinds(r, kinds...); err != nil {
+		return err
+	}
+	result, err := s.backend.Settings.Apply(r.Context(), &req)
+	if result.Committed && s.backend.Audit != nil {
+		act := s.actOf(r, infoOf(r.Context()).route)
+		act.Who = s.who(r)
+		for _, c := range result.Changes {
+			act.Action, act.Target = string(c.Action)+"-setting", c.Kind+" "+c.Name
+			s.backend.Audit.Record(act, nil)
+		}
+	}
+	result.Changes = notNil(result.Changes)
+	return respond(w, result, err)
+}
+
+// respond writes the JSON response of a plain route, unless there is an error.
+func respond(w http.ResponseWriter, body any, err error) error {
+	if err == nil {
+		w.Header().Set("Content-Type", "application/json")
+		_ = marshalBody(w, body) // the client is gone if this fails
+	}
+	return err
+}

@@ -1,0 +1,247 @@
+package settingscmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
+	"github.com/sluice-iot/sluice/internal/lib/yamldoc"
+)
+
+// aliasNodesMax bounds the values that aliases add to a file, since they multiply.
+const aliasNodesMax = 1_000_000
+
+// reader turns files into a request.
+type reader struct {
+	kinds    []v1.SettingKind
+	request  v1.ApplyRequest
+	problems []error
+	skipped  []string
+	seen     map[string]bool // real paths
+}
+
+// readPath follows symbolic links and skips hidden entries, as the directory of a Kubernetes ConfigMap requires.
+func (r *reader) readPath(path string, named bool) error {
+	if real, err := filepath.EvalSymlinks(path); err == nil && r.seen[real] {
+		return nil
+	} else if err == nil {
+		r.seen[real] = true
+	}
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		entries, err := os.ReadDir(path)
+		for _, entry := range entries {
+			if err == nil && !strings.HasPrefix(entry.Name(), ".") {
+				err = r.readPath(filepath.Join(path, entry.Name()), false)
+			}
+		}
+		return err
+	}
+	if !named && !slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))) {
+		r.skipped = append(r.skipped, path)
+		return nil
+	}
+	text, err := flagvalue.ReadAll(path)
+	if err == nil {
+		r.parse(path, yamldoc.Text(text))
+	}
+	return err
+}
+
+// file is the state of parsing one file.
+type file struct {
+	*reader
+	name    string
+	lines   []string
+	paths   map[string]int // of the current document
+	aliased int
+	aliases []*yaml.Node // being expanded
+}
+
+func (f *file) errorAt(line int, format string, args ...any) error {
+	return fmt.Errorf("%s:%d: %s", f.name, line, fmt.Sprintf(format, args...))
+}
+
+var syntaxLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
+
+func (r *reader) parse(name, text string) {
+	f := &file{reader: r, name: name, lines: strings.Split(text, "\n")}
+	for documents := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var document yaml.Node
+		if err := documents.Decode(&document); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			// This parser names the line where the enclosing block begins, and yamldoc the line of the mistake.
+			line, _ := strconv.Atoi(strings.Trim(syntaxLine.FindString(err.Error()), "yaml: line"))
+			err = f.errorAt(max(line, 1), "invalid YAML: %s", syntaxLine.ReplaceAllString(err.Error(), ""))
+			r.problems = append(r.problems, cmp.Or(yamldoc.SyntaxError(name, text), err))
+			return
+		}
+		if root := document.Content[0]; root.Tag != "!!null" {
+			if err := f.document(root); err != nil {
+				r.problems = append(r.problems, err)
+			}
+		}
+	}
+}
+
+func (f *file) document(root *yaml.Node) error {
+	f.paths = map[string]int{}
+	value, err := f.value(root, "")
+	if err != nil {
+		return err
+	}
+	fields, _ := value.(map[string]any)
+	if fields["kind"] == nil {
+		return f.errorAt(root.Line, "kind is missing: a setting has the keys kind, name and spec")
+	}
+	s := v1.Setting{SettingID: v1.SettingID{Kind: strings.ToLower(fmt.Sprint(fields["kind"]))}, File: f.name, Lines: f.paths}
+	var kind v1.SettingKind // the cluster reports an unknown one
+	if i := slices.IndexFunc(f.kinds, func(k v1.SettingKind) bool { return k.Name == s.Kind }); i >= 0 {
+		kind = f.kinds[i]
+	}
+	for pair := range slices.Chunk(root.Content, 2) {
+		switch key, value := pair[0], pair[1]; {
+		case key.Value == "name":
+			s.Name = cmp.Or(value.Alias, value).Value
+		case key.Value == "spec" && kind.Text:
+			fields["spec"] = f.text(key, value, fields["spec"])
+		case key.Value != "spec" && key.Value != "kind":
+			return f.errorAt(key.Line, "unknown key %.80q: a setting has the keys kind, name and spec; indent its fields below spec with spaces", key.Value)
+		}
+	}
+	spec, _ := fields["spec"].(map[string]any)
+	for _, field := range kind.Secrets {
+		if err := f.resolve(spec[field], "spec."+field); err != nil {
+			return err
+		}
+	}
+	s.Spec, err = json.Marshal(fields["spec"])
+	f.request.Settings = append(f.request.Settings, s)
+	return err
+}
+
+// text returns the spec of a kind that stores YAML. Nested YAML is taken from the source, to keep its comments and lines.
+func (f *file) text(key, node *yaml.Node, value any) any {
+	switch {
+	case node.Style == yaml.LiteralStyle:
+		f.paths["text"] = node.Line + 1
+		return value
+	case cmp.Or(node.Alias, node).Kind == yaml.ScalarNode:
+		return value
+	case node.Style == yaml.FlowStyle || node.Alias != nil:
+		text, _ := json.Marshal(value) // it was built as JSON
+		return string(text)
+	}
+	f.paths["text"] = key.Line + 1
+	var b strings.Builder
+	for _, line := range f.lines[min(key.Line, len(f.lines)):] {
+		content := strings.TrimLeft(line, " ")
+		indent := len(line) - len(content)
+		if indent < key.Column && content != "" && content[0] != '#' && !strings.HasPrefix(content+" ", "- ") {
+			break
+		}
+		b.WriteString(line[min(indent, node.Column-1):] + "\n")
+	}
+	return strings.TrimRight(b.String(), "\n") + "\n"
+}
+
+// value converts a node to JSON. Only JSON's own numbers are numbers, so that the device 007 keeps its ID.
+func (f *file) value(n *yaml.Node, path string) (_ any, err error) {
+	if len(f.aliases) > 0 {
+		f.aliased += 1 + len(n.Value)/16
+	}
+	switch {
+	case f.aliased > aliasNodesMax || slices.Contains(f.aliases, n) || strings.Count(path, ".") > yamldoc.DepthMax:
+		return nil, f.errorAt(n.Line, "too many aliases or levels of nesting")
+	case n.Kind == yaml.AliasNode:
+		f.aliases = append(f.aliases, n)
+		defer func() { f.aliases = f.aliases[:len(f.aliases)-1] }()
+		return f.value(n.Alias, path)
+	case !strings.HasPrefix(n.Tag, "!!"):
+		return nil, f.errorAt(n.Line, "YAML tags are not supported: put a value that begins with ! in quotes")
+	case n.Kind == yaml.MappingNode:
+		return f.object(n, path)
+	case n.Kind == yaml.SequenceNode:
+		list := make([]any, len(n.Content))
+		for i := 0; i < len(list) && err == nil; i++ {
+			at := path + "." + strconv.Itoa(i)
+			f.paths[at] = n.Content[i].Line
+			list[i], err = f.value(n.Content[i], at)
+		}
+		return list, err
+	case n.Tag == "!!null":
+		return nil, nil
+	case n.Tag == "!!bool":
+		return strings.EqualFold(n.Value, "true"), nil
+	case (n.Tag == "!!int" || n.Tag == "!!float") && json.Valid([]byte(n.Value)):
+		return json.Number(n.Value), nil
+	}
+	return n.Value, nil
+}
+
+func (f *file) object(n *yaml.Node, path string) (map[string]any, error) {
+	object, own := map[string]any{}, map[string]bool{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		key := pair[0]
+		at := strings.TrimPrefix(path+"."+key.Value, ".")
+		if key.Kind != yaml.ScalarNode {
+			return nil, f.errorAt(key.Line, "invalid key: put a value that begins with {{ in quotes")
+		} else if own[key.Value] {
+			return nil, f.errorAt(key.Line, "duplicate key %.80q: remove it, or separate settings with a line ---", key.Value)
+		}
+		own[key.Value], f.paths[at] = true, key.Line
+		value, err := f.value(pair[1], at)
+		if err != nil {
+			return nil, err
+		}
+		merged, ok := value.(map[string]any)
+		if !ok || key.Tag != "!!merge" {
+			object[key.Value] = value
+			continue
+		}
+		for name, value := range merged {
+			if !own[name] {
+				object[name] = value
+			}
+		}
+	}
+	return object, nil
+}
+
+// resolve adds the secrets that a field refers to. A relative path starts at the file that has it.
+func (f *file) resolve(value any, path string) error {
+	object, _ := value.(map[string]any)
+	for key, inner := range object {
+		switch name, ok := inner.(string); {
+		case ok && key == "env":
+			f.request.Secrets["env:"+name] = strings.TrimRight(os.Getenv(name), "\r\n")
+		case ok && key == "file":
+			if !filepath.IsAbs(name) {
+				name = filepath.Join(filepath.Dir(f.name), name)
+			}
+			text, err := os.ReadFile(name)
+			secret := strings.TrimRight(yamldoc.Text(text), "\n")
+			if err != nil || secret == "" {
+				return f.errorAt(f.paths[path], "read secret: %v", cmp.Or(err, fmt.Errorf("%s is empty", name)))
+			}
+			object[key], f.request.Secrets["file:"+name] = name, secret
+		default:
+			if err := f.resolve(inner, path+"."+key); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,5 @@
+// Package release has the version number of the source tree.
+package release
+
+// Version is read by the Makefile. internal/testing/compat checks that the chart, the Python client and the changelog agree.
+const Version = "1.0.0"
