@@ -106,6 +106,8 @@ from_go_module() (
 	CGO_ENABLED=0 go build -mod=mod -trimpath -ldflags='-s -w' "${@:4}" -o bin/ "$1/$3"
 )
 
+python_client=(python=3.13 pandas=3.0.6 pyarrow-core=25.0.0 libparquet urllib3=2.8.0)
+
 for tool in "$@"; do
 	case $tool in
 	argocd)
@@ -121,9 +123,11 @@ for tool in "$@"; do
 		;;
 	jaeger) once jaeger from_go_module github.com/jaegertracing/jaeger v1.75.0 cmd/all-in-one -gcflags='all=-N -l -dwarf=false' ;; # conda-forge's 1.31 knows no OTLP
 	shellcheck) from_debian shellcheck ;;
-	scikit-learn) once scikit-learn from_conda python=3.13 scikit-learn=1.9.1 ;;
-	skl2onnx) once skl2onnx from_conda python=3.13 scikit-learn=1.9.1 skl2onnx=1.20.0 onnxruntime=1.24.2 ;;
+	scikit-learn) once scikit-learn from_conda "${python_client[@]}" scikit-learn=1.9.1 pandas-stubs=3.0.0.260204 pytest=9.1.1 hatchling=1.32.4 pip ;;
+	skl2onnx) once skl2onnx from_conda "${python_client[@]}" scikit-learn=1.9.1 skl2onnx=1.20.0 onnxruntime=1.24.2 ;;
 	python-lint) once python-lint from_conda ruff=0.16.9 mypy=2.3.0 ;;
+	mkdocs) once mkdocs from_conda python=3.13 mkdocs=1.6.1 mkdocs-material=9.7.6 ;;
+	actionlint) once actionlint from_conda --no-deps actionlint=1.7.12 ;;
 	seaweedfs) once seaweedfs from_conda seaweedfs=4.18 ;;
 	analysis) once analysis from_conda python=3.13 pyspark=4.1.2 openjdk=21 python-duckdb=1.5.1 duckdb-extension-httpfs=1.5.1 ;;
 	gotestsum) once gotestsum from_go gotest.tools/gotestsum@v1.13.0 ;;

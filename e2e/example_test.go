@@ -18,7 +18,7 @@ import (
 )
 
 // pythonOfExamples has scikit-learn.
-func pythonOfExamples(t *testing.T) string {
+func pythonOfExamples(t testing.TB) string {
 	t.Helper()
 	if _, err := exec.LookPath("micromamba"); err != nil {
 		testenv.Missing(t, "micromamba is missing, which installs scikit-learn")
@@ -76,7 +76,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 		}
 		defer out.Close()
 		model := exec.CommandContext(t.Context(), python, "../examples/scikit-learn/neighbours.py", "--api", n.URL(), "--interval", "0.05")
-		model.Stderr, model.Env = out, append(os.Environ(), "OMP_NUM_THREADS=1", "no_proxy=*", "SLUICE_API_CA="+n.CA, "SLUICE_TOKEN="+token.Secret)
+		model.Stderr, model.Env = out, append(os.Environ(), "OMP_NUM_THREADS=1", pythonSource, "SLUICE_API_CA="+n.CA, "SLUICE_TOKEN="+token.Secret)
 		if err := model.Start(); err != nil {
 			t.Fatal(err)
 		}

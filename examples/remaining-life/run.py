@@ -1,11 +1,10 @@
 """Predicts the remaining life of NASA's C-MAPSS turbofans in a Sluice cluster.
 
-Engines that ran to failure are replayed over MQTT, and scikit-learn is trained on the features that Sluice exports. The
+Engines that ran to failure are replayed, and scikit-learn is trained on the features that Sluice exports. The
 cluster then runs the model on a second fleet, and its outputs are compared with the cycles that these engines had left.
 """
 
 import argparse
-import csv
 import io
 import json
 import logging
@@ -17,16 +16,17 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 from numpy.typing import NDArray
 from skl2onnx import to_onnx
 from sklearn.ensemble import HistGradientBoostingRegressor
 from sklearn.linear_model import Ridge
 from sklearn.pipeline import make_pipeline
 from sklearn.preprocessing import StandardScaler
+from sluice import Client
 
 LIFE_MAX = 125  # cycles; wear is not visible earlier, so the usual benchmark caps the truth here
 ALERT_BELOW = 25  # cycles
-CYCLE_SECONDS = 3600
 SCORING_TIMEOUT_SECONDS = 900
 SENSORS = [f"s{i}" for i in range(1, 22)]
 FIRST_SENSOR_COLUMN = 5  # after the unit, the cycle and three settings
@@ -60,27 +60,19 @@ def engine_ids(fleet: str, data: Table) -> list[str]:
     return [f"{fleet}-{unit:03.0f}" for unit in np.unique(data[:, 0])]
 
 
-def replay(sluice: Sluice, fleet: str, data: Table, work: Path, *flags: str) -> None:
-    """Publishes a message per engine and cycle over MQTT. Every engine's last cycle is now."""
-    now, last_cycle = int(time.time()), dict(data[:, :2])
-    path = work / f"{fleet}.csv"
-    with path.open("w", newline="") as file:
-        out = csv.writer(file)
-        out.writerow(["device_id", "time", "cycle", *SENSORS])
-        for row in sorted(data.tolist(), key=lambda row: row[1] - last_cycle[row[0]]):
-            unit, cycle = row[:2]
-            out.writerow([f"{fleet}-{unit:03.0f}", now - int(last_cycle[unit] - cycle) * CYCLE_SECONDS, cycle, *row[FIRST_SENSOR_COLUMN:]])
-    sluice("import", str(path), "--state", "none", *flags)
+def readings(fleet: str, data: Table) -> pd.DataFrame:
+    """Returns a row per engine and cycle. A cycle takes an hour, and every engine's last one is now."""
+    frame = pd.DataFrame(data[:, FIRST_SENSOR_COLUMN:], columns=SENSORS).assign(cycle=data[:, 1])
+    frame["device_id"] = [f"{fleet}-{unit:03.0f}" for unit in data[:, 0]]
+    age = pd.to_timedelta(frame.groupby("device_id")["cycle"].transform("max") - frame["cycle"], unit="h")
+    return frame.assign(time=pd.Timestamp.now("UTC").floor("s") - age)
 
 
 def export(sluice: Sluice, group: str, features: list[str]) -> dict[str, Table]:
     """Returns the rows of each engine in time order, computed by the code that will serve the model."""
-    rows: dict[str, list[list[str]]] = {}
-    lines = csv.reader(io.StringIO(sluice("model", "features", "--group", group, "--features", ",".join(features))))
-    next(lines)
-    for _, engine, *values in lines:
-        rows.setdefault(engine, []).append(values)
-    return {engine: np.array(values, dtype=np.float64) for engine, values in rows.items()}
+    text = sluice("model", "features", "--group", group, "--features", ",".join(features))
+    frame = pd.read_csv(io.StringIO(text), index_col=[0, 1], float_precision="round_trip")
+    return {str(engine): rows.to_numpy() for engine, rows in frame.groupby(level=1)}
 
 
 def save(model: HistGradientBoostingRegressor, features: list[str], path: Path) -> None:
@@ -90,12 +82,11 @@ def save(model: HistGradientBoostingRegressor, features: list[str], path: Path) 
     path.write_bytes(graph.SerializeToString())
 
 
-def await_predictions(sluice: Sluice, engines: list[str]) -> Table:
+def await_predictions(client: Client, engines: list[str]) -> Table:
     """Returns the cluster's output for the last cycle of each engine."""
     deadline = time.monotonic() + SCORING_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
-        answer = json.loads(sluice("device", "latest", *engines, "--sensor", "cycle", "--sensor", "life.cycles", "--json"))
-        latest = {(r["device_id"], r["sensor"]): r for r in answer["readings"]}
+        latest = {(r["device_id"], r["sensor"]): r for r in client.items("latest", "readings", {"sensor": ["cycle", "life.cycles"]})}
         outputs = [latest.get((engine, "life.cycles")) for engine in engines]
         if all(r and r["time"] == latest[r["device_id"], "cycle"]["time"] for r in outputs):
             return np.array([r["value"] for r in outputs if r])
@@ -107,7 +98,7 @@ def rmse(predicted: Table, truth: Table) -> float:
     return float(np.sqrt(np.mean((predicted - truth) ** 2)))
 
 
-def run(sluice: Sluice, directory: Path, work: Path) -> dict[str, float]:
+def run(sluice: Sluice, client: Client, directory: Path, work: Path) -> dict[str, float]:
     failed, running, left = (load(directory, f"{name}_FD001.txt") for name in ("train", "test", "RUL"))
     varying = [s for i, s in enumerate(SENSORS) if len(np.unique(failed[:, FIRST_SENSOR_COLUMN + i])) > 2]
     current = ["cycle", *varying]
@@ -115,7 +106,7 @@ def run(sluice: Sluice, directory: Path, work: Path) -> dict[str, float]:
 
     log.info("replaying the engines that ran to failure")
     sluice("group", "add", "failed", *engine_ids("failed", failed))
-    replay(sluice, "failed", failed, work)
+    client.write(readings("failed", failed), backfill=True)
 
     log.info("exporting %d features, and training", len(features))
     lives = export(sluice, "failed", features).values()
@@ -132,13 +123,13 @@ def run(sluice: Sluice, directory: Path, work: Path) -> dict[str, float]:
     sluice("model", "assign", "life", "--group", "in-service")
     condition, clear = f"life.cycles < {ALERT_BELOW}", f"life.cycles > {2 * ALERT_BELOW}"
     sluice("anomalies", "rule", "set", "overhaul-due", condition, "--clear", clear, "--severity", "80")
-    replay(sluice, "engine", running, work, "--notify")
-    predicted = await_predictions(sluice, engines)
+    client.write(readings("engine", running), backfill="notify")
+    predicted = await_predictions(client, engines)
 
     exported = export(sluice, "in-service", features)
     last = np.array([exported[engine][-1] for engine in engines], dtype=np.float32)
     truth = np.minimum(left, LIFE_MAX)
-    anomalies = map(json.loads, sluice("anomalies", "list", "--open", "--json", "--limit", "0").splitlines())
+    anomalies = client.items("anomalies", "anomalies", {"open": "true"})
     alerted = np.isin(engines, [a["device_id"] for a in anomalies if a.get("rule") == "overhaul-due"])
     return {
         "engines": len(engines),
@@ -162,7 +153,7 @@ def main() -> None:
     if sluice("device", "list", "--where", 'group in ("failed", "in-service")', "--json"):
         sys.exit("the cluster already has engines, whose cycles would mix with the new ones: start an empty cluster")
     with tempfile.TemporaryDirectory() as work:
-        figures = run(sluice, args.data, Path(work))
+        figures = run(sluice, Client(), args.data, Path(work))
     print(json.dumps(figures, indent=2))
     log.info("the console shows the remaining life of each engine at /models/life")
 

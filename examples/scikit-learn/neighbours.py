@@ -5,26 +5,21 @@ of them opens a finding, which ends when the device is back among them.
 """
 
 import argparse
-import http.client
 import itertools
-import json
 import logging
 import math
-import os
-import ssl
 import sys
 import time
-import urllib.error
-import urllib.parse
-import urllib.request
 from collections import deque
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
-from typing import Any
+from http import HTTPStatus
 
 import numpy as np
+import sluice
 from sklearn.neighbors import NearestNeighbors
 from sklearn.preprocessing import StandardScaler
+from sluice import JSON
 
 HISTORY = 1000  # messages that a model is trained on at most
 RETRAIN = 20  # usual messages between two trainings, so that a model follows slow drift
@@ -33,59 +28,15 @@ FAR = 3  # times the distance that 99 % of the history have to their neighbours
 CALM = 5  # usual messages in a row that end a finding
 BATCH = 1000  # findings in one request
 
-type JSON = dict[str, Any]
 type Message = tuple[str, dict[str, float]]  # time, and values by sensor
 
 log = logging.getLogger("neighbours")
 
 
-class Sluice:
-    """The HTTP API. All requests are harmless to repeat, so they go from node to node until one answers."""
-
-    def __init__(self, nodes: list[str], token: str, tls: ssl.SSLContext) -> None:
-        self.nodes = deque(nodes)
-        self.tls = tls
-        self.headers = {"Content-Type": "application/json"}
-        if token:
-            self.headers["Authorization"] = f"Bearer {token}"
-
-    def call(self, path: str, body: list[JSON] | None = None) -> JSON:
-        data = None if body is None else json.dumps(body).encode()
-        while True:
-            request = urllib.request.Request(f"{self.nodes[0]}/api/v1/{path}", data, self.headers)
-            try:
-                with urllib.request.urlopen(request, timeout=30, context=self.tls) as response:
-                    answer: JSON = json.load(response)
-                    return answer
-            except urllib.error.HTTPError as error:
-                problem = error.read().decode(errors="replace").strip()
-                if error.code == http.HTTPStatus.UNPROCESSABLE_CONTENT:  # all findings are refused
-                    log.warning("%s", problem)
-                    return {"findings": []}
-                if error.code < http.HTTPStatus.INTERNAL_SERVER_ERROR and error.code != http.HTTPStatus.TOO_MANY_REQUESTS:
-                    sys.exit(f"{path}: {problem}")
-            except (OSError, http.client.HTTPException) as error:
-                problem = str(error)
-                if isinstance(getattr(error, "reason", None), ssl.SSLCertVerificationError):
-                    sys.exit(f"{self.nodes[0]}: {problem}: give the authority of its certificate with --api-ca")
-            log.warning("%s: %s; trying again", self.nodes[0], problem)
-            self.nodes.rotate(-1)
-            time.sleep(1)
-
-    def walk(self, path: str, name: str, query: dict[str, str]) -> Iterator[JSON]:
-        """The entries of a list, page after page."""
-        while True:
-            page = self.call(f"{path}?{urllib.parse.urlencode(query)}")
-            yield from page[name]
-            if "next" not in page:
-                return
-            query = query | {"cursor": page["next"]}
-
-    def messages(self, device: str, query: dict[str, str]) -> Iterator[Message]:
-        """The readings of a device, those of one time together."""
-        readings = self.walk(f"devices/{urllib.parse.quote(device)}/readings", "readings", query)
-        for when, group in itertools.groupby(readings, key=lambda r: r["time"]):
-            yield when, {r["sensor"]: r["value"] for r in group}
+def messages(client: sluice.Client, device: str, query: dict[str, str]) -> Iterator[Message]:
+    """The readings of a device, those of one time together."""
+    for when, group in itertools.groupby(client.items(f"devices/{device}/readings", "readings", query), key=lambda r: r["time"]):
+        yield when, {r["sensor"]: r["value"] for r in group}
 
 
 class Model:
@@ -183,70 +134,72 @@ def after(when: str) -> str:
     return (datetime.fromisoformat(when) + timedelta(microseconds=1)).isoformat()
 
 
-def newest_times(sluice: Sluice, where: str | None) -> dict[str, str]:
+def newest_times(client: sluice.Client, where: str | None) -> dict[str, str]:
     """The time of the latest message of each device. Sluice writes times so that they compare as text."""
     newest: dict[str, str] = {}
-    for r in sluice.walk("latest", "readings", {"where": where} if where else {}):
+    for r in client.items("latest", "readings", {"where": where}):
         newest[r["device_id"]] = max(r["time"], newest.get(r["device_id"], ""))
     return newest
 
 
-def report(sluice: Sluice, findings: list[JSON], watches: dict[str, Watch]) -> None:
+def report(client: sluice.Client, findings: list[JSON], watches: dict[str, Watch]) -> None:
     for batch in itertools.batched(findings, BATCH, strict=False):
-        for finding, result in zip(batch, sluice.call("anomalies", list(batch))["findings"], strict=False):
+        try:
+            results = client.request("POST", "anomalies", batch, idempotent=True)["findings"]
+        except sluice.HTTPError as error:
+            if error.status != HTTPStatus.UNPROCESSABLE_CONTENT:
+                raise
+            log.warning("all findings were refused: %s", error)
+            continue
+        for finding, result in zip(batch, results, strict=False):
             if result["outcome"] == "normal":
                 watches[finding["device_id"]].excuse(finding)
             if result["outcome"] != "repeated":
                 log.info("%s %s %r %s", result["outcome"], finding["device_id"], finding["sensor"], result.get("reason", ""))
 
 
-def run(sluice: Sluice, source: str, where: str | None, least: int, interval: float) -> None:
+def run(client: sluice.Client, source: str, where: str | None, least: int, interval: float) -> None:
     # What an earlier run has left open is taken over, or it would never end.
     left_open = {
         a["device_id"]: {field: a[field] for field in ("source", "device_id", "sensor", "opened", "severity")}
-        for a in sluice.walk("anomalies", "anomalies", {"source": source, "open": "true"})
+        for a in client.items("anomalies", "anomalies", {"source": source, "open": "true"})
     }
     watches: dict[str, Watch] = {}
     log.info("a device is scored once it has sent %d messages", least)
     while True:
         findings: list[JSON] = []
-        newest = newest_times(sluice, where)
+        newest = newest_times(client, where)
         watches = {device: watch for device, watch in watches.items() if device in newest}
         for device, when in newest.items():
             if device not in watches:
                 finding = left_open.get(device)
                 query = {"order": "desc", "to": finding["opened"] if finding else after(when)}
-                history = list(itertools.islice(sluice.messages(device, query), HISTORY))
+                history = list(itertools.islice(messages(client, device, query), HISTORY))
                 if len(history) >= least:
                     watches[device] = Watch(device, source, history[::-1], left_open.pop(device, None))
                     log.info("trained %s on %d messages", device, len(history))
             elif when > (watch := watches[device]).scored:
-                findings += watch.score(sluice.messages(device, {"from": after(watch.scored), "to": after(when)}))
-        report(sluice, findings, watches)
+                findings += watch.score(messages(client, device, {"from": after(watch.scored), "to": after(when)}))
+        report(client, findings, watches)
         time.sleep(interval)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, epilog="A token with the role operator is taken from SLUICE_TOKEN.")
-    parser.add_argument("--api", default=os.environ.get("SLUICE_API", "http://127.0.0.1:8080"), help="nodes, with commas between them")
-    parser.add_argument("--api-ca", default=os.environ.get("SLUICE_API_CA"), help="authorities (PEM) of the nodes' certificates")
+    parser.add_argument("--api", help="nodes, with commas between them")
+    parser.add_argument("--api-ca", help="authorities (PEM) of the nodes' certificates")
     parser.add_argument("--where", help="which devices, as for sluice device list; default: all")
     parser.add_argument("--source", default="neighbours", help="the name that the findings carry")
     parser.add_argument("--train", type=int, default=100, help="messages that a device needs before it is scored")
     parser.add_argument("--interval", type=float, default=2, help="seconds between two looks for new readings")
     args = parser.parse_args()
-    nodes = [node.strip().rstrip("/") for node in args.api.split(",")]
-    if not all(node.startswith(("http://", "https://")) for node in nodes):
-        parser.error("--api needs addresses such as http://127.0.0.1:8080")
     if not NEIGHBOURS < args.train <= HISTORY or not args.interval > 0:
         parser.error(f"use --train from {NEIGHBOURS + 1} to {HISTORY}, and an --interval above 0")
-    try:
-        tls = ssl.create_default_context(cafile=args.api_ca)
-    except OSError as error:
-        parser.error(f"--api-ca {args.api_ca}: {error}")
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     try:
-        run(Sluice(nodes, os.environ.get("SLUICE_TOKEN", ""), tls), args.source, args.where, args.train, args.interval)
+        run(sluice.Client(args.api, ca=args.api_ca, retry_for=math.inf), args.source, args.where, args.train, args.interval)
+    except (sluice.Error, OSError, ValueError) as error:
+        sys.exit(str(error))
     except KeyboardInterrupt:
         log.info("stopped")
 
