@@ -54,6 +54,18 @@ func TestArgoCDSyncsAndHeals(t *testing.T) {
 		synced(t, revision)
 		r.whole(t, 3)
 	})
+	l.step(t, "applies and prunes settings by commits", func(t *testing.T) {
+		dir := filepath.Join(repository, "deploy/helm/sluice/settings/cold chain")
+		must(t, os.MkdirAll(dir, 0o755))
+		for _, name := range []string{"warm", "thawing"} {
+			must(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), []byte("kind: rule\nname: "+name+"\nspec: {condition: frost < 0}\n"), 0o644))
+			synced(t, commit("settings: {prune: [rule]}\n"))
+			says(t, name, "kubectl", "exec", "sluice-0", "--", "/sluice", "settings", "list")
+		}
+		if rules, err := r.api(t).Rules(t.Context()); len(rules) != 1 {
+			t.Errorf("rules after pruning: %v, %v", rules, err)
+		}
+	})
 	const upgraded = "  store: {connections: 3}\n"
 	l.step(t, "upgrades by a commit", func(t *testing.T) { r.rolls(t, func() { synced(t, commit(upgraded)) }) })
 	l.step(t, "scales by commits", func(t *testing.T) {

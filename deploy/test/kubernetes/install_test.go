@@ -16,7 +16,11 @@ import (
 func TestInstallToTheFirstRow(t *testing.T) {
 	r := newRelease(t)
 	began := time.Now()
-	notes := r.helm(t)
+	kubectl(t, "create", "secret", "generic", "receivers", "--from-literal", "ON_CALL_URL=http://127.0.0.1:8080/hook")
+	notes := r.helm(t, "--set-file", "settings.files.alerts=../../../examples/settings/alerts.yaml", "--set", "settings.secret=receivers,settings.prune={all}")
+	if log := kubectl(t, "logs", "job/sluice-settings", "--container", "apply"); !strings.Contains(log, "create receiver on-call") {
+		t.Errorf("the settings were not applied:\n%s", log)
+	}
 	_, commands, _ := strings.Cut(notes, "Write and query a first reading:\n")
 	lines := strings.Split(commands, "\n")
 	run(t, "", "sh", "-c", lines[0])

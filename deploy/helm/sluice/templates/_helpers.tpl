@@ -41,6 +41,11 @@ labels:
   helm.sh/chart: {{ printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" }}
 {{- end }}
 
+{{/* The ConfigMap key of a settings file, whose path may have any characters. */}}
+{{- define "sluice.settingsKey" -}}
+{{ regexReplaceAll "[^A-Za-z0-9._-]" . "_" | trunc 200 }}-{{ sha256sum . | trunc 8 }}
+{{- end }}
+
 {{/* The UDP ports for devices, by name. */}}
 {{- define "sluice.coapPorts" -}}
 {{- range $name, $key := dict "coap" "listen" "coaps" "dtls_listen" }}
