@@ -5,7 +5,9 @@ MQTT_PORT ?= 1883
 HTTP_PORT ?= 8080
 SIMULATE  ?= 100
 API       := http://127.0.0.1:$(HTTP_PORT)
-VERSION   := $(shell git describe --tags --always --dirty --abbrev=12 2>/dev/null || echo 0.0.0-dev)
+# Without a tag, the commit tells builds apart, as rolling upgrades require.
+RELEASE_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/lib/release/doc.go)
+VERSION   := $(or $(shell git describe --tags --dirty --abbrev=12 2>/dev/null),$(RELEASE_VERSION)$(addprefix +,$(shell git describe --always --dirty --abbrev=12 2>/dev/null)))
 REVISION  := $(shell git rev-parse HEAD 2>/dev/null)
 GO        ?= go
 SLUICE    := bin/sluice
@@ -128,7 +130,7 @@ soak: build bin/sluice-mutations ## inject random faults for ten minutes, in one
 	SLUICE_SOAK_DURATION=$$length SLUICE_SOAK_SEED=$$seed $(GO) test -count 1 -timeout 0 -v -run Soak ./e2e; \
 	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations --seed $$seed --for $$length
 
-lint: lint-go lint-shell ## gofmt, vet, go mod tidy, golangci-lint, shellcheck, ESLint, tsc, ruff and mypy
+lint: lint-go lint-shell ## gofmt, vet, go mod tidy, golangci-lint, shellcheck, ESLint, tsc, ruff, mypy, actionlint and the manual
 
 vet: ## gofmt and go vet
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run make fmt"; exit 1; }

@@ -18,7 +18,7 @@ go_pinned() {
 # package_version: VERSION so that dpkg and rpm order it rightly: 1.2.3~rc.1 < 1.2.3 < 1.2.3+git20270101120000.4e0a2cd0a1b2 < 1.2.4
 package_version() {
 	local version=${VERSION%-dirty} suffix=''
-	if [[ $version =~ ^(.*)-[0-9]+-g[0-9a-f]+$ || $REVISION == "$version"* ]]; then
+	if [[ $version =~ ^(.*)-[0-9]+-g[0-9a-f]+$ || $version =~ ^(.*)\+[0-9a-f]+$ || $REVISION == "$version"* ]]; then
 		suffix=+git$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S).${REVISION:0:12}
 		version=${BASH_REMATCH[1]:-0.0.0}
 	fi
@@ -32,6 +32,9 @@ mkdir -p "$DIST"
 case $1 in
 binary)
 	GOOS=linux GOARCH=$ARCH go_pinned build -ldflags "-s -w -X main.version=$VERSION -X main.revision=$REVISION" -o "$BINARY" ./cmd/sluice
+	;;
+macos-binary)
+	GOOS=darwin GOARCH=$ARCH go_pinned build -ldflags "-s -w -X main.version=$VERSION -X main.revision=$REVISION" -o "$DIST/sluice-darwin-$ARCH" ./cmd/sluice
 	;;
 image)
 	go_pinned run ./deploy/packages/image -binary "$BINARY" -name "$IMAGE" -version "$VERSION" -revision "$REVISION" \
@@ -68,5 +71,5 @@ sbom)
 	GOPROXY=off GOSUMDB=off cyclonedx-gomod bin -json -std -licenses -noserial -notimestamp -version "$VERSION" -output "$BINARY.cdx.json" "$BINARY"
 	echo "$BINARY.cdx.json"
 	;;
-*) echo "unknown target $1: use binary, image, packages, sbom, edge-binary or edge-package" >&2; exit 2 ;;
+*) echo "unknown target $1: use binary, macos-binary, image, packages, sbom, edge-binary or edge-package" >&2; exit 2 ;;
 esac

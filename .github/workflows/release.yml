@@ -1,0 +1,30 @@
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  release:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v5.0.0
+        with: {fetch-depth: 0, persist-credentials: false}
+      - uses: actions/setup-go@v6.0.0
+        with: {go-version-file: go.mod, cache: false}
+      - uses: mamba-org/setup-micromamba@v2.0.5
+        with: {init-shell: none}
+      - run: make release
+      - run: make publish
+        env:
+          GH_TOKEN: ${{ github.token }}

@@ -1,0 +1,72 @@
+package compat
+
+import (
+	"go/build"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sluice-iot/sluice/internal/lib/release"
+)
+
+const root = "../../.."
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestNoPackageBecomesPublicByAccident(t *testing.T) {
+	public := strings.Fields(readFile(t, "testdata/packages.txt"))
+	err := fs.WalkDir(os.DirFS(root), ".", func(dir string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.IsDir() {
+			return err
+		}
+		if slices.Contains([]string{"internal", "testdata", "node_modules", ".git"}, entry.Name()) || dir == "bin" || dir == "data" {
+			return fs.SkipDir
+		}
+		p, err := build.ImportDir(filepath.Join(root, dir), 0)
+		if err == nil && !p.IsCommand() && len(p.GoFiles) > 0 && !slices.Contains(public, dir) {
+			t.Errorf("package %s is public, and would have to stay: move it below internal, or add it to testdata/packages.txt", dir)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestVersionsAgree(t *testing.T) {
+	for pattern, file := range map[string]string{
+		`^version: (.*)`:    "deploy/helm/sluice/Chart.yaml",
+		`^appVersion: (.*)`: "deploy/helm/sluice/Chart.yaml",
+		`^version = "(.*)"`: "clients/python/pyproject.toml",
+		`^## (\d+\.\S+)`:    "CHANGELOG.md",
+	} {
+		if m := regexp.MustCompile("(?m)" + pattern).FindStringSubmatch(readFile(t, filepath.Join(root, file))); m == nil || m[1] != release.Version {
+			t.Errorf("%s has %q, want version %s", file, m, release.Version)
+		}
+	}
+}
+
+func TestWorkflowsOnlyCallMake(t *testing.T) {
+	for _, name := range []string{"test", "release"} {
+		steps := regexp.MustCompile(`run: (.*)`).FindAllStringSubmatch(readFile(t, root+"/.github/workflows/"+name+".yml"), -1)
+		for _, step := range steps {
+			if !regexp.MustCompile(`^make( [a-z-]+)+$`).MatchString(step[1]) {
+				t.Errorf("workflow %s runs %q, which cannot be tried locally: add a make target", name, step[1])
+			}
+		}
+		if len(steps) == 0 {
+			t.Errorf("workflow %s runs nothing", name)
+		}
+	}
+}
