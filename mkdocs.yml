@@ -14,6 +14,7 @@ theme:
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences
+  - sane_lists
   - toc:
       permalink: true
       toc_depth: 3

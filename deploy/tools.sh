@@ -106,7 +106,7 @@ from_go_module() (
 	CGO_ENABLED=0 go build -mod=mod -trimpath -ldflags='-s -w' "${@:4}" -o bin/ "$1/$3"
 )
 
-python_client=(python=3.13 pandas=3.0.6 pyarrow-core=25.0.0 libparquet urllib3=2.8.0)
+python_client=(python=3.13 pandas=3.0.6 pyarrow-core=24.0.0 libparquet urllib3=2.8.0)
 
 for tool in "$@"; do
 	case $tool in
@@ -126,7 +126,7 @@ for tool in "$@"; do
 	scikit-learn) once scikit-learn from_conda "${python_client[@]}" scikit-learn=1.9.1 pandas-stubs=3.0.0.260204 pytest=9.1.1 hatchling=1.32.4 pip ;;
 	skl2onnx) once skl2onnx from_conda "${python_client[@]}" scikit-learn=1.9.1 skl2onnx=1.20.0 onnxruntime=1.24.2 ;;
 	python-lint) once python-lint from_conda ruff=0.16.9 mypy=2.3.0 ;;
-	mkdocs) once mkdocs from_conda python=3.13 mkdocs=1.6.1 mkdocs-material=9.7.6 ;;
+	mkdocs) once mkdocs from_conda python=3.13 mkdocs=1.6.1 mkdocs-material=9.7.6 markdown-it-py=4.2.0 ;;
 	actionlint) once actionlint from_conda --no-deps actionlint=1.7.12 ;;
 	seaweedfs) once seaweedfs from_conda seaweedfs=4.18 ;;
 	analysis) once analysis from_conda python=3.13 pyspark=4.1.2 openjdk=21 python-duckdb=1.5.1 duckdb-extension-httpfs=1.5.1 ;;

@@ -3,6 +3,8 @@ package backend
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"strings"
 
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -47,7 +49,7 @@ func (d declared) kinds(groupNames []string) apply.Kinds {
 			Delete: func(ctx context.Context, name string) error { return d.setRetention(ctx, name, retentionSpec{}) },
 		}),
 		apply.Define(v1.SettingKind{
-			Name: "receiver", Role: auth.Admin, Secrets: []string{"url", "headers", "template", "secret", "password", "oauth_client_secret"},
+			Name: "receiver", Role: auth.Admin, Secrets: fieldsWith[v1.ReceiverSecrets]("json"),
 		}, apply.Store[v1.ReceiverRequest]{
 			Read: receivers.Definitions, Delete: receivers.RemoveReceiver,
 			Set: func(ctx context.Context, name string, r v1.ReceiverRequest) error {
@@ -82,7 +84,7 @@ func (d declared) kinds(groupNames []string) apply.Kinds {
 func (d declared) connectorKind(direction v1.ConnectorDirection) *apply.Kind {
 	connectors := d.services.Connectors
 	return apply.Define(v1.SettingKind{
-		Name: string(direction), Role: auth.Admin, ReadRole: auth.Admin, Secrets: []string{"key", "password", "token", "credentials"},
+		Name: string(direction), Role: auth.Admin, ReadRole: auth.Admin, Secrets: fieldsWith[v1.ConnectorConfig]("writeOnly"),
 	}, apply.Store[v1.ConnectorConfig]{
 		Read: func(ctx context.Context) (map[string]v1.ConnectorConfig, error) {
 			return connectors.Definitions(ctx, direction)
@@ -118,6 +120,16 @@ func byName[E, T any](list func(context.Context) ([]E, error), split func(E) (st
 		}
 		return specs, err
 	}
+}
+
+// fieldsWith returns the JSON names of the fields that have a tag, so that a new secret field cannot be exported by omission.
+func fieldsWith[T any](tag string) (names []string) {
+	for f := range reflect.TypeFor[T]().Fields() {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); f.Tag.Get(tag) != "" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func single[T any](spec T, exists bool) map[string]T {

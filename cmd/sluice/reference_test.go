@@ -55,8 +55,15 @@ func writeCommand(b *strings.Builder, n *kong.Node, heading string) {
 		}
 	}
 	b.WriteString("\n")
-	if text := strings.TrimSpace(n.Detail + "\n\n" + strings.Join(examples[n.Path()], "\n")); text != "" {
-		fmt.Fprintf(b, "\n```text\n%s\n```\n", text)
+	for paragraph := range strings.SplitSeq(n.Detail, "\n\n") {
+		if strings.Contains("\n"+paragraph, "\n ") {
+			fmt.Fprintf(b, "\n```text\n%s\n```\n", paragraph)
+		} else if paragraph != "" {
+			fmt.Fprintf(b, "\n%s\n", markdownText.Replace(paragraph))
+		}
+	}
+	if lines := examples[n.Path()]; lines != nil {
+		fmt.Fprintf(b, "\n```sh\n%s\n```\n", strings.Join(lines, "\n"))
 	}
 	writeOptions(b, n, false)
 	for _, child := range n.Children {

@@ -27,7 +27,7 @@ def minutes(n):
 
 def test_wide_frame_round_trips(client):
     columns = {"a, b°": [0.1 + 0.2, np.nan, 1e-300], "count": pd.array([None, 2, 3], "Int64"), "mode": ["RUN", None, '=A1 "x"']}
-    frame = pd.DataFrame(columns, minutes(3) + pd.Timedelta(1, "us"))
+    frame = pd.DataFrame(columns, (minutes(3) + pd.Timedelta(1, "us")).as_unit("us"))
     assert client.write(frame, device="007").applied == 3
     assert client.write(frame, device="007") == sluice.WriteResult(duplicate=3)
     got = client.readings("007", include="text", wide=True)

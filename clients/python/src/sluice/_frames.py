@@ -36,7 +36,7 @@ def duration(length: str | timedelta | None) -> str | None:
 def times(column: pd.Series, tz: str | None) -> pd.Series:
     if not isinstance(column.dtype, pd.DatetimeTZDtype):
         column = pd.to_datetime(column, utc=True, format="ISO8601")
-    return column.dt.as_unit("us").dt.tz_convert(tz or "UTC")
+    return column.astype(pd.DatetimeTZDtype("us", tz or "UTC"))
 
 
 def wide_readings(frame: pd.DataFrame) -> pd.DataFrame:

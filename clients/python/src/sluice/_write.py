@@ -44,7 +44,7 @@ def prepare(frame: pd.DataFrame, device: str | None, tz: str | None) -> pd.DataF
     if (frame["time"].dt.year < 1974).any():  # the cluster tells units and unset clocks by the size of a time
         raise ValueError(f"the time {frame['time'].min()} is before 1974: check the unit in pandas.to_datetime")
     frame["time"] = frame["time"].dt.tz_convert("UTC").dt.as_unit("us").astype("int64")
-    return frame.rename_axis(index=[None] * frame.index.nlevels).sort_values(["time", "device_id"], kind="stable")
+    return frame.set_axis(frame.index.set_names([None] * frame.index.nlevels)).sort_values(["time", "device_id"], kind="stable")
 
 
 def _is_long(frame: pd.DataFrame) -> bool:
