@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"strconv"
 	"sync"
@@ -92,7 +93,11 @@ func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
 	if err := s.survey(ctx, r, &q.Targets); err != nil {
 		return Rollout{}, err
 	}
-	if err := s.admit(ctx, r, q.Beside); err != nil {
+	if earlier, err := s.interrupted(ctx, r); err != nil {
+		return Rollout{}, err
+	} else if earlier != nil {
+		r = earlier
+	} else if err := s.admit(ctx, r, q.Beside); err != nil {
 		return Rollout{}, err
 	}
 	spec := jobSpec(&r.Plan, r.ID, "firmware "+r.Name(), a)
@@ -118,9 +123,27 @@ func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
 	if errors.Is(err, device.ErrInvalid) || errors.Is(err, jobs.ErrConflict) {
 		return Rollout{}, errors.Join(err, s.forget(ctx, r.ID))
 	} else if err != nil {
-		return Rollout{}, fmt.Errorf("rollout %s may have started, check with sluice firmware rollout show: %w", r.ID, err)
+		return Rollout{}, fmt.Errorf("rollout %s may have started; repeat the request, and check with sluice firmware rollout show: %w", r.ID, err)
 	}
 	return s.Get(ctx, r.ID)
+}
+
+// interrupted returns the record that the same request has left without a job, as a failover or a resize can. It ignores one
+// that the leader is about to cancel.
+func (s *Service) interrupted(ctx context.Context, r *Record) (*Record, error) {
+	for _, old := range s.records(ctx) {
+		plan := r.Plan
+		plan.ID = cmp.Or(plan.ID, old.ID)
+		if old.State != Running || r.Created.Sub(old.Created) > startMax/2 || old.Targets != r.Targets || !reflect.DeepEqual(old.Plan, plan) {
+			continue
+		}
+		if _, err := s.Jobs.Get(ctx, old.ID); errors.Is(err, device.ErrNotFound) {
+			return old, nil
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }
 
 func (s *Service) usable(ctx context.Context, name string) (*firmware.Artefact, error) {

@@ -206,3 +206,20 @@ func TestStages(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatedStartCompletesAnInterruptedOne(t *testing.T) {
+	for _, id := range []string{"", "lamp-2"} {
+		for dies, survived := 1, false; !survived; dies++ {
+			w, request := newWorld(t, cohort.Cohort{}), Request{Plan: Plan{ID: id, Model: "lamp", Version: "2"}}
+			clear(w.records)
+			clear(w.jobs)
+			w.left = dies
+			_, err := w.node().Start(t.Context(), request)
+			survived, w.left, w.clock = err == nil, 1<<30, w.clock.Add(time.Second)
+			started := len(w.jobs) > 0
+			if _, err := w.node().Start(t.Context(), request); (err != nil) != started || len(w.records) != 1 || w.jobs["lamp-2"] == nil {
+				t.Fatalf("ID %q, death at operation %d: %v, records %v, jobs %v", id, dies, err, w.records, w.jobs)
+			}
+		}
+	}
+}
