@@ -73,7 +73,7 @@ func (f *file) errorAt(line int, format string, args ...any) error {
 	return fmt.Errorf("%s:%d: %s", f.name, line, fmt.Sprintf(format, args...))
 }
 
-var syntaxLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
+var syntaxError = regexp.MustCompile(`^(?:yaml: )?(?:line (\d+): )?(.*)`)
 
 func (r *reader) parse(name, text string) {
 	f := &file{reader: r, name: name, lines: strings.Split(text, "\n")}
@@ -83,8 +83,8 @@ func (r *reader) parse(name, text string) {
 			return
 		} else if err != nil {
 			// This parser names the line where the enclosing block begins, and yamldoc the line of the mistake.
-			line, _ := strconv.Atoi(strings.Trim(syntaxLine.FindString(err.Error()), "yaml: line"))
-			err = f.errorAt(max(line, 1), "invalid YAML: %s", syntaxLine.ReplaceAllString(err.Error(), ""))
+			m := syntaxError.FindStringSubmatch(err.Error())
+			err = fmt.Errorf("%s:%s: invalid YAML: %s", name, cmp.Or(m[1], "1"), m[2])
 			r.problems = append(r.problems, cmp.Or(yamldoc.SyntaxError(name, text), err))
 			return
 		}
