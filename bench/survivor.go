@@ -18,6 +18,9 @@ type Survivor struct {
 	Window int           // publishes in flight
 	Pause  time.Duration // before every Burst publishes; 0 is none
 	Burst  int           // 0 is 1
+	// Interval sends on a schedule, instead of Pause. A late wake-up then does not lower the rate, so that only a full window
+	// does. Messages that were due during an outage are not made up.
+	Interval time.Duration
 	// Patience is how long it waits for an ack before it goes to the next
 	// address; 0 waits for as long as the connection lives.
 	Patience time.Duration
@@ -97,9 +100,12 @@ func (s *Survivor) connected(ctx, end context.Context, addr string, open []uint6
 			return open
 		}
 	}
+	schedule := time.Tick(s.Interval)
 	for {
 		for len(open) < s.Window && ctx.Err() == nil {
-			if s.Pause > 0 && s.Sent()%uint64(max(s.Burst, 1)) == 0 {
+			if schedule != nil {
+				<-schedule
+			} else if s.Pause > 0 && s.Sent()%uint64(max(s.Burst, 1)) == 0 {
 				time.Sleep(s.Pause) // before the message: its acknowledgement is not read meanwhile
 			}
 			seq := s.take()

@@ -113,15 +113,15 @@ func (r *Run) killOne(ctx context.Context, node int) error {
 
 func killAll(ctx context.Context, r *Run) error {
 	r.strikes()
-	if err := r.kill(everyNode()...); err != nil {
+	if err := r.kill(r.everyNode()...); err != nil {
 		return err
 	}
 	r.lasts(ctx)
-	return r.startNodes(everyNode()...)
+	return r.startNodes(r.everyNode()...)
 }
 
-func everyNode() (out []int) {
-	for i := range nodesCount {
+func (r *Run) everyNode() (out []int) {
+	for i := range r.Cluster.Nodes() {
 		out = append(out, i)
 	}
 	return out
@@ -147,10 +147,10 @@ func powerLossBesidePause(ctx context.Context, r *Run) error {
 func powerLossOfAll(ctx context.Context, r *Run) error {
 	for _, rng := range []*rand.Rand{nil, r.rng} {
 		r.strikes()
-		if err := r.powerLoss(rng, everyNode()...); err != nil {
+		if err := r.powerLoss(rng, r.everyNode()...); err != nil {
 			return err
 		}
-		if err := r.startNodes(everyNode()...); err != nil {
+		if err := r.startNodes(r.everyNode()...); err != nil {
 			return err
 		}
 		if err := r.ready(ctx); err != nil {

@@ -24,7 +24,7 @@ type Load struct {
 	Probes  int // MQTT QoS 1 with one message in flight: their latency is that of the cluster
 }
 
-// DefaultLoad is about 1,500 messages per second, far below what a cluster
+// DefaultLoad is about 1,900 messages per second, far below what a cluster
 // takes, so that the rate tells how it is and not how busy the machine is.
 var DefaultLoad = Load{Timed: 16, Untimed: 8, Posters: 3, Probes: 6}
 
@@ -32,7 +32,7 @@ var DefaultLoad = Load{Timed: 16, Untimed: 8, Posters: 3, Probes: 6}
 var LightLoad = Load{Timed: 4, Untimed: 2, Posters: 1, Probes: 3}
 
 const (
-	clientPause    = 15 * time.Millisecond // after every message of a client
+	clientInterval = 15 * time.Millisecond
 	clientWindow   = 32
 	probePause     = 25 * time.Millisecond
 	clientPatience = 1500 * time.Millisecond // then it goes to another node
@@ -62,7 +62,7 @@ func newFleet(l Load, mqtt, urls []string) *fleet {
 		for i := range n {
 			s := &bench.Survivor{
 				Addrs: rotate(mqtt, i), Device: fmt.Sprintf("%s-%d", kind, i), Window: clientWindow,
-				Pause: clientPause, Patience: clientPatience, NoTime: noTime, OnAck: f.meter.ack,
+				Interval: clientInterval, Patience: clientPatience, NoTime: noTime, OnAck: f.meter.ack,
 			}
 			f.clients, f.mqtt = append(f.clients, s), append(f.mqtt, s)
 		}
@@ -97,7 +97,7 @@ func (f *fleet) start(ctx context.Context) {
 
 // lone adds a client that knows one node only.
 func (f *fleet) lone(device, addr string) *bench.Survivor {
-	s := &bench.Survivor{Addrs: []string{addr}, Device: device, Window: clientWindow, Pause: clientPause, Patience: clientPatience, OnAck: f.meter.ack}
+	s := &bench.Survivor{Addrs: []string{addr}, Device: device, Window: clientWindow, Interval: clientInterval, Patience: clientPatience, OnAck: f.meter.ack}
 	f.clients = append(f.clients, s)
 	f.spawn(s)
 	return s

@@ -36,14 +36,13 @@ func (m *meter) ack(latency time.Duration) {
 	m.samples = append(m.samples, sample{at, latency})
 }
 
-// count is how many messages were acknowledged in [from, to).
+// count is how many messages were acknowledged in [from, to). It reads only those slots, because all clients wait for the lock.
 func (m *meter) count(from, to time.Time) (n int) {
+	next := func(t time.Time) int { return int((t.Sub(m.start) + meterSlot - 1) / meterSlot) }
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i, c := range m.slots {
-		if at := m.start.Add(time.Duration(i) * meterSlot); !at.Before(from) && at.Before(to) {
-			n += c
-		}
+	for i, end := max(0, next(from)), min(len(m.slots), next(to)); i < end; i++ {
+		n += m.slots[i]
 	}
 	return n
 }

@@ -66,7 +66,7 @@ func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all b
 	driver := max(0, slices.IndexFunc(r.Cluster.Nodes(), func(n *devcluster.Node) bool { return n.ID == s.Driver }))
 	victims := []int{driver}
 	if all {
-		victims = everyNode()
+		victims = r.everyNode()
 	}
 	if err := r.beginResize(ctx, to); err != nil {
 		return false, err

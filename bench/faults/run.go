@@ -321,7 +321,9 @@ func (r *Run) recover(ctx context.Context, res *Result) {
 			return
 		}
 	}
-	res.fail("C7", "the rate of acknowledgements is not back to %.0f/s after %v", fraction*res.Baseline, time.Since(r.struck).Round(time.Second))
+	now := time.Now()
+	res.fail("C7", "the rate of acknowledgements is not back to %.0f/s after %v: it is %.0f/s",
+		fraction*res.Baseline, now.Sub(r.struck).Round(time.Second), r.fleet.meter.rate(now.Add(-baselineSpan), now))
 }
 
 // ready waits until every shard has a leader on every node that runs.
