@@ -83,6 +83,7 @@ const (
 	TellAttributes Tell = 0
 	TellLatest     Tell = 1
 	TellAll        Tell = 2 // with its open anomalies
+	TellGroups     Tell = 3 // only the ID and the attribute with the groups; earlier versions return more
 )
 
 // devices is the component that has the registry. It describes devices with what the other components
@@ -129,8 +130,29 @@ func (d devices) Query(lock sync.Locker, request []byte) ([]byte, error) {
 			return nil, err
 		}
 		return json.Marshal(found)
+	case q.Tell == TellGroups:
+		return json.Marshal(members(d.list(lock, &q, &sel)))
 	}
 	return json.Marshal(d.list(lock, &q, &sel))
+}
+
+// member decodes as a Device. It lacks the empty fields, because decoding dominates the time to list a fleet.
+type member struct {
+	ID         string
+	Attributes []telemetry.Attribute `json:",omitempty"`
+}
+
+func members(list []Device) []member {
+	out := make([]member, len(list))
+	for i := range list {
+		out[i].ID = list[i].ID
+		for _, a := range list[i].Attributes {
+			if a.Key == telemetry.FleetGroup {
+				out[i].Attributes = []telemetry.Attribute{a}
+			}
+		}
+	}
+	return out
 }
 
 func (d devices) list(lock sync.Locker, q *DeviceQuery, sel *selection) (out []Device) {
@@ -164,7 +186,7 @@ func (d devices) appendSelected(out []Device, lock sync.Locker, ids []string, q 
 
 func (d devices) describe(x *subject, q *DeviceQuery) Device {
 	dev, tell, out := x.dev, q.Tell, Device{ID: x.id}
-	if tell != TellLatest {
+	if tell != TellLatest && tell != TellGroups {
 		out.Life = x.life(q.Now)
 	}
 	if dev == device.None {
@@ -174,7 +196,7 @@ func (d devices) describe(x *subject, q *DeviceQuery) Device {
 	if tell != TellLatest {
 		out.Attributes = d.attributes.Of(dev)
 	}
-	if tell == TellAttributes {
+	if tell == TellAttributes || tell == TellGroups {
 		return out
 	}
 	for n := range d.devices.EachSeries(dev) {

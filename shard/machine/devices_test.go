@@ -1,9 +1,11 @@
 package machine
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -104,5 +106,22 @@ func TestSearchListsAndCountsTheSameAsSortingAll(t *testing.T) {
 	r.request(Delete([]string{"Pump-7", "Pump-900"}, false))
 	if n := all.count(&sync.Mutex{}, &selection{}); n != len(site)-2 {
 		t.Errorf("%d of %d are counted after two were deleted", n, len(site))
+	}
+}
+
+func TestGroupsAreListedWithoutOtherFields(t *testing.T) {
+	r := newRig(t)
+	join, _ := attributes.Regroup("a", "", "north", true, epoch2026)
+	model := []telemetry.Attribute{{Key: "model", Value: "x"}}
+	for _, p := range []attributes.Put{{Received: epoch2026, Device: "a", Attributes: model}, {Received: epoch2026, Device: "b", Attributes: model}, *join} {
+		if err, ok := r.request(p.Request()).(error); ok {
+			t.Fatal(err)
+		}
+	}
+	response, err := devices{r.state}.Query(&sync.Mutex{}, fmt.Appendf(nil, `{"Limit":9,"Tell":%d}`, TellGroups))
+	var got []Device
+	want := []Device{{ID: "a", Attributes: join.Attributes}, {ID: "b"}}
+	if err != nil || json.Unmarshal(response, &got) != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %s, %v; want %+v", response, err, want)
 	}
 }

@@ -1,12 +1,14 @@
 package route
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -23,8 +25,8 @@ func (r *Router) Devices(ctx context.Context, q machine.DeviceQuery) ([]machine.
 	return r.devicesByID(ctx, q)
 }
 
-func compareDevices(a, b machine.Device) int {
-	return cmp.Or(cmp.Compare(a.Position, b.Position), cmp.Compare(a.ID, b.ID))
+func compareDevices(a, b *machine.Device) int {
+	return cmp.Or(strings.Compare(a.Position, b.Position), strings.Compare(a.ID, b.ID))
 }
 
 // askDevices merges the lists of the shards. If any list reaches the limit, end is the smallest last ID of those lists.
@@ -37,17 +39,24 @@ func (r *Router) askDevices(ctx context.Context, q machine.DeviceQuery, shards .
 	if err != nil {
 		return nil, "", err
 	}
+	var order []*machine.Device // a Device is too large to be moved while sorting
 	for id, part := range parts {
-		var list []machine.Device
+		list := make([]machine.Device, 0, bytes.Count(part, []byte(`{"ID":`)))
 		if err := json.Unmarshal(part, &list); err != nil {
 			return nil, "", fmt.Errorf("decode devices of shard %d: %w", id, err)
 		}
 		if n := len(list); n > 0 && n >= q.Limit && (end == "" || list[n-1].ID < end) {
 			end = list[n-1].ID
 		}
-		all = append(all, list...)
+		for i := range list {
+			order = append(order, &list[i])
+		}
 	}
-	slices.SortFunc(all, compareDevices)
+	slices.SortFunc(order, compareDevices)
+	all = slices.Grow(all, len(order))
+	for _, d := range order {
+		all = append(all, *d)
+	}
 	return all, end, nil
 }
 
@@ -108,7 +117,7 @@ func (r *Router) sortLocally(ctx context.Context, q machine.DeviceQuery) (first 
 				first = append(first, d)
 			}
 		}
-		slices.SortFunc(first, compareDevices)
+		slices.SortFunc(first, func(a, b machine.Device) int { return compareDevices(&a, &b) })
 		first = first[:within(q.Limit, len(first))]
 		if len(found) < page.Limit {
 			return first, nil

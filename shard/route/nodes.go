@@ -48,16 +48,19 @@ func (r *Router) queryAll(ctx context.Context, kind device.Kind, request []byte,
 			}
 		}
 		var missing []telemetry.ShardID
-		quorum, once := true, true
+		quorum, once, led := true, true, true
 		for _, id := range wanted {
 			once = once && seen[id] == 1
 			if seen[id] == 0 {
 				missing = append(missing, id)
-				quorum = quorum && r.quorum(id)
+				quorum, led = quorum && r.quorum(id), led && r.Leader(id) != ""
 			}
 		}
 		if once {
 			return out, nil
+		}
+		if ctx.Err() != nil && quorum && led && len(missing) > 0 {
+			return nil, fmt.Errorf("the request timed out before %d of %d shards responded: %w", len(missing), len(wanted), store.ErrUnavailable)
 		}
 		if looking.over(time.Now(), quorum) || ctx.Err() != nil {
 			if len(missing) == 0 {

@@ -71,3 +71,21 @@ func TestQuestionsWithoutALeaderAreAnsweredInTime(t *testing.T) {
 		}
 	}
 }
+
+// slowHost leads every shard, and responds too late.
+type slowHost struct{ leaderless }
+
+func (slowHost) Leader(telemetry.ShardID) (string, bool) { return "n0.00000001", true }
+func (slowHost) Respond(ctx context.Context, _ uint32, _ []byte) []byte {
+	<-ctx.Done()
+	return nil
+}
+
+func TestTimeoutIsNotReportedAsAnElection(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	_, err := New("n0.00000001", slowHost{}, unasked{}, directory{[]string{"n0.00000001"}}).Counts(ctx)
+	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "timed out before 4 of 4 shards responded") {
+		t.Errorf("got %v, want a timeout", err)
+	}
+}

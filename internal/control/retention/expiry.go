@@ -27,13 +27,13 @@ type Member struct {
 }
 
 const (
-	membersPage = 10_000
+	membersPage = 40_000 // every page costs a scan of all devices
 	pageTimeout = time.Minute
 )
 
 // Members yields the devices that a query selects, in the order of their ids.
 func Members(ctx context.Context, fleet Fleet, q machine.DeviceQuery) iter.Seq2[Member, error] {
-	q.Limit, q.Registered, q.Now = membersPage, true, time.Now().UnixMicro()
+	q.Limit, q.Tell, q.Registered, q.Now = membersPage, machine.TellGroups, true, time.Now().UnixMicro()
 	return func(yield func(Member, error) bool) {
 		for {
 			ctx, cancel := context.WithTimeout(ctx, pageTimeout)
