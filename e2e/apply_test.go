@@ -129,6 +129,8 @@ func testInvalidSettings(o operatorAt) {
 	} {
 		o.run(1, text, "apply -f ../examples/settings -f -", want, "nothing was changed")
 	}
+	many := strings.Repeat("  - a\n", 1500)
+	o.run(1, "kind: group\nname: g\nspec:\n  devices:\n"+many+"  # more\n"+many+"  - b/c", "apply -f -", "-:3006: group g: invalid device ID")
 }
 
 func testSettingsOnAnotherCluster(t *testing.T, exported, url string) {

@@ -19,8 +19,8 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// regroupTime bounds the work of one request, because proxies close a connection that is silent for a minute.
-const regroupTime = 20 * time.Second
+// regroupReserve is the end of a request's time, which is left for the commit and the response. The next request continues.
+const regroupReserve = 15 * time.Second
 
 // groupSpec lists all members of a group: the named devices, and those that match Where when it is applied.
 type groupSpec struct {
@@ -38,7 +38,7 @@ type groupEditor struct {
 	groupsOf       map[string][]string // by known device, as stored
 	joins, leaves  map[string][]string // by device
 	matches        map[string][]string // by filter
-	deadline       time.Time
+	moved          bool                // the request has made progress
 }
 
 // namedGroupsMax keeps the filter for the members of named groups short.
@@ -69,7 +69,8 @@ func (g *groupEditor) find(ctx context.Context, q machine.DeviceQuery) (ids []st
 			return nil, err
 		}
 		ids = append(ids, m.ID)
-		g.groupsOf[m.ID] = slices.Compact(slices.Sorted(slices.Values(m.Groups)))
+		slices.Sort(m.Groups)
+		g.groupsOf[m.ID] = slices.Compact(m.Groups)
 	}
 	return ids, nil
 }
@@ -143,7 +144,16 @@ func (g *groupEditor) matching(ctx context.Context, where string) ([]string, err
 
 // without returns the difference of two sorted lists.
 func without(all, some []string) []string {
-	return slices.DeleteFunc(slices.Clone(all), func(id string) bool { _, found := slices.BinarySearch(some, id); return found })
+	var rest []string
+	for _, id := range all {
+		for len(some) > 0 && some[0] < id {
+			some = some[1:]
+		}
+		if len(some) == 0 || some[0] != id {
+			rest = append(rest, id)
+		}
+	}
+	return rest
 }
 
 func (g *groupEditor) replace(ctx context.Context, name string, members []string) error {
@@ -170,11 +180,10 @@ func (g *groupEditor) replace(ctx context.Context, name string, members []string
 
 func (g *groupEditor) move(ctx context.Context, name string, ids []string, member bool) error {
 	for batch := range slices.Chunk(ids, api.DevicesMax) {
-		if g.deadline.IsZero() {
-			g.deadline = time.Now().Add(regroupTime)
-		} else if time.Now().After(g.deadline) {
+		if deadline, ok := ctx.Deadline(); ok && g.moved && time.Until(deadline) < regroupReserve {
 			return apply.ErrPending
 		}
+		g.moved = true
 		if _, err := g.Regroup(ctx, name, batch, member); err != nil {
 			return fmt.Errorf("change the members of group %s: %w", name, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -169,9 +170,16 @@ func (d declared) setRule(ctx context.Context, name string, definition v1.RuleDe
 	})
 }
 
+// surveyReserve is the time of a request that surveys leave for the commit. Each reads all devices, and yields only warnings.
+const surveyReserve = 35 * time.Second
+
 func (d declared) reviewRule(ctx context.Context, name string, _, _ v1.RuleDefinition) (review apply.Review, _ error) {
 	for _, r := range d.storedRules(ctx, name) {
 		if d.groups.fills(r.Devices) { // the survey would find no device yet
+			continue
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < surveyReserve {
+			review.Warnings = []string{"not checked against the devices, for lack of time: apply fewer changes at once to check it"}
 			continue
 		}
 		survey, err := d.survey(ctx, r.Rule)

@@ -33,7 +33,7 @@ type Setting struct {
 	Spec json.RawMessage `json:"spec"`
 
 	File  string         `json:"file,omitempty" doc:"origin, for error messages"`
-	Lines map[string]int `json:"lines,omitempty" doc:"lines in file by path, such as name or spec.panels.0.title; text is the first line of a text"`
+	Lines map[string]int `json:"lines,omitempty" doc:"lines in file by path, such as name or spec.panels.0.title; text is the first line of a text; a list element may be omitted if it is on the line after the previous one"`
 }
 
 // SettingList answers GET /api/v1/settings/{kind}.

@@ -130,10 +130,25 @@ func (t *Transaction) Commit(ctx context.Context) (committed bool, err error) {
 			return false, err
 		}
 	}
+	return true, t.complete(ctx)
+}
+
+// complete runs all effects, and then retries the failed ones: a large commit can keep the nodes busy beyond the timeout of
+// the first waits.
+func (t *Transaction) complete(ctx context.Context) (all error) {
+	var failed []func(context.Context) error
 	for _, do := range t.after {
-		err = errors.Join(err, do(ctx))
+		if do(ctx) != nil {
+			failed = append(failed, do)
+		}
 	}
-	return true, err
+	reported := map[string]bool{}
+	for _, do := range failed {
+		if err := do(ctx); err != nil && !reported[err.Error()] {
+			all, reported[err.Error()] = errors.Join(all, err), true
+		}
+	}
+	return all
 }
 
 // BeforeCommit prepares a change. It calls do at once or, in a transaction, when all changes have proved valid.
@@ -145,7 +160,7 @@ func BeforeCommit(ctx context.Context, do func(context.Context) error) error {
 	return do(ctx)
 }
 
-// AfterCommit completes a change. It calls do at once or, in a transaction, after the commit.
+// AfterCommit completes a change. It calls do at once or, in a transaction, after the commit. do must be idempotent.
 func AfterCommit(ctx context.Context, do func(context.Context) error) error {
 	if t := transactionOf(ctx); t != nil {
 		t.after = append(t.after, do)

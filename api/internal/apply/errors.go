@@ -53,7 +53,7 @@ func locate(s *v1.Setting, err error) (messages []string) {
 		text = strings.TrimPrefix(strings.TrimSuffix(text, ": "+v1.ErrInvalid.Error()), v1.ErrInvalid.Error()+": ")
 		line := lineOfField(s, text)
 		if field, ok := errors.AsType[fieldError](err); ok {
-			line = s.Lines[field.path]
+			line = lineOfPath(s, field.path)
 		} else if m := lineInText.FindStringSubmatch(text); m != nil && s.Lines["text"] > 0 {
 			n, _ := strconv.Atoi(m[1] + m[2])
 			line, text = s.Lines["text"]+n-1, strings.Replace(text, m[0], "", 1)
@@ -65,6 +65,19 @@ func locate(s *v1.Setting, err error) (messages []string) {
 		messages = append(messages, place+subject+text)
 	}
 	return messages
+}
+
+// lineOfPath returns 0 for an unknown path. A list element without an entry is on the line after the previous element.
+func lineOfPath(s *v1.Setting, path string) int {
+	list := path[:strings.LastIndexByte(path, '.')+1]
+	if index, err := strconv.Atoi(path[len(list):]); err == nil && index < len(s.Spec) {
+		for i := index; i >= 0; i-- {
+			if line := s.Lines[list+strconv.Itoa(i)]; line > 0 {
+				return line + index - i
+			}
+		}
+	}
+	return s.Lines[path]
 }
 
 // lineOfField returns the line of the first field that a message names, as in "severity" or "panel 2", or else 0. The

@@ -23,6 +23,9 @@ import (
 // aliasNodesMax bounds the values that aliases add to a file, since they multiply.
 const aliasNodesMax = 1_000_000
 
+// listLinesMax is the index from which a list omits consecutive line numbers, which would double the size of a large group.
+const listLinesMax = 1000
+
 // reader turns files into a request.
 type reader struct {
 	kinds    []v1.SettingKind
@@ -177,7 +180,9 @@ func (f *file) value(n *yaml.Node, path string) (_ any, err error) {
 		list := make([]any, len(n.Content))
 		for i := 0; i < len(list) && err == nil; i++ {
 			at := path + "." + strconv.Itoa(i)
-			f.paths[at] = n.Content[i].Line
+			if i < listLinesMax || n.Content[i].Line != n.Content[i-1].Line+1 {
+				f.paths[at] = n.Content[i].Line
+			}
 			list[i], err = f.value(n.Content[i], at)
 		}
 		return list, err
