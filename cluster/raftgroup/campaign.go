@@ -63,15 +63,16 @@ func (rt *Runtime) PeerDown(peer string) {
 
 // rank is this replica's place in the line of those that campaign. A node with a bad disk is the
 // last: the leader of a full one can store nothing, not even its first entry, and would win again
-// and again.
+// and again. Several such nodes keep their order, or they would split the vote.
 func (r *Replica) rank(dead string) int {
 	voters := r.Voters()
-	if r.rt.badDisk.Load() {
-		return len(voters)
-	}
-	return rank(line(r.spec.Group, voters, r.preferred()), r.rt.cfg.Self, func(p string) bool {
+	place := rank(line(r.spec.Group, voters, r.preferred()), r.rt.cfg.Self, func(p string) bool {
 		return p != dead && r.rt.deps.Transport.Connected(p)
 	})
+	if r.rt.badDisk.Load() {
+		place += len(voters)
+	}
+	return place
 }
 
 // reachesQuorum reports whether a quorum of the voters answers, soon. A node that is cut off holds

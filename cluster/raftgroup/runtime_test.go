@@ -35,6 +35,30 @@ func TestDeadLeaderIsReplacedWithoutWaitingForTimers(t *testing.T) {
 	})
 }
 
+// A storage system that stalls marks the disks of several nodes as slow at once.
+func TestSurvivorsWithBadDisksDoNotSplitTheVote(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		inBubble(t, nodes, func(c *testCluster) {
+			c.write(3)
+			old := c.leader()
+			for _, n := range c.others(old) {
+				n.badDisk.Store(true)
+				c.eventually("the disk counts as bad", time.Minute, n.rt.BadDisk)
+			}
+			c.write(1)
+			for _, n := range c.others(old) { // a lagging candidate needs a second election
+				c.eventually("the logs are equal", time.Minute, func() bool { return n.raft().LastIndex() == old.raft().LastIndex() })
+			}
+			began, term := time.Now(), old.raft().CurrentTerm()
+			old.kill()
+			elections := c.leader().raft().CurrentTerm() - term
+			if took := time.Since(began); elections != 1 || took >= testTimeout {
+				t.Errorf("%d nodes: the next leader took %v and %d elections", nodes, took, elections)
+			}
+		})
+	}
+}
+
 // TestCandidateThatLagsIsOvertaken: only the replica that refuses its vote can win.
 func TestCandidateThatLagsIsOvertaken(t *testing.T) {
 	inBubble(t, 3, func(c *testCluster) {
