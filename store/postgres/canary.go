@@ -27,6 +27,11 @@ const (
 	// canaryAge is how old readings are that the note speaks of: those that are on their way while
 	// the table is emptied must not pass for ones that have survived. A flush takes a second or two.
 	canaryAge = 5 * time.Second
+	// A look that finds nothing reads all recent rows, as throughout the first batch window. The time that it takes beyond
+	// canaryQuick therefore postpones the next one, by canaryPauseFactor times as much.
+	canaryQuick       = 500 * time.Millisecond
+	canaryPauseFactor = 100
+	canaryPauseMax    = 15 * time.Minute
 )
 
 // canary notes that telemetry had a reading that was received up to received and measured at
@@ -49,7 +54,7 @@ const (
 
 // watch looks after the canary now and then. It is the keeper's.
 func (db *DB) watch(now time.Time) {
-	if now.Sub(db.watched) < canaryEvery || db.canaryOff.Load() {
+	if now.Before(db.nextWatch) || db.canaryOff.Load() {
 		return
 	}
 	c, err := db.acquire(db.ctx, db.reads)
@@ -59,11 +64,21 @@ func (db *DB) watch(now time.Time) {
 	db.mu.Lock()
 	l := db.layout
 	db.mu.Unlock()
+	began := time.Now()
 	there, err := db.findReadings(db.ctx, c, l, now)
 	db.release(c, db.reads, err)
-	if there {
-		db.watched = now
+	if err == nil {
+		db.nextWatch = now.Add(canaryPause(there, time.Since(began)))
 	}
+}
+
+// canaryPause returns the time until the next look.
+func canaryPause(found bool, took time.Duration) time.Duration {
+	pause := min(max(took-canaryQuick, 0)*canaryPauseFactor, canaryPauseMax)
+	if found {
+		return max(pause, canaryEvery)
+	}
+	return pause
 }
 
 // findReadings is compare for who can go on without: it fails only if the connection has.

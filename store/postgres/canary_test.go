@@ -113,3 +113,14 @@ func TestWatermarksStayWhileOldNodesLead(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowSearchesForReadingsTakeLittleOfTheServersTime(t *testing.T) {
+	if got := canaryPause(false, time.Millisecond); got != 0 {
+		t.Errorf("an empty table is searched again after %v, want at once", got)
+	}
+	for _, took := range []time.Duration{time.Second, 5 * time.Second, 15 * time.Second} {
+		if got := min(canaryPause(false, took), canaryPause(true, took)); got < 50*took {
+			t.Errorf("a search of %v is repeated after %v", took, got)
+		}
+	}
+}

@@ -69,7 +69,7 @@ type DB struct {
 	chunks      chunkLists
 	lag         lagMeter
 	maintained  time.Time // the keeper's: when it last looked after the partitions
-	watched     time.Time // the keeper's: when it last saw that telemetry has its readings
+	nextWatch   time.Time // the keeper's: when it next checks that telemetry has its readings
 	monitor     monitor   // the keeper's
 
 	canaryOff atomic.Bool // set by tests that check the canary with a clock of their own
