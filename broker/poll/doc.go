@@ -1,7 +1,7 @@
 // Package poll wakes whoever waits for a socket to become readable, without a
 // goroutine for each of them: one epoll instance and one goroutine for all.
 //
-// It owns the epoll descriptor, an eventfd that ends it, and the goroutine. It owns
+// It owns the epoll descriptor and the goroutine. It owns
 // no socket: those stay with net, whose own poller goes on working beside this one.
 //
 // # Invariants

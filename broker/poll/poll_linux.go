@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,8 +18,9 @@ const eventsMax = 256
 
 // Poller waits for all its sockets.
 type Poller struct {
-	epoll, stop int
-	done        chan struct{}
+	epoll int
+	file  *os.File // epoll, which Go's own poller watches
+	done  chan struct{}
 
 	mu      sync.RWMutex
 	sockets []*Socket // by descriptor; grows to the highest number in use
@@ -39,16 +42,18 @@ func New() (*Poller, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create epoll instance: %w", err)
 	}
-	stop, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	if err := unix.SetNonblock(epoll, true); err != nil {
+		return nil, errors.Join(fmt.Errorf("make epoll instance nonblocking: %w", err), unix.Close(epoll))
+	}
+	p := &Poller{epoll: epoll, file: os.NewFile(uintptr(epoll), "epoll"), done: make(chan struct{})}
+	raw, err := p.file.SyscallConn()
+	if err == nil {
+		err = p.file.SetReadDeadline(time.Time{}) // fails unless Go's poller has accepted the file
+	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("create eventfd: %w", err), unix.Close(epoll))
+		return nil, errors.Join(fmt.Errorf("watch epoll instance: %w", err), p.file.Close())
 	}
-	event := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(stop)}
-	if err := unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, stop, &event); err != nil {
-		return nil, errors.Join(fmt.Errorf("watch eventfd: %w", err), unix.Close(stop), unix.Close(epoll))
-	}
-	p := &Poller{epoll: epoll, stop: stop, done: make(chan struct{})}
-	go p.run()
+	go p.run(raw)
 	return p, nil
 }
 
@@ -159,27 +164,35 @@ func (s *Socket) Forget() {
 	}
 }
 
-func (p *Poller) run() {
+// run waits in Go's poller. A blocking epoll_wait would hold one of the scheduler's processors, and with it the goroutines
+// that have just been woken, until the runtime's monitor notices.
+func (p *Poller) run(raw syscall.RawConn) {
 	defer close(p.done)
 	events := make([]unix.EpollEvent, eventsMax)
-	for {
-		n, err := unix.EpollWait(p.epoll, events, -1)
-		if err == unix.EINTR {
-			continue
-		}
-		if err != nil {
-			return // the descriptor is gone: nobody but Close takes it
-		}
-		for _, e := range events[:n] {
-			if int(e.Fd) == p.stop {
-				return
+	_ = raw.Read(func(uintptr) bool { // fails when Close closes the file
+		for {
+			n, err := unix.EpollWait(p.epoll, events, 0)
+			if err == unix.EINTR {
+				continue
 			}
-			p.mu.RLock()
-			s := p.sockets[e.Fd]
-			p.mu.RUnlock()
-			if s != nil {
-				s.ready()
+			if err != nil {
+				return true
 			}
+			p.notify(events[:n])
+			if n < len(events) {
+				return false
+			}
+		}
+	})
+}
+
+func (p *Poller) notify(events []unix.EpollEvent) {
+	for _, e := range events {
+		p.mu.RLock()
+		s := p.sockets[e.Fd]
+		p.mu.RUnlock()
+		if s != nil {
+			s.ready()
 		}
 	}
 }
@@ -193,9 +206,7 @@ func (p *Poller) Close() error {
 	}
 	p.closed = true
 	p.mu.Unlock()
-	if _, err := unix.Write(p.stop, []byte{1, 0, 0, 0, 0, 0, 0, 0}); err != nil {
-		return fmt.Errorf("stop poller: %w", err)
-	}
+	err := p.file.Close()
 	<-p.done
-	return errors.Join(unix.Close(p.epoll), unix.Close(p.stop))
+	return err
 }
