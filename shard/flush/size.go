@@ -39,16 +39,20 @@ func (f *Flusher) rowsDue(devices int, from uint64) int {
 
 // deadline is when the rows that wait are due however few they are: an interval after the first of them came, at the
 // latest. A large shard has a moment of its own in each interval, because the shards of a node all get their first rows
-// together, and would flush together ever after.
+// together, and would flush together ever after. With the default interval, a small shard has one in the second half.
 func (f *Flusher) deadline(devices int) time.Time {
 	interval := f.node.cfg.Interval
 	if f.node.cfg.AdaptInterval {
 		interval *= time.Duration(IntervalsOfFile(devices))
 	}
-	if RowsOfFile(devices) == rowsDefault || f.full { // after a full file, its moment could come at once
-		return f.since.Add(interval)
+	switch {
+	case f.full: // after a full file, its moment could come at once
+	case RowsOfFile(devices) > rowsDefault:
+		return f.nextTurn(f.since, interval)
+	case f.node.cfg.AdaptInterval:
+		return f.nextTurn(f.since.Add(interval/2), interval/2)
 	}
-	return f.nextTurn(f.since, interval)
+	return f.since.Add(interval)
 }
 
 // nextTurn returns the shard's first moment after a time, of one in each interval.

@@ -89,3 +89,19 @@ func TestOnlyTheDefaultIntervalGrowsWithTheShard(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallShardsTakeTurnsInTheDefaultInterval(t *testing.T) {
+	n := New(quiet(), nil, Config{Interval: time.Minute, AdaptInterval: true, AtOnce: 1}, nil, nil)
+	moments := map[time.Duration]bool{}
+	for id := range telemetry.ShardID(24) {
+		f := n.Flusher(id, nil, nil)
+		f.since = time.Unix(1_800_000_007, 0)
+		first := f.deadline(10)
+		wait := first.Sub(f.since).Round(time.Second / 2)
+		f.since = first.Add(200 * time.Millisecond)
+		if next := f.deadline(10).Sub(first); moments[wait] || wait < time.Minute/2 || wait > time.Minute || next != time.Minute {
+			t.Errorf("shard %d flushes after %v and then %v; others after %v", id, wait, next, moments)
+		}
+		moments[wait] = true
+	}
+}
