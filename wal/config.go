@@ -58,6 +58,11 @@ type Config struct {
 	// shorter while nobody comes. 100 us by default; negative is never.
 	Linger time.Duration
 
+	// Deferrable selects, by their data, the entries that wait up to DeferFor for others before they are written. Any other
+	// request ends the wait. nil selects none.
+	Deferrable func(data []byte) bool
+	DeferFor   time.Duration
+
 	// SpareSegments is how many recycled segments are kept beyond the next one
 	// and the reserve of two; more are deleted. 4 by default.
 	SpareSegments int
@@ -140,6 +145,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Linger > lingerMax {
 		errs = append(errs, fmt.Errorf("wal: Linger is %v: every write waits that long, at most %v is allowed", c.Linger, lingerMax))
+	}
+	if c.DeferFor > lingerMax {
+		errs = append(errs, fmt.Errorf("wal: DeferFor is %v: at most %v is allowed", c.DeferFor, lingerMax))
 	}
 	if c.ScrubEvery < 0 {
 		errs = append(errs, fmt.Errorf("wal: ScrubEvery is negative: %v; to turn the scrubber off make ScrubBytesPerSecond negative", c.ScrubEvery))

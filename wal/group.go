@@ -153,6 +153,7 @@ func (g *Group) StoreLogs(logs []*raft.Log) error {
 	}
 	req := newRequest(opStore, g)
 	req.logs = logs
+	req.deferrable = g.log.cfg.deferrable(logs)
 	req.commit = g.commit.Load()
 	limit := g.log.entryBytesMax()
 	for i, l := range logs {

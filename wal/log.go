@@ -289,9 +289,12 @@ func (l *Log) submit(req *request) error {
 		}
 		return ErrClosed
 	}
+	joins := req.deferrable && len(l.queue) > 0 // the first request in the queue has woken the writer
 	l.queue = append(l.queue, req)
 	l.qmu.Unlock()
-	l.signal()
+	if !joins {
+		l.signal()
+	}
 	return nil
 }
 

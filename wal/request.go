@@ -26,6 +26,8 @@ type request struct {
 	body     []byte
 	moves    []move
 	done     chan error
+
+	deferrable bool // see Config.Deferrable
 }
 
 // move is an entry that the janitor wants at the head.

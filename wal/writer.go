@@ -128,6 +128,7 @@ func (l *Log) run() {
 			}
 			continue
 		}
+		l.deferCommit()
 		for l.take() {
 			l.step()
 		}
@@ -142,7 +143,7 @@ func (l *Log) run() {
 // take moves the queue to pending and reports whether there is work.
 func (l *Log) take() bool {
 	l.dequeue()
-	if n := len(l.w.pending); n > 0 && n < l.w.crowd && l.cfg.Linger > 0 {
+	if n := len(l.w.pending); n > 0 && n < l.w.crowd && l.cfg.Linger > 0 && !l.w.pending[0].deferrable {
 		l.linger()
 	}
 	return len(l.w.pending) > 0

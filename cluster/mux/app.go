@@ -51,15 +51,16 @@ func (m *Mux) serve(c *conn, h header, body []byte) {
 		c.refuse(h, statusBusy, "")
 		return
 	}
-	r := &replier{c: c, h: h}
+	r := &replier{c: c, h: h, deferral: m.deferralOfBody(h.kind, body)}
 	(*handler)(c.peer, h.group, body, r.reply)
 }
 
 // replier answers one request once.
 type replier struct {
-	c       *conn
-	h       header
-	replied atomic.Bool
+	c        *conn
+	h        header
+	deferral deferral
+	replied  atomic.Bool
 }
 
 func (r *replier) reply(body []byte, err error) {
@@ -77,6 +78,7 @@ func (r *replier) reply(body []byte, err error) {
 	}
 	f := m.frames.get(len(body))
 	f.buf = append(f.buf, body...)
+	f.deferral = r.deferral
 	r.c.respond(r.h, f)
 }
 
@@ -127,6 +129,7 @@ func (m *Mux) encode(peer string, kind Kind, body []byte) (*frame, error) {
 	}
 	f := m.frames.get(len(body))
 	f.buf = append(f.buf, body...)
+	f.deferral = m.deferralOfBody(kind, body)
 	return f, nil
 }
 

@@ -46,6 +46,10 @@ type Config struct {
 	Vitals func() Vitals
 	// CrossZone reports whether a peer is in another zone, for a metric; nil: none is. It must not block.
 	CrossZone func(peer string) bool
+	// Deferrable selects log entries, and requests of DeferrableKind, that wait a millisecond to share a write with others.
+	// So do their responses. nil selects none. It must not block.
+	Deferrable     func(data []byte) bool
+	DeferrableKind Kind
 
 	// PingInterval is the time between pings, default 500 ms. Raft deadlines
 	// are checked as often, and heartbeats go with them: see Transport.KeepAlive.

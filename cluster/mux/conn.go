@@ -6,8 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
 // Bounds of one connection.
@@ -69,8 +67,8 @@ type conn struct {
 	queues    [classes]queue
 	calls     map[uint32]*call
 	dead      error
-	gather    *time.Timer // wakes the writer for frames that are patient
-	gathering bool        // it runs
+	gather    *time.Timer // wakes the writer for deferred frames
+	gathering deferral    // for which it runs; deferNever if it does not
 }
 
 // newConn; owner is nil for a connection that peer dialed.
@@ -201,38 +199,6 @@ func (c *conn) respond(h header, f *frame) {
 	}
 	c.push(q, f)
 	c.mu.Unlock()
-}
-
-// push queues f and wakes the writer, at once or, for a patient frame, at the next
-// tick; mu is held.
-func (c *conn) push(q *queue, f *frame) {
-	q.push(f)
-	switch {
-	case !f.patient:
-		c.work.Signal()
-	case c.gathering:
-	case c.gather == nil:
-		c.gathering = true
-		c.gather = time.AfterFunc(c.untilGathered(), c.gathered)
-	default:
-		c.gathering = true
-		c.gather.Reset(c.untilGathered())
-	}
-}
-
-func (c *conn) untilGathered() time.Duration {
-	if c.dialed {
-		return tick.Until(gatherRequests)
-	}
-	return tick.Until(gatherAnswers)
-}
-
-// gathered ends the wait of patient frames.
-func (c *conn) gathered() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.gathering = false
-	c.work.Signal()
 }
 
 // refuse answers without executing.

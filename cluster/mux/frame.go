@@ -87,10 +87,10 @@ func (h *header) class() class {
 
 // frame is one encoded frame on its way to the writer, which recycles it.
 type frame struct {
-	buf     []byte
-	class   class
-	patient bool // may wait for company, see conn.push
-	pool    int8 // index of framePools, -1 for none
+	buf      []byte
+	class    class
+	deferral deferral
+	pool     int8 // index of framePools, -1 for none
 }
 
 // framePools recycle buffers of a few sizes; larger frames are rare and left to
@@ -107,7 +107,7 @@ func (p *framePools) get(body int) *frame {
 	for i, size := range framePoolBytes {
 		if need <= size {
 			if f, ok := p.pools[i].Get().(*frame); ok {
-				f.buf, f.patient = f.buf[:headerBytes], false
+				f.buf, f.deferral = f.buf[:headerBytes], deferNever
 				return f
 			}
 			return &frame{buf: make([]byte, headerBytes, size), pool: int8(i)}

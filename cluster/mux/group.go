@@ -43,10 +43,10 @@ type Gate struct {
 
 // inflight is a request raft has and has not answered.
 type inflight struct {
-	answers chan raft.RPCResponse
-	c       *conn // nil: nobody waits (Campaign)
-	h       header
-	idle    bool // the answer may wait for company
+	answers  chan raft.RPCResponse
+	c        *conn // nil: nobody waits (Campaign)
+	h        header
+	deferral deferral // of the response
 }
 
 // beat is a heartbeat that waits for the fast path.
@@ -319,7 +319,7 @@ func (t *Transport) deliver(c *conn, h header, request raft.WithRPCHeader) statu
 		answers := t.m.answerChannel()
 		select {
 		case t.consumer <- raft.RPC{Command: request, RespChan: answers}:
-			t.pending.push(inflight{answers, c, h, idle(request)})
+			t.pending.push(inflight{answers, c, h, t.m.deferralOf(request)})
 		default:
 			s = statusBusy
 		}
@@ -368,7 +368,7 @@ func (t *Transport) work() {
 			t.mu.Lock()
 			t.pending.pop()
 			t.mu.Unlock()
-			t.answer(head.c, head.h, r, head.idle)
+			t.answer(head.c, head.h, r, head.deferral)
 			t.m.answers.Put(head.answers)
 		case <-t.wake:
 		case <-t.m.done:
@@ -409,14 +409,14 @@ func (t *Transport) beat(b *beat) {
 	(*fn)(raft.RPC{Command: b.request, RespChan: answers})
 	select {
 	case r := <-answers:
-		t.answer(b.c, b.h, r, true)
+		t.answer(b.c, b.h, r, deferIdle)
 		t.m.answers.Put(answers)
 	default:
 		b.c.refuse(b.h, statusNoGroup, "")
 	}
 }
 
-func (t *Transport) answer(c *conn, h header, r raft.RPCResponse, patient bool) {
+func (t *Transport) answer(c *conn, h header, r raft.RPCResponse, d deferral) {
 	if c == nil {
 		return
 	}
@@ -431,7 +431,7 @@ func (t *Transport) answer(c *conn, h header, r raft.RPCResponse, patient bool) 
 		c.refuse(h, statusError, err.Error())
 		return
 	}
-	f.patient = patient
+	f.deferral = d
 	c.respond(h, f)
 }
 

@@ -97,7 +97,7 @@ func (p *pipeline) send(f *appendFuture, wait bool) error {
 	f.call.view, f.call.complete = true, f.complete
 	f.call.deadline = p.t.m.now() + int64(p.t.m.cfg.RPCTimeout)
 	frame, kind := p.t.encode(p.to, f.args), kindAppend
-	frame.patient = idle(f.args)
+	frame.deferral = p.t.m.deferralOf(f.args)
 	if heartbeat(f.args) {
 		kind = kindHeartbeat
 	}

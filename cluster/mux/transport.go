@@ -215,7 +215,9 @@ func (t *Transport) call(id raft.ServerID, target raft.ServerAddress, kind Kind,
 	s := t.m.syncCall()
 	s.response, s.deadline = response, t.m.now()+int64(t.m.cfg.RPCTimeout)
 	f := t.encode(to, request)
-	f.patient = idle(request) && !t.interrupted()
+	if !t.interrupted() {
+		f.deferral = t.m.deferralOf(request)
+	}
 	if err = c.request(header{kind: kind, group: t.group}, f, &s.call, kind == kindAppend); err == nil {
 		err = <-s.done
 	}

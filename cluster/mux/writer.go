@@ -62,8 +62,8 @@ func (c *conn) next(batch []*frame) ([]*frame, bool) {
 			bulk = bulkRoundIdle
 		}
 		if batch = c.queues[classBulk].pop(batch, bulk); len(batch) > 0 {
-			if c.gathering { // they leave with these
-				c.gathering = false
+			if c.gathering != deferNever { // they leave with these
+				c.gathering = deferNever
 				c.gather.Stop()
 			}
 			return batch, true
