@@ -25,6 +25,7 @@ import (
 type pace struct {
 	target time.Duration // 0: no bound
 	floor  int64
+	period time.Duration // of common rounds; waiting for one is no sign of overload
 
 	limit atomic.Int64
 	held  atomic.Int64 // cost of publishes that wait for a stalled shard
@@ -132,7 +133,7 @@ func (p *pace) targetLocked() float64 {
 	if b := p.bases[1]; b > 0 && b < base {
 		base = b
 	}
-	return max(p.target, baseFactor*base).Seconds()
+	return (max(p.target, baseFactor*base) + p.period).Seconds()
 }
 
 const (
@@ -144,7 +145,7 @@ const (
 func (p *pace) behind(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return time.Duration(p.took.Load()) > behindFrom && now.Sub(p.judged) < behindFor
+	return time.Duration(p.took.Load()) > behindFrom+p.period && now.Sub(p.judged) < behindFor
 }
 
 // stallAfter is how long a shard may be silent, with blocks under way, before it counts

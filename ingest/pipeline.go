@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -35,6 +36,11 @@ type Config struct {
 	// It does so less often when commits take long. On an idle node messages
 	// do not wait for it.
 	Linger time.Duration
+	// RoundPeriod makes a busy node close its blocks only at multiples of this period on RoundClock, from feature level 20.
+	// 0 disables these common rounds.
+	RoundPeriod time.Duration
+	// RoundClock is a clock that all nodes share. It must not block; nil means the local clock.
+	RoundClock func() time.Time
 	// Target is how long a commit should take under load. Allowance follows from it. With
 	// 0, what is in flight is not bounded.
 	Target time.Duration
@@ -63,6 +69,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Linger < 0 || c.Linger > time.Second {
 		errs = append(errs, fmt.Errorf("linger is %v: use 0 to 1s", c.Linger))
+	}
+	if c.RoundPeriod < 0 || c.RoundPeriod > time.Second {
+		errs = append(errs, fmt.Errorf("round period is %v: use 0 to 1s", c.RoundPeriod))
 	}
 	if c.Target < 0 || c.Target > TargetMax {
 		errs = append(errs, fmt.Errorf("target is %v: use 0 for no limit, or up to %v", c.Target, TargetMax))
@@ -99,6 +108,8 @@ type Pipeline struct {
 	stamper  stamp.Stamper
 	pace     *pace
 	watched  atomic.Int64 // unix ms when stalled shards were last looked for
+
+	publishers publishers
 }
 
 // parser is a scanner with the memory it fills.
@@ -116,9 +127,11 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 		return nil, fmt.Errorf("configure ingest: %w", err)
 	}
 	p := &Pipeline{logger: logger, metrics: newMetrics(reg), cfg: cfg, router: router, started: time.Now(), pace: newPace(cfg.Target, cfg.Shards)}
+	p.pace.period = cfg.RoundPeriod
 	p.stamper.Level = cfg.Level
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
-	p.rounds = &rounds{linger: p.roundLinger, pending: &p.pending, timeout: p.roundTimeout}
+	p.rounds = &rounds{linger: p.roundLinger, pending: &p.pending, timeout: p.roundTimeout, align: p.alignRound}
+	p.publishers.seed = maphash.MakeSeed()
 	p.registerGauges(reg)
 	p.place(cfg.Shards)
 	return p, nil
@@ -168,6 +181,9 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 		return
 	}
 	t.publish = pub
+	if period := p.commonPeriod(); period > 0 {
+		t.ticket = p.publishers.begin(pub, time.Since(p.started), period)
+	}
 	t.shared = isShared(pub, len(msgs))
 	t.via, t.span = trace.ViaOf(pub), p.cfg.Trace.Begin(pub)
 	for i := range msgs {
@@ -288,6 +304,7 @@ type publication struct {
 	done     func(telemetry.Result)
 	began    time.Duration // after the start of the pipeline
 	span     *trace.Span   // nil for nearly all
+	ticket   publisherTicket
 
 	mu         sync.Mutex
 	open       int // messages without an outcome
@@ -349,6 +366,9 @@ func (t *publication) finish() {
 	p.refused.Add(uint64(t.result.Refused))
 	p.metrics.result(&t.result)
 	p.pace.finished(t)
+	if t.ticket.urgency != urgencyUnset {
+		p.publishers.end(t.ticket, time.Since(p.started))
+	}
 	p.cfg.Trace.End(t.span, &t.result)
 	t.done(t.result)
 	p.pending.Add(-1) // last: Drain returns when everybody has heard

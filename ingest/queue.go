@@ -111,13 +111,21 @@ func (q *queue) add(m *telemetry.Message, t waiter, more bool) {
 	case q.builder.Len() >= blockMessagesMax || q.builder.Size() >= blockBytesMax:
 		q.seal(now)
 	case more:
-	case len(q.blocks) == 0 && q.pipeline.idle():
+	case q.sendsAtOnce(t):
 		q.seal(now)
 	default:
 		q.mark()
 	}
 	q.mu.Unlock()
 	q.pump()
+}
+
+// sendsAtOnce reports whether a publish closes its block without waiting for a round. mu is held.
+func (q *queue) sendsAtOnce(t waiter) bool {
+	if t.ticket.urgency == urgencyUnset {
+		return len(q.blocks) == 0 && q.pipeline.idle()
+	}
+	return t.ticket.urgency == urgencyImmediate && len(q.blocks) < inFlightMax
 }
 
 // mark leaves the block being gathered to the next round. If inFlightMax blocks are under
@@ -221,7 +229,7 @@ func (q *queue) pump() {
 	for ts := q.next(); len(ts) > 0; ts = q.next() {
 		q.mu.Unlock()
 		for _, t := range ts {
-			q.pipeline.router.Propose(q.id, t.b.data, func(response []byte, err error) {
+			q.pipeline.router.Propose(q.id, q.request(t.b), func(response []byte, err error) {
 				var res readings.Result
 				if err == nil {
 					res, err = readings.DecodeResponse(response)
@@ -232,6 +240,14 @@ func (q *queue) pump() {
 		q.mu.Lock()
 	}
 	q.pumping = false
+}
+
+// request returns a block as it is proposed.
+func (q *queue) request(b *sealed) []byte {
+	if b.round == nil || q.pipeline.commonPeriod() == 0 {
+		return b.data
+	}
+	return block.AppendRound(make([]byte, 0, 1+len(b.data)), b.data)
 }
 
 // answered takes the answer to one transmission.

@@ -9,8 +9,9 @@ import (
 // rounds closes the blocks of all busy shards together, so that they share writes, syncs and wake-ups. A round starts when
 // the previous one is committed, as in a group commit, so blocks grow with the load without any estimate of it.
 type rounds struct {
-	linger  func() time.Duration // the shortest wait for a round
-	timeout func() time.Duration // the longest, which keeps a slow shard from holding up the others
+	linger  func() time.Duration              // the shortest wait for a round
+	timeout func() time.Duration              // the longest, which keeps a slow shard from holding up the others
+	align   func(time.Duration) time.Duration // turns either into the time until a round may start
 
 	pending   *atomic.Int64 // publishes without an outcome
 	publishes atomic.Int64  // that were pending at the start of the latest round
@@ -19,6 +20,7 @@ type rounds struct {
 	queues  []*queue   // waiting for the next round
 	since   time.Time  // when the first of them was added
 	current *round     // nil once it is committed
+	due     time.Time  // of the timer; zero once the round has started
 	timer   *time.Timer
 	stopped bool
 }
@@ -41,8 +43,14 @@ func (r *rounds) add(q *queue) {
 	}
 }
 
-// startIn sets the timer. mu is held.
+// startIn sets the timer, unless it fires earlier. mu is held.
 func (r *rounds) startIn(d time.Duration) {
+	d = r.align(d)
+	due := time.Now().Add(d)
+	if !r.due.IsZero() && r.due.Before(due) {
+		return
+	}
+	r.due = due
 	switch {
 	case r.stopped:
 	case r.timer == nil:
@@ -63,6 +71,7 @@ func (r *rounds) start() {
 		return
 	}
 	r.queues, r.current = make([]*queue, 0, len(queues)), next
+	r.due = time.Time{}
 	r.mu.Unlock()
 
 	r.publishes.Store(r.pending.Load())

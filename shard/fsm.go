@@ -24,6 +24,7 @@ type fsm struct {
 	machine  *machine.Machine
 	logs     raft.CommitTrackingLogStore
 	turns    *turns
+	total    *appliedWork
 	replayTo uint64 // see Shard
 	// applied comes after every batch, with the term of its first entry.
 	applied   func(term uint64, events []anomalies.Event, effects session.Effects)
@@ -69,7 +70,9 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	}
 	out := make([]any, len(ls))
 	done := f.turns.take(ls, f.replayTo)
+	cost := f.machine.ApplyCost()
 	events, effects := f.machine.Apply(f.entries, out)
+	f.total.add(len(ls), machine.MessageCost(f.machine.ApplyCost()-cost, len(ls)))
 	done()
 	clear(f.entries) // the machine alone decides how long data is kept
 	f.entries = f.entries[:0]

@@ -49,6 +49,9 @@ type HostConfig struct {
 	// MergeDelay is how long a leader collects the blocks of different nodes for one entry; longer under
 	// overload. With 0, every block is an entry.
 	MergeDelay time.Duration
+	// RoundMergeDelay replaces MergeDelay from feature level 20 if the nodes send their blocks in common rounds. Other blocks
+	// then never wait. 0 means that there are no such rounds.
+	RoundMergeDelay time.Duration
 	// ReplayTime is how long the node should need at most to replay its logs after a crash. With 0, only the
 	// size of a log causes snapshots.
 	ReplayTime time.Duration
@@ -245,6 +248,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	}
 	h.chunks = tail.NewCache()
 	h.follower, h.merges = h.newFollower(), newMergeTimer(cfg.MergeDelay)
+	h.merges.expectRounds(cfg.RoundMergeDelay, deps.Feature)
 	h.groups = raftgroup.New(logger, raftgroup.Config{
 		Self: cfg.Self, ElectionTimeout: electionTimeout, Patience: patience, GateMax: cfg.Limits.Gate, Scrub: cfg.Scrub,
 	}, raftgroup.Deps{

@@ -48,6 +48,9 @@ func (s *Shard) collect(p proposal) bool {
 	defer b.mu.Unlock()
 	// A block waits only if another node is likely to send one meanwhile.
 	contended := len(b.blocks) > 0 || h.Origin != b.lastOrigin && now.Sub(b.lastArrival) < s.merges.delay()
+	if s.merges.commonRounds() {
+		contended = p.round
+	}
 	b.lastOrigin, b.lastArrival = h.Origin, now
 	if slices.Contains(b.origins, h.Origin) {
 		s.closeBatchLocked()
@@ -78,10 +81,10 @@ func (s *Shard) closeBatch() {
 func (s *Shard) closeBatchLocked() {
 	b := &s.batch
 	blocks := b.blocks
-	switch len(blocks) {
-	case 0:
+	switch {
+	case len(blocks) == 0:
 		return
-	case 1:
+	case len(blocks) == 1 && !blocks[0].round: // followers recognize a round by the merged format
 		s.enqueue(blocks[0])
 	default:
 		s.enqueue(proposal{parts: blocks, reply: func(v any, err error) {

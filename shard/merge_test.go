@@ -15,7 +15,8 @@ import (
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// Each word of a script is a block, named by origin and sequence number. "!" makes it large, and "-" is a long pause.
+// Each word of a script is a block, named by origin and sequence number. "!" makes it large, "*" part of a common round,
+// and "-" is a long pause.
 func TestLeaderMergesBlocksOnlyWhereItPays(t *testing.T) {
 	for _, c := range []struct {
 		level        uint32
@@ -29,16 +30,22 @@ func TestLeaderMergesBlocksOnlyWhereItPays(t *testing.T) {
 		{feature.MergedBlocks, "a1 b1 c1 b2!", "a1 b1+c1 b2"},
 		{feature.MergedBlocks, "a1 b1 c1! -", "a1 c1 b1"},
 		{feature.MergedBlocks - 1, "a1 b1 c1", "a1 b1 c1"},
+		{feature.Version11, "a1* b1* c1*", ""},
+		{feature.Version11, "a1* b1* c1* -", "a1+b1+c1"},
+		{feature.Version11, "a1 b1 c1", "a1 b1 c1"},
+		{feature.Version11, "a1* b1* c1 a2", "c1 a1+b1 a2"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &Shard{ctx: t.Context(), proposals: make(chan proposal, 16), merges: newMergeTimer(time.Millisecond), feature: func() uint32 { return c.level }}
+			s.merges.expectRounds(time.Millisecond, s.feature)
 			for word := range strings.FieldsSeq(c.script) {
 				if word == "-" {
 					time.Sleep(time.Second)
 					continue
 				}
 				messages := make([]telemetry.Message, 1+mergeBlockMessagesMax*strings.Count(word, "!"))
-				if p := (proposal{data: encode(t, block.Header{Origin: word[:1], Seq: uint64(word[1] - '0')}, messages...)}); !s.collect(p) {
+				data := encode(t, block.Header{Origin: word[:1], Seq: uint64(word[1] - '0')}, messages...)
+				if p := (proposal{data: data, round: strings.Contains(word, "*")}); !s.collect(p) {
 					s.enqueue(p)
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
@@ -33,6 +34,9 @@ type mergeTimer struct {
 	factor    atomic.Int64
 	queueing  atomic.Int64 // mean, ns; written under mu
 
+	roundDelay time.Duration // see HostConfig.RoundMergeDelay
+	level      func() uint32
+
 	mu       sync.Mutex
 	observed time.Time
 }
@@ -48,6 +52,26 @@ func newMergeTimer(delay time.Duration) *mergeTimer {
 	return t
 }
 
+// expectRounds must precede any other use of t, which may be nil.
+func (t *mergeTimer) expectRounds(delay time.Duration, level func() uint32) {
+	if t != nil && level != nil {
+		t.roundDelay, t.level = delay, level
+	}
+}
+
+// commonRounds reports whether the blocks of all nodes arrive together.
+func (t *mergeTimer) commonRounds() bool {
+	return t.roundDelay > 0 && t.level() >= feature.Version11
+}
+
+// idleDelay is the delay while commits do not queue.
+func (t *mergeTimer) idleDelay() time.Duration {
+	if t.commonRounds() {
+		return t.roundDelay
+	}
+	return t.delayMin
+}
+
 func (t *mergeTimer) schedule(s *Shard) { t.group.Add(s) }
 
 // respond gathers the responses of all shards while commits wait for CPU time. Otherwise each entry would cost a network write
@@ -61,7 +85,7 @@ func (t *mergeTimer) respond(r mergedResponse) {
 }
 
 func (t *mergeTimer) responseDelay() time.Duration {
-	return (t.delay() - t.delayMin) / responseShare
+	return (t.delay() - t.idleDelay()) / responseShare
 }
 
 // setTable adapts the delay to the number of nodes.
@@ -77,7 +101,7 @@ func (t *mergeTimer) setTable(table []Replica) {
 
 // delay is how long a batch stays open. It grows while commits wait for CPU time, which fewer entries give back.
 func (t *mergeTimer) delay() time.Duration {
-	return max(t.delayMin, min(mergeDelayMax, time.Duration(t.factor.Load()*t.queueing.Load())))
+	return max(t.idleDelay(), min(mergeDelayMax, time.Duration(t.factor.Load()*t.queueing.Load())))
 }
 
 // observe records how long a commit was queued in Raft. That excludes the delay, so the delay cannot prolong itself.

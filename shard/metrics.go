@@ -12,6 +12,7 @@ import (
 // metrics of all shards of a node; none carries a device, the number of shards
 // per node is bounded.
 type metrics struct {
+	applied       appliedWork
 	replay        prometheus.Gauge
 	entries       prometheus.Counter
 	snapshots     prometheus.Counter

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
 // Propose hands an entry to the log of this shard. reply is called exactly once,
@@ -21,7 +22,9 @@ func (s *Shard) Propose(data []byte, reply func(any, error)) {
 		go reply(nil, s.notLeader())
 		return
 	}
-	if p := (proposal{data: data, reply: reply}); !s.collect(p) {
+	p := proposal{reply: reply}
+	p.data, p.round = block.CutRound(data)
+	if !s.collect(p) {
 		s.enqueue(p)
 	}
 }

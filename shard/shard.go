@@ -141,6 +141,7 @@ type Shard struct {
 type proposal struct {
 	data  []byte
 	parts []proposal // instead of data: blocks to merge
+	round bool       // the block belongs to a common round
 	reply func(any, error)
 }
 
@@ -232,7 +233,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		onLead: deps.onLead, leading: deps.leading, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings}, health: healthWatch{rules: deps.rules},
 	}
 	var running atomic.Pointer[raftgroup.Replica] // raft applies entries before Open returns
-	s.fsm = &fsm{logs: deps.log, turns: deps.turns}
+	s.fsm = &fsm{logs: deps.log, turns: deps.turns, total: &s.metrics.applied}
 	observer, err := s.observer(&running)
 	if err != nil {
 		return nil, err

@@ -124,6 +124,8 @@ type Node struct {
 	memory  rowMemory
 
 	deciding atomic.Int32 // see Deciding
+
+	rowWrites, windowWrites writeTime
 }
 
 // New prepares the flushers of a node; exactly one of the stores is not nil.

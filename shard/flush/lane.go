@@ -307,6 +307,8 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 	kind := f.turnOf(l)
 	if l.lane == telemetry.LaneLive {
 		defer f.node.pace.begins()()
+		f.node.rowWrites.add(1)
+		defer f.node.rowWrites.add(-1)
 	}
 	if err := f.turn(ctx, kind); err != nil {
 		return 0, err

@@ -153,6 +153,8 @@ func (f *Flusher) flushWindow(ctx context.Context, l *lane, term uint64) error {
 		return err
 	}
 	defer func() { <-f.node.windows }()
+	f.node.windowWrites.add(1)
+	defer f.node.windowWrites.add(-1)
 	start := time.Now()
 	w := &l.window
 	last := f.machine.Progress().Last

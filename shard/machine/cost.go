@@ -12,3 +12,8 @@ const (
 
 // ApplyCost estimates the CPU time of applying all entries that this Machine has been given. It is not part of the replicated state.
 func (m *Machine) ApplyCost() time.Duration { return time.Duration(m.applyCost.Load()) }
+
+// MessageCost returns the part of an ApplyCost that does not depend on how the messages were batched.
+func MessageCost(applyCost time.Duration, entries int) time.Duration {
+	return applyCost - time.Duration(entries)*entryCost
+}
