@@ -315,6 +315,9 @@ type Stats struct {
 	Acknowledged  int64  // telemetry publishes of QoS 1 and 2 answered since the start
 }
 
+// ConnectionsMax returns the connection limit.
+func (b *Broker) ConnectionsMax() int { return b.cfg.ConnectionsMax }
+
 // Stats returns the figures of this moment.
 func (b *Broker) Stats() Stats {
 	return Stats{Connections: int(b.connected.Load()), HalfOpen: b.halfOpen.len(), Sessions: b.sessions.len(),

@@ -196,7 +196,7 @@ flush:                             # Writing rows from the log to the store
 wal:                               # Write-ahead log
   segment_mib: 64                  # Segment file size
   max_mib: 0                       # Disk budget, at least eight segments; 0: available space
-  latency_budget: 4ms              # How long telemetry may wait to be batched: half on the receiving node, and half on the shard's leader; 0: the default
+  latency_budget: 4ms              # How long telemetry may wait to be batched; 0: the default
   replay_time: 2s                  # Target time to replay the log after a crash; 0: no target
   snapshot_kib: 0                  # Log growth per shard that causes a snapshot regardless of replay_time; 0: 16384, with a database 65536
   trailing_entries: 8192           # Entries kept before a snapshot for lagging replicas

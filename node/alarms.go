@@ -22,6 +22,7 @@ func (n *node) addAlarms() {
 		n.admission.AlarmDetails, n.certificates.Alarms, n.retention.Alarms,
 		singleAlarm(alarm.MemoryFilling, func() string { return n.memory.Alarm(n.budgetsMemory()) }),
 		health.Coded(alarm.GrowthRefused, n.host.MemoryAlarms),
+		singleAlarm(alarm.HeadroomLow, n.headroom.Alarm),
 		singleAlarm(alarm.ClockSkew, n.clocks.Alarm),
 		health.Coded(alarm.NodeUnconnected, n.unconnected),
 		health.Coded(alarm.SettingsUnreadable, n.settings.Troubles),

@@ -76,6 +76,7 @@ func (n *node) report() report {
 	return report{
 		Alarms: alarm.Texts(alarms), AlarmDetails: alarms,
 		State: n.admission.State(), Damages: n.sys.found.list(), PassesOn: n.admission.Refusal() == "", Refused: n.refused(),
+		Headroom:       n.headroomReport(),
 		AnonymousLimit: n.access.Report().Limit,
 		Starting:       joined == nil || time.Since(*joined) < startingMax,
 		FeatureLevel:   feature.Latest, RetentionHolds: n.retention.Holds(), Ready: n.serving.Load() && n.host.Replaying() == 0,

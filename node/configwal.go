@@ -14,8 +14,8 @@ type WALConfig struct {
 	// Disk budget, at least eight segments. An alarm fires at 80% of the budget or available space, and ingestion stops
 	// at 90%. Snapshots, `flush.retain` and trailing entries may each hold a quarter of a shard's share.
 	MaxMiB int `yaml:"max_mib" range:"8 to 1073741824" zero:"available space"`
-	// How long telemetry may wait to be batched: half on the receiving node, and half on the shard's leader. Higher values
-	// [reduce CPU time and cross-zone traffic](../guides/sizing.md#batching). Idle nodes do not wait, and overloaded ones wait longer.
+	// How long telemetry may wait to be batched. From 20ms, all nodes commit in common rounds of this period, which
+	// [saves CPU time, IOPS and cross-zone traffic](../guides/sizing.md#batching). Idle nodes do not wait, and overloaded ones wait longer.
 	LatencyBudget time.Duration `yaml:"latency_budget" range:"1ms to 500ms" zero:"the default"`
 	// Target time to [replay the log](../guides/sizing.md#restart-time) after a crash. Lower values take more snapshots.
 	// Large shards exceed the target, because a snapshot must save more CPU time than it costs.

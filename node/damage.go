@@ -92,6 +92,7 @@ func (n *node) tryLog() error {
 		SpareSegments: n.cfg.WAL.spares(), Encrypt: n.cfg.WAL.Encryption.Enabled, Keys: keys, Keyring: n.keyring, OnDamage: n.onLogDamage,
 		ScrubBytesPerSecond: int64(n.cfg.WAL.ScrubMiBPerSecond) << 20, ScrubEvery: n.cfg.WAL.ScrubEvery,
 		CacheBytes: min(wal.DefaultCacheBytes, n.cfg.Node.resources().MemoryBytes/logCacheShare),
+		Deferrable: n.cfg.WAL.deferrable(), DeferFor: roundSpread,
 	})
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)

@@ -16,7 +16,7 @@ var processStart = time.Now()
 // registerHealth exports what the alert rules need beside the metrics of the packages. All is read when it is scraped.
 func (n *node) registerHealth() {
 	n.exporter = health.NewAlarmCollector(n.alarms)
-	n.registry.MustRegister(n.exporter)
+	n.registry.MustRegister(n.exporter, &n.headroom)
 	n.registry.MustRegister(&health.Collector{State: n.meta.State, Members: n.gossip.Members, RoundTrip: n.mux.RoundTrip})
 	gauge := func(name, help string, value func() float64) {
 		promauto.With(n.registry).NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)

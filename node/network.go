@@ -75,6 +75,7 @@ func (n *node) openNetwork(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	cfg.Stranger, cfg.Admit, cfg.CrossZone = n.openDoor().Serve, n.admit, n.crossZone
+	cfg.Deferrable, cfg.DeferrableKind = n.cfg.WAL.deferrable(), framePropose
 	n.mux, err = mux.New(n.logger, n.registry, cfg, &n.resolver)
 	if err != nil {
 		return nil, inUse("cluster.listen", err)

@@ -46,6 +46,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/access"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/consumers"
+	"github.com/sluice-iot/sluice/internal/control/headroom"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
@@ -97,9 +98,10 @@ type node struct {
 	admission *admission.Control // whether there is room for telemetry
 	memory    *memory.Meter      // whether the shards may grow
 	rooms     memory.Reports     // the same for other nodes
-	stores    stores             // where rows go
-	retention *retention.Worker  // applies retention rules to them
-	tier      *tiering.Worker    // nil without a store
+	headroom  headroom.Meter
+	stores    stores            // where rows go
+	retention *retention.Worker // applies retention rules to them
+	tier      *tiering.Worker   // nil without a store
 	tierRules *retention.Worker
 	migration *migration.Service // moves them to a database
 	clocks    *clock.Keeper      // this machine's and those of the other nodes
@@ -369,7 +371,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		},
 		Retain: shard.Retain{For: n.cfg.Flush.Retain, Bytes: int64(n.cfg.Flush.RetainMiB) << 20},
 		Limits: shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
-		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
+		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), RoundMergeDelay: n.cfg.WAL.roundMergeDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
 	}, shard.Deps{
 		Log:       func(group uint32) shard.Log { return n.log.Group(group) },
 		Transport: n.peers, Stores: n.stores.Stores, Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, Confirms: n.alerts.Confirms(),
@@ -579,6 +581,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		}
 	})
 	following.Go(func() { n.followLevel(ctx) })
+	following.Go(func() { n.headroom.Run(ctx, n.headroomSample) })
 	following.Go(func() { n.settings.Run(ctx) })
 	following.Go(func() { n.access.Run(ctx, n.logger) })
 	following.Go(func() { n.offerAuthority(ctx) })
@@ -609,6 +612,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
 		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: n.cfg.WAL.batchDelay(),
 		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Recovered,
+		RoundPeriod: n.cfg.WAL.roundPeriod(), RoundClock: n.roundClock,
 		Level: func() uint32 { return max(recorded, n.meta.State().Feature) },
 	}, n.router)
 	if err != nil {

@@ -39,6 +39,7 @@ import (
 // The schedule of faults follows from the seed. Raft, memberlist and the Go
 // scheduler draw from sources of their own, so the interleaving does not.
 type simWorld struct {
+	rounds bool // the nodes have common rounds
 	t      *testing.T
 	rng    *rand.Rand
 	net    *simnet.Net
@@ -84,7 +85,7 @@ const (
 var errSimCrash = errors.New("crashed by the simulation")
 
 func newSimWorld(t *testing.T, seed uint64, nodes int, shards uint32) *simWorld {
-	w := &simWorld{t: t, rng: rand.New(rand.NewPCG(seed, 17)), dir: t.TempDir(), shards: shards}
+	w := &simWorld{t: t, rng: rand.New(rand.NewPCG(seed, 17)), dir: t.TempDir(), shards: shards, rounds: seed%2 == 0}
 	w.net = simnet.New(rand.New(rand.NewPCG(seed, 18)))
 	w.net.Delay(0, 2*time.Millisecond)
 	for range nodes {
@@ -200,6 +201,9 @@ func (n *simNode) config() Config {
 	cfg.Flush.Interval = 2 * time.Second
 	cfg.WAL.SegmentMiB, cfg.WAL.SnapshotKiB, cfg.WAL.TrailingEntries = 1, 48, 16
 	cfg.WAL.ScrubEvery, cfg.Store.ScrubEvery = 10*time.Second, 10*time.Second
+	if n.w.rounds {
+		cfg.WAL.LatencyBudget = 50 * time.Millisecond
+	}
 	cfg.defaults()
 	return cfg
 }

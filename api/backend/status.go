@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/gossip"
@@ -57,6 +58,8 @@ type Report struct {
 	AlarmDetails []alarm.Alarm `json:"alarm_details,omitempty"` // Alarms with their codes
 
 	AnonymousLimit auth.Role `json:"anonymous_limit,omitempty"` // see Access
+
+	Headroom *v1.Headroom `json:"headroom,omitempty"`
 }
 
 var report = noderpc.Method[struct{}, Report]{Name: "report"}
@@ -106,6 +109,8 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
 		r, told := reports[n.ID]
+		n.Headroom = r.Headroom
+		out.Headroom = lowerHeadroom(out.Headroom, r.Headroom)
 		if n.Damages = r.Damages; told && st.Initialized() {
 			n.Backlog, n.Starting = &r.State, r.Starting
 		}
@@ -130,6 +135,21 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	}
 	b.addUpgrade(ctx, st, reports, &out)
 	return out, nil
+}
+
+// lowerHeadroom combines two estimates, either of which may be nil.
+func lowerHeadroom(a, b *v1.Headroom) *v1.Headroom {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	lower := *a
+	if b.Ratio < a.Ratio {
+		lower.HeadroomLimit = b.HeadroomLimit
+	}
+	if b.AfterZoneLoss.Ratio < a.AfterZoneLoss.Ratio {
+		lower.AfterZoneLoss = b.AfterZoneLoss
+	}
+	return &lower
 }
 
 // nodes lists the registered nodes with what gossip thinks of them, and before

@@ -46,6 +46,8 @@ type Status struct {
 
 	FeatureLevel uint32   `json:"feature_level,omitempty" doc:"feature level of the cluster; only nodes that support it can join"`
 	Upgrade      *Upgrade `json:"upgrade,omitempty" doc:"present while an upgrade is in progress or waiting to be finished"`
+
+	Headroom *Headroom `json:"headroom,omitempty" doc:"lowest headroom of the nodes that report one"`
 }
 
 // Move is a replica of a shard on its way.
@@ -72,6 +74,8 @@ type Node struct {
 	// Starting goes with replicas that do not run yet, although nothing is wrong.
 	Starting bool     `json:"starting,omitempty" doc:"the node joined or started less than a minute ago"`
 	Damages  []Damage `json:"damages,omitempty" doc:"latest 32 cases of disk corruption found since the node started, including repaired ones"`
+
+	Headroom *Headroom `json:"headroom,omitempty" doc:"absent if not reported, as in the first seconds after a start"`
 }
 
 // Damage is rot that a node has found on its disk.

@@ -96,6 +96,10 @@ var catalog = []kind{
 		remedy:  "Synchronise that machine's clock with NTP.",
 	},
 	{
+		code: HeadroomLow, severity: Warning, subject: "node/NODE", page: "guides/sizing.md#headroom",
+		meaning: "A node is near its capacity, or would be after the loss of a zone.",
+	},
+	{
 		code: MemoryFilling, severity: Warning, subject: "node/NODE", page: "runbooks/memory-filling.md",
 		meaning: "A node is short of memory.",
 	},

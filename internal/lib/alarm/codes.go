@@ -20,6 +20,7 @@ const (
 	ConfigDiffers              Code = "config_differs"
 	SettingsUnreadable         Code = "settings_unreadable"
 	ClockSkew                  Code = "clock_skew"
+	HeadroomLow                Code = "headroom_low"
 	MemoryFilling              Code = "memory_filling"
 	GrowthRefused              Code = "growth_refused"
 	DiskFilling                Code = "disk_filling"

@@ -97,6 +97,14 @@ func New(logger *slog.Logger, reg prometheus.Registerer, limit int64) *Meter {
 // Level returns the current level.
 func (m *Meter) Level() Level { return m.state.Load().level }
 
+// Share returns the memory in use, relative to the amount at which new devices are refused. It is 0 without a limit.
+func (m *Meter) Share() float64 {
+	if m.limit == 0 {
+		return 0
+	}
+	return float64(m.state.Load().used) / float64(m.limit/100*levelPercent[RefuseFleet])
+}
+
 // Room returns the current room for each replica, and when it was measured.
 func (m *Meter) Room() (Room, time.Time) {
 	s := m.state.Load()

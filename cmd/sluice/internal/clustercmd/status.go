@@ -90,6 +90,7 @@ func printStatus(w io.Writer, st *fullStatus) error {
 		return err
 	}
 	printBacklogs(w, st.Nodes)
+	printHeadroom(w, &st.Status)
 	printDamages(w, st.Nodes)
 	fmt.Fprintf(w, "\n%s\n", shardSummary(&st.Status))
 	shown := st.Shards
@@ -110,6 +111,18 @@ func printStatus(w io.Writer, st *fullStatus) error {
 		}
 	}
 	return printLedger(w, st)
+}
+
+func printHeadroom(w io.Writer, st *api.Status) {
+	h := st.Headroom
+	if h == nil {
+		return
+	}
+	fmt.Fprintf(w, "\nheadroom %.0f %%, limited by %s on %s", 100*h.Ratio, h.Resource, h.Node)
+	if after := h.AfterZoneLoss; st.ZoneSafe {
+		fmt.Fprintf(w, "; after the loss of a zone %.0f %%, limited by %s on %s", 100*after.Ratio, after.Resource, after.Node)
+	}
+	fmt.Fprintln(w)
 }
 
 // backlogHoursMax is more than anyone plans for: an idle cluster would have decades.
