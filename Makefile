@@ -191,8 +191,14 @@ bin/mosquitto:
 	elif command -v micromamba >/dev/null; then micromamba create -y -q -p "$(CURDIR)/bin/conda" -c conda-forge mosquitto && ln -sf conda/sbin/mosquitto $@; \
 	else echo "mosquitto is missing: apt-get install mosquitto, or install micromamba" >&2; exit 1; fi
 
-bench-million: build ## a million devices for ten minutes at a rate that this machine sustains, then faults under that load; 12 GiB of memory, half an hour; report in bin/million.html
-	$(SLUICE) bench million --fit --html bin/million.html
+bench-million: build ## the highest rate that passes with a million devices, beside 1.0.0, then faults at 70% of it; 12 GiB of memory, 40 minutes; report in bin/million.html (BEFORE=BINARY ARGS='--interval 20s')
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && \
+		$(SLUICE) bench million --capacity --baseline "$$before" --duration 4m --sample 100 --html bin/million.html $(ARGS)
+
+.PHONY: bench-budget
+bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default of 1.0.0 (ROUNDS=3 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
+		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -count 1 -timeout 0 -run TestLatencyBudget
 
 .PHONY: bench-database
 bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a local, otherwise idle TimescaleDB, beside the previous release (DATABASE=superuser's URL, or three for simultaneous runs; DEVICES=100000 INTERVAL=10s DURATION=1h WINDOW=15m SHARDS=24)

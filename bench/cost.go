@@ -16,9 +16,10 @@ import (
 
 // Cost is what all nodes of a cluster have spent in a span of time.
 type Cost struct {
-	Nodes, Own       time.Duration // CPU time of the nodes, and of this process
-	Blocks, LogBytes float64
-	Stages           []StageShare // of the nodes' CPU time, in the order of a message's way
+	Nodes, Own            time.Duration // CPU time of the nodes, and of this process
+	Blocks, LogBytes      float64
+	Syncs, CrossZoneBytes float64
+	Stages                []StageShare // of the nodes' CPU time, in the order of a message's way
 }
 
 // StageShare is a part of a whole of 1.
@@ -29,6 +30,8 @@ type StageShare struct {
 
 // MeasureCost profiles the nodes for d, in whole seconds. With a dir, the profiles are kept there as NODE.pprof.
 func MeasureCost(ctx context.Context, c *devcluster.Cluster, d time.Duration, dir string) (*Cost, error) {
+	var from, to scaleCounters
+	_ = from.read(ctx, c) // releases before 1.0 lack some of these counters
 	before, err := observe(ctx, c)
 	ownBefore, ownErr := CPUOf(os.Getpid())
 	if err := errors.Join(err, ownErr); err != nil {
@@ -52,9 +55,13 @@ func MeasureCost(ctx context.Context, c *devcluster.Cluster, d time.Duration, di
 	if err := errors.Join(err, ownErr); err != nil {
 		return nil, err
 	}
+	if to.read(ctx, c) != nil {
+		to = from
+	}
 	return &Cost{
 		Nodes: after.cpu - before.cpu, Own: ownAfter - ownBefore, Stages: shares(profiles),
 		Blocks: after.blocks - before.blocks, LogBytes: after.logBytes - before.logBytes,
+		Syncs: to.syncs - from.syncs, CrossZoneBytes: to.crossZone - from.crossZone,
 	}, nil
 }
 

@@ -96,6 +96,24 @@ func cpuParts(pid int) (user, system time.Duration, err error) {
 	return ticks[0], ticks[1], nil
 }
 
+// diskBytesWritten returns the total of the block device that holds a path, or 0 if it has none. A process's own counter
+// would overstate small writes, because it counts whole folios of the page cache.
+func diskBytesWritten(path string) float64 {
+	const sectorsField, sectorBytes = 6, 512
+	var st unix.Stat_t
+	if unix.Stat(path, &st) != nil {
+		return 0
+	}
+	dev := uint64(st.Dev) //nolint:unconvert // the type differs between platforms
+	stat, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(dev), unix.Minor(dev)))
+	fields := strings.Fields(string(stat))
+	if len(fields) <= sectorsField {
+		return 0
+	}
+	sectors, _ := strconv.ParseFloat(fields[sectorsField], 64)
+	return sectors * sectorBytes
+}
+
 // profiled is where the CPU time of all nodes went, as shares of the whole.
 type profiled struct {
 	stages map[string]float64

@@ -22,11 +22,12 @@ import (
 // ScaleConfig configures the scale scenario: the same directly connected devices on clusters of different sizes.
 // Setup.Shards counts per node.
 type ScaleConfig struct {
-	Nodes       []int         `default:"3,9" placeholder:"N,..." help:"Cluster sizes to compare."`
-	Connections int           `default:"3000" help:"Number of devices, each with its own connection and one message in flight."`
-	Rate        float64       `default:"0" help:"Messages per second; 0 for no limit."`
-	Duration    time.Duration `default:"2m" help:"Duration of each load; nodes flush once a minute."`
-	Rounds      int           `default:"3" help:"Runs per cluster size. Sizes alternate, and the run with the median CPU time is reported."`
+	Nodes         []int         `default:"3,9" placeholder:"N,..." help:"Cluster sizes to compare."`
+	Connections   int           `default:"3000" help:"Number of devices, each with its own connection and one message in flight."`
+	Rate          float64       `default:"0" help:"Messages per second; 0 for no limit."`
+	Duration      time.Duration `default:"2m" help:"Duration of each load; nodes flush once a minute."`
+	Rounds        int           `default:"3" help:"Runs per cluster size. Sizes alternate, and the run with the median CPU time is reported."`
+	LatencyBudget time.Duration `help:"wal.latency_budget of the nodes."`
 	Setup
 }
 
@@ -50,6 +51,7 @@ type ScaleRun struct {
 	BlockMessages  float64            `json:"messages_per_block"`
 	EntryMessages  float64            `json:"messages_per_entry"`
 	Syncs          float64            `json:"syncs_per_message"`
+	DiskBytes      float64            `json:"disk_bytes_per_message"`       // written to the block device, by any process; 0 if unknown
 	Flushed        float64            `json:"share_flushed"`                // of the acknowledged messages, when the load ends
 	IdleCores      float64            `json:"idle_cores"`                   // of all nodes, before the clients connect
 	Cores          float64            `json:"cores"`                        // of all nodes, under load
@@ -93,6 +95,9 @@ func RunScale(ctx context.Context, cfg ScaleConfig) (*ScaleResult, error) {
 func (cfg *ScaleConfig) run(ctx context.Context, nodes int, dir string) (run ScaleRun, checks report.Checks, err error) {
 	run = ScaleRun{Nodes: nodes, Shards: cfg.Shards * uint32(nodes)}
 	environ := []string{"SLUICE_WAL_SEGMENT_MIB=8"} // all nodes preallocate their segments on one disk
+	if cfg.LatencyBudget > 0 {
+		environ = append(environ, "SLUICE_WAL_LATENCY_BUDGET="+cfg.LatencyBudget.String())
+	}
 	c, stop, err := freshCluster(ctx, dir, devcluster.Options{Binary: cfg.Binary, Nodes: nodes, Shards: run.Shards, Debug: true, Environ: environ})
 	if err != nil {
 		return run, nil, err
@@ -179,7 +184,7 @@ func clusterCPU(c *devcluster.Cluster) (total time.Duration, err error) {
 
 // scaleCounters are totals over all nodes.
 type scaleCounters struct {
-	bytes, crossZone, writes, blocks, entries, syncs float64
+	bytes, crossZone, writes, blocks, entries, syncs, disk float64
 }
 
 func (s *scaleCounters) read(ctx context.Context, c *devcluster.Cluster) error {
@@ -189,8 +194,9 @@ func (s *scaleCounters) read(ctx context.Context, c *devcluster.Cluster) error {
 		if err != nil {
 			return err
 		}
-		*s = scaleCounters{s.bytes + v[0], s.crossZone + v[1], s.writes + v[2], s.blocks + v[3], s.entries + v[4], s.syncs + v[5]}
+		*s = scaleCounters{s.bytes + v[0], s.crossZone + v[1], s.writes + v[2], s.blocks + v[3], s.entries + v[4], s.syncs + v[5], 0}
 	}
+	s.disk = diskBytesWritten(c.Nodes()[0].Data)
 	return nil
 }
 
@@ -199,6 +205,7 @@ func (run *ScaleRun) fill(messages float64, before, after *scaleCounters, stages
 	run.CrossZoneBytes = (after.crossZone - before.crossZone) / messages
 	run.Writes = (after.writes - before.writes) / messages
 	run.Syncs = (after.syncs - before.syncs) / messages
+	run.DiskBytes = (after.disk - before.disk) / messages
 	run.BlockMessages = messages / max(after.blocks-before.blocks, 1)
 	run.EntryMessages = messages / max(after.entries-before.entries, 1)
 	run.Stages = map[string]float64{}

@@ -11,6 +11,8 @@
 //   - the verdict: the ledger against the acknowledgements, and the rows of a sample against what was generated
 //   - with a database, instead of the reference: a bare COPY into the same table
 //
+// FindCapacity repeats such runs to find the highest rate that passes.
+//
 // # The generator
 //
 // It is open-loop: a publish is due at a time that follows from its number, and latency counts from then. A message

@@ -59,12 +59,22 @@ func (r *Result) addSteady(out *report.Report) {
 	add("messages per block", func(s *Steady) any { return s.BlockMessages })
 	add("log bytes per message and replica", func(s *Steady) any { return s.LogBytes })
 	add("resident memory of all nodes, GiB", func(s *Steady) any { return float64(s.Memory) / gib })
+	add("log syncs/s, one node", func(s *Steady) any { return s.Syncs })
+	add("bytes between zones per message", func(s *Steady) any { return s.CrossZoneBytes })
+	add("CPU headroom that the nodes report", func(s *Steady) any { return s.headroomText() })
 	add("busy cores, all nodes", func(s *Steady) any { return s.Cores })
 	add("CPU us per message, generator", func(s *Steady) any { return s.GeneratorCPU })
 	add("CPU us per message, all nodes", func(s *Steady) any { return s.CPU })
 	for i, stage := range r.Steady.Stages {
 		add("of which "+stage.Name, func(s *Steady) any { return fmt.Sprintf("%.2f", s.Stages[i].CPU) })
 	}
+}
+
+func (s *Steady) headroomText() string {
+	if s.CPUHeadroom == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%.0f%%", 100**s.CPUHeadroom)
 }
 
 func (r *Result) addDatabase(out *report.Report) {

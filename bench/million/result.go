@@ -34,6 +34,10 @@ type Steady struct {
 	LogBytes      float64 `json:"log_bytes_per_message"` // on one replica
 	Memory        int64   `json:"resident_bytes"`        // of all nodes, at the end
 
+	Syncs          float64  `json:"log_syncs_per_second"` // of one node
+	CrossZoneBytes float64  `json:"bytes_between_zones_per_message"`
+	CPUHeadroom    *float64 `json:"cpu_headroom_ratio,omitempty"` // the lowest estimate of the nodes, at the end
+
 	DatabaseRows float64 `json:"database_rows_per_second,omitempty"` // of the telemetry table
 	DatabaseCPU  float64 `json:"database_cpu_us_per_row,omitempty"`  // includes the other tables; absent for a remote server
 }

@@ -126,6 +126,9 @@ func (r *run) with(ctx context.Context, s shape, do func(context.Context) error)
 	if r.cfg.BatchWindow > 0 {
 		environ = append(environ, "SLUICE_STORE_BATCH_WINDOW="+r.cfg.BatchWindow.String())
 	}
+	if r.cfg.LatencyBudget > 0 {
+		environ = append(environ, "SLUICE_WAL_LATENCY_BUDGET="+r.cfg.LatencyBudget.String())
+	}
 	c, stop, err := setup.Cluster(ctx, environ...)
 	if err != nil {
 		return err
@@ -248,6 +251,7 @@ func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 		Latency: r.fleet.latency.take(r.fleet.latency.phase),
 		CPU:     perMessage(cost.Nodes), GeneratorCPU: perMessage(cost.Own), Cores: cost.Nodes.Seconds() / seconds,
 		BlockMessages: acked / max(cost.Blocks, 1), LogBytes: cost.LogBytes / nodes / acked, Memory: r.memory.Load(),
+		Syncs: cost.Syncs / nodes / seconds, CrossZoneBytes: cost.CrossZoneBytes / acked, CPUHeadroom: r.cpuHeadroom(ctx),
 	}
 	if rows := float64(dbAfter.rows - dbBefore.rows); rows > 0 {
 		s.DatabaseRows, s.DatabaseCPU = rows/seconds, (dbAfter.cpu-dbBefore.cpu).Seconds()*1e6/rows
@@ -256,4 +260,18 @@ func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 		s.Stages = append(s.Stages, Stage{Name: stage.Name, CPU: stage.Share * s.CPU})
 	}
 	return s, nil
+}
+
+// cpuHeadroom returns the lowest estimate of the nodes, or nil unless all have one.
+func (r *run) cpuHeadroom(ctx context.Context) *float64 {
+	lowest := 1.0
+	for _, c := range r.clients {
+		metrics, err := devcluster.Metrics(ctx, c)
+		ratio, ok := metrics[`sluice_node_headroom_ratio{resource="cpu"}`]
+		if err != nil || !ok {
+			return nil
+		}
+		lowest = min(lowest, ratio)
+	}
+	return &lowest
 }
