@@ -22,7 +22,9 @@ func (n *node) headroomSample() headroom.Sample {
 	}
 	if n.sys.listen == nil { // simulated nodes share a process, and their time is virtual
 		cpu := capacity.ReadCPU()
-		s.CPU, s.Idle, s.Cores = cpu.Used, cpu.Idle, cpu.Cores
+		s.CPU = cpu.Used
+		s.Idle = cpu.Idle
+		s.Cores = cpu.Cores
 	}
 	if b := n.broker.Load(); b != nil {
 		stats := b.Stats()
