@@ -44,7 +44,11 @@ func Open(dir string, retain int, logger hclog.Logger, keys *atrest.Keyring) (*S
 
 // Create implements raft.SnapshotStore.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
-	files, err := s.FileSnapshotStore.Create(version, index, term, c, configurationIndex, t)
+	meta, err := describe(version, index, term, c, configurationIndex, t)
+	if err != nil {
+		return nil, err
+	}
+	files, err := s.createFiles(meta)
 	if err != nil {
 		return nil, err
 	}

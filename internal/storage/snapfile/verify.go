@@ -2,10 +2,10 @@ package snapfile
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"io"
 	"os"
 	"path/filepath"
@@ -48,10 +48,10 @@ func verifyState(path string, want []byte, pace func(bytes int) error) error {
 		return fmt.Errorf("verify snapshot: %w", err)
 	}
 	defer func() { _ = f.Close() }() // read only
-	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	var sum uint64
 	for buf := make([]byte, verifyBytes); ; {
 		n, err := f.Read(buf)
-		sum.Write(buf[:n])
+		sum = updateCRC64(sum, buf[:n])
 		if err := pace(n); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func verifyState(path string, want []byte, pace func(bytes int) error) error {
 			return fmt.Errorf("read %s: %w", stateFile, err)
 		}
 	}
-	if !bytes.Equal(sum.Sum(nil), want) {
+	if !bytes.Equal(binary.BigEndian.AppendUint64(nil, sum), want) {
 		return fmt.Errorf("%s does not match the checksum in %s", stateFile, metaFile)
 	}
 	return nil
