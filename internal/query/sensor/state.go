@@ -2,7 +2,6 @@ package sensor
 
 import (
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -32,8 +31,8 @@ type State struct {
 
 	// The rest is derived.
 	ordered    []*compiled
-	attributes []string      // that selectors use
-	byNumber   [][]*compiled // by the registry's number of a name
+	attributes []string   // that selectors use
+	byNumber   []*summary // by the registry's number of a name
 	byName     map[string][]*compiled
 }
 
@@ -118,47 +117,8 @@ func (s *State) ofName(dev uint32, name string) *compiled {
 // Of returns the declaration of a series, which is empty if there is none. The State may be nil.
 func (s *State) Of(dev uint32, name string) *Declaration { return &s.ofName(dev, name).Declaration }
 
-// relevant returns the declaration of a series, but evaluates no selector unless a candidate matters.
-func (s *State) relevant(series *device.Series, matters func(*compiled) bool) *compiled {
-	for int(series.Sensor) >= len(s.byNumber) {
-		s.byNumber = append(s.byNumber, s.matching(s.devices.Name(uint32(len(s.byNumber)))))
-	}
-	if candidates := s.byNumber[series.Sensor]; slices.ContainsFunc(candidates, matters) {
-		return s.first(series.Device, candidates)
-	}
-	return &undeclared
-}
-
-// Allows reports whether a value of a series is valid. The State may be nil.
-func (s *State) Allows(series *device.Series, x float64) bool {
-	return s == nil || s.Empty() || s.relevant(series, func(d *compiled) bool { return !d.Allows(x) }).Allows(x)
-}
-
-// IsErrorCode implements readings.Declarations.
-func (s *State) IsErrorCode(series *device.Series, x float64) bool {
-	return s.relevant(series, func(d *compiled) bool { return d.hasCode(x, x) }).hasCode(x, x)
-}
-
 // IgnoresNull implements readings.Declarations.
 func (s *State) IgnoresNull(dev uint32, sensor string) bool { return s.Of(dev, sensor).IgnoreNull }
-
-// MinChange implements anomalies.Declarations.
-func (s *State) MinChange(series *device.Series) float64 {
-	return s.relevant(series, func(d *compiled) bool { return d.minChange() > 0 }).minChange()
-}
-
-// Range implements anomalies.Declarations.
-func (s *State) Range(series *device.Series) (low, high float64, declared bool) {
-	d := s.relevant(series, func(d *compiled) bool { return d.Min != nil || d.Max != nil })
-	low, high = math.Inf(-1), math.Inf(1)
-	if d.Min != nil {
-		low = *d.Min
-	}
-	if d.Max != nil {
-		high = *d.Max
-	}
-	return low, high, d.Min != nil || d.Max != nil
-}
 
 // Request replaces the declarations of a shard.
 func Request(texts map[string]string) []byte {
