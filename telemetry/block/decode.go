@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strconv"
 	"unsafe"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -252,11 +253,17 @@ func (b *Block) readMessages(body []byte) bool {
 	}
 	lags, micros := b.intsOf(r, times), timeUnits[unit]
 	quarantined := int32(0)
+	clear(b.Messages)
 	for i := range b.Messages {
 		e, f := &b.Messages[i], b.flags[i]
-		*e = Entry{Device: uint32(b.device[i]), Received: b.receive[i], Quarantined: -1, NoTime: f&flagNoTime != 0, Retry: f&flagRetry != 0}
-		e.ClockUnset, e.Quiet, e.Derived = f&flagClockUnset != 0, f&flagQuiet != 0, f&flagDerived != 0
-		e.Relayed, e.Monitored = f&flagRelayed != 0, f&flagMonitored != 0
+		e.Device = uint32(b.device[i])
+		e.Received = b.receive[i]
+		e.Quarantined = -1
+		if f != flagTime {
+			e.NoTime, e.Retry = f&flagNoTime != 0, f&flagRetry != 0
+			e.ClockUnset, e.Quiet, e.Derived = f&flagClockUnset != 0, f&flagQuiet != 0, f&flagDerived != 0
+			e.Relayed, e.Monitored = f&flagRelayed != 0, f&flagMonitored != 0
+		}
 		switch {
 		case f&flagTime == 0:
 			e.Time = e.Received
@@ -353,11 +360,25 @@ func (b *Block) readAttributes(body []byte, text *reader) bool {
 	return true
 }
 
+// The range of smallIntegers covers signal strengths, percentages and bytes.
+const smallMin, smallMax = -160, 255
+
+var smallIntegers = func() (texts [smallMax - smallMin + 1]string) {
+	for i := range texts {
+		texts[i] = strconv.Itoa(smallMin + i)
+	}
+	return texts
+}()
+
 // attributeValue returns the number in Values of a column's next value.
 func (b *Block) attributeValue(s *seriesDecoder, col *valueColumn) uint32 {
 	v := s.next(col).Value
 	if col.kind == kindText {
 		return uint32(v.Mantissa)
+	}
+	if v.Scale == 0 && v.Mantissa >= smallMin && v.Mantissa <= smallMax {
+		b.Values = append(b.Values, smallIntegers[v.Mantissa-smallMin])
+		return uint32(len(b.Values) - 1)
 	}
 	if v != col.last || col.lastID == 0 {
 		from := len(b.format)

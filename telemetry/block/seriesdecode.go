@@ -197,6 +197,13 @@ func (s *seriesDecoder) readDecimals(r *reader, c *valueColumn, out []Reading, s
 		r.Fail()
 		return
 	}
+	if scale <= floor {
+		kind := decimal(0, scale).Kind
+		for i, m := range s.intsOf(r, c.count) {
+			out[i*stride] = Reading{telemetry.Value{Kind: kind, Mantissa: m, Scale: scale}, sensor}
+		}
+		return
+	}
 	for i, m := range s.intsOf(r, c.count) {
 		shortest := scale
 		for shortest > floor && m%10 == 0 {
