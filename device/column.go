@@ -2,7 +2,10 @@ package device
 
 import (
 	"bytes"
+	"reflect"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/sluice-iot/sluice/internal/lib/prefetch"
@@ -23,6 +26,9 @@ type Column[T any] struct {
 	views  int    // that are not released
 
 	zeros *[chunkValues]T // shared by the chunks that Trim has freed; never written
+
+	passed    *atomic.Uint32    // chunks that the only view has finished with; nil if views overlap
+	displaced []*[chunkValues]T // by copies; only views read them
 }
 
 // chunkValues is the number of values in a chunk: large enough that the chunk
@@ -61,7 +67,7 @@ func (s *Column[T]) Trim() {
 
 func memoryOf[T any](v *T) []byte { return unsafe.Slice((*byte)(unsafe.Pointer(v)), unsafe.Sizeof(*v)) }
 
-// At returns a value to be changed. The pointer is good until the next view or Trim.
+// At returns a value to be changed. The pointer is good until the next View, Release or Trim.
 func (s *Column[T]) At(i uint32) *T {
 	c := i / chunkValues
 	if s.views > 0 && s.own[c] != s.gen || s.chunks[c] == s.zeros {
@@ -70,7 +76,7 @@ func (s *Column[T]) At(i uint32) *T {
 	return valueOf(s.chunks[c], i)
 }
 
-// Peek returns a value that the caller only reads.
+// Peek returns a value that the caller only reads, and not after the next Release.
 func (s *Column[T]) Peek(i uint32) *T { return valueOf(s.chunks[i/chunkValues], i) }
 
 // valueOf is &chunk[i%chunkValues] without the test for nil, which would wait for a cache line that nobody needs.
@@ -89,9 +95,29 @@ func (s *Column[T]) Prefetch(i, n uint32) {
 }
 
 func (s *Column[T]) copy(c uint32) {
-	fresh := new([chunkValues]T)
-	*fresh = *s.chunks[c]
-	s.chunks[c], s.own[c] = fresh, s.gen
+	old := s.chunks[c]
+	s.own[c] = s.gen
+	if old != s.zeros {
+		if !s.Viewed(c * chunkValues) {
+			return
+		}
+		s.displaced = append(s.displaced, old)
+	}
+	fresh := spareChunks[T]().Get().(*[chunkValues]T)
+	*fresh = *old
+	s.chunks[c] = fresh
+}
+
+// chunkPools has a *sync.Pool for each type of value. The shards of a node take snapshots in turn, so each reuses the chunks
+// that the previous one displaced.
+var chunkPools sync.Map
+
+func spareChunks[T any]() *sync.Pool {
+	pool, ok := chunkPools.Load(reflect.TypeFor[T]())
+	if !ok {
+		pool, _ = chunkPools.LoadOrStore(reflect.TypeFor[T](), &sync.Pool{New: func() any { return new([chunkValues]T) }})
+	}
+	return pool.(*sync.Pool)
 }
 
 // Len is the number of values.
@@ -101,23 +127,43 @@ func (s *Column[T]) Len() uint32 { return s.n }
 // replace it then.
 func (s *Column[T]) Shared() bool { return s.views > 0 }
 
+// Viewed is Shared for one value. It becomes false when the view has passed the value.
+func (s *Column[T]) Viewed(i uint32) bool {
+	return s.views > 0 && (s.passed == nil || i/chunkValues >= s.passed.Load())
+}
+
 // View is the column as it is now.
 func (s *Column[T]) View() ColumnView[T] {
+	s.passed = nil
+	if s.views == 0 {
+		s.passed = new(atomic.Uint32)
+	}
 	s.views++
 	s.gen++
 	// The last chunk may have room that the column fills while the view is read:
 	// the view never looks behind n, and At copies before it writes. Add does not
 	// write, it gives out zero values.
-	return ColumnView[T]{chunks: slices.Clone(s.chunks), n: s.n}
+	return ColumnView[T]{chunks: slices.Clone(s.chunks), n: s.n, passed: s.passed}
 }
 
 // Release ends a view; every view is released once.
-func (s *Column[T]) Release() { s.views-- }
+func (s *Column[T]) Release() {
+	s.views--
+	if s.views > 0 || len(s.displaced) == 0 {
+		return
+	}
+	pool := spareChunks[T]()
+	for _, chunk := range s.displaced {
+		pool.Put(chunk)
+	}
+	s.displaced = nil
+}
 
 // ColumnView is a column at one moment.
 type ColumnView[T any] struct {
 	chunks []*[chunkValues]T
 	n      uint32
+	passed *atomic.Uint32 // see Column
 }
 
 // Len is the number of values.
@@ -126,10 +172,22 @@ func (v *ColumnView[T]) Len() uint32 { return v.n }
 // At returns a value, which must not be changed.
 func (v *ColumnView[T]) At(i uint32) *T { return &v.chunks[i/chunkValues][i%chunkValues] }
 
-// Pass lets go of what lies before i, so that copies are not kept for longer
-// than they are read.
+// viewAhead is the distance at which a reader of all values prefetches. The hardware cannot, because chunks lie apart.
+const viewAhead = 16
+
+// Prefetch asks for the memory of a value that comes some time after i.
+func (v *ColumnView[T]) Prefetch(i uint32) {
+	if i += viewAhead; i < v.n {
+		Prefetch(valueOf(v.chunks[i/chunkValues], i))
+	}
+}
+
+// Pass ends the view of the values before i, which the column may then change in place. Pointers to them become invalid.
 func (v *ColumnView[T]) Pass(i uint32) {
 	for c := i / chunkValues; c > 0 && v.chunks[c-1] != nil; c-- {
 		v.chunks[c-1] = nil
+	}
+	if v.passed != nil {
+		v.passed.Store(i / chunkValues)
 	}
 }

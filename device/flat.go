@@ -34,13 +34,19 @@ func wordsOf[T any](v *T) []uint64 {
 
 // WriteFlat writes the view in the flat encoding. It requires FlatSupported.
 func (v *ColumnView[T]) WriteFlat(w Writer) error {
-	previous := wordsOf(new(T))
+	kept := wordsOf(new(T))
+	previous := kept
 	return w.Uncompressed().Records(v.n, func(b []byte, i uint32) []byte {
+		v.Prefetch(i)
 		words := wordsOf(v.At(i))
 		b = appendChangedWords(b, words, previous)
 		previous = words
 		return b
-	}, v.Pass)
+	}, func(i uint32) {
+		copy(kept, previous)
+		previous = kept
+		v.Pass(i)
+	})
 }
 
 func appendChangedWords(b []byte, words, previous []uint64) []byte {

@@ -58,3 +58,28 @@ func FuzzReadFlat(f *testing.F) {
 		flatColumn[[3]uint64](2).ReadFlat(Reader{&file}, "test", func(*[3]uint64) error { return nil })
 	})
 }
+
+// clearingWriter clears a column whenever it is written to, like apply during a snapshot.
+type clearingWriter struct {
+	bytes.Buffer
+	column *Column[uint64]
+}
+
+func (w *clearingWriter) Write(b []byte) (int, error) {
+	for i := range w.column.Len() {
+		w.column.Clear(i)
+	}
+	return w.Buffer.Write(b)
+}
+
+func TestFlatEncodingIgnoresChangesBehindTheView(t *testing.T) {
+	c := flatColumn[uint64](sectionRecords + 1)
+	*c.At(sectionRecords - 1) = 7
+	view, file := c.View(), &clearingWriter{column: c}
+	if err := errors.Join(view.WriteFlat(Writer{file}), c.ReadFlat(Reader{file}, "test", func(*uint64) error { return nil })); err != nil {
+		t.Fatal(err)
+	}
+	if last, next := *c.Peek(sectionRecords - 1), *c.Peek(sectionRecords); last != 7 || next != 0 {
+		t.Errorf("the values around the end of a section are %d and %d, want 7 and 0", last, next)
+	}
+}

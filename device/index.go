@@ -38,6 +38,15 @@ func (x *index) findHashed(id string, hash uint32) (dev uint32, ok bool) {
 	}
 }
 
+// probably returns the first device with a hash, or None. It reads no ID.
+func (x *index) probably(hash uint32) uint32 {
+	for at := hash; ; at++ {
+		if s := x.slot(at); s.hash == hash || s.device == 0 {
+			return s.device - 1
+		}
+	}
+}
+
 // slot is where the search for a hash begins.
 func (x *index) slot(hash uint32) *slot { return &x.slots[int(hash)&(len(x.slots)-1)] }
 

@@ -60,3 +60,12 @@ func TestIndexSpreadsDevices(t *testing.T) {
 		t.Errorf("a search may take %d steps", longest)
 	}
 }
+
+func TestProbablyFindsADeviceWhoseSlotWasTaken(t *testing.T) {
+	g := NewRegistry()
+	g.AddHashed("a", slotsMin-1, 1)
+	want := g.AddHashed("b", 2*slotsMin-1, 1)
+	if got, absent := g.Probably(2*slotsMin-1), g.Probably(3*slotsMin-1); got != want || absent != None {
+		t.Errorf("got devices %d and %d, want %d and none", got, absent, want)
+	}
+}

@@ -219,6 +219,12 @@ func (g *Registry) SeriesOf(dev, sensor uint32) uint32 {
 	return i
 }
 
+// FirstSeries returns the first series of a device, or None.
+func (d *Device) FirstSeries() uint32 { return d.firstSeries }
+
+// Next returns the following series of the same device, or None.
+func (s *Series) Next() uint32 { return s.next }
+
 // FindSeries returns the series of a device's sensor, or None.
 func (g *Registry) FindSeries(dev uint32, sensor string) uint32 {
 	if name, ok := g.byName[sensor]; ok {
@@ -368,7 +374,7 @@ func (g *Registry) setStored(dev uint32, stored bool) {
 func (g *Registry) PrefetchSlot(hash uint32) { Prefetch(g.index.slot(hash)) }
 
 // Probably is the device that a search for a hash most likely finds, None if there is none.
-func (g *Registry) Probably(hash uint32) uint32 { return g.index.slot(hash).device - 1 }
+func (g *Registry) Probably(hash uint32) uint32 { return g.index.probably(hash) }
 
 // Prefetch asks for what a device points to, and returns its first series and their number.
 func (g *Registry) Prefetch(dev uint32) (first, n uint32) {
@@ -424,7 +430,8 @@ func (v *registryView) Write(w Writer) error {
 	if err := w.Section(b); err != nil {
 		return err
 	}
-	err := w.Records(v.devices.n, func(b []byte, i uint32) []byte {
+	err := w.Uncompressed().Records(v.devices.n, func(b []byte, i uint32) []byte {
+		v.devices.Prefetch(i)
 		d := v.devices.At(i)
 		b = wire.AppendInt(wire.AppendInt(wire.AppendString(b, d.ID), d.FirstSeen), d.LastSeen)
 		return wire.AppendUint(b, d.changed)
@@ -432,7 +439,8 @@ func (v *registryView) Write(w Writer) error {
 	if err != nil {
 		return err
 	}
-	err = w.Records(v.series.n, func(b []byte, i uint32) []byte {
+	err = w.Uncompressed().Records(v.series.n, func(b []byte, i uint32) []byte {
+		v.series.Prefetch(i)
 		s := v.series.At(i)
 		b = wire.AppendUint(wire.AppendUint(b, uint64(s.Device)), uint64(s.Sensor))
 		b = append(wire.AppendBool(b, s.Known), byte(s.Quality))

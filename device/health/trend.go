@@ -93,7 +93,7 @@ func (c *trends) set(dev uint32, t trend) {
 	chunk := c.chunks.At(dev / chunkTrends)
 	if *chunk == nil {
 		*chunk = new([chunkTrends]trend)
-	} else if c.chunks.Shared() {
+	} else if c.chunks.Viewed(dev / chunkTrends) {
 		fresh := **chunk
 		*chunk = &fresh
 	}

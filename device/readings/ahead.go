@@ -26,8 +26,10 @@ const (
 	aheadDevice = 8
 	aheadRest   = 4
 
-	aheadWindow = 1024 // bytes
-	aheadSeries = 8    // of a device; the hardware sees the pattern of more
+	aheadWindow  = 1024 // bytes
+	aheadHeader  = 48   // bytes of a typical frame's header
+	aheadMessage = 12   // and of a message in it
+	aheadSeries  = 8    // of a device; the hardware sees the pattern of more
 )
 
 // begin takes up the devices of a block.
@@ -63,9 +65,7 @@ func (a *ahead) to(dev uint32, s *State) {
 func (s *State) prefetch(dev uint32) {
 	s.anomalies.Prefetch(dev)
 	s.prefetchObserver(dev, 1)
-	if w := s.windows.Peek(dev); len(w.bytes) > 0 { // all of it is moved now and then
-		prefetch.Lines(unsafe.Pointer(unsafe.SliceData(w.bytes)), uintptr(min(len(w.bytes), aheadWindow)))
-	}
+	s.windows.Peek(dev).prefetch()
 	s.attributes.PrefetchList(dev)
 	first, sensors := s.devices.Prefetch(dev)
 	if first == device.None {
@@ -74,4 +74,25 @@ func (s *State) prefetch(dev uint32) {
 	sensors = min(sensors, aheadSeries) // the series behind the first are mostly the device's own
 	s.devices.Series.Prefetch(first, sensors)
 	s.anomalies.PrefetchSeries(first, sensors)
+}
+
+// prefetch asks for the bytes that the next message reads or writes.
+func (p *packed) prefetch() {
+	if p.messages == 0 {
+		return
+	}
+	if cap(p.bytes)-len(p.bytes) < aheadMessage { // all of them are about to move
+		p.prefetchAll()
+		return
+	}
+	prefetch.Lines(unsafe.Pointer(&p.bytes[p.newest]), aheadHeader)
+	prefetch.Lines(unsafe.Pointer(&p.bytes[len(p.bytes)-1]), aheadMessage)
+	if p.messages >= windowMessagesMin {
+		prefetch.Lines(unsafe.Pointer(&p.bytes[p.frame]), aheadHeader)
+		prefetch.Lines(unsafe.Pointer(&p.bytes[p.oldest]), aheadMessage)
+	}
+}
+
+func (p *packed) prefetchAll() {
+	prefetch.Lines(unsafe.Pointer(unsafe.SliceData(p.bytes)), uintptr(min(len(p.bytes), aheadWindow)))
 }

@@ -209,7 +209,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	w := s.windows.At(dev)
 	again := !e.NoTime && w.passedBy(e.Time, e.Received)
 	mayTie, lastSeen := again || w.mayHold(e.Time), s.devices.Devices.Peek(dev).LastSeen
-	if !s.identify(w, e, b, p) {
+	if !s.identify(w, s.windows.Viewed(dev), e, b, p) {
 		s.Counts.Duplicate++
 		return telemetry.Duplicate
 	}
@@ -263,15 +263,19 @@ func (s *State) repeated(e *block.Entry, p *Applied) telemetry.Outcome {
 // that are repeats, and remembers the new ones. It reports whether the message
 // brings anything new; a message without readings always does, unless it is a
 // marked retry, which applyMessage has already looked at.
-func (s *State) identify(w *window, e *block.Entry, b *block.Block, p *Applied) bool {
+func (s *State) identify(w *window, shared bool, e *block.Entry, b *block.Block, p *Applied) bool {
 	readings := b.ReadingsOf(e)
 	if len(readings) == 0 {
 		return true
 	}
-	m, c, shared := &s.scratch.message, &s.codec, s.windows.Shared()
-	m.time, m.received, m.readings = e.Time, e.Received, m.readings[:0]
+	m, c := &s.scratch.message, &s.codec
+	m.time, m.received = e.Time, e.Received
+	if len(m.readings) != len(readings) {
+		m.readings = refill(m.readings, len(readings), reading{})
+	}
+	kept, salts := m.readings, s.scratch.salts
 	for i := range readings {
-		m.readings = append(m.readings, readingOf(s.scratch.salts[readings[i].Sensor], readings[i].Value))
+		kept[i] = readingOf(salts[readings[i].Sensor], readings[i].Value)
 	}
 	if len(s.scratch.keys) > 0 {
 		for i := range readings {
@@ -454,6 +458,9 @@ func (s *State) moveLatest(at *device.At, n uint32, time int64, x float64, k *Ma
 // findSeries resolves the series of a message's new readings before any of them is scored, so that the
 // detectors of the device know how many sensors it has.
 func (s *State) findSeries(dev uint32, e *block.Entry, b *block.Block, p *Applied) {
+	if s.followSeries(dev, b.ReadingsOf(e), p.Marks[e.Readings.From:e.Readings.To]) {
+		return
+	}
 	before := s.devices.Sensors(dev)
 	m := s.scratch.series[:0]
 	for i := e.Readings.From; i < e.Readings.To; i++ {
@@ -471,6 +478,28 @@ func (s *State) findSeries(dev uint32, e *block.Entry, b *block.Block, p *Applie
 	if s.devices.Sensors(dev) != before {
 		s.anomalies.SetSensors(dev)
 	}
+}
+
+// followSeries is findSeries for the usual message, which has new readings in the order of the device's series. It reports false
+// for any other.
+func (s *State) followSeries(dev uint32, readings []block.Reading, marks []Mark) bool {
+	if len(s.scratch.series) != len(readings) {
+		s.scratch.series = refill(s.scratch.series, len(readings), device.None)
+	}
+	found, sensors := s.scratch.series, s.scratch.sensors
+	n := s.devices.Devices.Peek(dev).FirstSeries()
+	for i := range readings {
+		if n == device.None || !marks[i].Stored() {
+			return false
+		}
+		series := s.devices.Series.Peek(n)
+		if series.Sensor != sensors[readings[i].Sensor] {
+			return false
+		}
+		found[i] = n
+		n = series.Next()
+	}
+	return true
 }
 
 // seriesOf returns the series of a sensor of the block, None for a marked reading or a sensor that is

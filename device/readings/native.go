@@ -32,7 +32,13 @@ func (v nativeView) Write(w device.Writer) error {
 	if err := w.Section(appendShapes(nil, v.shapes)); err != nil {
 		return err
 	}
-	return w.Uncompressed().Records(v.windows.Len(), func(b []byte, dev uint32) []byte { return v.windows.At(dev).appendNative(b) }, v.windows.Pass)
+	return w.Uncompressed().Records(v.windows.Len(), func(b []byte, dev uint32) []byte {
+		v.windows.Prefetch(dev)
+		if next := dev + aheadRest; next < v.windows.Len() {
+			v.windows.At(next).prefetchAll()
+		}
+		return v.windows.At(dev).appendNative(b)
+	}, v.windows.Pass)
 }
 
 func (s *State) restoreNative(r device.Reader) error {
