@@ -115,13 +115,15 @@ func (s *State) Prefetch(dev uint32) { device.Prefetch(s.lists.Peek(dev)) }
 const prefetchedAttributes = 8
 
 // PrefetchList comes some time after Prefetch.
-func (s *State) PrefetchList(dev uint32) {
-	l := s.lists.Peek(dev)
+func (s *State) PrefetchList(dev uint32) { s.lists.Peek(dev).prefetch() }
+
+func (l *list) prefetch() {
 	if len(l.of) > 0 {
 		prefetch.Lines(unsafe.Pointer(&l.of[0]), uintptr(min(len(l.of), prefetchedAttributes))*unsafe.Sizeof(l.of[0]))
 	}
-	if l.past != "" && len(l.past) <= packBuffer { // a changing attribute copies it
-		prefetch.Lines(unsafe.Pointer(unsafe.StringData(string(l.past))), uintptr(len(l.past)))
+	if l.past != nil { // a change reads its header and its end
+		device.Prefetch(&l.past[0])
+		prefetch.Lines(unsafe.Pointer(&l.past[max(0, len(l.past)-tailBuffer/2)]), tailBuffer)
 	}
 }
 
@@ -215,9 +217,16 @@ type view struct {
 // Release implements device.View.
 func (v *view) Release() { v.s.lists.Release() }
 
+// listsAhead is the distance at which a view prefetches attributes.
+const listsAhead = 4
+
 // Write implements device.View.
 func (v *view) Write(w device.Writer) error {
 	return w.Records(v.lists.Len(), func(b []byte, dev uint32) []byte {
+		v.lists.Prefetch(dev)
+		if next := dev + listsAhead; next < v.lists.Len() {
+			v.lists.At(next).prefetch()
+		}
 		l := v.lists.At(dev)
 		b = wire.AppendUint(wire.AppendUint(b, l.revision), uint64(len(l.of)))
 		for _, a := range l.of {

@@ -62,7 +62,8 @@ func (l *list) timeline(name string, a *attribute) timeline {
 // History yields math.MinInt64 and then each time at which one of the named attributes changes, after setting values.
 func (s *State) History(dev uint32, names, values []string) iter.Seq[int64] {
 	return func(yield func(int64) bool) {
-		l := s.lists.Peek(dev)
+		l := new(*s.lists.Peek(dev))
+		l.past = slices.Clone(l.past) // the caller keeps the values
 		timelines, times := make([]timeline, len(names)), []int64{math.MinInt64}
 		for i, name := range names {
 			timelines[i] = l.timeline(name, s.named(l, name))
@@ -161,12 +162,17 @@ func (s *State) recordChange(l *list, a, old *attribute, e *block.Entry) {
 	name, time := s.devices.Name(a.key), reportTime(e)
 	volatile := old != nil && a.churn >= churnVolatile && time-old.since < volatileMicros
 	switch {
-	case old == nil && l.past == "":
+	case old == nil && l.past == nil:
 		a.since = time
 	case volatile && a.origin == originUnknown && !l.past.has(name):
 		a.since = max(a.since, time)
+	case volatile && a.churn == churnMax && l.past.hasOnly(name):
+		l.past = nil
+		a.since, a.origin = max(a.since, time), originUnknown
 	case volatile && a.churn == churnMax:
 		s.keep(l, timeline{name, originUnknown, []run{{from: max(a.since, time), value: a.value}}}, historyBytesMax)
+	case l.past == nil && l.past.begin(name, a, old, time, s.reportLimit(l)):
+		s.devices.Budget.Charge(l.past.bytes())
 	case old != nil && l.past.extend(name, a, old, time, s.reportLimit(l)):
 		s.devices.Budget.Charge(runBytes + len(a.value))
 	default:
@@ -227,8 +233,8 @@ func (s *State) BeginHistory(now int64) {
 
 // putBack returns the history with no time after now.
 func (p packedHistory) putBack(now int64) packedHistory {
-	if p == "" {
-		return ""
+	if p == nil {
+		return nil
 	}
 	h := p.unpack()
 	h.forgotten = min(h.forgotten, now)

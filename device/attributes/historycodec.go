@@ -1,8 +1,9 @@
 package attributes
 
 import (
+	"bytes"
 	"encoding/binary"
-	"strings"
+	"slices"
 	"unsafe"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
@@ -12,8 +13,10 @@ import (
 const VersionHistory = 3
 
 // packedHistory is a header, followed by a history in the encoding of snapshots. It takes a third of the memory of the
-// decoded form, and has no pointers for the garbage collector to follow. The empty string is no history.
-type packedHistory string
+// decoded form, and has no pointers for the garbage collector to follow. Nil is no history.
+//
+// extend changes it in place, so the strings that unpack returns must not be kept.
+type packedHistory []byte
 
 // The offsets of the header's fields, each a uint16. historyBytesMax bounds their values.
 const (
@@ -27,14 +30,9 @@ func (p packedHistory) header(field int) int { return int(p[field]) | int(p[fiel
 
 func setHeader(b []byte, field, value int) { binary.LittleEndian.PutUint16(b[field:], uint16(value)) }
 
-// from returns the bytes from an offset on. They must not be changed.
-func (p packedHistory) from(offset int) []byte {
-	return unsafe.Slice(unsafe.StringData(string(p)), len(p))[offset:]
-}
-
 // bytes is history.bytes.
 func (p packedHistory) bytes() int {
-	if p == "" {
+	if p == nil {
 		return 0
 	}
 	return p.header(headerEstimate)
@@ -42,7 +40,7 @@ func (p packedHistory) bytes() int {
 
 // has reports whether an attribute has a timeline.
 func (p packedHistory) has(name string) bool {
-	if p == "" || !strings.Contains(string(p), name) {
+	if p == nil || !bytes.Contains(p, []byte(name)) {
 		return false
 	}
 	h := p.unpack()
@@ -50,15 +48,15 @@ func (p packedHistory) has(name string) bool {
 }
 
 func (p packedHistory) unpack() history {
-	if p == "" {
+	if p == nil {
 		return history{}
 	}
-	return decodeHistory(wire.NewReader(p.from(headerBytes)))
+	return decodeHistory(wire.NewReader(p[headerBytes:]))
 }
 
 func (h *history) pack() packedHistory {
 	if len(h.timelines) == 0 && h.forgotten == 0 {
-		return ""
+		return nil
 	}
 	return h.encode()
 }
@@ -79,33 +77,69 @@ func (h *history) encode() packedHistory {
 			b = r.append(b)
 		}
 	}
-	return packedHistory(b)
+	return append(packedHistory(nil), b...)
 }
+
+// begin records the first change of a device, from old to a. It reports false unless that gives a timeline of two runs, within
+// a limit of bytes.
+func (p *packedHistory) begin(name string, a, old *attribute, time int64, limit int) bool {
+	h := history{timelines: []timeline{{name, old.origin, []run{
+		{from: old.since, last: max(old.since, min(old.time, time)), value: old.value},
+		{from: time, last: time, value: a.value},
+	}}}}
+	if time < old.since || h.bytes() > limit {
+		return false
+	}
+	*p = h.encode()
+	a.since = time
+	return true
+}
+
+// hasOnly reports whether the history consists of the timeline of one attribute.
+func (p packedHistory) hasOnly(name string) bool {
+	if p == nil {
+		return false
+	}
+	in := wire.NewReader(p[headerBytes:])
+	return in.Int() == 0 && in.Uint() == 1 && borrowString(in) == name
+}
+
+const (
+	tailBuffer = 64 // holds two typical runs on the stack
+	spareBytes = 48 // leave room for three more
+)
 
 // extend records the change from old to a without unpacking. It reports false unless the change merely appends a run to
 // the last timeline, within a limit of bytes.
 func (p *packedHistory) extend(name string, a, old *attribute, time int64, limit int) bool {
 	const oneByteMax = 127 // of a varint
 	estimate := p.bytes() + runBytes + len(a.value)
-	if *p == "" || p.header(headerLastTimeline) == 0 || estimate > limit {
+	if *p == nil || p.header(headerLastTimeline) == 0 || estimate > limit {
 		return false
 	}
-	in := wire.NewReader(p.from(p.header(headerLastTimeline)))
+	in := wire.NewReader((*p)[p.header(headerLastTimeline):])
 	if borrowString(in) != name {
 		return false
 	}
 	start := origin(in.Byte())
 	countAt, finalAt := len(*p)-in.Len(), p.header(headerFinalRun)
-	final := decodeRun(wire.NewReader(p.from(finalAt)))
+	final := decodeRun(wire.NewReader((*p)[finalAt:]))
 	if in.Uint() >= oneByteMax || time < max(final.from, final.last) || final.value == a.value {
 		return false
 	}
 	final.last = max(final.last, min(old.time, time))
-	b := final.append(append(make([]byte, 0, packBuffer), (*p)[:finalAt]...))
+	tail := final.append(make([]byte, 0, tailBuffer))
+	addedAt := finalAt + len(tail)
+	tail = run{from: time, last: time, value: a.value, bounded: final.bounded}.append(tail)
+	b := (*p)[:finalAt]
+	if size := finalAt + len(tail); size > cap(b) {
+		b = append(slices.Grow(packedHistory(nil), size+spareBytes), b...)
+	}
+	b = append(b, tail...)
 	b[countAt]++
 	setHeader(b, headerEstimate, estimate)
-	setHeader(b, headerFinalRun, len(b))
-	*p = packedHistory(run{from: time, last: time, value: a.value, bounded: final.bounded}.append(b))
+	setHeader(b, headerFinalRun, addedAt)
+	*p = b
 	a.since, a.origin = time, start
 	return true
 }
@@ -148,7 +182,7 @@ func (l *list) appendHistory(b []byte) []byte {
 	for _, a := range l.of {
 		b = append(wire.AppendInt(b, a.time-a.since), byte(a.origin))
 	}
-	if b = wire.AppendBool(b, l.past != ""); l.past == "" {
+	if b = wire.AppendBool(b, l.past != nil); l.past == nil {
 		return b
 	}
 	return append(b, l.past[headerBytes:]...)

@@ -1,6 +1,7 @@
 package attributes
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"testing"
 )
@@ -25,7 +26,7 @@ func TestExtendEqualsInsertingIntoTheTimeline(t *testing.T) {
 		}
 		extended++
 		h.timelines[0] = line
-		if got != h.pack() || a.since != line.final().from || a.origin != line.origin {
+		if !bytes.Equal(got, h.pack()) || a.since != line.final().from || a.origin != line.origin {
 			t.Fatalf("%+v at %d gives %+v, want %+v", a, time, got.unpack(), h)
 		}
 	}

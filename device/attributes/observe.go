@@ -58,7 +58,7 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 		time, now = describes(e)
 	}
 	recording, reported := at.Level >= feature.Safeguards, reportTime(e)
-	l, shared := s.lists.At(dev), s.lists.Shared()
+	l, shared := s.lists.At(dev), s.lists.Viewed(dev)
 	for i, a := range attributes {
 		key, value := s.block.keys[a.Key], b.Values[a.Value]
 		if key == device.None {
@@ -100,6 +100,9 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 		}
 		if s.block.values[a.Value] == "" {
 			s.block.values[a.Value] = s.values.of(value)
+		}
+		if s.lists.Viewed(dev) {
+			l.past = slices.Clone(l.past)
 		}
 		if s.change(&at, l, old, attribute{key: key, value: s.block.values[a.Value], time: time}, e) {
 			changed(e.Attributes.From + uint32(i))
