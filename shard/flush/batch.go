@@ -28,12 +28,11 @@ func (f *Flusher) batch(work *background.Work, from, to uint64, blocks []*machin
 		messages += int(p.Messages(telemetry.LaneLive) + p.Messages(telemetry.LaneLate))
 	}
 	messages = min(messages, rows)
-	g := gatherer{
-		flusher: f, want: want, sorter: sorters.Get(),
-		devices: newDictionary(min(messages, f.machine.Progress().Devices)), sensors: newDictionary(0),
-	}
+	g := gatherer{flusher: f, want: want, sorter: sorters.Get()}
 	defer sorters.Put(g.sorter)
 	g.reset(messages, rows)
+	g.devices.reset(min(messages, f.machine.Progress().Devices))
+	g.sensors.reset(0)
 	if len(known) > 0 {
 		g.known = known.Ascending()
 	}
@@ -81,9 +80,8 @@ type gatherer struct {
 	index  uint64 // of the current block
 	number uint64 // of the next row in the range
 
-	devices, sensors dictionary
-	changes          []telemetry.Change
-	texts            map[string]string // of changes: most repeat
+	changes []telemetry.Change
+	texts   map[string]string // of changes: most repeat
 }
 
 func (g *gatherer) addBlock(p *machine.Block) error {
@@ -115,11 +113,12 @@ func (g *gatherer) addMessage(e *block.Entry, marks []readings.Mark) {
 			continue
 		}
 		if current == nil || current.quality != k.Quality || current.again != k.Again() {
-			g.reports = append(g.reports, report{
-				time: e.Time, received: e.Received, device: g.devices.of(e.Device),
-				from: uint32(len(g.cells)), quality: k.Quality, again: k.Again(),
-			})
+			g.reports = append(g.reports, report{}) // a literal would be copied from the stack, which stalls
 			current = &g.reports[len(g.reports)-1]
+			current.time, current.received = e.Time, e.Received
+			current.quality, current.again = k.Quality, k.Again()
+			current.device = g.devices.of(e.Device)
+			current.from = uint32(len(g.cells))
 		}
 		g.cells = append(g.cells, cell{value: rd.Value.Float64(), score: k.Score, sensor: g.sensors.of(rd.Sensor)})
 		current.to = uint32(len(g.cells))

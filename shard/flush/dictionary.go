@@ -3,8 +3,11 @@ package flush
 import (
 	"hash/maphash"
 	"math/bits"
+	"slices"
 	"strings"
+	"unsafe"
 
+	"github.com/sluice-iot/sluice/internal/lib/prefetch"
 	"github.com/sluice-iot/sluice/internal/lib/strsort"
 )
 
@@ -13,29 +16,70 @@ import (
 // In a large shard it is asked once per message and waits for memory. So it is an open-addressed table of 8 bytes a slot,
 // and the names lie next to each other: with a map that took a third of a batch's time.
 type dictionary struct {
-	seed  maphash.Seed
-	slots []uint64 // the upper half of the hash, and number + 1; 0: free. At most half are taken
-	names []string
-	text  strings.Builder // of the latest names
-	rank  []uint32        // number of appearance -> number in sorted order
-	block []string        // of the current block
-	local []uint32        // number in the block at hand -> number of appearance + 1, 0 not looked up yet
+	seed   maphash.Seed
+	slots  []uint64 // the upper half of the hash, and number + 1; 0: free. At most half are taken
+	names  []string
+	text   strings.Builder // of the latest names
+	rank   []uint32        // number of appearance -> number in sorted order
+	block  []string        // of the current block
+	hashes []uint64        // of block
+	local  []uint32        // number in the block at hand -> number of appearance + 1, 0 not looked up yet
 }
 
 const (
-	slotsMin   = 64
-	textAtOnce = 16 << 10
-	numberBits = 1<<32 - 1
+	namesCached = 1024 // stay in the CPU cache
+	slotsMin    = 64
+	textAtOnce  = 16 << 10
+	numberBits  = 1<<32 - 1
 )
 
-// newDictionary has room for so many names, and grows with more.
-func newDictionary(names int) dictionary {
+// reset empties the dictionary and makes room for so many names. It grows with more.
+func (d *dictionary) reset(names int) {
 	slots := max(slotsMin, 1<<bits.Len(uint(2*names)))
-	return dictionary{seed: maphash.MakeSeed(), slots: make([]uint64, slots), names: make([]string, 0, names)}
+	clear(d.names)
+	*d = dictionary{
+		seed: maphash.MakeSeed(), slots: append(d.slots[:0], make([]uint64, slots)...),
+		names: slices.Grow(d.names[:0], names), rank: d.rank,
+	}
 }
 
 // next begins another block, which has these strings.
-func (d *dictionary) next(block []string) { d.block, d.local = block, zeros(d.local, len(block)) }
+func (d *dictionary) next(block []string) {
+	d.block, d.local = block, zeros(d.local, len(block))
+	if len(d.names) > namesCached {
+		d.findKnown()
+	}
+}
+
+// findKnown looks up the strings of the block in passes over slots, names and texts, so that the waits for memory overlap.
+func (d *dictionary) findKnown() {
+	mask := uint64(len(d.slots) - 1)
+	d.hashes = d.hashes[:0]
+	for _, s := range d.block {
+		hash := maphash.String(d.seed, s) &^ numberBits
+		d.hashes = append(d.hashes, hash)
+		prefetch.Lines(unsafe.Pointer(&d.slots[hash>>32&mask]), 1)
+	}
+	for i, hash := range d.hashes {
+		at := hash >> 32 & mask
+		for d.slots[at] != 0 && d.slots[at]&^numberBits != hash {
+			at = (at + 1) & mask
+		}
+		if d.local[i] = uint32(d.slots[at]); d.local[i] != 0 {
+			prefetch.Lines(unsafe.Pointer(&d.names[d.local[i]-1]), 1)
+		}
+	}
+	for _, n := range d.local {
+		if n != 0 {
+			prefetch.Lines(unsafe.Pointer(unsafe.StringData(d.names[n-1])), uintptr(len(d.names[n-1])))
+		}
+	}
+	for i, n := range d.local {
+		if n != 0 && d.names[n-1] != d.block[i] {
+			d.local[i] = 0
+		}
+	}
+}
 
 // of is the number of the block's i-th string.
 func (d *dictionary) of(i uint32) uint32 {
@@ -92,7 +136,7 @@ func (d *dictionary) grow() {
 // sort returns the names in order and fills rank.
 func (d *dictionary) sort() []string {
 	sorted, order := strsort.Sorted(len(d.names), func(n uint32) string { return d.names[n] })
-	d.rank = make([]uint32, len(sorted))
+	d.rank = zeros(d.rank, len(sorted))
 	for r, n := range order {
 		d.rank[n] = uint32(r)
 	}

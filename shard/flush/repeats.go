@@ -141,7 +141,9 @@ func (f *Flusher) findHere(ctx context.Context, from, to uint64, repeat func(*te
 // the place of the time of receipt. Deleted rows are omitted, because they make no other row a duplicate.
 func (f *Flusher) doubtful(from, to uint64, blocks []*machine.Block) (*telemetry.Batch, error) {
 	devices := map[string]bool{}
-	g := gatherer{devices: newDictionary(0), sensors: newDictionary(0), sorter: new(sorter)}
+	g := gatherer{sorter: new(sorter)}
+	g.devices.reset(0)
+	g.sensors.reset(0)
 	if err := f.addRepeating(devices, slices.Values(blocks)); err != nil {
 		return nil, err
 	}

@@ -18,9 +18,13 @@ type sorter struct {
 	reports []report
 	cells   []cell
 
+	devices, sensors dictionary
+
 	order   []uint32 // of reports, by device
 	ends    []uint32 // of each device in order
 	next    []uint32 // position of each sensor's next row; all zero between devices
+	layout  []uint32 // sensors of a typical report, all distinct
+	byRank  []uint32 // positions in layout
 	present []uint32 // sensors of the current device
 }
 
@@ -63,11 +67,12 @@ const reportsAhead = 8
 func (s *sorter) sorted(rows []telemetry.Row, deviceRank, sensorRank []uint32) []telemetry.Row {
 	s.orderByDevice(deviceRank)
 	s.next = zeros(s.next, len(sensorRank))
+	s.layout = s.layout[:0]
 	from := uint32(0)
 	for _, to := range s.ends {
 		for i := int(from); i < int(to) && i+2*reportsAhead < len(s.order); i++ {
 			prefetch.Lines(unsafe.Pointer(&s.reports[s.order[i+2*reportsAhead]]), unsafe.Sizeof(report{}))
-			prefetch.Lines(unsafe.Pointer(&s.cells[s.reports[s.order[i+reportsAhead]].from]), 8*unsafe.Sizeof(cell{}))
+			prefetch.Lines(unsafe.Pointer(&s.cells[s.reports[s.order[i+reportsAhead]].from]), 4*unsafe.Sizeof(cell{}))
 		}
 		rows = s.appendDevice(rows, s.order[from:to], sensorRank)
 		from = to
@@ -101,6 +106,9 @@ func (s *sorter) appendDevice(rows []telemetry.Row, order, sensorRank []uint32) 
 	if !slices.IsSortedFunc(order, byTime) {
 		slices.SortStableFunc(order, byTime)
 	}
+	if s.uniform(order, sensorRank) {
+		return s.appendUniform(rows, order, sensorRank)
+	}
 	next, present := s.next, s.present[:0]
 	for _, i := range order {
 		cells := s.cells[s.reports[i].from:s.reports[i].to]
@@ -130,5 +138,53 @@ func (s *sorter) appendDevice(rows []telemetry.Row, order, sensorRank []uint32) 
 		next[sensor] = 0
 	}
 	s.present = present
+	return rows
+}
+
+// uniform reports whether all reports of a device have the same distinct sensors in the same order. They are then in layout.
+func (s *sorter) uniform(order, sensorRank []uint32) bool {
+	for n, i := range order {
+		cells := s.cells[s.reports[i].from:s.reports[i].to]
+		if !s.hasLayout(cells) && (n > 0 || !s.setLayout(cells, sensorRank)) {
+			return false
+		}
+	}
+	return len(order) > 0
+}
+
+func (s *sorter) hasLayout(cells []cell) bool {
+	return slices.EqualFunc(cells, s.layout, func(c cell, sensor uint32) bool { return c.sensor == sensor })
+}
+
+// setLayout reports false if a sensor occurs twice.
+func (s *sorter) setLayout(cells []cell, sensorRank []uint32) bool {
+	s.layout, s.byRank = s.layout[:0], s.byRank[:0]
+	for k := range cells {
+		s.layout = append(s.layout, cells[k].sensor)
+		s.byRank = append(s.byRank, uint32(k))
+	}
+	slices.SortFunc(s.byRank, func(a, b uint32) int { return cmp.Compare(sensorRank[s.layout[a]], sensorRank[s.layout[b]]) })
+	for k := 1; k < len(cells); k++ {
+		if s.layout[s.byRank[k]] == s.layout[s.byRank[k-1]] {
+			s.layout = s.layout[:0]
+			return false
+		}
+	}
+	return true
+}
+
+// appendUniform transposes uniform reports, which needs no counting.
+func (s *sorter) appendUniform(rows []telemetry.Row, order, sensorRank []uint32) []telemetry.Row {
+	at, count := len(rows), len(order)*len(s.layout)
+	rows = slices.Grow(rows, count)[:at+count]
+	for _, k := range s.byRank {
+		sensor := sensorRank[s.layout[k]]
+		for _, i := range order {
+			m, r := &s.reports[i], &rows[at]
+			m.fill(r, &s.cells[m.from+k])
+			r.Sensor = sensor
+			at++
+		}
+	}
 	return rows
 }
