@@ -55,6 +55,10 @@ func (w *chunkWriter) add(lo, hi int) error {
 	case w.varied:
 		return nil
 	default:
+		constant := w.isConstant(rows)
+		if constant {
+			rows = rows[:1]
+		}
 		bits := w.bitsOf(rows)
 		limit := numberDictMax
 		if hi >= pageRows {
@@ -64,8 +68,28 @@ func (w *chunkWriter) add(lo, hi int) error {
 			return nil
 		}
 		least, most := w.bounds(bits)
+		if constant {
+			w.plain = appendConstant(w.plain[:0], hi-lo, uint32(w.small[0]))
+			return w.encodedNumbers(lo, hi-lo, least, most)
+		}
 		return w.pageOfNumbers(lo, w.small, least, most)
 	}
+}
+
+// isConstant reports whether a page of scores or qualities has a single number.
+func (w *chunkWriter) isConstant(rows []telemetry.Row) bool {
+	n := 0
+	switch w.col {
+	case colScore:
+		for score := math.Float32bits(rows[0].Score); n < len(rows) && math.Float32bits(rows[n].Score) == score; {
+			n++
+		}
+	case colQuality:
+		for quality := rows[0].Quality; n < len(rows) && rows[n].Quality == quality; {
+			n++
+		}
+	}
+	return n == len(rows)
 }
 
 // end appends the dictionary and the pages to the file.
@@ -165,10 +189,14 @@ func (w *chunkWriter) strings(lo int, rows []telemetry.Row) error {
 	w.small = v
 	least, most := int32(math.MaxInt32), int32(0)
 	if first := w.rows[0].Device; w.col == colDevice {
+		least, most = int32(rows[0].Device-first), int32(rows[len(rows)-1].Device-first)
+		if len(rows) >= runRowsMin*int(most-least+1) {
+			w.plain = appendDeviceRuns(w.plain[:0], rows, first)
+			return w.encodedNumbers(lo, len(rows), []byte(w.names[least]), []byte(w.names[most]))
+		}
 		for i := range rows {
 			v[i] = int32(rows[i].Device - first)
 		}
-		least, most = v[0], v[len(v)-1]
 	} else {
 		for i := range rows {
 			v[i] = int32(rows[i].Sensor)

@@ -132,6 +132,7 @@ func (d *digester) end(messages uint64, updates []telemetry.DeviceUpdate, anomal
 	d.u64(messages)
 	d.u64(uint64(len(updates)))
 	for i := range updates {
+		prefetchUpdate(updates, i)
 		d.update(&updates[i])
 	}
 	d.u64(uint64(len(anomalies)))

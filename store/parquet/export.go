@@ -190,8 +190,10 @@ func (d *dictionaryOf) sort() (names []string, rank []uint32) {
 
 func (g *batchBuilder) batch() *telemetry.Batch {
 	names, rank := g.sensors.sort()
-	for i := range g.rows {
-		g.rows[i].Sensor = rank[g.rows[i].Sensor]
+	if !slices.IsSorted(rank) { // they are if the first device has all sensors
+		for i := range g.rows {
+			g.rows[i].Sensor = rank[g.rows[i].Sensor]
+		}
 	}
 	return &telemetry.Batch{Devices: g.devices, Sensors: names, Rows: g.rows}
 }

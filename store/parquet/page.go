@@ -18,8 +18,13 @@ func (w *chunkWriter) pageOfNumbers(lo int, v []int32, least, most []byte) error
 	if w.plain, err = w.dict.EncodeInt32(w.plain[:0], v); err != nil {
 		return fmt.Errorf("encode page: %w", err)
 	}
+	return w.encodedNumbers(lo, len(v), least, most)
+}
+
+// encodedNumbers writes plain as a page of dictionary numbers.
+func (w *chunkWriter) encodedNumbers(lo, rows int, least, most []byte) error {
 	w.packed = w.fast.EncodeAll(w.plain, w.packed[:0])
-	return w.page(lo, len(v), format.RLEDictionary, least, most)
+	return w.page(lo, rows, format.RLEDictionary, least, most)
 }
 
 // dictionary writes plain as the chunk's dictionary page.

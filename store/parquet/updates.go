@@ -7,7 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+	"unsafe"
 
+	"github.com/sluice-iot/sluice/internal/lib/prefetch"
 	"github.com/sluice-iot/sluice/internal/lib/zhint"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -23,6 +25,7 @@ func appendUpdates(b []byte, updates []telemetry.DeviceUpdate, hints *zhint.Hint
 	w := updateWriter{hints: hints}
 	b = append(slices.Grow(b, plainUpdatesBytes(updates)), '[')
 	for i := range updates {
+		prefetchUpdate(updates, i)
 		u := &updates[i]
 		b = w.appendText(append(b, `{"device_id":`...), u.Device)
 		w.hint(0, len(b))
@@ -42,6 +45,15 @@ func appendUpdates(b []byte, updates []telemetry.DeviceUpdate, hints *zhint.Hint
 	}
 	b[len(b)-1] = ']'
 	return b, w.err
+}
+
+// prefetchUpdate requests the attributes of an update after number i. Sorting has left them scattered.
+func prefetchUpdate(updates []telemetry.DeviceUpdate, i int) {
+	const ahead = 8
+	if i+ahead < len(updates) {
+		list := updates[i+ahead].Attributes
+		prefetch.Lines(unsafe.Pointer(unsafe.SliceData(list)), uintptr(len(list))*unsafe.Sizeof(list[0]))
+	}
 }
 
 type updateWriter struct {
