@@ -73,6 +73,7 @@ var (
 	columnBucket     = measured(33, "B", "a minute or hour of a sensor in TimescaleDB, compressed", byTimescale)
 	databaseRate     = measured(268_200, "rows/s", "one connection into PostgreSQL", "go test -run x -bench FlushToDatabase -benchtime 12x ./shard/flush")
 	wireBlock        = measured(170, "B", "framing of a block sent to another node, including the response", byTransport)
+	wireRoundBlock   = measured(75, "B", "the same in common rounds, which share TCP/IP headers", "make bench-budget")
 	wireIdle         = measured(480, "B/s", "heartbeats of a follower", byTransport)
 )
 

@@ -36,12 +36,14 @@ type Node struct {
 	Cores       float64 `json:"cores"`
 	Memory      Bytes   `json:"memory_bytes"`
 	Disk        Bytes   `json:"disk_bytes"`
+	IOPS        float64 `json:"write_iops"`
 	Connections float64 `json:"connections"`
 	Groups      int     `json:"replicas"`
 
 	CoresUsed  Parts `json:"cores_used"`
 	MemoryUsed Parts `json:"memory_bytes_used"`
 	DiskUsed   Parts `json:"disk_bytes_used"`
+	IOPSUsed   Parts `json:"write_iops_used"`
 }
 
 // cpuPerBlock and cpuPerMessage are the line through the two measured loads, in seconds of all nodes:
@@ -98,12 +100,24 @@ func (c Config) batching(l layout, gather float64) batching {
 	if c.messages()/blocks > mergeBlockMessagesMax {
 		return batching{blocks, blocks}
 	}
+	if c.commonRounds() { // a shard has one entry in each round with a message
+		turns := float64(l.shards) / gather
+		return batching{blocks, min(blocks, max(-turns*math.Expm1(-c.messages()/turns), c.messages()/blockMessagesMax))}
+	}
 	others := blocks / float64(l.shards) * delay * (1 - 1/float64(l.nodes))
 	return batching{blocks, max(blocks/(1+mergeShare*others), c.messages()/blockMessagesMax)}
 }
 
+func (c Config) commonRounds() bool { return c.LatencyBudget >= roundSecondsMin }
+
 // gatherMin and gatherMax are the gathering times of a cluster with unlimited CPU, and of a busy one.
-func (c Config) gatherMin() float64 { return cmp.Or(float64(c.LatencyBudget)/2, lingerSeconds) }
+func (c Config) gatherMin() float64 {
+	if c.commonRounds() {
+		return float64(c.LatencyBudget)
+	}
+	return cmp.Or(float64(c.LatencyBudget)/2, lingerSeconds)
+}
+
 func (c Config) gatherMax() float64 { return max(c.gatherMin(), gatherBusy/1e3) }
 
 // cpu is in seconds of all nodes per second.
@@ -206,6 +220,8 @@ func (c Config) node(l layout) Node {
 	n.Cores = max(coresMin, math.Ceil(n.CoresUsed.Sum()/cpuUsedMax))
 	b := c.finestBatching(l, n.Cores)
 	n.MemoryUsed, n.DiskUsed = c.memory(l, c.log(b)), c.disk(l, c.log(b), b.entries)
+	n.IOPSUsed = c.iops(l, b)
+	n.IOPS = math.Ceil(n.IOPSUsed.Sum()/iopsUsedMax/100) * 100
 	memory := n.MemoryUsed.Sum() / memoryUsedMax
 	if limit := n.Connections / connectionsUsedMax; limit > float64(capacity.Connections(0)) {
 		memory = max(memory, limit*capacity.ConnectionBytes) // so that the default connection limit suffices
@@ -229,8 +245,12 @@ func (c Config) network(l layout, b batching, followersElsewhere float64) Networ
 	if c.TLS {
 		each += tlsRecordBytes
 	}
-	hop := logBytes(c.messages(), b.blocks, c.Sensors) + b.blocks*wireBlock
-	follower := c.log(b) + b.entries*wireBlock + float64(l.shards)*wireIdle
+	framing := wireBlock
+	if c.commonRounds() {
+		framing = wireRoundBlock
+	}
+	hop := logBytes(c.messages(), b.blocks, c.Sensors) + b.blocks*framing
+	follower := c.log(b) + b.entries*framing + float64(l.shards)*wireIdle
 	elsewhere := 1 - 1/float64(c.Zones)
 	n := Network{Clients: Bytes(c.messages() * each), Nodes: Bytes(hop*(1-1/float64(l.nodes)) + follower*float64(c.Replicas-1))}
 	if c.database() {

@@ -34,6 +34,7 @@ func (p *Plan) Report() *report.Report {
 	r.Figure(Count(p.Node.Cores).String(), "cores per node")
 	r.Figure(p.Node.Memory.String(), "of memory per node")
 	r.Figure(p.Node.Disk.String(), "of disk per node")
+	r.Figure(Count(p.Node.IOPS).String(), "IOPS per node")
 	r.Figure((p.Network.BetweenZones * month).String(), "of cross-zone traffic per month")
 	if total > 0 {
 		r.Figure(report.Number(total), "per month for the priced resources")
@@ -98,6 +99,7 @@ func (p *Plan) addNode(r *report.Report) {
 	add("cores", n.Cores, n.CoresUsed, func(v float64) string { return strings.TrimSuffix(fmt.Sprintf("%.2f", v), ".00") })
 	add("memory", float64(n.Memory), n.MemoryUsed, size)
 	add("disk", float64(n.Disk), n.DiskUsed, size)
+	add("IOPS", n.IOPS, n.IOPSUsed, func(v float64) string { return Count(math.Ceil(v)).String() })
 	t.Row("connections", capacity.Connections(int64(n.Memory)), Count(n.Connections))
 	t.Row("replicas", groupsMax, n.Groups)
 	t.Note = "Cores are those of the machine that the constants were measured on. Queries, subscribers and traffic encryption are not included."

@@ -27,6 +27,7 @@ const (
 const (
 	shardsPerNode         = 16
 	lingerSeconds         = 0.002 // a busy node closes the blocks of all shards at most so often
+	roundSecondsMin       = 0.02  // the lowest latency budget with common rounds
 	mergeNodesMin         = 3     // up to here, leaders wait no longer than the latency budget
 	mergeBlockMessagesMax = 64
 	logPartBytes          = 23 // origin, epoch, sequence and count of a merged block
@@ -63,6 +64,7 @@ const (
 const (
 	cpuUsedMax         = 0.6  // the rest is for queries, repairs, and devices that catch up
 	diskUsedMax        = 0.75 // the alarm comes at 0.8
+	iopsUsedMax        = 0.5  // the rest is for commands, sessions and reads
 	connectionsUsedMax = 0.9  // load balancers are not exact
 	shardsPerNodeFew   = 4    // what is suggested where blocks take most of the CPU
 	coresMin           = 2    // nothing has been measured on fewer
