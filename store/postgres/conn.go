@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"crypto/tls"
 	"maps"
 	"net"
 	"slices"
@@ -88,6 +89,25 @@ func (c *socket) Close() error {
 	delete(c.owner.open, c)
 	c.owner.mu.Unlock()
 	return c.Conn.Close()
+}
+
+// setUserTimeout changes how long the server may leave sent bytes unread or unacknowledged. It applies only to TCP on Linux.
+func (c *conn) setUserTimeout(d time.Duration) {
+	nc := c.PgConn().Conn()
+	if secured, ok := nc.(*tls.Conn); ok {
+		nc = secured.NetConn()
+	}
+	if s, ok := nc.(*socket); ok {
+		nc = s.Conn
+	}
+	tcp, ok := nc.(*net.TCPConn)
+	set := userTimeout(d)
+	if !ok || set == nil {
+		return
+	}
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = set("tcp", "", raw) // fails only on a closed connection, which the next statement reports
+	}
 }
 
 // cut closes every socket. What is dialled after the DB's context has ended

@@ -46,6 +46,9 @@ const setWindowLimits = "set local lock_timeout = %d; set local idle_in_transact
 // putWindow writes the rows, changes and journal of a window.
 func (w *writer) putWindow(ctx context.Context, f *window.Flush) error {
 	cfg := &w.db.cfg
+	// A COPY that waits for such a lock stops reading, which the kernel would take for a dead server.
+	w.conn.setUserTimeout(cfg.StatementTimeout + grace)
+	defer w.conn.setUserTimeout(cfg.NetworkTimeout)
 	if _, err := w.exec(ctx, fmt.Sprintf(setWindowLimits, 0, cfg.StatementTimeout.Milliseconds())); err != nil {
 		return err
 	}

@@ -69,6 +69,23 @@ func (f *flushes) addLate(at int64) {
 	f.batches = slices.Insert(f.batches, 0, b) // the last one has the live watermark
 }
 
+func TestWindowOutlastsACopyThatStopsReading(t *testing.T) {
+	t.Parallel()
+	url := plainServer(t).Database(t)
+	cfg := windowed(url)
+	cfg.NetworkTimeout = time.Second
+	f := &flushes{t: t, db: open(t, cfg)}
+	start := store.HourOf(time.Now().UnixMicro())
+	f.addWindow(busy(start))
+	ask[int](t, url, "create function stall() returns trigger language plpgsql as 'begin perform pg_sleep(4); return null; end'")
+	ask[int](t, url, "create trigger stall before insert on telemetry for each statement execute function stall()")
+	flush := f.newWindow(fleet(5, 0, 0, 3000, 10, start+minute))
+	flush.PartRows = 1_000_000
+	if err := f.db.WriteWindow(t.Context(), flush); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestWindowIsStoredWholeOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	url := server(t).Database(t)
