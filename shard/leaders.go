@@ -68,7 +68,8 @@ func (h *Host) balance(ctx context.Context) {
 	for _, s := range h.all() {
 		p := s.replica().Preferred
 		if moved == transfersTick || p == "" || p == h.cfg.Self || s.raft.State() != raft.Leader || s.readable.Load() == 0 ||
-			!h.deps.Transport.Connected(p) || h.isDraining(p) || !slices.Contains(s.raft.Voters(), p) || !s.sharesHistory(p) {
+			!h.deps.Transport.Connected(p) || h.isDraining(p) || !slices.Contains(s.raft.Voters(), p) || !s.sharesHistory(p) ||
+			s.flush.WritingWindow() {
 			continue
 		}
 		moved++

@@ -186,6 +186,8 @@ type Flusher struct {
 	mu      sync.Mutex // a leaf but for the machine's
 	written []writtenRange
 	search  search
+
+	writingWindow atomic.Bool
 }
 
 // Flusher returns the flusher of one replica. It does nothing until Run.

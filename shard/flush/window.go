@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/internal/storage/window"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -97,7 +100,7 @@ func (f *Flusher) addRun(ctx context.Context, l *lane, upTo uint64) error {
 	w := &l.window
 	to := f.machine.Cut(w.to, upTo, f.node.runRows(), l.rows)
 	blocks := f.liveBlocks(w.to, to)
-	b, err := f.batch(background.Of(background.Begin(ctx)), w.to, to, blocks, liveLane, nil)
+	b, err := f.batch(background.Steady(), w.to, to, blocks, liveLane, nil)
 	if err != nil {
 		return fmt.Errorf("gather rows %d..%d: %w", w.to, to, err)
 	}
@@ -149,25 +152,32 @@ func (f *Flusher) windowDue(l *lane, term uint64, now time.Time) bool {
 
 // flushWindow writes the waiting rows in one transaction, and records that in the log.
 func (f *Flusher) flushWindow(ctx context.Context, l *lane, term uint64) error {
-	if err := f.turn(ctx, f.node.windows); err != nil {
-		return err
+	inTerm, stop := f.whileLeading(ctx, term)
+	defer stop()
+	if err := f.turn(inTerm, f.node.windows); err != nil {
+		return context.Cause(inTerm)
 	}
+	f.writingWindow.Store(true)
+	defer f.writingWindow.Store(false)
 	defer func() { <-f.node.windows }()
 	f.node.windowWrites.add(1)
 	defer f.node.windowWrites.add(-1)
 	start := time.Now()
 	w := &l.window
 	last := f.machine.Progress().Last
-	for w.to < last && len(f.Window.Runs()) < runsMax {
+	for w.to < last && len(f.Window.Runs()) < runsMax && inTerm.Err() == nil {
 		if err := f.addRun(ctx, l, last); err != nil {
 			return err
 		}
 	}
 	flush := f.windowFlush(w)
-	if f.machine.Progress().Term > term {
+	if f.machine.Progress().Term > term || inTerm.Err() != nil {
 		return errDeposed
 	}
-	if err := f.node.shared.(WindowStore).WriteWindow(ctx, flush); err != nil {
+	if err := f.node.shared.(WindowStore).WriteWindow(inTerm, flush); err != nil {
+		if inTerm.Err() != nil {
+			return context.Cause(inTerm) // the next term begins by reading the watermarks
+		}
 		if errors.Is(err, window.ErrUnreadable) {
 			f.suspendWindow(l, err)
 		}
@@ -186,6 +196,28 @@ func (f *Flusher) flushWindow(ctx context.Context, l *lane, term uint64) error {
 	at.To[telemetry.LaneLive] = w.to
 	return f.record(ctx, l, at, flush.Duplicates())
 }
+
+// whileLeading returns a context that ends with a term. A window takes long, and one that can no longer commit would keep
+// the node's other shards from their turns.
+func (f *Flusher) whileLeading(ctx context.Context, term uint64) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for f.replica.Leading() == term {
+			if retry.Sleep(ctx, tick.Until(tick.AtRest)) != nil {
+				return
+			}
+		}
+		cancel(errDeposed)
+	})
+	return ctx, func() {
+		cancel(nil)
+		watcher.Wait()
+	}
+}
+
+// WritingWindow reports whether a change of leader would abort the write of a batch window.
+func (f *Flusher) WritingWindow() bool { return f.writingWindow.Load() }
 
 func (f *Flusher) windowFlush(w *windowState) *window.Flush {
 	head := &telemetry.Batch{Namespace: device.Namespace, Shard: f.id, From: w.from, To: w.to, Term: w.term}

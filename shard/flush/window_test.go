@@ -2,6 +2,7 @@ package flush
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -90,6 +91,35 @@ func TestRowsAreStoredIfTheBufferCannotBeWritten(t *testing.T) {
 			t.Errorf("got %+v, want %d rows in ordinary flushes", s, flushed)
 		}
 	})
+}
+
+// hangingWindows never completes a window.
+type hangingWindows struct{ windowLog }
+
+func (*hangingWindows) WriteWindow(ctx context.Context, _ *window.Flush) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestDeposedLeaderGivesUpItsWindow(t *testing.T) {
+	for _, queued := range []int{0, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.term.Store(1)
+			f := r.flusher(Config{Interval: time.Second, RowsMax: 50, AtOnce: 1, GapAfter: time.Hour}, nil, new(hangingWindows))
+			f.Window = window.NewBuffer(t.TempDir())
+			r.block(message("pump", epoch2026, 1))
+			f.Hurry(r.Progress().Last)
+			for range queued {
+				f.node.windows <- struct{}{}
+			}
+			time.AfterFunc(time.Minute, func() { r.term.Store(3) })
+			err := f.flushLane(t.Context(), &f.lanes[telemetry.LaneLive])
+			if !errors.Is(err, errDeposed) || len(f.node.windows) != queued || f.WritingWindow() {
+				t.Errorf("behind %d windows: %v, and %d turns are taken", queued, err, len(f.node.windows))
+			}
+		})
+	}
 }
 
 func TestShardsTakeTurns(t *testing.T) {
