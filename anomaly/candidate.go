@@ -9,7 +9,13 @@ import (
 
 // Candidates has a second model for each held series, by Sensor.ID. A candidate learns from the readings of the fault, and replaces
 // the held model if the fault is accepted as normal. The zero value is empty.
-type Candidates struct{ of map[uint32]*Series }
+type Candidates struct {
+	// Reserve is called before a reading creates a candidate. If it reports false, the series goes without one and asks again at its
+	// next reading. nil allows all.
+	Reserve func() bool
+
+	of map[uint32]*Series
+}
 
 // Len is the number of candidates.
 func (c *Candidates) Len() int { return len(c.of) }
@@ -78,6 +84,9 @@ func (d *Detector) learnCandidate(held *sample, now *moment, dt int64) {
 	}
 	s := held.Candidates.get(held.ID)
 	if s == nil {
+		if reserve := held.Candidates.Reserve; reserve != nil && !reserve() {
+			return
+		}
 		old := held.Series
 		s = held.Candidates.put(held.ID, Series{
 			cadence: old.cadence, grain: old.grain, moves: old.moves, flags: old.flags & (seriesCounter | seriesAnalog),

@@ -9,6 +9,22 @@ import (
 // candidates is a sparse column: only held series have one, from feature.Version11 on.
 type candidates struct{ anomaly.Candidates }
 
+// candidateBytes is the memory of a candidate and its map entry. Replicas must agree on it.
+const candidateBytes = 240
+
+// reserveCandidate charges a candidate to the memory budget. Alerts work without one, so it does not use the reserve for queues.
+func (s *State) reserveCandidate() bool {
+	budget := &s.devices.Budget
+	if !budget.Allows(device.FleetGrowth) {
+		return false
+	}
+	budget.Charge(candidateBytes)
+	return true
+}
+
+// Bytes estimates the memory of the candidates, which device.SeriesBytes does not include.
+func (s *State) Bytes() int { return s.candidates.Len() * candidateBytes }
+
 // Add is device.Column.Add.
 func (*candidates) Add() uint32 { return 0 }
 

@@ -92,6 +92,7 @@ func New(shard telemetry.ShardID, detector *anomaly.Detector, devices *device.Re
 	devices.PerDevice(&s.trends.devices)
 	devices.PerSeries(&s.trends.series)
 	devices.PerSeries(&s.candidates)
+	s.candidates.Reserve = s.reserveCandidate
 	return s
 }
 
