@@ -115,7 +115,7 @@ func (s *Series) sinceBegin(t int64) float64 {
 }
 
 // begin notes the time of an excursion, and recognizes a schedule: three excursions at an interval that divides the day, or four
-// at any interval of up to half a day.
+// at any interval of up to half a day. In the first week, two at the same time of day suffice, unless dailySlack is 0.
 func (s *Series) begin(t int64, dailySlack int) {
 	now := uint32(t / second)
 	interval := now - s.began
@@ -126,6 +126,9 @@ func (s *Series) begin(t int64, dailySlack int) {
 	regular := math.Abs(length-mul(float64(s.interval), second)) <= slack
 	daily := math.Abs(length-day/larger(math.Floor(day/(length+1)+0.5), 1)) <= smaller(slack, larger(mul(length/day, float64(dailySlack)*minute), 5*minute))
 	s.set(seriesScheduled, regular && (daily && length > 2*hour || s.is(seriesRegular) && (length < day/2+slack || math.Abs(length-day) < slack)))
+	if s.began != 0 && math.Abs(length-day) < mul(float64(dailySlack), minute) && s.cadence < hour/2 && s.history() < weekdays*day {
+		s.flags |= seriesScheduled
+	}
 	s.set(seriesRegular, regular)
 	s.began, s.interval = now, interval
 	s.set(seriesRecurring, interval < frequentBelow || s.weekly())
@@ -197,9 +200,15 @@ func (d *Detector) patience(s *Series, size int) float64 {
 	share := mul(trust, mul(rate(d.tuning.holdTime), valueOf(magnitudeOne+2*min(size, holdSizeMax))))
 	if !d.level19 {
 		longest := mul(float64(d.tuning.holdHours)*hour, valueOf(magnitudeOne+s.steadiness()+2*max(s.extent(size)-d.tuning.hold, 0)))
-		if size > obvious && s.moves >= grainAfter {
-			share = larger(share, smaller(mul(history, cadence)/(2*day), 1))
+		// Two days establish the level of plain noise, and that of any series against an obvious fault.
+		established := smaller(mul(history, cadence)/(2*day), 1)
+		if size <= obvious || s.moves < grainAfter {
+			established = mul(established, valueOf(magnitudeOne-octave-4*(wander+max(s.tail()-tailNormal, 0))))
+			if s.is(seriesRecurring) { // the series has modes
+				established = 0
+			}
 		}
+		share = larger(share, established)
 		return smaller(mul(history, share), smaller(longest, AcceptAfter)/cadence)
 	}
 	if size > obvious && s.moves >= grainAfter && mul(history, cadence) > 2*day {
@@ -228,11 +237,15 @@ func (s *Series) resume(t *Trend) {
 // normal. An obvious one that is rare never does.
 func (d *Detector) learnExcursion(s *Series, trend *Trend) {
 	t := d.tuning
-	share := 256*t.learnYoung/(t.learnYoung+int(s.n)) + int(float64(256*t.learnSoon)/(float64(t.learnSoon)+s.intervalReadings()))
-	frequent := s.interval < frequentBelow
-	if frequent {
-		share += t.learnFrequent * int(frequentBelow-s.interval) / frequentBelow
+	lastingShare := d.learnedShare(s, t.learnSoon, t.learnFrequent)
+	share := lastingShare
+	if !d.level19 && !trend.is(flagHeld) { // a state that recurs is a mode, but brief faults come in clusters, too
+		share = d.learnedShare(s, t.briefSoon, t.briefFrequent)
 	}
+	if s.cadence <= sparseAbove { // only sparse readings make a sustained deviation a lasting one
+		lastingShare = share
+	}
+	frequent := s.interval < frequentBelow
 	weekly := s.weekly() && (mul(float64(s.away), float64(s.cadence)) > day/2 || s.is(seriesRegular))
 	established := s.interval > separateAbove && mul(float64(s.n), float64(s.cadence)) > 3*day
 	before := s.usual
@@ -256,9 +269,10 @@ func (d *Detector) learnExcursion(s *Series, trend *Trend) {
 		s.record[j] = max(s.record[j], stored(min(peak, usual+t.recordMost)))
 	}
 	if weekly || s.is(seriesScheduled) {
-		share = 256
+		lastingShare = 256
+		d.coverSpike(s)
 	}
-	s.learnSustained(&before, share)
+	s.learnSustained(&before, lastingShare)
 	if weekly {
 		s.flags |= seriesWeekly
 		d.endPeriod(s)
@@ -269,6 +283,28 @@ func (d *Detector) learnExcursion(s *Series, trend *Trend) {
 	s.away, s.told = 0, 0
 	s.flags &^= seriesAnnounced
 	d.updateBand(s)
+}
+
+// learnedShare is the share of an excursion that becomes normal. See tuning.learnSoon and tuning.learnFrequent.
+func (d *Detector) learnedShare(s *Series, soon, frequent int) int {
+	young := d.tuning.learnYoung
+	share := 256*young/(young+int(s.n)) + int(float64(256*soon)/(float64(soon)+s.intervalReadings()))
+	if s.interval < frequentBelow {
+		share += frequent * int(frequentBelow-s.interval) / frequentBelow
+	}
+	return share
+}
+
+// coverSpike raises the peaks of the running means to what one usual spike adds to them. They were clipped while that spike was
+// unusual, so the next one would alert as a level shift.
+func (d *Detector) coverSpike(s *Series) {
+	if d.level19 || s.is(seriesCounter) {
+		return
+	}
+	spike := valueOf(int(s.usual[signalJump]))
+	s.raise(signalShort, magnitude(mul(spike, rate(d.tuning.shortRate))))
+	s.raise(signalLong, magnitude(mul(spike, longMean)))
+	s.raise(signalNoise, magnitude(mul(spike, rate(d.tuning.spreadRate))))
 }
 
 // acceptFault makes the current state of a held series normal.

@@ -54,12 +54,25 @@ func (d *Detector) FinishIncident(w *Incident, r *Row, sensors Sensors, t int64)
 		out.Warmup = r.sensors[i].v.Warmup
 	}
 	d.fade(w, t, r.sensors[0].series.sensors)
-	due := t-w.start >= windowLength
-	if due || r.eventful || r.limit > 0 || w.flags != 0 || w.recent > 0 {
+	if !w.idle(r, t) {
 		m := merger{d: d, w: w, r: r, sensors: sensors, t: t, out: out}
-		m.run(due)
+		m.run(t-w.start >= windowLength)
 	}
 	return *out
+}
+
+// FinishIdle ends a message as FinishIncident does, if it has no score and its device no alert. That is true of most messages, and
+// saves their verdict. Otherwise it changes nothing and reports false.
+func (d *Detector) FinishIdle(w *Incident, r *Row, t int64) bool {
+	if len(r.sensors) == 0 || !w.idle(r, t) {
+		return false
+	}
+	d.fade(w, t, r.sensors[0].series.sensors)
+	return true
+}
+
+func (w *Incident) idle(r *Row, t int64) bool {
+	return t-w.start < windowLength && !r.eventful && r.limit == 0 && w.flags == 0 && w.recent <= 0
 }
 
 func (d *Detector) fade(w *Incident, t int64, sensors uint16) {
@@ -150,7 +163,7 @@ func (m *merger) summarize() (strength int, changed bool) {
 // over reports whether an excursion has ended for its alert. With few readings, Params.CloseAfter would keep a spike open for days.
 func (d *Detector) over(s *Series) bool {
 	const calmLeast = 4
-	return !d.level19 && s.calm >= calmLeast && mul(float64(s.calm), float64(s.cadence)) > overAfter
+	return !d.level19 && s.calm >= calmLeast && mul(float64(s.calm), float64(s.cadence)) > separateAbove*second
 }
 
 // prolong keeps the alert open until the next reading of a series. That takes several messages if sensors report separately.
@@ -170,6 +183,7 @@ func (m *merger) sudden() {
 		return
 	}
 	habit := m.d.bar(w)
+	gradualBar := strengthAlert + habit + part(min(habit, habitMost), m.d.tuning.gradualHabit)
 	bar, best, grown := max(int(w.bar), strengthAlert+habit-1), -1, -1
 	for i := range r.sensors {
 		y := &r.sensors[i]
@@ -177,7 +191,11 @@ func (m *merger) sudden() {
 		if y.grown && announced {
 			grown = i
 		}
-		unreported := !announced && (y.lasting && !y.trend.is(flagEarlier) || y.strength >= strengthAlert && !w.Open())
+		if y.series.latched&signalsOfReading == 0 && y.worst() < gradualBar {
+			continue
+		}
+		acute := y.strength >= strengthAlert && !w.Open() && !m.d.over(y.series)
+		unreported := !announced && (y.lasting && !y.trend.is(flagEarlier) || acute)
 		if (y.news || unreported) && y.worst() > bar && (best < 0 || y.worst() > r.sensors[best].worst()) {
 			best = i
 		}

@@ -33,3 +33,7 @@ func stored(m int) uint16 { return uint16(min(max(m, 0), magnitudeMax)) }
 
 // part multiplies by a share in 1/256.
 func part(m, share int) int { return m * share >> 8 }
+
+// higher is max without a branch. The compiler branches on a max whose result indexes a table, as in valueOf, and the CPU cannot
+// predict that from one series to the next.
+func higher(a, b int) int { return a - (a-b)&((a-b)>>31) }

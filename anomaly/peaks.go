@@ -54,27 +54,31 @@ func (d *Detector) measure(s *Series, p *sample) (raised uint16) {
 	below := int(math.Float64bits(raw) >> 63)
 	m[signalAbove+below], m[signalBelow-below] = magnitude(raw), 0
 	m[signalShort], m[signalLong] = magnitude(s.short), magnitude(s.long)
-	most := larger(valueOf(int(s.band)), mul(winsor, float64(s.spread))) // one step is no noise
-	s.spread = float32(toward(float64(s.spread), smaller(math.Abs(p.err), most), rate(t.spreadRate)))
+	size := math.Abs(p.err)
+	if size > p.band { // one step is no noise
+		size = smaller(size, larger(p.band, mul(winsor, float64(s.spread))))
+	}
+	s.spread = float32(toward(float64(s.spread), size, rate(t.spreadRate)))
 	m[signalNoise], m[signalRun] = magnitude(s.spread), magnitude(float32(s.run))
 	if s.is(seriesCounter) {
 		m[signalJump] = magnitudeOne * int(bit(p.reset))
 	}
 	p.peaks = s.peak
-	gate, all := scoredBelow+d.eager, s.active() || d.strict < 0
-	for j, v := range m {
-		peak, usual := int(s.peak[j]), int(s.usual[j])
-		s.peak[j] = uint16(max(peak, min(v, magnitudeMax)))
-		if v <= usual-gate || v <= octave {
-			continue
-		}
-		// A smooth series stays near its peak for long. That is no news, and skipping it halves the cost.
-		if all || v>>3 > peak>>3 || v > min(int(s.record[j])+t.overRecord[j], usual+t.overUsual[j]) {
-			raised |= 1 << j
-		}
+	side := signalAbove + below
+	gate := scoredBelow + d.eager
+	near := s.observe(p, signalJump, gate) | s.observe(p, side, gate) | s.observe(p, signalShort, gate)
+	near |= s.observe(p, signalLong, gate) | s.observe(p, signalNoise, gate)
+	if s.run > 0 {
+		near |= s.observe(p, signalRun, gate)
 	}
-	if !d.level19 && d.sustain(s, p, signalAbove+below, raw) {
-		raised |= 1 << (signalAbove + below)
+	if (int(s.n) > d.p.Warmup || p.reset) && near != 0 {
+		raised = d.notable(s, p, near)
+	}
+	if !d.level19 && d.sustain(s, p, side, raw) {
+		raised |= 1 << side
+	}
+	if raised == 0 {
+		return 0
 	}
 	if int(s.n) <= d.p.Warmup {
 		return raised & (bit(p.reset) << signalJump)
@@ -83,6 +87,29 @@ func (d *Detector) measure(s *Series, p *sample) (raised uint16) {
 		raised &^= 1 << signalRun
 	}
 	return raised &^ p.masked
+}
+
+// observe moves the peak of a signal. It returns the bit of the signal if that is less than gate below its usual peak.
+func (s *Series) observe(p *sample, signal, gate int) uint16 {
+	v := p.signal[signal]
+	s.peak[signal] = uint16(max(int(s.peak[signal]), min(v, magnitudeMax)))
+	return bit(v > int(s.usual[signal])-gate) << (signal & 7)
+}
+
+// notable selects the signals that need a comparison. A smooth series stays near its peak for long. That is no news, and skipping it
+// halves the cost.
+func (d *Detector) notable(s *Series, p *sample, near uint16) (raised uint16) {
+	t := d.tuning
+	all := s.active() || d.strict < 0
+	for ; near != 0; near &= near - 1 {
+		j := bits.TrailingZeros16(near)
+		v := p.signal[j]
+		least := min(int(s.record[j])+t.overRecord[j], int(s.usual[j])+t.overUsual[j])
+		if v > octave && (all || v>>3 > int(p.peaks[j])>>3 || v > least) {
+			raised |= 1 << j
+		}
+	}
+	return raised
 }
 
 // precision is the smallest change that a sensor with 32-bit values can mean.
@@ -161,25 +188,15 @@ func (d *Detector) limit(s *Series, signal int) (usual, limit int) {
 	}
 	if !d.level19 {
 		sensors = sensors * min(scatter, t.scatterFirst) / t.scatterFirst // the largest of many peaks exceeds one by their scatter
-		common += d.shapeMargin(s, signal)
+		common += d.shapeMargin(s, signal) + d.firstDayMargin(s, signal)
+		if signalsOfReading&(1<<signal) != 0 && s.cadence > sparseAbove {
+			common -= d.sparseRelief(s)
+			young = min(young, int(256*youngFor/larger(s.history(), youngFor)))
+		}
 	}
 	overRecord := t.overRecord[signal] + common + (t.recordScatter*scatter+t.recordYoung*young+t.recordSensors*sensors+recordTarget*d.strict)>>8
 	overUsual := t.overUsual[signal] + common + (t.usualScatter*scatter+t.usualYoung*young+t.usualSensors*sensors+usualTarget*d.strict)>>8
 	return usual, max(min(max(int(s.record[signal]), usual)+overRecord, usual+min(overUsual, obvious)), usual+scoredBelow/2)
-}
-
-// shapeMargin widens the limits of series whose peaks say less about the next one than those of normal noise do.
-func (d *Detector) shapeMargin(s *Series, signal int) int {
-	t := d.tuning
-	if signal == signalRun { // values that move by about their resolution repeat by chance
-		return t.restMargin * int(bit(int(s.jitter) < magnitude(s.grain)+2*octave))
-	}
-	tail := min(max(int(s.usual[signalJump])-int(s.jitter)-2*octave, 0), 3*octave)
-	if signal == signalBelow || signal == signalShort || signal == signalLong {
-		return part(tail, t.tailMargin)
-	}
-	burst := min(max(int(s.usual[signalAbove])-int(s.usual[signalBelow]), 0), 2*octave)
-	return part(tail, t.tailMargin) + part(burst, t.burstMargin)
 }
 
 // levelBand returns the values that do not alert by their distance from the level.
@@ -316,6 +333,10 @@ func (d *Detector) endPeriod(s *Series) {
 		length = max(length, int(smaller(s.intervalReadings(), float64(mature))))
 	}
 	pace := max(int(256*int64(length)/int64(mature)), t.fallYoung)
+	if !d.level19 { // hourly readings must not take months to forget a fault
+		days := mul(float64(length), float64(s.cadence)) / day
+		pace = max(pace, int(mul(256, smaller(days/float64(t.fallDays), 1))))
+	}
 	for j, peak := range s.peak {
 		usual, record := int(s.usual[j]), int(s.record[j])
 		switch over := int(peak) - usual; {

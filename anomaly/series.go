@@ -62,6 +62,7 @@ const (
 	levelFastest = 1.0 / 800
 	levelSlowest = 1e-5 // a float32 mean would stand still
 	profileTrust = 6    // the profile has full weight if it explains a sixth of the deviation
+	faultReach   = 4    // mean deviations that a reading of an excursion counts for in the level
 	startIgnored = 3    // readings: sensors report nonsense at power-up
 )
 
@@ -92,9 +93,19 @@ type sample struct {
 	season, base      float64 // the profile before weighting; level and weighted profile
 	deviation, before float64 // of x and prev from base
 	err, lag          float64 // forecast error; the regressor of Series.carry
+	band              float64 // the value of Series.band
 	reach             float64 // largest deviation that is learned
 	signal            [signals]int
 	peaks             [signals]uint16 // Series.peak before the reading
+}
+
+// setSensor copies field by field. The CPU stalls on a wide copy of fields that have just been stored one by one.
+func (p *sample) setSensor(s *Sensor) {
+	p.ID = s.ID
+	p.Trend = s.Trend
+	p.Series = s.Series
+	p.MinChange = s.MinChange
+	p.Candidates = s.Candidates
 }
 
 // AddSeries scores a reading and makes it part of the message, which FinishIncident ends. newest is the previous reading of the
@@ -106,14 +117,22 @@ func (d *Detector) AddSeries(r *Row, sensor Sensor, newest Newest, t int64, x fl
 		r.apart = d.scoreLate(s, &r.now, x)
 		return &r.apart
 	}
-	p.Sensor, p.time, p.x, p.prev = sensor, t, clip(x, valueMax), clip(newest.Value, valueMax)
+	p.setSensor(&sensor)
+	p.time = t
+	p.x = clip(x, valueMax)
+	p.prev = clip(newest.Value, valueMax)
 	y := r.next()
-	y.id, y.series, y.trend, y.finding = sensor.ID, s, sensor.Trend, finding{}
+	y.id = sensor.ID
+	y.series = s
+	y.trend = sensor.Trend
+	y.finding = finding{}
 	y.state, y.part, y.prev = nil, 0, p.x
 	dt := max(t-newest.Time, 0)
 	usable := d.prepare(s, p, dt)
-	y.v = Verdict{Warmup: int(s.n) <= d.p.Warmup, Expected: p.x, Low: p.x, High: p.x}
+	y.v = Verdict{}
+	y.v.Warmup = int(s.n) <= d.p.Warmup
 	if !usable || y.v.Warmup && d.skips(s, p) {
+		y.v = Verdict{Warmup: y.v.Warmup, Expected: p.x, Low: p.x, High: p.x}
 		return &y.v
 	}
 	d.forecast(s, p, &r.now, &y.v)
@@ -168,7 +187,7 @@ func (d *Detector) prepare(s *Series, p *sample, dt int64) bool {
 	}
 	p.value, p.reset, p.masked = p.x, false, d.tuning.disabled
 	p.detached = step > mul(gapFactor, cadence)
-	if dt > 0 {
+	if dt > 0 && step != float64(s.cadence) {
 		s.cadence = float32(toward(cadence, smaller(step, mul(gapFactor, cadence)), 1/float64(min(s.n, 256))))
 	}
 	switch {
@@ -251,29 +270,33 @@ func (d *Detector) forecast(s *Series, p *sample, now *moment, v *Verdict) {
 		p.base += s.weighted(p.season)
 	}
 	deviation, local := clip(p.value-p.base, 2*valueMax), float64(s.local)
-	p.reach = valueOf(max(int(s.usual[signalAbove]), int(s.usual[signalBelow]), magnitude(s.grain)) + d.tuning.reach)
 	if v.Warmup {
-		deviation, p.reach = s.screen(deviation), valueMax
+		if !s.ordinary(deviation) {
+			deviation = s.screen(deviation)
+		}
+		p.reach = valueMax
 		s.band = stored(max(int(s.usual[signalJump]), int(s.peak[signalJump]), magnitude(s.plain)) + octave)
+	} else {
+		usual := higher(int(s.usual[signalAbove]), int(s.usual[signalBelow]))
+		p.reach = valueOf(higher(usual, magnitude(s.grain)) + d.tuning.reach)
 	}
 	p.deviation, p.before = deviation, float64(s.deviation)
 	p.lag = p.before - local
 	expected := local + mul(mul(float64(s.carry), 1.0/carryOne), p.lag)
 	p.err = deviation - expected
 	width := valueOf(int(s.band))
+	p.band = width
 	if p.detached || newHour && s.clockChanged(p.err) {
 		local, p.err = deviation, float64(s.spread)
 		expected, width = 0, larger(width, valueOf(magnitude(p.reach)-d.tuning.reach+octave))
 	}
-	s.showBand(p, v, p.base+expected, width)
 	cut := clip(deviation, p.reach)
 	s.deviation = float32(deviation)
 	s.local = float32(toward(local, deviation, rate(d.tuning.localRate)))
 	s.short = float32(toward(float64(s.short), cut, rate(d.tuning.shortRate)))
 	s.long = float32(toward(float64(s.long), cut, longMean))
-	if s.run = min(s.run+1, countCap); p.x != p.prev {
-		s.run = 0
-	}
+	s.run = min(s.run+1, countCap) * uint32(bit(p.x == p.prev))
+	s.showBand(p, v, p.base+expected, width)
 }
 
 // clockChanged reports whether a forecast error at the full hour is a move along the profile by one hour.
@@ -284,6 +307,11 @@ func (s *Series) clockChanged(err float64) bool {
 	bin := func(ahead uint8) float64 { return float64(s.profile[(s.bin+ahead)%hours].float()) }
 	forward, back := mul(0.5, bin(1)-bin(hours-1)), mul(0.5, bin(hours-2)-bin(0))
 	return smaller(math.Abs(err-forward), math.Abs(err-back)) < smaller(math.Abs(err)/2, valueOf(int(s.usual[signalJump])))
+}
+
+// ordinary reports whether a deviation is too small for screen and skips to act on.
+func (s *Series) ordinary(deviation float64) bool {
+	return math.Abs(deviation) < mul(8, float64(s.plain))
 }
 
 // screen limits a deviation during the warm-up to four times the largest one so far. An error code then does little harm, and
@@ -347,6 +375,9 @@ func (d *Detector) learnSample(s *Series, p *sample) {
 	s.carry = uint16(min(max(int(s.carry)+64*pace*agrees, 0), carryOne))
 
 	slow, cut := s.levelRate(), clip(p.deviation, p.reach)
+	if s.quiet > 0 && !d.level19 { // a fault that moved the level would make the recovery look like a drift
+		cut = clip(cut, mul(faultReach, float64(max(s.plain, s.grain))))
+	}
 	raw := clip(cut+(p.base-s.level), 2*valueMax)
 	s.level = clip(s.level+mul(slow, cut), valueMax)
 	s.rebase(mul(slow, cut))

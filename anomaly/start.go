@@ -13,6 +13,9 @@ const (
 
 // skips reports whether the warm-up ignores an extreme reading, such as an error code. After an hour of them, they are believed.
 func (d *Detector) skips(s *Series, p *sample) bool {
+	if s.away == 0 && s.ordinary(p.x-s.level) {
+		return false
+	}
 	if d.level19 || s.moves < grainAfter || s.is(seriesCounter) || s.away >= skipMost || mul(float64(s.away), float64(s.cadence)) > hour {
 		return false
 	}

@@ -23,13 +23,16 @@ func (s *Series) sustainedLevel(side int) int {
 	return int(s.usual[side]) - depthUnit*int(*s.depth(side))
 }
 
-// sustain counts a reading at a distance from the level, and reports whether a clear deviation has lasted. Noise passes the sustained
-// level at random, so the counting has no branch.
+// sustain counts a reading at a distance from the level, and reports whether a clear deviation has lasted.
 func (d *Detector) sustain(s *Series, p *sample, side int, distance float64) bool {
 	over := p.signal[side] - s.sustainedLevel(side)
+	if over <= 0 {
+		s.streaks = 0
+		return false
+	}
 	crossed := int(int64(math.Float64bits(distance)^math.Float64bits(p.before+(p.base-s.level))) >> 63)
 	streaks := int(s.streaks) &^ crossed
-	beyond := min(streaks&streakMost+1, streakMost) & (-over >> 31)
+	beyond := min(streaks&streakMost+1, streakMost)
 	clearly := min(streaks>>streakBits+1, streakMost) & ((d.tuning.sustainOver - over) >> 31)
 	s.streaks = uint8(clearly<<streakBits | beyond)
 	if beyond < sustainAfter {
@@ -54,7 +57,8 @@ func (d *Detector) sustainedLimit(s *Series, p *sample, side, usual, limit int) 
 	young := int(youngAt * 256 / max(s.n, youngAt))
 	margin := t.sustainOver + t.sustainBrief>>(readings-sustainAfter) + part(sensors, t.sustainSensors) + part(young, t.usualYoung)
 	margin += part(s.wander(), t.sustainWander) + part(int(s.scatter[side]), t.sustainScatter)
-	spike := max(p.signal[side]-magnitude(p.before+(p.base-s.level)), 0) // this part has not lasted
+	margin += part(max(int(s.scatter[side])-t.erraticAbove, 0), t.sustainErratic) // such spikes come in clusters
+	spike := max(p.signal[side]-magnitude(p.before+(p.base-s.level)), 0)          // this part has not lasted
 	if lower := level + margin + spike; lower < limit {
 		return min(level, usual), lower
 	}

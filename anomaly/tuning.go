@@ -24,10 +24,11 @@ type tuning struct {
 	scatterFirst               int
 
 	// The share of an excursion that is learned is a half at learnYoung readings of history, or learnSoon since the previous one.
-	learnYoung, learnSoon int
-	learnFrequent         int // share, if the previous one was within the last hours
-	learnMost, recordMost int // steps
-	reach                 int // margin over the usual peak at which readings are clipped for learning
+	learnYoung, learnSoon    int
+	learnFrequent            int // share, if the previous one was within the last hours
+	briefSoon, briefFrequent int // replace learnSoon and learnFrequent for a brief excursion
+	learnMost, recordMost    int // steps
+	reach                    int // margin over the usual peak at which readings are clipped for learning
 
 	localRate, shortRate, spreadRate int
 
@@ -37,9 +38,13 @@ type tuning struct {
 
 	sustainOver, sustainBrief, sustainSensors int // margins over the sustained level: the least, for few readings, for many sensors
 	sustainWander, sustainScatter             int // shares by which they grow
+	erraticAbove, sustainErratic              int // scatter from which they grow by a further share
 	sustainRise, sustainFall                  int // steps of that level in depthUnit: for a reading above it, and for a period
 
 	tailMargin, burstMargin, restMargin int // see Detector.shapeMargin
+	spikeMargin, firstDay, sparseRelief int // see margins.go
+	fallDays                            int // length of a period from which the usual peak falls at its full pace
+	gradualHabit                        int // share by which recent alerts raise the bar further for an excursion without a jump
 	learnStep                           int // of the usual peak, for any excursion
 	dailySlack                          int // minutes by which a daily event may be off
 
@@ -61,15 +66,17 @@ var tuned = tuning{
 	recordScatter: 32, usualScatter: 184, recordSensors: 52, usualSensors: 84,
 	recordYoung: 356, usualYoung: 294, wanderYoung: 72,
 	sideBelowOther: 146, meanBelowJitter: 36, meanBelowDeviation: 158, meanBelowGrain: 650, noiseBelowDeviation: 343,
-	periodReadings: 866, rise: 107, fall: 108, riseMax: 42, fallMax: 159, fallIdle: 18,
+	periodReadings: 866, rise: 107, fall: 85, riseMax: 90, fallMax: 159, fallIdle: 18,
 	fallYoung: 63, riseWarm: 66, recordFall: 3, scatterFirst: 91,
-	learnYoung: 170, learnSoon: 91, learnFrequent: 45, learnMost: 407, recordMost: 440, reach: 543,
+	learnYoung: 260, learnSoon: 130, learnFrequent: 45, learnMost: 407, recordMost: 440, reach: 543,
 	localRate: 2278, shortRate: 164, spreadRate: 242,
-	hold: 282, holdTime: 8, barReadings: 536, habit: 20, peakReadings: 80, novel: 200,
+	hold: 282, holdTime: 8, barReadings: 536, habit: 28, peakReadings: 300, novel: 225,
 	sustainWander: 256, sustainScatter: 512, sustainOver: 180, sustainBrief: 200, sustainSensors: 10, sustainRise: 2, sustainFall: 6,
-	tailMargin: 11, burstMargin: 48, restMargin: 200, learnStep: 9, dailySlack: 30,
-	holdHours: 12, driftHours: 24, large: 800, targetBar: 110, targetHabit: 130, slowCaution: 269, slowBar: 190,
-	patienceGap: 10, slowHabit: 80, driftWander: 60, misfitMargin: 330, stillCoarse: 16,
+	tailMargin: 11, burstMargin: 48, restMargin: 200, learnStep: 16, dailySlack: 30,
+	briefSoon: 8, briefFrequent: 10, erraticAbove: 115, sustainErratic: 1536,
+	spikeMargin: 100, firstDay: 200, sparseRelief: 30, fallDays: 3, gradualHabit: 512,
+	holdHours: 8, driftHours: 24, large: 800, targetBar: 110, targetHabit: 130, slowCaution: 269, slowBar: 190,
+	patienceGap: 14, slowHabit: 80, driftWander: 60, misfitMargin: 330, stillCoarse: 16,
 }
 
 // tuned19 must not change, because replicas at feature level 19 compute with it.

@@ -147,7 +147,14 @@ func (s *State) Add(n uint32, time int64, x float64) (v *anomaly.Verdict, first 
 	series := s.devices.Series.Peek(n)
 	switch newest := (anomaly.Newest{Time: series.Time, Value: series.Value}); {
 	case s.converted():
-		v = s.detector.AddSeries(&s.row, s.sensor(n), newest, time, x)
+		// Copying the result of State.sensor would stall the CPU.
+		v = s.detector.AddSeries(&s.row, anomaly.Sensor{
+			ID:         n,
+			Series:     s.series.current.At(n),
+			Trend:      s.trends.series.At(n),
+			MinChange:  s.minChange(n),
+			Candidates: &s.candidates.Candidates,
+		}, newest, time, x)
 	case s.trends.on():
 		v = s.detector.AddLasting(&s.row, s.sensor(n), newest, time, x)
 	case s.series.packed != nil:
@@ -191,7 +198,9 @@ func (s *State) Finish(at device.At, pos int, dev uint32, e *block.Entry) (score
 	if s.row.Len() == 0 {
 		return 0, false
 	}
-	s.verdict(at, pos, dev, e)
+	if e.Quiet || !s.converted() || !s.detector.FinishIdle(s.incidents.At(dev), &s.row, e.Time) {
+		s.verdict(at, pos, dev, e)
+	}
 	if s.row.Len() > 1 {
 		return 0, false
 	}
