@@ -1,5 +1,8 @@
 locals {
-  buckets = { archive = var.region, firmware = var.region, releases = var.region, backup = local.backup_region }
+  buckets = merge(
+    { archive = var.region, firmware = var.region, releases = var.region, backup = local.backup_region },
+    local.replicas == 0 ? {} : { replica = local.backup_region },
+  )
 }
 
 resource "aws_s3_bucket" "this" {
@@ -63,7 +66,7 @@ resource "aws_s3_bucket_server_side_encryption_configuration" "this" {
     bucket_key_enabled = each.key != "backup"
     apply_server_side_encryption_by_default {
       sse_algorithm     = each.key == "backup" ? "AES256" : "aws:kms"
-      kms_master_key_id = each.key == "backup" ? null : aws_kms_key.this.arn
+      kms_master_key_id = each.key == "backup" ? null : each.key == "replica" ? aws_kms_key.replica[0].arn : aws_kms_key.this.arn
     }
   }
 }

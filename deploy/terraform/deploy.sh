@@ -107,7 +107,7 @@ plan() {
 	tf plan -var-file="$vars" -out="$work/plan" "${@:2}"
 	tf show -json "$work/plan" >"$work/plan.json"
 	lost=$(jq -r --arg allowed "$1" '[.resource_changes[]
-		| select(.type | test("^aws_(instance|ebs_volume|db_instance|s3_bucket|kms_key|secretsmanager_secret|lb)$"))
+		| select(.name == "location_of_readings" or (.type | test("^aws_(instance|ebs_volume|db_instance|s3_bucket|kms_key|secretsmanager_secret|lb)$")))
 		| select((.change.actions | index("delete")) and (.address | test($allowed) | not)) | .address] | join(", ")' "$work/plan.json")
 	[ -z "$lost" ] || fail "refused, because this would delete $lost. Revert the change, or deploy another environment and restore a backup there"
 }

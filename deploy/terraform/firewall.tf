@@ -68,3 +68,13 @@ resource "aws_vpc_security_group_egress_rule" "https" {
   from_port         = 443
   to_port           = 443
 }
+
+resource "aws_vpc_security_group_egress_rule" "external_database" {
+  for_each = toset(var.external_database == null ? [] : var.external_database.cidrs)
+
+  security_group_id = aws_security_group.this["nodes"].id
+  cidr_ipv4         = each.value
+  ip_protocol       = "tcp"
+  from_port         = var.external_database.port
+  to_port           = var.external_database.port
+}

@@ -2,6 +2,8 @@ locals {
   arns    = { for name, bucket in aws_s3_bucket.this : name => bucket.arn }
   secrets = local.created.secrets
 
+  archive_use = local.embedded ? "Archive" : "Tier"
+
   # The key is of use only through these services.
   through = { StringEquals = { "kms:ViaService" = [for service in ["s3", "secretsmanager"] : "${service}.${var.region}.amazonaws.com"] } }
 
@@ -16,11 +18,12 @@ locals {
       Action   = ["ssm:UpdateInstanceInformation", "ssmmessages:CreateControlChannel", "ssmmessages:CreateDataChannel", "ssmmessages:OpenControlChannel", "ssmmessages:OpenDataChannel"]
       Resource = ["*"]
     },
-    ], var.database != null && !local.tiered ? [] : [
-    { Sid = "ArchiveList", Action = ["s3:ListBucket"], Resource = [local.arns.archive] },
-    { Sid = "ArchiveWrite", Action = ["s3:PutObject", "s3:AbortMultipartUpload"], Resource = ["${local.arns.archive}/*"] },
-    ], !local.tiered ? [] : [
-    { Sid = "Tier", Action = ["s3:GetObject", "s3:DeleteObject"], Resource = ["${local.arns.archive}/*"] },
+    # Tiered objects stay in use after store.local_retention is removed, so these rights do not depend on it.
+    { Sid = "${local.archive_use}List", Action = ["s3:ListBucket"], Resource = [local.archive_arn] },
+    { Sid = "${local.archive_use}Write", Action = ["s3:PutObject", "s3:AbortMultipartUpload"], Resource = ["${local.archive_arn}/*"] },
+    { Sid = "Tier", Action = ["s3:GetObject", "s3:DeleteObject"], Resource = ["${local.archive_arn}/*"] },
+    ], var.archive == null ? [] : [
+    { Sid = "TierKey", Action = ["kms:Decrypt", "kms:GenerateDataKey"], Resource = [local.archive_key], Condition = local.through },
   ])
 
   first_rights = concat([

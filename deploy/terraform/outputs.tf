@@ -22,11 +22,16 @@ output "secrets" {
 
 output "buckets" {
   description = "Names of the buckets."
-  value       = local.created.buckets
+  value       = merge(local.created.buckets, { archive = local.archive })
+}
+
+output "replica" {
+  description = "The variable archive of a cluster that is restored in backup.region."
+  value       = one([for key in aws_kms_key.replica : { bucket = local.created.buckets.replica, kms_key = key.arn }])
 }
 
 output "database" {
-  description = "host:port of PostgreSQL; empty with the embedded store."
+  description = "host:port of RDS; empty without it."
   value       = local.created.database
 }
 

@@ -26,13 +26,23 @@ locals {
     region => coalesce(var.s3_endpoint, "https://s3.${region}.${local.created.domain}")
   }
 
-  tiered = contains(keys(var.settings), "store.local_retention")
+  tiered   = contains(keys(var.settings), "store.local_retention")
+  embedded = var.database == null && var.external_database == null
+  archive  = var.archive == null ? local.created.buckets.archive : var.archive.bucket
   stores = {
-    archive = yamlencode({ archive = { endpoint = local.s3[var.region], region = var.region, bucket = local.created.buckets.archive } })
-    # boot.sh adds PGPASSWORD and PGSSLROOTCERT.
-    database = yamlencode({ store = { database = "postgres://sluice@${local.created.database}/telemetry?sslmode=verify-full" } })
+    archive = yamlencode({ archive = { endpoint = local.s3[var.region], region = var.region, bucket = local.archive } })
+    # Nodes with a database accept an archive only with store.local_retention. Without it, they find earlier objects here.
+    bucket = yamlencode({
+      bucket = { endpoint = local.s3[var.region], region = var.region, name = local.archive, prefix = lookup(var.settings, "archive.prefix", "") }
+    })
+    # boot.sh adds PGPASSWORD, and PGSSLROOTCERT for RDS.
+    database = yamlencode({ store = { database = "postgres://sluice@${local.database}?sslmode=verify-full" } })
   }
-  store = join("", [var.database == null || local.tiered ? local.stores.archive : "", var.database == null ? "" : local.stores.database])
+  database = (
+    var.external_database == null ? "${local.created.database}/telemetry" :
+    "${var.external_database.host}:${var.external_database.port}/${var.external_database.name}"
+  )
+  store = join("", [local.embedded || local.tiered ? local.stores.archive : local.stores.bucket, local.embedded ? "" : local.stores.database])
 
   coap = var.coap ? yamlencode({ coap = { dtls_listen = "0.0.0.0:5684" } }) : ""
 

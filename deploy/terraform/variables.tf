@@ -150,8 +150,43 @@ variable "database" {
   default = null
 }
 
+variable "external_database" {
+  description = "A TimescaleDB or PostgreSQL that this module does not create, and the networks that contain it."
+  type = object({
+    host  = string
+    port  = optional(number, 5432)
+    name  = optional(string, "telemetry")
+    cidrs = list(string)
+  })
+  default = null
+
+  validation {
+    condition     = var.external_database == null || var.database == null
+    error_message = "external_database replaces database: set only one of them."
+  }
+  validation {
+    condition     = var.external_database == null || can(regex("^[a-z0-9.-]+$", var.external_database.host))
+    error_message = "external_database.host is a host name without user, password or port."
+  }
+  validation {
+    condition     = var.external_database == null || can([for cidr in var.external_database.cidrs : cidrnetmask(cidr)][0])
+    error_message = "external_database.cidrs lists at least one IPv4 network, such as 10.50.0.0/24."
+  }
+}
+
+variable "archive" {
+  description = "For a restored cluster: the existing bucket in this region that has the tier, and the ARN of its KMS key."
+  type        = object({ bucket = string, kms_key = string })
+  default     = null
+
+  validation {
+    condition     = var.archive == null || can(regex("^arn:[a-z-]+:kms:${var.region}:[0-9]+:key/", var.archive.kms_key))
+    error_message = "archive.kms_key is the ARN of a key in ${var.region}: deploy the restored cluster in the region of the bucket."
+  }
+}
+
 variable "backup" {
-  description = "Backup interval, retention and bucket region."
+  description = "Backup interval, retention and bucket region. Another region also gets a replica of the archive."
   type = object({
     every  = optional(string, "1m")
     keep   = optional(string, "30d")

@@ -1,6 +1,7 @@
 # Few runs with many assertions: each run starts the provider.
 mock_provider "aws" {
-  mock_data "aws_partition" { defaults = { dns_suffix = "amazonaws.com" } }
+  mock_data "aws_partition" { defaults = { dns_suffix = "amazonaws.com", partition = "aws" } }
+  mock_resource "aws_iam_role" { defaults = { arn = "arn:aws:iam::111111111111:role/t" } }
   mock_data "aws_ec2_instance_type" { defaults = { supported_architectures = ["x86_64"], hypervisor = "nitro" } }
   mock_resource "aws_kms_key" { defaults = { arn = "arn:aws:kms:eu-west-1:111111111111:key/00000000-0000-0000-0000-000000000000" } }
   mock_resource "aws_lb" { defaults = { arn = "arn:aws:elasticloadbalancing:eu-west-1:111111111111:loadbalancer/net/t/0" } }
@@ -57,7 +58,12 @@ run "new_cluster" {
     error_message = "Only the load balancer may be open, and only to client_cidrs."
   }
 
-  # Every right of both roles. The drill shows that the product needs each of them, and no other.
+  assert {
+    condition     = yamldecode(local.configs["n0"]).bucket.name == aws_s3_bucket.this["archive"].bucket
+    error_message = "Without store.local_retention, nodes must still know the bucket of an earlier tier."
+  }
+
+  # Every right of both roles. The drill shows that the product needs no other, and each of them except those of the tier.
   assert {
     condition = {
       for role, policy in aws_iam_role_policy.this : role => toset(flatten([
@@ -73,6 +79,7 @@ run "new_cluster" {
       } == {
       for role in ["first", "node"] : role => toset(concat([
         "s3:GetObject releases/*",
+        "s3:ListBucket archive", "s3:GetObject archive/*", "s3:PutObject archive/*", "s3:AbortMultipartUpload archive/*", "s3:DeleteObject archive/*",
         "s3:GetObject firmware/*", "s3:PutObject firmware/*", "s3:AbortMultipartUpload firmware/*", "s3:DeleteObject firmware/*",
         "secretsmanager:GetSecretValue cluster", "secretsmanager:GetSecretValue access",
         "kms:Decrypt s3.eu-west-1.amazonaws.com secretsmanager.eu-west-1.amazonaws.com",
@@ -134,5 +141,51 @@ run "coap" {
       yamldecode(local.configs["n0"]).coap.dtls_listen == "0.0.0.0:5684"
     )
     error_message = "DTLS must reach every node, and be the only UDP port for clients."
+  }
+}
+
+run "restored_with_timescaledb" {
+  state_key = "restored"
+
+  variables {
+    database          = null
+    external_database = { host = "tsdb.example.net", port = 30133, cidrs = ["10.50.0.0/24"] }
+    archive           = { bucket = "lost-replica", kms_key = "arn:aws:kms:eu-west-1:111111111111:key/lost" }
+    backup            = { region = "eu-north-1" }
+    settings          = { "store.local_retention" = "3d" }
+  }
+  override_resource {
+    target = aws_s3_bucket.this["replica"]
+    values = { arn = "arn:aws:s3:::new-replica" }
+  }
+  override_resource {
+    target = aws_kms_key.replica
+    values = { arn = "arn:aws:kms:eu-north-1:111111111111:key/new" }
+  }
+
+  assert {
+    condition = yamldecode(local.configs["n0"]).archive.bucket == "lost-replica" && toset(flatten([
+      for s in jsondecode(aws_iam_role_policy.this["node"].policy).Statement : s.Resource if startswith(s.Sid, "Tier")
+    ])) == toset(["arn:aws:s3:::lost-replica", "arn:aws:s3:::lost-replica/*", var.archive.kms_key])
+    error_message = "A restored cluster must use the given bucket and its key."
+  }
+  assert {
+    condition = alltrue([
+      aws_s3_bucket.this["replica"].region == "eu-north-1",
+      aws_kms_key.replica[0].region == "eu-north-1",
+      aws_s3_bucket_replication_configuration.archive[0].bucket == "lost-replica",
+      aws_s3_bucket_replication_configuration.archive[0].rule[0].destination[0].bucket == "arn:aws:s3:::new-replica",
+      aws_s3_bucket_replication_configuration.archive[0].rule[0].destination[0].encryption_configuration[0].replica_kms_key_id == output.replica.kms_key,
+      output.replica.kms_key != aws_kms_key.this.arn,
+    ])
+    error_message = "The tier must be replicated to the region of the backups, under a key of that region."
+  }
+  assert {
+    condition = alltrue([
+      length(aws_db_instance.this) == 0,
+      yamldecode(local.configs["n0"]).store.database == "postgres://sluice@tsdb.example.net:30133/telemetry?sslmode=verify-full",
+      aws_vpc_security_group_egress_rule.external_database["10.50.0.0/24"].to_port == 30133,
+    ])
+    error_message = "Nodes must use and reach the external database."
   }
 }

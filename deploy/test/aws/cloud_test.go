@@ -181,6 +181,9 @@ func (c *cloud) carryOut(q call) error {
 	case "AttachVolume":
 		return c.attach(q.Get("VolumeId"), q.Get("InstanceId"))
 	case "PutRolePolicy":
+		if q.Get("PolicyName") == "replication" { // S3 uses it, and the emulator replicates nothing
+			return nil
+		}
 		return c.iam.put(q.Get("RoleName"), q.Get("PolicyDocument"))
 	case "AttachRolePolicy":
 		return fmt.Errorf("%s is a managed policy, which the drill does not judge", q.Get("PolicyArn"))

@@ -270,7 +270,7 @@ func (o *operator) rightsAreTheLeast() {
 	for _, command := range []string{
 		"secretsmanager get-secret-value --secret-id " + o.outputs.Secrets.Value["backup"],
 		"s3 ls s3://" + o.outputs.Buckets.Value["backup"],
-		"s3 rm s3://" + o.outputs.Buckets.Value["archive"] + "/any",
+		"s3api delete-object --key any --version-id any --bucket " + o.outputs.Buckets.Value["archive"],
 		"s3 cp /etc/hosts s3://" + o.outputs.Buckets.Value["releases"] + "/any",
 	} {
 		o.running()[1].run("export $(systemctl show -P Environment sluice) AWS_DEFAULT_REGION=" + os.Getenv("AWS_DEFAULT_REGION") + "; aws " + command)

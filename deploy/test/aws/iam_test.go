@@ -156,6 +156,9 @@ func (a *iam) unused() (unused []string) {
 	defer a.mu.Unlock()
 	for _, policy := range a.policies {
 		for _, s := range policy {
+			if strings.HasPrefix(s.Sid, "Tier") { // the environments of the drill have no tier
+				continue
+			}
 			for _, action := range s.Action {
 				// No agent of Session Manager runs here, and only an upload that fails is given up.
 				if right := s.Sid + " " + action; !a.used[right] && s.Sid != "Shell" && action != "s3:AbortMultipartUpload" {

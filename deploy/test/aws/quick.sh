@@ -25,6 +25,9 @@ for env in environments/*.tfvars; do
 	./deploy.sh validate "$work/tiered.tfvars"
 done
 
+{ cat environments/staging.tfvars && echo 'external_database = { host = "db.example.net", cidrs = ["10.50.0.0/24"] }'; } >"$work/external.tfvars"
+./deploy.sh validate "$work/external.tfvars"
+
 # refused LINE WORDS: staging with this line is refused with these words.
 refused() {
 	{ grep -v "^${1%% *} " environments/staging.tfvars && echo "$1"; } >"$work/bad.tfvars"
@@ -36,6 +39,8 @@ refused() {
 refused 'zones = ["eu-west-1a", "eu-west-1a", "eu-west-1b"]' 'three different'
 refused 'region = "us-east-1"' 'must be in the region'
 refused 'cidr = "10.40.0.0/24"' '/16 to /20'
+refused 'external_database = { host = "u:password@db", cidrs = ["10.50.0.0/24"] }' 'without user'
+refused 'archive = { bucket = "b", kms_key = "arn:aws:kms:us-east-1:1:key/k" }' 'ARN of a key'
 refused 'nodes_per_zone = 0' 'from 1 to 100'
 refused 'instance_typ = "m7i.large"' '"instance_typ", which variables.tf does not declare'
 refused 'settings = { "store.retension" = "30d" }' 'the closest is SLUICE_STORE_RETENTION'
