@@ -7,7 +7,8 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN make binary DIST=/dist && \
-    CGO_ENABLED=0 go run -trimpath -buildvcs=false ./deploy/packages/image -binary /dist/sluice-* -files -out /files.tar && \
+    deploy/packages/notices.sh /dist/sluice-* >/NOTICES && \
+    CGO_ENABLED=0 go run -trimpath -buildvcs=false ./deploy/packages/image -binary /dist/sluice-* -notices /NOTICES -files -out /files.tar && \
     mkdir /image && tar -xpf /files.tar -C /image
 
 FROM scratch

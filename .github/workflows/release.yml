@@ -17,14 +17,17 @@ jobs:
     timeout-minutes: 60
     permissions:
       contents: write
+      packages: write
     steps:
       - uses: actions/checkout@v5.0.0
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: actions/setup-go@v6.0.0
         with: {go-version-file: go.mod, cache: false}
-      - uses: mamba-org/setup-micromamba@v2.0.5
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: make release
-      - run: make publish
+      - run: |
+          podman login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          make publish
         env:
           GH_TOKEN: ${{ github.token }}

@@ -30,7 +30,7 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6.0.0
         with: {go-version-file: go.mod}
-      - uses: mamba-org/setup-micromamba@v2.0.5
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: make lint test-python test-race vet-macos
 

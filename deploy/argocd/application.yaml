@@ -1,5 +1,5 @@
 # Sluice from a git repository that has this chart and your values: docs/getting-started/kubernetes.md#argo-cd.
-# Set repoURL, then: kubectl apply -f deploy/argocd/application.yaml
+# Set repoURL and targetRevision to your copy and its branch, then: kubectl apply -f deploy/argocd/application.yaml
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -9,7 +9,7 @@ spec:
   project: default
   source:
     repoURL: https://github.com/sluice-iot/sluice.git
-    targetRevision: main
+    targetRevision: v1.0.0
     path: deploy/helm/sluice
     helm:
       valueFiles: [../../argocd/values.yaml]

@@ -34,5 +34,6 @@ contents:
   - {dst: /usr/share/sluice/examples/settings, type: dir, file_info: {mode: 0755}}
   - {src: examples/settings/*.yaml, dst: /usr/share/sluice/examples/settings/, file_info: {mode: 0644}}
   - {src: deploy/packages/needrestart.conf, dst: /etc/needrestart/conf.d/sluice.conf, type: config|noreplace, packager: deb, file_info: {mode: 0644}}
+  - {src: "${NOTICES}", dst: /usr/share/sluice/NOTICES, expand: true, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/sluice/copyright, packager: deb, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/licenses/sluice/LICENSE, type: license, packager: rpm, file_info: {mode: 0644}}

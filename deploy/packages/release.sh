@@ -28,20 +28,30 @@ package_version() {
 	echo "${BASH_REMATCH[1]}${BASH_REMATCH[3]:+~}${BASH_REMATCH[3]}$suffix"
 }
 
+# notices: writes those of BINARY to the file NOTICES.
+notices() {
+	export NOTICES=$BINARY.notices.txt
+	deploy/packages/notices.sh "$BINARY" >"$NOTICES"
+}
+
 mkdir -p "$DIST"
 case $1 in
 binary)
 	GOOS=linux GOARCH=$ARCH go_pinned build -ldflags "-s -w -X main.version=$VERSION -X main.revision=$REVISION" -o "$BINARY" ./cmd/sluice
 	;;
 macos-binary)
-	GOOS=darwin GOARCH=$ARCH go_pinned build -ldflags "-s -w -X main.version=$VERSION -X main.revision=$REVISION" -o "$DIST/sluice-darwin-$ARCH" ./cmd/sluice
+	BINARY=$DIST/sluice-darwin-$ARCH
+	GOOS=darwin GOARCH=$ARCH go_pinned build -ldflags "-s -w -X main.version=$VERSION -X main.revision=$REVISION" -o "$BINARY" ./cmd/sluice
+	notices
 	;;
 image)
-	go_pinned run ./deploy/packages/image -binary "$BINARY" -name "$IMAGE" -version "$VERSION" -revision "$REVISION" \
+	notices
+	go_pinned run ./deploy/packages/image -binary "$BINARY" -notices "$NOTICES" -name "$IMAGE" -version "$VERSION" -revision "$REVISION" \
 		-time "$SOURCE_DATE_EPOCH" -out "$DIST/sluice-image-$ARCH.tar"
 	echo "$DIST/sluice-image-$ARCH.tar: $IMAGE"
 	;;
 packages)
+	notices
 	PACKAGE_VERSION=$(package_version)
 	PATH=$(deploy/tools.sh nfpm):$PATH
 	export PACKAGE_VERSION
@@ -59,6 +69,7 @@ edge-binary)
 	;;
 edge-package)
 	BINARY=$DIST/sluice-edge-$ARCH
+	notices
 	PACKAGE_VERSION=$(package_version)
 	PATH=$(deploy/tools.sh nfpm):$PATH
 	export PACKAGE_VERSION

@@ -1,8 +1,8 @@
 # See docs/getting-started/kubernetes.md. values.schema.json rejects unknown keys.
 
 image:
-  repository: ""             # required: no image is published, so run make image and push to your registry
-  tag: ""                    # required unless digest is set; make image prints it
+  repository: ghcr.io/sluice-iot/sluice
+  tag: ""                    # empty: the version of the chart
   digest: ""                 # sha256:...; overrides the tag
   pullPolicy: IfNotPresent
   pullSecrets: []            # names of Secrets
@@ -51,13 +51,14 @@ settings:                    # sluice apply runs after every install, upgrade, r
 service:                     # MQTT and HTTP for in-cluster clients
   zoneLocal: true            # prefer a ready pod in the client's zone
   annotations: {}
-devicesService:              # MQTT for external devices
+devicesService:              # MQTT for external devices, and a second Service if config enables CoAP
   enabled: false
   type: LoadBalancer
   externalTrafficPolicy: Local
   loadBalancerClass: ""
   idleTimeoutSeconds: 1800   # NLB idle timeout, set by an AWS Load Balancer Controller annotation per port; 0: unset
   annotations: {}
+  coapAnnotations: {}        # override annotations for CoAP; "" removes one, such as a fixed address
 
 networkPolicy:               # restricts the cluster ports to this release's pods
   enabled: true

@@ -25,4 +25,5 @@ contents:
   - {src: deploy/packages/edge/sluice-edge.service, dst: /usr/lib/systemd/system/sluice-edge.service, file_info: {mode: 0644}}
   - {dst: /usr/share/sluice-edge, type: dir, file_info: {mode: 0755}}
   - {src: deploy/packages/edge/edge.yaml, dst: /usr/share/sluice-edge/edge.yaml, file_info: {mode: 0644}}
+  - {src: "${NOTICES}", dst: /usr/share/sluice-edge/NOTICES, expand: true, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/sluice-edge/copyright, file_info: {mode: 0644}}

@@ -22,7 +22,7 @@ const user = 65532
 type image struct {
 	name, version, revision, arch string
 	created                       time.Time
-	program                       []byte
+	program, notices              []byte
 }
 
 // entry is a file, or a directory if its name ends with a slash.
@@ -36,6 +36,7 @@ type entry struct {
 // files is the only layer.
 func (im *image) files() ([]byte, error) {
 	return im.tar([]entry{
+		{name: "NOTICES", mode: 0o644, data: im.notices},
 		{name: "etc/", mode: 0o755},
 		{name: "etc/group", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:\nsluice:x:%d:\n", user)},
 		{name: "etc/passwd", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\nsluice:x:%d:%[1]d::/var/lib/sluice:/sbin/nologin\n", user)},

@@ -28,6 +28,7 @@ func untar(t *testing.T, r io.Reader) map[string][]byte {
 
 func TestIndexLeadsToTheProgramAndTheAuthorities(t *testing.T) {
 	im := image{name: "registry.example.net:5000/iot/sluice:v1.2.3", arch: "arm64", created: time.Unix(1e9, 0), program: []byte("program")}
+	im.notices = []byte("licences")
 	b, err := im.archive()
 	if err != nil {
 		t.Fatal(err)
@@ -51,6 +52,9 @@ func TestIndexLeadsToTheProgramAndTheAuthorities(t *testing.T) {
 		t.Fatal(err)
 	}
 	files = untar(t, layer)
+	if got := string(files["NOTICES"]); got != "licences" {
+		t.Errorf("the notices are %q", got)
+	}
 	pems := files["etc/ssl/certs/ca-certificates.crt"]
 	if n := bytes.Count(pems, []byte("BEGIN")); string(files["sluice"]) != "program" || n < 80 || !x509.NewCertPool().AppendCertsFromPEM(pems) {
 		t.Errorf("program %q, %d authorities", files["sluice"], n)

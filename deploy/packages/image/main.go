@@ -14,6 +14,10 @@ import (
 func main() {
 	var im image
 	binary := flag.String("binary", "", "static sluice binary for Linux")
+	flag.Func("notices", "file with the licences of the binary, from notices.sh", func(path string) (err error) {
+		im.notices, err = os.ReadFile(path)
+		return err
+	})
 	out := flag.String("out", "", "archive to write")
 	epoch := flag.Int64("time", 0, "timestamp of the image and its files, in Unix seconds")
 	filesOnly := flag.Bool("files", false, "write only the files of the image, as a tar archive")

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -38,6 +39,7 @@ func TestArgoCDSyncsAndHeals(t *testing.T) {
 	argoCD(t, work)
 	application, err := os.ReadFile("../../argocd/application.yaml")
 	must(t, err)
+	application = regexp.MustCompile(`targetRevision: .*`).ReplaceAll(application, []byte("targetRevision: main"))
 	run(t, strings.Replace(string(application), "https://github.com/sluice-iot/sluice.git", "file://"+repository, 1), "kubectl", "apply", "-f", "-")
 	synced(t, revision)
 	secret := r.key(t, "cluster-secret")

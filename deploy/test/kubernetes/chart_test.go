@@ -11,6 +11,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	version "github.com/sluice-iot/sluice/internal/lib/release"
 	"github.com/sluice-iot/sluice/node"
 )
 
@@ -40,10 +41,7 @@ func TestChartRefusesBadValuesByName(t *testing.T) {
 			t.Errorf("%s: %v, want %q\n%.200s", values, err, want, out)
 		}
 	}
-	if _, err := try("", "helm", "template", "sluice", chart); err == nil || !strings.Contains(err.Error(), "image.tag is empty") {
-		t.Errorf("without a tag: %v", err)
-	}
-	if _, err := try("", "helm", "template", "sluice", chart, "--set", "image.tag=v1"); err == nil || !strings.Contains(err.Error(), "image.repository is empty") {
+	if _, err := try("", "helm", "template", "sluice", chart, "--set", "image.repository="); err == nil || !strings.Contains(err.Error(), "image.repository is empty") {
 		t.Errorf("without a repository: %v", err)
 	}
 }
@@ -55,8 +53,8 @@ func TestChartRendersWithTheCommandOfTheREADME(t *testing.T) {
 	if command == nil {
 		t.Fatal("the README has no helm install")
 	}
-	if out := run(t, "", append([]string{"helm", "template", "sluice", chart}, strings.Fields(string(command[1]))...)...); !strings.Contains(out, "REGISTRY/sluice:VERSION") {
-		t.Errorf("the image is not that of the command:\n%s", out)
+	if out := run(t, "", append([]string{"helm", "template", "sluice", chart}, strings.Fields(string(command[1]))...)...); !strings.Contains(out, "ghcr.io/sluice-iot/sluice:"+version.Version) {
+		t.Errorf("the image is not that of this release:\n%s", out)
 	}
 }
 
@@ -70,6 +68,29 @@ func TestChartRaisesTheIdleTimeoutOfAnNLB(t *testing.T) {
 	}
 	if out, err := render("devicesService: {enabled: true, annotations: {" + key + "1883: own}}"); err != nil || !strings.Contains(out, key+"1883: own") {
 		t.Errorf("an annotation of the user is replaced: %v", err)
+	}
+}
+
+func TestChartGivesCoAPItsOwnLoadBalancer(t *testing.T) {
+	const aws = "service.beta.kubernetes.io/aws-load-balancer-"
+	for _, c := range []struct{ values, want, unwanted string }{
+		{"annotations: {}", "sessionAffinity: ClientIP", "healthcheck"},
+		{"annotations: {" + aws + "type: nlb}", "externalTrafficPolicy: Local", "sessionAffinity"},
+		{"annotations: {" + aws + "nlb-target-type: ip}", `healthcheck-port: "8080"`, "1883"},
+		{"annotations: {" + aws + "proxy-protocol: '*'}", "stickiness.type=source_ip", "proxy-protocol"},
+		{"annotations: {scheme: internal, ip: fixed}, coapAnnotations: {ip: ''}", "scheme: internal", " ip:"},
+	} {
+		out, err := render("config: {coap: {dtls_listen: '0.0.0.0:5684'}}\ndevicesService: {enabled: true, " + c.values + "}")
+		must(t, err)
+		var udp []string
+		for doc := range strings.SplitSeq(out, "\n---\n") {
+			if strings.Contains(doc, "type: LoadBalancer") && strings.Contains(doc, "protocol: UDP") {
+				udp = append(udp, doc)
+			}
+		}
+		if len(udp) != 1 || !strings.Contains(udp[0], c.want) || strings.Contains(udp[0], c.unwanted) {
+			t.Errorf("%s: want one load balancer for UDP, with %q and without %q:\n%s", c.values, c.want, c.unwanted, udp)
+		}
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/deploy/test/engine"
+	"github.com/sluice-iot/sluice/internal/lib/release"
 )
 
 // The advisory is made up. Module and function are real: gjson imports them.
@@ -94,7 +95,11 @@ func TestSBOMHasEveryModuleOfTheProgram(t *testing.T) {
 		versions[c.Name] = c.Version
 		licensed += min(len(c.Evidence.Licenses), 1)
 	}
+	notices := sh.Run(t, "deploy/packages/notices.sh", program)
 	for _, d := range info.Deps {
+		if !strings.Contains(notices, d.Path+"@"+d.Version+": ") {
+			t.Errorf("the notices lack %s", d.Path)
+		}
 		if versions[d.Path] != d.Version {
 			t.Errorf("%s %s is listed with version %q", d.Path, d.Version, versions[d.Path])
 		}
@@ -107,6 +112,7 @@ func TestSBOMHasEveryModuleOfTheProgram(t *testing.T) {
 // Go asks git for the project's URL, and git is told that a clone is there.
 func TestGoInstallFromGitKnowsItsRevision(t *testing.T) {
 	origin := engine.Top(t).Clone(t)
+	origin.Run(t, "git", "tag", "--force", "v"+release.Version)
 	origin.Run(t, "git", "tag", "v1.4.0")
 	origin.Run(t, "git", "commit", "-q", "--allow-empty", "-m", "later")
 	revision, bin := origin.Run(t, "git", "rev-parse", "--short=12", "HEAD"), t.TempDir()
@@ -115,6 +121,8 @@ func TestGoInstallFromGitKnowsItsRevision(t *testing.T) {
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+origin.Dir+".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/sluice-iot/sluice")
 
 	sh.Run(t, "sh", "-ec", commands(t, "getting-started/install.md", "go install"))
+	engine.Has(t, sh.Run(t, bin+"/sluice", "version"), "sluice "+release.Version)
+	sh.Run(t, "go", "install", "github.com/sluice-iot/sluice/cmd/sluice@main")
 	engine.Has(t, sh.Run(t, bin+"/sluice", "version"), "sluice 1.4.1-0.", revision)
 	engine.Has(t, sh.Run(t, bin+"/sluice", "version", "--json"), `"revision": "`+revision)
 	sh.Run(t, "go", "install", "github.com/sluice-iot/sluice/cmd/sluice@latest")

@@ -50,6 +50,10 @@ func TestVersionsAgree(t *testing.T) {
 		`^appVersion: (.*)`: "deploy/helm/sluice/Chart.yaml",
 		`^version = "(.*)"`: "clients/python/pyproject.toml",
 		`^## (\d+\.\S+)`:    "CHANGELOG.md",
+		`VERSION=(.*)`:      "docs/getting-started/install.md",
+		`sluice@v(.*)`:      "docs/getting-started/install.md",
+		`sluice@v(.*)#`:     "docs/guides/python.md",
+		`Revision: v(.*)`:   "deploy/argocd/application.yaml",
 	} {
 		if m := regexp.MustCompile("(?m)" + pattern).FindStringSubmatch(readFile(t, filepath.Join(root, file))); m == nil || m[1] != release.Version {
 			t.Errorf("%s has %q, want version %s", file, m, release.Version)

@@ -2,9 +2,6 @@
 {{- define "sluice.checks" -}}
 {{- $name := include "sluice.name" . -}}
 {{- $replicas := int .Values.replicas -}}
-{{- if not (or .Values.image.tag .Values.image.digest) -}}
-  {{- fail "image.tag is empty: set it to the version to run, or set image.digest" -}}
-{{- end -}}
 {{- if not .Values.image.repository -}}
   {{- fail "image.repository is empty: build the image with make image, push it to your registry, and set its repository here" -}}
 {{- end -}}

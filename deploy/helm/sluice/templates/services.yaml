@@ -62,8 +62,5 @@ spec:
     {{- range $name, $number := $ports }}
     - {name: {{ $name }}, port: {{ eq $name "shared" | ternary 443 $number }}, targetPort: {{ $number }}}
     {{- end }}
-    {{- range $port, $number := include "sluice.coapPorts" $ | fromYaml }}
-    - {name: {{ $port }}, port: {{ $number }}, protocol: UDP}
-    {{- end }}
 {{- end }}
 {{- end }}
