@@ -22,6 +22,16 @@ jobs:
       - run: make test
         env: {CI: ""}
 
+  rehearsal:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5.0.0
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@v6.0.0
+        with: {go-version-file: go.mod}
+      - run: make rehearsal-short
+
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -53,5 +63,5 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6.0.0
         with: {go-version-file: go.mod}
-      - run: make test-database
+      - run: make test-database rehearsal-short
         env: {CI: "", DATABASE: "postgres://postgres:test@127.0.0.1:5432/postgres"}

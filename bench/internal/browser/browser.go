@@ -19,12 +19,17 @@ var (
 
 // Get returns a page. Any status other than 200 is an error.
 func Get(ctx context.Context, url string) (string, error) {
+	return GetWith(ctx, http.DefaultClient, url)
+}
+
+// GetWith is Get with another client, such as one that authenticates.
+func GetWith(ctx context.Context, client *http.Client, url string) (string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return "", err
 	}
 	req.Header.Set("Accept", "text/html,*/*;q=0.8")
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return "", err
 	}
@@ -60,8 +65,13 @@ type Plot struct {
 }
 
 // GetPlot loads a plot. A plot without lines is an error.
-func GetPlot(ctx context.Context, url string) (p Plot, err error) {
-	body, err := Get(ctx, url)
+func GetPlot(ctx context.Context, url string) (Plot, error) {
+	return GetPlotWith(ctx, http.DefaultClient, url)
+}
+
+// GetPlotWith is GetPlot with another client.
+func GetPlotWith(ctx context.Context, client *http.Client, url string) (p Plot, err error) {
+	body, err := GetWith(ctx, client, url)
 	if err != nil {
 		return p, err
 	}

@@ -1,0 +1,149 @@
+package rehearsal
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/testing/s3test"
+)
+
+// fault is an event of the rehearsal. inject also removes it, and fails if it had no effect.
+type fault struct {
+	name    string
+	percent time.Duration // of the duration, before which it does not begin
+	inject  func(context.Context) error
+	excuses []string
+}
+
+// faults rotates first, so that clients reconnect under the new CA. The zone returns early enough to run for an hour.
+func (r *rehearsal) faults() []fault {
+	faults := []fault{
+		{"CA rotation", 7, r.rotateCA, nil},
+		{"Zone outage", 14, r.loseZone, []string{"node_down", "shards_leaderless", "node_unconnected", "client", "redelivery", "dashboard", "monitor", "backup", "log"}},
+		{"Bucket outage", 30, r.cutBucket, []string{"tier_failing", "archive_failing", "connector_failing", "dashboard", "backup", "log"}},
+	}
+	if r.database.url != "" {
+		faults = append(faults, fault{"Database outage", 40, r.cutDatabase, []string{"database_down", "tier_failing", "connector_failing", "dashboard", "log"}})
+	}
+	return append(faults, fault{"Restore in isolation", 47, r.restore, nil})
+}
+
+// endure returns when the cluster, its clients and the backups have recovered from a fault.
+func (r *rehearsal) endure(f fault) {
+	time.Sleep(time.Until(r.fleet.routine.Start.Add(r.share(f.percent))))
+	r.check(f.name, func(ctx context.Context) (string, error) {
+		from := time.Now()
+		err := f.inject(ctx)
+		removed := time.Now()
+		err = cmp.Or(err, r.await(r.fleet.online), r.fleet.reach(removed), r.backedUp(removed), r.await(r.healthy))
+		r.journal.explain(episode{f.name, from, time.Now(), f.excuses})
+		return fmt.Sprintf("lasted %.0f s; caught up, backed up and free of alarms %.0f s later", removed.Sub(from).Seconds(), time.Since(removed).Seconds()), err
+	})
+}
+
+// backedUp waits for a complete backup that began after a time.
+func (p *production) backedUp(after time.Time) error {
+	return p.await(func(ctx context.Context) error {
+		_, err := p.try(ctx, "backup", "list", repository, "--max-age", max(time.Since(after), time.Millisecond).String())
+		return err
+	})
+}
+
+// outage waits for its share of the run, and until it has been noticed.
+func (r *rehearsal) outage(kind string) error {
+	began := time.Now()
+	time.Sleep(max(10*time.Second, r.share(4)))
+	return cmp.Or(r.await(func(context.Context) error { return r.journal.saw(kind, began) }), r.acknowledges())
+}
+
+// acknowledges fails unless ingestion continues.
+func (r *rehearsal) acknowledges() error {
+	now := time.Now()
+	return r.await(func(context.Context) error { return r.fleet.acknowledged(now) })
+}
+
+func (r *rehearsal) rotateCA(ctx context.Context) error {
+	old, err := tlsfiles.Client(r.ca, "", "")
+	if err != nil {
+		return err
+	}
+	for _, step := range []string{"begin", "switch", "finish"} {
+		err := r.await(func(ctx context.Context) error {
+			_, err := r.try(ctx, "cert", "authority", "replace", step)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		r.distributeCA()
+		if step == "begin" { // the backup command reads the CA when it starts, and the agent gets it over its uplink
+			r.stopBackups()
+			r.startBackups()
+			time.Sleep(max(10*time.Second, r.share(2)))
+		}
+	}
+	for _, n := range r.Nodes() {
+		conn, err := (&tls.Dialer{Config: old}).DialContext(ctx, "tcp", n.MQTT)
+		if err == nil {
+			conn.Close()
+			return fmt.Errorf("%s still has a certificate of the old CA", n.ID)
+		}
+		if _, unknown := errors.AsType[*tls.CertificateVerificationError](err); !unknown {
+			return err
+		}
+	}
+	return nil
+}
+
+// loseZone kills the node that the edge agent and the backup command use first.
+func (r *rehearsal) loseZone(context.Context) error {
+	n := r.Nodes()[0]
+	return cmp.Or(n.Kill(), r.outage("node_down"), n.Start(), r.await(func(ctx context.Context) error {
+		_, err := r.metrics(ctx, n)
+		return err
+	}))
+}
+
+func (r *rehearsal) cutBucket(context.Context) error {
+	r.bucket.Inject(s3test.Refuse("", http.StatusServiceUnavailable, "ServiceUnavailable"))
+	defer r.bucket.Inject(nil)
+	return r.outage("tier_failing")
+}
+
+func (r *rehearsal) cutDatabase(context.Context) error {
+	r.database.link.Away(true)
+	defer r.database.link.Away(false)
+	r.database.copy(r.t)
+	return r.outage("database_down")
+}
+
+// restore requires every reading that was acknowledged before the latest backup on a spare node.
+func (r *rehearsal) restore(ctx context.Context) error {
+	before := time.Now().Truncate(time.Millisecond)
+	if err := cmp.Or(r.fleet.reach(before), r.backedUp(time.Now().Add(time.Second))); err != nil {
+		return err
+	}
+	spare := startCluster(r.t, &r.config, devcluster.Options{Nodes: 1, Secure: true, Standby: true, Database: r.database.copyURL, Environ: r.nodeEnviron()})
+	defer func() {
+		must(r.t, spare.Nodes()[0].Terminate())
+		r.write("spare.log", readFile(r.t, spare.path("n0.log")))
+	}()
+	spare.environ = r.environ
+	spare.ca = r.write("both.pem", readFile(r.t, spare.ca)+readFile(r.t, r.ca))
+	if _, err := spare.try(ctx, "backup", "restore", repository, "--isolated", "--replicas", "1", "--secret-file", r.path("authority/secret")); err != nil {
+		return err
+	}
+	c := newCensus(&r.fleet.routine)
+	if err := c.addExport(ctx, spare.api, before); err != nil {
+		return err
+	}
+	_, err := c.complete(before, false)
+	return err
+}

@@ -1,0 +1,23 @@
+# The rehearsal of production: docs/guides/rehearsal.md.
+
+.PHONY: rehearsal rehearsal-short rehearsal-capacity
+rehearsal rehearsal-short rehearsal-capacity: $(if $(BINARY),,build) $(if $(AGENT),,edge)
+
+# $(call rehearse,TEST)
+rehearse = cd bench/internal/rehearsal && CI=1 \
+	$(foreach name,DEVICES DURATION INTERVAL DATABASE SHARDS SABOTAGE STEP STEPS PORT,REHEARSAL_$(name)='$($(name))') \
+	REHEARSAL_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' REHEARSAL_AGENT='$(abspath $(or $(AGENT),bin/sluice-edge))' \
+	REHEARSAL_REPORT='$(abspath $(or $(REPORT),bin/$@.html))' $(GO) test -vet=off -count 1 -timeout 0 -run '^$(1)$$'
+
+rehearsal: ## run all parts of production at once, with faults; report in bin/rehearsal.html (DEVICES=100000 DURATION=75m INTERVAL=30s DATABASE=superuser's URL)
+	@$(call rehearse,TestRehearsal)
+
+rehearsal-short: DEVICES ?= 1000
+rehearsal-short: DURATION ?= 3m
+rehearsal-short: INTERVAL ?= 1s
+rehearsal-short: SHARDS ?= 6
+rehearsal-short: ## the same in a few minutes; part of test-all (SABOTAGE=1 shows that the checks can fail)
+	@$(call rehearse,TestRehearsal)
+
+rehearsal-capacity: ## the highest rate and the CPU time of that configuration, beside a bare cluster (STEP=2m STEPS=8)
+	@$(call rehearse,TestCapacity)
