@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -61,6 +62,9 @@ const (
 	everyMax = 2 * time.Second // so soon has a node a certificate of a new authority
 	everyMin = time.Second
 )
+
+// SwitchTime is how long a node may present its old certificate after the signing CA has changed. It allows a second for writing the new one.
+const SwitchTime = everyMax + time.Second + tlsfiles.ReloadInterval
 
 // Run renews the certificate in time, until ctx ends.
 func (r *Renewer) Run(ctx context.Context) {

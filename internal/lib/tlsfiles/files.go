@@ -41,9 +41,9 @@ type Files struct {
 	RSAKeyExchange bool
 }
 
-// reloadInterval bounds how long a renewed file is not seen, and how often
+// ReloadInterval bounds how long a renewed file is not seen, and how often
 // connecting clients cost a look at the files.
-const reloadInterval = 5 * time.Second
+const ReloadInterval = 5 * time.Second
 
 // Config loads the files. The result follows later changes of them.
 func (f Files) Config(logger *slog.Logger) (*tls.Config, error) {
@@ -189,7 +189,7 @@ func (r *reloader) stat() (stamp [3]fileStamp, err error) {
 func (r *reloader) current(now time.Time) *tls.Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now.Sub(r.checked) < reloadInterval {
+	if now.Sub(r.checked) < ReloadInterval {
 		return r.config
 	}
 	r.checked = now

@@ -23,7 +23,7 @@ func TestRenewedCertificateIsServedWithoutARestart(t *testing.T) {
 	}
 	now := time.Now()
 	serial := func() int64 { return r.current(now).Certificates[0].Leaf.SerialNumber.Int64() }
-	later := func() { now = now.Add(reloadInterval) }
+	later := func() { now = now.Add(ReloadInterval) }
 	a.Issue("broker", 77, "")
 	touch(t, a.Path("broker.pem"))
 	later()
