@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -64,6 +65,10 @@ func unavailableProblem(err error, retryAfter time.Duration) *Problem {
 
 // problem is problemOf for handlers: what is ours is logged here, once.
 func (s *Server) problem(ctx context.Context, err error) *Problem {
+	// A failed write to the client cancels the request, unlike one to a peer or a store.
+	if errors.Is(ctx.Err(), context.Canceled) && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
+		err = context.Canceled
+	}
 	p, known := problemOf(err)
 	if !known {
 		s.logger.ErrorContext(ctx, "request failed", "route", infoOf(ctx).route, "err", err)
