@@ -55,7 +55,7 @@ func (s *staircase) prepare(t *testing.T, cfg config) {
 		s.cluster = startCluster(t, &cfg, devcluster.Options{Nodes: 3, Database: s.database.url})
 		s.loadHistory(-1) // creates the devices
 	} else {
-		s.production = startProduction(t, cfg, 0)
+		s.production = startProduction(t, cfg)
 		s.lake.consume(t, s.journal, func([]byte) {})
 	}
 	must(t, s.await(s.stored))

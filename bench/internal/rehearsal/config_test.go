@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"strconv"
 	"testing"
@@ -61,8 +62,17 @@ func (c *config) rate() float64 { return float64(c.devices) / c.interval.Seconds
 // memoryMiB follows docs/guides/sizing.md: 2 GB for 100,000 devices.
 func (c *config) memoryMiB() int { return 512 + c.devices*1536/100_000 }
 
-// logMiB is about what the run writes. With the whole disk as its budget, the log would need hours to reach its final size.
-func (c *config) logMiB() int {
-	const messageBytes = 60
-	return max(24, int(c.rate()*c.duration.Seconds()*messageBytes/mib), c.devices/400)
+// logEnviron lets the log reach its final size within the run, which takes hours with the default wal.snapshot_kib.
+// The other settings keep their defaults in a full run, and shrink with a shorter one.
+func (c *config) logEnviron() []string {
+	const messageBytes = 50
+	written := int(c.rate() * c.duration.Seconds() * messageBytes)
+	scale := min(1, c.duration.Minutes()/75)
+	return []string{
+		fmt.Sprint("SLUICE_WAL_SNAPSHOT_KIB=", max(16, written/10/c.shards>>10)),
+		fmt.Sprintf("SLUICE_WAL_SEGMENT_MIB=%.0f", max(1, 16*scale)),
+		fmt.Sprintf("SLUICE_WAL_TRAILING_ENTRIES=%.0f", 8192*scale),
+		fmt.Sprintf("SLUICE_WAL_REPLAY_TIME=%.0fms", 2000*scale),
+		fmt.Sprintf("SLUICE_FLUSH_RETAIN=%.0fs", 900*scale),
+	}
 }

@@ -2,9 +2,11 @@ package rehearsal
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -74,11 +76,23 @@ func (d *database) copy(t *testing.T) {
 		_, err := conn.Exec(context.Background(), "drop database if exists "+name+"_rehearsal with (force)")
 		must(t, err)
 	})
+	// An interrupted job would count as crashed, and rest for five minutes.
+	d.withTimescale(t, `create table paused as select job_id from timescaledb_information.jobs where scheduled;
+		select alter_job(job_id, scheduled => false) from paused`)
+	must(t, await(t.Context(), 10*time.Minute, func() error {
+		var running bool
+		err := conn.QueryRow(t.Context(), `select exists (select from pg_stat_activity where datname = $1 and backend_type like '%]')`, name).Scan(&running)
+		if running {
+			return errors.New("a job of TimescaleDB is still running")
+		}
+		return err
+	}))
 	d.withTimescale(t, "select _timescaledb_functions.stop_background_workers()")
 	_, err = conn.Exec(t.Context(), "select pg_terminate_backend(pid, 60000) from pg_stat_activity where datname = $1", name)
 	must(t, err)
 	_, err = conn.Exec(t.Context(), "create database "+name+"_rehearsal template "+name)
 	must(t, err)
+	d.withTimescale(t, "select alter_job(job_id, scheduled => true) from paused; drop table paused")
 	d.withTimescale(t, "select _timescaledb_functions.start_background_workers()")
 	d.copyURL = d.server.URL(name + "_rehearsal")
 }

@@ -75,11 +75,7 @@ func (r *rehearsal) rotateCA(ctx context.Context) error {
 		return err
 	}
 	for _, step := range []string{"begin", "switch", "finish"} {
-		err := r.await(func(ctx context.Context) error {
-			_, err := r.try(ctx, "cert", "authority", "replace", step)
-			return err
-		})
-		if err != nil {
+		if _, err := r.try(ctx, "cert", "authority", "replace", step); err != nil {
 			return err
 		}
 		r.distributeCA()

@@ -100,14 +100,3 @@ func (j *journal) unexplained() error {
 	}
 	return nil
 }
-
-// complaints turns the standard error of a command into incidents.
-type complaints struct {
-	journal *journal
-	kind    string
-}
-
-func (c complaints) Write(b []byte) (int, error) {
-	c.journal.add(incident{time.Now(), c.kind, strings.TrimSpace(string(b))})
-	return len(b), nil
-}

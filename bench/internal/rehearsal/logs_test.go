@@ -14,21 +14,25 @@ import (
 
 var logLine = regexp.MustCompile(`^time=(\S+) level=(\w+) msg=("[^"]*"|\S+)`)
 
-// readLogs adds the errors of the nodes and the agent to the journal, and lists their warnings.
+// readLogs adds the errors of the nodes, the agent and the backups to the journal, and lists their warnings.
 func (p *production) readLogs() *report.Table {
 	warnings := map[string]int{}
-	for _, name := range []string{"n0", "n1", "n2", "edge"} {
+	for _, name := range []string{"n0", "n1", "n2", "edge", "backup"} {
 		for line := range strings.Lines(readFile(p.t, p.path(name+".log"))) {
 			match := logLine.FindStringSubmatch(line)
 			switch {
 			case match == nil:
 				p.journal.add(incident{time.Now(), "output", name + ": " + line})
-			case match[2] == "WARN":
+			case match[2] == "WARN" && name != "backup": // a failed backup is only a warning
 				warnings[match[3]]++
-			case match[2] == "ERROR":
+			case match[2] != "INFO":
 				at, err := time.Parse(time.RFC3339, match[1])
 				must(p.t, err)
-				p.journal.add(incident{at, "log", name + ": " + strings.TrimSpace(line)})
+				kind := "log"
+				if name == "backup" {
+					kind = name
+				}
+				p.journal.add(incident{at, kind, name + ": " + strings.TrimSpace(line)})
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -55,17 +54,14 @@ func say(format string, args ...any) {
 	fmt.Println(time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// startProduction follows the steps of docs/getting-started/production.md. A logMiB of 0 gives the log the whole disk.
-func startProduction(t *testing.T, cfg config, logMiB int) *production {
+// startProduction follows the steps of docs/getting-started/production.md.
+func startProduction(t *testing.T, cfg config, environ ...string) *production {
 	say("starting the cluster")
 	p := newProduction(t, cfg)
 	p.bucket = s3test.Start(t)
 	p.lake = startLake(t)
 	p.pager = startPager(t)
-	opt := devcluster.Options{Nodes: 3, Secure: true, Edge: true, Database: p.database.url, LogMaxMiB: logMiB, Environ: p.nodeEnviron()}
-	if logMiB > 0 {
-		opt.Environ = append(opt.Environ, fmt.Sprint("SLUICE_WAL_SEGMENT_MIB=", min(max(logMiB/64, 1), 16)))
-	}
+	opt := devcluster.Options{Nodes: 3, Secure: true, Edge: true, Database: p.database.url, Environ: append(p.nodeEnviron(), environ...)}
 	if p.database.url == "" && p.share(4) < time.Minute {
 		opt.FlushInterval = p.share(4)
 	}
@@ -199,8 +195,7 @@ func (p *production) startBackups() {
 	p.stopBackups = background(p.t, func(ctx context.Context) {
 		defer log.Close()
 		cmd := p.command(ctx, "backup", "create", repository, "--every", p.backupInterval().String(), "--keep", "30d")
-		cmd.Stdout = log
-		cmd.Stderr = io.MultiWriter(log, complaints{p.journal, "backup"})
+		cmd.Stderr = log
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 		cmd.WaitDelay = time.Minute
 		p.journal.failed(ctx, "exit", fmt.Errorf("the backup command ended: %w", cmd.Run()))

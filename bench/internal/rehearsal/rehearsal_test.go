@@ -22,7 +22,7 @@ type probe func(context.Context) (string, error)
 func TestRehearsal(t *testing.T) {
 	cfg := readConfig(t)
 	r := &rehearsal{result: beginReport(t, &cfg, "Rehearsal of production", "rehearsal")}
-	r.production = startProduction(t, cfg, cfg.logMiB())
+	r.production = startProduction(t, cfg, cfg.logEnviron()...)
 	r.check("The cluster is closed", r.checkClosed)
 	r.fleet = r.startFleet(0)
 	say("the fleet is reporting")
@@ -43,7 +43,7 @@ func TestRehearsal(t *testing.T) {
 	viewer.stop()
 	r.check("Every message is acknowledged", func(context.Context) (_ string, err error) {
 		r.end, err = r.fleet.finish()
-		return "", err
+		return report.Number(r.minute(r.end)) + " minutes", err
 	})
 
 	r.checkOutcome(sunk)
@@ -74,9 +74,10 @@ func (r *rehearsal) check(statement string, p probe) {
 
 func (r *rehearsal) checkOutcome(sunk *census) {
 	// Deliveries may still be under way when the fleet stops. They share one deadline.
+	deadline := time.Now().Add(r.patience())
 	eventually := func(p probe) probe {
 		return func(ctx context.Context) (detail string, err error) {
-			err = await(ctx, time.Until(r.end.Add(r.patience())), func() (err error) {
+			err = await(ctx, time.Until(deadline), func() (err error) {
 				detail, err = p(ctx)
 				return err
 			})
