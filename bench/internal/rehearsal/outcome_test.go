@@ -169,7 +169,7 @@ func (r *rehearsal) checkTier(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		rows += metrics["sluice_tier_rows"]
+		rows += metrics[tierRows]
 	}
 	detail := fmt.Sprintf("%.0f rows, %d range requests", rows, r.bucket.Requests.Load())
 	if int(rows) < (reference.HistoryRounds-1)*reference.RoutineSensors*r.devices || r.bucket.Requests.Load() == 0 {

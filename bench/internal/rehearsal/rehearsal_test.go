@@ -84,12 +84,12 @@ func (r *rehearsal) checkOutcome(sunk *census) {
 			return detail, err
 		}
 	}
-	r.check("Readings are stored exactly once", r.checkReadings)
-	r.check("Totals are the true ones", r.checkTotals)
 	r.check("Alerts are the expected ones", eventually(r.checkAlerts))
 	r.check("Notifications are the expected ones", eventually(r.checkNotifications))
 	r.check("Commands are the expected ones", eventually(r.checkCommands))
 	r.check("The sink has every reading", eventually(func(context.Context) (string, error) { return sunk.complete(r.end, true) }))
+	r.check("Readings are stored exactly once", r.checkReadings)
+	r.check("Totals are the true ones", r.checkTotals)
 	r.check("The history is in the tier", eventually(r.checkTier))
 	r.check("The latest backup is intact", r.checkBackups)
 }

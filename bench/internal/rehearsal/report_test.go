@@ -98,7 +98,7 @@ func (r *rehearsal) describe() {
 	r.plotNodes("Goroutines", "goroutines", goroutines, 1)
 	r.plotNodes("File descriptors", "descriptors", descriptors, 1)
 	r.plotNodes("Write-ahead log", "MiB", logSize, mib)
-	r.plotNodes("Tier", "rows", "sluice_tier_rows", 1)
+	r.plotNodes("Tier", "rows", tierRows, 1)
 	table := r.result.Table("Alarms and errors", "Fault", "Kind", ">Count", ">First minute", ">Last minute", "First text")
 	for _, f := range r.journal.findings() {
 		table.Row(cmp.Or(f.cause, "NONE"), f.kind, f.count, r.minute(f.at), r.minute(f.last), fmt.Sprintf("%.300s", f.text))
