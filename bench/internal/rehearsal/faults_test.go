@@ -109,7 +109,7 @@ func (r *rehearsal) loseZone(context.Context) error {
 
 func (r *rehearsal) cutBucket(context.Context) error {
 	r.bucket.Inject(s3test.Refuse("", http.StatusServiceUnavailable, "ServiceUnavailable"))
-	defer r.bucket.Inject(nil)
+	defer r.bucket.Inject(withoutKeepAlive)
 	return r.outage("tier_failing")
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -59,6 +60,7 @@ func startProduction(t *testing.T, cfg config, environ ...string) *production {
 	say("starting the cluster")
 	p := newProduction(t, cfg)
 	p.bucket = s3test.Start(t)
+	p.bucket.Inject(withoutKeepAlive)
 	p.lake = startLake(t)
 	p.pager = startPager(t)
 	opt := devcluster.Options{Nodes: 3, Secure: true, Edge: true, Database: p.database.url, Environ: append(p.nodeEnviron(), environ...)}
@@ -82,6 +84,12 @@ func startProduction(t *testing.T, cfg config, environ ...string) *production {
 	p.startBackups()
 	must(t, p.await(p.healthy))
 	return p
+}
+
+// withoutKeepAlive empties the nodes' pools of up to 64 idle connections, whose swings would hide a leak or look like one.
+func withoutKeepAlive(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	w.Header().Set("Connection", "close")
+	next.ServeHTTP(w, r)
 }
 
 func (p *production) await(attempt func(context.Context) error) error {
