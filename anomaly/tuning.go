@@ -76,7 +76,7 @@ var tuned = tuning{
 	briefSoon: 8, briefFrequent: 10, erraticAbove: 115, sustainErratic: 1536,
 	spikeMargin: 100, firstDay: 200, sparseRelief: 30, fallDays: 3, gradualHabit: 512,
 	holdHours: 8, driftHours: 24, large: 800, targetBar: 110, targetHabit: 130, slowCaution: 269, slowBar: 190,
-	patienceGap: 14, slowHabit: 80, driftWander: 60, misfitMargin: 330, stillCoarse: 16,
+	patienceGap: 14, slowHabit: 80, driftWander: 30, misfitMargin: 330, stillCoarse: 16,
 }
 
 // tuned19 must not change, because replicas at feature level 19 compute with it.
