@@ -191,9 +191,9 @@ bin/mosquitto:
 	elif command -v micromamba >/dev/null; then micromamba create -y -q -p "$(CURDIR)/bin/conda" -c conda-forge mosquitto && ln -sf conda/sbin/mosquitto $@; \
 	else echo "mosquitto is missing: apt-get install mosquitto, or install micromamba" >&2; exit 1; fi
 
-bench-million: build ## the highest rate that passes with a million devices, beside 1.0.0, then faults at 70% of it; 12 GiB of memory, 40 minutes; report in bin/million.html (BEFORE=BINARY ARGS='--interval 20s')
+bench-million: build ## the highest rate that passes with a million devices, beside 1.0.0, then faults at 70% of it; 12 GiB of memory, 90 minutes; report in bin/million.html (BEFORE=BINARY ARGS='--duration 150s')
 	@before=$(or $(BEFORE),$$(bench/release.sh)) && \
-		$(SLUICE) bench million --capacity --baseline "$$before" --duration 4m --sample 100 --html bin/million.html $(ARGS)
+		$(SLUICE) bench million --capacity --baseline "$$before" --sample 100 --html bin/million.html $(ARGS)
 
 .PHONY: bench-budget
 bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default of 1.0.0 (ROUNDS=3 BEFORE=BINARY)

@@ -9,8 +9,8 @@ type Constant struct {
 }
 
 // Constants are all that a plan knows about this version from measurements. Unless a name says otherwise, a message has
-// four sensors and comes every 10 s, and a cluster has three nodes. Times are medians on the slower machine of
-// docs/reference/benchmarks.md, a Xeon at 2 GHz.
+// four sensors and comes every 10 s, and a cluster has three nodes. Times of messages and blocks are from the AMD EPYC of
+// docs/reference/benchmarks.md, and the others from its slower Xeon.
 var Constants []Constant
 
 func measured(value float64, unit, name, command string) float64 {
@@ -19,7 +19,10 @@ func measured(value float64, unit, name, command string) float64 {
 }
 
 const (
-	byIngest      = "sluice bench ingest"
+	byMillion     = "sluice bench million"
+	byHalfMillion = "sluice bench million --interval 20s"
+	byBudget      = "make bench-budget"
+	byCompaction  = "go test -run x -cpu 1 -bench Compact ./store/parquet"
 	byScale       = "sluice bench scale"
 	byConnections = "go test -run x -bench IdleConnection -benchtime 9000x ./broker"
 	byTransport   = "sluice dev --simulate 200 and 0: sluice_mux_sent_bytes_total + 52 x sluice_mux_writes_total"
@@ -30,18 +33,19 @@ const (
 
 // CPU.
 var (
-	cpuSmallBlocks  = measured(56.1, "us", "CPU of all nodes per message, 50 x 16, with the flush of the next load", byIngest)
-	smallBlock      = measured(21.7, "messages", "block size, 50 x 16", byIngest)
-	cpuLargeBlocks  = measured(35.3, "us", "CPU of all nodes per message, 4,000 in flight", byIngest)
-	largeBlock      = measured(118, "messages", "block size, 4,000 in flight", byIngest)
-	cpuOrigin       = measured(6.8, "us", "of that CPU: broker, parse, gather and encode", byIngest)
-	gatherBusy      = measured(32, "ms", "interval between blocks per node and shard, 50 x 16", byIngest)
+	cpuSmallBlocks  = measured(30.8, "us", "CPU of all nodes per message at half of their capacity, without compaction", byHalfMillion)
+	smallBlock      = measured(22.2, "messages", "block size at half of the capacity", byHalfMillion)
+	cpuLargeBlocks  = measured(15.3, "us", "CPU of all nodes per message at their capacity, without compaction", byMillion)
+	largeBlock      = measured(381, "messages", "block size at the capacity", byMillion)
+	cpuOrigin       = measured(2.3, "us", "of that CPU: broker, parse, gather and encode", byMillion)
+	gatherBusy      = measured(250, "ms", "interval between blocks per node and shard at the capacity", byMillion)
+	cpuSync         = measured(200, "us", "CPU per sync under a light load, with its network writes and wake-ups", byBudget)
 	cpuSocket       = measured(33, "us", "broker CPU per message with one in flight per connection", byScale)
-	cpuMergedBlock  = measured(150, "us", "CPU of all nodes per block that shares an entry, fitted to 9 nodes", byScale)
+	cpuMergedBlock  = measured(70, "us", "CPU of all nodes per block that shares an entry, fitted to 9 nodes", byScale)
 	mergeShare      = measured(0.5, "times", "share of the other nodes' blocks that join an entry, fitted to 9 nodes", byScale)
-	cpuFleetFactor  = measured(1.45, "times", "CPU per message with a million devices relative to 50, without blocks and compaction", "sluice bench million --interval 40s")
 	cpuApply        = measured(6.2, "us", "CPU to apply a message in a shard with 100,000 devices", "go test -run x -bench ApplyFleet ./shard/machine")
-	cpuCompaction   = measured(518, "ns", "compaction CPU per reading, 60 readings per series and file", "go test -run x -cpu 1 -bench Compact ./store/parquet")
+	cpuCompaction   = measured(424, "ns", "CPU of a reading's first compaction, 5 readings per series and file", byCompaction)
+	cpuRecompaction = measured(153, "ns", "CPU of each further one, 60 readings per series and file", byCompaction)
 	cpuIdle         = measured(0.18, "cores", "CPU of all nodes with 256 idle shards", "sluice bench idle")
 	cpuConnect      = measured(365, "us", "CPU of all nodes per CONNECT, durable session", "sluice bench connections --all")
 	cpuTLSHandshake = measured(1870, "us", "CPU per TLS 1.3 handshake with a client's certificate", "go test -run x -bench TLSConnect -benchtime 300x ./broker")
@@ -73,7 +77,7 @@ var (
 	columnBucket     = measured(33, "B", "a minute or hour of a sensor in TimescaleDB, compressed", byTimescale)
 	databaseRate     = measured(268_200, "rows/s", "one connection into PostgreSQL", "go test -run x -bench FlushToDatabase -benchtime 12x ./shard/flush")
 	wireBlock        = measured(170, "B", "framing of a block sent to another node, including the response", byTransport)
-	wireRoundBlock   = measured(75, "B", "the same in common rounds, which share TCP/IP headers", "make bench-budget")
+	wireRoundBlock   = measured(75, "B", "the same in common rounds, which share TCP/IP headers", byBudget)
 	wireIdle         = measured(480, "B/s", "heartbeats of a follower", byTransport)
 )
 

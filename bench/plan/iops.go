@@ -23,7 +23,7 @@ func (c Config) syncs(l layout, b batching) float64 {
 func (c Config) iops(l layout, b batching) Parts {
 	bytes := c.log(b) + c.work()*snapshotMessageBytes
 	if !c.database() {
-		bytes += c.readings() * storedBytes(1) * (1 + compactions)
+		bytes += c.readings() * storedBytes(1) * (1 + c.compactions(l))
 	}
 	return Parts{
 		{"syncs of the log", c.syncs(l, b)},

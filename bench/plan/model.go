@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/internal/lib/capacity"
+	"github.com/sluice-iot/sluice/shard/flush"
 )
 
 // layout is a cluster, and how much of the whole its fullest node has.
@@ -34,6 +35,7 @@ func (ps Parts) Sum() (sum float64) {
 // Node is what every node is given, and what the fullest one uses of it after the loss of a zone.
 type Node struct {
 	Cores       float64 `json:"cores"`
+	BusyCores   float64 `json:"cores_busy"` // in normal operation, see busyCores
 	Memory      Bytes   `json:"memory_bytes"`
 	Disk        Bytes   `json:"disk_bytes"`
 	IOPS        float64 `json:"write_iops"`
@@ -141,9 +143,7 @@ func (c Config) shardsMin() int {
 // cores is the CPU of the fullest node. Blocks are those of a busy cluster: with more cores it makes more of them, to
 // answer sooner.
 func (c Config) cores(l layout) Parts {
-	held := l.share * float64(c.Devices)
-	fleet := 1 + (cpuFleetFactor-1)*min(1, max(0, math.Log(held/smallFleet)/math.Log(largeFleet/smallFleet)))
-	work := c.work() * fleet
+	work := c.work()
 	// A leader does more for a block than its followers, and after the loss of a zone a node leads more shards.
 	leading := float64(l.nodes) / c.survivors(l)
 	parts := Parts{
@@ -153,9 +153,23 @@ func (c Config) cores(l layout) Parts {
 		{"heartbeats", float64(l.groups) * cpuIdle / (measuredIdleShards * measuredReplicas)},
 	}
 	if !c.database() {
-		parts = append(parts, Part{"compaction", c.readings() * l.share * compactions * cpuCompaction / 1e9})
+		parts = append(parts, Part{"compaction", c.readings() * l.share * (cpuCompaction + (c.compactions(l)-1)*cpuRecompaction) / 1e9})
 	}
 	return parts
+}
+
+// compactions returns how often a row is rewritten until its file is full.
+func (c Config) compactions(l layout) float64 {
+	devices := int(c.Devices) / l.shards
+	rows := min(float64(flush.RowsOfFile(devices)), c.readings()/float64(l.shards)*flushSeconds*float64(flush.IntervalsOfFile(devices)))
+	return min(max(1, math.Log(fileRowsMax/rows)/math.Log(filesPerCompaction)), compactionsMax)
+}
+
+// busyCores returns the CPU use that monitoring shows on the fullest node, which spends spare time on smaller batches.
+func (c Config) busyCores(l layout, b batching) float64 {
+	smaller := (b.cpu() - c.batching(l, c.gatherMax()).cpu()) * l.share / measuredReplicas
+	c.Zones = 1 // none is lost
+	return c.cores(l).Sum() + smaller + c.syncs(l, b)*cpuSync/1e6
 }
 
 // finestBatching is the most blocks and entries that nodes with so many cores can make. Bytes are planned for that.
@@ -220,6 +234,7 @@ func (c Config) node(l layout) Node {
 	n.Cores = max(coresMin, math.Ceil(n.CoresUsed.Sum()/cpuUsedMax))
 	b := c.finestBatching(l, n.Cores)
 	n.MemoryUsed, n.DiskUsed = c.memory(l, c.log(b)), c.disk(l, c.log(b), b.entries)
+	n.BusyCores = min(n.Cores, c.busyCores(l, b))
 	n.IOPSUsed = c.iops(l, b)
 	n.IOPS = math.Ceil(n.IOPSUsed.Sum()/iopsUsedMax/100) * 100
 	memory := n.MemoryUsed.Sum() / memoryUsedMax

@@ -176,15 +176,15 @@ func TestCPUOfTheMeasuredLoadIsWhatWasMeasured(t *testing.T) {
 	}
 }
 
-// The figures are those of sluice bench scale in docs/reference/benchmarks.md, with 52 bytes of TCP/IP per write.
+// The figures are those of sluice bench scale --nodes 9 --duration 25s on the EPYC, with 52 bytes of TCP/IP per write.
 func TestModelAgreesWithTheRunOnNineNodes(t *testing.T) {
-	c := Config{Devices: 3000, Interval: 3000.0 / 13_060, Sensors: 4, Direct: 1, Replicas: 3, Zones: 3}
+	c := Config{Devices: 3000, Interval: 3000.0 / 17_104, Sensors: 4, Direct: 1, Replicas: 3, Zones: 3}
 	l := layout{nodes: 9, shards: 72, groups: 24, share: 1.0 / 3}
-	b := c.batching(l, 0.193) // gives the measured 3.96 messages per block
+	b := c.batching(l, 0.162) // gives the measured 4.34 messages per block
 	for name, x := range map[string][2]float64{
-		"messages per entry": {c.messages() / b.entries, 20.6},
-		"bytes per message":  {float64(c.network(l, b, 2).Nodes) / c.messages(), 167 + 52*0.352},
-		"CPU us per message": {(cpuPerMessage()+b.cpu()/c.messages())*1e6 + cpuSocket, 105},
+		"messages per entry": {c.messages() / b.entries, 18.5},
+		"bytes per message":  {float64(c.network(l, b, 2).Nodes) / c.messages(), 160 + 52*0.204},
+		"CPU us per message": {(cpuPerMessage()+b.cpu()/c.messages())*1e6 + cpuSocket, 79.5},
 	} {
 		if math.Abs(x[0]/x[1]-1) > 0.2 {
 			t.Errorf("%s: %.1f, measured %.1f", name, x[0], x[1])

@@ -103,6 +103,7 @@ func (p *Plan) addNode(r *report.Report) {
 	t.Row("connections", capacity.Connections(int64(n.Memory)), Count(n.Connections))
 	t.Row("replicas", groupsMax, n.Groups)
 	t.Note = "Cores are those of the machine that the constants were measured on. Queries, subscribers and traffic encryption are not included."
+	t.Note += fmt.Sprintf(" In normal operation %.2f cores are busy, because spare time goes into smaller batches.", n.BusyCores)
 	r.Add(bars)
 }
 

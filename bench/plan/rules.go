@@ -51,7 +51,8 @@ const (
 	segmentSlack          = 1.5 // segments that are only partly in use
 	fileRowsMax           = 8 << 20
 	filesPerDayMin        = 2
-	compactions           = 4 // of each row
+	compactionsMax        = 4 // of each row
+	filesPerCompaction    = 8
 	// copyRowBytes is a row in binary COPY with names of 14 and 9 bytes: 2 + 7 x 4 + 8 + 14 + 9 + 8 + 4 + 8 + 2.
 	copyRowBytes = 83
 	// A publish of the documented form is a payload of 213 B with four sensors, topic, MQTT, TCP/IP and the PUBACK.
@@ -79,6 +80,4 @@ const (
 	measuredSensors    = 4
 	measuredIdleShards = 256
 	measuredBatchRows  = 78.75 // a reading every 10 s with a batch window of 15 minutes
-	smallFleet         = 1_000
-	largeFleet         = 1_000_000
 )

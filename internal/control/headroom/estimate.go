@@ -40,19 +40,19 @@ type Sample struct {
 
 // The weights are fitted to sluice bench million at several rates. Only their ratios matter, except to overheadFactorMax.
 const (
-	messageWeight = 1.0 // times MessageCost; includes parsing, flushes, snapshots and garbage collection
-	publishWeight = 20 * time.Microsecond
-	entryWeight   = 50 * time.Microsecond
-	syncWeight    = 200 * time.Microsecond
+	messageWeight = 0.75 // times MessageCost; includes parsing, flushes, snapshots and garbage collection
+	publishWeight = 15 * time.Microsecond
+	entryWeight   = 100 * time.Microsecond
+	syncWeight    = 300 * time.Microsecond
 
 	// overheadFactorMax bounds the time attributed to batches, so that work without a counter, such as queries and
 	// subscriptions, counts as load.
 	overheadFactorMax = 3
 
 	// A saturated node still has these rates, or more entries if they are full.
-	saturatedEntriesPerReplica = 16
-	saturatedSyncs             = 100
-	fullEntryCost              = 1500 * time.Microsecond // MessageCost of half a full block
+	saturatedEntriesPerReplica = 4
+	saturatedSyncs             = 30
+	fullEntryCost              = 2500 * time.Microsecond // MessageCost of a nearly full block
 
 	// originShare of the work on a message is done by the node that receives it.
 	originShare = 0.15
