@@ -4,3 +4,4 @@ image:
 replicas: 3
 config:
   cluster: {init_closed: true} # a new cluster requires credentials on every listener
+  wal: {latency_budget: 50ms} # saves CPU time, IOPS and traffic between zones: docs/guides/sizing.md

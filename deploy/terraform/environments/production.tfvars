@@ -10,4 +10,4 @@ instance_type = "m7i.xlarge"
 volume        = { gib = 200 }
 database      = { instance_class = "db.m7g.xlarge", gib = 400, gib_max = 4000 }
 backup        = { region = "eu-central-1" } # billed per GB: NAT gateway and transfer between regions
-settings      = { "cluster.init_closed" = "true", "store.retention" = "365d" }
+settings      = { "cluster.init_closed" = "true", "store.retention" = "365d", "wal.latency_budget" = "50ms" }
