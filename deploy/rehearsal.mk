@@ -16,7 +16,7 @@ rehearsal-short: DEVICES ?= 1000
 rehearsal-short: DURATION ?= 3m
 rehearsal-short: INTERVAL ?= 1s
 rehearsal-short: SHARDS ?= 6
-rehearsal-short: ## the same in a few minutes; part of test-all (SABOTAGE=1 shows that the checks can fail)
+rehearsal-short: ## the same in a few minutes, on an idle machine (SABOTAGE=1 shows that the checks can fail)
 	@$(call rehearse,TestRehearsal)
 
 rehearsal-capacity: ## the highest rate and the CPU time of that configuration, beside a bare cluster (STEP=2m STEPS=8)

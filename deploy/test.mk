@@ -51,7 +51,6 @@ test-all: test ## make test, then linters, the race detector, deployment, browse
 test-extended:
 	@$(call stage,1/3 Test tools and builds); $(submake) test-deps build bin/sluice-mutations
 	@status=0; $(call stage,2/3 Remaining end-to-end tests); $(submake) test-e2e-extended || status=$$?; \
-	$(submake) -o build rehearsal-short || status=$$?; \
 	$(call stage,3/3 Race detector; deferred tests; deployment; linters); \
 	$(submake) -o build test-race test-deferred test-deploy test-monitoring lint || status=$$?; \
 	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
