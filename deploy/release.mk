@@ -20,6 +20,7 @@ release: ## build the files of a release in bin/release (RELEASE_ARCHS="amd64 ar
 
 publish: ## push the image, and upload bin/release as a draft GitHub release; the commit must have its version as a tag
 	@test '$(VERSION)' = 'v$(RELEASE_VERSION)' || { echo "this tree is $(VERSION), not a clean checkout of the tag v$(RELEASE_VERSION)" >&2; exit 2; }
+	@test -z "$$GITHUB_ACTOR" || printenv GH_TOKEN | podman login ghcr.io --username "$$GITHUB_ACTOR" --password-stdin
 	deploy/packages/push.sh 'docker://$(RELEASE_IMAGE)' $(RELEASE_ARCHS:%=$(RELEASE_DIR)/sluice-image-%.tar)
 	gh release create '$(VERSION)' --draft --verify-tag --title 'Sluice $(RELEASE_VERSION)' --notes-file $(RELEASE_DIR)/CHANGES.md $(RELEASE_DIR)/*
 

@@ -26,8 +26,6 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: make release
-      - run: |
-          podman login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          make publish
+      - run: make publish
         env:
           GH_TOKEN: ${{ github.token }}
