@@ -40,6 +40,7 @@ var (
 	cpuOrigin       = measured(2.3, "us", "of that CPU: broker, parse, gather and encode", byMillion)
 	gatherBusy      = measured(250, "ms", "interval between blocks per node and shard at the capacity", byMillion)
 	cpuSync         = measured(200, "us", "CPU per sync under a light load, with its network writes and wake-ups", byBudget)
+	cpuWakeUp       = measured(90, "us", "CPU to wake an idle node for a message, fitted", byBudget)
 	cpuSocket       = measured(33, "us", "broker CPU per message with one in flight per connection", byScale)
 	cpuMergedBlock  = measured(70, "us", "CPU of all nodes per block that shares an entry, fitted to 9 nodes", byScale)
 	mergeShare      = measured(0.5, "times", "share of the other nodes' blocks that join an entry, fitted to 9 nodes", byScale)

@@ -169,7 +169,9 @@ func (c Config) compactions(l layout) float64 {
 func (c Config) busyCores(l layout, b batching) float64 {
 	smaller := (b.cpu() - c.batching(l, c.gatherMax()).cpu()) * l.share / measuredReplicas
 	c.Zones = 1 // none is lost
-	return c.cores(l).Sum() + smaller + c.syncs(l, b)*cpuSync/1e6
+	busy := c.cores(l).Sum() + smaller + c.syncs(l, b)*cpuSync/1e6
+	wakeUps := c.messages() * float64(c.Direct) / float64(l.nodes) * max(0, 1-busy) // messages that find the node idle
+	return busy + wakeUps*cpuWakeUp/1e6
 }
 
 // finestBatching is the most blocks and entries that nodes with so many cores can make. Bytes are planned for that.

@@ -192,6 +192,31 @@ func TestModelAgreesWithTheRunOnNineNodes(t *testing.T) {
 	}
 }
 
+// The figures are those of make bench-budget and sluice bench million on the EPYC, with 52 bytes of TCP/IP per write.
+func TestModelAgreesWithTheRunsOnThreeNodes(t *testing.T) {
+	agrees := func(name string, planned, measured float64) {
+		t.Logf("%s: %.2f times the measurement", name, planned/measured)
+		if math.Abs(planned/measured-1) > 0.3 {
+			t.Errorf("%s: %.2f, measured %.2f", name, planned, measured)
+		}
+	}
+	for budget, run := range map[string]struct{ cores, syncs, bytes float64 }{
+		"4ms":  {1.01, 2700, 1_078_000},
+		"50ms": {0.39, 148, 479_000},
+	} {
+		p := mustPlan(t, "--devices 10k --direct 100% --shards 24 --latency-budget "+budget)
+		agrees(budget+", cores", 3*p.Node.BusyCores, run.cores)
+		agrees(budget+", syncs", 3*p.Node.IOPSUsed[0].Value, run.syncs)
+		agrees(budget+", traffic", float64(p.Network.BetweenZones), run.bytes)
+	}
+	p := mustPlan(t, "--devices 1M --direct 0.5% --per-gateway 1000 --shards 24")
+	c, l := p.Config, layout{nodes: 3, shards: 24, groups: 24, share: 1}
+	cores := p.Node.CoresUsed
+	agrees("a million, cores before the first compaction", 3*cores[:len(cores)-1].Sum(), 1.59)
+	agrees("a million, memory", 3*p.Node.MemoryUsed.Sum(), 9.4*gib)
+	agrees("a million, traffic without spare cores", float64(c.network(l, c.finestBatching(l, 0), 2).BetweenZones), 39.6*c.messages())
+}
+
 func TestAdviceOnShardsHolds(t *testing.T) {
 	setCPU(t)
 	const fleet = "--devices 100M --retention 1d "
