@@ -54,6 +54,9 @@ const (
 	saturatedSyncs             = 30
 	fullEntryCost              = 2500 * time.Microsecond // MessageCost of a nearly full block
 
+	// usableShare of the available CPU time can be sustained. Beyond it, queues do not recover from flushes and snapshots.
+	usableShare = 0.88
+
 	// originShare of the work on a message is done by the node that receives it.
 	originShare = 0.15
 )
@@ -94,6 +97,7 @@ func cpuUsage(from, to *Sample, seconds float64) Usage {
 	if from.Idle >= 0 && to.Idle >= from.Idle {
 		available = min(available, used+(to.Idle-from.Idle).Seconds()/float64(max(1, to.Colocated)))
 	}
+	available *= usableShare
 	cost := (to.MessageCost - from.MessageCost).Seconds()
 	messages := cost * messageWeight
 	publishes := float64(to.Publishes-from.Publishes) * publishWeight.Seconds()

@@ -36,12 +36,12 @@ func TestHeadroomNamesTheScarcestResource(t *testing.T) {
 		now, after float64
 	}{
 		"small batches":          {Sample{CPU: 1000 * ms, Idle: 1000 * ms, MessageCost: 60 * ms, Entries: 9000, Syncs: 2000}, CPU, 0.93, 0.93},
-		"full batches":           {Sample{CPU: 1000 * ms, Idle: 1000 * ms, MessageCost: 900 * ms, Entries: 300, Syncs: 80}, CPU, 0.5, 0.46},
-		"direct clients":         {Sample{CPU: 1000 * ms, Idle: 1000 * ms, MessageCost: 200 * ms, Publishes: 30_000}, CPU, 0.5, 0.3},
-		"work without a counter": {Sample{CPU: 1800 * ms, Idle: 200 * ms, Entries: 10, Syncs: 110}, CPU, 0.1, 0.1},
-		"a quota":                {Sample{CPU: 1500 * ms, Idle: time.Minute}, CPU, 0.25, 0.25},
-		"a busy neighbor":        {Sample{CPU: 300 * ms, Idle: 100 * ms}, CPU, 0.25, 0.25},
-		"a shared machine":       {Sample{CPU: 500 * ms, Idle: 500 * ms, Colocated: 3}, CPU, 0.25, 0.25},
+		"full batches":           {Sample{CPU: 1000 * ms, Idle: 1000 * ms, MessageCost: 900 * ms, Entries: 300, Syncs: 80}, CPU, 0.44, 0.4},
+		"direct clients":         {Sample{CPU: 1000 * ms, Idle: 1000 * ms, MessageCost: 200 * ms, Publishes: 30_000}, CPU, 0.43, 0.21},
+		"work without a counter": {Sample{CPU: 1800 * ms, Idle: 200 * ms, Entries: 10, Syncs: 110}, CPU, 0.02, 0.02},
+		"a quota":                {Sample{CPU: 1500 * ms, Idle: time.Minute}, CPU, 0.15, 0.15},
+		"a busy neighbor":        {Sample{CPU: 300 * ms, Idle: 100 * ms}, CPU, 0.15, 0.15},
+		"a shared machine":       {Sample{CPU: 500 * ms, Idle: 500 * ms, Colocated: 3}, CPU, 0.15, 0.15},
 		"memory":                 {Sample{Memory: 1.1, Connections: 0.2}, Memory, 0, 0},
 		"connections":            {Sample{Memory: 0.2, Connections: 0.4}, Connections, 0.6, 0.4},
 		"rows":                   {Sample{RowWrites: 4000 * ms, Leaders: 8}, Database, 0.5, 0.5},
