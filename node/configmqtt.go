@@ -40,7 +40,7 @@ type MQTTConfig struct {
 	// balancers (350 s timeout on AWS), but wake the device's radio.
 	TCPKeepAlive time.Duration `yaml:"tcp_keep_alive" range:"10s to 2h" zero:"none"`
 	// Target commit latency under overload. Excess telemetry waits in the broker so that commands and alarms overtake it,
-	// at [some cost in throughput](benchmarks.md#commands-under-overload). The effective target is at least twice the
+	// at [some cost in throughput](../../pubsub/DESIGN.md#commands-under-overload). The effective target is at least twice the
 	// fastest commit.
 	CommitTarget time.Duration `yaml:"commit_target" range:"5ms to 5s" zero:"none"`
 }

@@ -3,5 +3,5 @@
 //	make edge-demo
 //	make bench-edge ONLY=uplink,drain ARGS='-backlog 100000'
 //
-// The parts are demo, uplink, idle, drain, memory and flash. docs/reference/benchmarks.md has their methods and results.
+// The parts are demo, uplink, idle, drain, memory and flash. internal/edge/DESIGN.md has their methods and results.
 package main
