@@ -58,11 +58,12 @@ func TestRollingUpgradeDrill(t *testing.T) {
 			r := startRolling(t, 24, nil, url)
 			r.upAndBack()
 			r.finish()
-			if longest := r.judge(); longest > time.Second {
-				t.Errorf("a device waited %v for an acknowledgement, want a second at most", longest)
-			}
+			r.judge()
+			r.wantShortWaits()
 		})
 	}
+	t.Run("timescaledb-converted", testRollbackAfterConversion)
+	t.Run("timescaledb-unconverted", testFinishBeforeConversion)
 	t.Run("kill", func(t *testing.T) {
 		r := startRolling(t, 4, manySnapshots, "")
 		r.signal = "KILL"
@@ -82,6 +83,8 @@ type rolling struct {
 	signal  string
 	fleet   []*bench.Survivor
 	stop    func()
+
+	afterRoll func() // optional checks
 }
 
 // releaseBefore is its binary.
@@ -101,16 +104,31 @@ func releaseBefore(t *testing.T) string {
 
 func startRolling(t *testing.T, shards uint32, environ []string, database string) *rolling {
 	t.Helper()
+	r := startIdleRolling(t, shards, environ, database)
+	r.startFleet(shards)
+	return r
+}
+
+func startIdleRolling(t *testing.T, shards uint32, environ []string, database string) *rolling {
+	t.Helper()
 	r := &rolling{t: t, old: releaseBefore(t), environ: environ, signal: "TERM"}
 	r.c = start(t, func(o *devcluster.Options) {
 		o.Binary, o.Shards, o.Environ, o.Database, r.dir = r.old, shards, environ, database, o.Dir
 	})
+	return r
+}
+
+// startFleet starts a device on each shard. Every second one sends no timestamps, so that its readings are current.
+func (r *rolling) startFleet(shards uint32) {
+	t := r.t
+	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	addrs := mqttAddrs(r.c)
 	for i := 0; len(r.fleet) < int(shards); i++ {
 		if device, at := fmt.Sprint("roller-", i), len(r.fleet)%len(addrs); int(telemetry.ShardOf(device, shards)) == len(r.fleet) {
 			s := &bench.Survivor{Addrs: append(addrs[at:len(addrs):len(addrs)], addrs[:at]...), Device: device, Window: 2, Pause: 25 * time.Millisecond}
+			s.NoTime = len(r.fleet)%2 == 1
 			r.fleet = append(r.fleet, s)
 			wg.Go(func() { s.Run(ctx, settleMax) })
 		}
@@ -121,7 +139,6 @@ func startRolling(t *testing.T, shards uint32, environ []string, database string
 	}
 	t.Cleanup(r.stop)
 	goesOn(t, r.fleet)
-	return r
 }
 
 // run runs a command of either release against a node.
@@ -151,6 +168,9 @@ func (r *rolling) roll(refusal string, args ...string) {
 	}
 	r.t.Logf("after %v, longest wait of a device so far %v:\n%s", time.Since(began).Round(100*time.Millisecond), r.longest(), out)
 	goesOn(r.t, r.fleet)
+	if r.afterRoll != nil {
+		r.afterRoll()
+	}
 }
 
 // upAndBack leaves all nodes at this release, and the upgrade not finished.
@@ -269,8 +289,15 @@ func (r *rolling) longest() (d time.Duration) {
 	return d.Round(time.Millisecond)
 }
 
-// judge ends the load, wants every acknowledged message stored once, and returns the longest wait of a device.
-func (r *rolling) judge() time.Duration {
+func (r *rolling) wantShortWaits() {
+	r.t.Helper()
+	if longest := r.longest(); longest > time.Second {
+		r.t.Errorf("a device waited %v for an acknowledgement, want a second at most", longest)
+	}
+}
+
+// judge ends the load, and wants every acknowledged message stored once.
+func (r *rolling) judge() {
 	r.t.Helper()
 	r.stop()
 	judge(r.t, r.c, r.fleet)
@@ -281,5 +308,4 @@ func (r *rolling) judge() time.Duration {
 			r.t.Errorf("%s: %d sent, %d acknowledged", s.Device, s.Sent(), s.Acked())
 		}
 	}
-	return r.longest()
 }
