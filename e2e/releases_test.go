@@ -156,6 +156,9 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 	if level >= feature.Alerting {
 		wantAlerting(t, b)
 	}
+	if level >= feature.Version11 {
+		wantVersion11(t, b)
+	}
 }
 
 // subscribed is what mosquitto_sub prints.
@@ -230,6 +233,9 @@ func TestMakeReleaseData(t *testing.T) {
 	makeFleet(t, a)
 	if st.FeatureLevel >= feature.Marks {
 		makeMarks(t, a)
+	}
+	if st.FeatureLevel >= feature.Version11 {
+		makeVersion11(t, a) // before the feed has a consumer, which would keep readings from expiring
 	}
 	if st.FeatureLevel >= feature.Analytics {
 		makeAnalytics(t, a)
