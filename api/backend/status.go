@@ -88,7 +88,7 @@ func (b *Backend) ClusterID() string { return b.Deps.ClusterID() }
 // Status implements api.Cluster.
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	st := b.Meta.State()
-	views, err := b.Shards.Status(ctx, false)
+	views, err := settledViews(ctx, b.Shards, st)
 	if err != nil {
 		return api.Status{}, err
 	}

@@ -1,0 +1,38 @@
+package backend
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/shard/rpc"
+)
+
+const (
+	transferTimeout = time.Second
+	transferRetry   = 100 * time.Millisecond
+)
+
+// settledViews returns the status of all replicas by peer. It waits briefly for leadership transfers,
+// which are routine and must not raise the alarm for shards without a leader.
+func settledViews(ctx context.Context, shards replicas, st *meta.State) (map[string][]rpc.ReplicaStatus, error) {
+	deadline := time.Now().Add(transferTimeout)
+	for {
+		last := time.Now().After(deadline)
+		views, err := shards.Status(ctx, false)
+		if err != nil || last || !transferring(st, views) || !retry.Wait(ctx, transferRetry) {
+			return views, err
+		}
+	}
+}
+
+// transferring reports whether a shard has no leader although all its nodes respond.
+func transferring(st *meta.State, views map[string][]rpc.ReplicaStatus) bool {
+	silent := func(r api.Replica) bool { return len(views[st.Nodes[r.Node].Peer()]) == 0 }
+	return slices.ContainsFunc(View(st, views), func(s api.Shard) bool {
+		return s.Leader == "" && !slices.ContainsFunc(s.Replicas, silent)
+	})
+}
