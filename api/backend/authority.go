@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -93,7 +94,11 @@ func (b *Backend) ReplaceAuthority(ctx context.Context, req api.ReplacementReque
 	if err != nil {
 		return refused(err)
 	}
-	return b.inForce(ctx, authority.Kind)
+	if err := b.inForce(ctx, authority.Kind); err != nil || step != authority.Switch {
+		return err
+	}
+	// A finish that follows at once would remove the CA of the certificates that the nodes still present.
+	return retry.Sleep(ctx, nodecert.SwitchTime)
 }
 
 // away are the nodes of the cluster that do not run.

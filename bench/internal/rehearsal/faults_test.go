@@ -79,9 +79,7 @@ func (r *rehearsal) rotateCA(ctx context.Context) error {
 			return err
 		}
 		r.distributeCA()
-		if step == "begin" { // the backup command reads the CA when it starts, and the agent gets it over its uplink
-			r.stopBackups()
-			r.startBackups()
+		if step == "begin" { // the agent gets the new CA over its uplink
 			time.Sleep(max(10*time.Second, r.share(2)))
 		}
 	}

@@ -34,11 +34,10 @@ type production struct {
 	journal  *journal
 	database *database // without a URL for the embedded store
 
-	bucket      *s3test.Server
-	lake        *lake
-	pager       *pager
-	edge        *devedge.Agent
-	stopBackups func()
+	bucket *s3test.Server
+	lake   *lake
+	pager  *pager
+	edge   *devedge.Agent
 }
 
 func newProduction(t *testing.T, cfg config) *production {
@@ -200,7 +199,7 @@ func (p *production) backupInterval() time.Duration { return min(time.Minute, p.
 func (p *production) startBackups() {
 	log, err := os.OpenFile(p.path("backup.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	must(p.t, err)
-	p.stopBackups = background(p.t, func(ctx context.Context) {
+	background(p.t, func(ctx context.Context) {
 		defer log.Close()
 		cmd := p.command(ctx, "backup", "create", repository, "--every", p.backupInterval().String(), "--keep", "30d")
 		cmd.Stderr = log

@@ -7,10 +7,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // CertCmd is the command "sluice cert".
@@ -148,12 +146,6 @@ func (c *authorityReplaceCmd) Run(ctx context.Context) error {
 		a, err := cl.ReplaceAuthority(ctx, api.ReplacementRequest{Step: c.Step, AuthorityRequest: own})
 		if err != nil {
 			return err
-		}
-		// A finish that follows at once would remove the CA of the certificates that the nodes still present.
-		if c.Step == "switch" {
-			if err := retry.Sleep(ctx, nodecert.SwitchTime); err != nil {
-				return err
-			}
 		}
 		next := map[string]string{
 			"begin":  "distribute the new ca.pem to devices and users (sluice cert authority --pem nodes > ca.pem), then run: sluice cert authority replace switch",
