@@ -146,6 +146,10 @@ func (db *DB) wrote(ctx context.Context, b *telemetry.Batch, err error) error {
 	case errors.As(err, &w):
 		db.m.conflicts.Inc()
 		return err // how a deposed leader finds out: not an illness of the database
+	case errors.Is(err, store.ErrUnclaimed):
+		// Usually the next leader has claimed the shard. Otherwise this leader claims it again, and reports a conflict itself.
+		db.m.conflicts.Inc()
+		return fmt.Errorf("write up to %d: %w", b.To, err)
 	}
 	err = fmt.Errorf("write shard %d up to %d: %w", b.Shard, b.To, explain(err))
 	db.m.writeErrors.Inc()
