@@ -95,6 +95,24 @@ func TestImportedHistoryReachesTheHoursWithATier(t *testing.T) {
 	check("after an import into tiered and earlier hours")
 }
 
+func TestImportedHistoryIsCompressedAfterItsAggregation(t *testing.T) {
+	t.Parallel()
+	url := native(t)
+	cfg := adaptive(url)
+	cfg.LocalRetention = day
+	f := &flushes{t: t, db: open(t, cfg)}
+	setRate(t, f.db, 50_000)
+	f.add(fleet(5, 0, 0, 3, 50, hour0))
+	const due = "select count(*) from sluice_due_chunks(now()) where name = 'telemetry'"
+	if n := one[int](t, url, due); n != 0 {
+		t.Errorf("%d chunks are due during the import", n)
+	}
+	ask[int](t, url, "call sluice_aggregate(0, null)")
+	if one[int](t, url, due) == 0 {
+		t.Error("no chunk is due after the aggregation")
+	}
+}
+
 func TestShortChunksMoveToTheTierByDay(t *testing.T) {
 	t.Parallel()
 	url := native(t)

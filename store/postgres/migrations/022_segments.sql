@@ -275,6 +275,9 @@ begin
         when v.name is not null then '{convert}'
         when c.compressed and upper(c.period) <= ended and sluice_unordered(c.name, c.chunk) then '{compress}'
         when age is null then null
+        -- History is being imported. Compression would block the import, and slow down the aggregation.
+        when c.name = 'telemetry' and exists (select from sluice_stale_hours h
+            where h.invalidated and h.hour >= lower(c.period) and h.hour < upper(c.period)) then null
         when not c.compressed and upper(c.period) <= ended - least(l.chunk, case
             when upper(c.period) - lower(c.period) < least(l.chunk_max, '1 day') then upper(c.period) - lower(c.period)
         end) then '{compress}'
