@@ -76,7 +76,7 @@ func (d *database) copy(t *testing.T) {
 		_, err := conn.Exec(context.Background(), "drop database if exists "+name+"_rehearsal with (force)")
 		must(t, err)
 	})
-	// An interrupted job would count as crashed, and rest for five minutes.
+	// Pausing cancels the running jobs. Terminated ones would count as crashed, and rest for five minutes.
 	d.withTimescale(t, `create table paused as select job_id from timescaledb_information.jobs where scheduled;
 		select alter_job(job_id, scheduled => false) from paused`)
 	must(t, await(t.Context(), 10*time.Minute, func() error {
