@@ -3,6 +3,7 @@ package shard
 import (
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -166,12 +167,17 @@ func TestFollowerThatWasCutOffUnseatsNobody(t *testing.T) {
 	c := newPausableCluster(t, 3, 1)
 	p := c.publisher(0)
 	p.publish(1)
-	leader := c.awaitLeader(0)
-	follower := c.nodes[0]
-	if follower == leader {
-		follower = c.nodes[1]
-	}
-	term := leader.status(0).Term
+	leader, follower := c.nodes[0], c.nodes[1]
+	var term uint64
+	// On a busy machine, a campaign from the start can still be queued on a follower.
+	eventually(t, "all nodes follow the preferred one", func() bool {
+		want := leader.status(0)
+		term = want.Term
+		return !slices.ContainsFunc(c.nodes, func(n *testNode) bool {
+			got := n.status(0)
+			return got.Leader != leader.peer || got.Term != term || got.Applied < want.Applied
+		})
+	})
 	follower.gate.shut()
 	eventually(t, "the follower gives its leader up", func() bool { return follower.status(0).Leader == "" })
 	time.Sleep(2 * electionTimeout) // in which it would stand for election, again and again

@@ -112,7 +112,8 @@ func (rt *Runtime) elect(ctx context.Context, now time.Time) (led bool) {
 	}
 	known := rt.leaders(ctx, lost)
 	for _, r := range lost {
-		if nobodyLeads(len(r.Voters()), rt.cfg.Self, known[r.spec.Group]) {
+		// An election may have begun or ended while the peers were asked.
+		if nobodyLeads(len(r.Voters()), rt.cfg.Self, known[r.spec.Group]) && r.candidate(time.Now()) {
 			r.Campaign()
 			r.mu.Lock()
 			r.election = r.election.campaigned(now, rt.cfg.ElectionTimeout)

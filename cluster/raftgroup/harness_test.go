@@ -62,6 +62,7 @@ type testNode struct {
 	deaf      atomic.Bool // it is not told of peers that are down
 	unsaved   atomic.Bool // no snapshot can be taken
 	respond   atomic.Pointer[func(ctx context.Context) ([]byte, error)]
+	answered  atomic.Pointer[func()] // runs before the runtime gets the answer of a peer
 
 	mu      sync.Mutex // over opening and closing
 	replica atomic.Pointer[Replica]
@@ -138,6 +139,9 @@ func (n *testNode) start() {
 func (n *testNode) ask(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	if f := n.respond.Load(); f != nil {
 		return (*f)(ctx)
+	}
+	if f := n.answered.Load(); f != nil {
+		defer (*f)()
 	}
 	return n.mux.Call(ctx, peer, frameRaft, 0, request)
 }

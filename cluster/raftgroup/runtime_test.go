@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -320,6 +321,25 @@ func TestTransferThatNeverEndsIsEndedByAnotherRaft(t *testing.T) {
 		c.write(3)
 		if got := n.opened.Load(); got != 2 {
 			t.Errorf("it was opened %d times", got)
+		}
+	})
+}
+
+func TestLateAnswersDoNotUnseatANewLeader(t *testing.T) {
+	inBubble(t, 3, func(c *testCluster) {
+		var winner atomic.Pointer[testNode]
+		for _, n := range c.nodes {
+			n.answered.Store(new(func() {
+				time.Sleep(20 * time.Millisecond) // for the other answer
+				if rival := c.others(n)[0]; winner.CompareAndSwap(nil, rival) {
+					rival.raft().Campaign()
+				}
+				time.Sleep(50 * time.Millisecond)
+			}))
+		}
+		time.Sleep(testTimeout)
+		if leader := c.leader(); leader != winner.Load() {
+			c.t.Errorf("%s has replaced the winner of the first election", leader.peer)
 		}
 	})
 }
