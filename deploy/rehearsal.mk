@@ -12,9 +12,10 @@ rehearse = cd bench/internal/rehearsal && CI=1 \
 rehearsal: ## run all parts of production at once, with faults; report in bin/rehearsal.html (DEVICES=100000 DURATION=75m INTERVAL=30s DATABASE=superuser's URL)
 	@$(call rehearse,TestRehearsal)
 
-rehearsal-short: DEVICES ?= 1000
+# The log levels off at 11 MiB. A slower fleet would reach that only at the end.
+rehearsal-short: DEVICES ?= 300
 rehearsal-short: DURATION ?= 3m
-rehearsal-short: INTERVAL ?= 1s
+rehearsal-short: INTERVAL ?= 100ms
 rehearsal-short: SHARDS ?= 6
 rehearsal-short: ## the same in a few minutes, on an idle machine (SABOTAGE=1 shows that the checks can fail)
 	@$(call rehearse,TestRehearsal)

@@ -205,8 +205,8 @@ func (c *cluster) healthy(ctx context.Context) error {
 // stored fails while a message waits for its flush.
 func (c *cluster) stored(ctx context.Context) error {
 	ledger, err := c.api.Ledger(ctx)
-	if t := ledger.Totals; err == nil && t.Pending+t.Quarantined > 0 {
-		err = fmt.Errorf("%d messages are pending and %d quarantined", t.Pending, t.Quarantined)
+	if pending := ledger.Totals.Pending; err == nil && pending > 0 {
+		err = fmt.Errorf("%d messages are pending", pending)
 	}
 	return err
 }

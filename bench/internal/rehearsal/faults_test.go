@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"syscall"
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -129,6 +130,8 @@ func (r *rehearsal) restore(ctx context.Context) error {
 		must(r.t, spare.Nodes()[0].Terminate())
 		r.write("spare.log", readFile(r.t, spare.path("n0.log")))
 	}()
+	// In production, the spare node has a machine of its own.
+	must(r.t, syscall.Setpriority(syscall.PRIO_PGRP, spare.Nodes()[0].PID, 10))
 	spare.environ = r.environ
 	spare.ca = r.write("both.pem", readFile(r.t, spare.ca)+readFile(r.t, r.ca))
 	if _, err := spare.try(ctx, "backup", "restore", repository, "--isolated", "--replicas", "1", "--secret-file", r.path("authority/secret")); err != nil {

@@ -29,9 +29,13 @@ type journal struct {
 	episodes  []episode
 }
 
+// add also prints the first incident of a series, so that a failing run can be stopped early.
 func (j *journal) add(i incident) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if !slices.ContainsFunc(j.incidents, func(old incident) bool { return old.kind == i.kind && i.at.Sub(old.at) < time.Minute }) {
+		say("%s: %.200s", i.kind, i.text)
+	}
 	j.incidents = append(j.incidents, i)
 }
 

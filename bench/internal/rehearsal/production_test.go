@@ -114,7 +114,7 @@ func (p *production) write(name, text string) string {
 }
 
 func (p *production) registerDevices() {
-	lines := []string{"device"}
+	lines := []string{"device", faultyID}
 	for id := range connections(&p.routine) {
 		if id != edgeClient {
 			lines = append(lines, id)

@@ -30,6 +30,7 @@ func TestRehearsal(t *testing.T) {
 	r.lake.consume(t, r.journal, sunk.addRecord)
 	stopMonitor := background(t, r.monitor)
 	viewer := r.openDashboards()
+	faulty := r.startFaultyDevice()
 
 	if cfg.sabotage {
 		r.damage()
@@ -41,11 +42,13 @@ func TestRehearsal(t *testing.T) {
 	r.quiet = time.Now()
 	time.Sleep(max(r.share(40), time.Until(r.fleet.routine.Start.Add(cfg.duration))))
 	viewer.stop()
+	faulty.stop()
 	r.check("Every message is acknowledged", func(context.Context) (_ string, err error) {
 		r.end, err = r.fleet.finish()
 		return report.Number(r.minute(r.end)) + " minutes", err
 	})
 
+	r.check("Invalid messages are quarantined", faulty.checkQuarantine)
 	r.checkOutcome(sunk)
 	stopMonitor()
 	r.checkResources()
