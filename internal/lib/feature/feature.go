@@ -90,7 +90,7 @@ var brings = map[uint32]string{
 	Efficiency: "less CPU time and memory in large fleets",
 	Tiering:    "history in object storage",
 	Detection:  "better anomaly detection, comparisons with peers, CoAP",
-	Version11:  "batched database writes, stricter conditions for the actions of rules",
+	Version11:  "sensor declarations, owners of settings, closed clusters, limited tokens, batched database writes, stricter conditions for the actions of rules",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
