@@ -62,6 +62,7 @@ func TestTheGuideLeadsToAClosedCluster(t *testing.T) {
 	shell(". cluster/env; SLUICE_TOKEN= sluice query freezer-1", false, "401")
 	shell(strings.Replace(steps[4], `-i freezer-1 -u freezer-1 -P "$TOKEN"`, "", 1), false, "Refused")
 	shell(steps[1], true, "already exists")
+	shell("echo '# edited' >>cluster/n1/sluice.yaml\n"+steps[1], true, "sluice.yaml differs from your copy")
 	shell("mv cluster first\n"+block, false, "belongs to another node")
 }
 

@@ -16,6 +16,13 @@ if [ ! -e "$1/node.json" ]; then
 elif ! cmp -s "$new/node.pem" /etc/sluice/node.pem; then
 	echo "$1 belongs to another node: nothing was changed on this machine" >&2
 	exit 1
+else
+	find "$new" -type f | while read -r file; do
+		installed=/etc/sluice${file#"$new"}
+		if ! cmp -s "$file" "$installed"; then
+			echo "warning: $installed differs from your copy and was not replaced: update it on the machine, then restart the node" >&2
+		fi
+	done
 fi
 systemctl enable --now sluice >&2
 for _ in $(seq 120); do
