@@ -430,3 +430,17 @@ func TestLargeFleetWithARandomClock(t *testing.T) {
 	w.sameScan(devices, math.MinInt64, math.MaxInt64)
 	w.sameFeed()
 }
+
+func TestFormerLeaderDoesNotReportItsFailures(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	worker := w.replicas[0].worker
+	leads := true
+	worker.Catalogs = Database{Leads: func() bool { return leads }}
+	for range 2 {
+		worker.report(0, errors.New("shard 2 has no leader"))
+	}
+	w.wantAlarm(alarm.TierFailing, "no leader")
+	leads = false
+	w.wantAlarm("", "")
+}

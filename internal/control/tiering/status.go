@@ -79,12 +79,14 @@ func (w *Worker) Alarms() (out []alarm.Alarm) {
 			return []alarm.Alarm{alarm.New(alarm.TierFailing, "", err.Error())}
 		}
 	}
+	led := w.Catalogs.Led()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var failure error
 	for _, id := range slices.Sorted(maps.Keys(w.shards)) {
 		s := w.shards[id]
-		if s.failures > 1 { // a single one may be an election
+		// A single failure may be an election, and a former leader cannot retry.
+		if s.failures > 1 && slices.Contains(led, id) {
 			failure = cmp.Or(failure, s.failure)
 		}
 		for _, a := range s.alarms {
