@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -45,6 +46,8 @@ type expectedQuery struct {
 	store.Query
 	before int
 	step   int64 // microseconds; 0 keeps all
+
+	declared sensor.Declaration
 }
 
 func (p *params) expected() (q expectedQuery) {
@@ -83,6 +86,9 @@ func (s *Server) getExpected(ctx context.Context, p *params) (list ExpectedList,
 		return list, err
 	}
 	defer release()
+	if q.declared, err = s.declarationOf(ctx, q.Device, q.Sensor); err != nil {
+		return list, err
+	}
 	if r == nil {
 		if r, err = s.beginRerun(ctx, &q); err != nil {
 			return list, err
@@ -123,7 +129,7 @@ func (s *Server) beginRerun(ctx context.Context, q *expectedQuery) (*rerun, erro
 	}
 	r.whole = len(points) <= history
 	for _, p := range slices.Backward(points[min(q.before, len(points)):]) {
-		r.step(&p)
+		r.step(&p, &q.declared)
 	}
 	return r, nil
 }
@@ -149,7 +155,7 @@ func (s *Server) continueRerun(ctx context.Context, q *expectedQuery, r *rerun, 
 			if !out.room(points[i].Time) {
 				return true, nil
 			}
-			out.add(r.step(&points[i]))
+			out.add(r.step(&points[i], &q.declared))
 		}
 		if len(points) < page.Limit {
 			return false, nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -40,11 +41,11 @@ func newRerun(alarmsPerMonth float64, sensors int) *rerun {
 }
 
 // step takes the next reading.
-func (r *rerun) step(p *store.Point) ExpectedReading {
+func (r *rerun) step(p *store.Point, declared *sensor.Declaration) ExpectedReading {
 	r.last = *p
 	none := Float(math.NaN())
 	out := ExpectedReading{Time: Time(p.Time), Value: Float(p.Value), Score: p.Score, Expected: none, Low: none, High: none, Warmup: p.Quality&telemetry.QualityWarmup != 0}
-	if p.Quality&telemetry.QualityFuture != 0 { // which the shard has not scored
+	if p.Quality&telemetry.QualityFuture != 0 || declared.IsErrorCode(p.Value) { // which the shard has not scored
 		return out
 	}
 	known := r.monitor.Readings(0) >= bandAfter

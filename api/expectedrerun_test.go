@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -11,7 +12,7 @@ import (
 func TestAnyStateInACursorIsRefusedOrWorks(t *testing.T) {
 	q, r, random := &store.Query{Device: "d", Sensor: "s"}, newRerun(1, 1), rand.New(rand.NewPCG(1, 2))
 	for i := range 500 {
-		r.step(&store.Point{Time: int64(i) * 60e6, Value: random.NormFloat64()})
+		r.step(&store.Point{Time: int64(i) * 60e6, Value: random.NormFloat64()}, &sensor.Declaration{})
 	}
 	good, err := openCursor(cursorExpected, rerunScope(q), r.cursor(q))
 	if err != nil {
@@ -26,7 +27,7 @@ func TestAnyStateInACursorIsRefusedOrWorks(t *testing.T) {
 		if r, err := decodeRerun(q, sealCursor(cursorExpected, rerunScope(q), b)); err == nil {
 			accepted++
 			for i := range 20 {
-				r.step(&store.Point{Time: int64(500+20*i) * 60e6, Value: random.NormFloat64()})
+				r.step(&store.Point{Time: int64(500+20*i) * 60e6, Value: random.NormFloat64()}, &sensor.Declaration{})
 			}
 		}
 	}

@@ -3,8 +3,6 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -18,7 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/model/forecast"
-	"github.com/sluice-iot/sluice/store"
 )
 
 func (s *Server) forecastRoute() {
@@ -83,7 +80,11 @@ func (s *Server) getForecast(ctx context.Context, p *params) (v1.Forecast, error
 	if err != nil {
 		return v1.Forecast{}, err
 	}
-	f, err := forecast.Compute(ctx, storedSeries{s.backend.Reader, device, sensor, end}, options)
+	declared, err := s.declarationOf(ctx, device, sensor)
+	if err != nil {
+		return v1.Forecast{}, err
+	}
+	f, err := forecast.Compute(ctx, &storedSeries{s, device, sensor, declared, end}, options)
 	if short, ok := errors.AsType[*forecast.HistoryError](err); ok && short.Step == 0 && short.Readings == 0 &&
 		!slices.ContainsFunc(d.Latest, func(r Reading) bool { return r.Sensor == sensor }) {
 		return v1.Forecast{}, newProblem(http.StatusNotFound, "device %s has no numeric sensor %.140q", device, sensor)
@@ -94,39 +95,6 @@ func (s *Server) getForecast(ctx context.Context, p *params) (v1.Forecast, error
 		return v1.Forecast{}, err
 	}
 	return ForecastOf(device, sensor, f), nil
-}
-
-// storedSeries is the forecast.Source of a sensor's good numbers before a time.
-type storedSeries struct {
-	reader         Reader
-	device, sensor string
-	end            int64
-}
-
-func (s storedSeries) Latest(ctx context.Context, n int) ([]forecast.Reading, error) {
-	points, err := s.reader.Readings(ctx, store.Query{Device: s.device, Sensor: s.sensor, From: math.MinInt64, To: s.end, Desc: true, Limit: n})
-	if err != nil {
-		return nil, fmt.Errorf("read latest readings: %w", err)
-	}
-	out := make([]forecast.Reading, 0, len(points))
-	for _, p := range slices.Backward(points) {
-		out = append(out, forecast.Reading{Time: p.Time, Value: p.Value})
-	}
-	return out, nil
-}
-
-func (s storedSeries) Buckets(ctx context.Context, from, to int64, step time.Duration) ([]forecast.Bucket, error) {
-	buckets, err := s.reader.Buckets(ctx, store.Aggregate{
-		Device: s.device, Sensor: s.sensor, From: from, To: min(to, s.end), StepMicros: step.Microseconds(), Limit: forecast.HistoryMax,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read history: %w", err)
-	}
-	out := make([]forecast.Bucket, len(buckets))
-	for i, b := range buckets {
-		out[i] = forecast.Bucket{Start: b.Start, Mean: b.Avg(), Last: forecast.Reading{Time: b.LastTime, Value: b.Last}}
-	}
-	return out, nil
 }
 
 // ForecastOf converts a forecast to its wire form.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -42,6 +43,14 @@ func (p *params) oneSensor() string {
 		p.problem("invalid sensor %.140q: a name has up to %d bytes of UTF-8 without control characters", name, telemetry.NameBytesMax)
 	}
 	return name
+}
+
+// declarationOf returns the declaration of a series, which is empty if there is none.
+func (s *Server) declarationOf(ctx context.Context, device, series string) (sensor.Declaration, error) {
+	return s.backend.Sensors.Of(series, func(selector string) (bool, error) {
+		found, err := s.backend.Reader.Devices(ctx, DeviceQuery{IDs: []string{device}, Limit: 1, Where: selector})
+		return len(found) > 0, err
+	})
 }
 
 // mergeSensors reads a page for each sensor and returns the first limit rows of their union. One

@@ -23,7 +23,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -109,19 +108,20 @@ func (d *diagnoses) readDevice(ctx context.Context, facts *diagnosis.Facts) erro
 func (d *diagnoses) describeFacts(ctx context.Context, facts *diagnosis.Facts, device *machine.Device) (err error) {
 	facts.Device = new(describeDevice(device))
 	facts.Holds = map[string]time.Duration{}
-	selected := map[string]bool{"": true}
-	applies := func(s sensor.Declaration) bool {
-		if _, known := selected[s.Devices]; !known {
-			found, failure := d.Shards.Devices(ctx, machine.DeviceQuery{IDs: []string{device.ID}, Limit: 1, Where: s.Devices})
-			selected[s.Devices] = len(found) > 0
-			err = errors.Join(err, failure)
+	selected := map[string]bool{}
+	selects := func(selector string) (bool, error) {
+		if result, known := selected[selector]; known {
+			return result, nil
 		}
-		return selected[s.Devices]
+		found, err := d.Shards.Devices(ctx, machine.DeviceQuery{IDs: []string{device.ID}, Limit: 1, Where: selector})
+		selected[selector] = len(found) > 0
+		return selected[selector], err
 	}
 	for _, r := range facts.Device.AllLatest() {
-		declared := d.Sensors.For([]string{r.Sensor})
-		if i := slices.IndexFunc(declared, applies); i >= 0 && declared[i].MaxHold() > 0 {
-			facts.Holds[r.Sensor] = time.Duration(declared[i].MaxHold()) * time.Microsecond
+		declared, failure := d.Sensors.Of(r.Sensor, selects)
+		err = errors.Join(err, failure)
+		if hold := declared.MaxHold(); hold > 0 {
+			facts.Holds[r.Sensor] = time.Duration(hold) * time.Microsecond
 		}
 	}
 	return err

@@ -115,6 +115,9 @@ func (d *Declaration) AllowsNone(low, high float64) bool {
 	return d.Min != nil && high < *d.Min || d.Max != nil && low > *d.Max || low == high && d.hasCode(low, high)
 }
 
+// IsErrorCode reports whether a number stands for the absence of a value.
+func (d *Declaration) IsErrorCode(value float64) bool { return d.hasCode(value, value) }
+
 func (d *Declaration) hasCode(low, high float64) bool {
 	for _, code := range d.ErrorCodes {
 		narrow := float64(float32(code)) // as a device with 32-bit floats sends it

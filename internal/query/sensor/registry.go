@@ -122,6 +122,24 @@ func (r *Registry) For(sensors []string) (list []Declaration) {
 	return list
 }
 
+// Of returns the declaration of a series, which is empty if there is none. selects reports whether a selector matches the device.
+func (r *Registry) Of(series string, selects func(selector string) (bool, error)) (Declaration, error) {
+	for _, d := range r.For([]string{series}) {
+		if !d.Matches(series) {
+			continue
+		}
+		if d.Devices == "" {
+			return d, nil
+		}
+		if selected, err := selects(d.Devices); err != nil {
+			return Declaration{}, fmt.Errorf("select the devices of sensor %q: %w", d.Sensor, err)
+		} else if selected {
+			return d, nil
+		}
+	}
+	return Declaration{}, nil
+}
+
 // UnitOf returns the unit of a series, or "" if it depends on the device. The list is that of For.
 func UnitOf(list []Declaration, series string) (unit string) {
 	for i := range list {
