@@ -9,7 +9,7 @@ rehearse = cd bench/internal/rehearsal && CI=1 \
 	REHEARSAL_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' REHEARSAL_AGENT='$(abspath $(or $(AGENT),bin/sluice-edge))' \
 	REHEARSAL_REPORT='$(abspath $(or $(REPORT),bin/$@.html))' $(GO) test -vet=off -count 1 -timeout 0 -run '^$(1)$$'
 
-rehearsal: ## run all parts of production at once, with faults; report in bin/rehearsal.html (DEVICES=100000 DURATION=75m INTERVAL=30s DATABASE=superuser's URL)
+rehearsal: ## run all parts of production at once, with faults; report in bin/rehearsal.html (DEVICES=100000 DURATION=75m INTERVAL=60s DATABASE=superuser's URL)
 	@$(call rehearse,TestRehearsal)
 
 # The log levels off at 11 MiB. A slower fleet would reach that only at the end.

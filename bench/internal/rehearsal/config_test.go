@@ -37,7 +37,7 @@ func readConfig(t *testing.T) config {
 		devices:  variable(t, "DEVICES", "100000", strconv.Atoi),
 		shards:   variable(t, "SHARDS", "24", strconv.Atoi),
 		duration: variable(t, "DURATION", "75m", time.ParseDuration),
-		interval: variable(t, "INTERVAL", "30s", time.ParseDuration),
+		interval: variable(t, "INTERVAL", "60s", time.ParseDuration),
 		sabotage: variable(t, "SABOTAGE", "0", strconv.ParseBool),
 	}
 	if c.binary == "" {

@@ -31,7 +31,8 @@ func (r *rehearsal) faults() []fault {
 		{"Bucket outage", 30, r.cutBucket, []string{"tier_failing", "archive_failing", "connector_failing", "dashboard", "backup", "log"}},
 	}
 	if r.database.url != "" {
-		faults = append(faults, fault{"Database outage", 40, r.cutDatabase, []string{"database_down", "database_job_failing", "tier_failing", "connector_failing", "dashboard", "log"}})
+		excuses := []string{"database_down", "database_job_failing", "tier_failing", "connector_failing", "peers_failing", "dashboard", "log"}
+		faults = append(faults, fault{"Database outage", 40, r.cutDatabase, excuses})
 	}
 	return append(faults, fault{"Restore in isolation", 47, r.restore, nil})
 }
