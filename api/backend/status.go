@@ -93,7 +93,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		return api.Status{}, err
 	}
 	seen := map[telemetry.NodeID]gossip.Member{}
-	for _, m := range b.Members() {
+	for _, m := range settledMembers(ctx, b.Members, views) {
 		seen[m.Node] = m
 	}
 	out := api.Status{
