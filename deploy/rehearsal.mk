@@ -5,7 +5,7 @@ rehearsal rehearsal-short rehearsal-capacity: $(if $(BINARY),,build) $(if $(AGEN
 
 # $(call rehearse,TEST)
 rehearse = cd bench/internal/rehearsal && CI=1 \
-	$(foreach name,DEVICES DURATION INTERVAL DATABASE SHARDS SABOTAGE STEP STEPS PORT,REHEARSAL_$(name)='$($(name))') \
+	$(foreach name,DEVICES DURATION INTERVAL DATABASE SHARDS BUSY SABOTAGE STEP STEPS PORT,REHEARSAL_$(name)='$($(name))') \
 	REHEARSAL_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' REHEARSAL_AGENT='$(abspath $(or $(AGENT),bin/sluice-edge))' \
 	REHEARSAL_REPORT='$(abspath $(or $(REPORT),bin/$@.html))' $(GO) test -vet=off -count 1 -timeout 0 -run '^$(1)$$'
 
@@ -17,7 +17,7 @@ rehearsal-short: DEVICES ?= 300
 rehearsal-short: DURATION ?= 3m
 rehearsal-short: INTERVAL ?= 100ms
 rehearsal-short: SHARDS ?= 6
-rehearsal-short: ## the same in a few minutes, on an idle machine (SABOTAGE=1 shows that the checks can fail)
+rehearsal-short: ## the same in a few minutes (BUSY=1 allows for other load; SABOTAGE=1 shows that the checks can fail)
 	@$(call rehearse,TestRehearsal)
 
 rehearsal-capacity: ## the highest rate and the CPU time of that configuration, beside a bare cluster (STEP=2m STEPS=8)

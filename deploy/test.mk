@@ -49,10 +49,11 @@ test-all: test ## make test, then linters, the race detector, deployment, browse
 
 # The end-to-end tests run alone: a cluster costs CPU for as long as it lives, so slowing them down adds work.
 test-extended:
-	@$(call stage,1/3 Test tools and builds); $(submake) test-deps build bin/sluice-mutations
-	@status=0; $(call stage,2/3 Remaining end-to-end tests); $(submake) test-e2e-extended || status=$$?; \
-	$(call stage,3/3 Race detector; deferred tests; deployment; linters); \
+	@$(call stage,1/4 Test tools and builds); $(submake) test-deps build bin/sluice-mutations
+	@status=0; $(call stage,2/4 Remaining end-to-end tests); $(submake) test-e2e-extended || status=$$?; \
+	$(call stage,3/4 Race detector; deferred tests; deployment; linters); \
 	$(submake) -o build test-race test-deferred test-deploy test-monitoring lint || status=$$?; \
+	$(call stage,4/4 Rehearsal of production); $(submake) -o build rehearsal-short BUSY=1 || status=$$?; \
 	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
 
 test-deps: ## install the tools of all tests (Debian packages, npm packages, pandas)

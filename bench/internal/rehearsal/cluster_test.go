@@ -199,6 +199,11 @@ func (c *cluster) healthy(ctx context.Context) error {
 	if err == nil && len(status.Alarms) > 0 {
 		err = fmt.Errorf("alarms remain: %q", status.Alarms)
 	}
+	for _, n := range status.Nodes {
+		if err == nil && n.Backlog == nil {
+			err = fmt.Errorf("%s has not reported its alarms", n.ID)
+		}
+	}
 	return err
 }
 

@@ -18,6 +18,7 @@ type config struct {
 	devices, shards       int
 	duration, interval    time.Duration
 	sabotage              bool
+	busy                  bool // the machine has other load
 }
 
 func variable[T any](t *testing.T, name, fallback string, parse func(string) (T, error)) T {
@@ -39,6 +40,7 @@ func readConfig(t *testing.T) config {
 		duration: variable(t, "DURATION", "75m", time.ParseDuration),
 		interval: variable(t, "INTERVAL", "60s", time.ParseDuration),
 		sabotage: variable(t, "SABOTAGE", "0", strconv.ParseBool),
+		busy:     variable(t, "BUSY", "0", strconv.ParseBool),
 	}
 	if c.binary == "" {
 		t.Skip("make rehearsal runs it")

@@ -77,7 +77,15 @@ func (r *rehearsal) rotateCA(ctx context.Context) error {
 		return err
 	}
 	for _, step := range []string{"begin", "switch", "finish"} {
-		if _, err := r.try(ctx, "cert", "authority", "replace", step); err != nil {
+		replace := func(ctx context.Context) error {
+			_, err := r.try(ctx, "cert", "authority", "replace", step)
+			return err
+		}
+		err := replace(ctx)
+		if err != nil && r.busy { // a step is refused while a node is suspected
+			err = r.await(replace)
+		}
+		if err != nil {
 			return err
 		}
 		r.distributeCA()

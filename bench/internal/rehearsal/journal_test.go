@@ -22,8 +22,23 @@ type episode struct {
 	excuses  []string // kinds of incidents
 }
 
+// starvation reports whether a lack of CPU time can cause an incident in a correct cluster.
+func (i *incident) starvation() bool {
+	switch i.kind {
+	case "node_down", "node_unconnected", "shards_leaderless", "headroom_low", "client", "redelivery":
+		return true
+	case "tier_failing", "peers_failing", "connector_failing": // elections interrupt their jobs
+		return true
+	case "backup", "dashboard", "monitor":
+		return strings.Contains(i.text, "503 Service Unavailable")
+	}
+	return false
+}
+
 // journal collects what goes wrong, and why. It is safe for concurrent use.
 type journal struct {
+	busy bool // excuses starvation
+
 	mu        sync.Mutex
 	incidents []incident
 	episodes  []episode
@@ -76,6 +91,9 @@ func (j *journal) findings() (all []finding) {
 	defer j.mu.Unlock()
 	for _, i := range j.incidents {
 		var cause string
+		if j.busy && i.starvation() {
+			cause = "Busy machine"
+		}
 		for _, e := range j.episodes {
 			if !i.at.Before(e.from) && !i.at.After(e.to) && slices.Contains(e.excuses, i.kind) {
 				cause = e.name

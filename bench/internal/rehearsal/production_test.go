@@ -42,7 +42,7 @@ type production struct {
 
 func newProduction(t *testing.T, cfg config) *production {
 	return &production{
-		t: t, config: cfg, journal: &journal{}, database: startDatabase(t, cfg.server),
+		t: t, config: cfg, journal: &journal{busy: cfg.busy}, database: startDatabase(t, cfg.server),
 		routine: reference.Routine{
 			Devices: cfg.devices, Interval: cfg.interval, Spell: max(50, int(cfg.duration/cfg.interval/3)),
 			HistoryEnd: time.Now().Add(-48 * time.Hour).Truncate(time.Second),

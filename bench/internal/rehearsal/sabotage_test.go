@@ -105,3 +105,13 @@ func TestFaultExcusesOnlyItsOwnIncidents(t *testing.T) {
 		}
 	}
 }
+
+func TestBusyMachineExcusesOnlyStarvation(t *testing.T) {
+	for kind, excused := range map[string]bool{"node_down": true, "rows_lost": false, "exit": false, "log": false, "dashboard": false} {
+		j := journal{busy: true}
+		j.add(incident{kind: kind})
+		if err := j.unexplained(); (err == nil) != excused {
+			t.Errorf("%s: got %v, want excused=%v", kind, err, excused)
+		}
+	}
+}
