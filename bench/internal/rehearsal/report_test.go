@@ -91,7 +91,7 @@ func (r *rehearsal) describe() {
 	r.plot("Time from a message's timestamp to its PUBACK", "ms",
 		r.series("median", func(_, s *sample) float64 { return s.p50 }),
 		r.series("p99", func(_, s *sample) float64 { return s.p99 })).Log = true
-	r.plot("Sink", "records", r.series("delivered", func(_, s *sample) float64 { return s.sunk }))
+	r.plot("Sink", "million records", r.series("delivered", func(_, s *sample) float64 { return s.sunk / 1e6 }))
 	r.plotNodes("CPU", "cores", cpuSeconds, 1)
 	r.plotNodes("Resident memory", "MiB", resident, mib)
 	r.plotNodes("Memory in use", "MiB", liveMemory, mib)
