@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
-
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
@@ -106,44 +103,4 @@ func advice(err error) string {
 		return "allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload, and check for locks"
 	}
 	return archive.Advice(err)
-}
-
-type metrics struct {
-	objects, bytes, rows                  prometheus.Gauge
-	written, rewritten, removed, failures prometheus.Counter
-}
-
-func newMetrics(reg prometheus.Registerer) *metrics {
-	f := promauto.With(reg)
-	gauge := func(name, help string) prometheus.Gauge {
-		return f.NewGauge(prometheus.GaugeOpts{Name: "sluice_tier_" + name, Help: help})
-	}
-	counter := func(name, help string) prometheus.Counter {
-		return f.NewCounter(prometheus.CounterOpts{Name: "sluice_tier_" + name, Help: help})
-	}
-	return &metrics{
-		objects:   gauge("objects", "Tiered objects that this node maintains."),
-		bytes:     gauge("bytes", "Size of the tiered objects that this node maintains."),
-		rows:      gauge("rows", "Rows in the tiered objects that this node maintains."),
-		written:   counter("written_bytes_total", "Bytes uploaded to the tier."),
-		rewritten: counter("rewritten_objects_total", "Objects rewritten for deletions or retention rules."),
-		removed:   counter("removed_objects_total", "Objects removed from the bucket."),
-		failures:  counter("failures_total", "Failed maintenance runs of the tier. The next run resumes the work."),
-	}
-}
-
-type usage struct{ objects, bytes, rows float64 }
-
-func (u *usage) add(c *tier.Catalog) {
-	for _, o := range c.Objects {
-		u.objects++
-		u.bytes += float64(o.Bytes)
-		u.rows += float64(o.Rows)
-	}
-}
-
-func (m *metrics) show(u usage) {
-	m.objects.Set(u.objects)
-	m.bytes.Set(u.bytes)
-	m.rows.Set(u.rows)
 }

@@ -107,6 +107,7 @@ type shardState struct {
 	failure  error
 	failures int // in a row
 	alarms   []alarm.Alarm
+	usage    usage
 }
 
 // damage is a fault in one version of an object, which need not be downloaded again.
@@ -117,10 +118,12 @@ type damage struct {
 
 // New returns a Worker that does nothing until Run. reg may be nil.
 func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, deps Deps) *Worker {
-	return &Worker{
-		Deps: deps, logger: logger, cfg: cfg, metrics: newMetrics(reg), now: time.Now, started: time.Now(),
+	w := &Worker{
+		Deps: deps, logger: logger, cfg: cfg, now: time.Now, started: time.Now(),
 		turn: make(chan struct{}, 1), shards: map[telemetry.ShardID]*shardState{},
 	}
+	w.metrics = newMetrics(reg, w.ledUsage)
+	return w
 }
 
 // Manages reports whether the objects of a shard belong to the tier, and not to the plain archive.
@@ -173,7 +176,6 @@ func (w *Worker) round(ctx context.Context) (more bool) {
 	w.mu.Lock()
 	maps.DeleteFunc(w.shards, func(id telemetry.ShardID, _ *shardState) bool { return !slices.Contains(led, id) })
 	w.mu.Unlock()
-	var total usage
 	for _, id := range led {
 		err := w.run(ctx, id, func(ctx context.Context, j *job) error {
 			err := j.maintain(ctx)
@@ -185,10 +187,9 @@ func (w *Worker) round(ctx context.Context) (more bool) {
 		}
 		w.report(id, err)
 		if c, err := w.Catalogs.Catalog(ctx, id); err == nil {
-			total.add(c)
+			w.recordUsage(id, c)
 		}
 	}
-	w.metrics.show(total)
 	return more
 }
 
