@@ -107,11 +107,15 @@ func (r *rehearsal) rotateCA(ctx context.Context) error {
 }
 
 // loseZone kills the node that the edge agent and the backup command use first.
+// The outage lasts until the node accepts devices. It serves HTTP earlier, while it replays its log.
 func (r *rehearsal) loseZone(context.Context) error {
 	n := r.Nodes()[0]
 	return cmp.Or(n.Kill(), r.outage("node_down"), n.Start(), r.await(func(ctx context.Context) error {
-		_, err := r.metrics(ctx, n)
-		return err
+		conn, err := r.dial(ctx, n.MQTT, faultyID)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
 	}))
 }
 
