@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,9 +22,19 @@ import (
 // and as a kill without the last marker would.
 func smallLog(t *testing.T, config func(vfs.FS) Config) (closed, killed *vfs.Mem, before, after model) {
 	t.Helper()
+	// In real time, a pause between two commits writes a marker, which rotates a segment this small.
+	synctest.Test(t, func(t *testing.T) {
+		closed, killed, before, after = writeSmallLog(t, config)
+	})
+	return closed, killed, before, after
+}
+
+func writeSmallLog(t *testing.T, config func(vfs.FS) Config) (closed, killed *vfs.Mem, before, after model) {
+	t.Helper()
 	fs := vfs.NewMem()
 	cfg := config(fs)
 	cfg.SegmentBytes = 8 << 10
+	cfg.Linger = -1 // it spins, which stops virtual time
 	l := mustOpen(t, cfg)
 	m := model{}
 	do := func(s step) {
@@ -280,7 +291,13 @@ func verifyNamesEveryDamagedSegment(t *testing.T, config func(vfs.FS) Config) {
 		t.Fatalf("verify of a good log: %+v, %v", rep, err)
 	}
 	for _, name := range []string{segmentName(1), segmentName(2)} {
-		_ = closed.Mutate("wal/"+name, func(b []byte) []byte { b[headerBytes+100] ^= 1; return b })
+		err := closed.Mutate("wal/"+name, func(b []byte) []byte {
+			b[headerBytes+100] ^= 1
+			return b
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 	rep, err = verify(closed, ".", testKeys...) // the node's directory finds the folder
 	var c *CorruptError

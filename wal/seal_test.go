@@ -272,8 +272,9 @@ func TestKeysDoNotPrint(t *testing.T) {
 	k := Key(bytes.Repeat([]byte{0xab}, keyBytes))
 	var out bytes.Buffer
 	slog.New(slog.NewTextHandler(&out, nil)).Info("x", "key", k)
+	_, logged, _ := strings.Cut(out.String(), " ") // the timestamp can contain 171, which is 0xab
 	j, _ := json.Marshal(Config{Keys: []Key{k}}.Keys)
-	for _, s := range []string{fmt.Sprint(k), fmt.Sprintf("%+v %#v %s %q", k, k, k, k), string(j), out.String()} {
+	for _, s := range []string{fmt.Sprint(k), fmt.Sprintf("%+v %#v %s %q", k, k, k, k), string(j), logged} {
 		if strings.Contains(strings.ToLower(s), "abab") || strings.Contains(s, "171") {
 			t.Errorf("a key prints itself: %s", s)
 		}
