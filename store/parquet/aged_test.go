@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestYearOldStoreOpensWholeAndReadsOnlyRecentFiles(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const days = 365
 	dir := t.TempDir()

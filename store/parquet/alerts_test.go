@@ -6,6 +6,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/internal/storage/alertquery/alerttest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -17,6 +18,7 @@ func compareAlerts(t *testing.T, s *Store, want []telemetry.Anomaly) {
 }
 
 func TestAlertsSurviveCompactionAndFollowDeletion(t *testing.T) {
+	testenv.Long(t)
 	flushes := alerttest.Flushes()
 	for n := uint64(len(flushes)); n < 40; n++ {
 		flushes = append(flushes, fleet(1, n, n+1, 1, 1, t0+int64(n)))
@@ -35,6 +37,7 @@ func TestAlertsSurviveCompactionAndFollowDeletion(t *testing.T) {
 }
 
 func TestAlertsAreFoundInFilesWithoutAnIndex(t *testing.T) {
+	testenv.Long(t)
 	flushes := alerttest.Flushes()[:6]
 	s := storeWith(t, flushes...)
 	for _, seg := range s.index.segments(1) {

@@ -18,6 +18,7 @@ import (
 	pq "github.com/parquet-go/parquet-go"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -186,6 +187,7 @@ func give(t testing.TB, from, to *Store, shard telemetry.ShardID, r Range) {
 }
 
 func TestPeersServeEachOtherWhateverTheyCompacted(t *testing.T) {
+	testenv.Long(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 8 {
 		a, b := newStore(t), newStore(t)
@@ -238,6 +240,7 @@ func days(t testing.TB, s *Store, shard telemetry.ShardID, n int) {
 }
 
 func TestRetentionIsTheSameHoweverFilesWereCompacted(t *testing.T) {
+	testenv.Long(t)
 	cfg := Config{Retention: 240 * time.Hour}
 	var stores []*Store
 	for range 2 {

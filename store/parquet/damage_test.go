@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -25,6 +26,7 @@ func flip(t testing.TB, path string, data []byte, at int) {
 }
 
 func TestEveryFlippedBitIsFoundAndNeverGivesOtherRows(t *testing.T) {
+	testenv.Long(t)
 	s := newStore(t)
 	b := fleet(1, 0, 9, 4, 12, t0)
 	seg, err := s.Write(t.Context(), b)

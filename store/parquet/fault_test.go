@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -155,6 +156,7 @@ func (c *scenario) check(t testing.TB, disk *vfs.Mem, p *promises) error {
 // TestFaultAtEveryOperationLosesNothingPromised fails one operation after the
 // other; the store goes on and the same calls succeed afterwards.
 func TestFaultAtEveryOperationLosesNothingPromised(t *testing.T) {
+	testenv.Long(t)
 	c := newScenario(t)
 	for _, fault := range []error{syscall.EIO, syscall.ENOSPC} {
 		for n := 1; ; n++ {
@@ -243,6 +245,7 @@ func powerLosses(t *testing.T, disk *vfs.Mem) (losses int, wrong error) {
 }
 
 func TestPowerLossAtEveryStepLosesNothingPromised(t *testing.T) {
+	testenv.Long(t)
 	losses, err := powerLosses(t, vfs.NewMem())
 	if err != nil {
 		t.Error(err)
@@ -253,6 +256,7 @@ func TestPowerLossAtEveryStepLosesNothingPromised(t *testing.T) {
 }
 
 func TestPowerLossChecksCatchALyingDisk(t *testing.T) {
+	testenv.Long(t)
 	for _, lie := range []vfs.OpKind{vfs.OpSync, vfs.OpSyncDir} {
 		disk := vfs.NewMem()
 		disk.Lie(lie)

@@ -13,6 +13,7 @@ import (
 	"github.com/parquet-go/parquet-go/encoding/delta"
 
 	"github.com/sluice-iot/sluice/internal/lib/zhint"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -57,6 +58,7 @@ func rewriteFooter(t *testing.T, s *Store, seg Segment, change func(*metadata)) 
 }
 
 func TestMergingByNumbersGivesTheSameFileAsMergingByNames(t *testing.T) {
+	testenv.Long(t)
 	s, m := newStore(t), &model{}
 	for n := range uint64(4) {
 		m.batches = append(m.batches, irregular(n, groupDevices+1000))

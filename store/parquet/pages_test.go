@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/internal/storage/scan/scantest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -50,6 +51,7 @@ func untidyStore(t *testing.T) *Store {
 }
 
 func TestScanAgreesWithRead(t *testing.T) {
+	testenv.Long(t)
 	s, random, total := untidyStore(t), rand.New(rand.NewPCG(3, 4)), 0
 	for range 25 {
 		r := scan.Request{From: t0 + (random.Int64N(800)-200)*1e6, Details: random.IntN(2) == 0, Memory: random.IntN(2) * 20_000}

@@ -5,11 +5,13 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestReadManyAgreesWithRead(t *testing.T) {
+	testenv.Long(t)
 	s, r := newStore(t), rand.New(rand.NewPCG(3, 4))
 	flushes(t, s, 1, 10)
 	compactAll(t, s, 1)

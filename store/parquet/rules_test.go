@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -258,6 +259,7 @@ func repairFrom(t *testing.T, s, peer *Store, upTo uint64) {
 }
 
 func TestReplicasWithDifferentFilesRepairEachOther(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	m := history(8)
 	for _, c := range []struct{ own, peer int64 }{{0, 4}, {4, 0}, {2, 4}} { // expired hours
@@ -275,6 +277,7 @@ func TestReplicasWithDifferentFilesRepairEachOther(t *testing.T) {
 }
 
 func TestPowerLossNeitherLosesNorRepeatsARollup(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	m, disk := history(4), vfs.NewMem()
 	openOn := func(disk *vfs.Mem) *Store {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -13,6 +14,7 @@ import (
 // TestBucketsWithSummariesEqualModel has files that are dense enough for hourly or daily summaries. They follow each
 // other, or overlap each other and the fresh readings, which repeats some readings.
 func TestBucketsWithSummariesEqualModel(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const minute, hour = int64(60e6), int64(3600e6)
 	random := rand.New(rand.NewPCG(5, 6))

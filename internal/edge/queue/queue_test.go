@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -73,6 +74,7 @@ func TestRestartResendsOnlyUnacknowledgedBatches(t *testing.T) {
 }
 
 func TestStoringContinuesThroughALongOutage(t *testing.T) {
+	testenv.Long(t)
 	withSite(t, func(t *testing.T, s *site) {
 		for range 24 * 60 {
 			<-s.publish("d", 20, 0)
