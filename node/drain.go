@@ -23,9 +23,6 @@ func (n *node) watchDraining(ctx context.Context) {
 		if draining && n.draining.CompareAndSwap(false, true) {
 			n.drain()
 			drained = true
-			if n.othersServe() { // it may be evicted next
-				n.handOverMeta(ctx)
-			}
 		} else if !draining && drained && ctx.Err() == nil {
 			n.logger.Info("drain cancelled, resuming service")
 			n.fail(errDrainEnded)

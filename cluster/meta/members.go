@@ -56,6 +56,7 @@ func (m *Meta) keepMembers(ctx context.Context) {
 				w.said = err.Error()
 				m.logger.Warn("meta group membership differs from the node registry", "err", err)
 			}
+			m.resignIfDraining(ctx)
 		}
 		timer.Reset(next)
 		select {
@@ -65,6 +66,30 @@ func (m *Meta) keepMembers(ctx context.Context) {
 		case <-changed:
 		case <-timer.C:
 		}
+	}
+}
+
+// resignIfDraining transfers the leadership from a draining node, which may be evicted next, to a healthy voter.
+// One transfer is not enough: it can fail, and an election or a peer's slow disk can return the leadership.
+func (m *Meta) resignIfDraining(ctx context.Context) {
+	draining := map[string]bool{}
+	for _, n := range m.State().Nodes {
+		draining[n.Peer()] = n.Draining
+	}
+	if !draining[m.cfg.Peer] {
+		return
+	}
+	r := m.raft()
+	for _, peer := range r.Voters() {
+		peerDrains, registered := draining[peer]
+		if !registered || peerDrains || !r.Near(peer) {
+			continue
+		}
+		err := r.TransferTo(ctx, peer)
+		if err == nil {
+			return
+		}
+		m.logger.Debug("cannot transfer meta group leadership", "peer", peer, "err", err)
 	}
 }
 

@@ -508,6 +508,22 @@ func TestLeaderLeavesASlowDisk(t *testing.T) {
 	}
 }
 
+func TestDrainingNodeLeadsOnlyWhileNoOtherCan(t *testing.T) {
+	ns := newWire().nodes(t, 3)
+	initialised(t, ns, 3)
+	serving := leaderOf(t, ns)
+	for _, n := range ns {
+		err := serving.Propose(within(t, 20*time.Second), meta.SetDraining{Node: n.spec.ID, Draining: n != serving})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	serving.slow.Store(true)
+	eventually(t, "a draining node replaces the slow leader", func() bool { return leaderOf(t, ns) != serving })
+	serving.slow.Store(false)
+	eventually(t, "the leadership returns", func() bool { return leaderOf(t, ns) == serving })
+}
+
 func TestEvictedLeaderResignsAndIsRemoved(t *testing.T) {
 	ns := newWire().nodes(t, 4)
 	initialised(t, ns, 3)
