@@ -73,7 +73,7 @@ func TestTheSecureClusterOnALaptopPrintsWhatWorks(t *testing.T) {
 				t.Errorf("%s: %s: %v\n%s", c.what, commands[c.what], err, out)
 			}
 		}
-		if out, _ := paste(strings.ReplaceAll(commands["read"], "/d1/", "/d2/")); strings.Count(out, "21.5") != rows {
+		if out, _ := paste(strings.ReplaceAll(commands["read"], "/d1/", "/d2/")); strings.Count(out, `"value":21.5`) != rows {
 			t.Errorf("want %d readings with the token: %s", rows, out)
 		}
 		for what, change := range map[string]*strings.Replacer{

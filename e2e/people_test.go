@@ -69,7 +69,7 @@ func TestAClosedAPIAsksForTokensOnEveryNode(t *testing.T) {
 	}
 	await(t, "the node is back", func() bool {
 		_, stderr, code := try(t, "status", "--api", "http://"+n2.HTTP)
-		if strings.Contains(stderr, "401") {
+		if strings.Contains(stderr, ": 401 ") {
 			t.Fatalf("a good token is refused: %s", stderr)
 		}
 		return code == 0
