@@ -72,7 +72,7 @@ func (s *Shard) flushNow(ctx context.Context) error {
 		return err
 	}
 	last := s.machine.Progress().Last
-	s.flush.Hurry(last)
+	s.flush.Expedite(last)
 	ctx, cancel := context.WithTimeout(ctx, flushWait)
 	defer cancel()
 	err := s.urgeUntil(ctx, func() bool { return s.machine.Progress().Durable >= last })
@@ -99,7 +99,7 @@ func (s *Shard) flushedWatermarks() ([]byte, error) {
 		return nil, err
 	}
 	if !s.machine.FlushedBeforeResize() {
-		s.flush.Hurry(s.machine.Progress().Last)
+		s.flush.Expedite(s.machine.Progress().Last)
 		return nil, fmt.Errorf("rows from before a resize are not in the database yet: %w", rpc.ErrBusy)
 	}
 	return rpc.AppendWatermarks(nil, s.machine.Progress().Watermarks), nil

@@ -252,6 +252,13 @@ func (f *Flusher) Wake() {
 // Hurry lets what is in the log up to an index wait for no interval.
 func (f *Flusher) Hurry(upTo uint64) { f.hurry.Store(upTo) }
 
+// Expedite is like Hurry, and also suspends the pacing of late rows for some seconds, which can delay live rows.
+// The suspension covers the whole node, because its late lanes take turns.
+func (f *Flusher) Expedite(upTo uint64) {
+	f.node.pace.suspend(time.Now())
+	f.Hurry(upTo)
+}
+
 // due reports the range that should be decided now.
 func (f *Flusher) due(now time.Time) (from, to uint64, ok bool) {
 	p := f.machine.Progress()

@@ -29,6 +29,9 @@ const (
 	calmMax = 2
 	// calmLook is how often it looks whether the live lanes are done.
 	calmLook = 10 * time.Millisecond
+	// suspension is how long pacing stays off after Flusher.Expedite. It exceeds the
+	// retry interval of a resize.
+	suspension = 10 * time.Second
 )
 
 // pace keeps the late lanes of a node out of the way of its live lanes: they write between the
@@ -38,6 +41,7 @@ type pace struct {
 	liveAt atomic.Pointer[time.Time] // when a live lane last wrote; nil: never
 	rows   atomic.Int64              // of the next late batch, about; 0: lateRowsMin
 	took   atomic.Int64              // time.Duration of the last late batch
+	resume atomic.Pointer[time.Time] // end of the latest suspension, or nil
 }
 
 // begins counts a live batch; the function it returns ends it.
@@ -55,9 +59,23 @@ func (p *pace) flows(now time.Time) bool {
 	return at != nil && now.Sub(*at) <= liveFlow
 }
 
+// suspend lets the late lanes write at full speed for a while.
+func (p *pace) suspend(now time.Time) {
+	resume := now.Add(suspension)
+	p.resume.Store(&resume)
+}
+
+// applies reports whether the late lanes must give way to the live lanes.
+func (p *pace) applies(now time.Time) bool {
+	if resume := p.resume.Load(); resume != nil && now.Before(*resume) {
+		return false
+	}
+	return p.flows(now)
+}
+
 // lateRows is how many rows the next late batch should have.
 func (p *pace) lateRows(now time.Time) int {
-	if !p.flows(now) {
+	if !p.applies(now) {
 		return lateRowsMax
 	}
 	return int(max(p.rows.Load(), lateRowsMin))
@@ -82,7 +100,7 @@ func (p *pace) late(rows int, took, interval time.Duration) {
 func (p *pace) calm(ctx context.Context, interval time.Duration) {
 	for end := time.Now().Add(calmMax * interval); ; {
 		now := time.Now()
-		if !p.flows(now) || !now.Before(end) {
+		if !p.applies(now) || !now.Before(end) {
 			return
 		}
 		wait := calmLook
@@ -115,7 +133,7 @@ func (p *pace) untilCalm(now time.Time, interval time.Duration) time.Duration {
 
 // rest keeps the node's late lanes waiting after a batch while live rows flow.
 func (p *pace) rest(ctx context.Context, took time.Duration) {
-	if !p.flows(time.Now()) {
+	if !p.applies(time.Now()) {
 		return
 	}
 	select {

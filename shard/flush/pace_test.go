@@ -1,9 +1,12 @@
 package flush
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // TestLateBatchesFitBetweenTheBeats: none begins while a live lane is at work, nor
@@ -84,4 +87,49 @@ func TestLateBatchesBecomeAsSmallAsTheyMust(t *testing.T) {
 	if got := p.lateRows(now); got != lateRowsMin {
 		t.Errorf("slow batches: %d rows, want %d", got, lateRowsMin)
 	}
+}
+
+// delayedStore is a database in which every transaction takes the same time.
+type delayedStore struct {
+	SharedStore
+	delay time.Duration
+}
+
+func (s delayedStore) Write(context.Context, *telemetry.Batch) error {
+	time.Sleep(s.delay)
+	return nil
+}
+
+func TestExpediteSuspendsPacingTemporarily(t *testing.T) {
+	const transaction = 300 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		r := newLaneRig(t, delayedStore{delay: transaction})
+		r.f.node.cfg.Interval = time.Second
+		drain := func(lane telemetry.Lane) {
+			for r.rows(lane) > 0 {
+				if err := r.flush(t.Context(), lane); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		lateDuration := func(request func(upTo uint64)) time.Duration {
+			r.publish(250, 86400*second)
+			r.publish(1, 0)
+			request(r.next)
+			drain(telemetry.LaneLive)
+			start := time.Now()
+			drain(telemetry.LaneLate)
+			return time.Since(start)
+		}
+		if got := lateDuration(r.f.Expedite); got != transaction {
+			t.Errorf("expedited late rows took %v, want one transaction of %v", got, transaction)
+		}
+		if got := r.f.node.pace.lateRows(time.Now()); got != lateRowsMax {
+			t.Errorf("an expedited batch has %d rows, want %d", got, lateRowsMax)
+		}
+		time.Sleep(suspension)
+		if got := lateDuration(r.f.Hurry); got < (1+lateRest)*transaction {
+			t.Errorf("late rows took %v after the suspension, want a pause after the transaction", got)
+		}
+	})
 }
