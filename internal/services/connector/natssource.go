@@ -13,6 +13,10 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
+// redeliveryWait is the time after which all unacknowledged messages are due again. Until then the server sends new
+// ones, so waiting keeps the order.
+const redeliveryWait = ackWait + time.Second
+
 // streamPosition is the position of a source in a JetStream stream.
 type streamPosition struct {
 	Sequence   uint64 `json:"sequence"`   // of the last message
@@ -55,8 +59,7 @@ func openNATSReader(ctx context.Context, w *worker) (reader, error) {
 		s.close()
 		return nil, s.explain("set up consumer "+w.def.group(), err)
 	}
-	// The server sends new messages until the unacknowledged ones are due again. Waiting for those keeps the order.
-	if !r.contiguous && !retry.Wait(ctx, ackWait+time.Second) {
+	if !r.contiguous && !retry.Wait(ctx, redeliveryWait) {
 		s.close()
 		return nil, ctx.Err()
 	}
@@ -88,19 +91,24 @@ func (r *natsReader) read(ctx context.Context) (records []record, err error) {
 	if r.batch, err = r.puller.next(ctx); err != nil {
 		return nil, r.explain("read stream", err)
 	}
+	metadata := make([]*nats.MsgMetadata, len(r.batch))
 	for i, msg := range r.batch {
-		meta, err := msg.Metadata()
-		if err != nil {
+		if metadata[i], err = msg.Metadata(); err != nil {
 			return nil, fmt.Errorf("read stream: %w", err)
 		}
-		r.contiguous = r.contiguous && meta.Sequence.Consumer == r.received.Deliveries+1
+		if r.contiguous && metadata[i].Sequence.Consumer != r.received.Deliveries+uint64(i)+1 {
+			r.pending = int64(metadata[i].NumPending) + int64(i) + 1
+			return nil, r.awaitRedelivery(ctx)
+		}
+	}
+	for i, meta := range metadata {
 		if i == 0 && r.contiguous && meta.Sequence.Stream > r.gaps.accounted+1 && r.mayHaveMissed() {
 			if _, err := r.checkStream(ctx, meta.Sequence.Stream); err != nil {
 				return nil, err
 			}
 		}
 		if r.accept(meta) {
-			records = append(records, r.recordOf(msg, meta))
+			records = append(records, r.recordOf(r.batch[i], meta))
 		}
 	}
 	if len(r.batch) == 0 && (r.serverError.Load() != nil || time.Since(r.checked) >= checkInterval) {
@@ -110,6 +118,22 @@ func (r *natsReader) read(ctx context.Context) (records []record, err error) {
 		r.caughtUp = time.Now()
 	}
 	return records, err
+}
+
+// awaitRedelivery handles messages that were delivered to another client, usually the source's previous node, which may
+// stop without storing them. The batch is left unacknowledged, so that the server repeats all of them in order.
+func (r *natsReader) awaitRedelivery(ctx context.Context) error {
+	r.batch = nil
+	r.contiguous = false
+	r.worker.setLag(r.lag())
+	if !retry.Wait(ctx, redeliveryWait) {
+		return ctx.Err()
+	}
+	if r.stream.CachedInfo().Config.Retention != jetstream.LimitsPolicy { // the other client's acknowledgements remove messages
+		return nil
+	}
+	_, err := r.checkStream(ctx, math.MaxUint64)
+	return err
 }
 
 // mayHaveMissed is false for a filtered source that keeps up, because the messages that it skips are of other subjects.
@@ -184,7 +208,12 @@ func (r *natsReader) check(ctx context.Context) error {
 		return fmt.Errorf("consumer %s is paused: resume it in NATS", info.Name)
 	}
 	r.checked = time.Now()
+	wasContiguous := r.contiguous
 	r.follow(info)
+	if wasContiguous && !r.contiguous {
+		r.pending += int64(info.NumAckPending)
+		return r.awaitRedelivery(ctx)
+	}
 	if r.contiguous && r.pending == 0 && r.gaps.filtered { // the rest of the stream is of other subjects
 		r.gaps.pass(last)
 		r.durable.Scanned = last

@@ -2,6 +2,7 @@ package connector
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +53,39 @@ func TestNATSMessagesCrossASlowLinkOnce(t *testing.T) {
 	if got := try(p.stream.Consumer(t.Context(), "sluice-test")).must(t).CachedInfo().Delivered.Consumer; got != 300 {
 		t.Errorf("got %d deliveries of 300 messages", got)
 	}
+}
+
+// While a source moves, its previous node can fetch a batch and stop without storing it.
+func TestNATSSourceKeepsTheOrderIfAnotherNodeAbandonsABatch(t *testing.T) {
+	t.Parallel()
+	p, n := startPlant(t, "", jetstream.StreamConfig{}), startNode(t)
+	want := []string{"first", "abandoned", "last"}
+	p.send("plant.first", 1, reading)
+	n.mu.Lock() // the source cannot fetch again before the log answers
+	n.set(v1.ConnectorSource, p.cfg)
+	n.await("the message is fetched", func(s v1.ConnectorStatus) bool { return s.Lag != nil && *s.Lag == 1 })
+	p.send("plant.abandoned", 1, reading)
+	p.send("plant.last", 1, reading)
+	consumer, err := p.stream.Consumer(t.Context(), "sluice-test")
+	if err == nil {
+		_, err = consumer.Next()
+	}
+	n.mu.Unlock()
+	noError(t, err)
+
+	var got []string
+	n.await("all messages are stored", func(v1.ConnectorStatus) bool {
+		for _, m := range n.stored() {
+			if !slices.Contains(got, m.Device) {
+				got = append(got, m.Device)
+			}
+		}
+		return len(got) == len(want)
+	})
+	if !slices.Equal(got, want) {
+		t.Errorf("got the order %v, want %v", got, want)
+	}
+	n.wantNoTrouble()
 }
 
 func TestNATSSourceReportsMessagesRemovedWhileItWasStopped(t *testing.T) {
