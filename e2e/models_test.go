@@ -238,6 +238,7 @@ func testModels(t *testing.T, database string) {
 		t.Errorf("the outputs of p0 are %q of %d sensors, want all but two: %v", d.Outputs, len(d.Latest), err)
 	}
 	f.recoversAndEnds()
+	f.ignoresErrorCodes()
 }
 
 func (f *pumpFleet) hasLabels() {
@@ -304,5 +305,37 @@ func (f *pumpFleet) recoversAndEnds() {
 	}
 	if consumers := succeeds(t, f.node, "feed", "consumers"); strings.Contains(consumers, "model:pumps") {
 		t.Errorf("a deleted model keeps its consumer:\n%s", consumers)
+	}
+}
+
+// ignoresErrorCodes sends the same readings from a device with a declaration and from one without.
+func (f *pumpFleet) ignoresErrorCodes() {
+	t := f.t
+	probe := v1.Setting{
+		SettingID: v1.SettingID{Kind: "sensor", Name: "probe"},
+		Spec:      []byte(`{"sensor":"flow","devices":"id = \"declared\"","error_codes":[-127]}`),
+	}
+	if _, err := f.client().Apply(t.Context(), v1.ApplyRequest{Settings: []v1.Setting{probe}}); err != nil {
+		t.Fatal(err)
+	}
+	f.model("add --name smooth --features flow:mean:2 --outputs mean", linearONNX(t, "MatMul", 1))
+	f.model("assign smooth --all")
+	f.sent = 3
+	for id, want := range map[string][]string{"declared": {"2"}, "other": {"-63", "-62"}} {
+		var lines []byte
+		for row, flow := range []int{1, -127, 3} {
+			lines = fmt.Appendf(lines, `{"device_id":%q,"timestamp":%d,"sensors":{"flow":%d}}`+"\n", id, f.timeOf(row).Unix(), flow)
+		}
+		eventually(t, "the readings are accepted", func() bool {
+			counts, err := f.client().Publish(t.Context(), lines, "")
+			return err == nil && counts.Applied+counts.Duplicate == f.sent
+		})
+		f.ids = []string{id}
+		served := f.scored("smooth.mean")
+		tried := strings.Fields(f.model("try --csv smooth --device " + id))[1:]
+		hasValue := func(row, value string) bool { return strings.HasSuffix(row, ","+value) }
+		if !slices.EqualFunc(served, want, hasValue) || !slices.Equal(tried, served) {
+			t.Errorf("%s: served %q and tried %q, want the values %q", id, served, tried, want)
+		}
 	}
 }

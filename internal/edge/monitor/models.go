@@ -159,7 +159,7 @@ func (h *host) runModels(dev uint32, m *edgeproto.Message, marks []readings.Mark
 			if m.Backfill == telemetry.BackfillQuiet {
 				p.Quality |= telemetry.QualityImported
 			}
-			if mark.Stored() {
+			if mark.Stored() && h.declared.Of(dev, p.Sensor).Allows(p.Value) {
 				s.Add(&p, ended)
 			}
 		}

@@ -1,6 +1,10 @@
 package monitor
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+)
 
 func TestRulesIgnoreTheInvalidValuesOfDeclaredSensors(t *testing.T) {
 	a := analytics(t, high)
@@ -23,6 +27,18 @@ func TestRulesIgnoreTheInvalidValuesOfDeclaredSensors(t *testing.T) {
 	r.expect()
 	r.send("declared", 20)
 	r.expect("declared health: r0")
+}
+
+func TestModelsIgnoreTheInvalidValuesOfDeclaredSensors(t *testing.T) {
+	a := analytics(t)
+	a.Models = []edgeproto.Model{trained(t)}
+	a.Sensors = map[string]string{"probe": `{"sensor":"a","devices":"id = \"declared\"","error_codes":[850]}`}
+	r := newRig(t, DefaultConfig(), a)
+	for _, value := range []float64{0.1, -0.2, 850, 0.3, -0.1} {
+		r.now += second
+		r.process(message("declared", r.now, value, 0), message("other", r.now, value, 0))
+	}
+	r.expect("other model: m+")
 }
 
 func TestRulesIgnorePlannedValues(t *testing.T) {

@@ -8,7 +8,11 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
 )
+
+// invalidMax bounds the search among invalid readings, so that a probe that failed long ago does not delay other devices.
+const invalidMax = 10_000
 
 // Reader returns stored readings in the order of the query, and fewer than its limit only at their end.
 type Reader func(context.Context, store.Query) ([]store.Point, error)
@@ -23,9 +27,14 @@ func (f *Features) Resume(ctx context.Context, read Reader, device string, befor
 		need := f.needs[i]
 		n := max(need.latest, f.window)
 		q := store.Query{Device: device, Sensor: sensor, From: math.MinInt64, To: before, Desc: true}
-		latest, err := f.readTimes(ctx, read, q, n)
-		if q.Desc = false; err == nil && need.first > 0 && len(latest) == n {
-			first[i], err = f.readTimes(ctx, read, q, need.first)
+		latest, abandoned, err := f.readTimes(ctx, read, q, n, invalidMax)
+		q.Desc = false
+		switch {
+		case err != nil || need.first == 0:
+		case len(latest) == n: // valid readings exist, so the search ends at the earliest
+			first[i], _, err = f.readTimes(ctx, read, q, need.first, math.MaxInt)
+		case abandoned:
+			first[i], _, err = f.readTimes(ctx, read, q, need.first, invalidMax)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the history of sensor %q of %s: %w", sensor, device, err)
@@ -47,27 +56,35 @@ func (f *Features) Resume(ctx context.Context, read Reader, device string, befor
 }
 
 // readTimes returns the readings of up to n distinct times. Of several with one time, it keeps the first in ascending order.
-func (f *Features) readTimes(ctx context.Context, read Reader, q store.Query, n int) (points []store.Point, err error) {
+// It abandons the search after more than skipMax consecutive invalid readings.
+func (f *Features) readTimes(ctx context.Context, read Reader, q store.Query, n, skipMax int) (points []store.Point, abandoned bool, err error) {
+	skipped := 0
 	for q.Limit = n + 1; ; q.Limit = max(q.Limit, 1000) {
 		page, err := read(ctx, q)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		for _, p := range page {
 			switch last := len(points) - 1; {
+			case p.Quality&telemetry.QualityBad != 0:
+				skipped++
+				if skipped > skipMax {
+					return points, true, nil
+				}
 			case !f.Takes(&p):
 			case last >= 0 && points[last].Time == p.Time:
 				if q.Desc {
 					points[last] = p
 				}
 			case len(points) == n:
-				return points, nil
+				return points, false, nil
 			default:
 				points = append(points, p)
+				skipped = 0
 			}
 		}
 		if len(page) < q.Limit {
-			return points, nil
+			return points, false, nil
 		}
 		q.After = &page[len(page)-1]
 	}

@@ -96,7 +96,16 @@ func (w *worker) inputs(records []store.Record) map[string][]store.Point {
 
 // lookUp returns the devices that the model is assigned to.
 func (w *worker) lookUp(ctx context.Context, inputs map[string][]store.Point) (devices []*device, err error) {
-	found, err := w.describe(ctx, slices.Collect(maps.Keys(inputs)))
+	ids := slices.Collect(maps.Keys(inputs))
+	if err := w.refreshValidity(ctx, ids); err != nil {
+		return nil, err
+	}
+	for id, points := range inputs {
+		for i := range points {
+			w.validity.Mark(id, &points[i])
+		}
+	}
+	found, err := w.describe(ctx, ids)
 	for i := range found {
 		d := &device{Device: &found[i], model: w.models[w.doc.assigned(&found[i])]}
 		if d.model == nil || d.scoredAtEdge(inputs[d.ID]) {

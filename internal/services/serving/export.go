@@ -94,10 +94,15 @@ func (e *Exporter) load(ctx context.Context, m *edgeproto.Model, v *version, dev
 	if err != nil || invalid != nil || !features.UsesFirst() {
 		return err
 	}
+	declared := e.declarationsKey(features.Sensors)
+	validity, err := e.validityOf(ctx, features.Sensors, devices)
+	if err != nil {
+		return err
+	}
 	m.First = map[string]map[string][]float64{}
 	for _, id := range devices {
-		first, err := cached(e, fmt.Sprintln(m.Name, v.Created, id), features.StreamBytes(), func() (map[string][]float64, error) {
-			s, err := features.Resume(ctx, e.Shards.Readings, id, math.MaxInt64)
+		first, err := cached(e, fmt.Sprintln(m.Name, v.Created, id, declared), features.StreamBytes(), func() (map[string][]float64, error) {
+			s, err := features.Resume(ctx, validity.Reader(e.Shards.Readings), id, math.MaxInt64)
 			if err != nil {
 				return nil, err
 			}

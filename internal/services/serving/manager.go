@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/consumers"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -56,6 +57,7 @@ type Deps struct {
 	Files    *blob.Store
 	Feed     Feed
 	Shards   Shards
+	Sensors  *sensor.Registry // may be nil
 	// Publish has the contract of ingest.Pipeline.Publish.
 	Publish func(*telemetry.Publish, func(telemetry.Result))
 	// ShardCount and Level, the cluster's feature level, do not block.

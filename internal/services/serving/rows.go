@@ -117,5 +117,5 @@ func (w *worker) replay(ctx context.Context, c *collector) (err error) {
 func (w *worker) read(ctx context.Context, q store.Query) ([]store.Point, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return w.Shards.Readings(ctx, q)
+	return w.validity.Reader(w.Shards.Readings)(ctx, q)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
 const (
@@ -44,6 +45,9 @@ type worker struct {
 	series []string
 	models map[int]*scoring.Model // the assigned versions
 	cache  cache
+
+	declared uint64          // the declarationsKey of the cache
+	validity sensor.Validity // of the current batch
 
 	query            consumers.Query
 	shardCount       uint32

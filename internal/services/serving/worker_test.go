@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/model/baseline"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -165,6 +166,7 @@ type rig struct {
 	*shard
 	manager             *Manager
 	worker              *worker
+	sensors             sensor.Registry
 	position, committed int
 }
 
@@ -179,6 +181,7 @@ func (r *rig) restart() {
 	_ = doc.add(doc.Kind, version{ModelVersion: v1.ModelVersion{ModelSpec: v1.ModelSpec(detector().Spec)}})
 	r.text, _ = doc.text()
 	w := newWorker(r.manager, &Deps{Settings: r.shard, Shards: r.shard, Publish: r.publish, Level: func() uint32 { return feature.Latest }}, "m", nil)
+	w.Sensors = &r.sensors
 	w.text, w.doc, w.series, w.models = r.text, doc, doc.series(), map[int]*scoring.Model{1: detector()}
 	r.worker, r.position, r.calls = w, r.committed, -1
 }

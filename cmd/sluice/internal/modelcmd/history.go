@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -20,6 +21,9 @@ const sensorsNamedMax = 32
 type history struct {
 	client *client.Client
 	ids    []string
+
+	inputs   []string // of validity
+	validity sensor.Validity
 }
 
 func openHistory(ctx context.Context, cl *client.Client, devices, groups []string) (*history, error) {
@@ -130,8 +134,11 @@ func (h *history) read(ctx context.Context, q store.Query) (points []store.Point
 }
 
 func (h *history) scan(ctx context.Context, device string, f *scoring.Features, p period, add func(*scoring.Stream, *store.Point) error) (s *scoring.Stream, err error) {
+	if err := h.loadValidity(ctx, f.Sensors); err != nil {
+		return nil, err
+	}
 	if s = f.NewStream(); p.from != math.MinInt64 {
-		if s, err = f.Resume(ctx, h.read, device, p.from); err != nil {
+		if s, err = f.Resume(ctx, h.validity.Reader(h.read), device, p.from); err != nil {
 			return nil, err
 		}
 	}
@@ -143,7 +150,9 @@ func (h *history) scan(ctx context.Context, device string, f *scoring.Features, 
 		if err != nil {
 			return nil, err
 		}
-		if err := add(s, pointOf(&r)); err != nil {
+		point := pointOf(&r)
+		h.validity.Mark(device, point)
+		if err := add(s, point); err != nil {
 			return nil, err
 		}
 	}
