@@ -39,6 +39,8 @@ type puller struct {
 	replies *nats.Subscription
 	pulls   int
 	window  int // bytes
+	// redelivering is set while unacknowledged messages are due again.
+	redelivering bool
 }
 
 type pullRequest struct {
@@ -68,6 +70,9 @@ func newPuller(s *natsSession, domain string, consumer *jetstream.ConsumerInfo) 
 
 // next returns the next batch, which may be empty.
 func (p *puller) next(ctx context.Context) ([]*nats.Msg, error) {
+	if p.redelivering {
+		return p.nextRedeliveries(ctx)
+	}
 	began := time.Now()
 	batch, err := p.pull(ctx, batchRecordsMax, p.window, requestTimeout)
 	if errors.Is(err, errMessageTooLarge) {
@@ -82,6 +87,30 @@ func (p *puller) next(ctx context.Context) ([]*nats.Msg, error) {
 		p.window = int(max(windowBytesMin, min(fitting, float64(4*p.window), windowBytesMax)))
 	}
 	return batch, err
+}
+
+// nextRedeliveries requests messages one at a time, because the server puts a redelivery that does not fit into a request
+// behind later messages. It ends with the first new message.
+func (p *puller) nextRedeliveries(ctx context.Context) (batch []*nats.Msg, _ error) {
+	began := time.Now()
+	for size := 0; p.redelivering && size < p.window && time.Since(began) < pullTarget; {
+		single, err := p.pull(ctx, 1, messageBytesMax, largeMessageTimeout)
+		if err != nil {
+			return nil, err
+		}
+		if len(single) == 0 {
+			p.redelivering = false
+			break
+		}
+		meta, err := single[0].Metadata()
+		if err != nil {
+			return nil, err
+		}
+		p.redelivering = meta.NumDelivered > 1
+		batch = append(batch, single[0])
+		size += single[0].Size()
+	}
+	return batch, nil
 }
 
 // within applies a limit of a consumer, which is unset unless positive.

@@ -59,6 +59,7 @@ func openNATSReader(ctx context.Context, w *worker) (reader, error) {
 		s.close()
 		return nil, s.explain("set up consumer "+w.def.group(), err)
 	}
+	r.puller.redelivering = !r.contiguous
 	if !r.contiguous && !retry.Wait(ctx, redeliveryWait) {
 		s.close()
 		return nil, ctx.Err()
@@ -125,6 +126,7 @@ func (r *natsReader) read(ctx context.Context) (records []record, err error) {
 func (r *natsReader) awaitRedelivery(ctx context.Context) error {
 	r.batch = nil
 	r.contiguous = false
+	r.puller.redelivering = true
 	r.worker.setLag(r.lag())
 	if !retry.Wait(ctx, redeliveryWait) {
 		return ctx.Err()

@@ -2,8 +2,8 @@ package connector
 
 import (
 	"fmt"
-	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,33 +58,33 @@ func TestNATSMessagesCrossASlowLinkOnce(t *testing.T) {
 // While a source moves, its previous node can fetch a batch and stop without storing it.
 func TestNATSSourceKeepsTheOrderIfAnotherNodeAbandonsABatch(t *testing.T) {
 	t.Parallel()
+	const abandoned, total = 300, 600 // several windows
 	p, n := startPlant(t, "", jetstream.StreamConfig{}), startNode(t)
-	want := []string{"first", "abandoned", "last"}
-	p.send("plant.first", 1, reading)
+	p.send("plant.d0", 1, reading)
 	n.mu.Lock() // the source cannot fetch again before the log answers
+	unlock := sync.OnceFunc(n.mu.Unlock)
+	defer unlock()
 	n.set(v1.ConnectorSource, p.cfg)
 	n.await("the message is fetched", func(s v1.ConnectorStatus) bool { return s.Lag != nil && *s.Lag == 1 })
-	p.send("plant.abandoned", 1, reading)
-	p.send("plant.last", 1, reading)
-	consumer, err := p.stream.Consumer(t.Context(), "sluice-test")
-	if err == nil {
-		_, err = consumer.Next()
+	for i := 1; i < total; i++ {
+		p.send(fmt.Sprint("plant.d", i), 1, padded(1000))
 	}
-	n.mu.Unlock()
-	noError(t, err)
+	consumer := try(p.stream.Consumer(t.Context(), "sluice-test")).must(t)
+	for range try(consumer.Fetch(abandoned)).must(t).Messages() {
+		continue
+	}
+	unlock()
 
-	var got []string
+	seen := map[string]bool{}
 	n.await("all messages are stored", func(v1.ConnectorStatus) bool {
 		for _, m := range n.stored() {
-			if !slices.Contains(got, m.Device) {
-				got = append(got, m.Device)
+			if want := fmt.Sprint("d", len(seen)); !seen[m.Device] && m.Device != want {
+				t.Fatalf("%s is stored before %s", m.Device, want)
 			}
+			seen[m.Device] = true
 		}
-		return len(got) == len(want)
+		return len(seen) == total
 	})
-	if !slices.Equal(got, want) {
-		t.Errorf("got the order %v, want %v", got, want)
-	}
 	n.wantNoTrouble()
 }
 
