@@ -124,6 +124,8 @@ type Node struct {
 	memory  rowMemory
 
 	deciding atomic.Int32 // see Deciding
+	// incidents counts the signs of a database failover. After each, all lanes compare their watermarks.
+	incidents atomic.Uint64
 
 	rowWrites, windowWrites writeTime
 }

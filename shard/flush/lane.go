@@ -30,6 +30,8 @@ type lane struct {
 	since   time.Time     // when the rows now pending began to wait
 	retry   time.Duration // pause after an error
 	checked time.Time     // when the database was last heard to have what it should
+	// incidents is Node.incidents at the last check.
+	incidents uint64
 	// caughtUp is when the live lane last had nothing to write, or wrote all.
 	caughtUp time.Time
 	devices  deviceRows
@@ -67,6 +69,9 @@ func (f *Flusher) runLane(ctx context.Context, l *lane) {
 		}
 		switch err := f.flushLane(ctx, l); {
 		case err == nil || ctx.Err() != nil:
+			if l.retry > 0 {
+				f.node.incidents.Add(1)
+			}
 			l.retry = 0
 		case f.replica.Leading() == 0:
 			f.logger.Debug("leadership moved during a flush", "err", err)
@@ -447,9 +452,11 @@ func (f *Flusher) check(ctx context.Context, l *lane) error {
 		l.suspect = false
 	}
 	f.mu.Unlock()
-	if !used || !suspect && time.Since(l.checked) < checkInterval {
+	incidents := f.node.incidents.Load()
+	if !used || !suspect && incidents == l.incidents && time.Since(l.checked) < checkInterval {
 		return nil
 	}
+	l.incidents = incidents
 	l.checked = time.Now()
 	err := f.look(ctx, l, nil)
 	if err != nil {

@@ -92,6 +92,7 @@ func (f *Flusher) fallBack(l *lane, fallen fallback) bool {
 	if f.OnFallback != nil {
 		f.OnFallback()
 	}
+	f.node.incidents.Add(1)
 	f.node.metrics.fallbacks.Inc()
 	f.logger.Error("the database has lost committed rows, rewriting them from the log",
 		"lane", l.lane, "have", fallen.have, "committed", fallen.target, "lost_entries", lost)
