@@ -28,7 +28,7 @@ var codecs = map[string]kgo.CompressionCodec{
 }
 
 type kafkaWriter struct {
-	client      *kgo.Client
+	client      *orderedProducer
 	worker      *worker
 	topic       string
 	compression string
@@ -46,20 +46,24 @@ func openKafkaWriter(ctx context.Context, owner *worker) (writer, error) {
 		w.close()
 		return nil, err
 	}
-	owner.noteCompaction(ctx, w.client)
+	owner.noteCompaction(ctx, w.client.Client)
 	return w, nil
 }
 
-func dialProducer(ctx context.Context, d *definition, compression string, batchBytes int) (*kgo.Client, error) {
-	return dialKafka(ctx, d,
+func dialProducer(ctx context.Context, d *definition, compression string, batchBytes int) (*orderedProducer, error) {
+	hooks := &queueHooks{queued: make(chan struct{}, 1)}
+	client, err := dialKafka(ctx, d,
 		kgo.ProducerBatchCompression(codecs[compression], kgo.NoCompression()),
 		kgo.DefaultProduceTopic(d.Topic), kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), // murmur2, as in the Java client
-		// An error fails all later records of its partition, provided that they are already buffered.
-		kgo.ManualFlushing(), kgo.MaxBufferedRecords(pageRecordsMax),
+		kgo.WithHooks(hooks), kgo.ManualFlushing(), kgo.MaxBufferedRecords(pageRecordsMax),
 		kgo.AllowIdempotentProduceCancellation(), kgo.StopProducerOnDataLossDetected(),
 		kgo.ProducerBatchMaxBytes(int32(batchBytes)),
 	)
+	if err != nil {
+		return nil, err
+	}
+	return &orderedProducer{Client: client, hooks: hooks}, nil
 }
 
 // produceBytesMax is a quarter of Kafka's default limit, which some operators lower.
@@ -115,13 +119,10 @@ func (w *kafkaWriter) produce(ctx context.Context, messages []message) (refused 
 	results := make([]error, len(messages))
 	var pending sync.WaitGroup
 	pending.Add(len(messages))
-	for i, m := range messages {
-		r := &kgo.Record{Key: []byte(m.device), Value: m.value, Headers: []kgo.RecordHeader{{Key: idHeader, Value: []byte(m.id)}}}
-		w.client.Produce(deadline, r, func(_ *kgo.Record, err error) {
-			results[i] = err
-			pending.Done()
-		})
-	}
+	w.client.enqueue(deadline, messages, func(i int, err error) {
+		results[i] = err
+		pending.Done()
+	})
 	if err := w.client.Flush(deadline); err != nil {
 		return messages, cmp.Or(w.check(ctx), fmt.Errorf("write to topic %s: no acknowledgement from all in-sync replicas: %w", w.topic, err))
 	}
@@ -137,6 +138,8 @@ func (w *kafkaWriter) produce(ctx context.Context, messages []message) (refused 
 	return nil, nil
 }
 
-func (w *kafkaWriter) check(ctx context.Context) error { return checkTopic(ctx, w.client, w.topic) }
+func (w *kafkaWriter) check(ctx context.Context) error {
+	return checkTopic(ctx, w.client.Client, w.topic)
+}
 
 func (w *kafkaWriter) close() { w.client.Close() }
