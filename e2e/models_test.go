@@ -254,14 +254,14 @@ func (f *pumpFleet) hasLabels() {
 func (f *pumpFleet) refusesMistakes() {
 	t, file := f.t, linearONNX(f.t, "MatMul", 1, 1)
 	for want, args := range map[string][]string{
-		"Einsum":                      {"add", linearONNX(t, "Einsum", 1), "--features", "flow"},
-		"input columns have no names": {"add", file},
-		"but 1 features are given":    {"add", file, "--features", "flow"},
-		"outputs cannot be inputs":    {"add", file, "--features", "flow,pumps.score"},
-		"choose another name":         {"add", file, "--features", "flow,amps", "--name", "pumps"},
-		"has no version 3":            {"assign", "load@3", "--all"},
-		"is in use":                   {"delete", "load@1"},
-		`"temp" has no readings`:      {"train", "x", "--group", "pumps", "--sensors", "flow,temp"},
+		"Einsum":                       {"add", linearONNX(t, "Einsum", 1), "--features", "flow"},
+		"input columns have no names":  {"add", file},
+		"but 1 features are given":     {"add", file, "--features", "flow"},
+		"outputs cannot be inputs":     {"add", file, "--features", "flow,pumps.score"},
+		"choose another name":          {"add", file, "--features", "flow,amps", "--name", "pumps"},
+		"has no version 3":             {"assign", "load@3", "--all"},
+		"is in use":                    {"delete", "load@1"},
+		`"temp" has no valid readings`: {"train", "x", "--group", "pumps", "--sensors", "flow,temp"},
 	} {
 		fails(t, f.node, want, append([]string{"model"}, args...)...)
 	}

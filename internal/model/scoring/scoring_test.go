@@ -65,7 +65,7 @@ func TestARowEndsWhenItIsCompleteOrALaterReadingArrives(t *testing.T) {
 
 func TestLacksNamesTheSensor(t *testing.T) {
 	s := mustParse(t, "a:mean:3,b", "").NewStream()
-	for i, want := range []string{`sensor "a" has no readings`, `sensor "a" has 1 of the 3 readings needed`, "2 of the 3", `sensor "b" has no readings`} {
+	for i, want := range []string{`sensor "a" has no valid readings`, `sensor "a" has 1 of the 3 readings needed`, "2 of the 3", `sensor "b" has no valid readings`} {
 		if got := s.Lacks(); !strings.Contains(got, want) {
 			t.Errorf("after %d readings: got %q, want %q", i, got, want)
 		}

@@ -138,7 +138,7 @@ func (s *Stream) Lacks() string {
 	f := s.features
 	switch i := s.short(); {
 	case i >= 0 && len(s.sensors[i].latest) == 0:
-		return fmt.Sprintf("sensor %q has no readings", f.Sensors[i])
+		return fmt.Sprintf("sensor %q has no valid readings", f.Sensors[i])
 	case i >= 0:
 		return fmt.Sprintf("sensor %q has %d of the %d readings needed", f.Sensors[i], len(s.sensors[i].latest), f.needs[i].latest)
 	}
