@@ -164,3 +164,67 @@ func waitFor(t *testing.T, ok func() bool) {
 		}
 	}
 }
+
+func TestMarkersLeaveTheReserveOfAFullDisk(t *testing.T) {
+	for size := 1500; size < 3000; size += 100 { // the head ends at different offsets
+		fs := vfs.NewMem()
+		l := mustOpen(t, memConfig(fs))
+		waitFor(t, func() bool {
+			n, _ := l.prep.stock()
+			return n == preparedSegments
+		})
+		fs.SetHook(refuseNewFiles)
+		g := l.Group(1)
+		next := uint64(1)
+		for _, bytes := range []int{size, 50} {
+			for g.StoreLogs(entries(1, next, next, 1, bytes)) == nil {
+				next++
+			}
+		}
+		if err := l.Close(); err != nil { // writes a marker
+			t.Fatal(err)
+		}
+		if n, _ := l.prep.stock(); n != 1 {
+			t.Fatalf("entries of %d bytes: %d segments are left for votes and deletions, want 1", size, n)
+		}
+		if last, err := mustOpen(t, memConfig(fs.CrashClone(nil))).Group(1).LastIndex(); err != nil || last != next-1 {
+			t.Fatalf("the last index is %d, want %d: %v", last, next-1, err)
+		}
+	}
+}
+
+// Open must not wait for a segment, because nothing prepares one yet.
+func TestLogWithSalvageOpensWithAFullHead(t *testing.T) {
+	open := func(fs vfs.FS) *Log {
+		cfg := memConfig(fs)
+		cfg.Salvage = true
+		return mustOpen(t, cfg)
+	}
+	for size := 50; size < 200; size += 8 {
+		fs := vfs.NewMem()
+		l := open(fs)
+		for id := uint32(2); id < 20; id++ { // each group enlarges the marker
+			mustStore(t, l.Group(id), entries(id, 1, 1, 1, size))
+		}
+		waitFor(t, func() bool {
+			n, _ := l.prep.stock()
+			return n == preparedSegments
+		})
+		fs.SetHook(refuseNewFiles)
+		next := uint64(1)
+		for l.Group(1).StoreLogs(entries(1, next, next, 1, size)) == nil {
+			next++
+		}
+		if n, _ := l.prep.stock(); n != 1 {
+			t.Errorf("entries of %d bytes: %d segments are left for deletions, want 1", size, n)
+		}
+		wantEntries(t, open(fs.CrashClone(nil)).Group(1), 1, next-1, 1, size)
+	}
+}
+
+func refuseNewFiles(op vfs.Op) error {
+	if op.Kind == vfs.OpCreate {
+		return syscall.ENOSPC
+	}
+	return nil
+}

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 )
 
@@ -24,7 +25,7 @@ func (l *Log) mark(want proof) {
 	if w.off+size+pad+2*w.head.sealBytes() > w.head.bytes {
 		// No room: the checkpoint of the next segment proves it as well. A full
 		// disk leaves the last commit unproven, which costs nothing but certainty.
-		if l.rotate() == nil {
+		if !errors.Is(l.awaitSegments(1, reserveSegments), ErrFull) && l.rotate() == nil {
 			w.marked = markedFar
 		}
 		return

@@ -94,9 +94,17 @@ func (l *Log) afford(req *request) error {
 			return ErrFull
 		}
 	}
+	if l.cfg.Salvage { // see beginCommit
+		total += int64(align(recordHeaderMax + len(l.bounds())))
+	}
 	if head := l.w.head; l.w.off+l.w.plan.bytes+total+head.sealBytes() <= head.bytes && l.current(head) {
 		return nil
 	}
+	return l.awaitSegments(segments, keep)
+}
+
+// awaitSegments waits until a number of segments can be used while keep others stay prepared.
+func (l *Log) awaitSegments(segments, keep int) error {
 	if l.bytesMax.Load() > 0 {
 		keep = 1 // waiting for the whole reserve could exceed the limit
 	}

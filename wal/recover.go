@@ -369,7 +369,11 @@ func (l *Log) resume(p *replay) error {
 	if p.tail.records == 0 {
 		return l.checkpoint()
 	}
-	if l.w.off+recordHeaderMax+int64(head.overhead())+2*head.sealBytes() > head.bytes {
+	marker := recordHeaderMax + int64(head.overhead())
+	if l.cfg.Salvage {
+		marker += int64(align(len(l.bounds())))
+	}
+	if l.w.off+marker+2*head.sealBytes() > head.bytes { // a rotation would wait for the preparer, which has not started
 		return l.settle()
 	}
 	l.mark(markedNear)
