@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/pion/dtls/v3/pkg/protocol/handshake"
@@ -17,6 +18,10 @@ type link struct {
 	deadline *deadline.Deadline
 	ctx      context.Context
 	cancel   context.CancelFunc
+
+	mu       sync.Mutex
+	busy     bool     // pion/dtls is processing a datagram
+	deferred []func() // see afterDatagram
 }
 
 const inboxDatagrams = 64
@@ -28,14 +33,40 @@ func newLink(s *session) *link {
 }
 
 func (l *link) ReadFrom(b []byte) (int, net.Addr, error) {
+	l.finishDatagram()
 	select {
 	case d := <-l.inbox:
+		l.mu.Lock()
+		l.busy = true
+		l.mu.Unlock()
 		return copy(b, d.data), net.UDPAddrFromAddrPort(d.remote), nil
 	case <-l.deadline.Done():
 		return 0, nil, os.ErrDeadlineExceeded
 	case <-l.ctx.Done():
 		return 0, nil, net.ErrClosed
 	}
+}
+
+// afterDatagram calls f once the current datagram, if any, is processed. pion/dtls delivers a record before it adopts the
+// sender's address. The caller cannot wait instead, because it must read the datagram's other records.
+func (l *link) afterDatagram(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.busy {
+		l.deferred = append(l.deferred, f)
+		return
+	}
+	f()
+}
+
+func (l *link) finishDatagram() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.busy = false
+	for _, f := range l.deferred {
+		f()
+	}
+	l.deferred = nil
 }
 
 func (l *link) WriteTo(b []byte, to net.Addr) (int, error) {

@@ -21,6 +21,9 @@ const (
 	parkAfterCrowded = 200 * time.Millisecond
 	crowdedFrom      = 1024 // sessions that are awake
 	recordBytesMax   = 8192 // the limit of pion/dtls
+
+	// parkWaits divides the idle time. If the process pauses, one read can time out although a datagram is waiting.
+	parkWaits = 4
 )
 
 // session is a DTLS association with one client.
@@ -42,6 +45,7 @@ type session struct {
 	state  *dtls.State // while parked
 	remote netip.AddrPort
 	heard  time.Time
+	waits  int // read timeouts since then
 	ended  bool
 }
 
@@ -59,6 +63,7 @@ func (s *session) deliver(d datagram) {
 		})
 	}
 	s.heard = time.Now()
+	s.waits = 0
 	select {
 	case s.link.inbox <- &d:
 	default:
@@ -79,11 +84,14 @@ func (s *session) run(l *link, open func(*link) (*dtls.Conn, error)) {
 	buf := make([]byte, recordBytesMax)
 	for l.ctx.Err() == nil {
 		idle := s.idleTimeout()
-		_ = conn.SetReadDeadline(time.Now().Add(idle)) // never fails
+		_ = conn.SetReadDeadline(time.Now().Add(idle / parkWaits)) // never fails
 		n, err := conn.Read(buf)
 		switch {
 		case err == nil:
-			s.serve(conn, bytes.Clone(buf[:n]))
+			s.used.Store(true)
+			s.requests.Add(1)
+			request := bytes.Clone(buf[:n])
+			l.afterDatagram(func() { s.serve(conn, request) })
 		case errors.Is(err, context.DeadlineExceeded):
 			if s.park(conn, idle) {
 				return
@@ -92,6 +100,7 @@ func (s *session) run(l *link, open func(*link) (*dtls.Conn, error)) {
 			l.cancel()
 		}
 	}
+	l.finishDatagram() // a request can directly precede close_notify
 	s.end()
 }
 
@@ -106,8 +115,6 @@ func (s *session) idleTimeout() time.Duration {
 }
 
 func (s *session) serve(conn *dtls.Conn, data []byte) {
-	s.used.Store(true)
-	s.requests.Add(1)
 	s.table.established.Get(s.id)
 	from := conn.RemoteAddr().(*net.UDPAddr).AddrPort()
 	s.table.Server.receive(&peer{id: peerID{session: s.id}, address: from, verified: from.Addr() == s.origin.remote.Addr(), proof: &s.proof, finish: func(reply []byte) {
@@ -121,7 +128,8 @@ func (s *session) serve(conn *dtls.Conn, data []byte) {
 func (s *session) park(conn *dtls.Conn, idle time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.requests.Load() > 0 || time.Since(s.heard) < idle {
+	s.waits++
+	if s.waits < parkWaits || s.requests.Load() > 0 || time.Since(s.heard) < idle {
 		return false
 	}
 	s.link.cancel() // first, so that no record is sent with a nonce that the saved state uses again

@@ -178,3 +178,18 @@ func BenchmarkIdleSession(b *testing.B) {
 	runtime.ReadMemStats(&stats)
 	b.ReportMetric(float64(stats.HeapAlloc)/float64(table.established.Weight()), "B/session")
 }
+
+func TestEveryReplyGoesToTheNewAddress(t *testing.T) {
+	table := newSessionTable(t)
+	table.awake.Store(0)
+	conn, n := dial(t, table, "127.0.0.1:0", dtls.WithConnectionIDGenerator(dtls.OnlySendCIDGenerator()))
+	defer conn.Close()
+	for id := 2; id < 2000; id++ {
+		outside := listen(t, "127.0.0.1:0")
+		n.rebind(outside)
+		if got := roundTrip(t, conn, build(codes.POST, id, telemetryPath, "{}")); int(got.MessageID) != id {
+			t.Fatalf("got reply %d, want %d", got.MessageID, id)
+		}
+		_ = outside.Close()
+	}
+}
