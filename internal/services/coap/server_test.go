@@ -34,6 +34,8 @@ type recorder struct {
 	mu     sync.Mutex
 	stored []string
 	fail   error // once
+
+	commandGate sync.Mutex // delays NextCommand
 }
 
 func (r *recorder) LogIn(context.Context, broker.Credentials) (Login, error) { return r, nil }
@@ -47,7 +49,9 @@ func (*recorder) SharedKey(_ context.Context, identity string, _ net.Addr) (stri
 	return identity, testKey, nil
 }
 
-func (*recorder) NextCommand(context.Context, string, func(auth.Action, string) bool) (*commands.Command, time.Duration, error) {
+func (r *recorder) NextCommand(context.Context, string, func(auth.Action, string) bool) (*commands.Command, time.Duration, error) {
+	r.commandGate.Lock()
+	defer r.commandGate.Unlock()
 	return &commands.Command{Spec: &commands.Spec{ID: "c", Payload: bytes.Repeat([]byte("x"), 3000)}}, time.Minute, nil
 }
 

@@ -118,7 +118,10 @@ func (s *session) serve(conn *dtls.Conn, data []byte) {
 	s.table.established.Get(s.id)
 	from := conn.RemoteAddr().(*net.UDPAddr).AddrPort()
 	s.table.Server.receive(&peer{id: peerID{session: s.id}, address: from, verified: from.Addr() == s.origin.remote.Addr(), proof: &s.proof, finish: func(reply []byte) {
-		if reply != nil {
+		to := conn.RemoteAddr().(*net.UDPAddr).AddrPort()
+		if to.Addr() != s.origin.remote.Addr() && to.Addr() != from.Addr() && len(reply) > amplificationMax*len(data) {
+			s.table.metrics.unanswered.WithLabelValues("address_changed").Inc() // a retransmission gets a smaller reply
+		} else if reply != nil {
 			_, _ = conn.Write(reply) // fails only if the session has ended
 		}
 		s.requests.Add(-1)

@@ -193,3 +193,28 @@ func TestEveryReplyGoesToTheNewAddress(t *testing.T) {
 		_ = outside.Close()
 	}
 }
+
+func TestLargeReplyDoesNotFollowAClientToAnUnverifiedAddress(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("requires 127.0.0.2")
+	}
+	table := newSessionTable(t)
+	conn, n := dial(t, table, "127.0.0.1:0", dtls.WithConnectionIDGenerator(dtls.OnlySendCIDGenerator()))
+	defer conn.Close()
+	outside := listen(t, "127.0.0.2:0")
+	defer outside.Close()
+	request := build(codes.GET, 2, "devices/d/commands", "")
+	func() {
+		gate := &table.backend.(*recorder).commandGate
+		gate.Lock()
+		defer gate.Unlock()
+		_, _ = conn.Write(request)
+		roundTrip(t, conn, build(codes.POST, 3, telemetryPath, "{}"))
+		n.rebind(outside)
+		roundTrip(t, conn, build(codes.POST, 4, telemetryPath, "{}"))
+	}()
+	table.awaitParked(t)
+	if got := roundTrip(t, conn, request); got.MessageID != 2 || len(got.Payload) != 32 {
+		t.Errorf("reply %d has %d bytes, want reply 2 with 32", got.MessageID, len(got.Payload))
+	}
+}
