@@ -62,8 +62,14 @@ const (
 	// Version11 is the only level that version 1.1 adds. All changes up to that release share it.
 	Version11 = 20
 
+	// Version12 is the only level that version 1.2 adds. Code refers to it by the alias of its feature.
+	Version12      = 21
+	PacketReuse    = Version12 // the reuse of a packet ID ends the deduplication of its previous message
+	FairQuarantine = Version12 // a full quarantine drops the messages of its largest sender first
+	StoredMeanings = Version12 // settings record the meaning that they were saved with
+
 	// Latest is the highest that this program knows.
-	Latest = Version11
+	Latest = Version12
 )
 
 // A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
@@ -91,6 +97,7 @@ var brings = map[uint32]string{
 	Tiering:    "history in object storage",
 	Detection:  "better anomaly detection, comparisons with peers, CoAP",
 	Version11:  "sensor declarations, owners of settings, closed clusters, limited tokens, batched database writes, stricter conditions for the actions of rules",
+	Version12:  "more exact deduplication of messages without a timestamp, a quarantine that one device cannot displace",
 }
 
 // Between lists what a cluster gains on its way from one level to another.
