@@ -9,6 +9,8 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/protocol/resend"
 )
 
 // conn is one client's connection: its carrier, the publishes that wait for an answer,
@@ -23,7 +25,8 @@ import (
 type conn struct {
 	net.Conn
 	login
-	b *Broker
+	b      *Broker
+	opened int64 // microseconds since the epoch
 
 	// Set by CONNECT, constant afterwards; expiry may be changed by DISCONNECT.
 	client      string
@@ -97,18 +100,19 @@ type conn struct {
 	out, spare  []byte
 	shared      []insert // payloads that many subscribers wait for, in their places in out
 	sharedBytes int
-	inWrite     int           // bytes of the write that is under way
-	borrowed    int           // of what waits for the socket, beyond the share of a connection
-	writes      time.Duration // when the portion that is being written began, counted from the start of the broker
-	wrote       time.Duration // how long the last one took
-	handed      int64         // bytes of messages, no telemetry, on their way to subscribers
-	pace        *pace         // nil: never slowed down
+	inWrite     int             // bytes of the write that is under way
+	borrowed    int             // of what waits for the socket, beyond the share of a connection
+	writes      time.Duration   // when the portion that is being written began, counted from the start of the broker
+	wrote       time.Duration   // how long the last one took
+	handed      int64           // bytes of messages, no telemetry, on their way to subscribers
+	pace        *pace           // nil: never slowed down
+	tracker     *resend.Tracker // nil before the first publish of QoS 1 or 2
 	outAliases  map[string]uint16
 	taken       chan struct{} // signalled when the client has taken something; nil: nobody waits
 }
 
 func newConn(b *Broker, nc net.Conn) *conn {
-	c := &conn{Conn: nc, b: b, login: login{rights: everything{}}}
+	c := &conn{Conn: nc, b: b, opened: clock.Micros(time.Now()), login: login{rights: everything{}}}
 	c.changed.L = &c.mu
 	return c
 }

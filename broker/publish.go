@@ -232,6 +232,7 @@ func (c *conn) enqueue(p *publish) verdict {
 			c.mu.Unlock()
 			return handled
 		}
+		c.trackLocked(p)
 		c.quota++
 	}
 	c.armLocked(p.at)

@@ -40,7 +40,7 @@ func (o *overBudget) quarantine(i int, t *publication) bool {
 		return false
 	}
 	o.queue.add(&telemetry.Message{
-		Device: m.Device, Received: m.Received, Dup: m.Dup, Retry: m.Retry,
+		Device: m.Device, Received: m.Received, Dup: m.Dup, Retry: m.Retry, Packet: m.Packet,
 		Reason: telemetry.ReasonNoMemory, Topic: "devices/" + m.Device + "/telemetry", Payload: mqttingest.Payload(&m),
 	}, t, false)
 	return true

@@ -79,6 +79,9 @@ type Message struct {
 	Relayed    bool // an edge agent forwarded it, so silence afterwards may be an outage of the site
 	Monitored  bool // the edge agent raises its alerts
 
+	// Packet accompanies the Dup key of an MQTT publish, from feature level 21.
+	Packet Packet
+
 	// Marked has the text states and the values that are not good, named by their Key. The log has them among Readings.
 	Marked []Reading
 

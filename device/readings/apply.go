@@ -175,7 +175,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	if (e.Quarantined >= 0 || !s.devices.Budget.Allows(device.FleetGrowth)) && s.Refuses(b, e) {
 		return refuse(e, p)
 	}
-	if e.Dup != (telemetry.DupKey{}) && s.dups.repeats(e.Dup, e.Retry, arrival{origin, at.Index, e.Received}, s.origins) && !mutate.On(mutate.NoDedup) {
+	if e.Dup != (telemetry.DupKey{}) && s.repeats(b, e, arrival{origin, at.Index, e.Received}) && !mutate.On(mutate.NoDedup) {
 		return s.repeated(e, p)
 	}
 	if e.Quarantined >= 0 {

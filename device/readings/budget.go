@@ -17,7 +17,7 @@ func (s *State) Refuses(b *block.Block, e *block.Entry) bool {
 	switch budget := &s.devices.Budget; {
 	case e.Quarantined < 0 && budget.Allows(device.FleetGrowth):
 		return false
-	case e.Retry && s.dups.recent(e.Dup, e.Received):
+	case s.isStored(b, e):
 		return false
 	case e.Quarantined < 0:
 		return s.grows(b, e)

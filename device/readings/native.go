@@ -26,7 +26,7 @@ type nativeView struct{ *view }
 
 // Write implements device.View.
 func (v nativeView) Write(w device.Writer) error {
-	if err := w.Section(v.dups.append(v.head)); err != nil {
+	if err := w.Section(v.resends.Append(v.dups.append(v.head))); err != nil {
 		return err
 	}
 	if err := w.Section(appendShapes(nil, v.shapes)); err != nil {

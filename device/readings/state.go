@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/protocol/resend"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -72,6 +73,7 @@ type State struct {
 	quarantine *quarantine.State
 	origins    origins
 	dups       dupKeys
+	resends    *resend.Window        // replaces dups for messages with a packet
 	windows    device.Column[window] // by device
 	codec      codec                 // of the windows
 	level      uint32                // feature level
@@ -85,6 +87,7 @@ type State struct {
 // message has changed, for a store that keeps that.
 func New(shard telemetry.ShardID, history bool, devices *device.Registry, attributes *attributes.State, anomalies *anomalies.State, quarantine *quarantine.State) *State {
 	s := &State{shard: shard, history: history, devices: devices, attributes: attributes, anomalies: anomalies, quarantine: quarantine, origins: origins{}, Barred: func(string) bool { return false }}
+	s.resends = resend.NewWindow(dupKeysMax)
 	s.changed = func(n uint32) { s.scratch.changes = append(s.scratch.changes, Change(n)) }
 	s.Sample = func(device.At, uint32, int64, float64) {}
 	s.HasConsumers = func() bool { return false }
@@ -187,13 +190,14 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	}
 	// Only reading version 1 discards unused shapes.
 	native := s.codec.taken <= shapesMax-windowCountMask
-	return &view{s, b, s.dups.clone(), s.windows.View(), s.codec.shapes, s.level >= feature.Times, native}, 1
+	return &view{s, b, s.dups.clone(), s.resends.Snapshot(), s.windows.View(), s.codec.shapes, s.level >= feature.Times, native}, 1
 }
 
 type view struct {
 	s       *State
 	head    []byte
 	dups    dupKeys
+	resends *resend.Snapshot
 	windows device.ColumnView[window]
 	shapes  [][]uint64
 	passed  bool // all replicas agree on what has left the windows
@@ -205,7 +209,7 @@ func (v *view) Release() { v.s.windows.Release() }
 
 // Write implements device.View.
 func (v *view) Write(w device.Writer) error {
-	if err := w.Section(v.dups.append(v.head)); err != nil {
+	if err := w.Section(v.resends.Append(v.dups.append(v.head))); err != nil {
 		return err
 	}
 	var at scan
@@ -223,7 +227,9 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 	err := r.Section("origins and counts", func(in *wire.Reader) error {
 		s.ReadOrigins(in)
 		s.ReadCounts(in)
-		return s.ReadKeys(in)
+		s.dups.decode(in)
+		s.resends.Decode(in)
+		return in.Err()
 	})
 	if err != nil {
 		return err

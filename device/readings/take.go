@@ -13,7 +13,9 @@ func (s *State) Take(from device.Component, m *device.Move) {
 	other := from.(*State)
 	if m.Own {
 		s.Counts, s.origins, s.dups = other.Counts, other.origins, other.dups // a view has copies
+		s.resends = other.resends
 	} else {
+		s.resends.Take(other.resends, m.Latest(other.resends.Len(), dupKeysMax))
 		keys := &other.dups
 		for i := len(keys.ring) - m.Latest(len(keys.ring), dupKeysMax); i < len(keys.ring); i++ {
 			s.dups.add(keys.ring[(keys.next+i)%len(keys.ring)])

@@ -190,6 +190,9 @@ func storm(t *rapid.T, at *int64) []telemetry.Message {
 			m = telemetry.Message{Device: dev, Received: *at, Reason: "bad", Topic: "t", Payload: []byte{1}, Dup: telemetry.DupKey{1, byte(*at)}}
 		case 1:
 			m.NoTime, m.Time, m.Dup, m.Retry = true, m.Received, telemetry.DupKey{1, byte(*at % 4)}, *at%2 == 0
+			if id := rapid.Uint16Max(2).Draw(t, "packet ID"); id > 0 {
+				m.Packet = telemetry.Packet{ID: id, Transmission: telemetry.Transmission{Connection: *at}}
+			}
 		case 2:
 			m.Attributes = []telemetry.Attribute{{Key: "fw", Value: fmt.Sprint(*at % 3)}, {Key: "rssi", Value: "-61"}}
 		case 3:

@@ -28,12 +28,14 @@ type Block struct {
 	format  []byte // and those that are made from numbers
 	decoder *zstd.Decoder
 	series  seriesDecoder
-	origins map[string]string // see intern
+	origins map[string]string  // see intern
+	packets []telemetry.Packet // see PacketOf
 
 	// Scratch of Decode; the first three are per message.
 	device, flags, receive []int64
 	ints, more             []int64
 	notes                  []string
+	packetColumns          packetColumns
 }
 
 // Entry is one message; its position in Messages is what Builder.Add returned.
@@ -51,6 +53,8 @@ type Entry struct {
 	Relayed        bool             // as in telemetry.Message
 	Monitored      bool             // likewise
 	Dup            telemetry.DupKey // zero if there is none
+
+	packet uint32 // position in Block.packets, from 1; 0 if there is none
 }
 
 // Range is the half-open interval [From, To) of a slice.
@@ -91,6 +95,9 @@ func (b *Block) Message(i int, m *telemetry.Message) {
 		NoTime: e.NoTime, Retry: e.Retry, ClockUnset: e.ClockUnset, Derived: e.Derived, Dup: e.Dup, Readings: m.Readings[:0], Attributes: m.Attributes[:0],
 		Relayed: e.Relayed, Monitored: e.Monitored,
 	}
+	if packet := b.PacketOf(e); packet != nil {
+		m.Packet = *packet
+	}
 	if e.Quiet {
 		m.Backfill = telemetry.BackfillQuiet
 	}
@@ -111,7 +118,7 @@ func (b *Block) Clone() *Block {
 	c := &Block{
 		Header: b.Header, Parts: slices.Clone(b.Parts), Devices: cloneStrings(b.Devices), Sensors: cloneStrings(b.Sensors),
 		Keys: cloneStrings(b.Keys), Values: cloneStrings(b.Values), Messages: slices.Clone(b.Messages),
-		Readings: slices.Clone(b.Readings), Attributes: slices.Clone(b.Attributes),
+		Readings: slices.Clone(b.Readings), Attributes: slices.Clone(b.Attributes), packets: slices.Clone(b.packets),
 	}
 	for _, q := range b.Quarantine {
 		c.Quarantine = append(c.Quarantine, Quarantined{strings.Clone(q.Reason), strings.Clone(q.Topic), slices.Clone(q.Payload)})

@@ -19,7 +19,8 @@ const (
 	flagDerived     = 1 << 8  // Message.Derived
 	flagRelayed     = 1 << 9  // Message.Relayed
 	flagMonitored   = 1 << 10 // Message.Monitored
-	messageFlags    = 1<<11 - 1
+	flagPacket      = 1 << 11 // Message.Packet is stored; only with flagDup
+	messageFlags    = 1<<12 - 1
 )
 
 // Builder collects the messages of one block, column by column.
@@ -29,6 +30,8 @@ type Builder struct {
 	flags runs    // per message
 	nulls []int64 // per message with flagNulls
 	dups  []byte  // 16 per message with flagDup
+
+	packets packetColumns
 
 	readings   series
 	attributes series
@@ -136,6 +139,11 @@ func (b *Builder) addExtras(m *telemetry.Message) int64 {
 		flags |= flagDup
 		b.dups = append(b.dups, m.Dup[:]...)
 		b.size += len(m.Dup)
+		if m.Packet.ID != 0 {
+			flags |= flagPacket
+			b.packets.add(&m.Packet)
+			b.size += packetFields * valueBytes
+		}
 	}
 	if m.Nulls != 0 {
 		flags |= flagNulls
@@ -310,6 +318,7 @@ func (b *Builder) Reset() {
 		b.ids = nil
 	}
 	b.rows, b.ids, b.flags, b.nulls, b.dups = b.rows[:0], b.ids[:0], b.flags[:0], b.nulls[:0], b.dups[:0]
+	b.packets.reset()
 	b.readings.reset()
 	b.attributes.reset()
 	b.values.reset()

@@ -391,19 +391,22 @@ func (b *Block) attributeValue(s *seriesDecoder, col *valueColumn) uint32 {
 
 func (b *Block) readExtras(body []byte) bool {
 	r := newReader(body)
-	nulls, dups := 0, 0
+	var nulls, dups, packets int
 	for _, f := range b.flags {
 		nulls += int(f & flagNulls / flagNulls)
 		dups += int(f & flagDup / flagDup)
+		packets += int(f & flagPacket / flagPacket)
 	}
-	if nulls+dups == 0 {
+	if nulls+dups+packets == 0 {
 		return body == nil
 	}
 	counts := b.intsOf(r, nulls)
 	keys := r.Bytes(16 * dups)
+	b.readPackets(r, packets)
 	if r.Err() != nil || r.Len() > 0 {
 		return false
 	}
+	packet := uint32(0)
 	for i, f := range b.flags {
 		if f&flagNulls != 0 {
 			b.Messages[i].Nulls = uint32(counts[0])
@@ -412,6 +415,13 @@ func (b *Block) readExtras(body []byte) bool {
 		if f&flagDup != 0 {
 			copy(b.Messages[i].Dup[:], keys)
 			keys = keys[16:]
+		}
+		if f&flagPacket != 0 {
+			if b.Messages[i].Dup == (telemetry.DupKey{}) {
+				return false
+			}
+			packet++
+			b.Messages[i].packet = packet
 		}
 	}
 	return true

@@ -90,6 +90,7 @@ func (b *Builder) appendColumns(dst []byte, from int) ([]byte, error) {
 	}
 	if len(b.nulls)+len(b.dups) > 0 {
 		s.column = append(b.ints(s.column[:0], b.nulls), b.dups...)
+		s.column = b.appendPackets(s.column)
 		dst = appendColumn(dst, columnExtras, s.column)
 	}
 	if len(b.lengths) > 0 {

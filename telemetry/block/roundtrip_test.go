@@ -107,6 +107,10 @@ func drawMessage(t *rapid.T) telemetry.Message {
 	if rapid.Bool().Draw(t, "dup") {
 		binary.LittleEndian.PutUint64(m.Dup[4:], rapid.Uint64().Draw(t, "key"))
 	}
+	if m.Dup != (telemetry.DupKey{}) && rapid.Bool().Draw(t, "has packet") {
+		m.Packet = rapid.Make[telemetry.Packet]().Draw(t, "packet")
+		m.Packet.ID |= 1
+	}
 	m.Nulls = rapid.SampledFrom([]uint32{0, 0, 1, math.MaxUint32}).Draw(t, "nulls")
 	for range rapid.IntRange(0, 6).Draw(t, "readings") {
 		m.Readings = append(m.Readings, telemetry.Reading{Sensor: name.Draw(t, "sensor"), Value: drawValue(t)})

@@ -17,6 +17,8 @@ import (
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/sluice-iot/sluice/internal/protocol/resend"
 )
 
 const (
@@ -51,6 +53,7 @@ type conn struct {
 
 	inbound   *semaphore.Weighted // this connection's share of broker.inbound
 	reserved  reservation         // for the packet that is being read
+	tracker   *resend.Tracker     // owned by the reading goroutine
 	pending   atomic.Int32        // publishes in submits and answers
 	enqueued  atomic.Uint64       // publishes that have entered submits
 	submitted atomic.Uint64       // publishes that have left submits
@@ -70,6 +73,7 @@ func newConn(ctx context.Context, b *broker, socket net.Conn, conf *tls.Config) 
 	open, hangUp := context.WithCancel(ctx)
 	c := &conn{b: b, socket: socket, hangUp: hangUp, inbound: semaphore.NewWeighted(clientInboundBytesMax),
 		detached: make(chan struct{}), drained: make(chan struct{}), replaced: make(chan bool, 1), answered: make(chan struct{}, 1)}
+	c.tracker = resend.NewTracker(uptimeMicros())
 	if c.Conn = socket; conf != nil {
 		c.Conn = tls.Server(socket, conf)
 	}

@@ -32,6 +32,8 @@ type publish struct {
 	release  bool
 	reserved reservation
 
+	transmission telemetry.Transmission
+
 	result    chan telemetry.Result // nil unless it went to Intake.Publish
 	refusal   packets.Code
 	mapped    bool // the client did not declare it to be telemetry, so an unreadable payload is not its fault
@@ -43,11 +45,20 @@ type publish struct {
 // ingestTopic is the topic without the prefix of basic ingest.
 func (p *publish) ingestTopic() string { return cmp.Or(mqttingest.BasicIngest(p.Topic), p.Topic) }
 
+var processStart = time.Now()
+
+// uptimeMicros orders connections and publishes. The wall clock of a gateway can jump.
+func uptimeMicros() int64 { return time.Since(processStart).Microseconds() }
+
 func (c *conn) receive(pk *packets.Packet) {
 	m := newMessage(pk.TopicName, pk.Payload, &pk.Properties)
 	m.qos, m.Retain, m.origin = pk.FixedHeader.Qos, pk.FixedHeader.Retain, c.client.ID
-	c.enqueue(&publish{message: m, packetID: pk.PacketID, dup: pk.FixedHeader.Dup, reserved: c.reserved,
-		oversize: c.excess > 0 || len(pk.Payload) > payloadBytesMax})
+	p := &publish{message: m, packetID: pk.PacketID, dup: pk.FixedHeader.Dup, reserved: c.reserved,
+		oversize: c.excess > 0 || len(pk.Payload) > payloadBytesMax}
+	if m.qos > 0 {
+		p.transmission = c.tracker.Next(p.packetID, p.dup, uptimeMicros(), int(c.pending.Load()))
+	}
+	c.enqueue(p)
 	c.reserved = reservation{}
 }
 
@@ -107,6 +118,7 @@ func (c *conn) submit(ctx context.Context, p *publish) {
 
 func (c *conn) telemetryOf(p *publish) *telemetry.Publish {
 	t := &telemetry.Publish{Client: p.origin, Topic: p.ingestTopic(), Payload: p.Payload, Received: c.b.intake.Now(), PacketID: p.packetID, QoS: p.qos, Dup: p.dup}
+	t.Transmission = p.transmission
 	if topic := telemetry.ParseTopic(t.Topic); topic.Kind == telemetry.TopicDevice {
 		t.Device = topic.ID
 	}

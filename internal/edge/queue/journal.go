@@ -135,6 +135,7 @@ func (j *journal) add(p *telemetry.Publish, done func(telemetry.Result)) (*telem
 		return &telemetry.Result{Refused: 1, Refusal: telemetry.RefusalTopic, Reason: err.Error()}, nil
 	}
 	j.stamper.Stamp(p, messages)
+	stamp.AddPackets(p, messages)
 	if p.Number > 0 {
 		exchangeOf(p.Client, p.PacketID).mark(messages)
 	}

@@ -23,6 +23,9 @@ type Stamper struct {
 func (s *Stamper) Stamp(pub *telemetry.Publish, msgs []telemetry.Message) {
 	s.mark(pub, msgs)
 	s.identify(pub, msgs)
+	if s.Level != nil && s.Level() >= feature.PacketReuse {
+		AddPackets(pub, msgs)
+	}
 	if s.Level != nil && s.Level() >= feature.Version11 {
 		markAbsent(msgs)
 		keepOrder(pub, msgs)
