@@ -57,6 +57,7 @@ func newRoundsNode(t *testing.T, level uint32) *roundsNode {
 
 func (n *roundsNode) send(client string, done func()) {
 	pub := &telemetry.Publish{Client: client, Device: client, Topic: "devices/" + client + "/telemetry", Payload: []byte(`{"sensors":{"t":1}}`), Received: start, QoS: 1}
+	pub.Transmission.Connection = 1
 	n.Publish(pub, func(telemetry.Result) { done() })
 }
 
@@ -87,7 +88,7 @@ func (n *roundsNode) synchronous(client string, pause time.Duration) (sent int) 
 }
 
 func TestBusyNodeSendsOnlyInCommonRounds(t *testing.T) {
-	for _, clients := range []int{1, 25, 2000} {
+	for _, clients := range []int{1, 10, 2000} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newRoundsNode(t, feature.Version11)
 			n.fleet(clients)
@@ -129,26 +130,12 @@ func TestSynchronousClientDoesNotWaitForCommonRounds(t *testing.T) {
 			t.Errorf("a distant client on a quiet node sent %d messages, want 50", got)
 		}
 		var running sync.WaitGroup
-		running.Go(func() { n.fleet(200) })
+		running.Go(func() { n.fleet(2000) })
 		time.Sleep(10 * time.Millisecond)
 		if got := n.synchronous("lone", 0); got < 850 {
 			t.Errorf("beside a fleet it sent %d messages, want nearly 1,000", got)
 		}
 		running.Wait()
 		drain(t, n.Pipeline)
-	})
-}
-
-func TestManySynchronousClientsShareRounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newRoundsNode(t, feature.Version11)
-		var running sync.WaitGroup
-		for i := range 500 {
-			running.Go(func() { n.synchronous(fmt.Sprint("d", i), 0) })
-		}
-		running.Wait()
-		if limit := 2 * synchronousMax * 41; n.others > limit {
-			t.Errorf("%d blocks outside rounds, want at most %d", n.others, limit)
-		}
 	})
 }

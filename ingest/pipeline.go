@@ -99,7 +99,8 @@ type Pipeline struct {
 	started  time.Time
 	homes    atomic.Pointer[homes]
 	gate     gate.Gate // see Pause
-	rounds   *rounds
+	rounds   *rounds   // of this node alone
+	common   *rounds   // see Config.RoundPeriod
 	parsers  sync.Pool
 	open     atomic.Int64 // payload bytes without an outcome
 	pending  atomic.Int64 // publishes without an outcome
@@ -130,7 +131,8 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 	p.pace.period = cfg.RoundPeriod
 	p.stamper.Level = cfg.Level
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
-	p.rounds = &rounds{linger: p.roundLinger, pending: &p.pending, timeout: p.roundTimeout, align: p.alignRound}
+	p.rounds = &rounds{linger: p.localLinger, pending: p.pendingLocal, timeout: p.roundTimeout}
+	p.common = &rounds{linger: p.roundLinger, pending: p.pending.Load, timeout: p.roundTimeout, align: p.alignRound}
 	p.publishers.seed = maphash.MakeSeed()
 	p.registerGauges(reg)
 	p.place(cfg.Shards)
@@ -291,6 +293,7 @@ func (p *Pipeline) Close() {
 	p.draining.Store(true)
 	p.gate.Open()
 	p.rounds.stop()
+	p.common.stop()
 	for _, q := range p.homes.Load().queues {
 		q.stop()
 	}

@@ -59,8 +59,9 @@ type queue struct {
 	blocks  []*sealed // without an answer, in sequence
 	sent    int       // blocks[:sent] are under way in this generation
 	sending sendWindow
-	gen     uint64 // raised when everything must be sent again
-	marked  bool   // the next round closes the block being gathered
+	gen     uint64    // raised when everything must be sent again
+	marked  []*rounds // whose next round closes the block being gathered
+	local   bool      // that block has a message that does not wait for a common round
 	backoff time.Duration
 	waiting bool // the retry timer is armed
 	retry   *time.Timer
@@ -96,6 +97,7 @@ func (q *queue) add(m *telemetry.Message, t waiter, more bool) {
 		q.expireIn(patience)
 	}
 	q.builder.Add(m)
+	q.local = q.local || t.ticket.urgency != urgencyRound
 	q.arrived(now, m, t)
 	if part := t.span.Add(m); part != nil {
 		q.traced = append(q.traced, traced{len(q.waiters), part})
@@ -122,18 +124,26 @@ func (q *queue) add(m *telemetry.Message, t waiter, more bool) {
 
 // sendsAtOnce reports whether a publish closes its block without waiting for a round. mu is held.
 func (q *queue) sendsAtOnce(t waiter) bool {
-	if t.ticket.urgency == urgencyUnset {
-		return len(q.blocks) == 0 && q.pipeline.idle()
+	if t.ticket.urgency == urgencyRound || !q.pipeline.idle() {
+		return false
 	}
-	return t.ticket.urgency == urgencyImmediate && len(q.blocks) < inFlightMax
+	return len(q.blocks) == 0 || len(q.blocks) == 1 && q.inCommonRound(q.blocks[0])
+}
+
+func (q *queue) inCommonRound(b *sealed) bool {
+	return b.round != nil && b.round.owner == q.pipeline.common
 }
 
 // mark leaves the block being gathered to the next round. If inFlightMax blocks are under
 // way, it does nothing, and the next answer calls it again. mu is held.
 func (q *queue) mark() {
-	if !q.marked && len(q.blocks) < inFlightMax {
-		q.marked = true
-		q.pipeline.rounds.add(q)
+	r := q.pipeline.common
+	if q.local {
+		r = q.pipeline.rounds
+	}
+	if !slices.Contains(q.marked, r) && len(q.blocks) < inFlightMax {
+		q.marked = append(q.marked, r)
+		r.add(q)
 	}
 }
 
@@ -141,7 +151,10 @@ func (q *queue) mark() {
 func (q *queue) close(r *round) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.marked = false
+	q.marked = slices.DeleteFunc(q.marked, func(marked *rounds) bool { return marked == r.owner })
+	if q.local != (r.owner == q.pipeline.rounds) {
+		return // the block waits for a round of the other kind
+	}
 	before := len(q.blocks)
 	if q.builder.Len() == 0 || before >= inFlightMax || q.stopped {
 		return
@@ -162,6 +175,7 @@ func (q *queue) seal(now time.Time) {
 	}
 	data, err := encode(q.builder, h)
 	q.builder.Reset()
+	q.local = false
 	waiters, traced := q.waiters, q.traced
 	q.waiters, q.traced = nil, nil
 	if n := len(q.spare); n > 0 {
@@ -244,7 +258,7 @@ func (q *queue) pump() {
 
 // request returns a block as it is proposed.
 func (q *queue) request(b *sealed) []byte {
-	if b.round == nil || q.pipeline.commonPeriod() == 0 {
+	if !q.inCommonRound(b) {
 		return b.data
 	}
 	return block.AppendRound(make([]byte, 0, 1+len(b.data)), b.data)
@@ -283,7 +297,9 @@ func (q *queue) answered(t transmission, res readings.Result, err error) {
 	q.pump()
 	for _, b := range finished {
 		q.settle(b, outcome, res)
-		q.pipeline.rounds.finish(b.round)
+		if b.round != nil {
+			b.round.owner.finish(b.round)
+		}
 	}
 }
 

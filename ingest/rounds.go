@@ -11,10 +11,10 @@ import (
 type rounds struct {
 	linger  func() time.Duration              // the shortest wait for a round
 	timeout func() time.Duration              // the longest, which keeps a slow shard from holding up the others
-	align   func(time.Duration) time.Duration // turns either into the time until a round may start
+	align   func(time.Duration) time.Duration // turns either into the time until a round may start; nil unless the rounds are common
 
-	pending   *atomic.Int64 // publishes without an outcome
-	publishes atomic.Int64  // that were pending at the start of the latest round
+	pending   func() int64 // publishes without an outcome
+	publishes atomic.Int64 // that were pending at the start of the latest round
 
 	mu      sync.Mutex // may be taken under queue.mu
 	queues  []*queue   // waiting for the next round
@@ -26,7 +26,10 @@ type rounds struct {
 }
 
 // round counts its blocks that have no outcome yet.
-type round struct{ open atomic.Int32 }
+type round struct {
+	owner *rounds
+	open  atomic.Int32
+}
 
 // add makes the next round close the block of a queue.
 func (r *rounds) add(q *queue) {
@@ -45,7 +48,9 @@ func (r *rounds) add(q *queue) {
 
 // startIn sets the timer, unless it fires earlier. mu is held.
 func (r *rounds) startIn(d time.Duration) {
-	d = r.align(d)
+	if r.align != nil {
+		d = r.align(d)
+	}
 	due := time.Now().Add(d)
 	if !r.due.IsZero() && r.due.Before(due) {
 		return
@@ -62,7 +67,7 @@ func (r *rounds) startIn(d time.Duration) {
 
 // start encodes all blocks before it sends any, so that those for one node leave in one write.
 func (r *rounds) start() {
-	next := new(round)
+	next := &round{owner: r}
 	next.open.Store(1) // the round must not end before all of its blocks are counted
 	r.mu.Lock()
 	queues := r.queues
@@ -74,7 +79,7 @@ func (r *rounds) start() {
 	r.due = time.Time{}
 	r.mu.Unlock()
 
-	r.publishes.Store(r.pending.Load())
+	r.publishes.Store(r.pending())
 	for _, q := range queues {
 		q.close(next)
 	}
@@ -84,9 +89,9 @@ func (r *rounds) start() {
 	r.finish(next)
 }
 
-// finish records the outcome of a block. of is nil for a block that was closed outside a round.
+// finish records the outcome of a block.
 func (r *rounds) finish(of *round) {
-	if of == nil || of.open.Add(-1) > 0 {
+	if of.open.Add(-1) > 0 {
 		return
 	}
 	r.mu.Lock()
@@ -112,7 +117,7 @@ func (r *rounds) stop() {
 // roundTimeout is three quarters of the mean time from opening a block to its commit. That time includes the wait for the
 // round, so beside a slow shard the timeout settles at three times a commit.
 func (p *Pipeline) roundTimeout() time.Duration {
-	return max(p.cfg.Linger, min(beatMax, p.pace.beat(0)*3/2))
+	return max(p.lingerMin(), min(beatMax, p.pace.beat(0)*3/2))
 }
 
 // fastBeat is the beat up to which commits are quick enough for rounds to follow them closely.
@@ -124,8 +129,27 @@ func (p *Pipeline) roundLinger() time.Duration {
 	return max(p.cfg.Linger, p.pace.beat(0)-fastBeat)
 }
 
+// localLinger is roundLinger for the rounds of this node alone. The wait for a common round is no sign of slow commits.
+func (p *Pipeline) localLinger() time.Duration {
+	beat := p.pace.beat(0)
+	if p.publishers.inRound.Load() > 0 {
+		beat -= p.cfg.RoundPeriod / beatShare
+	}
+	return max(p.lingerMin(), beat-fastBeat)
+}
+
+func (p *Pipeline) lingerMin() time.Duration {
+	if p.commonPeriod() > 0 {
+		return bypassLinger
+	}
+	return p.cfg.Linger
+}
+
+// pendingLocal counts the open publishes that do not wait for a common round.
+func (p *Pipeline) pendingLocal() int64 { return p.pending.Load() - p.publishers.inRound.Load() }
+
 // idle reports whether a block should be sent without waiting for a round. The size of the latest round counts too, because
 // few publishes are open just after a busy node has acknowledged one.
 func (p *Pipeline) idle() bool {
-	return max(p.pending.Load(), p.rounds.publishes.Load()) <= idlePublishes
+	return max(p.pendingLocal(), p.rounds.publishes.Load()) <= idlePublishes
 }

@@ -17,6 +17,9 @@ type Publish struct {
 	Dup      bool // it may have been sent before, as the publisher says or, if there is a Number, as its session knows
 	Token    bool // the publisher wants Result.Writes
 
+	// RemoteAddr identifies the connection of an HTTP request.
+	RemoteAddr string
+
 	// Transmission is set for MQTT publishes of QoS 1 and 2.
 	Transmission Transmission
 

@@ -199,6 +199,7 @@ func (s *Server) submit(r *http.Request, source decodingSplitter, key string, t 
 		l.tally, l.number = t, number
 		l.publish = telemetry.Publish{Payload: l.buf, Decoded: l.decoded, Received: s.backend.Now(), QoS: 1, Token: true, TraceParent: parent}
 		l.publish.Order = order
+		l.publish.RemoteAddr = r.RemoteAddr
 		if key != "" {
 			l.publish.Client, l.publish.PacketID, l.publish.Dup = keyOfLine(key, number), uint16(number), true
 		}
