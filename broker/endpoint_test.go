@@ -246,7 +246,8 @@ func TestWebSocketEndpointsCarryMQTT(t *testing.T) {
 		c.ping()
 		b.all()[0].fail(packets.ErrAdministrativeAction)
 		c.closed(packets.ErrAdministrativeAction.Code) // the reason arrives, then the end
-		eventually(t, "the connection is gone", func() bool { return b.Stats().Connections == 0 })
+		_ = nc.Close()                                 // until then the broker keeps the socket, and the next pass could end the wrong connection
+		eventually(t, "the connection is gone", func() bool { return len(b.all()) == 0 })
 	}
 	if m.count() != 4 {
 		t.Errorf("%d publishes arrived, want 4", m.count())
