@@ -30,7 +30,7 @@ func (s *live) settle(b *Broker, o *outgoing) {
 	}
 	o.done = true
 	if o.receipt(Acknowledged, ""); s.durable && o.letter == nil {
-		b.cluster.Ack(s.ref, o.seq)
+		b.acknowledge(s.ref, o)
 	}
 	n := 0
 	for n < len(s.flight) && s.flight[n].done {

@@ -368,7 +368,9 @@ func (b *Broker) handOver(p *publish) {
 // share gives p to its subscribers, once if it has a number.
 func (b *Broker) share(p *publish, done func(error)) {
 	if p.receipt == nil {
-		b.cluster.Publish(p.message(), session.Key{}, done)
+		m := p.message()
+		m.InRound = p.result.InRound
+		b.cluster.Publish(m, session.Key{}, done)
 	} else {
 		b.cluster.PublishOnce(p.conn.ref, p.PacketID, *p.receipt, p.message(), done)
 	}

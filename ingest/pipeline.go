@@ -185,6 +185,7 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	t.publish = pub
 	if period := p.commonPeriod(); period > 0 {
 		t.ticket = p.publishers.begin(pub, time.Since(p.started), period)
+		t.result.InRound = t.ticket.urgency == urgencyRound
 	}
 	t.shared = isShared(pub, len(msgs))
 	t.via, t.span = trace.ViaOf(pub), p.cfg.Trace.Begin(pub)

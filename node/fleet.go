@@ -129,7 +129,7 @@ const (
 // openPubsub makes this node's part of the cluster-wide broker; messages come and
 // go when the broker serves.
 func (n *node) openPubsub(epoch uint64) error {
-	hub, err := pubsub.New(n.logger, n.registry, pubsub.Config{Self: n.identity.Peer(), Epoch: epoch}, pubsubNet{n.mux, n.meta},
+	hub, err := pubsub.New(n.logger, n.registry, pubsub.Config{Self: n.identity.Peer(), Epoch: epoch, Rounds: n.sessionRounds()}, pubsubNet{n.mux, n.meta},
 		shardSessions{n.router, n.host, n.meta})
 	if err != nil {
 		return err

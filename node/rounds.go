@@ -3,6 +3,11 @@ package node
 import (
 	"time"
 
+	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/pubsub"
+	"github.com/sluice-iot/sluice/shard"
+	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
@@ -49,4 +54,33 @@ func (n *node) roundClock() time.Time {
 		}
 	}
 	return clock
+}
+
+// sessionRounds commits the queues of durable subscribers in the middle of each common round, when its telemetry is stored.
+type sessionRounds struct{ n *node }
+
+// sessionRounds returns nil without common rounds.
+func (n *node) sessionRounds() pubsub.Rounds {
+	if n.cfg.WAL.roundPeriod() == 0 {
+		return nil
+	}
+	return sessionRounds{n}
+}
+
+// Delay implements pubsub.Rounds. Messages that miss the middle of a round wait only for its end.
+func (r sessionRounds) Delay(awaited bool) time.Duration {
+	if r.n.meta.State().Feature < feature.Version12 {
+		return 0
+	}
+	period := r.n.cfg.WAL.roundPeriod()
+	sinceMiddle := time.Duration(r.n.roundClock().UnixNano()) + period/2
+	if awaited {
+		period /= 2
+	}
+	return period - sinceMiddle%period
+}
+
+// Submit implements pubsub.Rounds.
+func (r sessionRounds) Submit(id telemetry.ShardID, batch []byte, done func([]byte, error)) {
+	r.n.router.Propose(id, shard.RoundRequest(session.Request(batch)), done)
 }

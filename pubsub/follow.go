@@ -95,7 +95,7 @@ func (h *Hub) follow(r *route, m *session.Message, key session.Key, done func(er
 	h.followed = append(h.followed, f)
 	h.followMu.Unlock()
 	for id, groups := range r.shards {
-		h.submitMessage(m.Urgent(), id, session.AppendMessage(nil, m, groups, key, false), func(a session.Answer, err error) {
+		h.submitPublished(m, id, session.AppendMessage(nil, m, groups, key, false), func(a session.Answer, err error) {
 			if err == nil {
 				err = a.Status.Err()
 			}

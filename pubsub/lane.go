@@ -35,12 +35,16 @@ type stream struct {
 	queue []operation
 	busy  bool
 	seq   uint64
+
+	interrupt chan struct{} // closing it ends the wait for a round; of lane.mu
 }
 
 type operation struct {
 	body []byte
 	done func(session.Answer, error) // may be nil; never blocks
 	now  func() []byte               // body as it is to be sent now; nil where time does not change it
+
+	deferrable bool // it may wait for a common round
 }
 
 // The streams of a lane. Nothing relies on an order between them: who does something
@@ -116,6 +120,7 @@ func (h *Hub) queue(kind int, id telemetry.ShardID, op operation) {
 	s := &l.streams[kind]
 	s.queue = append(s.queue, op)
 	l.size += len(op.body)
+	s.interruptFor(op)
 	start := !s.busy
 	s.busy = true
 	l.mu.Unlock()
@@ -164,6 +169,7 @@ func (h *Hub) spawn(f func()) bool {
 func (s *stream) run() {
 	for {
 		s.lane.mu.Lock()
+		inRound := s.awaitRound()
 		batch := s.take()
 		if len(batch) == 0 {
 			s.busy = false
@@ -173,7 +179,7 @@ func (s *stream) run() {
 		s.seq++
 		seq := s.seq
 		s.lane.mu.Unlock()
-		if !s.send(batch, seq) {
+		if !s.send(batch, seq, inRound) {
 			failAll(batch)
 			s.end()
 			return
@@ -220,8 +226,12 @@ func failAll(ops []operation) {
 
 // send takes one batch to the leader, whoever that is, until it is answered; false
 // when the hub stops first.
-func (s *stream) send(batch []operation, seq uint64) bool {
+func (s *stream) send(batch []operation, seq uint64, inRound bool) bool {
 	hub := s.lane.hub
+	submit := hub.shards.Submit
+	if inRound {
+		submit = hub.cfg.Rounds.Submit
+	}
 	bodies := make([][]byte, len(batch))
 	size := len(s.origin) + 2*framingBytes
 	for i := range batch {
@@ -234,7 +244,7 @@ func (s *stream) send(batch []operation, seq uint64) bool {
 	for pause := laneRetryMin; ; pause = retry.Next(pause, laneRetryMin, laneRetryMax) {
 		results := make(chan result, 1)
 		body := session.AppendBatch(make([]byte, 0, size), s.origin, hub.cfg.Epoch, seq, render(bodies, batch))
-		hub.shards.Submit(s.lane.shard, body, func(answer []byte, err error) { results <- result{answer, err} })
+		submit(s.lane.shard, body, func(answer []byte, err error) { results <- result{answer, err} })
 		select {
 		case r := <-results:
 			if r.err == nil {

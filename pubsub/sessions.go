@@ -387,7 +387,7 @@ func (h *Hub) toShards(r *route, m *session.Message, key session.Key, done func(
 		h.follow(r, m, key, done)
 		return
 	}
-	g, urgent := &gathering{left: len(r.shards)}, m.Urgent()
+	g := &gathering{left: len(r.shards)}
 	logged := func(a session.Answer, err error) {
 		if err == nil {
 			err = a.Status.Err()
@@ -398,7 +398,7 @@ func (h *Hub) toShards(r *route, m *session.Message, key session.Key, done func(
 	}
 	for id, groups := range r.shards {
 		body := make([]byte, 0, encodedBytes(m)+framingBytes)
-		h.submitMessage(urgent, id, session.AppendMessage(body, m, groups, key, false), logged)
+		h.submitPublished(m, id, session.AppendMessage(body, m, groups, key, false), logged)
 	}
 }
 

@@ -41,6 +41,7 @@ func (h *Host) Propose(id telemetry.ShardID, request []byte, done func(response 
 		go done(nil, fmt.Errorf("%s: %w", why, rpc.ErrBusy))
 		return
 	}
+	request, inRound := cutRoundRequest(request)
 	if device.IsRequest(request) {
 		var err error
 		if request, err = s.stamp(request); err != nil {
@@ -48,7 +49,12 @@ func (h *Host) Propose(id telemetry.ShardID, request []byte, done func(response 
 			return
 		}
 	}
-	s.Propose(request, func(v any, err error) { done(responseOf(v, err)) })
+	reply := func(v any, err error) { done(responseOf(v, err)) }
+	if inRound {
+		s.proposeInRound(request, reply)
+		return
+	}
+	s.Propose(request, reply)
 }
 
 func responseOf(v any, err error) ([]byte, error) {

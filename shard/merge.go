@@ -26,6 +26,7 @@ const (
 type blockBatch struct {
 	mu              sync.Mutex // also keeps the blocks of an origin in order on their way to Shard.proposals
 	blocks          []proposal
+	requests        []proposal // see RoundRequest
 	origins         []string
 	messages, bytes int
 	scheduled       bool // the node's mergeTimer will close the batch
@@ -76,6 +77,10 @@ func (s *Shard) closeBatch() {
 	defer s.batch.mu.Unlock()
 	s.batch.scheduled = false
 	s.closeBatchLocked()
+	for _, p := range s.batch.requests {
+		s.enqueue(p)
+	}
+	s.batch.requests = nil
 }
 
 func (s *Shard) closeBatchLocked() {

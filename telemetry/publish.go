@@ -180,6 +180,7 @@ type Result struct {
 	Reason      string // why the first refused or quarantined message is not applied
 	Note        string // what the first applied message with an odd value has lost, see Message.Note
 	Refusal     Refusal
+	InRound     bool    // the publish has waited for a common round
 	Writes      []Write // where what is stored became durable; nil unless Publish.Token
 }
 
