@@ -201,6 +201,11 @@ bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load w
 	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -count 1 -timeout 0 -run TestLatencyBudget
 
+.PHONY: bench-rounds
+bench-rounds: $(if $(BINARY),,build) ## rates of busy clients and syncs of sparse fleets with a latency budget of 50 ms, beside the default and 1.1.0 (ROUNDS=3 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
+		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -vet=off -count 1 -timeout 0 -run TestRoundsKeep
+
 .PHONY: bench-database
 bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a local, otherwise idle TimescaleDB, beside the previous release (DATABASE=superuser's URL, or three for simultaneous runs; DEVICES=100000 INTERVAL=10s DURATION=1h WINDOW=15m SHARDS=24)
 	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
