@@ -41,6 +41,8 @@ type writer struct {
 	hasSensor  bool
 	hasToken   bool  // see writeAccess
 	err        error // set before done is closed
+
+	unacknowledged *wakeUp // see publishWithoutClock
 }
 
 // online returns the devices that write. After the loss of a cluster, half of them stay offline until the next resend, so that

@@ -58,6 +58,10 @@ func (w *writer) writeState(ctx context.Context) error {
 	if !w.hasMarks() {
 		return nil
 	}
+	if repeat := w.unacknowledged; repeat != nil {
+		w.unacknowledged = nil
+		return w.resendWakeUp(ctx, repeat)
+	}
 	k, text := key{stateKind, w.device(), latestSensor}, w.newText()
 	if err := w.saveRule(ctx); err != nil {
 		return err
@@ -65,12 +69,19 @@ func (w *writer) writeState(ctx context.Context) error {
 	alert := key{ruleKind, k.device, ruleName}
 	w.model.begin(k, text)
 	w.model.begin(alert, ruleAlert(text))
-	if err := w.publish(ctx, w.publisher, []message{{textKey(k.device, time.Now().UnixMicro(), latestSensor, text)}}, false); err != nil {
+	if err := w.publishState(ctx, k, text); err != nil {
 		return err
 	}
 	w.model.acknowledge(k, text)
 	w.model.acknowledge(alert, ruleAlert(text))
 	return nil
+}
+
+func (w *writer) publishState(ctx context.Context, k key, text string) error {
+	if w.rng.IntN(2) == 0 {
+		return w.publishWithoutClock(ctx, k, text)
+	}
+	return w.publish(ctx, w.publisher, []message{{textKey(k.device, time.Now().UnixMicro(), latestSensor, text)}}, false)
 }
 
 func (r *run) readStates(ctx context.Context, cl *client.Client, into observed) error {
