@@ -156,7 +156,7 @@ func gatewayWithoutAClock(t *testing.T, c *devcluster.Cluster) {
 	s := createSite(t, c, v1.SiteRequest{ID: "pi"})
 	offset := filepath.Join(t.TempDir(), "offset")
 	s.must(os.WriteFile(offset, fmt.Append(nil, 30_000-time.Now().UnixMilli()), 0o600))
-	s.Command, s.Environ = []string{testbin.Variant{Package: devedge.Package, Tags: "mutations"}.Path(t)}, []string{clock.Env + "=" + offset}
+	s.Command, s.Environ = []string{testbin.Variant{Package: devedge.Package, Tags: "testclock"}.Path(t)}, []string{clock.Env + "=" + offset}
 	s.must(s.Enroll(t.Context(), s.enrollment))
 	s.link.Away(true)
 	s.must(s.Start(t.Context()))

@@ -32,7 +32,7 @@ func TestExpiryFollowsTheAgreedTime(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	withClock, clockFile, keys := testbin.Mutations(t), filepath.Join(dir, "clock"), filepath.Join(dir, "keys.json")
+	withClock, clockFile, keys := testbin.WithClock(t), filepath.Join(dir, "clock"), filepath.Join(dir, "keys.json")
 	public, private, err := ed25519.GenerateKey(nil)
 	must(err)
 	set, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public}}})

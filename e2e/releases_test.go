@@ -62,7 +62,7 @@ func TestDataOfEarlierReleasesOpensWhole(t *testing.T) {
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no data of earlier releases: %v", err)
 	}
-	withClock := testbin.Mutations(t)
+	withClock := testbin.WithClock(t)
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			t.Parallel()

@@ -6,7 +6,7 @@ import (
 )
 
 // Env names the file that says how wrong the machine's clock is, in builds with
-// the tag mutations.
+// the tag testclock or mutations.
 const Env = "CLOCK_FILE"
 
 // Clock is the wall clock of one node. It is safe for concurrent use; nil is that of the

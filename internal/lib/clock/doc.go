@@ -22,7 +22,7 @@
 // earlier, and Agreed fails if the machine's clock is earlier or was wrong then.
 //
 // It is also a seam for tests. A Clock belongs to one node and can be wrong, so simulated nodes
-// can disagree about the time; nil is that of the process. In builds with the tag mutations, and
+// can disagree about the time; nil is that of the process. In builds with the tag testclock or mutations, and
 // nowhere else, the machine's clock is off by a number of milliseconds. The environment variable
 // CLOCK_FILE names the file with that decimal number, which is read every 20 ms. This exists
 // because a container cannot change the clock of its machine, and a process cannot be given

@@ -30,6 +30,12 @@ func Sluice(tb testing.TB) string {
 	return Variant{}.Path(tb)
 }
 
+// WithClock returns the path of the binary with an adjustable clock.
+func WithClock(tb testing.TB) string {
+	tb.Helper()
+	return Variant{Tags: "testclock"}.Path(tb)
+}
+
 // Mutations returns the path of the binary with injectable bugs and an
 // adjustable clock. It leaves the test to "make test-all".
 func Mutations(tb testing.TB) string {

@@ -1,5 +1,3 @@
-//go:build mutations
-
 package clock
 
 import (
@@ -13,7 +11,12 @@ import (
 
 const lookEvery = 20 * time.Millisecond
 
-var offset = follow(os.Getenv(Env))
+// offset is nil in a release.
+var offset *atomic.Int64
+
+// FollowFile shifts the machine's clock by the content of the file that Env names. Only test builds call it, before main.
+// Their build tag is in package main, so they need no other package compiled again.
+func FollowFile() { offset = follow(os.Getenv(Env)) }
 
 func machineOffset() time.Duration {
 	if offset == nil {
