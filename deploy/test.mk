@@ -70,8 +70,7 @@ test-deferred:
 test-e2e test-e2e-main test-e2e-extended test-race-all: export TEST_CHILD_GOMAXPROCS ?= $(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))
 test-e2e test-e2e-main test-e2e-extended: TEST_FORMAT := testname
 
-# Two packages need the build with mutations. Without the prerequisite, both would compile it at the same time.
-test-e2e: bin/sluice-mutations ## the tests that run clusters of real processes
+test-e2e: ## the tests that run clusters of real processes
 	@$(go_test) -p 2 -parallel 3 -timeout 60m $(E2E)
 
 test-e2e-main:
