@@ -80,6 +80,31 @@ def test_corrected_frame_replaces_its_period(client):
     assert (list(week["sum"]), week.time[0].day_name()) == ([32, 35], "Monday")
 
 
+@pytest.mark.parametrize("failing", [range(9), range(1, 2), range(1, 9)], ids=["always", "once", "after_deletion"])
+def test_failed_replacement_keeps_the_old_readings(client, monkeypatch, tmp_path, failing):
+    device = f"kept-{failing.start}-{failing.stop}"
+    client.write(pd.DataFrame({"a, b": [0.1, 2], "mode": ["RUN", "IDLE"]}, minutes(2)), device=device)
+    columns = ["time", "sensor", "value", "text"]
+    before = client.readings(device, include="text")[columns]
+    send = client._transport.send
+    writes = iter(range(9))
+
+    def unreliable(method, *rest):
+        if method == "POST" and next(writes) in failing:
+            raise sluice.UnavailableError("no route")
+        return send(method, *rest)
+
+    with monkeypatch.context() as patch, pytest.raises(sluice.UnavailableError):
+        patch.setattr("tempfile.tempdir", str(tmp_path))
+        patch.setattr(client._transport, "send", unreliable)
+        client.write(pd.DataFrame({"a, b": [5, 6], "mode": "STOP"}, minutes(2)), device=device, replace=True)
+    if failing == range(1, 9):
+        client.write(pd.read_parquet(next(tmp_path.iterdir())))
+    else:
+        assert not list(tmp_path.iterdir())
+    pd.testing.assert_frame_equal(client.readings(device, include="text")[columns], before)
+
+
 def test_ambiguous_input_is_refused(client):
     for time, cause in [
         (1769181886, "datetimes"),

@@ -138,12 +138,12 @@ class Client:
         """Stores a long or wide frame durably. Repeating it adds no rows. With backfill=True, its alerts notify nobody.
 
         replace first deletes the stored readings of the frame's devices and sensors: from their first row to their last, or
-        from a start until before an end.
+        from a start until before an end. After a failure, it restores them.
         """
         described = names(attributes, "attributes")
         rows = _write.prepare(frame, device, tz, described)
         if replace:
-            _replace.delete(self._transport, rows, described, None if isinstance(replace, bool) else replace, tz)
+            return _replace.write(self._transport, rows, described, backfill, None if isinstance(replace, bool) else replace, tz)
         return _write.write(self._transport, rows, described, backfill)
 
     def feed(
