@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -210,28 +209,4 @@ var (
 // mayPublish reports whether c may publish on a topic.
 func (c *conn) mayPublish(topic string, retain bool) bool {
 	return c.rights.Allow(auth.Publish, topic) && (!retain || c.rights.Allow(auth.Retain, topic))
-}
-
-// mayLeave does the same for a last will with telemetry of devices that it names: nobody is asked when it is due.
-func (c *conn) mayLeave(topic string, payload []byte, retain bool) bool {
-	if !c.mayPublish(topic, retain) {
-		return false
-	}
-	if as := c.b.ingestTopic(topic); as != "" {
-		if t := telemetry.ParseTopic(as); t.Kind == telemetry.TopicDevice {
-			return c.rights.Writes(t.ID)
-		}
-		topic = as
-	}
-	kind := telemetry.ParseTopic(topic).Kind
-	mapped := kind == telemetry.TopicOther && c.b.cfg.Authorizer != nil && c.b.cfg.Mapper != nil
-	if kind != telemetry.TopicGateway && !mapped {
-		return true
-	}
-	p := telemetry.Publish{Client: c.client, Topic: topic, Payload: bytes.Clone(payload), May: c.mayWrite}
-	if mapped && !c.b.cfg.Mapper.Map(&p, c.user) {
-		return true
-	}
-	_, err := p.Messages(telemetry.NewScanner(), nil)
-	return !errors.As(err, new(*telemetry.DeniedError))
 }

@@ -4,12 +4,14 @@ import (
 	"container/list"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/resend"
 )
 
@@ -42,6 +44,8 @@ type conn struct {
 	problemInfo bool // the client wants reason strings
 	shortened   bool // expiry is less than the client asked for
 	hurried     bool // keepAlive is the server's, not what the client asked for
+
+	replays atomic.Pointer[bridge.Detector] // nil unless the client is a bridge; set by the reader
 
 	stalled bool // a request will not be acknowledged; guarded by requests.mu
 
@@ -86,6 +90,7 @@ type conn struct {
 	owed        bool // retained messages that there is room for are on their way here
 	looks       bool // a timer looks for room
 	watched     bool // by keepAlives
+	hasMapped   bool // the FIFO has had a mapped publish
 	fifo        publishList
 	unrouted    *publish // the first in it that is not on its way to subscribers
 	waiting     publishList

@@ -40,28 +40,31 @@ var errNotDurable = errors.New("the will is not durable yet")
 // Will implements pubsub.Local: a will that was allowed at CONNECT is published, on
 // a telemetry topic through the ingest path like any publish.
 func (b *Broker) Will(w session.Will, done func(error)) {
-	client, m := w.Client, w.Message
+	m, author := cutAuthor(w.Message)
 	as := b.ingestTopic(m.Topic)
 	name := cmp.Or(as, m.Topic)
 	topic, bad := telemetry.ParseTopic(name), unacceptable(name)
-	pub := &telemetry.Publish{Client: client, Topic: name, Payload: m.Payload, Received: clock.Micros(time.Now()), QoS: m.QoS,
+	pub := &telemetry.Publish{Client: w.Client, Topic: name, Payload: m.Payload, Received: clock.Micros(time.Now()), QoS: m.QoS,
 		Number: w.ID, Dup: true, // its shard may have it from an earlier attempt
 		Quarantine: bad, Shared: true}
 	if topic.Kind == telemetry.TopicDevice {
 		pub.Device = topic.ID
 	}
 	foreign := false
-	if bad == "" && topic.Kind == telemetry.TopicOther {
+	if bad == "" && (topic.Kind == telemetry.TopicOther || author != nil || b.cfg.Authorizer == nil) {
 		var err error
-		if foreign, err = b.mapWill(pub); err != nil {
+		if foreign, err = b.mapAuthorizedWill(pub, author); err != nil {
 			done(errors.Join(errNotDurable, err))
 			return
 		}
 	}
-	if as != "" && bad == "" && !foreign && topic.Kind == telemetry.TopicOther {
+	if topic.Nested() && bad == "" && !foreign && len(m.Payload) > 0 {
+		pub.Quarantine, foreign = mqttingest.CodeBadDevice.Reason, true
+	}
+	if as != "" && bad == "" && !foreign && topic.Custom() {
 		pub.Quarantine, foreign = noMapping+as, true
 	}
-	if bad == "" && !foreign && (topic.Kind == telemetry.TopicOther || m.Retain && len(m.Payload) == 0) {
+	if bad == "" && !foreign && (topic.Custom() || m.Retain && len(m.Payload) == 0) {
 		b.cluster.Publish(m, session.Key{}, done)
 		return
 	}
@@ -88,7 +91,7 @@ func (b *Broker) storeWill(pub *telemetry.Publish, foreign bool, share func(), d
 			if pub.Quarantine = r.Reason; pub.Source != nil {
 				pub.Payload, pub.Source = pub.Source, nil
 			}
-			b.storeWill(pub, false, share, done)
+			b.storeWill(pub, foreign, share, done)
 		default:
 			done(nil) // it is in quarantine
 		}
@@ -106,8 +109,8 @@ func (b *Broker) ingestTopic(topic string) (as string) {
 // unacceptable says what is wrong with the topic of a will. A client of MQTT 3.1.1 could not be told,
 // and would never get in: its will goes to quarantine when it is due.
 func unacceptable(topic string) string {
-	switch {
-	case telemetry.ParseTopic(topic).Kind == telemetry.TopicInvalid:
+	switch parsed := telemetry.ParseTopic(topic); {
+	case parsed.Kind == telemetry.TopicInvalid && !parsed.Nested():
 		return mqttingest.CodeBadDevice.Reason
 	case !mqttingest.ValidTopic(topic):
 		return mqttingest.CodeBadTopic.Reason
@@ -133,11 +136,14 @@ func (b *Broker) willOf(c *conn, pk *packets.Packet) packets.Code {
 		return packets.ErrTopicNameInvalid
 	case len(p.WillPayload) > b.cfg.PayloadBytesMax:
 		return packets.ErrPacketTooLarge
-	case !c.mayLeave(p.WillTopic, p.WillPayload, p.WillRetain):
+	}
+	author, ok := c.authorizeWill(p)
+	if !ok {
 		return codeNoWill
 	}
 	c.will = &session.Message{Topic: p.WillTopic, Payload: p.WillPayload, Origin: c.client, QoS: p.WillQos, Retain: p.WillRetain && p.WillTopic[0] != '$',
 		Expires: int64(p.WillProperties.MessageExpiryInterval) * 1_000_000, Props: propsOf(&p.WillProperties)} // expires so long after it is sent
+	c.will.Props = author.prependTo(c.will.Props)
 	c.willDelay = time.Duration(p.WillProperties.WillDelayInterval) * time.Second
 	return packets.CodeSuccess
 }

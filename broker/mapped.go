@@ -46,12 +46,45 @@ type Peeker interface {
 	Peek(p *telemetry.Publish, user string) (device string, ok bool)
 }
 
+// Coverer is a Mapper that can also convert publishes on topics such as devices/SITE/ID/telemetry.
+type Coverer interface {
+	// Covers reports whether a rule matches the topic, even one that ignores it. It never blocks.
+	Covers(topic string) bool
+}
+
+func (b *Broker) covers(topic string) bool {
+	m, ok := b.cfg.Mapper.(Coverer)
+	return ok && m.Covers(topic)
+}
+
+// servesNested reports whether a mapping or a subscriber can use a publish on a nested telemetry topic. Otherwise the
+// publisher has probably put a slash into a device ID, and is told so.
+func (b *Broker) servesNested(p *publish) bool { return b.covers(p.Topic) || b.hasAudience(p) }
+
+// hasAudience reports whether a present or future subscriber would get p.
+func (b *Broker) hasAudience(p *publish) bool {
+	return p.retain() || b.cluster.Heard(p.Topic) || len(b.subs.match(p.message())) > 0
+}
+
+// overtakesLocked reports whether p, which needs no commit, would reach subscribers before an earlier publish on its topic.
+func (c *conn) overtakesLocked(p *publish) bool {
+	if !c.hasMapped {
+		return false
+	}
+	for earlier := c.fifo.first; earlier != nil; earlier = earlier.next {
+		if earlier.owed && earlier.Topic == p.Topic {
+			return true
+		}
+	}
+	return false
+}
+
 // peek reports whether p is telemetry, and the device that its topic or rule names.
 func (c *conn) peek(p *publish) (device string, ok bool) {
-	switch topic := telemetry.ParseTopic(p.Topic); topic.Kind {
-	case telemetry.TopicDevice:
+	switch topic := telemetry.ParseTopic(p.Topic); {
+	case topic.Kind == telemetry.TopicDevice:
 		return topic.ID, true
-	case telemetry.TopicOther:
+	case topic.Kind == telemetry.TopicOther, topic.Nested() && c.b.covers(p.Topic):
 	default:
 		return "", true
 	}

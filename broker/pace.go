@@ -123,7 +123,7 @@ func (b *Broker) pause(client string, d time.Duration) {
 
 // slow slows down who published m for a session that is behind, until it is not any more.
 func (s *live) slow(b *Broker, m *session.Message, behind time.Duration) {
-	if behind <= 0 || m.Origin == "" || telemetry.ParseTopic(m.Topic).Kind != telemetry.TopicOther {
+	if behind <= 0 || m.Origin == "" || !telemetry.ParseTopic(m.Topic).Custom() {
 		return
 	}
 	s.mu.Lock()

@@ -39,8 +39,10 @@ func (c *conn) handlePacket(pk *packets.Packet) verdict {
 	case packets.Pubrel:
 		return c.handlePubrel(pk.PacketID)
 	case packets.Subscribe:
+		defer c.noteSubscription(pk.PacketID)
 		return c.handleSubscribe(pk)
 	case packets.Unsubscribe:
+		defer c.noteSubscription(pk.PacketID)
 		return c.handleUnsubscribe(pk)
 	case packets.Pingreq:
 		if c.send([]byte{packets.Pingresp << 4, 0}) != nil {

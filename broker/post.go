@@ -130,23 +130,30 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 		}
 		return nil
 	case !p.plain:
-		if err := b.store(ctx, p); err != nil {
-			return err
-		}
-		if !p.retain() && !b.cluster.Wanted() {
-			return nil
-		}
-		if p.foreign && c.anonymous() && !mayPublish() { // a mapping may cover topics that devices take commands from
-			return nil
-		}
+		return b.postTelemetry(ctx, p, mayPublish)
 	}
 	m := p.message()
-	m.Refusable = p.plain && p.QoS > 0
+	m.Refusable = p.QoS > 0
 	if err := b.spread(ctx, m); err != nil {
 		return err
 	}
 	p.traceUnread(m)
 	return nil
+}
+
+// postTelemetry stores p and gives it to subscribers. A sender that may publish on a mapped topic, but not store the readings,
+// reaches the subscribers and is told of the refusal.
+func (b *Broker) postTelemetry(ctx context.Context, p *publish, mayPublish func() bool) error {
+	err := b.store(ctx, p)
+	var refused *Refusal
+	denied := p.owed && errors.As(err, &refused) && refused.Code == packets.ErrNotAuthorized.Code
+	switch {
+	case err != nil && !denied, !p.retain() && !b.cluster.Wanted():
+		return err
+	case p.foreign && p.conn.anonymous() && !mayPublish(): // a mapping may cover topics that devices take commands from
+		return err
+	}
+	return cmp.Or(b.spread(ctx, p.message()), err)
 }
 
 // anonymous reports whether c has not proven to be a device.

@@ -32,6 +32,7 @@ type publish struct {
 	orphaned bool         // the connection gave it up; its result is only counted
 	paid     bool         // waits, and has its share of the bytes in flight
 	foreign  bool         // telemetry by a rule of the operator's, see Mapper
+	owed     bool         // subscribers get it even if it cannot be stored, as they would without a mapping
 	request  bool         // for Reserved
 	deferred bool         // see Request.Defer
 }
@@ -93,6 +94,7 @@ func (c *conn) handlePublish(pk *packets.Packet) verdict {
 		p.TraceParent = traceParent(pk)
 	}
 	p.Token = p.QoS > 0 && c.problemInfo && wantsToken(pk)
+	p.Bridged = c.noteBridged(pk, now)
 	c.classify(p)
 	if p.refusal.Code == 0 && !(p.kept() && c.session.knows(p.PacketID)) { // what it may have taken already is not refused
 		c.throttle(p)
@@ -141,7 +143,7 @@ func (c *conn) resolveAlias(pk *packets.Packet) packets.Code {
 func (c *conn) classify(p *publish) {
 	topic := telemetry.ParseTopic(p.Topic)
 	switch {
-	case topic.Kind == telemetry.TopicInvalid:
+	case topic.Kind == telemetry.TopicInvalid && !(topic.Nested() && c.b.servesNested(p)):
 		p.decline(mqttingest.CodeBadDevice)
 	case strings.HasPrefix(p.Topic, "$"):
 		c.reserve(p)
@@ -154,8 +156,13 @@ func (c *conn) classify(p *publish) {
 		p.decline(mqttingest.CodeTooLarge) // 0x95 is not among the codes of an ack
 	case p.retain() && len(p.Payload) == 0: // it clears, and is no telemetry
 		p.plain = true
-	case topic.Kind == telemetry.TopicOther:
-		p.plain = !c.mapped(p)
+	case topic.Nested() && !c.b.covers(p.Topic): // a replay can store it once there is a mapping
+		p.Quarantine = mqttingest.CodeBadDevice.Reason
+		p.foreign = true
+		p.owed = true
+	case topic.Custom():
+		p.owed = c.mapped(p)
+		p.plain = !p.owed
 		p.May = c.mayWrite
 	case topic.Kind == telemetry.TopicDevice:
 		p.Device = topic.ID
@@ -209,13 +216,20 @@ func (c *conn) deny(p *publish, declared bool) {
 
 // declined does what decline does for a publish that was refused behind the broker, and reports whether it has.
 func (p *publish) declined(r *telemetry.Result) bool {
-	if p.QoS == 0 || p.conn.version == 5 || p.Quarantine != "" || !mqttingest.PermanentlyRefused(r) {
+	if p.Quarantine != "" || !mqttingest.PermanentlyRefused(r) {
+		return false
+	}
+	// A negative acknowledgement means that nobody has received the publish.
+	delivered := p.owed && (p.QoS == 0 || p.conn.b.hasAudience(p))
+	if !delivered && (p.QoS == 0 || p.conn.version == 5) {
 		return false
 	}
 	if p.Source != nil { // a replay maps it again
 		p.Payload, p.Source = p.Source, nil
+		p.Device, _ = p.conn.peek(p)
 	}
-	p.Quarantine, p.foreign = r.Reason, false // subscribers do not get a refused publish
+	p.Quarantine = r.Reason
+	p.foreign = p.owed // subscribers do not get refused native telemetry
 	p.conn.b.ingest.Publish(&p.Publish, p.done)
 	return true
 }
@@ -229,6 +243,7 @@ func (c *conn) enqueue(p *publish) verdict {
 			c.mu.Unlock()
 			return c.reject(code)
 		} else if drop {
+			c.replays.Load().Answered(p.at)
 			c.mu.Unlock()
 			return handled
 		}
@@ -288,6 +303,9 @@ func (c *conn) admitIDLocked(p *publish) (drop bool, code packets.Code) {
 // and takes its share. What needs no commit needs no budget. Exchanges that wait for PUBREL
 // do not count: it may be behind p, where it is not read while p waits. Packet ids bound them.
 func (c *conn) roomLocked(p *publish) bool {
+	if p.plain && c.overtakesLocked(p) {
+		return false
+	}
 	return c.fifo.n < c.b.cfg.Window && !c.holdLocked(p) && !c.pausedLocked(p) && (p.local || c.b.budget.take(c, p))
 }
 
@@ -295,6 +313,7 @@ func (c *conn) roomLocked(p *publish) bool {
 func (c *conn) admitLocked(p *publish) {
 	p.state = publishSubmitted
 	c.fifo.push(p)
+	c.hasMapped = c.hasMapped || p.owed
 	if c.unrouted == nil {
 		c.unrouted = p
 	}
@@ -360,7 +379,7 @@ func (b *Broker) handOver(p *publish) {
 		p.special.Refusable = p.QoS > 0
 		b.share(p, p.published)
 	} else {
-		p.Shared = p.Device == "" && p.QoS > 0 && p.conn.version < 5
+		p.Shared = p.Device == "" && p.QoS > 0 && (p.conn.version < 5 || p.owed && b.cluster.Wanted())
 		b.ingest.Publish(&p.Publish, p.done)
 	}
 }
@@ -426,7 +445,7 @@ func (p *publish) wanted() bool {
 		return false
 	}
 	what, _, _ := judged(&p.result, p.foreign)
-	return what == answerSuccess
+	return what == answerSuccess || p.owed && p.QoS == 0 // nobody sends QoS 0 again
 }
 
 // ends reports whether p is refused with an error that ends its exchange, of which the shard

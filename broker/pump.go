@@ -205,7 +205,9 @@ func (c *conn) conclude(answered []*publish) {
 		return
 	}
 	now := time.Now()
+	replays := c.replays.Load()
 	for _, p := range answered {
+		replays.Answered(now)
 		if p.QoS > 0 && !p.local && !p.plain {
 			c.b.metrics.ackLatency.Observe(now.Sub(p.at).Seconds())
 			c.b.acked.Add(1)

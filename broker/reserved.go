@@ -151,7 +151,7 @@ func (c *conn) reserve(p *publish) {
 	p.special = &session.Message{Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Origin: p.Client} // nobody can subscribe to that
 	p.Topic = as
 	switch topic := telemetry.ParseTopic(as); {
-	case topic.Kind == telemetry.TopicInvalid:
+	case topic.Kind == telemetry.TopicInvalid && !(topic.Nested() && c.b.covers(as)):
 		p.decline(mqttingest.CodeBadDevice)
 	case topic.Kind == telemetry.TopicDevice && c.mayWrite != nil && !c.mayWrite(topic.ID):
 		c.deny(p, true)
@@ -159,7 +159,7 @@ func (c *conn) reserve(p *publish) {
 		p.Device = topic.ID
 	default:
 		p.May = c.mayWrite
-		if topic.Kind == telemetry.TopicOther && !c.mapped(p) {
+		if topic.Custom() && !c.mapped(p) {
 			p.Quarantine, p.foreign = noMapping+as, true
 		}
 	}

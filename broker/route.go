@@ -87,6 +87,9 @@ func (b *Broker) Deliver(m *session.Message, groups []string) {
 	if len(list) > 0 {
 		m.Unwanted = false // the hub does not know the subscriptions of this node one by one
 	}
+	if m.Unclaimed && slices.ContainsFunc(list, func(v *subscriber) bool { return !session.IsCatchAll(v.sub.Filter) }) {
+		m.Unclaimed = false
+	}
 	if !slices.ContainsFunc(list, func(v *subscriber) bool { return v.sub.Filter != list[0].sub.Filter }) {
 		for i := range list { // a session has each filter once
 			b.deliver(m, list[i:i+1], now)

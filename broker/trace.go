@@ -8,6 +8,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -27,6 +28,7 @@ func traceParent(pk *packets.Packet) string {
 func (p *publish) traceAnswer(code packets.Code) {
 	rec := p.conn.b.cfg.Trace
 	switch {
+	case code == codeServersTopic && bridge.IsStateTopic(p.Topic): // every Mosquitto bridge sends it
 	case code == mqttingest.CodeUnwanted:
 		if strings.HasSuffix(p.Topic, "/commands") { // to a device, not from it
 			return
@@ -37,10 +39,10 @@ func (p *publish) traceAnswer(code packets.Code) {
 	}
 }
 
-// traceUnread samples a delivered publish that is not telemetry and had no subscriber. A retained message may be meant for
-// later subscribers, so it counts only if it could hold a number.
+// traceUnread samples a delivered publish that is not telemetry and had no subscriber, except to all topics. A retained
+// message may be meant for later subscribers, so it counts only if it could hold a number.
 func (p *publish) traceUnread(m *session.Message) {
-	if !p.plain || !m.Unwanted || strings.HasSuffix(p.Topic, "/commands") || m.Retain && !bytes.ContainsAny(p.Payload, "0123456789") {
+	if !p.plain || !m.Unwanted && !m.Unclaimed || strings.HasSuffix(p.Topic, "/commands") || m.Retain && !bytes.ContainsAny(p.Payload, "0123456789") {
 		return
 	}
 	p.conn.b.cfg.Trace.Unread(p.conn.identity.Name, &p.Publish)

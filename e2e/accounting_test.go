@@ -75,3 +75,23 @@ func TestUnknownDeviceTagIsNamedAndCanBeSet(t *testing.T) {
 	wants(t, "device", succeeds(t, nodes[1], "query", "v2"), "gps.speed{depot=north}")
 	wants(t, "clear", succeeds(t, nodes[1], "mapping", "device-tags", "--clear"), "none")
 }
+
+func TestWriterOfExpiredReadingsIsWarned(t *testing.T) {
+	t.Parallel()
+	n := start(t, func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
+	warned := func(path, body string) bool {
+		res, err := http.Post("http://"+n.HTTP+path, "application/json", strings.NewReader(body))
+		if err != nil || res.StatusCode > http.StatusNoContent {
+			t.Fatalf("write to %s: %+v, %v", path, res, err)
+		}
+		res.Body.Close()
+		return strings.Contains(res.Header.Get("Sluice-Warning"), "may count as a repeat")
+	}
+	succeeds(t, n, "retention", "set", "--keep", "48h", "--confirm")
+	eventually(t, "a warning about line protocol", func() bool { return warned("/write?device=d", "m v=1 1700000000000000000") })
+	old := warned("/api/v1/telemetry", `{"device_id":"d","timestamp":1700000000,"sensors":{"v":1}}`)
+	current := warned("/api/v1/telemetry", `{"device_id":"d","sensors":{"v":1}}`)
+	if !old || current {
+		t.Errorf("warned about an old reading: %v, about a current one: %v", old, current)
+	}
+}

@@ -12,7 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/gate"
+	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -48,6 +50,8 @@ type Config struct {
 	Trace *trace.Recorder
 	// Replayed is that of the broker, whose clients wait during a replay: nothing is given up then. It may be nil.
 	Replayed func() time.Time
+	// RetentionMin returns the shortest period of the retention rules, or 0 if there is none. It may be nil.
+	RetentionMin func() time.Duration
 	// Level returns the cluster's feature level; nil means 0.
 	Level func() uint32
 }
@@ -187,6 +191,9 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 		t.ticket = p.publishers.begin(pub, time.Since(p.started), period)
 		t.result.InRound = t.ticket.urgency == urgencyRound
 	}
+	if pub.Token { // no other publisher can be told
+		t.result.Expired = p.countExpired(msgs)
+	}
 	t.shared = isShared(pub, len(msgs))
 	t.via, t.span = trace.ViaOf(pub), p.cfg.Trace.Begin(pub)
 	for i := range msgs {
@@ -208,6 +215,23 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	} else {
 		ps.distribute(homes, pub, msgs, t)
 	}
+}
+
+// countExpired returns telemetry.Result.Expired.
+func (p *Pipeline) countExpired(msgs []telemetry.Message) (count int) {
+	if p.cfg.RetentionMin == nil {
+		return 0
+	}
+	keep := p.cfg.RetentionMin().Microseconds()
+	if keep == 0 {
+		return 0
+	}
+	for i := range msgs {
+		if m := &msgs[i]; len(m.Readings) > 0 && m.Time < m.Received-keep {
+			count++
+		}
+	}
+	return count
 }
 
 // distribute adds messages to their queues so that each shard's part can share a block, even if devices alternate.
@@ -233,6 +257,9 @@ func (p *Pipeline) parse(ps *parser, pub *telemetry.Publish) (msgs []telemetry.M
 	}
 	if ps.messages, err = pub.Messages(ps.scanner, ps.messages[:0]); err == nil {
 		p.stamper.Stamp(pub, ps.messages)
+		if pub.Bridged != nil && p.cfg.Level != nil && p.cfg.Level() >= feature.Version12 {
+			bridge.Mark(pub.Bridged, ps.messages)
+		}
 	}
 	return ps.messages, err
 }
@@ -340,7 +367,7 @@ func (t *publication) settle(o telemetry.Outcome) {
 		t.result.Duplicate++
 	case telemetry.Quarantined:
 		if t.result.Quarantined++; t.result.Reason == "" { // the scanner has found nothing, and a shard has no other reason
-			t.result.Reason = telemetry.ReasonDeleted
+			t.result.Reason = telemetry.ReasonAfterDeletion
 		}
 	case telemetry.Refused:
 		t.result.Refused++

@@ -17,3 +17,9 @@ func (m *Mapper) Fruitless(msg Message) string {
 	}
 	return ""
 }
+
+// ReadsEmpty reports whether an empty payload is a message on the topic, as it is in Protobuf.
+func (m *Mapper) ReadsEmpty(topic string) bool {
+	r := m.rules.Load().ruleFor(topic, nil)
+	return r != nil && !r.passes(nil)
+}

@@ -25,10 +25,10 @@ func (x *index) ruleFor(topic string, payload []byte) *rule {
 	if x == nil {
 		return nil
 	}
-	switch kind := telemetry.ParseTopic(topic).Kind; {
-	case kind == telemetry.TopicOther:
+	switch parsed := telemetry.ParseTopic(topic); {
+	case parsed.Custom():
 		return x.find(topic, true)
-	case kind == telemetry.TopicDevice && x.native != nil && !IsNative(payload):
+	case parsed.Kind == telemetry.TopicDevice && x.native != nil && !IsNative(payload):
 		return x.native.find(topic, true)
 	}
 	return nil

@@ -37,7 +37,7 @@ func (m *Mapper) Search(device string) *Search {
 
 // Matches reports whether a publish has telemetry of the device. Its client ID also serves as the user name.
 func (s *Search) Matches(p telemetry.Publish) bool {
-	if telemetry.ParseTopic(p.Topic).Kind == telemetry.TopicOther && !s.reader.Map(&p, p.Client) {
+	if telemetry.ParseTopic(p.Topic).Custom() && !s.reader.Map(&p, p.Client) {
 		return false
 	}
 	s.messages, _ = p.Messages(s.scanner, s.messages[:0]) // after an error there is no message

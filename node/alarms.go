@@ -36,6 +36,7 @@ func (n *node) addAlarms() {
 		health.Coded(alarm.RetentionHeld, n.retention.Holds),
 		health.Coded(alarm.MigrationStalled, n.migration.Alarms),
 		health.Coded(alarm.QuarantineFull, n.host.QuarantineAlarms),
+		health.Coded(alarm.QuarantineWaiting, n.host.QuarantineWaitingAlarms),
 		health.Coded(alarm.NodeDuplicated, n.gossip.Twins),
 		health.Coded(alarm.DataDamaged, n.segmentTroubles),
 	)

@@ -141,7 +141,8 @@ type node struct {
 	tokens       *token.Tokens      // of people and programs, among them
 	login        *devices.Login     // who an MQTT client is
 	mapper       *mapping.Mapper    // by the mappings among them
-	deviceTags   devicetag.Tracker  // shared by the mapper and the HTTP API
+	retentionMin retention.Shortest
+	deviceTags   devicetag.Tracker // shared by the mapper and the HTTP API
 	feed         *consumers.Service
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
@@ -614,6 +615,8 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Recovered,
 		RoundPeriod: n.cfg.WAL.roundPeriod(), RoundClock: n.roundClock,
 		Level: func() uint32 { return max(recorded, n.meta.State().Feature) },
+
+		RetentionMin: n.retentionMin.Get,
 	}, n.router)
 	if err != nil {
 		return stop, err
@@ -653,6 +656,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	n.mapper.Merged = n.trace.Merged
 	n.mapper.StateBytesMax = n.cfg.Node.resources().MemoryBytes / mapperShare
 	cfg.Mailboxes = n.commands
+	cfg.Level = n.mapper.Level
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies, n.sites}, gatedReserved{n.aws, &n.resizing.requests}
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, gatedReserved{n.aws, &n.resizing.requests}.Subscribed
 	var in broker.Ingest = n.intake

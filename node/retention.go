@@ -16,7 +16,9 @@ import (
 func (n *node) retentionKind() settings.Kind {
 	cfg := retention.Config{Limit: n.cfg.Store.Retention, Delay: n.cfg.Store.RetentionDelay}
 	n.retention, n.tierRules = retention.New(n.logger, cfg), retention.New(n.logger, cfg)
-	use := func(texts map[string]string) error { return cmp.Or(n.retention.Use(texts), n.tierRules.Use(texts)) }
+	use := func(texts map[string]string) error {
+		return cmp.Or(n.retention.Use(texts), n.tierRules.Use(texts), n.retentionMin.Use(texts))
+	}
 	check := func(texts map[string]string, name string) error {
 		_, err := retention.Parse(texts[name])
 		return err

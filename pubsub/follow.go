@@ -21,7 +21,7 @@ const silentAfter = time.Second
 // committed reports whether m has been committed as telemetry before it came here. An empty
 // message to be retained is none: it clears.
 func committed(m *session.Message) bool {
-	return !(m.Retain && len(m.Payload) == 0) && telemetry.ParseTopic(m.Topic).Kind != telemetry.TopicOther
+	return !(m.Retain && len(m.Payload) == 0) && !telemetry.ParseTopic(m.Topic).Custom()
 }
 
 // following is telemetry on its way into the logs of the shards of its readers.

@@ -28,19 +28,20 @@ type routes struct {
 
 // origin is one source as this node knows it.
 type origin struct {
-	id      string
-	peer    string // "" for a shard
-	shard   telemetry.ShardID
-	mark    mark
-	plain   *target
-	shared  map[string]*target
-	known   map[string]uint64 // plain filters, each with the value of resets when it was last announced
-	resets  uint64            // how often a full copy has begun
-	swept   uint64            // the value of resets at the last sweep
-	until   time.Time         // may be relied on until then
-	givenUp uint64            // of a shard: session.GivenUp.Number of this process
-	recheck bool              // it has grown
-	whole   bool              // the filters are all that its owner had at some time
+	id       string
+	peer     string // "" for a shard
+	shard    telemetry.ShardID
+	mark     mark
+	plain    *target
+	catchAll *target // replaces plain for filters that match all topics
+	shared   map[string]*target
+	known    map[string]uint64 // plain filters, each with the value of resets when it was last announced
+	resets   uint64            // how often a full copy has begun
+	swept    uint64            // the value of resets at the last sweep
+	until    time.Time         // may be relied on until then
+	givenUp  uint64            // of a shard: session.GivenUp.Number of this process
+	recheck  bool              // it has grown
+	whole    bool              // the filters are all that its owner had at some time
 
 	heard       time.Time // when its owner last spoke of it
 	missed      time.Time // when a peer first said that it hears a leader that this node does not; zero since it does
@@ -54,6 +55,16 @@ type target struct {
 	group  string
 	weight uint64
 	resets uint64 // of its origin, when a shared filter was last announced
+
+	catchAll bool // see session.IsCatchAll
+}
+
+// targetOf returns the target of a filter that is not shared.
+func (o *origin) targetOf(filter string) *target {
+	if session.IsCatchAll(filter) {
+		return o.catchAll
+	}
+	return o.plain
 }
 
 func newRoutes(self string) *routes { return &routes{self: self, sources: map[string]*origin{}} }
@@ -72,6 +83,7 @@ func (r *routes) originLocked(id string) *origin {
 	if o == nil {
 		o = &origin{id: id, shared: map[string]*target{}, known: map[string]uint64{}}
 		o.plain = &target{origin: o}
+		o.catchAll = &target{origin: o, catchAll: true}
 		if shard, ok := shardOfSource(id); ok {
 			o.shard = shard
 		} else {
@@ -152,7 +164,7 @@ func (r *routes) setLocked(o *origin, c change) {
 		t := o.shared[c.filter]
 		switch {
 		case t == nil && c.weight > 0:
-			t = &target{origin: o, group: c.filter, weight: c.weight, resets: o.resets}
+			t = &target{origin: o, group: c.filter, weight: c.weight, resets: o.resets, catchAll: session.IsCatchAll(plain)}
 			o.shared[c.filter] = t
 			r.index.Add(plain, t)
 		case t != nil && c.weight == 0:
@@ -170,11 +182,11 @@ func (r *routes) setLocked(o *origin, c change) {
 	} else if _, known := o.known[plain]; c.weight > 0 {
 		o.known[plain] = o.resets
 		if !known {
-			r.index.Add(plain, o.plain)
+			r.index.Add(plain, o.targetOf(plain))
 		}
 	} else if known {
 		delete(o.known, plain)
-		r.index.Remove(plain, o.plain)
+		r.index.Remove(plain, o.targetOf(plain))
 	}
 	r.filters.Store(int64(r.index.Len() + r.own))
 }
@@ -275,6 +287,8 @@ type route struct {
 	local  []string                       // shared groups whose message a client of this node gets
 	peers  map[string][]string            // nodes with subscribers, and the groups that are theirs
 	shards map[telemetry.ShardID][]string // shards with durable subscribers, likewise
+
+	claimed bool // a filter is more specific than a catch-all
 }
 
 // find decides for a topic: every node and shard with a plain filter that matches,
@@ -289,6 +303,7 @@ func (r *routes) find(topic string, print uint64, chosen takers, reachable func(
 	r.index.Match(topic, func(t *target) {
 		o := t.origin
 		out.wanted = true
+		out.claimed = out.claimed || !t.catchAll
 		if o.peer != "" && o.peer != r.self && !reachable(o.peer, t.group != "") {
 			return
 		}

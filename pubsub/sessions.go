@@ -298,6 +298,7 @@ func (h *Hub) publishNow(m *session.Message, key session.Key, chosen takers, don
 func (h *Hub) route(m *session.Message, key session.Key, chosen takers, done func(error)) {
 	r := h.routes.find(m.Topic, key.Print(), chosen, h.reachable)
 	m.Unwanted = !r.wanted
+	m.Unclaimed = !r.claimed
 	if m.QoS > 0 && commandTopic(m.Topic) && telemetry.ParseTopic(m.Topic).Kind == telemetry.TopicOther {
 		home := telemetry.ShardOf(session.HomeOf(m.Topic), h.shards.Count())
 		r.toShard(home)

@@ -35,6 +35,12 @@ func (d *Deletion) Repeats(time, received int64, noTime bool) bool {
 // ReasonDeleted is the reason of the quarantine for a message that MayRepeat.
 const ReasonDeleted = "not stored: its time is not later than data that was deleted with the device"
 
+// ReasonUnregistered is the reason of the quarantine for a message of a deleted device that had credentials.
+const ReasonUnregistered = "not stored: the device was deleted, and must be registered again"
+
+// ReasonAfterDeletion tells the sender of either reason, because the response of a shard does not distinguish them.
+const ReasonAfterDeletion = ReasonDeleted + ", or the deleted device must be registered again"
+
 // MayRepeat reports whether a message with this time may be a deleted one that has no fingerprint.
 func (d *Deletion) MayRepeat(time int64) bool {
 	if d.Recent != "" {

@@ -82,6 +82,9 @@ type Message struct {
 	// Packet accompanies the Dup key of an MQTT publish, from feature level 21.
 	Packet Packet
 
+	// Bridged is nil unless the message has no time and came in a retained publish of a bridge. It requires feature level 21.
+	Bridged *Bridged
+
 	// Marked has the text states and the values that are not good, named by their Key. The log has them among Readings.
 	Marked []Reading
 

@@ -31,6 +31,9 @@ type Publish struct {
 	// the memory budget are quarantined instead, while the quarantine has room.
 	Shared bool
 
+	// Bridged is nil unless this is a retained publish of a bridge.
+	Bridged *Bridged
+
 	// Order is shared by the publishes of one request. nil means that the publish stands alone.
 	Order *Order
 
@@ -182,6 +185,9 @@ type Result struct {
 	Refusal     Refusal
 	InRound     bool    // the publish has waited for a common round
 	Writes      []Write // where what is stored became durable; nil unless Publish.Token
+
+	// Expired counts the messages that are older than a retention rule. The store may take their readings for repeats.
+	Expired int
 }
 
 // Refusal says in which way a publish was refused; each has its own MQTT reason

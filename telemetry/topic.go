@@ -50,3 +50,9 @@ func ParseTopic(topic string) Topic {
 	}
 	return Topic{Kind: kind, ID: id}
 }
+
+// Nested reports whether the topic has several levels in place of the ID, as in devices/SITE/ID/telemetry.
+func (t Topic) Nested() bool { return t.Kind == TopicInvalid && strings.Contains(t.ID, "/") }
+
+// Custom reports whether only a mapping can make telemetry of a publish on the topic.
+func (t Topic) Custom() bool { return t.Kind == TopicOther || t.Nested() }

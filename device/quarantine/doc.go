@@ -1,4 +1,3 @@
-// Package quarantine keeps messages that are no telemetry until an operator has looked at them:
-// 10,000 of a shard, 16 MiB in all, for seven days; the oldest go first. They are acknowledged, because
-// sending them again would not help.
+// Package quarantine keeps acknowledged messages that could not be stored, until an operator replays or drops them:
+// 10,000 per shard, 16 MiB in all, for seven days. When it is full, the largest sender loses its oldest messages.
 package quarantine

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -16,7 +17,7 @@ import (
 // Kind is the number of the component.
 const Kind device.Kind = 6
 
-// Messages are kept until somebody has looked at them, within these bounds; the oldest goes first.
+// Messages are kept until somebody has looked at them, within these bounds.
 const (
 	most     = 10_000
 	bytesMax = 16 << 20
@@ -44,33 +45,44 @@ func (q *Message) size() int {
 	return len(q.Device) + len(q.Topic) + len(q.Reason) + len(q.Payload) + 64
 }
 
-// Add takes in a message of a block at a time.
-func (q *State) Add(now int64, b *block.Block, e *block.Entry) {
+// Add is AddAt for feature levels below 21.
+func (q *State) Add(now int64, b *block.Block, e *block.Entry) { q.AddAt(device.At{Now: now}, b, e) }
+
+// AddAt takes in a message of a block.
+func (q *State) AddAt(at device.At, b *block.Block, e *block.Entry) {
 	item := b.Quarantine[e.Quarantined]
 	q.next++
-	q.push(Message{
+	q.push(at.Level, Message{
 		ID: q.next, Device: strings.Clone(b.Devices[e.Device]), Topic: strings.Clone(item.Topic),
 		Received: e.Received, Reason: strings.Clone(item.Reason), Payload: bytes.Clone(item.Payload),
 	})
-	q.expire(now)
+	q.expire(at.Now)
 }
 
 // notesCompared is how many of the latest items Note looks at.
 const notesCompared = 256
 
-// Note records that a message was not stored, without its payload. A run of equal notes is one item, so that it displaces no others.
+// Note is NoteAt for feature levels below 21.
 func (q *State) Note(now int64, id string, received int64, reason string) {
+	q.NoteAt(device.At{Now: now}, id, received, reason)
+}
+
+// NoteAt records that a message was not stored, without its payload. A run of equal notes is one item, so that it displaces no others.
+func (q *State) NoteAt(at device.At, id string, received int64, reason string) {
 	if slices.ContainsFunc(q.items[max(0, len(q.items)-notesCompared):], func(m Message) bool { return m.Device == id && m.Reason == reason }) {
 		return
 	}
 	q.next++
-	q.push(Message{ID: q.next, Device: id, Received: received, Reason: reason})
-	q.expire(now)
+	q.push(at.Level, Message{ID: q.next, Device: id, Received: received, Reason: reason})
+	q.expire(at.Now)
 }
 
-func (q *State) push(item Message) {
+func (q *State) push(level uint32, item Message) {
 	q.items = append(q.items, item)
 	q.bytes += item.size()
+	if level >= feature.FairQuarantine {
+		q.makeRoom()
+	}
 	for len(q.items) > most || q.bytes > bytesMax && len(q.items) > 1 {
 		q.drop(0)
 	}
@@ -89,7 +101,7 @@ func (q *State) Count(reason string) (n int) {
 	return n
 }
 
-// NearlyFull reports whether nine tenths of a bound are reached, at which the oldest messages are dropped.
+// NearlyFull reports whether nine tenths of a bound are reached, at which messages are dropped.
 func (q *State) NearlyFull() bool { return len(q.items) >= most/10*9 || q.bytes >= bytesMax/10*9 }
 
 // expire lets go of what is older than ageMax at now, the shard's clock.
@@ -219,7 +231,7 @@ func (q *State) Restore(_ uint64, r device.Reader) error { return r.Section("qua
 func (q *State) Read(r *wire.Reader) error {
 	q.next = r.Uint()
 	for range r.Count(6) {
-		q.push(Message{
+		q.push(0, Message{
 			ID: r.Uint(), Device: r.String(), Topic: r.String(), Received: r.Int(), Reason: r.String(), Payload: bytes.Clone(r.Blob()),
 		})
 	}

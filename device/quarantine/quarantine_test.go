@@ -5,7 +5,7 @@ import "testing"
 func TestQuarantineIsBounded(t *testing.T) {
 	var q State
 	for id := range uint64(400) {
-		q.push(Message{ID: id + 1, Payload: make([]byte, 60<<10)})
+		q.push(0, Message{ID: id + 1, Payload: make([]byte, 60<<10)})
 	}
 	if q.bytes > bytesMax || len(q.items) == 400 {
 		t.Fatalf("%d bytes in %d messages, want at most %d bytes", q.bytes, len(q.items), bytesMax)

@@ -181,7 +181,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	if e.Quarantined >= 0 {
 		s.Counts.Quarantined++
 		before := s.quarantine.Bytes()
-		s.quarantine.Add(at.Now, b, e)
+		s.quarantine.AddAt(at, b, e)
 		s.devices.Budget.Charge(s.quarantine.Bytes() - before)
 		return telemetry.Quarantined
 	}
@@ -200,11 +200,14 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 				return refuse(e, p)
 			}
 			if s.discards(id, e) {
-				return s.repeated(e, p)
+				return s.discard(at, id, e, p)
 			}
 			dev = s.devices.AddHashed(id, hash, e.Received)
 		}
 		s.scratch.devices[e.Device] = dev
+	}
+	if m := b.BridgedOf(e); m != nil && at.Level >= feature.Version12 && s.replayed(dev, m, e, b) {
+		return s.repeated(e, p)
 	}
 	w := s.windows.At(dev)
 	again := !e.NoTime && w.passedBy(e.Time, e.Received)
@@ -234,7 +237,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		s.scratch.loss = &Loss{}
 	}
 	if s.attributes.Ignored() && !s.quarantine.NearlyFull() {
-		s.quarantine.Note(at.Now, s.devices.Devices.Peek(dev).ID, e.Received, reasonAttributes)
+		s.quarantine.NoteAt(at, s.devices.Devices.Peek(dev).ID, e.Received, reasonAttributes)
 	}
 	s.applyReadings(at, pos, dev, again, e, b, p)
 	if mayTie {

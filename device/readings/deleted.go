@@ -1,6 +1,8 @@
 package readings
 
 import (
+	"strings"
+
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -39,13 +41,26 @@ func (s *State) afterDeletion(at device.At, d *telemetry.Deletion, e *block.Entr
 		return 0, false
 	}
 	if s.Barred(d.Device) {
-		return s.repeated(e, p), true
+		return s.discard(at, d.Device, e, p), true
 	}
 	// It may be deleted data or a new reading. The first must not come back, so the quarantine gets no payload.
+	return s.noteDropped(at, d.Device, telemetry.ReasonDeleted, e, p), true
+}
+
+// discard settles a message that must not create its device again. No device has sent the output of a model.
+func (s *State) discard(at device.At, id string, e *block.Entry, p *Applied) telemetry.Outcome {
+	if at.Level < feature.FairQuarantine || e.Derived {
+		return s.repeated(e, p)
+	}
+	return s.noteDropped(at, strings.Clone(id), telemetry.ReasonUnregistered, e, p)
+}
+
+// noteDropped counts a message as quarantined, and names its device there.
+func (s *State) noteDropped(at device.At, id, reason string, e *block.Entry, p *Applied) telemetry.Outcome {
 	s.Counts.Quarantined++
-	s.quarantine.Note(at.Now, d.Device, e.Received, telemetry.ReasonDeleted)
+	s.quarantine.NoteAt(at, id, e.Received, reason)
 	for i := e.Readings.From; i < e.Readings.To; i++ {
 		p.Marks[i].flags |= markDrop
 	}
-	return telemetry.Quarantined, true
+	return telemetry.Quarantined
 }

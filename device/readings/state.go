@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/device/internal/bridged"
 	"github.com/sluice-iot/sluice/device/internal/fullnames"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/states"
@@ -60,9 +61,10 @@ type State struct {
 	Observer Observer
 	// Declarations may be nil.
 	Declarations Declarations
-	// States, FullNames and Tombstones have their own parts in a snapshot.
+	// States, FullNames, Bridged and Tombstones have their own parts in a snapshot.
 	States     *states.State
 	FullNames  *fullnames.State
+	Bridged    *bridged.State
 	Tombstones *tombstones.Set
 
 	shard      telemetry.ShardID
@@ -93,6 +95,7 @@ func New(shard telemetry.ShardID, history bool, devices *device.Registry, attrib
 	s.HasConsumers = func() bool { return false }
 	s.States, s.Tombstones = states.New(devices), &tombstones.Set{}
 	s.FullNames = fullnames.New(devices)
+	s.Bridged = bridged.New(devices)
 	devices.PerDevice(&s.windows)
 	return s
 }

@@ -21,6 +21,8 @@ type Message struct {
 	// Unwanted is true once a publish is done and nobody has subscribed to its topic, on any
 	// node. Tell says that the publisher can be told. Neither travels.
 	Unwanted, Tell bool
+	// Unclaimed is like Unwanted, but disregards subscriptions to all topics, such as those of bridges and loggers.
+	Unclaimed bool
 	// Refusable means that the publisher can be told of ErrNoMemory. Other messages that exceed the memory budget reach
 	// connected subscribers, and count as dropped for the rest.
 	Refusable bool
@@ -177,3 +179,9 @@ func (m *Message) AppendExpiry(dst []byte, now int64) []byte {
 }
 
 const propMessageExpiry = 2
+
+// IsCatchAll reports whether a filter, which may be shared, consists only of wildcards and ends with #.
+func IsCatchAll(filter string) bool {
+	plain, _ := SplitShared(filter)
+	return strings.TrimLeft(plain, "+/") == "#"
+}

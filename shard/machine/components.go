@@ -118,6 +118,7 @@ func newState(cfg *Config) *state {
 		{tierKind, "tier", 1, s.tier},
 		{ownership.Kind, "membership claims", 1, ownership.NewClaims()},
 		{sensor.Component, "sensors", 1, s.sensors},
+		{readings.BridgedKind, "bridged topics", 1, s.readings.Bridged},
 	}
 	return s
 }

@@ -167,7 +167,7 @@ func TestDeletedDeviceStaysAwayUntilItIsRegisteredAgain(t *testing.T) {
 	if known := r.remove(at, false, "pump"); !known[0] {
 		t.Error("the device was not known")
 	}
-	if o := say(); o != telemetry.Duplicate || len(r.ids()) > 0 {
+	if o := say(); o != telemetry.Quarantined || len(r.ids()) > 0 {
 		t.Errorf("a deleted device is answered with %v, and listed are %v", o, r.ids())
 	}
 	r.request(register)

@@ -197,6 +197,9 @@ func storm(t *rapid.T, at *int64) []telemetry.Message {
 			m.Attributes = []telemetry.Attribute{{Key: "fw", Value: fmt.Sprint(*at % 3)}, {Key: "rssi", Value: "-61"}}
 		case 3:
 			m.Time += 3600 * second
+		case 4:
+			m.NoTime = true
+			m.Bridged = &telemetry.Bridged{Topic: uint64(*at % 3), Payload: uint64(len(m.Readings)), Phase: telemetry.BridgePhase(*at % 4)}
 		}
 		ms = append(ms, m)
 	}

@@ -1,6 +1,8 @@
 package machine
 
-// QuarantineNearlyFull reports whether the quarantine drops its oldest messages, or soon will.
+import "github.com/sluice-iot/sluice/device/quarantine"
+
+// QuarantineNearlyFull reports whether the quarantine drops messages, or soon will.
 func (m *Machine) QuarantineNearlyFull() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -12,4 +14,18 @@ func (m *Machine) QuarantinedFor(reason string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.quarantine.Count(reason)
+}
+
+// QuarantineWaiting is quarantine.State.Waiting.
+func (m *Machine) QuarantineWaiting() (count int, first quarantine.Message) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.quarantine.Waiting()
+}
+
+// QuarantineLargestSender is quarantine.State.LargestSender.
+func (m *Machine) QuarantineLargestSender() (sender string, count int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.quarantine.LargestSender()
 }

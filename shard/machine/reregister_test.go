@@ -104,3 +104,15 @@ func TestDeletionHasNoFingerprintsBelowTheirFeatureLevel(t *testing.T) {
 		t.Errorf("the head of the snapshot is %q", head)
 	}
 }
+
+func TestTelemetryOfADeletedDeviceIsCountedAndNamed(t *testing.T) {
+	for level, want := range map[uint32]int{feature.Version11: 0, feature.FairQuarantine: 1} {
+		r := newRigAt(t, level)
+		r.readings.Barred = func(string) bool { return true }
+		r.block(message("pump", epoch2026, 1), message("pump", epoch2026+second, 2))
+		notes := r.QuarantinedFor(telemetry.ReasonUnregistered)
+		if notes != want || r.readings.Counts.Quarantined != uint64(2*want) || len(r.ids()) > 0 {
+			t.Errorf("level %d: got %d notes, %+v and the devices %v, want %d notes", level, notes, r.readings.Counts, r.ids(), want)
+		}
+	}
+}

@@ -24,6 +24,8 @@ type Block struct {
 	Attributes []Attribute
 	Quarantine []Quarantined
 
+	bridged []telemetry.Bridged
+
 	text    []byte // what all strings point into
 	format  []byte // and those that are made from numbers
 	decoder *zstd.Decoder
@@ -46,6 +48,7 @@ type Entry struct {
 	Device         uint32           // in Devices
 	Nulls          uint32           // values that gave no reading
 	Quarantined    int32            // in Block.Quarantine, or -1
+	bridged        uint32           // in Block.bridged, from 1; 0 is none
 	NoTime, Retry  bool             // as in telemetry.Message
 	ClockUnset     bool             // likewise
 	Quiet          bool             // imported history that must cause no notifications
@@ -98,6 +101,7 @@ func (b *Block) Message(i int, m *telemetry.Message) {
 	if packet := b.PacketOf(e); packet != nil {
 		m.Packet = *packet
 	}
+	m.Bridged = b.BridgedOf(e)
 	if e.Quiet {
 		m.Backfill = telemetry.BackfillQuiet
 	}
@@ -118,7 +122,8 @@ func (b *Block) Clone() *Block {
 	c := &Block{
 		Header: b.Header, Parts: slices.Clone(b.Parts), Devices: cloneStrings(b.Devices), Sensors: cloneStrings(b.Sensors),
 		Keys: cloneStrings(b.Keys), Values: cloneStrings(b.Values), Messages: slices.Clone(b.Messages),
-		Readings: slices.Clone(b.Readings), Attributes: slices.Clone(b.Attributes), packets: slices.Clone(b.packets),
+		Readings: slices.Clone(b.Readings), Attributes: slices.Clone(b.Attributes),
+		packets: slices.Clone(b.packets), bridged: slices.Clone(b.bridged),
 	}
 	for _, q := range b.Quarantine {
 		c.Quarantine = append(c.Quarantine, Quarantined{strings.Clone(q.Reason), strings.Clone(q.Topic), slices.Clone(q.Payload)})

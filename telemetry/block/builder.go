@@ -32,6 +32,7 @@ type Builder struct {
 	dups  []byte  // 16 per message with flagDup
 
 	packets packetColumns
+	bridged []byte // the body of columnBridged
 
 	readings   series
 	attributes series
@@ -116,6 +117,7 @@ func (b *Builder) addExtras(m *telemetry.Message) int64 {
 	flags := int64(0)
 	if m.NoTime {
 		flags |= flagNoTime
+		b.addBridged(m.Bridged)
 	}
 	if m.ClockUnset {
 		flags |= flagClockUnset
@@ -317,6 +319,7 @@ func (b *Builder) Reset() {
 	if cap(b.ids) > dictTextKept {
 		b.ids = nil
 	}
+	b.bridged = b.bridged[:0]
 	b.rows, b.ids, b.flags, b.nulls, b.dups = b.rows[:0], b.ids[:0], b.flags[:0], b.nulls[:0], b.dups[:0]
 	b.packets.reset()
 	b.readings.reset()

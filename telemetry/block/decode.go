@@ -14,7 +14,7 @@ import (
 // Decode replaces the content of b by that of data, which it does not keep. On
 // an error (ErrCorrupt, ErrVersion) the content is undefined.
 func (b *Block) Decode(data []byte) error {
-	var columns [columnQuarantine + 1][]byte
+	var columns [columnBridged + 1][]byte
 	if err := b.open(data, &columns); err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (b *Block) Decode(data []byte) error {
 // DecodeReadings is Decode for callers that need only devices, times and readings. It omits attributes, nulls, dup keys
 // and the content of quarantined messages.
 func (b *Block) DecodeReadings(data []byte) error {
-	var columns [columnQuarantine + 1][]byte
+	var columns [columnBridged + 1][]byte
 	if err := b.open(data, &columns); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (b *Block) DecodeReadings(data []byte) error {
 // Names reports whether the block has a message of the device. It decodes the ids
 // alone, and leaves the content of b undefined.
 func (b *Block) Names(data []byte, device string) (bool, error) {
-	var columns [columnQuarantine + 1][]byte
+	var columns [columnBridged + 1][]byte
 	if err := b.open(data, &columns); err != nil {
 		return false, err
 	}
@@ -55,7 +55,7 @@ func (b *Block) Names(data []byte, device string) (bool, error) {
 }
 
 // open checks the block, reads its header and finds its columns.
-func (b *Block) open(data []byte, columns *[columnQuarantine + 1][]byte) error {
+func (b *Block) open(data []byte, columns *[columnBridged + 1][]byte) error {
 	r := newReader(data)
 	if err := b.readHeader(r); err != nil {
 		return err
@@ -75,7 +75,7 @@ func (b *Block) open(data []byte, columns *[columnQuarantine + 1][]byte) error {
 }
 
 // directory finds the known columns; ids ascend, so none comes twice.
-func (r *reader) directory(columns *[columnQuarantine + 1][]byte) bool {
+func (r *reader) directory(columns *[columnBridged + 1][]byte) bool {
 	last := byte(0)
 	for r.Len() > 0 {
 		id := r.Byte()
@@ -93,7 +93,7 @@ func (r *reader) directory(columns *[columnQuarantine + 1][]byte) bool {
 }
 
 // begin reads the text and the devices, and returns the rest of the text.
-func (b *Block) begin(columns *[columnQuarantine + 1][]byte) (_ reader, err error) {
+func (b *Block) begin(columns *[columnBridged + 1][]byte) (_ reader, err error) {
 	if b.text, err = readText(columns[columnText], b.text, &b.decoder); err != nil {
 		return reader{}, err
 	}
@@ -107,11 +107,12 @@ func (b *Block) begin(columns *[columnQuarantine + 1][]byte) (_ reader, err erro
 }
 
 // columns reads what is behind the devices.
-func (b *Block) columns(columns *[columnQuarantine + 1][]byte, text *reader) error {
+func (b *Block) columns(columns *[columnBridged + 1][]byte, text *reader) error {
 	ok := b.readMessages(columns[columnMessages]) &&
 		b.readReadings(columns[columnReadings], text) &&
 		b.readAttributes(columns[columnAttributes], text) &&
 		b.readExtras(columns[columnExtras]) &&
+		b.readBridged(columns[columnBridged]) &&
 		b.readQuarantine(columns[columnQuarantine], text)
 	if !ok || text.Err() != nil || text.Len() > 0 {
 		return fmt.Errorf("%w: column", ErrCorrupt)

@@ -97,6 +97,9 @@ func (b *Builder) appendColumns(dst []byte, from int) ([]byte, error) {
 		s.column = b.quarantineColumn(s.column[:0])
 		dst = appendColumn(dst, columnQuarantine, s.column)
 	}
+	if len(b.bridged) > 0 {
+		dst = appendColumn(dst, columnBridged, b.bridged)
+	}
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[from:], castagnoli)), nil
 }
 

@@ -103,6 +103,10 @@ func drawMessage(t *rapid.T) telemetry.Message {
 	if m.NoTime = rapid.Bool().Draw(t, "no time"); m.NoTime && rapid.IntRange(0, 9).Draw(t, "equal") > 0 {
 		m.Time = m.Received
 	}
+	if m.NoTime && rapid.Bool().Draw(t, "bridged") {
+		hash := rapid.Uint64().Draw(t, "hash")
+		m.Bridged = &telemetry.Bridged{Topic: hash, Payload: ^hash, Phase: telemetry.BridgePhase(hash % 4)}
+	}
 	m.Retry = rapid.Bool().Draw(t, "retry")
 	if rapid.Bool().Draw(t, "dup") {
 		binary.LittleEndian.PutUint64(m.Dup[4:], rapid.Uint64().Draw(t, "key"))

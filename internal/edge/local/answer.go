@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
@@ -18,7 +19,12 @@ func (c *conn) answer(ctx context.Context, p *publish) {
 		return
 	}
 	code := c.outcome(ctx, p)
-	if (code.Code == 0 || p.will && p.failed) && !p.repeated && p.Topic[0] != '$' {
+	c.replays.Load().Answered(time.Now())
+	if p.owed && !p.failed {
+		code = packets.CodeSuccess
+	}
+	lastAttempt := p.will || p.owed && p.qos == 0
+	if (code.Code == 0 || lastAttempt && p.failed) && !p.repeated && p.Topic[0] != '$' {
 		// A stored publish has succeeded, whatever happens locally.
 		if local := c.b.distribute(p.message); p.result == nil && !p.forwarded {
 			code = local

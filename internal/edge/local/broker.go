@@ -36,6 +36,7 @@ type broker struct {
 	relay   *relay.Relay
 	inbound *semaphore.Weighted // bytes of unacknowledged publishes
 	running sync.WaitGroup
+	bridged bridgedTopics
 
 	mu            sync.Mutex
 	closing       bool

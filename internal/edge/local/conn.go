@@ -18,6 +18,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/resend"
 )
 
@@ -46,6 +47,8 @@ type conn struct {
 	willDelay time.Duration
 	previous  <-chan struct{} // drained of the previous connection with this client ID, or nil
 	originals []backlog       // replaces previous for a client without an ID; then owned by submits
+
+	replays atomic.Pointer[bridge.Detector] // nil unless the client is a bridge; set by the reading goroutine
 
 	detached chan struct{} // closed when the session is free for another connection
 	drained  chan struct{} // closed when the publishes and the will are handled

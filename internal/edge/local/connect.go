@@ -10,6 +10,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/auth/slowdown"
+	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 )
 
@@ -82,7 +83,7 @@ func (c *conn) checkConnect(u user, params *packets.ConnectParams) packets.Code 
 		return withReason(packets.ErrClientIdentifierNotValid, fmt.Sprintf("the client ID exceeds %d bytes", clientIDBytesMax))
 	case id != u.name && r.accounts[id] != nil && !r.owns(id):
 		return withReason(packets.ErrClientIdentifierNotValid, "the client ID is the name of another user")
-	case params.WillFlag:
+	case params.WillFlag && !bridge.IsStateTopic(params.WillTopic): // the will of a bridge goes nowhere
 		if code := checkTopic(r, params.WillTopic); code.Code != 0 {
 			return withReason(packets.ErrNotAuthorized, fmt.Sprintf("will on %.128q: %s", params.WillTopic, code.Reason))
 		}

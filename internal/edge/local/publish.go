@@ -31,12 +31,14 @@ type publish struct {
 	will     bool
 	release  bool
 	reserved reservation
+	bridged  *telemetry.Bridged
 
 	transmission telemetry.Transmission
 
 	result    chan telemetry.Result // nil unless it went to Intake.Publish
 	refusal   packets.Code
 	mapped    bool // the client did not declare it to be telemetry, so an unreadable payload is not its fault
+	owed      bool // subscribers get it even if it is quarantined, as they would without a mapping
 	forwarded bool
 	failed    bool // it may not be stored
 	repeated  bool // a QoS 2 publish that has been handled
@@ -53,7 +55,7 @@ func uptimeMicros() int64 { return time.Since(processStart).Microseconds() }
 func (c *conn) receive(pk *packets.Packet) {
 	m := newMessage(pk.TopicName, pk.Payload, &pk.Properties)
 	m.qos, m.Retain, m.origin = pk.FixedHeader.Qos, pk.FixedHeader.Retain, c.client.ID
-	p := &publish{message: m, packetID: pk.PacketID, dup: pk.FixedHeader.Dup, reserved: c.reserved,
+	p := &publish{message: m, packetID: pk.PacketID, dup: pk.FixedHeader.Dup, reserved: c.reserved, bridged: c.noteBridged(pk),
 		oversize: c.excess > 0 || len(pk.Payload) > payloadBytesMax}
 	if m.qos > 0 {
 		p.transmission = c.tracker.Next(p.packetID, p.dup, uptimeMicros(), int(c.pending.Load()))
@@ -72,8 +74,8 @@ func (c *conn) enqueue(p *publish) {
 // checkTopic returns the refusal of any publish to a topic, or the zero Code.
 func checkTopic(r rights, topic string) packets.Code {
 	as := cmp.Or(mqttingest.BasicIngest(topic), topic)
-	switch {
-	case telemetry.ParseTopic(as).Kind == telemetry.TopicInvalid:
+	switch parsed := telemetry.ParseTopic(as); {
+	case parsed.Kind == telemetry.TopicInvalid && !parsed.Nested():
 		return mqttingest.CodeBadDevice
 	case !mqttingest.ValidSize(topic):
 		return mqttingest.CodeBadTopic
@@ -103,6 +105,9 @@ func (c *conn) submit(ctx context.Context, p *publish) {
 	}
 	r := c.b.auth.rights(c.session.user)
 	code := checkTopic(r, p.Topic)
+	if telemetry.ParseTopic(p.ingestTopic()).Nested() && !c.b.servesNested(p) {
+		code = mqttingest.CodeBadDevice
+	}
 	if code.Code == 0 && p.oversize {
 		code = mqttingest.CodeTooLarge
 	}
@@ -110,7 +115,7 @@ func (c *conn) submit(ctx context.Context, p *publish) {
 		c.decline(ctx, p, code)
 	} else if t := c.telemetryOf(p); c.prepare(p, t) {
 		t.May = r.actsFor
-		c.store(ctx, p, t)
+		c.storeUnlessReplayed(ctx, p, t)
 	} else if p.Topic[0] == '$' || relay.MatchesAny(r.forward, p.Topic) && relay.Device(p.Topic) == "" {
 		c.forward(ctx, p)
 	}
@@ -135,14 +140,29 @@ func (c *conn) prepare(p *publish, t *telemetry.Publish) bool {
 	switch {
 	case t.Topic[0] == '$' || p.Retain && len(p.Payload) == 0 && !basicIngest:
 		return false
-	case telemetry.ParseTopic(t.Topic).Kind != telemetry.TopicOther:
+	case !telemetry.ParseTopic(t.Topic).Custom():
 		p.mapped = c.b.mapper.MapsDeviceTopics() && c.b.mapper.Map(t, c.username())
 		return true
 	}
 	if p.mapped = c.b.mapper.Map(t, c.username()); !p.mapped && basicIngest {
 		t.Quarantine, p.mapped = mqttingest.NoMapping+t.Topic, true
+	} else if telemetry.ParseTopic(t.Topic).Nested() && !c.b.mapper.Covers(t.Topic) {
+		t.Quarantine, p.mapped = mqttingest.CodeBadDevice.Reason, true
 	}
+	p.owed = p.mapped && !basicIngest
 	return p.mapped
+}
+
+// servesNested reports whether a mapping or a subscriber can use a publish on a topic such as devices/SITE/ID/telemetry.
+func (b *broker) servesNested(p *publish) bool {
+	return b.mapper.Covers(p.ingestTopic()) || b.hasAudience(p)
+}
+
+// hasAudience reports whether a present or future subscriber would get p.
+func (b *broker) hasAudience(p *publish) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return p.Retain || len(b.subscribers(p.message)) > 0
 }
 
 func (c *conn) username() string {
@@ -179,16 +199,18 @@ func (c *conn) forward(ctx context.Context, p *publish) {
 // it again forever. As in the cluster, it is quarantined and acknowledged, except for a denied one that is not telemetry.
 func (c *conn) decline(ctx context.Context, p *publish, code packets.Code) {
 	p.refusal, p.result = code, nil
-	if !p.will && (p.qos == 0 || c.version == 5) || code == codeReserved {
+	p.owed = p.owed && c.b.hasAudience(p)
+	if !p.will && !p.owed && (p.qos == 0 || c.version == 5) || code == codeReserved {
 		return
 	}
 	t := c.telemetryOf(p)
 	if p.oversize {
 		t.Payload = t.Payload[:min(len(t.Payload), quarantineBytesMax)]
 	}
-	if telemetry.ParseTopic(t.Topic).Kind == telemetry.TopicOther {
+	if topic := telemetry.ParseTopic(t.Topic); topic.Custom() {
 		var mapped bool
-		if t.Device, mapped = c.b.mapper.Peek(t, c.username()); !mapped && t.Topic == p.Topic && code.Code == packets.ErrNotAuthorized.Code {
+		t.Device, mapped = c.b.mapper.Peek(t, c.username())
+		if !mapped && !topic.Nested() && t.Topic == p.Topic && code.Code == packets.ErrNotAuthorized.Code {
 			return
 		}
 	}

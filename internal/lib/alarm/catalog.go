@@ -229,6 +229,10 @@ var catalog = []kind{
 		meaning: "The quarantine of some shards is nearly full.",
 	},
 	{
+		code: QuarantineWaiting, severity: Warning, page: "guides/cli.md#quarantine",
+		meaning: "Acknowledged telemetry waits in quarantine for a permission or a mapping, and expires after 7 days.",
+	},
+	{
 		code: SubscriberSlow, severity: Warning, subject: "shard/ID", page: "reference/mqtt.md",
 		meaning: "An MQTT subscriber's queue is filling.",
 	},

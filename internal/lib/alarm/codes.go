@@ -52,6 +52,7 @@ const (
 	RetentionFailing           Code = "retention_failing"
 	RetentionHeld              Code = "retention_held"
 	QuarantineFull             Code = "quarantine_full"
+	QuarantineWaiting          Code = "quarantine_waiting"
 	SubscriberSlow             Code = "subscriber_slow"
 	ConsumerLagging            Code = "consumer_lagging"
 	ConsumerRecordsLost        Code = "consumer_records_lost"

@@ -81,6 +81,7 @@ func (s *Server) answerInflux(w http.ResponseWriter, r *http.Request, counts rep
 		if message = partialWrite(reader, &counts); message != "" {
 			status = http.StatusBadRequest
 		}
+		warnExpired(w.Header(), &counts)
 		if n := len(counts.Warnings); n > 0 {
 			addWarning(w.Header(), fmt.Sprintf("%d payloads, the first starting at line %d: %s", n, counts.Warnings[0].Line, counts.Warnings[0].Reason))
 		}

@@ -64,6 +64,7 @@ func (rw *remoteWrite) post(w http.ResponseWriter, r *http.Request, p *params) e
 	if v := verdict(&counts); err != nil || v == http.StatusServiceUnavailable || v == http.StatusTooManyRequests {
 		return retryable(s.backend.Problem(r.Context(), s.answer(r.Context(), w, counts, err)))
 	}
+	warnExpired(w.Header(), &counts)
 	written(w.Header(), reader.Accepted, &counts)
 	if malformed != nil {
 		return reply.Invalidf("%v; the Written headers count the samples stored before the error", malformed)

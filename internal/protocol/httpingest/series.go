@@ -2,6 +2,7 @@ package httpingest
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -56,6 +57,14 @@ func addWarning(h http.Header, warning string) {
 		warning += "; " + earlier
 	}
 	h.Set(headerWarning, warning)
+}
+
+// warnExpired tells the sender in advance, because readings are compared with rollups only after the response.
+func warnExpired(h http.Header, c *reply.Counts) {
+	if c.Expired > 0 {
+		addWarning(h, fmt.Sprintf("%d messages are older than a retention rule, so a reading within 100 s of an expired one may count as a repeat: "+
+			"to replace expired history, delete its range first", c.Expired))
+	}
 }
 
 // retryable is a problem for clients that drop what any 4xx answers: what may be accepted later is a

@@ -90,6 +90,7 @@ func (t *tally) add(number int, r *telemetry.Result) {
 	c.Quarantined += r.Quarantined
 	c.Refused += r.Refused
 	c.Unknown += r.Unknown
+	c.Expired += r.Expired
 	for _, w := range r.Writes {
 		t.writes = telemetry.AddWrite(t.writes, w)
 	}

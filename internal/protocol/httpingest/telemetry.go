@@ -291,6 +291,7 @@ func (s *Server) answer(ctx context.Context, w http.ResponseWriter, c reply.Coun
 	if c.Token != "" && len(c.Token) <= tokenHeaderMax {
 		w.Header().Set(headerWriteToken, c.Token)
 	}
+	warnExpired(w.Header(), &c)
 	var p *reply.Problem
 	if errors.As(cause, &p) {
 		p.Counts = &c

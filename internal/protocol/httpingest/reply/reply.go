@@ -97,6 +97,8 @@ type Counts struct {
 
 	// Refusals counts Refused by cause. The server derives the HTTP status from it, and does not send it.
 	Refusals [telemetry.RefusalTooLarge + 1]int `json:"-"`
+	// Expired is the sum of telemetry.Result.Expired. The server sends it in a warning header.
+	Expired int `json:"-"`
 }
 
 // LineError says why a line (counted from 1; in an array the element), or a part of
