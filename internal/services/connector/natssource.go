@@ -163,10 +163,21 @@ func (r *natsReader) recordOf(msg *nats.Msg, meta *nats.MsgMetadata) record {
 		id:    fmt.Sprintf("nats:%s:%d:%d", meta.Stream, meta.Sequence.Stream, meta.Timestamp.UnixNano()),
 		topic: strings.ReplaceAll(msg.Subject, ".", "/"),
 		key:   []byte(msg.Subject[strings.LastIndexByte(msg.Subject, '.')+1:]),
-		value: msg.Data,
+		value: valueOf(msg),
 		time:  meta.Timestamp.UnixMicro(),
 		clock: &r.clock,
 	}
+}
+
+// valueOf returns nil only for the empty messages with which JetStream marks a deleted key or an expired subject.
+func valueOf(msg *nats.Msg) []byte {
+	switch {
+	case len(msg.Data) > 0:
+		return msg.Data
+	case msg.Header.Get("KV-Operation") != "", msg.Header.Get("Nats-Marker-Reason") != "":
+		return nil
+	}
+	return []byte{}
 }
 
 // checkStream reports expired messages before a sequence number, and returns the stream's last sequence number.

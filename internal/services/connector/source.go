@@ -23,6 +23,7 @@ const openBytesMax = 8 << 20
 // Mapper converts foreign payloads to telemetry. It is implemented by *mapping.Mapper.
 type Mapper interface {
 	Covers(topic string) bool
+	ReadsEmpty(topic string) bool
 	Map(p *telemetry.Publish, user string) bool
 }
 
@@ -31,7 +32,7 @@ type record struct {
 	id    string // the same in every redelivery, and different for every other record
 	topic string // with slashes between the tokens of a NATS subject
 	key   []byte
-	value []byte
+	value []byte    // nil for a tombstone
 	time  int64     // microseconds, as stored by the other system
 	clock *timeline // of its partition or stream
 }
@@ -133,13 +134,16 @@ func (w *worker) ingest(ctx context.Context, records []record) (progress, error)
 
 // convert returns nil for a record that has nothing to store.
 func (w *worker) convert(r *record) *telemetry.Publish {
-	if len(r.value) == 0 { // such as a tombstone in a compacted topic
+	if r.value == nil {
 		return nil
 	}
 	key, now := keyText(r.key), clock.Micros(time.Now())
 	topic := strings.NewReplacer("{topic}", r.topic, "{key}", key).Replace(w.def.mappingTopic())
 	if key == "" {
 		topic = strings.TrimSuffix(topic, "/")
+	}
+	if len(r.value) == 0 && !w.deps.Mapper.ReadsEmpty(topic) {
+		return nil
 	}
 	stored := r.time
 	if stored < telemetry.UptimeMax { // a producer set no timestamp
@@ -149,10 +153,11 @@ func (w *worker) convert(r *record) *telemetry.Publish {
 	switch t := telemetry.ParseTopic(pub.Topic); {
 	case len(r.value) > telemetry.PayloadBytesMax:
 		pub.Payload, pub.Quarantine = r.value[:telemetry.WholeBytesMax], telemetry.ErrPayloadTooLarge.Error()
-	case t.Kind == telemetry.TopicInvalid:
+	case t.Kind == telemetry.TopicInvalid && !(t.Nested() && w.deps.Mapper.Covers(pub.Topic)):
 		pub.Quarantine = telemetry.ErrDeviceID.Error()
 	case t.Kind == telemetry.TopicDevice:
 		pub.Device = t.ID
+		w.deps.Mapper.Map(pub, w.def.stateName()) // native telemetry stays as it is
 	case t.Kind == telemetry.TopicGateway:
 	case w.deps.Mapper.Covers(pub.Topic):
 		if !w.deps.Mapper.Map(pub, w.def.stateName()) {
