@@ -2,10 +2,12 @@ package api
 
 import (
 	"context"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/audit"
+	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
 	"github.com/sluice-iot/sluice/internal/query/export"
@@ -241,10 +243,16 @@ type QuarantineQuery struct {
 	To     int64  // microseconds, exclusive; math.MaxInt64 is open
 	Limit  int    // > 0
 	After  *Position
+
+	Reason  string // a part of the reason; "" is every reason
+	Waiting bool   // only messages that wait for a permission, a mapping or memory
 }
 
 // Matches reports whether a quarantined message belongs to the answer.
 func (q *QuarantineQuery) Matches(m *Quarantined) bool {
+	if !strings.Contains(m.Reason, q.Reason) || q.Waiting && !quarantine.IsWaiting(m.Reason) {
+		return false
+	}
 	return (q.ID == "" || q.ID == m.ID) && (q.Device == "" || q.Device == m.Device) && int64(m.Received) >= q.From && int64(m.Received) < q.To &&
 		(q.After == nil || q.After.Before(Position{Time: int64(m.Received), ID: m.ID}))
 }

@@ -65,7 +65,7 @@ var needed = map[auth.Role]string{
 		POST /api/v1/firmware/rollouts, DELETE /api/v1/firmware/rollouts/{id}, POST /api/v1/firmware/rollouts/{id}/pause, POST /api/v1/firmware/rollouts/{id}/resume,
 		POST /api/v1/firmware/rollouts/{id}/advance, POST /api/v1/firmware/rollouts/{id}/cancel, POST /api/v1/firmware/rollouts/{id}/rollback,
 		PUT /api/v1/firmware/artefacts/{model}/{version}, DELETE /api/v1/firmware/artefacts/{model}/{version},
-		PUT /api/v1/anomalies/ranges/{sensor}, DELETE /api/v1/anomalies/ranges/{sensor}, POST /api/v1/quarantine/{id}/replay, DELETE /api/v1/quarantine/{id},
+		PUT /api/v1/anomalies/ranges/{sensor}, DELETE /api/v1/anomalies/ranges/{sensor}, POST /api/v1/quarantine/replay, POST /api/v1/quarantine/{id}/replay, DELETE /api/v1/quarantine/{id},
 		POST /api/v1/deadletters/{id}/replay, DELETE /api/v1/deadletters/{id}, POST /api/v1/clients/{id}/disconnect, DELETE /api/v1/clients/{id}, DELETE /api/v1/retained,
 		POST /api/v1/commands, POST /api/v1/commands/{command}/cancel, POST /api/v1/devices/{id}/commands, POST /api/v1/devices/{id}/commands/{command}/cancel,
 		POST /api/v1/credentials, GET /api/v1/credentials, GET /api/v1/devices/{id}/credentials, DELETE /api/v1/devices/{id}/credentials/{credential},

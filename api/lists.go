@@ -96,7 +96,7 @@ func (s *Server) listRoutes() {
 	}, s.getAnomaly)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "quarantine", Method: http.MethodGet, Path: "/api/v1/quarantine", Summary: "List quarantined messages (invalid telemetry), newest first",
-		Parameters: slices.Concat([]*huma.Param{deviceParam()}, periodParams(), pageParams(QuarantineLimitMax)), DefaultStatus: http.StatusOK,
+		Parameters: slices.Concat(quarantineParams(), pageParams(QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listQuarantine)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "quarantined", Method: http.MethodGet, Path: "/api/v1/quarantine/{id}", Summary: "Get a quarantined message",
@@ -175,8 +175,7 @@ func (s *Server) getAnomaly(ctx context.Context, p *params) (Anomaly, error) {
 }
 
 func (s *Server) listQuarantine(ctx context.Context, p *params) (list QuarantineList, err error) {
-	q := QuarantineQuery{Device: p.device(), After: p.position()}
-	q.From, q.To = p.period()
+	q := p.quarantineQuery()
 	limit := p.limit(QuarantineLimitMax)
 	q.Limit = limit + 1
 	list.Quarantine, list.Next, err = listed(ctx, s, p, limit, q, s.backend.Quarantine.Quarantined, func(m *Quarantined) string {

@@ -33,6 +33,7 @@ func (s *Server) telemetryRoutes(mux *http.ServeMux) {
 		Responses:   map[string]*huma.Response{"200": jsonResponse[Counts](s, "All outcomes are durable")},
 	})
 	s.publishesRoute()
+	s.replayAllRoute()
 	s.plain(mux, auth.Operator, huma.Operation{
 		OperationID: "replay", Method: http.MethodPost, Path: "/api/v1/quarantine/{id}/replay", Summary: "Replay a quarantined message",
 		Parameters:  []*huma.Param{pathParam("id", "quarantined message id")},

@@ -83,7 +83,7 @@ func (s *Server) topicRoutes(mux *http.ServeMux) {
 	s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		who := s.who(r)
 		var act *huma.Operation
-		if who.Name != "" && who.Role.May(auth.Operator) && telemetry.ParseTopic(p.path("topic")).Kind == telemetry.TopicOther {
+		if who.Name != "" && who.Role.May(auth.Operator) && telemetry.ParseTopic(p.path("topic")).Custom() {
 			act = &op
 		}
 		s.record(w, r, op.Method+" "+op.Path, act, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

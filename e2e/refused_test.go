@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -74,7 +73,7 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 			t.Fatalf("publish on %s: %v\n%s", c.topic, err, out)
 		}
 	}
-	if retained := succeeds(t, n, "retained", "list"); strings.Contains(retained, "/state") {
+	if retained := succeeds(t, n, "retained", "list"); strings.Contains(retained, "dt/d3/state") {
 		t.Errorf("a refused publish is retained:\n%s", retained)
 	}
 	var list []api.Quarantined
@@ -89,9 +88,15 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 	if len(list) != len(cases) {
 		t.Fatalf("%d messages in quarantine, want %d: %+v", len(list), len(cases), list)
 	}
-	for _, m := range slices.Backward(list) {
-		wants(t, "replay of "+m.Topic, succeeds(t, n, "quarantine", "replay", m.ID), "1 applied")
+	alarmed := func() bool {
+		stdout, _, _ := try(t, "status", "--api", "http://"+n.HTTP)
+		return strings.Contains(stdout, "wait in quarantine")
 	}
+	eventually(t, "the alarm", alarmed)
+	wants(t, "replay of one", succeeds(t, n, "quarantine", "replay", list[len(list)-1].ID), "1 applied")
+	wants(t, "replay of a device", succeeds(t, n, "quarantine", "replay", "--device", "d3"), "1 replayed, 0 still")
+	wants(t, "replay of the rest", succeeds(t, n, "quarantine", "replay", "--waiting"), "8 replayed, 0 still")
+	eventually(t, "the end of the alarm", func() bool { return !alarmed() })
 	for _, c := range cases {
 		wants(t, "readings from "+c.topic, succeeds(t, n, "query", c.device), " "+c.value+" ")
 	}

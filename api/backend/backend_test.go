@@ -115,7 +115,7 @@ func (c *trio) Clients(_ context.Context, q *session.Selection) ([]session.Info,
 }
 
 func (c *trio) Quarantined(context.Context) (map[telemetry.ShardID][]quarantine.Message, error) {
-	return map[telemetry.ShardID][]quarantine.Message{1: c.quarantine}, nil
+	return map[telemetry.ShardID][]quarantine.Message{1: slices.Clone(c.quarantine)}, nil
 }
 
 func (c *trio) RemoveQuarantined(_ context.Context, _ telemetry.ShardID, ids ...uint64) error {
@@ -235,6 +235,28 @@ type ingested telemetry.Result
 
 func (i ingested) Publish(_ *telemetry.Publish, done func(telemetry.Result)) {
 	done(telemetry.Result(i))
+}
+
+func TestBulkReplayContinuesPastInvalidMessages(t *testing.T) {
+	c := open(t)
+	for id := range uint64(700) {
+		c.quarantine = append(c.quarantine, quarantine.Message{ID: id + 1, Device: "d1", Payload: []byte(`{"sensors":{"t":1}}`)})
+	}
+	c.quarantine[0].Payload = []byte("{")
+	c.quarantine[1].Payload = nil // a note
+	c.quarantine[2].Device = "d2"
+	b := c.node(0).Backend
+	b.Ingest = ingested(telemetry.Result{Applied: 1})
+	q := api.QuarantineQuery{Device: "d1", To: 1, Limit: 400}
+	first, next, err := b.ReplayQuarantined(t.Context(), q)
+	if err != nil || next == nil || first.Replayed != 399 || first.Kept != 1 || c.quarantine[3].ID != 403 {
+		t.Fatalf("got %+v, %v, %v, want the oldest 399 replayed and 1 kept", first, next, err)
+	}
+	q.After = next
+	rest, next, err := b.ReplayQuarantined(t.Context(), q)
+	if err != nil || next != nil || rest.Replayed != 298 || rest.Kept != 0 || len(c.quarantine) != 3 {
+		t.Errorf("got %+v, %v, %v with %d left, want 298 replayed and 3 left", rest, next, err, len(c.quarantine))
+	}
 }
 
 func TestAMessageLeavesTheQuarantineOnlyWhenItIsStored(t *testing.T) {

@@ -64,39 +64,6 @@ func (b *Backend) quarantined(ctx context.Context, id string) (home telemetry.Sh
 	return home, byShard[home][i], nil
 }
 
-// ReplayQuarantine implements api.Quarantine.
-func (b *Backend) ReplayQuarantine(ctx context.Context, id string, payload []byte) (telemetry.Result, error) {
-	home, m, err := b.quarantined(ctx, id)
-	if err != nil {
-		return telemetry.Result{}, err
-	}
-	if payload == nil {
-		payload = m.Payload
-	}
-	if topic := telemetry.ParseTopic(m.Topic); m.Device == "" && topic.Kind == telemetry.TopicDevice {
-		m.Device = topic.ID // earlier releases kept none with a publish that a policy had refused
-	}
-	pub := &telemetry.Publish{Device: m.Device, Topic: m.Topic, Payload: payload, Received: m.Received, QoS: 1}
-	mapped := b.Replay(pub) // first: what a rule is for may look like a message of ours
-	if pub.Quarantine != "" {
-		return telemetry.Result{Quarantined: 1, Reason: pub.Quarantine}, nil
-	}
-	if bad := stillBad(m.Device, payload); !mapped && bad.Quarantined > 0 {
-		return bad, nil // publishing it would only quarantine it once more
-	}
-	res := make(chan telemetry.Result, 1)
-	b.Ingest.Publish(pub, func(r telemetry.Result) { res <- r })
-	select {
-	case <-ctx.Done():
-		return telemetry.Result{Unknown: 1}, &api.UnavailableError{Reason: "timed out waiting for the shard", Err: ctx.Err()}
-	case r := <-res:
-		if r.Refused+r.Unknown > 0 || r.Quarantined > 0 && !mapped {
-			return r, nil
-		} // parts that a rule cannot read are in quarantine by themselves now
-		return r, b.Shards.RemoveQuarantined(ctx, home, m.ID)
-	}
-}
-
 // stillBad counts the messages of a payload that cannot be applied.
 func stillBad(device string, payload []byte) (res telemetry.Result) {
 	msgs, err := telemetry.NewScanner().Parse(device, payload, 0, nil)

@@ -118,6 +118,27 @@ func (c *Client) Replay(ctx context.Context, id string, payload []byte) (v1.Coun
 	}))
 }
 
+// ReplayAll replays the quarantined messages that q selects, oldest first. After an error, the result covers the completed requests.
+func (c *Client) ReplayAll(ctx context.Context, q ListQuery) (v1.QuarantineReplay, error) {
+	var total v1.QuarantineReplay
+	for {
+		query := q.values(total.Next)
+		query.Del("limit")
+		query.Set("all", "true")
+		page, err := ask[v1.QuarantineReplay](ctx, c, &call{method: http.MethodPost, path: "/api/v1/quarantine/replay", query: query, once: true})
+		if err != nil {
+			return total, err
+		}
+		total.Replayed += page.Replayed
+		total.Kept += page.Kept
+		total.Errors = append(total.Errors, page.Errors...)
+		total.Next = page.Next
+		if page.Next == "" {
+			return total, nil
+		}
+	}
+}
+
 // Drop removes a quarantined message for good.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodDelete, path: "/api/v1/quarantine/" + url.PathEscape(id), once: true})

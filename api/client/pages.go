@@ -274,6 +274,9 @@ type ListQuery struct {
 	To     time.Time // exclusive; zero is open
 	Page   int       // entries per request, 0 is 10,000 (1,000 of quarantine)
 	Source string    // anomalies only: the program that has posted them, or "sluice"; "" is any
+
+	Reason  string // quarantine only: a part of the reason
+	Waiting bool   // quarantine only: messages that wait for a permission, a mapping or memory
 }
 
 func (q *ListQuery) values(cursor string) url.Values {
@@ -283,6 +286,12 @@ func (q *ListQuery) values(cursor string) url.Values {
 	}
 	if q.Source != "" {
 		v.Set("source", q.Source)
+	}
+	if q.Reason != "" {
+		v.Set("reason", q.Reason)
+	}
+	if q.Waiting {
+		v.Set("waiting", "true")
 	}
 	if q.Open != nil {
 		v.Set("open", strconv.FormatBool(*q.Open))
