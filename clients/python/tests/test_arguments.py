@@ -7,7 +7,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from sluice import _times, _write
+from sluice import SluiceWarning, _times, _write
 
 CASES = json.loads(Path(__file__).with_name("collisions.json").read_text())
 START = pd.Timestamp("2026-03-01", tz="UTC")
@@ -30,6 +30,7 @@ def test_index_level_is_not_dropped():
         _write.prepare(frame, "d", None, [])
 
 
+@pytest.mark.filterwarnings("error")
 def test_steps():
     for given, want in [
         ("15min", "900000ms"),
@@ -46,8 +47,15 @@ def test_steps():
         ("all", "all"),
     ]:
         assert _times.step(given) == want
-    with pytest.raises(ValueError, match="1970"):
-        _times.step("7D")
+    for given, want, warning in [
+        ("7D", "604800000ms", "1970"),
+        (timedelta(days=2), "172800000ms", "1970"),
+        (timedelta(days=30), "2592000000ms", "1970"),
+        (timedelta(hours=36), "129600000ms", "1970"),
+        (timedelta(days=7), "1w", "Monday"),
+    ]:
+        with pytest.warns(SluiceWarning, match=warning):
+            assert _times.step(given) == want
 
 
 def test_times():

@@ -76,7 +76,7 @@ def test_corrected_frame_replaces_its_period(client):
         with pytest.raises(ValueError, match="nothing was replaced"):
             client.write(wrong, device="corrected", replace=period)
     client.write(corrected, device="corrected", replace=("2026-10-25", "2026-10-26"))
-    week = client.buckets("corrected", step=timedelta(weeks=1), agg="sum")
+    week = client.buckets("corrected", step="W", agg="sum")
     assert (list(week["sum"]), week.time[0].day_name()) == ([32, 35], "Monday")
 
 

@@ -1,4 +1,4 @@
-"""Reads times and steps as the command line and pandas do. What the two read differently, or pandas would guess, is refused."""
+"""Reads times and steps as the command line and pandas do. Ambiguous times are refused, and ambiguous steps cause a warning."""
 
 import re
 from datetime import UTC, date, datetime, timedelta
@@ -6,6 +6,7 @@ from decimal import Decimal
 
 import pandas as pd
 
+from ._errors import warn
 from ._types import Step, Time
 
 _PART = re.compile(r"(\d+(?:\.\d+)?)?(us|ms|s|min|m|h|H|d|D)")
@@ -70,7 +71,10 @@ def step(length: Step) -> str | None:
     """Returns the step of buckets. Days, weeks and months follow the calendar."""
     if isinstance(length, pd.offsets.BaseOffset):
         length = length.freqstr
-    if length in (*_WEEKS, timedelta(weeks=1)):
+    if length == timedelta(weeks=1):
+        warn('a step of 7 days begins on Monday: write "1w" for that, or "7d" to begin on Thursday as in version 1.0')
+        return "1w"
+    if length in _WEEKS:
         return "1w"
     if isinstance(length, str):
         if months := _MONTHS.fullmatch(length):
@@ -79,7 +83,5 @@ def step(length: Step) -> str | None:
             return length
         length = _length(length) or length
     if isinstance(length, timedelta) and length > timedelta(days=1):
-        raise ValueError(
-            f'the step {length} would count from 1970, unlike in pandas: use "1w" or "1mo", or write it like "2d" to accept that'
-        )
+        warn(f'the step {length} counts from 1970, unlike in pandas: use "1w" or "1mo", or write it like "2d" to accept that')
     return "1d" if length == timedelta(days=1) else duration(length)
