@@ -51,13 +51,14 @@ settings:                    # sluice apply runs after every install, upgrade, r
 service:                     # MQTT and HTTP for in-cluster clients
   zoneLocal: true            # prefer a ready pod in the client's zone
   annotations: {}
-devicesService:              # MQTT for external devices, and a second Service if config enables CoAP
+devicesService:              # MQTT for external devices, and CoAP if config enables it
   enabled: false
   type: LoadBalancer
   externalTrafficPolicy: Local
   loadBalancerClass: ""
   idleTimeoutSeconds: 1800   # NLB idle timeout, set by an AWS Load Balancer Controller annotation per port; 0: unset
   annotations: {}
+  coap: ""                   # shared: CoAP uses this Service; separate: a second one; "": as installed, else separate
   coapAnnotations: {}        # override annotations for CoAP; "" removes one, such as a fixed address
 
 networkPolicy:               # restricts the cluster ports to this release's pods

@@ -1,6 +1,6 @@
 {{- $ports := include "sluice.coapPorts" . | fromYaml -}}
 {{- with .Values.devicesService }}
-{{- if and .enabled $ports }}
+{{- if eq (include "sluice.coapService" $) "separate" }}
 {{- $aws := "service.beta.kubernetes.io/aws-load-balancer-" }}
 {{- $own := .coapAnnotations | default dict }}
 {{- /* The annotations of MQTT are inherited, so that an internal load balancer gets no public sibling. */}}

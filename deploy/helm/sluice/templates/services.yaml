@@ -62,5 +62,10 @@ spec:
     {{- range $name, $number := $ports }}
     - {name: {{ $name }}, port: {{ eq $name "shared" | ternary 443 $number }}, targetPort: {{ $number }}}
     {{- end }}
+    {{- if eq (include "sluice.coapService" $) "shared" }}
+    {{- range $port, $number := include "sluice.coapPorts" $ | fromYaml }}
+    - {name: {{ $port }}, port: {{ $number }}, protocol: UDP}
+    {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}
