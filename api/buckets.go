@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -181,10 +182,12 @@ func (s *Server) computeBuckets(ctx context.Context, q aggregate.Query) (aggrega
 	defer memory.Close()
 	bounded, cancel := context.WithTimeout(ctx, bucketsTimeout)
 	defer cancel()
-	q.Declared = s.backend.Sensors.For(q.Sensors)
+	q.Declared = s.backend.Sensors.ForAggregates(q.Sensors)
 	q.Version11 = s.backend.Sensors.Enabled()
 	if !q.Version11 {
 		q.Sensors = scan.WithTags(q.Sensors).Names
+	} else if !q.Grouped {
+		q.Sensors = s.seriesSelectors(q.Sensors)
 	}
 	page, err := aggregate.Page{}, errors.ErrUnsupported
 	if s.backend.Buckets != nil {
@@ -200,6 +203,21 @@ func (s *Server) computeBuckets(ctx context.Context, q aggregate.Query) (aggrega
 		err = invalid("the query timed out after %v: use a longer step, a shorter time range or fewer devices", bucketsTimeout)
 	}
 	return page, err
+}
+
+// seriesSelectors excludes the tagged series of names if the cluster keeps exact sensor names.
+func (s *Server) seriesSelectors(names []string) (selectors []string) {
+	if !s.backend.Sensors.Meanings().ExactSensorNames {
+		return names
+	}
+	for _, name := range names {
+		if !strings.Contains(name, "{") {
+			name += scan.NoTags
+		}
+		selectors = append(selectors, name)
+	}
+	slices.Sort(selectors)
+	return selectors
 }
 
 // sendRows answers with a page of rows, written by csv or by json.

@@ -27,7 +27,7 @@ type exportScan struct {
 
 // exportReader returns the stream of a selection. The Device, Sensor and paging of the query are ignored.
 func (s *Server) exportReader(sel selection, sensors []string, q *store.Query) export.Reader {
-	readings := scan.Request{Sensors: scan.WithTags(sensors), From: q.From, To: q.To, Include: q.Include}
+	readings := scan.Request{Sensors: scan.WithTags(s.seriesSelectors(sensors)), From: q.From, To: q.To, Include: q.Include}
 	return export.Reader{Cluster: s.backend.Exports, Request: export.Request{IDs: sel.ids, Where: sel.where, Now: sel.now, Readings: readings}}
 }
 

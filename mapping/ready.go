@@ -6,10 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/nearest"
 )
 
-//go:embed ready/*.yaml
+//go:embed ready/*.yaml ready/1.0/*.yaml
 var files embed.FS
 
 // ReadyNames lists the maps that come with the program.
@@ -17,7 +18,9 @@ func ReadyNames() []string {
 	entries, _ := files.ReadDir("ready") // embedded: it is there
 	var names []string
 	for _, e := range entries {
-		names = append(names, strings.TrimSuffix(e.Name(), ".yaml"))
+		if !e.IsDir() {
+			names = append(names, strings.TrimSuffix(e.Name(), ".yaml"))
+		}
 	}
 	return names
 }
@@ -30,4 +33,12 @@ func Ready(name string) (string, error) {
 			nearest.Name(name, slices.Values(ReadyNames())), strings.Join(ReadyNames(), ", "))
 	}
 	return string(text), nil
+}
+
+// ReadyAt is like Ready, but returns the text of version 1.0 if a cluster at the feature level would reject the current one.
+func ReadyAt(name string, level uint32) (string, error) {
+	if text, err := files.ReadFile("ready/1.0/" + name + ".yaml"); err == nil && level < feature.Version11 {
+		return string(text), nil
+	}
+	return Ready(name)
 }

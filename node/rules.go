@@ -6,6 +6,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
@@ -27,5 +28,15 @@ func (r ruleSource) Sensors() map[string]string {
 	}
 	return sensor.WithDefaults(state.Settings[sensor.Kind].Texts, r.n.mappingTexts())
 }
+
+// Meanings returns none below feature.StoredMeanings, where the level of a shard decides.
+func (r ruleSource) Meanings() meaning.Set {
+	if r.n.meta.State().Feature < feature.StoredMeanings {
+		return meaning.Set{}
+	}
+	return r.n.meanings()
+}
+
+func (n *node) meanings() meaning.Set { return n.meta.State().Meanings() }
 
 func (n *node) mappingTexts() map[string]string { return n.meta.State().Settings[meta.Mappings].Texts }

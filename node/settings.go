@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
@@ -38,7 +39,7 @@ func (n *node) openSettings() {
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	n.mapper.DeviceTags = &n.deviceTags
 	n.mapper.Level = func() uint32 { return max(recorded, n.meta.State().Feature) }
-	n.sensors = sensor.NewRegistry(n.mapper.Level, n.mappingTexts)
+	n.sensors = sensor.NewRegistry(n.mapper.Level, n.mappingTexts, n.meanings)
 	var err error
 	if n.tokens, err = token.Open(n.cfg.Node.Data); err != nil {
 		n.logger.Warn("node-local token unavailable, accepting only cluster tokens", "err", err)
@@ -56,6 +57,7 @@ func (n *node) openSettings() {
 		settings.Kind{Name: token.Kind, Max: token.Max, BytesMax: token.BytesMax, Check: token.Check, Use: n.tokens.Set},
 		settings.Kind{Name: devicetag.Kind, Max: 1, BytesMax: devicetag.BytesMax, Check: devicetag.Check, Use: n.deviceTags.Use},
 		settings.Kind{Name: sensor.Kind, Max: sensor.Max, BytesMax: sensor.BytesMax, Check: sensor.Check, Use: n.sensors.Use},
+		settings.Kind{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check},
 		n.retentionKind(),
 		n.openAccess(),
 		notify.ReceiversKind(n.settingsKeys()), notify.SilencesKind(), notify.AlarmsKind(), notify.BudgetsKind(),

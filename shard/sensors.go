@@ -5,7 +5,9 @@ import (
 	"maps"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/shard/machine"
 )
 
 // Without a quorum in the meta group, the leader is held up for sensorsTimeout once in sensorsRetry.
@@ -18,22 +20,37 @@ const (
 type sensorSource interface {
 	// Sensors returns the declarations as this node knows them. It does not block.
 	Sensors() map[string]string
+	// Meanings returns the stored earlier meanings as this node knows them. It does not block.
+	Meanings() meaning.Set
 }
 
-// useSensors brings the shard in line with the declarations of the cluster. After an error, a later tick finds the same difference.
+// useSensors brings the shard in line with the declarations and meanings of the cluster. After an error, a later tick finds the
+// same difference.
 func (s *Shard) useSensors(ctx context.Context, now time.Time) {
 	source, ok := s.rules.source.(sensorSource)
-	if !ok || now.Before(s.rules.sensorsAfter) || maps.Equal(source.Sensors(), s.machine.SensorDocuments()) {
+	if !ok || now.Before(s.rules.sensorsAfter) || len(s.sensorRequests(source)) == 0 {
 		return
 	}
 	bounded, cancel := context.WithTimeout(ctx, sensorsTimeout)
 	defer cancel()
 	err := s.rules.source.Refresh(bounded) // a node that lags must not undo the change of an earlier leader
-	if err == nil {
-		err = s.request(ctx, sensor.Request(source.Sensors()))
+	for _, request := range s.sensorRequests(source) {
+		if err == nil {
+			err = s.request(ctx, request)
+		}
 	}
 	if err != nil {
 		s.rules.sensorsAfter = now.Add(sensorsRetry)
 		s.logger.Debug("sensor declarations not applied yet", "err", err)
 	}
+}
+
+func (s *Shard) sensorRequests(source sensorSource) (requests [][]byte) {
+	if set := source.Meanings(); set != s.machine.Meanings() {
+		requests = append(requests, machine.MeaningsRequest(set))
+	}
+	if texts := source.Sensors(); !maps.Equal(texts, s.machine.SensorDocuments()) {
+		requests = append(requests, sensor.Request(texts))
+	}
+	return requests
 }

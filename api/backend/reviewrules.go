@@ -73,7 +73,8 @@ func (r *reviewer) reviewRules(ctx context.Context) {
 		if err == nil {
 			r.reportOutcome(v, confirm)
 		} else if confirm || r.current() {
-			r.add(v.id, v1.EffectNote, 0, confirm, "its alerts and commands could not be counted: %v", err)
+			// Below feature.Version11 no shard can count, and the pipelines of that level never had to confirm.
+			r.add(v.id, v1.EffectNote, 0, confirm && r.current(), "its alerts and commands could not be counted: %v", err)
 		}
 	}
 }

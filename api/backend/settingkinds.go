@@ -70,6 +70,7 @@ func (d declared) kinds() apply.Kinds {
 			Rename: (&detection.Control{Documents: d.Documents}).RenameComparison, Selectors: []string{"where"},
 		}),
 		d.sensorKind(),
+		d.compatibilityKind(),
 		d.connectorKind(v1.ConnectorSink),
 		d.connectorKind(v1.ConnectorSource),
 		apply.Define(v1.SettingKind{Name: "dashboard", Role: auth.Operator}, apply.Store[dashboardSpec]{

@@ -148,7 +148,10 @@ func (d declared) run(ctx context.Context, req *v1.ApplyRequest, mode apply.Mode
 	}
 	result, err := apply.Run(ctx, d.Documents, func() apply.Session {
 		attempt := d.begin(req, mode)
-		return apply.Session{Kinds: attempt.kinds(), Mode: mode, Current: d.current(), Review: attempt.review}
+		return apply.Session{
+			Kinds: attempt.kinds(), Mode: mode, Current: d.current(), Review: attempt.review,
+			LiteralReferences: d.Meta.State().Meanings().LiteralReferences,
+		}
 	}, req)
 	return result, refused(err)
 }

@@ -23,6 +23,8 @@ type record struct {
 	Backup   string `json:"backup"`
 	Cluster  string `json:"cluster,omitempty"` // of the backup; releases up to 0e649e7 do not record it
 	Database bool   `json:"database,omitempty"`
+	// Meanings is the compatibility setting that the level of the backup implies.
+	Meanings string `json:"meanings,omitempty"`
 	// Done is when it was let start; zero until then.
 	Done time.Time `json:"done,omitzero"`
 	// Indexes are the entries that the shards began behind.

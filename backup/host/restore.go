@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/store/postgres"
@@ -62,6 +63,7 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 		return p, nil
 	}
 	pending := record{Backup: q.Backup, Cluster: q.Of.ID, Database: q.Of.Database}
+	pending.Meanings = meaning.Inherited(q.Of.Feature, feature.Latest).Text()
 	if st.Initialized() {
 		err = s.set(ctx, kind, recordDocument, pending.text())
 	} else {
@@ -288,7 +290,11 @@ func (s *Service) finish(ctx context.Context, q *transfer.Finish, r *record) (no
 	if notes, err = s.adapt(q); err != nil {
 		return nil, err
 	}
-	if err := s.replaceSettings(ctx, q.Settings); err != nil {
+	settings := maps.Collect(maps.All(q.Settings))
+	if r.Meanings != "" {
+		settings[meaning.Kind] = map[string]string{meaning.Kind: r.Meanings}
+	}
+	if err := s.replaceSettings(ctx, settings); err != nil {
 		return nil, err
 	}
 	docs := s.Meta.State().Settings[kind]

@@ -207,6 +207,7 @@ func applyFeature(s *State, c SetFeature) (*State, result) {
 	}
 	next := s.clone()
 	next.Feature = c.Level
+	next.inheritMeanings(s.Feature)
 	if s.Feature < feature.Replicas {
 		next.Replicas = s.ReplicasWanted()
 	}

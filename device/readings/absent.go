@@ -24,7 +24,7 @@ func (s *State) isAbsent(sensor uint32) bool {
 // endValue reports whether an absence ends the latest value of a sensor. Only then is it stored, so a sensor that is always null
 // has no rows.
 func (s *State) endValue(dev uint32, sensor string, e *block.Entry) bool {
-	if s.scratch.declared && s.Declarations.IgnoresNull(dev, sensor) {
+	if s.Declarations != nil && s.Declarations.IgnoresNull(dev, sensor) {
 		return false
 	}
 	text := s.States.Latest(dev, sensor)

@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
@@ -34,6 +35,7 @@ type state struct {
 	index, term uint64 // last entry applied
 	now         int64  // clock of the shard, microseconds
 	level       uint32 // feature level, see feature.go
+	meanings    meaning.Set
 	once        once
 	devices     *device.Registry
 	attributes  *attributes.State
@@ -119,6 +121,7 @@ func newState(cfg *Config) *state {
 		{ownership.Kind, "membership claims", 1, ownership.NewClaims()},
 		{sensor.Component, "sensors", 1, s.sensors},
 		{readings.BridgedKind, "bridged topics", 1, s.readings.Bridged},
+		{meaningsKind, "meanings", 1, meanings{s}},
 	}
 	return s
 }

@@ -50,6 +50,7 @@ func (m *Machine) applyFeature(r *wire.Reader) error {
 	if m.level < feature.Safeguards && level >= feature.Safeguards {
 		m.attributes.BeginHistory(m.at().Now)
 	}
+	m.inheritMeanings(uint32(level))
 	m.raise(uint32(level))
 	return nil
 }

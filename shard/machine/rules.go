@@ -16,7 +16,7 @@ func (s *state) newRules(commands *commands.State) {
 	s.rules = rules.New(rules.Deps{
 		Devices: s.devices, Attributes: s.attributes, Texts: s.readings.States, Anomalies: s.anomalies, Commands: commands, Shadows: s.shadows,
 		Health: s.health, Level: func() uint32 { return s.level }, Shadow: s.shadowValue, RecentTimes: s.readings.RecentTimes,
-		Sensors: s.sensors, Registered: s.eachRegistered,
+		Sensors: s.sensors, Registered: s.eachRegistered, Meanings: &s.meanings,
 		Device: func(dev uint32) filter.Device {
 			x.id, x.dev = s.devices.Devices.Peek(dev).ID, dev
 			return x

@@ -14,6 +14,7 @@ func (s *state) newSensors() {
 		x.dev = dev
 		return x
 	})
+	s.sensors.Meanings = &s.meanings
 	s.readings.Declarations = s.sensors
 	s.anomalies.Declarations = s.sensors
 }

@@ -41,6 +41,8 @@ type Session struct {
 	Mode  Mode
 	// Current says that the cluster can record owners and renames.
 	Current bool
+	// LiteralReferences is the field of meaning.Set.
+	LiteralReferences bool
 	// Review returns the consequences of all changes together. Its context has the transaction with the resulting state.
 	Review func(context.Context, []Change) ([]v1.SettingEffect, error)
 }
@@ -222,7 +224,7 @@ func (p *plan) collectKind(ctx context.Context, k *Kind, steps map[string]*step)
 				continue
 			}
 			s.before = l.stored[s.oldName()]
-			s.secrets = resolver{values: p.Secrets, blind: p.Mode == Blind}
+			s.secrets = resolver{values: p.Secrets, blind: p.Mode == Blind, literalReferences: p.LiteralReferences}
 			p.steps = append(p.steps, s)
 			p.claim(l, s)
 		}
@@ -296,7 +298,7 @@ func (s *step) resolve() (json.RawMessage, error) {
 	if s.secrets.blind && equal(s.Spec, s.kind.mask(s.oldName(), s.before)) {
 		return s.before, nil
 	}
-	spec, err := s.secrets.texts(spec, sync.OnceValue(func() map[string]string { return s.kind.embedded(s.oldName(), s.before) }))
+	spec, err := s.secrets.texts(spec, s.before, sync.OnceValue(func() map[string]string { return s.kind.embedded(s.oldName(), s.before) }))
 	if err != nil {
 		return nil, err
 	}

@@ -39,6 +39,9 @@ func (p *plan) compare(ctx context.Context) error {
 }
 
 func (p *plan) checkSecrets(s *step, same bool) error {
+	for _, text := range s.secrets.warnings {
+		p.warn(s.SettingID, text)
+	}
 	switch missing := s.secrets.missing; {
 	case missing == nil:
 	case p.Mode == Blind:

@@ -35,6 +35,8 @@ type Store[T any] struct {
 	// Holders is set if several owners can share a setting, and returns them by name. Set and Delete then affect only the part of the
 	// request's owner.
 	Holders func(context.Context) (map[string][]string, error)
+	// NeverPruned is for a setting that the cluster creates itself, and that files therefore lack.
+	NeverPruned bool
 }
 
 // Review lists the consequences of a change.
@@ -70,11 +72,12 @@ func Define[T any](info v1.SettingKind, s Store[T]) *Kind {
 		Set: func(ctx context.Context, name string, spec json.RawMessage) error {
 			return s.Set(ctx, name, typed(spec))
 		},
-		Delete:    s.Delete,
-		Embedded:  s.Embedded,
-		Rename:    s.Rename,
-		Selectors: s.Selectors,
-		Holders:   s.Holders,
+		Delete:      s.Delete,
+		Embedded:    s.Embedded,
+		Rename:      s.Rename,
+		Selectors:   s.Selectors,
+		Holders:     s.Holders,
+		NeverPruned: s.NeverPruned,
 		Review: func(ctx context.Context, name string, before, after json.RawMessage) (Review, error) {
 			if s.Review == nil {
 				return Review{}, nil

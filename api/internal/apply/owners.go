@@ -90,6 +90,8 @@ func (p *plan) checkOwner() error {
 func (p *plan) prunes(l *ledger, name string) bool {
 	_, applied := l.recorded[name]
 	switch {
+	case l.kind.store.NeverPruned:
+		return false
 	case p.Owner != "":
 		return slices.Contains(l.named[name], p.Owner)
 	case !l.kind.shared() || !p.Current:
@@ -106,7 +108,7 @@ func (p *plan) warnOfUnpruned(ctx context.Context) error {
 		return nil
 	}
 	for _, k := range p.Kinds {
-		if slices.ContainsFunc(p.ledgers, func(l *ledger) bool { return l.kind == k }) {
+		if k.store.NeverPruned || slices.ContainsFunc(p.ledgers, func(l *ledger) bool { return l.kind == k }) {
 			continue
 		}
 		owners, err := ownership.Read(ctx, p.documents, k.Name)

@@ -22,11 +22,14 @@ func placeholderFor(path string) string {
 	return placeholderText
 }
 
-// withPlaceholders replaces the references in a text. One that is not part of a URL may stand for a whole one.
-func withPlaceholders(text string) string {
+// withPlaceholders replaces the references in a text, except the literal ones. One that is not part of a URL may stand for a whole one.
+func withPlaceholders(text string, literal map[string]bool) string {
 	var b strings.Builder
 	end := 0
 	for _, at := range redact.Reference.FindAllStringIndex(text, -1) {
+		if literal[text[at[0]:at[1]]] {
+			continue
+		}
 		b.WriteString(text[end:at[0]])
 		if at[0] > 0 && strings.ContainsRune("/:?=&", rune(text[at[0]-1])) {
 			b.WriteString(placeholderText)

@@ -103,12 +103,16 @@ type resolver struct {
 	borrowed bool
 	// blind replaces missing values with placeholders instead of stored secrets.
 	blind bool
+	// literalReferences expands only the variables of exports.
+	literalReferences bool
+	// warnings name the references that were not expanded.
+	warnings []string
 }
 
 // texts resolves the references within the texts of a spec.
-func (r *resolver) texts(spec any, stored func() map[string]string) (_ any, err error) {
+func (r *resolver) texts(spec any, before json.RawMessage, stored func() map[string]string) (_ any, err error) {
 	resolve := func(reference string) string {
-		env := redact.Reference.FindStringSubmatch(reference)[1]
+		env := variableOf(reference)
 		if secret := r.values["env:"+env]; secret != "" {
 			return secret
 		}
@@ -125,11 +129,23 @@ func (r *resolver) texts(spec any, stored func() map[string]string) (_ any, err 
 		return secret
 	}
 	spec = redact.Strings(spec, "", func(_, text string) string {
-		text = redact.Reference.ReplaceAllStringFunc(text, resolve)
-		if r.blind {
-			return withPlaceholders(text)
+		if !strings.Contains(text, "${env:") {
+			return text
 		}
-		return text
+		literal := map[string]bool{}
+		resolved := redact.Reference.ReplaceAllStringFunc(text, func(reference string) string {
+			if _, known := literal[reference]; !known {
+				literal[reference] = r.isLiteral(reference, text, before)
+			}
+			if literal[reference] {
+				return reference
+			}
+			return resolve(reference)
+		})
+		if r.blind {
+			return withPlaceholders(resolved, literal)
+		}
+		return resolved
 	})
 	return spec, err
 }

@@ -21,7 +21,19 @@ func (s *State) reached(level uint32) bool { return s.deps.Level == nil || s.dep
 
 // actsExactly reports whether the actions of a rule follow only its exact inputs.
 func (s *State) actsExactly(r *installed) bool {
-	return r.Version == 0 && (r.OnOpen != nil || r.OnClear != nil) && !s.inAgent() && s.reached(feature.Version11)
+	return r.Version == 0 && (r.OnOpen != nil || r.OnClear != nil) && !s.inAgent() && s.reached(feature.Version11) &&
+		(s.deps.Meanings == nil || !s.deps.Meanings.ActOnEveryAlert)
+}
+
+// MeaningsChanged must follow a change of Deps.Meanings. It removes the exact tracks of rules that now act on every alert.
+func (s *State) MeaningsChanged() {
+	for dev := range s.devices.Len() {
+		d := s.devices.At(dev)
+		d.cache.settled = false
+		if len(d.exact) > 0 {
+			s.update(dev, func(*track) {})
+		}
+	}
 }
 
 // exactTrack returns nil if the device has none for the rule.

@@ -27,6 +27,9 @@ func (s *State) isPlanned(dev uint32, d *perDevice, name string, e *block.Entry)
 	if s.deps.Sensors.Of(dev, name).Type == sensor.Planned {
 		return true
 	}
+	if !s.prefersCurrent() {
+		return false
+	}
 	recent := e.Received - max(currentFor, currentGaps*s.deps.Anomalies.Gap(dev))
 	i := d.findOverride(name)
 	counted := i >= 0 && d.overrides[i].isAhead()
@@ -42,6 +45,11 @@ func (s *State) isPlanned(dev uint32, d *perDevice, name string, e *block.Entry)
 	}
 	d.planned = true
 	return true
+}
+
+// prefersCurrent reports whether the current values of a device exclude its readings from the future.
+func (s *State) prefersCurrent() bool {
+	return s.reached(feature.Version11) && (s.deps.Meanings == nil || !s.deps.Meanings.EvaluateFutureReadings)
 }
 
 // isAhead reports whether the value is a reading from the future, which counts at its time of receipt.
@@ -71,7 +79,7 @@ func (s *State) latestCurrent(dev uint32, enough int64) int64 {
 func (s *State) clockIsRight(d *perDevice) {
 	d.lead, d.planned = pace{}, false
 	for i := range d.overrides {
-		if o := &d.overrides[i]; o.isAhead() && s.reached(feature.Version11) {
+		if o := &d.overrides[i]; o.isAhead() && s.prefersCurrent() {
 			o.value = filter.Latest{}
 			if w := s.index.watchedName(o.name); w != nil {
 				w.markAll(s.dirty)

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
@@ -32,6 +33,7 @@ type Deps struct {
 	Shadows    *shadow.State
 	Health     *health.State
 	Sensors    *sensor.State // may be nil
+	Meanings   *meaning.Set  // nil keeps no earlier meanings
 	// Registered, unless nil, visits the devices that have nothing but credentials. It holds the lock for some at a time.
 	Registered func(lock sync.Locker, visit func(filter.Device))
 	// RecentTimes returns the times of a device's latest messages, ascending.

@@ -89,8 +89,10 @@ func (e *evaluator) newPeriod(values []string) period {
 	return p
 }
 
-// addToGroups pools the cells of a device.
+// addToGroups pools the cells of a device. A series without tags stands alone in its group, because it is usually the total of
+// the tagged ones.
 func (e *evaluator) addToGroups(t *table, d *device) error {
+	var omitted []string
 	for i, p := range d.periods {
 		for _, s := range d.series {
 			part, present := s.column, s.earlier
@@ -103,12 +105,18 @@ func (e *evaluator) addToGroups(t *table, d *device) error {
 				e.warn("its attribute history does not cover the time range, so some readings are in the group %s", attributes.Unknown)
 			}
 			for _, group := range p.groups {
-				if err := t.add(e.withTags(group, s.sensor), &part, present && e.Fill.Mode != fillNone); err != nil {
+				key := e.withTags(group, s.sensor)
+				if key == group && part.sensor != s.sensor && d.hasReadings(part.sensor) {
+					omitted = append(omitted, s.sensor)
+					continue
+				}
+				if err := t.add(key, &part, present && e.Fill.Mode != fillNone); err != nil {
 					return err
 				}
 			}
 		}
 	}
+	e.reportOmitted(d, omitted)
 	return nil
 }
 

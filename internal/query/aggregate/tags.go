@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -72,4 +73,28 @@ func (e *evaluator) withTags(group, name string) string {
 // mayTakeTags reports whether withTags can change the key of a group.
 func (e *evaluator) mayTakeTags(group string) bool {
 	return e.Version11 && slices.Contains(GroupValues(group), "")
+}
+
+// hasReadings reports whether a series has readings in the range, or a starting value for it.
+func (d *device) hasReadings(sensor string) bool {
+	s := d.find(sensor)
+	return s != nil && (len(s.cells) > 0 || s.earlier)
+}
+
+// omittedNamesMax covers three phases with two tariffs.
+const omittedNamesMax = 6
+
+// reportOmitted names the tagged series of a device that its groups leave out.
+func (e *evaluator) reportOmitted(d *device, names []string) {
+	if len(names) == 0 || len(e.outcome.Assumptions) > assumptionsMax {
+		return
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if more := len(names) - omittedNamesMax; more > 0 {
+		names = append(names[:omittedNamesMax], fmt.Sprintf("and %d more", more))
+	}
+	text := fmt.Sprintf("device %s: its group counts the series without tags, and leaves out %s: group by a tag, or select them by their full names",
+		d.id, strings.Join(names, ", "))
+	e.outcome.Assumptions = append(e.outcome.Assumptions, text)
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 )
 
 // The kind of the documents in the meta group, and its limits.
@@ -54,12 +55,21 @@ func Check(texts map[string]string, name string) error {
 type Registry struct {
 	level    func() uint32
 	mappings func() map[string]string
+	meanings func() meaning.Set
 	ordered  atomic.Pointer[[]setting]
 }
 
-// NewRegistry takes the cluster's feature level and its mappings by name, which supply defaults.
-func NewRegistry(level func() uint32, mappings func() map[string]string) *Registry {
-	return &Registry{level: level, mappings: mappings}
+// NewRegistry takes the cluster's feature level, and its mappings by name and earlier meanings, which supply defaults.
+func NewRegistry(level func() uint32, mappings func() map[string]string, meanings func() meaning.Set) *Registry {
+	return &Registry{level: level, mappings: mappings, meanings: meanings}
+}
+
+// Meanings returns the earlier meanings that the cluster keeps.
+func (r *Registry) Meanings() meaning.Set {
+	if r == nil || r.meanings == nil {
+		return meaning.Set{}
+	}
+	return r.meanings()
 }
 
 // Enabled reports whether all nodes know declarations, and the requests between nodes that came with them.
@@ -105,13 +115,27 @@ func (d *setting) specificity() (n int) {
 }
 
 // For returns the declarations that may cover some sensors, or all for an empty list. The first that covers a series applies.
-func (r *Registry) For(sensors []string) (list []Declaration) {
+func (r *Registry) For(sensors []string) []Declaration { return r.covering(sensors, false) }
+
+// ForAggregates is like For, but adds the cluster's meaning of null for the sensors that no setting declares.
+func (r *Registry) ForAggregates(sensors []string) []Declaration {
+	if !r.Enabled() || !r.Meanings().IgnoreNull {
+		return r.For(sensors)
+	}
+	return append(r.covering(sensors, true), Declaration{Sensor: "*", IgnoreNull: true})
+}
+
+func (r *Registry) covering(sensors []string, defaultsIgnoreNull bool) (list []Declaration) {
 	var all []setting
 	if r != nil && r.ordered.Load() != nil {
 		all = *r.ordered.Load()
 	}
 	if r.Enabled() {
-		all = slices.Concat(all, defaultsOf(r.mappings()))
+		builtIn := defaultsOf(r.mappings())
+		for i := range builtIn {
+			builtIn[i].IgnoreNull = defaultsIgnoreNull
+		}
+		all = slices.Concat(all, builtIn)
 	}
 	for i := range all {
 		d := &all[i].Declaration

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -28,6 +29,8 @@ type State struct {
 
 	// OnChange, unless nil, is called after the declarations have changed.
 	OnChange func()
+	// Meanings, unless nil, apply to the sensors that no setting declares.
+	Meanings *meaning.Set
 
 	// The rest is derived.
 	ordered    []*compiled
@@ -118,7 +121,13 @@ func (s *State) ofName(dev uint32, name string) *compiled {
 func (s *State) Of(dev uint32, name string) *Declaration { return &s.ofName(dev, name).Declaration }
 
 // IgnoresNull implements readings.Declarations.
-func (s *State) IgnoresNull(dev uint32, sensor string) bool { return s.Of(dev, sensor).IgnoreNull }
+func (s *State) IgnoresNull(dev uint32, sensor string) bool {
+	d := s.ofName(dev, sensor)
+	if d == &undeclared || strings.HasPrefix(d.name, defaultPrefix) {
+		return s.Meanings != nil && s.Meanings.IgnoreNull
+	}
+	return d.IgnoreNull
+}
 
 // Request replaces the declarations of a shard.
 func Request(texts map[string]string) []byte {

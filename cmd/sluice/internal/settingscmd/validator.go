@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
@@ -75,6 +76,7 @@ func documentKinds(logger *slog.Logger, keys secretbox.Keyring) []settings.Kind 
 		{Name: health.Settings, Max: health.RulesMax, BytesMax: health.RuleBytesMax, Check: rules.CheckDocument},
 		{Name: devicetag.Kind, Max: 1, BytesMax: devicetag.BytesMax, Check: devicetag.Check},
 		{Name: sensor.Kind, Max: sensor.Max, BytesMax: sensor.BytesMax, Check: sensor.Check},
+		{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check},
 		backend.DashboardSettings(),
 		notify.ReceiversKind(keys),
 		connectors.Kind(v1.ConnectorSink),
