@@ -76,6 +76,7 @@ var asked = map[string]string{
 	"shards resize": "2", "rebalance": "--dry-run", "nodes remove": "n1", "nodes ok-to-stop": "n1", "cluster changes": "",
 	"feed create": "c", "feed read": "c", "feed consumers": "", "feed seek": "c latest", "feed accept-loss": "c", "feed delete": "c",
 	"command send": "d x", "command list": "", "command show": "d c", "command cancel": "d c",
+	"cluster upgrade check":  "",
 	"cluster upgrade finish": "", "cluster upgrade status": "", "cluster upgrade nodes": "-", // it needs nodes that can be restarted
 	"cluster security show": "", "cluster security close": "--confirm", "cluster security open": "--anonymous viewer",
 	"token create": "ci --role viewer", "token list": "", "token revoke": "ci",

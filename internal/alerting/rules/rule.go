@@ -207,6 +207,9 @@ func (r *Rule) Sensors() (names []string) {
 	return slices.Compact(names)
 }
 
+// ReadsSensor reports whether the rule reads all series of a sensor, by its name or as the level of the battery or the signal.
+func (r *Rule) ReadsSensor(name string) bool { return r.reads(parseSeriesName(name)) }
+
 // describes reports whether the condition can have a cause with a sensor.
 func (r *Rule) describes(sensor string) bool {
 	if r.Health || slices.Contains(r.condition.Sensors, sensor) {

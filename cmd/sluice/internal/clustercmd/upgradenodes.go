@@ -34,7 +34,8 @@ type upgradeNodesCmd struct {
 	AllowDowntime bool          `help:"Proceed even if shards have fewer than three replicas and will be unavailable during a restart."`
 	Pause         time.Duration `default:"5s" help:"Delay between nodes; allow enough time for your load balancer to route to a restarted node again."`
 	Timeout       time.Duration `default:"10m" help:"Timeout for each command, and for each node to catch up."`
-	DryRun        bool          `help:"Only list the nodes that would be restarted, in order."`
+	DryRun        bool          `help:"Only run the upgrade check, and list the nodes that would be restarted, in order."`
+	SkipCheck     bool          `help:"Do not run sluice cluster upgrade check first."`
 }
 
 func (c *upgradeNodesCmd) Run(ctx context.Context) error {
@@ -57,6 +58,9 @@ func (c *upgradeNodesCmd) Run(ctx context.Context) error {
 	}
 	plan, err := roll.Plan(&st)
 	if err != nil {
+		return err
+	}
+	if err := c.check(ctx, roll, &st); err != nil {
 		return err
 	}
 	for _, n := range plan {
