@@ -90,7 +90,13 @@ type rolling struct {
 // releaseBefore is its binary.
 func releaseBefore(t *testing.T) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "../bench/release.sh", "--quick", os.Getenv("UPGRADE_FROM"))
+	return releaseBinary(t, os.Getenv("UPGRADE_FROM"))
+}
+
+// releaseBinary returns the binary of a revision, or of the previous release for "".
+func releaseBinary(t *testing.T, revision string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "../bench/release.sh", "--quick", revision)
 	var why bytes.Buffer
 	cmd.Stderr = &why
 	out, err := cmd.Output()

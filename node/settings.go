@@ -57,7 +57,7 @@ func (n *node) openSettings() {
 		settings.Kind{Name: token.Kind, Max: token.Max, BytesMax: token.BytesMax, Check: token.Check, Use: n.tokens.Set},
 		settings.Kind{Name: devicetag.Kind, Max: 1, BytesMax: devicetag.BytesMax, Check: devicetag.Check, Use: n.deviceTags.Use},
 		settings.Kind{Name: sensor.Kind, Max: sensor.Max, BytesMax: sensor.BytesMax, Check: sensor.Check, Use: n.sensors.Use},
-		settings.Kind{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check},
+		settings.Kind{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check, Use: useMeanings},
 		n.retentionKind(),
 		n.openAccess(),
 		notify.ReceiversKind(n.settingsKeys()), notify.SilencesKind(), notify.AlarmsKind(), notify.BudgetsKind(),
@@ -113,3 +113,6 @@ func (n *node) useHealthRules(texts map[string]string) error {
 	}
 	return err
 }
+
+// useMeanings only validates the document, because its readers take it from the same state as the feature level.
+func useMeanings(texts map[string]string) error { return meaning.Check(texts, meaning.Kind) }

@@ -46,6 +46,7 @@ var kinds = []kind{
 	{name: moveKind, write: (*writer).writeMove, api: (*run).readMoves},
 	{name: accessKind, write: (*writer).writeAccess, api: (*run).readAccess},
 	{name: sensorKind, write: (*writer).writeSensor, api: (*run).readSensors},
+	{name: meaningsKind, write: (*writer).writeMeanings, api: (*run).readMeanings},
 }
 
 // kindsOf returns the kinds that a store has.

@@ -142,7 +142,7 @@ func TestUpgradeCompletesOnlyTheActionsThatHaveBegun(t *testing.T) {
 	at := func(minute int64) int64 { return epoch2026 + minute*ruleMinute }
 	r.block(ruleMessage("firing", at(0), "t{part=cpu}", 9), ruleMessage("pending", at(4), "t{part=cpu}", 9))
 	r.runRuleTimers(at(6))
-	r.entry(FeatureEntry(FeatureLevel))
+	r.entry(FeatureEntry(feature.Version11))
 	r.runRuleTimers(at(10))
 	r.block(ruleMessage("firing", at(11), "t{part=cpu}", 1), ruleMessage("pending", at(11), "t{part=cpu}", 1))
 	r.runRuleTimers(at(12))

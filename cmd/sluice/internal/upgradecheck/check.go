@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
@@ -58,7 +59,7 @@ func (c *checker) run(ctx context.Context, kind string, onError Result, check fu
 	if err == nil || errors.Is(err, v1.ErrNotFound) && c.below(feature.Detection) { // a release before 1.0 lacks the feature
 		return
 	}
-	c.add(onError, kind, nil, fmt.Sprintf("The check failed: %v.", err), "")
+	c.add(onError, kind, nil, fmt.Sprintf("The check failed: %s.", strings.ReplaceAll(err.Error(), "\n", "; ")), "")
 }
 
 func (c *checker) add(result Result, kind string, names []string, message, fix string) {

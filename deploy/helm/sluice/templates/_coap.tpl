@@ -3,7 +3,9 @@
 {{- $service := .Values.devicesService -}}
 {{- if and $service.enabled (include "sluice.coapPorts" . | fromYaml) -}}
   {{- $layout := $service.coap | default (include "sluice.installedCoapService" .) -}}
-  {{- if not $layout -}}
+  {{- $keys := keys ($service.annotations | default dict) | join " " -}}
+  {{- /* MetalLB and Cilium can give two Services one address on request. */ -}}
+  {{- if not (or $layout (regexMatch "allow-shared-ip|sharing-key" $keys)) -}}
     {{- $address := "(?i)(hostname|dns-label-name|load-?balancer-?ip(s|v4|v6)?|[-/]ips|eip-allocations|ip(v4|v6)?-address(es)?|pip-name|load-?balancer-id)$" -}}
     {{- range $key, $_ := $service.annotations -}}
       {{- if and (regexMatch $address $key) (not (hasKey ($service.coapAnnotations | default dict) $key)) -}}

@@ -9,7 +9,7 @@
 {{- $client := include "sluice.client" (list . (printf "%s.%s.svc" $name .Release.Namespace)) }}
 {{- /* Version 1.0 rejects --owner. A variable cannot replace the flag, because 1.1 would ignore it and prune the settings of others. */}}
 {{- $image := .Values.image.tools | default (include "sluice.image" .) }}
-{{- $owner := regexMatch ":(v?1\\.0([^0-9][^/]*)?|6e5ed1a[^/]*)$" $image | ternary "" $settings.owner }}
+{{- $owner := regexMatch ":(v?1\\.0(\\.0)?|(1\\.0\\.0_)?6e5ed1a[0-9a-f]*)(-[a-z][a-z0-9]*)?$" $image | ternary "" $settings.owner }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
