@@ -409,7 +409,7 @@ func TestSnapshotBringsALateNodeUpToDate(t *testing.T) {
 	if err := late.Join(within(t, 10*time.Second), late.spec, unexpected(t)); err != nil {
 		t.Fatal(err)
 	}
-	if got := late.State().Feature; got != 20 {
+	if got := late.State().Feature; got != meta.FeatureLevel {
 		t.Errorf("late node is at level %d", got)
 	}
 	n.stop()
@@ -418,7 +418,7 @@ func TestSnapshotBringsALateNodeUpToDate(t *testing.T) {
 	if err := n.WaitReady(within(t, 10*time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	if s := n.State(); s.Feature != 20 || len(s.Nodes) != 2 {
+	if s := n.State(); s.Feature != meta.FeatureLevel || len(s.Nodes) != 2 {
 		t.Errorf("restarted with level %d, %d nodes", s.Feature, len(s.Nodes))
 	}
 }
