@@ -24,8 +24,9 @@ var databaseChecks = []databaseCheck{
 		fix:     "sluice database migrate CONFIG --database OWNER_URL",
 	},
 	{
-		kind:  "table",
-		query: `select name::text from sluice_layout where columnar order by 1`,
+		kind:      "table",
+		timescale: true,
+		query:     `select name::text from sluice_layout where columnar order by 1`,
 		message: "It gets rows instead of columnar batches, also after a rollback, which needs more CPU time, WAL and disk. " +
 			"Without that headroom, set store.batch_window on each node as you upgrade it, and finish soon.",
 	},
