@@ -106,7 +106,7 @@ fleet-sensors: $(if $(BINARY),,build) ## check totals and alerts of each sensor 
 
 .PHONY: bench-sensors
 bench-sensors: $(if $(BINARY),,build) ## the ingest capacity of one node with declared sensors, beside 1.0.0 (DEVICES=100000 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
+	@before=$(or $(BEFORE),$$(bench/release.sh 6e5ed1a)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
 		FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=1 FLEET_BEFORE="$$before" FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -run TestCapacityWithDeclarations
 
@@ -193,12 +193,12 @@ bin/mosquitto:
 	else echo "mosquitto is missing: apt-get install mosquitto, or install micromamba" >&2; exit 1; fi
 
 bench-million: build ## the highest rate that passes with a million devices, beside 1.0.0, then faults at 70% of it; 12 GiB of memory, 90 minutes; report in bin/million.html (BEFORE=BINARY ARGS='--duration 150s')
-	@before=$(or $(BEFORE),$$(bench/release.sh)) && \
+	@before=$(or $(BEFORE),$$(bench/release.sh 6e5ed1a)) && \
 		$(SLUICE) bench million --capacity --baseline "$$before" --sample 100 --html bin/million.html $(ARGS)
 
 .PHONY: bench-budget
 bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default of 1.0.0 (ROUNDS=3 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
+	@before=$(or $(BEFORE),$$(bench/release.sh 6e5ed1a)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -count 1 -timeout 0 -run TestLatencyBudget
 
 .PHONY: bench-rounds
@@ -207,9 +207,9 @@ bench-rounds: $(if $(BINARY),,build) ## rates of busy clients and syncs of spars
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -vet=off -count 1 -timeout 0 -run TestRoundsKeep
 
 .PHONY: bench-database
-bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a local, otherwise idle TimescaleDB, beside the previous release (DATABASE=superuser's URL, or three for simultaneous runs; DEVICES=100000 INTERVAL=10s DURATION=1h WINDOW=15m SHARDS=24)
+bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a local, otherwise idle TimescaleDB, beside 1.0.0 (DATABASE=superuser's URL, or three for simultaneous runs; DEVICES=100000 INTERVAL=10s DURATION=1h WINDOW=15m SHARDS=24)
 	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
-	@base=$(or $(BASE_BINARY),$$(bench/release.sh)) && cd bench/million && COST_BINARIES="$$base:$(abspath $(or $(BINARY),$(SLUICE)))" COST_DATABASE='$(DATABASE)' \
+	@base=$(or $(BASE_BINARY),$$(bench/release.sh 6e5ed1a)) && cd bench/million && COST_BINARIES="$$base:$(abspath $(or $(BINARY),$(SLUICE)))" COST_DATABASE='$(DATABASE)' \
 		COST_DEVICES=$(or $(DEVICES),100000) COST_INTERVAL=$(or $(INTERVAL),10s) COST_DURATION=$(or $(DURATION),1h) COST_WINDOW=$(or $(WINDOW),15m) \
 		COST_SHARDS=$(or $(SHARDS),24) $(GO) test -count 1 -parallel 3 -timeout 0 -run TestDatabaseCost
 

@@ -11,7 +11,7 @@ if [ "${1:-}" = --quick ]; then
 	name=sluice-quick flags=() cgo=$(go env CGO_ENABLED)
 	shift
 fi
-revision=${1:-6e5ed1a05d87}
+revision=${1:-2854331fc686}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/sluice/releases
 cd "$(dirname "$0")/.."
 

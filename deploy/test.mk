@@ -100,11 +100,14 @@ test-database: ## the tests of store/postgres against your own server (DATABASE=
 test-deploy: test-kubernetes test-terraform test-compose ## check the Helm chart, Terraform and compose.yaml, including one installation in real pods
 
 .PHONY: release-check release-check-history test-inputs
-release-check: ## compare the behaviour of the working tree with the previous release; part of test-all (BEFORE=REVISION AFTER=REVISION)
-	@CI=1 RELEASE_BEFORE='$(BEFORE)' RELEASE_AFTER='$(AFTER)' $(GO) test -vet=off -count 1 -timeout 60m -v -run TestBehaviourOfThePreviousRelease ./bench/internal/releasecheck
+release-check: ## compare new and upgraded clusters and the chart with the previous release (BEFORE=REVISION AFTER=REVISION BINARY=FILE ONLY=new|upgraded|chart VERBOSE=1)
+	@deploy/tools.sh release-check helm >/dev/null
+	@CI=1 RELEASE_BEFORE='$(BEFORE)' RELEASE_AFTER='$(AFTER)' RELEASE_BINARY='$(abspath $(BINARY))' RELEASE_VERBOSE='$(VERBOSE)' \
+		$(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run '/($(ONLY))' ./bench/internal/releasecheck
 
-release-check-history: ## show that release-check finds the six unintended changes between e31e947 and 1.0.0
-	@CI=1 RELEASE_HISTORY=1 $(GO) test -vet=off -count 1 -timeout 60m -v -run TestChangesOfVersion1AreFound ./bench/internal/releasecheck
+release-check-history: ## show that release-check finds the seven breaks of 1.1.0 and the six of 1.0.0 (ONLY=1.1)
+	@deploy/tools.sh release-check helm >/dev/null
+	@CI=1 RELEASE_HISTORY=1 $(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run 'TestReleasedBreaksAreFound/$(ONLY)' ./bench/internal/releasecheck
 
 test-inputs: $(if $(BINARY),,build edge bin/sluice-mutations) ## run the reported cases in INPUTS, and list right, wrong and not run (ONLY='analytics ops3/05' SKIP=storage JOBS=2 PORT=21000)
 	@python3 -B bench/inputs/run.py --binary '$(or $(BINARY),$(SLUICE))' --inputs '$(or $(INPUTS),../shared/inputs)' --jobs $(JOBS) \

@@ -64,6 +64,13 @@ unpack_debian() (
 	ln -s usr/bin bin
 )
 
+# libraries_of PACKAGE...: installs the libraries that they depend on, whose names vary between distributions.
+libraries_of() {
+	local libraries
+	mapfile -t libraries < <(LC_ALL=C apt-cache depends --important "$@" | awk '$1 == "Depends:" && $2 ~ /^lib/ { print $2 }' | sort -u)
+	from_debian "${libraries[@]}"
+}
+
 # from_module MODULE@VERSION FILE...: copies files of a Go module into $dir/share.
 from_module() {
 	local source
@@ -147,7 +154,14 @@ for tool in "$@"; do
 	promtool) once promtool unpack_debian prometheus promtool ;; # with a Prometheus; conda-forge has only that
 	nats-server) once nats-server unpack_debian nats-server && path+=("$dir/usr/sbin") ;;
 	mosquitto) from_debian iproute2 libdlt2 libwrap0 && once mosquitto unpack_debian mosquitto && path+=("$dir/usr/sbin") ;;
+	stock) # bench/internal/stock
+		from_debian python3-paho-mqtt
+		once stock unpack_debian haproxy mosquitto
+		libraries_of haproxy mosquitto
+		path+=("$dir/usr/sbin")
+		;;
 	qemu) from_debian qemu-user-static ;;
+	release-check) from_debian curl jq mosquitto-clients postgresql ;;
 	jq) from_debian jq ;;
 	mbedtls) once mbedtls from_conda mbedtls=3.6.3.1 ;; # Debian 12 has 2.28, whose connection IDs predate RFC 9146
 	telegraf) once telegraf from_go_module github.com/influxdata/telegraf v1.37.2 cmd/telegraf -tags=custom,inputs.docker_log,processors.rename,outputs.loki ;;

@@ -87,12 +87,6 @@ type rolling struct {
 	afterRoll func() // optional checks
 }
 
-// releaseBefore is its binary.
-func releaseBefore(t *testing.T) string {
-	t.Helper()
-	return releaseBinary(t, os.Getenv("UPGRADE_FROM"))
-}
-
 // releaseBinary returns the binary of a revision, or of the previous release for "".
 func releaseBinary(t *testing.T, revision string) string {
 	t.Helper()
@@ -110,14 +104,14 @@ func releaseBinary(t *testing.T, revision string) string {
 
 func startRolling(t *testing.T, shards uint32, environ []string, database string) *rolling {
 	t.Helper()
-	r := startIdleRolling(t, shards, environ, database)
+	r := startIdleRolling(t, os.Getenv("UPGRADE_FROM"), shards, environ, database)
 	r.startFleet(shards)
 	return r
 }
 
-func startIdleRolling(t *testing.T, shards uint32, environ []string, database string) *rolling {
+func startIdleRolling(t *testing.T, revision string, shards uint32, environ []string, database string) *rolling {
 	t.Helper()
-	r := &rolling{t: t, old: releaseBefore(t), environ: environ, signal: "TERM"}
+	r := &rolling{t: t, old: releaseBinary(t, revision), environ: environ, signal: "TERM"}
 	r.c = start(t, func(o *devcluster.Options) {
 		o.Binary, o.Shards, o.Environ, o.Database, r.dir = r.old, shards, environ, database, o.Dir
 	})

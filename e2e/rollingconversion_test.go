@@ -21,6 +21,9 @@ const (
 	conversionShards  = 6
 )
 
+// conversionRelease is version 1.0. Later releases write no chunks that need a conversion.
+const conversionRelease = "6e5ed1a"
+
 // conversionTables are the tables that version 1.0 compresses without segments.
 var conversionTables = []string{"telemetry", "telemetry_marked", "device_changes"}
 
@@ -78,7 +81,7 @@ func startConversionDrill(t *testing.T) *conversionDrill {
 	}
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	d := &conversionDrill{
-		rolling: startIdleRolling(t, conversionShards, []string{"SLUICE_STORE_COLUMNAR=always"}, url),
+		rolling: startIdleRolling(t, conversionRelease, conversionShards, []string{"SLUICE_STORE_COLUMNAR=always"}, url),
 		conn:    conn,
 		history: conversionHistory(),
 		digests: map[string]string{},

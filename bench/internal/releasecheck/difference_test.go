@@ -17,7 +17,7 @@ import (
 const linesShown = 12
 
 var (
-	timePattern     = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`)
+	timePattern     = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)`)
 	fractionPattern = regexp.MustCompile(`\d+\.\d{7,}`)
 )
 

@@ -1,12 +1,21 @@
-// Package releasecheck compares the behaviour of two binaries. It has only tests: `make release-check` and `make test-all`
-// compare the working tree with the previous release.
+// Package releasecheck compares the behaviour of two releases. It has only tests: `make release-check` compares the working
+// tree with the previous release, in three parts.
 //
-// Each binary runs a new cluster and the steps of testdata/scenario.sh on the reference fleet, with its own command line. The exit
-// code and standard output of each step must agree. As in docs/reference/compatibility.md, JSON may gain fields, and messages
-// and tables are not compared. Numbers are compared to nine digits, and times of the run itself are masked.
+//   - new: each binary runs a new cluster and the steps of testdata/scenario.sh on the reference fleet.
+//   - upgraded: two closed clusters with PostgreSQL and a receiver begin on the earlier release, and run testdata/upgrade.sh.
+//     One is upgraded on the way. Its operator changes a setting only if `sluice cluster upgrade check` names it.
+//   - chart: both charts render each file of testdata/values. testdata/chart.jq selects the fields to compare.
 //
-// testdata/differences.txt lists each intended difference exactly, and quotes its upgrade note. A failure prints the entry
-// to add. An entry that no longer applies fails too, so each release starts with an empty list.
+// The exit code and standard output of each step must agree. As in docs/reference/compatibility.md, JSON may gain fields, and
+// messages and tables are not compared. Numbers are compared to nine digits, and times of the run itself are masked.
+//
+// testdata/differences/COMMIT.txt lists each accepted difference from that release exactly, with one of two reasons:
+//
+//   - "addition:" says why existing programs are unaffected. Its entry can only add lines.
+//   - "correction:" says why the earlier result was wrong. Admitting a client or sending a command against the stated rules is
+//     a wrong result.
+//
+// An upgrade note is no reason. A failure prints the entry to add, and an entry that no longer applies fails too.
 //
 // A step must wait for conditions, and print nothing that depends on timing. `make release-check BEFORE=HEAD` checks that.
 package releasecheck

@@ -1,85 +1,113 @@
 package releasecheck
 
 import (
+	"bytes"
 	"maps"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
+const root = "../../../"
+
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }
 
-// upgradeNotes returns those of the newest section of the changelog, as one line.
-func upgradeNotes(t *testing.T) string {
-	_, releases := readSections(t, "../../../CHANGELOG.md")
-	_, notes, _ := strings.Cut(releases[0].text, "### Upgrade notes")
-	notes, _, _ = strings.Cut(notes, "\n### ")
-	return strings.Join(strings.Fields(notes), " ")
+func output(t *testing.T, input []byte, program string, args ...string) []byte {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v: %s", cmd, err, &stderr)
+	}
+	return out
 }
 
-// intendedDifferences returns the listed differences by step.
-func intendedDifferences(t *testing.T) map[string]string {
-	_, entries := readSections(t, "testdata/differences.txt")
-	notes := upgradeNotes(t)
-	intended := map[string]string{}
-	for _, entry := range entries {
-		first, lines, _ := strings.Cut(entry.text, "\n")
-		if note, ok := strings.CutPrefix(first, "note: "); !ok || note == "" || !strings.Contains(notes, note) {
-			t.Errorf("%s: %q quotes no upgrade note of the newest section of CHANGELOG.md", entry.name, first)
-		}
-		intended[entry.name] = lines
+type release struct {
+	binary string
+	commit string // empty for the working tree
+}
+
+// build returns a revision, or the previous release for "".
+func build(t *testing.T, revision string) release {
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), root+"bench/release.sh", "--quick", revision)
+	cmd.Stderr = &stderr
+	path, err := cmd.Output()
+	if cmd.ProcessState.ExitCode() == 3 {
+		testenv.Missing(t, "%s", &stderr)
+	} else if err != nil {
+		t.Fatalf("%v: %s", err, &stderr)
 	}
-	return intended
+	binary := strings.TrimSpace(string(path))
+	return release{binary: binary, commit: filepath.Base(filepath.Dir(binary))}
+}
+
+// candidate returns the release under test.
+func candidate(t *testing.T) release {
+	r := release{binary: os.Getenv("RELEASE_BINARY"), commit: os.Getenv("RELEASE_AFTER")}
+	switch {
+	case r.binary != "":
+		return r
+	case r.commit != "":
+		return build(t, r.commit)
+	}
+	return release{binary: testbin.Sluice(t)}
+}
+
+// compareReleases returns the differences by step, and whether all parts have run. They run at once, because they mostly wait.
+func compareReleases(t *testing.T, before, after release) (found map[string]string, complete bool) {
+	for _, program := range []string{"curl", "jq", "mosquitto_sub", "psql"} {
+		if _, err := exec.LookPath(program); err != nil {
+			testenv.Missing(t, "%v: make release-check installs it", err)
+		}
+	}
+	parts := map[string]func(*testing.T, release, release) map[string]string{
+		"new":      compareNewClusters,
+		"upgraded": compareUpgrade,
+		"chart":    compareCharts,
+	}
+	results := make(chan map[string]string, len(parts))
+	var running sync.WaitGroup
+	for name, compare := range parts {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) { results <- compare(t, before, after) })
+		})
+	}
+	running.Wait()
+	close(results)
+	complete = len(results) == len(parts)
+	found = map[string]string{}
+	for differences := range results {
+		maps.Copy(found, differences)
+	}
+	return found, complete
 }
 
 func TestBehaviourOfThePreviousRelease(t *testing.T) {
 	testenv.Extended(t)
-	before, after := os.Getenv("RELEASE_BEFORE"), os.Getenv("RELEASE_AFTER")
-	var intended map[string]string
-	if before == "" && after == "" {
-		intended = intendedDifferences(t)
-	}
-	var binary string
-	if after == "" {
-		binary = testbin.Sluice(t)
-	} else {
-		binary = release(t, after)
-	}
-	found := compareBinaries(t, release(t, before), binary)
+	before := build(t, os.Getenv("RELEASE_BEFORE"))
+	file := "testdata/differences/" + before.commit[:7] + ".txt"
+	accepted := acceptedDifferences(t, file)
+	found, complete := compareReleases(t, before, candidate(t))
 	for _, step := range slices.Sorted(maps.Keys(found)) {
-		if found[step] != intended[step] {
-			t.Errorf("restore the behaviour, or list this in testdata/differences.txt:\n## %s\nnote: QUOTATION\n%s", step, found[step])
+		if found[step] != accepted[step] {
+			t.Errorf("restore the behaviour. If this is an addition, or the earlier result was wrong, list it in %s:\n"+
+				"## %s\naddition|correction: REASON\n%s", file, step, found[step])
 		}
 	}
-	for step := range intended {
-		if found[step] == "" {
-			t.Errorf("%s: the listed difference does not occur", step)
+	for step := range accepted {
+		if complete && found[step] == "" {
+			t.Errorf("%s: the difference in %s does not occur", step, file)
 		}
 	}
-}
-
-// These changes were released unintentionally. The test builds another release, so it has a make target of its own.
-func TestChangesOfVersion1AreFound(t *testing.T) {
-	if os.Getenv("RELEASE_HISTORY") == "" {
-		t.Skip("make release-check-history runs it")
-	}
-	found := compareBinaries(t, release(t, "e31e947"), release(t, "6e5ed1a"))
-	for step, want := range map[string]string{
-		"commands for planned values":  "+ heater receives switch-off",
-		"commands for tagged series":   "+ cabinet receives shut-down",
-		"totals with expired readings": "+ total exits with 0",
-		"import into existing series":  "+ level 20",
-		"export of a changed state":    "+ device_id,time,sensor,value,score,quality,text,status,site",
-		"alert topics":                 "- anomalies/model:x1 opened",
-	} {
-		t.Logf("## %s\n%s", step, found[step])
-		if !slices.Contains(strings.Split(found[step], "\n"), want) {
-			t.Errorf("%s: the difference lacks %q", step, want)
-		}
-	}
-	t.Logf("all steps that differ: %q", slices.Sorted(maps.Keys(found)))
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/reference"
-	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const (
@@ -45,45 +44,50 @@ func readSections(t *testing.T, file string) (preamble string, sections []sectio
 	return parts[0], sections
 }
 
-// release returns the binary of a revision, or of the previous release for "".
-func release(t *testing.T, revision string) string {
-	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), "../../release.sh", "--quick", revision)
-	cmd.Stderr = &stderr
-	path, err := cmd.Output()
-	if cmd.ProcessState.ExitCode() == 3 {
-		testenv.Missing(t, "%s", &stderr)
-	} else if err != nil {
-		t.Fatalf("%v: %s", err, &stderr)
-	}
-	return strings.TrimSpace(string(path))
-}
-
-// installation is a cluster of one binary, and the working directory of its steps.
+// installation is a cluster of one node, and the working directory of its steps.
 type installation struct {
+	node    *devcluster.Node
+	target  string // the binary that an upgrade installs
 	dir     string
 	environ []string
 }
 
-func install(t *testing.T, binary string, began time.Time) *installation {
+func install(t *testing.T, opt devcluster.Options, began time.Time) *installation {
 	port, err := devcluster.FreePorts(2)
 	must(t, err)
-	cluster, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), devcluster.Options{
-		Binary: binary, Dir: t.TempDir(), Nodes: 1, Zones: []string{"a"}, Shards: 3,
-		MQTTPort: port, HTTPPort: port + 1, FlushInterval: 2 * time.Second,
-		Environ: []string{"SLUICE_WAL_SEGMENT_MIB=4", "SLUICE_STORE_RETENTION_DELAY=1s"},
-	})
+	opt.Dir = t.TempDir()
+	opt.Nodes = 1
+	opt.Zones = []string{"a"}
+	opt.Shards = 3
+	opt.MQTTPort = port
+	opt.HTTPPort = port + 1
+	opt.FlushInterval = 2 * time.Second
+	opt.Environ = []string{"SLUICE_WAL_SEGMENT_MIB=4", "SLUICE_STORE_RETENTION_DELAY=1s"}
+	cluster, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), opt)
 	must(t, err)
 	t.Cleanup(func() { must(t, cluster.Stop(context.Background())) })
+
+	in := &installation{node: cluster.Nodes()[0], dir: t.TempDir()}
+	in.environ = append(os.Environ(), "BINARY="+opt.Binary, "SLUICE_API="+in.node.URL(), "SLUICE_API_CA="+in.node.CA, "SLUICE_TOKEN=",
+		"XDG_CONFIG_HOME="+in.dir, "TZ=UTC", "LC_ALL=C",
+		fmt.Sprint("MQTT_PORT=", port), fmt.Sprint("START=", reference.Start), fmt.Sprint("BEGAN=", began.Unix()))
+	in.awaitReady(t)
+	return in
+}
+
+func (in *installation) awaitReady(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
-	must(t, cluster.WaitReady(ctx))
+	must(t, in.node.WaitReady(ctx))
+}
 
-	in := &installation{dir: t.TempDir()}
-	in.environ = append(os.Environ(), "BINARY="+binary, "SLUICE_API="+cluster.Nodes()[0].URL(), "XDG_CONFIG_HOME="+in.dir,
-		fmt.Sprint("MQTT_PORT=", port), fmt.Sprint("START=", reference.Start), fmt.Sprint("BEGAN=", began.Unix()), "TZ=UTC", "LC_ALL=C")
-	writeFleet(t, in.dir)
-	return in
+func compareNewClusters(t *testing.T, before, after release) map[string]string {
+	began := time.Now()
+	earlier := install(t, devcluster.Options{Binary: before.binary}, began)
+	later := install(t, devcluster.Options{Binary: after.binary}, began)
+	writeFleet(t, earlier.dir)
+	writeFleet(t, later.dir)
+	return runScenario(t, "testdata/scenario.sh", earlier, later, began)
 }
 
 func writeFleet(t *testing.T, dir string) {
@@ -121,19 +125,18 @@ func (in *installation) run(ctx context.Context, script string) result {
 	return result{string(stdout), stderr.String(), cmd.ProcessState.ExitCode()}
 }
 
-// compareBinaries runs the scenario, and returns the differences by step.
-func compareBinaries(t *testing.T, before, after string) map[string]string {
-	for _, program := range []string{"curl", "jq", "mosquitto_sub"} {
-		if _, err := exec.LookPath(program); err != nil {
-			testenv.Missing(t, "%v: make test-deps installs it", err)
-		}
-	}
-	began := time.Now()
-	earlier, later := install(t, before, began), install(t, after, began)
-	preamble, steps := readSections(t, "testdata/scenario.sh")
+// runScenario returns the differences by step.
+func runScenario(t *testing.T, file string, earlier, later *installation, began time.Time) map[string]string {
+	library, _ := readSections(t, "testdata/lib.sh")
+	preamble, steps := readSections(t, file)
 	differences := map[string]string{}
 	for _, step := range steps {
-		script := preamble + "\n" + step.text
+		started := time.Now()
+		if step.name == restartStep {
+			earlier.restart(t)
+			later.restart(t)
+		}
+		script := library + preamble + "\n" + step.text
 		done := make(chan result)
 		go func() { done <- earlier.run(t.Context(), script) }()
 		b := later.run(t.Context(), script)
@@ -143,7 +146,10 @@ func compareBinaries(t *testing.T, before, after string) map[string]string {
 			t.Errorf("%s: the step did not run\nbefore: %s\nafter: %s", step.name, a.stderr, b.stderr)
 			continue
 		}
-		t.Logf("%s: %d bytes", step.name, len(b.stdout))
+		t.Logf("%s: %d bytes in %.1f s", step.name, len(b.stdout), time.Since(started).Seconds())
+		if os.Getenv("RELEASE_VERBOSE") != "" {
+			t.Logf("%.3000s\n%.3000s", b.stdout, b.stderr)
+		}
 		if text := difference(a, b, began); text != "" {
 			differences[step.name] = text
 		}

@@ -1,61 +1,7 @@
 #!/usr/bin/env bash
-# Each "## NAME" is a step, which runs in a new shell after this preamble. See ../doc.go.
-# START is the beginning of the fleet's history and BEGAN that of the run, in seconds.
-set -euo pipefail
-
-sluice() { "$BINARY" "$@"; }
-query() { sluice query --limit 0 --format csv "$@"; }
-api() { curl -fsS --retry 5 "$SLUICE_API/api/v1/$1" "${@:2}"; }
-publish() { mosquitto_pub -h 127.0.0.1 -p "$MQTT_PORT" -q 1 "$@"; }
-subscribe() { mosquitto_sub -h 127.0.0.1 -p "$MQTT_PORT" -q 1 "$@"; }
+# A new, open cluster of each release, with the embedded store.
+# Each "## NAME" is a step, which runs in a new shell after lib.sh and this preamble. See ../doc.go.
 days=(--from 2026-01-22 --to 2026-01-24)
-
-# prepare COMMAND...: a precondition, whose output is not compared
-prepare() { "$@" >&2 || exit 99; }
-store() { prepare api telemetry --data-binary @-; }
-
-# within SECONDS COMMAND...: repeats it until it succeeds
-within() {
-	local end=$((SECONDS + $1))
-	until "${@:2}" >&2; do
-		((SECONDS < end)) || return 1
-		sleep 0.5
-	done
-}
-await() { prepare within 180 "$@"; }
-
-# outcome LABEL COMMAND...: prints only its exit code
-outcome() {
-	local code=0
-	"${@:2}" >&2 || code=$?
-	echo "$1 exits with $code"
-}
-status() { echo "$1: $(curl -sS -o /dev/null -w '%{http_code}' "$SLUICE_API/api/v1/$1" "${@:2}")"; }
-
-# message DEVICE TIME SENSORS [METADATA]
-message() { printf '{"device_id":"%s","timestamp":%s,"sensors":{%s},"metadata":{%s}}\n' "$1" "$2" "$3" "${4:-}"; }
-now() { message "$1" "$(date +%s%3N)" "$2" | store; }
-series() { query "$1" | awk -F , 'NR > 1 { n[$2]++ } END { for (name in n) print name, n[name] }' | sort; }
-has() { api "$1" | jq -e "$2"; }
-
-promql() {
-	curl -fsS "$SLUICE_API/prometheus/api/v1/query" -d time=2026-01-23T00:00:00Z --data-urlencode "query=$1" |
-		jq -Sc '.data.result[] | [.metric, .value[1]]' | sort
-}
-
-# received DEVICE: the commands that it gets over MQTT. Actions keep their order, so that of the rule "barrier" is the last.
-received() {
-	now "$1" '"barrier":1'
-	await has "commands?device=$1" 'any(.commands[]; .name == "barrier")'
-	local count
-	count=$(api "commands?device=$1" | jq '.commands | length')
-	subscribe -i "$1" -t "\$aws/commands/things/$1/executions/+/request/#" -C "$count" -W 120 | jq -r "\"$1 receives \\(.name)\""
-}
-
-# alerts FILTER: without those that depend on the speed of the run
-alerts() {
-	sluice anomalies --limit 0 --json | jq -c "select(.cause != \"missing data\" and (.past | not) and ($1)) | del(.id)" | sort
-}
 
 typed_file() {
 	echo key,ts,long_v,dbl_v
@@ -244,6 +190,15 @@ query --by site --sensor on --from "$START" --to $((START + 3600)) --step 1h --a
 ## deletions
 outcome range sluice device delete-readings freezer-3 --sensor temperature --from 2026-01-23T01:00:00Z --to 2026-01-23T01:00:01Z --confirm
 query freezer-3 --step all --agg max,count
+
+## declared sensors
+# Version 1.0 lacks this kind of setting.
+echo '{kind: sensor, name: litres, spec: {sensor: litres, type: lifetime_counter, error_codes: [65535]}}' >litres.yaml
+if sluice apply -f litres.yaml >&2; then
+	minute=0
+	for value in 10 12 65535 15; do message tap $((START + 60 * minute++)) "\"litres\":$value"; done | store
+	query tap --step 1d --agg increase "${days[@]}"
+fi
 
 ## errors
 outcome 'an unknown command' sluice nonsense

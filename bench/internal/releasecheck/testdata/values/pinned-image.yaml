@@ -1,0 +1,6 @@
+# The chart is upgraded before the image.
+image: {repository: registry.example.net/sluice, tag: 1.0.0}
+settings:
+  files:
+    rules.yaml: "{kind: rule, name: warm, spec: {condition: temperature > -15}}"
+  prune: [rule]
