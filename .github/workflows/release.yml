@@ -8,11 +8,15 @@ permissions:
   contents: read
 
 jobs:
+  # Includes the release check.
   test:
     uses: ./.github/workflows/test.yml
 
+  test-all:
+    uses: ./.github/workflows/test-all.yml
+
   release:
-    needs: test
+    needs: [test, test-all]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:

@@ -22,6 +22,18 @@ jobs:
       - run: make test
         env: {CI: ""}
 
+  release-check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5.0.0
+        with: {fetch-depth: 0, persist-credentials: false}
+      - uses: actions/setup-go@v6.0.0
+        with: {go-version-file: go.mod}
+      - uses: mamba-org/setup-micromamba@v3
+        with: {init-shell: none}
+      - run: make release-check
+
   rehearsal:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -63,5 +75,10 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6.0.0
         with: {go-version-file: go.mod}
+      - name: Install the server's version of pg_dump
+        run: |
+          sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+          sudo apt-get install -y postgresql-client-17
+          echo /usr/lib/postgresql/17/bin >>"$GITHUB_PATH"
       - run: make test-database rehearsal-short
         env: {CI: "", DATABASE: "postgres://postgres:test@127.0.0.1:5432/postgres"}
