@@ -34,6 +34,7 @@ var alertsOf = map[string][]string{
 	"F17a": {"SluiceDatabaseDown"}, "F17b": {"SluiceDatabaseDown"},
 	"F24a": {restarting}, "F24b": {restarting},
 	"F23": {halted}, "F24f": {halted},
+	"F25a": {nodeLost}, "F25b": {"SluiceDown"},
 }
 
 // alerts is what Prometheus has said during a run.

@@ -58,6 +58,8 @@ func All() []*Fault {
 		{ID: "F24d", Title: "F21, while shards are split and merged", Metric: restarted, Strike: duringResizes(killUnderCommands)},
 		{ID: "F24e", Title: "F22, while shards are split and merged", Metric: restarted, Strike: duringResizes(killUnderJobs)},
 		{ID: "F24f", Title: "F23, while shards are split and merged", Metric: restarted, Strike: duringResizes(killDuringRollouts)},
+		{ID: "F25a", Title: "F1b with a database, under stock clients on lossy links", Database: true, Metric: restarted, Strike: withStockClients(killMost)},
+		{ID: "F25b", Title: "F2, under stock clients on lossy links", Metric: restarted, Strike: withStockClients(killAll)},
 	}
 }
 

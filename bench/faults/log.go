@@ -5,11 +5,13 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/bench/internal/stock"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -93,6 +95,9 @@ func (s *ShardLog) addMessages(b *block.Block, messages []block.Entry, outcomes 
 			continue // its first occurrence may be in a shard that the device was in before
 		}
 		device, seq := sequenceOf(b, &messages[m])
+		if strings.HasPrefix(device, stock.Prefix) {
+			continue // its messages have no numbers; package stock checks their order
+		}
 		s.Devices[device] = append(s.Devices[device], seq)
 	}
 }

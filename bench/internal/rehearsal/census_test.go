@@ -16,6 +16,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/internal/reference"
+	"github.com/sluice-iot/sluice/bench/internal/stock"
 )
 
 // census compares readings, in any order, with those of a routine. It needs one byte per message.
@@ -47,7 +48,7 @@ func (c *census) locate(id, timestamp, name, value string) (device, round, senso
 }
 
 func (c *census) add(id, timestamp, name, value string) {
-	if strings.HasPrefix(id, "metered-") { // checkTotals covers them
+	if strings.HasPrefix(id, "metered-") || strings.HasPrefix(id, stock.Prefix) { // checkTotals and checkStock cover them
 		return
 	}
 	device, round, sensor := c.locate(id, timestamp, name, value)

@@ -23,10 +23,9 @@ type fault struct {
 	excuses []string
 }
 
-// faults rotates first, so that clients reconnect under the new CA. The zone returns early enough to run for an hour.
+// faults follow the rotation of the CA. The zone returns early enough to run for an hour.
 func (r *rehearsal) faults() []fault {
 	faults := []fault{
-		{"CA rotation", 7, r.rotateCA, nil},
 		{"Zone outage", 14, r.loseZone, []string{"node_down", "shards_leaderless", "node_unconnected", "client", "redelivery", "dashboard", "monitor", "backup", "log"}},
 		{"Bucket outage", 30, r.cutBucket, []string{"tier_failing", "archive_failing", "connector_failing", "dashboard", "backup", "log"}},
 	}

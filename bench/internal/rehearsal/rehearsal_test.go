@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/bench/internal/stock"
 	"github.com/sluice-iot/sluice/bench/report"
 )
 
@@ -13,6 +14,7 @@ type rehearsal struct {
 	*production
 	history
 	fleet  *fleet
+	stock  *stock.Clients
 	result *report.Report
 }
 
@@ -33,8 +35,12 @@ func TestRehearsal(t *testing.T) {
 	faulty := r.startFaultyDevice()
 
 	if cfg.sabotage {
+		r.startStock()
 		r.damage()
 	} else {
+		// The rotation comes first, so that clients reconnect under the new CA.
+		r.endure(fault{"CA rotation", 7, r.rotateCA, nil})
+		r.startStock()
 		for _, f := range r.faults() {
 			r.endure(f)
 		}
@@ -48,6 +54,7 @@ func TestRehearsal(t *testing.T) {
 		return report.Number(r.minute(r.end)) + " minutes", err
 	})
 
+	r.check("Stock clients lose nothing", r.checkStock)
 	r.check("Invalid messages are quarantined", faulty.checkQuarantine)
 	r.checkOutcome(sunk)
 	stopMonitor()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/internal/reference"
+	"github.com/sluice-iot/sluice/bench/internal/stock"
 	"github.com/sluice-iot/sluice/bench/report"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
@@ -18,6 +19,7 @@ func (r *rehearsal) damage() {
 	must(r.t, r.loseZone(r.t.Context()))
 	must(r.t, r.await(r.healthy))
 	r.run(r.t, "device", "delete", r.routine.ID(4), "--data", "--confirm")
+	r.run(r.t, "device", "delete", stock.Prefix+"bridged-0", "--data", "--confirm")
 	r.publish(fmt.Appendf(nil, `{"device_id":%q,"sensors":{"temperature":0}}`, r.routine.ID(20)))
 	background(r.t, func(ctx context.Context) {
 		for retry.Wait(ctx, 20*time.Millisecond) { // each idle connection holds memory, a goroutine and a descriptor
@@ -30,7 +32,7 @@ func (r *rehearsal) damage() {
 }
 
 func (r *rehearsal) requireFailures() {
-	for _, name := range []string{"Readings", "Totals", "Alerts", "Notifications", "Commands", "The sink", "Goroutines", "Descriptors", "No alarm"} {
+	for _, name := range []string{"Stock", "Readings", "Totals", "Alerts", "Notifications", "Commands", "The sink", "Goroutines", "Descriptors", "No alarm"} {
 		if !slices.ContainsFunc(r.result.Checks, func(c report.Check) bool { return !c.Passed && strings.HasPrefix(c.Name, name) }) {
 			r.t.Errorf("the check %q has not noticed the damage", name)
 		}

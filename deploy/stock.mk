@@ -1,0 +1,12 @@
+# HAProxy, Mosquitto and Paho as counterparts of a cluster: bench/internal/stock.
+
+.PHONY: stock-tools stock-drill
+stock-drill faults soak alerts-drill rehearsal rehearsal-short: stock-tools
+
+stock-tools:
+	@deploy/tools.sh stock >/dev/null
+
+stock-drill: $(if $(BINARY),,build) ## send a recording through Paho, a Mosquitto bridge and HAProxy, with lost packets and kill -9 (DATABASE=superuser's URL of TimescaleDB, ROWS=5000, BINARY=FILE)
+	@$(if $(DATABASE),,deploy/tools.sh postgresql >/dev/null &&) cd bench/internal/stock && \
+		CI=1 STOCK_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' STOCK_DATABASE='$(DATABASE)' STOCK_ROWS='$(ROWS)' \
+		$(GO) test -vet=off -count 1 -timeout 0 -v -run TestRecordingIsStoredOnce
