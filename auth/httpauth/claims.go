@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/jwt"
@@ -26,11 +27,11 @@ type ClaimMapping struct {
 func (m *ClaimMapping) Principal(claims jwt.Claims) auth.Principal {
 	who := auth.Principal{Name: claims.Subject(), Role: auth.None, Credential: "jwt"}
 	for _, claim := range slices.Backward(m.NameClaims) {
-		if claim != "email" || fmt.Sprint(claims["email_verified"]) != "false" { // Amazon Cognito sends a string
+		if isVerified(claims, claim) {
 			who.Name = cmp.Or(claims.Text(claim), who.Name)
 		}
 	}
-	values := claims.Texts(m.RoleClaim)
+	values := verifiedTexts(claims, m.RoleClaim)
 	for _, role := range auth.Roles {
 		if slices.ContainsFunc(values, func(value string) bool { return m.Roles[value] == role }) {
 			who.Role = role
@@ -50,11 +51,27 @@ func (m *ClaimMapping) Principal(claims jwt.Claims) auth.Principal {
 
 // groupsOf skips the values that have a lesser role, so that a viewer of one group and operator of another cannot operate both.
 func (m *ClaimMapping) groupsOf(claims jwt.Claims, role auth.Role) (groups []string) {
-	for _, value := range claims.Texts(cmp.Or(m.GroupsClaim, m.RoleClaim)) {
+	for _, value := range verifiedTexts(claims, cmp.Or(m.GroupsClaim, m.RoleClaim)) {
 		if own, mapped := m.Roles[value]; !mapped || own.May(role) {
 			groups = append(groups, m.Groups[value]...)
 		}
 	}
 	slices.Sort(groups)
 	return slices.Compact(groups)
+}
+
+// isVerified reports false for an address that the provider marks as unverified (OpenID Connect Core, section 5.1). Its user
+// may have entered that of another person.
+func isVerified(claims jwt.Claims, claim string) bool {
+	if claim != "email" && claim != "phone_number" {
+		return true
+	}
+	return !strings.EqualFold(fmt.Sprint(claims[claim+"_verified"]), "false") // Amazon Cognito sends a string
+}
+
+func verifiedTexts(claims jwt.Claims, claim string) []string {
+	if !isVerified(claims, claim) {
+		return nil
+	}
+	return claims.Texts(claim)
 }

@@ -27,3 +27,19 @@ func TestClaimsGiveNameRoleAndGroups(t *testing.T) {
 		}
 	}
 }
+
+func TestUnverifiedAddressGrantsNothing(t *testing.T) {
+	for _, claim := range []string{"email", "phone_number"} {
+		for _, m := range []ClaimMapping{
+			{RoleClaim: claim, Roles: map[string]auth.Role{"ann": auth.Operator}},
+			{RoleClaim: "team", Roles: map[string]auth.Role{"it": auth.Operator}, GroupsClaim: claim, Groups: map[string][]string{"ann": {"north"}}},
+		} {
+			for verified, want := range map[any]auth.Role{nil: auth.Operator, true: auth.Operator, false: auth.None, "false": auth.None} {
+				claims := jwt.Claims{"team": "it", claim: "ann", claim + "_verified": verified}
+				if got := m.Principal(claims).Role; got != want {
+					t.Errorf("%+v, %v: got %s, want %s", m, claims, got, want)
+				}
+			}
+		}
+	}
+}
