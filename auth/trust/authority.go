@@ -102,6 +102,26 @@ func parseCertificate(text []byte) (*x509.Certificate, error) {
 	return c, nil
 }
 
+var errSeveralLists = errors.New("the file has more than one revocation list (CRL): upload each one separately, for the CA that signed it")
+
+// parseRevocationList refuses further lists, whose certificates would otherwise stay valid.
+func parseRevocationList(data []byte) (*x509.RevocationList, error) {
+	if bytes.Count(data, []byte("-----BEGIN X509 CRL")) > 1 {
+		return nil, errSeveralLists
+	}
+	if block, _ := pem.Decode(data); block != nil {
+		data = block.Bytes
+	}
+	list, err := x509.ParseRevocationList(data)
+	if err != nil {
+		return nil, fmt.Errorf("invalid revocation list (CRL): %w", err)
+	}
+	if _, err := x509.ParseRevocationList(data[len(list.Raw):]); err == nil {
+		return nil, errSeveralLists
+	}
+	return list, nil
+}
+
 // serialBytesMax is what RFC 5280 allows.
 const serialBytesMax = 20
 
@@ -111,12 +131,9 @@ func Revoke(text string, crl []byte) (string, int, error) {
 	if err != nil {
 		return "", 0, err
 	}
-	if block, _ := pem.Decode(crl); block != nil {
-		crl = block.Bytes
-	}
-	list, err := x509.ParseRevocationList(crl)
+	list, err := parseRevocationList(crl)
 	if err != nil {
-		return "", 0, fmt.Errorf("invalid revocation list (CRL): %w", err)
+		return "", 0, err
 	}
 	if err := list.CheckSignatureFrom(a.certificate); err != nil {
 		return "", 0, fmt.Errorf("the revocation list was issued by %q, not by this CA (%q): register the CA that signed it: %w", list.Issuer, a.certificate.Subject, err)

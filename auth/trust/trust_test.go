@@ -146,6 +146,12 @@ func TestAuthoritiesNameDevices(t *testing.T) {
 	if _, _, err := Revoke(texts["factory"], crl(twin, time.Now())); err == nil {
 		t.Error("the list of another authority is taken")
 	}
+	der := crl(root, time.Now())
+	for _, one := range [][]byte{der, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})} {
+		if _, _, err := Revoke(texts["factory"], append(one, one...)); err != errSeveralLists {
+			t.Errorf("a file with two lists that begins with %.10q: got %v, want a refusal", one, err)
+		}
+	}
 	text, n, err := Revoke(texts["factory"], crl(root, time.Now().Add(-time.Minute)))
 	if err != nil || n != 1 {
 		t.Fatal(n, err)
