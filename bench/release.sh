@@ -3,12 +3,13 @@
 #
 #   bench/release.sh [--quick] [REVISION]     default: the release before; exit code 3 if the history lacks it
 #
-# The binary is static, as that of make build. With --quick it is built as go test builds, which shares its libraries.
+# The binary is static, as that of make build. With --quick it shares the libraries of go test, and its own packages are
+# not optimized. That halves the time of the build, and makes it unfit for benchmarks.
 # Every release names its predecessor here (docs/formats.md).
 set -euo pipefail
 name=sluice flags=(-trimpath) cgo=0
 if [ "${1:-}" = --quick ]; then
-	name=sluice-quick flags=() cgo=$(go env CGO_ENABLED)
+	name=sluice-quick flags=('-gcflags=github.com/sluice-iot/sluice/...=-N -l -dwarf=false') cgo=$(go env CGO_ENABLED)
 	shift
 fi
 revision=${1:-2854331fc686}

@@ -1,6 +1,6 @@
 # The checks of each push: CONTRIBUTING.md.
 
-.PHONY: ci ci-tools ci-e2e
+.PHONY: ci ci-tools ci-releases ci-e2e
 
 # $(call timed,TITLE) precedes the targets of a stage.
 timed = deploy/test/stage.sh '$(1)' $(MAKE) --no-print-directory -k
@@ -8,13 +8,13 @@ timed = deploy/test/stage.sh '$(1)' $(MAKE) --no-print-directory -k
 ci: export STAGE_TIMES := $(CURDIR)/bin/ci-times
 ci: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
 
-# Downloads overlap the build. The previous release and the linters use the CPU time that the tests leave while they wait.
+# Downloads overlap the build. The earlier releases and the linters use the CPU time that the tests leave while they wait.
 ci: ## make test, the other tests of e2e, the release check and the linters; prints the time of each stage
 	@mkdir -p bin && rm -f "$$STAGE_TIMES"; status=0; began=$$(date +%s); \
 	$(call timed,Tools) ci-tools & tools=$$!; \
 	$(call timed,Build) build || status=1; \
 	wait $$tools && [ $$status = 0 ] || exit 1; \
-	nice -n 19 deploy/test/stage.sh 'Previous release' bench/release.sh --quick & release=$$!; \
+	nice -n 19 $(call timed,Earlier releases) ci-releases & release=$$!; \
 	$(call timed,make test) test || status=1; \
 	wait $$release || status=1; \
 	nice -n 19 $(call timed,Linters and type checkers) -o build lint >bin/ci-lint.log 2>&1 & lint=$$!; \
@@ -25,6 +25,9 @@ ci: ## make test, the other tests of e2e, the release check and the linters; pri
 
 ci-tools: test-deps
 	@deploy/tools.sh release-check helm shellcheck golangci-lint scikit-learn python-lint mkdocs actionlint >/dev/null
+
+ci-releases:
+	@bench/release.sh --quick && bench/release.sh --quick 6e5ed1a
 
 ci-e2e:
 	@$(MAKE) --no-print-directory test-e2e-extended E2E='./e2e ./bench/internal/releasecheck'
