@@ -21,8 +21,9 @@ import paho.mqtt.client as mqtt
 
 Row = dict[str, str]
 
-# Mosquitto queues 1,000 messages, and waits up to 30 s before it reconnects. The queue must outlast that.
-BRIDGE_MESSAGES_PER_SECOND = 20
+# Messages per second, by the state that the bridge reports. Mosquitto queues 1,000 messages, and waits up to 30 s before each
+# attempt to reconnect. The lower rate lets its queue outlast an outage of four minutes.
+BRIDGE_RATES = {b"1": 20, b"0": 4}
 
 config = json.loads(Path("clients.json").read_text())
 stopping = threading.Event()
@@ -123,10 +124,19 @@ def sleeper(name: str, source: Source, clean: bool) -> None:
 
 
 def bridged(name: str, source: Source) -> None:
+    rate = BRIDGE_RATES[b"0"]
+
+    def on_state(_client: object, _data: object, message: Any) -> None:
+        nonlocal rate
+        rate = BRIDGE_RATES[message.payload]
+
     client = Client(name, config["mosquitto_address"], clean=True)
+    client.paho.on_message = on_state
+    client.run_until(client.paho.is_connected)
+    client.paho.subscribe("$SYS/broker/connection/+/state")
     while row := source.take():
         client.send(row)
-        stopping.wait(len(row) * len(config["bridged"]) / BRIDGE_MESSAGES_PER_SECOND)
+        stopping.wait(len(row) * len(config["bridged"]) / rate)
     client.disconnect()
 
 
