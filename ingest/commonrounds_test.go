@@ -57,7 +57,7 @@ func newRoundsNode(t *testing.T, level uint32) *roundsNode {
 
 func (n *roundsNode) send(client string, done func()) {
 	pub := &telemetry.Publish{Client: client, Device: client, Topic: "devices/" + client + "/telemetry", Payload: []byte(`{"sensors":{"t":1}}`), Received: start, QoS: 1}
-	pub.Transmission.Connection = 1
+	pub.Transmission.Sequence = 2
 	n.Publish(pub, func(telemetry.Result) { done() })
 }
 

@@ -50,8 +50,8 @@ type publisherTicket struct {
 	urgency urgency
 }
 
-// keys identifies the publisher; 0 is no key. Outside MQTT, a publisher may use a new connection or name for each message,
-// so those of one topic are also tracked together. HTTP requests share the empty topic.
+// keys identifies the publisher; 0 is no key. A publisher may use a new connection and name for each message, so the
+// publishes that do not continue an MQTT connection are also tracked by topic. HTTP requests share the empty topic.
 func (ps *publishers) keys(pub *telemetry.Publish) (keys [2]uint64) {
 	if pub.QoS == 0 {
 		return keys
@@ -61,7 +61,7 @@ func (ps *publishers) keys(pub *telemetry.Publish) (keys [2]uint64) {
 		name = pub.RemoteAddr
 	}
 	keys[0] = maphash.String(ps.seed, name)
-	if pub.Transmission.Connection == 0 || pub.Datagram {
+	if pub.Transmission.Sequence <= 1 || pub.Datagram {
 		keys[1] = ^maphash.String(ps.seed, pub.Topic)
 	}
 	return keys

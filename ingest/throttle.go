@@ -132,7 +132,7 @@ func (t *throttle) endBurst(now, period time.Duration) {
 func (t *throttle) stalled(now, period time.Duration) bool {
 	burst := t.published - t.burstStart
 	spacing := burst / time.Duration(max(1, t.burstPublishes-1))
-	if burst > 2*period || now-t.published < 3*spacing {
+	if burst > 2*period || now-t.published < spacing+period/5 { // a shorter silence costs less than a fifth of the rate
 		return false
 	}
 	reaction := now - t.acknowledged

@@ -48,7 +48,7 @@ func (n *budgetNode) send(http bool, client string, device int, done func()) {
 	} else {
 		pub.Client = client
 		pub.Topic = "devices/" + pub.Device + "/telemetry"
-		pub.Transmission.Connection = 1
+		pub.Transmission.Sequence = 2
 	}
 	n.Publish(pub, func(telemetry.Result) { done() })
 }
@@ -122,6 +122,43 @@ func TestCommonRoundsDoNotThrottleBusyClients(t *testing.T) {
 		if usual, got := b.rate(t, 0), b.rate(t, testPeriod); got*10 < usual*8 {
 			t.Errorf("%+v: %d messages a second, want 0.8 of the %d without common rounds", b, got, usual)
 		}
+	}
+}
+
+func TestCommonRoundsDoNotThrottleUnusualLoops(t *testing.T) {
+	for name, loop := range map[string]struct {
+		window    int
+		work      time.Duration
+		reconnect bool
+		want      int // per second without common rounds
+	}{
+		"work before each publish":     {2, 15 * time.Millisecond, false, 66},
+		"a client ID for each publish": {1, 4 * time.Millisecond, true, 83},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const seconds = 5
+			n := newBudgetNode(t, testPeriod)
+			var running sync.WaitGroup
+			running.Go(func() { timers{clients: 100_000, rate: 300}.run(n, seconds*time.Second) })
+			window := make(chan struct{}, loop.window)
+			sent := 0
+			for began := time.Now(); time.Since(began) < seconds*time.Second; sent++ {
+				window <- struct{}{}
+				time.Sleep(loop.work)
+				pub := &telemetry.Publish{Client: "loop", Device: "d", Topic: "devices/d/telemetry", Payload: []byte(`{"sensors":{"t":1}}`), Received: start, QoS: 1}
+				pub.Transmission.Sequence = uint32(sent + 1)
+				if loop.reconnect {
+					pub.Client = fmt.Sprint("loop", sent)
+					pub.Transmission.Sequence = 1
+				}
+				n.Publish(pub, func(telemetry.Result) { <-window })
+			}
+			running.Wait()
+			drain(t, n.Pipeline)
+			if sent*10 < loop.want*seconds*8 {
+				t.Errorf("%s: %d messages a second, want 0.8 of %d", name, sent/seconds, loop.want)
+			}
+		})
 	}
 }
 
