@@ -67,6 +67,7 @@ func (c *conn) handleDisconnect(pk *packets.Packet) verdict {
 		c.expiry = time.Duration(pk.Properties.SessionExpiryInterval) * time.Second
 	}
 	c.goodbye = pk.ReasonCode == packets.CodeDisconnect.Code
+	c.reportDisconnect()
 	return goodbye
 }
 

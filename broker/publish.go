@@ -425,6 +425,9 @@ func (p *publish) done(r telemetry.Result) {
 	}
 	p.state = publishDone
 	p.result = r
+	if c.tracker != nil {
+		c.tracker.Shards |= r.PacketShards
+	}
 	if p.plain {
 		c.handed -= p.bytes
 	} else {

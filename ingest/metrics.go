@@ -18,6 +18,8 @@ type metrics struct {
 	commitSeconds prometheus.Histogram
 	resends       prometheus.Counter
 	odd           prometheus.Counter
+
+	disconnectsDropped prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -30,6 +32,10 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		commitSeconds: f.NewHistogram(prometheus.HistogramOpts{Name: "sluice_ingest_commit_seconds", Help: "Time from sealing a block to the shard's response.", Buckets: prometheus.ExponentialBuckets(5e-4, 2, 16)}),
 		resends:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_ingest_resends_total", Help: "Times a shard's unacknowledged blocks were resent."}),
 		odd:           f.NewCounter(prometheus.CounterOpts{Name: "sluice_ingest_odd_messages_total", Help: "Messages accepted after dropping an invalid value or timestamp."}),
+
+		disconnectsDropped: f.NewCounter(prometheus.CounterOpts{
+			Name: "sluice_ingest_disconnect_reports_dropped_total", Help: "Reports of orderly MQTT disconnects that did not reach their shard.",
+		}),
 	}
 	v := f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_ingest_messages_total", Help: "Messages by outcome."}, []string{"outcome"})
 	for o := range m.outcomes {

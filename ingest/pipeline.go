@@ -114,7 +114,8 @@ type Pipeline struct {
 	pace     *pace
 	watched  atomic.Int64 // unix ms when stalled shards were last looked for
 
-	publishers publishers
+	publishers  publishers
+	disconnects *disconnects
 }
 
 // parser is a scanner with the memory it fills.
@@ -137,6 +138,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
 	p.rounds = &rounds{linger: p.localLinger, pending: p.pendingLocal, timeout: p.roundTimeout}
 	p.common = &rounds{linger: p.roundLinger, pending: p.pending.Load, timeout: p.roundTimeout, align: p.alignRound}
+	p.disconnects = &disconnects{router: router, open: map[telemetry.ShardID]*disconnectReport{}, dropped: p.metrics.disconnectsDropped.Inc}
 	p.publishers.seed = maphash.MakeSeed()
 	p.registerGauges(reg)
 	p.place(cfg.Shards)
@@ -199,6 +201,9 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	for i := range msgs {
 		if i+1 == len(msgs) || msgs[i+1].Device != msgs[i].Device { // earlier ones may be a backlog
 			p.cfg.Trace.CheckClock(&msgs[i])
+		}
+		if msgs[i].Packet.ID != 0 {
+			t.result.PacketShards |= telemetry.MaskOf(p.homes.Load().of(pub, &msgs[i]).id)
 		}
 		if t.result.Reason == "" {
 			t.result.Reason = msgs[i].Reason
@@ -322,6 +327,7 @@ func (p *Pipeline) Close() {
 	p.gate.Open()
 	p.rounds.stop()
 	p.common.stop()
+	p.disconnects.stop()
 	for _, q := range p.homes.Load().queues {
 		q.stop()
 	}

@@ -14,18 +14,19 @@ import (
 
 // The types that a node passes must satisfy these optional interfaces, or it would silently take a path that tests do not.
 var (
-	_ api.DeviceSorter       = (*backend.Backend)(nil)
-	_ api.RetentionResumer   = (*backend.Backend)(nil)
-	_ api.Publisher          = (*backend.Backend)(nil)
-	_ broker.Pacer           = ingest.Paced{}
-	_ broker.WillMapper      = (*mapping.Mapper)(nil)
-	_ broker.Skipper         = (*mapping.Mapper)(nil)
-	_ broker.Coverer         = (*mapping.Mapper)(nil)
-	_ api.QuarantineReplayer = (*backend.Backend)(nil)
-	_ broker.Peeker          = (*mapping.Mapper)(nil)
-	_ broker.Reassigner      = (*pubsub.Hub)(nil)
-	_ broker.Partitioner     = gatedReserved{}
-	_ broker.Finisher        = gatedReserved{}
-	_ detector.Resolver      = (*gossip.Gossip)(nil)
-	_ shard.Resizer          = (*lateSessions)(nil)
+	_ api.DeviceSorter          = (*backend.Backend)(nil)
+	_ api.RetentionResumer      = (*backend.Backend)(nil)
+	_ api.Publisher             = (*backend.Backend)(nil)
+	_ broker.DisconnectReporter = (*ingest.Intake)(nil)
+	_ broker.Pacer              = ingest.Paced{}
+	_ broker.WillMapper         = (*mapping.Mapper)(nil)
+	_ broker.Skipper            = (*mapping.Mapper)(nil)
+	_ broker.Coverer            = (*mapping.Mapper)(nil)
+	_ api.QuarantineReplayer    = (*backend.Backend)(nil)
+	_ broker.Peeker             = (*mapping.Mapper)(nil)
+	_ broker.Reassigner         = (*pubsub.Hub)(nil)
+	_ broker.Partitioner        = gatedReserved{}
+	_ broker.Finisher           = gatedReserved{}
+	_ detector.Resolver         = (*gossip.Gossip)(nil)
+	_ shard.Resizer             = (*lateSessions)(nil)
 )

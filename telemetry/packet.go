@@ -16,3 +16,9 @@ type Packet struct {
 	ID       uint16 // 0 means that the message has no Packet
 	Position uint16 // of the message in its publish
 }
+
+// ShardMask is a set of shards. In a cluster with more than 64, each bit stands for several.
+type ShardMask uint64
+
+// MaskOf returns the smallest ShardMask that includes a shard.
+func MaskOf(id ShardID) ShardMask { return 1 << (id % 64) }

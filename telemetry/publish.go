@@ -186,6 +186,9 @@ type Result struct {
 	InRound     bool    // the publish has waited for a common round
 	Writes      []Write // where what is stored became durable; nil unless Publish.Token
 
+	// PacketShards are the shards of the messages that have a Packet.
+	PacketShards ShardMask
+
 	// Expired counts the messages that are older than a retention rule. The store may take their readings for repeats.
 	Expired int
 }

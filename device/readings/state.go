@@ -16,7 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/device/tombstones"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/protocol/resend"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -98,11 +97,6 @@ func New(shard telemetry.ShardID, history bool, devices *device.Registry, attrib
 	s.Bridged = bridged.New(devices)
 	devices.PerDevice(&s.windows)
 	return s
-}
-
-// Apply implements device.Component: blocks come by ApplyBlock, and there is nothing else.
-func (s *State) Apply(device.At, []byte) ([]byte, error) {
-	return nil, format.Unknown("readings request")
 }
 
 // Query implements device.Component: it answers with the [Counts] as JSON.

@@ -57,3 +57,12 @@ func TestResendsAreJudgedAcrossUpgradeRestartAndResize(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysFromBeforeTheUpgradeDiscardNoChange(t *testing.T) {
+	r := newRig(t)
+	r.block(wakeUp(t, feature.Version11, "d", 0, 1, false)...)
+	r.block(wakeUp(t, feature.Version11, "d", 1, 0, false)...)
+	if result := r.block(wakeUp(t, feature.PacketReuse, "d", 2, 1, true)...); result.Outcomes != nil {
+		t.Errorf("the second leak has the outcome %v, want it applied", result.Outcomes)
+	}
+}

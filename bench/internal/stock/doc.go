@@ -11,7 +11,6 @@
 // [Clients] owns its processes. Their configuration, logs and records stay in [Config.Dir]. Expectations come only from the
 // devices' record, and allow for no loss.
 //
-// A resend cannot be told from a repeat if its client, packet ID, topic and payload equal those of the previous message with
-// that packet ID. The sleeping devices restart their packet IDs, and avoid only this case: they change the order of their
-// topics when a value is unchanged.
+// If a killed node loses a DISCONNECT, a resend cannot be told from a repeat of the previous message with its packet ID. The
+// sleeping devices restart their packet IDs, and avoid only this case: they change the order of their topics when a value is unchanged.
 package stock

@@ -5,6 +5,7 @@
 // A client resends all unacknowledged messages, in order, when it reconnects. So any of these events ends that time:
 //
 //   - The client uses the packet ID for another message.
+//   - The client sends DISCONNECT after the broker has acknowledged everything, which the broker reports as a [Disconnect].
 //   - A later connection delivers a new message, and ends without a resend of the stored one.
 //   - A resend with an earlier packet ID turns out to be new, so the messages behind it were lost too.
 //   - The connection of the stored message continues for long enough. A shard sees only a part of a connection, so the

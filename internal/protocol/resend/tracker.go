@@ -16,6 +16,9 @@ const (
 
 // Tracker numbers the publishes of one connection, and infers which acknowledgements the client has received.
 type Tracker struct {
+	// Shards have messages of the connection. The broker adds them.
+	Shards telemetry.ShardMask
+
 	latest telemetry.Transmission
 
 	// A client that recycles packet IDs returns to its lowest one, so only that ID is watched.
@@ -51,6 +54,9 @@ func (t *Tracker) Next(packetID uint16, dup bool, received int64, unanswered int
 	}
 	return t.latest
 }
+
+// Latest returns the latest result of Next.
+func (t *Tracker) Latest() telemetry.Transmission { return t.latest }
 
 func (t *Tracker) acknowledge(sequence uint32) {
 	t.latest.Acknowledged = later(t.latest.Acknowledged, sequence)

@@ -79,7 +79,7 @@ func (c *cluster) resize() {
 }
 
 // A script has publishes as ID:TOPIC:VALUE. "!" sets DUP, "<" uses the first connection, and brackets expect a repeat.
-// "|" reconnects, and "..." waits ten minutes.
+// "|" reconnects, "." sends DISCONNECT, and "..." waits ten minutes.
 func TestResendsAreStoredUnlessTheyRepeat(t *testing.T) {
 	for name, script := range map[string]string{
 		"lost acknowledgement":           "1:a:1 | [!1:a:1] | [!1:a:1]",
@@ -95,6 +95,9 @@ func TestResendsAreStoredUnlessTheyRepeat(t *testing.T) {
 		"paused node with a resend":      "| !1:a:1 | 1:a:0 [<!1:a:1]",
 		"paused node delivers first":     "| !1:a:1 [<1:a:1] <2:a:0 [!2:a:0] | [!1:a:1] [!2:a:0]",
 		"wet, dry, wet":                  "1:a:1 | 1:a:0 | !1:a:1",
+		"unchanged after a DISCONNECT":   "1:a:1 . | !1:a:1 | [!1:a:1] . | !1:a:1",
+		"wet and dry in one connection":  "1:a:1 2:a:0 . | !1:a:1 | [!1:a:1]",
+		"DISCONNECT between resends":     "1:a:1 2:a:0 | [!1:a:1] . | [!2:a:0]",
 		"another topic":                  "7:a:1 | !7:aa:1",
 		"equal message after a resend":   "| !1:a:1 | 1:a:1",
 		"dry has another ID":             "1:a:1 | 2:a:0 | !1:a:1",
@@ -105,21 +108,28 @@ func TestResendsAreStoredUnlessTheyRepeat(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, between := range []func(*cluster){func(*cluster) {}, (*cluster).restore} {
-				runScript(t, script, between)
+				runScript(t, "sensor", script, between)
 			}
 		})
 	}
 }
 
-func runScript(t *testing.T, script string, between func(*cluster)) {
+func TestImportMayResendAcknowledgedMessages(t *testing.T) {
+	runScript(t, telemetry.ImportClientPrefix+"1f-0", "1:a:1 2:a:2 | 3:a:3 | [!1:a:1] [!2:a:2] [!3:a:3] !4:a:4", (*cluster).restore)
+}
+
+func runScript(t *testing.T, client, script string, between func(*cluster)) {
 	c := newCluster()
-	first := c.connect("sensor")
+	first := c.connect(client)
 	current := first
 	for i, step := range strings.Fields(script) {
 		between(c)
 		switch step {
 		case "|":
-			current = c.connect("sensor")
+			current = c.connect(client)
+		case ".":
+			last := current.tracker.Latest()
+			c.shards['a'].Disconnected(resend.Disconnect{Sender: stamp.SenderHash(client), Connection: last.Connection, Sequence: last.Sequence})
 		case "...":
 			c.now += (10 * time.Minute).Microseconds()
 		default:
@@ -203,6 +213,7 @@ func FuzzDecode(f *testing.F) {
 		return w.Snapshot().Append(nil)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
+		resend.DecodeDisconnects(data)
 		once := recode(data)
 		if twice := recode(once); !bytes.Equal(once, twice) {
 			t.Errorf("%x becomes %x", once, twice)
