@@ -23,9 +23,9 @@ func (m *Machine) Meanings() meaning.Set {
 	return m.meanings
 }
 
-// inheritMeanings precedes a rise of the level. New shards pass through feature.Management, and so inherit nothing from it.
+// inheritMeanings precedes a rise of the level. New shards can pass through the levels up to feature.Operations, so those imply nothing.
 func (s *state) inheritMeanings(next uint32) {
-	if s.level > feature.Management && s.level < feature.StoredMeanings {
+	if s.level > feature.Operations && s.level < feature.StoredMeanings {
 		s.meanings = meaning.Inherited(s.level, next)
 	}
 }
