@@ -231,6 +231,7 @@ func (c *conn) appendWelcome(dst []byte, present bool) []byte {
 	if c.assigned {
 		props = appendString(append(props, packets.PropAssignedClientID), c.client)
 	}
+	props = c.appendUplinkProperties(props)
 	dst = appendVarint(append(dst, packets.Connack<<4), 2+sizeVarint(len(props))+len(props))
 	return append(appendVarint(append(dst, flags, 0), len(props)), props...)
 }

@@ -59,7 +59,9 @@ func (b *Broker) covers(topic string) bool {
 
 // servesNested reports whether a mapping or a subscriber can use a publish on a nested telemetry topic. Otherwise the
 // publisher has probably put a slash into a device ID, and is told so.
-func (b *Broker) servesNested(p *publish) bool { return b.covers(p.Topic) || b.hasAudience(p) }
+func (b *Broker) servesNested(p *publish) bool {
+	return p.atEdge || b.covers(p.Topic) || b.hasAudience(p)
+}
 
 // hasAudience reports whether a present or future subscriber would get p.
 func (b *Broker) hasAudience(p *publish) bool {

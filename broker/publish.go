@@ -33,6 +33,7 @@ type publish struct {
 	paid     bool         // waits, and has its share of the bytes in flight
 	foreign  bool         // telemetry by a rule of the operator's, see Mapper
 	owed     bool         // subscribers get it even if it cannot be stored, as they would without a mapping
+	atEdge   bool         // an edge agent has mapped it, and sends the readings separately
 	request  bool         // for Reserved
 	deferred bool         // see Request.Defer
 }
@@ -87,6 +88,7 @@ func (c *conn) handlePublish(pk *packets.Packet) verdict {
 	p := &publish{conn: c, at: now, bytes: int64(len(pk.Payload)) + publishOverhead}
 	p.Publish = telemetry.Publish{Client: c.client, Topic: pk.TopicName, Payload: pk.Payload, Received: clock.Micros(now),
 		PacketID: pk.PacketID, QoS: pk.FixedHeader.Qos, Dup: pk.FixedHeader.Dup}
+	p.atEdge = c.takeMappedMark(&pk.Properties)
 	if pk.FixedHeader.Retain || c.version == 5 && carries(&pk.Properties) {
 		p.special = p.message()
 		p.special.Retain = pk.FixedHeader.Retain
@@ -155,6 +157,8 @@ func (c *conn) classify(p *publish) {
 		p.Device, _ = c.peek(p)
 		p.decline(mqttingest.CodeTooLarge) // 0x95 is not among the codes of an ack
 	case p.retain() && len(p.Payload) == 0: // it clears, and is no telemetry
+		p.plain = true
+	case p.atEdge && topic.Custom():
 		p.plain = true
 	case topic.Nested() && !c.b.covers(p.Topic): // a replay can store it once there is a mapping
 		p.Quarantine = mqttingest.CodeBadDevice.Reason

@@ -29,6 +29,7 @@ func (p *publish) traceAnswer(code packets.Code) {
 	rec := p.conn.b.cfg.Trace
 	switch {
 	case code == codeServersTopic && bridge.IsStateTopic(p.Topic): // every Mosquitto bridge sends it
+	case code == mqttingest.CodeUnwanted && p.atEdge: // its readings are stored
 	case code == mqttingest.CodeUnwanted:
 		if strings.HasSuffix(p.Topic, "/commands") { // to a device, not from it
 			return
@@ -42,7 +43,10 @@ func (p *publish) traceAnswer(code packets.Code) {
 // traceUnread samples a delivered publish that is not telemetry and had no subscriber, except to all topics. A retained
 // message may be meant for later subscribers, so it counts only if it could hold a number.
 func (p *publish) traceUnread(m *session.Message) {
-	if !p.plain || !m.Unwanted && !m.Unclaimed || strings.HasSuffix(p.Topic, "/commands") || m.Retain && !bytes.ContainsAny(p.Payload, "0123456789") {
+	if !p.plain || p.atEdge {
+		return
+	}
+	if !m.Unwanted && !m.Unclaimed || strings.HasSuffix(p.Topic, "/commands") || m.Retain && !bytes.ContainsAny(p.Payload, "0123456789") {
 		return
 	}
 	p.conn.b.cfg.Trace.Unread(p.conn.identity.Name, &p.Publish)

@@ -1,6 +1,13 @@
 package broker
 
-import "errors"
+import (
+	"errors"
+	"slices"
+
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/edgeprop"
+)
 
 // Uplink is implemented by the Rights of a client on a metered link. Such a client gets no TCP keep-alive probes, and
 // rate limits delay its publishes instead of refusing them.
@@ -9,6 +16,29 @@ type Uplink interface {
 	Heard()
 	// Refused is called when the broker refuses a publish, before it serves a later one. It does not block.
 	Refused(topic string)
+}
+
+// appendUplinkProperties adds the CONNACK properties that only an Uplink gets.
+func (c *conn) appendUplinkProperties(props []byte) []byte {
+	if _, ok := c.rights.(Uplink); !ok {
+		return props
+	}
+	props = append(props, packets.PropUser)
+	props = appendString(props, edgeprop.Mapped)
+	return appendString(props, "")
+}
+
+// takeMappedMark removes edgeprop.Mapped from the publish of an Uplink, and reports whether it was present.
+func (c *conn) takeMappedMark(props *packets.Properties) bool {
+	i := slices.Index(props.User, packets.UserProperty{Key: edgeprop.Mapped})
+	if i < 0 {
+		return false
+	}
+	if _, ok := c.rights.(Uplink); !ok {
+		return false
+	}
+	props.User = slices.Delete(props.User, i, i+1)
+	return true
 }
 
 // Rights returns the value that the Authorizer opened for the connection. It may carry state of that connection.

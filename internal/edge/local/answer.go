@@ -31,7 +31,7 @@ func (c *conn) answer(ctx context.Context, p *publish) {
 		}
 	}
 	if p.refusal.Code != 0 {
-		c.b.faults.report(faultPublish, "client", p.origin, "user", c.session.user.name, "topic", fmt.Sprintf("%.256s", p.Topic), "err", p.refusal)
+		c.reportPublish(faultPublish, p, p.refusal)
 	}
 	if p.qos == 0 || p.will {
 		return
@@ -44,6 +44,10 @@ func (c *conn) answer(ctx context.Context, p *publish) {
 		}
 	}
 	c.conclude(p, kind, code)
+}
+
+func (c *conn) reportPublish(text string, p *publish, cause packets.Code) {
+	c.b.faults.report(text, "client", p.origin, "user", c.session.user.name, "topic", fmt.Sprintf("%.256s", p.Topic), "err", cause)
 }
 
 // conclude acknowledges a packet, or disconnects the client so that it sends the packet again.

@@ -17,6 +17,7 @@ const (
 	faultLogin     = "local login failed"
 	faultProtocol  = "local connection failed"
 	faultPublish   = "local publish refused"
+	faultForward   = "mapped publish not forwarded"
 	faultSubscribe = "local subscription refused"
 	faultDropped   = "message to a local subscriber dropped"
 	faultLimit     = "limit of the local broker reached"

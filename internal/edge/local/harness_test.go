@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/edgeprop"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -75,7 +77,11 @@ func (in *intake) Publish(ctx context.Context, p *telemetry.Publish, done func(t
 func (*intake) Release(_ string, _ uint16, done func(telemetry.Result)) { done(telemetry.Result{}) }
 
 func (in *intake) Forward(_ context.Context, m *edge.Packet) error {
-	in.with(func() { in.stored = append(in.stored, ">"+m.Topic) })
+	entry := ">" + m.Topic
+	if slices.Contains(m.UserProperties, [2]string{edgeprop.Mapped, ""}) {
+		entry += "(mapped)=" + string(m.Payload)
+	}
+	in.with(func() { in.stored = append(in.stored, entry) })
 	return nil
 }
 

@@ -1,9 +1,12 @@
 package local
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/edgeprop"
 )
 
 func newMappedSite(t *testing.T) (*site, *client) {
@@ -39,4 +42,36 @@ func TestReplayOfABridgeIsDeliveredButNotStored(t *testing.T) {
 		s.equal(s.in.count(), int(publishes))
 		c.leave()
 	}
+}
+
+func TestMappedPublishIsStillForwarded(t *testing.T) {
+	s := newSite(t)
+	s.cfg.MQTT.Forward = []string{"meter/#", "devices/#"}
+	s.must(s.configure())
+	c := s.connect("p-1", "writer")
+	send := func(topic, payload string, props packets.Properties) string {
+		t.Helper()
+		c.begin(1, 1, topic, payload, func(pk *packets.Packet) { pk.Properties = props })
+		s.equal(c.expect(packets.Puback).ReasonCode, 0)
+		return s.in.take()
+	}
+	var none packets.Properties
+	s.equal(send("meter/p-1", `{"t":1}`, none), `p-1 >meter/p-1(mapped)={"t":1}`)
+	s.contains(send("meter/p-1", "{", none), ">meter/p-1(mapped)={")
+	s.equal(send("devices/p-1/telemetry", reading, none), "p-1")
+	s.equal(send("$aws/rules/r/meter/p-1", `{"t":1}`, none), "p-1")
+
+	denied := send("meter/p-2", `{"t":1}`, none)
+	s.contains(denied, ">meter/p-2(mapped)")
+	s.contains(denied, "not allowed to publish")
+
+	marked := packets.Properties{User: []packets.UserProperty{{Key: edgeprop.Mapped}}}
+	s.equal(send("meter/p-1/note", "x", marked), ">meter/p-1/note")
+
+	large := packets.Properties{ContentType: strings.Repeat("x", propertyBytesMax)}
+	s.equal(send("meter/p-1", `{"t":1}`, large), "p-1")
+	s.contains(strings.Join(s.Problems(), " "), faultForward)
+
+	s.equal(s.connect("p-2", "stranger").publish("meter/p-2", `{"t":1}`), packets.ErrNotAuthorized.Code)
+	s.equal(s.in.take(), "")
 }

@@ -3,7 +3,6 @@ package local
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -16,9 +15,6 @@ import (
 
 // quarantineBytesMax of an oversized payload are kept. A replay would need all of it, and the uplink may be metered.
 const quarantineBytesMax = 4 << 10
-
-// propertyBytesMax keeps a forwarded message within one record of the queue.
-const propertyBytesMax = 16 << 10
 
 var codeReserved = withReason(packets.ErrTopicNameInvalid, "clients of the agent cannot publish to this reserved topic")
 
@@ -116,7 +112,10 @@ func (c *conn) submit(ctx context.Context, p *publish) {
 	} else if t := c.telemetryOf(p); c.prepare(p, t) {
 		t.May = r.actsFor
 		c.storeUnlessReplayed(ctx, p, t)
-	} else if p.Topic[0] == '$' || relay.MatchesAny(r.forward, p.Topic) && relay.Device(p.Topic) == "" {
+		if p.owed && r.forwards(p.Topic) {
+			c.forward(ctx, p)
+		}
+	} else if p.Topic[0] == '$' || r.forwards(p.Topic) {
 		c.forward(ctx, p)
 	}
 }
@@ -158,11 +157,15 @@ func (b *broker) servesNested(p *publish) bool {
 	return b.mapper.Covers(p.ingestTopic()) || b.hasAudience(p)
 }
 
-// hasAudience reports whether a present or future subscriber would get p.
+// hasAudience reports whether a present or future subscriber would get p, here or in the cluster.
 func (b *broker) hasAudience(p *publish) bool {
+	return p.Retain || b.auth.policy.Load().forwards(p.Topic) || b.hasSubscribers(p.message)
+}
+
+func (b *broker) hasSubscribers(m *message) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return p.Retain || len(b.subscribers(p.message)) > 0
+	return len(b.subscribers(m)) > 0
 }
 
 func (c *conn) username() string {
@@ -173,26 +176,6 @@ func (c *conn) store(ctx context.Context, p *publish, t *telemetry.Publish) {
 	result := make(chan telemetry.Result, 1)
 	p.result = result
 	c.b.intake.Publish(ctx, t, func(r telemetry.Result) { result <- r })
-}
-
-func (c *conn) forward(ctx context.Context, p *publish) {
-	// Either message would fail again after every reconnect.
-	if strings.ContainsAny(p.ResponseTopic, "+#") {
-		p.refusal = withReason(packets.ErrTopicNameInvalid, "the response topic contains a wildcard")
-		return
-	}
-	if p.cost()-len(p.Payload) > propertyBytesMax {
-		p.refusal = withReason(packets.ErrQuotaExceeded, fmt.Sprintf("the properties exceed %d bytes", propertyBytesMax))
-		return
-	}
-	if p.Topic[0] == '$' {
-		p.Retain = false
-		c.b.noteRequest(p.message)
-	}
-	p.forwarded = true
-	if err := c.b.intake.Forward(ctx, &p.Packet); err != nil {
-		p.refusal, p.failed = withReason(packets.ErrServerBusy, err.Error()), true
-	}
 }
 
 // decline refuses a publish permanently. MQTT 3.1.1 has no negative acknowledgement, and a disconnected client would send

@@ -41,6 +41,7 @@ type client struct {
 	keepAlive, timeout time.Duration
 	sendBytesMax       int
 	aliases            bool
+	takesMapped        bool          // the node honors edgeprop.Mapped
 	trustedUntil       time.Time     // the expiry of the cluster's certificate
 	slots              chan struct{} // one for each unacknowledged request
 	acksReady          chan struct{}
@@ -113,6 +114,7 @@ func (c *client) adopt(limits *packets.Properties) {
 		c.sendBytesMax = int(min(*size, math.MaxInt32))
 	}
 	c.aliases = limits.TopicAliasMaximum != nil && *limits.TopicAliasMaximum > 0
+	c.takesMapped = hasMappedMark(limits)
 	slots := requestsMax
 	if limits.ReceiveMaximum != nil {
 		slots = min(slots, int(*limits.ReceiveMaximum))

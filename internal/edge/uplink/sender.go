@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
@@ -11,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/queue"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/edgeprop"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 )
 
@@ -25,6 +28,7 @@ const (
 
 // sender sends the queue over one connection.
 type sender struct {
+	logger     *slog.Logger
 	queue      *queue.Queue
 	client     *client
 	subscribed func(context.Context, string) error
@@ -32,6 +36,7 @@ type sender struct {
 	decoder edgeproto.Decoder
 	encoder edgeproto.Encoder
 	aliased bool
+	warned  bool // about a skipped event
 	flights []flight
 	bytes   int // in flights
 	growth  int // of the window beyond windowBytes
@@ -92,13 +97,32 @@ func (s *sender) send(ctx context.Context, item *queue.Item) {
 		if s.subscribed != nil {
 			_ = s.subscribed(ctx, m.Topic) // fails only with the connection, as the publish then does
 		}
-		s.publish(ctx, toPublish(m))
+		s.sendEvent(ctx, toPublish(m))
 	} else {
 		failure = err
 		s.sendBatch(ctx, item.Backlog) // an empty one keeps the order of settlement
 	}
 	last := &s.flights[len(s.flights)-1]
 	last.item, last.failure = item, failure
+}
+
+// sendEvent skips a mapped message if the node could store its readings a second time.
+func (s *sender) sendEvent(ctx context.Context, p *packets.Publish) {
+	if s.client.takesMapped || !hasMappedMark(p.Properties) {
+		s.publish(ctx, p)
+		return
+	}
+	if !s.warned {
+		s.logger.Warn("mapped messages are stored but not forwarded: upgrade the cluster", "topic", p.Topic)
+		s.warned = true
+	}
+	settled := make(chan error, 1)
+	settled <- nil
+	s.flights = append(s.flights, flight{result: settled, sent: time.Now()})
+}
+
+func hasMappedMark(p *packets.Properties) bool {
+	return slices.Contains(p.User, packets.User{Key: edgeprop.Mapped})
 }
 
 func (s *sender) sendBatch(ctx context.Context, backlog uint64) {

@@ -214,7 +214,8 @@ func (u *Uplink) dispatch(status *reporter, m *edge.Packet, ack func()) {
 func (u *Uplink) send(ctx context.Context, c *client) error {
 	u.deps.Queue.Connected()
 	defer u.deps.Queue.Disconnected()
-	s, delay := &sender{queue: u.deps.Queue, client: c, subscribed: u.deps.Subscribed}, time.Duration(0)
+	s := &sender{logger: u.logger, queue: u.deps.Queue, client: c, subscribed: u.deps.Subscribed}
+	var delay time.Duration
 	if u.eventFailures >= eventFailuresMax {
 		delay = eventDelay
 	}

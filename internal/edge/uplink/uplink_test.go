@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/queue"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/edgeprop"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 )
 
@@ -60,13 +61,13 @@ const certificateLife = 90 * 24 * time.Hour
 type verdict func(*packets.Publish) (refusal, time.Duration)
 
 // runConnection returns nil if the connection lasts for ten minutes.
-func runConnection(t *testing.T, u *Uplink, judge verdict) error {
+func runConnection(t *testing.T, u *Uplink, judge verdict, announced ...packets.User) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	agent, cluster := net.Pipe()
 	var serving sync.WaitGroup
 	defer serving.Wait()
-	serving.Go(func() { serveCluster(packets.NewThreadSafeConn(cluster), judge) })
+	serving.Go(func() { serveCluster(packets.NewThreadSafeConn(cluster), judge, announced) })
 	c, err := handshake(agent, "site", u.cfg)
 	if err == nil {
 		c.trustedUntil = time.Now().Add(certificateLife)
@@ -78,11 +79,11 @@ func runConnection(t *testing.T, u *Uplink, judge verdict) error {
 	return err
 }
 
-func serveCluster(conn net.Conn, judge verdict) {
+func serveCluster(conn net.Conn, judge verdict, announced []packets.User) {
 	for packet, err := packets.ReadPacket(conn); err == nil; packet, err = packets.ReadPacket(conn) {
 		switch p := packet.Content.(type) {
 		case *packets.Connect:
-			packets.NewControlPacket(packets.CONNACK).WriteTo(conn)
+			(&packets.Connack{Properties: &packets.Properties{User: announced}}).WriteTo(conn)
 		case *packets.Pingreq:
 			packets.NewControlPacket(packets.PINGRESP).WriteTo(conn)
 		case *packets.Publish:
@@ -113,6 +114,23 @@ func TestRefusedEventIsReportedOrRetried(t *testing.T) {
 			kept, _ := u.deps.Queue.Next(true)
 			if losses := u.deps.Status().Losses; (err == nil) != final || (kept == nil) != final || (len(losses) == 1) != final {
 				t.Errorf("%s: error %v, kept %v, losses %+v", r.reason, err, kept != nil, losses)
+			}
+		})
+	}
+}
+
+func TestMappedEventGoesOnlyToANodeThatWillNotStoreIt(t *testing.T) {
+	events := []edge.Packet{{Topic: "a"}, {Topic: "b", UserProperties: [][2]string{{edgeprop.Mapped, ""}}}, {Topic: "c"}}
+	for want, announced := range map[string][]packets.User{"ac": nil, "abc": {{Key: edgeprop.Mapped}}} {
+		withEvents(t, events, func(t *testing.T, u *Uplink) {
+			var got string
+			err := runConnection(t, u, func(p *packets.Publish) (refusal, time.Duration) {
+				got += p.Topic
+				return refusal{}, time.Second
+			}, announced...)
+			kept, _ := u.deps.Queue.Next(true)
+			if losses := u.deps.Status().Losses; got != want || err != nil || kept != nil || len(losses) > 0 {
+				t.Errorf("sent %q, want %q; error %v, kept %v, losses %v", got, want, err, kept != nil, losses)
 			}
 		})
 	}
