@@ -43,6 +43,12 @@ func printStatus(s *agent.Status) {
 	if s.KeptBytes > 0 {
 		line("Kept", "%d bytes of delivered batches, to refill a restored cluster", s.KeptBytes)
 	}
+	if s.Replayed > 0 {
+		line("Replayed", "%d retained messages of bridges were not stored again", s.Replayed)
+	}
+	if s.Unrouted > 0 {
+		line("Unrouted", "%d messages were not stored, forwarded or delivered; the latest on %q", s.Unrouted, s.UnroutedTopic)
+	}
 	if !s.TimeConfirmed {
 		line("Clock", "%s, to be confirmed by the cluster", s.Time.Format(time.RFC3339))
 	}

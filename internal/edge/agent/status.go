@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge/identity"
+	"github.com/sluice-iot/sluice/internal/edge/local"
 	"github.com/sluice-iot/sluice/internal/edge/uplink"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
@@ -30,6 +31,7 @@ type Status struct {
 	Site string `json:"site"`
 	uplink.State
 	edgeproto.Status
+	local.Counts
 	Time               time.Time `json:"time"`
 	TimeConfirmed      bool      `json:"time_confirmed"`
 	CertificateExpires time.Time `json:"certificate_expires"`
@@ -56,6 +58,7 @@ func (a *agent) report() edgeproto.Status {
 
 func (a *agent) status() Status {
 	s := Status{Site: a.identity.Site, Status: a.collect(), Time: time.UnixMicro(a.queue.Now()).UTC()}
+	s.Counts = a.local.Counts()
 	_, s.TimeConfirmed = a.queue.Time()
 	if u := a.uplink.Load(); u != nil {
 		s.State = u.State()

@@ -30,6 +30,9 @@ func (c *conn) answer(ctx context.Context, p *publish) {
 			code = local
 		}
 	}
+	if c.unrouted(p, code) {
+		c.b.counters.addUnrouted(p.Topic)
+	}
 	if p.refusal.Code != 0 {
 		c.reportPublish(faultPublish, p, p.refusal)
 	}

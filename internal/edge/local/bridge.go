@@ -62,6 +62,7 @@ func (c *conn) storeUnlessReplayed(ctx context.Context, p *publish, t *telemetry
 	result := make(chan telemetry.Result, 1)
 	p.result = result
 	if c.b.bridged.replayed(p.bridged, t.Received, c.b.retainsOther(p.message)) && !p.dup {
+		c.b.counters.addReplayed()
 		result <- telemetry.Result{Duplicate: 1}
 		return
 	}

@@ -38,6 +38,8 @@ type broker struct {
 	running sync.WaitGroup
 	bridged bridgedTopics
 
+	counters counters
+
 	mu            sync.Mutex
 	closing       bool
 	conns         map[*conn]struct{}

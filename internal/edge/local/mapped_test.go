@@ -40,6 +40,7 @@ func TestReplayOfABridgeIsDeliveredButNotStored(t *testing.T) {
 			s.contains(reader.receive(), "95")
 		}
 		s.equal(s.in.count(), int(publishes))
+		s.equal(s.Counts(), Counts{Replayed: uint64(publishes - 1)})
 		c.leave()
 	}
 }
