@@ -31,23 +31,30 @@ func (w *writer) publishWithoutClock(ctx context.Context, k key, text string) er
 
 func (w *writer) resendWakeUp(ctx context.Context, messages *wakeUp) error {
 	return w.call(ctx, func(ctx context.Context, _ *client.Client) error {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", w.anyNode().MQTT)
-		if err != nil {
-			return err
-		}
-		defer conn.Close()
-		stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
-		defer stop()
-		connect := mqtt.V311.Connect(mqtt.Options{ClientID: "sleeper-" + messages.device, Clean: true})
-		if _, err := mqtt.V311.Request(conn, connect, mqtt.Connack); err != nil {
-			return err
-		}
-		for i, payload := range messages.payloads {
-			publish := mqtt.V311.AppendPublish(nil, uint16(i+1), "devices/"+messages.device+"/telemetry", []byte(payload), true)
-			if _, err := mqtt.V311.Request(conn, publish, mqtt.Puback); err != nil {
-				return err
+		return w.withMQTT(ctx, "sleeper-"+messages.device, func(conn net.Conn) error {
+			for i, payload := range messages.payloads {
+				publish := mqtt.V311.AppendPublish(nil, uint16(i+1), "devices/"+messages.device+"/telemetry", []byte(payload), true)
+				if _, err := mqtt.V311.Request(conn, publish, mqtt.Puback); err != nil {
+					return err
+				}
 			}
-		}
-		return nil
+			return nil
+		})
 	})
+}
+
+// withMQTT calls use with a new MQTT 3.1.1 connection to any node.
+func (w *writer) withMQTT(ctx context.Context, clientID string, use func(net.Conn) error) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", w.anyNode().MQTT)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
+	defer stop()
+	connect := mqtt.V311.Connect(mqtt.Options{ClientID: clientID, Clean: true})
+	if _, err := mqtt.V311.Request(conn, connect, mqtt.Connack); err != nil {
+		return err
+	}
+	return use(conn)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -85,14 +86,19 @@ func (w *writer) publishState(ctx context.Context, k key, text string) error {
 }
 
 func (r *run) readStates(ctx context.Context, cl *client.Client, into observed) error {
+	return readTexts(ctx, cl, into, stateKind, latestSensor)
+}
+
+// readTexts adds the latest texts of some sensors of all devices.
+func readTexts(ctx context.Context, cl *client.Client, into observed, kind string, sensors ...string) error {
 	for _, id := range devices {
 		d, err := cl.Device(ctx, id)
 		if err != nil && !errors.Is(err, api.ErrNotFound) {
 			return err
 		}
 		for _, s := range d.States {
-			if s.Sensor == latestSensor {
-				into.add(key{stateKind, id, latestSensor}, *s.Text)
+			if slices.Contains(sensors, s.Sensor) {
+				into.add(key{kind, id, s.Sensor}, *s.Text)
 			}
 		}
 	}

@@ -37,7 +37,7 @@ var trainedFile = sync.OnceValues(func() ([]byte, error) {
 
 // unmodelled reports whether the readings of a sensor are checked in a way of their own.
 func unmodelled(sensor string) bool {
-	return slices.Contains([]string{refusedSensor, latestSensor, agedSensor, sourceSensor, moveSensor}, sensor) ||
+	return slices.Contains([]string{refusedSensor, latestSensor, agedSensor, sourceSensor, moveSensor, supersededSensor, bridgedSensor}, sensor) ||
 		strings.HasPrefix(sensor, trainedName) || strings.HasPrefix(sensor, tankPrefix)
 }
 
