@@ -1,6 +1,6 @@
 # The checks of each push: CONTRIBUTING.md.
 
-.PHONY: ci ci-tools ci-releases ci-e2e
+.PHONY: ci ci-tools ci-releases ci-e2e runner-postgres-client
 
 # $(call timed,TITLE) precedes the targets of a stage.
 timed = deploy/test/stage.sh '$(1)' $(MAKE) --no-print-directory -k
@@ -31,3 +31,9 @@ ci-releases:
 
 ci-e2e:
 	@$(MAKE) --no-print-directory test-e2e-extended E2E='./e2e ./bench/internal/releasecheck'
+
+# GitHub's runner has an older pg_dump than the server of the workflow, which would skip the test of dump and restore.
+runner-postgres-client:
+	sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+	sudo apt-get install -y postgresql-client-17
+	echo /usr/lib/postgresql/17/bin >>"$${GITHUB_PATH:-/dev/stdout}"

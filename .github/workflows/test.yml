@@ -75,10 +75,6 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6.0.0
         with: {go-version-file: go.mod}
-      - name: Install the server's version of pg_dump
-        run: |
-          sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
-          sudo apt-get install -y postgresql-client-17
-          echo /usr/lib/postgresql/17/bin >>"$GITHUB_PATH"
+      - run: make runner-postgres-client
       - run: make test-database rehearsal-short
         env: {CI: "", DATABASE: "postgres://postgres:test@127.0.0.1:5432/postgres"}
