@@ -36,6 +36,9 @@ func ForkSeries(w *Incident, sensors []Sensor, newest []Newest) *Monitor {
 		m.admit(uint32(i))
 		x := &m.series[i]
 		x.series, x.trend, x.newest = *sensor.Series, *sensor.Trend, newest[i]
+		if sensor.Range != nil {
+			x.learned = *sensor.Range
+		}
 		x.series.resume(&x.trend)
 		x.series.peak, x.series.run, x.series.began = [signals]uint16{}, 0, 0
 		x.trend.flags &^= flagEarlier

@@ -11,8 +11,9 @@ func outdoors(h, noise float64) []float64 {
 	return []float64{14 + 2*math.Sin(h*math.Pi/12) + 0.02*noise}
 }
 
-func TestNewDailyCycleIsOneAlertThatEndsAsAccepted(t *testing.T) {
+func TestNewDailyCycleIsOneAlertThatEndsAsAcceptedAtLevel20(t *testing.T) {
 	r := newRecording(t, 15*minute)
+	r.d = r.d.Level20()
 	r.until(480, indoors)
 	r.until(600, outdoors)
 	if n := r.m.candidates.Len(); n != 1 {
@@ -59,7 +60,7 @@ func TestLossOfPressureStaysOpenUntilItRecovers(t *testing.T) {
 func TestOverlappingAlertsHaveTheirOwnEnds(t *testing.T) {
 	r := newRecording(t, 5*minute)
 	r.until(600, func(h, noise float64) []float64 {
-		return []float64{100*float64(bit(h >= 300)) + noise, 100*float64(bit(h >= 450 && h < 500)) + r.random.NormFloat64()}
+		return []float64{10_000 + 100*float64(bit(h >= 300)) + noise, 100*float64(bit(h >= 450 && h < 500)) + r.random.NormFloat64()}
 	})
 	if list := r.from(300, 2); list[0].end != EndAccepted || list[1].end != EndRecovered {
 		t.Errorf("the ends are %d and %d, want accepted and recovered", list[0].end, list[1].end)

@@ -1,8 +1,10 @@
 package anomaly
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 )
 
 // AppendTrend appends the serialised t to dst, 56 bytes. They name no version: whoever stores them does.
@@ -122,12 +124,21 @@ func walkHold[C coder](c C, h *hold) {
 const (
 	monitorConverted = 0x40
 	monitorCandidate = 0x41 // precedes each candidate, and the monitor follows those
+	monitorDeparture = 0x42 // likewise, after the candidates
+	monitorRanges    = 0x43 // after the departures: each series ends with its range
 )
 
 // AppendMonitor appends the serialised m to dst, without a version.
 func AppendMonitor(dst []byte, m *Monitor) []byte {
 	for _, id := range m.candidates.IDs() {
 		dst = m.candidates.Append(append(dst, monitorCandidate), id)
+	}
+	for _, id := range m.departures.IDs() {
+		dst = m.departures.Append(append(dst, monitorDeparture), id)
+	}
+	ranges := slices.ContainsFunc(m.order, func(n uint32) bool { return m.series[n].learned != Range{} })
+	if ranges {
+		dst = append(dst, monitorRanges)
 	}
 	if device := m.device; m.converted {
 		dst = AppendIncident(append(dst, monitorConverted), &m.incident)
@@ -146,6 +157,9 @@ func AppendMonitor(dst []byte, m *Monitor) []byte {
 			dst = AppendPacked(e.dst, &m.series[n].packed)
 		}
 		dst = AppendTrend(dst, &m.series[n].trend)
+		if ranges {
+			dst = AppendRange(dst, &m.series[n].learned)
+		}
 	}
 	return dst
 }
@@ -159,6 +173,12 @@ func DecodeMonitor(b []byte, m *Monitor, sensors int) (rest []byte, err error) {
 			return nil, err
 		}
 	}
+	for len(b) > 0 && b[0] == monitorDeparture {
+		if b, err = got.departures.Decode(b[1:], uint32(sensors)); err != nil {
+			return nil, err
+		}
+	}
+	b, ranges := bytes.CutPrefix(b, []byte{monitorRanges})
 	if got.converted = len(b) > 0 && b[0] == monitorConverted; got.converted {
 		b, err = DecodeIncident(b[1:], &got.incident)
 	} else if b, err = DecodeDevice(b, &got.device); err == nil {
@@ -188,7 +208,11 @@ func DecodeMonitor(b []byte, m *Monitor, sensors int) (rest []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if d.src, err = DecodeTrend(d.src, &s.trend); err != nil {
+		d.src, err = DecodeTrend(d.src, &s.trend)
+		if err == nil && ranges {
+			d.src, err = DecodeRange(d.src, &s.learned)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -69,6 +69,7 @@ type Detector struct {
 	level13   bool
 	level18   bool
 	level19   bool
+	level20   bool
 
 	tuning *tuning
 	strict int // magnitude by which the false-alarm target is below 1
@@ -116,7 +117,15 @@ func (d *Detector) Level18() *Detector {
 func (d *Detector) Level19() *Detector {
 	c := *d
 	c.level19 = true
+	c.level20 = true
 	c.tuning = &tuned19
+	return &c
+}
+
+// Level20 returns a detector with which a Monitor computes as replicas at feature level 20 do: without Sensor.Departures.
+func (d *Detector) Level20() *Detector {
+	c := *d
+	c.level20 = true
 	return &c
 }
 

@@ -33,6 +33,7 @@ const (
 	statisticRate
 	statisticLeak
 	statisticShare // of the time that a boolean is true
+	statisticOff
 )
 
 // String describes the evidence in words, without the name of the sensor.
@@ -59,6 +60,8 @@ func (e *Evidence) String() string {
 		return fmt.Sprintf("unchanged at %s for %s, usually for at most %s", digits(e.span, 12), duration(e.Value*second), duration(e.High*second))
 	case statisticStopped:
 		return fmt.Sprintf("has not risen for %s, usually pauses for at most %s", duration(e.Value*second), duration(e.High*second))
+	case statisticOff:
+		return fmt.Sprintf("off for %s, usually for at most %s", duration(e.Value*second), duration(e.High*second))
 	case statisticRelated:
 		return fmt.Sprintf("value is %s, but the other sensors predict %s", value, band)
 	case statisticMisfit:

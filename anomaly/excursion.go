@@ -164,12 +164,12 @@ func (d *Detector) followFault(s *Series, p *sample, c *comparison, y *rowSensor
 	}
 	switch t := p.Trend; {
 	case !t.is(flagHeld):
-	case int(s.calm) >= d.p.CloseAfter:
+	case int(s.calm) >= d.p.CloseAfter, p.Departures.get(p.ID).over():
 		d.learnExcursion(s, t)
 		s.resume(t)
 		p.Candidates.Remove(p.ID)
 		y.ended = true
-	case c.lasting > 0 && float64(s.away) > d.patience(s, c.lasting):
+	case c.lasting > 0 && float64(s.away) > d.patience(s, c.lasting) && !p.Departures.get(p.ID).freezes():
 		y.accepted = p.acceptance()
 		d.acceptFault(&p.Sensor)
 		y.ended = true

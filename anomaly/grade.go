@@ -23,6 +23,9 @@ func (d *Detector) critical(s *Series, p *sample, c *comparison) bool {
 	if d.level19 || signalsOfLevel&(1<<c.lastingSignal) == 0 || !lasted || s.plain == 0 {
 		return false
 	}
+	if p.Departures.get(p.ID).explains(mul(p.value, s.perHour())) {
+		return false
+	}
 	distance := smaller(math.Abs(p.deviation), math.Abs(p.before))
 	usual := max(int(s.usual[signalAbove]), int(s.usual[signalBelow]), s.step())
 	limit := usual + d.tuning.large

@@ -33,7 +33,7 @@ const (
 func (w *Incident) is(flags uint16) bool { return w.flags&flags != 0 }
 
 // Open reports whether an alert of the device is open.
-func (w *Incident) Open() bool { return w.is(alertOpen) }
+func (w *Incident) Open() bool { return w.is(alertOpen | reportedLatest) }
 
 // Acute reports whether the open alert has recent news, and is not only kept open by a lasting fault.
 func (w *Incident) Acute() bool { return w.Open() && w.grace > 0 }
@@ -56,7 +56,12 @@ func (d *Detector) FinishIncident(w *Incident, r *Row, sensors Sensors, t int64)
 	d.fade(w, t, r.sensors[0].series.sensors)
 	if !w.idle(r, t) {
 		m := merger{d: d, w: w, r: r, sensors: sensors, t: t, out: out}
-		m.run(t-w.start >= windowLength)
+		windowDue := t-w.start >= windowLength
+		if departures := r.sample.Departures; departures != nil {
+			m.runReported(departures, windowDue)
+		} else {
+			m.run(windowDue)
+		}
 	}
 	return *out
 }

@@ -1,6 +1,9 @@
 package anomaly
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // lasting reports whether the sensor keeps the latest alert open.
 func (s *Sensor) lasting() bool {
@@ -47,12 +50,20 @@ func (w *Incident) close(sensors []Sensor) {
 func (m *merger) expire() {
 	w := m.w
 	if w.is(alertEarlier) && m.t-w.earlierSince >= AcceptAfter {
-		m.d.acceptFaults(m.all(), true)
-		m.accepted |= alertEarlierAccepted
+		m.acceptExpired(true, alertEarlierAccepted)
 	}
 	if w.is(alertSlow) && float64(m.t-w.since) >= m.patience() {
-		m.d.acceptFaults(m.all(), false)
-		m.accepted |= alertAccepted
+		m.acceptExpired(false, alertAccepted)
+	}
+}
+
+// acceptExpired accepts the faults of an alert, except those that only an operator may accept.
+func (m *merger) acceptExpired(earlier bool, acceptance uint16) {
+	all := m.all()
+	others := slices.DeleteFunc(all, func(s Sensor) bool { return s.Departures.get(s.ID).freezes() })
+	m.d.acceptFaults(others, earlier)
+	if len(others) == len(all) {
+		m.accepted |= acceptance
 	}
 }
 
@@ -146,17 +157,13 @@ func (m *merger) reportWindow(x *window, strength int) {
 	}
 }
 
-// Withhold says that nobody was told of the latest alert. If its fault lasts, the alert opens again.
-func (w *Incident) Withhold(sensors Sensors) {
+func (w *Incident) withholdEpisode(sensors []Sensor) {
 	w.bar, w.habit = 0, max(w.habit-1, 0)
 	w.flags &^= alertLasted
-	w.close(sensors.AppendSensors(nil))
+	w.close(sensors)
 }
 
-// AcceptIncident ends the latest alert of a device, or the earlier one, without a transition. It reports whether the alert had a
-// lasting fault, which is now normal.
-func (d *Detector) AcceptIncident(w *Incident, sensors Sensors, earlier bool) (lasting bool) {
-	all := sensors.AppendSensors(nil)
+func (d *Detector) acceptEpisode(w *Incident, all []Sensor, earlier bool) (lasting bool) {
 	lasting = earlier || w.is(alertSlow)
 	for i := range all { // a fault need not be held yet
 		if s := all[i].Series; !d.level19 && !earlier && s.is(seriesAnnounced) && s.quiet > 0 && s.calm == 0 && s.away >= sustainAfter {

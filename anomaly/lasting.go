@@ -53,6 +53,10 @@ type Sensor struct {
 	MinChange float64
 	// Candidates has the candidate of the series under its ID. With nil, an accepted fault only moves the level.
 	Candidates *Candidates
+	// Departures is the same for all sensors of a device. With nil, alerts are graded and end as at feature level 20.
+	Departures *Departures
+	// Range must accompany Departures in the result of Sensors.AppendSensors. AddSeries does not use it.
+	Range *Range
 }
 
 func (s *Sensor) cadence() float64 {
@@ -95,6 +99,7 @@ type traced struct {
 
 	// AddSeries sets these instead of rowSensor.state, and prev to the reading itself.
 	series *Series
+	newest Newest // before the reading
 	finding
 }
 

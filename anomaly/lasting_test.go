@@ -143,20 +143,20 @@ func TestWarmingFreezerIsOneOpenAlert(t *testing.T) {
 	}
 }
 
-func TestNewLevelIsAcceptedAfterAWeekOrByAnOperator(t *testing.T) {
+func TestSlightlyDifferentLevelIsAcceptedAfterAWeekOrByAnOperator(t *testing.T) {
 	r := newRecording(t, 5*minute)
-	r.until(240, steady(4))
-	r.until(700, steady(9))
+	r.until(240, steady(1004))
+	r.until(700, steady(1009))
 	r.from(240, 1)[0].want(t, [2]float64{240, 240}, [2]float64{408, 409}, CauseLevel, "")
 
-	r.until(730, steady(15))
+	r.until(730, steady(1015))
 	if !New(DefaultParams()).AcceptIncident(&r.m.incident, r.m, false) {
 		t.Fatal("no lasting fault to accept")
 	}
 	r.open[0] = nil
-	r.until(1000, steady(15))
+	r.until(1000, steady(1015))
 	r.from(701, 0)
-	r.until(1012, steady(9))
+	r.until(1012, steady(1009))
 	r.from(701, 1)[0].want(t, [2]float64{1000, 1000}, stillOpen, CauseLevel, "")
 }
 

@@ -10,6 +10,7 @@ type Monitor struct {
 
 	incident   Incident
 	candidates Candidates
+	departures Departures
 	converted  bool // incident and monitored.series have replaced device, trend and monitored.packed
 }
 
@@ -18,6 +19,7 @@ type monitored struct {
 	series    Series
 	minChange float64
 	trend     Trend
+	learned   Range
 	newest    Newest
 	known     bool
 }
@@ -81,7 +83,10 @@ func (m *Monitor) SetMinChange(sensor uint32, change float64) { m.series[sensor]
 func (m *Monitor) sensor(n uint32) Sensor {
 	s := &m.series[n]
 	if m.converted {
-		return Sensor{ID: n, Packed: &s.packed, Trend: &s.trend, Series: &s.series, MinChange: s.minChange, Candidates: &m.candidates}
+		return Sensor{
+			ID: n, Packed: &s.packed, Trend: &s.trend, Series: &s.series, MinChange: s.minChange,
+			Candidates: &m.candidates, Departures: &m.departures, Range: &s.learned,
+		}
 	}
 	return Sensor{ID: n, Packed: &s.packed, Trend: &s.trend}
 }
@@ -102,7 +107,11 @@ func (m *Monitor) Add(d *Detector, r *Row, t int64, x Reading) (v *Verdict) {
 	}
 	s, n := &m.series[x.Sensor], r.Len()
 	if m.converted {
-		v = d.AddSeries(r, m.sensor(x.Sensor), s.newest, t, x.Value)
+		sensor := m.sensor(x.Sensor)
+		if d.level20 {
+			sensor.Departures = nil
+		}
+		v = d.AddSeries(r, sensor, s.newest, t, x.Value)
 	} else {
 		v = d.AddLasting(r, m.sensor(x.Sensor), s.newest, t, x.Value)
 	}
@@ -145,5 +154,6 @@ func (m *Monitor) Clone() *Monitor {
 	c := *m
 	c.series, c.order = append([]monitored(nil), m.series...), append([]uint32(nil), m.order...)
 	c.candidates = m.candidates.Clone()
+	c.departures = m.departures.Clone()
 	return &c
 }

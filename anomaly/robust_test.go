@@ -9,7 +9,7 @@ func TestOnlyLargeAndLastingFaultsAreCritical(t *testing.T) {
 	for _, c := range []struct {
 		level, change, hours float64
 		critical             bool
-	}{{4, 500, 0.05, false}, {4, 2, 10, false}, {1000, 20, 10, false}, {4, 20, 1, true}} {
+	}{{4, 500, 0.05, false}, {4, 2, 0.5, false}, {4, 2, 2, true}, {1000, 20, 10, false}, {4, 20, 1, true}} {
 		r := newRecording(t, minute)
 		r.until(100, steady(c.level))
 		r.until(100+c.hours, steady(c.level+c.change))

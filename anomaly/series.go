@@ -106,6 +106,7 @@ func (p *sample) setSensor(s *Sensor) {
 	p.Series = s.Series
 	p.MinChange = s.MinChange
 	p.Candidates = s.Candidates
+	p.Departures = s.Departures
 }
 
 // AddSeries scores a reading and makes it part of the message, which FinishIncident ends. newest is the previous reading of the
@@ -124,6 +125,7 @@ func (d *Detector) AddSeries(r *Row, sensor Sensor, newest Newest, t int64, x fl
 	y := r.next()
 	y.id = sensor.ID
 	y.series = s
+	y.newest = newest
 	y.trend = sensor.Trend
 	y.finding = finding{}
 	y.state, y.part, y.prev = nil, 0, p.x

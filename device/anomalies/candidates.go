@@ -22,8 +22,8 @@ func (s *State) reserveCandidate() bool {
 	return true
 }
 
-// Bytes estimates the memory of the candidates, which device.SeriesBytes does not include.
-func (s *State) Bytes() int { return s.candidates.Len() * candidateBytes }
+// Bytes estimates the memory of the candidates and departures, which device.SeriesBytes does not include.
+func (s *State) Bytes() int { return s.candidates.Len()*candidateBytes + s.DepartureBytes() }
 
 // Add is device.Column.Add.
 func (*candidates) Add() uint32 { return 0 }

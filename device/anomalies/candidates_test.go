@@ -77,8 +77,8 @@ func TestCandidatesStayWithinTheMemoryBudget(t *testing.T) {
 		want := room * candidateBytes
 		budget.Ceilings[device.FleetGrowth] = int64(want)
 		f.report(40, 60)
-		if f.Bytes() != want || budget.Spent != int64(want) {
-			t.Errorf("room for %d candidates: %d bytes used and %d charged, want %d", room, f.Bytes(), budget.Spent, want)
+		if f.Bytes()-f.DepartureBytes() != want || budget.Spent != int64(want) {
+			t.Errorf("room for %d candidates: %d bytes used and %d charged, want %d", room, f.Bytes()-f.DepartureBytes(), budget.Spent, want)
 		}
 		if !f.detecting(size - 1) {
 			t.Errorf("room for %d candidates: the last device has no alert", room)

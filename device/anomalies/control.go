@@ -145,6 +145,10 @@ func (s *State) setDetector(p anomaly.Params) {
 		s.detector = s.detector.Level18()
 	} else if s.level < feature.Version11 && !s.Unreplicated {
 		s.detector = s.detector.Level19()
+	} else if s.level < feature.Version12 && !s.Unreplicated {
+		s.detector = s.detector.Level20()
+	} else {
+		s.grading.begin(s.devices.Series.Len())
 	}
 }
 

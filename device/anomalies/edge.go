@@ -5,6 +5,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -102,6 +103,21 @@ func (s *State) HeardRelayed(dev uint32, time int64) {
 	if w := s.watches.At(dev); w.heard() < silentHeard || s.isNewest(dev, time) {
 		w.learn(w.gap(), 0)
 	}
+	if s.level >= feature.Version12 {
+		s.watches.At(dev).rhythm |= relayedBit
+	}
+}
+
+// The flag of a device whose latest message has come through an edge agent.
+const (
+	relayedBit     = 1 << 62              // in watch.rhythm
+	relayedEncoded = importedEncoded << 1 // in the message count of a snapshot
+)
+
+// Relayed reports whether a device is behind an edge agent.
+func (s *State) Relayed(dev uint32) bool {
+	d := s.Edge.devices[dev]
+	return d != nil && d.monitored || s.watches.Peek(dev).rhythm&relayedBit != 0
 }
 
 func (s *State) isNewest(dev uint32, time int64) bool {

@@ -12,7 +12,7 @@ func (v *view) Native() (device.View, uint64, bool) {
 	if !v.s.Packed() || v.s.level < feature.Efficiency || !device.FlatSupported() {
 		return nil, 0, false
 	}
-	return flatView{v}, VersionFlat, true
+	return flatView{v}, v.version(VersionFlat), true
 }
 
 // flatView writes the detectors as they are in memory.

@@ -20,23 +20,23 @@ import (
 type watch struct {
 	alert  uint64 // sequence number of its open anomaly, 0 when there is none
 	silent uint64 // the same of missing data
-	rhythm int64  // importedBit | gap<<heardBits | heard: a field for each would take 8 bytes more
+	rhythm int64  // importedBit | relayedBit | gap<<heardBits | heard: a field for each would take 8 bytes more
 	until  int64  // end of the maintenance, us of receipt; anomalies before it are not raised
 }
 
 const (
 	heardBits = 6
-	gapMost   = 1<<(63-heardBits) - 1 // us: 4,500 years
+	gapMost   = 1<<(62-heardBits) - 1 // us: 2,200 years
 )
 
 // gap is the largest recent time between two messages, us of receipt, decaying.
-func (w *watch) gap() int64 { return (w.rhythm &^ importedBit) >> heardBits }
+func (w *watch) gap() int64 { return (w.rhythm &^ (importedBit | relayedBit)) >> heardBits }
 
 // heard is the number of messages that gap rests on, saturating.
 func (w *watch) heard() int64 { return w.rhythm & (1<<heardBits - 1) }
 
 func (w *watch) learn(gap, heard int64) {
-	w.rhythm = w.rhythm&importedBit | min(gap, gapMost)<<heardBits | heard
+	w.rhythm = w.rhythm&(importedBit|relayedBit) | min(gap, gapMost)<<heardBits | heard
 }
 
 const (
@@ -80,6 +80,7 @@ func (s *State) Heard(at device.At, dev uint32, lastSeen, received int64, late b
 		s.calm(at, received)
 	}
 	w := s.watches.At(dev)
+	w.rhythm &^= relayedBit
 	if w.imported() { // lastSeen is the time of the import, so there is no gap to learn
 		w.rhythm &^= importedBit
 	} else if !late {
@@ -106,14 +107,14 @@ func (s *State) applySilence(at device.At, since int64) {
 	opened, now := 0, at.Now
 	for dev := range s.devices.Devices.Len() {
 		d, w := s.devices.Devices.Peek(dev), s.watches.Peek(dev)
-		due := w.silentAt(d.LastSeen, since)
+		due := s.silentAt(w, d.LastSeen, since)
 		if due == 0 || now < due || now < w.until || s.Muted(d.ID) {
 			continue
 		}
 		if opened++; opened > silentMax {
 			return
 		}
-		limit := float64(due-max(d.LastSeen, since)) / 1e6
+		limit := float64(w.silentAt(0, 0)) / 1e6
 		seq := s.openNumbered(telemetry.Anomaly{
 			ID: fmt.Sprintf("%d-%d-s%d", s.shard, at.Index, dev), Device: d.ID, Opened: now, Severity: silentGrade, Cause: anomaly.CauseMissing.String(),
 			Value: float64(now-d.LastSeen) / 1e6, Expected: float64(w.gap()) / 1e6, High: limit,
@@ -128,7 +129,10 @@ func (s *State) applySilence(at device.At, since int64) {
 func (s *State) silentDue(now, since int64) bool {
 	for dev := range s.devices.Devices.Len() {
 		d, w := s.devices.Devices.Peek(dev), s.watches.Peek(dev)
-		if at := w.silentAt(d.LastSeen, since); at != 0 && now >= at && now >= w.until && !s.Muted(d.ID) {
+		if at := s.silentAt(w, d.LastSeen, since); at != 0 && now >= at && now >= w.until && !s.Muted(d.ID) {
+			return true
+		}
+		if now >= s.listening.checked+listeningEvery && s.reportsRarely(w) {
 			return true
 		}
 	}
@@ -154,6 +158,7 @@ func (s *State) Add(n uint32, time int64, x float64) (v *anomaly.Verdict, first 
 			Trend:      s.trends.series.At(n),
 			MinChange:  s.minChange(n),
 			Candidates: &s.candidates.Candidates,
+			Departures: s.grading.departures,
 		}, newest, time, x)
 	case s.trends.on():
 		v = s.detector.AddLasting(&s.row, s.sensor(n), newest, time, x)
@@ -423,6 +428,9 @@ func (w *watch) append(b []byte) []byte {
 	if w.imported() {
 		heard |= importedEncoded
 	}
+	if w.rhythm&relayedBit != 0 {
+		heard |= relayedEncoded
+	}
 	b = wire.AppendUint(b, heard)
 	return wire.AppendInt(b, w.until)
 }
@@ -433,6 +441,10 @@ func (w *watch) decode(r *wire.Reader) error {
 	w.until, w.rhythm = r.Int(), 0
 	if heard&importedEncoded != 0 {
 		w.rhythm, heard = importedBit, heard&^importedEncoded
+	}
+	if heard&relayedEncoded != 0 {
+		w.rhythm |= relayedBit
+		heard &^= relayedEncoded
 	}
 	if r.Err() != nil || heard > silentHeard || gap < 0 {
 		return fmt.Errorf("watch: %w", wire.ErrShort)

@@ -8,6 +8,9 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+// CauseNoData is the cause of the alert of a rule that has lost an input.
+const CauseNoData = "no data"
+
 // RuleAlert identifies an alert of a rule. It stays valid when the device moves to another shard.
 type RuleAlert struct {
 	Opened int64
@@ -42,6 +45,12 @@ func (s *State) OpenRuleAlert(at device.At, a telemetry.Anomaly, quiet bool) (Ru
 	s.opened.count++
 	s.changed(at, s.open(alert{Anomaly: a, section: ruled, quiet: quiet}), anomaly.Opened)
 	return RuleAlert{a.Opened, a.ID}, true
+}
+
+// IsOpen reports whether an alert is listed and open.
+func (s *State) IsOpen(id RuleAlert) bool {
+	a := s.alerts.get(namedKey(ruled, id.Opened, id.ID))
+	return a != nil && a.Closed == 0
 }
 
 // CloseRuleAlert closes an alert, if it is open.
@@ -82,7 +91,9 @@ func renameRule(a *telemetry.Anomaly, names map[string]string) {
 	if name == "" {
 		return
 	}
-	a.Cause = RulePrefix + name
+	if a.Cause != CauseNoData {
+		a.Cause = RulePrefix + name
+	}
 	if a.Kind != "" {
 		a.Rule = name
 	}

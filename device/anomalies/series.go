@@ -46,6 +46,7 @@ func (s *State) allocate(converted bool) {
 		s.series = detectors{current: newColumn[anomaly.Series](series)}
 	} else {
 		s.incidents.Column = nil
+		s.grading = grading{}
 		s.joints.begin(devices)
 		s.trends.devices.begin(devices)
 		s.series = detectors{packed: newColumn[anomaly.Packed](series)}
@@ -81,7 +82,10 @@ func (v *view) writeConverted(w device.Writer, flat bool) error {
 	if err := series(w); err != nil {
 		return err
 	}
-	return v.trends.write(w, trends)
+	if err := v.trends.write(w, trends); err != nil || v.grading == nil {
+		return err
+	}
+	return v.grading.Write(w)
 }
 
 func (s *State) restoreConverted(r device.Reader, flat bool) error {

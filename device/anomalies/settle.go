@@ -96,6 +96,9 @@ func (s *State) settlePending(at device.At, list []telemetry.Anomaly) {
 func (s *State) foldInto(at device.At, a *alert, event string) {
 	a.Wave = event
 	if dev, ok := s.devices.Find(a.Device); ok {
+		if earlier := s.trends.earlier[dev] == a.number; s.grading.on() && (earlier || s.watches.Peek(dev).alert == a.number) {
+			s.incidents.At(dev).Share(s.sensorsOf(dev), earlier)
+		}
 		s.watches.At(dev).forget(a.number)
 		if s.trends.earlier[dev] == a.number {
 			delete(s.trends.earlier, dev)

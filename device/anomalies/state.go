@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -25,6 +26,9 @@ const (
 	VersionLasting   = 4 // from feature.Prediction on
 	VersionTyped     = 5 // from feature.Alerting on
 	VersionFlat      = 6 // in checkpoints, from feature.Efficiency on
+
+	// VersionGraded is added to each of the last three versions if grading follows their sections.
+	VersionGraded = 3
 )
 
 // State has the detectors of a shard's devices and what they have found.
@@ -57,6 +61,8 @@ type State struct {
 	series     detectors
 	trends     trends
 	candidates candidates
+	grading    grading
+	listening  listening
 	backlogs   backlogs
 	alerts     alerts
 	opened     ruleCount
@@ -92,6 +98,7 @@ func New(shard telemetry.ShardID, detector *anomaly.Detector, devices *device.Re
 	devices.PerDevice(&s.trends.devices)
 	devices.PerSeries(&s.trends.series)
 	devices.PerSeries(&s.candidates)
+	devices.PerSeries(&s.grading)
 	s.candidates.Reserve = s.reserveCandidate
 	return s
 }
@@ -113,6 +120,9 @@ func (s *State) Tick(at device.At, since int64) {
 	}
 	if since > 0 {
 		s.applySilence(at, since)
+		if s.level >= feature.Version12 {
+			s.listening = s.listening.at(at.Now, since)
+		}
 	}
 }
 
@@ -136,6 +146,7 @@ func (s *State) PutBack(_ device.At, _, latest int64) {
 		s.parts[i].last, s.parts[i].lasting = min(s.parts[i].last, latest), min(s.parts[i].lasting, latest)
 	}
 	s.backlogs.putBack(latest)
+	s.listening.checked = min(s.listening.checked, latest)
 	for i := range s.held {
 		s.held[i].until = min(s.held[i].until, latest+holdFor)
 	}
@@ -213,9 +224,10 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	if !s.converted() {
 		v.joints = s.joints.View()
 	}
+	v.grading = s.viewGrading()
 	if s.typed() {
 		v.list, v.trends = s.alerts.view(), s.viewTrends()
-		return v, VersionTyped
+		return v, v.version(VersionTyped)
 	}
 	v.head, v.acks = s.alerts.appendNamed(b), s.encodeAcks()
 	if len(v.acks) > 0 {
@@ -224,7 +236,14 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	if s.trends.on() {
 		v.trends, version = s.viewTrends(), VersionLasting
 	}
-	return v, version
+	return v, v.version(version)
+}
+
+func (v *view) version(base uint64) uint64 {
+	if v.grading != nil {
+		return base + VersionGraded
+	}
+	return base
 }
 
 type view struct {
@@ -236,7 +255,8 @@ type view struct {
 	joints   device.ColumnView[anomaly.DeviceState]
 	jointsOf *device.Column[anomaly.DeviceState] // nil after Convert
 	series   device.View
-	trends   *trendsView // nil below feature.Prediction
+	trends   *trendsView  // nil below feature.Prediction
+	grading  *gradingView // nil below feature.Version12
 }
 
 // Release implements device.View.
@@ -246,6 +266,9 @@ func (v *view) Release() {
 		v.jointsOf.Release()
 	}
 	v.series.Release()
+	if v.grading != nil {
+		v.grading.Release()
+	}
 	if v.trends != nil {
 		v.trends.devices.Release()
 		v.s.trends.series.Release()
@@ -295,6 +318,16 @@ func (v *view) Write(w device.Writer) error {
 
 // Restore implements device.Component.
 func (s *State) Restore(version uint64, r device.Reader) error {
+	if version <= VersionFlat {
+		return s.restore(version, r)
+	}
+	if err := s.restore(version-VersionGraded, r); err != nil {
+		return err
+	}
+	return s.restoreGrading(r)
+}
+
+func (s *State) restore(version uint64, r device.Reader) error {
 	if version > versionUnrounded {
 		s.series.pack()
 	}

@@ -44,6 +44,10 @@ func (s *State) Take(from device.Component, m *device.Move) {
 		take(s.series.current, other.series.current, n.To, n.From)
 	}
 	s.takeTrends(other, m)
+	s.takeGrading(&other.grading, m)
+	if other.listening.checked > s.listening.checked {
+		s.listening = other.listening
+	}
 }
 
 // take copies a value if the columns exist at the feature level.

@@ -66,7 +66,7 @@ func (s *State) sensor(n uint32) anomaly.Sensor {
 	if s.converted() {
 		return anomaly.Sensor{
 			ID: n, Series: s.series.current.At(n), Trend: s.trends.series.At(n), MinChange: s.minChange(n),
-			Candidates: &s.candidates.Candidates,
+			Candidates: &s.candidates.Candidates, Departures: s.grading.departures, Range: s.grading.rangeOf(n),
 		}
 	}
 	return anomaly.Sensor{ID: n, Packed: s.series.packed.At(n), Trend: s.trends.series.At(n)}

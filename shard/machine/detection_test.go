@@ -99,6 +99,7 @@ func TestCandidateFollowsItsDeviceToAnotherShard(t *testing.T) {
 	all := func(string) bool { return true }
 	moved.take(r.state, device.Move{Has: func(id string) bool { return id == "f" }, Home: all, Common: true, Sources: 1, Index: r.index})
 	moved.next = r.next
+	moved.entry(device.Stamp(anomalies.Normal(moved.since(100)[0].ID), atHour(267)))
 	moved.send(cycle(267, 400))
 	if list := moved.since(100); len(list) != 1 || list[0].EndReason != telemetry.EndNewNormal {
 		t.Errorf("got %+v, want one anomaly that ends with the new normal", list)

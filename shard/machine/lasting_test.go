@@ -97,6 +97,8 @@ func TestShardAndMonitorRaiseTheSameAnomalies(t *testing.T) {
 	wantAnomaliesOfMonitor(t, r, testDetector().Level18())
 	r = newRigAt(t, feature.Detection)
 	wantAnomaliesOfMonitor(t, r, testDetector().Level19())
+	r = newRigAt(t, feature.Version11)
+	wantAnomaliesOfMonitor(t, r, testDetector().Level20())
 	r = newLastingRig(t)
 	wantAnomaliesOfMonitor(t, r, testDetector())
 }

@@ -20,17 +20,17 @@ type benchLabelledCmd struct {
 }
 
 func (benchLabelledCmd) Help() string {
-	return "Counts the events found, the false alerts and the healthy time in alert on recordings with labelled faults. Beside it run the detectors of 1.0 and of feature level 18, and a rule that alerts at six standard deviations of the last 288 readings."
+	return "Counts the events found, the false alerts and the healthy time in alert on recordings with labelled faults. Beside it run the detectors of 1.1, 1.0 and feature level 18, and a rule that alerts at six standard deviations of the last 288 readings."
 }
 
 type labelledResult struct {
-	Set        string         `json:"set"`
-	Sluice     lasting.Events `json:"sluice"`
-	Level19    lasting.Events `json:"level_19"`
-	Level18    lasting.Events `json:"level_18"`
-	SixSigma   lasting.Events `json:"six_sigma"`
-	Matched    lasting.Events `json:"sigma_with_equal_false_alerts"`
-	inAlertMax float64
+	Set      string         `json:"set"`
+	Sluice   lasting.Events `json:"sluice"`
+	Level20  lasting.Events `json:"level_20"`
+	Level19  lasting.Events `json:"level_19"`
+	Level18  lasting.Events `json:"level_18"`
+	SixSigma lasting.Events `json:"six_sigma"`
+	Matched  lasting.Events `json:"sigma_with_equal_false_alerts"`
 }
 
 type labelledReport struct {
@@ -74,7 +74,8 @@ func evaluateLabelled(_ context.Context, dir string) (*labelledReport, error) {
 		running.Go(func() {
 			ours, rule := set.Evaluate(lasting.Sluice), lasting.NewSigmaRule(set)
 			earlier := set.Evaluate(lasting.With(anomaly.New(anomaly.DefaultParams()).Level18()))
-			r.Sets[i] = labelledResult{set.Name, ours, set.Evaluate(released), earlier, rule.At(6), rule.Matched(ours.FalseAlerts), set.InAlertMax()}
+			previous := set.Evaluate(lasting.With(anomaly.New(anomaly.DefaultParams()).Level20()))
+			r.Sets[i] = labelledResult{set.Name, ours, previous, set.Evaluate(released), earlier, rule.At(6), rule.Matched(ours.FalseAlerts)}
 		})
 	}
 	for _, name := range injectedSets {
@@ -99,17 +100,18 @@ func (l *labelledReport) Report() *report.Report {
 	cell := func(e lasting.Events) string {
 		return fmt.Sprintf("%d / %d / %.1f%%", e.Found, e.FalseAlerts, e.InAlertPercent())
 	}
-	t := r.Table("Events", "set", ">events", ">sluice", ">F1", ">1.0", ">level 18", ">six sigma", ">sigma, no more false alerts")
+	t := r.Table("Events", "set", ">events", ">sluice", ">F1", ">1.1", ">1.0", ">level 18", ">six sigma", ">sigma, no more false alerts")
 	for _, x := range l.Sets {
-		t.Row(x.Set, x.Sluice.Events, cell(x.Sluice), fixed(x.Sluice.F1(), 2), cell(x.Level19), cell(x.Level18), cell(x.SixSigma), cell(x.Matched))
-		r.Check(fmt.Sprintf("%s: as many events as the sigma rule, and at most %v%% in alert", x.Set, x.inAlertMax),
-			x.Sluice.Found >= x.Matched.Found && x.Sluice.InAlertPercent() <= x.inAlertMax, "%d against %d, %.1f%%", x.Sluice.Found, x.Matched.Found, x.Sluice.InAlertPercent())
+		t.Row(x.Set, x.Sluice.Events, cell(x.Sluice), fixed(x.Sluice.F1(), 2), cell(x.Level20), cell(x.Level19), cell(x.Level18), cell(x.SixSigma), cell(x.Matched))
+		r.Check(x.Set+": the events of 1.1, and at most its false alerts",
+			x.Sluice.Found >= x.Level20.Found && x.Sluice.FalseAlerts <= x.Level20.FalseAlerts, "%s against %s", cell(x.Sluice), cell(x.Level20))
 	}
-	t = r.Table("Mean share of an event that alerts cover", "set", ">sluice", ">1.0")
+	t = r.Table("Mean share of an event that alerts cover", "set", ">sluice", ">1.1", ">1.0")
 	for _, x := range l.Sets {
-		t.Row(x.Set, fixed(x.Sluice.CoveredPercent(), 0)+"%", fixed(x.Level19.CoveredPercent(), 0)+"%")
+		t.Row(x.Set, fixed(x.Sluice.CoveredPercent(), 0)+"%", fixed(x.Level20.CoveredPercent(), 0)+"%", fixed(x.Level19.CoveredPercent(), 0)+"%")
 	}
 	reportOrdinary(r, l.Ordinary)
+	reportGrades(r, l.Ordinary)
 	t = r.Table("Injected faults", "set", ">faults", ">found", ">other alerts per device-month", ">open at the end", ">1.0: found", ">1.0: open")
 	for i, x := range l.Injected {
 		faults, found := x.Total()

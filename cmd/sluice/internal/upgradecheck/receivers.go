@@ -31,7 +31,7 @@ func (c *checker) checkReceivers(ctx context.Context) error {
 			continue
 		}
 		c.add(Review, "receiver", []string{r.Name},
-			"Anomalies will be critical only if they are large and last. "+effect+", or give vital sensors a range, outside of which a value is critical at once.",
+			"Anomalies will be critical only if they stay far outside of their range. "+effect+", or give vital sensors a range, outside of which a value is critical at once.",
 			"sluice anomalies range SENSOR --min=MIN --max=MAX")
 	}
 	return err
