@@ -83,6 +83,9 @@ func (s *Server) unevaluatedRoute(rules AlertRules) {
 // definitionDetails is ruleDetails for /api/v1/rules.
 func definitionDetails(r *v1.RuleDefinition) map[string]string {
 	d := ruleDetails(new(r.HealthRuleRequest()))
+	if r.NoData != "" {
+		d["no_data"] = r.NoData
+	}
 	if r.Schedule != "" {
 		d["schedule"], d["time_zone"] = r.Schedule, r.TimeZone
 	}

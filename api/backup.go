@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -58,7 +59,7 @@ func (s *Server) backupRoutes(mux *http.ServeMux) {
 		return
 	}
 	note := s.backupNotes()
-	for _, route := range append(readingBackups(b), restoringBackups(b)...) {
+	for _, route := range slices.Concat(readingBackups(b), reportingBackups(b), restoringBackups(b)) {
 		op := huma.Operation{
 			OperationID: route.id, Method: route.method, Path: "/api/v1/" + route.path, Summary: route.summary,
 			Description: "Used by `sluice backup`. See backup/FORMAT.md for the body formats.",
@@ -159,6 +160,27 @@ func readingBackups(b Backups) []backupRoute {
 		{"backup-firmware", http.MethodGet, "backup/firmware/{sha256}", "Read a firmware file", nil,
 			func(w http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				return checked(p, p.path("sha256"), func(sum string) (any, error) { return nil, b.ReadFirmware(r.Context(), sum, w) })
+			}},
+	}
+}
+
+// BackupReports is an optional extension of Backups.
+type BackupReports interface {
+	// ReportBackup records a complete backup. An alarm follows unless another is reported within maxAge, or that is 0.
+	ReportBackup(ctx context.Context, maxAge time.Duration) error
+}
+
+func reportingBackups(b Backups) []backupRoute {
+	reports, ok := b.(BackupReports)
+	if !ok {
+		return nil
+	}
+	return []backupRoute{
+		{"backup-report", http.MethodPut, "backup/latest", "Report a complete backup", []string{"max_age_seconds"},
+			func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
+				return checked(p, p.unsigned("max_age_seconds", p.query.Get("max_age_seconds"), 32), func(seconds uint64) (any, error) {
+					return struct{}{}, reports.ReportBackup(r.Context(), time.Duration(seconds)*time.Second)
+				})
 			}},
 	}
 }

@@ -71,7 +71,7 @@ func TestApplySettings(t *testing.T) {
 	bare.run(0, more, "settings validate -f ../examples/settings -f -", "valid settings: 13")
 	o.run(0, more, apply+" --dry-run", "13 to change", "+  condition: temperature > -15", "requires --confirm", "unknown devices are created: 2")
 	o.run(1, more, apply, "permanently deletes")
-	bare.run(1, more, apply, "alerts.yaml:19: receiver on-call: the environment variable ON_CALL_URL is not set")
+	bare.run(1, more, apply, "alerts.yaml:21: receiver on-call: the environment variable ON_CALL_URL is not set")
 	testInvalidSettings(o)
 	if out := o.run(0, "", "settings export") + o.run(0, "", "device list --json"); out != "" || strings.Contains(o.run(0, "", "feed consumers"), "lake") {
 		t.Fatalf("dry runs and invalid files have changed the cluster:\n%s", out)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/control/backupwatch"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/store/archive"
@@ -33,6 +34,7 @@ func (n *node) addAlarms() {
 	)
 	n.alarms.Register(
 		n.feed.Alarms, n.connectors.Alarms, n.models.Alarms, n.host.SubscriberAlarmDetails, n.stores.alarms, n.sites.Alarms,
+		n.host.RuleAlarms, n.backupAlarms,
 		health.Coded(alarm.RetentionHeld, n.retention.Holds),
 		health.Coded(alarm.MigrationStalled, n.migration.Alarms),
 		health.Coded(alarm.QuarantineFull, n.host.QuarantineAlarms),
@@ -88,4 +90,9 @@ func (n *node) damagedReplicas() (out []string) {
 		out = append(out, err.Error()+"; a new snapshot is being taken, and the replica does not vote until then")
 	}
 	return out
+}
+
+func (n *node) backupAlarms() []alarm.Alarm {
+	state := n.meta.State()
+	return backupwatch.Alarms(state.Settings[backupwatch.Name].Texts[backupwatch.Name], state.ClusterID, time.Now())
 }

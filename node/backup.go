@@ -12,7 +12,7 @@ func (n *node) openBackups() {
 	deps := host.Deps{
 		Self: n.identity.Peer(), Dir: filepath.Join(n.cfg.Node.Data, "restore"), Meta: n.meta, Mux: n.mux, Nodes: n.nodes, Shards: n.host, Leader: n.router.Leader,
 		Firmware: n.updates.files, FirmwareInBucket: n.updates.bucket != nil, Authority: n.authority,
-		Version: n.version, Founders: n.operator().Founders, Ready: n.ready,
+		Version: n.version, Founders: n.operator().Founders, Ready: n.ready, Settings: n.settings,
 	}
 	if n.stores.files != nil {
 		deps.Files = n.stores.files.Store

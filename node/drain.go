@@ -104,6 +104,7 @@ func (n *node) handOverMeta(ctx context.Context) {
 
 // stopServing is the first part of a planned stop.
 func (n *node) stopServing() {
+	n.announceStop(true)
 	if n.draining.CompareAndSwap(false, true) {
 		n.drain()
 	}

@@ -116,14 +116,15 @@ type node struct {
 	host      *shard.Host        // the replicas that live here
 	router    *route.Router      // finds the leader of any shard
 	intake    *ingest.Intake     // the way into the log
-	alarms    *health.Alarms     // of this node
-	backend   *backend.Backend   // answers the API
-	pubsub    *pubsub.Hub        // from node to node, for subscribers
-	sessions  lateSessions       // the same, as the shards see it
-	hub       *api.Hub           // live anomaly events
-	tickets   *tickets.Keys      // of TLS sessions
-	shared    *sharedPort        // for MQTT and the API; nil: each has its own
-	alerts    *alerts.Alerts     // who is told of them
+	stops     health.PlannedStops
+	alarms    *health.Alarms   // of this node
+	backend   *backend.Backend // answers the API
+	pubsub    *pubsub.Hub      // from node to node, for subscribers
+	sessions  lateSessions     // the same, as the shards see it
+	hub       *api.Hub         // live anomaly events
+	tickets   *tickets.Keys    // of TLS sessions
+	shared    *sharedPort      // for MQTT and the API; nil: each has its own
+	alerts    *alerts.Alerts   // who is told of them
 	notifier  *notify.Service
 	broker    atomic.Pointer[broker.Broker] // MQTT; nil until the node serves
 	coapTLS   *tls.Config                   // nil without a DTLS certificate
@@ -688,6 +689,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	}
 	n.broker.Store(b)
 	n.serving.Store(true)
+	n.running.Go(func() { n.announceStop(false) })
 	n.running.Go(func() { n.watchDraining(ctx) })
 	return stop, nil
 }

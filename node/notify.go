@@ -19,12 +19,13 @@ func (n *node) settingsKeys() secretbox.Keyring {
 }
 
 func (n *node) openNotifications() {
+	tellStop.Handle(n.nodes, n.noteStop)
 	deps := notify.Deps{
 		Node: n.identity.Node(), Nodes: n.nodes, Meta: n.meta, Settings: n.settings, Shards: n.router, Keys: n.settingsKeys(),
 		Now: func() time.Time { return n.sys.clock.Wall(time.Now()).UTC() },
 		Alarms: func(ctx context.Context) ([]alarm.Alarm, error) {
 			status, err := n.backend.Status(ctx)
-			return status.AlarmDetails, err
+			return n.stops.Unexplained(status.AlarmDetails, time.Now()), err
 		},
 		StandsIn: func() bool {
 			return !slices.ContainsFunc(n.gossip.Peers(), func(peer string) bool { return peer < n.peers.Self() })

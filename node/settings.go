@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/notify"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/control/backupwatch"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
@@ -48,6 +49,7 @@ func (n *node) openSettings() {
 	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, append(append(n.provisioningSettings(), n.firmwareSettings()...),
 		backend.DashboardSettings(),
 		ownership.SettingsKind(),
+		backupwatch.Kind(),
 		settings.Kind{Name: meta.Mappings, Max: 64, BytesMax: meta.DocumentBytesMax, Check: n.mapper.CheckOne, Use: n.mapper.Set},
 		settings.Kind{Name: policy.Kind, Max: policy.DocumentsMax, BytesMax: policy.TextBytesMax, Check: policy.Check, Use: func(texts map[string]string) error { return n.policies.Use(texts) }},
 		settings.Kind{Name: devices.Settings, Max: 1, BytesMax: 64, Check: devices.Check, Use: n.useLogins},

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/services/sites"
 	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -22,8 +24,9 @@ func (n *node) openSites() {
 		Node: string(n.identity.Node()), Documents: n.settings, Shards: n.router, Provision: n.provision,
 		Nodes: n.nodes, Peers: n.reachablePeers, IsLeader: n.meta.IsLeader, ShardCount: n.meta.Shards,
 		Level: func() uint32 { return n.meta.State().Feature }, Endpoint: n.siteEndpoint,
-		ClusterID: n.identity.ClusterID, History: n.ledHistory,
-		InForce: n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice, Alert: n.siteAlert,
+		ClusterID: n.identity.ClusterID, History: n.ledHistory, Call: n.router.Call,
+		WatchesInputs: func() bool { return rules.WatchesInputs(n.meta.State().Settings[health.Settings].Texts) },
+		InForce:       n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice, Alert: n.siteAlert,
 		Ingest: func(p *telemetry.Publish, forSubscribers func() []*session.Message, done func(telemetry.Result)) {
 			n.intake.Publish(p, n.pubsub.AnnounceFunc(forSubscribers, done))
 		},

@@ -93,6 +93,7 @@ func (b *Backend) SaveRule(ctx context.Context, name string, req api.HealthRuleR
 	case err == nil && r.Version != 0 && r.Condition == req.Where: // an edit of a newer rule keeps its meaning and schedule
 		definition := req.Definition()
 		definition.Schedule, definition.TimeZone = r.Schedule, r.TimeZone
+		definition.NoData = definitionOf(r).NoData
 		r, err = b.compileCurrent(name, &definition)
 	case isHealthRule(&req):
 		if saved.Kind = v1.RuleKindHealth; filter.QualifySensors(req.Where) != req.Where {

@@ -61,6 +61,11 @@ func (b *Backend) compileRule(name string, req *v1.RuleDefinition, version int) 
 	}
 	spec, invalid := b.specOf(req)
 	spec.Version = version
+	if spec.NoData != 0 {
+		if err := b.require(feature.Version12, "rules with no_data"); err != nil {
+			return nil, err
+		}
+	}
 	r, err := rules.Compile(name, spec)
 	if err = cmp.Or(invalid, err); err != nil {
 		return nil, kindError{err, api.ErrInvalid}
@@ -92,7 +97,7 @@ func (b *Backend) specOf(req *v1.RuleDefinition) (spec rules.Spec, invalid error
 	spec = rules.Spec{
 		Condition: req.Condition, Clear: req.Clear, Devices: req.Devices, Severity: cmp.Or(req.Severity, ruleSeverity), Within: parse("within", req.Within),
 		For: parse("for", req.For), ClearAfter: parse("clear_after", req.ClearAfter), OnOpen: action("on_open", req.OnOpen), OnClear: action("on_clear", req.OnClear),
-		Schedule: req.Schedule, TimeZone: req.TimeZone,
+		Schedule: req.Schedule, TimeZone: req.TimeZone, NoData: parse("no_data", req.NoData),
 	}
 	if req.TimeZone != "" && invalid == nil {
 		spec.Offsets, invalid = rules.ZoneOffsets(req.TimeZone, time.Now())
@@ -120,7 +125,7 @@ func definitionOf(r *rules.Rule) v1.RuleDefinition {
 	}
 	return v1.RuleDefinition{
 		Condition: r.Condition, Clear: r.Clear, Devices: r.Devices, Severity: r.Severity, Schedule: r.Schedule, TimeZone: r.TimeZone,
-		For: format(r.For), ClearAfter: format(r.ClearAfter), Within: format(r.Within),
+		For: format(r.For), ClearAfter: format(r.ClearAfter), Within: format(r.Within), NoData: format(r.NoData),
 		OnOpen: action(r.OnOpen), OnClear: action(r.OnClear),
 	}
 }

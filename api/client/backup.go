@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/store"
@@ -74,6 +75,13 @@ func (c *Client) BeginRestore(ctx context.Context, q *transfer.Restore) (transfe
 // FinishRestore starts that cluster.
 func (c *Client) FinishRestore(ctx context.Context, q *transfer.Finish) (transfer.Started, error) {
 	return restoreStep[transfer.Started](ctx, c, "/api/v1/restore/finish", q.Backup, q)
+}
+
+// ReportBackup tells the cluster of a complete backup. It raises an alarm unless another is reported within maxAge, or that is 0.
+func (c *Client) ReportBackup(ctx context.Context, maxAge time.Duration) error {
+	query := url.Values{"max_age_seconds": {fmt.Sprint(int64(maxAge / time.Second))}}
+	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPut, path: "/api/v1/backup/latest", query: query})
+	return err
 }
 
 func (c *Client) restoreStream(ctx context.Context, path string, query url.Values, body io.Reader) error {

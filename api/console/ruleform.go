@@ -17,12 +17,15 @@ import (
 type ruleForm struct{ url.Values }
 
 var ruleFieldInError = regexp.MustCompile(
-	`\b(name|where|condition|schedule|time_zone|clear_after|clear|devices|for|within|severity|on_open|on_clear)(?:, character|:| is -?\d)`)
+	`\b(name|where|condition|schedule|time_zone|no_data|clear_after|clear|devices|for|within|severity|on_open|on_clear)(?:, character|:| is -?\d)`)
+
+// noDataProposed is the value in the form of a new rule. It tolerates two lost messages of a device that reports every 15 minutes.
+const noDataProposed = "1h"
 
 func formOfRule(r *v1.Rule) ruleForm {
 	f := url.Values{
 		"rule": {r.Name}, "where": {r.Condition}, "for": {r.For}, "within": {r.Within}, "clear": {r.Clear}, "clear_after": {r.ClearAfter},
-		"devices": {r.Devices}, "schedule": {r.Schedule}, "time_zone": {r.TimeZone},
+		"devices": {r.Devices}, "schedule": {r.Schedule}, "time_zone": {r.TimeZone}, "no_data": {r.NoData},
 	}
 	if r.Severity != 0 {
 		f.Set("severity", strconv.FormatFloat(r.Severity, 'f', -1, 64))
@@ -43,7 +46,7 @@ func (f ruleForm) text(name string) string { return strings.TrimSpace(f.Get(name
 func (f ruleForm) request() (r v1.RuleDefinition, err error) {
 	r = v1.RuleDefinition{
 		Condition: f.Get("where"), For: f.text("for"), Within: f.text("within"), ClearAfter: f.text("clear_after"),
-		Schedule: f.text("schedule"), TimeZone: f.text("time_zone"),
+		Schedule: f.text("schedule"), TimeZone: f.text("time_zone"), NoData: f.text("no_data"),
 	}
 	if f.text("clear") != "" {
 		r.Clear = f.Get("clear")

@@ -84,6 +84,8 @@ func editRule(v *visit) (answer, error) {
 			return nil, failure(http.StatusNotFound, "Rule %.80q does not exist. See the Rules page.", name)
 		}
 		e.ruleForm = formOfRule(rule)
+	} else if name == "" && !e.Has("no_data") {
+		e.Set("no_data", noDataProposed)
 	}
 	if e.Has("try") {
 		if err := e.backtest(v); err != nil {

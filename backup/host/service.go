@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -43,6 +44,7 @@ type Deps struct {
 	// Founders are the nodes of a new cluster: these, or all that are alive.
 	Founders func([]telemetry.NodeID) ([]meta.Node, error)
 	Ready    func() error
+	Settings *settings.Settings
 }
 
 // Service implements api.Backups.

@@ -316,6 +316,33 @@ groups:
           summary: "{{ $labels.node }} is running, but Prometheus does not scrape it: most alerts cannot fire for it."
           runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/metrics-missing.md
 
+      - record: code_subject:sluice_critical_alarm:max
+        expr: |
+          max by (cluster_id, code, subject) (
+            last_over_time(sluice_cluster_alarm{severity="critical"}[1m])
+            * on (job, instance) group_left (cluster_id) instance:sluice_node:info)
+
+      # A node that is down gets the time of a reboot first, as in SluiceZoneLost.
+      - alert: SluiceCriticalAlarm
+        expr: |
+          code_subject:sluice_critical_alarm:max
+          unless (code_subject:sluice_critical_alarm:max{code="node_down"} unless code_subject:sluice_critical_alarm:max offset 20m)
+          unless (code_subject:sluice_critical_alarm:max{code=~"quorum_lost|shards_leaderless|node_down|zone_lost|audit_failing"}
+            and on (cluster_id) ALERTS{alertname="SluiceQuorumLost", alertstate="firing"})
+          unless (code_subject:sluice_critical_alarm:max{code=~"node_down|zone_lost"}
+            and on (cluster_id) ALERTS{alertname="SluiceZoneLost", alertstate="firing"})
+          unless (code_subject:sluice_critical_alarm:max{code="database_down"}
+            and on (cluster_id) ALERTS{alertname="SluiceDatabaseDown", alertstate="firing"})
+          unless (code_subject:sluice_critical_alarm:max{code=~"disk_full|telemetry_rejected"}
+            and on (cluster_id) ALERTS{alertname="SluiceDiskFilling", alertstate="firing", severity="critical"})
+          unless (code_subject:sluice_critical_alarm:max{code="growth_refused"}
+            and on (cluster_id) ALERTS{alertname="SluiceMemoryFilling", alertstate="firing", severity="critical"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster has the critical alarm {{ $labels.code }}{{ with $labels.subject }} for {{ . }}{{ end }}."
+          runbook_url: https://github.com/sluice-iot/sluice/blob/main/docs/runbooks/critical-alarm.md
+
       # Whatever else a node has to say: archive, webhook, settings, a twin.
       - alert: SluiceStatusAlarm
         expr: |

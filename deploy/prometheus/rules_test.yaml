@@ -287,3 +287,18 @@ tests:
       - {series: 'sluice_node_damages_total{job="j", instance="0", kind="log"}', values: _ _ _ _ _ 1x5}
     promql_expr_test:
       - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="SluiceDataDamaged"}', value: 1}]}
+
+  - name: a critical alarm pages with its code, and a stopped node only after the time of a reboot
+    interval: 1m
+    input_series:
+      - *n0
+      - *up0
+      - {series: 'sluice_cluster_alarm{job="j", instance="0", code="rows_lost", severity="critical"}', values: 1x8 stale}
+      - {series: 'sluice_cluster_alarm{job="j", instance="0", code="clock_skew", severity="warning", subject="node/n0"}', values: 1x40}
+      - {series: 'sluice_cluster_alarm{job="j", instance="0", code="node_down", severity="critical", subject="node/n1"}', values: 1x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="SluiceCriticalAlarm"}', value: 1}]}
+      - {expr: *firing, eval_time: 24m, exp_samples: []}
+      - expr: count by (code, subject, severity) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{labels: '{code="node_down", subject="node/n1", severity="critical"}', value: 1}]

@@ -5,6 +5,8 @@ spec:
   devices: group = "freezers"
   for: 10m
   severity: 80
+  # A freezer without power or with a failed probe pages, too. Allow for three reporting intervals.
+  no_data: 2m
 ---
 kind: peers
 name: freezer-power

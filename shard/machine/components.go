@@ -108,6 +108,7 @@ func newState(cfg *Config) *state {
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
 		{rules.Kind, "rules", rules.VersionExact, s.rules},
+		{rules.NoDataKind, "inputs of rules", 1, rules.NewNoData(s.rules)},
 		{alertlog.Kind, "alert log", alertlog.Version, alerts},
 		{Handover, "handover", 1, s.handover},
 		{timelinesKind, "timelines", 1, s.timelines},

@@ -45,6 +45,13 @@ func (m *Machine) Rules() rules.Set {
 	return m.rules.Installed()
 }
 
+// FailedActions is rules.State.FailedActions.
+func (m *Machine) FailedActions(after int64) map[string]rules.Counters {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rules.FailedActions(after)
+}
+
 // eachRegistered visits the devices that have nothing but credentials.
 func (s *state) eachRegistered(lock sync.Locker, visit func(filter.Device)) {
 	x := &subject{s: s}

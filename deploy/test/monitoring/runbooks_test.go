@@ -34,13 +34,14 @@ var drills = map[string]func(*drill){
 	"database-down": databaseDown, "backlog-growing": backlogGrowing, "disk-filling": diskFilling, "data-damaged": dataDamaged,
 	"high-error-rate": highErrorRate, "high-latency": highLatency, "failed-deployment": failedDeployment, "clock-skew": clockSkew,
 	"certificate-expiring": certificateExpiring, "network-degraded": networkDegraded, "metrics-missing": metricsMissing, "status-alarm": statusAlarm,
-	"memory-filling": memoryFilling,
+	"memory-filling": memoryFilling, "critical-alarm": criticalAlarm,
 }
 
 // fourNodes has two in the zone c, n2 and n3.
 var fourNodes = []string{"a", "b", "c", "c"}
 
 func nodeLost(d *drill) {
+	d.others = []string{"SluiceCriticalAlarm"} // if the remedy takes long
 	d.opt.Zones = fourNodes
 	d.start()
 	d.kill(3)
@@ -254,7 +255,7 @@ func failedDeployment(d *drill) {
 
 	fails("v3") // which does not start
 	must(d.T, d.prom.AwaitFiring(d.Context(), "SluiceNodeLost"))
-	d.others = []string{"SluiceNodeLost", "SluiceZoneLost", "SluiceNodeRestarting"} // n0 is all of its zone, and starts four times
+	d.others = []string{"SluiceNodeLost", "SluiceZoneLost", "SluiceNodeRestarting", "SluiceCriticalAlarm"} // n0 is all of its zone, and starts four times
 	must(d.T, d.prom.AwaitFiring(d.Context(), "SluiceZoneLost"))
 	d.remedy("Roll back", 3, "all 3 nodes run v1")
 
@@ -349,4 +350,15 @@ func statusAlarm(d *drill) {
 	d.paged("")
 	d.run("Diagnosis", "could not be delivered")
 	d.remedy("Recover undelivered webhook events", 3, "out of physical range")
+}
+
+func criticalAlarm(d *drill) {
+	d.others = []string{"SluiceStatusAlarm"} // if the remedy takes long
+	d.start()
+	d.export("REPOSITORY="+d.TempDir(), "SLUICE_BACKUP_KEY="+strings.Repeat("5a", 32))
+	_, err := d.try(`sluice backup create "$REPOSITORY" --max-age 1s`)
+	must(d.T, err)
+	d.paged(`code="backup_overdue"`)
+	d.run("Diagnosis", "no complete backup")
+	d.remedy("Resume backups", 3)
 }

@@ -46,19 +46,22 @@ func (r *row) age(now int64) filter.Latest {
 	return filter.Latest{HasNumber: known(&r.value), Number: float64(max(0, now-r.value.Time) / second)}
 }
 
+// absent reports whether a null has ended the value of a series.
+func (s *State) absent(dev uint32, source *row) bool {
+	if text := s.deps.Texts.Latest(dev, source.name); text != nil && source.value.IsText {
+		return text.Interrupted() && source.regular == nil
+	}
+	n := s.deps.Devices.FindSeries(dev, source.name)
+	return n != device.None && s.deps.Devices.Series.Peek(n).Absent()
+}
+
 // staleProblem names a series whose value is no longer current.
 func (s *State) staleProblem(dev uint32, source *row, now int64) problem {
 	if source == nil || !known(&source.value) || !s.reached(feature.Version11) {
 		return problem{}
 	}
-	absent := false
-	if text := s.deps.Texts.Latest(dev, source.name); text != nil && source.value.IsText {
-		absent = text.Interrupted() && source.regular == nil
-	} else if n := s.deps.Devices.FindSeries(dev, source.name); n != device.None {
-		absent = s.deps.Devices.Series.Peek(n).Absent()
-	}
 	age := max(0, now-source.value.Time)
-	if !absent && !s.deps.Sensors.Of(dev, source.name).Overdue(age) {
+	if !s.absent(dev, source) && !s.deps.Sensors.Of(dev, source.name).Overdue(age) {
 		return problem{}
 	}
 	return problem{Stale, source.name, "has had no value for " + duration.Approximate(time.Duration(age)*time.Microsecond)}

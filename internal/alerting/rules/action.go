@@ -169,6 +169,17 @@ func (s *State) failed(at device.At, dev uint32, q queued, err error) {
 	c.Error, c.ErrorTime = s.id(dev)+": "+err.Error(), at.Now
 }
 
+// FailedActions returns the counters of the rules with an action that has failed after a time, by name.
+func (s *State) FailedActions(after int64) map[string]Counters {
+	failed := map[string]Counters{}
+	for _, r := range s.index.rules {
+		if r.counters.Error != "" && r.counters.ErrorTime > after {
+			failed[r.Name] = r.counters
+		}
+	}
+	return failed
+}
+
 // runActions executes one action of each device, by severity. Among equals it starts at another device each time, so that none starves.
 func (s *State) runActions(at device.At) {
 	devices := slices.Sorted(maps.Keys(s.queue))

@@ -16,6 +16,9 @@ import (
 // DurationMax bounds Spec.For and Spec.ClearAfter.
 const DurationMax = 30 * 24 * time.Hour
 
+// noDataMin covers two polls.
+const noDataMin = 10 * time.Second
+
 // CurrentVersion is the Spec.Version of rules from feature.Alerting on.
 const CurrentVersion = 2
 
@@ -40,6 +43,9 @@ type Spec struct {
 	Schedule string   `json:"schedule,omitempty"`
 	TimeZone string   `json:"time_zone,omitempty"`
 	Offsets  []Offset `json:"offsets,omitempty"` // of TimeZone
+
+	// NoData is the time without a valid input after which an alert opens; 0 is never. From feature.Version12.
+	NoData time.Duration `json:"no_data_ns,omitempty"`
 
 	Origin string `json:"origin,omitempty"` // see package origin; from feature.Version11
 }
@@ -186,6 +192,8 @@ func (r *Rule) check() error {
 		return fmt.Errorf("for is %v: must be 0 to 30 days", r.For)
 	case r.ClearAfter < 0 || r.ClearAfter > DurationMax:
 		return fmt.Errorf("clear_after is %v: must be 0 to 30 days", r.ClearAfter)
+	case r.NoData != 0 && (r.NoData < noDataMin || r.NoData > DurationMax):
+		return fmt.Errorf("no_data is %v: must be %v to 30 days", r.NoData, noDataMin)
 	}
 	if err := r.OnOpen.check(); err != nil {
 		return fmt.Errorf("on_open: %w", err)

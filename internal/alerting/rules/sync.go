@@ -45,8 +45,10 @@ func Request(texts map[string]string) []byte {
 		var spec Spec
 		switch {
 		case json.Unmarshal([]byte(text), &spec) != nil:
+		case spec.NoData != 0:
+			level = feature.Version12
 		case spec.Origin != "":
-			level = feature.Version11
+			level = max(level, feature.Version11)
 		case spec.Version != 0 || spec.Condition == "":
 			level = max(level, feature.Alerting)
 		case spec.Within != 0:

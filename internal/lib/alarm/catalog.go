@@ -29,7 +29,7 @@ var catalog = []kind{
 	},
 	{
 		code: NodeDown, severity: Critical, subject: "node/NODE", page: "runbooks/node-lost.md",
-		meaning: "A node is unreachable, possibly after a planned stop.",
+		meaning: "A node is unreachable. After a planned stop, receivers are notified only if it stays away for ten minutes.",
 		remedy: "Restart the node; it catches up automatically. If it is permanently lost, run `sluice nodes evict NODE` and start a" +
 			" replacement in the same zone.",
 	},
@@ -181,6 +181,11 @@ var catalog = []kind{
 		meaning: "The store migration has failed or is waiting.",
 	},
 	{
+		code: BackupOverdue, severity: Critical, page: "runbooks/critical-alarm.md#resume-backups",
+		meaning: "Backups have stopped or are incomplete.",
+		remedy:  "Check the service that runs `sluice backup create`. If it was stopped on purpose, make a last backup with `--max-age 0s`.",
+	},
+	{
 		code: RestorePending, severity: Warning, page: "guides/backup.md",
 		meaning: "A restore has not finished.",
 	},
@@ -259,6 +264,11 @@ var catalog = []kind{
 	{
 		code: ModelStale, severity: Warning, subject: "model/NAME", page: "guides/models.md#monitoring",
 		meaning: "A trained detector is in alert most of the time on the devices of a node, and probably needs retraining.",
+	},
+	{
+		code: RuleActionFailed, severity: Warning, subject: "rule/NAME", page: "guides/rules.md#actions",
+		meaning: "An action of a rule has failed or was skipped within the last hour.",
+		remedy:  "Actions are not retried: check the device, and send the command yourself if it is still needed.",
 	},
 	{
 		code: PeersFailing, severity: Warning, subject: "peers/NAME", page: "guides/peers.md#monitoring",

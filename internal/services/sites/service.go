@@ -51,6 +51,10 @@ type Deps struct {
 	ShardCount func() uint32
 	Level      func() uint32
 	ClusterID  func() string
+	// WatchesInputs reports whether some rule raises alerts for lost inputs. nil means that none does.
+	WatchesInputs func() bool
+	// Call commits a request that is harmless to repeat.
+	Call func(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error)
 	// History returns the history of a shard that this node leads, and otherwise nil.
 	History func(ctx context.Context, id telemetry.ShardID) lineage.History
 	// Endpoint describes the shared port, or says why agents cannot use this node.

@@ -52,6 +52,7 @@ type watcher struct {
 	refreshed time.Time
 	last      presence           // outlives the site's node
 	contact   time.Time          // of the site as seen from here, or the start of this watcher
+	connected int64              // when this watcher first saw the current connection; 0 while the site is offline
 	posted    map[string]posting // by cause
 }
 
@@ -59,6 +60,7 @@ func (s *Service) watch(ctx context.Context) {
 	ticker := tick.New(watchInterval)
 	defer ticker.Stop()
 	var watchers map[string]*watcher
+	var silent contacts
 	for {
 		select {
 		case <-ctx.Done():
@@ -70,6 +72,9 @@ func (s *Service) watch(ctx context.Context) {
 		} else {
 			watchers = nil
 			s.watched.Store(nil)
+		}
+		if s.deps.IsLeader() {
+			silent.send(ctx, s, watchers)
 		}
 	}
 }
@@ -106,6 +111,11 @@ func (s *Service) watchAll(ctx context.Context, old map[string]*watcher) map[str
 // step brings the record and the findings up to date. After an error, the next step completes the work.
 func (w *watcher) step(ctx context.Context, p presence, now time.Time) error {
 	online, refresh := p.Node != "", now.Sub(w.refreshed) >= refreshInterval
+	if !online {
+		w.connected = 0
+	} else if w.connected == 0 {
+		w.connected = p.Heard
+	}
 	if online || p.Heard > w.last.Heard {
 		w.last, w.contact = p, now
 	}

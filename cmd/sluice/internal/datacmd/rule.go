@@ -29,6 +29,7 @@ type definitionFlags struct {
 	Within     string   `placeholder:"DURATION" help:"Also fire if the sensor's trend will satisfy the condition within this time."`
 	Clear      string   `placeholder:"CONDITION" help:"Condition that must also hold for the alert to close (hysteresis)."`
 	ClearAfter string   `placeholder:"DURATION" help:"How long the condition must have ended before the alert closes."`
+	NoData     string   `placeholder:"DURATION" help:"Also raise an alert, without actions, when a sensor of the rule has had no valid value for this long."`
 	Devices    selector `placeholder:"FILTER" help:"Apply the rule only to devices with a matching id, group or attribute."`
 	Schedule   string   `placeholder:"WINDOWS" help:"Apply the rule only at these times, such as 'Mon-Fri 22:00-06:00; Sat,Sun'."`
 	TimeZone   string   `placeholder:"ZONE" help:"Time zone of the schedule, such as Europe/Oslo; default: UTC."`
@@ -38,7 +39,7 @@ type definitionFlags struct {
 func (f *definitionFlags) definition(condition string) v1.RuleDefinition {
 	return v1.RuleDefinition{
 		Condition: condition, Severity: f.Severity, For: f.For, Within: f.Within, Clear: f.Clear, ClearAfter: f.ClearAfter,
-		Devices: string(f.Devices), Schedule: f.Schedule, TimeZone: f.TimeZone,
+		Devices: string(f.Devices), Schedule: f.Schedule, TimeZone: f.TimeZone, NoData: f.NoData,
 	}
 }
 
@@ -131,7 +132,7 @@ func ruleOptions(r *v1.RuleDefinition) string {
 	var options []string
 	for _, option := range [][2]string{
 		{"for", r.For}, {"within", r.Within}, {"devices", r.Devices}, {"clear", r.Clear}, {"clear after", r.ClearAfter},
-		{"schedule", r.Schedule}, {"time zone", r.TimeZone},
+		{"schedule", r.Schedule}, {"time zone", r.TimeZone}, {"no data", r.NoData},
 	} {
 		if option[1] != "" {
 			options = append(options, option[0]+": "+option[1])

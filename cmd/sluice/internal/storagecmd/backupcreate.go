@@ -34,6 +34,9 @@ type backupCreateCmd struct {
 	Full    bool          `help:"Create a full backup that shares no objects with earlier ones; use after corruption."`
 	Metrics string        `placeholder:"HOST:PORT" help:"With --every: serve /metrics on this address, including the time of the latest backup."`
 	JSON    bool          `name:"json" help:"Print a line of JSON for each backup."`
+	MaxAge  string        `placeholder:"26h" help:"The cluster raises an alarm unless another backup follows within this time; 0s ends that. Default with --every: three intervals, and at least 1h."`
+
+	reported time.Time
 }
 
 const (
@@ -53,6 +56,9 @@ func (c *backupCreateCmd) Run(ctx context.Context) error {
 		return errors.New("--keep must not be negative: use 30d, for example")
 	case c.Metrics != "" && c.Every == 0:
 		return errors.New("--metrics requires --every")
+	}
+	if _, _, err := c.maxAge(); err != nil {
+		return err
 	}
 	return c.open(func(repo *backup.Repository) error {
 		if c.Every > 0 {
@@ -124,6 +130,9 @@ func (c *backupCreateCmd) once(ctx context.Context, repo *backup.Repository) err
 	}
 	if len(line.Lacks) > 0 {
 		return fmt.Errorf("backup %s is missing %s", line.ID, strings.Join(line.Lacks, "; "))
+	}
+	if err := c.report(ctx); err != nil {
+		return err
 	}
 	if c.Keep > 0 {
 		p.Step("pruning")
@@ -197,6 +206,9 @@ func (c *backupCreateCmd) series(ctx context.Context, repo *backup.Repository) e
 				err = errors.New("missing " + strings.Join(line.Lacks, "; "))
 			} else {
 				m.latest.Set(float64(line.Time.UnixMilli()) / 1e3)
+				if err := c.report(ctx); err != nil {
+					logger.Warn("the cluster may not notice if backups stop", "err", err)
+				}
 			}
 		}
 		tell := failing != (err != nil) || time.Since(told) >= backupTellEvery

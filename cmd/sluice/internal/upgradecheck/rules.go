@@ -100,6 +100,7 @@ func saveCommand(r *rules.Rule) string {
 	cmd.duration("within", spec.Within)
 	cmd.text("clear", spec.Clear)
 	cmd.duration("clear-after", spec.ClearAfter)
+	cmd.duration("no-data", spec.NoData)
 	cmd.text("devices", spec.Devices)
 	cmd.text("schedule", spec.Schedule)
 	cmd.text("time-zone", spec.TimeZone)

@@ -1,0 +1,21 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/control/backupwatch"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// ReportBackup implements api.BackupReports.
+func (s *Service) ReportBackup(ctx context.Context, maxAge time.Duration) error {
+	state := s.Meta.State()
+	if err := feature.Require(state.Feature, feature.Version12, "alarms about backups"); err != nil {
+		return fmt.Errorf("%w: %w", api.ErrConflict, err)
+	}
+	text := backupwatch.Report{Cluster: state.ClusterID, Time: time.Now(), MaxAge: maxAge}.Text()
+	return unavailable(s.Settings.Change(ctx, backupwatch.Name, backupwatch.Name, func(string) (string, error) { return text, nil }))
+}
