@@ -134,10 +134,12 @@ func (s *Server) putAttributes(w http.ResponseWriter, r *http.Request, p *params
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), attributesWait)
 	defer cancel()
+	warnings, failed := s.reviewLeftGroups(ctx, &put)
 	revision, created, err := s.backend.Attributes.PutAttributes(ctx, put)
 	if err != nil {
 		return putProblem(err, put.Device)
 	}
+	sendWarnings(ctx, warnings, failed)
 	status := http.StatusOK
 	if created {
 		status = http.StatusCreated

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // SettingsReview is an optional extension of Settings. Of its own methods, only Disown changes anything.
@@ -100,6 +101,25 @@ func (s *Server) regroup(ctx context.Context, group string, ids []string, member
 		sendWarnings(ctx, warnings, failed)
 	}
 	return change, err
+}
+
+// reviewLeftGroups returns the warnings for the groups that a device loses when its attributes are replaced.
+func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warnings []string, _ error) {
+	if _, ok := s.backend.Settings.(SettingsReview); !ok {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	old, err := s.backend.Attributes.Attributes(ctx, put.Device)
+	if errors.Is(err, ErrNotFound) {
+		return nil, nil
+	}
+	_, stated := put.Attributes[telemetry.FleetGroup]
+	if groups := old.Attributes[telemetry.FleetGroup]; groups != "" && !stated {
+		warnings = append(warnings, fmt.Sprintf("the device has left the groups %s, and so their rules, policies and retention: "+
+			"PUT replaces all attributes, so include %s to keep them", groups, telemetry.FleetGroup))
+	}
+	return warnings, err
 }
 
 // sendWarnings uses headers, because most of these routes respond without a body.

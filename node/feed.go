@@ -1,7 +1,6 @@
 package node
 
 import (
-	"time"
 
 	"github.com/sluice-iot/sluice/internal/control/consumers"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -18,6 +17,6 @@ func (n *node) openFeed() {
 			leader, _ := n.host.Leader(id)
 			return leader == n.identity.Peer()
 		},
-		Retention: func() time.Duration { return n.cfg.Store.Retention },
+		Retention: n.retentionLimit,
 	}, n.router)
 }

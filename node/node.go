@@ -143,7 +143,8 @@ type node struct {
 	login        *devices.Login     // who an MQTT client is
 	mapper       *mapping.Mapper    // by the mappings among them
 	retentionMin retention.Shortest
-	deviceTags   devicetag.Tracker // shared by the mapper and the HTTP API
+	graceNotice  atomic.Pointer[string] // see watchGrace
+	deviceTags   devicetag.Tracker      // shared by the mapper and the HTTP API
 	feed         *consumers.Service
 	connectors   *connector.Manager // sinks and sources
 	models       *serving.Manager
@@ -601,6 +602,8 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.keepStore(ctx) })
 	following.Go(func() { n.migration.Run(ctx) })
 	following.Go(func() { n.applyRetention(ctx) })
+	following.Go(func() { n.watchGrace(ctx) })
+	following.Go(func() { n.keepLimits(ctx) })
 	following.Go(func() { n.maintainTier(ctx) })
 	following.Go(func() { n.runFirmware(ctx) })
 	following.Go(func() { n.expeller().Run(ctx) })

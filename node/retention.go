@@ -3,11 +3,13 @@ package node
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 )
@@ -47,6 +49,12 @@ func (n *node) retentionDeps() retention.Deps {
 		}
 		return texts[retention.Kind], err
 	}}
+	deps.Spared = func(ctx context.Context) (retention.Spared, error) {
+		if n.meta.State().Feature < feature.Version12 {
+			return retention.Spared{}, nil
+		}
+		return retention.ReadSpared(ctx, n.router)
+	}
 	deps.Outline = func() func(string) store.Outline {
 		if n.meta.State().Feature < feature.Version11 {
 			return nil
@@ -61,4 +69,51 @@ func (n *node) retentionDeps() retention.Deps {
 		deps.Shards = func() uint32 { return n.meta.State().Shards }
 	}
 	return deps
+}
+
+// RetentionRules returns the document that shards need to notice a shorter retention.
+func (r ruleSource) RetentionRules() string {
+	if state := r.n.meta.State(); state.Feature >= feature.Version12 {
+		return state.Settings[retention.Kind].Texts[retention.Kind]
+	}
+	return ""
+}
+
+// watchGrace keeps the notice about spared readings current on the leader of the meta group, until ctx ends.
+func (n *node) watchGrace(ctx context.Context) {
+	const restFactor = 100 // counting takes at most 1% of the time
+	interval := min(cmp.Or(n.cfg.Store.RetentionDelay, time.Minute), time.Minute)
+	for pause := interval; retry.Wait(ctx, pause); {
+		began := time.Now()
+		if !n.meta.IsLeader() {
+			n.graceNotice.Store(nil)
+		} else if text, err := n.backend.GraceNotice(ctx); err == nil { // unavailable shards have their own alarm
+			n.graceNotice.Store(&text)
+		}
+		pause = min(max(interval, restFactor*time.Since(began)), 10*interval)
+	}
+}
+
+// retentionHolds returns the reasons why expired readings are kept.
+func (n *node) retentionHolds() []string {
+	holds := n.retention.Holds()
+	if text := n.graceNotice.Load(); text != nil && *text != "" {
+		holds = append(holds, *text)
+	}
+	return holds
+}
+
+// keepLimits follows the cluster's values of the keys that delete data, until ctx ends.
+func (n *node) keepLimits(ctx context.Context) {
+	n.stores.limits.Run(ctx, n.logger, n.identity.Node(), n.meta, n.settings, func() {
+		n.retention.SetLimit(n.retentionLimit())
+		if n.stores.database != nil {
+			n.stores.database.Readmit()
+		}
+	})
+}
+
+func (n *node) retentionLimit() time.Duration {
+	limit, _ := n.stores.limits.Readings()
+	return limit
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/backupwatch"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
@@ -60,7 +61,7 @@ func (n *node) openSettings() {
 		settings.Kind{Name: devicetag.Kind, Max: 1, BytesMax: devicetag.BytesMax, Check: devicetag.Check, Use: n.deviceTags.Use},
 		settings.Kind{Name: sensor.Kind, Max: sensor.Max, BytesMax: sensor.BytesMax, Check: sensor.Check, Use: n.sensors.Use},
 		settings.Kind{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check, Use: useMeanings},
-		n.retentionKind(),
+		n.retentionKind(), limits.Kind(),
 		n.openAccess(),
 		notify.ReceiversKind(n.settingsKeys()), notify.SilencesKind(), notify.AlarmsKind(), notify.BudgetsKind(),
 		n.connectors.Kind(v1.ConnectorSink), n.connectors.Kind(v1.ConnectorSource), connector.CheckpointKind(),

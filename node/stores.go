@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
@@ -23,6 +24,7 @@ import (
 
 // stores is where this node's rows go.
 type stores struct {
+	limits *limits.Keeper
 	shard.Stores
 	kind     agreement.Kind
 	name     string        // as status shows it
@@ -38,6 +40,7 @@ type stores struct {
 // reached is no error: intake goes on, the backlog shows. fail gets the error after which nobody
 // knows what the disk holds.
 func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *cluster.Identity, sys *system, corrupt func(telemetry.ShardID, parquet.Range, error), fail func(error)) (stores, error) {
+	inForce := limits.NewKeeper(limits.Values{Readings: cfg.Store.Retention, Aggregates: cfg.Store.AggregateRetention, Minutes: cfg.Store.MinuteRetention})
 	choice := sys.store
 	if cfg.Store.Database == "" {
 		choice.Name(agreement.Files)
@@ -48,7 +51,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 	}
 	switch choice.Kind(cfg.Store.Database != "") {
 	case agreement.Nowhere:
-		return stores{Stores: shard.Stores{Shared: agreement.None}, kind: agreement.Nowhere, name: "none", close: func() error { return nil }}, nil
+		return stores{Stores: shard.Stores{Shared: agreement.None}, kind: agreement.Nowhere, name: "none", limits: inForce, close: func() error { return nil }}, nil
 	case agreement.InDatabase:
 		pc := databaseConfig(&cfg)
 		pc.Cluster, pc.Admit, pc.Mixed = id.ClusterID, choice.Admit, choice.Mixed
@@ -58,7 +61,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 			return stores{}, err
 		}
 		return stores{
-			Stores: shard.Stores{Shared: access.database}, kind: agreement.InDatabase, name: "postgres",
+			Stores: shard.Stores{Shared: access.database}, kind: agreement.InDatabase, name: "postgres", limits: inForce,
 			database: access.database.DB, tier: access, close: access.closeDatabase,
 		}, nil
 	}
@@ -72,7 +75,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 	}
 	files, err := parquet.Open(logger, reg, parquet.Config{
 		Keeper: keeper, FS: sys.disk,
-		Dir: sys.dir(cfg.Node.Data, "store"), Retention: cfg.Store.Retention,
+		Dir: sys.dir(cfg.Node.Data, "store"), Retention: cfg.Store.Retention, RetentionInForce: inForce,
 		CompactBytesPerSecond: cfg.Store.CompactMiBPerSecond << 20, ScrubBytesPerSecond: cfg.Store.ScrubMiBPerSecond << 20,
 		ScrubEvery: cfg.Store.ScrubEvery, OnDamage: corrupt,
 		LocalRetention: cfg.Store.LocalRetention, Tier: parquet.Tier{Catalog: access.catalog, Objects: access.cache},
@@ -81,7 +84,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 		return stores{}, err
 	}
 	local := repair.New(logger, files, fail)
-	return stores{Stores: shard.Stores{Local: local}, name: "parquet", files: local, hold: hold, tier: access, close: files.Close}, nil
+	return stores{Stores: shard.Stores{Local: local}, name: "parquet", limits: inForce, files: local, hold: hold, tier: access, close: files.Close}, nil
 }
 
 // Migrate prepares the database of a configuration, as the owner of its tables.

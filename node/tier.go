@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/control/tiering"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/storage/rangecache"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/shard"
@@ -119,6 +120,11 @@ func (n *node) holdTier(ctx context.Context) error {
 // checkRetention implements tiering.Deps.CheckRetention.
 func (n *node) checkRetention(ctx context.Context) error {
 	const key = "store.retention"
+	if limit, known := n.stores.limits.Readings(); !known || limit != n.cfg.Store.Retention {
+		return fmt.Errorf("no object expires while the %s of this node is not in force", key)
+	} else if n.meta.State().Feature >= feature.Version12 {
+		return nil
+	}
 	reports := n.reports(ctx)
 	if 2*len(reports) <= len(n.meta.State().Nodes) {
 		return fmt.Errorf("no object expires until most nodes have confirmed %s", key)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
+	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
@@ -22,9 +23,11 @@ type sensorSource interface {
 	Sensors() map[string]string
 	// Meanings returns the stored earlier meanings as this node knows them. It does not block.
 	Meanings() meaning.Set
+	// RetentionRules returns their document, or "" below feature.Version12. It does not block.
+	RetentionRules() string
 }
 
-// useSensors brings the shard in line with the declarations and meanings of the cluster. After an error, a later tick finds the
+// useSensors brings the shard in line with the declarations, meanings and retention rules of the cluster. After an error, a later tick finds the
 // same difference.
 func (s *Shard) useSensors(ctx context.Context, now time.Time) {
 	source, ok := s.rules.source.(sensorSource)
@@ -51,6 +54,9 @@ func (s *Shard) sensorRequests(source sensorSource) (requests [][]byte) {
 	}
 	if texts := source.Sensors(); !maps.Equal(texts, s.machine.SensorDocuments()) {
 		requests = append(requests, sensor.Request(texts))
+	}
+	if text := source.RetentionRules(); text != s.machine.RetentionRules() {
+		requests = append(requests, keeping.RulesRequest(text))
 	}
 	return requests
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -24,7 +25,13 @@ func (b *Backend) retentionRules(ctx context.Context) (retention.Rules, error) {
 	return retention.Parse(b.Documents.Texts(ctx, retention.Kind)[retention.Kind])
 }
 
-func (b *Backend) retentionLimit() store.Keep { return cmp.Or(store.Keep(b.Retention), store.Forever) }
+func (b *Backend) retentionLimit() store.Keep {
+	limit, replicated := limits.InForce(b.Meta.State())["store.retention"]
+	if !replicated {
+		limit = b.Retention
+	}
+	return cmp.Or(store.Keep(limit), store.Forever)
+}
 
 func describeRetention(rules retention.Rules) []v1.RetentionRule {
 	list := []v1.RetentionRule{}
@@ -49,18 +56,19 @@ func (b *Backend) RetentionRules(ctx context.Context) (v1.RetentionRules, error)
 // ResumeRetention implements api.RetentionResumer.
 func (b *Backend) ResumeRetention(ctx context.Context, confirm bool) (v1.RetentionChange, error) {
 	texts := b.Documents.Texts(ctx, retention.Kind)
-	out := v1.RetentionChange{Delay: b.retentionDelay(), Shortens: texts[retention.Paused] != ""}
-	if out.Shortens && !confirm {
+	if texts[retention.Paused] == "" {
+		return b.endGrace(ctx, confirm)
+	}
+	out := v1.RetentionChange{Delay: b.retentionDelay(), Shortens: true}
+	if !confirm {
 		rules, err := retention.Parse(texts[retention.Kind])
 		if err == nil {
 			out.Effect, err = b.retentionEffect(ctx, nil, rules)
 		}
 		return out, err
 	}
-	if out.Shortens {
-		if err := b.Documents.Change(ctx, retention.Kind, retention.Paused, func(string) (string, error) { return "", nil }); err != nil {
-			return out, refused(err)
-		}
+	if err := b.Documents.Change(ctx, retention.Kind, retention.Paused, func(string) (string, error) { return "", nil }); err != nil {
+		return out, refused(err)
 	}
 	out.Applied = true
 	return out, b.inForce(ctx, retention.Kind)
@@ -95,6 +103,7 @@ func (b *Backend) ChangeRetention(ctx context.Context, rule v1.RetentionRule, dr
 		return out, refused(err)
 	}
 	out.Applied = true
+	b.awaitGraceRules(ctx)
 	return out, b.inForce(ctx, retention.Kind)
 }
 
@@ -178,16 +187,21 @@ func addExpiring(sum *v1.RetentionEffect, device []v1.ExpiringReadings) {
 }
 
 // expiring counts them for one device, with a query for each pair of old and new retention.
-func (b *Backend) expiring(ctx context.Context, m retention.Member, old, next retention.Rules, now int64) (out []v1.ExpiringReadings, _ error) {
+func (b *Backend) expiring(ctx context.Context, m retention.Member, old, next retention.Rules, now int64) ([]v1.ExpiringReadings, error) {
 	keeps := func(sensor string) [2]store.Keep {
 		return [2]store.Keep{old.Keep(m.Groups, sensor), next.Keep(m.Groups, sensor)}
 	}
+	return b.expiringBetween(ctx, m.ID, slices.Concat(old.Selectors(), next.Selectors()), keeps, now)
+}
+
+// expiringBetween is expiring for a function that returns the old and the new retention of a sensor.
+func (b *Backend) expiringBetween(ctx context.Context, id string, selectors []retention.Selector, keeps func(string) [2]store.Keep, now int64) (out []v1.ExpiringReadings, _ error) {
 	pairs := map[[2]store.Keep]bool{keeps(""): true}
-	for _, s := range slices.Concat(old.Selectors(), next.Selectors()) {
+	for _, s := range selectors {
 		pairs[keeps(s.Sensor)] = true
 	}
 	for pair := range pairs {
-		q := store.Aggregate{Device: m.ID, From: pair[0].Cutoff(now), To: pair[1].Cutoff(now), StepMicros: previewStep, Limit: api.ReadingsLimitMax}
+		q := store.Aggregate{Device: id, From: pair[0].Cutoff(now), To: pair[1].Cutoff(now), StepMicros: previewStep, Limit: api.ReadingsLimitMax}
 		counts := map[string]uint64{}
 		for more := q.From < q.To; more; {
 			buckets, err := b.Buckets(ctx, q)

@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/control/retention"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -262,6 +263,9 @@ func (g *groupEditor) review(ctx context.Context, _ string, before, after groupS
 			compared[key] = true
 			if rules.ShortensOnMove(old, next) {
 				review.Risk = "devices such as " + id + " get a shorter retention, which permanently deletes readings"
+				if g.Meta.State().Feature >= feature.Version12 {
+					review.Risk += " after seven days"
+				}
 			}
 		}
 	}

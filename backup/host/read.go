@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/services/migration"
 	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/shard"
@@ -28,7 +29,7 @@ import (
 )
 
 // ofTheNodes are the kinds of settings that mean nothing to other nodes: invitations, changes under way, and our own.
-var ofTheNodes = []string{nodecert.Kind, "changes", migration.Kind, kind}
+var ofTheNodes = []string{nodecert.Kind, "changes", migration.Kind, limits.Name, kind}
 
 // syncMax is how long to wait for the meta group: an election takes less.
 const syncMax = 5 * time.Second

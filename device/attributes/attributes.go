@@ -35,6 +35,8 @@ type State struct {
 	Sample func(at device.At, dev, key uint32, time int64, value string)
 	// OnChange is called after an attribute of a device was set, changed or removed. It may be nil.
 	OnChange func(dev, key uint32)
+	// OnRegroup is called after the groups of a known device have changed. It may be nil.
+	OnRegroup func(at device.At, dev uint32, from, to string)
 
 	devices *device.Registry
 	lists   device.Column[list] // by device

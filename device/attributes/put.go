@@ -196,6 +196,9 @@ func (s *State) put(at device.At, p *Put) Result {
 	}
 	s.announce(dev, s.changed[announced:]...)
 	s.recordPut(at, dev, before, p.Received)
+	if next, _ := s.Value(dev, telemetry.FleetGroup); exists && next != groups && s.OnRegroup != nil {
+		s.OnRegroup(at, dev, groups, next)
+	}
 	return res
 }
 

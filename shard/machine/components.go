@@ -24,6 +24,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
+	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -55,6 +56,7 @@ type state struct {
 	timelines   *timelines
 	feed        *feed.State
 	tier        *tierState
+	grace       *keeping.Grace
 
 	siteRevision uint64 // see SiteRevisionQuery; not replicated
 	reclaim      reclaim
@@ -78,6 +80,8 @@ func newState(cfg *Config) *state {
 	queues := commands.New(recipients{s}, s.notify)
 	shared := &s.devices.Budget
 	s.sessions.Budget, s.credentials.Budget, s.shadows.Budget, queues.Budget = shared, shared, shared, shared
+	s.grace = keeping.NewGrace()
+	s.attributes.OnRegroup = s.regrouped
 	s.newSensors()
 	s.newRules(queues)
 	s.pending.retain = cfg.Retain
@@ -119,6 +123,7 @@ func newState(cfg *Config) *state {
 		{budgetKind, "memory budget", 1, budget{shared, s}},
 		{fullNamesKind, "full names", 1, s.readings.FullNames},
 		{tierKind, "tier", 1, s.tier},
+		{keeping.Component, "former groups", 1, s.grace},
 		{ownership.Kind, "membership claims", 1, ownership.NewClaims()},
 		{sensor.Component, "sensors", 1, s.sensors},
 		{readings.BridgedKind, "bridged topics", 1, s.readings.Bridged},

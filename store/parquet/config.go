@@ -35,6 +35,9 @@ type Config struct {
 	// the same on every replica.
 	Retention time.Duration
 
+	// RetentionInForce, unless nil, replaces Retention except for the length of a window. Nothing expires while it reports false.
+	RetentionInForce interface{ Readings() (time.Duration, bool) }
+
 	// LocalRetention is how long files stay before the tier replaces them; default 0: for ever. Less than a day shortens the window.
 	LocalRetention time.Duration
 

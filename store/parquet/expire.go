@@ -2,11 +2,13 @@ package parquet
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -76,7 +78,7 @@ func (s *Store) Expire(ctx context.Context, shard telemetry.ShardID, now time.Ti
 		return false, err
 	}
 	defer done()
-	if s.cfg.Retention == 0 || len(s.expired(s.index.segments(shard), now)) == 0 {
+	if s.retention() == 0 || len(s.expired(s.index.segments(shard), now)) == 0 {
 		return false, nil
 	}
 	end, err := s.turn(ctx, shard)
@@ -125,9 +127,20 @@ func (s *Store) expired(list []Segment, now time.Time) []Segment {
 	return list[:n]
 }
 
+// retention is how long rows are kept at present; 0 is forever.
+func (s *Store) retention() time.Duration {
+	if s.cfg.RetentionInForce == nil {
+		return s.cfg.Retention
+	}
+	if keep, known := s.cfg.RetentionInForce.Readings(); known {
+		return keep
+	}
+	return 0
+}
+
 // due is when the retention of a file with rows is over.
 func (s *Store) due(seg *Segment) time.Time {
-	return time.UnixMicro((s.window(seg)+1)*s.cfg.window().Microseconds() + s.cfg.Retention.Microseconds())
+	return time.UnixMicro((s.window(seg)+1)*s.cfg.window().Microseconds() + cmp.Or(s.retention(), math.MaxInt64).Microseconds()) // it may just have become unlimited
 }
 
 func (s *Store) over(seg *Segment, now time.Time) bool {
@@ -143,7 +156,7 @@ type Overdue struct {
 // Overdue lists what the Keeper has kept, and what the next Expire removes: shard
 // by shard, in the order of the log.
 func (s *Store) Overdue(now time.Time) (out []Overdue) {
-	if s.cfg.Retention == 0 {
+	if s.retention() == 0 {
 		return nil
 	}
 	for _, shard := range s.Shards() {
@@ -169,10 +182,11 @@ func (s *Store) writeExpired(seg *Segment) error {
 // store would have let go of it too. The turn is held.
 func (s *Store) installExpired(seg *Segment) error {
 	window := s.cfg.window().Microseconds()
-	retained := s.cfg.Retention == 0 || (seg.MaxReceived/window)*window+s.cfg.Retention.Microseconds() > s.now().UnixMicro()
+	keep := s.retention()
+	retained := keep == 0 || (seg.MaxReceived/window)*window+keep.Microseconds() > s.now().UnixMicro()
 	if retained && !seg.Tiered {
 		return fmt.Errorf("range %v of shard %d (rows received up to %s) has expired on the peer, but not under the local retention of %v: set the same store.retention on all nodes",
-			seg.Range(), seg.Shard, time.UnixMicro(seg.MaxReceived).UTC().Format(time.RFC3339), s.cfg.Retention)
+			seg.Range(), seg.Shard, time.UnixMicro(seg.MaxReceived).UTC().Format(time.RFC3339), keep)
 	}
 	own := Segment{Shard: seg.Shard, From: seg.From, To: seg.To, MaxReceived: seg.MaxReceived, Expired: true, Tiered: seg.Tiered}
 	if err := s.writeExpired(&own); err != nil {

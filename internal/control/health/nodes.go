@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
@@ -65,7 +66,11 @@ func settings(c *Cluster, f *Findings) {
 		for _, value := range slices.Sorted(maps.Keys(values[key])) {
 			parts = append(parts, fmt.Sprintf("%q on %s", value, strings.Join(values[key][value], ", ")))
 		}
-		f.alarm(alarm.ConfigDiffers, "setting/"+key, "%s should be the same on all nodes, but is %s", key, strings.Join(parts, " and "))
+		text := strings.Join(parts, " and ")
+		if value, replicated := limits.InForce(c.State)[key]; replicated {
+			text += fmt.Sprintf("; %q is in force until they agree", value)
+		}
+		f.alarm(alarm.ConfigDiffers, "setting/"+key, "%s should be the same on all nodes, but is %s", key, text)
 	}
 }
 

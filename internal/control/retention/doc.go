@@ -10,6 +10,7 @@
 //   - A pass begins with rules and groups that a quorum has confirmed, and is cancelled when the rules change.
 //   - After a restore, a recovery or a rollback, rules and groups may be older than the readings. Nothing expires until an
 //     operator has reviewed them.
+//   - A device keeps the retention of its former groups for seven days; see package keeping.
 //   - A shard's readings expire only after its store has followed all earlier deletions. Later deletions cannot divide an
 //     expired hour, because the API refuses them.
 //

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -62,8 +63,8 @@ func Members(ctx context.Context, fleet Fleet, q machine.DeviceQuery) iter.Seq2[
 }
 
 // expiry resolves the groups of the rules.
-func (r Rules) expiry(ctx context.Context, fleet Fleet, now time.Time, delay time.Duration) (*store.Expiry, error) {
-	sensors, groups := names(r)
+func expiry(ctx context.Context, r Rules, fleet Fleet, now time.Time, delay time.Duration) (*store.Expiry, error) {
+	sensors, groups := keeping.Names(r)
 	e := &store.Expiry{Now: now.UnixMicro(), ReceivedBefore: now.Add(-delay).UnixMicro(), Devices: map[string]int{}, Version: xxh3.HashString(r.Text())}
 	schedules := map[string]int{} // by groups
 	scheduleOf := func(in []string) (key string, i int) {

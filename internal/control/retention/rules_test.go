@@ -17,10 +17,12 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+const day = 24 * time.Hour
+
 func days(n int) store.Keep { return store.Keep(time.Duration(n) * day) }
 
 func TestMostSpecificRuleWinsAndThenTheLongest(t *testing.T) {
-	rules := Rules{{}: days(30), {Sensor: "v"}: days(7), {Group: "audit"}: store.Forever, {Group: "lab"}: days(2), {"v", "lab"}: days(1)}
+	rules := Rules{{}: days(30), {Sensor: "v"}: days(7), {Group: "audit"}: store.Forever, {Group: "lab"}: days(2), {Sensor: "v", Group: "lab"}: days(1)}
 	for _, c := range []struct {
 		groups, sensor string
 		want           store.Keep
@@ -36,7 +38,7 @@ func TestMostSpecificRuleWinsAndThenTheLongest(t *testing.T) {
 
 func TestRandomRulesRoundTripAndNeedConfirmationExactlyIfTheyShorten(t *testing.T) {
 	rng, sensors, groups := rand.New(rand.NewPCG(1, 2)), []string{"", "s", `t"`}, []string{"", "a", "b", "c"}
-	draw := func() Selector { return Selector{sensors[rng.IntN(3)], groups[rng.IntN(4)]} }
+	draw := func() Selector { return Selector{Sensor: sensors[rng.IntN(3)], Group: groups[rng.IntN(4)]} }
 	for range 2000 {
 		old := Rules{}
 		for range rng.IntN(8) {

@@ -59,6 +59,8 @@ type Deps struct {
 	Cluster Cluster
 	// Rules returns the document with every change that was acknowledged before the call, or "" while the rules are paused.
 	Rules func(context.Context) (string, error)
+	// Spared, unless nil, returns the devices that are in a period of grace.
+	Spared func(context.Context) (Spared, error)
 	// Outline, unless nil, returns store.Expiry.Outline. It is called after Rules.
 	Outline func() func(series string) store.Outline
 
@@ -137,6 +139,13 @@ func (w *Worker) Run(ctx context.Context, deps Deps) {
 	}
 }
 
+// SetLimit replaces Config.Limit.
+func (w *Worker) SetLimit(limit time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cfg.Limit = limit
+}
+
 // Interrupt ends the running pass and waits for it. Later passes consult Deps.Rules again.
 func (w *Worker) Interrupt() {
 	w.mu.Lock()
@@ -186,9 +195,16 @@ func (w *Worker) pass(ctx context.Context, deps *Deps, now time.Time) error {
 	if err != nil || len(rules) == 0 {
 		return err
 	}
-	e, err := rules.expiry(ctx, deps.Cluster, now, w.cfg.Delay)
+	e, err := expiry(ctx, rules, deps.Cluster, now, w.cfg.Delay)
 	if err != nil {
 		return err
+	}
+	if deps.Spared != nil { // after the current groups, so that no change falls between the two
+		spared, err := deps.Spared(ctx)
+		if err != nil {
+			return err
+		}
+		spared.extend(e, rules)
 	}
 	if deps.Outline != nil {
 		e.Outline = deps.Outline()

@@ -227,7 +227,7 @@ var catalog = []kind{
 	},
 	{
 		code: RetentionHeld, severity: Warning, page: "guides/retention.md#rules",
-		meaning: "Retention rules are paused or wait for a feed consumer.",
+		meaning: "Retention rules are paused, wait for a feed consumer, or spare the readings of regrouped or deleted devices for seven days.",
 	},
 	{
 		code: QuarantineFull, severity: Warning, page: "guides/mapping.md",

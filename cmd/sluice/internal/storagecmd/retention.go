@@ -17,7 +17,7 @@ type RetentionCmd struct {
 	List   retentionListCmd   `cmd:"" role:"viewer" help:"List retention rules."`
 	Set    retentionSetCmd    `cmd:"" role:"admin" help:"Set how long readings are kept before hourly rollups replace them."`
 	Delete retentionDeleteCmd `cmd:"" role:"admin" help:"Delete a retention rule."`
-	Resume retentionResumeCmd `cmd:"" role:"admin" help:"Resume the rules, which a restore or recovery pauses."`
+	Resume retentionResumeCmd `cmd:"" role:"admin" help:"Resume the rules, which a restore or recovery pauses, or end the grace period of regrouped devices."`
 }
 
 type retentionListCmd struct {

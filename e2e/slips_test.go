@@ -1,0 +1,33 @@
+package e2e
+
+import (
+	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
+)
+
+func TestRegroupingKeepsHistoryUntilAnOperatorProceeds(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	n := start(t, quickRetention).Nodes()[0]
+	r := &expiring{t, n}
+	succeeds(t, n, "group", "add", "north", "r0", "r1", "r2")
+	succeeds(t, n, "retention", "set", "--group", "north", "--keep", "forever")
+	succeeds(t, n, "retention", "set", "--sensor", "v", "--keep", "30d", "--confirm")
+	r.publish()
+	succeeds(t, n, "group", "remove", "north", "r0")
+	wants(t, "replaced attributes", shadowHTTP(t, n, "PUT", "/api/v1/devices/r1/attributes", `{"site":"oslo"}`), "200")
+	succeeds(t, n, "device", "delete", "r2", "--confirm")
+	eventuallyPrints(t, n, "retention list", "devices: 3, with 108 readings", "sluice retention resume --confirm")
+
+	succeeds(t, n, "retention", "set", "--sensor", "t", "--keep", "30d", "--confirm")
+	r.awaitReadings("r3", "t", 0) // a pass has followed the changes
+	for _, id := range []string{"r0", "r1", "r2"} {
+		r.awaitReadings(id, "v", 36)
+	}
+	succeeds(t, n, "group", "add", "north", "r0")
+	succeeds(t, n, "retention", "resume", "--confirm")
+	r.awaitReadings("r1", "v", 0)
+	r.awaitReadings("r2", "v", 0)
+	r.awaitReadings("r0", "v", 36)
+}
