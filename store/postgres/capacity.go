@@ -79,10 +79,9 @@ func (db *DB) overloadAlarm(columnstore bool) alarm.Alarm {
 
 // selectBehind reports late readings that have waited too long for their aggregates, or short chunks for their compression.
 const selectBehind = `select coalesce(sluice_oldest_mark() < now() - $1::interval, false) or $2 and exists (
-	select from timescaledb_information.chunks where hypertable_schema = current_schema() and hypertable_name = 'telemetry' and case
-		when range_end - range_start < least($3::interval, '1 day') and range_end > now() - interval '2 days'
-			and greatest(range_end + (range_end - range_start), chunk_creation_time) < now() - $1::interval
-		then not is_compressed or sluice_unordered('telemetry', to_regclass(format('%I.%I', chunk_schema, chunk_name))) end)`
+	select from timescaledb_information.chunks where hypertable_schema = current_schema() and hypertable_name = 'telemetry' and not is_compressed
+		and range_end - range_start < least($3::interval, '1 day') and range_end > now() - interval '2 days'
+		and greatest(range_end + (range_end - range_start), chunk_creation_time) < now() - $1::interval)`
 
 // layoutAlarms reports too few locks for the chunks that the ingest rate needs, and a job that falls behind.
 func (db *DB) layoutAlarms(ctx context.Context, c *conn) (alarms []alarm.Alarm, err error) {
@@ -105,6 +104,7 @@ func (db *DB) layoutAlarms(ctx context.Context, c *conn) (alarms []alarm.Alarm, 
 	if behind {
 		alarms = append(alarms, alarm.Newf(alarm.DatabaseOverloaded, "maintenance",
 			"database: compression or aggregation is more than %.0f hours behind, so the disk fills or the views lack late readings: "+
+				"end dumps and long transactions that have read telemetry_complete, "+
 				"raise maintenance_work_mem and work_mem, use faster cores, or divide the fleet among clusters", maintenanceLagMax.Hours()))
 	}
 	return alarms, nil

@@ -123,9 +123,9 @@ func (db *DB) viewChunk(v aggregateView, h history) time.Duration {
 }
 
 func (db *DB) policies(h history) []policy {
-	list := []policy{compression("telemetry", db.cfg.CompressAfter), retention("telemetry", db.cfg.Retention)}
+	list := []policy{firstCompression("telemetry", db.cfg.CompressAfter), retention("telemetry", db.cfg.Retention)}
 	for _, table := range h.tables {
-		p := compression(table, db.cfg.CompressAfter)
+		p := firstCompression(table, db.cfg.CompressAfter)
 		p.on = p.on && table != tableNames[tableChanges] // see sluice_compress_chunk
 		list = append(list, p)
 	}
@@ -145,6 +145,13 @@ func compression(rel string, after time.Duration) policy {
 		add:    fmt.Sprintf("select add_compression_policy('%s', compress_after => $1::interval)", rel),
 		remove: fmt.Sprintf("select remove_compression_policy('%s')", rel),
 	}
+}
+
+// firstCompression leaves compressed chunks to sluice_compress, because TimescaleDB's policy would sort their batches.
+func firstCompression(table string, after time.Duration) policy {
+	p := compression(table, after)
+	p.config = `{"recompress": false}`
+	return p
 }
 
 // retentionMin is the least after which TimescaleDB drops a chunk: the refresh of the
@@ -244,7 +251,7 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 	})
 }
 
-// ownJobs are the procedures of migrations 022 and 023.
+// ownJobs are the procedures that the migrations create.
 var ownJobs = []policy{{proc: "sluice_compress", rel: "telemetry", on: true}, {proc: "sluice_aggregate", rel: "telemetry", on: true}}
 
 // scheduleMaintenance adds ownJobs, and sets the segments of a table that has just become a hypertable.
@@ -332,8 +339,14 @@ func (p *policy) apply(ctx context.Context, tx pgx.Tx) error {
 	if !p.on {
 		return nil
 	}
-	if _, err := tx.Exec(ctx, p.add, args...); err != nil {
+	var id int32
+	if err := tx.QueryRow(ctx, p.add, args...).Scan(&id); err != nil {
 		return fmt.Errorf("add the job: %w", err)
+	}
+	const configure = `select alter_job(job_id, config => config || $2::text::jsonb) from timescaledb_information.jobs
+		where job_id = $1 and not config @> $2::text::jsonb`
+	if _, err := tx.Exec(ctx, configure, id, cmp.Or(p.config, "{}")); err != nil {
+		return fmt.Errorf("configure the job: %w", err)
 	}
 	return nil
 }

@@ -42,10 +42,11 @@ func (db *DB) snapshot(ctx context.Context, read func(ctx context.Context, c *co
 
 // Compression and decompression move rows to another table and truncate or drop the first. An
 // older snapshot then finds them in neither. It still sees the old row of pg_class, whereas
-// pg_relation_filenode tells the present state.
+// pg_relation_filenode tells the present state. Rows that were deleted instead leave no such trace, but the job renames its fence.
 const (
 	selectConverted = `select array(select oid from pg_class where relnamespace = to_regnamespace('_timescaledb_internal') and relkind = 'r'
-		and relfilenode is distinct from pg_relation_filenode(oid))`
+		and relfilenode is distinct from pg_relation_filenode(oid)), exists (select from pg_class
+		where relname ~ '^sluice_fence_' and relkind = 'r' and relnamespace = to_regnamespace(current_schema()) and to_regclass(quote_ident(relname)) is null)`
 	// The transaction holds a lock on each chunk that it has read.
 	selectWasRead = `select exists (select from pg_locks where pid = pg_backend_pid() and (relation = any($1)
 		or relation in (select relid::oid from _timescaledb_catalog.compression_settings where compress_relid::oid = any($1))))`
@@ -57,13 +58,19 @@ func (db *DB) checkChunks(ctx context.Context, c *conn) error {
 		return nil
 	}
 	var tables []uint32
-	if err := c.QueryRow(ctx, selectConverted).Scan(&tables); err != nil {
+	var fenced bool
+	if err := c.QueryRow(ctx, selectConverted).Scan(&tables, &fenced); err != nil {
 		return fmt.Errorf("look for converted chunks: %w", err)
 	}
 	read := len(tables) > 0
 	if read && db.catalogs().batches {
 		if err := c.QueryRow(ctx, selectWasRead, tables).Scan(&read); err != nil {
 			return fmt.Errorf("look for converted chunks: %w", err)
+		}
+	}
+	if fenced && !read {
+		if err := c.QueryRow(ctx, "select sluice_missed_rows()").Scan(&read); err != nil {
+			return fmt.Errorf("look for rows that were compressed: %w", err)
 		}
 	}
 	if read {

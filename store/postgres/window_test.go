@@ -154,15 +154,15 @@ func TestBatchesAreExactAtEveryStage(t *testing.T) {
 			t.Errorf("%s has %d uncompressed rows, want only the %d of the slow series", table, got, want)
 		}
 	}
-	for _, until := range []int64{start, start + 3*hour, start + 72*hour} { // as written, sorted, merged
+	for _, until := range []int64{start, start + 3*hour, start + 72*hour} {
 		maintain(t, url, until)
 		f.resend(f.batches[2])
 		f.check(url)
 		checkAggregates(t, url)
 		checkUserStatements(t, url)
 	}
-	if n := one[int](t, url, "select count(*) from sluice_chunks() where sluice_unordered(name, chunk)"); n > 0 {
-		t.Errorf("%d chunks are unsorted", n)
+	if n := heapRows(t, url, "telemetry"); n > 0 {
+		t.Errorf("%d rows are uncompressed", n)
 	}
 	if n := one[int](t, url, "select count(*) from show_chunks('telemetry_1m')"); n > 0 {
 		t.Errorf("minutes are materialized in %d chunks", n)
