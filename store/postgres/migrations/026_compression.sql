@@ -221,6 +221,8 @@ declare
     failure text;
     code    text;
 begin
+    call {{ .schema }}.sluice_clean_up_merges();
+    commit;
     perform {{ .schema }}.sluice_set_segments(), {{ .schema }}.sluice_protect();
     delete from {{ .schema }}.sluice_recompressions where compressed < now() - interval '1 day';
     commit;
