@@ -57,6 +57,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 		pc.Cluster, pc.Admit, pc.Mixed = id.ClusterID, choice.Admit, choice.Mixed
 		pc.Upgraded = func() bool { return id.Level() >= feature.Efficiency }
 		pc.BatchesAllowed = func() bool { return id.Level() >= feature.Version11 }
+		pc.MarksAllowed = func() bool { return id.Level() >= feature.Version12 }
 		if err := access.openDatabase(logger, reg, &cfg, pc, sys); err != nil {
 			return stores{}, err
 		}

@@ -16,7 +16,10 @@ import (
 const (
 	// batchRowsMin is the number of rows from which a batch is smaller than they are with their index entries.
 	batchRowsMin = 6
-	// Batches are written only into the short chunks around the present, whose hours lockHours always covers.
+	// windowRowsMin is the number of reporting intervals in a window from which batches need less WAL than rows. Batches are
+	// never joined, so shorter ones would also keep several times the space.
+	windowRowsMin = 24
+	// Batches are written only into the chunks around the present, whose hours lockHours always covers.
 	batchAgeMax   = day
 	batchAheadMax = time.Hour
 
@@ -25,8 +28,8 @@ const (
 	endBatches = "set local timescaledb.enable_direct_compress_copy = off"
 )
 
-// batchPeriod returns the times at which a table takes batches from this writer. Those of the late lane would make the job
-// sort their chunks again and again.
+// batchPeriod returns the times at which a table takes batches from this writer. Those of the late lane would
+// invalidate the aggregates of all devices.
 func (w *writer) batchPeriod(table int) (period gap, ok bool) {
 	now := time.Now()
 	period = gap{now.Add(-batchAgeMax).UnixMicro(), now.Add(batchAheadMax).UnixMicro()}
@@ -40,31 +43,52 @@ func (w *writer) copyTable(ctx context.Context, table int, parts []rowRange) (er
 	if marked {
 		sql = copyMarked
 	}
-	if period, ok := w.batchPeriod(table); ok {
+	period, batched := w.batchPeriod(table)
+	if !marked && !batched {
+		if parts, err = w.copyLate(ctx, parts); err != nil {
+			return err
+		}
+	}
+	if !marked {
+		if err := w.markOld(ctx, parts); err != nil {
+			return err
+		}
+	}
+	if batched {
 		var batches []rowRange
-		batches, parts = divideSeries(parts, table, func(series []telemetry.Row) bool {
-			return len(series) >= batchRowsMin && period.contains(series[0].Time)
+		batches, parts = divideSeries(parts, table, w.layouts[table].Chunk, func(series []telemetry.Row) bool {
+			return period.contains(series[0].Time) && w.db.fillsBatches(len(series), series[len(series)-1].Time-series[0].Time)
 		})
 		sorted := !marked && inBatchOrder(batches)
-		err = w.copyBatches(ctx, sql, &rowReader{parts: batches, marked: marked}, countRows(batches, table), sorted)
-	} else if !marked {
-		parts, err = w.copyLate(ctx, parts)
-	}
-	if err != nil {
-		return err
+		rows := countRows(batches, table)
+		if err := w.copyBatches(ctx, sql, &rowReader{parts: batches, marked: marked}, rows, sorted); err != nil {
+			return err
+		}
+		w.batched[table] += rows
 	}
 	return w.copyFrom(ctx, sql, &rowReader{parts: slices.Clone(parts), marked: marked}, countRows(parts, table))
 }
 
-// divideSeries divides the rows of a table by a decision for each series and hour.
-func divideSeries(parts []rowRange, table int, selects func([]telemetry.Row) bool) (selected, others []rowRange) {
+// fillsBatches reports whether a series with some rows in a span of time is written as a batch. Its interval decides, because
+// a restart or the end of a chunk shortens single windows of all series.
+func (db *DB) fillsBatches(rows int, spanMicros int64) bool {
+	if rows < batchRowsMin {
+		return false
+	}
+	return rows >= windowRowsMin || db.cfg.Columnar == ColumnarAlways || spanMicros/int64(rows-1)*windowRowsMin <= db.cfg.BatchWindow.Microseconds()
+}
+
+func sameSeries(a, b *telemetry.Row) bool { return a.Device == b.Device && a.Sensor == b.Sensor }
+
+// divideSeries divides the rows of a table by a decision for each series and chunk.
+func divideSeries(parts []rowRange, table int, chunk time.Duration, selects func([]telemetry.Row) bool) (selected, others []rowRange) {
 	for _, p := range parts {
 		rows := p.batch.Rows
 		for start, end := p.next, 0; start < p.end; start = end {
 			first := &rows[start]
-			hour := gap{first.Time, first.Time + 1}.widened(hourMicros)
+			period := gap{first.Time, first.Time + 1}.widened(chunk.Microseconds())
 			end = start + 1
-			for end < p.end && rows[end].Device == first.Device && rows[end].Sensor == first.Sensor && hour.contains(rows[end].Time) {
+			for end < p.end && sameSeries(first, &rows[end]) && period.contains(rows[end].Time) {
 				end++
 			}
 			switch series := (rowRange{p.batch, start, end, p.marked}); {
@@ -109,6 +133,7 @@ func (w *writer) copyChanges(ctx context.Context, lo, hi int) error {
 		if err := w.copyBatches(ctx, copyChanges, newChangeReader(batches), len(batches), false); err != nil {
 			return err
 		}
+		w.batched[tableChanges] += len(batches)
 	}
 	return w.copyFrom(ctx, copyChanges, newChangeReader(changes), len(changes))
 }
@@ -153,7 +178,6 @@ func (w *writer) copyBatches(ctx context.Context, sql string, source io.Reader, 
 	if err := w.copyFrom(ctx, sql, source, rows); err != nil {
 		return err // the rollback ends the settings
 	}
-	w.batched += rows
 	_, err := w.exec(ctx, endBatches)
 	return err
 }

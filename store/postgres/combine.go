@@ -39,10 +39,10 @@ type request struct {
 	done  chan error // of capacity 1: the outcome
 	known int        // rows left out of the batch, because the database has equal ones
 
-	window   *window.Flush          // has the rows, if batch is its head
-	deferred bool                   // see UpdateDevices
-	journal  *journaled             // nil: the feed has no consumers
-	tiered   map[telemetry.Row]bool // rows that the tier has, without their flag Again
+	window   *window.Flush // has the rows, if batch is its head
+	deferred bool          // see UpdateDevices
+	journal  *journaled    // nil: the feed has no consumers
+	tiered   tierAnswers
 }
 
 // combiner collects batches of several shards into transactions. It has no

@@ -43,6 +43,10 @@ type Config struct {
 	// BatchesAllowed reports whether all nodes can work with BatchWindow and compressed batches. nil disables both.
 	BatchesAllowed func() bool
 
+	// MarksAllowed reports whether all nodes look for the marks of late readings without a batch window, and accept refresh
+	// policies that the database has limited or paused. nil disables all of that.
+	MarksAllowed func() bool
+
 	// Columnar defaults to ColumnarAuto, which also requires CompressAfter.
 	Columnar ColumnarMode
 

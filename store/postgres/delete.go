@@ -174,6 +174,14 @@ func (db *DB) deleteDevice(ctx context.Context, shard telemetry.ShardID, d *tele
 	if err != nil {
 		return err
 	}
+	if len(materialised) > 0 && db.cfg.KnownInTier != nil {
+		unchecked := rowSet{"sluice_unchecked", rows.condition, rows.args}
+		if err := db.change(ctx, func(ctx context.Context, c *conn, cluster string) error {
+			return unchecked.delete(ctx, c, cluster, &always)
+		}); err != nil {
+			return err
+		}
+	}
 	if err := db.recordDeletion(ctx, tier.OfDevice(d)); err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/store"
@@ -42,29 +41,49 @@ func (w *writer) addHistory(ctx context.Context, parts []rowRange) error {
 	if period.from >= period.to {
 		return nil
 	}
-	var times []int64
-	var devices, sensors []string
-	var values []float64
-	var shards []telemetry.ShardID
-	for p, i := range rowsOf(parts, tableReadings) {
-		if row := &p.batch.Rows[i]; period.contains(row.Time) {
-			times = append(times, row.Time)
-			devices = append(devices, p.batch.Devices[row.Device])
-			sensors = append(sensors, p.batch.Sensors[row.Sensor])
-			values = append(values, row.Value)
-			shards = append(shards, p.batch.Shard)
+	var checked, unchecked historyRows
+	for k, r := range w.requests { // each has one part
+		before := len(checked.times) + len(unchecked.times)
+		for p, i := range rowsOf(parts[k:k+1], tableReadings) {
+			switch row := &p.batch.Rows[i]; {
+			case !period.contains(row.Time):
+			case r.tiered.of(*row) == tierUnknown:
+				unchecked.add(p.batch, row)
+			default:
+				checked.add(p.batch, row)
+			}
+		}
+		if len(checked.times)+len(unchecked.times) > before { // two lanes must not both insert a missing bucket
+			if err := w.lockStored(ctx, r.batch.Shard); err != nil {
+				return err
+			}
 		}
 	}
-	if len(times) == 0 {
-		return nil
-	}
-	for _, shard := range slices.Compact(shards) { // two lanes must not both insert a missing bucket
-		if err := w.lockStored(ctx, shard); err != nil {
-			return err
+	if h := &checked; len(h.times) > 0 {
+		if _, err := w.exec(ctx, "select sluice_add_history($1, $2, $3, $4)", instants(h.times), h.devices, h.sensors, h.values); err != nil {
+			return fmt.Errorf("aggregate history: %w", err)
 		}
 	}
-	if _, err := w.exec(ctx, "select sluice_add_history($1, $2, $3, $4)", instants(times), devices, sensors, values); err != nil {
-		return fmt.Errorf("aggregate history: %w", err)
+	if h := &unchecked; len(h.times) > 0 {
+		if _, err := w.exec(ctx, insertUnchecked, h.shards, instants(h.times), h.devices, h.sensors, h.values, instants(h.received)); err != nil {
+			return fmt.Errorf("defer the aggregation of history: %w", err)
+		}
 	}
 	return nil
+}
+
+// historyRows are readings as the arrays of a statement.
+type historyRows struct {
+	shards, times, received []int64
+	devices, sensors        []string
+	values                  []float64
+}
+
+func (h *historyRows) add(b *telemetry.Batch, row *telemetry.Row) {
+	h.shards = append(h.shards, int64(b.Shard))
+	h.times = append(h.times, row.Time)
+	h.received = append(h.received, row.Received)
+	h.devices = append(h.devices, b.Devices[row.Device])
+	h.sensors = append(h.sensors, b.Sensors[row.Sensor])
+	h.values = append(h.values, row.Value)
 }

@@ -97,6 +97,14 @@ func (j *job) state(known time.Duration) (state, text string) {
 	return "", ""
 }
 
+// pausedBySluice reports whether sluice_schedule_minutes has paused the job.
+func (j *job) pausedBySluice(ctx context.Context, c *conn) (paused bool, err error) {
+	if !j.Scheduled && j.Proc == refreshProc && j.Rel == aggregateViews[0].Name {
+		err = c.QueryRow(ctx, "select minutes_paused from sluice_refresh").Scan(&paused)
+	}
+	return paused, err
+}
+
 // monitor is the keeper's memory between two checks.
 type monitor struct {
 	checked     time.Time
@@ -198,6 +206,12 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 		j := &jobs[i]
 		if firstSeen[j.ID] = m.firstSeen[j.ID]; firstSeen[j.ID].IsZero() || j.Late != nil || j.Started != nil {
 			firstSeen[j.ID] = now
+		}
+		if paused, err := j.pausedBySluice(ctx, c); err != nil {
+			return alarms, err
+		} else if paused {
+			delete(firstSeen, j.ID)
+			continue
 		}
 		state, text := j.state(now.Sub(firstSeen[j.ID]))
 		counts[state]++

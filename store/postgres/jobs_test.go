@@ -224,7 +224,7 @@ func TestSchedulerAndFailingJobAreNoticed(t *testing.T) {
 	eventually(t, "no alarm is left", alarms(""))
 }
 
-// A dump holds a share lock on every table while compression and retention are due.
+// A dump holds a share lock on every table while compression and retention are due. The two policies can also deadlock with each other.
 func TestJobsBesideADumpDoNotBlockQueries(t *testing.T) {
 	admin, url := owned(t)
 	cfg := config(url)
@@ -246,7 +246,7 @@ func TestJobsBesideADumpDoNotBlockQueries(t *testing.T) {
 		if got, _ := read(t, db, 5, all("sensor-00001")); !samePoints(got, points("sensor-00001", expired, old)) {
 			t.Fatalf("%d readings", len(got))
 		}
-		return one[int64](t, url, "select count(*) from timescaledb_information.job_errors where proc_name = 'policy_retention' and sqlerrcode = '55P03'") > 0 &&
+		return one[int64](t, url, "select count(*) from timescaledb_information.job_errors where proc_name = 'policy_retention' and sqlerrcode in ('55P03', '40P01')") > 0 &&
 			(!canDelete || one[int64](t, url, "select count(*) from timescaledb_information.chunks where hypertable_name = 'telemetry' and is_compressed") > 0)
 	})
 }

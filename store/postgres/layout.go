@@ -32,7 +32,8 @@ type layouts [tableCount]tableLayout
 // adapter makes the layouts follow the ingest rate.
 type adapter struct {
 	current atomic.Pointer[layouts]
-	written [tableCount]atomic.Int64 // rows that have not been reported to the database
+	written [tableCount]atomic.Int64 // uncompressed rows that have not been reported to the database
+	batched [tableCount]atomic.Bool  // batches were written since that report, which lets the rate fall
 
 	mu      sync.Mutex // held during a pass
 	applied time.Time  // of the last attempt to set a layout
@@ -59,7 +60,9 @@ func (db *DB) FlushInterval() time.Duration { return 0 }
 func (db *DB) SharesReads() bool { return false }
 
 const selectLayouts = `select l.name, l.rate, l.chunk_max, case when d.hypertable_name is null then '0' else least(l.chunk, l.chunk_max) end,
-		l.columnar, l.columnar_since, l.unsafe_chunks, current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / $1
+		l.columnar, l.seconds > 600, (select large_fleet from sluice_refresh),
+		(select has_schema_privilege(relowner, '_timescaledb_internal', 'create') from pg_class where oid = 'telemetry'::regclass), l.unsafe_chunks,
+		current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / $1
 	from sluice_layout l
 	left join timescaledb_information.dimensions d on (d.hypertable_schema, d.hypertable_name, d.column_name) = (current_schema(), l.name, l.time_column)
 	order by l.name collate "C"`
@@ -112,8 +115,8 @@ func (db *DB) adapt(ctx context.Context, c *conn) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, name := range tableNames {
-		if rows := a.written[i].Swap(0); rows > 0 {
-			if err := c.execCommitted(ctx, "select sluice_count_rows($1, $2), set_config('synchronous_commit', 'off', true)", name, rows); err != nil {
+		if rows := a.written[i].Swap(0); a.batched[i].Swap(false) || rows > 0 {
+			if err := c.execCommitted(ctx, "select sluice_count_uncompressed($1, $2), set_config('synchronous_commit', 'off', true)", name, rows); err != nil {
 				return fmt.Errorf("report the ingest rate: %w", err)
 			}
 		}
@@ -122,6 +125,7 @@ func (db *DB) adapt(ctx context.Context, c *conn) error {
 	if err != nil || !db.upgraded() { // nodes of earlier releases would reset the chunk interval
 		return err
 	}
+	err = db.noteLargeFleet(ctx, c, &all[tableReadings])
 	due, changed := time.Since(a.applied) >= cutEvery, false
 	for i := range all {
 		t := &all[i]
@@ -140,7 +144,7 @@ func (db *DB) adapt(ctx context.Context, c *conn) error {
 		}
 	}
 	if !changed {
-		return nil
+		return err
 	}
 	a.applied, a.failed = time.Now(), err != nil
 	_, failed := db.loadLayouts(ctx, c)
@@ -148,7 +152,7 @@ func (db *DB) adapt(ctx context.Context, c *conn) error {
 }
 
 func setChunk(ctx context.Context, c *conn, t *tableLayout, chunk time.Duration) error {
-	const set = "select sluice_set_layout($1, make_interval(secs => $2), false, $3), set_config('synchronous_commit', 'local', true)"
+	const set = "select sluice_set_chunk($1, make_interval(secs => $2), $3), set_config('synchronous_commit', 'local', true)"
 	if err := c.execCommitted(ctx, set, t.Name, chunk.Seconds(), chunk < t.ChunkMax && c.timescale >= releaseSplit); err != nil {
 		return fmt.Errorf("change the layout of %s: %w", t.Name, err)
 	}

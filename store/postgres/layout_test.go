@@ -21,11 +21,14 @@ func TestChunksFollowTheRate(t *testing.T) {
 		table tableLayout
 		want  time.Duration
 	}{
-		"small fleet":       {tableLayout{Rate: 100, merges: true}, week},
-		"medium fleet":      {tableLayout{Rate: 1000, merges: true}, day},
-		"large fleet":       {tableLayout{Rate: 40_000, merges: true}, time.Hour},
-		"older TimescaleDB": {tableLayout{Rate: 400_000}, day},
-		"no locks are left": {tableLayout{Rate: 40_000, merges: true, crowded: true}, week},
+		"small fleet":                   {tableLayout{Rate: 100, merges: true}, week},
+		"medium fleet":                  {tableLayout{Rate: 1000, merges: true}, day},
+		"large fleet":                   {tableLayout{Rate: 40_000, merges: true}, time.Hour},
+		"batches":                       {tableLayout{Name: "telemetry", merges: true, batches: true, windowed: true}, day},
+		"batches and many rows":         {tableLayout{Name: "telemetry", Rate: 40_000, merges: true, batches: true, windowed: true}, time.Hour},
+		"attributes at an unknown rate": {tableLayout{Name: "device_changes", merges: true, batches: true, windowed: true}, time.Hour},
+		"older TimescaleDB":             {tableLayout{Rate: 400_000}, day},
+		"no locks are left":             {tableLayout{Rate: 40_000, merges: true, crowded: true}, week},
 	} {
 		c.table.ChunkMax = week
 		if got := c.table.plannedChunk(); got != c.want {
@@ -58,6 +61,7 @@ func TestOverloadIsToldFromCatchingUp(t *testing.T) {
 func adaptive(url string) Config {
 	cfg := config(url)
 	cfg.CompressAfter, cfg.Upgraded = 7*day, func() bool { return true }
+	cfg.MarksAllowed = cfg.Upgraded
 	return cfg
 }
 
@@ -133,6 +137,12 @@ func ownedDatabase(t *testing.T) string {
 	})
 	ask[int](t, url, "grant create on schema public to columnar_owner")
 	return asRole(t, url, "columnar_owner")
+}
+
+// asAdmin returns the superuser's URL of an ownedDatabase.
+func asAdmin(t *testing.T, url string) string {
+	t.Helper()
+	return server(t).URL(one[string](t, url, "select current_database()::text"))
 }
 
 var ownerRoles sync.Once

@@ -23,14 +23,16 @@ var chunkLengths = []time.Duration{time.Hour, 3 * time.Hour, 6 * time.Hour, 12 *
 
 // tableLayout is a row of sluice_layout, with the facts that its plan depends on.
 type tableLayout struct {
-	Name          string
-	Rate          float64 // rows per second, see sluice_count_rows
-	ChunkMax      time.Duration
-	Chunk         time.Duration // 0 if the table is not a hypertable
-	Columnar      bool          // the table gets compressed batches
-	ColumnarSince *time.Time    // nil if the table has never had batches
-	UnsafeChunks  int           // see sluice_protect
-	ChunksMax     int           // that a query can lock
+	Name         string
+	Rate         float64 // uncompressed rows per second, see sluice_count_uncompressed
+	ChunkMax     time.Duration
+	Chunk        time.Duration // 0 if the table is not a hypertable
+	Columnar     bool          // the table gets compressed batches
+	Measured     bool          // Rate covers more than 15 minutes
+	LargeFleet   bool          // see noteLargeFleet
+	Indexable    bool          // the owner has the privilege that sluice_index_batches needs
+	UnsafeChunks int           // see sluice_protect
+	ChunksMax    int           // that a query can lock
 
 	batches  bool   // this node wants Columnar
 	obstacle string // to batches, if the configuration asks for them
@@ -46,7 +48,8 @@ func (t *tableLayout) idealChunk() time.Duration {
 	if t.merges {
 		ideal = time.Hour
 	}
-	if t.batches && t.windowed { // every window adds an index entry for each series, and so rewrites the chunk's whole index
+	// Texts and attributes mostly stay rows, and a single batch would keep a long chunk of them from being cut.
+	if t.batches && t.windowed && !t.Measured && t.Name != tableNames[tableReadings] {
 		return min(ideal, t.ChunkMax)
 	}
 	for _, length := range append(slices.Clone(chunkLengths), t.ChunkMax) {

@@ -22,6 +22,10 @@ func (db *DB) Notices() (notices []string) {
 		notices = append(notices, "database: queries are slower while compressed chunks have text outside their segments: "+
 			"see sluice_layout.unsafe_chunks, and \"Conversion\" in docs/guides/database.md")
 	}
+	if t := &db.layouts()[tableReadings]; t.batches && !t.Indexable {
+		notices = append(notices, "database: queries of all devices are slower, because batches cannot be indexed by time: "+
+			"as a superuser, GRANT CREATE ON SCHEMA _timescaledb_internal to the owner of the tables")
+	}
 	for _, text := range db.obstacles() {
 		notices = append(notices, "database: "+text)
 	}

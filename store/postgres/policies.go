@@ -84,6 +84,7 @@ type history struct {
 	keepMinutes bool          // see migration 012
 	longChunk   time.Duration // length of the chunk of minutes in use, if it is from before that migration
 	complete    time.Duration // how far back no readings have been dropped by an earlier retention; 0: all the way
+	rule        time.Duration // the shortest retention rule so far; 0: none
 	release     release
 	minutesUsed bool     // by a continuous aggregate of a user
 	tables      []string // the hypertables other than telemetry
@@ -95,7 +96,7 @@ const selectHistory = `select keep_minutes, coalesce(now() - greatest(expired_be
 	where a.view_schema = current_schema() and a.view_name = $1 and now() between c.range_start and c.range_end and c.range_end - c.range_start > $2), '0'),
 	exists (select from timescaledb_information.continuous_aggregates a join timescaledb_information.continuous_aggregates own
 		on (own.hypertable_schema, own.hypertable_name) = (a.materialization_hypertable_schema, a.materialization_hypertable_name)
-		where a.view_schema = current_schema() and a.view_name = $1)
+		where a.view_schema = current_schema() and a.view_name = $1), coalesce((select prepared_rule from sluice_refresh), '0')
 	from ` + versionTable
 
 // keepsView is how long an aggregate is kept, 0 for ever. Minutes expire by default only where
@@ -202,7 +203,7 @@ func (db *DB) refreshEnd(v aggregateView) time.Duration {
 func (db *DB) refreshStart(v aggregateView, h history) time.Duration {
 	keep := time.Duration(0)
 	// In whole hours, so that nodes which start together agree.
-	for _, d := range []time.Duration{db.cfg.Retention, db.cfg.LocalRetention, db.keepsView(v, h), h.complete.Truncate(time.Hour)} {
+	for _, d := range []time.Duration{db.cfg.Retention, db.cfg.LocalRetention, db.keepsView(v, h), h.rule, h.complete.Truncate(time.Hour)} {
 		if d > 0 && (keep == 0 || d < keep) {
 			keep = max(d, retentionMin)
 		}
@@ -210,13 +211,17 @@ func (db *DB) refreshStart(v aggregateView, h history) time.Duration {
 	return keep - min(keep/4, day)
 }
 
+// beginPolicies takes the lock, and makes TimescaleDB's functions visible if the search_path has only Sluice's schema.
+const beginPolicies = `select pg_advisory_xact_lock($1), set_config('search_path', current_setting('search_path') || ', ' || extnamespace::regnamespace, true)
+	from pg_extension where extname = 'timescaledb'`
+
 // applyPolicies makes TimescaleDB's jobs what the configuration says, under a
 // lock, so that nodes that start together do not make them twice.
 func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error {
 	ctx, cancel := db.bounded(ctx)
 	defer cancel()
 	return pgx.BeginTxFunc(ctx, c.Conn, c.transaction(pgx.TxOptions{IsoLevel: pgx.ReadCommitted}), func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, "select pg_advisory_xact_lock($1)", int64(partitionLock)); err != nil {
+		if _, err := tx.Exec(ctx, beginPolicies, int64(partitionLock)); err != nil {
 			return err
 		}
 		tables, err := db.applyChunks(ctx, tx)
@@ -227,8 +232,11 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 			return fmt.Errorf("record which readings have expired: %w", err)
 		}
 		h := history{release: c.timescale, tables: tables}
-		if err := tx.QueryRow(ctx, selectHistory, aggregateViews[0].Name, max(db.cfg.Chunk, day)).Scan(&h.keepMinutes, &h.complete, &h.longChunk, &h.minutesUsed); err != nil {
+		if err := tx.QueryRow(ctx, selectHistory, aggregateViews[0].Name, max(db.cfg.Chunk, day)).Scan(&h.keepMinutes, &h.complete, &h.longChunk, &h.minutesUsed, &h.rule); err != nil {
 			return fmt.Errorf("inspect aggregates: %w", err)
+		}
+		if _, err := tx.Exec(ctx, "update sluice_refresh set minutes_optional = $1 where minutes_optional <> $1", db.minutesOptional(h)); err != nil {
+			return fmt.Errorf("record whether minutes must be stored: %w", err)
 		}
 		if err := db.applyJobSettings(ctx, tx, c.timescale); err != nil {
 			return err
@@ -257,7 +265,7 @@ var ownJobs = []policy{{proc: "sluice_compress", rel: "telemetry", on: true}, {p
 // scheduleMaintenance adds ownJobs, and sets the segments of a table that has just become a hypertable.
 const scheduleMaintenance = `select add_job(name::regproc, '1 minute', fixed_schedule => false) from unnest(array['sluice_compress', 'sluice_aggregate']) name
 	where not exists (select from timescaledb_information.jobs where proc_schema = current_schema() and proc_name = name);
-	select sluice_set_segments()`
+	select sluice_set_segments(), sluice_schedule_minutes()`
 
 // applyChunks applies Config.Chunk to all hypertables, and lists those other than telemetry.
 func (db *DB) applyChunks(ctx context.Context, tx pgx.Tx) (others []string, err error) {

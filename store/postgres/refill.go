@@ -99,7 +99,7 @@ func (w *writer) checksChanges(b *telemetry.Batch) bool {
 func mayBeThere(r telemetry.Row) bool { return r.Again }
 
 // missing is a batch without what the tables have of it; all: not only of what was sent again.
-func (w *writer) missing(ctx context.Context, b *telemetry.Batch, all bool, tiered map[telemetry.Row]bool) (*telemetry.Batch, error) {
+func (w *writer) missing(ctx context.Context, b *telemetry.Batch, all bool, tiered tierAnswers) (*telemetry.Batch, error) {
 	rest := *b
 	rest.Rows = nil
 	var from []int // where the rows were
@@ -109,8 +109,7 @@ func (w *writer) missing(ctx context.Context, b *telemetry.Batch, all bool, tier
 			return nil, err
 		}
 		for i, known := range there {
-			row := b.Rows[lo+i]
-			if row.Again = false; !known && !tiered[row] {
+			if !known && tiered.of(b.Rows[lo+i]) != tierHas {
 				rest.Rows, from = append(rest.Rows, b.Rows[lo+i]), append(from, lo+i)
 			}
 		}

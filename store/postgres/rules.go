@@ -23,6 +23,9 @@ const (
 // ones. It may be repeated. All deletions must have been followed: a rollup cannot be taken apart again.
 func (db *DB) ApplyRules(ctx context.Context, e *store.Expiry) (rows uint64, err error) {
 	materialised, err := db.materialised(ctx)
+	if err == nil {
+		err = db.prepareRules(ctx, e)
+	}
 	from := int64(timeMin)
 	if err == nil {
 		from, err = db.completeFrom(ctx, e.Now)

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -133,4 +134,19 @@ func TestShortChunksMoveToTheTierByDay(t *testing.T) {
 	if left := one[int](t, url, "select count(*) from telemetry"); len(periods) != 2 || left > 0 {
 		t.Errorf("two days are %d periods, and %d rows are left", len(periods), left)
 	}
+}
+
+func TestOwnSchemaGetsAllJobs(t *testing.T) {
+	t.Parallel()
+	url := native(t)
+	session(t, url, "create table devices (id int)", "create schema iot",
+		"alter database "+one[string](t, url, "select current_database()::text")+" set search_path = iot")
+	f, _ := batchedHours(t, url)
+	if alarms := alarmsAt(t, f.db, &monitor{}, time.Now()); strings.Contains(alarms, "missing") {
+		t.Fatal(alarms)
+	}
+	for _, id := range ask[string](t, url, "select job_id::text from timescaledb_information.jobs where job_id >= 1000") {
+		session(t, url, "set search_path = pg_catalog", "call public.run_job("+id+")")
+	}
+	f.check(url)
 }

@@ -44,7 +44,7 @@ const holesMax = 16
 func (db *DB) newStretch(q store.Aggregate) stretch {
 	aggregates := db.hasAggregates()
 	s := stretch{from: max(q.From, timeMin), to: min(q.To, timeMax), catalogs: db.catalogs(), expired: timeMin}
-	s.stale = db.layouts()[tableReadings].ColumnarSince != nil || db.cfg.BatchWindow > 0
+	s.stale = db.adapter.current.Load() != nil
 	if db.cfg.Retention > 0 {
 		s.expired = clock.Micros(time.Now().Add(-db.cfg.Retention))
 	}

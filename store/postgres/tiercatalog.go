@@ -190,9 +190,25 @@ func spareTiered(ctx context.Context, c *conn, span gap) (gap, error) {
 	return gap{from.UnixMicro(), span.to}, err
 }
 
-// tieredRows returns the rows of a batch that the tier has. If it cannot tell, they are stored, and the next export omits them.
-func (db *DB) tieredRows(ctx context.Context, b *telemetry.Batch) map[telemetry.Row]bool {
-	const timeout = 15 * time.Second
+// tierAnswer says whether the tier has a row.
+type tierAnswer uint8
+
+const (
+	tierLacks tierAnswer = iota
+	tierHas
+	tierUnknown // see unchecked.go
+)
+
+// tierAnswers has rows without their flag Again.
+type tierAnswers map[telemetry.Row]tierAnswer
+
+func (a tierAnswers) of(row telemetry.Row) tierAnswer {
+	row.Again = false
+	return a[row]
+}
+
+// tieredRows looks for those rows of a batch in the tier that may be there.
+func (db *DB) tieredRows(ctx context.Context, b *telemetry.Batch) tierAnswers {
 	local := clock.Micros(time.Now().Add(-db.cfg.LocalRetention))
 	used := db.cfg.KnownInTier != nil && (db.cfg.LocalRetention > 0 || db.lastTier().catalog.Enabled())
 	if !used || !slices.ContainsFunc(b.Rows, func(r telemetry.Row) bool { return r.Time < local }) {
@@ -208,21 +224,32 @@ func (db *DB) tieredRows(ctx context.Context, b *telemetry.Batch) map[telemetry.
 	if len(old.Rows) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var known []bool
-	err := db.addTierDeletions(ctx, old)
-	if err == nil {
-		known, err = db.cfg.KnownInTier(ctx, old)
-	}
+	known, err := db.askTier(ctx, old)
 	if err != nil {
 		db.logger.Warn("cannot check the tier for resent readings", "shard", b.Shard, "err", err)
 	}
-	found := map[telemetry.Row]bool{}
-	for i, there := range known {
-		if there {
-			found[old.Rows[i]] = true
+	answers := tierAnswers{}
+	for i, row := range old.Rows {
+		switch {
+		case i < len(known) && known[i]:
+			answers[row] = tierHas
+		case err != nil:
+			answers[row] = tierUnknown
+		default:
+			answers[row] = tierLacks
 		}
 	}
-	return found
+	return answers
+}
+
+// askTier reports which rows of a batch the tier has.
+func (db *DB) askTier(ctx context.Context, b *telemetry.Batch) ([]bool, error) {
+	const timeout = 15 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	rows := &telemetry.Batch{Devices: b.Devices, Sensors: b.Sensors, Deleted: b.Deleted, Rows: b.Rows} // the tier is that of shard 0
+	if err := db.addTierDeletions(ctx, rows); err != nil {
+		return nil, err
+	}
+	return db.cfg.KnownInTier(ctx, rows)
 }

@@ -61,6 +61,11 @@ func (w *writer) putWindow(ctx context.Context, f *window.Flush) error {
 	if err != nil {
 		return err
 	}
+	if w.parts.batched[tableReadings] > 0 { // the window that creates a table of batches is its only writer
+		if _, err := w.exec(ctx, "select sluice_index_batches(now())"); err != nil {
+			return fmt.Errorf("index batches: %w", err)
+		}
+	}
 	_, err = w.exec(ctx, fmt.Sprintf(setWindowLimits, cfg.LockTimeout.Milliseconds(), cfg.IdleTimeout.Milliseconds()))
 	return err
 }
@@ -105,6 +110,6 @@ func (w *writer) putOrSift(ctx context.Context) error {
 		return err
 	}
 	w.careful = true
-	w.batched = 0
+	clear(w.batched[:])
 	return w.putAll(ctx)
 }

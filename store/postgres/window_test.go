@@ -259,7 +259,7 @@ func TestCustomTablesGetRowsAndANotice(t *testing.T) {
 func TestOnlyOrderedSeriesSkipTheSortOfTheServer(t *testing.T) {
 	b := fleet(1, 0, 1, 3, 10, hour0+hour-7_000_000)
 	divide := func() (batches, others []rowRange) {
-		return divideSeries([]rowRange{{b, 0, len(b.Rows), nil}}, tableReadings, func(rows []telemetry.Row) bool { return len(rows) >= batchRowsMin })
+		return divideSeries([]rowRange{{b, 0, len(b.Rows), nil}}, tableReadings, time.Hour, func(rows []telemetry.Row) bool { return len(rows) >= batchRowsMin })
 	}
 	batches, others := divide()
 	if in, out := countRows(batches, tableReadings), countRows(others, tableReadings); in != 12*7 || out != 12*3 || !inBatchOrder(batches) {
@@ -296,4 +296,42 @@ func TestCompletenessNeedsEveryShard(t *testing.T) {
 	check("after a merge of the shards", note(0, 1, 400, 7), 400)
 	ask[int](t, url, "update flush_watermarks set last_index = 0")
 	check("after a loss of rows", nil, 0)
+}
+
+func TestOnlyFrequentSeriesBecomeBatches(t *testing.T) {
+	for _, c := range []struct {
+		window, interval time.Duration
+		rows             int
+		want             bool
+	}{
+		{15 * time.Minute, 10 * time.Second, 79, true},
+		{15 * time.Minute, 10 * time.Second, 7, true}, // a shortened window
+		{15 * time.Minute, 10 * time.Second, 3, false},
+		{15 * time.Minute, time.Minute, 13, false},
+		{time.Hour, time.Minute, 52, true},
+	} {
+		db := &DB{cfg: Config{BatchWindow: c.window}}
+		if got := db.fillsBatches(c.rows, int64(c.rows-1)*c.interval.Microseconds()); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+func TestBatchesGetIndexedDailyChunksBesideOlderNodes(t *testing.T) {
+	t.Parallel()
+	url := ownedDatabase(t)
+	f := &flushes{t: t, db: openOne(t, windowed(url))}
+	if notices := strings.Join(f.db.Notices(), "\n"); !strings.Contains(notices, "GRANT CREATE") {
+		t.Errorf("notices without the privilege: %q", notices)
+	}
+	session(t, asAdmin(t, url), "grant create on schema _timescaledb_internal to columnar_owner")
+	f.db.followRate()
+	session(t, url, "select sluice_count_rows('telemetry', 100000000), sluice_set_layout('telemetry', '1 hour', false, true)")
+	f.addWindow(messages(batchRowsMin, store.HourOf(time.Now().UnixMicro())+minute)...)
+	f.db.followRate()
+	const layout = `select concat_ws(', ', rate, upper(period) - lower(period), (select count(brin) from sluice_batch_tables('epoch')))
+		from sluice_layout join sluice_chunks() using (name) where name = 'telemetry'`
+	if got := one[string](t, url, layout); got != "0, 1 day, 1" {
+		t.Errorf("rate, chunk and indexes: got %q, want 0, 1 day, 1", got)
+	}
 }

@@ -116,9 +116,9 @@ type writer struct {
 	letters   []letter
 	messages  []refusedMessage // that letters refer to
 	layouts   *layouts
-	batched   int   // rows written as compressed batches
-	parts     tally // of a window
-	room      *room // of a hypertable; nil until a reading is far from the present
+	batched   [tableCount]int // rows written as compressed batches
+	parts     tally           // of a window
+	room      *room           // of a hypertable; nil until a reading is far from the present
 }
 
 func newWriter(db *DB, cluster string, group []*request, careful bool) *writer {

@@ -98,8 +98,9 @@ func (j *job) discardUnlisted(ctx context.Context) error {
 
 // addPeriods moves the chunks that are older than the local retention, by reading time and by receipt.
 func (j *job) addPeriods(ctx context.Context) (failed error) {
+	failed = j.Database.AggregateUnchecked(ctx) // a failure delays only the periods of those readings
 	if j.cfg.LocalRetention == 0 {
-		return nil
+		return failed
 	}
 	periods, err := j.Database.EndedPeriods(ctx, j.ago(0))
 	if err != nil {

@@ -160,7 +160,11 @@ begin
                 where to_regclass(format('%I.%I', chunk_schema, chunk_name)) = c.chunk) then '{decompress, convert}'
         end
         when v.name is not null then '{convert}'
-        when age is null or upper(c.period) > ended then null
+        when age is null then null
+        -- A chunk with batches cannot be cut short if many rows follow, as when the batch window is turned off.
+        when upper(c.period) > ended then case
+            when c.compressed and pg_relation_size(c.chunk) > 2 ^ 33 and (r.compressed > now() - interval '1 hour') is not true then '{compress}'::text[]
+        end
         -- History is being imported. Compression would block the import, and slow down the aggregation.
         when c.name = 'telemetry' and exists (select from sluice_stale_hours h
             where h.invalidated and h.hour >= lower(c.period) and h.hour < upper(c.period)) then null
@@ -222,6 +226,10 @@ declare
     code    text;
 begin
     call {{ .schema }}.sluice_clean_up_merges();
+    commit;
+    perform {{ .schema }}.sluice_index_batches('-infinity');
+    commit;
+    perform {{ .schema }}.sluice_summarize_batches();
     commit;
     perform {{ .schema }}.sluice_set_segments(), {{ .schema }}.sluice_protect();
     delete from {{ .schema }}.sluice_recompressions where compressed < now() - interval '1 day';
