@@ -213,6 +213,11 @@ bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a loc
 		COST_DEVICES=$(or $(DEVICES),100000) COST_INTERVAL=$(or $(INTERVAL),10s) COST_DURATION=$(or $(DURATION),1h) COST_WINDOW=$(or $(WINDOW),15m) \
 		COST_SHARDS=$(or $(SHARDS),24) $(GO) test -count 1 -parallel 3 -timeout 0 -run TestDatabaseCost
 
+.PHONY: bench-layout
+bench-layout: ## CPU, WAL, disk and read times of TimescaleDB's layouts, beside those of 1.1 and a plain hypertable (DATABASE=superuser's URL; ONLY=ADay, TheIndex or Rows; DEVICES=1000)
+	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
+	@TEST_DATABASE_URL='$(DATABASE)' LAYOUT_DEVICES=$(DEVICES) $(GO) test -run '^$$' -bench 'LayoutOf$(ONLY)' -benchtime 1x -timeout 0 ./store/postgres
+
 bench-connections: ## 500,000 clients on one node over an in-memory listener, without sockets; needs 4 GiB of memory (CLIENTS=100000)
 	$(GO) test -run '^$$' -bench InMemoryConnections -benchtime $(or $(CLIENTS),500000)x -timeout 30m ./node
 

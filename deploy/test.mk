@@ -1,7 +1,7 @@
 # The test suites: CONTRIBUTING.md.
 
 .PHONY: check test test-all test-extended test-deps test-unit test-e2e test-e2e-main test-e2e-extended test-deferred
-.PHONY: test-race test-race-all test-stress test-database test-deploy
+.PHONY: test-race test-race-all test-stress test-database test-jobs test-deploy
 
 # Property tests are reproducible. RAPID_SEED=0 draws a new seed for each test.
 export RAPID_SEED ?= 1
@@ -96,6 +96,10 @@ test-database: ## the tests of store/postgres against your own server (DATABASE=
 	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
 	@deploy/test-deps.sh main
 	@TEST_DATABASE_URL='$(DATABASE)' $(GO) test -count 1 -timeout 30m ./store/postgres
+
+test-jobs: ## interrupt TimescaleDB's scheduled jobs by readers, dumps and a crash; takes up to 8 minutes (TIMESCALE=directory of its PostgreSQL programs; SEED=1)
+	@test -n '$(TIMESCALE)' || { echo "TIMESCALE is not set" >&2; exit 2; }
+	@JOBS_TIMESCALE='$(TIMESCALE)' JOBS_SEED=$(or $(SEED),1) $(GO) test -count 1 -v -timeout 40m -run ScheduledJobs ./store/postgres
 
 test-deploy: test-kubernetes test-terraform test-compose ## check the Helm chart, Terraform and compose.yaml, including one installation in real pods
 

@@ -199,13 +199,16 @@ func (c *costRun) jobs() []string {
 	}
 	const period = `, now() - interval '1 day', now() + interval '2 hours', options => '{"buckets_per_batch": 0}')`
 	list := []string{"call sluice_compress" + until(time.Hour), "call sluice_aggregate" + until(time.Hour)}
-	if c.cfg.BatchWindow == 0 {
+	paused := c.number("select count(to_regclass('sluice_refresh'))") > 0 && c.number("select minutes_paused::int from sluice_refresh") > 0
+	if c.cfg.BatchWindow == 0 && !paused {
 		list = append(list, "call refresh_continuous_aggregate('telemetry_1m'"+period)
 	}
+	// A chunk without rows is left alone, because compress_chunk would sort its batches.
 	return append(list,
 		"call refresh_continuous_aggregate('telemetry_1h'"+period,
 		"call sluice_compress"+until(72*time.Hour),
-		"select compress_chunk(c) from unnest('{telemetry, device_changes, telemetry_1m}'::regclass[]) t, show_chunks(t) c")
+		"select compress_chunk(c) from unnest('{telemetry, device_changes, telemetry_1m}'::regclass[]) t, show_chunks(t) c "+
+			"where _timescaledb_functions.chunk_status(c) & 9 <> 1")
 }
 
 // watchDisk samples the size of the database, and that with temporary files, until its result is called.

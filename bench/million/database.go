@@ -118,7 +118,7 @@ func (r *run) countInDatabase(ctx context.Context, a *Audit) error {
 		return fmt.Errorf("%d messages are not in the database yet", a.Ledger.Pending)
 	}
 	t := &Tables{}
-	const count = "select (select count(*) from telemetry), (select count(*) from devices), (select count(*) from device_changes)"
+	const count = "select (select count(*) from telemetry where device_id not like 'past-%'), (select count(*) from devices), (select count(*) from device_changes)"
 	if err := r.db.query(ctx, count, &t.Readings, &t.Devices, &t.Changes); err != nil {
 		return fmt.Errorf("count rows: %w", err)
 	}

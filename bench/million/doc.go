@@ -8,6 +8,7 @@
 //   - the steady phase, in which cost, latency and queues are measured
 //   - faults under the same load: all connections are dropped; the database, if any, restarts; a node is killed and later started again; all nodes are
 //     killed and started. Killed means SIGKILL, so the page cache survives; package faults has disks that lose it
+//   - with TimescaleDB, during both: the scheduled jobs process some past hours, and a SQL client queries every second
 //   - the verdict: the ledger against the acknowledgements, and the rows of a sample against what was generated
 //   - with a database, instead of the reference: a bare COPY into the same table
 //

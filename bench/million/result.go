@@ -11,6 +11,7 @@ type Result struct {
 	Reference  *Steady       `json:"reference"`
 	CostRatio  float64       `json:"cpu_over_reference,omitempty"`
 	BareCopy   *BareCopy     `json:"bare_copy,omitempty"`
+	Jobs       *Jobs         `json:"database_jobs,omitempty"`
 	Recoveries []Recovery    `json:"recoveries"`
 	MemoryPeak int64         `json:"resident_bytes_peak"` // of all nodes together, in any phase
 	Audit      *Audit        `json:"audit"`

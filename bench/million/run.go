@@ -94,7 +94,8 @@ type run struct {
 	cluster   *devcluster.Cluster
 	clients   []*client.Client // of each node
 	fleet     *fleet
-	db        *database // nil with the embedded store
+	db        *database   // nil with the embedded store
+	reader    *jobsReader // nil without TimescaleDB, and before the steady phase
 
 	processes sync.Mutex // over starting, killing and the process ids
 
@@ -160,6 +161,9 @@ func (r *run) with(ctx context.Context, s shape, do func(context.Context) error)
 		wg.Go(func() { r.poll(ctx) })
 		err = do(ctx)
 	}
+	if r.reader != nil {
+		r.reader.stop()
+	}
 	return cmp.Or(context.Cause(ctx), err)
 }
 
@@ -211,6 +215,9 @@ func (r *run) scenario(ctx context.Context, res *Result) (err error) {
 	if res.Steady, err = r.steady(ctx, r.cfg.Duration); err == nil {
 		err = r.faults(ctx, res)
 	}
+	if err == nil {
+		res.Jobs, err = r.finishJobs(ctx)
+	}
 	if err != nil && !errors.Is(err, errPatience) {
 		return err
 	}
@@ -227,6 +234,9 @@ func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 		}
 	}
 	if err := sleep(ctx, time.Until(r.fleet.start.Add(r.cfg.BatchWindow))); err != nil {
+		return nil, err
+	}
+	if err := r.startJobs(ctx); err != nil {
 		return nil, err
 	}
 	dbBefore, err := r.databaseWork(ctx)

@@ -22,6 +22,9 @@ func (r *Result) judge(stopped error) {
 			r.Checks = append(r.Checks, t.check())
 		}
 	}
+	if r.Jobs != nil {
+		r.Checks = append(r.Checks, r.Jobs.check())
+	}
 	if r.Steady != nil {
 		steady := slices.DeleteFunc(slices.Clone(r.Series), func(s Second) bool { return s.Phase != phaseSteady })
 		r.Checks = append(r.Checks, checkLateness(steady), checkBacklog(steady, r.Config.sawtooth()))

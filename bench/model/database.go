@@ -121,7 +121,7 @@ func (r *run) startDatabase(context.Context, int) error {
 	return r.server.Restart()
 }
 
-// sortChunks compresses, sorts and merges all chunks under load, without waiting for their end.
+// sortChunks compresses and merges all chunks under load, without waiting for their end.
 func (r *run) sortChunks(ctx context.Context, _ int) error {
 	return r.retry(ctx, func(ctx context.Context) error {
 		return r.exec(ctx, `call sluice_compress(0, '{"until": "infinity"}')`)

@@ -127,6 +127,9 @@ begin
     end if;
     -- The database has this setting too, but a restored dump has lost it.
     perform set_config('timescaledb.compress_truncate_behaviour', 'truncate_or_delete', true) where sluice_timescale_version() >= '{2,27}';
+    -- Beside a batch window, rows belong to slow series. A query of an hour would decompress most of their day.
+    perform set_config('timescaledb.compression_batch_size_limit', '120', true) from sluice_layout
+    where name = target and name = 'telemetry' and columnar and upper(period) - lower(period) between '2 hours' and '24 hours';
     perform {{ .extension }}.compress_chunk(chunk);
     if devices is not null then
         execute 'insert into device_changes overriding system value table sluice_long_changes';
