@@ -42,7 +42,7 @@ func (f *finder) objectsOfBatch() objectFilter {
 }
 
 // findInTier searches objects for a flush. A failure is returned only if they have rollups, with which queries could not
-// recognize a duplicate.
+// recognize a duplicate, or if they belong to a database, whose aggregates would count it.
 func (f *finder) findInTier(ctx context.Context, objects []Segment) error {
 	if len(objects) == 0 {
 		return nil
@@ -53,6 +53,9 @@ func (f *finder) findInTier(ctx context.Context, objects []Segment) error {
 	}
 	began := time.Now()
 	if at, ok := s.objects.resume.Load(shard); ok && began.Before(at.(time.Time)) {
+		if s.cfg.Tier.Only {
+			return errors.New("the tier has failed recently")
+		}
 		return nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, tierLookupTimeout)
@@ -62,6 +65,9 @@ func (f *finder) findInTier(ctx context.Context, objects []Segment) error {
 		return err
 	}
 	s.objects.resume.Store(shard, time.Now().Add(tierLookupRest*time.Since(began)))
+	if s.cfg.Tier.Only {
+		return err
+	}
 	s.log.Warn("cannot check the tier for resent readings: the feed may repeat them", "shard", shard, "err", err)
 	return nil
 }

@@ -16,9 +16,12 @@ import (
 const (
 	// batchRowsMin is the number of rows from which a batch is smaller than they are with their index entries.
 	batchRowsMin = 6
-	// windowRowsMin is the number of reporting intervals in a window from which batches need less WAL than rows. Batches are
-	// never joined, so shorter ones would also keep several times the space.
+	// windowRowsMin is the number of reporting intervals in a window from which batches count as long. Batches are never
+	// joined, so shorter ones keep several times the space of compressed rows. In a daily chunk, they also need more WAL.
 	windowRowsMin = 24
+	// shortBatchRate is the rate of slower series from which they get batches all the same. Rows take about twice the CPU time,
+	// which could then overload the server.
+	shortBatchRate = 20_000
 	// Batches are written only into the chunks around the present, whose hours lockHours always covers.
 	batchAgeMax   = day
 	batchAheadMax = time.Hour
@@ -57,25 +60,27 @@ func (w *writer) copyTable(ctx context.Context, table int, parts []rowRange) (er
 	if batched {
 		var batches []rowRange
 		batches, parts = divideSeries(parts, table, w.layouts[table].Chunk, func(series []telemetry.Row) bool {
-			return period.contains(series[0].Time) && w.db.fillsBatches(len(series), series[len(series)-1].Time-series[0].Time)
+			if !period.contains(series[0].Time) {
+				return false
+			}
+			long := w.db.fillsBatches(len(series), series[len(series)-1].Time-series[0].Time)
+			if long {
+				w.frequent[table] += len(series)
+			}
+			return len(series) >= batchRowsMin && (long || w.db.cfg.Columnar == ColumnarAlways || w.layouts[table].MeanRate >= shortBatchRate)
 		})
 		sorted := !marked && inBatchOrder(batches)
-		rows := countRows(batches, table)
-		if err := w.copyBatches(ctx, sql, &rowReader{parts: batches, marked: marked}, rows, sorted); err != nil {
+		if err := w.copyBatches(ctx, sql, &rowReader{parts: batches, marked: marked}, countRows(batches, table), sorted); err != nil {
 			return err
 		}
-		w.batched[table] += rows
 	}
 	return w.copyFrom(ctx, sql, &rowReader{parts: slices.Clone(parts), marked: marked}, countRows(parts, table))
 }
 
-// fillsBatches reports whether a series with some rows in a span of time is written as a batch. Its interval decides, because
+// fillsBatches reports whether a series with some rows in a span of time has long batches. Its interval decides, because
 // a restart or the end of a chunk shortens single windows of all series.
 func (db *DB) fillsBatches(rows int, spanMicros int64) bool {
-	if rows < batchRowsMin {
-		return false
-	}
-	return rows >= windowRowsMin || db.cfg.Columnar == ColumnarAlways || spanMicros/int64(rows-1)*windowRowsMin <= db.cfg.BatchWindow.Microseconds()
+	return rows >= windowRowsMin || rows > 1 && spanMicros > 0 && spanMicros/int64(rows-1)*windowRowsMin <= db.cfg.BatchWindow.Microseconds()
 }
 
 func sameSeries(a, b *telemetry.Row) bool { return a.Device == b.Device && a.Sensor == b.Sensor }
@@ -133,7 +138,6 @@ func (w *writer) copyChanges(ctx context.Context, lo, hi int) error {
 		if err := w.copyBatches(ctx, copyChanges, newChangeReader(batches), len(batches), false); err != nil {
 			return err
 		}
-		w.batched[tableChanges] += len(batches)
 	}
 	return w.copyFrom(ctx, copyChanges, newChangeReader(changes), len(changes))
 }
@@ -178,6 +182,7 @@ func (w *writer) copyBatches(ctx context.Context, sql string, source io.Reader, 
 	if err := w.copyFrom(ctx, sql, source, rows); err != nil {
 		return err // the rollback ends the settings
 	}
+	w.batched += rows
 	_, err := w.exec(ctx, endBatches)
 	return err
 }

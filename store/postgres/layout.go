@@ -32,7 +32,7 @@ type layouts [tableCount]tableLayout
 // adapter makes the layouts follow the ingest rate.
 type adapter struct {
 	current atomic.Pointer[layouts]
-	written [tableCount]atomic.Int64 // uncompressed rows that have not been reported to the database
+	written [tableCount]atomic.Int64 // rows that have not been reported to the database
 	batched [tableCount]atomic.Bool  // batches were written since that report, which lets the rate fall
 
 	mu      sync.Mutex // held during a pass
@@ -59,7 +59,7 @@ func (db *DB) FlushInterval() time.Duration { return 0 }
 // Deprecated: every shard reads the segments of its own devices.
 func (db *DB) SharesReads() bool { return false }
 
-const selectLayouts = `select l.name, l.rate, l.chunk_max, case when d.hypertable_name is null then '0' else least(l.chunk, l.chunk_max) end,
+const selectLayouts = `select l.name, l.rate, l.rows / greatest(l.seconds, 300), l.chunk_max, case when d.hypertable_name is null then '0' else least(l.chunk, l.chunk_max) end,
 		l.columnar, l.seconds > 600, (select large_fleet from sluice_refresh),
 		(select has_schema_privilege(relowner, '_timescaledb_internal', 'create') from pg_class where oid = 'telemetry'::regclass), l.unsafe_chunks,
 		current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / $1
@@ -116,7 +116,7 @@ func (db *DB) adapt(ctx context.Context, c *conn) error {
 	defer a.mu.Unlock()
 	for i, name := range tableNames {
 		if rows := a.written[i].Swap(0); a.batched[i].Swap(false) || rows > 0 {
-			if err := c.execCommitted(ctx, "select sluice_count_uncompressed($1, $2), set_config('synchronous_commit', 'off', true)", name, rows); err != nil {
+			if err := c.execCommitted(ctx, "select sluice_count_rows($1, $2), set_config('synchronous_commit', 'off', true)", name, rows); err != nil {
 				return fmt.Errorf("report the ingest rate: %w", err)
 			}
 		}

@@ -146,10 +146,11 @@ func BenchmarkLayoutOfADay(b *testing.B) {
 		{time.Minute, time.Hour, 150, schemaOfVersion11, true},
 		{time.Minute, day, 150, schemaVersion, false},
 		{time.Minute, time.Hour, 150, schemaVersion, false},
+		{time.Minute, time.Hour, 150, schemaVersion, true},
 		{15 * time.Minute, time.Hour, 500, schemaOfVersion11, false},
 		{15 * time.Minute, day, 500, schemaVersion, false},
 	} {
-		b.Run(fmt.Sprintf("interval=%v/schema=%d/chunk=%v", c.interval, c.schema, c.chunk), func(b *testing.B) {
+		b.Run(fmt.Sprintf("interval=%v/schema=%d/chunk=%v/batches=%t", c.interval, c.schema, c.chunk, c.batches), func(b *testing.B) {
 			m := newMeter(b, c.schema, c.chunk)
 			n := c.devices * 4 * int(day/c.interval)
 			m.cost("write", n, func() { m.windows(c.devices, c.interval, c.batches) })

@@ -8,18 +8,19 @@ import (
 
 // tally counts the contents of a transaction, which are reported after its commit.
 type tally struct {
-	rows        int
-	batched     [tableCount]int
-	live        [tableCount]int // late rows do not fill the current chunk
-	letters     map[string]int  // by kind
-	firstLetter letter
+	rows, batched int
+	live          [tableCount]int // late rows do not fill the current chunk
+	frequent      [tableCount]int // see writer
+	letters       map[string]int  // by kind
+	firstLetter   letter
 }
 
 // add counts the batches that a writer has put.
 func (t *tally) add(w *writer) {
 	t.rows += w.rows
-	for table, rows := range w.batched {
-		t.batched[table] += rows
+	t.batched += w.batched
+	for table, rows := range w.frequent {
+		t.frequent[table] += rows
 	}
 	for _, r := range w.requests {
 		if b := r.batch; b.Lane != telemetry.LaneLate {
@@ -59,16 +60,15 @@ func (db *DB) committed(w *writer, took time.Duration) {
 
 func (db *DB) report(t *tally) {
 	for table, rows := range t.live {
-		if db.layouts()[table].Indexable { // otherwise only short chunks keep a query of an hour from reading the day
-			rows = max(0, rows-t.batched[table])
+		// Without an index, only short chunks keep a query of an hour from reading the batches of a day.
+		if t.frequent[table] > 0 && db.layouts()[table].Indexable {
+			rows = max(0, rows-t.frequent[table])
+			db.adapter.batched[table].Store(true)
 		}
 		db.adapter.written[table].Add(int64(rows))
-		if t.batched[table] > 0 {
-			db.adapter.batched[table].Store(true)
-			db.m.columnarRows.Add(float64(t.batched[table]))
-		}
 	}
 	db.m.writeRows.Add(float64(t.rows - t.letters[kindReading]))
+	db.m.columnarRows.Add(float64(t.batched))
 	if t.rows > 0 {
 		db.m.copyRows.Observe(float64(t.rows))
 	}

@@ -61,7 +61,7 @@ func (w *writer) putWindow(ctx context.Context, f *window.Flush) error {
 	if err != nil {
 		return err
 	}
-	if w.parts.batched[tableReadings] > 0 { // the window that creates a table of batches is its only writer
+	if w.parts.batched > 0 { // the window that creates a table of batches is its only writer
 		if _, err := w.exec(ctx, "select sluice_index_batches(now())"); err != nil {
 			return fmt.Errorf("index batches: %w", err)
 		}
@@ -110,6 +110,7 @@ func (w *writer) putOrSift(ctx context.Context) error {
 		return err
 	}
 	w.careful = true
-	clear(w.batched[:])
+	w.batched = 0
+	clear(w.frequent[:])
 	return w.putAll(ctx)
 }

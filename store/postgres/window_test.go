@@ -298,7 +298,7 @@ func TestCompletenessNeedsEveryShard(t *testing.T) {
 	check("after a loss of rows", nil, 0)
 }
 
-func TestOnlyFrequentSeriesBecomeBatches(t *testing.T) {
+func TestIntervalDecidesWhetherBatchesAreLong(t *testing.T) {
 	for _, c := range []struct {
 		window, interval time.Duration
 		rows             int
@@ -306,7 +306,7 @@ func TestOnlyFrequentSeriesBecomeBatches(t *testing.T) {
 	}{
 		{15 * time.Minute, 10 * time.Second, 79, true},
 		{15 * time.Minute, 10 * time.Second, 7, true}, // a shortened window
-		{15 * time.Minute, 10 * time.Second, 3, false},
+		{15 * time.Minute, 10 * time.Second, 1, false},
 		{15 * time.Minute, time.Minute, 13, false},
 		{time.Hour, time.Minute, 52, true},
 	} {
@@ -326,12 +326,32 @@ func TestBatchesGetIndexedDailyChunksBesideOlderNodes(t *testing.T) {
 	}
 	session(t, asAdmin(t, url), "grant create on schema _timescaledb_internal to columnar_owner")
 	f.db.followRate()
-	session(t, url, "select sluice_count_rows('telemetry', 100000000), sluice_set_layout('telemetry', '1 hour', false, true)")
+	session(t, url, "select sluice_set_layout('telemetry', '1 hour', false, true)")
 	f.addWindow(messages(batchRowsMin, store.HourOf(time.Now().UnixMicro())+minute)...)
 	f.db.followRate()
 	const layout = `select concat_ws(', ', rate, upper(period) - lower(period), (select count(brin) from sluice_batch_tables('epoch')))
 		from sluice_layout join sluice_chunks() using (name) where name = 'telemetry'`
 	if got := one[string](t, url, layout); got != "0, 1 day, 1" {
 		t.Errorf("rate, chunk and indexes: got %q, want 0, 1 day, 1", got)
+	}
+}
+
+func TestSlowSeriesGetBatchesOnlyAtHighRates(t *testing.T) {
+	t.Parallel()
+	url := native(t)
+	f := &flushes{t: t, db: openOne(t, windowed(url))}
+	start := store.HourOf(time.Now().UnixMicro()) - hour
+	for i, rate := range []int{0, 2 * shortBatchRate} {
+		ask[int](t, url, "update sluice_layout set rows = 900 * $1::int, seconds = 900", rate)
+		f.db.followRate()
+		var list []*telemetry.Batch
+		for m := range int64(10) {
+			list = append(list, fleet(5, 0, 0, 5, 1, start+(int64(i)*10+m)*minute))
+		}
+		f.addWindow(list...)
+		noticed := strings.Contains(strings.Join(f.db.Notices(), " "), "raise store.batch_window")
+		if n := heapRows(t, url, "telemetry"); n != 200 || noticed != (rate > 0) {
+			t.Errorf("rate %d: %d uncompressed rows, want the first 200; notice: %t", rate, n, noticed)
+		}
 	}
 }

@@ -116,7 +116,8 @@ type writer struct {
 	letters   []letter
 	messages  []refusedMessage // that letters refer to
 	layouts   *layouts
-	batched   [tableCount]int // rows written as compressed batches
+	frequent  [tableCount]int // rows of series that have long batches
+	batched   int             // rows written as compressed batches
 	parts     tally           // of a window
 	room      *room           // of a hypertable; nil until a reading is far from the present
 }

@@ -117,3 +117,14 @@ func TestRowsBesideBatchesAreCompressedWithoutLossOrResidue(t *testing.T) {
 		return one[int](t, url, "select max(pg_total_relation_size(c)) from show_chunks('telemetry') c") < 100_000
 	})
 }
+
+func TestJobRestoresTheLockTimeoutOfItsOwner(t *testing.T) {
+	t.Parallel()
+	url := ownedDatabase(t)
+	openOne(t, adaptive(url))
+	session(t, url, "alter role current_user in database "+one[string](t, url, "select current_database()::text")+" reset all")
+	session(t, url, "call sluice_compress(1, null)")
+	if got := one[string](t, url, "show lock_timeout"); got != jobLockTimeout {
+		t.Errorf("got %s, want %s", got, jobLockTimeout)
+	}
+}

@@ -213,6 +213,15 @@ exception when lock_not_available or deadlock_detected or serialization_failure 
 end
 $body$;
 
+-- Sets the lock timeout of TimescaleDB's policies, as jobsettings.go does at a start. A restored dump has lost it.
+create or replace function sluice_restore_lock_timeout() returns void language plpgsql as $body$
+begin
+    if (select source = 'default' from pg_catalog.pg_settings where name = 'lock_timeout') then
+        execute format('alter role current_user in database %I set lock_timeout = %L', current_database(), '3s');
+    end if;
+end
+$body$;
+
 -- The job. Live readings are up to ten minutes old, so a period has ended once the database is complete up to 15 minutes after it.
 -- A shard that is stuck delays that by at most two hours. A run ends after ten minutes, so that a long conversion does not
 -- delay new chunks. With {"until": TIME}, it processes all chunks that end by that time.
@@ -228,6 +237,7 @@ declare
     failure text;
     code    text;
 begin
+    perform {{ .schema }}.sluice_restore_lock_timeout() where job > 0;
     call {{ .schema }}.sluice_clean_up_merges();
     commit;
     perform {{ .schema }}.sluice_index_batches('-infinity');

@@ -1,32 +1,22 @@
--- Daily chunks for compressed batches. Only uncompressed rows count towards the rate that shortens chunks.
+-- Daily chunks for compressed batches. Series that fill long batches do not count towards the rate that shortens chunks.
 
 set local search_path to {{ .schema }};
 
 {{ if .columnstore -}}
-update sluice_layout set rate = 0, rows = 0 where name = 'telemetry' and columnar;
-
-create or replace function sluice_set_batches(target text, batches boolean) returns void
-language sql security definer set search_path = {{ .schema }}, pg_temp as $body$
-    select sluice_require_writer();
-    update sluice_layout set rate = 0, rows = 0 where name = target and name = 'telemetry' and batches and not columnar;
-    update sluice_layout set columnar = batches, columnar_since = coalesce(columnar_since, now() - interval '1 day') where name = target;
-$body$;
-
--- Adds the uncompressed rows that a node has written since its last call. The rate is the highest mean of 15 minutes, and
+-- Adds the rows that a node has written since its last call. The rate is the highest mean of 15 minutes, and
 -- halves every day, so that a night or an outage does not change the layout. A short burst counts as if it had been spread
--- over the 15 minutes. A window writes all its rows in a burst.
-create or replace function sluice_count_uncompressed(target text, written bigint) returns void
+-- over the 15 minutes.
+create or replace function sluice_count_rows(target text, written bigint) returns void
 language plpgsql security definer set search_path = {{ .schema }}, pg_temp as $body$
 declare
     period constant float8 := 900;
+    burst  constant float8 := 300000;
     l       sluice_layout;
-    burst   float8;
     elapsed float8;
     kept    float8;
 begin
     perform sluice_require_writer();
     select * into strict l from sluice_layout where name = target for update;
-    burst := case when l.columnar then 3000000 else 300000 end;
     elapsed := greatest(0, coalesce(extract(epoch from clock_timestamp() - l.counted), 5));
     kept := exp(-least(elapsed / period, 100));
     l.rows := l.rows * kept + written;
@@ -60,12 +50,7 @@ begin
 end
 $body$;
 
--- Nodes of earlier releases call these two functions. With batches, they would count all rows and ask for hourly chunks.
-create or replace function sluice_count_rows(target text, written bigint) returns void
-language sql set search_path = {{ .schema }}, pg_temp as $body$
-    select sluice_count_uncompressed(target, written) from sluice_layout where name = target and not columnar;
-$body$;
-
+-- Nodes of earlier releases call this function. With batches, they would keep asking for hourly chunks.
 create or replace function sluice_set_layout(target text, length interval, batches boolean, cut boolean) returns void
 language sql set search_path = {{ .schema }}, pg_temp as $body$
     select sluice_set_chunk(target, length, cut) from sluice_layout where name = target and not columnar and not batches;
