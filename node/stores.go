@@ -55,6 +55,10 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 	case agreement.InDatabase:
 		pc := databaseConfig(&cfg)
 		pc.Cluster, pc.Admit, pc.Mixed = id.ClusterID, choice.Admit, choice.Mixed
+		pc.LimitsInForce = func() (postgres.Limits, bool) {
+			values, known := inForce.Current()
+			return postgres.Limits(values), known
+		}
 		pc.Upgraded = func() bool { return id.Level() >= feature.Efficiency }
 		pc.BatchesAllowed = func() bool { return id.Level() >= feature.Version11 }
 		pc.MarksAllowed = func() bool { return id.Level() >= feature.Version12 }

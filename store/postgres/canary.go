@@ -136,7 +136,7 @@ func (db *DB) compare(ctx context.Context, c *conn, l layout, now time.Time) (th
 // keeps is how long readings are certain to stay, 0 for ever. With migrations by somebody else,
 // only the job knows.
 func (db *DB) keeps(ctx context.Context, c *conn, l layout) (time.Duration, error) {
-	keep := db.cfg.Retention
+	keep := db.Retention()
 	if l != layoutHypertable {
 		return keep, nil
 	}

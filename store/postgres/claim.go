@@ -255,7 +255,7 @@ func (t *claiming) distrustEmptied(ctx context.Context) error {
 		if plan := lineage.Reconcile(t.log, t.own, map[string]lineage.Record{cluster: r}); len(plan.Ancestors) == 0 {
 			continue // not needed by this claim
 		}
-		gone, err := t.db.readingsGone(ctx, t.conn, cluster, t.log.Now, t.db.cfg.Retention)
+		gone, err := t.db.readingsGone(ctx, t.conn, cluster, t.log.Now, t.db.Retention())
 		if err != nil {
 			return err
 		}

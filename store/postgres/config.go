@@ -40,6 +40,10 @@ type Config struct {
 	// telemetry_1m is materialized only if MinuteRetention is set.
 	BatchWindow time.Duration
 
+	// LimitsInForce, unless nil, replaces the three retentions. Until it reports true, the DB deletes nothing by them and does not
+	// change TimescaleDB's jobs.
+	LimitsInForce func() (Limits, bool)
+
 	// BatchesAllowed reports whether all nodes can work with BatchWindow and compressed batches. nil disables both.
 	BatchesAllowed func() bool
 

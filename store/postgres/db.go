@@ -72,6 +72,9 @@ type DB struct {
 	nextWatch   time.Time // the keeper's: when it next checks that telemetry has its readings
 	monitor     monitor   // the keeper's
 
+	inForce       atomic.Pointer[Limits] // see currentLimits
+	policiesStale bool                   // the keeper's: the limits have changed since it configured the jobs
+
 	canaryOff atomic.Bool // set by tests that check the canary with a clock of their own
 }
 
@@ -179,9 +182,6 @@ func (db *DB) hasAggregates() bool {
 	return db.aggregates
 }
 
-// Retention is how long readings are kept, by their own time; 0 is for ever.
-func (db *DB) Retention() time.Duration { return db.cfg.Retention }
-
 // join makes a call's context end when the DB is closed.
 func (db *DB) join(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -222,8 +222,10 @@ func (db *DB) keep() {
 				return
 			case <-db.wake:
 				db.readmit()
+				db.followLimits()
 			case <-tick.C:
 				db.readmit()
+				db.followLimits()
 				db.probe()
 				db.followRate()
 				db.maintain(time.Now())
@@ -239,6 +241,7 @@ func (db *DB) keep() {
 		case <-time.After(pause):
 		}
 		pause = retry.Next(pause, retryMin, retryMax)
+		db.loadLimits()
 		if err := db.prepare(db.ctx); err != nil && db.ctx.Err() == nil {
 			db.m.connectErrors.Inc()
 			_ = db.unready(err) // it has logged it; waiting callers get it
@@ -246,7 +249,7 @@ func (db *DB) keep() {
 	}
 }
 
-// Readmit makes the DB ask Config.Admit again, because its answer may have changed.
+// Readmit makes the DB ask Config.Admit and Config.LimitsInForce again, because their answers may have changed.
 func (db *DB) Readmit() {
 	select {
 	case db.wake <- struct{}{}:

@@ -108,11 +108,12 @@ const expiredLogEvery = time.Minute
 // countExpired reports the readings of a committed batch that the retention is about to drop. They
 // cannot be aggregated first: a refresh would replace the buckets of all devices for that time.
 func (db *DB) countExpired(b *telemetry.Batch) {
-	if db.cfg.Retention == 0 {
+	keep := db.certainLimits().Readings
+	if keep == 0 {
 		return
 	}
 	now, n, device := time.Now(), 0, ""
-	before := clock.Micros(now.Add(-db.cfg.Retention))
+	before := clock.Micros(now.Add(-keep))
 	for i := range b.Rows {
 		if b.Rows[i].Time < before {
 			n, device = n+1, b.Devices[b.Rows[i].Device]

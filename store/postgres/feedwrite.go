@@ -108,7 +108,7 @@ func (w *writer) writeJournal(ctx context.Context) error {
 // TrimFeed implements tail.Journal.
 func (db *DB) TrimFeed(ctx context.Context, shard telemetry.ShardID, upTo, read uint64, keep time.Duration) error {
 	err := db.change(ctx, func(ctx context.Context, c *conn, cluster string) error {
-		_, err := c.Exec(ctx, trimJournal, cluster, int64(db.cfg.Namespace), int64(shard), int64(upTo), int64(read), keep.Microseconds(), db.cfg.Retention.Microseconds())
+		_, err := c.Exec(ctx, trimJournal, cluster, int64(db.cfg.Namespace), int64(shard), int64(upTo), int64(read), keep.Microseconds(), db.certainLimits().Readings.Microseconds())
 		return err
 	})
 	if err != nil {

@@ -27,7 +27,8 @@ func (db *DB) historyPeriod(now time.Time) gap {
 	} else if horizon := db.lastTier().catalog.Horizon; horizon > 0 {
 		period.to = horizon
 	}
-	for _, keep := range []time.Duration{db.cfg.Retention, db.cfg.AggregateRetention} {
+	limits := db.certainLimits()
+	for _, keep := range []time.Duration{limits.Readings, limits.Aggregates} {
 		if keep > 0 {
 			period.from = max(period.from, store.HourOf(now.Add(-keep).UnixMicro()))
 		}

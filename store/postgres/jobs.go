@@ -132,7 +132,7 @@ func (db *DB) AlarmDetails() []alarm.Alarm {
 
 // checkTimescale updates the alarms now and then. It is the keeper's.
 func (db *DB) checkTimescale(now time.Time) {
-	if now.Sub(db.monitor.checked) < monitorEvery {
+	if now.Sub(db.monitor.checked) < monitorEvery || !db.limitsKnown() {
 		return
 	}
 	var alarms []alarm.Alarm

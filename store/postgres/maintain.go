@@ -17,7 +17,7 @@ const (
 // plain table, and after the chunks of a TimescaleDB that has no jobs for them (its Apache
 // edition). It is the keeper's.
 func (db *DB) maintain(now time.Time) {
-	if now.Sub(db.maintained) < maintainEvery {
+	if now.Sub(db.maintained) < maintainEvery || !db.limitsKnown() {
 		return
 	}
 	db.maintained = now
@@ -26,8 +26,8 @@ func (db *DB) maintain(now time.Time) {
 	db.mu.Unlock()
 	if ours {
 		err := db.lookAfterPartitions(db.ctx, now)
-		if err == nil && db.cfg.Retention > 0 && !db.Hypertable() {
-			err = db.expireWide(db.ctx, now.Add(-db.cfg.Retention))
+		if err == nil && db.Retention() > 0 && !db.Hypertable() {
+			err = db.expireWide(db.ctx, now.Add(-db.Retention()))
 		}
 		if err != nil && db.ctx.Err() == nil {
 			db.logger.Warn("partition or chunk maintenance failed, retrying", "err", explain(err), "in", maintainEvery)
@@ -56,7 +56,7 @@ func (db *DB) expireMarked(ctx context.Context, now time.Time) error {
 
 // expire calls an SQL function that deletes expired rows until none are left.
 func (db *DB) expire(ctx context.Context, function string, now time.Time) (err error) {
-	if db.cfg.Retention == 0 {
+	if db.Retention() == 0 {
 		return nil
 	}
 	c, err := db.acquire(ctx, db.reads)
@@ -66,10 +66,10 @@ func (db *DB) expire(ctx context.Context, function string, now time.Time) (err e
 	defer func() { db.release(c, db.reads, err) }()
 	for gone := expireMax; gone == expireMax; {
 		bounded, cancel := db.bounded(ctx)
-		err := c.QueryRow(bounded, "select "+function+"($1, $2)", now.Add(-db.cfg.Retention), expireMax).Scan(&gone)
+		err := c.QueryRow(bounded, "select "+function+"($1, $2)", now.Add(-db.Retention()), expireMax).Scan(&gone)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("remove rows older than %v: %w", db.cfg.Retention, err)
+			return fmt.Errorf("remove rows older than %v: %w", db.Retention(), err)
 		}
 	}
 	return nil
@@ -87,22 +87,22 @@ func (db *DB) lookAfterPartitions(ctx context.Context, now time.Time) (err error
 	if partitioned {
 		err = db.ensurePartitions(ctx, c, nil)
 	}
-	if err != nil || db.cfg.Retention == 0 {
+	if err != nil || db.Retention() == 0 {
 		return err
 	}
 	for {
 		bounded, cancel := db.bounded(ctx)
 		var gone *string
-		err := c.QueryRow(bounded, "select telemetry_expire($1)", now.Add(-db.cfg.Retention)).Scan(&gone)
+		err := c.QueryRow(bounded, "select telemetry_expire($1)", now.Add(-db.Retention())).Scan(&gone)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("drop readings older than %v: %w", db.cfg.Retention, err)
+			return fmt.Errorf("drop readings older than %v: %w", db.Retention(), err)
 		}
 		if gone == nil {
 			return nil
 		}
 		db.m.partitionsDropped.Inc()
-		db.logger.Info("dropped readings past their retention", "partition", *gone, "retention", db.cfg.Retention)
+		db.logger.Info("dropped readings past their retention", "partition", *gone, "retention", db.Retention())
 		if partitioned {
 			if err := db.partitions.load(ctx, c); err != nil {
 				return err

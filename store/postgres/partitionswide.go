@@ -58,7 +58,7 @@ func (db *DB) expireWide(ctx context.Context, cutoff time.Time) error {
 	all := rowSet{"telemetry", "true", nil}
 	err := db.eachSpan(ctx, all, expired, all.delete)
 	if err != nil {
-		return fmt.Errorf("delete readings older than %v: %w", db.cfg.Retention, err)
+		return fmt.Errorf("delete readings older than %v: %w", db.Retention(), err)
 	}
 	return nil
 }

@@ -103,10 +103,10 @@ const selectHistory = `select keep_minutes, coalesce(now() - greatest(expired_be
 // they can be computed again from the readings.
 func (db *DB) keepsView(v aggregateView, h history) time.Duration {
 	if v.Step != time.Minute {
-		return db.cfg.AggregateRetention
+		return db.currentLimits().Aggregates
 	}
-	keep := cmp.Or(db.cfg.MinuteRetention, db.cfg.AggregateRetention)
-	if keep == 0 && db.cfg.Retention == 0 && !h.keepMinutes {
+	keep := cmp.Or(db.currentLimits().Minutes, db.currentLimits().Aggregates)
+	if keep == 0 && db.Retention() == 0 && !h.keepMinutes {
 		return minuteRetentionDefault
 	}
 	return keep
@@ -124,7 +124,7 @@ func (db *DB) viewChunk(v aggregateView, h history) time.Duration {
 }
 
 func (db *DB) policies(h history) []policy {
-	list := []policy{firstCompression("telemetry", db.cfg.CompressAfter), retention("telemetry", db.cfg.Retention)}
+	list := []policy{firstCompression("telemetry", db.cfg.CompressAfter), retention("telemetry", db.Retention())}
 	for _, table := range h.tables {
 		p := firstCompression(table, db.cfg.CompressAfter)
 		p.on = p.on && table != tableNames[tableChanges] // see sluice_compress_chunk
@@ -178,7 +178,7 @@ func (db *DB) refresh(v aggregateView, h history) policy {
 		config = fmt.Sprintf(`{"buckets_per_batch": %d}`, day/v.Step)
 		batches = fmt.Sprintf(", buckets_per_batch => %d, max_batches_per_execution => 0", day/v.Step)
 	}
-	materialized := v.Step != time.Minute || db.cfg.BatchWindow == 0 || db.cfg.MinuteRetention > 0 || h.minutesUsed
+	materialized := v.Step != time.Minute || db.cfg.BatchWindow == 0 || db.currentLimits().Minutes > 0 || h.minutesUsed
 	return policy{
 		proc: refreshProc, rel: v.Name, every: every, on: materialized, config: config,
 		want: []setting{{"end_offset", db.refreshEnd(v)}, {"start_offset", db.refreshStart(v, h)}},
@@ -203,7 +203,7 @@ func (db *DB) refreshEnd(v aggregateView) time.Duration {
 func (db *DB) refreshStart(v aggregateView, h history) time.Duration {
 	keep := time.Duration(0)
 	// In whole hours, so that nodes which start together agree.
-	for _, d := range []time.Duration{db.cfg.Retention, db.cfg.LocalRetention, db.keepsView(v, h), h.rule, h.complete.Truncate(time.Hour)} {
+	for _, d := range []time.Duration{db.Retention(), db.cfg.LocalRetention, db.keepsView(v, h), h.rule, h.complete.Truncate(time.Hour)} {
 		if d > 0 && (keep == 0 || d < keep) {
 			keep = max(d, retentionMin)
 		}
@@ -225,10 +225,10 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 			return err
 		}
 		tables, err := db.applyChunks(ctx, tx)
-		if err != nil || !aggregates {
+		if err != nil || !aggregates || !db.limitsKnown() {
 			return err
 		}
-		if err := noteExpired(ctx, tx, enforced(db.cfg.Retention)); err != nil {
+		if err := noteExpired(ctx, tx, enforced(db.Retention())); err != nil {
 			return fmt.Errorf("record which readings have expired: %w", err)
 		}
 		h := history{release: c.timescale, tables: tables}

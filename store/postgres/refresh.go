@@ -25,7 +25,7 @@ var errNotRefreshed = errors.New("the job sluice_aggregate has not yet refreshed
 // minutesOptional reports whether the configuration keeps the readings of all minutes that would be stored.
 func (db *DB) minutesOptional(h history) bool {
 	cfg := &db.cfg
-	return !h.keepMinutes && cfg.Retention == 0 && cfg.AggregateRetention == 0 && cfg.MinuteRetention == 0 &&
+	return !h.keepMinutes && db.currentLimits() == Limits{} &&
 		(cfg.LocalRetention == 0 || cfg.LocalRetention >= minuteRetentionDefault+day)
 }
 

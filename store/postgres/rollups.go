@@ -58,12 +58,12 @@ func (db *DB) expireRollups(ctx context.Context, now time.Time) error {
 	db.mu.Lock()
 	aggregates := db.aggregates
 	db.mu.Unlock()
-	keep := db.cfg.Retention
-	if keep == 0 || aggregates && db.cfg.AggregateRetention == 0 {
+	keep := db.Retention()
+	if keep == 0 || aggregates && db.currentLimits().Aggregates == 0 {
 		return nil
 	}
 	if aggregates {
-		keep = max(keep, db.cfg.AggregateRetention)
+		keep = max(keep, db.currentLimits().Aggregates)
 	}
 	return db.deleteFromRollups(ctx, rowSet{condition: "true"}, gap{timeMin, store.HourOf(now.Add(-keep).UnixMicro())})
 }

@@ -81,8 +81,8 @@ func (db *DB) completeFrom(ctx context.Context, now int64) (int64, error) {
 	if before != nil {
 		from = before.UnixMicro()
 	}
-	if db.cfg.Retention > 0 {
-		from = max(from, now-db.cfg.Retention.Microseconds())
+	if keep := db.certainLimits().Readings; keep > 0 {
+		from = max(from, now-keep.Microseconds())
 	}
 	return ceilDiv(from, store.RollupStep) * store.RollupStep, err
 }

@@ -199,8 +199,8 @@ func (s *scanner) aggregatedBefore(ctx context.Context, c *conn) (int64, error) 
 	}
 	if s.aggregated.IsZero() {
 		var retained time.Time
-		if s.db.cfg.Retention > 0 {
-			retained = time.Now().Add(-s.db.cfg.Retention)
+		if keep := s.db.Retention(); keep > 0 {
+			retained = time.Now().Add(-keep)
 		}
 		if err := c.QueryRow(ctx, selectAggregatedBefore, retained).Scan(&s.aggregated); err != nil {
 			return 0, fmt.Errorf("check which readings have expired: %w", err)

@@ -45,8 +45,8 @@ func (db *DB) newStretch(q store.Aggregate) stretch {
 	aggregates := db.hasAggregates()
 	s := stretch{from: max(q.From, timeMin), to: min(q.To, timeMax), catalogs: db.catalogs(), expired: timeMin}
 	s.stale = db.adapter.current.Load() != nil
-	if db.cfg.Retention > 0 {
-		s.expired = clock.Micros(time.Now().Add(-db.cfg.Retention))
+	if keep := db.Retention(); keep > 0 {
+		s.expired = clock.Micros(time.Now().Add(-keep))
 	}
 	if q.After != nil {
 		s.from = max(s.from, q.After.Start)
