@@ -19,9 +19,6 @@ const (
 	// windowRowsMin is the number of reporting intervals in a window from which batches count as long. Batches are never
 	// joined, so shorter ones keep several times the space of compressed rows. In a daily chunk, they also need more WAL.
 	windowRowsMin = 24
-	// shortBatchRate is the rate of slower series from which they get batches all the same. Rows take about twice the CPU time,
-	// which could then overload the server.
-	shortBatchRate = 20_000
 	// Batches are written only into the chunks around the present, whose hours lockHours always covers.
 	batchAgeMax   = day
 	batchAheadMax = time.Hour
@@ -67,7 +64,7 @@ func (w *writer) copyTable(ctx context.Context, table int, parts []rowRange) (er
 			if long {
 				w.frequent[table] += len(series)
 			}
-			return len(series) >= batchRowsMin && (long || w.db.cfg.Columnar == ColumnarAlways || w.layouts[table].MeanRate >= shortBatchRate)
+			return len(series) >= batchRowsMin && (long || w.db.cfg.Columnar == ColumnarAlways)
 		})
 		sorted := !marked && inBatchOrder(batches)
 		if err := w.copyBatches(ctx, sql, &rowReader{parts: batches, marked: marked}, countRows(batches, table), sorted); err != nil {

@@ -59,7 +59,7 @@ func (db *DB) FlushInterval() time.Duration { return 0 }
 // Deprecated: every shard reads the segments of its own devices.
 func (db *DB) SharesReads() bool { return false }
 
-const selectLayouts = `select l.name, l.rate, l.rows / greatest(l.seconds, 300), l.chunk_max, case when d.hypertable_name is null then '0' else least(l.chunk, l.chunk_max) end,
+const selectLayouts = `select l.name, l.rate, l.chunk_max, case when d.hypertable_name is null then '0' else least(l.chunk, l.chunk_max) end,
 		l.columnar, l.seconds > 600, (select large_fleet from sluice_refresh),
 		(select has_schema_privilege(relowner, '_timescaledb_internal', 'create') from pg_class where oid = 'telemetry'::regclass), l.unsafe_chunks,
 		current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / $1

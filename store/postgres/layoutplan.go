@@ -25,7 +25,6 @@ var chunkLengths = []time.Duration{time.Hour, 3 * time.Hour, 6 * time.Hour, 12 *
 type tableLayout struct {
 	Name         string
 	Rate         float64 // the recent peak of rows per second without those of long batches, see sluice_count_rows
-	MeanRate     float64 // of the same rows, in the last 15 minutes
 	ChunkMax     time.Duration
 	Chunk        time.Duration // 0 if the table is not a hypertable
 	Columnar     bool          // the table gets compressed batches

@@ -26,10 +26,6 @@ func (db *DB) Notices() (notices []string) {
 		notices = append(notices, "database: queries of all devices are slower, because batches cannot be indexed by time: "+
 			"as a superuser, GRANT CREATE ON SCHEMA _timescaledb_internal to the owner of the tables")
 	}
-	if t := &db.layouts()[tableReadings]; t.batches && t.Indexable && t.MeanRate >= shortBatchRate {
-		notices = append(notices, fmt.Sprintf("database: many series have fewer than %d readings in a batch window, "+
-			"and their batches keep several times the space: raise store.batch_window, or set store.columnar to never", windowRowsMin))
-	}
 	for _, text := range db.obstacles() {
 		notices = append(notices, "database: "+text)
 	}

@@ -336,22 +336,20 @@ func TestBatchesGetIndexedDailyChunksBesideOlderNodes(t *testing.T) {
 	}
 }
 
-func TestSlowSeriesGetBatchesOnlyAtHighRates(t *testing.T) {
+func TestSlowSeriesGetBatchesOnlyOnRequest(t *testing.T) {
 	t.Parallel()
-	url := native(t)
-	f := &flushes{t: t, db: openOne(t, windowed(url))}
-	start := store.HourOf(time.Now().UnixMicro()) - hour
-	for i, rate := range []int{0, 2 * shortBatchRate} {
-		ask[int](t, url, "update sluice_layout set rows = 900 * $1::int, seconds = 900", rate)
-		f.db.followRate()
+	for mode, want := range map[ColumnarMode]int{ColumnarAuto: 200, ColumnarAlways: 0} {
+		cfg := windowed(native(t))
+		cfg.Columnar = mode
+		f := &flushes{t: t, db: open(t, cfg)}
+		start := store.HourOf(time.Now().UnixMicro()) - hour
 		var list []*telemetry.Batch
 		for m := range int64(10) {
-			list = append(list, fleet(5, 0, 0, 5, 1, start+(int64(i)*10+m)*minute))
+			list = append(list, fleet(5, 0, 0, 5, 1, start+m*minute))
 		}
 		f.addWindow(list...)
-		noticed := strings.Contains(strings.Join(f.db.Notices(), " "), "raise store.batch_window")
-		if n := heapRows(t, url, "telemetry"); n != 200 || noticed != (rate > 0) {
-			t.Errorf("rate %d: %d uncompressed rows, want the first 200; notice: %t", rate, n, noticed)
+		if got := heapRows(t, cfg.URL, "telemetry"); got != want {
+			t.Errorf("%s: %d uncompressed rows, want %d", mode, got, want)
 		}
 	}
 }

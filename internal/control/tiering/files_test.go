@@ -188,6 +188,22 @@ func TestBucketFaultsAreNamedAndSpareLocalQueries(t *testing.T) {
 	}
 }
 
+func TestDatabaseLearnsOfAFailedLookup(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.write(w.batch(0, 3, 60, day0))
+	w.after(5 * day)
+	files := w.open(parquet.Config{Dir: t.TempDir(), Tier: parquet.Tier{Catalog: w.log.Catalog, Objects: w.cache(t.TempDir()), Only: true}})
+	w.server.Inject(s3test.Refuse("", 403, "AccessDenied"))
+	resent := w.batch(0, 3, 60, day0)
+	resent.From = 0
+	for range 2 { // the second falls into the pause after a failure
+		if _, err := files.Known(t.Context(), resent); err == nil {
+			t.Error("resent readings count as new")
+		}
+	}
+}
+
 func TestUnusableCacheOnlyCostsRequests(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
