@@ -27,7 +27,7 @@ const (
 	byConnections = "go test -run x -bench IdleConnection -benchtime 9000x ./broker"
 	byTransport   = "sluice dev --simulate 200 and 0: sluice_mux_sent_bytes_total + 52 x sluice_mux_writes_total"
 	byTimescale   = "TEST_DATABASE_URL=... go test -v -run BytesPerReading ./store/postgres"
-	byDatabase    = "make bench-database"
+	byDatabase    = "make bench-layout"
 	byTest        = "go test -v -run Constants ./bench/plan" // which fails when the code no longer agrees
 )
 
@@ -73,7 +73,8 @@ var (
 	storedSeries     = measured(4.2, "B", "a series in each file of the embedded store", byTest)
 	databaseReading  = measured(116, "B", "a reading in PostgreSQL with its indexes, not compressed", byTest)
 	timescaleReading = measured(126, "B", "a reading in TimescaleDB with its indexes, not compressed", byTimescale)
-	columnReading    = measured(6.9, "B", "a reading in TimescaleDB, compressed", byTimescale)
+	columnReading    = measured(11, "B", "a reading in a compressed batch, with times in microseconds, fitted", byDatabase)
+	columnBatch      = measured(500, "B", "each compressed batch with its index entry, fitted", byDatabase)
 	timescaleBucket  = measured(189, "B", "a minute or hour of a sensor in TimescaleDB, not compressed", byTimescale)
 	columnBucket     = measured(33, "B", "a minute or hour of a sensor in TimescaleDB, compressed", byTimescale)
 	databaseRate     = measured(268_200, "rows/s", "one connection into PostgreSQL", "go test -run x -bench FlushToDatabase -benchtime 12x ./shard/flush")
@@ -82,16 +83,15 @@ var (
 	wireIdle         = measured(480, "B/s", "heartbeats of a follower", byTransport)
 )
 
-// The database server, with all jobs and an attribute that changes in most messages. TimescaleDB was measured on a busy EPYC.
+// The database server, with all jobs.
 var (
-	cpuPlainReading    = measured(15.4, "us", "CPU of PostgreSQL per reading", "sluice bench million --database URL")
-	cpuRowReading      = measured(25.2, "us", "CPU of TimescaleDB per reading, written as rows", byDatabase)
-	cpuRowJob          = measured(5.6, "us", "of that CPU: the job that compresses and merges chunks", byDatabase)
-	cpuColumnarReading = measured(5.5, "us", "CPU of TimescaleDB per reading, written as columnar batches", byDatabase)
-	cpuColumnarJob     = measured(1.73, "us", "of that CPU: the job that sorts and merges chunks", byDatabase)
-	walRowReading      = measured(344, "B", "WAL per reading, written as rows", byDatabase)
-	walColumnarReading = measured(71, "B", "WAL per reading, written as columnar batches", byDatabase)
-	batchReading       = measured(27, "B", "a reading before its chunk is sorted, with attributes", byDatabase)
-	sortedReading      = measured(12.4, "B", "a reading in a sorted columnar chunk, with times in microseconds", byDatabase)
-	sortSpace          = measured(65, "B", "temporary files per reading of the hour that the jobs are processing", byDatabase)
+	cpuPlainReading    = measured(15.4, "us", "CPU of PostgreSQL per reading, with a changing attribute", "sluice bench million --database URL")
+	cpuRowReading      = measured(12.8, "us", "CPU of TimescaleDB per reading, written as rows, with stored minutes", byDatabase)
+	cpuRowJob          = measured(3.4, "us", "of that CPU: the slowest job, which stores minutes", byDatabase)
+	cpuColumnarReading = measured(2.6, "us", "CPU of TimescaleDB per reading, written as columnar batches", byDatabase)
+	cpuColumnarJob     = measured(0.71, "us", "of that CPU: the job that stores hours", byDatabase)
+	cpuAttribute       = measured(2.8, "us", "further CPU per reading for an attribute that changes in every message", byDatabase)
+	walRowReading      = measured(302, "B", "WAL per reading, written as rows, with stored minutes", byDatabase)
+	walColumnarReading = measured(46, "B", "WAL per reading, written as columnar batches", byDatabase)
+	walAttribute       = measured(88, "B", "further WAL per reading for that attribute", byDatabase)
 )

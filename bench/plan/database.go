@@ -10,10 +10,12 @@ const storeTimescale = "timescaledb"
 
 // Rules of store/postgres (docs/guides/database.md).
 const (
-	chunkRows      = 100e6 // of a chunk that is written as rows
-	batchRowsMin   = 6     // per series and window; fewer are written as rows
-	windowRowsMax  = 32e6  // per shard
-	batchWindowMax = 3600
+	chunkRows        = 100e6 // of a chunk that is written as rows
+	windowRowsMin    = 24    // reporting intervals in a window, below which series are written as rows
+	batchRowsMax     = 1000
+	slowBatchRowsMax = 120  // of rows that are compressed beside a batch window
+	windowRowsMax    = 32e6 // per shard
+	batchWindowMax   = 3600
 	// Disk per waiting reading: the log and two snapshots on every replica, and sorted runs on the leader.
 	windowReplicaBytes = 3 * 15
 	windowLeaderBytes  = 30
@@ -40,16 +42,19 @@ type DatabaseServer struct {
 	Servers int `json:"servers"`
 }
 
-// batchWindow returns the configured window in seconds, or else the suggested one if that needs fewer servers.
+// batchWindow returns the configured window in seconds, or else the suggested one if that needs fewer servers,
+// or as many without overloading a job.
 func (c Config) batchWindow() float64 {
 	if c.BatchWindow != nil {
 		return float64(*c.BatchWindow)
 	}
-	servers := func(window Span) int {
+	with := func(window Span) Config {
 		c.BatchWindow = &window
-		return c.server().Servers
+		return c
 	}
-	if servers(suggestedWindow) < servers(0) {
+	rows, batches := with(0), with(suggestedWindow)
+	if batches.server().Servers < rows.server().Servers ||
+		batches.columnar() && rows.jobBusy() > jobBusyMax && batches.server().Servers == rows.server().Servers {
 		return float64(suggestedWindow)
 	}
 	return 0
@@ -58,7 +63,14 @@ func (c Config) batchWindow() float64 {
 // batchRows is the number of readings per series and window. A shard's turn comes after seven eighths of the window.
 func (c Config) batchRows() float64 { return c.batchWindow() * 7 / 8 / float64(c.Interval) }
 
-func (c Config) columnar() bool { return c.Store == storeTimescale && c.batchRows() >= batchRowsMin }
+func (c Config) columnar() bool {
+	return c.Store == storeTimescale && c.batchWindow() >= windowRowsMin*float64(c.Interval)
+}
+
+// compressedReading is the size of a reading in a batch of some rows.
+func compressedReading(rows float64) float64 {
+	return columnReading + columnBatch/min(max(rows, 1), batchRowsMax)
+}
 
 // shortBatches is the factor by which shorter batches cost more per reading than the measured ones.
 // It is an upper bound, which attributes the whole cost to the batch.
@@ -73,13 +85,16 @@ func (c Config) timescale() Parts {
 	}
 	keep := float64(c.Retention)
 	chunk := min(chunkSeconds, max(3600, chunkRows/c.readings()))
-	readings := table(0, c.local(), chunk, chunk, timescaleReading, columnReading)
+	rows := chunk / float64(c.Interval)
 	minutes := table(60, min(keep, minuteSeconds), day, day, timescaleBucket, columnBucket)
-	if c.columnar() {
-		// A day has short batches until its chunks are merged into a copy.
-		young := min(timescaleReading, batchReading*c.shortBatches())
-		readings = table(0, c.local(), day, day, young, sortedReading) + c.readings()*3600*sortSpace
+	if c.batchWindow() > 0 {
+		chunk = min(chunk, day)
+		rows = min(chunk/float64(c.Interval), slowBatchRowsMax)
 		minutes = 0
+	}
+	readings := table(0, c.local(), chunk, chunk, timescaleReading, compressedReading(rows))
+	if c.columnar() {
+		readings = c.readings() * (c.local() + day) * compressedReading(c.batchRows())
 	}
 	return Parts{{"readings", readings}, {"minutes", minutes}, {"hours", table(3600, keep, hourChunkSeconds, day, timescaleBucket, columnBucket)}}
 }
@@ -109,6 +124,10 @@ func (c Config) server() *DatabaseServer {
 		cpu = min(cpu, cpuColumnarReading*factor)
 		wal = min(wal, walColumnarReading*factor)
 	}
+	if c.Store == storeTimescale {
+		cpu += cpuAttribute
+	}
+	wal += walAttribute
 	s.Cores = c.readings() * cpu / 1e6
 	s.WAL = Bytes(c.readings() * wal)
 	s.Servers = int(math.Ceil(max(float64(s.Disk)/diskUsedMax/serverDiskMax, c.jobBusy()/jobBusyMax)))
@@ -128,7 +147,7 @@ func (p *Plan) warnOfDatabase(add func(when bool, format string, args ...any)) {
 		causes = append(causes, fmt.Sprintf("%v exceed %.0f%% of a %v volume", s.Disk, 100*diskUsedMax, Bytes(serverDiskMax)))
 	}
 	if p.Config.jobBusy() > jobBusyMax {
-		causes = append(causes, fmt.Sprintf("sorting or aggregating an hour of readings takes %.0f minutes on one core", 60*p.Config.jobBusy()))
+		causes = append(causes, fmt.Sprintf("compressing or aggregating an hour of readings takes %.0f minutes on one core", 60*p.Config.jobBusy()))
 	}
 	add(s.Servers > 1, "One database server is not enough: %s. Divide the fleet among %d clusters, or use the embedded store.", strings.Join(causes, ", and "), s.Servers)
 	add(s.BatchWindow > 0 && p.Config.BatchWindow == nil,

@@ -286,15 +286,30 @@ func TestPlanSaysWhenOneDatabaseServerIsNotEnough(t *testing.T) {
 	for flags, cause := range map[string]string{
 		"--store timescaledb --devices 100k":                "",
 		"--store timescaledb --devices 100k --retention 9y": "volume",
-		"--store timescaledb --devices 1M":                  "",
-		"--store timescaledb --devices 1M --batch-window 0": "sorting",
-		"--store timescaledb --devices 4M --retention 7d":   "sorting",
+		"--store timescaledb --devices 1M --retention 60d":  "",
+		"--store timescaledb --devices 1M --batch-window 0": "aggregating",
+		"--store timescaledb --devices 4M --retention 7d":   "aggregating",
 		"--store postgres --devices 1M":                     "volume",
 	} {
 		p := mustPlan(t, flags)
 		warnings := strings.Join(p.Warnings, " ")
 		if many := cause != ""; many != (p.Database.Servers > 1) || many != strings.Contains(warnings, "not enough") || !strings.Contains(warnings, cause) {
 			t.Errorf("%s: %+v with the warnings %q, want the cause %q", flags, p.Database, warnings, cause)
+		}
+	}
+}
+
+// The sizes are those of make bench-layout.
+func TestPlanAgreesWithTheMeasuredLayouts(t *testing.T) {
+	for flags, want := range map[string]float64{
+		"--devices 10k --interval 10s": 16.3,
+		"--devices 10k --interval 1m":  14.7,
+		"--devices 10k --interval 15m": 18.0,
+		"--devices 1M --interval 1m":   18.3,
+	} {
+		p := mustPlan(t, "--store timescaledb --batch-window 15m --retention 365d "+flags)
+		if got := p.Timescale[0].Value / p.Readings / (365 * day); math.Abs(got/want-1) > 0.15 {
+			t.Errorf("%s: %.1f bytes per reading, want %.1f", flags, got, want)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func (p *Plan) addCluster(r *report.Report) {
 		t.Row("database", p.DatabaseBytes, "one copy, without compression")
 		readings, minutes, hours := p.Timescale[0].Value, p.Timescale[1].Value, p.Timescale[2].Value
 		kept := "store.minute_retention: 168h"
-		if p.Database.Columnar {
+		if p.Database.BatchWindow > 0 {
 			kept = "computed from the readings"
 		}
 		t.Row("with TimescaleDB", Bytes(p.Timescale.Sum()), fmt.Sprintf("readings %v, minutes %v (%s), hours %v", Bytes(readings), Bytes(minutes), kept, Bytes(hours)))

@@ -79,5 +79,5 @@ const (
 	measuredReplicas   = 3
 	measuredSensors    = 4
 	measuredIdleShards = 256
-	measuredBatchRows  = 78.75 // a reading every 10 s with a batch window of 15 minutes
+	measuredBatchRows  = 90 // a reading every 10 s for 15 minutes
 )
