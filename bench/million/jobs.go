@@ -28,6 +28,7 @@ const (
 	insertPast = `do $$ declare day timestamptz := date_bin('24 hours', now(), 'epoch') - interval '216 hours'; begin
 		perform sluice_create_chunk('telemetry', us, us + 3600000000)
 		from generate_series(0, 2) h, lateral (select (extract(epoch from day)::bigint + 3600 * h) * 1000000) c(us);
+		commit; -- the creation of a chunk blocks that of others
 		insert into telemetry select t, 'past-' || d, s, floor(random() * 100) / 10, 0, t, 0
 		from generate_series(day, day + interval '10790 seconds', '10 seconds') t, generate_series(0, %d) d, unnest('{a, b, c, d}'::text[]) s;
 		perform set_config('search_path', current_schema() || ', ' || extnamespace::regnamespace, true) from pg_extension where extname = 'timescaledb';
@@ -70,7 +71,10 @@ func (r *run) startJobs(ctx context.Context) error {
 		return err
 	}
 	err := r.db.with(ctx, func(conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, "set lock_timeout = 0; "+fmt.Sprintf(insertPast, r.fleet.devices/fleetPerPastDevice))
+		if _, err := conn.Exec(ctx, "set lock_timeout = 0"); err != nil {
+			return err
+		}
+		_, err := conn.Exec(ctx, fmt.Sprintf(insertPast, r.fleet.devices/fleetPerPastDevice))
 		return err
 	})
 	if err != nil {

@@ -124,9 +124,9 @@ func (db *DB) viewChunk(v aggregateView, h history) time.Duration {
 }
 
 func (db *DB) policies(h history) []policy {
-	list := []policy{firstCompression("telemetry", db.cfg.CompressAfter), retention("telemetry", db.Retention())}
+	list := []policy{firstCompression("telemetry", db.cfg.CompressAfter, h.release), retention("telemetry", db.Retention())}
 	for _, table := range h.tables {
-		p := firstCompression(table, db.cfg.CompressAfter)
+		p := firstCompression(table, db.cfg.CompressAfter, h.release)
 		p.on = p.on && table != tableNames[tableChanges] // see sluice_compress_chunk
 		list = append(list, p)
 	}
@@ -149,9 +149,11 @@ func compression(rel string, after time.Duration) policy {
 }
 
 // firstCompression leaves compressed chunks to sluice_compress, because TimescaleDB's policy would sort their batches.
-func firstCompression(table string, after time.Duration) policy {
+func firstCompression(table string, after time.Duration, r release) policy {
 	p := compression(table, after)
-	p.config = `{"recompress": false}`
+	if r >= releaseDirectCompression {
+		p.config = `{"recompress": false}`
+	}
 	return p
 }
 

@@ -18,6 +18,8 @@ const (
 	releaseDeleteAfterCompression release = 2027
 	// releaseSkipInvalidation has timescaledb.skip_cagg_invalidation.
 	releaseSkipInvalidation release = 2028
+	// releaseDirectCompression is the first to which Sluice writes compressed batches.
+	releaseDirectCompression release = 2028
 	// releaseMerge is the first on which merge_chunks has been tested. sluice_due_days has the same limit.
 	releaseMerge release = 2028
 )

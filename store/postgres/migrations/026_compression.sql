@@ -16,13 +16,14 @@ create unlogged table if not exists sluice_fence_0 (id integer primary key);
 comment on table sluice_fence_0 is 'Sluice: an empty table that is renamed whenever rows move, so that older snapshots notice it.';
 grant select on sluice_fence_0 to public;
 
--- TimescaleDB's policy would sort the batches.
-select {{ .extension }}.alter_job(job_id, config => config || '{"recompress": false}') from timescaledb_information.jobs
-where proc_name = 'policy_compression' and hypertable_schema = '{{ .schema }}' and hypertable_name in (select name from sluice_layout);
-
 create or replace function sluice_timescale_version() returns integer[] language sql stable as $body$
     select (regexp_match(extversion, '(\d+)\.(\d+)'))::int[] from pg_catalog.pg_extension where extname = 'timescaledb'
 $body$;
+
+-- TimescaleDB's policy would sort the batches.
+select {{ .extension }}.alter_job(job_id, config => config || '{"recompress": false}') from timescaledb_information.jobs
+where proc_name = 'policy_compression' and hypertable_schema = '{{ .schema }}' and hypertable_name in (select name from sluice_layout)
+    and sluice_timescale_version() >= '{2,28}';
 
 -- Reports whether a compressed chunk may also have uncompressed rows. No public view tells that.
 create or replace function sluice_partial(chunk regclass) returns boolean language plpgsql strict as $body$
