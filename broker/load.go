@@ -126,3 +126,6 @@ func (b *Broker) stored() session.Counts {
 	}
 	return b.cfg.Stored()
 }
+
+// Deliveries returns the number of messages sent to subscribers since the start.
+func (b *Broker) Deliveries() uint64 { return uint64(total(b.metrics.delivered)) }

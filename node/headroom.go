@@ -7,6 +7,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/headroom"
+	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/lib/capacity"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -15,7 +16,7 @@ import (
 func (n *node) headroomSample() headroom.Sample {
 	work := n.host.Work()
 	s := headroom.Sample{
-		MessageCost: work.MessageCost, Entries: work.Entries, Syncs: n.log.Position(),
+		MessageCost: work.MessageCost, Entries: work.Entries, Syncs: n.log.Position(), Reads: work.Reads,
 		RowWrites: work.RowWrites, WindowWrites: work.WindowWrites,
 		Replicas: work.Replicas, Leaders: n.host.Leadership().Leading,
 		Memory: n.memory.Share(),
@@ -25,10 +26,13 @@ func (n *node) headroomSample() headroom.Sample {
 		s.CPU = cpu.Used
 		s.Idle = cpu.Idle
 		s.Cores = cpu.Cores
+		s.Wait = capacity.ReadCPUWait()
+		s.QueryTime = background.QueryTime()
 	}
 	if b := n.broker.Load(); b != nil {
 		stats := b.Stats()
 		s.Publishes = uint64(stats.Accepted)
+		s.Deliveries = b.Deliveries()
 		s.Connections = float64(stats.Connections) / float64(b.ConnectionsMax())
 	}
 	zones := map[telemetry.Zone]int{}

@@ -25,6 +25,7 @@ func (h *Host) Respond(ctx context.Context, group uint32, request []byte) []byte
 	if out, ok := h.RespondAtOnce(group, request); ok {
 		return out
 	}
+	h.metrics.applied.reads.Add(1)
 	out, err := h.respond(ctx, group, request[0], request[1:])
 	return rpc.AppendResponse(nil, out, err)
 }

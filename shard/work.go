@@ -9,6 +9,7 @@ import (
 type Work struct {
 	Replicas    int // at present
 	Entries     uint64
+	Reads       uint64        // requests served outside the log
 	MessageCost time.Duration // see machine.MessageCost
 
 	RowWrites, WindowWrites time.Duration // see flush.Node.WriteTimes
@@ -19,6 +20,7 @@ func (h *Host) Work() Work {
 	w := Work{
 		Replicas:    len(h.all()),
 		Entries:     h.metrics.applied.entries.Load(),
+		Reads:       h.metrics.applied.reads.Load(),
 		MessageCost: time.Duration(h.metrics.applied.messageCost.Load()),
 	}
 	w.RowWrites, w.WindowWrites = h.flushes.WriteTimes()
@@ -28,6 +30,7 @@ func (h *Host) Work() Work {
 // appliedWork counts for all replicas of a node. nil counts nothing.
 type appliedWork struct {
 	entries     atomic.Uint64
+	reads       atomic.Uint64
 	messageCost atomic.Int64
 }
 

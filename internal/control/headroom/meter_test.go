@@ -18,6 +18,10 @@ func run(m *Meter, rate Sample, d time.Duration) {
 			s.Idle += last.Idle
 			s.MessageCost += last.MessageCost
 			s.Entries += last.Entries
+			s.Wait += last.Wait
+			s.QueryTime += last.QueryTime
+			s.Deliveries += last.Deliveries
+			s.Reads += last.Reads
 			s.Syncs += last.Syncs
 			s.Publishes += last.Publishes
 			s.RowWrites += last.RowWrites
@@ -42,6 +46,12 @@ func TestHeadroomNamesTheScarcestResource(t *testing.T) {
 		"a quota":                {Sample{CPU: 1500 * ms, Idle: time.Minute}, CPU, 0.15, 0.15},
 		"a busy neighbor":        {Sample{CPU: 300 * ms, Idle: 100 * ms}, CPU, 0.15, 0.15},
 		"a shared machine":       {Sample{CPU: 500 * ms, Idle: 500 * ms, Colocated: 3}, CPU, 0.15, 0.15},
+		"idle on a busy host":    {Sample{CPU: 10 * ms, Wait: 40 * ms}, CPU, 0.97, 0.97},
+		"starved on a busy host": {Sample{CPU: 100 * ms, Wait: 1900 * ms}, CPU, 0, 0},
+		"nodes fill their host":  {Sample{CPU: 600 * ms, Wait: 600 * ms, Colocated: 3}, CPU, 0, 0},
+		"long queries":           {Sample{CPU: 1000 * ms, Idle: 1000 * ms, Entries: 5000, QueryTime: 500 * ms}, CPU, 0.71, 0.57},
+		"short queries":          {Sample{CPU: 1000 * ms, Idle: 1000 * ms, Entries: 5000, Reads: 2500}, CPU, 0.71, 0.57},
+		"subscribers":            {Sample{CPU: 1000 * ms, Idle: 1000 * ms, Entries: 5000, Deliveries: 17_000}, CPU, 0.71, 0.57},
 		"memory":                 {Sample{Memory: 1.1, Connections: 0.2}, Memory, 0, 0},
 		"connections":            {Sample{Memory: 0.2, Connections: 0.4}, Connections, 0.6, 0.4},
 		"rows":                   {Sample{RowWrites: 4000 * ms, Leaders: 8}, Database, 0.5, 0.5},

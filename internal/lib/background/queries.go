@@ -33,7 +33,15 @@ type pacer struct {
 	load    float64
 	began   time.Time // of the current slice or rest
 	resting bool
-	used    time.Duration // cpu when the rest began
+	used    time.Duration // cpu when the slice or rest began
+	spent   time.Duration // CPU time of all slices that queries have used up
+}
+
+// QueryTime returns the CPU time that the process has used while queries were running. It omits queries shorter than a slice.
+func QueryTime() time.Duration {
+	queries.mu.Lock()
+	defer queries.mu.Unlock()
+	return queries.spent
 }
 
 // waitsMax rests in a row bound the wait of one query among many.
@@ -59,16 +67,22 @@ func (p *pacer) pause(now time.Time, worked bool) time.Duration {
 	switch {
 	case !p.resting && elapsed < slice:
 	case !p.resting && elapsed < slice+idleAfter, p.resting && worked && elapsed < rest:
-		p.began, p.resting, p.used = now, true, p.cpu()
+		used := p.cpu()
+		p.spent += used - p.used
+		p.used = used
+		p.began = now
+		p.resting = true
 		return cycle - slice
 	case p.resting && elapsed < cycle-slice:
 		return cycle - slice - elapsed
 	default:
+		used := p.cpu()
 		if p.resting {
-			load := float64(p.cpu()-p.used) / float64(elapsed) / float64(runtime.GOMAXPROCS(0))
+			load := float64(used-p.used) / float64(elapsed) / float64(runtime.GOMAXPROCS(0))
 			p.load += (min(1, load) - p.load) * min(1, float64(elapsed)/float64(memory))
 		}
 		p.began, p.resting = now, false
+		p.used = used
 	}
 	return 0
 }

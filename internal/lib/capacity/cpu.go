@@ -31,6 +31,20 @@ func ReadCPU() CPU {
 	}
 }
 
+// ReadCPUWait returns the total time for which the threads of this process were ready but had no core; 0 if it is unknown.
+func ReadCPUWait() time.Duration { return waitTime(os.DirFS("/")) }
+
+func waitTime(root fs.FS) (total time.Duration) {
+	threads, _ := fs.ReadDir(root, "proc/self/task") // absent outside Linux
+	for _, thread := range threads {
+		var ran, waited time.Duration
+		if _, err := fmt.Sscan(read(root, path.Join("proc/self/task", thread.Name(), "schedstat")), &ran, &waited); err == nil {
+			total += waited
+		}
+	}
+	return total
+}
+
 // clockTick is the unit of /proc/stat.
 const clockTick = 10 * time.Millisecond
 

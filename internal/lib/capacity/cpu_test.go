@@ -38,3 +38,10 @@ func TestCPUQuotaIsTheLowestOfAllCgroups(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitTimeAddsAllThreads(t *testing.T) {
+	root := textFiles(map[string]string{"proc/self/task/1/schedstat": "5 1000 2\n", "proc/self/task/7/schedstat": "9 2000 3\n"})
+	if got := waitTime(root); got != 3*time.Microsecond {
+		t.Errorf("waited for %v, want 3µs", got)
+	}
+}
