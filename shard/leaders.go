@@ -69,7 +69,7 @@ func (h *Host) balance(ctx context.Context) {
 		p := s.replica().Preferred
 		if moved == transfersTick || p == "" || p == h.cfg.Self || s.raft.State() != raft.Leader || s.readable.Load() == 0 ||
 			!h.deps.Transport.Connected(p) || h.isDraining(p) || !slices.Contains(s.raft.Voters(), p) || !s.sharesHistory(p) ||
-			s.flush.WritingWindow() {
+			s.flush.WritingWindow() || h.deps.Unfit != nil && h.deps.Unfit(p) {
 			continue
 		}
 		moved++

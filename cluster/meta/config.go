@@ -120,6 +120,9 @@ type Deps struct {
 	// BadDisk reports whether the disk of the log is slow lately, or full; this node does
 	// not lead then if another voter can. nil: not known. It must not block.
 	BadDisk func() bool
+	// Unfit reports whether a peer, or this node, is too slow or unreliable to lead. Fit replicas then take its leadership.
+	// It must not block. nil: all are fit.
+	Unfit func(peer string) bool
 	// OnCorrupt is told of every corrupt snapshot, once; nil: nobody. It must not block.
 	OnCorrupt func(error)
 }

@@ -69,7 +69,7 @@ func Open(logger *slog.Logger, reg prometheus.Registerer, cfg Config, deps Deps)
 	m.groups = raftgroup.New(logger, raftgroup.Config{
 		Self: cfg.Peer, ElectionTimeout: cfg.ElectionTimeout, GateMax: cfg.GateMax, Scrub: cfg.Scrub,
 	}, raftgroup.Deps{
-		Transport: deps.Transport, Ask: m.askRaft, BadDisk: deps.BadDisk, OnCorrupt: deps.OnCorrupt,
+		Transport: deps.Transport, Ask: m.askRaft, BadDisk: deps.BadDisk, Unfit: deps.Unfit, OnCorrupt: deps.OnCorrupt,
 		Metrics: raftgroup.Metrics{Campaigns: m.metrics.stands},
 	})
 	if err := m.open(); err != nil {

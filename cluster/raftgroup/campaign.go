@@ -43,6 +43,9 @@ func (r *Replica) Campaign() {
 
 // PeerDown campaigns for the groups that a dead peer led. It returns at once.
 func (rt *Runtime) PeerDown(peer string) {
+	if rt.unfit(rt.cfg.Self) {
+		return // the fault is probably here, and a campaign would unseat a healthy leader
+	}
 	told := time.Now()
 	for _, r := range rt.all() {
 		if r.Leader() != peer || r.State() != raft.Follower {
@@ -67,7 +70,7 @@ func (rt *Runtime) PeerDown(peer string) {
 func (r *Replica) rank(dead string) int {
 	voters := r.Voters()
 	place := rank(line(r.spec.Group, voters, r.preferred()), r.rt.cfg.Self, func(p string) bool {
-		return p != dead && r.rt.deps.Transport.Connected(p)
+		return p != dead && !r.rt.unfit(p) && r.rt.deps.Transport.Connected(p)
 	})
 	if r.rt.badDisk.Load() {
 		place += len(voters)

@@ -61,9 +61,12 @@ type Deps struct {
 	// Ask carries a request to Respond of a peer's Runtime, and returns the response. It must
 	// return when ctx ends.
 	Ask func(ctx context.Context, peer string, request []byte) ([]byte, error)
-	// BadDisk reports whether the disk of the log is slow lately, or full; the node leads no
+	// BadDisk reports whether the node should avoid leading, as with a slow or full disk; it leads no
 	// group then if another can. nil: not known.
 	BadDisk func() bool
+	// Unfit reports whether a peer, or this node, is too slow or unreliable to lead. Fit replicas then take its leadership.
+	// It must not block. nil: all are fit.
+	Unfit func(peer string) bool
 	// Alive reports whether the leader of a group that was reported dead lives, as others
 	// have seen. nil: not known.
 	Alive func(group uint32) bool
@@ -131,6 +134,10 @@ func (rt *Runtime) Run(ctx context.Context) {
 	loops.Go(func() { watch(ctx, campaignEvery, func(now time.Time) bool { return rt.elect(ctx, now) }) })
 	loops.Go(func() { watch(ctx, diskEvery, func(time.Time) bool { return rt.leaveDisk() }) }) // a transfer may wait for seconds
 	loops.Go(func() { Every(ctx, gateEvery, func(time.Time) { rt.leaveCorrupt() }) })
+	loops.Go(func() {
+		var waiting map[*Replica]time.Time
+		Every(ctx, deposeEvery, func(now time.Time) { waiting = rt.depose(now, waiting) })
+	})
 	loops.Go(func() { Every(ctx, rekeyEvery, func(time.Time) { rt.rekey(ctx) }) })
 	loops.Go(func() { rt.cfg.Scrub.repeat(ctx, rt.scrub) })
 }

@@ -85,6 +85,9 @@ func (r *Replica) successors() []string {
 // During a transfer raft takes no entries. If the next leader is behind or stands still, that lasts
 // for an election timeout, which an even distribution of leaders is not worth.
 func (r *Replica) Near(peer string) bool {
+	if r.rt.unfit(peer) {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(r.ctx, nearIn)
 	defer cancel()
 	st, err := r.rt.ask(ctx, peer, r.spec.Group)
@@ -99,7 +102,7 @@ func (rt *Runtime) leaveDisk() (calm bool) {
 	}
 	if bad := rt.deps.BadDisk(); bad != rt.badDisk.Load() {
 		rt.badDisk.Store(bad)
-		rt.logger.Warn("disk health changed; leaders avoid a node whose disk is slow or full", "bad", bad)
+		rt.logger.Warn("fitness or disk health changed; leaders avoid an impaired node", "bad", bad)
 	}
 	if rt.badDisk.Load() {
 		rt.relieve(func(*Replica) bool { return true })

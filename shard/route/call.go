@@ -191,6 +191,7 @@ func (r *Router) learn(id telemetry.ShardID, err error) {
 	if errors.As(err, &nl) {
 		r.mu.Lock()
 		r.hints[id] = nl.Leader
+		r.hinted[id] = time.Now()
 		r.mu.Unlock()
 	}
 }

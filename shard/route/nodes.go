@@ -32,9 +32,10 @@ func (r *Router) queryAll(ctx context.Context, kind device.Kind, request []byte,
 	}
 	request = append([]byte{rpc.QueryAll, byte(kind)}, request...)
 	looking := search{began: time.Now()}
-	for {
+	// Unfit nodes rarely lead, so the first attempt does not wait for them.
+	for peers := r.preferFit(r.dir.Peers()); ; peers = r.dir.Peers() {
 		out, seen := map[telemetry.ShardID][]byte{}, map[telemetry.ShardID]int{}
-		nodes, err := r.everyNode(ctx, request)
+		nodes, err := r.askNodes(ctx, peers, request)
 		if err != nil {
 			return nil, err
 		}
@@ -75,14 +76,14 @@ func (r *Router) queryAll(ctx context.Context, kind device.Kind, request []byte,
 	}
 }
 
-// everyNode sends one request to all nodes that can be reached. The error is the response of one of them: asking
+// askNodes sends one request to the peers that can be reached. The error is the response of one of them: asking
 // again would not change it.
-func (r *Router) everyNode(ctx context.Context, request []byte) (map[string][]byte, error) {
+func (r *Router) askNodes(ctx context.Context, peers []string, request []byte) (map[string][]byte, error) {
 	var mu sync.Mutex
 	var failed error
 	out := map[string][]byte{}
 	var wg sync.WaitGroup
-	for _, p := range r.dir.Peers() {
+	for _, p := range peers {
 		wg.Go(func() {
 			b, err := r.askNode(ctx, p, request)
 			mu.Lock()
@@ -126,7 +127,7 @@ func (r *Router) Status(ctx context.Context, digests bool) (map[string][]rpc.Rep
 		question[0] = rpc.Digests
 	}
 	out := map[string][]rpc.ReplicaStatus{}
-	nodes, err := r.everyNode(ctx, question)
+	nodes, err := r.askNodes(ctx, r.dir.Peers(), question)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
@@ -58,7 +59,8 @@ type Router struct {
 	dir    Directory
 
 	mu       sync.Mutex
-	hints    map[telemetry.ShardID]string // leaders of shards without a replica here
+	hints    map[telemetry.ShardID]string    // leaders of shards without a replica here
+	hinted   map[telemetry.ShardID]time.Time // when each hint arrived
 	retained map[telemetry.ShardID]*retainedQueue
 
 	underway underway
@@ -68,6 +70,7 @@ type Router struct {
 // New routes for a node with its host.
 func New(self string, host Host, caller Caller, dir Directory) *Router {
 	r := &Router{self: self, host: host, caller: caller, dir: dir, hints: map[telemetry.ShardID]string{}, retained: map[telemetry.ShardID]*retainedQueue{}}
+	r.hinted = map[telemetry.ShardID]time.Time{}
 	r.underway.leader = r.known
 	return r
 }
@@ -80,8 +83,9 @@ func (r *Router) Leader(id telemetry.ShardID) string {
 	}
 	r.mu.Lock()
 	hint := r.hints[id]
+	hinted := r.hinted[id]
 	r.mu.Unlock()
-	if hint != "" && r.caller.Connected(hint) {
+	if hint != "" && r.caller.Connected(hint) && (!r.unfit(hint) || time.Since(hinted) < unfitHintLife) {
 		return hint
 	}
 	var up []string
@@ -93,6 +97,7 @@ func (r *Router) Leader(id telemetry.ShardID) string {
 	if len(up) == 0 {
 		return ""
 	}
+	up = r.preferFit(up)
 	return up[rand.IntN(len(up))]
 }
 
