@@ -1,9 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -18,6 +20,15 @@ type Probes interface {
 	// Serving is nil while this node is a good place for clients, whatever single shards lack. It asks nobody.
 	Serving(ctx context.Context) error
 }
+
+// FitnessProbe is an optional interface of Probes.
+type FitnessProbe interface {
+	// Fit returns an error if other nodes would serve clients much better, unless the node has started within the grace period.
+	Fit(grace time.Duration) error
+}
+
+// graceHeader is not a query parameter, because earlier releases would reject that.
+const graceHeader = "Sluice-Fitness-Grace"
 
 // simple is the answer to a probe.
 type simple struct {
@@ -37,12 +48,19 @@ func (s *Server) probeRoutes() {
 		func(ctx context.Context, _ *params) (simple, error) { return s.probed("started", started(ctx)) })
 	register(s, auth.Anybody, huma.Operation{
 		OperationID: "ready", Method: http.MethodGet, Path: "/readyz", Summary: "Readiness probe: the node accepts writes", DefaultStatus: http.StatusOK,
-		Parameters: []*huma.Param{queryParam("scope", "cluster (default): every shard accepts writes; node: this node should receive clients, for load balancers", stringSchema())},
+		Parameters: []*huma.Param{
+			queryParam("scope", "cluster (default): every shard accepts writes; node: this node should receive clients, for load balancers", stringSchema()),
+			{Name: graceHeader, In: "header", Description: "with scope=node: time after its start in which an unfit node passes, such as 15m", Schema: stringSchema()},
+		},
 	}, func(ctx context.Context, p *params) (simple, error) {
 		ready := s.backend.Cluster.Ready
 		switch scope := p.query.Get("scope"); scope {
 		case "node":
-			ready = serving
+			grace, err := time.ParseDuration(cmp.Or(p.header(graceHeader), "0s"))
+			if err != nil {
+				return simple{}, invalid("invalid header %s: use a duration such as 15m", graceHeader)
+			}
+			ready = func(ctx context.Context) error { return cmp.Or(serving(ctx), s.fit(grace)) }
 		case "", "cluster":
 		default:
 			return simple{}, invalid("invalid scope %q: use cluster or node", scope)
@@ -52,6 +70,13 @@ func (s *Server) probeRoutes() {
 		}
 		return s.probed("ready", ready(ctx))
 	})
+}
+
+func (s *Server) fit(grace time.Duration) error {
+	if p, ok := s.backend.Probes.(FitnessProbe); ok {
+		return p.Fit(grace)
+	}
+	return nil
 }
 
 func (s *Server) probed(status string, err error) (simple, error) {

@@ -18,6 +18,7 @@ func (n *node) addAlarms() {
 		health.Coded(alarm.NodeWaiting, n.waitsForCluster),
 		health.Coded(alarm.NodeFenced, n.fence.Alarms),
 		health.Coded(alarm.NodeRolledBack, n.lossAlarms),
+		n.fitness.Alarms,
 	)
 	n.alarms.RegisterOwn(
 		n.admission.AlarmDetails, n.certificates.Alarms, n.retention.Alarms,

@@ -24,7 +24,7 @@ type certifier = *authority.Keeper
 // openAuthority comes before the network: the certificate of this node may have expired while it was off.
 func (n *node) openAuthority(ctx context.Context) {
 	n.authority = authority.NewKeeper(n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret)
-	cfg := nodecert.Config{Node: n.cfg.Node.ID, Hosts: n.cfg.names(), Life: n.cfg.Cluster.CertificateLife}
+	cfg := nodecert.Config{Node: n.cfg.Node.ID, Hosts: n.cfg.names(), Life: n.cfg.Cluster.CertificateLife, Endpoint: n.publicHost}
 	own := nodecert.Open(n.logger, cfg, n.cfg.ownCredentials(), n.authority)
 	n.running.Go(func() { own.Run(ctx) })
 	n.alarms.RegisterOwn(health.Coded(alarm.CertificateRenewalFailing, own.Troubles))
@@ -105,7 +105,10 @@ func (n *node) openDoor() *nodecert.Host {
 	return nodecert.NewHost(nodecert.Host{
 		Logger: n.logger, Node: n.cfg.Node.ID, Life: n.cfg.Cluster.CertificateLife, Keeper: n.authority,
 		Cluster: func(ctx context.Context) nodecert.Cluster {
-			return nodecert.Cluster{Secret: n.cfg.Cluster.Secret, Other: n.cfg.Cluster.OtherSecret, Seeds: n.seeds(ctx), TLS: n.cfg.Cluster.TLS.Cert != ""}
+			return nodecert.Cluster{
+				Secret: n.cfg.Cluster.Secret, Other: n.cfg.Cluster.OtherSecret, Seeds: n.seeds(ctx), TLS: n.cfg.Cluster.TLS.Cert != "",
+				Endpoint: n.publicHost(),
+			}
 		},
 		Change: func(ctx context.Context, edit func(string) (string, error)) error {
 			if n.joined.Load() == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -81,6 +82,7 @@ func (n *node) openNetwork(ctx context.Context) (func() error, error) {
 		return nil, inUse("cluster.listen", err)
 	}
 	n.peers, n.nodes = newPeers(n.mux, n.log.Full), noderpc.New(n.logger, n.mux)
+	n.fitness = fitness.New(n.logger, n.registry, n.identity.Node(), n.mux)
 	n.answerTickets()
 	gossipAddress.Handle(n.nodes, func(context.Context, struct{}) (string, error) { return c.gossipReachedAt(), nil })
 	n.gossip, err = gossip.New(n.logger, n.registry, gossip.Config{Bind: c.Gossip, Advertise: c.gossipReachedAt(), Seeds: c.Seeds, Secret: []byte(c.Secret), OtherSecret: []byte(c.OtherSecret), Self: n.self(), Transport: n.sys.gossip})

@@ -46,6 +46,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/access"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/consumers"
+	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/headroom"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
@@ -111,6 +112,7 @@ type node struct {
 	nodes     *noderpc.Nodes     // the same, for requests to nodes
 	gossip    *gossip.Gossip     // who is there
 	detector  *detector.Detector // who is gone
+	fitness   *fitness.Monitor   // which running nodes to avoid
 	meta      *meta.Meta         // what all nodes agree on
 	trace     *trace.Recorder    // the way of recent messages; nil: off
 	host      *shard.Host        // the replicas that live here
@@ -237,6 +239,7 @@ func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Confi
 		n.joinAndIngest, // blocks until the cluster exists and this node is part of it
 		n.serveMQTT,     // a device that connects can publish
 		n.runConnectors, // sources use the mapper, which the broker completes
+		n.runFitness,
 		n.serveCoAP,
 		n.runModels,
 		n.runComparisons,
@@ -336,7 +339,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 	group.SetFloor(1<<64 - 1) // its state is in its snapshots: nothing else needs its log
 	n.meta, err = meta.Open(n.logger, n.registry, cfg, meta.Deps{
 		Stores: group, Snapshots: snaps, Dir: dir, Transport: n.peers, Forwarder: n.peers,
-		Contacts: n.gossip.Peers, Alive: n.alive, BadDisk: n.strained, OnCorrupt: n.onCorruptSnapshot,
+		Contacts: n.gossip.Peers, Alive: n.alive, BadDisk: n.avoidsLeading, Unfit: n.fitness.Unfit, OnCorrupt: n.onCorruptSnapshot,
 	})
 	if err != nil {
 		return nil, err
@@ -386,12 +389,12 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Behind:      func() bool { return n.intake.Behind() },
 		Paused:      n.paused, Others: earlier, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load, HealthRules: n.healthRules.Load, Rules: ruleSource{n},
-		BadDisk: n.strained, Complete: n.complete, Drop: n.drop, KeepRows: n.keepRows, StoredUpTo: n.storedUpTo, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions, Trace: n.trace,
+		BadDisk: n.avoidsLeading, Unfit: n.fitness.Unfit, Complete: n.complete, Drop: n.drop, KeepRows: n.keepRows, StoredUpTo: n.storedUpTo, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions, Trace: n.trace,
 	})
 	if err != nil {
 		return nil, err
 	}
-	n.router = route.New(n.identity.Peer(), n.host, n.peers, n.meta)
+	n.router = route.New(n.identity.Peer(), n.host, judgedPeers{n.peers, n.fitness}, n.meta)
 	earlier.Router = n.router
 	n.router.Joining(n.resizable)
 	n.policies = policy.New(n.logger, n.router)
@@ -588,6 +591,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.settings.Run(ctx) })
 	following.Go(func() { n.access.Run(ctx, n.logger) })
 	following.Go(func() { n.offerAuthority(ctx) })
+	following.Go(func() { n.offerEndpoint(ctx) })
 	following.Go(func() { n.policies.Run(ctx) })
 	following.Go(func() { n.tokens.Reseal(ctx, n.settings) })
 	following.Go(func() { n.notifier.Reseal(ctx) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
+	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -99,12 +100,33 @@ func (p *probes) Serving(context.Context) error {
 	if err := p.admission.Ready(); err != nil && p.othersHaveRoom() {
 		return err // where nobody has, clients are better told so than turned away
 	}
+	if p.inMinority() || p.fitness.CutOff() {
+		return errNoLeader
+	}
 	for id := range p.meta.State().Shards {
 		if p.router.Leader(telemetry.ShardID(id)) != "" {
 			return nil
 		}
 	}
-	return errors.New("no shard has a leader known to this node: it is cut off from the cluster, or most nodes are down")
+	return errNoLeader
+}
+
+var errNoLeader = errors.New("no shard has a leader known to this node: it is cut off from the cluster, or most nodes are down")
+
+// inMinority reports whether the node is cut off together with a few others, which the router would take for leaders.
+func (n *node) inMinority() bool {
+	replicas := n.host.Work().Replicas
+	return replicas > 0 && n.host.Leadership().Leaderless == replicas && 2*len(n.reachablePeers()) < len(n.meta.Peers())
+}
+
+var _ api.FitnessProbe = (*probes)(nil)
+
+// Fit implements api.FitnessProbe.
+func (p *probes) Fit(grace time.Duration) error {
+	if p.fitness.Grade() == fitness.Unfit && time.Since(*p.joined.Load()) >= grace {
+		return errors.New("the node is unfit, and other nodes can serve its clients: see sluice status")
+	}
+	return nil
 }
 
 // othersHaveRoom reports whether clients would fare better on another node.

@@ -18,6 +18,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/notify"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/control/backupwatch"
+	"github.com/sluice-iot/sluice/internal/control/endpoint"
+	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/limits"
@@ -49,6 +51,8 @@ func (n *node) openSettings() {
 	n.tokens.UseKeyring(token.Keyring{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret})
 	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, append(append(n.provisioningSettings(), n.firmwareSettings()...),
 		backend.DashboardSettings(),
+		endpoint.SettingsKind(),
+		fitness.SettingsKind(),
 		ownership.SettingsKind(),
 		backupwatch.Kind(),
 		settings.Kind{Name: meta.Mappings, Max: 64, BytesMax: meta.DocumentBytesMax, Check: n.mapper.CheckOne, Use: n.mapper.Set},

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/control/endpoint"
 	"github.com/sluice-iot/sluice/internal/services/sites"
 	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -70,6 +72,12 @@ func (n *node) siteEndpoint() (e sites.Endpoint, err error) {
 	}
 	host, port, _ := net.SplitHostPort(n.cfg.Shared.Listen) // validated at startup
 	e = sites.Endpoint{Hosts: slices.Concat(hostsOf(n.cfg.MQTT.Advertise), []string{host}, n.cfg.names()), Port: port}
+	if public := endpoint.Of(n.meta.State()); public.Host != "" {
+		if public.GatewayPort != 0 {
+			port = strconv.Itoa(public.GatewayPort)
+		}
+		e.Public = net.JoinHostPort(public.Host, port)
+	}
 	e.Chain, err = x509.ParseCertificates(slices.Concat(sites.WithRoot(pair.Certificate, ca.NodesCA())...))
 	return e, err
 }

@@ -71,6 +71,8 @@ func (d declared) kinds() apply.Kinds {
 		}),
 		d.sensorKind(),
 		d.compatibilityKind(),
+		d.endpointKind(),
+		d.fitnessKind(),
 		d.connectorKind(v1.ConnectorSink),
 		d.connectorKind(v1.ConnectorSource),
 		apply.Define(v1.SettingKind{Name: "dashboard", Role: auth.Operator}, apply.Store[dashboardSpec]{

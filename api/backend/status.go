@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
@@ -60,6 +61,8 @@ type Report struct {
 	AnonymousLimit auth.Role `json:"anonymous_limit,omitempty"` // see Access
 
 	Headroom *v1.Headroom `json:"headroom,omitempty"`
+
+	CertificateNames []string `json:"certificate_names,omitempty"` // see health.Node
 }
 
 var report = noderpc.Method[struct{}, Report]{Name: "report"}
@@ -121,7 +124,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		known.Nodes = append(known.Nodes, health.Node{
 			ID: n.ID, Zone: n.Zone, State: stateOf(seen, n.ID), Starting: n.Starting, Damaged: len(n.Damages) > 0,
 			Backlog: n.Backlog, PassesOn: r.PassesOn, Settings: r.Settings, Alarms: r.Alarms, Open: r.Open, Expiring: r.Expiring,
-			AlarmDetails: r.AlarmDetails,
+			AlarmDetails: r.AlarmDetails, CertificateNames: r.CertificateNames,
 		})
 	}
 	found := health.Examine(&known)
@@ -133,6 +136,8 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for _, c := range guard.Announced(st, time.Now()) {
 		out.Notices = append(out.Notices, c.String())
 	}
+	override, _ := fitness.ParseOverride(st.Settings[fitness.Kind].Texts[fitness.Kind]) // validated before it was stored
+	out.Notices = append(out.Notices, override.Notices()...)
 	b.addUpgrade(ctx, st, reports, &out)
 	return out, nil
 }

@@ -52,7 +52,7 @@ type SiteList struct {
 // SiteCodeRequest asks for an enrollment code.
 type SiteCodeRequest struct {
 	Expires string `json:"expires,omitempty" doc:"validity of the code; default 24h"`
-	Cluster string `json:"cluster,omitempty" doc:"HOST[:PORT] at which the agent reaches the shared port; default: the address of this node"`
+	Cluster string `json:"cluster,omitempty" doc:"HOST[:PORT] at which the agent reaches the shared port; default: the cluster's endpoint, or all reachable nodes"`
 }
 
 // SiteRequest is the body of POST /api/v1/sites.

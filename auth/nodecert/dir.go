@@ -47,6 +47,8 @@ type Cluster struct {
 	Other  string   `json:"other_secret,omitempty"` // counts, too, while the secret changes
 	Seeds  []string `json:"seeds"`
 	TLS    bool     `json:"tls"` // between nodes
+
+	Endpoint string `json:"endpoint,omitempty"` // the public host, which every certificate names
 }
 
 // Cluster reads that; nil when the directory has none.

@@ -158,7 +158,7 @@ func (h *Host) admit(ctx context.Context, a *authority.Authority, req *joinReque
 		return out, err
 	}
 	out = joinAnswer{CA: a.NodesCA(), Authority: h.Keeper.Text(), Cluster: h.Cluster(ctx)}
-	if out.Certificate, err = a.Node(r.PublicKey, req.Node, slices.Concat(Local, req.Hosts), h.Life); err != nil {
+	if out.Certificate, err = a.Node(r.PublicKey, req.Node, withEndpoint(slices.Concat(Local, req.Hosts), out.Cluster.Endpoint), h.Life); err != nil {
 		return out, err
 	}
 	h.Logger.Info("join request accepted", "member", req.Node, "addr", address)

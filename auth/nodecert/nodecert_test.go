@@ -69,7 +69,7 @@ func newDoor(t *testing.T, k *authority.Keeper) *door {
 	d := &door{address: l.Addr().String()}
 	d.Host = NewHost(Host{Logger: logger, Node: "n0", Life: time.Hour, Keeper: k, Change: d.change,
 		Cluster: func(context.Context) Cluster {
-			return Cluster{Secret: secret, Seeds: []string{"10.0.0.1:7401"}, TLS: true}
+			return Cluster{Secret: secret, Seeds: []string{"10.0.0.1:7401"}, TLS: true, Endpoint: "lb.example.net"}
 		}})
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -132,7 +132,8 @@ func TestATokenLetsOneMachineInOnce(t *testing.T) {
 		t.Errorf("%+v, %v", c, err)
 	}
 	pair, err := tls.LoadX509KeyPair(dir.Certificate(), dir.Certificate())
-	if err != nil || pair.Leaf.VerifyHostname("n3") != nil || pair.Leaf.VerifyHostname("n3.example.net") != nil {
+	if err != nil || pair.Leaf.VerifyHostname("n3") != nil || pair.Leaf.VerifyHostname("n3.example.net") != nil ||
+		pair.Leaf.VerifyHostname("lb.example.net") != nil {
 		t.Errorf("the certificate: %v", err)
 	}
 	if st, err := os.Stat(dir.Certificate()); err != nil || st.Mode().Perm() != 0o600 {

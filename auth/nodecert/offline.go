@@ -1,6 +1,7 @@
 package nodecert
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 type Offline struct {
 	Authority *authority.Authority
 	Secret    string
+	Endpoint  string // the public host for new nodes; initially that of the existing ones
 	dir       string
 	sealed    string
 	seeds     []string // of all nodes
@@ -87,6 +89,7 @@ func (o *Offline) Expect(seeds ...string) {
 // directory: ErrExists.
 func (o *Offline) Node(id telemetry.NodeID, hosts []string, life time.Duration, files map[string]string) (string, error) {
 	path := filepath.Join(o.dir, string(id))
+	hosts = withEndpoint(hosts, o.Endpoint)
 	if _, err := os.Lstat(path); err == nil {
 		if old, err := Dir(path).read(); err == nil {
 			for _, host := range hosts {
@@ -105,7 +108,8 @@ func (o *Offline) Node(id telemetry.NodeID, hosts []string, life time.Duration, 
 	if err := os.RemoveAll(tmp); err != nil {
 		return path, err
 	}
-	err = Dir(tmp).Write(&Credentials{Certificate: certificate, Key: key, CA: o.Authority.NodesCA(), Authority: o.sealed, Cluster: Cluster{Secret: o.Secret, Seeds: o.seeds, TLS: true}})
+	cluster := Cluster{Secret: o.Secret, Seeds: o.seeds, TLS: true, Endpoint: o.Endpoint}
+	err = Dir(tmp).Write(&Credentials{Certificate: certificate, Key: key, CA: o.Authority.NodesCA(), Authority: o.sealed, Cluster: cluster})
 	for name, text := range files {
 		if err == nil {
 			err = replace(filepath.Join(tmp, name), []byte(text), 0o600)
@@ -120,7 +124,7 @@ func (o *Offline) Node(id telemetry.NodeID, hosts []string, life time.Duration, 
 	return path, err
 }
 
-// readSeeds finds those of the nodes that were made before.
+// readSeeds finds the seeds and the endpoint of the nodes that were made before.
 func (o *Offline) readSeeds() error {
 	files, err := filepath.Glob(filepath.Join(o.dir, "*", "cluster.json"))
 	if err != nil {
@@ -132,6 +136,7 @@ func (o *Offline) readSeeds() error {
 			return err
 		}
 		o.Expect(c.Seeds...)
+		o.Endpoint = cmp.Or(o.Endpoint, c.Endpoint)
 	}
 	return nil
 }

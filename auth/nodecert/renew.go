@@ -29,6 +29,23 @@ type Config struct {
 	Node  telemetry.NodeID
 	Hosts []string      // names and addresses that others know it by, beside those that its certificate has
 	Life  time.Duration // of a certificate
+	// Endpoint returns the cluster's current public host, or "". It may be nil.
+	Endpoint func() string
+}
+
+// required returns the hosts that the certificate must name.
+func (c *Config) required() []string {
+	if c.Endpoint == nil {
+		return c.Hosts
+	}
+	return withEndpoint(c.Hosts, c.Endpoint())
+}
+
+func withEndpoint(hosts []string, endpoint string) []string {
+	if endpoint == "" || slices.Contains(hosts, endpoint) {
+		return hosts
+	}
+	return append(slices.Clip(hosts), endpoint)
 }
 
 // Renewer keeps the certificate of a node valid.
@@ -132,7 +149,7 @@ func (r *Renewer) renew(now time.Time) error {
 
 // hosts are those of the configuration and of the certificate before.
 func (r *Renewer) hosts(old *x509.Certificate) []string {
-	hosts := slices.Concat(Local, r.cfg.Hosts)
+	hosts := slices.Concat(Local, r.cfg.required())
 	if old != nil {
 		hosts = append(hosts, old.DNSNames...)
 		for _, ip := range old.IPAddresses {
@@ -162,7 +179,7 @@ func (r *Renewer) due(c *x509.Certificate, a *authority.Authority, now time.Time
 	case left > r.cfg.Life+clockMax:
 		return "the old certificate's lifetime is too long"
 	}
-	for _, host := range r.cfg.Hosts {
+	for _, host := range r.cfg.required() {
 		if !slices.Contains(c.DNSNames, host) && !slices.ContainsFunc(c.IPAddresses, net.ParseIP(host).Equal) {
 			return "the old certificate is not valid for " + host
 		}

@@ -47,6 +47,7 @@ var kinds = []kind{
 	{name: accessKind, write: (*writer).writeAccess, api: (*run).readAccess},
 	{name: sensorKind, write: (*writer).writeSensor, api: (*run).readSensors},
 	{name: meaningsKind, write: (*writer).writeMeanings, api: (*run).readMeanings},
+	{name: endpointKind, write: (*writer).writeEndpoint, api: (*run).readEndpoint},
 	{name: bridgeKind, write: (*writer).writeThroughBridge, api: (*run).readBridged, linearizable: true},
 }
 

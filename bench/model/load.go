@@ -40,6 +40,7 @@ type writer struct {
 	hasRule     bool          // see saveRule
 	hasSensor   bool
 	hasMeanings bool
+	hasEndpoint bool
 	hasToken    bool  // see writeAccess
 	err         error // set before done is closed
 

@@ -36,6 +36,8 @@ type Node struct {
 	Expiring credentials.Expiring // devices of the shards that it leads
 
 	AlarmDetails []alarm.Alarm // Alarms with their codes; nil from a node of an earlier release
+
+	CertificateNames []string // hosts of its MQTT certificate; nil if unknown
 }
 
 // Shard is a shard as its leader sees it.
@@ -78,7 +80,7 @@ func (f *Findings) notice(format string, args ...any) {
 
 // checks are what Examine looks at, in the order in which it is told.
 var checks = []func(*Cluster, *Findings){
-	quorum, lostZones, nodes, leaders, repairs, drains, copies, losses, settings, reported, expiring, ending, access, open,
+	quorum, lostZones, nodes, leaders, repairs, drains, copies, losses, settings, reported, certificateNames, expiring, ending, access, open,
 }
 
 // Examine judges a cluster, or the nodes that wait for one.

@@ -84,7 +84,11 @@ func reported(c *Cluster, f *Findings) {
 	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
-		f.add(n.AlarmDetails...)
+		for _, a := range n.AlarmDetails {
+			if !f.repeatsVerdict(a) {
+				f.add(a)
+			}
+		}
 		for _, text := range n.Alarms {
 			if !known[text] {
 				known[text] = true
@@ -106,4 +110,12 @@ func reported(c *Cluster, f *Findings) {
 		}
 		f.alarm(alarm.BacklogGrowing, alarm.Node(n.ID), "%s", text)
 	}
+}
+
+// repeatsVerdict reports whether an alarm about fitness is already listed. Every node raises it, with slightly different figures.
+func (f *Findings) repeatsVerdict(a alarm.Alarm) bool {
+	if a.Code != alarm.NodeUnfit && a.Code != alarm.NodeImpaired {
+		return false
+	}
+	return slices.ContainsFunc(f.AlarmDetails, func(b alarm.Alarm) bool { return a.Code == b.Code && a.Subject == b.Subject })
 }

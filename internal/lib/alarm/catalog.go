@@ -44,6 +44,15 @@ var catalog = []kind{
 		remedy:  "Check that the nodes can reach each other's ports and use the same `cluster.secret` and CA.",
 	},
 	{
+		code: NodeUnfit, severity: Warning, subject: "node/NODE", page: "guides/fitness.md",
+		meaning: "Leaders and clients avoid a node that is slow, flapping or partly unreachable.",
+		remedy:  "Repair its network, CPU or disk. It returns to service automatically.",
+	},
+	{
+		code: NodeImpaired, severity: Warning, subject: "node/NODE", page: "guides/fitness.md",
+		meaning: "A node is slow, flapping or partly unreachable, but the cluster cannot spare it.",
+	},
+	{
 		code: NodeDuplicated, severity: Critical, page: "guides/repair.md#disk-snapshots-and-clones",
 		meaning: "Two nodes run with the same ID.",
 	},
@@ -314,6 +323,11 @@ var catalog = []kind{
 	{
 		code: CertificateExpiring, severity: Warning, subject: "node/NODE/setting/KEY", page: "runbooks/certificate-expiring.md",
 		meaning: "A certificate file is expiring, expired or unreadable.",
+	},
+	{
+		code: CertificateNameMissing, severity: Warning, subject: "node/NODE", page: "getting-started/production.md#public-endpoint",
+		meaning: "A node's certificate lacks the name by which clients reach the cluster.",
+		remedy:  "Apply the `endpoint` setting. If another CA issues the certificate, add the name there.",
 	},
 	{
 		code: CertificateRenewalFailing, severity: Warning, subject: "node/NODE", page: "runbooks/certificate-expiring.md",

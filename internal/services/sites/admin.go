@@ -84,7 +84,7 @@ func (s *Service) Create(ctx context.Context, req *v1.SiteRequest) (out v1.SiteE
 	if err := site.apply(&req.SiteSettings); err != nil {
 		return out, err
 	}
-	if site.Claim, out, err = s.newClaim(req.ID, &req.SiteCodeRequest); err != nil {
+	if site.Claim, out, err = s.newClaim(ctx, req.ID, &req.SiteCodeRequest); err != nil {
 		return out, err
 	}
 	account, err := s.deps.Account(ctx, req.ID)
@@ -130,7 +130,7 @@ func (s *Service) change(ctx context.Context, id string, edit func(*Site) error)
 // NewCode implements api.Sites.
 func (s *Service) NewCode(ctx context.Context, id string, req *v1.SiteCodeRequest) (out v1.SiteEnrollment, err error) {
 	site, err := s.change(ctx, id, func(site *Site) (err error) {
-		site.Claim, out, err = s.newClaim(id, req)
+		site.Claim, out, err = s.newClaim(ctx, id, req)
 		return err
 	})
 	if err != nil {

@@ -2,12 +2,16 @@ package sites
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"encoding/pem"
 	"net"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/sluice-iot/sluice/cluster/noderpc"
 )
 
 // Endpoint is the shared port of a node.
@@ -15,6 +19,8 @@ type Endpoint struct {
 	Hosts []string // by which the node may be known, the best first
 	Port  string
 	Chain []*x509.Certificate // that it presents during enrollment
+
+	Public string // HOST:PORT of the cluster's endpoint, or ""
 }
 
 // address returns the host and port for an agent: the wanted ones, or else the first that the certificate is valid for.
@@ -64,4 +70,37 @@ func WithRoot(chain [][]byte, roots []byte) [][]byte {
 		}
 	}
 	return chain
+}
+
+// nodeAddress is the shared port of a node as an agent needs it.
+type nodeAddress struct {
+	Address string `json:"address"`
+	Pin     string `json:"pin"`
+}
+
+var askAddress = noderpc.Method[struct{}, nodeAddress]{Name: "site address"}
+
+// addressTimeout bounds the wait for a slow node, which an agent is better off without.
+const addressTimeout = 2 * time.Second
+
+func (s *Service) ownAddress(context.Context, struct{}) (nodeAddress, error) {
+	e, err := s.deps.Endpoint()
+	if err != nil {
+		return nodeAddress{}, err
+	}
+	address, err := e.address("")
+	return nodeAddress{address, e.pin()}, err
+}
+
+// withOtherNodes returns an address, followed by those of the reachable nodes that the same pin verifies.
+func (s *Service) withOtherNodes(ctx context.Context, own, pin string) []string {
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	defer cancel()
+	out := []string{own}
+	for _, a := range askAddress.AskAll(ctx, s.deps.Nodes, s.deps.Peers(), struct{}{}) {
+		if a.Err == nil && a.Value.Pin == pin && !slices.Contains(out, a.Value.Address) {
+			out = append(out, a.Value.Address)
+		}
+	}
+	return out
 }

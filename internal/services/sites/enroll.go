@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -29,7 +30,7 @@ func digest(b []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func (s *Service) newClaim(id string, req *v1.SiteCodeRequest) (c claim, out v1.SiteEnrollment, err error) {
+func (s *Service) newClaim(ctx context.Context, id string, req *v1.SiteCodeRequest) (c claim, out v1.SiteEnrollment, err error) {
 	if err := feature.Require(s.deps.Level(), feature.Edge, "edge sites"); err != nil {
 		return c, out, fmt.Errorf("%w: %w", err, v1.ErrConflict)
 	}
@@ -42,11 +43,14 @@ func (s *Service) newClaim(id string, req *v1.SiteCodeRequest) (c claim, out v1.
 		return c, out, fmt.Errorf("%w: %w", err, v1.ErrConflict)
 	}
 	out = v1.SiteEnrollment{Site: id, Code: provision.NewCode(), Expires: v1.Time(clock.Now().Add(validity).Round(time.Second).UnixMicro()), CASHA256: e.pin()}
-	if out.Cluster, err = e.address(req.Cluster); err != nil {
+	if out.Cluster, err = e.address(cmp.Or(req.Cluster, e.Public)); err != nil {
 		return c, out, err
 	}
 	address := out.Cluster
-	if strings.HasPrefix(address, "[") { // a pattern to the shell
+	if req.Cluster == "" && e.Public == "" {
+		address = strings.Join(s.withOtherNodes(ctx, address, out.CASHA256), ",")
+	}
+	if strings.Contains(address, "[") { // a pattern to the shell
 		address = "'" + address + "'"
 	}
 	out.Command = "sluice-edge enroll --cluster " + address + " --code " + out.Code

@@ -107,6 +107,7 @@ func (s *Service) Open(deps Deps, topics *awsiot.Service) {
 	s.Handle(edgeproto.TopicTrust, s.serveTrust)
 	s.OnConnect(s.announceTrust)
 	askHistories.Handle(deps.Nodes, s.localHistories)
+	askAddress.Handle(deps.Nodes, s.ownAddress)
 	askPresence.Handle(deps.Nodes, func(context.Context, struct{}) (map[string]presence, error) { return s.localPresence(), nil })
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
@@ -36,7 +37,7 @@ type clusterInstallCmd struct {
 // Help implements kong.
 func (clusterInstallCmd) Help() string {
 	return `Each machine needs the sluice package. The command copies each node's directory to /etc/sluice, starts the service and
-initialises the cluster. It writes the API address, the CA and a new admin token to DIR/env, for your shell.
+initialises the cluster. It writes the address of the endpoint or of all nodes, the CA and a new admin token to DIR/env.
 It is safe to repeat, and refuses a machine that has the data of another node.`
 }
 
@@ -104,7 +105,28 @@ func (c *clusterInstallCmd) Run(ctx context.Context) error {
 	if err := first.Await(ctx, c.Timeout, func(ctx context.Context, cl *client.Client) error { return cl.Ready(ctx) }); err != nil {
 		return err
 	}
-	return first.With(func(cl *client.Client) error { return c.writeEnv(ctx, cl, first) })
+	public := first
+	if public.API, err = apiAddresses(machines); err != nil {
+		return err
+	}
+	return first.With(func(cl *client.Client) error { return c.writeEnv(ctx, cl, public) })
+}
+
+// apiAddresses returns the URL of the endpoint, or those of all nodes if there is none.
+func apiAddresses(machines []machine) (string, error) {
+	var urls []string
+	for _, m := range machines {
+		known, err := nodecert.Dir(m.dir).Cluster()
+		if err != nil {
+			return "", err
+		}
+		if known != nil && known.Endpoint != "" {
+			_, port, err := net.SplitHostPort(m.HTTP.Advertise)
+			return "https://" + net.JoinHostPort(known.Endpoint, port), err
+		}
+		urls = append(urls, "https://"+m.HTTP.Advertise)
+	}
+	return strings.Join(urls, ","), nil
 }
 
 // start returns the admin.token of the running node.

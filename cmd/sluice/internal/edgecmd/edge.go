@@ -38,7 +38,7 @@ type SettingsFlags struct {
 // CodeFlags describe an enrollment command.
 type CodeFlags struct {
 	Expires string `placeholder:"TIME" help:"Validity of the single-use code; default: 24h."`
-	Cluster string `placeholder:"HOST[:PORT]" help:"Address at which the gateway reaches the shared port, such as a load balancer; default: that of the node."`
+	Cluster string `placeholder:"HOST[:PORT]" help:"Address at which the gateway reaches the shared port; default: the cluster's endpoint, or all reachable nodes."`
 	JSON    bool   `name:"json" help:"Print JSON."`
 }
 

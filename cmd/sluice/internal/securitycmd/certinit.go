@@ -1,6 +1,7 @@
 package securitycmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/internal/control/endpoint"
 	"github.com/sluice-iot/sluice/node"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -19,6 +21,8 @@ type certInitCmd struct {
 	Dir  string   `arg:"" type:"path" help:"Output directory for the CA and one subdirectory per node. Keep it private."`
 	Node []string `sep:"none" required:"" placeholder:"ID[/ZONE]=HOST,..." help:"A node with its host names and IP addresses; other nodes use the first. May be repeated."`
 	Data string   `default:"/var/lib/sluice" help:"Data directory on each node's machine."`
+
+	Endpoint string `placeholder:"HOST" help:"Name or IP address of the load balancer. All certificates name it, including those of later nodes."`
 }
 
 // Help is shown with --help.
@@ -59,10 +63,17 @@ func planOf(text string) (p planned, err error) {
 
 // Run implements kong.
 func (c *certInitCmd) Run() error {
+	public := endpoint.Endpoint{Host: c.Endpoint}
+	if err := public.Validate(); err != nil {
+		return err
+	}
 	var nodes []planned
 	for _, text := range c.Node {
 		p, err := planOf(text)
 		if err != nil {
+			return err
+		}
+		if err := public.CheckNode(p.id, p.hosts[0]); err != nil {
 			return err
 		}
 		nodes = append(nodes, p)
@@ -71,6 +82,7 @@ func (c *certInitCmd) Run() error {
 	if err != nil {
 		return err
 	}
+	o.Endpoint = cmp.Or(c.Endpoint, o.Endpoint)
 	made := 0
 	for _, p := range nodes {
 		o.Expect(net.JoinHostPort(p.hosts[0], "7401"))

@@ -16,6 +16,8 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/notify"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/control/endpoint"
+	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -78,6 +80,8 @@ func documentKinds(logger *slog.Logger, keys secretbox.Keyring) []settings.Kind 
 		{Name: sensor.Kind, Max: sensor.Max, BytesMax: sensor.BytesMax, Check: sensor.Check},
 		{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check},
 		backend.DashboardSettings(),
+		endpoint.SettingsKind(),
+		fitness.SettingsKind(),
 		notify.ReceiversKind(keys),
 		connectors.Kind(v1.ConnectorSink),
 		connectors.Kind(v1.ConnectorSource),

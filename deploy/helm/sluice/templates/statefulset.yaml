@@ -123,7 +123,12 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 86400 # it may wait for a quorum, or copy a disk: a restart helps with neither
           readinessProbe:
-            httpGet: {path: {{ .Values.probes.readiness | quote }}, port: http, scheme: {{ $scheme }}}
+            httpGet:
+              path: {{ .Values.probes.readiness | quote }}
+              port: http
+              scheme: {{ $scheme }}
+              # A rolling update waits for each restarted pod, so an unfit one must be ready until the update ends.
+              httpHeaders: [{name: Sluice-Fitness-Grace, value: 15m}]
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
