@@ -59,6 +59,7 @@ down: ## stop the background cluster
 
 faults: build bin/sluice-mutations ## run each fault scenario once, on disks that simulate power loss (ONLY=F1,F4 SEED=7)
 	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) $(if $(SEED),--seed $(SEED))
+	$(if $(ONLY),,$(MAKE) faults-partial)
 
 upgrade-drill: ## upgrade from the previous release under load, roll back, upgrade again and finish, with both stores (RELEASE=REVISION ONLY=files; DATABASE=superuser's URL adds TimescaleDB 2.28.3)
 	UPGRADE_DRILL=1 UPGRADE_FROM=$(RELEASE) UPGRADE_DATABASE='$(DATABASE)' \

@@ -1,7 +1,7 @@
 # HAProxy, Mosquitto and Paho as counterparts of a cluster: bench/internal/stock.
 
-.PHONY: stock-tools stock-drill
-stock-drill faults soak alerts-drill rehearsal rehearsal-short: stock-tools
+.PHONY: stock-tools stock-drill faults-partial faults-uniform
+stock-drill faults faults-partial faults-uniform soak alerts-drill rehearsal rehearsal-short: stock-tools
 
 stock-tools:
 	@deploy/tools.sh stock >/dev/null
@@ -10,3 +10,12 @@ stock-drill: $(if $(BINARY),,build) ## send a recording through Paho, a Mosquitt
 	@$(if $(DATABASE),,deploy/tools.sh postgresql >/dev/null &&) cd bench/internal/stock && \
 		CI=1 STOCK_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' STOCK_DATABASE='$(DATABASE)' STOCK_ROWS='$(ROWS)' \
 		$(GO) test -vet=off -count 1 -timeout 0 -v -run TestRecordingIsStoredOnce
+
+PARTIAL_TEST = cd bench/internal/partial && PARTIAL_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' PARTIAL_DURATION='$(DURATION)' \
+	$(GO) test -vet=off -count 1 -timeout 0 -v
+
+faults-partial: $(if $(BINARY),,build) ## compare a partly failed zone with a dead one, on three and six nodes, as root (ONLY=narrow-link-3, BINARY=FILE)
+	@$(PARTIAL_TEST) -run 'TestSickZone/($(ONLY))'
+
+faults-uniform: $(if $(BINARY),,build) ## check that overload and distant zones make no node unfit, as root (ONLY=overload, DURATION=10m)
+	@$(PARTIAL_TEST) -run 'TestUniform/($(ONLY))'

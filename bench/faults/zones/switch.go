@@ -19,6 +19,7 @@ const packetsMax = 4096
 type rules struct {
 	mu       sync.Mutex
 	cut      map[[2]int]bool
+	links    map[[2]int]*link
 	loss     float64
 	min, max time.Duration
 	rng      *rand.Rand
@@ -66,6 +67,7 @@ func (n *Net) Rough(loss float64, min, max time.Duration) {
 func (n *Net) Heal() {
 	n.rules.mu.Lock()
 	n.rules.cut = map[[2]int]bool{}
+	clear(n.rules.links)
 	n.rules.mu.Unlock()
 	n.Rough(0, 0, 0)
 }

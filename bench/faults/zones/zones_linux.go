@@ -46,6 +46,7 @@ func New(count int) (*Net, error) {
 	}
 	n := &Net{name: fmt.Sprintf("sluice%d", os.Getpid()), subnet: 64 + rand.IntN(64)}
 	n.rules.cut, n.rules.rng = map[[2]int]bool{}, rand.New(rand.NewPCG(rand.Uint64(), 0))
+	n.rules.links = map[[2]int]*link{}
 	for zone := Outside; zone < count; zone++ {
 		p, err := n.open(zone)
 		if err != nil {
@@ -192,6 +193,11 @@ func (n *Net) read(p *port) {
 		if !ok {
 			continue
 		}
+		queued, ok := n.rules.shape(p.zone, to.zone, k)
+		if !ok {
+			continue
+		}
+		delay += queued
 		b := append([]byte(nil), buf[:k]...)
 		if delay == 0 {
 			to.put(b)

@@ -8,6 +8,8 @@
 // The bridge keeps Mosquitto's defaults. Devices publish one number per topic at QoS 1, without a time. On request, the links
 // discard publishes and acknowledgements, and cut the connection each time. `deploy/tools.sh stock` installs the programs.
 //
+// [Steady] is a second load behind the same HAProxy, which times each acknowledgement.
+//
 // [Clients] owns its processes. Their configuration, logs and records stay in [Config.Dir]. Expectations come only from the
 // devices' record, and allow for no loss.
 //

@@ -51,10 +51,13 @@ func (c *Clients) install(ctx context.Context) error {
 	return nil
 }
 
-// balancerConfig returns the manual's configuration of HAProxy. It replaces only the addresses and the CA.
+// balancerConfig returns the manual's configuration of HAProxy. It replaces the addresses and the CA, and adds further nodes.
 func balancerConfig(manual, listen, ca string, nodes []*devcluster.Node) (string, error) {
 	_, text, _ := strings.Cut(manual, "```haproxy\n")
 	text, _, _ = strings.Cut(text, "```")
+	for i := strings.Count(text, " server n"); i < len(nodes); i++ {
+		text += fmt.Sprintf("    server n%d 10.0.%[1]d.1:8883 port 8080\n", i)
+	}
 	if ca != "" {
 		ca = fmt.Sprintf("check-ssl ca-file %q", ca)
 	}

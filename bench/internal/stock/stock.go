@@ -61,8 +61,20 @@ type Clients struct {
 
 // Start adds a mapping to the cluster and, if it is closed, credentials and a policy. It returns when the devices are sending.
 func Start(ctx context.Context, cfg Config) (*Clients, error) {
+	c := newClients(cfg)
+	if err := c.start(ctx, c.install, c.createDir, c.configureCluster, c.startServers, c.startPaho); err != nil {
+		return nil, err
+	}
+	if cfg.Database != "" {
+		c.sql = &sqlReader{url: cfg.Database, devices: slices.Concat(c.sleepers, c.bridged), seen: map[instant][]float64{}}
+		c.closers = append(c.closers, c.sql.follow())
+	}
+	return c, nil
+}
+
+func newClients(cfg Config) *Clients {
 	running, fail := context.WithCancelCause(context.Background())
-	c := &Clients{
+	return &Clients{
 		cfg:       cfg,
 		sleepers:  deviceIDs("sleeper", cmp.Or(cfg.Sleepers, 4)),
 		bridged:   deviceIDs("bridged", 2),
@@ -70,17 +82,16 @@ func Start(ctx context.Context, cfg Config) (*Clients, error) {
 		failure:   func() error { return context.Cause(running) },
 		fail:      fail,
 	}
-	for _, step := range []func(context.Context) error{c.install, c.createDir, c.configureCluster, c.startServers, c.startPaho} {
+}
+
+func (c *Clients) start(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			c.Close()
-			return nil, fmt.Errorf("start the stock clients: %w", err)
+			return fmt.Errorf("start the stock clients: %w", err)
 		}
 	}
-	if cfg.Database != "" {
-		c.sql = &sqlReader{url: cfg.Database, devices: slices.Concat(c.sleepers, c.bridged), seen: map[instant][]float64{}}
-		c.closers = append(c.closers, c.sql.follow())
-	}
-	return c, nil
+	return nil
 }
 
 func deviceIDs(kind string, count int) (ids []string) {
