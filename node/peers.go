@@ -30,13 +30,18 @@ const asksMax = 64
 // pollsMax is a separate bound for the requests of streams, which mostly wait and must not crowd out the others.
 const pollsMax = 1024
 
+// sessionAsksMax is a separate bound for the requests of connecting clients, which mostly wait too. During a reconnect
+// storm they would otherwise take the places of queries.
+const sessionAsksMax = 4096
+
 // peers is the mux as shard and meta want it.
 type peers struct {
 	*mux.Mux
-	full    func() bool // the log has no room for entries
-	asks    chan struct{}
-	polls   chan struct{}
-	running sync.WaitGroup
+	full        func() bool // the log has no room for entries
+	asks        chan struct{}
+	polls       chan struct{}
+	sessionAsks chan struct{}
+	running     sync.WaitGroup
 
 	mu     sync.Mutex
 	groups map[uint32]*mux.Transport // the latest of every group
@@ -65,7 +70,10 @@ func (p *peers) interrupt() {
 }
 
 func newPeers(m *mux.Mux, full func() bool) *peers {
-	return &peers{Mux: m, full: full, asks: make(chan struct{}, asksMax), polls: make(chan struct{}, pollsMax), groups: map[uint32]*mux.Transport{}}
+	return &peers{
+		Mux: m, full: full, groups: map[uint32]*mux.Transport{},
+		asks: make(chan struct{}, asksMax), polls: make(chan struct{}, pollsMax), sessionAsks: make(chan struct{}, sessionAsksMax),
+	}
 }
 
 var errLogFull = errors.New("the log has no space for entries")
@@ -110,6 +118,8 @@ func (p *peers) serveShards(ctx context.Context, host *shard.Host) {
 		slots := p.asks
 		if rpc.IsStream(request) {
 			slots = p.polls
+		} else if rpc.IsForSession(request) {
+			slots = p.sessionAsks
 		}
 		select {
 		case slots <- struct{}{}:

@@ -44,6 +44,8 @@ func (h *Host) respond(ctx context.Context, group uint32, method byte, body []by
 		return nil, h.stopDiverged(rpc.ShardOfGroup(group), uint32(wire.NewReader(body).Uint()))
 	case rpc.QueryAll:
 		return h.queryAll(body)
+	case rpc.Locate:
+		return h.locate(body)
 	case rpc.OpenStream, rpc.PollStream, rpc.CancelStream:
 		return h.respondStream(ctx, rpc.ShardOfGroup(group), method, body)
 	case rpc.Series, rpc.Samples:
@@ -123,6 +125,9 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 	case rpc.Flushed:
 		return s.flushedWatermarks()
 	case rpc.Settled:
+		if s.raft.State() != raft.Leader {
+			return nil, s.notLeader()
+		}
 		return nil, s.sessions.Settled(ctx, s.id)
 	case rpc.Flush:
 		return nil, s.flushNow(ctx)

@@ -62,6 +62,27 @@ func (r *Replica) Verify() error {
 	return v.err
 }
 
+// Claim returns the term of this replica and, if it leads and has caught up in that term, the peers that vote. It lets
+// another node make the proof of Verify for many groups at once: state that is read after Claim is current as of any
+// earlier moment since which a quorum of these voters has reported no later term.
+func (r *Replica) Claim() (term uint64, voters []string) {
+	term = r.CurrentTerm()
+	if r.State() != raft.Leader || r.caughtUp.Load() != term {
+		return term, nil
+	}
+	servers := r.Servers()
+	voters = make([]string, 0, len(servers))
+	for _, srv := range servers {
+		if srv.Suffrage == raft.Voter {
+			voters = append(voters, serverid.Peer(srv.ID))
+		}
+	}
+	if later := r.CurrentTerm(); later != term {
+		return later, nil
+	}
+	return term, voters
+}
+
 // join enters the round that begins next; nil after the end.
 func (r *Replica) join() *round {
 	q := &r.verifier

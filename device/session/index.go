@@ -16,6 +16,10 @@ type node[V comparable] struct {
 	children map[string]*node[V] // by level; "+" is the single-level wildcard
 	here     multiset[V]         // filters that end at this level
 	rest     multiset[V]         // filters that end in /# below this level
+
+	// leaves holds one value for each filter that continues with LEVEL/#. A fleet has such a filter for every device, and
+	// a child would take four times the memory.
+	leaves map[string]V
 }
 
 // Len is the number of values, each counted once per filter.
@@ -33,6 +37,13 @@ func (x *Index[V]) Add(filter string, v V) {
 		level, rest, more := strings.Cut(filter, "/")
 		if level == "#" {
 			at.rest.add(v)
+			return
+		}
+		if _, taken := at.leaves[level]; rest == "#" && !taken {
+			if at.leaves == nil {
+				at.leaves = map[string]V{}
+			}
+			at.leaves[level] = v
 			return
 		}
 		next := at.children[level]
@@ -119,6 +130,10 @@ func (at *node[V]) remove(filter string, v V) (ok bool) {
 	if level == "#" {
 		return at.rest.remove(v)
 	}
+	if leaf, found := at.leaves[level]; found && rest == "#" && leaf == v {
+		delete(at.leaves, level)
+		return true
+	}
 	next := at.children[level]
 	switch {
 	case next == nil:
@@ -128,7 +143,7 @@ func (at *node[V]) remove(filter string, v V) (ok bool) {
 	default:
 		ok = next.here.remove(v)
 	}
-	if len(next.children) == 0 && next.here.empty() && next.rest.empty() {
+	if len(next.children)+len(next.leaves) == 0 && next.here.empty() && next.rest.empty() {
 		delete(at.children, level)
 	}
 	return ok
@@ -163,6 +178,11 @@ func (at *node[V]) filters(prefix string, fn func(string)) {
 	if !at.rest.empty() {
 		fn(prefix + "#")
 	}
+	for level := range at.leaves {
+		if next := at.children[level]; next == nil || next.rest.empty() {
+			fn(prefix + level + "/#")
+		}
+	}
 	for level, next := range at.children {
 		if !next.here.empty() {
 			fn(prefix + level)
@@ -191,6 +211,9 @@ func (at *node[V]) match(topic string, system bool, fn func(V)) {
 	for _, name := range [...]string{level, "+"} {
 		if name == "+" && system {
 			break
+		}
+		if leaf, found := at.leaves[name]; found {
+			fn(leaf)
 		}
 		next := at.children[name]
 		switch {
@@ -237,6 +260,9 @@ func (at *node[V]) has(filter string) bool {
 		level, rest, more := strings.Cut(filter, "/")
 		if level == "#" {
 			return !at.rest.empty()
+		}
+		if _, found := at.leaves[level]; found && rest == "#" {
+			return true
 		}
 		at = at.children[level]
 		if !more {

@@ -9,7 +9,8 @@ import (
 // topics are messages by topic, in an order in which a level of topics stands together
 // with all that is below it. A clone is free, and stays as it was.
 type topics struct {
-	tree *btree.BTreeG[*Message]
+	tree   *btree.BTreeG[*Message]
+	levels levelIndex // nil in a clone, which is only read
 }
 
 // topicsDegree is half of what a node of the tree holds: two cache lines of pointers up,
@@ -17,7 +18,8 @@ type topics struct {
 const topicsDegree = 32
 
 func newTopics() topics {
-	return topics{btree.NewG(topicsDegree, func(a, b *Message) bool { return topicLess(a.Topic, b.Topic) })}
+	less := func(a, b *Message) bool { return topicLess(a.Topic, b.Topic) }
+	return topics{tree: btree.NewG(topicsDegree, less), levels: levelIndex{}}
 }
 
 // topicLess is the order of bytes, but for the slash, which is before all others: "a/b"
@@ -41,16 +43,24 @@ func behind(topic string) string { return topic + "\x00" }
 
 func (t topics) len() int { return t.tree.Len() }
 
-func (t topics) clone() topics { return topics{t.tree.Clone()} }
+func (t topics) clone() topics { return topics{tree: t.tree.Clone()} }
 
 func (t topics) get(topic string) *Message {
 	m, _ := t.tree.Get(&Message{Topic: topic})
 	return m
 }
 
-func (t topics) put(m *Message) { t.tree.ReplaceOrInsert(m) }
+func (t topics) put(m *Message) {
+	if _, replaced := t.tree.ReplaceOrInsert(m); !replaced {
+		t.levels.count(m.Topic, 1)
+	}
+}
 
-func (t topics) remove(m *Message) { t.tree.Delete(m) }
+func (t topics) remove(m *Message) {
+	if _, found := t.tree.Delete(m); found {
+		t.levels.count(m.Topic, -1)
+	}
+}
 
 func (t topics) all() []*Message {
 	out := make([]*Message, 0, t.len())

@@ -48,7 +48,7 @@ func TestACursorComesToEveryRetainedMessageOnce(t *testing.T) {
 		k.states[telemetry.ShardOf(m.Topic, 4)].Apply(1, session.AppendBatch(nil, "", 0, 0, [][]byte{op}))
 	}
 	k.trouble = 3
-	r := New("me", k, nil, directory{})
+	r := New("me", k, unasked{}, directory{})
 	c := session.Cursor{Filter: "a/#", Bytes: 20 * size}
 	seen, failed := map[string]bool{}, 0
 	for !c.Done() {

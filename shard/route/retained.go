@@ -61,19 +61,24 @@ func (r *Router) beginRetained(ctx context.Context, c *session.Cursor, n uint32)
 		id  telemetry.ShardID
 		err error
 	}
-	parts := make(chan part, n)
+	shards, err := look(ctx, &r.fence, func() ([]telemetry.ShardID, error) { return r.locate(ctx, c.Filter, n) })
+	if err != nil || len(shards) == 0 {
+		c.Begun = err == nil
+		return nil, err
+	}
+	parts := make(chan part, len(shards))
 	slots := make(chan struct{}, retainedAsks)
-	for id := range n {
+	for _, id := range shards {
 		go func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			f, err := r.retainedOf(ctx, telemetry.ShardID(id), session.Page{Filter: c.Filter, Bytes: max(c.Bytes/int(n), 1)})
-			parts <- part{f, telemetry.ShardID(id), err}
+			f, err := r.retainedOf(ctx, id, session.Page{Filter: c.Filter, Bytes: max(c.Bytes/len(shards), 1)})
+			parts <- part{f, id, err}
 		}()
 	}
 	var out []*session.Message
 	var errs []error
-	for range n {
+	for range shards {
 		p := <-parts
 		out, errs = append(out, p.Messages...), append(errs, p.err)
 		if p.More || p.err != nil {
@@ -104,9 +109,9 @@ func (r *Router) retainedOf(ctx context.Context, id telemetry.ShardID, page sess
 }
 
 // retainedQueue has the subscriptions of this node that ask one shard for retained messages. One
-// of them asks for all that wait, and those that come in the meantime are the next question. For
-// a filter with wildcards every shard must prove that it leads, and a thousand clients that
-// subscribe at once should not need a thousand proofs each.
+// of them asks for all that wait, and those that come in the meantime are the next question. The
+// replica must prove that it leads, and a thousand clients that
+// subscribe at once should not need a thousand proofs.
 type retainedQueue struct {
 	mu      sync.Mutex
 	asking  bool // somebody asks, or has been told to

@@ -63,6 +63,7 @@ type Router struct {
 	hinted   map[telemetry.ShardID]time.Time // when each hint arrived
 	retained map[telemetry.ShardID]*retainedQueue
 
+	locator  locator
 	underway underway
 	fence    fence
 }

@@ -72,7 +72,7 @@ func AppendPoints(b []byte, points []store.Point) []byte {
 func DecodePoints(r *wire.Reader) []store.Point {
 	n := r.Count(20)
 	out := make([]store.Point, 0, n)
-	sensors := sensorNames{}
+	sensors := names{}
 	for range n {
 		p := store.Point{Time: r.Int(), Received: r.Int(), Sensor: sensors.intern(r.Blob())}
 		p.Value, p.Score, p.Quality = r.Float(), float32(r.Float()), telemetry.Quality(r.Byte())
@@ -81,10 +81,10 @@ func DecodePoints(r *wire.Reader) []store.Point {
 	return out
 }
 
-// sensorNames keeps one copy of each name: a device has few sensors, and an answer names them often.
-type sensorNames map[string]string
+// names keeps one copy of each name: a response repeats few sensors or peers many times.
+type names map[string]string
 
-func (n sensorNames) intern(name []byte) string {
+func (n names) intern(name []byte) string {
 	s, ok := n[string(name)]
 	if !ok {
 		s = string(name)
@@ -159,7 +159,7 @@ func AppendBuckets(b []byte, buckets []store.Bucket) []byte {
 func DecodeBuckets(r *wire.Reader) []store.Bucket {
 	n := r.Count(36)
 	out := make([]store.Bucket, 0, n)
-	sensors := sensorNames{}
+	sensors := names{}
 	for range n {
 		out = append(out, store.Bucket{
 			Start: r.Int(), Sensor: sensors.intern(r.Blob()), Count: r.Uint(),

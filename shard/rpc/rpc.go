@@ -37,6 +37,7 @@ const (
 	Member    = 'm'
 	Rebuild   = 'R' // incarnations of a peer's replica that are gone
 	Settled   = 'y' // when all nodes know the durable subscriptions
+	Locate    = 'l' // which shards that the node leads may have retained messages for some filters
 	WillSent  = 'v' // when the will of a client that is due has been sent
 	Flush     = 'f' // when everything is stored that the shard has now
 	Announced = 'a' // when all nodes know the durable subscriptions that it has since an attempt to resize; a uint follows
@@ -52,6 +53,11 @@ const (
 // IsStream reports whether a request opens, polls or cancels a stream.
 func IsStream(request []byte) bool {
 	return len(request) > 0 && (request[0] == OpenStream || request[0] == PollStream || request[0] == CancelStream)
+}
+
+// IsForSession reports whether a request is part of a CONNECT or SUBSCRIBE and has a small response.
+func IsForSession(request []byte) bool {
+	return len(request) > 0 && (request[0] == Settled || request[0] == WillSent || request[0] == Locate)
 }
 
 // StreamKind identifies a query that a shard answers with a stream of frames.
