@@ -70,6 +70,8 @@ type Credentials struct {
 	Sessionless bool
 	// SharedKey is the pre-shared key that a handshake has proven for the device in Username.
 	SharedKey []byte
+	// Abandoned reports whether the client has given up. Only the goroutine in Authenticate may call it. It may be nil.
+	Abandoned func() bool
 }
 
 // ErrBadCredentials and ErrBanned tell the client why; every other error of an

@@ -221,7 +221,7 @@ func (c Config) withDefaults() Config {
 	def(&c.ReadBufferBytes, 2<<10)
 	def(&c.IdleAfter, time.Second)
 	def(&c.Limits.Connects, 5000)
-	def(&c.Limits.ConnectWait, 2*time.Second)
+	def(&c.Limits.ConnectWait, 3*time.Second)
 	return c
 }
 

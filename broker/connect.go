@@ -77,9 +77,13 @@ func (b *Broker) admit(ctx context.Context, c *conn, pk *packets.Packet, fault p
 	if b.atLimit(c.client) { // before the queue and authentication, which a refusal does not need
 		return b.refuseAtLimit()
 	}
-	if code := b.queue(ctx, c); code != packets.CodeSuccess {
+	arrived := time.Now()
+	turn, code := b.queue(ctx, c)
+	if code != packets.CodeSuccess {
 		return code
 	}
+	defer func() { b.turns.finish(turn, time.Now()) }()
+	growStack(false) // after the queue, where thousands of clients may wait
 	defer forgetRequest(c.Conn)
 	first := packets.CodeSuccess
 	for refused := false; ; refused = true {
@@ -92,7 +96,7 @@ func (b *Broker) admit(ctx context.Context, c *conn, pk *packets.Packet, fault p
 			if !b.reserve(c) {
 				return b.refuseAtLimit()
 			}
-			code = b.connectSession(ctx, c)
+			code = b.connectSession(ctx, c, arrived)
 			unproven = code == codeUnproven
 		}
 		if code == packets.CodeSuccess || !unproven || refused {
@@ -133,7 +137,7 @@ func (b *Broker) willAndIdentity(ctx context.Context, c *conn, pk *packets.Packe
 		defer cancel()
 		identity, err := b.cfg.Authenticator.Authenticate(ctx, Credentials{Client: c.client, Username: string(pk.Connect.Username),
 			Password: pk.Connect.Password, Remote: c.RemoteAddr(), Conn: c.Conn, TLS: tlsState(c.Conn), Request: requestOf(c.Conn), Assigned: c.assigned,
-			Refused: first == codeUnproven, Final: first != packets.CodeSuccess && first != codeUnproven})
+			Refused: first == codeUnproven, Final: first != packets.CodeSuccess && first != codeUnproven, Abandoned: c.abandoned})
 		switch {
 		case errors.Is(err, ErrBadCredentials):
 			return badCredentials(err)

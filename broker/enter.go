@@ -21,10 +21,11 @@ func (b *Broker) Queued(ref session.Ref, it *session.Item, last uint64) {
 
 // connectSession takes the client's session in its shard; the gate is locked when it
 // succeeds.
-func (b *Broker) connectSession(ctx context.Context, c *conn) packets.Code {
+func (b *Broker) connectSession(ctx context.Context, c *conn, arrived time.Time) packets.Code {
 	op := session.Connect{Client: c.client, Identity: c.identity.Name, Clean: c.clean, Durable: c.durable(), Expiry: c.expiry.Microseconds(),
 		QueueMax: b.cfg.QueueMax, QueueBytes: b.cfg.QueueBytesMax, QueueAge: b.cfg.SessionExpiryMax.Microseconds(),
 		Will: c.will, WillDelay: c.willDelay.Microseconds(), Proof: c.identity.Proof, OverflowBytes: b.cfg.QueueOverflowBytes}
+	op.Waited = time.Since(arrived).Microseconds() // a CONNECT that has queued must not take over a later one
 	wait := b.cfg.ConnectTimeout
 	var late func(session.Connected, error)
 	if c.mayBeEarly() {

@@ -34,6 +34,14 @@ func (s *live) subscribe(b *Broker, sub session.Subscription) (fresh, ok bool, a
 	return old == nil, true, announced
 }
 
+// has reports whether the session has exactly this subscription.
+func (s *live) has(sub session.Subscription) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.subs.Get(sub.Filter)
+	return old != nil && old.sub == sub
+}
+
 // elsewhere reports whether the messages under a filter do not come by the index: the session's shard alone serves it,
 // or they are answers.
 func (s *live) elsewhere(b *Broker, filter string) bool {

@@ -22,40 +22,82 @@ const handshakeBytesMax = 64 << 10
 type handshakes struct {
 	mu    sync.Mutex
 	free  int
-	begun list.List // of chan struct{}, closed when it is its turn. They go first: what they have cost is lost if they give up
+	begun list.List // of *handshakeTurn. They go first: what they have cost is lost if they give up
 	fresh list.List // the same for a client's first message
+
+	overtaken int // turns that the newest client has had in place of the oldest
 }
+
+// handshakeTurn is a handshake that waits; ready is closed when it may compute.
+type handshakeTurn struct {
+	ready chan struct{}
+	since time.Time
+	place *list.Element
+}
+
+const (
+	// handshakeStale is the wait beyond which the newest client goes first. In the order of arrival, an overloaded node would
+	// serve each client just as it gives up. Waiting clients are also checked for a closed connection at this interval.
+	handshakeStale = time.Second
+	// overtakenMax gives the oldest client one turn in 16, so that none waits forever.
+	overtakenMax = 15
+)
 
 func newHandshakes() *handshakes { return &handshakes{free: max(1, runtime.GOMAXPROCS(0)/2)} }
 
-// enter is answered with nil for a turn at once, else with what is closed when it comes.
-func (h *handshakes) enter(begun bool) <-chan struct{} {
+// enter is answered with nil for a turn at once, else with a place in the queue.
+func (h *handshakes) enter(begun bool) *handshakeTurn {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.free > 0 {
 		h.free--
 		return nil
 	}
-	queue, turn := &h.fresh, make(chan struct{})
+	turn := &handshakeTurn{ready: make(chan struct{}), since: time.Now()}
+	queue := &h.fresh
 	if begun {
 		queue = &h.begun
 	}
-	queue.PushBack(turn)
+	turn.place = queue.PushBack(turn)
 	return turn
 }
 
 func (h *handshakes) leave() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	queue := &h.begun
-	if queue.Len() == 0 {
-		queue = &h.fresh
+	switch {
+	case h.begun.Len() > 0:
+		close(h.begun.Remove(h.begun.Front()).(*handshakeTurn).ready)
+	case h.fresh.Len() > 0:
+		close(h.fresh.Remove(h.nextFresh()).(*handshakeTurn).ready)
+	default:
+		h.free++
 	}
-	if first := queue.Front(); first != nil {
-		close(queue.Remove(first).(chan struct{}))
-		return
+}
+
+// nextFresh chooses among the handshakes that have not begun. mu is held.
+func (h *handshakes) nextFresh() *list.Element {
+	oldest := h.fresh.Front()
+	if time.Since(oldest.Value.(*handshakeTurn).since) > handshakeStale && h.overtaken < overtakenMax {
+		h.overtaken++
+		return h.fresh.Back()
 	}
-	h.free++
+	h.overtaken = 0
+	return oldest
+}
+
+// cancel removes a waiting handshake, unless its turn has come.
+func (h *handshakes) cancel(turn *handshakeTurn) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	select {
+	case <-turn.ready:
+		return false
+	default:
+		h.begun.Remove(turn.place) // a list ignores the element of another
+		h.fresh.Remove(turn.place)
+		return true
+	}
 }
 
 // handshake is that of one connection. It computes from the moment that it has read something until it reads or writes
@@ -90,7 +132,9 @@ func (h *handshake) read(nc *net.TCPConn, b []byte) (int, error) {
 	}
 	turn := h.all.enter(h.begun)
 	if turn != nil {
-		err = h.wait(nc, turn)
+		if err := h.wait(nc, turn); err != nil {
+			return 0, err // with the bytes, crypto/tls might compute before it notices the error
+		}
 	}
 	h.begun, h.computes = true, true
 	return n, err
@@ -98,16 +142,26 @@ func (h *handshake) read(nc *net.TCPConn, b []byte) (int, error) {
 
 // wait is not the client's fault. If it counted, a node with more devices than it can serve in the time of one would let
 // none of them in. Who has lost patience meanwhile costs nothing more, for the same reason.
-func (h *handshake) wait(nc *net.TCPConn, turn <-chan struct{}) error {
-	since := time.Now()
+func (h *handshake) wait(nc *net.TCPConn, turn *handshakeTurn) error {
 	if !h.begun {
 		h.half.hold(h.place)
 		defer h.half.release(h.place)
 	}
-	<-turn
+	check := time.NewTicker(handshakeStale)
+	defer check.Stop()
+	for !h.computes {
+		select {
+		case <-turn.ready:
+			h.computes = true
+		case <-check.C:
+			if poll.Ended(nc) && h.all.cancel(turn) {
+				return io.ErrUnexpectedEOF
+			}
+		}
+	}
 	if poll.Ended(nc) {
 		return io.ErrUnexpectedEOF
 	}
-	h.deadline = h.deadline.Add(time.Since(since))
+	h.deadline = h.deadline.Add(time.Since(turn.since))
 	return nc.SetDeadline(h.deadline)
 }

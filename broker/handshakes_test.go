@@ -206,12 +206,12 @@ func TestABrokerStopsWhileClientsWaitForTheirHandshake(t *testing.T) {
 func TestWhoHasBegunAHandshakeEndsItFirst(t *testing.T) {
 	t.Parallel()
 	h := &handshakes{}
-	waiting := map[string]<-chan struct{}{"1st": h.enter(false), "2nd": h.enter(false), "begun": h.enter(true)}
+	waiting := map[string]*handshakeTurn{"1st": h.enter(false), "2nd": h.enter(false), "begun": h.enter(true)}
 	for _, want := range []string{"begun", "1st", "2nd"} {
 		h.leave()
 		for name, turn := range waiting {
 			select {
-			case <-turn:
+			case <-turn.ready:
 				if name != want {
 					t.Errorf("it is the turn of %s, want %s", name, want)
 				}
@@ -235,4 +235,34 @@ func TestAHandshakeIsBounded(t *testing.T) {
 	if _, _, err := hello(t, nc, "large"); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("got %v, want the connection closed", err)
 	}
+}
+
+func TestNewHandshakesOvertakeStaleOnesButNotForever(t *testing.T) {
+	t.Parallel()
+	h := &handshakes{}
+	stale := h.enter(false)
+	stale.since = time.Now().Add(-2 * handshakeStale)
+	for i := range overtakenMax + 1 {
+		newest := h.enter(false)
+		h.leave()
+		if waits := h.cancel(newest); waits != (i == overtakenMax) {
+			t.Fatalf("turn %d: the newest client still waits: %v", i, waits)
+		}
+	}
+	if h.cancel(stale) {
+		t.Error("the oldest client never had a turn")
+	}
+}
+
+func TestAClosedConnectionLeavesTheQueueOfHandshakes(t *testing.T) {
+	t.Parallel()
+	b, a := startTLS(t, Config{}, 0)
+	defer occupy(b.handshakes)()
+	nc := dialTCP(t, b.Addrs()[1])
+	if _, err := nc.Write(clientHello(t, a)); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "it waits", func() bool { return b.halfOpen.waiting() == 1 })
+	nc.Close()
+	eventually(t, "its place is free", func() bool { return b.halfOpen.len() == 0 })
 }

@@ -20,7 +20,7 @@ type Limits struct {
 	// again (0x89, 3.1.1: 3), so that a fleet that comes back all at once does not
 	// starve those who are in.
 	Connects float64
-	// ConnectWait is the longest turn that is waited for, default 2 s; with Connects it
+	// ConnectWait is the longest turn that is waited for, default 3 s; with Connects it
 	// bounds the queue.
 	ConnectWait time.Duration
 

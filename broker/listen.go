@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"sync"
@@ -237,7 +238,9 @@ func (b *Broker) end(c *conn, err error) {
 	c.mu.Lock()
 	reason := c.cause.Reason
 	c.mu.Unlock()
-	b.log.Debug("connection closed", "client", c.client, "remote", c.RemoteAddr().String(), "reason", reason, "err", err)
+	if b.log.Enabled(context.Background(), slog.LevelDebug) {
+		b.log.Debug("connection closed", "client", c.client, "remote", c.RemoteAddr().String(), "reason", reason, "err", err)
+	}
 	b.release(c)
 	b.connected.Add(-1)
 	c.finish()
@@ -302,11 +305,7 @@ func (c *conn) probe() {
 	default:
 		config = net.KeepAliveConfig{Enable: true, Idle: idle, Interval: max(idle, 3*c.keepAlive/2/probesMax), Count: probesMax}
 	}
-	nc, ok := c.Conn.(*net.TCPConn)
-	if p := lowest(c.Conn); p != nil {
-		nc, ok = p.TCPConn, true
-	}
-	if ok {
+	if nc, ok := c.tcp(); ok {
 		_ = nc.SetKeepAliveConfig(config) // fails for a connection that has ended
 	}
 }
@@ -318,7 +317,7 @@ func (b *Broker) turnAway(c *conn, code packets.Code, err error) {
 		label = reasonLabel(code)
 		b.cfg.Trace.Closed(trace.Login, c.client, c.RemoteAddr(), reasonOf(code))
 		_ = c.Conn.SetDeadline(time.Now().Add(closeTimeout)) // that of CONNECT may be over, if it was spent on waiting for the shard
-		if _, werr := c.Conn.Write(c.appendConnack(nil, code)); werr == nil {
+		if _, werr := c.Conn.Write(c.appendConnack(nil, code)); werr == nil && code != codeAbandoned {
 			c.linger()
 		}
 	} else if errors.Is(err, os.ErrDeadlineExceeded) {

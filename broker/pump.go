@@ -56,6 +56,7 @@ func (c *conn) pump() {
 			c.b.budget.wake() // there may be room for the next one
 		}
 		for _, p := range routes {
+			growStack(false)
 			c.b.follow(p)
 		}
 		if len(out) > 0 {

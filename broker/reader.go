@@ -145,7 +145,7 @@ func (c *conn) readPackets(now time.Duration) error {
 		return err
 	}
 	for {
-		if len(in) > 0 && in[0]>>4 == packets.Publish {
+		if len(in) > 0 && (in[0]>>4 == packets.Publish || in[0]>>4 == packets.Subscribe) {
 			growStack(false)
 		}
 		used, err := c.handlePackets(in)

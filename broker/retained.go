@@ -194,7 +194,7 @@ const (
 )
 
 // next lists the subscriptions that the next page is for: those that nothing has been read for
-// share one. Each asks every shard, and clients subscribe to hundreds of filters at once.
+// share one. Each takes a round trip, and clients subscribe to hundreds of filters at once.
 func (f *feed) next() []*owing {
 	n := 1
 	for n < min(len(f.owed), beginsMax) && !f.owed[0].cursor.Begun && !f.owed[n].cursor.Begun {
@@ -213,8 +213,11 @@ func (f *feed) read(b *Broker, next []*owing) (int, error) {
 	var all sync.WaitGroup
 	for i, of := range next {
 		of.cursor.Bytes = max(bytes/len(next), 1)
-		all.Go(func() { parts[i], errs[i] = f.readOne(ctx, b, of) })
+		if i > 0 {
+			all.Go(func() { parts[i], errs[i] = f.readOne(ctx, b, of) })
+		}
 	}
+	parts[0], errs[0] = f.readOne(ctx, b, next[0])
 	all.Wait()
 	f.s.mu.Lock()
 	defer f.s.mu.Unlock()

@@ -66,15 +66,24 @@ func (c *conn) handleSubscribe(pk *packets.Packet) verdict {
 	return handled
 }
 
+// Confirmer is a Cluster that saves the commit when a client repeats the subscriptions of its durable session, as most
+// devices do on every connection.
+type Confirmer interface {
+	// Confirm blocks until no node routes without subscriptions that the session already has.
+	Confirm(ctx context.Context, ref session.Ref, subs []session.Subscription) error
+}
+
 // keepSubscriptions brings the subscriptions of a durable session into its shard.
 func (c *conn) keepSubscriptions(granted []grant) error {
 	if !c.session.durable {
 		return nil
 	}
 	add := make([]session.Subscription, 0, len(granted))
+	repeated := true
 	for i := range granted {
 		if !c.b.answers(granted[i].sub.Filter) {
 			add = append(add, granted[i].sub)
+			repeated = repeated && granted[i].repeated
 		}
 	}
 	if len(add) == 0 {
@@ -82,6 +91,9 @@ func (c *conn) keepSubscriptions(granted []grant) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), announceMax)
 	defer cancel()
+	if confirmer, ok := c.b.cluster.(Confirmer); ok && repeated {
+		return confirmer.Confirm(ctx, c.ref, add)
+	}
 	return c.b.cluster.Change(ctx, c.ref, add, nil)
 }
 
@@ -103,8 +115,9 @@ const announceMax = 10 * time.Second
 
 // grant is a subscription that was granted; fresh: the session had none with its filter.
 type grant struct {
-	sub   session.Subscription
-	fresh bool
+	sub      session.Subscription
+	fresh    bool
+	repeated bool // the session had the same subscription, with the same options
 
 	announced func(context.Context) error
 }
@@ -134,12 +147,13 @@ func (c *conn) subscribe(sub session.Subscription) (packets.Code, grant) {
 		return packets.ErrNotAuthorized, grant{}
 	}
 	sub.Filter = strings.Clone(sub.Filter) // the packet's string pins the packet
+	repeated := bell == "" && c.session.has(sub)
 	fresh, ok, announced := c.session.subscribe(c.b, sub)
 	if !ok {
 		return packets.ErrQuotaExceeded, grant{}
 	}
 	c.b.watchSys(filter)
-	return packets.Code{Code: sub.QoS}, grant{sub, fresh, announced}
+	return packets.Code{Code: sub.QoS}, grant{sub, fresh, repeated, announced}
 }
 
 // sendRetained has what is retained under a subscription's filter sent, and for

@@ -15,24 +15,22 @@ import (
 
 // turns admits CONNECTs at a bounded rate. Those that must wait queue per source, and the
 // sources take turns, so that a thousand devices behind one address do not keep out a device
-// behind another. While clients wait, the rate follows the spare capacity of the machine, so
-// that they do not raise the latency of those that are connected.
+// behind another. The number of CONNECTs in progress is bounded too, which protects the latency of
+// connected clients.
 type turns struct {
 	limit, burst float64 // per second, at once
 	longest      time.Duration
 	pressure     func() time.Duration // how long a goroutine waits for a core, lately
 
-	beats int // owned by serve
-
-	mu      sync.Mutex
-	tokens  float64
-	filled  time.Time // when tokens was right
-	rate    float64   // at present, at most limit
-	waiting int
-	sources map[netip.Prefix]*list.Element // of order
-	order   list.List                      // of *source: whose turn it is, first
-	serving bool
-	calm    time.Time // when nobody waited any more
+	mu         sync.Mutex
+	tokens     float64
+	filled     time.Time // when tokens was right
+	admissions admissions
+	waiting    int
+	sources    map[netip.Prefix]*list.Element // of order
+	order      list.List                      // of *source: whose turn it is, first
+	serving    bool
+	adapted    time.Time // when the limit of admissions was last adjusted
 }
 
 // source is where waiting CONNECTs come from.
@@ -46,19 +44,14 @@ type turn struct {
 	ready  chan struct{}
 	source *source
 	place  *list.Element // in its source's queue; nil once it is out of it
+
+	admission *list.Element // set when its turn has come
 }
 
 const (
-	turnsBeat  = 5 * time.Millisecond // between two looks at who may go on
-	turnsLook  = 4                    // beats between two looks at the pressure
-	turnsFresh = time.Second          // without a queue; then the capacity has to be found out again
-	// The rate begins at a share of the limit and reaches it in half a second, unless
-	// goroutines wait too long for a core; it never falls below turnsShareMin of it, so
-	// that on a machine that is always busy clients do get in.
-	turnsShareFirst = 0.25
-	turnsShareMin   = 0.05
-	turnsShareStep  = 0.03 // per look
-	turnsBack       = 0.8  // per look with pressure
+	turnsBeat = 5 * time.Millisecond   // between two looks at who may go on
+	turnsLook = 100 * time.Millisecond // between two looks at the pressure
+
 	// pressureMax is several times what goroutines wait on a machine with a core to
 	// spare, and what an answer may take longer because clients connect.
 	pressureMax = 4 * time.Millisecond
@@ -67,7 +60,7 @@ const (
 func newTurns(l Limits) *turns {
 	burst := max(connectBurstMin, l.Connects/10)
 	return &turns{limit: l.Connects, burst: burst, longest: l.ConnectWait, pressure: newPressure().measure,
-		tokens: burst, rate: l.Connects, filled: time.Now(), sources: map[netip.Prefix]*list.Element{}}
+		tokens: burst, admissions: admissions{limit: admissionsFirst}, filled: time.Now(), sources: map[netip.Prefix]*list.Element{}}
 }
 
 // sourceOf is what counts as one source: an address, of IPv6 the network that one
@@ -88,22 +81,19 @@ func sourceOf(remote net.Addr) netip.Prefix {
 
 // fillLocked counts the tokens of the time that has passed.
 func (t *turns) fillLocked(now time.Time) {
-	t.tokens = min(t.burst, t.tokens+t.rate*now.Sub(t.filled).Seconds())
+	t.tokens = min(t.burst, t.tokens+t.limit*now.Sub(t.filled).Seconds())
 	t.filled = now
 }
 
-// join lets a CONNECT pass (nil, 0), gives it a place in the queue, or says after what
+// join lets a CONNECT pass (with a turn whose ready is nil), gives it a place in the queue, or says after what
 // time it is worth to come again. start must begin to serve.
 func (t *turns) join(from netip.Prefix, now time.Time) (w *turn, again time.Duration, start bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.fillLocked(now)
-	if t.waiting == 0 && t.tokens >= 1 {
+	if t.waiting == 0 && t.tokens >= 1 && t.admissions.hasRoom(now) {
 		t.tokens--
-		return nil, 0, false
-	}
-	if !t.serving && now.Sub(t.calm) > turnsFresh {
-		t.rate = t.limit * turnsShareFirst
+		return &turn{admission: t.admissions.begin(now)}, 0, false
 	}
 	at := t.sources[from]
 	before, sources := 0, len(t.sources)
@@ -129,9 +119,9 @@ func (t *turns) join(from netip.Prefix, now time.Time) (w *turn, again time.Dura
 	return w, 0, start
 }
 
-// hintLocked is when all who wait now will have been served.
+// hintLocked is the earliest time at which all waiting clients will have been served.
 func (t *turns) hintLocked() time.Duration {
-	return time.Duration(float64(t.waiting)/t.rate*float64(time.Second)) + time.Second
+	return time.Duration(float64(t.waiting)/t.limit*float64(time.Second)) + time.Second
 }
 
 // leave gives a place up; false when its turn has come, otherwise with the time after
@@ -168,25 +158,21 @@ func (t *turns) len() int {
 func (t *turns) serve() {
 	tick := time.NewTicker(turnsBeat)
 	defer tick.Stop()
-	t.pressure() // what was before does not count
-	for now := range tick.C {
-		if t.beats++; t.beats%turnsLook == 0 {
-			t.adapt(t.pressure())
-		}
-		if !t.beat(now) {
+	for range tick.C {
+		if !t.beat(time.Now()) { // the time of a tick may be old on a busy node
 			return
 		}
 	}
 }
 
-// adapt makes the rate follow what the machine has to give.
-func (t *turns) adapt(pressure time.Duration) {
+// finish ends a CONNECT that has had its turn.
+func (t *turns) finish(w *turn, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if pressure > pressureMax {
-		t.rate = max(t.rate*turnsBack, t.limit*turnsShareMin)
-	} else {
-		t.rate = min(t.rate+t.limit*turnsShareStep, t.limit)
+	t.admissions.end(w.admission, now)
+	if now.Sub(t.adapted) >= turnsLook {
+		t.adapted = now
+		t.admissions.adapt(t.pressure() > pressureMax)
 	}
 }
 
@@ -195,23 +181,24 @@ func (t *turns) beat(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.fillLocked(now)
-	for t.tokens >= 1 && t.waiting > 0 {
+	for t.tokens >= 1 && t.waiting > 0 && t.admissions.hasRoom(now) {
 		t.tokens--
 		first := t.order.Front()
 		w := first.Value.(*source).queue.Front().Value.(*turn)
 		t.order.MoveToBack(first)
 		t.outLocked(w)
+		w.admission = t.admissions.begin(now)
 		close(w.ready)
 	}
 	if t.waiting > 0 {
 		return true
 	}
-	t.serving, t.calm = false, now
+	t.serving = false
 	return false
 }
 
-// queue waits for the turn of a CONNECT.
-func (b *Broker) queue(ctx context.Context, c *conn) packets.Code {
+// queue waits for the turn of a CONNECT. On success, the caller must finish the turn.
+func (b *Broker) queue(ctx context.Context, c *conn) (*turn, packets.Code) {
 	now := time.Now()
 	w, again, start := b.turns.join(sourceOf(c.RemoteAddr()), now)
 	if start && b.track() { // not when the broker closes: then ctx ends
@@ -220,14 +207,32 @@ func (b *Broker) queue(ctx context.Context, c *conn) packets.Code {
 			b.turns.serve()
 		}()
 	}
-	if w == nil {
-		if again > 0 {
-			return busyFor(again)
-		}
-		return packets.CodeSuccess
+	switch {
+	case w == nil:
+		return nil, busyFor(again)
+	case w.ready == nil:
+		return w, packets.CodeSuccess
 	}
+	code := b.awaitTurn(ctx, c, w, now)
+	if code != packets.CodeSuccess {
+		b.turns.cancel(w)
+	}
+	return w, code
+}
+
+// cancel removes a CONNECT that will not be served. If its turn has come, the next client gets it.
+func (t *turns) cancel(w *turn) {
+	t.leave(w)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if w.admission != nil {
+		t.admissions.running.Remove(w.admission)
+		t.tokens++
+	}
+}
+
+func (b *Broker) awaitTurn(ctx context.Context, c *conn, w *turn, now time.Time) packets.Code {
 	if err := c.Conn.SetDeadline(now.Add(b.turns.longest + b.cfg.ConnectTimeout)); err != nil {
-		b.turns.leave(w)
 		return packets.ErrServerBusy // gone
 	}
 	timer := time.NewTimer(b.turns.longest)
@@ -239,10 +244,12 @@ func (b *Broker) queue(ctx context.Context, c *conn) packets.Code {
 			return busyFor(again)
 		}
 	case <-ctx.Done():
-		b.turns.leave(w)
 		return packets.ErrServerShuttingDown
 	}
 	b.metrics.connectWait.Observe(time.Since(now).Seconds())
+	if c.abandoned() {
+		return codeAbandoned
+	}
 	return packets.CodeSuccess
 }
 

@@ -26,7 +26,7 @@ func from(addr string) netip.Prefix {
 func fill(t *testing.T, q *turns, now time.Time) {
 	t.Helper()
 	for i := range int(q.burst) {
-		if w, again, _ := q.join(from("192.0.2.1"), now); w != nil || again != 0 {
+		if w, again, _ := q.join(from("192.0.2.1"), now); w == nil || w.ready != nil || again != 0 {
 			t.Fatalf("CONNECT %d of a burst of %v had to wait", i+1, q.burst)
 		}
 	}
@@ -92,32 +92,6 @@ func TestOneSourceCannotFillTheQueueForOthers(t *testing.T) {
 	}
 	if w, _, _ := q.join(from("192.0.2.2"), now); w == nil {
 		t.Error("the first client of another source was refused")
-	}
-}
-
-func TestRateOfConnectsFollowsThePressure(t *testing.T) {
-	t.Parallel()
-	q, now := quietTurns(1000)
-	fill(t, q, now)
-	if _, _, start := q.join(from("192.0.2.1"), now); !start {
-		t.Fatal("nobody serves")
-	}
-	for range 100 {
-		q.join(from("192.0.2.1"), now)
-	}
-	for range 100 { // nobody is served: no time passes
-		q.adapt(2 * pressureMax)
-		q.beat(now)
-	}
-	if q.rate != q.limit*turnsShareMin {
-		t.Errorf("rate under pressure %v, want the least, %v", q.rate, q.limit*turnsShareMin)
-	}
-	for range 100 {
-		q.adapt(0)
-		q.beat(now)
-	}
-	if q.rate != q.limit {
-		t.Errorf("rate without pressure %v, want %v", q.rate, q.limit)
 	}
 }
 

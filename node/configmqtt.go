@@ -47,8 +47,8 @@ type MQTTConfig struct {
 
 // LimitsConfig bounds what clients of this node may ask per second.
 type LimitsConfig struct {
-	// Connections accepted per second. Under CPU pressure (p90 scheduling delay of 4 ms) the rate drops to as little as
-	// 5%. Excess clients queue fairly by address for up to 2 s, then receive 0x89 (3.1.1: 3).
+	// Connections accepted per second. A node that lacks CPU accepts them as fast as it completes them. Excess clients
+	// queue fairly by address for up to 3 s, then receive 0x89 (3.1.1: 3).
 	Connects float64 `yaml:"connects" range:"1 or more"`
 	// Publishes per second per identity or anonymous client ID, with 2 s bursts. Alarms and commands have a separate,
 	// equal allowance. MQTT 5 clients receive 0x97 with a retry delay; 3.1.1 connections are paused.

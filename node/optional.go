@@ -24,6 +24,7 @@ var (
 	_ broker.Coverer            = (*mapping.Mapper)(nil)
 	_ api.QuarantineReplayer    = (*backend.Backend)(nil)
 	_ broker.Peeker             = (*mapping.Mapper)(nil)
+	_ broker.Confirmer          = (*pubsub.Hub)(nil)
 	_ broker.Reassigner         = (*pubsub.Hub)(nil)
 	_ broker.Partitioner        = gatedReserved{}
 	_ broker.Finisher           = gatedReserved{}

@@ -27,7 +27,7 @@ type board struct {
 	granted map[string]time.Time
 	epochs  map[string]uint64          // of the processes that asked last
 	held    map[string]map[string]mark // what each peer holds, by source
-	changed chan struct{}              // closed when a peer has said what it holds
+	changed map[string]chan struct{}   // by peer; closed when it has said what it holds
 }
 
 // mark is a version of a source. Generations belong to its owner (the epoch of a
@@ -83,7 +83,7 @@ type pull struct {
 
 func newBoard(now func() time.Time, valid func(string) bool) *board {
 	return &board{now: now, valid: valid, sight: func(time.Time) []telemetry.ShardID { return nil }, sources: map[string]*source{}, parked: map[string]*pull{}, granted: map[string]time.Time{}, epochs: map[string]uint64{},
-		held: map[string]map[string]mark{}, changed: make(chan struct{})}
+		held: map[string]map[string]mark{}, changed: map[string]chan struct{}{}}
 }
 
 // open begins a source anew, with the filters it has from the start: a peer that
@@ -196,8 +196,7 @@ func (b *board) take(p *pull) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.held[p.peer], b.epochs[p.peer] = p.known, p.epoch
-	close(b.changed)
-	b.changed = make(chan struct{})
+	b.notifyLocked(p.peer)
 	if old := b.parked[p.peer]; old != nil {
 		delete(b.parked, p.peer)
 		b.answerLocked(old)
@@ -300,8 +299,7 @@ func (b *board) gone(peer string) {
 	if _, known := b.granted[peer]; known {
 		b.granted[peer] = time.Time{}
 	}
-	close(b.changed)
-	b.changed = make(chan struct{})
+	b.notifyLocked(peer)
 }
 
 // heard is when a peer was last given a lease or waited for one, and which of its
@@ -325,13 +323,37 @@ func (b *board) at(id string) mark {
 	return mark{}
 }
 
+// versionOf returns the version of an open source that includes the filters of subs, as far as it announces them.
+func (b *board) versionOf(id string, subs []session.Subscription) (m mark) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.sources[id]
+	for i := range subs {
+		if e := s.entries[subs[i].Filter]; e != nil {
+			m = mark{s.gen, max(m.ver, e.ver)}
+		}
+	}
+	return m
+}
+
+// notifyLocked wakes the subscriptions that wait for a peer.
+func (b *board) notifyLocked(peer string) {
+	if changed := b.changed[peer]; changed != nil {
+		close(changed)
+		delete(b.changed, peer)
+	}
+}
+
 // wait returns when every peer holds version w of a source or may not use what it
 // holds any more, because its lease has run out.
 func (b *board) wait(ctx context.Context, id string, w mark, peers []string) error {
 	for {
 		b.mu.Lock()
-		left := b.missingLocked(id, w, peers)
-		changed := b.changed
+		peer, left := b.missingLocked(id, w, peers)
+		if left > 0 && b.changed[peer] == nil {
+			b.changed[peer] = make(chan struct{})
+		}
+		changed := b.changed[peer]
 		b.mu.Unlock()
 		if left <= 0 {
 			return nil
@@ -348,10 +370,10 @@ func (b *board) wait(ctx context.Context, id string, w mark, peers []string) err
 	}
 }
 
-// missingLocked is how long a lease may still let somebody route by an older
-// version; 0 when nobody can.
-func (b *board) missingLocked(id string, w mark, peers []string) time.Duration {
-	now, left := b.now(), time.Duration(0)
+// missingLocked returns the peer whose lease lets it route by an older version for
+// longest, and that time; 0 when no peer can.
+func (b *board) missingLocked(id string, w mark, peers []string) (last string, left time.Duration) {
+	now := b.now()
 	s := b.sources[id]
 	for _, peer := range peers {
 		if b.held[peer][id].covers(w) {
@@ -363,7 +385,10 @@ func (b *board) missingLocked(id string, w mark, peers []string) time.Duration {
 		} else if s != nil && s.began.After(at) && !at.IsZero() {
 			at = s.began
 		}
-		left = max(left, at.Add(leaseMax+leaseMargin).Sub(now))
+		if d := at.Add(leaseMax + leaseMargin).Sub(now); d > left {
+			last = peer
+			left = d
+		}
 	}
-	return left
+	return last, left
 }

@@ -71,7 +71,7 @@ func (h *Hub) Connect(ctx context.Context, c session.Connect, late func(session.
 	came := time.Now()
 	h.queueFor(ofSessions, c.Client, operation{body: c.Append(nil), done: mine.done, now: func() []byte {
 		sent := c
-		sent.Waited = time.Since(came).Microseconds()
+		sent.Waited += time.Since(came).Microseconds()
 		return sent.Append(nil)
 	}})
 	r, err := h.awaitClaim(ctx, id, mine)

@@ -53,6 +53,11 @@ const (
 	// pullTimeout ends a pull that nobody answers, pullRetry is the pause after it.
 	pullTimeout = 2 * time.Second
 	pullRetry   = 100 * time.Millisecond
+	// A pull names every shard, so under constant changes a node limits itself to 200 per second from all peers, and the
+	// changes share them. pullCredit lets a burst of subscriptions pass without that delay.
+	pullGapPerPeer = 5 * time.Millisecond
+	pullGapMax     = 100 * time.Millisecond
+	pullCredit     = 2 * time.Second
 	// beat is how often waiting pulls and publishes are looked at. The first one after a rest may wait for tick.AtRest.
 	beat = 50 * time.Millisecond
 	// restAfter is how long nothing has waited for a beat before they become rarer.

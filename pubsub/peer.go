@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/precedence"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -24,6 +25,8 @@ type peer struct {
 	away   atomic.Bool   // not reachable for longer than awayAfter
 	epoch  atomic.Uint64 // of its process, as its last pull said
 	seq    uint64        // of the last frame sent; owned by send
+
+	copying bool // the last pull has left pages to fetch; owned by pull
 
 	mu     sync.Mutex
 	outbox precedence.Queue[piece]
@@ -56,12 +59,21 @@ func newPeer(h *Hub, id string) *peer {
 // pull keeps this node's copy of the peer's announcements: one request after the
 // other, each held by the peer until there is news.
 func (p *peer) pull() {
+	var paidUntil time.Time // the pulls so far, at one per gap
 	for p.ctx.Err() == nil {
-		if !p.pullOnce() {
-			select {
-			case <-p.ctx.Done():
-			case <-time.After(pullRetry):
+		pause := pullRetry
+		if p.pullOnce() {
+			gap := min(time.Duration(len(p.hub.others()))*pullGapPerPeer, pullGapMax)
+			if earliest := time.Now().Add(-pullCredit); paidUntil.Before(earliest) {
+				paidUntil = earliest
 			}
+			if !p.copying {
+				paidUntil = paidUntil.Add(gap)
+			}
+			pause = time.Until(paidUntil)
+		}
+		if pause > 0 {
+			retry.Wait(p.ctx, pause)
 		}
 	}
 }
@@ -87,6 +99,7 @@ func (p *peer) pullOnce() bool {
 		p.hub.log.Warn("cannot decode subscription update from peer", "peer", p.id, "err", err)
 		return false
 	}
+	p.copying = !complete
 	p.away.Store(false)
 	p.hub.missed(seen)
 	if complete {
@@ -102,8 +115,10 @@ func (h *Hub) AcceptPull(from string, body []byte, reply func([]byte, error)) {
 		reply(nil, errVersion(v, pullVersion))
 		return
 	}
-	p := &pull{peer: from, epoch: r.Uint(), known: map[string]mark{}, until: time.Now().Add(pullHold), reply: func(b []byte) { reply(b, nil) }}
-	for range r.Count(3) {
+	p := &pull{peer: from, epoch: r.Uint(), until: time.Now().Add(pullHold), reply: func(b []byte) { reply(b, nil) }}
+	sources := r.Count(3)
+	p.known = make(map[string]mark, sources)
+	for range sources {
 		id := r.String()
 		p.known[id] = mark{r.Uint(), r.Uint()}
 	}

@@ -111,6 +111,21 @@ func (h *Hub) Change(ctx context.Context, ref session.Ref, add []session.Subscri
 	if _, err := a.wait(ctx); err != nil {
 		return err
 	}
+	return h.Confirm(ctx, ref, add)
+}
+
+// Confirm is Change for subscriptions that the session already has. It commits nothing, but still waits for both
+// announcements: an earlier connection may have ended before the shard's was complete, and this node's, which brings
+// messages of QoS 0, began only when the session was resumed.
+func (h *Hub) Confirm(ctx context.Context, ref session.Ref, subs []session.Subscription) error {
+	if err := h.awaitShard(ctx, ref, subs); err != nil {
+		return err
+	}
+	return h.board.wait(ctx, h.cfg.Self, h.board.versionOf(h.cfg.Self, subs), h.others())
+}
+
+// awaitShard waits until all nodes know the filters that the shard of a session announces for it.
+func (h *Hub) awaitShard(ctx context.Context, ref session.Ref, add []session.Subscription) error {
 	return h.between(ctx, func() error {
 		id := h.ShardOf(ref.Client)
 		for i := range add {
