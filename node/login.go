@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
@@ -66,4 +67,17 @@ func (n *node) expeller() *devices.Expeller {
 	}
 	e.Handle()
 	return e
+}
+
+// sharePasswordDigests spares this node the hashes that other nodes have computed, until ctx ends.
+func (n *node) sharePasswordDigests(ctx context.Context) {
+	secrets := secretbox.Keyring{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret}
+	devices.NewDigestSharer(n.logger, n.login, n.nodes, secrets).Run(ctx, func() (peers []string) {
+		for _, peer := range n.meta.Peers() {
+			if peer != n.identity.Peer() && n.mux.Connected(peer) {
+				peers = append(peers, peer)
+			}
+		}
+		return peers
+	})
 }

@@ -612,6 +612,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.runFirmware(ctx) })
 	following.Go(func() { n.expeller().Run(ctx) })
 	following.Go(func() { n.shareTickets(ctx) })
+	following.Go(func() { n.sharePasswordDigests(ctx) })
 	following.Go(func() { n.login.Run(ctx) })
 	following.Go(func() { n.exporter.Run(ctx, n.exportedAlarms) })
 	following.Go(func() { n.sites.Run(ctx) })

@@ -2,65 +2,65 @@ package devices
 
 import (
 	"context"
-	"crypto/hmac"
-	"crypto/rand"
-	"crypto/sha256"
-	"fmt"
 	"runtime"
-	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/sluice-iot/sluice/auth/slowdown"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/device/credentials"
 )
 
+// hashWaitMax is the expected wait above which a password is refused at once. Many clients give up after 5 s.
+const hashWaitMax = 4 * time.Second
+
 // hasher makes digests of passwords. Each takes some 50 ms, so that half of the cores at most do that, and a device that
 // comes again with the same password, right or wrong, costs nothing.
 type hasher struct {
-	gate   *slowdown.Gate
-	secret [32]byte // of this process
+	gate    *slowdown.Gate
+	workers int
+	cache   *digestCache
 
-	mu    sync.Mutex
-	known map[[32]byte]credentials.Shown // by a fast, keyed hash
+	pending   atomic.Int64 // checks that wait or run, without those of suspects
+	meanNanos atomic.Int64 // moving average of the duration of a hash
 }
-
-// hashesMax is how many passwords are remembered, some 100 bytes each; beyond it, any of them is forgotten.
-const hashesMax = 100_000
 
 func newHasher() *hasher {
-	h := &hasher{gate: slowdown.NewGate(max(1, runtime.GOMAXPROCS(0)/2)), known: map[[32]byte]credentials.Shown{}}
-	_, _ = rand.Read(h.secret[:]) // never fails
-	return h
+	workers := max(1, runtime.GOMAXPROCS(0)/2)
+	return &hasher{gate: slowdown.NewGate(workers), workers: workers, cache: newDigestCache(cachedDigestsMax)}
 }
 
-// shown is a secret of a device, as it is compared. suspect says that its address has shown bad ones again and again:
-// others come first.
-func (h *hasher) shown(ctx context.Context, cluster, device, secret string, suspect bool) (credentials.Shown, error) {
-	if credentials.IsToken(secret) {
-		return credentials.OfToken(secret), nil
+func errHasherBusy() error {
+	return refuse("password not verified: too many checks are pending", "", "use device tokens, which are cheap to verify").as(broker.ErrUnavailable)
+}
+
+// shown returns the secret of a claim in the form in which it is compared.
+func (h *hasher) shown(ctx context.Context, cluster string, w *claim) (credentials.Shown, error) {
+	if credentials.IsToken(w.secret) {
+		return credentials.OfToken(w.secret), nil
 	}
-	mac := hmac.New(sha256.New, h.secret[:])
-	fmt.Fprintf(mac, "%s\x00%s\x00%s", cluster, device, secret)
-	key := [32]byte(mac.Sum(nil))
-	h.mu.Lock()
-	known, ok := h.known[key]
-	h.mu.Unlock()
-	if ok {
+	key := cacheKeyOf(cluster, w.device, w.secret)
+	if known, ok := h.cache.get(key); ok {
 		return known, nil
 	}
-	if err := h.gate.Enter(ctx, suspect); err != nil {
-		return credentials.Shown{}, refuse("password not verified: too many checks are pending", "", "use device tokens, which are cheap to verify").as(broker.ErrUnavailable)
+	var ahead int64
+	if !w.suspect { // suspects go last, so they delay nobody
+		ahead = (h.pending.Add(1) - 1) / int64(h.workers)
+		defer h.pending.Add(-1)
+	}
+	if time.Duration(ahead*h.meanNanos.Load()) > hashWaitMax || h.gate.Enter(ctx, w.suspect) != nil {
+		return credentials.Shown{}, errHasherBusy()
 	}
 	defer h.gate.Leave()
-	out := credentials.OfPassword(cluster, device, secret)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.known) >= hashesMax {
-		for other := range h.known {
-			delete(h.known, other)
-			break
-		}
+	if known, ok := h.cache.get(key); ok { // an earlier attempt of the client was ahead in the queue
+		return known, nil
 	}
-	h.known[key] = out
+	if ahead > 0 && w.abandoned != nil && w.abandoned() {
+		return credentials.Shown{}, errHasherBusy()
+	}
+	began := time.Now()
+	out := credentials.OfPassword(cluster, w.device, w.secret)
+	h.meanNanos.Add((int64(time.Since(began)) - h.meanNanos.Load()) / 4)
+	h.cache.put(cachedDigest{key: key, digest: out.Digest, local: true})
 	return out, nil
 }

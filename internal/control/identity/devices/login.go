@@ -108,6 +108,8 @@ type claim struct {
 	trusted bool   // it may be learned: it would have been let in without credentials
 	vouched string // what has proven it to be the device and nobody else; "": an account decides
 	terms   *broker.Terms
+
+	abandoned func() bool // see broker.Credentials
 }
 
 // several is the key of who has shown more than one credential: it is any of them.
@@ -224,6 +226,7 @@ func (l *Login) secret(ctx context.Context, c *broker.Credentials, w *claim, mod
 		w.device, w.proof.Vouched = user, w.proof.Vouched && w.device == user
 	}
 	w.secret = secret
+	w.abandoned = c.Abandoned
 	if c.Refused && mode == Required && !credentials.IsToken(secret) {
 		return nil // a password is of no other device
 	}
@@ -232,7 +235,7 @@ func (l *Login) secret(ctx context.Context, c *broker.Credentials, w *claim, mod
 
 // showSecret adds the digest of a secret for the device that is claimed.
 func (l *Login) showSecret(ctx context.Context, w *claim) error {
-	shown, err := l.hasher.shown(ctx, l.cfg.Cluster(), w.device, w.secret, w.suspect)
+	shown, err := l.hasher.shown(ctx, l.cfg.Cluster(), w)
 	if err == nil {
 		w.proof.Shown = append(w.proof.Shown, shown)
 	}
