@@ -26,6 +26,7 @@ type member struct {
 	present bool // the broker had its session
 	source  byte // last byte of the address it comes from
 	nc      net.Conn
+	login   Login
 	secure  *tls.Config // nil: it speaks no TLS
 	resumed bool        // the last handshake was short
 }
@@ -58,7 +59,7 @@ func (m *member) connect(ctx context.Context, addr string) (took time.Duration, 
 	if strings.HasPrefix(addr, "127.") {
 		d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, m.source)}
 	}
-	nc, err := d.DialContext(ctx, "tcp", addr)
+	nc, err := m.login.open(ctx, &d, addr)
 	if err != nil {
 		return 0, fmt.Errorf("connect to %s: %w", addr, err)
 	}
@@ -100,7 +101,7 @@ func (m *member) ask(nc net.Conn, pkt []byte, want mqtt.Type) (mqtt.Packet, erro
 
 // hello is the CONNECT: a clean session, or one that stays, with a will.
 func (m *member) hello() []byte {
-	o := mqtt.Options{ClientID: m.id, Clean: !m.durable, KeepAliveSeconds: crowdKeepAlive}
+	o := mqtt.Options{ClientID: m.id, Clean: !m.durable, KeepAliveSeconds: crowdKeepAlive, Username: m.login.Username, Password: m.login.Password}
 	if m.durable {
 		o.ExpirySeconds = crowdExpiry
 		o.WillTopic, o.WillPayload, o.WillDelaySeconds = "fleet/"+m.id, "gone", crowdWillDelay

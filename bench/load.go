@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strconv"
@@ -54,7 +55,10 @@ type Load struct {
 }
 
 // Login is what a client says of itself in its CONNECT; the zero value is nothing.
-type Login struct{ Username, Password string }
+type Login struct {
+	Username, Password string
+	TLS                *tls.Config // nil for plain TCP
+}
 
 // device is the id of device n of a connection.
 func (l *Load) device(connection, n int) string {

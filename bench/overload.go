@@ -27,6 +27,7 @@ type Overload struct {
 	Subscribers int           `default:"4" help:"Number of subscribers to all telemetry, on the last node."`
 	Slow        int           `default:"200000" help:"Read rate of each subscriber in bytes per second; 0 for no limit."`
 	Duration    time.Duration `default:"20s" help:"How long to run."`
+	Login       Login         `kong:"-" json:"-"`
 }
 
 // Overloaded is what became of it.
@@ -50,14 +51,14 @@ func (o *Overloaded) Report() *report.Report {
 
 // RunOverload publishes readings of that seed, and subscribes.
 func RunOverload(ctx context.Context, o Overload, seed uint64) (*Overloaded, error) {
-	slow := readers{members: map[*member]bool{}}
+	slow := readers{login: o.Login, members: map[*member]bool{}}
 	defer slow.end()
 	for i := range o.Subscribers {
 		if err := slow.add(ctx, o.Addrs[len(o.Addrs)-1], "reader-"+strconv.Itoa(i), o.Slow); err != nil {
 			return nil, err
 		}
 	}
-	res, err := Run(ctx, Load{Addrs: o.Addrs, Connections: o.Connections, Window: o.Window, Duration: o.Duration, Prefix: "bulk", Seed: seed})
+	res, err := Run(ctx, Load{Addrs: o.Addrs, Login: o.Login, Connections: o.Connections, Window: o.Window, Duration: o.Duration, Prefix: "bulk", Seed: seed})
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +80,8 @@ func overload(ctx context.Context, binary string, o Overload, seed uint64) (out 
 
 // readers subscribe to all telemetry, again and again when they are cut off.
 type readers struct {
-	done sync.WaitGroup
+	login Login
+	done  sync.WaitGroup
 
 	mu      sync.Mutex
 	members map[*member]bool // that are connected
@@ -89,7 +91,7 @@ type readers struct {
 
 // add begins with a reader of so many bytes per second; with 0 it reads as fast as it can.
 func (s *readers) add(ctx context.Context, addr, id string, bytes int) error {
-	m := &member{id: id, source: byte(source)}
+	m := &member{id: id, login: s.login, source: byte(source)}
 	if err := s.open(ctx, m, addr); err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ type Probe struct {
 	Rate     float64       `default:"2000" help:"Publishes per second."`
 	Duration time.Duration `default:"10s" help:"How long to run."`
 	Seed     uint64        `kong:"-"`
+	Login    Login         `kong:"-" json:"-"`
 }
 
 // SetSeed takes the flag that all scenarios share.
@@ -47,7 +48,7 @@ type Probed struct {
 // RunProbe publishes. Connections that break fail its check; the seconds until then are told all the same.
 func RunProbe(ctx context.Context, p Probe) (*Probed, error) {
 	out := &Probed{timeline: Timeline{Began: time.Now()}}
-	res, err := Run(ctx, Load{Addrs: p.Addr, Connections: probeConnections, Window: 64, Rate: p.Rate, Duration: p.Duration, Prefix: "stays", Latency: out.timeline.Add, Seed: p.Seed})
+	res, err := Run(ctx, Load{Addrs: p.Addr, Login: p.Login, Connections: probeConnections, Window: 64, Rate: p.Rate, Duration: p.Duration, Prefix: "stays", Latency: out.timeline.Add, Seed: p.Seed})
 	if res == nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	mqttpublisher "github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
 // publisher is a minimal MQTT 3.1.1 connection: it frames QoS 1 publishes and
@@ -32,9 +33,13 @@ func dial(ctx context.Context, addr, client string) (*publisher, error) {
 	return Login{}.dial(ctx, addr, client)
 }
 
+func (l Login) open(ctx context.Context, d *net.Dialer, addr string) (net.Conn, error) {
+	return mqttpublisher.Login(l).Dial(ctx, d, addr)
+}
+
 func (l Login) dial(ctx context.Context, addr, client string) (*publisher, error) {
 	d := net.Dialer{Timeout: dialMax}
-	nc, err := d.DialContext(ctx, "tcp", addr)
+	nc, err := l.open(ctx, &d, addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}

@@ -50,6 +50,7 @@ func TestSharedClusterSessions(t *testing.T) {
 		{"CommandsReachADeviceOnWhicheverNodeInOrder", testCommandsReachADeviceOnWhicheverNodeInOrder},
 		{"WhoConnectsAgainIsNotSaidToBeGone", testWhoConnectsAgainIsNotSaidToBeGone},
 		{"RetainedMessagesAreListedAndDeletedByFilter", testRetainedMessagesAreListedAndDeletedByFilter},
+		{"WildcardsFindEveryAcknowledgedMessage", testWildcardsFindEveryAcknowledgedMessage},
 		{"EdgeNodeIsBornAgain", testEdgeNodeIsBornAgain},
 		{"SharedSubscribersOfAllNodesDivideTheTelemetry", testSharedSubscribersOfAllNodesDivideTheTelemetry}, // last: it leaves a durable subscriber
 	})

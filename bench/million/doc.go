@@ -14,6 +14,10 @@
 //
 // FindCapacity repeats such runs to find the highest rate that passes.
 //
+// RunLoad points the same generator at an existing cluster, with a fleet from a file (the files load*.go). It uses only
+// MQTT and the HTTP API, and starts no process. MergeLoad combines the results of several generators, and RemoveLoad
+// deletes their devices.
+//
 // # The generator
 //
 // It is open-loop: a publish is due at a time that follows from its number, and latency counts from then. A message

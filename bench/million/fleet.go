@@ -18,6 +18,9 @@ type fleet struct {
 	begun   chan struct{} // closed when publishing begins
 	latency latency
 
+	dial       func(ctx context.Context, c *schedule, addr string) (*link, error)
+	ackTimeout time.Duration // after which a sender reconnects; 0 is never
+
 	draining    atomic.Bool // nothing new is sent
 	running     atomic.Int64
 	resent      atomic.Int64 // messages
@@ -25,7 +28,7 @@ type fleet struct {
 }
 
 func newFleet(s shape, addrs []string) *fleet {
-	f := &fleet{shape: s, addrs: addrs, begun: make(chan struct{})}
+	f := &fleet{shape: s, addrs: addrs, begun: make(chan struct{}), dial: dialDurable}
 	f.latency.second, f.latency.phase = newHistogram(), newHistogram()
 	for i := range s.connections() {
 		f.senders = append(f.senders, &sender{schedule: s.schedule(i), fleet: f, home: i % len(addrs)})

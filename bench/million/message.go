@@ -1,6 +1,7 @@
 package million
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"strconv"
@@ -97,7 +98,11 @@ type encoder struct {
 // publish appends publish n of a connection to the packets: MQTT 3.1.1, QoS 1.
 func (e *encoder) publish(c *schedule, start, n int64, dup bool) {
 	e.body(c, start, n)
+	header := len(e.packets)
 	e.packets = mqtt.V311.AppendPublish(e.packets, packetID(n), c.topic, e.payload, dup)
+	if c.profile != nil && c.profile.retain {
+		e.packets[header] |= mqtt.FlagRetain
+	}
 }
 
 func packetID(n int64) uint16 { return uint16(n%0xffff) + 1 }
@@ -105,6 +110,7 @@ func packetID(n int64) uint16 { return uint16(n%0xffff) + 1 }
 // body makes the payload of publish n.
 func (e *encoder) body(c *schedule, start, n int64) {
 	round, from, to := c.content(n)
+	format := cmp.Or(c.profile, &defaultProfile)
 	b := e.payload[:0]
 	if c.array {
 		b = append(b, '[')
@@ -114,16 +120,22 @@ func (e *encoder) body(c *schedule, start, n int64) {
 			b = append(b, ',')
 		}
 		m := c.message(start, device, round)
-		b = appendID(append(b, `{"device_id":"`...), c.seed, device)
+		b = c.appendID(append(b, `{"device_id":"`...), device)
 		b = e.appendTime(append(b, `","timestamp":"`...), m.time)
 		b = append(b, `","sensors":{`...)
-		for i := range sensors {
-			s := &sensors[i]
-			b = append(append(append(b, '"'), s.name...), `":`...)
-			b = append(strconv.AppendInt(b, m.values[i]/powers[s.decimals], 10), '.')
-			b = append(appendDigits(b, m.values[i], s.decimals), ',')
+		for i, name := range format.sensors {
+			kind := i % len(sensors)
+			if kind == 0 && i > 0 {
+				m = measureSensor(c.seed, device, round, i)
+			}
+			decimals := sensors[kind].decimals
+			b = append(append(append(b, '"'), name...), `":`...)
+			b = append(strconv.AppendInt(b, m.values[kind]/powers[decimals], 10), '.')
+			b = append(appendDigits(b, m.values[kind], decimals), ',')
 		}
-		b = append(b[:len(b)-1], `},"metadata":{"firmware_version":"1.2.3","signal_strength":-`...)
+		b = append(b[:len(b)-1], `},"metadata":{`...)
+		b = append(b, format.attribute...)
+		b = append(b, `,"signal_strength":-`...)
 		b = append(strconv.AppendInt(b, m.signal, 10), `}}`...)
 	}
 	if c.array {

@@ -38,6 +38,8 @@ type schedule struct {
 	batches  int64
 	interval time.Duration
 	offset   time.Duration // of publish 0; < interval / batches
+
+	profile *profile // nil outside a load test
 }
 
 // schedule is that of connection i.
@@ -101,7 +103,7 @@ func (c *schedule) publishOf(device int, round int64) int64 {
 func (c *schedule) message(start int64, device int, round int64) message {
 	m := measure(c.seed, device, round)
 	m.time = start + c.at(c.publishOf(device, round)).Microseconds()
-	if half := uint64(c.spacing().Microseconds() / 2); c.array && half > 0 {
+	if half := uint64(c.spacing().Microseconds() / 2); c.array && half > 0 && c.profile == nil {
 		// A gateway has gathered it since its last publish: each device at its own moment, which jitters.
 		m.time -= int64(hash(c.seed, device, saltMoment)%half + hash(^c.seed, device, round)%min(half, jitterMicros))
 	}

@@ -33,15 +33,15 @@ type sender struct {
 	fleet *fleet
 	home  int // the node that is tried first
 
-	conn  atomic.Pointer[net.TCPConn] // nil while there is none
-	sent  atomic.Int64                // publishes that were written at least once
-	acked atomic.Int64                // publishes; a broker acknowledges in order
+	conn  atomic.Pointer[link] // nil while there is none
+	sent  atomic.Int64         // publishes that were written at least once
+	acked atomic.Int64         // publishes; a broker acknowledges in order
 }
 
 // run ends when the fleet is draining and all that was sent is acknowledged, or with ctx.
 func (s *sender) run(ctx context.Context) error {
 	for node, pause := s.home, backoffMin; !s.done(); node++ {
-		conn, err := s.connect(ctx, s.fleet.addrs[node%len(s.fleet.addrs)])
+		conn, err := s.fleet.dial(ctx, &s.schedule, s.fleet.addrs[node%len(s.fleet.addrs)])
 		if err == nil {
 			err = s.serve(ctx, conn)
 			if errors.Is(err, errProtocol) {
@@ -63,25 +63,13 @@ func (s *sender) run(ctx context.Context) error {
 
 func (s *sender) done() bool { return s.fleet.draining.Load() && s.acked.Load() == s.sent.Load() }
 
-func (s *sender) connect(ctx context.Context, addr string) (*net.TCPConn, error) {
-	d := net.Dialer{Timeout: connectMax, KeepAlive: -1}
-	conn, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // ends the wait below
-	if err = conn.SetDeadline(time.Now().Add(connectMax)); err == nil {
-		_, err = mqtt.V311.Request(conn, mqtt.V311.Connect(mqtt.Options{ClientID: s.client}), mqtt.Connack)
-	}
-	if err = errors.Join(err, conn.SetDeadline(time.Time{})); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return conn.(*net.TCPConn), nil
+func dialDurable(ctx context.Context, c *schedule, addr string) (*link, error) {
+	return dialLink(ctx, addr, greeting{options: mqtt.Options{ClientID: c.client}, timeout: connectMax})
 }
 
 // serve writes what is due, and reads acknowledgements until the next publish is.
-func (s *sender) serve(ctx context.Context, conn *net.TCPConn) error {
-	hangUp := func() { _ = conn.Close() } // what has no answer is sent again
+func (s *sender) serve(ctx context.Context, conn *link) error {
+	hangUp := func() { _ = conn.tcp.Close() } // what has no answer is sent again
 	defer hangUp()
 	defer context.AfterFunc(ctx, hangUp)()
 	s.conn.Store(conn)
@@ -93,7 +81,11 @@ func (s *sender) serve(ctx context.Context, conn *net.TCPConn) error {
 	}
 	var acks [16 * mqtt.PubackBytes]byte
 	next, held := s.acked.Load(), 0
+	heard := time.Now() // the last acknowledgement, or the last moment when none was owed
 	for {
+		if next == s.acked.Load() {
+			heard = time.Now()
+		}
 		var err error
 		if next, err = s.write(conn, next); err != nil {
 			return err
@@ -102,15 +94,28 @@ func (s *sender) serve(ctx context.Context, conn *net.TCPConn) error {
 		if !s.fleet.draining.Load() && next < s.acked.Load()+int64(s.fleet.window) {
 			until = s.fleet.start.Add(s.at(next))
 		}
+		if s.fleet.ackTimeout > 0 && next > s.acked.Load() {
+			giveUp := heard.Add(s.fleet.ackTimeout)
+			if time.Now().After(giveUp) {
+				return os.ErrDeadlineExceeded
+			}
+			if until.IsZero() || giveUp.Before(until) {
+				until = giveUp
+			}
+		}
 		if err := conn.SetReadDeadline(until); err != nil {
 			return err
 		}
 		if s.done() { // after the deadline is set, so that wake is not lost
+			conn.leave()
 			return nil
 		}
 		n, err := conn.Read(acks[held:])
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
+		}
+		if n > 0 {
+			heard = time.Now()
 		}
 		rest, err := s.settle(acks[:held+n], next)
 		if err != nil {
@@ -138,6 +143,9 @@ func (s *sender) write(conn net.Conn, next int64) (int64, error) {
 	}
 	s.fleet.resent.Add(s.messages(min(sent, end)) - s.messages(min(sent, next)))
 	s.sent.Store(max(sent, end))
+	if s.fleet.ackTimeout > 0 {
+		_ = conn.SetWriteDeadline(time.Now().Add(s.fleet.ackTimeout)) // a closed connection fails the write
+	}
 	_, err := conn.Write(e.packets)
 	return end, err
 }
@@ -165,8 +173,7 @@ func (s *sender) wake() {
 // drop resets the connection, as a network does that has forgotten it.
 func (s *sender) drop() {
 	if conn := s.conn.Swap(nil); conn != nil {
-		_ = conn.SetLinger(0) // both fail if it has ended already
-		_ = conn.Close()
+		conn.reset()
 	}
 }
 

@@ -6,12 +6,15 @@ import (
 	"math"
 	"time"
 
+	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
 	"github.com/sluice-iot/sluice/cluster/meta"
 )
 
 // Config is a fleet, and what a cluster for it may be made of.
 type Config struct {
-	Devices    Count `json:"devices" required:"" group:"Fleet" placeholder:"1M" help:"Number of devices: 50000, 50k, 1M, 1_000_000."`
+	FleetFile string `json:"-" name:"fleet" type:"existingfile" group:"Fleet" placeholder:"FILE" help:"Fleet file of sluice bench load, in place of --devices, --interval, --sensors, --direct, --per-gateway and --tls."`
+
+	Devices    Count `json:"devices" group:"Fleet" placeholder:"1M" help:"Number of devices: 50000, 50k, 1M, 1_000_000."`
 	Interval   Span  `json:"interval_seconds" default:"10s" group:"Fleet" help:"Interval between a device's messages."`
 	Sensors    int   `json:"sensors" default:"4" group:"Fleet" help:"Readings per message."`
 	Retention  Span  `json:"retention_seconds" default:"90d" group:"Fleet" help:"How long readings are kept: 36h, 90d, 6w, 18mo, 1y."`
@@ -39,6 +42,9 @@ type Config struct {
 	PriceCrossZone float64 `json:"price_cross_zone,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per GiB of cross-zone traffic, egress plus ingress."`
 
 	Seed uint64 `json:"-" kong:"-"` // of the ids of devices and nodes
+
+	Fleet  *fleetfile.Fleet `json:"fleet,omitempty" kong:"-"` // Make reads it from FleetFile
+	habits habits
 }
 
 const (
@@ -52,13 +58,16 @@ const (
 
 // Validate reports every problem at once.
 func (c Config) Validate() error {
+	if c.FleetFile != "" && c.Fleet == nil {
+		return nil // Make validates the rest together with the file
+	}
 	var errs []error
 	check := func(ok bool, flag string, value any, use string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf("--%s is %v: use %s", flag, value, fmt.Sprintf(use, args...)))
 		}
 	}
-	check(c.Devices >= 1 && c.Devices <= devicesMax, "devices", c.Devices, "1 to %v", Count(devicesMax))
+	check(c.Devices >= 1 && c.Devices <= devicesMax, "devices", c.Devices, "1 to %v, or --fleet", Count(devicesMax))
 	check(c.Interval >= 0.001 && c.Interval <= 366*day, "interval", c.Interval, "1ms to 1y")
 	check(c.Sensors >= 1 && c.Sensors <= sensorsMax, "sensors", c.Sensors, "1 to %d", sensorsMax)
 	check(c.Retention >= 3600 && c.Retention <= Span(retentionMax.Seconds()), "retention", c.Retention, "1h to 100y (for unlimited retention, how long the disks should last)")
@@ -91,6 +100,9 @@ func (c Config) messages() float64 { return float64(c.Devices) / float64(c.Inter
 func (c Config) readings() float64 { return c.messages() * float64(c.Sensors) }
 
 func (c Config) connections() float64 {
+	if c.Fleet != nil {
+		return c.habits.connections
+	}
 	direct := math.Round(float64(c.Devices) * float64(c.Direct))
 	return direct + math.Ceil((float64(c.Devices)-direct)/float64(c.PerGateway))
 }

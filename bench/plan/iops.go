@@ -5,6 +5,7 @@ import "math"
 const (
 	markerSeconds = 0.005 // an idle log syncs a marker after this time
 	syncsPerRound = 2     // the leaders' entries and the followers', or all entries and their marker
+	syncsPerArray = 3     // one for the entries of each replica's node
 	writesPerFile = 10    // of a flush or snapshot: its data, directory and the file system's journal
 	// writeBytesMax is the largest write that cloud disks count as one operation.
 	writeBytesMax = 256 * kib
@@ -15,8 +16,14 @@ const (
 // syncs returns those of the fullest node's log per second.
 func (c Config) syncs(l layout, b batching) float64 {
 	entries := b.entries * l.share
+	if c.Fleet != nil { // the entries of one array share their syncs
+		entries = min(entries, c.habits.publishes*syncsPerArray)
+	}
+	sessions := b.sessions * l.share // these do not wait for the latency budget
+	limit := max(syncsPerRound/c.gatherMin(), min(sessions, syncsPerRound/lingerSeconds))
+	entries += sessions
 	markers := entries * math.Exp(-entries*markerSeconds)
-	return min(entries+markers, syncsPerRound/c.gatherMin())
+	return min(entries+markers, limit)
 }
 
 // iops returns the write operations of the fullest node per second.

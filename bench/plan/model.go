@@ -87,27 +87,31 @@ func (c Config) survivors(l layout) float64 {
 func (c Config) blocks(l layout, gather float64) float64 {
 	turns := min(float64(l.nodes)*float64(l.shards), float64(c.Devices)) / gather
 	full := min(blockMessagesMax, blockBytesMax/(logMessage+float64(c.Sensors-measuredSensors)*logReading))
-	return max(-turns*math.Expm1(-c.messages()/turns), c.messages()/full)
+	return max(-turns*math.Expm1(-c.arrivals(l)/turns), c.messages()/full)
 }
 
 // batching is how many blocks the receiving nodes send per second, and how many entries the leaders make of them.
-type batching struct{ blocks, entries float64 }
+type batching struct {
+	blocks, entries float64
+	sessions        float64 // further entries, with operations on sessions
+}
 
 // batching is that of nodes that gather messages for so many seconds.
 func (c Config) batching(l layout, gather float64) batching {
+	sessions := c.sessionEntries(l, gather)
 	blocks, delay := c.blocks(l, gather), gather
 	if l.nodes <= mergeNodesMin {
 		delay = float64(c.LatencyBudget) / 2
 	}
 	if c.messages()/blocks > mergeBlockMessagesMax {
-		return batching{blocks, blocks}
+		return batching{blocks, blocks, sessions}
 	}
 	if c.commonRounds() { // a shard has one entry in each round with a message
 		turns := float64(l.shards) / gather
-		return batching{blocks, min(blocks, max(-turns*math.Expm1(-c.messages()/turns), c.messages()/blockMessagesMax))}
+		return batching{blocks, min(blocks, max(-turns*math.Expm1(-c.messages()/turns), c.messages()/blockMessagesMax)), sessions}
 	}
 	others := blocks / float64(l.shards) * delay * (1 - 1/float64(l.nodes))
-	return batching{blocks, max(blocks/(1+mergeShare*others), c.messages()/blockMessagesMax)}
+	return batching{blocks, max(blocks/(1+mergeShare*others), c.messages()/blockMessagesMax), sessions}
 }
 
 func (c Config) commonRounds() bool { return c.LatencyBudget >= roundSecondsMin }
@@ -124,12 +128,16 @@ func (c Config) gatherMax() float64 { return max(c.gatherMin(), gatherBusy/1e3) 
 
 // cpu is in seconds of all nodes per second.
 func (b batching) cpu() float64 {
-	return b.entries*cpuPerBlock() + (b.blocks-b.entries)*cpuMergedBlock/1e6
+	return (b.entries+b.sessions)*cpuPerBlock() + (b.blocks-b.entries)*cpuMergedBlock/1e6
 }
 
 // log is what the entries of a second take in one log.
 func (c Config) log(b batching) float64 {
-	return logBytes(c.messages(), b.entries, c.Sensors) + (b.blocks-b.entries)*logPartBytes
+	return logBytes(c.messages(), b.entries, c.Sensors) + (b.blocks-b.entries)*logPartBytes + c.sessionLog(b)
+}
+
+func (c Config) sessionLog(b batching) float64 {
+	return b.sessions*sessionEntryBytes + c.habits.operations*sessionOperationBytes
 }
 
 // work is the load in messages of the measured size. A smaller message is not taken for cheaper.
@@ -137,7 +145,7 @@ func (c Config) work() float64 { return c.messages() * max(1, float64(c.Sensors)
 
 // shardsMin is the fewest shards for the fleet. A shard applies its log on one core, and bounds its sessions.
 func (c Config) shardsMin() int {
-	return int(math.Ceil(max(c.work()*cpuApply/1e6/cpuUsedMax, c.connections()/sessionsMax/connectionsUsedMax)))
+	return int(math.Ceil(max(c.work()*cpuApply/1e6/cpuUsedMax, c.sessions()/sessionsMax/connectionsUsedMax)))
 }
 
 // cores is the CPU of the fullest node. Blocks are those of a busy cluster: with more cores it makes more of them, to
@@ -155,7 +163,7 @@ func (c Config) cores(l layout) Parts {
 	if !c.database() {
 		parts = append(parts, Part{"compaction", c.readings() * l.share * (cpuCompaction + (c.compactions(l)-1)*cpuRecompaction) / 1e9})
 	}
-	return parts
+	return append(parts, c.habitCores(l)...)
 }
 
 // compactions returns how often a row is rewritten until its file is full.
@@ -169,8 +177,8 @@ func (c Config) compactions(l layout) float64 {
 func (c Config) busyCores(l layout, b batching) float64 {
 	smaller := (b.cpu() - c.batching(l, c.gatherMax()).cpu()) * l.share / measuredReplicas
 	c.Zones = 1 // none is lost
-	busy := c.cores(l).Sum() + smaller + c.syncs(l, b)*cpuSync/1e6
-	wakeUps := c.messages() * float64(c.Direct) / float64(l.nodes) * max(0, 1-busy) // messages that find the node idle
+	busy := c.cores(l).Sum() + smaller + c.syncs(l, b)*cpuSync/1e6 + c.roundCores(l)
+	wakeUps := (c.messages()*float64(c.Direct) + c.habits.deliveries) / float64(l.nodes) * max(0, 1-busy) // messages that find the node idle
 	return busy + wakeUps*cpuWakeUp/1e6
 }
 
@@ -193,13 +201,13 @@ func (c Config) memory(l layout, log float64) Parts {
 	if c.TLS {
 		each = memoryTLSConnection
 	}
-	state := l.share * float64(c.Devices) * deviceBytes(c.Sensors, c.Interval)
-	clients := c.connections() * (each/c.survivors(l) + memorySession*l.share)
+	state := l.share * c.stateBytes()
+	clients := c.connections()*each/c.survivors(l) + c.sessions()*memorySession*l.share + c.habits.subscriptions*memorySubscription
 	unflushed := min(float64(l.groups)*unflushedBytesMax, l.share*(log+8*c.readings())*flushSeconds)
 	return Parts{
 		{"devices", state},
 		{"connections and sessions", clients},
-		{"process and unflushed rows", memoryNode*mib + unflushed},
+		{"process and unflushed rows", c.processBytes(l) + unflushed},
 		{"garbage", min(state+clients+unflushed, max(garbageBytes, 2*clients))},
 	}
 }
@@ -266,10 +274,12 @@ func (c Config) network(l layout, b batching, followersElsewhere float64) Networ
 	if c.commonRounds() {
 		framing = wireRoundBlock
 	}
-	hop := logBytes(c.messages(), b.blocks, c.Sensors) + b.blocks*framing
-	follower := c.log(b) + b.entries*framing + float64(l.shards)*wireIdle
+	hop := logBytes(c.messages(), b.blocks, c.Sensors) + c.sessionLog(b) + (b.blocks+b.sessions)*framing
+	follower := c.log(b) + (b.entries+b.sessions)*framing + float64(l.shards)*wireIdle
+	wakeUps, copies := c.habitTraffic(each)
+	hop += copies
 	elsewhere := 1 - 1/float64(c.Zones)
-	n := Network{Clients: Bytes(c.messages() * each), Nodes: Bytes(hop*(1-1/float64(l.nodes)) + follower*float64(c.Replicas-1))}
+	n := Network{Clients: Bytes(c.messages()*each + wakeUps + copies), Nodes: Bytes(hop*(1-1/float64(l.nodes)) + follower*float64(c.Replicas-1))}
 	if c.database() {
 		n.Database = Bytes(c.readings() * copyRowBytes)
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
 	"github.com/sluice-iot/sluice/cluster/placement"
 )
 
@@ -48,6 +49,13 @@ type Cost struct {
 
 // Make finds the plan. It is an error if no cluster within the product's limits carries the fleet.
 func Make(ctx context.Context, c Config) (*Plan, error) {
+	if c.FleetFile != "" {
+		f, err := fleetfile.Read(c.FleetFile)
+		if err != nil {
+			return nil, err
+		}
+		c = c.withFleet(f)
+	}
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}

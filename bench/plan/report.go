@@ -55,6 +55,9 @@ func (p *Plan) addCluster(r *report.Report) {
 	t.Row("devices", c.Devices, fmt.Sprintf("%d %s every %v, kept for %v", c.Sensors, plural("reading", c.Sensors), c.Interval, c.Retention))
 	t.Row("messages per second", p.Messages, report.Number(p.Readings)+" readings")
 	clients := fmt.Sprintf("%v of the devices, plus one gateway per %v others", c.Direct, c.PerGateway)
+	if c.Fleet != nil {
+		clients = fmt.Sprintf("%v sessions, %s wake-ups per second, %d subscribers", Count(c.sessions()), report.Number(c.habits.wakeUps), c.Fleet.Subscribers)
+	}
 	if c.TLS {
 		clients += "; TLS"
 	}
@@ -103,6 +106,9 @@ func (p *Plan) addNode(r *report.Report) {
 	t.Row("connections", capacity.Connections(int64(n.Memory)), Count(n.Connections))
 	t.Row("replicas", groupsMax, n.Groups)
 	t.Note = "Cores are those of the machine that the constants were measured on. Queries, subscribers and traffic encryption are not included."
+	if p.Config.Fleet != nil {
+		t.Note = "Cores are those of the machine that the constants were measured on. Queries and the first hash of each password are not included."
+	}
 	t.Note += fmt.Sprintf(" In normal operation %.2f cores are busy, because spare time goes into smaller batches.", n.BusyCores)
 	r.Add(bars)
 }

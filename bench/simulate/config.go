@@ -13,6 +13,8 @@ import (
 // Config is the fleet.
 type Config struct {
 	Brokers []string // host:port of nodes; connection i begins at broker i modulo their number
+	// Login is shared by all connections to Brokers.
+	Login publisher.Login
 	// Relay, if not nil, carries the publishes in place of MQTT connections to Brokers.
 	Relay   publisher.Relay
 	Devices int // 1 to devicesMax

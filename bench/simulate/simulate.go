@@ -92,7 +92,7 @@ func (s *Simulator) Run(ctx context.Context) error {
 			id = c.devices[0].id
 		}
 		pub, err := publisher.New(s.logger, publisher.Config{
-			Brokers: brokers, Relay: s.cfg.Relay, ClientID: id, Window: max(s.cfg.Window, 2*len(c.devices)),
+			Brokers: brokers, Login: s.cfg.Login, Relay: s.cfg.Relay, ClientID: id, Window: max(s.cfg.Window, 2*len(c.devices)),
 		})
 		if err != nil {
 			s.close()

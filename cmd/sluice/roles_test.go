@@ -85,7 +85,8 @@ var asked = map[string]string{
 	"job advance": "j --to 1", "job rate": "j 1", "job cancel": "j", "job delete": "j",
 	"probe": "live", "kubernetes prepare": "-", "kubernetes stop": "-", // they need a pod
 	"backup create": "FILE.backups --unencrypted", "backup restore": "-", // it needs a backup; all its routes are for admins
-	"archive restore": "-", // it needs an archive, then asks what import asks
+	"archive restore": "-",                           // it needs an archive, then asks what import asks
+	"bench load run":  "-", "bench load remove": "-", // they need a fleet file, and change a policy
 }
 
 // rolesAsked is a guard that gives everybody one role, and remembers whether that was too little.

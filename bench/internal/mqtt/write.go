@@ -36,6 +36,9 @@ const (
 	flagDup  = 0x08
 )
 
+// FlagRetain can be set in the first byte of a PUBLISH.
+const FlagRetain = 0x01
+
 // AppendPublish appends a PUBLISH with QoS 1. It allocates only to grow b.
 func (v Version) AppendPublish(b []byte, id uint16, topic string, payload []byte, dup bool) []byte {
 	flags := byte(flagQoS1)

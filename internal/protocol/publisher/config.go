@@ -12,6 +12,8 @@ type Config struct {
 	// Brokers are MQTT addresses, host:port, of nodes of one cluster. The first
 	// is tried first, the others follow when it is gone.
 	Brokers []string
+	// Login applies to Brokers.
+	Login Login
 	// Relay, if not nil, carries the publishes, and Brokers are not used.
 	Relay Relay
 	// ClientID must be unique in the cluster: a second client with the same id

@@ -64,8 +64,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 func (p *Publisher) connect(ctx context.Context, broker string) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.ConnectTimeout)
 	defer cancel()
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", broker)
+	conn, err := p.cfg.Login.Dial(ctx, &net.Dialer{}, broker)
 	if err != nil {
 		return nil, fmt.Errorf("connect to broker: %w", err)
 	}
@@ -93,6 +92,10 @@ func (p *Publisher) introduce(conn net.Conn) (*link, error) {
 	c := packets.NewControlPacket(packets.CONNECT)
 	content := c.Content.(*packets.Connect)
 	content.ClientID, content.CleanStart, content.KeepAlive = p.cfg.ClientID, true, uint16(max(1, p.cfg.KeepAlive/time.Second))
+	content.Username = p.cfg.Login.Username
+	content.UsernameFlag = content.Username != ""
+	content.Password = []byte(p.cfg.Login.Password)
+	content.PasswordFlag = len(content.Password) > 0
 	if _, err := c.WriteTo(conn); err != nil {
 		return nil, err
 	}

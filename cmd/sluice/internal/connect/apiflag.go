@@ -48,6 +48,21 @@ func (a *APIFlags) With(f func(*client.Client) error) error {
 	return a.explain(f(cl.WithWarnings(warn)))
 }
 
+// Clients returns a client for each address.
+func (a APIFlags) Clients() (nodes []*client.Client, err error) {
+	for address := range strings.SplitSeq(a.API, ",") {
+		a.API = address
+		err := a.With(func(cl *client.Client) error {
+			nodes = append(nodes, cl) // Close only drops idle connections
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return nodes, nil
+}
+
 // ConnectMax is how long one of several nodes may take to accept a connection.
 const ConnectMax = 2 * time.Second
 

@@ -24,7 +24,7 @@ type PublishTarget struct {
 	Relay publisher.Relay
 }
 
-// PublishTarget chooses between MQTT, for which the commands have neither TLS nor credentials, and the API. It is MQTT if brokers
+// PublishTarget chooses between MQTT and the API. It is MQTT if brokers
 // are named, or if the cluster is open to anonymous clients.
 func (a APIFlags) PublishTarget(ctx context.Context, brokers []string) (to PublishTarget, err error) {
 	if to.Brokers = brokers; len(brokers) > 0 {
@@ -76,12 +76,9 @@ func probeBrokers(ctx context.Context, brokers []string) (err error) {
 
 // relay publishes through one address of --api, and through the next after an error. It fails unless one accepts publishes now.
 func (a APIFlags) relay(ctx context.Context) (publisher.Relay, error) {
-	var nodes []*client.Client
-	for address := range strings.SplitSeq(a.API, ",") {
-		a.API = address
-		if err := a.With(func(cl *client.Client) error { nodes = append(nodes, cl); return nil }); err != nil { // Close only drops idle connections
-			return nil, err
-		}
+	nodes, err := a.Clients()
+	if err != nil {
+		return nil, err
 	}
 	var current atomic.Int64
 	relay := func(ctx context.Context, name string, batch []publisher.Message) ([]publisher.Ack, error) {

@@ -18,7 +18,8 @@ import (
 // SimulateCmd is the command "sluice simulate".
 type SimulateCmd struct {
 	connect.APIFlags
-	Broker      []string      `placeholder:"HOST:PORT" help:"MQTT addresses of nodes (without TLS or authentication); default: discovered through --api."`
+	connect.MQTTFlags
+	Broker      []string      `placeholder:"HOST:PORT" help:"MQTT addresses of nodes or their load balancer; default: discovered through --api."`
 	Devices     int           `default:"100" help:"Number of devices."`
 	Interval    time.Duration `default:"1s" help:"Interval between a device's messages."`
 	Duration    time.Duration `default:"0s" help:"How long to run; 0 runs until Ctrl-C."`
@@ -42,6 +43,14 @@ func (c *SimulateCmd) Run(ctx context.Context) error {
 	if c.Faults == 0 {
 		cfg.FaultEvery = -1
 	}
+	if c.MQTTFlags != (connect.MQTTFlags{}) && len(c.Broker) == 0 {
+		return errors.New("the --mqtt flags require --broker")
+	}
+	login, err := c.MQTTLogin()
+	if err != nil {
+		return err
+	}
+	cfg.Login = login
 	to, err := c.PublishTarget(ctx, c.Broker)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 )
 
@@ -19,6 +20,7 @@ type BenchCmd struct {
 	Fleet       benchFleetCmd       `cmd:"" help:"Measure the cost per message for fleets of a thousand to a million devices."`
 	Scale       benchScaleCmd       `cmd:"" set:"shards=8" help:"Compare CPU time and network traffic per message on clusters of different sizes."`
 	Million     benchMillionCmd     `cmd:"" help:"Run a million devices for ten minutes, then inject faults; measure rate, latency, memory and recovery."`
+	Load        benchLoadCmd        `cmd:"" help:"Test an existing cluster with a fleet of gateways, connected and sleeping devices."`
 	Failover    benchFailoverCmd    `cmd:"" help:"Repeatedly kill a leader's node and measure the gap in acknowledgements."`
 	Outage      benchOutageCmd      `cmd:"" help:"Measure data loss, backlog, memory and catch-up time for a database outage."`
 	Lag         benchLagCmd         `cmd:"" help:"Measure sustained throughput, then the lag from acknowledgement to database row at half that rate."`
@@ -192,10 +194,16 @@ func (c *benchLateCmd) Run(ctx context.Context) error {
 
 type benchProbeCmd struct {
 	bench.Probe
+	connect.MQTTFlags
 	benchFlags
 }
 
 func (c *benchProbeCmd) Run(ctx context.Context) error {
+	login, err := c.MQTTLogin()
+	if err != nil {
+		return err
+	}
+	c.Login = bench.Login(login)
 	return runScenario(ctx, c.benchFlags, c.Probe, bench.RunProbe,
 		flagvalue.Within("rate", c.Rate, 1, 1e6), atLeast("duration", c.Duration, time.Second))
 }
@@ -207,11 +215,17 @@ func checkOverload(o *bench.Overload) error {
 
 type benchOverloadCmd struct {
 	bench.Overload
+	connect.MQTTFlags
 	Addr []string `required:"" help:"MQTT addresses."`
 	benchFlags
 }
 
 func (c *benchOverloadCmd) Run(ctx context.Context) error {
+	login, err := c.MQTTLogin()
+	if err != nil {
+		return err
+	}
+	c.Login = bench.Login(login)
 	c.Addrs, c.JSON = c.Addr, true
 	return runScenario(ctx, c.benchFlags, c.Overload, func(ctx context.Context, o bench.Overload) (*bench.Overloaded, error) {
 		return bench.RunOverload(ctx, o, c.Seed)
