@@ -95,7 +95,7 @@ var needed = map[auth.Role]string{
 		POST /api/v1/firmware/keys, DELETE /api/v1/firmware/keys/{name},
 		PUT /api/v1/receivers/{name}, DELETE /api/v1/receivers/{name},
 		POST /api/v1/device-authorities, DELETE /api/v1/device-authorities/{name}, PUT /api/v1/provisioning-templates/{name}, DELETE /api/v1/provisioning-templates/{name},
-		GET /api/v1/backup, GET /api/v1/backup/firmware/{sha256}, GET /api/v1/backup/shards/{shard}/files, GET /api/v1/backup/shards/{shard}/log, GET /api/v1/backup/shards/{shard}/snapshot,
+		GET /api/v1/backup, PUT /api/v1/backup/latest, GET /api/v1/backup/firmware/{sha256}, GET /api/v1/backup/shards/{shard}/files, GET /api/v1/backup/shards/{shard}/log, GET /api/v1/backup/shards/{shard}/snapshot,
 		POST /api/v1/restore, POST /api/v1/restore/finish, PUT /api/v1/restore/firmware/{sha256}, PUT /api/v1/restore/shards/{shard}/files, PUT /api/v1/restore/shards/{shard}/snapshot,
 		GET /api/v1/feed/sinks, PUT /api/v1/feed/sinks/{name}, DELETE /api/v1/feed/sinks/{name},
 		GET /api/v1/feed/sources, PUT /api/v1/feed/sources/{name}, DELETE /api/v1/feed/sources/{name},
