@@ -62,6 +62,8 @@ const (
 	marginHistory = 10 * day // at which the margin is a whole width: a short history understates the range
 	marginDoubles = 4 * day  // of a departure: a season also leaves the range of the previous month, but slowly
 	marginWander  = 6        // mean deviations from the daily pattern
+	rangeError    = 0.01     // of its width, or of a fault that has leaked into its level
+	youngError    = 0.1      // the same for a short history, in which each reading weighs more
 	growthLeast   = 0.2      // of the margin
 )
 
@@ -143,7 +145,7 @@ func (p *departure) follow(y *rowSensor, t int64) {
 // fault can reach the edge at some time of the day.
 func (p *departure) back(x float64) bool {
 	b := p.before.widened(p.noise)
-	far := p.extremes.widened(p.extremes.width())
+	far := p.extremes.widened(larger(p.extremes.width(), p.tolerance()))
 	inset := mul(0.25, p.before.width()) - smaller(p.noise, mul(0.5, math.Abs(p.distance)))
 	switch {
 	case p.distance > 0:
@@ -186,13 +188,24 @@ func (p *departure) endPeriod() {
 	switch {
 	case p.stopped():
 		distance = smaller(distance, -mul(offShare, p.before.high))
-	case distance == 0, outside <= mul(0.5, ended.length): // a few extreme readings are no lasting fault
+	case math.Abs(distance) <= p.tolerance():
+		return
+	case outside <= mul(0.5, ended.length): // a few extreme readings are no lasting fault
 		return
 	}
 	p.leave(distance)
 	if p.stopped() || math.Abs(distance) > mul(p.margin, 1+p.age/marginDoubles) && !p.is(departureYoung) {
 		p.flags |= departureCritical
 	}
+}
+
+// tolerance is the distance from the range that its own inaccuracy explains.
+func (p *departure) tolerance() float64 {
+	leaked := smaller(p.farthest, math.Abs(p.before.middle()))
+	if p.is(departureYoung) {
+		return mul(youngError, leaked)
+	}
+	return mul(rangeError, larger(p.before.width(), leaked))
 }
 
 func (p *departure) stopped() bool { return p.pause >= p.pauseMax }
@@ -202,7 +215,7 @@ func (p *departure) leave(distance float64) {
 	p.distance = distance
 	p.inside = 0
 	p.seen = p.seen.including(p.mean)
-	if p.is(departureWasBack) && p.calm == 0 && math.Abs(distance) > p.margin {
+	if p.is(departureWasBack) && !p.is(departureYoung) && p.calm == 0 && math.Abs(distance) > p.margin {
 		p.flags |= departureIntermittent
 	}
 	if p.farthest == 0 || math.Abs(distance) > p.farthest+mul(growthLeast, p.margin) {
