@@ -16,7 +16,7 @@ func FuzzRespondNeverFallsOver(f *testing.F) {
 		f.Add([]byte{method, 7, '{', '}'})
 	}
 	f.Fuzz(func(t *testing.T, request []byte) {
-		h := &Host{cfg: HostConfig{Self: "n0.00000001"}, shards: map[telemetry.ShardID]*hosted{}}
+		h := &Host{cfg: HostConfig{Self: "n0.00000001"}, shards: map[telemetry.ShardID]*hosted{}, metrics: new(metrics)}
 		response := h.Respond(context.Background(), 4, request)
 		if len(response) == 0 {
 			t.Fatal("no response")

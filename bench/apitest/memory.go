@@ -521,7 +521,10 @@ func (c *Cluster) Everything() api.Backend {
 	b.Upgrades = struct{ api.Upgrades }{}
 	b.Commands = struct{ api.Commands }{}
 	b.Shadows = struct{ api.Shadows }{}
-	b.Backups = struct{ api.Backups }{}
+	b.Backups = struct {
+		api.Backups
+		api.BackupReports
+	}{}
 	b.Traces = struct{ api.Traces }{}
 	b.Diagnoses = struct{ api.Diagnoses }{}
 	b.Notifications = struct{ api.Notifications }{}

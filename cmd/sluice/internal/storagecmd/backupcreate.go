@@ -34,7 +34,7 @@ type backupCreateCmd struct {
 	Full    bool          `help:"Create a full backup that shares no objects with earlier ones; use after corruption."`
 	Metrics string        `placeholder:"HOST:PORT" help:"With --every: serve /metrics on this address, including the time of the latest backup."`
 	JSON    bool          `name:"json" help:"Print a line of JSON for each backup."`
-	MaxAge  string        `placeholder:"26h" help:"The cluster raises an alarm unless another backup follows within this time; 0s ends that. Default with --every: three intervals, and at least 1h."`
+	MaxAge  string        `placeholder:"26h" help:"Raise an alarm unless another backup follows within this time; 0s ends that. Default with --every: 3 intervals, at least 1h."`
 
 	reported time.Time
 }
