@@ -228,12 +228,8 @@ func (p *departure) returned() bool {
 	return p.inside >= day || p.calm >= backAfter && !p.is(departureIntermittent)
 }
 
-// growing reports whether the departure has grown within the last day. One that has kept growing gets up to three days, because
-// a random peak can hide its growth for a while.
-func (p *departure) growing() bool {
-	grown := p.age - p.settled
-	return p.settled < smaller(larger(mul(2, grown), day), 3*day)
-}
+// growing reports whether the departure has grown recently. A random peak can hide its growth for more than a day.
+func (p *departure) growing() bool { return p.settled < 3*day }
 
 // needsOperator reports whether the departure lasts until an operator accepts it.
 func (p *departure) needsOperator() bool {
@@ -276,7 +272,7 @@ func (p *departure) end() End {
 		return EndRecovered
 	case p.growing() && p.silent < silentMost && !p.is(departureYoung|departureShared):
 		return EndUnknown
-	case p.inside > 0:
+	case p.inside > 0 && p.growing(): // a settled fault can be in the range for an hour by chance
 		return EndRecovered
 	}
 	return EndAccepted

@@ -27,6 +27,19 @@ func (e equipment) play(t *testing.T, seed uint64, begin, length float64) []*inc
 	return slices.DeleteFunc(r.incidents, func(x *incident) bool { return x.closed != 0 && x.closed < begin })
 }
 
+func TestRandomPeakDoesNotMakeAGrowingFaultNormal(t *testing.T) {
+	vibration := equipment(func(_, since, slow, fast float64) float64 {
+		return (2 + 0.16*slow + 0.04*fast) * math.Pow(1.15, max(since, 0)/24)
+	})
+	for seed := range uint64(40) {
+		for _, x := range vibration.play(t, seed, 21*24, 120) {
+			if x.end == EndAccepted {
+				t.Errorf("seed %d: accepted after %.0f hours: %s", seed, x.closed-x.opened, &x.last)
+			}
+		}
+	}
+}
+
 func TestGradeAndEndFollowTheRangeBeforeTheFault(t *testing.T) {
 	const open = EndUnknown
 	flow := func(length float64) equipment {
