@@ -1,7 +1,6 @@
 package node
 
 import (
-
 	"github.com/sluice-iot/sluice/internal/control/consumers"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -71,10 +71,10 @@ func (s *ruleSite) expectBlind(want ...string) {
 func TestEveryLossOfAnInputAlertsWithoutActions(t *testing.T) {
 	t.Parallel()
 	for cause, lose := range map[string]func(*ruleSite) func(int64){
-		"the device is silent": func(*ruleSite) func(int64) { return nil },
-		"it reports null or an error code":      func(s *ruleSite) func(int64) { return s.saying("t", -127) },
+		"the device is silent":             func(*ruleSite) func(int64) { return nil },
+		"it reports null or an error code": func(s *ruleSite) func(int64) { return s.saying("t", -127) },
 
-		"it reports invalid values":       func(s *ruleSite) func(int64) { return s.saying("t", 999) },
+		"it reports invalid values":                               func(s *ruleSite) func(int64) { return s.saying("t", 999) },
 		"it reports a text instead of a number":                   func(s *ruleSite) func(int64) { return s.saying("t", "ERR") },
 		"the device sends readings for the future":                func(s *ruleSite) func(int64) { return s.withClockOff(60) },
 		"the device sends only other sensors or earlier readings": func(s *ruleSite) func(int64) { return s.saying("door", true) },
@@ -223,7 +223,7 @@ func BenchmarkNoDataPoll(b *testing.B) {
 		fleet = append(fleet, ruleMessage(fmt.Sprint("f", i), epoch2026, "t", -20))
 	}
 	r.send(fleet)
-	for now := int64(epoch2026); b.Loop(); now += ruleMinute {
+	for now := epoch2026; b.Loop(); now += ruleMinute {
 		r.entry(TimeEntry(now, epoch2026))
 	}
 }
