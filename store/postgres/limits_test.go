@@ -8,7 +8,7 @@ import (
 
 func TestRetentionJobFollowsTheLimitsInForce(t *testing.T) {
 	t.Parallel()
-	url := timescale(t)
+	url := native(t)
 	cfg := config(url)
 	cfg.Retention = 365 * day
 	if err := Migrate(t.Context(), quiet(), cfg); err != nil {
