@@ -41,7 +41,6 @@ var drills = map[string]func(*drill){
 var fourNodes = []string{"a", "b", "c", "c"}
 
 func nodeLost(d *drill) {
-	d.others = []string{"SluiceCriticalAlarm"} // if the remedy takes long
 	d.opt.Zones = fourNodes
 	d.start()
 	d.kill(3)
@@ -255,7 +254,7 @@ func failedDeployment(d *drill) {
 
 	fails("v3") // which does not start
 	must(d.T, d.prom.AwaitFiring(d.Context(), "SluiceNodeLost"))
-	d.others = []string{"SluiceNodeLost", "SluiceZoneLost", "SluiceNodeRestarting", "SluiceCriticalAlarm"} // n0 is all of its zone, and starts four times
+	d.others = []string{"SluiceNodeLost", "SluiceZoneLost", "SluiceNodeRestarting"} // n0 is all of its zone, and starts four times
 	must(d.T, d.prom.AwaitFiring(d.Context(), "SluiceZoneLost"))
 	d.remedy("Roll back", 3, "all 3 nodes run v1")
 
@@ -353,7 +352,6 @@ func statusAlarm(d *drill) {
 }
 
 func criticalAlarm(d *drill) {
-	d.others = []string{"SluiceStatusAlarm"} // if the remedy takes long
 	d.start()
 	d.export("REPOSITORY="+d.TempDir(), "SLUICE_BACKUP_KEY="+strings.Repeat("5a", 32))
 	_, err := d.try(`sluice backup create "$REPOSITORY" --max-age 1s`)
