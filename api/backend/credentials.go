@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/passhash"
 )
 
 func (b *Backend) registry() *devices.Registry {
@@ -71,7 +72,7 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		c.Expires = r.Expires.Time().Unix()
 	}
 	given := 0
-	for _, is := range []bool{r.Certificate != "", r.Fingerprint != "", r.Request != "", r.Token, r.Password != "", r.PublicKey != "", r.SharedKey != ""} {
+	for _, is := range []bool{r.Certificate != "", r.Fingerprint != "", r.Request != "", r.Token, r.Password != "", r.PublicKey != "", r.SharedKey != "", r.PasswordHash != ""} {
 		if is {
 			given++
 		}
@@ -80,7 +81,7 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 	case api.CheckDeviceID(r.Device) != "":
 		return c, fmt.Errorf("invalid device id %q: %s", r.Device, api.CheckDeviceID(r.Device))
 	case given != 1:
-		return c, errors.New("specify exactly one of certificate, fingerprint, certificate_request, token, password, public_key or psk")
+		return c, errors.New("specify exactly one of certificate, fingerprint, certificate_request, token, password, password_hash, public_key or psk")
 	case len(r.Note) > credentials.NoteBytesMax:
 		return c, fmt.Errorf("note is %d bytes, the limit is %d", len(r.Note), credentials.NoteBytesMax)
 	case r.Expires != nil && c.Expires <= clock.Now().Unix():
@@ -114,6 +115,11 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		var key credentials.Credential
 		key, err = b.sharedKey(r)
 		c.Shown, c.Key = key.Shown, key.Key
+	case r.PasswordHash != "":
+		var hash credentials.Credential
+		hash, err = b.passwordHash(r)
+		c.Shown = hash.Shown
+		c.Key = hash.Key
 	case r.Token:
 		answer.Token = credentials.NewToken()
 		c.Shown = credentials.OfToken(answer.Token)
@@ -121,6 +127,16 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		c.Shown = credentials.OfSecret(b.Origin(), r.Device, r.Password)
 	}
 	return c, err
+}
+
+func (b *Backend) passwordHash(r *api.Registration) (credentials.Credential, error) {
+	if err := feature.Require(b.Meta.State().Feature, feature.Version12, "imported password hashes"); err != nil {
+		return credentials.Credential{}, err
+	}
+	if _, err := passhash.Parse(r.PasswordHash); err != nil {
+		return credentials.Credential{}, err
+	}
+	return credentials.OfPasswordHash(r.Device, r.PasswordHash), nil
 }
 
 func (b *Backend) sharedKey(r *api.Registration) (credentials.Credential, error) {

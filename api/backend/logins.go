@@ -33,11 +33,15 @@ func (b *Backend) serveLogins() {
 
 // DeviceLogins implements api.Logins.
 func (b *Backend) DeviceLogins(ctx context.Context) (api.DeviceLogins, error) {
-	mode, err := devices.ParseMode(b.Documents.Texts(ctx, devices.Settings)[devices.Settings])
+	text := b.Documents.Texts(ctx, devices.Settings)[devices.Settings]
+	mode, err := devices.ParseMode(text)
 	if err != nil {
 		return api.DeviceLogins{}, err
 	}
 	out := api.DeviceLogins{Mode: string(mode), Some: []string{}}
+	if text == devices.LearnUsers {
+		out.Mode = text
+	}
 	ctx, cancel := context.WithTimeout(ctx, connectionsMax)
 	defer cancel()
 	for _, a := range unproven.AskAll(ctx, b.Nodes, b.reachable(), unprovenShown) {
@@ -99,6 +103,12 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 	text := string(m)
 	if m == devices.Off {
 		text = ""
+	}
+	if mode == devices.LearnUsers {
+		if err := feature.Require(b.Meta.State().Feature, feature.Version12, "learning by user name"); err != nil {
+			return kindError{err, api.ErrConflict}
+		}
+		text = mode
 	}
 	if err := b.Documents.Change(ctx, devices.Settings, devices.Settings, func(string) (string, error) { return text, nil }); err != nil {
 		return err

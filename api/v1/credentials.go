@@ -5,7 +5,7 @@ const (
 	RegistrationsMax = 500
 )
 
-// Registration is a credential for a device: exactly one of certificate, fingerprint, request, token, password, public key and pre-shared key.
+// Registration is a credential for a device: exactly one of certificate, fingerprint, request, token, password, password hash, public key and pre-shared key.
 type Registration struct {
 	Device      string `json:"device_id" example:"pump-7"`
 	Certificate string `json:"certificate,omitempty" doc:"X.509 client certificate for mTLS, in PEM, from any issuer"`
@@ -17,6 +17,8 @@ type Registration struct {
 	SharedKey   string `json:"psk,omitempty" doc:"pre-shared key for CoAP over DTLS: 16 to 64 bytes in hexadecimal"`
 	Expires     *Time  `json:"expires,omitempty" doc:"time at which the credential expires"`
 	Note        string `json:"note,omitempty" doc:"at most 256 bytes"`
+
+	PasswordHash string `json:"password_hash,omitempty" doc:"hash of the MQTT password from another broker: $6$ or $7$ of Mosquitto, or bcrypt; replaces an earlier one"`
 }
 
 // Registered answers a Registration.
@@ -33,7 +35,7 @@ type Registered struct {
 // Credential is one as it is shown.
 type Credential struct {
 	Name    string `json:"credential" doc:"credential name; for a certificate, its fingerprint"`
-	Method  string `json:"method" enum:"certificate,token,password,public-key,psk"`
+	Method  string `json:"method" enum:"certificate,token,password,public-key,psk,password-hash"`
 	Revoked bool   `json:"revoked,omitempty"`
 	Learned bool   `json:"learned,omitempty" doc:"registered automatically on first use, in learn mode"`
 	Added   Time   `json:"added"`

@@ -17,7 +17,7 @@ type LoginRefusalList struct {
 
 // DeviceLogins answers GET /api/v1/device-logins.
 type DeviceLogins struct {
-	Mode string `json:"mode" enum:"off,learn,required" doc:"off: no authentication. learn: a device without credentials is registered with the ones it presents; other devices must authenticate. required: all clients must authenticate"`
+	Mode string `json:"mode" enum:"off,learn,learn-users,required" doc:"off: no authentication. learn: a device without credentials is registered with the ones it presents; other devices must authenticate. learn-users: the same, but passwords are registered by user name. required: all clients must authenticate"`
 	// Unproven are connected clients that have shown no credential of theirs.
 	Unproven int      `json:"unproven" doc:"clients connected without a credential, or since before authentication was enabled"`
 	Some     []string `json:"unproven_clients" nullable:"false" doc:"sample of the unauthenticated clients"`
@@ -25,6 +25,6 @@ type DeviceLogins struct {
 
 // LoginsRequest is the body of PUT /api/v1/device-logins.
 type LoginsRequest struct {
-	Mode  string `json:"mode" enum:"off,learn,required"`
+	Mode  string `json:"mode" enum:"off,learn,learn-users,required"`
 	Force bool   `json:"force,omitempty" doc:"disconnect unauthenticated clients"`
 }

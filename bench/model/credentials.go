@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/lib/passhash"
 )
 
 // Credentials are fingerprints of certificates, because registering one twice has no further effect.
@@ -50,6 +52,12 @@ func (r *run) register(ctx context.Context, device string) error {
 // registerKey adds a pre-shared key, whose note is its name in the model.
 func (r *run) registerKey(ctx context.Context, device string) error {
 	return r.addCredential(ctx, key{credentialKind, device, "key"}, api.Registration{Device: device, SharedKey: fingerprintPadding, Note: "key"})
+}
+
+// registerHash adds an imported password hash, whose note is its name in the model.
+func (r *run) registerHash(ctx context.Context, device string) error {
+	hash := passhash.Format("sha256", "suffix", nil, make([]byte, sha256.Size))
+	return r.addCredential(ctx, key{credentialKind, device, "hash"}, api.Registration{Device: device, PasswordHash: hash, Note: "hash"})
 }
 
 func (r *run) addCredential(ctx context.Context, k key, credential api.Registration) error {

@@ -22,6 +22,9 @@ func pumpMessage(pump int, at time.Time, power float64) message {
 }
 
 func (r *run) startPumps(ctx context.Context) error {
+	if err := r.registerHash(ctx, "login"); err != nil {
+		return err
+	}
 	if err := r.registerKey(ctx, "modem"); err != nil {
 		return err
 	}

@@ -84,7 +84,11 @@ type Result struct {
 
 // Request is changes as a request. They are applied in their order, each by itself.
 func Request(changes []Change) []byte {
-	b := wire.AppendUint(device.Request(Kind, feature.Credentials), uint64(len(changes)))
+	level := byte(feature.Credentials)
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Credential.Method == PasswordHash }) {
+		level = feature.Version12
+	}
+	b := wire.AppendUint(device.Request(Kind, level), uint64(len(changes)))
 	for _, c := range changes {
 		c.Credential.Pending = c.Do == Issue || c.Do == Renew
 		b = c.Credential.append(wire.AppendString(append(b, byte(c.Do)), c.Device))
@@ -187,6 +191,9 @@ func (s *Accounts) change(at device.At, c *Change) Result {
 func (a *Account) change(at device.At, c *Change) Result {
 	switch c.Do {
 	case Add:
+		if c.Credential.Method == PasswordHash {
+			return a.addHash(at, c.Credential)
+		}
 		return a.add(at, c.Credential)
 	case Learn:
 		if a.State != Enabled || slices.ContainsFunc(a.Credentials, func(x Credential) bool { return !x.Learned || x.Revoked && x.Shown == c.Credential.Shown }) {

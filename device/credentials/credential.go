@@ -16,9 +16,11 @@ const (
 	Password    Method = 3 // chosen by somebody
 	PublicKey   Method = 4 // signs tokens of the device alone
 	SharedKey   Method = 5 // pre-shared key for DTLS
+
+	PasswordHash Method = 6 // of a password, imported from another broker
 )
 
-var methodNames = map[Method]string{Certificate: "certificate", Token: "token", Password: "password", PublicKey: "public-key", SharedKey: "psk"}
+var methodNames = map[Method]string{Certificate: "certificate", Token: "token", Password: "password", PublicKey: "public-key", SharedKey: "psk", PasswordHash: "password-hash"}
 
 func (m Method) String() string { return methodNames[m] }
 
@@ -40,7 +42,7 @@ type Credential struct {
 	Added   int64 // seconds, as is Expires
 	Expires int64 // 0 is never
 	Note    string
-	Key     []byte // of PublicKey: SubjectPublicKeyInfo in DER, whose SHA-256 is the digest; of SharedKey: the key
+	Key     []byte // of PublicKey: SubjectPublicKeyInfo in DER, whose SHA-256 is the digest; of SharedKey: the key; of PasswordHash: the hash
 
 	// Pending says that the device has not logged in with it yet. Once it does, the credential with the number Replaces
 	// ends after Overlap seconds, and so do all earlier certificates if that is 0.
@@ -115,7 +117,7 @@ func (c *Credential) append(b []byte) []byte {
 	if c.Pending {
 		b = wire.AppendUint(wire.AppendUint(b, c.Replaces), uint64(max(c.Overlap, 0)))
 	}
-	if c.Method == PublicKey || c.Method == SharedKey {
+	if c.Method.hasKey() {
 		b = append(wire.AppendUint(b, uint64(len(c.Key))), c.Key...)
 	}
 	return b
@@ -133,7 +135,7 @@ func readCredential(r *wire.Reader) (c Credential) {
 	if c.Pending {
 		c.Replaces, c.Overlap = r.Uint(), int64(r.Uint())
 	}
-	if c.Method == PublicKey || c.Method == SharedKey {
+	if c.Method.hasKey() {
 		c.Key = []byte(r.String())
 	}
 	return c

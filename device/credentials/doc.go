@@ -4,7 +4,7 @@
 //
 // A secret is never here. A [Digest] is the SHA-256 of a certificate or of a random token, and a slow hash of a
 // password. The node that a client is connected to makes it, without asking anybody first, so that a slow hash does not
-// hold up a shard, and the [Proof] travels with the CONNECT to the shard of the session, which is that of the device.
+// hold up a shard. Only a hash that was imported from another broker is read from the account first. The [Proof] travels with the CONNECT to the shard of the session, which is that of the device.
 //
 // A client id may be another than the device's. Then the client names the device, or the shard that belongs to a digest
 // knows it: a second table here has the devices of digests. It is a hint, which may be stale. What an account says

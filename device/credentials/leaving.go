@@ -28,6 +28,11 @@ func (s *Accounts) follow(at device.At, a *Account, c *Change, had []Credential)
 	case Use:
 		return
 	case Add, Learn, Issue, Renew, Enroll, Enable:
+		for i := range had {
+			if had[i].replacedBy(&c.Credential) {
+				s.leave(Leaving{a.Device, had[i].Digest.Key(), at.Serial(), at.Now})
+			}
+		}
 		if a.State != Enabled || s.Barred != nil && s.Barred(a.Device) { // it still may not log in
 			return
 		}

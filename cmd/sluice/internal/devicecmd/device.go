@@ -30,7 +30,7 @@ type DeviceCmd struct {
 	Activate activateCmd `cmd:"" role:"operator" help:"Put suspended, disabled or retired devices back into service."`
 
 	Register    registerCmd          `cmd:"" role:"operator" help:"Register a device credential: a certificate, token or password."`
-	Import      deviceImportCmd      `cmd:"" role:"operator" help:"Register devices from a CSV file."`
+	Import      deviceImportCmd      `cmd:"" role:"operator" help:"Register devices from a CSV file, or the users of Mosquitto or EMQX."`
 	Credentials deviceCredentialsCmd `cmd:"" role:"operator" help:"List device credentials."`
 	Revoke      revokeCmd            `cmd:"" role:"operator" help:"Permanently revoke a device credential."`
 	Disable     disableCmd           `cmd:"" role:"operator" help:"Block devices from logging in until they are enabled."`

@@ -1,9 +1,11 @@
 package devicecmd
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -15,17 +17,20 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/userfile"
 	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/lib/passhash"
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 )
 
 type deviceImportCmd struct {
 	connect.APIFlags
-	File         string `arg:"" help:"CSV file with a header line; - for standard input."`
+	File         string `arg:"" help:"CSV file with a header line, Mosquitto password file, or EMQX's users; - for standard input."`
 	Tokens       string `placeholder:"FILE" xor:"makes" help:"Generate a token for each device without a credential, and write the tokens to this new CSV file."`
 	Certificates string `placeholder:"DIR" xor:"makes" help:"Issue a certificate for each device without a credential, and write ID.pem and ID.key to this directory."`
 	Refused      string `placeholder:"FILE" help:"Write rejected lines and the reasons to this CSV file; default: print them."`
 	Restart      bool   `help:"Start from the first line instead of resuming an earlier import."`
+	userFlags
 }
 
 // Help is shown with --help.
@@ -36,6 +41,7 @@ func (deviceImportCmd) Help() string {
   fingerprint  or certificate_id, certificate_sha256: SHA-256 of the certificate
   certificate  the certificate (PEM), or the path to it
   password     a password; hashing each takes a node about 50 ms
+               (password_hash instead takes a $6$, $7$ or bcrypt hash)
   expires      a date (2027-12-31) or a time (RFC 3339)
   note         free text
 
@@ -44,6 +50,11 @@ still imported and the exit code is 1.
 
 If DIR already contains a device's certificate and key, they are kept and registered again.
 
+The users of Mosquitto and EMQX keep their passwords, and may share a user name or have random
+client IDs. All are checked before the first is imported; see docs/guides/migrate.md.
+
+  sluice device import /etc/mosquitto/passwd --dry-run
+  sluice device import emqx-export.tar.gz --hash sha256 --salt-position suffix
   aws iot list-thing-principals ...   # lists certificate ids; see docs/guides/aws-iot.md
   sluice device import fleet.csv
   sluice device import fleet.csv --certificates certs    # issues a certificate per device`
@@ -55,6 +66,7 @@ var fleetColumns = map[string][]string{
 	"fingerprint": {"fingerprint", "certificateid", "certificatesha256", "sha256"},
 	"certificate": {"certificate", "certificatepem", "pem"},
 	"password":    {"password"},
+	"hash":        {"passwordhash"},
 	"expires":     {"expires"},
 	"note":        {"note"},
 }
@@ -72,7 +84,18 @@ func (c *deviceImportCmd) makes() string {
 
 // Run implements kong.
 func (c *deviceImportCmd) Run(ctx context.Context) error {
-	file, err := datafile.OpenCells(c.File, os.Stdin)
+	stdin := bufio.NewReaderSize(os.Stdin, detectBytes)
+	format, users, err := readUsers(c.File, stdin)
+	if err != nil {
+		return err
+	}
+	if format != userfile.Other {
+		return c.importUsers(ctx, format, users)
+	}
+	if c.userFlags != (userFlags{}) {
+		return fmt.Errorf("%s is not a file of Mosquitto or EMQX, so --dry-run, --leave-out and the hash flags do not apply", c.File)
+	}
+	file, err := datafile.OpenCells(c.File, stdin)
 	if err != nil {
 		return err
 	}
@@ -111,6 +134,32 @@ func (c *deviceImportCmd) Run(ctx context.Context) error {
 	return err
 }
 
+// detectBytes of a file decide its format.
+const detectBytes = 64 << 10
+
+// readUsers returns the content of a file from another broker. It consumes nothing of any other input.
+func readUsers(path string, stdin *bufio.Reader) (userfile.Format, []byte, error) {
+	in := stdin
+	if path != "-" {
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+			return userfile.Other, nil, nil // the CSV reader reports the cause
+		}
+		file, err := os.Open(path)
+		if err != nil {
+			return userfile.Other, nil, err
+		}
+		defer file.Close()
+		in = bufio.NewReaderSize(file, detectBytes)
+	}
+	head, _ := in.Peek(detectBytes) // the next read repeats an error
+	format := userfile.Detect(head)
+	if format == userfile.Other {
+		return format, nil, nil
+	}
+	data, err := io.ReadAll(in)
+	return format, data, err
+}
+
 // headingWithin is how many rows may stand above the heading: a title, the date of an export.
 const headingWithin = 10
 
@@ -140,7 +189,7 @@ func (im *fleetImport) findColumns(path string) error {
 	if !has("device") {
 		return fmt.Errorf("%s has no device column (%s): name the column device", path, output.Printable(strings.Join(first, ", ")))
 	}
-	if !has("fingerprint") && !has("certificate") && !has("password") && !im.makesTokens && im.certificates == "" {
+	if !has("fingerprint") && !has("certificate") && !has("password") && !has("hash") && !im.makesTokens && im.certificates == "" {
 		return fmt.Errorf("%s contains no credentials: generate them with --certificates DIR or --tokens FILE", path)
 	}
 	if unused = slices.DeleteFunc(unused, func(name string) bool { return name == "" }); len(unused) > 0 {
@@ -206,6 +255,10 @@ func (im *fleetImport) registration(cells []string) (r api.Registration, err err
 		return ""
 	}
 	r = api.Registration{Device: cell("device"), Fingerprint: cell("fingerprint"), Certificate: cell("certificate"), Password: cell("password"), Note: cell("note")}
+	r.PasswordHash = cell("hash")
+	if _, err := passhash.Parse(r.Password); err == nil {
+		return r, errors.New("the password is a hash: name the column password_hash")
+	}
 	if r.Certificate != "" && !strings.Contains(r.Certificate, "-----BEGIN") {
 		if r.Certificate, err = flagvalue.ReadText(r.Certificate); err != nil {
 			return r, err

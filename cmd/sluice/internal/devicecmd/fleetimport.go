@@ -226,7 +226,7 @@ func (im *fleetImport) prepare(l *fleetLine) (err error) {
 	if why := api.CheckDeviceID(r.Device); why != "" {
 		return fmt.Errorf("invalid device id %q: %s", r.Device, why)
 	}
-	if r.Fingerprint+r.Certificate+r.Password != "" || !im.makesTokens && im.certificates == "" {
+	if r.Fingerprint+r.Certificate+r.Password+r.PasswordHash != "" || !im.makesTokens && im.certificates == "" {
 		return nil
 	}
 	if before := im.seen[r.Device]; before > 0 {

@@ -13,7 +13,7 @@ import (
 
 type loginsCmd struct {
 	connect.APIFlags
-	Mode  string `arg:"" optional:"" help:"off, learn or required; omit to show the current mode."`
+	Mode  string `arg:"" optional:"" help:"off, learn, learn-users or required; omit to show the current mode."`
 	Force bool   `help:"With required: disconnect unauthenticated clients."`
 	JSON  bool   `name:"json" help:"Print JSON."`
 }
@@ -22,10 +22,11 @@ type loginsCmd struct {
 func (loginsCmd) Help() string {
 	return `The mode applies to MQTT on all nodes immediately, without a restart.
 
-  off       no credentials are required
-  learn     trust on first use: a device without registered credentials has those it presents
-            registered; all other devices must authenticate
-  required  all clients must authenticate
+  off          no credentials are required
+  learn        trust on first use: a client ID without registered credentials has those it
+               presents registered; all other devices must authenticate
+  learn-users  the same, but passwords are registered by user name, so client IDs may be random
+  required     all clients must authenticate
 
 To migrate a running fleet, use learn until every device has reconnected, then required.`
 }
@@ -45,6 +46,9 @@ func (c *loginsCmd) Run(ctx context.Context) error {
 			return output.JSON(output.Stdout, now)
 		}
 		fmt.Fprintf(output.Stdout, "credentials: %s\n", now.Mode)
+		if c.Mode == "learn" {
+			fmt.Fprintln(output.Stderr, "credentials are learned by client ID: if client IDs are random, use learn-users instead")
+		}
 		if now.Unproven > 0 {
 			fmt.Fprintf(output.Stdout, "connected without credentials: %d, such as %s\n", now.Unproven, output.Printable(strings.Join(now.Some, ", ")))
 		}

@@ -39,7 +39,13 @@ func (h *hasher) shown(ctx context.Context, cluster string, w *claim) (credentia
 	if credentials.IsToken(w.secret) {
 		return credentials.OfToken(w.secret), nil
 	}
-	key := cacheKeyOf(cluster, w.device, w.secret)
+	return h.compute(ctx, cacheKeyOf(cluster, w.device, w.secret), w, func() credentials.Digest {
+		return credentials.OfPassword(cluster, w.device, w.secret).Digest
+	})
+}
+
+// compute returns the cached result of a slow hash, or waits for a worker to compute it.
+func (h *hasher) compute(ctx context.Context, key cacheKey, w *claim, hash func() credentials.Digest) (credentials.Shown, error) {
 	if known, ok := h.cache.get(key); ok {
 		return known, nil
 	}
@@ -59,7 +65,7 @@ func (h *hasher) shown(ctx context.Context, cluster string, w *claim) (credentia
 		return credentials.Shown{}, errHasherBusy()
 	}
 	began := time.Now()
-	out := credentials.OfPassword(cluster, w.device, w.secret)
+	out := credentials.Shown{Method: credentials.Password, Digest: hash()}
 	h.meanNanos.Add((int64(time.Since(began)) - h.meanNanos.Load()) / 4)
 	h.cache.put(cachedDigest{key: key, digest: out.Digest, local: true})
 	return out, nil

@@ -30,6 +30,9 @@ const (
 	Required Mode = "required" // a credential
 )
 
+// LearnUsers is the setting for the mode Learn in which passwords are learned by user name instead of client ID.
+const LearnUsers = "learn-users"
+
 // ParseMode reads the setting of the cluster; "" is Off.
 func ParseMode(text string) (Mode, error) {
 	switch m := Mode(strings.TrimSpace(text)); m {
@@ -37,8 +40,10 @@ func ParseMode(text string) (Mode, error) {
 		return Off, nil
 	case Off, Learn, Required:
 		return m, nil
+	case LearnUsers:
+		return Learn, nil
 	}
-	return Off, fmt.Errorf("invalid device login mode %q: use off, learn or required", text)
+	return Off, fmt.Errorf("invalid device login mode %q: use off, learn, learn-users or required", text)
 }
 
 // Login decides who an MQTT client is. Nearly every device has its id as the client id: then the shard of its session
@@ -61,6 +66,8 @@ type Login struct {
 	hasher   *hasher
 	slow     *slowdown.Slowdown
 	refusals *refusals
+
+	learnsUsers atomic.Bool
 }
 
 // LoginConfig is what a Login is given. The functions do not block, except for Provision.
@@ -152,7 +159,12 @@ func (l *Login) identify(ctx context.Context, c *broker.Credentials, suspect boo
 			return l.function(ctx, c, &ask)
 		}
 	}
-	if err := l.secret(ctx, c, &w, mode); err != nil {
+	return l.byAccount(ctx, c, &w, mode)
+}
+
+// registered identifies a client by a JWT, or by a credential whose digest needs nothing from its account.
+func (l *Login) registered(ctx context.Context, c *broker.Credentials, w *claim, mode Mode) (broker.Identity, error) {
+	if err := l.secret(ctx, c, w, mode); err != nil {
 		return broker.Identity{}, err
 	}
 	nothing := len(w.proof.Shown) == 0 && !w.proof.Vouched && w.secret == ""
@@ -169,13 +181,13 @@ func (l *Login) identify(ctx context.Context, c *broker.Credentials, suspect boo
 		return broker.Identity{}, refuse(fmt.Sprintf("%s is for device %s, which is not allowed to log in, or the client id belongs to another device", w.vouched, w.device), "",
 			"see sluice device credentials "+w.device)
 	case c.Refused:
-		return l.otherwise(ctx, c, &w, mode)
+		return l.otherwise(ctx, c, w, mode)
 	case c.Final:
-		return l.decide(ctx, c, &w, mode)
+		return l.decide(ctx, c, w, mode)
 	case w.device == c.Client:
 		return w.identity(c, w.device), nil
 	}
-	return l.judged(ctx, c, &w, mode)
+	return l.judged(ctx, c, w, mode)
 }
 
 // identity is that of a device. If its id is the client id, the shard of the session judges what was shown.
@@ -207,13 +219,26 @@ func shell(client string) string {
 
 func (l *Login) isJWT(text string) bool { return l.cfg.Tokens.Verifier != nil && jwt.Is(text) }
 
+// userOf returns the user name without the statistics that SDKs put behind a question mark.
+func userOf(c *broker.Credentials) string {
+	if i := strings.LastIndexByte(c.Username, '?'); i >= 0 {
+		return c.Username[:i]
+	}
+	return c.Username
+}
+
+// claimUser has a client claim to be the device that its user name names, if that can be one.
+func (w *claim) claimUser(user string) {
+	if telemetry.ValidDeviceID(user) {
+		w.proof.Vouched = w.proof.Vouched && w.device == user
+		w.device = user
+	}
+}
+
 // secret reads what a client has given as user name and password.
 func (l *Login) secret(ctx context.Context, c *broker.Credentials, w *claim, mode Mode) error {
-	// What SDKs put behind a question mark is for statistics.
-	user, secret := c.Username, string(c.Password)
-	if i := strings.LastIndexByte(user, '?'); i >= 0 {
-		user = user[:i]
-	}
+	user := userOf(c)
+	secret := string(c.Password)
 	if secret == "" && (credentials.IsToken(user) || l.isJWT(user)) {
 		user, secret = "", user
 	}
@@ -222,9 +247,7 @@ func (l *Login) secret(ctx context.Context, c *broker.Credentials, w *claim, mod
 	} else if l.isJWT(secret) {
 		return l.token(ctx, c, w, secret)
 	}
-	if telemetry.ValidDeviceID(user) {
-		w.device, w.proof.Vouched = user, w.proof.Vouched && w.device == user
-	}
+	w.claimUser(user)
 	w.secret = secret
 	w.abandoned = c.Abandoned
 	if c.Refused && mode == Required && !credentials.IsToken(secret) {
@@ -282,6 +305,13 @@ func (l *Login) judged(ctx context.Context, c *broker.Credentials, w *claim, mod
 	case verdict == credentials.Accepted:
 		return w.identity(c, w.device), nil
 	case verdict == credentials.Unknown:
+		learned, err := l.learnUser(ctx, c, w)
+		if err != nil {
+			return broker.Identity{}, err
+		}
+		if learned {
+			return w.identity(c, w.device), nil
+		}
 		if err := l.rename(ctx, w, c.Client); err != nil {
 			return broker.Identity{}, err
 		}

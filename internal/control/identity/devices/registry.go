@@ -57,7 +57,7 @@ func (r *Registry) Change(ctx context.Context, changes []credentials.Change) []D
 	points, homes := map[telemetry.ShardID][]int{}, map[telemetry.ShardID][]int{}
 	for i := range changes {
 		c := &changes[i]
-		if (c.Do == credentials.Add || c.Do == credentials.Learn || issues(c)) && c.Credential.Method != credentials.Password {
+		if (c.Do == credentials.Add || c.Do == credentials.Learn || issues(c)) && c.Credential.Method != credentials.Password && c.Credential.Method != credentials.PasswordHash {
 			home := r.shardOfDigest(c.Credential.Digest, n)
 			points[home] = append(points[home], i)
 		}

@@ -23,6 +23,7 @@ func (l *Login) Use(texts map[string]string, b *broker.Broker) error {
 	if err != nil {
 		return err // the mode stays as it is
 	}
+	l.learnsUsers.Store(texts[Settings] == LearnUsers)
 	l.SetMode(m)
 	if m == Required && b != nil {
 		expelAll(b, func(id broker.Identity) bool { return id.Unproven() && l.Mode() == Required })
