@@ -47,7 +47,7 @@ func (s *Server) policyRoutes(mux *http.ServeMux) {
 		OperationID: "explain", Method: http.MethodGet, Path: "/api/v1/explain", Summary: "Explain whether a device may perform an action on a topic, and which rule decides",
 		Parameters: []*huma.Param{
 			queryParam("device", "device identity", stringSchema()),
-			queryParam("action", "action to check", &huma.Schema{Type: huma.TypeString, Enum: []any{"connect", "publish", "retain", "subscribe", "receive"}}),
+			queryParam("action", "action to check", &huma.Schema{Type: huma.TypeString, Enum: []any{"connect", "publish", "retain", "subscribe", "receive", "store"}}),
 			queryParam("topic", "topic or subscription filter", stringSchema()),
 			queryParam("client", "client id; default: the identity", stringSchema()),
 			queryParam("address", "IP address of the client", stringSchema()),

@@ -27,9 +27,17 @@ const (
 	Retain
 	Subscribe
 	Receive
+
+	// Store is about the topic of a mapped message, and covers its readings for any device. It is not among Actions.
+	Store
 )
 
 // Actions are their names.
 var Actions = [...]string{"connect", "publish", "retain", "subscribe", "receive"}
 
-func (a Action) String() string { return Actions[a] }
+func (a Action) String() string {
+	if a == Store {
+		return "store"
+	}
+	return Actions[a]
+}

@@ -167,7 +167,9 @@ func (c *conn) classify(p *publish) {
 	case topic.Custom():
 		p.owed = c.mapped(p)
 		p.plain = !p.owed
-		p.May = c.mayWrite
+		if p.owed {
+			p.May = mayStore(c.rights, p.Topic, c.mayWrite)
+		}
 	case topic.Kind == telemetry.TopicDevice:
 		p.Device = topic.ID
 		if m, ok := c.b.cfg.Mapper.(DeviceTopicMapper); ok && m.MapsDeviceTopics() && c.mapped(p) {

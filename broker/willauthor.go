@@ -69,7 +69,7 @@ func (c *conn) authorizeWill(will *packets.ConnectParams) (author *willAuthor, o
 		return c.willAuthor(), as == "" || c.rights.Writes(topic.ID)
 	case topic.Kind != telemetry.TopicOther || c.b.cfg.Mapper == nil || !c.b.cfg.Mapper.Map(p, c.user):
 		return c.willAuthor(), true
-	case denialOf(p, c.mayWrite) == nil:
+	case denialOf(p, mayStore(c.rights, will.WillTopic, c.mayWrite)) == nil:
 		return nil, true
 	}
 	author = c.willAuthor()
@@ -99,6 +99,7 @@ func (b *Broker) mapAuthorizedWill(p *telemetry.Publish, author *willAuthor) (bo
 	if _, ok := b.cfg.Mapper.(DeviceTopicMapper); !ok && !telemetry.ParseTopic(p.Topic).Custom() {
 		return false, nil
 	}
+	topic := p.Topic
 	payload := p.Payload
 	mapped, err := b.mapWill(p)
 	if err != nil || !mapped || author == nil || b.cfg.Authorizer == nil {
@@ -111,7 +112,8 @@ func (b *Broker) mapAuthorizedWill(p *telemetry.Publish, author *willAuthor) (bo
 		return false, fmt.Errorf("determine the permissions of client %s: %w", p.Client, err)
 	}
 	defer rights.Close()
-	if denied := denialOf(p, func(device string) bool { return !author.restricted && rights.Writes(device) }); denied != nil {
+	writes := mayStore(rights, topic, rights.Writes)
+	if denied := denialOf(p, func(device string) bool { return !author.restricted && writes(device) }); denied != nil {
 		p.Device = denied.Device
 		p.Quarantine = denied.Error()
 		p.Payload = payload

@@ -68,6 +68,9 @@ func (b *Backend) storePolicy(ctx context.Context, name, text string) error {
 	if err := feature.Require(b.Meta.State().Feature, feature.AutoDryRun, "dry_run: auto"); err != nil && policy.Auto(text) {
 		return kindError{err, api.ErrInvalid}
 	}
+	if err := feature.Require(b.Meta.State().Feature, policy.Level(text), "policies with store or own_topics"); err != nil {
+		return kindError{err, api.ErrInvalid}
+	}
 	return b.changeDocument(ctx, policy.Kind, name, replace(text))
 }
 

@@ -28,6 +28,9 @@ type document struct {
 	dry   bool // decides nothing, and tells what it would refuse
 	auto  bool // dry only until another document is in force
 	rules []*rule
+
+	hasOwnTopics     bool // the field own_topics is present
+	withoutOwnTopics bool // and false
 }
 
 // rule is one of a document.
@@ -46,6 +49,7 @@ type condition struct {
 	name     string
 	values   []string
 	networks []netip.Prefix
+	literal  map[string]bool // of values, if there are many and none has a wildcard
 }
 
 func bits(actions ...auth.Action) (all uint8) {
@@ -63,6 +67,7 @@ var words = map[string]uint8{
 	"subscribe":      bits(auth.Subscribe, auth.Receive),
 	"receive":        bits(auth.Receive),
 	"subscribe_only": bits(auth.Subscribe),
+	"store":          bits(auth.Store),
 }
 
 // reader turns YAML into rules and gathers what is wrong with them.
@@ -118,6 +123,15 @@ func parse(name, text string) (d document, err error) {
 				return
 			}
 			d.dry = b.Value
+		},
+		"own_topics": func(n ast.Node) {
+			b, ok := n.(*ast.BoolNode)
+			if !ok {
+				p.wrong(n, "own_topics must be true or false")
+				return
+			}
+			d.hasOwnTopics = true
+			d.withoutOwnTopics = !b.Value
 		},
 		"rules": func(n ast.Node) {
 			list, ok := n.(*ast.SequenceNode)
@@ -269,9 +283,23 @@ func (p *reader) conditions(n ast.Node) (out []condition) {
 			c.networks = append(c.networks, network)
 			return err
 		})
+		c.literal = literalSet(c.values)
 		out = append(out, c)
 	})
 	return out
+}
+
+// literalSet returns nil unless a lookup is faster than matching each value.
+func literalSet(values []string) map[string]bool {
+	const valuesMin = 8
+	if len(values) < valuesMin || slices.ContainsFunc(values, func(v string) bool { return strings.ContainsAny(v, "*?") }) {
+		return nil
+	}
+	set := make(map[string]bool, len(values))
+	for _, v := range values {
+		set[v] = true
+	}
+	return set
 }
 
 func parseNetwork(text string) (netip.Prefix, error) {

@@ -46,9 +46,10 @@ func Question(identity, client, address, action, topic string) (who auth.Client,
 	if telemetry.ValidDeviceID(identity) {
 		who.Device = identity
 	}
-	i := slices.Index(auth.Actions[:], action)
+	actions := append(auth.Actions[:], auth.Store.String())
+	i := slices.Index(actions, action)
 	if i < 0 {
-		return who, 0, fmt.Errorf("unknown action %q: use %s", action, strings.Join(auth.Actions[:], ", "))
+		return who, 0, fmt.Errorf("unknown action %q: use %s", action, strings.Join(actions, ", "))
 	}
 	if a = auth.Action(i); a != auth.Connect && topic == "" {
 		return who, a, errors.New("the topic is missing")

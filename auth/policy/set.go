@@ -19,12 +19,14 @@ type Set struct {
 	fleet  bool    // some rule looks at attributes
 
 	needsFleet bool // one of those rules is enforced
+	stores     bool // some rule has the action store
 }
 
 // own is what every client has, and all that it has without a rule. No rule denies.
 var own = []*rule{
 	{document: "built-in rule", actions: words["connect"], who: []condition{{name: "identity", values: []string{"*"}}}, clients: []string{"${identity}"}},
-	{document: "built-in rule", actions: words["publish"] | words["retain"] | words["subscribe"], topics: []string{"devices/${device}/#", "$aws/things/${device}/#"}},
+	{document: "built-in rule", actions: words["publish"] | words["retain"] | words["subscribe"], topics: []string{"devices/${device}/#"}},
+	{document: "built-in rule", actions: words["publish"] | words["retain"] | words["subscribe"], topics: []string{"$aws/things/${device}/#"}},
 	{document: "built-in rule", actions: words["publish"] | words["subscribe"], topics: []string{"$aws/commands/things/${device}/#", "$aws/commands/clients/${device}/#"}},
 	// Whose telemetry it is there, is judged besides.
 	{document: "built-in rule", actions: words["publish"], who: []condition{{name: "device", values: []string{"*"}}}, topics: []string{"$aws/rules/#"}},
@@ -62,6 +64,7 @@ func (w Without) compile(texts map[string]string) (*Set, error) {
 	}
 	s, errs := &Set{}, []error(nil)
 	var auto []*rule
+	var documents []document
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		d, err := parse(name, texts[name])
 		s.strict = s.strict || !d.dry // also if it cannot be read: it may be the one that closes the cluster
@@ -69,6 +72,7 @@ func (w Without) compile(texts map[string]string) (*Set, error) {
 			errs = append(errs, fmt.Errorf("policy %s: %w", name, err))
 			continue
 		}
+		documents = append(documents, d)
 		s.rules = append(s.rules, d.rules...)
 		if d.auto {
 			s.strict = s.strict || w == Own
@@ -78,7 +82,7 @@ func (w Without) compile(texts map[string]string) (*Set, error) {
 	for _, r := range auto {
 		r.dry = !s.strict
 	}
-	s.rules = append(s.rules, own...)
+	s.rules = append(s.rules, builtIn(documents, s.strict)...)
 	if !s.strict && w == Own {
 		interim := *anyID
 		interim.interim = true
@@ -100,6 +104,7 @@ func (s *Set) ordered() *Set {
 		return 1
 	})
 	for _, r := range s.rules {
+		s.stores = s.stores || r.stores()
 		s.fleet = s.fleet || r.looksAtFleet()
 		s.needsFleet = s.needsFleet || !r.dry && r.looksAtFleet()
 	}
@@ -186,6 +191,9 @@ func (c *condition) holds(s *Subject, deny bool) bool {
 		return slices.ContainsFunc(c.networks, func(n netip.Prefix) bool { return n.Contains(s.Address) })
 	}
 	return slices.ContainsFunc(s.values(c.name), func(value string) bool {
+		if c.literal != nil {
+			return c.literal[value]
+		}
 		return slices.ContainsFunc(c.values, func(want string) bool { return match(want, value, false) })
 	})
 }

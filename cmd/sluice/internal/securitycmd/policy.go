@@ -30,7 +30,7 @@ type PolicyCmd struct {
 	Delete   settingscmd.Delete `cmd:"" kind:"policy" formerly:"remove" role:"admin" help:"Delete policies. With no policies, MQTT clients are unrestricted unless logins are required."`
 	Test     policyTestCmd      `cmd:"" role:"viewer" help:"Check whether a device may perform an action, and which rule decides."`
 	Refusals policyRefusalsCmd  `cmd:"" role:"viewer" help:"Show denied requests, including dry-run denials, and the rule that would allow each."`
-	Import   policyImportCmd    `cmd:"" role:"admin" help:"Convert an AWS IoT Core policy and store it."`
+	Import   policyImportCmd    `cmd:"" role:"admin" help:"Convert an AWS IoT Core policy or a Mosquitto ACL file, and store it."`
 }
 
 type policyListCmd struct{ connect.APIFlags }
@@ -104,7 +104,7 @@ func putPolicy(ctx context.Context, cl *client.Client, name string, text []byte)
 type policyTestCmd struct {
 	connect.APIFlags
 	Device  string `arg:"" help:"Identity of the client: the device id, or the name in its certificate."`
-	Action  string `arg:"" help:"connect, publish, retain, subscribe or receive."`
+	Action  string `arg:"" help:"connect, publish, retain, subscribe, receive or store."`
 	Topic   string `arg:"" optional:"" help:"Topic, or topic filter for subscribe."`
 	Client  string `help:"Client id; default: the identity."`
 	Address string `help:"IP address of the client."`
@@ -212,11 +212,18 @@ func printMissing(w io.Writer, list []api.Refusal) error {
 
 type policyImportCmd struct {
 	connect.APIFlags
-	File     string `arg:"" help:"AWS IoT Core policy document, or the output of aws iot get-policy; - for standard input."`
+	File     string `arg:"" help:"AWS IoT Core policy document, the output of aws iot get-policy, or a Mosquitto ACL file; - for standard input."`
 	Name     string `help:"Name of the policy; default: the file name."`
 	DryRun   bool   `help:"Store the policy in dry-run mode: record denials without enforcing them."`
-	LeaveOut bool   `help:"Skip parts of allow statements that cannot be converted."`
+	LeaveOut bool   `help:"Skip parts of allow statements, or ACL lines, that cannot be converted."`
 	Print    bool   `help:"Print the converted policy without storing it."`
+
+	OwnTopics bool `help:"Mosquitto: keep the built-in permission of every login for devices/ID/#."`
+	Confirm   bool `help:"Mosquitto: store the policy even if devices or clients lose permissions."`
+}
+
+func (c *policyImportCmd) policyName() string {
+	return cmp.Or(c.Name, strings.TrimSuffix(filepath.Base(c.File), filepath.Ext(c.File)))
 }
 
 // Run implements kong.
@@ -224,6 +231,9 @@ func (c *policyImportCmd) Run(ctx context.Context) error {
 	data, err := flagvalue.ReadAll(c.File)
 	if err != nil {
 		return err
+	}
+	if policy.IsMosquitto(data) {
+		return c.importACL(ctx, data)
 	}
 	text, left, err := policy.FromAWS(data, c.DryRun, c.LeaveOut)
 	if err != nil {
@@ -236,7 +246,7 @@ func (c *policyImportCmd) Run(ctx context.Context) error {
 		_, err := io.WriteString(output.ExactOut(), text)
 		return err
 	}
-	name := cmp.Or(c.Name, strings.TrimSuffix(filepath.Base(c.File), filepath.Ext(c.File)))
+	name := c.policyName()
 	if name == "-" {
 		return errors.New("--name is required when reading from standard input")
 	}
