@@ -39,7 +39,8 @@ func (n *node) runConnectors(ctx context.Context) (func() error, error) {
 		n.connectors.Run(ctx, connector.Deps{
 			Node: n.identity.Node(), Publish: n.publishFromSource, Mapper: n.mapper, Feed: n.feed,
 			Documents: n.settings, Cluster: n.connectorCluster,
-			Owns: func(key string) bool { return n.host.Leads(telemetry.ShardOf(key, n.meta.State().Shards)) },
+			Unread: func(p *telemetry.Publish) { n.trace.Unread("", p) },
+			Owns:   func(key string) bool { return n.host.Leads(telemetry.ShardOf(key, n.meta.State().Shards)) },
 		})
 	})
 	return func() error {

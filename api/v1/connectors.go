@@ -13,6 +13,7 @@ const (
 const (
 	ConnectorKafka = "kafka"
 	ConnectorNATS  = "nats"
+	ConnectorMQTT  = "mqtt" // sources only
 )
 
 // The states of a connector.
@@ -24,18 +25,20 @@ const (
 
 // ConnectorConfig defines a sink or source.
 type ConnectorConfig struct {
-	Type    string   `json:"type" enum:"kafka,nats"`
-	Servers []string `json:"servers" nullable:"false" doc:"HOST:PORT of Kafka brokers or NATS servers"`
+	Type    string   `json:"type" enum:"kafka,nats,mqtt"`
+	Servers []string `json:"servers" nullable:"false" doc:"HOST:PORT of Kafka brokers, NATS servers or MQTT brokers"`
 
 	Topic   string `json:"topic,omitempty" doc:"Kafka topic"`
 	Stream  string `json:"stream,omitempty" doc:"JetStream stream"`
 	Subject string `json:"subject,omitempty" doc:"NATS: a sink publishes on SUBJECT.DEVICE; a source reads only subjects that match this filter"`
 	Domain  string `json:"domain,omitempty" doc:"JetStream domain of the stream"`
 
+	Filters []string `json:"filters,omitempty" doc:"MQTT sources: topic filters that do not overlap; the default is #"`
+
 	Compression string `json:"compression,omitempty" enum:"none,gzip,snappy,lz4,zstd" doc:"Kafka sinks; the default is snappy"`
 
 	From         string `json:"from,omitempty" example:"now" doc:"where a new connector starts: earliest (the default), now or, for a source, an RFC 3339 time"`
-	Group        string `json:"group,omitempty" doc:"sources: Kafka consumer group or JetStream durable consumer; the default is sluice-NAME"`
+	Group        string `json:"group,omitempty" doc:"sources: Kafka consumer group, JetStream durable consumer or MQTT client ID; the default is sluice-NAME"`
 	MappingTopic string `json:"mapping_topic,omitempty" doc:"sources: template of the topic that mappings see, with {topic} and {key}"`
 
 	TLS  bool   `json:"tls,omitempty" doc:"implied by ca and cert"`
@@ -61,7 +64,7 @@ type ConnectorStatus struct {
 	Lag         *int64 `json:"lag,omitempty" doc:"records that wait; absent if unknown"`
 	Records     int64  `json:"records" doc:"records delivered by a sink, or committed by a source"`
 	Quarantined int64  `json:"quarantined" doc:"records of a source that are at least partly in quarantine"`
-	Skipped     int64  `json:"skipped" doc:"records of a source that are empty, or that a mapping ignores"`
+	Skipped     int64  `json:"skipped" doc:"records of a source that are empty, that a mapping ignores or, with MQTT, that no mapping covers"`
 	Duplicates  int64  `json:"duplicates" doc:"repeated records of a sink that NATS discarded"`
 	Notice      string `json:"notice,omitempty" doc:"latest adjustment that the connector made, such as a change to an existing consumer"`
 	LastError   string `json:"last_error,omitempty"`

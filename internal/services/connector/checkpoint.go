@@ -59,6 +59,7 @@ type position struct {
 	Incarnation string                      `json:"incarnation,omitempty"`
 	Partitions  map[int32]partitionPosition `json:"partitions,omitempty"`
 	Stream      *streamPosition             `json:"stream,omitempty"`
+	Session     *sessionPosition            `json:"session,omitempty"`
 }
 
 // loss is the latest gap that a source has found.
@@ -86,6 +87,9 @@ func (r *resumption) consumedBeforeRestore(owner string) bool {
 
 // input identifies the records and the group that a position refers to.
 func (d *definition) input() string {
+	if d.Type == v1.ConnectorMQTT {
+		return strings.Join([]string{d.Type, "", d.Servers[0], d.group()}, "/")
+	}
 	return strings.Join([]string{d.Type, d.Domain, d.Topic + d.Stream, d.group()}, "/")
 }
 

@@ -90,7 +90,8 @@ func (d *definition) validate() error {
 		p.check(named || !d.start().IsZero(), "from %.40q must be earliest, now or an RFC 3339 time", d.From)
 		p.check(validMapping().MatchString(d.mappingTopic()), "mapping_topic %.80q must be an MQTT topic without wildcards; it may contain {topic} and {key}", d.MappingTopic)
 	}
-	p.check((d.User == "") == (d.Password == ""), "user and password must be given together")
+	p.check(len(d.Filters) == 0 || d.Type == v1.ConnectorMQTT, "filters apply only to MQTT")
+	p.check((d.User == "") == (d.Password == "") || d.Type == v1.ConnectorMQTT, "user and password must be given together")
 	p.check(d.Compression == "" || d.Type == v1.ConnectorKafka && d.direction == v1.ConnectorSink, "compression applies only to Kafka sinks")
 	p.check(d.SASL == saslOAuth || d.OAuthURL+d.OAuthScope == "" && len(d.OAuthExtensions) == 0, "the oauth fields apply only to oauthbearer")
 	if _, err := d.tlsConfig(); err != nil {
@@ -101,8 +102,10 @@ func (d *definition) validate() error {
 		d.validateKafka(&p)
 	case v1.ConnectorNATS:
 		d.validateNATS(&p)
+	case v1.ConnectorMQTT:
+		d.validateMQTT(&p)
 	default:
-		p.check(false, "type %.40q must be kafka or nats", d.Type)
+		p.check(false, "type %.40q must be kafka, nats or mqtt", d.Type)
 	}
 	if len(p) > 0 {
 		return fmt.Errorf("invalid %.60s: %s", d.id, strings.Join(p, "; "))
@@ -183,6 +186,9 @@ func (d *definition) collidesWith(other *definition) bool {
 
 // requireLevel refuses the fields that nodes of an earlier release cannot read.
 func (d *definition) requireLevel(level uint32) error {
+	if d.Type == v1.ConnectorMQTT {
+		return feature.Require(level, feature.Version12, "MQTT sources")
+	}
 	if d.Compression+d.Domain != "" || d.SASL == saslOAuth || d.SASL == saslIAM {
 		return feature.Require(level, feature.Safeguards, "connectors with compression, domain, oauthbearer or aws-msk-iam")
 	}

@@ -33,6 +33,8 @@ type Deps struct {
 	Documents Documents
 	// Cluster must not block.
 	Cluster func() Cluster
+	// Unread samples an MQTT message that no mapping covers. It must not block, and may be nil.
+	Unread func(*telemetry.Publish)
 }
 
 // Manager runs the connectors that belong on one node.

@@ -27,7 +27,7 @@ type Mapper interface {
 	Map(p *telemetry.Publish, user string) bool
 }
 
-// record is a Kafka record or a JetStream message.
+// record is a Kafka record, a JetStream message or an MQTT message.
 type record struct {
 	id    string // the same in every redelivery, and different for every other record
 	topic string // with slashes between the tokens of a NATS subject
@@ -35,6 +35,8 @@ type record struct {
 	value []byte    // nil for a tombstone
 	time  int64     // microseconds, as stored by the other system
 	clock *timeline // of its partition or stream
+
+	message *mqttMessage // replaces the other fields
 }
 
 // reader is a session with the system that a source reads.
@@ -53,8 +55,11 @@ type reader interface {
 // runSource runs one session. It returns only with an error.
 func (w *worker) runSource(ctx context.Context) error {
 	open := openKafkaReader
-	if w.def.Type == v1.ConnectorNATS {
+	switch w.def.Type {
+	case v1.ConnectorNATS:
 		open = openNATSReader
+	case v1.ConnectorMQTT:
+		open = openMQTTReader
 	}
 	r, err := open(ctx, w)
 	if err != nil {
@@ -134,6 +139,9 @@ func (w *worker) ingest(ctx context.Context, records []record) (progress, error)
 
 // convert returns nil for a record that has nothing to store.
 func (w *worker) convert(r *record) *telemetry.Publish {
+	if r.message != nil {
+		return w.convertMessage(r.message)
+	}
 	if r.value == nil {
 		return nil
 	}

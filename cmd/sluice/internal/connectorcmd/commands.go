@@ -37,13 +37,18 @@ func (c *sinkSetCmd) Run(ctx context.Context) error {
 type sourceSetCmd struct {
 	setFlags
 	Subject      string `help:"NATS subject filter. The default is the filter of an existing --group, or the whole stream."`
-	Group        string `help:"Kafka consumer group or JetStream durable consumer (default: sluice-NAME)."`
+	Group        string `help:"Kafka consumer group, JetStream durable consumer or MQTT client ID (default: sluice-NAME)."`
 	MappingTopic string `placeholder:"TEMPLATE" help:"Topic that mappings see (default: kafka/{topic}/{key} or nats/{topic})."`
+
+	MQTT   []string `name:"mqtt" placeholder:"HOST:PORT" help:"MQTT 5 broker to subscribe to. Further addresses are tried if the first fails."`
+	Filter []string `sep:"none" help:"MQTT topic filter (default: #). Can be repeated."`
 }
 
 // Run implements kong.
 func (c *sourceSetCmd) Run(ctx context.Context) error {
+	c.mqtt = c.MQTT
 	return c.set(ctx, v1.ConnectorSource, func(cfg *v1.ConnectorConfig) {
+		cfg.Filters = c.Filter
 		cfg.Subject, cfg.Group, cfg.MappingTopic = c.Subject, c.Group, c.MappingTopic
 	})
 }

@@ -47,6 +47,8 @@ type setFlags struct {
 	OAuthExtension map[string]string `name:"oauth-extension" placeholder:"KEY=VALUE" help:"SASL extension for oauthbearer. Can be repeated."`
 
 	NoWait bool `help:"Do not wait until the connector is running."`
+
+	mqtt []string // the brokers of a source
 }
 
 func (f *setFlags) config() (v1.ConnectorConfig, error) {
@@ -55,13 +57,20 @@ func (f *setFlags) config() (v1.ConnectorConfig, error) {
 		TLS: f.TLS, SASL: strings.ReplaceAll(strings.ToLower(f.SASL), "_", "-"), User: f.User,
 		OAuthURL: f.OAuthURL, OAuthScope: f.OAuthScope, OAuthExtensions: f.OAuthExtension,
 	}
-	if (len(f.Kafka) == 0) == (len(f.NATS) == 0) {
-		return cfg, errors.New("give either --kafka or --nats")
+	if min(len(f.Kafka), 1)+min(len(f.NATS), 1)+min(len(f.mqtt), 1) != 1 {
+		return cfg, errors.New("give either --kafka or --nats or, for a source, --mqtt")
+	}
+	if len(f.mqtt) > 0 {
+		cfg.Type = v1.ConnectorMQTT
+		cfg.Servers = f.mqtt
 	}
 	if len(f.NATS) > 0 {
 		cfg.Type, cfg.Servers = v1.ConnectorNATS, f.NATS
 	}
 	if f.From != "earliest" && f.From != "now" {
+		if len(f.mqtt) > 0 {
+			return cfg, errors.New("--from does not apply to MQTT: a broker keeps no history")
+		}
 		t, err := flagvalue.Time("from", f.From, time.Now())
 		if err != nil {
 			return cfg, err

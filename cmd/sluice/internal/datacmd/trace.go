@@ -49,7 +49,12 @@ func (c *TraceCmd) Run(ctx context.Context) error {
 	}
 	return c.With(func(cl *client.Client) error {
 		if c.Device == "" {
-			return c.summarize(ctx, cl)
+			if err := c.summarize(ctx, cl); err != nil || c.JSON {
+				return err
+			}
+			summary, err := cl.DiagnoseFleet(ctx)
+			printSuggestions(output.Stdout, summary.Causes)
+			return err
 		}
 		t, err := cl.Trace(ctx, c.Device, client.TraceQuery{From: from, To: to, Limit: c.Limit})
 		if err != nil {
