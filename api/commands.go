@@ -31,6 +31,20 @@ type Commands interface {
 	CancelAll(ctx context.Context, id string, force bool) error
 }
 
+// FinalCounter is Commands of which some end as delivered.
+type FinalCounter interface {
+	// CountFinal is Count, and also returns the number of those.
+	CountFinal(ctx context.Context, id string) (commands.Counts, int, error)
+}
+
+func (s *Server) countCommands(ctx context.Context, id string) (counts commands.Counts, final int, err error) {
+	if counter, ok := s.backend.Commands.(FinalCounter); ok {
+		return counter.CountFinal(ctx, id)
+	}
+	counts, err = s.backend.Commands.Count(ctx, id)
+	return counts, 0, err
+}
+
 // Limits of the routes of commands.
 const (
 	commandBodyBytesMax = 6*commands.PayloadBytesMax + controlBodyBytesMax // a text of which every byte is escaped
@@ -198,7 +212,7 @@ func (s *Server) sendCommand(ctx context.Context, p *params, r *CommandRequest) 
 		return out, false, refusedCommand(outcome, dev, spec.ID)
 	}
 	out = describeCommand(c)
-	if wait > 0 && !c.Status.Ended() {
+	if wait > 0 && !c.Ended() {
 		if later, err := s.awaitCommand(ctx, dev, spec.ID, wait); err == nil { // otherwise it has been sent all the same
 			out = later
 		}
@@ -273,8 +287,9 @@ func (s *Server) awaitCommand(ctx context.Context, device, id string, wait time.
 
 func (s *Server) awaitFleetCommand(ctx context.Context, id string, wait time.Duration) (out FleetCommand, err error) {
 	err = s.poll(ctx, wait, func() (bool, error) {
-		counts, err := s.backend.Commands.Count(ctx, id)
+		counts, final, err := s.countCommands(ctx, id)
 		out = describeFleetCommand(id, &counts)
+		out.Open -= final
 		return out.Open == 0, err
 	})
 	return out, err
@@ -301,7 +316,7 @@ func (s *Server) cancelCommand(ctx context.Context, p *params) (Command, error) 
 		return Command{}, noCommand(dev, id)
 	case c.Status == commands.Canceled:
 		return describeCommand(c), nil
-	case c.Status.Ended():
+	case c.Ended():
 		return Command{}, newProblem(http.StatusConflict, "command %s already finished with status %s: nothing to cancel", id, c.Status)
 	}
 	return Command{}, newProblem(http.StatusConflict, "command %s is %s and cannot be recalled: force cancels it in the cluster, but the device may still execute it", id, c.Status)

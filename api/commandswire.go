@@ -72,9 +72,12 @@ func describeCommand(c *commands.Command) Command {
 		return (*Time)(&t)
 	}
 	out := Command{
-		ID: c.ID, Device: c.Device, Name: c.Name, Status: c.Status.String(), Ended: c.Status.Ended(), Topic: c.Topic(commands.Kinds[0]), AtMostOnce: c.AtMostOnce,
+		ID: c.ID, Device: c.Device, Name: c.Name, Status: c.Status.String(), Ended: c.Ended(), Topic: c.Topic(commands.Kinds[0]), AtMostOnce: c.AtMostOnce,
 		Created: Time(c.Created), Deadline: Time(c.Deadline), Sent: optional(c.Sent), Acknowledged: optional(c.Acknowledged), Updated: Time(c.Updated), Attempts: int(c.Attempts),
 		ReasonCode: c.Code, Reason: c.Reason, Result: c.Result, Truncated: c.Cut,
+	}
+	if c.Status == commands.Delivered && c.Ended() { // its reason names the topic of the mapping
+		out.Topic = ""
 	}
 	switch out.ContentType = c.ContentType; {
 	case c.Format() == "json" && utf8.Valid(c.Payload):

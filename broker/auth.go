@@ -151,6 +151,7 @@ type login struct {
 	identity Identity
 	rights   Rights
 	mayWrite func(device string) bool // of rights; nil: everything
+	willKey  uint64                   // of its will topic, or 0
 }
 
 // everything are the rights without an Authorizer.

@@ -91,6 +91,8 @@ type Broker struct {
 	cancel    context.CancelFunc
 	listeners []net.Listener
 	conns     map[*conn]struct{}
+
+	bellWatch bellWatch
 }
 
 // New makes a broker that hands telemetry to ingest and is one with the brokers of

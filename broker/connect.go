@@ -156,6 +156,9 @@ func (b *Broker) willAndIdentity(ctx context.Context, c *conn, pk *packets.Packe
 	if code := c.authorize(ctx); code != packets.CodeSuccess {
 		return code
 	}
+	if pk.Connect.WillFlag {
+		c.willKey = willKey(pk.Connect.WillTopic)
+	}
 	return b.willOf(c, pk)
 }
 

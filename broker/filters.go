@@ -28,6 +28,7 @@ func (s *live) subscribe(b *Broker, sub session.Subscription) (fresh, ok bool, a
 		return old == nil, true, nil
 	}
 	b.subs.put(v, old)
+	s.expectAddressed(b, sub.Filter)
 	if old == nil {
 		announced = b.cluster.Subscribe(sub.Filter)
 	}

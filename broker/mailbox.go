@@ -31,6 +31,8 @@ type Mailbox struct {
 	b    *Broker
 	bell subscriber // in the index, in the place of the subscriptions
 
+	addressed bool // see Addresser; then bell is not in the index, and subs is empty
+
 	// Under the mu of the session.
 	subs      []*subscriber
 	announced func(context.Context) error // nil once every node knows of the bell
@@ -98,6 +100,9 @@ func (m *Mailbox) Rest() bool {
 		return false
 	}
 	m.wake = nil
+	if m.addressed {
+		delete(s.addressedBoxes, m.Bell())
+	}
 	return true
 }
 
@@ -110,6 +115,9 @@ func (m *Mailbox) Send(message *session.Message, tag uint64, again bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	matching := slices.DeleteFunc(slices.Clone(m.subs), func(v *subscriber) bool { return !session.Matches(v.sub.Filter, message.Topic) })
+	if m.addressed {
+		matching = m.subscribersOf(message.Topic)
+	}
 	switch {
 	case len(matching) == 0:
 		o.receipt(NotWritten, "")
@@ -258,6 +266,11 @@ func (s *live) openMailboxes() {
 	defer s.mu.Unlock()
 	for _, m := range s.mailboxes {
 		if m.news.Subscribed {
+			m.stir()
+		}
+	}
+	for _, m := range s.addressedBoxes {
+		if m.news.Subscribed || m.news.Rung {
 			m.stir()
 		}
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/auth"
@@ -77,6 +78,9 @@ type Sessions interface {
 // slowed down afterwards.
 func (b *Broker) Deliver(m *session.Message, groups []string) {
 	now := time.Now()
+	if strings.HasPrefix(m.Topic, "$") {
+		b.ringAddresses(m.Topic)
+	}
 	var list []*subscriber
 	reassigned := len(groups) > 0 && groups[0] == session.OnlyGroups
 	if reassigned {

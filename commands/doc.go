@@ -11,6 +11,7 @@
 //   - Nothing is written to a connection that its shard has not handed to that connection.
 //   - A command that another connection has taken, and of which nothing more is known, is asked for only after the device has
 //     had [DoubtWait] to report on it. Later commands wait behind it.
+//   - A command that a mapping delivers ([NewMapped]) is sent at most once, and ends as delivered.
 //   - A report is answered and acknowledged once it is in the log.
 //
 // All methods may be called from any goroutine. After an error the outcome is not known, and the same call may be repeated.

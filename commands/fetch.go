@@ -62,16 +62,23 @@ type mailbox interface {
 
 // Fetch implements broker.Mailboxes.
 func (s *Service) Fetch(ctx context.Context, m *broker.Mailbox) {
+	if m.Addressed() {
+		s.fetchMapped(ctx, m)
+		return
+	}
 	if m.Token == 0 {
-		m.Token = rand.Uint64() | 1<<63
+		m.Token = newHolder()
 	}
 	s.fetch(ctx, m, strings.TrimPrefix(m.Bell(), commands.BellPrefix), m.Token)
 }
 
+func newHolder() uint64 { return rand.Uint64() | 1<<63 }
+
 // fetcher brings the commands of one device to one connection.
 type fetcher struct {
 	*Service
-	box mailbox
+	box    mailbox
+	mapped *mappedDelivery // nil on the topics of AWS
 
 	take    commands.Take   // the next request, as far as it is known
 	look    bool            // the client has subscribed, and something may wait
@@ -88,9 +95,16 @@ type fetcher struct {
 }
 
 func (s *Service) fetch(ctx context.Context, box mailbox, dev string, holder uint64) {
-	f := &fetcher{Service: s, box: box, take: commands.Take{Device: dev, Holder: holder}, sending: map[uint64]bool{}}
+	s.newFetcher(box, dev, holder).run(ctx)
+}
+
+func (s *Service) newFetcher(box mailbox, dev string, holder uint64) *fetcher {
+	return &fetcher{Service: s, box: box, take: commands.Take{Device: dev, Holder: holder}, sending: map[uint64]bool{}}
+}
+
+func (f *fetcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		f.hear(box.News())
+		f.hear(f.box.News())
 		now, until := time.Now(), time.Time{}
 		if f.doubt != (commands.Doubt{}) && !now.Before(f.probeAt) {
 			f.probe(ctx)
@@ -104,7 +118,7 @@ func (s *Service) fetch(ctx context.Context, box mailbox, dev string, holder uin
 			continue
 		case f.doubt != (commands.Doubt{}):
 			until = f.probeAt
-		case f.flight == 0 && box.Rest():
+		case f.flight == 0 && f.box.Rest():
 			return
 		}
 		f.wait(ctx, until)
@@ -151,8 +165,15 @@ func (f *fetcher) hear(news broker.News) {
 			f.sending[r.Tag] = false // until the bell rings for it again
 		}
 		if r.Fate != broker.Unacknowledged {
-			f.take.Settled = append(f.take.Settled, commands.Settled{Seq: r.Tag, Fate: fates[r.Fate], Reason: r.Reason})
+			settled := commands.Settled{Seq: r.Tag, Fate: fates[r.Fate], Reason: r.Reason}
+			if f.mapped != nil {
+				settled = f.mapped.settled(settled)
+			}
+			f.take.Settled = append(f.take.Settled, settled)
 		}
+	}
+	if f.mapped != nil {
+		news.Filters = f.mapped.filters()
 	}
 	if news.Subscribed {
 		maps.DeleteFunc(f.sending, func(_ uint64, flying bool) bool { return !flying })
@@ -195,16 +216,27 @@ func (f *fetcher) step(ctx context.Context) error {
 		f.doubt, f.insistAt, f.probeAt, f.slowProbes = taken.Doubt, now.Add(DoubtWait), now.Add(probeEvery), 0
 	}
 	for _, c := range taken.Commands {
+		m, err := f.message(c)
+		if err != nil {
+			f.take.Settled = append(f.take.Settled, commands.Settled{Seq: c.Seq, Fate: commands.Unmappable, Reason: err.Error()})
+			continue
+		}
 		f.sending[c.Seq] = true
 		f.flight++
 		if c.Attempts > 1 {
 			f.metrics.again.Inc()
 		}
-		m := message(c, c.Under(f.take.Filters))
 		m.Expires = clock.Micros(time.Now()) + c.Deadline - taken.Now // the clock of this node may be wrong
 		f.box.Send(m, c.Seq, c.Attempts > 1)
 	}
 	return nil
+}
+
+func (f *fetcher) message(c *commands.Command) (*session.Message, error) {
+	if f.mapped != nil {
+		return f.mapped.message(c)
+	}
+	return message(c, c.Under(f.take.Filters)), nil
 }
 
 // note decides when the next step may be taken.

@@ -38,6 +38,8 @@ type Service struct {
 	shards  Shards
 	cluster Cluster
 
+	mappings Mappings // may be nil
+
 	mu    sync.Mutex
 	lanes map[telemetry.ShardID]*lane
 }
@@ -195,16 +197,23 @@ func (s *Service) List(ctx context.Context, q commands.Selection) (all []*comman
 
 // Count tells how far the commands of an id have come.
 func (s *Service) Count(ctx context.Context, id string) (n commands.Counts, _ error) {
+	n, _, err := s.CountFinal(ctx, id)
+	return n, err
+}
+
+// CountFinal is Count, and also tells how many of the delivered commands have ended.
+func (s *Service) CountFinal(ctx context.Context, id string) (n commands.Counts, final int, _ error) {
 	parts, err := s.ask(ctx, "", commands.Count(id))
 	if err != nil {
-		return n, err
+		return n, 0, err
 	}
 	for _, part := range parts {
 		if err := n.Add(part); err != nil {
-			return n, fmt.Errorf("decode command counts: %w", err)
+			return n, 0, fmt.Errorf("decode command counts: %w", err)
 		}
+		final += commands.ReadFinal(part)
 	}
-	return n, nil
+	return n, final, nil
 }
 
 // Cancel takes a command back if it waits, and with force if it is open. It returns the command as it is then, nil if there is none.

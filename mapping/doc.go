@@ -16,6 +16,8 @@
 //   - Nothing is asked and allocated for topics without a rule but the search for one, whose time does not
 //     grow with the number of rules.
 //
+// A mapping can also give the topic and payload of named commands (CommandRoutes). Only the name of the device enters a topic.
+//
 // # A new kind of payload
 //
 // A rule names the kind of its payload: payload: json. A kind whose payloads name devices, sensors and

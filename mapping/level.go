@@ -19,7 +19,10 @@ func (m *Mapper) CheckOne(texts map[string]string, name string) error {
 	if err := CheckOne(texts, name); err != nil {
 		return err
 	}
-	rules, _ := parse(name, texts[name]) // checked above
+	rules, commands, _ := parseAll(name, texts[name]) // checked above
+	if len(commands) > 0 {
+		return feature.Require(m.level(), feature.Version12, fmt.Sprintf("commands (mapping %s, line %d)", name, commands[0].line))
+	}
 	for _, r := range rules {
 		if r.needsVersion11 != "" {
 			return feature.Require(m.level(), feature.Version11, fmt.Sprintf("%s (mapping %s, line %d)", r.needsVersion11, name, r.line))

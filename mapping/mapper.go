@@ -44,6 +44,9 @@ type Mapper struct {
 	}
 	publishes *prometheus.CounterVec
 	odd       prometheus.Counter
+
+	commands        atomic.Pointer[[]*command] // nil: there are none
+	commandsChanged atomic.Pointer[func()]
 }
 
 // What becomes of a publish whose topic has a rule, the label values of mapping_publishes_total.
@@ -103,11 +106,12 @@ func compile(texts map[string]string) (x *index, n int, err error) {
 	var errs []error
 	x = &index{}
 	for _, name := range sortedKeys(texts) {
-		rules, err := parse(name, texts[name])
+		rules, commands, err := parseAll(name, texts[name])
 		if err != nil {
 			errs = append(errs, fmt.Errorf("mapping %s: %w", name, err))
 			continue
 		}
+		x.commands = append(x.commands, commands...)
 		for _, r := range rules {
 			if other := x.add(r); other != nil {
 				errs = append(errs, twice(r, other))
@@ -123,6 +127,7 @@ func compile(texts map[string]string) (x *index, n int, err error) {
 // reported, and the others count.
 func (m *Mapper) Set(texts map[string]string) error {
 	x, n, err := compile(texts)
+	m.setCommands(x.commands)
 	if n == 0 {
 		x = nil
 	}

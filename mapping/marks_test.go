@@ -94,7 +94,7 @@ func TestNewKeysWaitForTheFeatureLevel(t *testing.T) {
 		}
 	}
 	for _, name := range ReadyNames() {
-		text, _ := Ready(name)
+		text, _ := ReadyAt(name, feature.Version11)
 		if err := upgrading.CheckOne(map[string]string{name: text}, name); (err != nil) != (name == kindOPCUA || name == "ttn" || name == "tasmota" || name == "chirpstack") {
 			t.Errorf("%s during the upgrade: %v", name, err)
 		}

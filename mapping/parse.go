@@ -27,16 +27,22 @@ const TextBytesMax = 1 << 20
 
 // parse reads the rules of one file. The error has a line for each mistake.
 func parse(file, text string) ([]*rule, error) {
+	rules, _, err := parseAll(file, text)
+	return rules, err
+}
+
+// parseAll also reads the commands.
+func parseAll(file, text string) (rules []*rule, commands []*command, err error) {
 	if len(text) > TextBytesMax {
-		return nil, fmt.Errorf("the rules are %d bytes, the limit is %d: split them into several mappings", len(text), TextBytesMax)
+		return nil, nil, fmt.Errorf("the rules are %d bytes, the limit is %d: split them into several mappings", len(text), TextBytesMax)
 	}
 	tokens := lexer.Tokenize(text)
 	if line, err := yamldoc.Check(tokens); err != nil {
-		return nil, fmt.Errorf("line %d: the document is %w", line, err)
+		return nil, nil, fmt.Errorf("line %d: the document is %w", line, err)
 	}
 	f, err := parser.Parse(tokens, 0)
 	if err != nil {
-		return nil, errors.New(obs.OneLine(yaml.FormatError(err, false, false)) + " (a string that begins with { needs quotes)")
+		return nil, nil, errors.New(obs.OneLine(yaml.FormatError(err, false, false)) + " (a string that begins with { needs quotes)")
 	}
 	p := reader{file: file}
 	var body ast.Node
@@ -50,21 +56,21 @@ func parse(file, text string) ([]*rule, error) {
 		body = doc.Body
 	}
 	if body == nil {
-		return nil, errors.New("no rules found: the document must contain a rules: list")
+		return nil, nil, errors.New("no rules found: the document must contain a rules: list")
 	}
 	var items []ast.Node
 	p.keys(body, "", map[string]func(ast.Node){
 		"rules":          func(n ast.Node) { items = p.list(n) },
+		"commands":       func(n ast.Node) { commands = p.commands(n) },
 		descriptorSetKey: p.descriptorSet,
 	})
-	var rules []*rule
 	for _, item := range items {
 		rules = append(rules, p.rule(item))
 	}
-	if len(rules) == 0 && len(p.errs) == 0 {
+	if len(rules)+len(commands) == 0 && len(p.errs) == 0 {
 		p.wrong(body, "no rules found")
 	}
-	return rules, errors.Join(p.errs...)
+	return rules, commands, errors.Join(p.errs...)
 }
 
 // reader turns YAML into rules and gathers what is wrong with them.

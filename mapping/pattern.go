@@ -134,6 +134,8 @@ type index struct {
 
 	// native has the rules for devices/ID/telemetry, to which no broader rule applies. Only the root has it.
 	native *index
+	// commands are those of all mappings, in the order of their names. Only the root has them.
+	commands []*command
 }
 
 type partial struct {

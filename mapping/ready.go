@@ -35,10 +35,14 @@ func Ready(name string) (string, error) {
 	return string(text), nil
 }
 
-// ReadyAt is like Ready, but returns the text of version 1.0 if a cluster at the feature level would reject the current one.
+// ReadyAt is like Ready, but returns the text of an earlier version if a cluster at the feature level would reject the current one.
 func ReadyAt(name string, level uint32) (string, error) {
 	if text, err := files.ReadFile("ready/1.0/" + name + ".yaml"); err == nil && level < feature.Version11 {
 		return string(text), nil
 	}
-	return Ready(name)
+	text, err := Ready(name)
+	if level < feature.Version12 {
+		text, _, _ = strings.Cut(text, commandsHeading)
+	}
+	return text, err
 }

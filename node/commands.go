@@ -1,12 +1,36 @@
 package node
 
-import "github.com/sluice-iot/sluice/commands"
+import (
+	"context"
+
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/auth/policy"
+	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/commands"
+	state "github.com/sluice-iot/sluice/device/commands"
+)
 
 // openCommands makes what brings commands to devices, and takes their reports.
 func (n *node) openCommands() {
-	n.commands = commands.New(n.logger, n.registry, n.router, func() (shards, level uint32) {
+	n.commands = commands.NewMapped(n.logger, n.registry, n.router, func() (shards, level uint32) {
 		st := n.meta.State()
 		return st.Shards, st.Feature
-	})
+	}, n.mapper)
 	n.commands.Serve(n.aws)
+	n.mapper.OnCommands(func() {
+		if b := n.broker.Load(); b != nil {
+			b.AddressesChanged()
+		}
+	})
+}
+
+var (
+	_ broker.Addresser = (*commands.Service)(nil)
+	_ broker.Storer    = (*policy.Rights)(nil)
+	_ api.FinalCounter = guardedCommands{}
+)
+
+// CountFinal implements api.FinalCounter.
+func (g guardedCommands) CountFinal(ctx context.Context, id string) (state.Counts, int, error) {
+	return g.node.commands.CountFinal(ctx, id)
 }

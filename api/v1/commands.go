@@ -58,8 +58,8 @@ type Command struct {
 	Device string `json:"device_id"`
 	Name   string `json:"name,omitempty"`
 	Status string `json:"status" enum:"WAITING,SENT,DELIVERED,IN_PROGRESS,SUCCEEDED,FAILED,REJECTED,TIMED_OUT,CANCELED"`
-	Ended  bool   `json:"ended" doc:"the command has reached a final status"`
-	Topic  string `json:"topic" doc:"topic on which the device receives the command"`
+	Ended  bool   `json:"ended" doc:"the command has reached a final status; DELIVERED is final if a mapping has delivered it"`
+	Topic  string `json:"topic" doc:"topic on which the device receives the command; empty once a mapping has delivered it on another"`
 	CommandContent
 	AtMostOnce bool `json:"at_most_once,omitempty"`
 

@@ -159,7 +159,7 @@ type Command struct {
 
 	Attempts uint32 // how often it was taken, and not given back
 	Status   Status
-	Reported bool // the status is the device's last word
+	Reported bool // no report can change the status
 	Cut      bool // in a list: payload or result are left out
 }
 

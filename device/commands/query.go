@@ -36,6 +36,14 @@ type StatusSet uint16
 // Open are the statuses of commands that have not ended.
 const Open StatusSet = 1<<Succeeded - 1
 
+// selects leaves a final Delivered out of a set that has all open statuses.
+func (set StatusSet) selects(c *Command) bool {
+	if set&Open == Open && c.Status == Delivered {
+		return !c.Ended()
+	}
+	return set == 0 || set&(1<<c.Status) != 0
+}
+
 // Question encodes it.
 func (q *Selection) Question() []byte {
 	b := wire.AppendUint(wire.AppendString(wire.AppendString([]byte{askList}, q.Device), q.ID), uint64(q.Statuses))
@@ -80,8 +88,12 @@ func (s *State) Query(lock sync.Locker, question []byte) (response []byte, _ err
 			response = appendCommands(nil, s.list(lock, &q)...)
 		}
 	case askCounts:
-		for _, n := range s.count(lock, r.String()) {
+		counts, final := s.count(lock, r.String())
+		for _, n := range counts {
 			response = wire.AppendUint(response, uint64(n))
+		}
+		if final > 0 {
+			response = wire.AppendUint(response, uint64(final))
 		}
 	case askTakeable:
 		lock.Lock()
@@ -110,7 +122,7 @@ func (s *State) list(lock sync.Locker, q *Selection) (out []*Command) {
 	t := s.byDevice
 	if q.ID != "" {
 		t = s.byID
-	} else if q.Statuses != 0 && q.Statuses&^Open == 0 {
+	} else if q.Statuses == Open || q.Statuses != 0 && q.Statuses&^Open == 0 && q.Statuses&(1<<Delivered) == 0 {
 		t = s.open
 	}
 	after := &Command{Spec: &Spec{ID: q.ID}, Device: q.AfterDevice, Seq: q.AfterSeq}
@@ -121,7 +133,7 @@ func (s *State) list(lock sync.Locker, q *Selection) (out []*Command) {
 		if q.ID != "" && c.ID != q.ID || q.Device != "" && c.Device != q.Device {
 			return false
 		}
-		if Compare(c, after) > 0 && (q.Statuses == 0 || q.Statuses&(1<<c.Status) != 0) {
+		if Compare(c, after) > 0 && q.Statuses.selects(c) {
 			if q.ID == "" || q.Device == "" {
 				c = c.listed()
 			}
@@ -144,12 +156,16 @@ func (c Command) listed() *Command {
 	return &c
 }
 
-func (s *State) count(lock sync.Locker, id string) (n Counts) {
+// count also returns how many of the Delivered commands have ended.
+func (s *State) count(lock sync.Locker, id string) (n Counts, final int) {
 	clone(lock, s.byID).AscendGreaterOrEqual(&Command{Spec: &Spec{ID: id}}, func(c *Command) bool {
 		if c.ID == id {
 			n[c.Status]++
+			if c.Status == Delivered && c.Ended() {
+				final++
+			}
 		}
 		return c.ID == id
 	})
-	return n
+	return n, final
 }

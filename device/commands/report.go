@@ -48,14 +48,14 @@ func (s *State) record(at device.At, p *Report) Refusal {
 	if old == nil {
 		return Refusal{"ResourceNotFound", fmt.Sprintf("device %s has no command %s", p.Device, p.ID)}
 	}
-	if !old.Status.Ended() && old.Deadline <= at.Now { // the tick is still to come
+	if !old.Ended() && old.Deadline <= at.Now { // the tick is still to come
 		old = s.expire(at, *old)
 	}
 	c := *old
 	switch {
 	case c.Reported && c.Status == p.Status && c.Code == p.Code && c.Reason == p.Reason && (p.Result == nil || bytes.Equal(c.Result, p.Result)):
 		return Refusal{} // a repeat
-	case c.Status.Ended() && p.Status == InProgress:
+	case c.Ended() && p.Status == InProgress:
 		return Refusal{"InvalidStateTransition", fmt.Sprintf("command %s is %s and cannot become IN_PROGRESS: do not execute it", c.ID, c.Status)}
 	case c.Reported || c.Status == Canceled && c.Attempts == 0:
 		return Refusal{"TerminalStateReached", fmt.Sprintf("command %s is %s, which is final", c.ID, c.Status)}

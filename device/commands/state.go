@@ -94,7 +94,7 @@ func (s *State) put(c *Command) {
 	}
 	s.bytes += c.size()
 	s.byDevice.ReplaceOrInsert(c)
-	if c.Status.Ended() {
+	if c.Ended() {
 		s.ended.ReplaceOrInsert(c)
 		return
 	}
@@ -104,7 +104,7 @@ func (s *State) put(c *Command) {
 
 func (s *State) unlist(c *Command) {
 	s.bytes -= c.size()
-	if c.Status.Ended() {
+	if c.Ended() {
 		s.ended.Delete(c)
 		return
 	}

@@ -44,6 +44,11 @@ const (
 	Acknowledged Fate = iota
 	Written           // at QoS 0, where nothing more will be known: it is not sent again
 	NotWritten        // it waits again
+
+	// The fates of a take with a NamesFilter end the command.
+	MappedAcknowledged
+	MappedWritten
+	Unmappable // its values do not fit the payload of the mapping
 )
 
 // Doubt is the commands up to a number that another connection has taken, and not settled. The zero value is none.
@@ -74,7 +79,7 @@ func readTake(r *wire.Reader) (t Take, ok bool) {
 	t = Take{Device: r.String(), Holder: r.Uint(), Filters: readStrings(r)}
 	for range r.Count(3) {
 		x := Settled{r.Uint(), Fate(r.Byte()), r.String()}
-		if x.Fate > NotWritten || len(x.Reason) > ReasonBytesMax {
+		if x.Fate > Unmappable || len(x.Reason) > ReasonBytesMax {
 			return t, false
 		}
 		t.Settled = append(t.Settled, x)
@@ -122,6 +127,10 @@ func (s *State) ringIfWaiting(at device.At, id string) {
 }
 
 func (s *State) settle(at device.At, c Command, holder uint64, x Settled) {
+	if x.Fate > NotWritten {
+		s.settleMapped(at, c, holder, x)
+		return
+	}
 	held := c.Status == Sent && c.holder == holder
 	switch {
 	case x.Fate == Acknowledged && c.Acknowledged == 0: // whoever holds it by now, and even if it has ended
@@ -151,6 +160,7 @@ const nobody = 1
 func (s *State) next(at device.At, t *Take) (out Taken) {
 	slices.Sort(t.Skip)
 	bytes := 0
+	names := t.names()
 	for _, c := range ofDevice(s.open, t.Device) {
 		if _, skip := slices.BinarySearch(t.Skip, c.Seq); skip || !c.takeable() || c.Deadline <= at.Now {
 			continue
@@ -166,7 +176,7 @@ func (s *State) next(at device.At, t *Take) (out Taken) {
 		}
 		others := c.Status == Sent && c.holder != t.Holder
 		switch {
-		case others && (c.AtMostOnce || c.Attempts >= AttemptsMax) || c.Under(t.Filters) == "":
+		case others && (c.AtMostOnce || names != nil || c.Attempts >= AttemptsMax) || !c.selectedBy(t.Filters, names):
 			continue
 		case others && (c.holder != t.Insist.Holder || c.Seq > t.Insist.Seq):
 			out.Doubt = Doubt{c.holder, c.Seq}

@@ -71,3 +71,15 @@ rules:
     device: shelly{id}
     payload: text
     sensor: online
+
+# Commands for the first relay or light. Later generations need their default prefix, and "RPC over MQTT".
+commands:
+  - {name: "on", topic: "shellies/{device}/relay/0/command", text: "on"}
+  - {name: "off", topic: "shellies/{device}/relay/0/command", text: "off"}
+  - {name: toggle, topic: "shellies/{device}/relay/0/command", text: toggle}
+  - {name: dim, topic: "shellies/{device}/light/0/set", json: '{"turn":"on","brightness":"{.percent}"}'}
+  - {name: "on", topic: "{device}/rpc", json: '{"id":1,"src":"sluice","method":"Switch.Set","params":{"id":0,"on":true}}'}
+  - {name: "off", topic: "{device}/rpc", json: '{"id":1,"src":"sluice","method":"Switch.Set","params":{"id":0,"on":false}}'}
+  - {name: toggle, topic: "{device}/rpc", json: '{"id":1,"src":"sluice","method":"Switch.Toggle","params":{"id":0}}'}
+  - {name: dim, topic: "{device}/rpc", json: '{"id":1,"src":"sluice","method":"Light.Set","params":{"id":0,"on":true,"brightness":"{.percent}"}}'}
+  - {name: restart, topic: "{device}/rpc", json: '{"id":1,"src":"sluice","method":"Shelly.Reboot"}'}

@@ -22,3 +22,11 @@ rules:
     payload: text
     values:
       online: {path: ., words: {Online: true, Offline: false}}
+
+# Commands for the first relay or light.
+commands:
+  - {name: "on", topic: "cmnd/{device}/POWER", text: "ON"}
+  - {name: "off", topic: "cmnd/{device}/POWER", text: "OFF"}
+  - {name: toggle, topic: "cmnd/{device}/POWER", text: TOGGLE}
+  - {name: dim, topic: "cmnd/{device}/Dimmer", text: "{.percent}"}
+  - {name: restart, topic: "cmnd/{device}/Restart", text: "1"}

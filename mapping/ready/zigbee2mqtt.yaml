@@ -25,3 +25,14 @@ rules:
     ignore: true
   - topic: zigbee2mqtt/bridge/# # the bridge itself, with lists of all devices
     ignore: true
+
+# Commands. Zigbee2MQTT subscribes to zigbee2mqtt/#, and its last will tells it from other subscribers.
+commands:
+  - {name: "on", topic: "zigbee2mqtt/{device}/set", json: '{"state":"ON"}', gateway: zigbee2mqtt/bridge/state}
+  - {name: "off", topic: "zigbee2mqtt/{device}/set", json: '{"state":"OFF"}', gateway: zigbee2mqtt/bridge/state}
+  - {name: toggle, topic: "zigbee2mqtt/{device}/set", json: '{"state":"TOGGLE"}', gateway: zigbee2mqtt/bridge/state}
+  - {name: dim, topic: "zigbee2mqtt/{device}/set", json: '{"brightness_percent":"{.percent}"}', gateway: zigbee2mqtt/bridge/state}
+  - {name: "on", topic: "zigbee2mqtt/{room}/{name}/set", json: '{"state":"ON"}', gateway: zigbee2mqtt/bridge/state}
+  - {name: "off", topic: "zigbee2mqtt/{room}/{name}/set", json: '{"state":"OFF"}', gateway: zigbee2mqtt/bridge/state}
+  - {name: toggle, topic: "zigbee2mqtt/{room}/{name}/set", json: '{"state":"TOGGLE"}', gateway: zigbee2mqtt/bridge/state}
+  - {name: dim, topic: "zigbee2mqtt/{room}/{name}/set", json: '{"brightness_percent":"{.percent}"}', gateway: zigbee2mqtt/bridge/state}

@@ -32,7 +32,7 @@ type CommandCmd struct {
 
 // commandWait is how a command is waited for, and printed.
 type commandWait struct {
-	Wait time.Duration `placeholder:"10s" help:"Wait up to this long for the result; exit 0 only if the command succeeded."`
+	Wait time.Duration `placeholder:"10s" help:"Wait up to this long for the result; exit 0 only if the command succeeded, or was delivered to a device that cannot reply."`
 	JSON bool          `name:"json" help:"Print JSON."`
 }
 
@@ -194,6 +194,8 @@ func (w *commandWait) one(c *api.Command) (err error) {
 	switch {
 	case err != nil || w.Wait <= 0 || c.Status == commands.Succeeded.String():
 		return err
+	case c.Ended && c.Status == commands.Delivered.String():
+		return nil
 	case c.Ended:
 		return fmt.Errorf("the command ended with status %s", c.Status)
 	case c.Status == commands.Waiting.String():
@@ -209,7 +211,9 @@ func (w *commandWait) all(ctx context.Context, cl *client.Client, f *api.FleetCo
 	} else {
 		err = printFleetCommand(ctx, cl, f)
 	}
-	if done := f.Statuses[commands.Succeeded.String()]; err == nil && w.Wait > 0 && done < f.Devices {
+	done := f.Statuses[commands.Succeeded.String()]
+	delivered := f.Open == 0 && done+f.Statuses[commands.Delivered.String()] == f.Devices
+	if err == nil && w.Wait > 0 && done < f.Devices && !delivered {
 		return fmt.Errorf("%d of %d devices succeeded; see sluice command list --id %s", done, f.Devices, f.ID)
 	}
 	return err

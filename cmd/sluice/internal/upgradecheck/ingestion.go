@@ -101,6 +101,7 @@ func (c *checker) compareWithBuiltIn(name, text string) {
 	text = strings.TrimSpace(text)
 	for _, builtIn := range slices.Sorted(maps.Keys(mappingUpdates)) {
 		current, _ := mapping.Ready(builtIn) // it is embedded
+		withoutCommands, _ := mapping.ReadyAt(builtIn, feature.Version11)
 		earlier, _ := mapping.ReadyAt(builtIn, feature.Detection)
 		outdated := text == strings.TrimSpace(earlier)
 		message := "The current built-in mapping " + mappingUpdates[builtIn] + ". "
@@ -110,7 +111,7 @@ func (c *checker) compareWithBuiltIn(name, text string) {
 			fix = "sluice mapping set --ready " + name
 		case outdated:
 			fix = fmt.Sprintf("sluice mapping show --ready %s | sluice mapping set %s --rules -", builtIn, quote(name))
-		case name == builtIn && text != strings.TrimSpace(current):
+		case name == builtIn && text != strings.TrimSpace(current) && text != strings.TrimSpace(withoutCommands):
 			message += "This one was edited, or is older than 1.0. "
 			fix = fmt.Sprintf("diff <(sluice mapping show %[1]s) <(sluice mapping show --ready %[1]s)", name)
 		default:
