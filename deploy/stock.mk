@@ -1,6 +1,6 @@
 # HAProxy, Mosquitto and Paho as counterparts of a cluster: bench/internal/stock.
 
-.PHONY: stock-tools stock-drill faults-partial faults-uniform
+.PHONY: stock-tools stock-drill migration-drill faults-partial faults-uniform
 stock-drill faults faults-partial faults-uniform soak alerts-drill rehearsal rehearsal-short: stock-tools
 
 stock-tools:
@@ -10,6 +10,10 @@ stock-drill: $(if $(BINARY),,build) ## send a recording through Paho, a Mosquitt
 	@$(if $(DATABASE),,deploy/tools.sh postgresql >/dev/null &&) cd bench/internal/stock && \
 		CI=1 STOCK_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' STOCK_DATABASE='$(DATABASE)' STOCK_ROWS='$(ROWS)' \
 		$(GO) test -vet=off -count 1 -timeout 0 -v -run TestRecordingIsStoredOnce
+
+migration-drill: $(if $(BINARY),,build) ## move Paho devices from Mosquitto and back by the guide, compare ACL decisions, and load an MQTT source (RATE=5000, ONLY=Source, BINARY=FILE)
+	@deploy/tools.sh postgresql >/dev/null && cd bench/internal/migration && \
+		CI=1 MIGRATION_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' MIGRATION_RATE='$(RATE)' $(GO) test -vet=off -count 1 -timeout 30m -v -run '$(ONLY)'
 
 PARTIAL_TEST = cd bench/internal/partial && PARTIAL_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' PARTIAL_DURATION='$(DURATION)' \
 	$(GO) test -vet=off -count 1 -timeout 0 -v
