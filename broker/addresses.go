@@ -75,14 +75,11 @@ func (m *Mailbox) subscribersOf(topic string) []*subscriber {
 
 // addressed returns the session's mailbox for the addresses of a bell. s.mu is held. Rest removes it.
 func (s *live) addressed(b *Broker, bell string) *Mailbox {
-	m := s.addressedBoxes[bell]
-	if m == nil {
-		m = &Mailbox{b: b, addressed: true, bell: subscriber{s, session.Subscription{Filter: bell}}}
-		if s.addressedBoxes == nil {
-			s.addressedBoxes = map[string]*Mailbox{}
-		}
-		s.addressedBoxes[bell] = m
+	if i := slices.IndexFunc(s.mailboxes, func(m *Mailbox) bool { return m.addressed && m.Bell() == bell }); i >= 0 {
+		return s.mailboxes[i]
 	}
+	m := &Mailbox{b: b, addressed: true, bell: subscriber{s, session.Subscription{Filter: bell}}}
+	s.mailboxes = append(s.mailboxes, m)
 	return m
 }
 

@@ -53,9 +53,7 @@ type live struct {
 	wire      uint64 // of the last message written
 	feed      *feed  // of retained messages, while some are owed
 	mailboxes []*Mailbox
-
-	addressedBoxes map[string]*Mailbox // by bell
-	receiving      map[uint16]bool     // QoS 2 publishes of the client that its shard has numbered
+	receiving map[uint16]bool // QoS 2 publishes of the client that its shard has numbered
 }
 
 // deliver queues or sends m, and returns how far behind the client is. One that lets too much

@@ -101,7 +101,7 @@ func (m *Mailbox) Rest() bool {
 	}
 	m.wake = nil
 	if m.addressed {
-		delete(s.addressedBoxes, m.Bell())
+		s.mailboxes = without(s.mailboxes, m)
 	}
 	return true
 }
@@ -207,7 +207,7 @@ func (b *Broker) bell(filter string) (bell string, valid bool) {
 
 // mailbox is the one of a bell, nil if the session has none. s.mu is held, as for all that follows.
 func (s *live) mailbox(bell string) *Mailbox {
-	if at := slices.IndexFunc(s.mailboxes, func(m *Mailbox) bool { return m.Bell() == bell }); at >= 0 {
+	if at := slices.IndexFunc(s.mailboxes, func(m *Mailbox) bool { return m.Bell() == bell && !m.addressed }); at >= 0 {
 		return s.mailboxes[at]
 	}
 	return nil
@@ -265,12 +265,7 @@ func (s *live) openMailboxes() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.mailboxes {
-		if m.news.Subscribed {
-			m.stir()
-		}
-	}
-	for _, m := range s.addressedBoxes {
-		if m.news.Subscribed || m.news.Rung {
+		if m.news.Subscribed || m.addressed && m.news.Rung {
 			m.stir()
 		}
 	}
