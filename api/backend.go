@@ -53,6 +53,7 @@ type Backend struct {
 
 	Memberships Memberships // nil refuses callers that are limited to groups
 	Security    Security    // nil omits /api/v1/security
+	Holds       Holds       // nil omits /api/v1/cluster/hold
 
 	Fleet Fleet // nil: devices have no groups, states and health
 

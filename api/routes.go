@@ -68,6 +68,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.upgradeRoutes()
 	s.tokenRoutes()
 	s.securityRoutes(mux)
+	s.holdRoutes()
 	s.connectorRoutes()
 	s.authorityRoutes()
 	s.clientRoutes()

@@ -35,6 +35,13 @@ type Shadows interface {
 	Names(ctx context.Context, thing, after string, limit int) ([]string, error)
 }
 
+// deviceShadows is an optional extension of Shadows.
+type deviceShadows interface {
+	ReadAsDevice(ctx context.Context, id shadow.ID, writers bool) (shadow.Answer, error)
+}
+
+var _ deviceShadows = (*shadow.Service)(nil)
+
 // namedShadows is the same on the route of AWS.
 type namedShadows struct {
 	Results   []string `json:"results" nullable:"false"`
@@ -141,7 +148,9 @@ func (s *Server) serveShadow(w http.ResponseWriter, r *http.Request, p *params, 
 	ctx, cancel := context.WithTimeout(r.Context(), shadowWait)
 	defer cancel()
 	var answer shadow.Answer
-	if c.Operation == shadow.Get {
+	if reader, ok := s.backend.Shadows.(deviceShadows); ok && c.Operation == shadow.Get && infoOf(ctx).fromDevice {
+		answer, err = reader.ReadAsDevice(ctx, c.ID, writers != nil && *writers)
+	} else if c.Operation == shadow.Get {
 		answer, err = s.backend.Shadows.Read(ctx, c.ID, writers != nil && *writers)
 	} else {
 		answer, err = s.backend.Shadows.Do(ctx, c)

@@ -45,7 +45,7 @@ type RestoreOptions struct {
 	// AllowMisplaced goes on although a shard has devices that hash to another one. Their state is unreachable then.
 	AllowMisplaced bool
 	DryRun         bool // change nothing
-	// KeepCommands leaves open commands open. It is safe only if no device was served after the backup.
+	// KeepCommands leaves open commands open, and begins no hold. It is safe only if no device was served after the backup.
 	KeepCommands bool
 	// Isolated makes a copy that can run beside the original, but never replace it.
 	Isolated bool
@@ -72,7 +72,7 @@ type restore struct {
 	stored []telemetry.Watermarks // nil without a database
 
 	ended     atomic.Int64 // commands
-	keptOpen  atomic.Int64 // commands
+	hold      int64        // see transfer.Plan
 	compared  atomic.Int64
 	rowless   map[telemetry.ShardID]bool // see skipRowless
 	misplaced []string                   // by shard: a note, or ""
@@ -94,6 +94,7 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 	q := &transfer.Restore{
 		Backup: string(m.ID), Of: m.Cluster, Replicas: opt.Replicas, Nodes: opt.Nodes,
 		Authority: c.Settings[authority.Kind][authority.Kind], Secret: opt.Secret, Isolated: opt.Isolated, Check: true,
+		Hold: !opt.KeepCommands && !opt.Isolated,
 	}
 	plan, err := beginRestore(ctx, target, q)
 	if err != nil {
@@ -105,8 +106,14 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		if err := x.skipRowless(ctx); err != nil {
 			return out, err
 		}
-		if out.Notes, err = x.notes(); err != nil || opt.DryRun {
+		if out.Notes, err = x.notes(); err != nil {
 			return out, err
+		}
+		if !opt.Isolated {
+			out.Notes = append(out.Notes, r.undone(ctx, m)...)
+		}
+		if opt.DryRun {
+			return out, nil
 		}
 		if out.Cluster, err = x.fill(ctx, q, c.Firmware); err != nil {
 			return out, err
@@ -114,8 +121,8 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		if n := x.ended.Load(); n > 0 {
 			out.Notes = append(out.Notes, fmt.Sprintf("open commands that were ended because they may have been executed or canceled since: %d; see `sluice command list --status timed_out`", n))
 		}
-		if n := x.keptOpen.Load(); n > 0 {
-			out.Notes = append(out.Notes, fmt.Sprintf("open commands that will be delivered, because the backup predates feature level 20: %d; check `sluice command list` before devices reconnect", n))
+		if q.Hold && x.hold == 0 {
+			out.Notes = append(out.Notes, "these nodes cannot withhold the jobs and messages of the backup: check `sluice job list` before devices reconnect")
 		}
 		out.Compared = int(x.compared.Load())
 		out.Notes = append(out.Notes, slices.DeleteFunc(x.misplaced, func(note string) bool { return note == "" })...)
@@ -238,6 +245,7 @@ func (x *restore) fill(ctx context.Context, q *transfer.Restore, firmware map[st
 	if err != nil || plan.Done {
 		return plan.Cluster, err
 	}
+	x.hold = plan.Hold
 	all, each := errgroup.WithContext(ctx)
 	all.SetLimit(shardsAtOnce)
 	var done atomic.Int64
@@ -323,9 +331,11 @@ func (x *restore) state(ctx context.Context, id telemetry.ShardID) (state *repla
 		return nil, seed, err
 	}
 	if !x.KeepCommands {
-		ended, kept := state.EndCommands(time.Now().UnixMicro())
+		ended, _ := state.EndCommands(time.Now().UnixMicro())
 		x.ended.Add(int64(ended))
-		x.keptOpen.Add(int64(kept))
+	}
+	if x.hold != 0 {
+		state.BeginHold(x.hold)
 	}
 	if x.rowless[id] {
 		state.MarkUnflushed()

@@ -101,7 +101,7 @@ func (s *live) owe(sub *session.Subscription) {
 	defer s.mu.Unlock()
 	if f := s.feed; f != nil {
 		f.forget(sub.Filter) // what an earlier SUBSCRIBE is still owed comes now
-		f.owed = append(f.owed, &owing{sub: *sub, cursor: session.Cursor{Filter: sub.Filter}})
+		f.owed = append(f.owed, &owing{sub: *sub, cursor: session.Cursor{Filter: sub.Filter, Client: s.id}})
 	}
 }
 
@@ -397,7 +397,7 @@ func (f *feed) current(o stored) bool {
 		return true
 	}
 	if o.of.tries < triesMax { // else another live one is about to come
-		f.owed = append(f.owed, &owing{sub: o.of.sub, cursor: session.Cursor{Filter: o.m.Topic}, tries: o.of.tries + 1})
+		f.owed = append(f.owed, &owing{sub: o.of.sub, cursor: session.Cursor{Filter: o.m.Topic, Client: f.s.id}, tries: o.of.tries + 1})
 	}
 	return false
 }

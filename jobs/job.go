@@ -65,6 +65,8 @@ func (r *record) holds(now time.Time, sum *executions.Tally) (out []string) {
 	}
 	waiting := devices(sum.Counts.Waiting + sum.Counts.Held)
 	switch next, rate := r.Spec.Schedule.Next(now), r.Spec.Rate.Now(sum.Released, sum.Counts.Succeeded); {
+	case r.withheld:
+		out = append(out, "no device is offered this job after a restore or rollback: see sluice cluster resume")
 	case r.Paused:
 		out = append(out, waiting+" until the job is resumed")
 	case next.IsZero():

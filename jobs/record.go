@@ -23,6 +23,7 @@ const Kept = 90 * 24 * time.Hour
 type record struct {
 	number, revision uint64
 	state
+	withheld bool // see Service.WithheldBefore
 }
 
 // state is what is read and written in every step.
@@ -86,7 +87,7 @@ func decode[T any](response []byte, err error) (v T, _ error) {
 
 func recordOf(c *catalog.Record) (*record, error) {
 	s, err := decode[state](c.State, nil)
-	return &record{c.Number, c.Revision, s}, err
+	return &record{number: c.Number, revision: c.Revision, state: s}, err
 }
 
 func (s *Service) find(ctx context.Context, q *catalog.Selection) ([]catalog.Record, error) {
@@ -106,6 +107,7 @@ func (s *Service) records(ctx context.Context, q *catalog.Selection) ([]*record,
 	out := make([]*record, len(found))
 	for i := 0; i < len(found) && err == nil; i++ {
 		out[i], err = recordOf(&found[i])
+		out[i].withheld = s.WithheldBefore != nil && out[i].Created < s.WithheldBefore()
 	}
 	return out, err
 }

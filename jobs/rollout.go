@@ -291,7 +291,7 @@ func (r *record) decide(now time.Time, ts tallies) bool {
 	}
 	closed := !schedule.Next(now).Equal(now)
 	changed := closed != r.Closed
-	if r.Closed = closed; r.Closed || r.Paused || r.Stop != executions.Running {
+	if r.Closed = closed; r.Closed || r.Paused || r.withheld || r.Stop != executions.Running {
 		return changed
 	}
 	return r.grant(r.allowance(now, &sum), ts) || changed

@@ -47,6 +47,9 @@ type Service struct {
 	// Permit, unless it is nil, can refuse all requests of devices.
 	Permit func() error
 
+	// WithheldBefore returns a time in microseconds, or 0. Jobs that were created before it release no devices. It may be nil.
+	WithheldBefore func() int64
+
 	// Expand replaces placeholders in a document whenever a device gets it. It may be nil, is set before the service is used, and does
 	// not block.
 	Expand func(device string, document []byte) []byte
@@ -230,6 +233,9 @@ func (s *Service) Pause(ctx context.Context, id, reason string) error {
 // Resume ends a pause.
 func (s *Service) Resume(ctx context.Context, id string) error {
 	return s.change(ctx, id, func(r *record) error {
+		if r.withheld && !r.Paused && r.running() == nil {
+			return &conflict{"it is on hold after a restore or rollback: see sluice cluster resume"}
+		}
 		r.Paused, r.Reason = false, ""
 		return r.running()
 	})

@@ -2,6 +2,7 @@ package node
 
 import (
 	"path/filepath"
+	"time"
 
 	"github.com/sluice-iot/sluice/backup/host"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
@@ -13,6 +14,7 @@ func (n *node) openBackups() {
 		Self: n.identity.Peer(), Dir: filepath.Join(n.cfg.Node.Data, "restore"), Meta: n.meta, Mux: n.mux, Nodes: n.nodes, Shards: n.host, Leader: n.router.Leader,
 		Firmware: n.updates.files, FirmwareInBucket: n.updates.bucket != nil, Authority: n.authority,
 		Version: n.version, Founders: n.operator().Founders, Ready: n.ready, Settings: n.settings,
+		Closed: n.operator().RequiredSettings(), Now: func() int64 { return n.sys.clock.Micros(time.Now()) },
 	}
 	if n.stores.files != nil {
 		deps.Files = n.stores.files.Store
@@ -26,6 +28,7 @@ func (n *node) openBackups() {
 	}
 	n.alarms.Register(singleAlarm(alarm.RestorePending, n.backups.Waits))
 	n.alarms.Register(singleAlarm(alarm.RestoreIsolated, n.isolationAlarm))
+	n.alarms.Register(singleAlarm(alarm.DevicesOnHold, n.holdAlarm))
 }
 
 // origin is what digests of passwords are salted with.

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
+	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/internal/storage/fencing"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -151,7 +152,8 @@ func (n *node) viewWithout(peer string) *fencing.View {
 const lossFile = "rollback.alarm"
 
 func (n *node) noteLoss(text string) {
-	if err := vfs.ReplaceFile(filepath.Join(n.cfg.Node.Data, lossFile), []byte(text), 0o640); err != nil {
+	err := vfs.ReplaceFile(filepath.Join(n.cfg.Node.Data, lossFile), []byte(text), 0o640)
+	if err = errors.Join(err, n.deferHold(hold.Rollback)); err != nil {
 		n.logger.Error("acknowledged data may be lost, and the alarm cannot be stored", "alarm", text, "err", err)
 	}
 }

@@ -87,7 +87,8 @@ func (n *node) openRollouts() {
 	u, count := &n.updates, func() uint32 { return n.meta.State().Shards }
 	u.rollouts = rollout.New(n.logger, rollout.Deps{
 		Documents: firmwareDocuments{n.settings, n}, Library: u.library, Jobs: n.jobs, Shards: n.router, Count: count, Audit: n.audit.Record,
-		Now: func() time.Time { return n.sys.clock.Wall(time.Now()) },
+		WithheldBefore: n.withheldBefore,
+		Now:            func() time.Time { return n.sys.clock.Wall(time.Now()) },
 		Leader: func() (string, bool) {
 			leader, _ := n.meta.State().ByPeer(n.meta.Leader())
 			return string(leader.ID), n.meta.IsLeader()

@@ -12,6 +12,7 @@ import (
 func (n *node) openJobs() {
 	n.jobs = jobs.New(n.logger, n.router, func() uint32 { return n.meta.State().Shards }, func() time.Time { return n.sys.clock.Wall(time.Now()).UTC() })
 	n.jobs.Permit = n.checkIsolation
+	n.jobs.WithheldBefore = n.withheldBefore
 	n.jobs.Serve(n.aws)
 }
 

@@ -87,6 +87,7 @@ import (
 // they stop in the opposite order.
 type node struct {
 	version  string
+	started  time.Time // of this run
 	cfg      Config
 	sys      system
 	logger   *slog.Logger
@@ -146,6 +147,7 @@ type node struct {
 	mapper       *mapping.Mapper    // by the mappings among them
 	retentionMin retention.Shortest
 	graceNotice  atomic.Pointer[string] // see watchGrace
+	holdNotice   atomic.Pointer[string] // see watchHold
 	deviceTags   devicetag.Tracker      // shared by the mapper and the HTTP API
 	feed         *consumers.Service
 	connectors   *connector.Manager // sinks and sources
@@ -189,7 +191,7 @@ type node struct {
 // directory turns out to be damaged.
 func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Config, sys system, damage error) (err error) {
 	n := &node{
-		version: version, cfg: cfg, sys: sys, logger: logger.With("node", cfg.Node.ID, "zone", cfg.Node.Zone), registry: prometheus.NewRegistry(),
+		version: version, started: time.Now(), cfg: cfg, sys: sys, logger: logger.With("node", cfg.Node.ID, "zone", cfg.Node.Zone), registry: prometheus.NewRegistry(),
 		damage: damage, failed: make(chan error, 1), evicted: make(chan struct{}), alarms: health.NewAlarms(cfg.Node.ID), aws: awsiot.New(),
 	}
 	if sys.found == nil {
@@ -477,6 +479,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Guard = guard
 	n.httpGuard.Store(guard)
 	parts.Jobs = n.jobs
+	parts.Holds = n.holds()
 	parts.Migration = n.migration
 	parts.Feed = n.feed
 	parts.TagTracker = &n.deviceTags
@@ -559,6 +562,9 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	if err := n.backups.Wait(ctx); err != nil { // while the cluster is being restored
 		return nil, err
 	}
+	if err := n.beginDeferredHold(ctx); err != nil {
+		return nil, err
+	}
 	n.routeJoined()
 	epoch, err := n.meta.NextEpochAt(ctx, n.sys.clock.Wall(time.Now()))
 	if err != nil {
@@ -607,6 +613,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.migration.Run(ctx) })
 	following.Go(func() { n.applyRetention(ctx) })
 	following.Go(func() { n.watchGrace(ctx) })
+	following.Go(func() { n.watchHold(ctx) })
 	following.Go(func() { n.keepLimits(ctx) })
 	following.Go(func() { n.maintainTier(ctx) })
 	following.Go(func() { n.runFirmware(ctx) })
@@ -672,7 +679,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	if n.cfg.MQTT.CommitTarget > 0 {
 		in = ingest.Paced{Intake: n.intake}
 	}
-	b, err := broker.New(n.logger, n.registry, cfg, in, n.pubsub)
+	b, err := broker.New(n.logger, n.registry, cfg, in, withholdingHub{n.pubsub, n})
 	if err != nil {
 		return nil, err
 	}

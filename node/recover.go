@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/recovery"
+	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/storage/fencing"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/route"
@@ -84,7 +85,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 	}
 	out, err = s.Recover(ctx, r)
 	if err == nil { // the operator has chosen these directories, whatever their age
-		err = fencing.Reset(n.log.Group(meta.Group))
+		err = errors.Join(fencing.Reset(n.log.Group(meta.Group)), n.deferHold(hold.Recovery))
 	}
 	record(err)
 	return out, err

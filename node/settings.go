@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/limits"
+	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
@@ -55,6 +56,7 @@ func (n *node) openSettings() {
 		fitness.SettingsKind(),
 		ownership.SettingsKind(),
 		backupwatch.Kind(),
+		hold.Kind(),
 		settings.Kind{Name: meta.Mappings, Max: 64, BytesMax: meta.DocumentBytesMax, Check: n.mapper.CheckOne, Use: n.mapper.Set},
 		settings.Kind{Name: policy.Kind, Max: policy.DocumentsMax, BytesMax: policy.TextBytesMax, Check: policy.Check, Use: func(texts map[string]string) error { return n.policies.Use(texts) }},
 		settings.Kind{Name: devices.Settings, Max: 1, BytesMax: 64, Check: devices.Check, Use: n.useLogins},

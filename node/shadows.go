@@ -17,7 +17,8 @@ type ShadowsConfig struct {
 // openShadows makes what serves shadows, over MQTT and to the API.
 func (n *node) openShadows() {
 	n.shadows = shadow.NewService(n.registry, shadow.Config{BytesMax: n.cfg.Shadows.SizeKiBMax << 10, History: n.cfg.Shadows.History},
-		shadow.Deps{Shards: n.router, Count: n.meta.Shards, NoRoom: n.admission.Refusal, Ingest: n.intake.Publish, BytesMax: n.siteShadowLimit})
+		shadow.Deps{Shards: n.router, Count: n.meta.Shards, NoRoom: n.admission.Refusal, Ingest: n.intake.Publish, BytesMax: n.siteShadowLimit,
+			WithheldBefore: n.withheldBefore})
 	shadows.Serve(n.aws, n.shadows)
 }
 

@@ -18,6 +18,7 @@ const codePayloadInvalid = 0x99 // MQTT 5 reason code
 func (n *node) manageSites() {
 	n.desired = desired.New(n.logger, desired.Deps{
 		Shadows: n.shadows, Analytics: n.siteAnalytics,
+		Withheld: func() bool { return n.withheldBefore() != 0 },
 		Sync: func(ctx context.Context) error {
 			defer n.settings.Follow()
 			return n.meta.Sync(ctx)

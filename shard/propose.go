@@ -144,10 +144,16 @@ func (s *Shard) request(ctx context.Context, request []byte) error {
 	return err
 }
 
+// requestBits mark the first byte of a request, whose other bits are its component.
+const requestBits = 0xC0
+
 // stamp makes an entry of a request, if every node understands it.
 func (s *Shard) stamp(request []byte) ([]byte, error) {
 	if need := device.RequestLevel(request); need > 0 && (s.feature == nil || s.feature() < need) {
 		return nil, fmt.Errorf("request of feature level %d: %w", need, rpc.ErrVersion)
+	}
+	if s.awaitsHold(device.Kind(request[0] &^ requestBits)) {
+		return nil, s.notLeader()
 	}
 	return device.Stamp(request, s.clock.Micros(time.Now())), nil
 }

@@ -82,6 +82,9 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 		} else if s.raft.State() != raft.Leader {
 			return nil, s.notLeader()
 		}
+		if s.awaitsHold(device.Kind(body[0])) {
+			return nil, s.notLeader()
+		}
 		return s.query(device.Kind(body[0]), body[1:])
 	case rpc.Readings:
 		q, err := rpc.DecodeQuery(body)

@@ -65,6 +65,8 @@ const (
 
 // Shard is one replica of one raft group.
 type Shard struct {
+	hold holdWatch
+
 	id      telemetry.ShardID
 	self    string // peer id of the node
 	logger  *slog.Logger
@@ -364,6 +366,7 @@ func (s *Shard) lead(ctx context.Context) {
 				s.leaderTick(ctx, time.Now())
 			}
 		case now := <-ticker.Next():
+			s.noteLeader()
 			s.moveFloor(now)
 			s.spill()
 			if s.raft.State() == raft.Leader {
@@ -385,6 +388,7 @@ func (s *Shard) leaderTick(ctx context.Context, now time.Time) {
 	}
 	s.useFeatures(ctx)
 	s.useTimeline(ctx)
+	s.useHold(ctx, now)
 	s.useLayout(ctx)
 	s.useSettings(ctx)
 	s.useSensors(ctx, now)

@@ -119,6 +119,8 @@ type Restore struct {
 	Check     bool   `json:"check,omitempty"` // only find out whether it is possible
 	// Isolated asks for a copy that does not act on devices or other systems.
 	Isolated bool `json:"isolated,omitempty"`
+	// Hold asks for a cluster that withholds the state of the backup from devices. Nodes before feature level 21 ignore it.
+	Hold bool `json:"hold,omitempty"`
 }
 
 // Plan is what is left to do of a restore.
@@ -131,6 +133,8 @@ type Plan struct {
 	Shards []Staged               `json:"shards,omitempty"`
 	// Isolated confirms Restore.Isolated.
 	Isolated bool `json:"isolated,omitempty"`
+	// Hold is the time of the hold with which each shard must begin, in microseconds; 0 for none.
+	Hold int64 `json:"hold,omitempty"`
 }
 
 // Staged is what all replicas of a shard have of a restore.

@@ -25,6 +25,8 @@ type record struct {
 	Database bool   `json:"database,omitempty"`
 	// Meanings is the compatibility setting that the level of the backup implies.
 	Meanings string `json:"meanings,omitempty"`
+	// Hold is the time of the hold that the shards begin with, in microseconds; 0 for none.
+	Hold int64 `json:"hold,omitempty"`
 	// Done is when it was let start; zero until then.
 	Done time.Time `json:"done,omitzero"`
 	// Indexes are the entries that the shards began behind.

@@ -64,6 +64,9 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 	}
 	pending := record{Backup: q.Backup, Cluster: q.Of.ID, Database: q.Of.Database}
 	pending.Meanings = meaning.Inherited(q.Of.Feature, feature.Latest).Text()
+	if pending.Hold, err = s.holdFor(recordOf(st), q); err != nil {
+		return p, err
+	}
 	if st.Initialized() {
 		err = s.set(ctx, kind, recordDocument, pending.text())
 	} else {
@@ -79,6 +82,9 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 	if err == nil {
 		p.Cluster = s.Meta.State().ClusterID
 		p.Shards, err = s.awaitStaged(ctx, q.Backup)
+	}
+	if s.Meta.State().Feature >= feature.Version12 {
+		p.Hold = pending.Hold
 	}
 	return p, unavailable(err)
 }
@@ -294,6 +300,7 @@ func (s *Service) finish(ctx context.Context, q *transfer.Finish, r *record) (no
 	if r.Meanings != "" {
 		settings[meaning.Kind] = map[string]string{meaning.Kind: r.Meanings}
 	}
+	notes = slices.Concat(notes, s.addHold(settings, r), s.keepClosed(settings))
 	if err := s.replaceSettings(ctx, settings); err != nil {
 		return nil, err
 	}

@@ -40,6 +40,11 @@ type Deps struct {
 	FirmwareInBucket bool
 	Authority        *authority.Keeper
 
+	// Closed has the settings that a restore must have, because the node is configured to begin closed. It may be nil.
+	Closed map[string]meta.Documents
+	// Now is the clock that stamps the log, in microseconds. nil is the system's.
+	Now func() int64
+
 	Version string
 	// Founders are the nodes of a new cluster: these, or all that are alive.
 	Founders func([]telemetry.NodeID) ([]meta.Node, error)

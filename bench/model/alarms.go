@@ -30,7 +30,7 @@ func (r *run) respond(ctx context.Context, cl *client.Client, st *api.Status) er
 			return fmt.Errorf("accept the loss of shard %d (%s): %w", s.ID, s.Lost, err)
 		}
 	}
-	return nil
+	return r.resumeHold(ctx, cl, st)
 }
 
 func (r *run) recordAlarm(text string) {

@@ -158,7 +158,12 @@ func (r *run) restoreNow(ctx context.Context, age int) error {
 	if err != nil {
 		return err
 	}
-	return r.waitStable(ctx)
+	r.keepsHold = true
+	defer func() { r.keepsHold = false }()
+	if err := r.waitStable(ctx); err != nil {
+		return err
+	}
+	return r.callAttended(ctx, r.checkRestoredHold)
 }
 
 // startEmpty starts the original nodes without data, and waits until each knows all.

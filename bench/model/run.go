@@ -83,6 +83,7 @@ type run struct {
 
 	streams    *streams // nil without connectors
 	expiries   int      // see expire
+	keepsHold  bool     // the operator does not resume a restored cluster yet
 	rolledBack bool     // the latest return to a checkpoint was a rollback of all disks
 
 	erasesTier  bool            // deletions reach the bucket at once

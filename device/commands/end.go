@@ -152,18 +152,29 @@ func (c *Command) isWrite() bool {
 // EndRestored ends the open commands in the state of a backup, or only the writes among them. They may have been executed or
 // canceled since. It runs outside the log, so it publishes no events.
 func (s *State) EndRestored(now int64, onlyWrites bool) (ended, kept int) {
+	const reason = "it was open in the restored backup, so its outcome is unknown; it is not sent again"
+	return s.endUnknown(now, reason, func(c *Command) bool { return !onlyWrites || c.isWrite() })
+}
+
+// EndBefore is EndRestored for the commands that were sent before a rollback was detected.
+func (s *State) EndBefore(now, before int64) {
+	const reason = "it was open when the cluster was rolled back or recovered, so its outcome is unknown; it is not sent again"
+	s.endUnknown(now, reason, func(c *Command) bool { return c.Created < before })
+}
+
+func (s *State) endUnknown(now int64, reason string, selects func(*Command) bool) (ended, kept int) {
 	var open []Command
 	s.open.Ascend(func(c *Command) bool {
 		open = append(open, *c)
 		return true
 	})
 	for _, c := range open {
-		if onlyWrites && !c.isWrite() {
+		if !selects(&c) {
 			continue
 		}
 		c.Status = TimedOut
 		c.Code = CodeRestored
-		c.Reason = "it was open in the restored backup, so its outcome is unknown; it is not sent again"
+		c.Reason = reason
 		c.Updated = now
 		c.holder = 0
 		c.due = now + KeepFor.Microseconds()

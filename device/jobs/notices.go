@@ -59,7 +59,7 @@ const listedMax = 10
 func (s *State) put(at device.At, old, e *execution) {
 	was, is := old.status.pending(), e != nil && e.status.pending()
 	if was || is {
-		before := queue(s.queues, old.device, old.job.Namespace, 1)
+		before := s.offered(old.device, old.job.Namespace, 1)
 		s.store(old, e)
 		s.tellQueue(at, old, before, was != is || e.number != old.number)
 	} else {
@@ -77,7 +77,7 @@ func (s *State) tellQueue(at device.At, of *execution, before []*execution, memb
 	if of.job.Namespace != "" {
 		suffix = "-namespace-" + of.job.Namespace
 	}
-	now := queue(s.queues, of.device, of.job.Namespace, listedMax)
+	now := s.offered(of.device, of.job.Namespace, listedMax)
 	if members {
 		s.notify(at, device.Notice{Topic: "$aws/things/" + of.device + "/jobs/notify" + suffix, Payload: listNotice(at.Now, now)})
 	}

@@ -148,7 +148,7 @@ func (s *State) named(r *Request) (*execution, Answer) {
 func (s *State) read(r *Request) (a Answer) {
 	switch {
 	case r.Op == Pending:
-		for _, e := range queue(s.queues, r.Device, r.Namespace, pendingMax) {
+		for _, e := range s.offered(r.Device, r.Namespace, pendingMax) {
 			x := e.public()
 			x.Details, x.Earlier = nil, nil
 			a.Pending = append(a.Pending, x)
@@ -157,7 +157,7 @@ func (s *State) read(r *Request) (a Answer) {
 	case r.Op != Describe:
 		return Refuse(InvalidRequest, "operation %d is not a query", r.Op)
 	case r.Job == Next:
-		if first := queue(s.queues, r.Device, r.Namespace, 1); len(first) > 0 {
+		if first := s.offered(r.Device, r.Namespace, 1); len(first) > 0 {
 			return r.answer(first[0])
 		}
 		return a
@@ -166,7 +166,14 @@ func (s *State) read(r *Request) (a Answer) {
 	if e == nil {
 		return refusal
 	}
+	if s.withheld(e.job) && !e.status.Ended() {
+		return refuseWithheld(r)
+	}
 	return r.answer(e)
+}
+
+func refuseWithheld(r *Request) Answer {
+	return Refuse(InvalidStateTransition, "job %s is on hold after a restore or rollback of the cluster, until an operator resumes it", r.Job)
 }
 
 func (s *State) change(at device.At, r *Request) Answer {
@@ -176,7 +183,7 @@ func (s *State) change(at device.At, r *Request) Answer {
 	switch r.Op {
 	case StartNext:
 		s.dropObsolete(at, r.Device, r.Namespace)
-		first := queue(s.queues, r.Device, r.Namespace, 1)
+		first := s.offered(r.Device, r.Namespace, 1)
 		if len(first) == 0 {
 			return Answer{}
 		}
@@ -194,6 +201,12 @@ func (s *State) update(at device.At, r *Request) Answer {
 	e, refusal := s.named(r)
 	if e == nil {
 		return refusal
+	}
+	if s.withheld(e.job) { // the device may report what it did before the hold, but not begin
+		if r.Status == InProgress && e.status != InProgress {
+			return refuseWithheld(r)
+		}
+		r.NoDocument = true
 	}
 	if e.earlier != nil && (r.Nonce != 0 && r.Nonce == e.earlier.nonce || e.started == 0 && r.repeats(e.earlier, false)) {
 		return r.answer(e.earlier) // and the retry has not failed with it

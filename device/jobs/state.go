@@ -34,6 +34,9 @@ type tree = btree.BTreeG[*execution]
 
 // State has the jobs of a shard, and their executions.
 type State struct {
+	// WithheldBefore returns a time, or 0. Devices are not offered the jobs that were created before it. It may be nil.
+	WithheldBefore func() int64
+
 	fleet  *targets.Fleet
 	notify device.Notify
 

@@ -64,6 +64,7 @@ func (c *Component) read(in *wire.Reader, messages []*Message) error {
 		return err
 	}
 	st.Admit, st.Barred, st.Budget = c.Admit, c.Barred, c.Budget
+	st.OnRetain = c.OnRetain
 	for _, m := range messages { // the node's meter must notice an installed snapshot at once
 		st.Budget.Charge(m.Bytes())
 	}

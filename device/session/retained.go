@@ -20,6 +20,7 @@ func (st *State) retain(m *Message) bool {
 			st.retained.remove(old)
 			st.kept = bytes
 		}
+		st.replaced(m.Topic)
 		return true
 	}
 	if n >= retainedMax || bytes+m.Bytes() > retainedBytesMax {
@@ -28,7 +29,14 @@ func (st *State) retain(m *Message) bool {
 	st.Budget.Charge(bytes + m.Bytes() - st.kept)
 	st.retained.put(m)
 	st.kept = bytes + m.Bytes()
+	st.replaced(m.Topic)
 	return true
+}
+
+func (st *State) replaced(topic string) {
+	if st.OnRetain != nil {
+		st.OnRetain(topic)
+	}
 }
 
 // Clear removes what is retained on the topics of a device, and the last will that it has there.
@@ -98,7 +106,8 @@ func (k Kept) Read(p *Page, now int64) (out []*Message, more bool) {
 // Cursor is how far the retained messages under a filter have been read, in all shards.
 type Cursor struct {
 	Filter string
-	Bytes  int // about as much is read at a time
+	Client string // the subscriber, if it is an MQTT client
+	Bytes  int    // about as much is read at a time
 
 	Begun  bool
 	Shards uint32  // that there were then

@@ -34,6 +34,8 @@ type State struct {
 	Barred func(device string) bool
 	// Budget may be nil.
 	Budget *device.Budget
+	// OnRetain is called when the retained message of a topic is replaced or cleared. It may be nil.
+	OnRetain func(topic string)
 
 	now      int64
 	sessions map[string]*state

@@ -39,6 +39,8 @@ type Deps struct {
 
 	// BytesMax raises Config.BytesMax for some shadows. It may be nil.
 	BytesMax func(ID) int
+	// WithheldBefore is that of State, for ReadAsDevice. It may be nil.
+	WithheldBefore func() int64
 }
 
 // Service reads and changes shadows from any node. All methods may be called from any goroutine.
@@ -175,7 +177,19 @@ func (s *Service) count(op Operation, repeat bool, err error) {
 
 // Read returns a shadow as it is at some moment of the call, or an *Error. With writers, its metadata says who has written
 // each field.
-func (s *Service) Read(ctx context.Context, id ID, writers bool) (a Answer, err error) {
+func (s *Service) Read(ctx context.Context, id ID, writers bool) (Answer, error) {
+	return s.read(ctx, id, writers, 0)
+}
+
+// ReadAsDevice is Read without the desired values that a hold withholds.
+func (s *Service) ReadAsDevice(ctx context.Context, id ID, writers bool) (Answer, error) {
+	if s.deps.WithheldBefore == nil {
+		return s.Read(ctx, id, writers)
+	}
+	return s.read(ctx, id, writers, s.deps.WithheldBefore())
+}
+
+func (s *Service) read(ctx context.Context, id ID, writers bool, withheldBefore int64) (a Answer, err error) {
 	defer func() { s.count(Get, false, err) }()
 	record, err := s.query(ctx, askRecord, id, 0)
 	if err != nil {
@@ -191,7 +205,7 @@ func (s *Service) Read(ctx context.Context, id ID, writers bool) (a Answer, err 
 	if writers {
 		metadata = asWriters
 	}
-	return Answer{d.whole(clock.Micros(time.Now()), "", metadata), d.version}, nil
+	return Answer{d.told(withheldBefore).whole(clock.Micros(time.Now()), "", metadata), d.version}, nil
 }
 
 // Names lists named shadows of a thing in order, those behind a name if one is given.

@@ -30,6 +30,8 @@ type State struct {
 	Budget *device.Budget // may be nil
 	// Changed is called after a shadow of a thing was updated or deleted. It may be nil.
 	Changed func(thing string)
+	// WithheldBefore returns a time, or 0. Desired values that were written before it are not published. It may be nil.
+	WithheldBefore func() int64
 
 	records *records
 	notify  device.Notify
@@ -93,7 +95,7 @@ func (s *State) apply(at device.At, r *request, d *document) outcome {
 	case r.conditional && r.version != d.version && !(d.deleted && r.version == 0):
 		o.rejected = &Error{http.StatusConflict, "Version conflict"}
 	case r.op == Get:
-		s.publish(at, r, "/accepted", d.whole(at.Now, r.token, asMetadata))
+		s.publish(at, r, "/accepted", d.told(s.withheldBefore()).whole(at.Now, r.token, asMetadata))
 	case r.op == Delete:
 		s.store(at, r, &document{deleted: true, version: d.version, state: sections(), applied: d.applied})
 		s.publish(at, r, "/accepted", r.accepted(o))
@@ -115,11 +117,12 @@ func (s *State) update(at device.At, r *request, old *document) outcome {
 	}
 	s.store(at, r, d)
 	o := outcome{version: d.version, at: at.Now}
-	if delta := d.delta(); delta != nil { // first: older SDKs drop a delta whose version they have seen
+	told := d.told(s.withheldBefore())
+	if delta := told.delta(); delta != nil { // first: older SDKs drop a delta whose version they have seen
 		s.publish(at, r, "/delta", deltaMessage(delta, d.version, at.Now, r.token))
 	}
 	s.publish(at, r, "/accepted", r.accepted(o))
-	s.publish(at, r, "/documents", documentsMessage(old, d, at.Now, r.token))
+	s.publish(at, r, "/documents", documentsMessage(old.told(s.withheldBefore()), told, at.Now, r.token))
 	return o
 }
 
@@ -195,7 +198,7 @@ func (s *State) remind(at device.At, r *request) *Error {
 		if err != nil {
 			continue
 		}
-		delta := d.delta()
+		delta := d.told(s.withheldBefore()).delta()
 		if delta == nil {
 			continue
 		}

@@ -50,6 +50,9 @@ type Deps struct {
 	Leader    func() (name string, self bool) // the node that decides; "" while there is none
 	Now       func() time.Time                // by the clock that stamps telemetry
 	Audit     func(audit.Act, error)          // records what is decided without an operator
+
+	// WithheldBefore returns a time in microseconds, or 0. Rollouts that were created before it are not judged. It may be nil.
+	WithheldBefore func() int64
 }
 
 // Service is the rollouts of the cluster, as one node serves them.

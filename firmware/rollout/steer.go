@@ -100,6 +100,10 @@ func (s *Service) round(ctx context.Context) (pause time.Duration) {
 
 func (s *Service) step(ctx context.Context, r *Record, l *lookout) error {
 	at := s.now()
+	if s.WithheldBefore != nil && r.State == Running && r.Created.UnixMicro() < s.WithheldBefore() {
+		l.since = time.Time{} // a halt would send devices back to earlier firmware
+		return nil
+	}
 	if r.State == Halted {
 		return s.settle(ctx, r, at)
 	} else if r.State != Running {

@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/internal/query/keeping"
@@ -57,6 +58,7 @@ type state struct {
 	feed        *feed.State
 	tier        *tierState
 	grace       *keeping.Grace
+	hold        *hold.State
 
 	siteRevision uint64 // see SiteRevisionQuery; not replicated
 	reclaim      reclaim
@@ -84,6 +86,7 @@ func newState(cfg *Config) *state {
 	s.attributes.OnRegroup = s.regrouped
 	s.newSensors()
 	s.newRules(queues)
+	s.newHold(queues)
 	s.pending.retain = cfg.Retain
 	s.feed = feed.New()
 	s.tier = &tierState{&tier.Catalog{}}
@@ -128,6 +131,7 @@ func newState(cfg *Config) *state {
 		{sensor.Component, "sensors", 1, s.sensors},
 		{readings.BridgedKind, "bridged topics", 1, s.readings.Bridged},
 		{meaningsKind, "meanings", 1, meanings{s}},
+		{hold.Component, "hold", 1, s.hold},
 	}
 	return s
 }

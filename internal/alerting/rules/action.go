@@ -192,7 +192,7 @@ func (s *State) runActions(at device.At) {
 	for _, next := range order[:min(len(order), actionsPerTick)] {
 		dev, q := next.dev, s.dequeue(next.dev)
 		a := q.action()
-		if a == nil { // the rule has been edited
+		if a == nil || s.withholds(dev, q) { // an edit may have removed the action
 			continue
 		}
 		if a.Command != "" {

@@ -50,6 +50,9 @@ type Deps struct {
 
 // State has the rules of a shard and their progress for each device.
 type State struct {
+	// Withhold is asked before each action, which does not run if it returns true. It may be nil.
+	Withhold func(Withheld) bool
+
 	deps     Deps
 	rules    map[string]*installed
 	devices  device.Column[perDevice] // grows on demand

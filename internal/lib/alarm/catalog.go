@@ -199,6 +199,10 @@ var catalog = []kind{
 		meaning: "A restore has not finished.",
 	},
 	{
+		code: DevicesOnHold, severity: Critical, page: "guides/backup.md#resume-after-a-restore",
+		meaning: "After a restore, recovery or rollback, earlier jobs, actions of rules, desired states and messages are withheld from devices.",
+	},
+	{
 		code: RestoreIsolated, severity: Warning, page: "guides/backup.md#rehearse-a-restore",
 		meaning: "The cluster is an isolated copy, and serves no devices.",
 	},

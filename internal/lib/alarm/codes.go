@@ -44,6 +44,7 @@ const (
 	MigrationStalled           Code = "migration_stalled"
 	BackupOverdue              Code = "backup_overdue"
 	RestorePending             Code = "restore_pending"
+	DevicesOnHold              Code = "devices_on_hold"
 	RestoreIsolated            Code = "restore_isolated"
 	ArchiveFailing             Code = "archive_failing"
 	ArchiveLate                Code = "archive_late"

@@ -25,6 +25,7 @@ type ClusterCmd struct {
 	Changes  clusterChangesCmd  `cmd:"" role:"viewer" help:"Show cluster changes in progress, which block other changes."`
 	Upgrade  clusterUpgradeCmd  `cmd:"" help:"Run a rolling upgrade or rollback, or finalise an upgrade."`
 	Recover  clusterRecoverCmd  `cmd:"" help:"Recover from a stopped surviving node after a majority of disks is permanently lost."`
+	Resume   clusterResumeCmd   `cmd:"" role:"admin" help:"List and resume the jobs, actions and messages that a restore, recovery or rollback withholds from devices."`
 }
 
 type clusterInitCmd struct {

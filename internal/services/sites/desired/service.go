@@ -36,6 +36,8 @@ type Deps struct {
 	// Mappings and Analytics are polled for each site, so they must be cheap. Their results are immutable.
 	Mappings  func() map[string]string
 	Analytics func(ctx context.Context, site string, devices edgeproto.Devices) (edgeproto.Analytics, error)
+	// Withheld reports whether sites keep the settings that they have, because those of the cluster may be outdated. It may be nil.
+	Withheld func() bool
 }
 
 // Service manages the sites that are connected to a node.

@@ -178,6 +178,9 @@ func (t *site) synchronize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if t.deps.Withheld != nil && t.deps.Withheld() && len(stored.Desired.Digests) > 0 { // a new site has none to keep
+		return nil
+	}
 	if err := t.setFiles(manifest.Config, manifest.Single(stored.ConfigText())); err != nil {
 		return err
 	}

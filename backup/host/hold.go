@@ -1,0 +1,56 @@
+package host
+
+import (
+	"time"
+
+	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/internal/hold"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+func (s *Service) now() int64 {
+	if s.Now == nil {
+		return time.Now().UnixMicro()
+	}
+	return s.Now()
+}
+
+// holdFor returns record.Hold. A restore that continues keeps it, because some shards may have it already.
+func (s *Service) holdFor(begun *record, q *transfer.Restore) (int64, error) {
+	switch continues := begun != nil && begun.Backup == q.Backup; {
+	case continues && begun.Hold != 0 && !q.Hold:
+		return 0, conflict("this restore was begun without --keep-commands: continue without it, or empty the data directories")
+	case continues && begun.Hold == 0 && q.Hold:
+		return 0, conflict("this restore was begun with --keep-commands or by an earlier release: continue in the same way, or empty the data directories")
+	case continues:
+		return begun.Hold, nil
+	case q.Hold:
+		return s.now(), nil
+	}
+	return 0, nil
+}
+
+// addHold adds the hold of a restore to its settings, and returns the notes about it.
+func (s *Service) addHold(settings transfer.Settings, r *record) []string {
+	if r.Hold == 0 || s.Meta.State().Feature < feature.Version12 {
+		return nil
+	}
+	// Shadows know the time of a value only to the second, so none may be written in the second of the hold.
+	next := time.UnixMicro(r.Hold).Truncate(time.Second).Add(time.Second)
+	time.Sleep(min(next.Sub(time.UnixMicro(s.now())), time.Second))
+	settings[hold.Name] = map[string]string{hold.Name: hold.Record{Since: r.Hold, Cause: hold.Restore}.Text()}
+	return []string{"jobs, rollouts, actions of rules, desired states and messages from the backup do not act on devices: " +
+		"review them with `sluice cluster resume`"}
+}
+
+// keepClosed closes the cluster of a backup if the node is configured to begin closed, and returns the notes about it.
+func (s *Service) keepClosed(settings transfer.Settings) (notes []string) {
+	for kind, documents := range s.Closed {
+		if settings[kind][kind] != documents.Texts[kind] {
+			settings[kind] = documents.Texts
+			notes = []string{"the backup is of an open cluster, but cluster.init_closed is set, so the restored cluster is closed: " +
+				"devices and users need credentials; see `sluice cluster security --help`"}
+		}
+	}
+	return notes
+}

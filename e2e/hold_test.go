@@ -1,0 +1,130 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
+)
+
+// orderPump leaves one of everything that acts on the device pump, which is offline, and a message for an application.
+func orderPump(t *testing.T, n *devcluster.Node) {
+	t.Helper()
+	post(t, n, `{"device_id":"pump","sensors":{"level":1}}`)
+	for id, filter := range map[string]string{"pump": "cmd/pump/#", "dashboard": "devices/+/config"} {
+		c := dialMQTT(t, n, mqttOptions{id: id})
+		c.subscribe(filter, 1)
+		_ = c.conn.Close()
+	}
+	nodes := []*devcluster.Node{n}
+	send(t, nodes, "cmd/pump/valve", "old-queued", false)
+	send(t, nodes, "devices/pump/config", "old-retained", true)
+	views(t, n, `job create wipe --device pump --document {"operation":"old-wipe"}`, `job create paint --device pump --document {"operation":"old-paint"}`,
+		`shadow update pump --desired {"mode":"old-desired"}`, "command send pump old-command", "rule set full level>90 --on-open-command old-action")
+}
+
+// checkPumpHeld expects a cluster that has gone back to the state of orderPump.
+func checkPumpHeld(t *testing.T, n *devcluster.Node) {
+	t.Helper()
+	if next := shadowHTTP(t, n, "GET", "/things/pump/jobs/$next", ""); strings.Contains(next, "wipe") {
+		t.Errorf("the device is offered an old job: %s", next)
+	}
+	pump := dialMQTT(t, n, mqttOptions{id: "pump"})
+	for _, filter := range []string{"devices/pump/config", "devices/pump/commands/#", "$aws/things/pump/jobs/notify-next", "$aws/things/pump/shadow/update/delta"} {
+		pump.subscribe(filter, 1)
+	}
+	has := func(parts ...string) func() bool {
+		return func() bool {
+			all := strings.Join(pump.received(), "\n")
+			return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(all, part) })
+		}
+	}
+	dashboard := dialMQTT(t, n, mqttOptions{id: "dashboard"})
+	await(t, "an application has its queue", func() bool { return slices.Contains(dashboard.received(), "old-retained") })
+
+	post(t, n, `{"device_id":"pump","sensors":{"level":95}}`)
+	eventuallyPrints(t, n, "alert list", "full")
+	views(t, n, "shards resize 3", "command send pump new-command", `shadow update pump --desired {"rpm":"new-desired"}`,
+		`job create blink --device pump --document {"operation":"new-blink"}`)
+	send(t, []*devcluster.Node{n}, "cmd/pump/valve", "new-message", false)
+	await(t, "new work reaches the device", has("new-command", "new-desired", "new-blink", "new-message"))
+	if has("old-")() {
+		t.Fatalf("the past has reached the device: %q", pump.received())
+	}
+	eventually(t, "the alarm is raised", func() bool {
+		st, err := status(t, n)
+		return err == nil && strings.Contains(strings.Join(st.Alarms, "\n"), "jobs: 2, rules with actions: 1, queued messages: 1, retained messages: 1, shadows")
+	})
+	list, _, code := try(t, append([]string{"cluster", "resume"}, adminOf(n)...)...)
+	wants(t, "the list", list, "wipe", "paint", "full", "cmd/pump/valve", "devices/pump/config", "(classic)", "revocations")
+	if code != 1 {
+		t.Errorf("exit code %d without --confirm", code)
+	}
+
+	views(t, n, "job cancel wipe", "cluster resume --confirm")
+	await(t, "the resumed work reaches the device", has("old-paint", "old-queued", "old-retained", "old-desired", "old-action"))
+	if has("old-wipe")() || has("old-command")() {
+		t.Errorf("canceled or ended work has reached the device: %q", pump.received())
+	}
+	wants(t, "the list", asAdmin(t, n, "cluster resume"), "nothing is withheld")
+}
+
+func TestRestoreWithholdsThePastFromDevices(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	c, r := start(t, singleNode(2, "")), newRepository(t)
+	n := c.Nodes()[0]
+	orderPump(t, n)
+	asAdmin(t, n, "token create leaver --role viewer")
+	first := r.json(t, n, "create").ID
+	views(t, n, "job cancel wipe", "token revoke leaver")
+	eventuallyPrints(t, n, "audit list", "revoke-token")
+	r.run(t, n, "create")
+	killAll(t, c)
+
+	n = standby(t, singleNode(2, "")).Nodes()[0]
+	wants(t, "the restore", r.run(t, n, "restore", "--backup", first), "revoke-token leaver", "wipe", "closing of the cluster", "sluice cluster resume")
+	checkPumpHeld(t, n)
+
+	// A planned failback continues.
+	r.run(t, n, "create")
+	n = standby(t, singleNode(2, "")).Nodes()[0]
+	r.run(t, n, "restore", "--keep-commands")
+	wants(t, "the next job", shadowHTTP(t, n, "GET", "/things/pump/jobs/$next", ""), "paint")
+}
+
+func TestRollbackWithholdsThePastFromDevices(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	pg := pgtest.Start(t, pgtest.Options{FromTemplate: true})
+	n := start(t, singleNode(1, pg.Database(t))).Nodes()[0]
+	orderPump(t, n)
+	rollBack := diskSnapshot(t, n)
+	wants(t, "a restart", asAdmin(t, n, "cluster resume"), "nothing is withheld")
+	asAdmin(t, n, "job cancel wipe")
+	publishRound(t, n, 1, 1)
+	eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
+	rollBack()
+	checkPumpHeld(t, n)
+}
+
+func TestRestoreOntoClosedNodesIsClosed(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	c, r := start(t, singleNode(1, "")), newRepository(t)
+	r.run(t, c.Nodes()[0], "create")
+	killAll(t, c)
+	n := standby(t, func(o *devcluster.Options) {
+		o.Nodes = 1
+		o.Environ = []string{"SLUICE_CLUSTER_INIT_CLOSED=true", "SLUICE_HTTP_AUTH_ANONYMOUS=none"}
+	}).Nodes()[0]
+	wants(t, "the restore", r.run(t, n, "restore"), "the restored cluster is closed")
+	wants(t, "security", asAdmin(t, n, "cluster security --json"), `"closed":true`)
+	eventually(t, "an empty hold ends by itself", func() bool {
+		out, _, _ := try(t, append([]string{"cluster", "resume"}, adminOf(n)...)...)
+		return strings.Contains(out, "nothing is withheld")
+	})
+}
