@@ -42,6 +42,9 @@ func (s *Server) authorityRoutes() {
 	receive(s, auth.Admin, huma.Operation{
 		OperationID: "replace-authority", Method: http.MethodPost, Path: path + "/replacement", Summary: "Run one step of a CA rotation", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, req *ReplacementRequest) (AuthorityInfo, error) {
+		if err := s.checkGateways(ctx, req); err != nil {
+			return AuthorityInfo{}, err
+		}
 		if err := s.backend.Authority.ReplaceAuthority(ctx, *req); err != nil {
 			return AuthorityInfo{}, err
 		}

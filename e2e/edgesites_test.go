@@ -274,7 +274,12 @@ func TestEdgeSiteFollowsACARotation(t *testing.T) {
 			return err == nil && status.Connected && strings.Count(id.CA, "BEGIN ") == n
 		})
 	}
+	s.await(func(status devedge.Status) bool { return status.Connected })
+	s.must(s.Stop())
+	eventuallyPrints(t, c.Nodes()[0], "gateway list", "offline")
 	step("begin")
+	fails(t, c.Nodes()[0], "enroll again: 1 (p1)", "cert", "authority", "replace", "switch")
+	s.must(s.Start(t.Context()))
 	trusts(2)
 	s.must(s.Stop())
 	step("switch")

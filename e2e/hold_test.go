@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -23,7 +24,7 @@ func orderPump(t *testing.T, n *devcluster.Node) {
 	send(t, nodes, "cmd/pump/valve", "old-queued", false)
 	send(t, nodes, "devices/pump/config", "old-retained", true)
 	views(t, n, `job create wipe --device pump --document {"operation":"old-wipe"}`, `job create paint --device pump --document {"operation":"old-paint"}`,
-		`shadow update pump --desired {"mode":"old-desired"}`, "command send pump old-command", "rule set full level>90 --on-open-command old-action")
+		`shadow update pump --desired {"mode":"old-desired"}`, "command send pump {\"do\":\"old-command\"}", "rule set full level>90 --on-open-command old-action")
 }
 
 // checkPumpHeld expects a cluster that has gone back to the state of orderPump.
@@ -33,7 +34,7 @@ func checkPumpHeld(t *testing.T, n *devcluster.Node) {
 		t.Errorf("the device is offered an old job: %s", next)
 	}
 	pump := dialMQTT(t, n, mqttOptions{id: "pump"})
-	for _, filter := range []string{"devices/pump/config", "devices/pump/commands/#", "$aws/things/pump/jobs/notify-next", "$aws/things/pump/shadow/update/delta"} {
+	for _, filter := range []string{"devices/pump/config", "$aws/commands/things/pump/executions/+/request/json", "$aws/things/pump/jobs/notify-next", "$aws/things/pump/shadow/update/delta"} {
 		pump.subscribe(filter, 1)
 	}
 	has := func(parts ...string) func() bool {
@@ -47,7 +48,7 @@ func checkPumpHeld(t *testing.T, n *devcluster.Node) {
 
 	post(t, n, `{"device_id":"pump","sensors":{"level":95}}`)
 	eventuallyPrints(t, n, "alert list", "full")
-	views(t, n, "shards resize 3", "command send pump new-command", `shadow update pump --desired {"rpm":"new-desired"}`,
+	views(t, n, "shards resize 3", "command send pump {\"do\":\"new-command\"}", `shadow update pump --desired {"rpm":"new-desired"}`,
 		`job create blink --device pump --document {"operation":"new-blink"}`)
 	send(t, []*devcluster.Node{n}, "cmd/pump/valve", "new-message", false)
 	await(t, "new work reaches the device", has("new-command", "new-desired", "new-blink", "new-message"))
@@ -122,9 +123,37 @@ func TestRestoreOntoClosedNodesIsClosed(t *testing.T) {
 		o.Environ = []string{"SLUICE_CLUSTER_INIT_CLOSED=true", "SLUICE_HTTP_AUTH_ANONYMOUS=none"}
 	}).Nodes()[0]
 	wants(t, "the restore", r.run(t, n, "restore"), "the restored cluster is closed")
-	wants(t, "security", asAdmin(t, n, "cluster security --json"), `"closed":true`)
+	wants(t, "security", asAdmin(t, n, "cluster security"), "the cluster is closed")
 	eventually(t, "an empty hold ends by itself", func() bool {
 		out, _, _ := try(t, append([]string{"cluster", "resume"}, adminOf(n)...)...)
 		return strings.Contains(out, "nothing is withheld")
 	})
+}
+
+func TestCopyOfTheDisksStartsIsolated(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	n := start(t, singleNode(1, "")).Nodes()[0]
+	post(t, n, `{"device_id":"pump","sensors":{"level":1}}`)
+	restartWith(t, n, "cluster.isolated=true")
+	wants(t, "the copy", asAdmin(t, n, "device list"), "pump")
+	fails(t, n, "isolated copy", "command", "send", "pump", "stop")
+	newRepository(t).refuses(t, n, "isolated copy", "create")
+	if _, err := tryMQTT(t, n, mqttOptions{id: "pump"}); err == nil {
+		t.Error("a device has connected to the copy")
+	}
+}
+
+// restartWith restarts a node with further values in its configuration.
+func restartWith(t *testing.T, n *devcluster.Node, values ...string) {
+	t.Helper()
+	if err := n.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	for _, value := range values {
+		n.Cmd = append(n.Cmd, "--set", value)
+	}
+	if err := errors.Join(n.Start(), n.WaitReady(t.Context())); err != nil {
+		t.Fatal(err)
+	}
 }

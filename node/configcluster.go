@@ -50,6 +50,9 @@ type ClusterConfig struct {
 	// Create the cluster closed, so that every listener requires credentials. It applies to `sluice cluster init` on this node,
 	// and requires `http.auth.anonymous: none`. Use `sluice cluster security close` for an existing cluster.
 	InitClosed bool `yaml:"init_closed"`
+	// Run as part of an [isolated copy](../guides/backup.md#rehearse-a-restore). Set it on every node that starts from a copy of
+	// another cluster's disks.
+	Isolated bool `yaml:"isolated"`
 	// Lifetime of node certificates issued by the cluster CA. They are renewed after 60% of it.
 	CertificateLife time.Duration `yaml:"certificate_life" range:"1m to 3650d"`
 	// [mTLS](#certificates) between nodes; enable it on all nodes or none.

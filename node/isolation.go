@@ -15,7 +15,7 @@ import (
 
 // isolated reports whether the cluster is a copy for a rehearsal. The answer is final once the node has joined. Whatever
 // acts on devices or other systems must check it.
-func (n *node) isolated() bool { return host.Isolated(n.meta.State()) }
+func (n *node) isolated() bool { return n.cfg.Cluster.Isolated || host.Isolated(n.meta.State()) }
 
 // checkIsolation returns an error in an isolated copy.
 func (n *node) checkIsolation() error {
@@ -26,6 +26,10 @@ func (n *node) checkIsolation() error {
 }
 
 func (n *node) isolationAlarm() string {
+	if n.cfg.Cluster.Isolated {
+		return "node " + string(n.cfg.Node.ID) + " has cluster.isolated: it refuses devices, sends no notifications or commands, " +
+			"runs no jobs, rollouts or connectors, and only reads the bucket"
+	}
 	if n.isolated() {
 		return host.IsolationNotice
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/backup/host"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
@@ -19,6 +21,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
+
+var _ api.SiteTrust = (*sites.Service)(nil)
 
 // openSites connects the service for edge agents. It needs the backend.
 func (n *node) openSites() {
@@ -29,11 +33,24 @@ func (n *node) openSites() {
 		ClusterID: n.identity.ClusterID, History: n.ledHistory, Call: n.router.Call,
 		WatchesInputs: func() bool { return rules.WatchesInputs(n.meta.State().Settings[health.Settings].Texts) },
 		InForce:       n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice, Alert: n.siteAlert,
+		RangeDeletions: n.recentRangeDeletions,
 		Ingest: func(p *telemetry.Publish, forSubscribers func() []*session.Message, done func(telemetry.Result)) {
 			n.intake.Publish(p, n.pubsub.AnnounceFunc(forSubscribers, done))
 		},
 	}, n.aws)
 	n.manageSites()
+}
+
+func (n *node) recentRangeDeletions(ctx context.Context, ids []string) (map[string]telemetry.RangeDeletions, error) {
+	all, err := n.router.DeletedRanges(ctx, ids)
+	wentBack := max(n.hold().Since, host.RestoredAt(n.meta.State()).UnixMicro())
+	recent := map[string]telemetry.RangeDeletions{}
+	for _, d := range all {
+		if d.At > wentBack {
+			recent[d.Device] = append(recent[d.Device], d)
+		}
+	}
+	return recent, err
 }
 
 func (n *node) ledHistory(ctx context.Context, id telemetry.ShardID) (h lineage.History) {

@@ -36,7 +36,8 @@ type AuthorityRequest struct {
 
 // ReplacementRequest is the body of POST /api/v1/authority/replacement.
 type ReplacementRequest struct {
-	Step string `json:"step" enum:"begin,switch,finish" doc:"begin: add the new CA so that clients can trust it; switch: issue from it and renew node certificates; finish: remove the old CA"`
+	Step  string `json:"step" enum:"begin,switch,finish" doc:"begin: add the new CA so that clients can trust it; switch: issue from it and renew node certificates; finish: remove the old CA"`
+	Force bool   `json:"force,omitempty" doc:"switch although gateways have missed the new CA"`
 	AuthorityRequest
 }
 

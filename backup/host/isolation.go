@@ -17,7 +17,7 @@ const IsolationNotice = "this cluster is an isolated copy: it refuses devices, s
 	"runs no jobs, rollouts or connectors, and only reads the bucket; for production, restore onto empty nodes without --isolated"
 
 // ErrIsolated refuses a request that would act outside an isolated copy.
-var ErrIsolated = conflict("this cluster is an isolated copy, restored with --isolated")
+var ErrIsolated = conflict("this cluster is an isolated copy, restored with --isolated or started with cluster.isolated")
 
 // Isolated reports whether a cluster was restored for a rehearsal.
 func Isolated(st *meta.State) bool { return st.Settings[kind].Texts[isolatedDocument] != "" }

@@ -39,7 +39,7 @@ func (s *Service) Describe(ctx context.Context, known uint64) (d transfer.Descri
 	if st := s.Meta.State(); !st.Initialized() || Pending(st) {
 		return d, conflict("no cluster to back up: this node has not joined one yet, or a restore is in progress")
 	}
-	if Isolated(s.Meta.State()) {
+	if s.IsolatedNode || Isolated(s.Meta.State()) {
 		return d, fmt.Errorf("a backup would supersede those of the original: %w", ErrIsolated)
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncMax)

@@ -42,6 +42,8 @@ type Deps struct {
 
 	// Closed has the settings that a restore must have, because the node is configured to begin closed. It may be nil.
 	Closed map[string]meta.Documents
+	// IsolatedNode says that the node is configured as part of an isolated copy.
+	IsolatedNode bool
 	// Now is the clock that stamps the log, in microseconds. nil is the system's.
 	Now func() int64
 

@@ -35,12 +35,15 @@ type Record struct {
 
 // Kind describes the document.
 func Kind() settings.Kind {
-	return settings.Kind{Name: Name, Max: 1, BytesMax: 1 << 10, Check: func(texts map[string]string, name string) error {
-		if err := json.Unmarshal([]byte(texts[name]), new(Record)); err != nil {
-			return fmt.Errorf("decode the hold: %w", err)
-		}
-		return nil
-	}}
+	validate := func(texts map[string]string) error { return check(texts, Name) } // readers take the document from the state
+	return settings.Kind{Name: Name, Max: 1, BytesMax: 1 << 10, Check: check, Use: validate}
+}
+
+func check(texts map[string]string, name string) error {
+	if err := json.Unmarshal([]byte(texts[name]), new(Record)); err != nil && texts[name] != "" {
+		return fmt.Errorf("decode the hold: %w", err)
+	}
+	return nil
 }
 
 // Parse decodes a document that Kind has accepted, or "".

@@ -4,13 +4,11 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/tombstones"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -119,11 +117,6 @@ func (c ranges) delete(at device.At, d *telemetry.RangeDeletion, previous *store
 		b = wire.AppendUint(b, uint64(id))
 	}
 	return b, nil
-}
-
-// Query implements device.Component.
-func (ranges) Query(sync.Locker, []byte) ([]byte, error) {
-	return nil, format.Unknown("range deletion query")
 }
 
 // Due implements device.Component.

@@ -195,6 +195,10 @@ func (s *State) runActions(at device.At) {
 		if a == nil || s.withholds(dev, q) { // an edit may have removed the action
 			continue
 		}
+		if s.misreads(at, dev, q) {
+			s.failed(at, dev, q, errUnconverted)
+			continue
+		}
 		if a.Command != "" {
 			s.count(at, dev, q, s.deps.Commands.Create(at, a.command(at, s.id(dev), q), s.id(dev), a.Timeout))
 		}

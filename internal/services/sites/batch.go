@@ -73,6 +73,9 @@ func (s *Service) serveBatch(ctx context.Context, c *Conn, r *broker.Request) er
 		s.logger.Warn("cannot decode a batch from an edge site", "device", c.site, "err", err)
 		c.broken = &broker.Refusal{Code: codeMalformed, Reason: err.Error()}
 	}
+	if c.broken == nil {
+		c.broken = s.omitDeleted(ctx, b)
+	}
 	if c.broken != nil || len(b.messages) == 0 {
 		b.release()
 		return c.broken

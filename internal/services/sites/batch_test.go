@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/policy"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -197,6 +199,32 @@ func TestRefillIsStoredButNotPublished(t *testing.T) {
 		}
 		if got := len(b.forSubscribers()); got != want || len(b.messages) != 1 {
 			t.Errorf("refill %v: %d stored and %d published, want 1 and %d", refill, len(b.messages), got, want)
+		}
+	}
+}
+
+func TestOnlyARefillOmitsDeletedReadings(t *testing.T) {
+	for refill, want := range map[bool]string{false: "[[t] [t h]]", true: "[[h]]"} {
+		var e edgeproto.Encoder
+		e.Add(&edgeproto.Message{Message: withSensors("t"), Refill: refill})
+		e.Add(&edgeproto.Message{Message: withSensors("t", "h"), Refill: refill})
+		c := testConn(t, nil)
+		c.service.deps.Level = func() uint32 { return feature.Latest }
+		c.service.deps.RangeDeletions = func(context.Context, []string) (map[string]telemetry.RangeDeletions, error) {
+			return map[string]telemetry.RangeDeletions{"p1-a": {{Device: "p1-a", Sensor: "t", To: testNow, Received: testNow - 1}}}, nil
+		}
+		b := newBatch(c, testNow)
+		if err := errors.Join(new(edgeproto.Decoder).Decode(e.Finish(nil), b.add), c.service.omitDeleted(t.Context(), b)); err != nil {
+			t.Fatal(err)
+		}
+		sensors := make([][]string, len(b.messages))
+		for i := range b.messages {
+			for _, r := range b.messages[i].Readings {
+				sensors[i] = append(sensors[i], r.Sensor)
+			}
+		}
+		if got := fmt.Sprint(sensors); got != want {
+			t.Errorf("refill %v: the messages have %s, want %s", refill, got, want)
 		}
 	}
 }

@@ -28,6 +28,8 @@ type record struct {
 	Instances []string         `json:"instances"`
 	Alerts    map[string]alert `json:"alerts,omitempty"` // by cause
 
+	Trust string `json:"trust,omitempty"` // the digest of the CAs that the agent was last sent during a rotation
+
 	Checkpoints []checkpoint `json:"checkpoints,omitempty"` // oldest first
 
 	version uint64 // of the shadow

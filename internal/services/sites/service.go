@@ -63,6 +63,8 @@ type Deps struct {
 	InForce      func(ctx context.Context, kind string) error
 	Account      func(ctx context.Context, id string) (credentials.Account, error)
 	DeleteDevice func(ctx context.Context, id string, data bool) error
+	// RangeDeletions returns those of some devices since the latest restore or detected rollback, by device. It may be nil.
+	RangeDeletions func(ctx context.Context, ids []string) (map[string]telemetry.RangeDeletions, error)
 	// Ingest stores a publish. It calls forSubscribers before it returns, if at all.
 	Ingest func(p *telemetry.Publish, forSubscribers func() []*session.Message, done func(telemetry.Result))
 	// Alert records an alert about one of the site's devices. Its errors are those of a Handler.

@@ -121,7 +121,8 @@ func (c *authorityCreateCmd) Run(ctx context.Context) error {
 
 type authorityReplaceCmd struct {
 	connect.APIFlags
-	Step string `arg:"" enum:"begin,switch,finish" help:"begin, switch or finish."`
+	Step  string `arg:"" enum:"begin,switch,finish" help:"begin, switch or finish."`
+	Force bool   `help:"Switch although gateways have missed the new CA. They must enroll again."`
 	ownAuthority
 }
 
@@ -143,7 +144,7 @@ func (c *authorityReplaceCmd) Run(ctx context.Context) error {
 		return err
 	}
 	return c.With(func(cl *client.Client) error {
-		a, err := cl.ReplaceAuthority(ctx, api.ReplacementRequest{Step: c.Step, AuthorityRequest: own})
+		a, err := cl.ReplaceAuthority(ctx, api.ReplacementRequest{Step: c.Step, Force: c.Force, AuthorityRequest: own})
 		if err != nil {
 			return err
 		}

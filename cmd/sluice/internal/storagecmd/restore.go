@@ -93,6 +93,7 @@ func (c *archiveRestoreCmd) Run(ctx context.Context) error {
 			return err
 		}
 	}
+	c.warnOfDeletions(ctx)
 	return r.summarize()
 }
 

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// gatewaysNamed bounds the IDs in a refusal.
+const gatewaysNamed = 20
+
+// SiteTrust is an optional extension of Sites.
+type SiteTrust interface {
+	// Untrusting returns the gateways that have not been sent the new CA of a rotation.
+	Untrusting(context.Context) ([]string, error)
+}
+
+// checkGateways refuses to switch the CA while that would lock gateways out.
+func (s *Server) checkGateways(ctx context.Context, req *ReplacementRequest) error {
+	sites, ok := s.backend.Sites.(SiteTrust)
+	if !ok || req.Step != "switch" || req.Force {
+		return nil
+	}
+	away, err := sites.Untrusting(ctx)
+	if err != nil {
+		return fmt.Errorf("check the gateways, which --force omits: %w", err)
+	}
+	if len(away) == 0 {
+		return nil
+	}
+	return fmt.Errorf("gateways that have been offline since begin, and would have to enroll again: %d (%s): wait for them, or add --force: %w",
+		len(away), strings.Join(away[:min(len(away), gatewaysNamed)], ", "), ErrConflict)
+}
