@@ -60,6 +60,8 @@ type Restored struct {
 	Before   bool     `json:"before,omitempty"` // it was restored already
 	Compared int      `json:"compared"`         // shards whose state had the digest of the old leader's; not those of earlier attempts
 	Notes    []string `json:"notes,omitempty"`
+	// Undone describes the later changes that the restore loses.
+	Undone []string `json:"undone,omitempty"`
 }
 
 // restore is one attempt.
@@ -110,7 +112,7 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 			return out, err
 		}
 		if !opt.Isolated {
-			out.Notes = append(out.Notes, r.undone(ctx, m)...)
+			out.Undone = r.undone(ctx, m)
 		}
 		if opt.DryRun {
 			return out, nil
@@ -122,7 +124,7 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 			out.Notes = append(out.Notes, fmt.Sprintf("open commands that were ended because they may have been executed or canceled since: %d; see `sluice command list --status timed_out`", n))
 		}
 		if q.Hold && x.hold == 0 {
-			out.Notes = append(out.Notes, "these nodes cannot withhold the jobs and messages of the backup: check `sluice job list` before devices reconnect")
+			out.Undone = append(out.Undone, "canceled jobs may run again, because these nodes cannot withhold them: check `sluice job list` before devices reconnect")
 		}
 		out.Compared = int(x.compared.Load())
 		out.Notes = append(out.Notes, slices.DeleteFunc(x.misplaced, func(note string) bool { return note == "" })...)

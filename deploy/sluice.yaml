@@ -19,6 +19,7 @@ cluster:                           # Discovery and authentication between nodes
   other_secret: ""                 # Second accepted secret, for rotation; empty: none
   credentials: ""                  # Directory created by sluice cert init, relative to this file; empty: credentials under node.data, if present
   init_closed: true                # Create the cluster closed, so that every listener requires credentials
+  isolated: false                  # Run as part of an isolated copy
   certificate_life: 2160h          # Lifetime of node certificates issued by the cluster CA
   tls:                             # mTLS between nodes; enable it on all nodes or none
     cert: ""                       # PEM certificate file, with the node ID as a DNS name; empty: from cluster.credentials, or off

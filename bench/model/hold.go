@@ -25,7 +25,7 @@ func (r *run) checkRestoredHold(ctx context.Context, cl *client.Client) error {
 		if err != nil {
 			return err
 		}
-		if job.Status == jobCanceled || held.Active && job.CreatedAt > held.Since {
+		if job.Status == jobCanceled || held.Active && job.CreatedAt.UnixMicro() > int64(held.Since) {
 			continue
 		}
 		if !slices.ContainsFunc(held.Items, func(item v1.HeldItem) bool { return item.Kind == "job" && item.Name == job.ID }) {

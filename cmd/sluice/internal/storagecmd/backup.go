@@ -303,7 +303,7 @@ func (c *backupRestoreCmd) print(m *backup.Manifest, done *backup.Restored, took
 		fmt.Fprintf(output.Stdout, "cluster %s is ready: %d shards on %d nodes, restored in %v\n", done.Cluster, cmp.Or(uint32(c.Shards), m.Cluster.Shards), done.Nodes, took.Round(100*time.Millisecond))
 		fmt.Fprintf(output.Stdout, "  it contains all data that cluster %s had acknowledged by %s (backup %s)\n", m.Cluster.ID, backupTime(m.Time), m.ID)
 	}
-	for _, note := range done.Notes {
+	for _, note := range slices.Concat(done.Notes, done.Undone) {
 		fmt.Fprintln(output.Stdout, "  note: "+note)
 	}
 	return nil
