@@ -8,6 +8,8 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"fmt"
+
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 // KeysMax bounds the keys that a cluster trusts.
@@ -61,6 +63,9 @@ func ParsePublicKey(text []byte) (ed25519.PublicKey, error) {
 func CheckKey(texts map[string]string, name string) error {
 	if !fileForm.MatchString(name) {
 		return fmt.Errorf("invalid key name %q: use letters, digits and . _ + ~ -", name)
+	}
+	if _, err := pemfile.Single([]byte(texts[name])); err != nil {
+		return err
 	}
 	_, err := ParsePublicKey([]byte(texts[name]))
 	return err

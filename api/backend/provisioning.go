@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -187,14 +187,11 @@ func (b *Backend) claimCertificate(ctx context.Context, req *api.ClaimRequest, c
 		}
 		return nil
 	}
-	block, _ := pem.Decode([]byte(req.Certificate))
-	if block == nil || block.Type != "CERTIFICATE" {
-		return fmt.Errorf("certificate is not PEM: it must begin with -----BEGIN CERTIFICATE-----: %w", api.ErrInvalid)
+	leaf, err := pemfile.Leaf([]byte(req.Certificate))
+	if err != nil {
+		return kindError{err, api.ErrInvalid}
 	}
-	if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-		return fmt.Errorf("invalid certificate: %w: %w", err, api.ErrInvalid)
-	}
-	c.Digest = credentials.OfCertificate(block.Bytes).Digest
+	c.Digest = credentials.OfCertificate(leaf.Raw).Digest
 	return nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 // Own is an authority that the operator has.
@@ -16,6 +18,9 @@ type Own struct {
 }
 
 func (o *Own) issuer(now time.Time) (i issuer, err error) {
+	if _, err := pemfile.Blocks(o.Certificates); err != nil {
+		return i, err
+	}
 	pair, err := tls.X509KeyPair(o.Certificates, o.Key)
 	if err != nil {
 		return i, fmt.Errorf("read certificate and key: %w: provide a PEM certificate and its matching unencrypted PEM key", err)

@@ -7,9 +7,10 @@ import (
 	"crypto/elliptic"
 	"crypto/rsa"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
+
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 // RequestBytesMax is more than any certificate signing request needs.
@@ -27,7 +28,11 @@ func ParseRequest(text []byte) (*x509.CertificateRequest, error) {
 	if len(text) > RequestBytesMax {
 		return nil, fmt.Errorf("the certificate signing request is %d bytes, the limit is %d", len(text), RequestBytesMax)
 	}
-	if block, _ := pem.Decode(text); block != nil {
+	block, err := pemfile.Single(text)
+	if err != nil {
+		return nil, err
+	}
+	if block != nil {
 		if block.Type != "CERTIFICATE REQUEST" && block.Type != "NEW CERTIFICATE REQUEST" {
 			return nil, fmt.Errorf("PEM block %q is not a certificate signing request: create one with openssl req -new", block.Type)
 		}

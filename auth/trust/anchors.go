@@ -2,6 +2,7 @@ package trust
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -46,8 +47,22 @@ func (a *Anchors) Use(texts map[string]string) error {
 		next.all = append(next.all, one)
 		next.roots.AddCert(one.certificate)
 	}
+	next.inheritRevocations()
 	a.set.Store(next)
 	return errors.Join(errs...)
+}
+
+// inheritRevocations marks the authorities that another one has revoked. Devices often do not send their CA's certificate.
+func (s *set) inheritRevocations() {
+	for changed := true; changed; {
+		changed = false
+		for _, x := range s.all {
+			if x.revokedBy == "" {
+				x.revokedBy = s.revoked([]*x509.Certificate{x.certificate})
+				changed = changed || x.revokedBy != ""
+			}
+		}
+	}
 }
 
 func (a *Anchors) get() *set {
@@ -58,15 +73,18 @@ func (a *Anchors) get() *set {
 }
 
 // Revoked says which authority has revoked one of the certificates that a client has shown, "" for none.
-func (a *Anchors) Revoked(shown []*x509.Certificate) string {
-	for _, x := range a.get().all {
-		if len(x.revoked) == 0 {
+func (a *Anchors) Revoked(shown []*x509.Certificate) string { return a.get().revoked(shown) }
+
+func (s *set) revoked(shown []*x509.Certificate) string {
+	for _, x := range s.all {
+		if len(x.revoked) == 0 && x.revokedBy == "" {
 			continue
 		}
 		for _, c := range shown {
 			// Another authority may have the same name, and numbers of its own.
-			if x.revoked[string(c.SerialNumber.Bytes())] && bytes.Equal(c.RawIssuer, x.certificate.RawSubject) && c.CheckSignatureFrom(x.certificate) == nil {
-				return x.name
+			listed := x.revokedBy != "" || x.revoked[string(c.SerialNumber.Bytes())]
+			if listed && bytes.Equal(c.RawIssuer, x.certificate.RawSubject) && c.CheckSignatureFrom(x.certificate) == nil {
+				return cmp.Or(x.revokedBy, x.name)
 			}
 		}
 	}
@@ -88,13 +106,24 @@ func number(issuer, serial []byte) uint64 {
 	h := xxhash.New()
 	_, _ = h.Write(issuer)
 	_, _ = h.Write(serial)
-	return max(h.Sum64(), 1)
+	return issuerNumber(issuer) | h.Sum64()>>issuerBits | 1
 }
 
-// Withdrawn are the numbers of all that revocation lists have.
+// issuerBits of a number depend only on the issuer. The other 40 make a false match, which costs a reconnect, rare.
+const issuerBits = 24
+
+func issuerNumber(issuer []byte) uint64 { return IssuerOf(xxhash.Sum64(issuer)) }
+
+// IssuerOf returns the number that stands for all certificates with the issuer of a [Anchors.Number].
+func IssuerOf(number uint64) uint64 { return number &^ (1<<(64-issuerBits) - 1) }
+
+// Withdrawn are the numbers of all that revocation lists have, and the [IssuerOf] each revoked authority.
 func (a *Anchors) Withdrawn() map[uint64]bool {
 	out := map[uint64]bool{}
 	for _, x := range a.get().all {
+		if x.revokedBy != "" {
+			out[issuerNumber(x.certificate.RawSubject)] = true
+		}
 		for serial := range x.revoked {
 			out[number(x.certificate.RawSubject, []byte(serial))] = true
 		}

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 // Kind is the name of the documents among the settings of the cluster.
@@ -29,6 +31,8 @@ type List struct {
 	Updated time.Time `json:"updated"`
 	Next    time.Time `json:"next,omitzero" doc:"time at which the next revocation list is due"`
 	Serials []byte    `json:"serials"` // of certificates, each behind its length
+	// Partition is the issuing distribution point of a list that may cover only some of the CA's certificates.
+	Partition []byte `json:"partition,omitempty"`
 }
 
 // anchor is an authority in force.
@@ -38,11 +42,15 @@ type anchor struct {
 	certificate *x509.Certificate
 	rule        rule
 	revoked     map[string]bool // by the bytes of the serial number
+	revokedBy   string          // the authority that has revoked this one, if any
 }
 
 // Check says what is wrong with the document of a name.
 func Check(texts map[string]string, name string) error {
 	a, err := read(name, texts[name])
+	if err == nil {
+		_, err = pemfile.Blocks([]byte(a.Certificate))
+	}
 	for other, text := range texts {
 		if b, _ := read(other, text); err == nil && other != name && b.certificate != nil && b.certificate.Equal(a.certificate) {
 			err = fmt.Errorf("this certificate is already registered as %s: a CA can have only one rule", other)
@@ -102,63 +110,6 @@ func parseCertificate(text []byte) (*x509.Certificate, error) {
 	return c, nil
 }
 
-var errSeveralLists = errors.New("the file has more than one revocation list (CRL): upload each one separately, for the CA that signed it")
-
-// parseRevocationList refuses further lists, whose certificates would otherwise stay valid.
-func parseRevocationList(data []byte) (*x509.RevocationList, error) {
-	if bytes.Count(data, []byte("-----BEGIN X509 CRL")) > 1 {
-		return nil, errSeveralLists
-	}
-	if block, _ := pem.Decode(data); block != nil {
-		data = block.Bytes
-	}
-	list, err := x509.ParseRevocationList(data)
-	if err != nil {
-		return nil, fmt.Errorf("invalid revocation list (CRL): %w", err)
-	}
-	if _, err := x509.ParseRevocationList(data[len(list.Raw):]); err == nil {
-		return nil, errSeveralLists
-	}
-	return list, nil
-}
-
-// serialBytesMax is what RFC 5280 allows.
-const serialBytesMax = 20
-
-// Revoke puts a revocation list, in PEM or DER, into the document of its authority in place of the one before.
-func Revoke(text string, crl []byte) (string, int, error) {
-	a, err := read("", text)
-	if err != nil {
-		return "", 0, err
-	}
-	list, err := parseRevocationList(crl)
-	if err != nil {
-		return "", 0, err
-	}
-	if err := list.CheckSignatureFrom(a.certificate); err != nil {
-		return "", 0, fmt.Errorf("the revocation list was issued by %q, not by this CA (%q): register the CA that signed it: %w", list.Issuer, a.certificate.Subject, err)
-	}
-	for _, x := range list.Extensions {
-		if x.Id.String() == "2.5.29.27" {
-			return "", 0, errors.New("a delta CRL is not supported: provide the full list")
-		}
-	}
-	if a.Revoked != nil && list.ThisUpdate.Before(a.Revoked.Updated) {
-		return "", 0, fmt.Errorf("the revocation list is dated %s, but the current one is newer (%s)", list.ThisUpdate.Format(time.DateTime), a.Revoked.Updated.Format(time.DateTime))
-	}
-	out := List{Updated: list.ThisUpdate, Next: list.NextUpdate, Serials: []byte{}}
-	for _, x := range list.RevokedCertificateEntries {
-		serial := x.SerialNumber.Bytes()
-		if len(serial) > serialBytesMax {
-			return "", 0, fmt.Errorf("serial number %x is longer than %d bytes", serial, serialBytesMax)
-		}
-		out.Serials = append(append(out.Serials, byte(len(serial))), serial...)
-	}
-	a.Revoked = &out
-	b, err := json.Marshal(a.Authority)
-	return string(b), len(list.RevokedCertificateEntries), err
-}
-
 // Parameters are what a provisioning template may use of a certificate, by their names at AWS.
 func Parameters(c *x509.Certificate) map[string]string {
 	out := map[string]string{}
@@ -202,14 +153,9 @@ func Describe(text string) (i Info) {
 
 // ParseChain reads the certificate of a device in PEM, and those that it shows with it.
 func ParseChain(text []byte) (out []*x509.Certificate, err error) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			c, err := x509.ParseCertificate(block.Bytes)
-			if err != nil {
-				return nil, fmt.Errorf("invalid certificate: %w", err)
-			}
-			out = append(out, c)
-		}
+	out, unused := pemfile.Certificates(text)
+	if len(unused) > 0 {
+		return nil, errors.Join(unused...)
 	}
 	if len(out) == 0 {
 		return nil, errors.New("no PEM certificate found")

@@ -10,7 +10,6 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +22,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/auth/slowdown"
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 // Config says whom to ask.
@@ -61,7 +61,11 @@ func readKeys(path string) (out []*rsa.PublicKey, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("public_key: %w", err)
 	}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	blocks, err := pemfile.Blocks(text)
+	if err != nil {
+		return nil, fmt.Errorf("public_key: %s: %w", path, err)
+	}
+	for _, block := range blocks {
 		key, err := x509.ParsePKIXPublicKey(block.Bytes)
 		if rsaKey, ok := key.(*rsa.PublicKey); ok {
 			out = append(out, rsaKey)

@@ -9,12 +9,13 @@ import (
 	"crypto/x509"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"strings"
 
 	"golang.org/x/crypto/argon2"
+
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 func (d Digest) String() string { return hex.EncodeToString(d[:]) }
@@ -90,7 +91,10 @@ const keyBytesMax = 1100
 
 // OfPublicKey makes a credential of a public key in PEM, whose owner signs tokens with ES256 or RS256.
 func OfPublicKey(text []byte) (c Credential, err error) {
-	block, _ := pem.Decode(text)
+	block, err := pemfile.Single(text)
+	if err != nil {
+		return c, err
+	}
 	if block == nil {
 		return c, errors.New("the public key is not PEM: it must begin with -----BEGIN PUBLIC KEY-----")
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/apitype"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/origin"
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -213,6 +214,9 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 		}
 		if r, err = newReceiver(name, req); err != nil {
 			return "", invalid(err)
+		}
+		if _, unused := pemfile.Certificates([]byte(r.CA)); len(unused) > 0 {
+			return "", invalid(fmt.Errorf("ca: %w", errors.Join(unused...)))
 		}
 		return r.seal(s.deps.Keys)
 	})

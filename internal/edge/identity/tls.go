@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/lib/bom"
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 // TLS returns the configuration for a connection to host. If now is not confirmed, it is only a lower bound, and
@@ -46,7 +46,11 @@ func ParseCA(data []byte) (ca string, err error) {
 	if _, err := x509.ParseCertificate(data); err == nil {
 		return encodePEM("CERTIFICATE", data), nil
 	}
-	for block, rest := pem.Decode(bom.UTF8(data)); block != nil; block, rest = pem.Decode(rest) {
+	blocks, err := pemfile.Blocks(data)
+	if err != nil {
+		return "", err
+	}
+	for _, block := range blocks {
 		if _, err := x509.ParseCertificate(block.Bytes); err == nil {
 			ca += encodePEM("CERTIFICATE", block.Bytes)
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 // ClientAuth is what an endpoint asks of its clients.
@@ -75,17 +76,18 @@ func (f Files) open(logger *slog.Logger) (*reloader, error) {
 	if r.stamp, err = r.stat(); err != nil {
 		return nil, err
 	}
-	if r.config, err = f.load(); err != nil {
+	if r.config, err = f.load(logger); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-func (f Files) load() (*tls.Config, error) {
+func (f Files) load(logger *slog.Logger) (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
 		return nil, fmt.Errorf("load certificate %s with key %s: %w", f.Cert, f.Key, err)
 	}
+	warnOfUnusedBlocks(logger, f.Cert)
 	// One ticket key per loaded configuration: a session does not outlive the
 	// authorities that admitted it.
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, Time: clock.Now}
@@ -102,10 +104,19 @@ func (f Files) load() (*tls.Config, error) {
 	default:
 		return nil, fmt.Errorf("client authentication %q: use %s, %s or %s", f.ClientAuth, ClientAuthNone, ClientAuthOptional, ClientAuthRequired)
 	}
-	if cfg.ClientCAs, err = authorities(f.ClientCA); err != nil {
+	if cfg.ClientCAs, err = authorities(logger, f.ClientCA); err != nil {
 		return nil, err
 	}
 	return cfg, nil
+}
+
+// warnOfUnusedBlocks names the blocks that tls.LoadX509KeyPair has skipped, such as a damaged intermediate certificate.
+func warnOfUnusedBlocks(logger *slog.Logger, path string) {
+	text, _ := os.ReadFile(path) // it has just been loaded
+	_, unused := pemfile.Certificates(text)
+	for _, err := range unused {
+		logger.Warn("a part of a certificate file is not used", "file", path, "err", err)
+	}
 }
 
 // withRSAKeyExchange are the usual suites of TLS 1.2 and those with AES that have no other key exchange.
@@ -119,13 +130,17 @@ func withRSAKeyExchange() (ids []uint16) {
 	return ids
 }
 
-func authorities(path string) (*x509.CertPool, error) {
+// authorities only warns of unusable blocks, because the bundles of operating systems have some.
+func authorities(logger *slog.Logger, path string) (*x509.CertPool, error) {
 	pem, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("load CA certificates: %w", err)
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
+	pool, unused := pemfile.Pool(pem)
+	for _, err := range unused {
+		logger.Warn("a part of a CA file is not used", "file", path, "err", err)
+	}
+	if pool == nil {
 		return nil, fmt.Errorf("load CA certificates: %s contains no PEM certificate", path)
 	}
 	return pool, nil
@@ -136,7 +151,7 @@ func authorities(path string) (*x509.CertPool, error) {
 func Client(ca, cert, key string) (cfg *tls.Config, err error) {
 	cfg = &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca != "" {
-		if cfg.RootCAs, err = authorities(ca); err != nil {
+		if cfg.RootCAs, err = authorities(slog.Default(), ca); err != nil {
 			return nil, err
 		}
 	}
@@ -199,7 +214,7 @@ func (r *reloader) current(now time.Time) *tls.Config {
 	}
 	var fresh *tls.Config
 	if err == nil {
-		fresh, err = r.files.load()
+		fresh, err = r.files.load(r.logger)
 	}
 	if err != nil {
 		r.logger.Error("changed TLS files are invalid, keeping the previous ones", "err", err)

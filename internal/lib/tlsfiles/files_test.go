@@ -18,7 +18,7 @@ func TestRenewedCertificateIsServedWithoutARestart(t *testing.T) {
 	if r.stamp, err = r.stat(); err != nil {
 		t.Fatal(err)
 	}
-	if r.config, err = r.files.load(); err != nil {
+	if r.config, err = r.files.load(r.logger); err != nil {
 		t.Fatal(err)
 	}
 	now := time.Now()

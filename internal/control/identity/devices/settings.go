@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
@@ -41,7 +42,9 @@ func expelAll(b *broker.Broker, whom func(broker.Identity) bool) {
 func (l *Login) UseAuthorities(texts map[string]string, b *broker.Broker) error {
 	err := l.Authorities.Use(texts)
 	if gone := l.Authorities.Withdrawn(); len(gone) > 0 && b != nil {
-		expelAll(b, func(id broker.Identity) bool { return id.Terms != nil && gone[id.Terms.Number] })
+		expelAll(b, func(id broker.Identity) bool {
+			return id.Terms != nil && id.Terms.Number != 0 && (gone[id.Terms.Number] || gone[trust.IssuerOf(id.Terms.Number)])
+		})
 	}
 	return err
 }
