@@ -74,6 +74,10 @@ if ! command -v nats-server >/dev/null && can_install nats-server apt; then
 	deploy/tools.sh nats-server >/dev/null
 fi
 
+if can_install sshd apt; then
+	deploy/tools.sh sshd >/dev/null
+fi
+
 if can_install "the npm packages" nodejs; then
 	deploy/test/npm-install.sh store/postgres/testdata/tsdb store/parquet/testdata/duckdb e2e/testdata/{clients,aws,console} internal/edge/opcua/testdata/server
 fi

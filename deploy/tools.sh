@@ -160,6 +160,12 @@ for tool in "$@"; do
 		libraries_of haproxy mosquitto
 		path+=("$dir/usr/sbin")
 		;;
+	sshd)
+		from_debian openssh-client
+		once sshd unpack_debian openssh-server
+		libraries_of openssh-server
+		path+=("$dir/usr/sbin")
+		;;
 	qemu) from_debian qemu-user-static ;;
 	release-check) from_debian curl jq mosquitto-clients postgresql ;;
 	jq) from_debian jq ;;

@@ -1,17 +1,15 @@
 package clustercmd
 
 import (
-	"archive/tar"
-	"bytes"
+	"cmp"
 	"context"
-	_ "embed" // for install.sh
-	"errors"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/goccy/go-yaml"
@@ -24,9 +22,6 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
-//go:embed install.sh
-var installScript string
-
 type clusterInstallCmd struct {
 	Dir     string        `arg:"" type:"existingdir" help:"Directory created by sluice cert init."`
 	User    string        `help:"SSH user, who must be root or able to use sudo without a password; default: from your SSH configuration."`
@@ -38,7 +33,8 @@ type clusterInstallCmd struct {
 func (clusterInstallCmd) Help() string {
 	return `Each machine needs the sluice package. The command copies each node's directory to /etc/sluice, starts the service and
 initialises the cluster. It writes the address of the endpoint or of all nodes, the CA and a new admin token to DIR/env.
-It is safe to repeat, and refuses a machine that has the data of another node.`
+After a failure, correct the files in DIR and repeat it: a node that does not serve gets them, and is restarted. The command
+keeps files that were edited on a machine, and refuses a machine that has the data of another node.`
 }
 
 // machine has the keys of a node's configuration that the installation needs.
@@ -82,34 +78,52 @@ func (c *clusterInstallCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	first := connect.APIFlags{
-		API:       "https://" + machines[0].HTTP.Advertise,
-		CA:        filepath.Join(c.Dir, "ca.pem"),
-		TokenFile: filepath.Join(c.Dir, ".bootstrap.token"),
+	tokens, err := os.MkdirTemp("", "sluice-install-")
+	if err != nil {
+		return err
 	}
-	defer os.Remove(first.TokenFile)
-	for i, m := range machines {
-		secret, err := c.start(ctx, m)
-		if err == nil && i == 0 {
-			err = os.WriteFile(first.TokenFile, secret, 0o600)
+	defer os.RemoveAll(tokens)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var nodes []*remoteNode
+	for _, m := range machines {
+		n := newRemoteNode(m, c.User, c.Dir, tokens)
+		if err := n.start(ctx); err != nil {
+			return cmp.Or(context.Cause(ctx), n.failure(err))
 		}
-		if err != nil {
-			return fmt.Errorf("install %s on %s: %w", m.dir, m.host, err)
+		watching.Go(func() { stop(n.watch(ctx)) })
+		if err := n.api.Await(ctx, c.Timeout, authenticate); err != nil {
+			return cmp.Or(context.Cause(ctx), n.failure(err))
 		}
 		fmt.Fprintf(output.Stdout, "%s runs on %s\n", filepath.Base(m.dir), m.host)
+		nodes = append(nodes, n)
 	}
-	create := clusterInitCmd{APIFlags: first, Shards: c.Shards, WaitFor: len(machines), Timeout: c.Timeout}
-	if err := create.Run(ctx); err != nil {
-		return err
+	if err := c.form(ctx, nodes); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
 	}
-	if err := first.Await(ctx, c.Timeout, func(ctx context.Context, cl *client.Client) error { return cl.Ready(ctx) }); err != nil {
-		return err
-	}
-	public := first
+	public := nodes[0].api
 	if public.API, err = apiAddresses(machines); err != nil {
 		return err
 	}
-	return first.With(func(cl *client.Client) error { return c.writeEnv(ctx, cl, public) })
+	return nodes[0].api.With(func(cl *client.Client) error { return c.writeEnv(ctx, cl, public) })
+}
+
+// form creates the cluster, and waits until every node is ready.
+func (c *clusterInstallCmd) form(ctx context.Context, nodes []*remoteNode) error {
+	// A node that already serves knows whether a cluster exists.
+	asked := nodes[max(0, slices.IndexFunc(nodes, func(n *remoteNode) bool { return n.served }))]
+	create := clusterInitCmd{APIFlags: asked.api, Shards: c.Shards, WaitFor: len(nodes), Timeout: c.Timeout}
+	if err := create.Run(ctx); err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if err := n.api.Await(ctx, c.Timeout, func(ctx context.Context, cl *client.Client) error { return cl.Ready(ctx) }); err != nil {
+			return n.failure(err)
+		}
+	}
+	return nil
 }
 
 // apiAddresses returns the URL of the endpoint, or those of all nodes if there is none.
@@ -127,26 +141,6 @@ func apiAddresses(machines []machine) (string, error) {
 		urls = append(urls, "https://"+m.HTTP.Advertise)
 	}
 	return strings.Join(urls, ","), nil
-}
-
-// start returns the admin.token of the running node.
-func (c *clusterInstallCmd) start(ctx context.Context, m machine) ([]byte, error) {
-	var files bytes.Buffer
-	archive := tar.NewWriter(&files)
-	if err := errors.Join(archive.AddFS(os.DirFS(m.dir)), archive.Close()); err != nil {
-		return nil, err
-	}
-	destination := m.host
-	if c.User != "" {
-		destination = c.User + "@" + m.host
-	}
-	command := `$([ "$(id -u)" = 0 ] || echo sudo -n) sh -c ` + quoteForShell(installScript) + " install " + quoteForShell(m.Node.Data)
-	ssh := exec.CommandContext(ctx, "ssh", "--", destination, command)
-	ssh.Stdin = &files
-	ssh.Stderr = output.Stderr
-	out, err := ssh.Output()
-	out = bytes.TrimSpace(out)
-	return out[bytes.LastIndexByte(out, '\n')+1:], err // a shell profile may print lines of its own
 }
 
 func (c *clusterInstallCmd) writeEnv(ctx context.Context, cl *client.Client, flags connect.APIFlags) error {
