@@ -185,8 +185,22 @@ func (im *awsImport) noteUnlisted(d *inventory.Device, known *api.DeviceCredenti
 	}
 }
 
+// noteUnlistedThings is noteUnlisted for the devices that the lists no longer have at all.
+func (im *awsImport) noteUnlistedThings() {
+	unlisted := maps.Clone(im.accounts)
+	for i := range im.plan.Devices {
+		delete(unlisted, im.plan.Devices[i].Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(unlisted)) {
+		if unlisted[name].State == "enabled" {
+			im.noteUnlisted(&inventory.Device{Name: name}, unlisted[name])
+		}
+	}
+}
+
 // compare finds the credentials that the cluster has not got, and takes away those that may not log in any more.
 func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []api.Registration, err error) {
+	im.noteUnlistedThings()
 	for i := range im.plan.Devices {
 		d := &im.plan.Devices[i]
 		known := im.accounts[d.Name]
