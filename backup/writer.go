@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -269,6 +270,9 @@ func (w *Writer) copyContents(ctx context.Context, cluster Source, d *transfer.D
 		now.Firmware[sum] = blob
 	}
 	w.sealed = d.Settings[authority.Kind][authority.Kind] != "" || token.HasAccessKeys(d.Settings[token.Kind]) || len(d.Settings[alertlog.ReceiversSettings]) > 0
+	for _, texts := range d.Settings {
+		w.sealed = w.sealed || slices.ContainsFunc(slices.Collect(maps.Values(texts)), secretbox.IsWhole)
+	}
 	var err error
 	if !reflect.DeepEqual(now.Settings, before.Settings) || !maps.Equal(now.Firmware, before.Firmware) {
 		m.Contents, err = w.repo.putDocument(ctx, now)

@@ -341,6 +341,7 @@ func (s *Service) adapt(q *transfer.Finish) (notes []string, err error) {
 			notes = append(notes, fmt.Sprintf("receiver %s is unusable: %v; create it again with `sluice notify set`", name, failed))
 		}
 	}
+	notes = append(notes, resealWhole(secretbox.Keyring(keyring), q.Settings)...)
 	if texts := q.Settings[retention.Kind]; texts[retention.Kind] != "" {
 		texts[retention.Paused] = retention.AfterRestore
 		notes = append(notes, retention.PauseNotice(retention.AfterRestore))

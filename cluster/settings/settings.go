@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 )
 
 // Checkpoints is the kind that records how far sources have read. A backup must not have newer checkpoints than shards.
@@ -27,6 +29,9 @@ type Kind struct {
 	Use func(texts map[string]string) error
 	// Renamable says that the documents are JSON objects whose ID Change preserves; see package origin.
 	Renamable bool
+	// HasSecrets, unless nil, selects the documents that are stored encrypted with Keys. Read such a kind only through Settings.
+	HasSecrets func(text string) bool
+	Keys       secretbox.Keyring
 }
 
 // Group is the meta group as this node sees it.
@@ -77,7 +82,7 @@ func (s *Settings) Texts(ctx context.Context, kind string) map[string]string {
 		return t.read(kind)
 	}
 	s.sync(ctx)
-	return s.group.State().Settings[kind].Texts
+	return s.documents(s.group.State(), kind).Texts
 }
 
 // Version counts the changes of a kind that were acknowledged before.
@@ -99,11 +104,15 @@ func (s *Settings) Change(ctx context.Context, kind, name string, edit func(old 
 		return t.change(kind, name, edit)
 	}
 	for try := 0; ; try++ {
-		docs := s.group.State().Settings[kind]
-		text, err := edit(docs.Texts[name])
+		st := s.group.State()
+		docs := s.documents(st, kind)
+		text, err := edit(cmp.Or(docs.Texts[name], st.Settings[kind].Texts[name])) // one that does not decrypt can be deleted
 		text = s.identify(kind, docs.Texts, name, text)
 		if err == nil && text != "" {
 			err = s.check(kind, docs.Texts, name, text)
+		}
+		if err == nil {
+			text, err = s.stored(st, kind, text)
 		}
 		refused := err != nil
 		if !refused {
@@ -162,11 +171,11 @@ func (s *Settings) Run(ctx context.Context) {
 func (s *Settings) Follow() {
 	st := s.group.State()
 	for _, k := range s.kinds {
-		docs := st.Settings[k.Name]
-		if k.Use == nil || docs.Version == k.version.Load() {
+		if k.Use == nil || st.Settings[k.Name].Version == k.version.Load() {
 			continue
 		}
-		err := k.Use(docs.Texts)
+		docs, err := s.opened(st, k.Name)
+		err = errors.Join(err, k.Use(docs.Texts))
 		k.wrong.Store(&err)
 		k.version.Store(docs.Version)
 		if err != nil {

@@ -52,7 +52,7 @@ func Committed(ctx context.Context) context.Context {
 // Base is Texts without the changes of the context's transaction.
 func (s *Settings) Base(ctx context.Context, kind string) map[string]string {
 	if t := transactionOf(ctx); t != nil {
-		return t.base.Settings[kind].Texts
+		return t.original(kind).Texts
 	}
 	return s.Texts(ctx, kind)
 }
@@ -66,8 +66,10 @@ func (t *Transaction) read(kind string) map[string]string {
 	if texts, changed := t.texts[kind]; changed {
 		return texts
 	}
-	return t.base.Settings[kind].Texts
+	return t.original(kind).Texts
 }
+
+func (t *Transaction) original(kind string) meta.Documents { return t.settings.documents(t.base, kind) }
 
 func (t *Transaction) change(kind, name string, edit func(string) (string, error)) error {
 	text, err := edit(t.read(kind)[name])
@@ -77,7 +79,7 @@ func (t *Transaction) change(kind, name string, edit func(string) (string, error
 	text = t.settings.identify(kind, t.read(kind), name, text)
 	if t.texts[kind] == nil {
 		t.texts[kind] = map[string]string{}
-		maps.Copy(t.texts[kind], t.base.Settings[kind].Texts)
+		maps.Copy(t.texts[kind], t.original(kind).Texts)
 	}
 	if text == "" {
 		delete(t.texts[kind], name)
@@ -109,24 +111,33 @@ func (t *Transaction) Check() func() error {
 }
 
 // command has the deletions of a kind first, since they make room.
-func (t *Transaction) command() meta.Guarded {
+func (t *Transaction) command() (meta.Guarded, error) {
 	g := meta.Guarded{Expect: t.base.Decisions}
 	for _, kind := range slices.Sorted(maps.Keys(t.texts)) {
-		old, texts := t.base.Settings[kind], t.texts[kind]
+		old, texts := t.original(kind), t.texts[kind]
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(old.Texts)), func(name string) bool { return texts[name] != "" })
 		for _, name := range append(names, slices.Sorted(maps.Keys(texts))...) {
-			if texts[name] != old.Texts[name] {
-				g.Commands = append(g.Commands, meta.SetDocument{Kind: kind, Expect: old.Version, Name: name, Text: texts[name]})
-				old.Version++
+			if texts[name] == old.Texts[name] {
+				continue
 			}
+			text, err := t.settings.stored(t.base, kind, texts[name])
+			if err != nil {
+				return g, err
+			}
+			g.Commands = append(g.Commands, meta.SetDocument{Kind: kind, Expect: old.Version, Name: name, Text: text})
+			old.Version++
 		}
 	}
-	return g
+	return g, nil
 }
 
 // Validate runs the checks that Check has not handed out, and limits the size of the transaction.
 func (t *Transaction) Validate() error {
-	if entry, _ := json.Marshal(t.command()); len(entry) > entryBytesMax { // strings and numbers always encode
+	g, err := t.command()
+	if err != nil {
+		return err
+	}
+	if entry, _ := json.Marshal(g); len(entry) > entryBytesMax { // strings and numbers always encode
 		return &InvalidError{fmt.Errorf("the changes have %d bytes, the limit is %d: apply fewer at a time", len(entry), entryBytesMax)}
 	}
 	return t.Check()()
@@ -143,7 +154,11 @@ func (t *Transaction) Commit(ctx context.Context) (committed bool, err error) {
 			return false, err
 		}
 	}
-	if g := t.command(); len(g.Commands) > 0 {
+	g, err := t.command()
+	if err != nil {
+		return false, err
+	}
+	if len(g.Commands) > 0 {
 		if err := t.settings.propose(ctx, g); err != nil {
 			return false, err
 		}

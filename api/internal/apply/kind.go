@@ -13,6 +13,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/lib/redact"
 )
 
 // SingleName is the name of the only setting of a single kind.
@@ -50,6 +51,8 @@ type Kind struct {
 	v1.SettingKind
 	spec  reflect.Type
 	store Store[json.RawMessage]
+
+	secretFields redact.Fields
 }
 
 // Define describes a kind of setting.
@@ -90,6 +93,14 @@ func Define[T any](info v1.SettingKind, s Store[T]) *Kind {
 
 // Kinds are in the order in which they are applied: a kind follows those that it refers to.
 type Kinds []*Kind
+
+// WithSecretFields declares further names of secrets in all kinds.
+func (all Kinds) WithSecretFields(fields redact.Fields) Kinds {
+	for _, k := range all {
+		k.secretFields = fields
+	}
+	return all
+}
 
 func (all Kinds) find(name string) (*Kind, error) {
 	var names []string

@@ -16,7 +16,11 @@ import (
 var (
 	plainName      = regexp.MustCompile(`^[a-z0-9-]+$`)
 	notInVariables = regexp.MustCompile(`[^A-Z0-9]`)
+	// numberReference is a text that stands for a secret JSON number.
+	numberReference = regexp.MustCompile(`^\$\{env:[A-Za-z_]\w*_SECRET_\d+` + numberSuffix + `\}$`)
 )
+
+const numberSuffix = "_NUMBER"
 
 // variable names the environment variable of an exported secret. A checksum separates the names a-b, a.b and A-B.
 func variable(kind, name, field string) map[string]string {
@@ -35,16 +39,19 @@ func (k *Kind) mask(name string, spec json.RawMessage) json.RawMessage {
 // maskEmbedded replaces the secrets within texts, and returns them by variable.
 func (k *Kind) maskEmbedded(name string, spec json.RawMessage) (json.RawMessage, map[string]string) {
 	secrets := map[string]string{}
-	refer := func(secret string) string {
-		env := variable(k.Name, name, fmt.Sprint("secret_", len(secrets)+1))["env"]
-		secrets[env] = secret
-		return "${env:" + env + "}"
+	referAs := func(suffix string) func(string) string {
+		return func(secret string) string {
+			env := variable(k.Name, name, fmt.Sprint("secret_", len(secrets)+1))["env"] + suffix
+			secrets[env] = secret
+			return "${env:" + env + "}"
+		}
 	}
+	refer := referAs("")
 	value := decode(spec)
 	if text, ok := value.(string); ok && k.store.Embedded != nil {
-		value = redact.Text(text, k.store.Embedded(text), refer)
+		value = k.secretFields.Text(text, k.store.Embedded(text), refer)
 	} else {
-		value = redact.Value(value, refer)
+		value = k.secretFields.Value(value, refer, referAs(numberSuffix))
 	}
 	if len(secrets) == 0 {
 		return spec, nil
@@ -128,6 +135,20 @@ func (r *resolver) texts(spec any, before json.RawMessage, stored func() map[str
 		r.borrowed = true
 		return secret
 	}
+	spec = redact.Leaves(spec, func(leaf any) any {
+		reference, _ := leaf.(string)
+		if !strings.HasSuffix(reference, numberSuffix+"}") || !numberReference.MatchString(reference) {
+			return leaf
+		}
+		number := resolve(reference)
+		switch _, valid := decode([]byte(number)).(json.Number); {
+		case r.blind && number == reference:
+			return json.Number("0")
+		case (!valid || !json.Valid([]byte(number))) && err == nil:
+			err = Invalid("spec", "the environment variable %.200s is not a number", variableOf(reference))
+		}
+		return json.Number(strings.TrimSpace(number))
+	})
 	spec = redact.Strings(spec, "", func(_, text string) string {
 		if !strings.Contains(text, "${env:") {
 			return text

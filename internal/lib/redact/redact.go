@@ -1,9 +1,7 @@
 package redact
 
 import (
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -66,32 +64,17 @@ func Text(text string, known []string, replace func(secret string) string) strin
 
 // Strings changes the strings of a decoded JSON value in place, in a fixed order. key is the name of the enclosing member.
 func Strings(value any, key string, change func(key, text string) string) any {
-	switch v := value.(type) {
-	case string:
-		return change(key, v)
-	case []any:
-		for i := range v {
-			v[i] = Strings(v[i], key, change)
+	return Fields(nil).walk(value, key, false, func(key string, _ bool, leaf any) any {
+		if text, ok := leaf.(string); ok {
+			return change(key, text)
 		}
-	case map[string]any:
-		for _, name := range slices.Sorted(maps.Keys(v)) {
-			v[name] = Strings(v[name], name, change)
-		}
-	}
-	return value
+		return leaf
+	})
 }
 
 // Value replaces the secrets of a decoded JSON value in place.
 func Value(value any, replace func(secret string) string) any {
-	return Strings(value, "", func(key, text string) string {
-		switch {
-		case text != "" && SensitiveKey(key):
-			return replace(text)
-		case !strings.ContainsAny(text, ": "): // such as the million IDs of a group
-			return text
-		}
-		return Text(text, nil, replace)
-	})
+	return Fields(nil).Value(value, replace, replace)
 }
 
 // Reference matches ${env:NAME}, which stands for a secret within a text. Its group is the name.

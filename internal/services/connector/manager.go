@@ -68,6 +68,9 @@ func (m *Manager) Kind(d v1.ConnectorDirection) settings.Kind {
 // check also refuses two sources in one group, which would take records or the group's membership from each other.
 func check(direction v1.ConnectorDirection, texts map[string]string, name string) error {
 	d, err := parse(id{direction, name}, texts[name])
+	if err == nil {
+		err = d.checkPEM()
+	}
 	if err != nil || direction == v1.ConnectorSink {
 		return err
 	}

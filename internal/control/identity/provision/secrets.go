@@ -8,7 +8,10 @@ import (
 
 // Secrets returns the values of a template that only administrators may read: the URL of the hook, any part of which can be
 // a key, and constants below a name that denotes a secret. An unreadable template is secret as a whole.
-func Secrets(text string) []string {
+func Secrets(text string) []string { return DeclaredSecrets(text, nil) }
+
+// DeclaredSecrets is Secrets with further names that denote a secret.
+func DeclaredSecrets(text string, fields redact.Fields) []string {
 	root, err := decode(text)
 	if body, ok := root["templateBody"].(string); ok {
 		root, err = decode(body)
@@ -16,20 +19,20 @@ func Secrets(text string) []string {
 	if err != nil {
 		return []string{text}
 	}
-	return appendSecrets(nil, root, false)
+	return appendSecrets(nil, root, false, fields)
 }
 
-func appendSecrets(list []string, node any, secret bool) []string {
+func appendSecrets(list []string, node any, secret bool, fields redact.Fields) []string {
 	switch v := node.(type) {
 	case nil, bool:
 	case map[string]any:
 		for key, inner := range v {
 			inherits := secret && !isKeyword(key)
-			list = appendSecrets(list, inner, inherits || key == "Hook" || redact.SensitiveKey(key))
+			list = appendSecrets(list, inner, inherits || key == "Hook" || redact.SensitiveKey(key) || fields.Declares(key), fields)
 		}
 	case []any:
 		for _, inner := range v {
-			list = appendSecrets(list, inner, secret)
+			list = appendSecrets(list, inner, secret, fields)
 		}
 	default:
 		if secret {
