@@ -23,6 +23,7 @@ type Accounts struct {
 	devices  table // digest -> device of any shard
 	leaving  []Leaving
 	claims   map[string]claim
+	expiries expiries
 
 	ended func(at device.At, id string) // the device was deleted
 	// Left is called when a deleted device has no connection any more. It may have said something until then.
@@ -34,7 +35,9 @@ type Accounts struct {
 
 // New returns the component before the first account. ended is called when a device is deleted.
 func New(ended func(at device.At, id string)) *Accounts {
-	return &Accounts{accounts: newTable(deviceKey), devices: newTable(digestKey), claims: map[string]claim{}, ended: ended}
+	s := &Accounts{accounts: newTable(deviceKey), devices: newTable(digestKey), claims: map[string]claim{}, ended: ended}
+	s.accounts.onPut = s.expiries.note
+	return s
 }
 
 // deviceKey and digestKey find the keys in the rows.
@@ -87,6 +90,8 @@ const (
 	askJudge   = 'j'
 	askDevice  = 'd'
 	askClaims  = 'c'
+	askExpired = 'e'
+	askPlain   = 'p'
 )
 
 // Page selects accounts in the order of their devices.
@@ -148,6 +153,10 @@ func (s *Accounts) Query(lock sync.Locker, request []byte) ([]byte, error) {
 			return []byte(row[digestKeyBytes:]), nil
 		}
 		return nil, r.Err()
+	case askExpired:
+		return s.expired(lock, r)
+	case askPlain:
+		return json.Marshal(s.plainKeys(lock))
 	case askClaims:
 		lock.Lock()
 		defer lock.Unlock()

@@ -32,6 +32,8 @@ const (
 	Take  Act = 13 // counts a device that a claim brings in; this is for the shard of the claim
 
 	Enroll Act = 14 // Add for who comes with a certificate of a registered authority; nothing that was decided changes
+
+	Encrypt Act = 15 // replaces the stored form of a pre-shared key
 )
 
 // Change is one to an account.
@@ -85,7 +87,7 @@ type Result struct {
 // Request is changes as a request. They are applied in their order, each by itself.
 func Request(changes []Change) []byte {
 	level := byte(feature.Credentials)
-	if slices.ContainsFunc(changes, func(c Change) bool { return c.Credential.Method == PasswordHash }) {
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Credential.Method == PasswordHash || c.Do == Encrypt }) {
 		level = feature.Version12
 	}
 	b := wire.AppendUint(device.Request(Kind, level), uint64(len(changes)))
@@ -218,6 +220,8 @@ func (a *Account) change(at device.At, c *Change) Result {
 		a.State, a.Credentials = Deleted, nil
 	case Issue, Renew, Enroll:
 		return a.issue(at, c)
+	case Encrypt:
+		return a.encrypt(&c.Credential)
 	case Use:
 		a.use(&Proof{Shown: []Shown{c.Credential.Shown}}, at.Now)
 	default:

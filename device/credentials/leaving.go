@@ -25,7 +25,7 @@ func (s *Accounts) Leaving() []Leaving { return slices.Clone(s.leaving) }
 func (s *Accounts) follow(at device.At, a *Account, c *Change, had []Credential) {
 	key := uint64(0)
 	switch c.Do {
-	case Use:
+	case Use, Encrypt:
 		return
 	case Add, Learn, Issue, Renew, Enroll, Enable:
 		for i := range had {

@@ -3,6 +3,7 @@ package credentials
 import (
 	"crypto/sha256"
 	"fmt"
+	"sync"
 )
 
 // Limits of a pre-shared key. A shorter one could be guessed from a recorded handshake.
@@ -12,7 +13,7 @@ const (
 )
 
 // OfSharedKey returns the credential for a device's pre-shared key. Unlike other secrets, the key itself is stored,
-// because a handshake needs it.
+// because a handshake needs it. A stored key of more than SharedKeyBytesMax is encrypted.
 func OfSharedKey(device string, key []byte) Credential {
 	return Credential{Shown: Shown{SharedKey, sha256.Sum256(fmt.Appendf(nil, "sluice pre-shared key\x00%s\x00%s", device, key))}, Key: key}
 }
@@ -25,4 +26,33 @@ func (a *Account) SharedKey(name string, now int64) []byte {
 		}
 	}
 	return nil
+}
+
+// PlainKeys asks for some pre-shared keys that are not encrypted, as a JSON list of changes that need only their encrypted key.
+func PlainKeys() []byte { return []byte{askPlain} }
+
+// plainKeysMax bounds an answer to about 1 MiB.
+const plainKeysMax = 2000
+
+func (s *Accounts) plainKeys(lock sync.Locker) (changes []Change) {
+	s.each(lock, func(row string) {
+		a, _ := readAccount(row)
+		for _, c := range a.Credentials {
+			if c.Method == SharedKey && len(c.Key) <= SharedKeyBytesMax && len(changes) < plainKeysMax {
+				changes = append(changes, Change{Do: Encrypt, Device: a.Device, Credential: Credential{Shown: c.Shown, Key: c.Key}})
+			}
+		}
+	})
+	return changes
+}
+
+// encrypt replaces the stored form of a pre-shared key, and nothing else.
+func (a *Account) encrypt(with *Credential) Result {
+	for i := range a.Credentials {
+		if c := &a.Credentials[i]; c.Method == SharedKey && c.Shown == with.Shown {
+			c.Key = with.Key
+			return Result{}
+		}
+	}
+	return Result{Outcome: Missing}
 }

@@ -14,6 +14,8 @@ type table struct {
 	rows  device.Column[string]
 	seed  maphash.Seed // unlike that of any replica elsewhere; the state does not depend on it
 	slots []slot       // a power of two; at most half of them are taken
+
+	onPut func(row string) // may be nil
 }
 
 type slot struct {
@@ -53,6 +55,9 @@ func (t *table) put(row string) {
 		*at = slot{hash, t.rows.Add() + 1}
 	}
 	*t.rows.At(at.row - 1) = row
+	if t.onPut != nil {
+		t.onPut(row)
+	}
 	if 2*int(t.rows.Len()) > len(t.slots) {
 		t.grow()
 	}

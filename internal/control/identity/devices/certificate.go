@@ -32,8 +32,11 @@ func (l *Login) certificate(ctx context.Context, c *broker.Credentials, w *claim
 	if name := l.Authorities.Revoked(w.chain); name != "" {
 		return refuse("authority "+name+" has revoked the certificate", "", "issue a new certificate for the device")
 	}
-	if n := l.Authorities.Number(leaf); n != 0 {
-		w.terms = &broker.Terms{Number: n}
+	for _, shown := range w.chain { // the first certificate that a revocation list can name
+		if n := l.Authorities.Number(shown); n != 0 {
+			w.terms = &broker.Terms{Number: n}
+			break
+		}
 	}
 	w.proof.Shown = append(w.proof.Shown, credentials.OfCertificate(leaf.Raw))
 	name, trusted, err := l.named(ctx, c)
@@ -41,6 +44,9 @@ func (l *Login) certificate(ctx context.Context, c *broker.Credentials, w *claim
 		return err
 	}
 	w.device, w.proof.Vouched, w.trusted = cmp.Or(name, c.Client), name != "", trusted
+	if w.proof.Vouched {
+		w.terms = untilExpiry(w.terms, leaf)
+	}
 	return nil
 }
 
@@ -81,14 +87,22 @@ func (l *Login) verify(shown []*x509.Certificate) [][]*x509.Certificate {
 func (l *Login) unasked(ctx context.Context, c *broker.Credentials) (broker.Identity, error) {
 	overHTTP := c.Client == ""
 	if c.TLS == nil || !overHTTP && len(c.TLS.VerifiedChains) > 0 {
-		return l.cfg.Names.Authenticate(ctx, *c)
+		return l.byName(ctx, c)
 	}
 	as := *c
 	as.TLS = &tls.ConnectionState{VerifiedChains: l.verify(c.TLS.PeerCertificates)}
 	if l.cfg.Closed && !overHTTP && as.TLS.VerifiedChains == nil {
 		return broker.Identity{}, refuse("the certificate is not signed by a CA in mqtt.tls.client_ca", "", "issue a certificate from one of these CAs, or enable per-device credentials (sluice device logins learn)")
 	}
-	return l.cfg.Names.Authenticate(ctx, as)
+	return l.byName(ctx, &as)
+}
+
+func (l *Login) byName(ctx context.Context, c *broker.Credentials) (broker.Identity, error) {
+	id, err := l.cfg.Names.Authenticate(ctx, *c)
+	if err == nil && c.TLS != nil && len(c.TLS.VerifiedChains) > 0 {
+		id.Terms = untilExpiry(id.Terms, c.TLS.VerifiedChains[0][0])
+	}
+	return id, err
 }
 
 // enroll registers a device that comes with a certificate of an authority for the first time.

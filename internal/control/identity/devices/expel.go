@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sluice-iot/sluice/broker"
@@ -65,6 +66,9 @@ func (e *Expeller) end(list []credentials.Leaving) int {
 
 // Run sees to it for the shards that are led here, until ctx ends.
 func (e *Expeller) Run(ctx context.Context) {
+	var expiring sync.WaitGroup
+	defer expiring.Wait()
+	expiring.Go(func() { e.endExpired(ctx) })
 	told := map[credentials.Leaving]bool{}
 	var last time.Time
 	ticker := tick.New(expelLook)

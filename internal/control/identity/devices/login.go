@@ -81,6 +81,7 @@ type LoginConfig struct {
 	IsSite   func(id string) bool
 	Tokens   TokensConfig
 	Function FunctionConfig
+	Vault    *Vault // decrypts pre-shared keys; may be nil
 	// Provision makes a device of the certificate that a client shows, by the provisioning template of the authority that
 	// has issued it; nil: there are none.
 	Provision func(ctx context.Context, of *trust.Claim, c *broker.Credentials) (device string, err error)

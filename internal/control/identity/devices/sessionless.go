@@ -22,6 +22,10 @@ func (l *Login) SharedKey(ctx context.Context, identity string, from net.Addr) (
 			return "", nil, err
 		}
 		if key = account.SharedKey(name, clock.Now().Unix()); key != nil {
+			if key, err = l.cfg.Vault.open(ctx, key); err != nil {
+				return "", nil, l.Refuse(ctx, &broker.Credentials{Client: id, Remote: from}, "the pre-shared key was encrypted with a different cluster.secret", "",
+					"give the nodes that secret as cluster.other_secret, or register the key again")
+			}
 			return id, key, nil
 		}
 	}
