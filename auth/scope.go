@@ -8,6 +8,9 @@ import (
 type Scope struct {
 	Allow  []Permission `json:"allow,omitempty" doc:"the only permitted actions: read, ingest, feed, commands, shadows, alerts, metrics or plan"`
 	Groups []string     `json:"groups,omitempty" doc:"only the devices in these groups are accessible"`
+	Manage []string     `json:"manage,omitempty" doc:"those of the groups in which an operator may also change attributes, credentials, rules and silences"`
+
+	Consumers []string `json:"consumers,omitempty" doc:"the only consumers of the feed that are accessible; requires the action feed"`
 }
 
 // Permission is an action to which a token can be limited.
@@ -45,3 +48,6 @@ func (s *Scope) Permits(p Permission) bool {
 
 // HasGroups reports whether a scope, which may be nil, excludes some devices.
 func (s *Scope) HasGroups() bool { return s != nil && len(s.Groups) > 0 }
+
+// Manages reports whether a scope, which may be nil, has been granted the management of some groups.
+func (s *Scope) Manages() bool { return s != nil && len(s.Manage) > 0 }

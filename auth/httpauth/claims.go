@@ -3,6 +3,7 @@ package httpauth
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -60,13 +61,56 @@ func (m *ClaimMapping) groupsOf(claims jwt.Claims, role auth.Role) (groups []str
 	return slices.Compact(groups)
 }
 
-// isVerified reports false for an address that the provider marks as unverified (OpenID Connect Core, section 5.1). Its user
-// may have entered that of another person.
+// Values returns the values of the claims that give roles and groups.
+func (m *ClaimMapping) Values(claims jwt.Claims) []string {
+	values := slices.Concat(verifiedTexts(claims, m.RoleClaim), verifiedTexts(claims, cmp.Or(m.GroupsClaim, m.RoleClaim)))
+	slices.Sort(values)
+	return slices.Compact(values)
+}
+
+// Claims returns the names of the claims that give roles and groups.
+func (m *ClaimMapping) Claims() []string {
+	return slices.Compact([]string{m.RoleClaim, cmp.Or(m.GroupsClaim, m.RoleClaim)})
+}
+
+// verifiers names the claims that say whether the provider has verified an address (OpenID Connect Core, section 5.1).
+// Entra ID sends xms_edov instead.
+var verifiers = map[string][]string{"email": {"email_verified", "xms_edov"}, "phone_number": {"phone_number_verified"}}
+
+// LacksVerification reports whether the mapping depends on an address of which the claims do not say whether it is verified.
+func (m *ClaimMapping) LacksVerification(claims jwt.Claims) bool {
+	return slices.ContainsFunc(m.Claims(), func(claim string) bool {
+		names := verifiers[claim]
+		return names != nil && !slices.ContainsFunc(names, func(name string) bool { return claims[name] != nil })
+	})
+}
+
+// isVerified reports false for an address that the provider does not mark as verified, unless it says nothing. The user may have
+// entered the address of another person.
 func isVerified(claims jwt.Claims, claim string) bool {
-	if claim != "email" && claim != "phone_number" {
-		return true
+	return !slices.ContainsFunc(verifiers[claim], func(name string) bool {
+		mark := strings.ToLower(fmt.Sprint(claims[name])) // Amazon Cognito sends a string
+		return claims[name] != nil && mark != "true" && mark != "1"
+	})
+}
+
+// Explain says what the claims that give roles and groups contain, for a user who gets no access.
+func (m *ClaimMapping) Explain(claims jwt.Claims) string {
+	var parts []string
+	elsewhere, _ := claims["_claim_names"].(map[string]any)
+	for _, claim := range m.Claims() {
+		switch values := claims.Texts(claim); {
+		case !isVerified(claims, claim):
+			parts = append(parts, fmt.Sprintf("the provider has not verified the claim %q", claim))
+		case len(values) > 0:
+			parts = append(parts, fmt.Sprintf("the claim %q has the values %q", claim, values))
+		case elsewhere[claim] != nil || claim == "groups" && claims["hasgroups"] != nil:
+			parts = append(parts, fmt.Sprintf("the provider omitted the claim %q, because the user has too many groups: send only the application's groups, or use its roles", claim))
+		default:
+			parts = append(parts, fmt.Sprintf("the claim %q is missing; the provider sent %q", claim, slices.Sorted(maps.Keys(claims))))
+		}
 	}
-	return !strings.EqualFold(fmt.Sprint(claims[claim+"_verified"]), "false") // Amazon Cognito sends a string
+	return strings.Join(parts, "; ")
 }
 
 func verifiedTexts(claims jwt.Claims, claim string) []string {

@@ -42,6 +42,8 @@ type Config struct {
 	Unauthenticated func(*http.Request)
 	// Mapping, unless nil, replaces Claim and Claims.
 	Mapping *ClaimMapping
+	// Bearer, unless nil, replaces Mapping. It gets the verified claims of a JWT, and may refuse them.
+	Bearer func(jwt.Claims) (auth.Principal, error)
 	// Session, unless nil, verifies a credential that begins with SessionPrefix.
 	Session func(credential string, now time.Time) (auth.Principal, error)
 }
@@ -185,6 +187,9 @@ func (g *Guard) authenticate(r *http.Request) (auth.Principal, error) {
 	claims, err := g.issuer.Verify(r.Context(), shown, now)
 	if err != nil {
 		return auth.Principal{}, err
+	}
+	if g.cfg.Bearer != nil {
+		return g.cfg.Bearer(claims)
 	}
 	return cmp.Or(g.cfg.Mapping, &ClaimMapping{RoleClaim: g.cfg.Claim, Roles: g.cfg.Claims}).Principal(claims), nil
 }

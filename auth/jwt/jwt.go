@@ -88,21 +88,35 @@ func (c Claims) Expiry() time.Time {
 	return time.Unix(int64(seconds), 0)
 }
 
-// value is that of a claim. Dots lead into objects, unless the name itself has them.
+// value is that of a claim. Dots lead into objects, unless a name itself has them, as client IDs in Keycloak can.
 func (c Claims) value(name string) any {
-	value, ok := c[name]
-	if first, rest, more := strings.Cut(name, "."); !ok && more {
-		inner, _ := c[first].(map[string]any)
-		return Claims(inner).value(rest)
+	if value, ok := c[name]; ok {
+		return value
 	}
-	return value
+	for i := range len(name) {
+		if inner, ok := c[name[:i]].(map[string]any); ok && name[i] == '.' {
+			if value := Claims(inner).value(name[i+1:]); value != nil {
+				return value
+			}
+		}
+	}
+	return nil
 }
 
-// Texts are the values of a claim: one, a list, or words in one text, as in the claim scope.
-func (c Claims) Texts(name string) (out []string) {
+// Texts are the values of a claim: one, or a list. Only the claims scope and scp are lists of words (RFC 8693, section 4.2):
+// a group named "former admins" is not the group "admins".
+func (c Claims) Texts(name string) []string {
+	if words, ok := c.value(name).(string); ok && (name == "scope" || name == "scp") {
+		return append(strings.Fields(words), words)
+	}
+	return c.list(name)
+}
+
+// list is Texts without the splitting into words.
+func (c Claims) list(name string) (out []string) {
 	switch v := c.value(name).(type) {
 	case string:
-		return append(strings.Fields(v), v)
+		return []string{v}
 	case []any:
 		for _, one := range v {
 			if s, ok := one.(string); ok {
@@ -111,14 +125,6 @@ func (c Claims) Texts(name string) (out []string) {
 		}
 	}
 	return out
-}
-
-// list is Texts without the splitting into words.
-func (c Claims) list(name string) []string {
-	if one, ok := c.value(name).(string); ok {
-		return []string{one}
-	}
-	return c.Texts(name)
 }
 
 // Is reports whether a text has the form of a signed token.

@@ -107,7 +107,7 @@ func TestOnlyTokensOfTheIssuerForThisAudienceCount(t *testing.T) {
 	if err != nil || got.Subject() != "alice" {
 		t.Fatalf("%v, %v", got, err)
 	}
-	for name, want := range map[string]string{"roles": "admins,Site Staff", "scope": "read,write,read write", "realm_access.roles": "deep", "https://x.example/roles": "named,named", "realm_access": "", "no.such.claim": "", "exp": ""} {
+	for name, want := range map[string]string{"roles": "admins,Site Staff", "scope": "read,write,read write", "realm_access.roles": "deep", "https://x.example/roles": "named", "realm_access": "", "no.such.claim": "", "exp": ""} {
 		if texts := strings.Join(got.Texts(name), ","); texts != want {
 			t.Errorf("claim %s: %q, want %q", name, texts, want)
 		}

@@ -32,6 +32,8 @@ type keys struct {
 	client *http.Client
 	wanted chan struct{} // has one element when a token has named a key that is not known
 
+	unusedLogged int // keys that load has warned of; only the goroutine of run uses it
+
 	mu   sync.Mutex
 	set  []jose.JSONWebKey
 	err  error
@@ -106,11 +108,15 @@ func (k *keys) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 		return nil, fmt.Errorf("not a JWK set of at most %d keys: use the issuer's jwks_uri", keysMax)
 	}
 	var out []jose.JSONWebKey
-	for _, raw := range set.Keys {
+	unused := 0
+	for i, raw := range set.Keys {
 		var key jose.JSONWebKey
 		// One of a kind that is not known here is for others. A secret one would let its readers make tokens.
 		if json.Unmarshal(raw, &key) == nil && key.Valid() && key.IsPublic() {
 			out = append(out, key)
+		} else if unused++; unused > k.unusedLogged {
+			k.unusedLogged = unused
+			k.logger.Warn("a key of a JWK set is not used, because it is private, invalid or of an unknown type", "source", k.source, "position", i+1)
 		}
 	}
 	if len(out) == 0 {

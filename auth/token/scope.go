@@ -19,6 +19,14 @@ func (t *Token) Restrict(scope auth.Scope) error {
 		return errors.New("the scope is empty: name actions or groups, or omit it")
 	case t.Role == auth.Admin:
 		return errors.New("an admin token cannot be limited: use the role operator")
+	case scope.Manages() && (t.Role != auth.Operator || len(scope.Allow) > 0):
+		return errors.New("managing groups requires the role operator with all its actions, because rules send commands and credentials send telemetry")
+	case slices.ContainsFunc(scope.Manage, func(group string) bool { return !slices.Contains(scope.Groups, group) }):
+		return errors.New("a token can manage only the groups to which it is limited")
+	case len(scope.Consumers) > 0 && !slices.Contains(scope.Allow, auth.PermitFeed):
+		return errors.New("a token that is limited to consumers requires the action feed")
+	case slices.Contains(scope.Consumers, ""):
+		return errors.New("the name of a consumer is empty")
 	case len(scope.Groups) > groupsMax:
 		return fmt.Errorf("the token has %d groups, the limit is %d: add the devices to a common group", len(scope.Groups), groupsMax)
 	}

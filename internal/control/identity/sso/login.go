@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/auth/jwt"
+	"github.com/sluice-iot/sluice/internal/control/identity/people"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
@@ -32,6 +34,9 @@ type Config struct {
 	Mapping          *httpauth.ClaimMapping
 	Lifetime         time.Duration // of a session
 	Secrets          []string      // of the cluster; the first signs, and empty ones are ignored
+	People           *people.Directory
+	// Record commits a logout, and returns when the reachable nodes apply it.
+	Record func(ctx context.Context, user string, l people.Logout) error
 }
 
 // Service is safe for concurrent use.
@@ -85,21 +90,22 @@ func (s *Service) Finish(r *http.Request, pending url.Values) (credential string
 	act := audit.Act{Action: "login"}
 	act.From, _, _ = net.SplitHostPort(r.RemoteAddr)
 	claims, err := s.redeem(oidc.ClientContext(r.Context(), s.client), r.URL.Query(), pending)
-	if err == nil {
-		act.Who = s.cfg.Mapping.Principal(claims)
-		act.Who.Credential = "oidc"
-		act.Details = map[string]string{"subject": claims.Subject()}
-		if !act.Who.Role.May(auth.Viewer) {
-			err = fmt.Errorf("%s has no access: ask an administrator to map the claim %q to a role, and to groups if those are used", act.Who.Name, s.cfg.Mapping.RoleClaim)
-		}
-	}
 	if err != nil {
 		s.audit.Refuse(act, err.Error())
 		return "", time.Time{}, err
 	}
+	login := s.sessionOf(claims, clock.Now())
+	act.Who = s.principal(&login)
+	act.Details = map[string]string{"subject": claims.Subject()}
+	if !act.Who.Role.May(auth.Viewer) {
+		err = fmt.Errorf("%s has no access: ask an administrator to map the claim %q to a role, and to groups if those are used; %s",
+			act.Who.Name, s.cfg.Mapping.RoleClaim, s.cfg.Mapping.Explain(claims))
+		act.Details["claims"] = s.cfg.Mapping.Explain(claims)
+		s.audit.Refuse(act, err.Error())
+		return "", time.Time{}, err
+	}
 	s.audit.Record(act, nil)
-	expires = clock.Now().Add(s.cfg.Lifetime)
-	return s.issue(act.Who, expires), expires, nil
+	return s.issue(&login), time.Unix(login.Expires, 0), nil
 }
 
 func (s *Service) redeem(ctx context.Context, response, pending url.Values) (jwt.Claims, error) {
@@ -128,14 +134,20 @@ func (s *Service) redeem(ctx context.Context, response, pending url.Values) (jwt
 	return s.claimsOf(ctx, provider, tokens, id)
 }
 
-// claimsOf asks the UserInfo endpoint if the ID token lacks a claim, as the specification allows.
+// claimsOf asks the UserInfo endpoint if the ID token lacks a claim, as the specification allows. Okta's ID tokens can have
+// an address without the claim that says whether it is verified.
 func (s *Service) claimsOf(ctx context.Context, provider *oidc.Provider, tokens *oauth2.Token, id *oidc.IDToken) (jwt.Claims, error) {
 	var claims jwt.Claims
 	if err := id.Claims(&claims); err != nil {
 		return nil, fmt.Errorf("decode the ID token: %w", err)
 	}
-	who := s.cfg.Mapping.Principal(claims)
-	if who.Role != auth.None && who.Name != id.Subject || provider.UserInfoEndpoint() == "" {
+	if party := claims.Text("azp"); party != "" && party != s.cfg.ClientID {
+		return nil, fmt.Errorf("the ID token was issued to the client %.100q", party)
+	}
+	login := s.sessionOf(claims, clock.Now())
+	who := s.principal(&login)
+	complete := who.Role != auth.None && who.Name != id.Subject && !s.cfg.Mapping.LacksVerification(claims)
+	if complete || provider.UserInfoEndpoint() == "" {
 		return claims, nil
 	}
 	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(tokens))
@@ -146,6 +158,23 @@ func (s *Service) claimsOf(ctx context.Context, provider *oidc.Provider, tokens 
 	if info.Subject != id.Subject || info.Claims(&all) != nil {
 		return nil, errors.New("the UserInfo response is invalid or describes another user")
 	}
-	maps.Copy(all, claims)
-	return all, nil
+	return merge(claims, all), nil
+}
+
+// merge prefers the claims of the ID token. An address counts as unverified if the two sources disagree about it.
+func merge(token, info jwt.Claims) jwt.Claims {
+	all := jwt.Claims{}
+	maps.Copy(all, info)
+	maps.Copy(all, token)
+	for _, address := range []string{"email", "phone_number"} {
+		verified := address + "_verified"
+		switch {
+		case info.Text(address) == "":
+		case token.Text(address) == "" && info[verified] != nil:
+			all[verified] = info[verified]
+		case token[verified] == nil && !strings.EqualFold(all.Text(address), info.Text(address)):
+			all[verified] = false
+		}
+	}
+	return all
 }
