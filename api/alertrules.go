@@ -37,6 +37,7 @@ type UnevaluatedQuery struct {
 const rulesPath = "/api/v1/rules"
 
 func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
+	rules = scopedRules{rules}
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "rules", Method: http.MethodGet, Path: rulesPath, Summary: "List alert rules", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{
@@ -45,7 +46,7 @@ func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
 	}, func(ctx context.Context, p *params) (v1.RuleList, error) {
 		if state := p.boolean("state"); p.err() != nil {
 			return v1.RuleList{}, p.err()
-		} else if state != nil && !*state {
+		} else if state != nil && !*state && groupsOf(ctx) == nil {
 			return v1.RuleList{Rules: notNil(rules.RuleDefinitions(ctx))}, nil
 		}
 		list, err := rules.ListRules(ctx)

@@ -134,6 +134,9 @@ func (s *Server) putAttributes(w http.ResponseWriter, r *http.Request, p *params
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), attributesWait)
 	defer cancel()
+	if err := groupsOf(ctx).confinePut(ctx, &put); err != nil {
+		return err
+	}
 	warnings, failed := s.reviewLeftGroups(ctx, &put)
 	revision, created, err := s.backend.Attributes.PutAttributes(ctx, put)
 	if err != nil {

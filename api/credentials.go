@@ -49,6 +49,9 @@ func (s *Server) credentialRoutes() {
 	}, func(ctx context.Context, in *RegisterRequest) (RegisterAnswer, error) {
 		ctx, cancel := context.WithTimeout(ctx, credentialsWait)
 		defer cancel()
+		if err := groupsOf(ctx).checkRegistrations(ctx, in.Devices); err != nil {
+			return RegisterAnswer{}, err
+		}
 		out, err := c.Register(ctx, in.Devices)
 		return RegisterAnswer{Devices: notNil(out)}, err
 	})

@@ -25,6 +25,7 @@ func (s *Server) dashboardRoutes() {
 	if d == nil {
 		return
 	}
+	d = scopedDashboards{d}
 	c := collection{Server: s, path: "/api/v1/dashboards", noun: "dashboard", kind: "dashboard", role: auth.Operator}
 	listRoute(c, "List the console's dashboards", d.Dashboards, func(l []v1.Dashboard) v1.DashboardList { return v1.DashboardList{Dashboards: l} })
 	getRoute(c, d.Dashboard)

@@ -178,7 +178,7 @@ func (s *Server) listQuarantine(ctx context.Context, p *params) (list Quarantine
 	q := p.quarantineQuery()
 	limit := p.limit(QuarantineLimitMax)
 	q.Limit = limit + 1
-	list.Quarantine, list.Next, err = listed(ctx, s, p, limit, q, s.backend.Quarantine.Quarantined, func(m *Quarantined) string {
+	list.Quarantine, list.Next, err = listed(ctx, s, p, limit, q, s.quarantined, func(m *Quarantined) string {
 		return encodePosition(Position{Time: int64(m.Received), ID: m.ID})
 	})
 	return list, err
@@ -186,7 +186,7 @@ func (s *Server) listQuarantine(ctx context.Context, p *params) (list Quarantine
 
 func (s *Server) getQuarantined(ctx context.Context, p *params) (Quarantined, error) {
 	q := QuarantineQuery{ID: p.path("id"), From: math.MinInt64, To: math.MaxInt64, Limit: 1}
-	found, _, err := listed(ctx, s, p, 1, q, s.backend.Quarantine.Quarantined, nil)
+	found, _, err := listed(ctx, s, p, 1, q, s.quarantined, nil)
 	if err != nil {
 		return Quarantined{}, err
 	}

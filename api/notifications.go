@@ -35,7 +35,7 @@ func userOf(ctx context.Context) string { return cmp.Or(infoOf(ctx).user, "anony
 func (s *Server) notificationRoutes(mux *http.ServeMux) {
 	if n := s.backend.Notifications; n != nil {
 		s.receiverRoutes(n)
-		s.silenceRoutes(n)
+		s.silenceRoutes(scopedSilences{n})
 		s.acknowledgementRoutes(mux, n)
 	}
 }

@@ -27,6 +27,19 @@ var redacted = map[string]auth.Role{
 	"GET /api/v1/dashboards/{name}":             auth.Operator,
 }
 
+// SecretFields is an optional extension of Settings.
+type SecretFields interface {
+	// SecretFields returns the names of the fields that the cluster declares secret. It does not block.
+	SecretFields() []string
+}
+
+func (s *Server) secretFields() redact.Fields {
+	if declared, ok := s.backend.Settings.(SecretFields); ok {
+		return declared.SecretFields()
+	}
+	return nil
+}
+
 // hasRole reports whether the sender of a request has all permissions of a role.
 func (s *Server) hasRole(r *http.Request, role auth.Role) bool {
 	who := s.Who(r)
@@ -43,18 +56,19 @@ func (s *Server) redacting(r *http.Request, pattern string, next http.Handler) h
 		next.ServeHTTP(held, r)
 		text := held.body.String()
 		var known []string
+		fields := s.secretFields()
 		if strings.Contains(w.Header().Get("Content-Type"), "json") {
 			var value any
 			decoder := json.NewDecoder(&held.body)
 			decoder.UseNumber()
-			_ = decoder.Decode(&value)                           // the route has encoded it
-			_ = marshalBody(w, redact.Value(value, redact.Hide)) // the client is gone if this fails
+			_ = decoder.Decode(&value)                                        // the route has encoded it
+			_ = marshalBody(w, fields.Value(value, redact.Hide, redact.Hide)) // the client is gone if this fails
 			return
 		}
 		if strings.Contains(pattern, "/provisioning-templates/") {
-			known = provision.Secrets(text)
+			known = provision.DeclaredSecrets(text, fields)
 		}
-		_, _ = io.WriteString(w, redact.Text(text, known, redact.Hide)) // the client is gone if this fails
+		_, _ = io.WriteString(w, fields.Text(text, known, redact.Hide)) // the client is gone if this fails
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -31,8 +32,12 @@ func (s *Server) scopeRefusal(g scopeGuard, r *http.Request, need auth.Role) *ht
 	switch {
 	case !permitted:
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this token is limited to the actions %v", scope.Allow)}
+	case route.action == auth.PermitFeed && len(scope.Consumers) > 0 && !slices.Contains(scope.Consumers, firstPathValue(r)):
+		return &httpauth.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this token is limited to the consumers %v", scope.Consumers)}
 	case scope.HasGroups() && route.confine == nil:
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: "this is not available with access that is limited to device groups"}
+	case scope.HasGroups() && route.managed && !scope.Manages():
+		return &httpauth.Refusal{Status: http.StatusForbidden, Text: "this requires the right to manage your device groups: ask an administrator for a token with --manage, or a team with manage"}
 	}
 	return nil
 }
@@ -45,6 +50,12 @@ func (s *Server) confining(r *http.Request, pattern string, next http.Handler) h
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		groups := &groupScope{server: s, names: g.Scope(r).Groups, user: s.who(r).Name, requested: r.URL, members: map[string]bool{}}
+		groups.others = map[string]bool{}
+		groups.act = s.actOf(r, pattern)
+		groups.act.Who = s.who(r)
+		if scopedRoutes[pattern].managed {
+			groups.names = g.Scope(r).Manage
+		}
 		infoOf(r.Context()).groups = groups
 		r = r.Clone(r.Context())
 		if err := groups.confine(r, scopedRoutes[pattern]); err != nil {
@@ -68,8 +79,10 @@ type groupScope struct {
 	server    *Server
 	names     []string
 	user      string
+	act       audit.Act          // the request, for records of refusals
 	requested *url.URL           // before a filter was added
 	members   map[string]bool    // of the devices that were looked up
+	others    map[string]bool    // those of them that exist outside the groups
 	scanner   *telemetry.Scanner // nil before the first publish
 }
 
@@ -125,6 +138,9 @@ func (g *groupScope) outsider(ctx context.Context, devices []string) (int, error
 		for _, id := range ids {
 			groups := slices.Collect(telemetry.Items(found[id]))
 			g.members[strings.Clone(id)] = slices.ContainsFunc(groups, func(name string) bool { return slices.Contains(g.names, name) })
+			if _, exists := found[id]; exists && !g.members[id] {
+				g.others[strings.Clone(id)] = true
+			}
 		}
 	}
 	return slices.IndexFunc(devices, func(id string) bool { return !g.members[id] }), nil

@@ -19,7 +19,12 @@ type scopedRoute struct {
 	// confine checks a request against device groups, and may add a filter to it. nil refuses callers with groups.
 	confine func(*groupScope, *http.Request) error
 	public  bool
+	// managed requires auth.Scope.Manage of callers with groups, and limits them to those groups.
+	managed bool
 }
+
+// permitManage is the action of the routes that only auth.Scope.Manage opens. No token can list it.
+const permitManage auth.Permission = "manage"
 
 // scopedRoutes is the only place that admits limited credentials. A route that is not listed refuses all callers with groups.
 var scopedRoutes = func() map[string]scopedRoute {
@@ -31,16 +36,24 @@ var scopedRoutes = func() map[string]scopedRoute {
 			}
 		}
 	}
+	manage := func(action auth.Permission, confine func(*groupScope, *http.Request) error, methods string, paths ...string) {
+		for method := range strings.FieldsSeq(methods) {
+			for _, path := range paths {
+				routes[method+" "+path] = scopedRoute{action: action, confine: confine, managed: true}
+			}
+		}
+	}
 	const base = "/api/v1"
 	const device = base + "/devices/{id}"
 	const consumer = feedPath + "/{name}"
 	add("", withoutDevices, "GET", "/healthz", "/startupz", "/readyz", "/openapi.json", "/ping", "/health")
 
 	add(auth.PermitRead, byPath, "GET", device, device+"/readings", device+"/states", device+"/attributes", device+"/health",
-		device+"/expected", device+"/forecast", device+"/jobs")
+		device+"/expected", device+"/forecast", device+"/jobs", device+"/trace")
 	add(auth.PermitRead, byWhere, "GET", base+"/devices", base+"/device-count", base+"/health")
 	add(auth.PermitRead, bySelection, "GET", base+"/readings", base+"/latest", exportPath)
-	add(auth.PermitRead, inBackend, "GET", base+"/groups")
+	add(auth.PermitRead, inBackend, "GET", base+"/groups", base+"/dashboards", base+"/dashboards/{name}", rulesPath, rulesPath+"/{name}",
+		rulesPath+"/{name}/unevaluated", base+"/quarantine", base+"/quarantine/{id}")
 	for _, path := range []string{"query", "query_range", "series", "labels", "label/{name}/values"} {
 		add(auth.PermitRead, inBackend, "GET POST", prometheusPath+path)
 	}
@@ -71,11 +84,19 @@ var scopedRoutes = func() map[string]scopedRoute {
 	add(auth.PermitAlerts, byAlert, "POST", base+"/anomalies/{id}/ack", base+"/anomalies/{id}/unack", base+"/anomalies/{id}/normal")
 	add(auth.PermitAlerts, byPath, "PUT DELETE", device+"/maintenance")
 	add(auth.PermitAlerts, nil, "GET", base+"/anomalies/stream")
-	add(auth.PermitAlerts, nil, "GET POST", base+"/silences")
-	add(auth.PermitAlerts, nil, "DELETE", base+"/silences/{id}")
+	add(auth.PermitAlerts, inBackend, "GET", base+"/silences")
+	manage(auth.PermitAlerts, inBackend, "POST", base+"/silences")
+	manage(auth.PermitAlerts, inBackend, "DELETE", base+"/silences/{id}")
 
-	add(auth.PermitPlan, nil, "GET", base+"/settings")
-	add(auth.PermitPlan, nil, "POST", base+"/settings/plan")
+	manage(auth.PermitPlan, withoutDevices, "GET", base+"/settings")
+	manage(auth.PermitPlan, inBackend, "POST", base+"/settings/plan")
+	manage(permitManage, inBackend, "POST", base+"/settings", rulesPath+"/test", base+"/credentials")
+	manage(permitManage, onlyRules, "GET", base+"/settings/{kind}")
+	manage(permitManage, byOwnRule, "PUT DELETE", rulesPath+"/{name}")
+	manage(permitManage, byPath, "PUT", device+"/attributes")
+	manage(permitManage, byPath, "GET", device+"/credentials")
+	manage(permitManage, byPath, "DELETE", device+"/credentials/{credential}")
+	manage(permitManage, byPath, "POST", device+"/enable", device+"/disable")
 
 	add(auth.PermitMetrics, nil, "GET", "/metrics", base+"/status", base+"/ledger")
 	return routes
@@ -84,7 +105,7 @@ var scopedRoutes = func() map[string]scopedRoute {
 // withoutDevices is for routes whose responses do not depend on devices.
 func withoutDevices(*groupScope, *http.Request) error { return nil }
 
-// inBackend is for routes that reach devices only through scopedAlerts, Server.publish, listGroups or the PromQL engine.
+// inBackend is for routes that reach devices only through the functions of the files scope*.go, or the PromQL engine.
 func inBackend(*groupScope, *http.Request) error { return nil }
 
 // firstPathValue works before the mux has set the path values.
@@ -110,9 +131,11 @@ func byDeviceParam(g *groupScope, r *http.Request) error {
 }
 
 // byTopic refuses Sparkplug, whose decoder changes the state of an edge node before the devices can be checked.
-func byTopic(_ *groupScope, r *http.Request) error {
+func byTopic(g *groupScope, r *http.Request) error {
 	if strings.Contains(firstPathValue(r), "spBv1.0/") {
-		return newProblem(http.StatusForbidden, "Sparkplug is not available with access that is limited to device groups")
+		const cause = "Sparkplug is not available with access that is limited to device groups"
+		g.auditRefusal(firstPathValue(r), cause)
+		return newProblem(http.StatusForbidden, cause)
 	}
 	return nil
 }

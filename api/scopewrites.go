@@ -66,7 +66,33 @@ func (g *groupScope) denial(ctx context.Context, p *telemetry.Publish) (string, 
 	if err != nil || i < 0 {
 		return "", err
 	}
+	g.noteOutsiders(p, devices[i:])
 	return g.notFound(devices[i]) + ": add it with sluice group add", nil
+}
+
+// outsidersNoted bounds the work for one publish with invented IDs.
+const outsidersNoted = 16
+
+// noteOutsiders records the refusal in the trace of each device. The device's own team can read that, so only the audit log names
+// the sender and its groups.
+func (g *groupScope) noteOutsiders(p *telemetry.Publish, devices []string) {
+	const cause = "the sender's token is limited to device groups, and the device is in none of them: add it with sluice group add"
+	var noted []string
+	for _, id := range devices {
+		if g.members[id] || len(noted) == outsidersNoted || slices.Contains(noted, id) {
+			continue
+		}
+		noted = append(noted, id)
+		ingestBackend{g.server}.TraceRefusal(&telemetry.Publish{Device: id, Received: p.Received}, cause)
+	}
+	g.auditRefusal(noted[0], g.notFound(noted[0]))
+}
+
+func (g *groupScope) auditRefusal(target, cause string) {
+	act := g.act
+	act.Action = "publish"
+	act.Target = target
+	g.server.backend.Audit.Refuse(act, cause)
 }
 
 // dropOutsiders removes and counts the messages of other devices, unless none would be left. Line protocol and remote write

@@ -35,8 +35,8 @@ func (s *Server) settingRoutes(mux *http.ServeMux) {
 	const path = "/api/v1/settings"
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "setting-kinds", Method: http.MethodGet, Path: path, Summary: "List the kinds of settings", DefaultStatus: http.StatusOK,
-	}, func(context.Context, *params) (v1.SettingKindList, error) {
-		return v1.SettingKindList{Kinds: s.backend.Settings.Kinds()}, nil
+	}, func(ctx context.Context, _ *params) (v1.SettingKindList, error) {
+		return v1.SettingKindList{Kinds: groupsOf(ctx).ownKinds(s.backend.Settings.Kinds())}, nil
 	})
 	s.plain(mux, auth.Viewer, huma.Operation{
 		OperationID: "export-settings", Method: http.MethodGet, Path: path + "/{kind}", Summary: "Export the settings of a kind, without secrets",
@@ -85,6 +85,7 @@ func (s *Server) exportSettings(w http.ResponseWriter, r *http.Request, p *param
 	}
 	defer release()
 	list, err := s.backend.Settings.Export(r.Context(), p.path("kind"))
+	list = groupsOf(r.Context()).ownSettings(list)
 	return respond(w, v1.SettingList{Settings: notNil(list)}, err)
 }
 
@@ -116,7 +117,8 @@ func (s *Server) readApplyRequest(w http.ResponseWriter, r *http.Request, p *par
 	for _, id := range req.Delete {
 		kinds = append(kinds, id.Kind)
 	}
-	return &req, slices.Compact(slices.Sorted(slices.Values(kinds))), nil
+	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
+	return &req, kinds, groupsOf(r.Context()).checkApply(r.Context(), &req, kinds)
 }
 
 func (s *Server) applySettings(w http.ResponseWriter, r *http.Request, p *params) error {

@@ -24,6 +24,7 @@ func (s *Server) tokenRoutes() {
 	if s.backend.Tokens == nil {
 		return
 	}
+	s.userRoutes()
 	const path = "/api/v1/tokens"
 	register(s, auth.Admin, huma.Operation{
 		OperationID: "tokens", Method: http.MethodGet, Path: path, Summary: "List API tokens, without their secrets", DefaultStatus: http.StatusOK,

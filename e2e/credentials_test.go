@@ -264,6 +264,16 @@ func TestDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 	}
 	succeeds(t, n, "device", "enable", "lamp-1")
 	enter(ports[0], "lamp-1", renewed)
+
+	brief := shows("brief")
+	succeeds(t, n, "device", "register", "lamp-4", "--certificate", aws.Path("brief.pem"))
+	expiring, staying := enter(ports[1], "lamp-4", brief), enter(ports[2], "lamp-3", old)
+	succeeds(t, n, "device", "register", "lamp-4", "--certificate", aws.Path("brief.pem"), "--expires", "3s")
+	_ = expiring.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := expiring.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the connection outlives its credential")
+	}
+	ends("a credential that has not expired", staying, false)
 }
 
 // testAFleetIsImported from what AWS exports, whatever single lines are worth; once more it goes on where it was.

@@ -1,111 +1,156 @@
 package e2e
 
 import (
-	"bytes"
-	"errors"
-	"io/fs"
+	"crypto/rand"
+	"crypto/rsa"
+	"encoding/json"
+	"io"
+	"maps"
 	"net/http"
-	"os"
-	"path/filepath"
+	"net/http/cookiejar"
+	"net/http/httptest"
+	"net/url"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
-	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/api/client"
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
-// TestAClosedAPIAsksForTokensOnEveryNode from the first token, which whoever has the data directory makes, to the last
-// trace of the secrets: there is none.
-func TestAClosedAPIAsksForTokensOnEveryNode(t *testing.T) {
-	var dir string
-	c := start(t, func(o *devcluster.Options) {
-		o.Environ, o.LogLevel = []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none"}, "debug"
-		dir = o.Dir
-	})
-	n0, n2 := c.Nodes()[0], c.Nodes()[2]
-	t.Setenv("HOME", t.TempDir())
-	t.Setenv("SLUICE_TOKEN", "")
-	fails(t, n0, "SLUICE_TOKEN", "status")
+type claims = map[string]any
 
-	create := func(name, role string) string {
-		t.Helper()
-		secret, stderr, code := try(t, "token", "create", name, "--role", role, "--token-file", filepath.Join(n0.Data, "admin.token"), "--api", "http://"+n0.HTTP)
-		if code != 0 || !strings.Contains(stderr, "not shown again") {
-			t.Fatalf("exit code %d: %s", code, stderr)
-		}
-		return strings.TrimSpace(secret)
-	}
-	admin, telemetry := create("alice", "admin"), create("telegraf", "telemetry")
+// identityProvider logs in whoever its claims describe. TestConsoleLoginWithOIDC uses a real one.
+type identityProvider struct {
+	*httptest.Server
+	mu          sync.Mutex
+	token, info claims
+}
 
-	// What was made on one node counts on another at once.
-	sender, err := client.New(client.Config{URL: "http://" + n2.HTTP, Token: telemetry})
+func startIdentityProvider(t *testing.T) *identityProvider {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if counts, err := sender.Publish(t.Context(), []byte(`{"device_id":"d1","sensors":{"t":1}}`), ""); err != nil || counts.Applied != 1 {
-		t.Errorf("telemetry: %+v, %v", counts, err)
-	}
-	var refused *client.Error
-	if _, err := sender.Device(t.Context(), "d1"); !errors.As(err, &refused) || refused.Status != http.StatusForbidden || !strings.Contains(refused.Detail, "the role viewer") {
-		t.Errorf("reading with it: %v", err)
-	}
-	t.Setenv("SLUICE_TOKEN", admin)
-	wants(t, "status", succeeds(t, n2, "status"), "cluster ")
-	await(t, "the use of a token is known on every node", func() bool {
-		return !strings.Contains(succeeds(t, n0, "token", "list"), "never")
-	})
-	wants(t, "revoke", succeeds(t, n0, "token", "revoke", "telegraf"), "telegraf revoked")
-	if _, err := sender.Publish(t.Context(), []byte(`{"device_id":"d1","sensors":{"t":2}}`), ""); !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
-		t.Errorf("after it was revoked: %v", err)
-	}
-
-	// A node that starts again knows the tokens as soon as it answers.
-	if err := n2.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n2.Start(); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the node is back", func() bool {
-		_, stderr, code := try(t, "status", "--api", "http://"+n2.HTTP)
-		if strings.Contains(stderr, ": 401 ") {
-			t.Fatalf("a good token is refused: %s", stderr)
-		}
-		return code == 0
-	})
-
-	for name, secret := range map[string]string{"admin": admin, "telemetry": telemetry} {
-		secret = secret[strings.LastIndexByte(secret, '_')+1:]
-		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() {
-				return nil // it may just have been removed
+	signer, _ := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: key}, nil)
+	p := &identityProvider{}
+	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		var answer any
+		switch r.URL.Path {
+		case "/authorize":
+			http.Redirect(w, r, r.FormValue("redirect_uri")+"?code="+r.FormValue("nonce")+"&state="+r.FormValue("state"), http.StatusFound)
+			return
+		case "/keys":
+			answer = jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public()}}}
+		case "/userinfo":
+			answer = p.info
+		case "/token":
+			standard := claims{"iss": p.URL, "aud": "sluice", "exp": time.Now().Add(time.Hour).Unix(), "nonce": r.FormValue("code")}
+			id, _ := jwt.Signed(signer).Claims(standard).Claims(p.token).Serialize()
+			answer = claims{"token_type": "Bearer", "access_token": "opaque", "id_token": id}
+		default:
+			answer = claims{
+				"issuer": p.URL, "authorization_endpoint": p.URL + "/authorize", "token_endpoint": p.URL + "/token",
+				"jwks_uri": p.URL + "/keys", "userinfo_endpoint": p.URL + "/userinfo",
 			}
-			if text, err := os.ReadFile(path); err == nil && bytes.Contains(text, []byte(secret)) {
-				t.Errorf("the %s token is in %s", name, path)
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
 		}
+		w.Header().Set("Content-Type", "application/json")
+		json.NewEncoder(w).Encode(answer)
+	}))
+	t.Cleanup(p.Close)
+	return p
+}
+
+// visitor is a browser with its cookies.
+type visitor struct {
+	t *testing.T
+	*http.Client
+	address string
+}
+
+func (p *identityProvider) logIn(t *testing.T, n *devcluster.Node, token, info claims) visitor {
+	t.Helper()
+	p.mu.Lock()
+	p.token = token
+	p.info = claims{"sub": token["sub"]}
+	maps.Copy(p.info, info)
+	p.mu.Unlock()
+	jar, _ := cookiejar.New(nil)
+	v := visitor{t, &http.Client{Jar: jar}, n.URL()}
+	v.status("GET", "/login/oidc")
+	return v
+}
+
+func (v visitor) status(method, path string) (int, string) {
+	v.t.Helper()
+	req, _ := http.NewRequestWithContext(v.t.Context(), method, v.address+path, nil)
+	res, err := v.Do(req)
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	defer res.Body.Close()
+	page, _ := io.ReadAll(res.Body)
+	return res.StatusCode, string(page)
+}
+
+func (v visitor) expect(when string, want int, path string) {
+	v.t.Helper()
+	if got, page := v.status("GET", path); got != want {
+		v.t.Errorf("%s: %s has the status %d, want %d: %.2000s", when, path, got, want, page)
 	}
 }
 
-// TestAnOpenAPISaysSo and works as before for those who know nothing of tokens, or show any.
-func TestAnOpenAPISaysSo(t *testing.T) {
-	c := start(t)
-	t.Setenv("HOME", t.TempDir())
-	eventuallyPrints(t, c.Nodes()[0], "status", "note: the HTTP API is open", "http.auth.anonymous", "(n0, n1, n2)")
-	cl, err := client.New(client.Config{URL: "http://" + c.Nodes()[1].HTTP, Token: "anything"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cl.Drain(t.Context(), "n9"); !errors.As(err, new(*client.Error)) || !strings.Contains(err.Error(), "404") {
-		t.Errorf("an operator's act: %v", err)
-	}
-	var st api.Status
-	if st, err = cl.Status(t.Context()); err != nil || len(st.Alarms) > 0 {
-		t.Errorf("alarms of a new cluster: %q, %v", st.Alarms, err)
-	}
+func (v visitor) copy() visitor {
+	address, _ := url.Parse(v.address)
+	jar, _ := cookiejar.New(nil)
+	jar.SetCookies(address, v.Jar.Cookies(address))
+	v.Client = &http.Client{Jar: jar}
+	return v
+}
+
+func TestTeamsAndLogoutsNeedNoRestart(t *testing.T) {
+	t.Parallel()
+	provider := startIdentityProvider(t)
+	admin := closedNode(t, func(o *devcluster.Options) {
+		for _, setting := range []string{"ISSUER=" + provider.URL, "CLIENT_ID=sluice", "CLAIM=email", "GROUPS_CLAIM=teams", "ROLES=ann@example.net=admin", "GROUPS=staff=*"} {
+			o.Environ = append(o.Environ, "SLUICE_HTTP_AUTH_OIDC_"+setting)
+		}
+	})
+	n := admin.node
+	admin.run(0, "", "group add north pump-north")
+	admin.run(0, "", "group add south pump-south")
+	annsClaims := claims{"sub": "1", "email": "ann@example.net"}
+	bobsClaims := claims{"sub": "2", "email": "bob@example.net", "teams": []string{"Team North"}}
+	ann := provider.logIn(t, n, annsClaims, nil)
+	ann.expect("an address that is not marked", 200, "/audit")
+	provider.logIn(t, n, claims{"sub": "3", "email": "ann@example.net"}, claims{"email": "ann@example.net", "email_verified": false}).
+		expect("an address that only UserInfo marks as unverified", 401, "/audit")
+	provider.logIn(t, n, claims{"sub": "1", "email": "ann@example.net", "azp": "other"}, nil).expect("a token of another client", 401, "/audit")
+	provider.logIn(t, n, bobsClaims, nil).expect("before the team exists", 401, "/devices")
+	eventually(t, "the audit log has the values of the claim", func() bool { return strings.Contains(admin.run(0, "", "audit export"), "Team North") })
+
+	admin.run(0, `{kind: team, name: north, spec: {value: Team North, role: operator, groups: [north], manage: true}}`, "apply -f -")
+	ann.expect("after a team was added", 200, "/audit")
+	bob := provider.logIn(t, n, bobsClaims, nil)
+	bob.expect("the team's device", 200, "/devices/pump-north")
+	bob.expect("another device", 404, "/devices/pump-south")
+
+	stolen := bob.copy()
+	stolen.expect("a copy of the cookie", 200, "/devices")
+	bob.status("POST", "/logout")
+	stolen.expect("the copy after a logout", 401, "/devices")
+	bob = provider.logIn(t, n, bobsClaims, nil)
+	bob.expect("the next login", 200, "/devices")
+	admin.run(0, "", "user logout Bob@example.net")
+	bob.expect("after an administrator's logout", 401, "/devices")
+	ann.expect("another user", 200, "/audit")
+
+	bob = provider.logIn(t, n, bobsClaims, nil)
+	admin.run(0, "", "settings delete team north")
+	bob.expect("after the team was deleted", 403, "/devices")
 }

@@ -70,6 +70,7 @@ func TestALimitedTokenDoesOnlyItsJob(t *testing.T) {
 	m.checkEveryRoute()
 	m.checkWrites()
 	m.checkActions()
+	m.checkDailyWork()
 	m.checkProvisioning()
 	admin.run(0, "", "group remove north own-2")
 	m.expect(404, "GET /api/v1/devices/own-2/readings", "")
@@ -163,6 +164,11 @@ func (m team) checkWrites() {
 	hook := m.with("hook --role telemetry --group north")
 	hook.expect(200, "POST /topics/hook%2Fown-1", `{"sent_a":1}`)
 	hook.expect(403, "POST /topics/hook%2Fzzmark", `{"sent_a":1}`, "group add")
+	hook.expect(403, "POST /topics/hook%2Funlisted", `{"sent_a":1}`)
+	m.admin.run(0, "", "trace unlisted", "limited to device groups")
+	eventually(m.t, "the audit log names the refused upload", func() bool {
+		return regexp.MustCompile(`hook.*publish.*unlisted`).MatchString(m.admin.run(0, "", "audit list"))
+	})
 	hook.expect(403, "POST /topics/gateways%2Fown-1%2Ftelemetry", `{"device_id":"zzmark","sensors":{"sent_a":1}}`)
 	hook.expect(200, "POST /api/v1/telemetry", `[{"device_id":"zzmark","sensors":{"sent_b":1}},{"device_id":"own-1","sensors":{"sent_b":1}}]`, `"refused":1`)
 	hook.expect(400, "POST /write", "sent_c,device_id=zzmark x=1\nsent_c,device_id=own-1 x=1")
@@ -186,6 +192,9 @@ func (m team) checkActions() {
 	reader.expect(204, "PUT /api/v1/feed/consumers/lake", "")
 	cursor := regexp.MustCompile(`"cursor":"[^"]*"`).FindString(reader.expect(200, "GET /api/v1/feed/consumers/lake/records", ""))
 	reader.expect(204, "POST /api/v1/feed/consumers/lake/commit", "{"+cursor+"}")
+	named := m.with("named --role operator --allow feed --consumer mine")
+	named.expect(204, "PUT /api/v1/feed/consumers/mine", "")
+	named.expect(403, "POST /api/v1/feed/consumers/lake/commit", "{"+cursor+"}", "limited to the consumers")
 	permitted := regexp.MustCompile(`^GET /(healthz?|startupz|readyz|ping)$|^(GET|PUT) /api/v1/feed/consumers|/commit$`)
 	for _, route := range routesOf(m.t, m.node) {
 		if !permitted.MatchString(route) {

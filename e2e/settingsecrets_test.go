@@ -97,6 +97,7 @@ func TestNoSecretReachesAnExportOrAViewer(t *testing.T) {
 		t.Fatal(text)
 	}
 
+	checkDeclaredSecrets(t, admin)
 	viewer := newToken(t, n, "viewer --role viewer")
 	for _, route := range append(routesOf(t, n), "GET /things/edge/shadow?name=edge", "GET /rules/edit?rule=upload", "GET /rules", "GET /notifications") {
 		path, isGet := strings.CutPrefix(route, "GET ")
@@ -113,4 +114,16 @@ func TestNoSecretReachesAnExportOrAViewer(t *testing.T) {
 			}
 		}
 	}
+}
+
+func checkDeclaredSecrets(t *testing.T, admin operatorAt) {
+	const rule = "{kind: rule, name: lamps, spec: {condition: v > 1, on_open: {command: join, payload: {wifi_pass: s3cret, PIN: 735182}}}}"
+	admin.run(0, "{kind: secret-fields, spec: {names: [wifi_pass, pin]}}\n---\n"+rule, "apply -f -")
+	exported := admin.run(0, "", "settings export", "${env:RULE_LAMPS_SECRET_1_NUMBER}", "${env:RULE_LAMPS_SECRET_2}")
+	if strings.Contains(exported, "735182") {
+		t.Errorf("the export has the PIN: %s", exported)
+	}
+	admin.env = append(admin.env, "RULE_LAMPS_SECRET_1_NUMBER=735182", "RULE_LAMPS_SECRET_2=s3cret")
+	admin.run(0, exported, "apply -f - --check")
+	admin.run(1, "{kind: secret-fields, spec: {names: [pin]}}", "apply -f -", "would show the values of wifi_pass")
 }

@@ -31,6 +31,7 @@ func (n *node) openBackend() {
 		Node: n.identity.Node(), Peer: n.identity.Peer(), Version: n.version, Store: n.stores.name, Database: n.stores.database,
 		ShadowBytesMax: n.cfg.Shadows.SizeKiBMax << 10,
 		Retention:      n.cfg.Store.Retention, RetentionDelay: n.cfg.Store.RetentionDelay,
+		SessionLifetime: n.cfg.HTTP.Auth.OIDC.Session,
 	}, backend.Deps{
 		Nodes: n.nodes, Shards: n.router, Meta: n.meta, Members: n.gossip.Members, Connected: n.mux.Connected, Alive: n.alive, ClusterID: n.identity.ClusterID,
 		Origin: n.origin, Evicted: n.evicted,
@@ -38,6 +39,10 @@ func (n *node) openBackend() {
 		Guard: n.guard(), Load: n.load, Shed: n.shed,
 		Levels:  n.meta,
 		Callers: &n.callers,
+
+		GrantsAccess: n.grantsAccess,
+		Vault:        n.vault,
+
 		Traffic: n.intake.Traffic, Refused: n.refused, Connections: n.connections, OpenAnomalies: n.host.OpenAnomalies, DeletedAt: n.host.DeletedAt,
 		Recorder: n.trace, Unanswered: n.intake.Unanswered, Deleted: n.sites.Forget,
 		Mapper: n.mapper, Sensors: n.sensors,

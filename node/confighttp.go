@@ -10,6 +10,9 @@ type HTTPConfig struct {
 	Listen string `yaml:"listen"`
 	// Address reported to clients. Required with `0.0.0.0` or NAT.
 	Advertise string `yaml:"advertise" zero:"http.listen"`
+	// Host names that requests may use, such as `localhost` or `*.example.net`. IP addresses are always allowed.
+	// This keeps web pages from reaching an open node by DNS rebinding.
+	AllowedHosts []string `yaml:"allowed_hosts" zero:"any"`
 	// HTTPS, which replaces plain HTTP.
 	TLS HTTPTLSConfig `yaml:"tls"`
 	// Authentication and role-based access control (RBAC).

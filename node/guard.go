@@ -9,9 +9,11 @@ import (
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/auth/jwt"
 	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/control/identity/people"
 	"github.com/sluice-iot/sluice/internal/control/identity/sso"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // openGuard makes what decides who may use the API.
@@ -43,6 +45,7 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 		CurrentAnonymous: n.access.Anonymous,
 		Unauthenticated:  n.noteUnauthenticated,
 		Settled:          func() bool { return n.joined.Load() != nil },
+		Bearer:           func(claims jwt.Claims) (auth.Principal, error) { return n.people.Bearer(mapping, claims) },
 	}
 	if c.OIDC.Issuer != "" {
 		if err := n.openSignOn(&c.OIDC); err != nil {
@@ -61,12 +64,20 @@ func (n *node) openSignOn(c *HTTPOIDCConfig) error {
 	n.signOn = sso.New(sso.Config{
 		Issuer: c.Issuer, ClientID: c.ClientID, ClientSecret: c.ClientSecret, RedirectURL: c.RedirectURL, Scopes: c.Scopes,
 		Mapping: mapping, Lifetime: c.Session, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
+		People: &n.people, Record: n.recordLogout,
 	}, n.audit)
 	return nil
+}
+
+func (n *node) recordLogout(ctx context.Context, user string, l people.Logout) error {
+	if n.meta.State().Feature < feature.Version12 { // until the upgrade is finished, a logout only removes the cookie
+		return nil
+	}
+	return n.backend.RecordLogout(ctx, user, l)
 }
 
 // grantsAccess reports whether a token or a login can be limited to a group.
 func (n *node) grantsAccess(group string) bool {
 	mapped := slices.Concat(n.cfg.HTTP.Auth.JWT.Groups, n.cfg.HTTP.Auth.OIDC.Groups)
-	return n.tokens.UsesGroup(group) || slices.ContainsFunc(mapped, func(item string) bool { return strings.HasSuffix(item, "="+group) })
+	return n.tokens.UsesGroup(group) || n.people.UsesGroup(group) || slices.ContainsFunc(mapped, func(item string) bool { return strings.HasSuffix(item, "="+group) })
 }

@@ -23,6 +23,8 @@ func (n *node) openLogin() error {
 		return fmt.Errorf("mqtt.auth: %w", err)
 	}
 	cfg.IsSite = n.isSite
+	n.vault = devices.NewVault(func() devices.Documents { return n.settings }, func() uint32 { return n.meta.State().Feature })
+	cfg.Vault = n.vault
 	cfg.Provision = func(ctx context.Context, of *trust.Claim, c *broker.Credentials) (string, error) {
 		from, _, _ := net.SplitHostPort(c.Remote.String())
 		leaf := c.TLS.PeerCertificates[0]

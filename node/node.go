@@ -50,6 +50,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/headroom"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
+	"github.com/sluice-iot/sluice/internal/control/identity/people"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/identity/sso"
 	"github.com/sluice-iot/sluice/internal/control/rebalance"
@@ -176,6 +177,8 @@ type node struct {
 
 	access    *access.Keeper
 	callers   access.Callers
+	people    people.Directory
+	vault     *devices.Vault
 	signOn    *sso.Service                   // nil without http.auth.oidc
 	httpGuard atomic.Pointer[httpauth.Guard] // nil until the API is served
 
@@ -485,7 +488,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.TagTracker = &n.deviceTags
 	parts.Sensors = n.sensors
 	parts.Resizer, parts.Pause = n.resizer(), &n.resizing.requests
-	srv, err := api.New(n.logger, n.registry, api.Config{Node: n.identity.Node(), Version: n.version}, parts)
+	srv, err := api.New(n.logger, n.registry, api.Config{Node: n.identity.Node(), Version: n.version, Middleware: n.cfg.HTTP.checkHost}, parts)
 	if err != nil {
 		return nil, err
 	}
@@ -601,6 +604,8 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.policies.Run(ctx) })
 	following.Go(func() { n.tokens.Reseal(ctx, n.settings) })
 	following.Go(func() { n.notifier.Reseal(ctx) })
+	following.Go(func() { n.settings.KeepSealed(ctx) })
+	following.Go(func() { n.vault.Run(ctx, n.logger, n.login.Registry) })
 	if !n.isolated() {
 		following.Go(func() { n.notifier.Run(ctx) })
 		following.Go(func() { n.updates.rollouts.Run(ctx) })

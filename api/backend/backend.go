@@ -40,6 +40,8 @@ type Config struct {
 	ShadowBytesMax int
 	// Retention is store.retention, and RetentionDelay store.retention_delay.
 	Retention, RetentionDelay time.Duration
+	// SessionLifetime is that of a console login with OIDC.
+	SessionLifetime time.Duration
 }
 
 // Shards finds the leaders of shards and asks them. It is implemented by *route.Router.
@@ -100,6 +102,9 @@ type Deps struct {
 
 	Callers *access.Callers // without credentials, of this node; may be nil
 
+	// GrantsAccess reports whether a token or login is limited to a group. It may be nil.
+	GrantsAccess func(group string) bool
+
 	Levels Levels // of programs and of the cluster
 
 	Traffic       func(devices int) traffic.Node   // of this node, with so many of the devices that send most
@@ -121,6 +126,7 @@ type Deps struct {
 	Replay    func(*telemetry.Publish) bool // reads a message by the mappings of now; false: no rule is for it
 	Policies  *policy.Authorizer
 	Login     *devices.Login
+	Vault     *devices.Vault // may be nil
 	Authority *authority.Keeper
 	Provision *provision.Service
 	// Deleted removes the settings that belong to a deleted device. It may be nil.

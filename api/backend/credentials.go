@@ -3,9 +3,7 @@ package backend
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
 	"encoding/hex"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"runtime"
@@ -21,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/passhash"
+	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
 
 func (b *Backend) registry() *devices.Registry {
@@ -89,15 +88,11 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 	}
 	switch {
 	case r.Certificate != "":
-		block, _ := pem.Decode([]byte(r.Certificate))
-		if block == nil || block.Type != "CERTIFICATE" {
-			return c, errors.New("certificate is not PEM: it must begin with -----BEGIN CERTIFICATE-----")
-		}
-		leaf, err := x509.ParseCertificate(block.Bytes)
+		leaf, err := pemfile.Leaf([]byte(r.Certificate))
 		if err != nil {
-			return c, fmt.Errorf("invalid certificate: %w", err)
+			return c, err
 		}
-		c.Shown, c.Expires = credentials.OfCertificate(block.Bytes), cmp.Or(c.Expires, leaf.NotAfter.Unix())
+		c.Shown, c.Expires = credentials.OfCertificate(leaf.Raw), cmp.Or(c.Expires, leaf.NotAfter.Unix())
 	case r.Request != "":
 		issued, shown, err := b.Provision.Issue(ctx, r.Device, []byte(r.Request))
 		if err != nil {
@@ -113,7 +108,7 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 		c.Shown, c.Key = key.Shown, key.Key
 	case r.SharedKey != "":
 		var key credentials.Credential
-		key, err = b.sharedKey(r)
+		key, err = b.sharedKey(ctx, r)
 		c.Shown, c.Key = key.Shown, key.Key
 	case r.PasswordHash != "":
 		var hash credentials.Credential
@@ -139,7 +134,7 @@ func (b *Backend) passwordHash(r *api.Registration) (credentials.Credential, err
 	return credentials.OfPasswordHash(r.Device, r.PasswordHash), nil
 }
 
-func (b *Backend) sharedKey(r *api.Registration) (credentials.Credential, error) {
+func (b *Backend) sharedKey(ctx context.Context, r *api.Registration) (credentials.Credential, error) {
 	if b.Meta.State().Feature < feature.CoAP {
 		return credentials.Credential{}, fmt.Errorf("pre-shared keys require feature level %d: run sluice cluster upgrade", feature.CoAP)
 	}
@@ -147,7 +142,9 @@ func (b *Backend) sharedKey(r *api.Registration) (credentials.Credential, error)
 	if err != nil || len(key) < credentials.SharedKeyBytesMin || len(key) > credentials.SharedKeyBytesMax {
 		return credentials.Credential{}, fmt.Errorf("invalid pre-shared key: use %d to %d bytes in hexadecimal", credentials.SharedKeyBytesMin, credentials.SharedKeyBytesMax)
 	}
-	return credentials.OfSharedKey(r.Device, key), nil
+	c := credentials.OfSharedKey(r.Device, key)
+	c.Key, err = b.Vault.Seal(ctx, key)
+	return c, err
 }
 
 func describeAccount(a *credentials.Account) api.DeviceCredentials {

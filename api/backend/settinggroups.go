@@ -39,6 +39,7 @@ type groupEditor struct {
 	groupsOf       map[string][]string // by known device, as stored
 	joins, leaves  map[string][]string // by device
 	matches        map[string][]string // by filter
+	reported       map[string]string   // by group, see reviewReported
 	moved          bool                // the request has made progress
 
 	holders map[string][]string           // named owners by group; nil until they are read
@@ -50,6 +51,7 @@ func newGroupEditor(b *Backend, req *v1.ApplyRequest) *groupEditor {
 	return &groupEditor{
 		Backend: b, request: req, stored: map[string]groupSpec{}, groupsOf: map[string][]string{}, matches: map[string][]string{},
 		joins: map[string][]string{}, leaves: map[string][]string{}, claimed: map[ownership.Holder][]string{}, unowned: map[string][]string{},
+		reported: map[string]string{},
 	}
 }
 
@@ -151,6 +153,7 @@ func (g *groupEditor) set(ctx context.Context, name string, spec groupSpec) erro
 			return err
 		}
 	}
+	g.reported[name] = g.reviewReported(name, spec)
 	members := slices.Concat(spec.Devices, matches)
 	slices.Sort(members)
 	return g.assign(ctx, name, slices.Compact(members), g.request.TakeOver)
@@ -248,7 +251,7 @@ func (g *groupEditor) move(ctx context.Context, name string, ids []string, membe
 }
 
 // review names new devices, which may be misspelt, and finds a device whose readings would expire sooner in its new groups.
-func (g *groupEditor) review(ctx context.Context, _ string, before, after groupSpec) (review apply.Review, _ error) {
+func (g *groupEditor) review(ctx context.Context, name string, before, after groupSpec) (review apply.Review, _ error) {
 	rules, err := g.retentionRules(ctx)
 	var unknown []string
 	compared := map[string]bool{}
@@ -268,6 +271,9 @@ func (g *groupEditor) review(ctx context.Context, _ string, before, after groupS
 				}
 			}
 		}
+	}
+	if risk := g.reported[name]; risk != "" {
+		review.Risk = strings.TrimPrefix(review.Risk+"; "+risk, "; ")
 	}
 	if len(unknown) > 0 {
 		review.Warnings = []string{fmt.Sprintf("unknown devices are created: %d, such as %s", len(unknown), unknown[0])}

@@ -25,6 +25,7 @@ import (
 // kinds describes every kind of setting once. Routes, roles, audit records, commands and the file format follow from it.
 func (d declared) kinds() apply.Kinds {
 	receivers, peers, boards, groups := d.services.Receivers, d.services.Peers, dashboards{d.Backend}, d.groups
+	fields := d.secretFields()
 	return apply.Kinds{
 		apply.Define(v1.SettingKind{Name: "mapping", Role: auth.Operator}, apply.Store[string]{
 			Read: d.texts(meta.Mappings), Set: d.PutMapping, Delete: d.RemoveMapping,
@@ -41,7 +42,8 @@ func (d declared) kinds() apply.Kinds {
 			Read: d.texts(policy.Kind), Set: d.storePolicy, Delete: d.RemovePolicy, Review: d.reviewPolicy,
 		}),
 		apply.Define(v1.SettingKind{Name: "template", Role: auth.Admin}, apply.Store[string]{
-			Read: d.texts(provision.TemplatesKind), Set: d.PutTemplate, Delete: d.RemoveTemplate, Embedded: provision.Secrets,
+			Read: d.texts(provision.TemplatesKind), Set: d.PutTemplate, Delete: d.RemoveTemplate,
+			Embedded: func(text string) []string { return provision.DeclaredSecrets(text, fields) },
 		}),
 		apply.Define(v1.SettingKind{Name: "retention", Role: auth.Admin, Single: true}, apply.Store[retentionSpec]{
 			Read: func(ctx context.Context) (map[string]retentionSpec, error) {
@@ -73,6 +75,8 @@ func (d declared) kinds() apply.Kinds {
 		d.compatibilityKind(),
 		d.endpointKind(),
 		d.fitnessKind(),
+		d.secretFieldsKind(),
+		d.teamKind(),
 		d.connectorKind(v1.ConnectorSink),
 		d.connectorKind(v1.ConnectorSource),
 		apply.Define(v1.SettingKind{Name: "dashboard", Role: auth.Operator}, apply.Store[dashboardSpec]{
@@ -86,7 +90,7 @@ func (d declared) kinds() apply.Kinds {
 			Read: groups.read, Set: groups.set, Review: groups.review,
 			Delete: groups.remove, Holders: groups.readHolders, Selectors: []string{"where"},
 		}),
-	}
+	}.WithSecretFields(fields)
 }
 
 func (d declared) connectorKind(direction v1.ConnectorDirection) *apply.Kind {

@@ -49,6 +49,9 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 		if err := b.require(feature.Version11, "limiting tokens"); err != nil {
 			return out, err
 		}
+		if err := b.require(feature.Version12, "tokens that manage groups or name consumers"); err != nil && len(req.Scope.Manage)+len(req.Scope.Consumers) > 0 {
+			return out, err
+		}
 		if err := t.Restrict(*req.Scope); err != nil {
 			return out, kindError{err, api.ErrInvalid}
 		}

@@ -29,3 +29,8 @@ func (c *Client) CreateToken(ctx context.Context, req v1.TokenRequest) (v1.NewTo
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
 	return c.act(ctx, http.MethodDelete, "/api/v1/tokens/"+url.PathEscape(name))
 }
+
+// LogOut ends the console logins and JWTs that a user of the identity provider has so far.
+func (c *Client) LogOut(ctx context.Context, user string) error {
+	return c.act(ctx, http.MethodPost, "/api/v1/users/"+url.PathEscape(user)+"/logout")
+}

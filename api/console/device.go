@@ -14,7 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -100,9 +99,7 @@ func showDevice(v *visit) (answer, error) {
 		},
 		func() { p.Anomalies.take(anomaliesOf(v, p.ID, recentShown)) },
 		func() {
-			if p.Trace.unscoped(v) {
-				p.Trace.take(get[api.Trace](v, path+"/trace", url.Values{"limit": {strconv.Itoa(recentShown)}}))
-			}
+			p.Trace.take(get[api.Trace](v, path+"/trace", url.Values{"limit": {strconv.Itoa(recentShown)}}))
 		},
 		func() { p.Shadow.take(shadowOf(v, client.ShadowID{Device: p.ID, Name: v.r.URL.Query().Get("shadow")})) },
 		func() { p.Diagnosis = diagnose(v, p.ID) },
@@ -110,7 +107,7 @@ func showDevice(v *visit) (answer, error) {
 		func() { p.Commands.take(commandsOf(v, p.ID)) },
 		func() { p.Jobs.take(v.api.DeviceJobs(v.ctx(), p.ID)) },
 		func() {
-			if v.May(auth.Operator) && p.Credentials.unscoped(v) {
+			if v.MayManage() {
 				p.Credentials.take(v.api.Credentials(v.ctx(), p.ID))
 			}
 		})

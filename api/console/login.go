@@ -100,6 +100,13 @@ func logIn(v *visit) (answer, error) {
 }
 
 func logOut(v *visit) (answer, error) {
+	notice := "You are logged out."
+	credential, _ := v.console.cookies.get(v.r, loginCookie, clock.Now())
+	if ender, ok := v.console.cfg.SignOn.(loginEnder); ok {
+		if err := ender.End(v.ctx(), credential); err != nil {
+			notice = "This browser is logged out, but your other logins could not be ended: " + err.Error()
+		}
+	}
 	v.console.cookies.remove(v.out.w, v.r, loginCookie)
-	return seeOther{to: "/", notice: "You are logged out."}, nil
+	return seeOther{to: "/", notice: notice}, nil
 }

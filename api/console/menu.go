@@ -3,6 +3,8 @@ package console
 import (
 	"cmp"
 	"slices"
+
+	"github.com/sluice-iot/sluice/auth"
 )
 
 // menuGroup is a top-level tab, which leads to its first entry.
@@ -86,5 +88,18 @@ func (f *frame) allowed(group *menuGroup) (out []link) {
 
 // inScope hides the entries whose routes the API refuses to a visitor with device groups.
 func (f *frame) inScope(path string) bool {
-	return !f.who.Scope.HasGroups() || path == "/devices" || path == "/explore" || path == "/alerts"
+	return !f.who.Scope.HasGroups() || slices.Contains(teamEntries, path)
 }
+
+var teamEntries = []string{"/devices", "/dashboards", "/explore", "/quarantine", "/alerts", "/rules", "/notifications"}
+
+// MayChangeShared reports whether the visitor may change things that belong to no device group, such as dashboards.
+func (v *visit) MayChangeShared() bool { return v.May(auth.Operator) && !v.Limited() }
+
+// MayManage reports whether the visitor may change attributes, rules and silences, at least within some groups.
+func (v *visit) MayManage() bool {
+	return v.May(auth.Operator) && (!v.Limited() || v.who.Scope.Manages())
+}
+
+// Limited reports whether the visitor sees only some device groups.
+func (v *visit) Limited() bool { return v.who.Scope.HasGroups() }

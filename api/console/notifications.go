@@ -34,8 +34,10 @@ func notificationsView(v *visit, status int, problem string) (_ answer, err erro
 	for name := range v.r.PostForm {
 		data.Form[name] = v.r.PostForm.Get(name)
 	}
-	if data.Receivers, err = v.api.Receivers(v.ctx()); err != nil {
-		return nil, err
+	if !v.Limited() {
+		if data.Receivers, err = v.api.Receivers(v.ctx()); err != nil {
+			return nil, err
+		}
 	}
 	data.Silences, err = v.api.Silences(v.ctx())
 	return view{template: "notifications", status: status, data: data}, err

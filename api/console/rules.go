@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -55,6 +56,8 @@ type ruleEditor struct {
 	Backtest *v1.Backtest
 	Alerts   []v1.BacktestAlert // the first of Backtest
 	Plot     *panel             // of the first devices with alerts
+
+	manages bool // the visitor manages device groups, and can correct a rule that exceeds them
 }
 
 // Periods lists the periods of a backtest.
@@ -63,7 +66,7 @@ func (ruleEditor) Periods() []string { return backtestPeriods }
 // refuse shows the form again with what is wrong. Other errors get a page of their own.
 func (e ruleEditor) refuse(err error) (answer, error) {
 	p := problemOf(err)
-	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden {
+	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden && !e.manages {
 		return nil, err
 	}
 	if m := ruleFieldInError.FindStringSubmatch(p.Detail); m != nil {
@@ -75,7 +78,7 @@ func (e ruleEditor) refuse(err error) (answer, error) {
 
 // editRule shows a saved rule or a new one. With the parameter "try", it evaluates the form on stored readings.
 func editRule(v *visit) (answer, error) {
-	e := ruleEditor{ruleForm: ruleForm{v.r.URL.Query()}}
+	e := ruleEditor{ruleForm: ruleForm{v.r.URL.Query()}, manages: v.who.Scope.Manages()}
 	if name := e.Get("rule"); name != "" && !e.Has("where") {
 		rule, err := ruleNamed(v, name)
 		if err != nil {
@@ -86,6 +89,9 @@ func editRule(v *visit) (answer, error) {
 		e.ruleForm = formOfRule(rule)
 	} else if name == "" && !e.Has("no_data") {
 		e.Set("no_data", noDataProposed)
+		if v.who.Scope.Manages() && !e.Has("devices") {
+			e.Set("devices", "group = "+strconv.Quote(v.who.Scope.Manage[0]))
+		}
 	}
 	if e.Has("try") {
 		if err := e.backtest(v); err != nil {
@@ -144,7 +150,7 @@ func (e ruleEditor) Around(a v1.BacktestAlert) string {
 }
 
 func saveRule(v *visit) (answer, error) {
-	e := ruleEditor{ruleForm: ruleForm{v.r.PostForm}}
+	e := ruleEditor{ruleForm: ruleForm{v.r.PostForm}, manages: v.who.Scope.Manages()}
 	rule, err := e.request()
 	if err != nil {
 		return e.refuse(err)

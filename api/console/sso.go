@@ -18,6 +18,11 @@ type SingleSignOn interface {
 	Finish(r *http.Request, pending url.Values) (credential string, expires time.Time, err error)
 }
 
+// loginEnder is a SingleSignOn that can invalidate a credential on all nodes.
+type loginEnder interface {
+	End(ctx context.Context, credential string) error
+}
+
 const (
 	// CallbackPath receives the redirect of the identity provider.
 	CallbackPath = "/login/callback"

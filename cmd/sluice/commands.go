@@ -80,6 +80,7 @@ type cli struct {
 	Retained controlcmd.RetainedCmd `cmd:"" help:"List or delete retained MQTT messages."`
 
 	Token  securitycmd.TokenCmd  `cmd:"" section:"Security" help:"Manage API tokens and their roles (RBAC)."`
+	User   securitycmd.UserCmd   `cmd:"" help:"End the logins of users of the identity provider."`
 	Policy securitycmd.PolicyCmd `cmd:"" help:"Manage and test MQTT access policies (ACLs)."`
 	Cert   securitycmd.CertCmd   `cmd:"" help:"Create node certificates; manage and rotate the built-in CA."`
 	CA     securitycmd.CACmd     `cmd:"" name:"ca" help:"Manage CAs trusted for device mTLS."`

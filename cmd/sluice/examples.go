@@ -149,6 +149,9 @@ var examples = cmdline.Examples{
 	"retained list": {
 		`sluice retained list 'home/#'`,
 	},
+	"user logout": {
+		`sluice user logout ann@example.net`,
+	},
 	"token create": {
 		`sluice token create dashboard --role viewer --expires 30d`,
 	},

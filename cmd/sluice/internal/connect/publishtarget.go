@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,10 @@ func (a APIFlags) PublishTarget(ctx context.Context, brokers []string) (to Publi
 		}
 		return err
 	})
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusForbidden {
+		to.Relay, err = all.relay(ctx) // a token that is limited to groups may not read the status
+		return to, err
+	}
 	if err != nil || !restricted && probeBrokers(ctx, to.Brokers) == nil {
 		return to, err
 	}

@@ -3,6 +3,7 @@ package securitycmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,8 +29,11 @@ type tokenCreateCmd struct {
 	Role    string   `required:"" enum:"telemetry,viewer,operator,admin" help:"Role: telemetry (can only send telemetry), viewer, operator or admin."`
 	Allow   []string `sep:"none" placeholder:"ACTION" help:"Permit only these actions of the role: read, ingest, feed, commands, shadows, alerts, metrics or plan. Repeat it, or use commas."`
 	Group   []string `sep:"none" placeholder:"GROUP" help:"Permit only the devices in these groups. Repeat it, or use commas."`
+	Manage  bool     `help:"With --group, also permit changes to the attributes, credentials, rules and silences of those groups."`
 	Expires string   `default:"90d" help:"Validity period, 1m to 3660d."`
 	AWS     bool     `name:"aws" help:"Create an access key for boto3, the AWS CLI and other AWS SDKs, and print it as environment variables."`
+
+	Consumer []string `sep:"none" placeholder:"NAME" help:"With --allow feed, permit only this consumer. Repeat it for several."`
 }
 
 // Help implements kong.
@@ -39,6 +43,9 @@ func (tokenCreateCmd) Help() string {
 
 // Run implements kong.
 func (c *tokenCreateCmd) Run(ctx context.Context) error {
+	if c.Manage && c.Group == nil {
+		return errors.New("--manage requires --group: without it, an operator manages all devices")
+	}
 	return c.With(func(cl *client.Client) error {
 		t, err := cl.CreateToken(ctx, api.TokenRequest{Name: c.Name, Role: auth.Role(c.Role), Expires: c.Expires, AWS: c.AWS, Scope: c.scope()})
 		if err != nil {
@@ -56,10 +63,10 @@ func (c *tokenCreateCmd) Run(ctx context.Context) error {
 
 // scope keeps empty values, so that an unset shell variable causes an error instead of an unlimited token.
 func (c *tokenCreateCmd) scope() *auth.Scope {
-	if c.Allow == nil && c.Group == nil {
+	if c.Allow == nil && c.Group == nil && c.Consumer == nil {
 		return nil
 	}
-	scope := &auth.Scope{}
+	scope := &auth.Scope{Consumers: c.Consumer}
 	for _, list := range c.Allow {
 		for action := range strings.SplitSeq(list, ",") {
 			scope.Allow = append(scope.Allow, auth.Permission(action))
@@ -67,6 +74,9 @@ func (c *tokenCreateCmd) scope() *auth.Scope {
 	}
 	for _, list := range c.Group {
 		scope.Groups = append(scope.Groups, strings.Split(list, ",")...)
+	}
+	if c.Manage {
+		scope.Manage = scope.Groups
 	}
 	return scope
 }
@@ -78,6 +88,12 @@ func describeRole(t *api.Token) string {
 	}
 	if t.Scope.HasGroups() {
 		text += " in " + strings.Join(t.Scope.Groups, ",")
+	}
+	if t.Scope != nil && len(t.Scope.Consumers) > 0 {
+		text += " as " + strings.Join(t.Scope.Consumers, ",")
+	}
+	if t.Scope.Manages() {
+		text += ", manages " + strings.Join(t.Scope.Manage, ",")
 	}
 	return text
 }

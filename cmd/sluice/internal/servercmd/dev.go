@@ -74,6 +74,7 @@ func (c *DevCmd) Run(ctx context.Context) error {
 	cl, err := devcluster.Start(ctx, logger, devcluster.Options{
 		Binary: binary, Dir: c.Data, Nodes: c.Nodes, Zones: c.Zones, MQTTPort: c.MQTTPort, HTTPPort: c.HTTPPort, CoAPPort: c.CoAPPort,
 		Shards: c.Shards, Database: c.Database, FlushInterval: c.Flush, Secure: c.Secure, Edge: c.Edge, SharedPort: c.SharedPort,
+		Environ: c.allowedHosts(),
 	})
 	if err != nil {
 		if ctx.Err() != nil {
@@ -190,4 +191,14 @@ func tellUpgrade(ctx context.Context, w io.Writer, n *devcluster.NodeInfo) {
 	if st, err := cl.Status(ctx); err == nil && st.Upgrade != nil {
 		fmt.Fprintf(w, "note: %s\n\n", upgrade.Describe(&st))
 	}
+}
+
+// allowedHosts protects an open cluster from DNS rebinding. No public DNS server answers for these names.
+func (c *DevCmd) allowedHosts() []string {
+	const variable = "SLUICE_HTTP_ALLOWED_HOSTS"
+	if _, set := os.LookupEnv(variable); set || c.Secure {
+		return nil
+	}
+	machine, _ := os.Hostname() // without it, the other names remain
+	return []string{variable + "=" + strings.TrimSuffix("localhost,*.localhost,*.local,*.internal,"+machine, ",")}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/control/endpoint"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
+	"github.com/sluice-iot/sluice/internal/control/identity/people"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -82,6 +83,8 @@ func documentKinds(logger *slog.Logger, keys secretbox.Keyring) []settings.Kind 
 		backend.DashboardSettings(),
 		endpoint.SettingsKind(),
 		fitness.SettingsKind(),
+		backend.SecretFieldSettings(),
+		new(people.Directory).Teams(),
 		notify.ReceiversKind(keys),
 		connectors.Kind(v1.ConnectorSink),
 		connectors.Kind(v1.ConnectorSource),
