@@ -22,11 +22,12 @@ func TestStoredSecretsAreEncryptedAndSurviveANewSecret(t *testing.T) {
 	withSecret := func(secret string) func(*devcluster.Options) {
 		return func(o *devcluster.Options) {
 			o.Nodes = 1
+			withCoAP(t)(o)
 			o.Environ = append(o.Environ, "SLUICE_CLUSTER_SECRET="+secret)
 		}
 	}
 	const first = "the secret of the first cluster"
-	n := start(t, withShards(1), withSecret(first), withCoAP(t)).Nodes()[0]
+	n := start(t, withShards(1), withSecret(first)).Nodes()[0]
 	const key = "s3cret-of-the-meter"
 	dir := t.TempDir()
 	os.WriteFile(dir+"/psk", []byte(hex.EncodeToString([]byte(key))), 0o600)
@@ -46,7 +47,7 @@ func TestStoredSecretsAreEncryptedAndSurviveANewSecret(t *testing.T) {
 	backups := newRepository(t)
 	backups.run(t, n, "create")
 
-	o.node = standby(t, withSecret("the secret of the second cluster"), withCoAP(t)).Nodes()[0]
+	o.node = standby(t, withSecret("the secret of the second cluster")).Nodes()[0]
 	backups.run(t, o.node, "restore", "--replicas", "1", "--secret-file", dir+"/secret")
 	o.run(0, settings, "apply -f - --check")
 	eventually(t, "the meter logs in to the restored cluster", func() bool {
