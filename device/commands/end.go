@@ -130,7 +130,7 @@ func (s *State) takeBack(at device.At, c *Command, force bool) *Command {
 	switch {
 	case c.Status == Waiting:
 		return s.end(at, *c, Canceled, CodeCanceled, "it was not sent")
-	case force && !c.Status.Ended():
+	case force && !c.Ended():
 		return s.end(at, *c, Canceled, CodeCanceled, "it had been sent: the device may carry it out")
 	}
 	return c

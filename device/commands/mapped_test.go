@@ -31,6 +31,7 @@ func TestAMappedCommandIsSentOnceAndEndsAsDelivered(t *testing.T) {
 		t.Errorf("got %d final, %d open and %d delivered, want 1, 2 and 2", ReadFinal(counts), len(open), len(delivered))
 	}
 
+	s.do(Cancel("d", "acknowledged", true))
 	s.at.Now += 2 * time.Hour.Microseconds()
 	s.Tick(s.at, 0)
 	s.do((&Report{Device: "d", ID: "written", Status: Succeeded}).Request())
