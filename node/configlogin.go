@@ -23,6 +23,8 @@ type MQTTAuthConfig struct {
 type MQTTJWTConfig struct {
 	// File or HTTPS URL of a JWK set. It is reloaded every five minutes and when a token names an unknown key.
 	Keys string `yaml:"keys" zero:"registered device keys only"`
+	// File with a shared secret, which enables HS256. Add HS384 or HS512 to `algorithms` if needed. It is read at startup.
+	SecretFile string `yaml:"secret_file" zero:"no HS256"`
 	// Exact value of the `iss` claim. With keys from a URL, set this or `audience` to exclude other applications' tokens.
 	Issuer string `yaml:"issuer" zero:"any"`
 	// Accepted audiences.
@@ -62,9 +64,16 @@ func defaultMQTTAuth() MQTTAuthConfig {
 }
 
 func (c *MQTTJWTConfig) verifier() jwt.Config {
-	return jwt.Config{Issuer: c.Issuer, Audience: c.Audience, AudienceClaim: c.AudienceClaim, Keys: c.Keys, Algorithms: c.Algorithms,
+	algorithms := c.Algorithms
+	if c.SecretFile != "" {
+		algorithms = append([]string{"HS256"}, algorithms...)
+	}
+	return jwt.Config{Issuer: c.Issuer, Audience: c.Audience, AudienceClaim: c.AudienceClaim, Keys: c.Keys, Algorithms: algorithms, SecretFile: c.SecretFile,
 		Exclusive: !strings.Contains(c.Keys, "://") || c.Issuer != "" || len(c.Audience) > 0, SkewMax: c.ClockSkew, LifetimeMax: c.LifetimeMax}
 }
+
+// hasIssuer reports whether tokens can vouch for devices without a registered key.
+func (c *MQTTJWTConfig) hasIssuer() bool { return c.Keys != "" || c.SecretFile != "" }
 
 func (c *MQTTWebhookConfig) function() webhook.Config {
 	return webhook.Config{URL: c.URL, PublicKey: c.PublicKey, TokenKey: c.TokenKey, PlainHTTP: c.PlainHTTP}
@@ -75,10 +84,10 @@ func (c *MQTTAuthConfig) validate(problem problems) {
 	if err := v.Validate(); err != nil {
 		problem("mqtt.auth.jwt", "%v", err)
 	}
-	if c.JWT.Keys != "" && c.JWT.Claim == "" {
+	if c.JWT.hasIssuer() && c.JWT.Claim == "" {
 		problem("mqtt.auth.jwt.claim", "is empty: specify the claim that contains the device id, for example sub")
 	}
-	if c.JWT.Keys == "" && (c.JWT.Issuer != "" || len(c.JWT.Audience) > 0) {
+	if !c.JWT.hasIssuer() && (c.JWT.Issuer != "" || len(c.JWT.Audience) > 0) {
 		problem("mqtt.auth.jwt.keys", "is empty, so no token can be verified: specify a file or an https URL")
 	}
 	if c.Webhook.URL != "" {
@@ -114,7 +123,7 @@ func (c *Config) readable(mode devices.Mode) []string {
 // vouchers makes what knows devices that have no account.
 func (n *node) vouchers(cfg *devices.LoginConfig) (err error) {
 	c := &n.cfg.MQTT.Auth
-	cfg.Tokens = devices.TokensConfig{Issuer: c.JWT.Keys != "", Claim: c.JWT.Claim, Skew: c.JWT.ClockSkew}
+	cfg.Tokens = devices.TokensConfig{Issuer: c.JWT.hasIssuer(), Claim: c.JWT.Claim, Skew: c.JWT.ClockSkew}
 	if cfg.Tokens.Verifier, err = jwt.New(n.logger, c.JWT.verifier()); err != nil {
 		return err
 	}

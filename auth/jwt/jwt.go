@@ -38,6 +38,8 @@ type Config struct {
 	Exclusive   bool
 	SkewMax     time.Duration // how far the issuer's clock may be from this one; 0 is a minute
 	LifetimeMax time.Duration // from iat, or else from now, to exp; 0 is no limit
+	// SecretFile has the secret for HS256, HS384 and HS512, which Algorithms may then name. It is read once.
+	SecretFile string
 }
 
 // Algorithms are those that can be named. With none of them can a token be made of what is public.
@@ -50,7 +52,7 @@ func (c *Config) Validate() error {
 		errs = append(errs, errors.New("is incomplete: set issuer, audience, keys and algorithms"))
 	}
 	for _, a := range c.Algorithms {
-		if !slices.Contains(Algorithms, a) {
+		if !slices.Contains(Algorithms, a) && !(usesSecret(a) && c.SecretFile != "") {
 			errs = append(errs, fmt.Errorf("algorithm %q is not supported: use any of %s", a, strings.Join(Algorithms, ", ")))
 		}
 	}
@@ -137,6 +139,7 @@ type Verifier struct {
 	cfg        Config
 	algorithms []jose.SignatureAlgorithm
 	keys       *keys
+	secret     []jose.JSONWebKey
 }
 
 // New prepares a verifier. It has no keys before Run.
@@ -150,6 +153,12 @@ func New(logger *slog.Logger, cfg Config) (*Verifier, error) {
 	v := &Verifier{cfg: cfg}
 	if cfg.Keys != "" {
 		v.keys = newKeys(logger, cfg.Keys)
+	}
+	if cfg.SecretFile != "" {
+		var err error
+		if v.secret, err = readSecret(logger, cfg.SecretFile); err != nil {
+			return nil, err
+		}
 	}
 	for _, a := range cfg.Algorithms {
 		v.algorithms = append(v.algorithms, jose.SignatureAlgorithm(a))
@@ -176,13 +185,19 @@ func (v *Verifier) Troubles() []string {
 // ErrNoKeys, or tells what is wrong with a token that the issuer has signed, which its owner may know.
 func (v *Verifier) Verify(ctx context.Context, text string, now time.Time) (Claims, error) {
 	token, err := v.parse(text)
-	if err != nil || v.keys == nil {
+	if err != nil {
 		return nil, ErrUnknown
 	}
-	known, all, signed := signedBy(token, v.keys.of(ctx, token.Headers[0].KeyID))
-	if !signed && !v.keys.any() {
-		return nil, ErrNoKeys
+	keys := v.secret
+	if header := token.Headers[0]; !usesSecret(header.Algorithm) {
+		if v.keys == nil {
+			return nil, ErrUnknown
+		}
+		if keys = v.keys.of(ctx, header.KeyID); !v.keys.any() {
+			return nil, ErrNoKeys
+		}
 	}
+	known, all, signed := signedBy(token, keys)
 	if !signed || known.Issuer != v.cfg.Issuer && !(v.cfg.Exclusive && v.cfg.Issuer == "") {
 		return nil, ErrUnknown
 	}
