@@ -77,6 +77,7 @@ func (c *TraceCmd) summarize(ctx context.Context, cl *client.Client) error {
 		} else {
 			fmt.Fprintln(w, "\nFor the next step, run: sluice trace ID")
 		}
+		printSuggestions(w, summary.Causes)
 		printIncomplete(w, summary.Warnings)
 		return nil
 	})

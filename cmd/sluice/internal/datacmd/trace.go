@@ -49,12 +49,7 @@ func (c *TraceCmd) Run(ctx context.Context) error {
 	}
 	return c.With(func(cl *client.Client) error {
 		if c.Device == "" {
-			if err := c.summarize(ctx, cl); err != nil || c.JSON {
-				return err
-			}
-			summary, err := cl.DiagnoseFleet(ctx)
-			printSuggestions(output.Stdout, summary.Causes)
-			return err
+			return c.summarize(ctx, cl)
 		}
 		t, err := cl.Trace(ctx, c.Device, client.TraceQuery{From: from, To: to, Limit: c.Limit})
 		if err != nil {
