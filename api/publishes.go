@@ -5,16 +5,24 @@ import (
 	"context"
 	"net/http"
 	"time"
+	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // publishesBytesMax bounds the body of a PublishBatch.
 const publishesBytesMax = 8 << 20
+
+// The limits in the schema of a PublishBatch.
+const (
+	clientCharactersMax = 128
+	publishesMax        = 1024
+)
 
 // Reason codes of MQTT 5.
 const (
@@ -30,12 +38,16 @@ var refusalCodes = map[telemetry.Refusal]byte{
 func (s *Server) publishesRoute() {
 	receive(s, auth.Telemetry, huma.Operation{
 		OperationID: "publish-batch", Method: http.MethodPost, Path: "/api/v1/telemetry/publishes", Summary: "Publish telemetry by topic, with one acknowledgement for each publish",
-		Description:   "For programs with an API token but no MQTT credentials, such as sluice import. Returns 503 if an outcome is unknown: resend the batch with dup set.",
+		Description:   "For programs with an API token but no MQTT credentials, such as sluice import. A topic that begins with $aws/rules/NAME/ reaches no subscriber. Returns 503 if an outcome is unknown: resend the batch with dup set.",
 		DefaultStatus: http.StatusOK, MaxBodyBytes: publishesBytesMax,
+		SkipValidateBody: true, // matching each payload against a pattern for base64 costs more than storing it
 	}, s.publishBatch)
 }
 
 func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks, error) {
+	if b.Client == "" || utf8.RuneCountInString(b.Client) > clientCharactersMax || b.Publishes == nil || len(b.Publishes) > publishesMax {
+		return PublishAcks{}, newProblem(http.StatusBadRequest, "a batch needs a client of 1 to %d characters, and a list of at most %d publishes", clientCharactersMax, publishesMax)
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CommitTimeout)
 	defer cancel()
 	type outcome struct {
@@ -44,6 +56,11 @@ func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks
 	}
 	out, outcomes, open := PublishAcks{Acks: make([]PublishAck, len(b.Publishes))}, make(chan outcome, len(b.Publishes)), 0
 	for i, p := range b.Publishes {
+		publish := s.publish
+		if as := mqttingest.BasicIngest(p.Topic); as != "" {
+			p.Topic = as
+			publish = s.publishUnannounced
+		}
 		topic, weight := telemetry.ParseTopic(p.Topic), int64(len(p.Payload))
 		pub := &telemetry.Publish{Client: b.Client, Topic: p.Topic, Payload: p.Payload, Received: clock.Micros(time.Now()), QoS: 1, PacketID: p.PacketID, Dup: p.Dup}
 		switch {
@@ -60,7 +77,7 @@ func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks
 			return out, errOutcomeUnknown("too many messages are in flight")
 		}
 		open++
-		s.publish(ctx, pub, func(r telemetry.Result) {
+		publish(ctx, pub, func(r telemetry.Result) {
 			s.ingest.Inflight().Release(weight)
 			outcomes <- outcome{i, r}
 		})

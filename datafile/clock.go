@@ -162,7 +162,7 @@ func numeric(cell []byte) bool {
 	}) < 0 && bytes.IndexByte(cell[1:], '-') < 0 && bytes.Count(cell, []byte{'.'}) < 2
 }
 
-// usual reads 2026-01-23 15:00:00, with T, decimals and Z or without, at little cost.
+// usual reads 2026-01-23 15:00:00, with or without T, decimals, and Z or an offset in hours, at little cost.
 func (c *clock) usual(cell []byte) (wall int64, utc, ok bool) {
 	if len(cell) < minuteBytes || cell[4] != '-' || cell[7] != '-' || cell[13] != ':' || cell[15]-'0' > 9 {
 		return 0, false, false
@@ -189,7 +189,23 @@ func (c *clock) usual(cell []byte) (wall int64, utc, ok bool) {
 	if len(rest) == 1 && rest[0] == 'Z' {
 		return wall, true, true
 	}
+	if offset, ok := hourOffset(rest); ok && cell[minuteBytes] == ':' {
+		return wall - offset, true, true
+	}
 	return wall, false, len(rest) == 0
+}
+
+// hourOffset reads an offset such as +01, as PostgreSQL writes it, in microseconds.
+func hourOffset(text []byte) (offset int64, ok bool) {
+	const hoursMax = 14
+	if len(text) != len("+01") || !isDigits(text[1:]) || atoi(text[1:]) > hoursMax {
+		return 0, false
+	}
+	offset = int64(atoi(text[1:])) * 3600 * second
+	if text[0] == '-' {
+		return -offset, true
+	}
+	return offset, text[0] == '+'
 }
 
 // usualEpoch reads Unix seconds in 10 digits or milliseconds in 13 without allocating.

@@ -43,7 +43,11 @@ func (d *decider) decide() error {
 	if err := d.unique(); err != nil {
 		return err
 	}
-	for _, step := range []func() error{d.mapped, d.findTyped, d.namedQuality, d.time, d.marks, d.device, d.form, d.check, d.checkTime, d.markers, d.collisions} {
+	steps := []func() error{d.mapped, d.findTyped, d.namedQuality, d.time, d.marks, d.device, d.form, d.check, d.checkTime, d.markers, d.collisions}
+	if d.f.Topics {
+		steps = []func() error{d.mapped, d.time, d.topics, d.checkTime}
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
 		}

@@ -12,6 +12,9 @@ func (f *File) Describe() []string {
 	if fm.Kind == KindMessages {
 		return append([]string{"read as messages in the telemetry payload format"}, f.Notes...)
 	}
+	if fm.Topics {
+		return append([]string{"read as recorded MQTT messages", "time: " + f.span(), "devices and sensors: by the installed mappings"}, f.Notes...)
+	}
 	if fm.Kind == KindLineProtocol {
 		device := cmp.Or(fm.DeviceID, "tag "+cmp.Or(fm.Device, "device_id, host or similar"))
 		return append([]string{"read as InfluxDB line protocol", "time: " + cmp.Or(f.span(), "none in the file"), "device: " + device}, f.Notes...)

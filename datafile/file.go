@@ -28,6 +28,8 @@ type File struct {
 	lastLine int64 // the last line or record that detection saw; 0 if unknown
 	book     *excelize.File
 	tags     *devicetag.Survey // of points without a device tag; nil after detection
+
+	topicTags bool // one of the first points has a tag named topic
 }
 
 // Open finds out how an input is to be read. A file is read to its end for that, standard input as far as
@@ -180,6 +182,8 @@ type Rows struct {
 	line     int64 // the last one read
 	lastLine int64 // see File
 	sparse   bool  // line numbers may have gaps
+
+	recording *recording // nil without Convert
 }
 
 // Rows begins at the first row.
@@ -220,6 +224,13 @@ func (f *File) reopen() error {
 
 // Next overwrites row; io.EOF says that there is none any more.
 func (r *Rows) Next(row *Row) error {
+	if r.recording != nil {
+		return r.nextConverted(row)
+	}
+	return r.nextRow(row)
+}
+
+func (r *Rows) nextRow(row *Row) error {
 	for {
 		if err := r.r.next(row); err != nil {
 			return err
@@ -245,7 +256,9 @@ func (r *Rows) Records() int64 { return r.records + max(0, r.lastLine-r.line) }
 func (f *File) Rereadable() bool { return !f.src.once() }
 
 // Ready reports whether Next will answer without waiting for a slow input.
-func (r *Rows) Ready() bool { return r.r.rs.ready() }
+func (r *Rows) Ready() bool {
+	return r.recording != nil && len(r.recording.waiting) > 0 || r.r.rs.ready()
+}
 
 // Doubtful is how many times lie in an hour that came twice, with nothing that tells in which.
 func (r *Rows) Doubtful() int64 {
@@ -326,3 +339,6 @@ func (r *Rows) jump(f *File, line, offset int64) (done bool, err error) {
 	r.line = line
 	return true, nil
 }
+
+// Timed reports whether detection has found times, or the format names their column.
+func (f *File) Timed() bool { return f.timed || f.Format.Time != "" && f.Format.Time != NoTime }

@@ -73,6 +73,9 @@ type Format struct {
 	Device   string `yaml:"device,omitempty" json:"device,omitempty"`
 	DeviceID string `yaml:"device_id,omitempty" json:"device_id,omitempty"`
 
+	// Topics says that rows are recorded MQTT messages, see Recorded.
+	Topics bool `yaml:"topics,omitempty" json:"topics,omitempty"`
+
 	// Time is a column, a template like {date} {time}, or NoTime.
 	Time       string        `yaml:"time,omitempty" json:"time,omitempty"`
 	TimeUnit   string        `yaml:"time_unit,omitempty" json:"time_unit,omitempty"`
@@ -105,6 +108,7 @@ type Column struct {
 	Time   string `yaml:"time,omitempty" json:"time,omitempty"`     // of its values, if not Format.Time
 	Of     string `yaml:"of,omitempty" json:"of,omitempty"`         // the column that a quality or unit describes; default: all
 	Codes  string `yaml:"codes,omitempty" json:"codes,omitempty"`   // of a quality, see FORMAT.md
+	Part   string `yaml:"part,omitempty" json:"part,omitempty"`     // of a recorded message: topic, payload or member
 }
 
 // Options is what is known of a file before it is read.
@@ -140,6 +144,9 @@ func (o *Options) Validate() error {
 	}
 	if o.Device != "" && o.DeviceID != "" {
 		problem("--device and --device-id cannot be combined")
+	}
+	if o.Topics && !o.Fixed && !o.Complete && (o.Device+o.DeviceID != "" || len(o.Sensors)+len(o.Quality)+len(o.NoValue) > 0) {
+		problem("--mapped takes devices and sensors from the mappings: omit --device, --device-id, --sensors, --quality and --no-value")
 	}
 	if o.DeviceID != "" && !telemetry.ValidDeviceID(o.DeviceID) {
 		problem("device-id %q: %w", o.DeviceID, telemetry.ErrDeviceID)

@@ -78,6 +78,7 @@ func (p *points) next(r *record) error {
 	case isExportHeader(text):
 		r.blank = true
 	default:
+		r.point = text
 		if r.raw, r.err = p.parser.Point(text); errors.Is(r.err, lineprotocol.ErrOpenString) {
 			p.continued(r, bytes.Clone(text))
 		}
@@ -98,6 +99,7 @@ func (p *points) continued(r *record, text []byte) {
 		payload, err := p.parser.Point(text)
 		if err == nil {
 			r.raw, r.err = payload, nil
+			r.point = text
 			p.l.take(next, count)
 		}
 		if !errors.Is(err, lineprotocol.ErrOpenString) {
@@ -138,6 +140,9 @@ func (f *File) detectPoints(d *decider) error {
 	if o := &f.opt; o.Time != "" || o.TimeLayout != "" || o.TimeStep > 0 || len(o.Sensors)+len(o.Map)+len(o.Quality) > 0 {
 		return errors.New("line protocol has no columns to map: only --device, --device-id, --time-unit, --time-from, --time-to and --no-value apply")
 	}
+	if f.Format.Topics {
+		f.Format.DeviceID = recordedDevice
+	}
 	if f.opt.Judge && f.Format.Device == "" {
 		f.Format.DeviceID = "file"
 	}
@@ -153,6 +158,9 @@ func (f *File) detectPoints(d *decider) error {
 		return err
 	case varies && f.opt.DeviceID != "":
 		d.note("all points are stored under one device: if the tag %s names the device, use --device %s", tag, argument(tag))
+	}
+	if f.topicTags && f.Format.Device+f.Format.DeviceID == "" {
+		d.note("the points have a topic tag, so host may be a collector: to store them under the names of live readings, use --mapped")
 	}
 	if untimed > 0 {
 		d.note("%d points have no timestamp and get the time of receipt", untimed)
@@ -180,6 +188,9 @@ func (f *File) scanPoints(e *evidence) (untimed int64, err error) {
 	var row Row
 	var cell []byte
 	for r.next(&row) == nil { // the import reports a read error when it gets there
+		if row.Line <= sampleRows && hasTopicTag(r.rec.point) {
+			f.topicTags = true
+		}
 		switch {
 		case errors.Is(row.Err, errUntagged) && f.Format.Device == "":
 			if err == nil { // the remaining points show which tag fits

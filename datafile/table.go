@@ -18,8 +18,9 @@ type record struct {
 	blank        bool  // nothing is in it: an empty line, a title, the names of the columns
 	err          error // why its cells cannot be told
 	raw          []byte
-	envelope     bool // it holds the values around records that were already read
-	valueless    bool // it is an envelope with nothing but an empty list
+	point        []byte // the line protocol that raw was made of
+	envelope     bool   // it holds the values around records that were already read
+	valueless    bool   // it is an envelope with nothing but an empty list
 }
 
 // records are the rows of an input in their order.

@@ -41,6 +41,7 @@ mqtt:                              # MQTT listeners and client limits
   auth:                            # External device authentication
     jwt:                           # JSON Web Tokens, sent as the password or user name
       keys: ""                     # File or HTTPS URL of a JWK set; empty: registered device keys only
+      secret_file: ""              # File with a shared secret, which enables HS256; empty: no HS256
       issuer: ""                   # Exact value of the iss claim; empty: any
       audience: []                 # Accepted audiences; empty: any
       audience_claim: ""           # Claim that holds the audience; empty: aud
@@ -91,6 +92,7 @@ shadows:                           # Device shadows (digital twins)
 http:                              # API, console, health checks and metrics
   listen: "0.0.0.0:8080"           # Listen address
   advertise: "n0.example.net:8080" # Address reported to clients; empty: http.listen
+  allowed_hosts: []                # Host names that requests may use, such as localhost or *.example.net; empty: any
   tls:                             # HTTPS, which replaces plain HTTP
     enabled: false                 # Use the node's certificate from the cluster CA, unless cert is set
     cert: ""                       # PEM certificate file; empty: HTTP

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +13,10 @@ import (
 
 // Check reads the whole input as an import does and sends nothing. Of cfg it uses Input, Strict, KeepRepeats,
 // Understood and Bad. The summary has what would be sent.
-func Check(cfg Config) (sum Summary, err error) {
+func Check(cfg Config) (Summary, error) { return CheckContext(context.Background(), cfg) }
+
+// CheckContext is Check with a context for the lookups of series. For an input with topics, it also uses Mappings and Series.
+func CheckContext(ctx context.Context, cfg Config) (sum Summary, err error) {
 	if err := cfg.Input.Validate(); err != nil {
 		return sum, err
 	}
@@ -24,7 +28,7 @@ func Check(cfg Config) (sum Summary, err error) {
 	if sum.Ignored = src.LeftOut; cfg.Understood != nil {
 		cfg.Understood(src)
 	}
-	if err := strict(&cfg, src); err != nil {
+	if err := errors.Join(strict(&cfg, src), checkMappings(&cfg, src)); err != nil {
 		return sum, err
 	}
 	rows, err := src.Rows()
@@ -32,7 +36,7 @@ func Check(cfg Config) (sum Summary, err error) {
 		return sum, err
 	}
 	defer rows.Close()
-	m := newMaker(&cfg, src, rows)
+	m := newMaker(ctx, &cfg, src, rows)
 	for more := true; more; {
 		var c chunk
 		c, more = m.chunk()
@@ -67,12 +71,27 @@ func Check(cfg Config) (sum Summary, err error) {
 	return sum, m.account(sum.Counts)
 }
 
-func newMaker(cfg *Config, src *datafile.File, rows *datafile.Rows) *maker {
+func newMaker(ctx context.Context, cfg *Config, src *datafile.File, rows *datafile.Rows) *maker {
 	m := &maker{file: src, rows: rows, expiredBefore: cfg.ExpiredBefore, repeats: repeats{keep: cfg.KeepRepeats}}
 	if src.Format.Kind == datafile.KindMessages {
 		m.ndjson = &ndjson{scanner: telemetry.NewScanner(), fallback: cfg.Input.DeviceID}
 	}
+	if src.Format.Topics {
+		m.ndjson = &ndjson{scanner: telemetry.NewScanner()}
+		rows.Convert(newMapper(ctx, cfg).convert)
+	}
 	return m
+}
+
+// checkMappings refuses an input whose format, from a format file or a state file, does not fit Config.Mappings.
+func checkMappings(cfg *Config, src *datafile.File) error {
+	switch {
+	case src.Format.Topics && src.Format.Kind == datafile.KindMessages:
+		return fmt.Errorf("%s has telemetry payloads, which need no mapping: omit --mapped", src.Name())
+	case src.Format.Topics != (cfg.Mappings != nil):
+		return fmt.Errorf("%s: --mapped must be the same as in the saved format or the interrupted import; --restart starts over", src.Name())
+	}
+	return nil
 }
 
 // strict refuses what would be left out, if that is wanted.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/datafile"
 	"github.com/sluice-iot/sluice/internal/protocol/publisher"
+	"github.com/sluice-iot/sluice/mapping"
 )
 
 // Config says what to send, whereto and how.
@@ -20,6 +21,10 @@ type Config struct {
 	KeepRepeats bool
 	// Notify lets imported readings cause notifications, as live readings do.
 	Notify bool
+	// Unpublished keeps the messages from MQTT subscribers, and so from bridges.
+	Unpublished bool
+	// Mappings converts the rows of an Input with Topics.
+	Mappings *mapping.Mapper
 	// ExpiredBefore is the time before which the store keeps no readings; zero if there is none. Older
 	// readings are sent all the same, and counted in Counts.Expired.
 	ExpiredBefore time.Time
@@ -48,6 +53,7 @@ type Config struct {
 	// Batch is how many lines become one publish, an array. Default 1: a device's
 	// own way. More saves the nodes' work per publish, and lets the nodes say
 	// less precisely which line was refused. For CSV with times only.
+	// With Unpublished, no subscriber sees the arrays, and the default is the maximum.
 	Batch int
 
 	// StartTimeout is how long the first connection may take. Default 10 s.
@@ -105,6 +111,9 @@ func (c *Config) Validate() error {
 	if c.Batch > 1 && c.Input.Time == datafile.NoTime {
 		problem("--batch requires timestamps in the file: without them, duplicates cannot be detected after an interruption")
 	}
+	if c.Input.Topics && c.KeepRepeats {
+		problem("--mapped cannot be combined with --keep-repeats")
+	}
 	if err := c.Input.Validate(); err != nil {
 		errs = append(errs, err)
 	}
@@ -118,7 +127,7 @@ func (c *Config) defaults() {
 	if c.Connections == 0 {
 		c.Connections = min(2*len(c.Brokers), connectionsMax)
 	}
-	if c.Batch == 0 {
+	if c.Batch == 0 && !c.Unpublished { // otherwise it depends on the input
 		c.Batch = 1
 	}
 	if c.StartTimeout == 0 {

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// lookupsMax concurrent lookups of lookupReadings each hold about 30 MB.
-	lookupsMax     = 8
+	// lookupsMax concurrent lookups of lookupReadings each hold about 15 MB, and leave a node room for another export.
+	lookupsMax     = 3
 	lookupReadings = 50_000
 	// seekAfter unrelated readings, about one page, a lookup starts a new query at the next time that it needs.
 	seekAfter = 10_000
@@ -56,6 +56,7 @@ type inventory struct {
 	skipped int64
 	err     error // of add, returned by lookUp
 	gaps    []Gap // of the last lookUp
+	record  [33]byte
 }
 
 func newInventory(store Store) *inventory {
@@ -83,15 +84,18 @@ func (in *inventory) add(it *item) {
 			in.skipped += int64(len(m.Readings) + len(m.Marked))
 			continue
 		}
-		for _, r := range slices.Concat(m.Readings, m.Marked) {
-			in.addReading(device, StoredReading{Micros: m.Time, Key: telemetry.ParseKey(r.Sensor), Value: r.Value.Float64()})
+		for _, readings := range [...][]telemetry.Reading{m.Readings, m.Marked} {
+			for _, r := range readings {
+				in.addReading(device, StoredReading{Micros: m.Time, Key: telemetry.ParseKey(r.Sensor), Value: r.Value.Float64()})
+			}
 		}
 	}
 }
 
 func (in *inventory) addReading(device int64, r StoredReading) {
 	id, key := identify(r), device<<secondBits|r.Micros/1e6
-	var record [33]byte
+	record := &in.record
+	record[32] = 0
 	for i, word := range [...]uint64{uint64(key), uint64(id.micros), id.sensor, id.value} {
 		binary.LittleEndian.PutUint64(record[8*i:], word)
 	}

@@ -3,7 +3,6 @@ package importer
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -33,7 +32,10 @@ func (b *lookupBatch) add(l *lookup) {
 
 // removeStored removes the stored readings from the lookups.
 func (b *lookupBatch) removeStored(ctx context.Context, store Store) error {
-	if len(b.lookups) > 1 {
+	if exporter, ok := store.(Exporter); ok {
+		b.removeExported(ctx, exporter)
+	}
+	if b.open() > 1 {
 		if complete, err := b.readTogether(ctx, store); complete || err != nil {
 			return err
 		}
@@ -46,16 +48,53 @@ func (b *lookupBatch) removeStored(ctx context.Context, store Store) error {
 	return nil
 }
 
-// readTogether gives up if the common period of the devices has mostly other readings.
-func (b *lookupBatch) readTogether(ctx context.Context, store Store) (complete bool, _ error) {
-	first, last := int64(math.MaxInt64), int64(math.MinInt64)
+// open counts the lookups that still lack readings.
+func (b *lookupBatch) open() (n int) {
 	for _, l := range b.lookups {
+		n += min(len(l.wanted), 1)
+	}
+	return n
+}
+
+// extent returns the devices and the period of the readings that are not found yet.
+func (b *lookupBatch) extent() (devices []string, from, to time.Time) {
+	first, last := int64(math.MaxInt64), int64(math.MinInt64)
+	for device, l := range b.lookups {
+		if len(l.wanted) > 0 {
+			devices = append(devices, device)
+		}
 		for id := range l.wanted {
 			first, last = min(first, id.micros), max(last, id.micros)
 		}
 	}
-	devices, budget := slices.Sorted(maps.Keys(b.lookups)), 2*lookupReadings
-	for r, err := range store.Readings(ctx, devices, time.UnixMicro(first), time.UnixMicro(last+1)) {
+	slices.Sort(devices)
+	return devices, time.UnixMicro(first), time.UnixMicro(last + 1)
+}
+
+// exportReadingsMin make an export worth one of the few that a node runs at a time.
+const exportReadingsMin = 5000
+
+// removeExported gives up if the period has mostly other readings.
+func (b *lookupBatch) removeExported(ctx context.Context, exporter Exporter) {
+	if b.readings < exportReadingsMin {
+		return
+	}
+	devices, from, to := b.extent()
+	budget := 2 * lookupReadings
+	_ = exporter.Export(ctx, devices, from, to, func(r StoredReading) bool { // the queries report a failure of the store
+		if l := b.lookups[r.Device]; l != nil {
+			l.remove(r)
+		}
+		budget--
+		return budget > 0
+	})
+}
+
+// readTogether gives up if the common period of the devices has mostly other readings.
+func (b *lookupBatch) readTogether(ctx context.Context, store Store) (complete bool, _ error) {
+	devices, from, to := b.extent()
+	budget := 2 * lookupReadings
+	for r, err := range store.Readings(ctx, devices, from, to) {
 		if err != nil {
 			return false, fmt.Errorf("query %d devices from %s: %w", len(devices), devices[0], err)
 		}

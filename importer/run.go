@@ -120,6 +120,7 @@ type batch struct {
 	body   []byte // messages, separated by commas
 	device string // of the first one
 	mixed  bool
+	last   int // offset of the last message in body
 }
 
 // Run imports. It may be called once. The summary holds beside an error too.
@@ -204,7 +205,7 @@ func (r *run) open(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r.maker = newMaker(r.cfg, r.src, rows)
+	r.maker = newMaker(ctx, r.cfg, r.src, rows)
 	r.existing.continueIn(r.maker)
 	if r.state.Version >= backfillVersion { // a repeat without a time is recognised only if its bytes are the same
 		r.maker.backfill = backfillMember(r.cfg.Notify)
@@ -236,8 +237,11 @@ func (r *run) understand(earlier *state) (err error) {
 	if r.src, err = datafile.Open(opt); err != nil {
 		return err
 	}
-	if err := strict(r.cfg, r.src); err != nil {
+	if err := errors.Join(strict(r.cfg, r.src), checkMappings(r.cfg, r.src)); err != nil {
 		return err
+	}
+	if r.cfg.Batch == 0 && r.src.Timed() {
+		r.cfg.Batch = batchMax
 	}
 	now := state{Version: backfillVersion, Notify: r.cfg.Notify, Input: r.src.Name(), Cluster: r.cfg.Cluster, Format: &r.src.Format, Mapping: describe(&r.cfg.Input, r.src.Format.Kind, r.cfg.KeepRepeats)}
 	headBytes := headBytesMax

@@ -15,6 +15,9 @@ import (
 // importer does not look around.
 const tickEvery = 200 * time.Millisecond
 
+// unpublishedPrefix selects basic ingest, which stores a message without giving it to subscribers.
+const unpublishedPrefix = "$aws/rules/import/"
+
 // syncEvery is how often the state file is forced to the disk.
 const syncEvery = time.Second
 
@@ -149,10 +152,12 @@ func (r *run) item(ctx context.Context, it *item) error {
 	if b.entry == nil {
 		b.entry, b.device, b.mixed = &entry{from: from, conn: conn}, it.device, false
 		r.ledger.entries = append(r.ledger.entries, b.entry)
-	} else {
+		b.body = append(b.body, it.body...)
+	} else if !r.cfg.Unpublished || r.maker.ndjson != nil || !b.merge(it) {
 		b.body = append(b.body, ',')
+		b.last = len(b.body)
+		b.body = append(b.body, it.body...)
 	}
-	b.body = append(b.body, it.body...)
 	b.mixed = b.mixed || b.device != it.device
 	b.entry.last = it.last
 	b.entry.messages += it.messages
@@ -163,7 +168,7 @@ func (r *run) item(ctx context.Context, it *item) error {
 	b.entry.counts.Repeated += int64(it.repeated)
 	b.entry.counts.Expired += int64(it.expired)
 	r.ledger.unsaved[conn] += it.messages
-	if b.entry.rows >= r.cfg.Batch || r.maker.ndjson != nil || len(b.body) > batchBytesMax {
+	if b.entry.rows >= r.cfg.Batch || r.maker.ndjson != nil && !r.src.Format.Topics || len(b.body) > batchBytesMax {
 		return r.send(ctx, conn)
 	}
 	return nil
@@ -251,6 +256,9 @@ func (r *run) send(ctx context.Context, conn int) error {
 	topic := "devices/" + b.device + "/telemetry"
 	if b.mixed {
 		topic = "gateways/" + r.state.Client + "/telemetry"
+	}
+	if r.cfg.Unpublished {
+		topic = unpublishedPrefix + topic
 	}
 	payload := b.body
 	if e.rows > 1 {

@@ -20,6 +20,12 @@ type Store interface {
 	MayExpire(sensor string, at time.Time) bool
 }
 
+// Exporter is a Store with a cheaper way to read many readings. It may fail or omit some, which are then queried.
+type Exporter interface {
+	// Export visits the readings of devices in [from, to) until visit returns false.
+	Export(ctx context.Context, devices []string, from, to time.Time, visit func(StoredReading) bool) error
+}
+
 // StoredReading is a reading of one device.
 type StoredReading struct {
 	Device string
@@ -90,7 +96,7 @@ func (r *run) takeInventory(ctx context.Context) error {
 		return err
 	}
 	defer rows.Close()
-	m := newMaker(r.cfg, r.src, rows)
+	m := newMaker(ctx, r.cfg, r.src, rows)
 	r.existing.continueIn(m)
 	for more := true; more && ctx.Err() == nil; {
 		var c chunk

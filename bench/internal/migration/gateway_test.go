@@ -8,7 +8,9 @@ import (
 func TestOnlyTheGatewayTakesCommandsThroughAWildcard(t *testing.T) {
 	r := newRig(t, 1)
 	subscribe := "stdbuf -oL mosquitto_sub -d -v -h " + strings.Replace(r.nodes[0].MQTT, ":", " -p ", 1)
-	has := func(file, text string) func() bool { return func() bool { return strings.Contains(r.read(file), text) } }
+	has := func(file, text string) func() bool {
+		return func() bool { return strings.Contains(r.read(file), text) }
+	}
 	r.spawn("logger.log", subscribe+" -t '#' -t 'zigbee2mqtt/#'")
 	r.spawn("plug.log", subscribe+" -q 1 -t 'cmnd/plug/#'")
 	await(t, "the logger listens", has("logger.log", "Subscribed"))

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/sluice-iot/sluice/bench/relay"
 )
@@ -164,6 +165,12 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 		first[p] = p.reports()
 	}
 	g.step("device import")
+	r.recordHistory("plug-1", 10)
+	r.write("telegraf.lp", fmt.Sprintf("mqtt_consumer,host=collector,topic=tele/plug-2/SENSOR ENERGY_Count=-1 %d\n", time.Now().Add(-time.Hour).UnixNano()))
+	g.step("--no-publish")
+	if r.values("plug-1", "ENERGY.Count")[-1] != 1 || r.values("plug-2", "ENERGY.Count")[-1] != 1 {
+		t.Error("the history has not joined the live series")
+	}
 
 	g.step("remote_clientid")
 	await(t, "the bridge and the source run", func() bool {

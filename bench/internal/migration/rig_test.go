@@ -52,6 +52,7 @@ type rig struct {
 	api     *client.Client
 	old     string // address of Mosquitto
 	stopOld func()
+	environ []string // of scripts
 }
 
 func newRig(t *testing.T, nodes int) *rig {
@@ -104,6 +105,7 @@ func (r *rig) command(script string) *exec.Cmd {
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir = r.dir
 	cmd.Env = append(os.Environ(), "PATH="+r.path, "SLUICE_API=http://"+r.nodes[0].HTTP)
+	cmd.Env = append(cmd.Env, r.environ...)
 	cmd.SysProcAttr = child.Attributes()
 	return cmd
 }

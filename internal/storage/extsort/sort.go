@@ -72,7 +72,12 @@ func (s *Sorter) spill() error {
 }
 
 func (s *Sorter) order() {
-	slices.SortStableFunc(s.items, func(a, b item) int { return cmp.Compare(a.key, b.key) })
+	slices.SortFunc(s.items, func(a, b item) int { // stable by the offsets, and faster than SortStableFunc
+		if a.key != b.key {
+			return cmp.Compare(a.key, b.key)
+		}
+		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to))
+	})
 }
 
 // Each calls do for all records, which are valid until it returns.

@@ -25,6 +25,7 @@ type ImportCmd struct {
 
 	DeviceID string   `group:"Mapping:" name:"device-id" placeholder:"ID" help:"Device id for all rows in the file."`
 	Sensors  []string `group:"Mapping:" placeholder:"COLUMN" help:"Value columns; default: all columns with numbers or text states."`
+	Mapped   bool     `group:"Mapping:" help:"The rows are recorded MQTT messages with a topic column or tag: convert them with the installed mappings."`
 
 	DryRun      bool   `group:"Progress:" help:"Report the detected format and any errors without sending data."`
 	State       string `group:"Progress:" placeholder:"FILE" help:"State file for resuming, or none to disable; default: FILE.sluice-import."`
@@ -32,10 +33,11 @@ type ImportCmd struct {
 	Strict      bool   `group:"Progress:" help:"Send nothing if a column would be skipped, and exit with an error if any line or cell is not stored."`
 	KeepRepeats bool   `group:"Progress:" help:"Keep duplicate readings (same sensor, time and value) by storing them one microsecond apart."`
 	Notify      bool   `group:"Progress:" help:"Send notifications for anomalies in the imported readings."`
+	NoPublish   bool   `group:"Progress:" help:"Keep the readings from MQTT subscribers and bridges. This allows batches, which need less CPU time."`
 	NoVerify    bool   `group:"Progress:" help:"Do not look the readings up in the store; report only acknowledgements."`
 	InFlight    int    `group:"Progress:" default:"512" help:"Maximum number of unacknowledged publishes."`
 	Connections int    `group:"Progress:" default:"0" help:"Number of MQTT connections; 0 means two per broker."`
-	Batch       int    `group:"Progress:" default:"1" help:"Lines per publish."`
+	Batch       int    `group:"Progress:" default:"0" help:"Lines per publish; 0 means one, or 500 with --no-publish."`
 }
 
 // Help returns the detailed help text.
@@ -72,8 +74,13 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 		}
 		fmt.Fprint(w, b.String())
 	}
+	if c.Mapped {
+		if err := c.useMappings(ctx, &cfg); err != nil {
+			return err
+		}
+	}
 	if c.DryRun {
-		sum, err := importer.Check(cfg)
+		sum, err := importer.CheckContext(ctx, cfg)
 		report.End()
 		if err == nil {
 			printCheck(output.Stdout, report.Unit, &sum)
@@ -119,13 +126,14 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 // config is the part that asks nobody.
 func (c *ImportCmd) config() (importer.Config, error) {
 	cfg := importer.Config{
-		State: c.State, Restart: c.Restart, Strict: c.Strict, KeepRepeats: c.KeepRepeats, Notify: c.Notify,
+		State: c.State, Restart: c.Restart, Strict: c.Strict, KeepRepeats: c.KeepRepeats, Notify: c.Notify, Unpublished: c.NoPublish,
 		InFlight: c.InFlight, Connections: c.Connections, Batch: c.Batch,
 	}
 	var err error
 	if cfg.Input, err = c.options(c.Sensors); err != nil {
 		return cfg, err
 	}
+	cfg.Input.Topics = cfg.Input.Topics || c.Mapped
 	if c.DeviceID != "" {
 		if c.FormatFile != "" {
 			cfg.Input.Device = c.Device // of the flag

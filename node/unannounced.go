@@ -1,0 +1,13 @@
+package node
+
+import (
+	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+var _ api.UnannouncedIngestor = announcingIngest{}
+
+// PublishUnannounced implements api.UnannouncedIngestor.
+func (a announcingIngest) PublishUnannounced(p *telemetry.Publish, done func(telemetry.Result)) {
+	a.n.intake.Publish(p, done)
+}
