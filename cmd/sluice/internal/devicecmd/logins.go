@@ -46,9 +46,6 @@ func (c *loginsCmd) Run(ctx context.Context) error {
 			return output.JSON(output.Stdout, now)
 		}
 		fmt.Fprintf(output.Stdout, "credentials: %s\n", now.Mode)
-		if c.Mode == "learn" {
-			fmt.Fprintln(output.Stderr, "credentials are learned by client ID: if client IDs are random, use learn-users instead")
-		}
 		if now.Unproven > 0 {
 			fmt.Fprintf(output.Stdout, "connected without credentials: %d, such as %s\n", now.Unproven, output.Printable(strings.Join(now.Some, ", ")))
 		}
