@@ -65,6 +65,7 @@ func TestALimitedTokenDoesOnlyItsJob(t *testing.T) {
 	m.asRoot("POST /api/v1/devices/zzmark/shadow", `{"state":{"desired":{"zzmark":1}}}`)
 	m.asRoot("POST /api/v1/devices/zzmark/commands", `{"name":"zzmark"}`)
 
+	m.checkRefusedUpload()
 	m.checkReads()
 	m.checkCursors()
 	m.checkEveryRoute()
@@ -75,6 +76,15 @@ func TestALimitedTokenDoesOnlyItsJob(t *testing.T) {
 	admin.run(0, "", "group remove north own-2")
 	m.expect(404, "GET /api/v1/devices/own-2/readings", "")
 	m.expect(200, "GET /api/v1/alerts/summary?rule=high", "", `"open":1`)
+}
+
+// checkRefusedUpload comes first, because the audit log only counts refusals once there are too many kinds.
+func (m team) checkRefusedUpload() {
+	m.expect(403, "POST /topics/devices%2Funlisted%2Ftelemetry", `{"sensors":{"v":1}}`)
+	m.admin.run(0, "", "trace unlisted", "limited to device groups")
+	eventually(m.t, "the audit log names the refused upload", func() bool {
+		return regexp.MustCompile(`north.*publish.*unlisted`).MatchString(m.admin.run(0, "", "audit list"))
+	})
 }
 
 func (m team) checkReads() {
@@ -164,11 +174,6 @@ func (m team) checkWrites() {
 	hook := m.with("hook --role telemetry --group north")
 	hook.expect(200, "POST /topics/hook%2Fown-1", `{"sent_a":1}`)
 	hook.expect(403, "POST /topics/hook%2Fzzmark", `{"sent_a":1}`, "group add")
-	hook.expect(403, "POST /topics/hook%2Funlisted", `{"sent_a":1}`)
-	m.admin.run(0, "", "trace unlisted", "limited to device groups")
-	eventually(m.t, "the audit log names the refused upload", func() bool {
-		return regexp.MustCompile(`hook.*publish.*unlisted`).MatchString(m.admin.run(0, "", "audit list"))
-	})
 	hook.expect(403, "POST /topics/gateways%2Fown-1%2Ftelemetry", `{"device_id":"zzmark","sensors":{"sent_a":1}}`)
 	hook.expect(200, "POST /api/v1/telemetry", `[{"device_id":"zzmark","sensors":{"sent_b":1}},{"device_id":"own-1","sensors":{"sent_b":1}}]`, `"refused":1`)
 	hook.expect(400, "POST /write", "sent_c,device_id=zzmark x=1\nsent_c,device_id=own-1 x=1")

@@ -16,7 +16,8 @@ import (
 // sshdAsRoot gives the server the user and the directory that its package would create, without changing the machine.
 const sshdAsRoot = `{ grep -v '^root:\|^sshd:' /etc/passwd; echo 'root:*:0:0::/root:/bin/sh'; echo 'sshd:*:65534:65534::/run/sshd:/bin/false'; } >passwd
 	mount --bind passwd /etc/passwd
-	mount --bind /dev/null /etc/shadow
+	echo 'root:*:20000::::::' >shadow
+	mount --bind shadow /etc/shadow
 	mount -t tmpfs -o mode=755 none /run
 	mkdir -m 755 /run/sshd
 	exec "$@"`
