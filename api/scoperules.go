@@ -164,14 +164,37 @@ func (s scopedRules) AlertRule(ctx context.Context, name string) (v1.Rule, error
 	return v1.Rule{}, err
 }
 
-func (s scopedRules) UnevaluatedDevices(ctx context.Context, q UnevaluatedQuery) ([]v1.UnevaluatedDevice, error) {
-	if g := groupsOf(ctx); g != nil {
-		confined := func(rule v1.Rule) bool { return rule.Name == q.Rule && g.confines(rule.Devices) }
-		if !slices.ContainsFunc(s.RuleDefinitions(ctx), confined) {
-			return nil, newProblem(http.StatusNotFound, "rule %.140q does not exist, or applies beyond your device groups", q.Rule)
-		}
+// unevaluatedPage is large, because the shards examine all devices for each page.
+const unevaluatedPage = 20_000
+
+func (s scopedRules) UnevaluatedDevices(ctx context.Context, q UnevaluatedQuery) (own []v1.UnevaluatedDevice, _ error) {
+	g := groupsOf(ctx)
+	if g == nil {
+		return s.AlertRules.UnevaluatedDevices(ctx, q)
 	}
-	return s.AlertRules.UnevaluatedDevices(ctx, q)
+	if _, err := s.AlertRule(ctx, q.Rule); err != nil {
+		return nil, err
+	}
+	limit := q.Limit
+	for q.Limit = unevaluatedPage; len(own) < limit; {
+		page, err := s.AlertRules.UnevaluatedDevices(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		ids := make([]string, len(page))
+		for i := range page {
+			ids[i] = page[i].DeviceID
+		}
+		if _, err := g.outsider(ctx, ids); err != nil {
+			return nil, err
+		}
+		own = append(own, slices.DeleteFunc(page, func(d v1.UnevaluatedDevice) bool { return !g.members[d.DeviceID] })...)
+		if len(ids) < unevaluatedPage {
+			break
+		}
+		q.After = ids[len(ids)-1]
+	}
+	return own[:min(limit, len(own))], nil
 }
 
 func (s scopedRules) SetRule(ctx context.Context, name string, rule v1.RuleDefinition) (v1.Rule, error) {

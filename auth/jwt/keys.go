@@ -114,7 +114,10 @@ func (k *keys) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 		// One of a kind that is not known here is for others. A secret one would let its readers make tokens.
 		if json.Unmarshal(raw, &key) == nil && key.Valid() && key.IsPublic() {
 			out = append(out, key)
-		} else if unused++; unused > k.unusedLogged {
+			continue
+		}
+		unused++
+		if unused > k.unusedLogged {
 			k.unusedLogged = unused
 			k.logger.Warn("a key of a JWK set is not used, because it is private, invalid or of an unknown type", "source", k.source, "position", i+1)
 		}
