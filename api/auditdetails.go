@@ -21,6 +21,8 @@ func auditDetails(body any) map[string]string {
 		if r.Scope != nil {
 			d["allow"] = strings.Trim(fmt.Sprint(r.Scope.Allow), "[]")
 			d["groups"] = strings.Join(r.Scope.Groups, ",")
+			d["manage"] = strings.Join(r.Scope.Manage, ",")
+			d["consumers"] = strings.Join(r.Scope.Consumers, ",")
 		}
 		if r.AWS {
 			d["aws"] = "true"

@@ -89,12 +89,12 @@ func (g *groupScope) checkApply(ctx context.Context, req *v1.ApplyRequest, kinds
 	if g == nil {
 		return nil
 	}
-	if err := requireRuleKind(kinds...); err != nil {
-		return err
-	}
 	prunes := len(req.Prune) > 0
 	if (req.Owner != "" || prunes) && !slices.Contains(g.names, req.Owner) {
 		return newProblem(http.StatusForbidden, "the owner must be one of your device groups: use --owner %s", g.names[0])
+	}
+	if err := requireRuleKind(kinds...); err != nil {
+		return err
 	}
 	named := map[string]bool{}
 	for i := range req.Settings {

@@ -35,7 +35,7 @@ func (m team) checkDailyWork() {
 		m.expect(200, "GET "+page, "")
 	}
 	m.run(0, "", "rule show high", "v > 0")
-	m.run(0, "", "trace own-1", "own-1")
+	m.run(0, "", "trace own-1", "sensors is not an object")
 	m.run(0, `{"device_id":"own-2","timestamp":1700000000,"sensors":{"imported":1}}`, "import -")
 	m.expect(200, "GET /api/v1/devices/own-2", "", "imported")
 	changes := map[string]string{

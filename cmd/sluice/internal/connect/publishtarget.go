@@ -1,11 +1,14 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -44,6 +47,7 @@ func (a APIFlags) PublishTarget(ctx context.Context, brokers []string) (to Publi
 		return err
 	})
 	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusForbidden {
+		to.Brokers = all.hosts()       // with a relay, only their number counts
 		to.Relay, err = all.relay(ctx) // a token that is limited to groups may not read the status
 		return to, err
 	}
@@ -58,6 +62,19 @@ func (a APIFlags) PublishTarget(ctx context.Context, brokers []string) (to Publi
 		return to, fmt.Errorf("cannot publish over the API (%w) or over unauthenticated plaintext MQTT (%w): use a token with the role operator", refused, err)
 	}
 	return to, nil
+}
+
+// hosts returns the host and port of each address.
+func (a APIFlags) hosts() (hosts []string) {
+	for address := range strings.SplitSeq(a.API, ",") {
+		if _, rest, found := strings.Cut(address, "://"); found {
+			address = rest
+		}
+		host, _, _ := strings.Cut(address, "/")
+		u := url.URL{Host: host[strings.LastIndexByte(host, '@')+1:]}
+		hosts = append(hosts, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80")))
+	}
+	return hosts
 }
 
 // restrictsClients reports whether MQTT clients need a login or are subject to policies.
