@@ -41,6 +41,7 @@ type writer struct {
 	hasSensor   bool
 	hasMeanings bool
 	hasEndpoint bool
+	hasTeam     bool
 	hasToken    bool  // see writeAccess
 	err         error // set before done is closed
 
