@@ -18,7 +18,11 @@ func LooksLikeCBOR(payload []byte) bool {
 // CBOR converts one data item. The library limits it to 32 levels, and each array or map to 131,072 elements.
 func CBOR(payload []byte) ([]byte, error) {
 	var v any
-	if err := cbor.Unmarshal(payload, &v); err != nil {
+	err := cbor.Wellformed(payload)
+	if err == nil {
+		err = cbor.Unmarshal(widenFloats(payload), &v)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("invalid CBOR: %w", err)
 	}
 	var c cborConverter
