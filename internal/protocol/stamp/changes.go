@@ -8,6 +8,12 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+// AddChanges keeps the absences of values, and the order of readings with one timestamp. Stamp includes it from feature.Version11.
+func AddChanges(pub *telemetry.Publish, msgs []telemetry.Message) {
+	markAbsent(msgs)
+	keepOrder(pub, msgs)
+}
+
 // markAbsent adds a reading for each sensor that has no value.
 func markAbsent(msgs []telemetry.Message) {
 	for i := range msgs {

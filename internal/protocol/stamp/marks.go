@@ -14,6 +14,7 @@ func (s *Stamper) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 	for i := range msgs {
 		m := &msgs[i]
 		m.Derived = m.Derived && s.Level != nil && s.Level() >= feature.Derived
+		s.uptimes.follow(m)
 		needed = needed || len(m.Marked) > 0 || m.Backfill != telemetry.Live || m.HasUptime()
 	}
 	if !needed {

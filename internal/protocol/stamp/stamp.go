@@ -16,7 +16,8 @@ type Stamper struct {
 	// Level returns the feature level of the log; nil means 0.
 	Level func() uint32
 
-	clock atomic.Int64 // the latest time given by tick
+	clock   atomic.Int64 // the latest time given by tick
+	uptimes uptimes
 }
 
 // Stamp completes the messages of a publish.
@@ -27,8 +28,7 @@ func (s *Stamper) Stamp(pub *telemetry.Publish, msgs []telemetry.Message) {
 		AddPackets(pub, msgs)
 	}
 	if s.Level != nil && s.Level() >= feature.Version11 {
-		markAbsent(msgs)
-		keepOrder(pub, msgs)
+		AddChanges(pub, msgs)
 	}
 	if s.Level == nil || s.Level() < feature.Safeguards {
 		dropFullNames(msgs)
