@@ -28,6 +28,9 @@ func (s *State) endValue(dev uint32, sensor string, e *block.Entry) bool {
 		return false
 	}
 	text := s.States.Latest(dev, sensor)
+	if s.level >= feature.Version12 && e.Time < s.Newest(dev) && !e.NoTime {
+		return s.endLate(dev, sensor, e)
+	}
 	if n := s.devices.FindSeries(dev, sensor); n != device.None {
 		if series := s.devices.Series.Peek(n); text == nil || series.Known && series.Time > text.Time {
 			return s.endNumber(n, e.Time)
@@ -38,6 +41,26 @@ func (s *State) endValue(dev uint32, sensor string, e *block.Entry) bool {
 	}
 	s.States.Interrupt(dev, sensor, e.Time)
 	return true
+}
+
+// endLate handles an absence that newer messages have overtaken. The shard cannot tell whether it follows a good reading, so it
+// is stored unless the sensor has never had a value. An import may still bring that value.
+func (s *State) endLate(dev uint32, sensor string, e *block.Entry) bool {
+	known := e.Quiet
+	if n := s.devices.FindSeries(dev, sensor); n != device.None && s.devices.Series.Peek(n).Known {
+		if e.Time == s.devices.Series.Peek(n).Time {
+			return false
+		}
+		s.endNumber(n, e.Time)
+		known = true
+	}
+	if text := s.States.Latest(dev, sensor); text != nil {
+		if e.Time > text.Time && !text.Interrupted() {
+			s.States.Interrupt(dev, sensor, e.Time)
+		}
+		return e.Time != text.Time
+	}
+	return known
 }
 
 // endNumber ignores an absence at the time of the latest reading, because several messages can share one timestamp.

@@ -136,6 +136,7 @@ func (j *journal) add(p *telemetry.Publish, done func(telemetry.Result)) (*telem
 	}
 	j.stamper.Stamp(p, messages)
 	stamp.AddPackets(p, messages)
+	stamp.AddChanges(p, messages)
 	if p.Number > 0 {
 		exchangeOf(p.Client, p.PacketID).mark(messages)
 	}

@@ -123,6 +123,8 @@ func (r *Reducer) Add(m *edgeproto.Message, anomalous bool, repeated func(int) b
 		case n < 0 || d.sensors[n].rule == nil:
 		case repeated != nil && repeated(i):
 			continue
+		case d.sensors[n].repeatsAbsence(m.Time, reading):
+			continue
 		case !d.sensors[n].send(m.Time, reading, everything):
 			r.held = appendReading(r.held, n, reading.Value)
 			continue
@@ -158,6 +160,11 @@ func (d *device) attributesChanged(m *edgeproto.Message) bool {
 		d.attributes += (xxhash.Sum64String(a.Key) | 1) * xxhash.Sum64String(a.Value)
 	}
 	return d.attributes != before
+}
+
+// repeatsAbsence reports whether a reading only says again that the sensor has no value.
+func (s *sensor) repeatsAbsence(time int64, r telemetry.Reading) bool {
+	return !s.known && s.time != 0 && time >= s.time && strings.HasSuffix(r.Sensor, telemetry.AbsentSuffix)
 }
 
 // send decides whether a reading is sent, and if so makes it the reference for the next ones.
