@@ -157,6 +157,7 @@ func split(dst [][]byte, text []byte, delimiter byte) ([][]byte, error) {
 			if len(text) > 0 && text[0] != delimiter {
 				return dst, errQuoteAfter
 			}
+			field = trimNumber(field)
 		} else {
 			at := bytes.IndexByte(text, delimiter)
 			if at < 0 {
@@ -173,6 +174,18 @@ func split(dst [][]byte, text []byte, delimiter byte) ([][]byte, error) {
 		}
 		text = text[1:]
 	}
+}
+
+// trimNumber removes the blanks that align a quoted number or a word for a missing one. Texts keep theirs.
+func trimNumber(field []byte) []byte {
+	if len(field) == 0 || field[0] != ' ' && field[len(field)-1] != ' ' {
+		return field
+	}
+	trimmed := bytes.Trim(field, " ")
+	if _, isNumber := parseNumeral(trimmed); isNumber || isEmpty(trimmed) {
+		return trimmed
+	}
+	return field
 }
 
 // quoted reads a field after its opening quote up to and with the closing one,

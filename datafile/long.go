@@ -53,6 +53,9 @@ func (d *decider) sensorColumn() int {
 		if c.texts == 0 && !numbered || c.texts > 0 && (c.both+c.dated+c.clocked)*2 > c.texts || selected && !c.varies() {
 			continue
 		}
+		if value >= 0 && 2*c.filled() < d.p.columns[value].filled() { // it would leave most values without a name
+			continue
+		}
 		others := slices.DeleteFunc(d.measurements(i), func(k int) bool { return k == value })
 		if value < 0 {
 			if d.aggregates(i) || d.nameless(i) || tag && c.varies() && len(others) == 1 {

@@ -37,7 +37,27 @@ var statusWords = map[string]telemetry.Status{
 	"questionable": telemetry.StatusUncertain, "suspect": telemetry.StatusUncertain, "doubtful": telemetry.StatusUncertain, "unsicher": telemetry.StatusUncertain,
 }
 
+// statusOfFlags reads the set of flags of a building controller, such as {ok} or {fault,stale}. The worst one counts.
+func statusOfFlags(flags string) (status telemetry.Status, ok bool) {
+	for _, flag := range strings.FieldsFunc(strings.ToLower(flags), func(r rune) bool { return r == ',' || r == ' ' }) {
+		switch flag {
+		case "ok", "alarm", "unackedalarm", "overridden": // the value is what the point had
+		case "stale":
+			status = cmp.Or(status, telemetry.StatusStale)
+		case "fault", "down", "disabled", "null":
+			status = telemetry.StatusBad
+		default:
+			return status, false
+		}
+		ok = true
+	}
+	return status, ok
+}
+
 func statusOfWord(cell string) (telemetry.Status, bool) {
+	if len(cell) > 1 && cell[0] == '{' && cell[len(cell)-1] == '}' {
+		return statusOfFlags(cell[1 : len(cell)-1])
+	}
 	if s, ok := telemetry.ParseStatus(cell); ok {
 		return s, true
 	}

@@ -28,6 +28,7 @@ type Row struct {
 	Timed        bool     // the file has times
 	Values       []Value  // good numbers and booleans
 	Marked       []Value  // text states, and values that are not good
+	Absent       []Value  // the sensors that have no value, as null
 	Attributes   []Value  // texts that describe the device
 	Bad          []string // cells that cost themselves, with the reason
 	Message      []byte   // of KindMessages: the text, and nothing above
@@ -182,7 +183,7 @@ func (r *reader) next(row *Row) error {
 	rec := &r.rec
 	*row = Row{
 		Line: rec.line, Last: rec.last, More: rec.more, Offset: rec.offset, Next: rec.next, Blank: rec.blank, Err: rec.err, Timed: r.times[r.group] != nil,
-		Values: row.Values[:0], Marked: row.Marked[:0], Attributes: row.Attributes[:0], Bad: row.Bad[:0],
+		Values: row.Values[:0], Marked: row.Marked[:0], Absent: row.Absent[:0], Attributes: row.Attributes[:0], Bad: row.Bad[:0],
 	}
 	switch {
 	case err != nil:
@@ -203,6 +204,7 @@ func (r *reader) next(row *Row) error {
 	}
 	if row.Err != nil {
 		row.Values, row.Marked = row.Values[:0], row.Marked[:0]
+		row.Absent = row.Absent[:0]
 	}
 	return nil
 }

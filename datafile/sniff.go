@@ -162,6 +162,9 @@ func sniffHeading(rows []sampled) heading {
 		return heading{}
 	}
 	first := firstData(rows, width)
+	if first >= 0 && first+2 < len(rows) && numbersColumns(rows[first].cells) && wordy(rows[first+1].cells) {
+		return sniffHeading(rows[first+1:])
+	}
 	if first < 0 { // nothing but a header, or nothing but text
 		first = len(rows)
 	}
@@ -219,6 +222,24 @@ func sniffHeading(rows []sampled) heading {
 	}
 	h.addLevels(rows, at, first)
 	return h
+}
+
+// numbersColumns reports whether a row only counts its cells, as some workbooks do above their header.
+func numbersColumns(cells []string) bool {
+	const countedMin = 3
+	counted, previous := 0, 0
+	for _, cell := range cells {
+		n, err := strconv.Atoi(strings.TrimSpace(cell))
+		switch {
+		case strings.TrimSpace(cell) == "":
+		case err != nil, counted > 0 && n != previous+1:
+			return false
+		default:
+			counted++
+			previous = n
+		}
+	}
+	return counted >= countedMin
 }
 
 // namesFirstColumns tells a header that lacks its last names from a title: it names the times, and only them, as times.

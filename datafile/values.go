@@ -34,19 +34,26 @@ func (r *reader) value(row *Row, v, named *sensorColumn, cells [][]byte) {
 	cell, column := cellAt(cells, v.column), &r.f.Columns[v.column]
 	source := column.Name
 	for _, i := range v.alternatives {
-		if isEmpty(cell) {
+		if other := cellAt(cells, i); isEmpty(cell) && len(other) > 0 {
 			source = r.f.Columns[i].Name
-			cell = spellBoolean(source, cellAt(cells, i))
+			cell = spellBoolean(source, other)
 		}
 	}
-	if isEmpty(cell) && !(column.States && column.Is != IsValue && isNamedState(cell)) || r.missing.words[string(cell)] {
+	absent := isAbsence(cell)
+	if isEmpty(cell) && !absent && !(column.States && column.Is != IsValue && isNamedState(cell)) || r.missing.words[string(cell)] {
 		return
 	}
 	sensor, err := r.sensorOf(v, named)
 	if err == nil && r.byColumn != nil && r.byColumn(row.Device, sensor.name) {
 		sensor, err = r.named([]byte(sensor.name), "."+source)
 	}
-	if err != nil {
+	switch {
+	case absent && err == nil:
+		row.Absent = append(row.Absent, Value{Sensor: sensor.name, Key: sensor.key, Text: []byte("null")})
+		return
+	case absent:
+		return
+	case err != nil:
 		row.Bad = append(row.Bad, err.Error())
 		return
 	}
@@ -54,6 +61,9 @@ func (r *reader) value(row *Row, v, named *sensorColumn, cells [][]byte) {
 	for _, i := range v.qualities {
 		// Of several qualities, the last that is not good counts: details follow the summary.
 		out.Status = cmp.Or(sensor.stored.Status, statusOf(r.f.Columns[i].Codes, string(cellAt(cells, i))), out.Status)
+	}
+	if r.declaredInvalid(v, cells) {
+		out.Status = telemetry.StatusGood
 	}
 	if sensor.stored.IsText {
 		out.Text = quote(sensor.stored.Text)
@@ -65,6 +75,30 @@ func (r *reader) value(row *Row, v, named *sensorColumn, cells [][]byte) {
 	} else if out.Text != nil {
 		row.add(out)
 	}
+}
+
+// isAbsence reports whether a cell says that the sensor had no value, as the same word does in a message. Other words for
+// an empty cell only mean that nothing was reported.
+func isAbsence(cell []byte) bool {
+	if len(cell) < len("nan") || !isEmpty(cell) {
+		return false
+	}
+	switch string(bytes.ToLower(cell)) {
+	case "null", "nan", "unavailable", "undefined":
+		return true
+	}
+	return false
+}
+
+// declaredInvalid reports whether a row of Sluice's export has a number that was stored as good, and that a declaration excludes.
+// It is stored as good again, so that a corrected declaration can still restore it.
+func (r *reader) declaredInvalid(v *sensorColumn, cells [][]byte) bool {
+	exported, invalid := false, false
+	for _, i := range v.qualities {
+		exported = exported || r.f.Columns[i].Codes == codesSluice
+		invalid = invalid || string(cellAt(cells, i)) == string(telemetry.StatusInvalid)
+	}
+	return exported && invalid
 }
 
 // isNamedState reports whether a word for a missing number is a value among states, as in "alarm: none".
@@ -157,7 +191,7 @@ func (r *reader) word(out *Value, column *Column, cell []byte) error {
 	}
 	// Malformed numbers, spreadsheet errors and JSON documents are not states.
 	n, malformed := parseNumeral(cell)
-	if !column.States || malformed && !n.read().bad || cell[0] == '#' && errorWords[strings.ToLower(string(cell))] || cell[0] == '{' {
+	if !column.States || malformed && !n.read().bad || cell[0] == '#' && errorWords[strings.ToLower(string(cell))] || cell[0] == '{' && bytes.ContainsAny(cell, `":`) {
 		return errNotNumber
 	}
 	state := spreadsheet.Unprotect(text(cell, r.decoder))

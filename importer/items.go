@@ -148,6 +148,11 @@ func (m *maker) chunk() (c chunk, more bool) {
 			if len(r.Bad) > 0 {
 				it.bad = append(it.bad, r.Bad...)
 			}
+			if len(r.Values) == 0 && len(r.Absent) > 0 {
+				it.device, it.messages = r.Device, 1
+				data = m.message(data)
+				it.body = data[from:]
+			}
 			if len(r.Values) > 0 {
 				it.device, it.messages, it.readings = r.Device, 1, len(r.Values)
 				it.repeated = m.repeats.count(r)

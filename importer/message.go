@@ -16,7 +16,7 @@ func (m *maker) message(dst []byte) []byte {
 	if r.Timed {
 		dst = append(m.time(append(dst, `,"timestamp":"`...), r.Time), '"')
 	}
-	dst = appendObject(append(dst, m.backfill...), `,"sensors":`, r.Values)
+	dst = appendObject(append(dst, m.backfill...), `,"sensors":`, append(r.Values, r.Absent...))
 	var quality []datafile.Value
 	for _, v := range r.Marked {
 		if v.Status != telemetry.StatusGood {

@@ -17,6 +17,10 @@ const (
 	StatusUncertain Status = "uncertain"
 )
 
+// StatusInvalid is the status that responses give to a stored number which the declaration of its sensor excludes. It is
+// never stored.
+const StatusInvalid Status = "invalid"
+
 // ParseStatus reads a status in any case, including names with a reason, such as OPC UA's BadSensorFailure and
 // Ignition's Bad_Stale.
 func ParseStatus(text string) (s Status, ok bool) {

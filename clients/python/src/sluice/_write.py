@@ -95,7 +95,7 @@ def messages(frame: pd.DataFrame, attributes: list[str], result: WriteResult) ->
         key = row["device_id"], row["time"]
         for sensor, value in values.items():
             value = float(value) if isinstance(value, Decimal) else value
-            if value is None:
+            if value is None and not long:
                 continue
             if isinstance(value, float) and math.isinf(value):
                 result.problems.append((label, f"{sensor} is infinite"))
@@ -107,7 +107,7 @@ def messages(frame: pd.DataFrame, attributes: list[str], result: WriteResult) ->
                     yield first, message
                 first, current, message = label, key, {"device_id": str(key[0]), "timestamp": key[1], "sensors": {}}
             message["sensors"][sensor] = value
-            if long and "status" in row:
+            if long and value is not None and row.get("status", "invalid") != "invalid":  # a declaration decides that again
                 message.setdefault("quality", {})[sensor] = row["status"]
         if metadata := {name: row[name] for name in attributes if name in row}:
             if key == current:

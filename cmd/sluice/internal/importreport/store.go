@@ -65,6 +65,9 @@ func (s *clusterStore) Readings(ctx context.Context, devices []string, from, to 
 	return func(yield func(importer.StoredReading, error) bool) {
 		for r, err := range s.client.DevicesReadings(ctx, client.ReadingsQuery{Devices: devices, From: from, To: to, Include: telemetry.QualityMarked}) {
 			key := telemetry.Key{Sensor: r.Sensor, Status: r.Status, IsText: r.Text != nil}
+			if key.Status == telemetry.StatusInvalid { // it is stored as good
+				key.Status = telemetry.StatusGood
+			}
 			if key.IsText {
 				key.Text = *r.Text
 			}
