@@ -24,6 +24,11 @@ func (m *Mapper) CheckOne(texts map[string]string, name string) error {
 		return feature.Require(m.level(), feature.Version12, fmt.Sprintf("commands (mapping %s, line %d)", name, commands[0].line))
 	}
 	for _, r := range rules {
+		if r.listBy != nil {
+			return feature.Require(m.level(), feature.Version12, fmt.Sprintf("list_by (mapping %s, line %d)", name, r.line))
+		}
+	}
+	for _, r := range rules {
 		if r.needsVersion11 != "" {
 			return feature.Require(m.level(), feature.Version11, fmt.Sprintf("%s (mapping %s, line %d)", r.needsVersion11, name, r.line))
 		}

@@ -251,7 +251,7 @@ func (c *context) list(base, name string, keys []string, v gjson.Result, depth i
 		case elements[i].IsArray() && depth < nestingMax:
 			err = c.list(base, join(name, position), at, elements[i], depth+1)
 		default:
-			err = c.flatten(join(name, position), at, elements[i], depth+1)
+			err = c.element(name, position, at, elements[i], depth+1)
 		}
 	}
 	return err

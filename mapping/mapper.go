@@ -36,9 +36,10 @@ type Mapper struct {
 	// Merged is told of a payload that gives one series the values of several sources, and must not block. It is set like Send, and may be nil.
 	Merged func(device, topic, description string)
 
-	rules    atomic.Pointer[index] // nil: there are none
-	contexts sync.Pool
-	made     struct {
+	rules     atomic.Pointer[index]         // nil: there are none
+	positions atomic.Pointer[positionCache] // nil until it is needed
+	contexts  sync.Pool
+	made      struct {
 		sync.Mutex
 		decoders map[string]Decoder
 	}

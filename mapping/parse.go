@@ -240,9 +240,14 @@ func (p *reader) rule(n ast.Node) *rule {
 				p.wrong(n, "%w", err)
 			}
 		},
-		"ignore":         func(n ast.Node) { r.ignore = p.flag(n) },
-		"payload":        func(n ast.Node) { r.kind = p.kind(n) },
-		"message":        func(n ast.Node) { message = p.text(n) },
+		"ignore":  func(n ast.Node) { r.ignore = p.flag(n) },
+		"payload": func(n ast.Node) { r.kind = p.kind(n) },
+		"message": func(n ast.Node) { message = p.text(n) },
+		"list_by": func(n ast.Node) {
+			for _, item := range p.list(n) {
+				r.listBy = append(r.listBy, p.text(item))
+			}
+		},
 		"series_by":      func(n ast.Node) { r.seriesBy = p.seriesBy(n) },
 		"time":           func(n ast.Node) { r.time = p.paths(n) },
 		"time_zone":      func(n ast.Node) { r.zone = p.zone(n) },

@@ -53,8 +53,9 @@ type context struct {
 
 	whole map[*path]gjson.Result // values of paths that begin at the whole payload: it may have many objects
 
-	sourced  []sourcedReading // for the check for merged series
-	keepsAll bool             // the check spans messages, so it also needs payloads of one object
+	sourced   []sourcedReading // for the check for merged series
+	positions []position       // see positions.go
+	keepsAll  bool             // the check spans messages, so it also needs payloads of one object
 
 	// explain hears what is left out and why; nil: nobody asks.
 	explain func(path, why string)
@@ -119,7 +120,7 @@ func (c *context) read() error {
 	}
 	if c.full() && c.foundTexts { // the numbers alone may fit
 		c.out.Reset()
-		c.sourced = c.sourced[:0]
+		c.sourced, c.positions = c.sourced[:0], nil
 		c.numbersOnly, c.foundTexts, c.begun, c.unread, c.bytes, c.odds = true, false, false, c.unread[:0], 0, 1
 		return c.read()
 	}

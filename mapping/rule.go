@@ -31,6 +31,7 @@ type rule struct {
 	encoded       []path // the raw form of all
 	skip          []skipCondition
 	seriesBy      []qualifier
+	listBy        []string // the fields that name list elements
 
 	quality []path
 	codes   qualityCodes // nil: not specified

@@ -71,8 +71,12 @@ func (c *context) keepSources() {
 
 // checkSources only reports. Unlike an import, a device cannot be asked, and withholding its readings would lose them.
 func (m *Mapper) checkSources(c *context, msg *Message) {
+	if msg.merges == nil && m.Merged != nil && len(c.positions) > 0 {
+		m.checkPositions(c, msg.Topic)
+	}
 	switch {
 	case msg.merges != nil:
+		msg.merges.addPositions(c)
 		msg.merges.add(c, msg.Topic)
 	case m.Merged != nil && c.repeatsInstant():
 		var merges Merges
@@ -93,8 +97,10 @@ func (c *context) repeatsInstant() bool {
 
 // Merges finds the sources that rules would merge into one series, across messages. The zero value is ready for use.
 type Merges struct {
-	detector collision.Detector
-	payloads int64
+	detector  collision.Detector
+	payloads  int64
+	positions *positionCache
+	moved     error // about the first position whose identifier has changed
 }
 
 // Explain is Mapper.Explain, and includes the message in the check.
@@ -111,7 +117,7 @@ func (g *Merges) Err() error {
 	if found := g.detector.Find(); found != nil {
 		return fmt.Errorf("device %s: %s: %s", found.Device, describeCollision(found), MergeRemedy)
 	}
-	return nil
+	return g.moved
 }
 
 func describeCollision(c *collision.Collision) string {

@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -37,7 +38,10 @@ var readyMappers = sync.OnceValue(func() map[string]*Mapper {
 
 // Suggest returns the built-in mapping that fits a message, or else a rule that is made for it and tried on it, or nil.
 // A nil payload is one that is not known.
-func Suggest(msg Message) *Suggestion {
+func Suggest(msg Message) *Suggestion { return SuggestAmong(msg, nil) }
+
+// SuggestAmong is like Suggest, but a rule that it makes also covers the similar ones among other topics.
+func SuggestAmong(msg Message, topics []string) *Suggestion {
 	for _, name := range ReadyNames() {
 		m := readyMappers()[name]
 		r := m.rules.Load().ruleFor(msg.Topic, msg.Payload)
@@ -50,7 +54,7 @@ func Suggest(msg Message) *Suggestion {
 			return s
 		}
 	}
-	s := draft(&msg)
+	s := draft(&msg, topics)
 	m := New(nil)
 	if m.Set(map[string]string{s.Name: s.Rules}) != nil || !s.try(m, msg) {
 		return nil
@@ -78,8 +82,8 @@ var (
 	versionLevel = regexp.MustCompile(`^[vV]\d+$`)
 )
 
-// draft writes a rule for the topic of a message. Only the levels of the device and the sensor become placeholders.
-func draft(msg *Message) *Suggestion {
+// draft writes a rule for the topic of a message. Only the levels of the device, its places and the sensor become placeholders.
+func draft(msg *Message, topics []string) *Suggestion {
 	var keys []string
 	payload := msg.Payload
 	if transcode.LooksLikeCBOR(payload) {
@@ -91,7 +95,9 @@ func draft(msg *Message) *Suggestion {
 		object = member(object, "0")
 	}
 	levels := strings.Split(msg.Topic, "/")
-	device := deviceLevel(levels, msg.Client, object.IsObject())
+	layout := layoutOf(levels, msg.Client, object.IsObject(), topics)
+	device := layout.device
+	keys = append(keys, layout.applyPlaces(levels)...)
 	if device >= 0 {
 		levels[device] = "{device}"
 	} else {
@@ -152,6 +158,10 @@ func objectKeys(object gjson.Result, native bool) (keys []string) {
 		}
 		return keys == nil
 	})
+	if fields := listIdentifiers(nil, object, 0); fields != nil {
+		quoted, _ := json.Marshal(fields) // strings always marshal
+		keys = append(keys, "list_by: "+string(quoted))
+	}
 	if native {
 		keys = append(keys, "all: sensors", "all_attributes: metadata")
 	}

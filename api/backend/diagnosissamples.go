@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/sluice-iot/sluice/api/internal/diagnosis"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -24,6 +25,19 @@ const (
 // sampleReasons asks a node about one ID, or about the last hour of all if it is empty. Payloads never leave their node.
 var sampleReasons = noderpc.Method[string, nodeSamples]{Name: "trace.samples", Bulk: true}
 
+// sampledTopics asks a node for the topics that nothing has read, so that a suggested mapping covers those of all nodes.
+var sampledTopics = noderpc.Method[struct{}, []string]{Name: "trace.topics", Bulk: true}
+
+// unreadTopics omits the nodes that do not answer in time.
+func (b *Backend) unreadTopics(ctx context.Context) (topics []string) {
+	ctx, cancel := context.WithTimeout(ctx, traceMax/2)
+	defer cancel()
+	for _, a := range sampledTopics.AskAll(ctx, b.Nodes, b.reachable(), struct{}{}) {
+		topics = append(topics, a.Value...)
+	}
+	return topics
+}
+
 type nodeSamples struct {
 	Reasons   []v1.Reason
 	Senders   map[v1.Cause][]string // all that are sampled, also those without a reason
@@ -32,7 +46,13 @@ type nodeSamples struct {
 }
 
 func (b *Backend) serveSamples() {
-	sampleReasons.Handle(b.Nodes, func(_ context.Context, id string) (nodeSamples, error) {
+	sampledTopics.Handle(b.Nodes, func(context.Context, struct{}) (topics []string, _ error) {
+		for _, s := range b.Recorder.Samples(trace.UnreadTopic, func(*trace.Sample) bool { return true }) {
+			topics = append(topics, s.Topic)
+		}
+		return topics, nil
+	})
+	sampleReasons.Handle(b.Nodes, func(ctx context.Context, id string) (nodeSamples, error) {
 		out := nodeSamples{Senders: map[v1.Cause][]string{}}
 		since := clock.Now().Add(-diagnosis.Recent).UnixMicro()
 		wanted := func(s *trace.Sample) bool { return s.Concerns(id) }
@@ -49,7 +69,7 @@ func (b *Backend) serveSamples() {
 			out.add(diagnosis.Merged(&s))
 		}
 		out.keepLatest()
-		out.addUnread(b.Mapper, b.Recorder.Samples(trace.UnreadTopic, wanted), id != "")
+		out.addUnread(b.Mapper, b.Recorder.Samples(trace.UnreadTopic, wanted), id != "", sync.OnceValue(func() []string { return b.unreadTopics(ctx) }))
 		return out, nil
 	})
 }
@@ -78,7 +98,7 @@ func (n *nodeSamples) addRefusals(recorder *trace.Recorder, since int64) {
 }
 
 // addUnread omits the topics that a mapping covers by now. For the fleet, it explains the busiest topic of each sender.
-func (n *nodeSamples) addUnread(mapper *mapping.Mapper, samples []trace.Sample, single bool) {
+func (n *nodeSamples) addUnread(mapper *mapping.Mapper, samples []trace.Sample, single bool, topics func() []string) {
 	slices.SortFunc(samples, func(a, b trace.Sample) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(b.Last, a.Last)) })
 	seen := map[string]bool{}
 	for i := range samples {
@@ -91,7 +111,7 @@ func (n *nodeSamples) addUnread(mapper *mapping.Mapper, samples []trace.Sample, 
 		case covered || seen[s.Sender] && !single:
 		case len(n.Senders[v1.CauseUnreadTopic]) < topicsExplainedMax:
 			seen[s.Sender] = true
-			n.add(diagnosis.Unread(s, ""))
+			n.add(diagnosis.Unread(s, "", topics()...))
 		default:
 			n.Senders[v1.CauseUnreadTopic] = append(n.Senders[v1.CauseUnreadTopic], s.Sender)
 		}

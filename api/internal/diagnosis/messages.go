@@ -13,14 +13,14 @@ import (
 )
 
 // Unread describes a topic that nothing stores or reads. rule names the mapping rule that covers it, if any.
-func Unread(s *trace.Sample, rule string) v1.Reason {
+func Unread(s *trace.Sample, rule string, topics ...string) v1.Reason {
 	r := v1.Reason{Cause: v1.CauseUnreadTopic, ID: s.Sender, Topic: s.Topic, Messages: s.Count, Last: v1.Time(s.Last)}
 	r.Text = "Nothing stores or reads its messages on the topic " + s.Topic + "."
 	if rule != "" {
 		r.Next = fmt.Sprintf("The mapping %s matches, but finds no reading. Check its paths with `sluice mapping test`.", rule)
 		return r
 	}
-	r.Mapping = suggest(mapping.Message{Topic: s.Topic, Payload: s.Payload, Client: s.Client, Received: s.Last})
+	r.Mapping = suggest(mapping.Message{Topic: s.Topic, Payload: s.Payload, Client: s.Client, Received: s.Last}, topics...)
 	switch {
 	case r.Mapping == nil:
 		r.Next = "Publish to `devices/ID/telemetry`, or write a mapping for this topic. A rule with `ignore: true` hides it."
@@ -32,8 +32,8 @@ func Unread(s *trace.Sample, rule string) v1.Reason {
 	return r
 }
 
-func suggest(msg mapping.Message) *v1.SuggestedMapping {
-	return (*v1.SuggestedMapping)(mapping.Suggest(msg))
+func suggest(msg mapping.Message, topics ...string) *v1.SuggestedMapping {
+	return (*v1.SuggestedMapping)(mapping.SuggestAmong(msg, topics))
 }
 
 func install(m *v1.SuggestedMapping) string {
