@@ -105,6 +105,12 @@ fleet-sensors: $(if $(BINARY),,build) ## check totals and alerts of each sensor 
 		FLEET_STORE=$(if $(DATABASE),postgres,$(or $(STORE),embedded)) FLEET_DATABASE='$(DATABASE)' FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -v -run TestDeclaredSensors
 
+.PHONY: bench-declared
+bench-declared: $(if $(BINARY),,build) ## the CPU time of queries on undeclared and declared sensors, beside 1.1.0 (DEVICES=100000 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
+		FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=1 FLEET_BEFORE="$$before" FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
+		$(GO) test -count 1 -timeout 0 -run TestCostOfDeclaredQueries
+
 .PHONY: bench-sensors
 bench-sensors: $(if $(BINARY),,build) ## the ingest capacity of one node with declared sensors, beside 1.0.0 (DEVICES=100000 BEFORE=BINARY)
 	@before=$(or $(BEFORE),$$(bench/release.sh 6e5ed1a)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \

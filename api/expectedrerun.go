@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -45,6 +46,7 @@ func (r *rerun) step(p *store.Point, declared *sensor.Declaration) ExpectedReadi
 	r.last = *p
 	none := Float(math.NaN())
 	out := ExpectedReading{Time: Time(p.Time), Value: Float(p.Value), Score: p.Score, Expected: none, Low: none, High: none, Warmup: p.Quality&telemetry.QualityWarmup != 0}
+	out.Invalid = interpret.EffectOf(declared, nil, p.Value) == interpret.Ends
 	if p.Quality&telemetry.QualityFuture != 0 || declared.IsErrorCode(p.Value) { // which the shard has not scored
 		return out
 	}
@@ -122,10 +124,10 @@ func (t *thinned) add(r ExpectedReading) {
 	case !t.open:
 		t.open, t.bucket, t.kept = true, int64(r.Time)/t.step, [...]ExpectedReading{r, r, r}
 	default:
-		if r.Value < lowest.Value {
+		if !r.Invalid && (r.Value < lowest.Value || lowest.Invalid) {
 			*lowest = r
 		}
-		if r.Value > highest.Value {
+		if !r.Invalid && (r.Value > highest.Value || highest.Invalid) {
 			*highest = r
 		}
 		if r.Score >= surprising.Score { // of equals the latest, so that a flat line reaches to its end

@@ -31,7 +31,7 @@ func (s *Server) exportRoute(mux *http.ServeMux) {
 		Description: "Rows are ordered by device and time. If the export cannot be completed, the connection is aborted, so a response that ends normally is complete.",
 		Parameters: slices.Concat(selectionParams(), []*huma.Param{sensorsParam()}, periodParams(), []*huma.Param{
 			queryParam("tz", "time zone of from and to if they have no offset; default: UTC", stringSchema()),
-			queryParam("include", "also export text states (text), values that are bad, stale or uncertain (bad), or both (text,bad); adds the columns text and status", stringSchema()),
+			queryParam("include", "also export text states (text), values that are bad, stale or uncertain (bad), or both (text,bad); adds the columns text and status. With bad, numbers that their declaration excludes have the status invalid", stringSchema()),
 			queryParam("attributes", "comma-separated attributes to add as columns; default: all; empty: none", stringSchema()),
 			queryParam("format", "file format", &huma.Schema{Type: huma.TypeString, Enum: []any{"csv", "parquet"}, Default: "csv"}),
 			afterWriteParam(),
@@ -95,6 +95,10 @@ func (s *Server) getExport(w http.ResponseWriter, r *http.Request, p *params) er
 	if err != nil {
 		return err
 	}
+	labeler, err := s.labeler(ctx, scan.query.Include, scan.sel.ids, scan.sensors)
+	if err != nil {
+		return err
+	}
 	scan.stream.Attributes, scan.stream.AllAttributes = attributes, overflow
 	body := &exportBody{w: w, media: "text/csv; charset=utf-8", file: "readings.csv", scan: scan}
 	columns := exportColumns{marked: scan.query.Include != 0, attributes: attributes}
@@ -107,7 +111,11 @@ func (s *Server) getExport(w http.ResponseWriter, r *http.Request, p *params) er
 	if overflow {
 		out = overflowExport{out, attributes[:len(attributes)-1]}
 	}
-	if err = scan.run(ctx, out.Write); err == nil {
+	write := func(d *Device, points []store.Point) error {
+		labeler.Label(d.ID, points)
+		return out.Write(d, points)
+	}
+	if err = scan.run(ctx, write); err == nil {
 		err = out.Close()
 	}
 	if err == nil || !scan.begun.Load() {

@@ -144,9 +144,9 @@ func (e *exportScan) writeDevice(ctx context.Context, d *Device, write func(*Dev
 		if err != nil || len(points) == 0 {
 			return err
 		}
+		q.After = new(points[len(points)-1]) // write may label the points
 		if err := write(d, points); err != nil || len(points) < q.Limit {
 			return err
 		}
-		q.After = &points[len(points)-1]
 	}
 }

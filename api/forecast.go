@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/model/forecast"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 )
 
 func (s *Server) forecastRoute() {
@@ -80,6 +81,11 @@ func (s *Server) getForecast(ctx context.Context, p *params) (v1.Forecast, error
 	if err != nil {
 		return v1.Forecast{}, err
 	}
+	if series := interpret.Resolve(sensor, latestNames(d.Latest)); len(series) == 1 {
+		sensor = series[0]
+	} else if len(series) > 1 {
+		return v1.Forecast{}, invalid("sensor %.140q has %d tagged series: name one, such as %q", sensor, len(series), series[0])
+	}
 	declared, err := s.declarationOf(ctx, device, sensor)
 	if err != nil {
 		return v1.Forecast{}, err
@@ -88,6 +94,9 @@ func (s *Server) getForecast(ctx context.Context, p *params) (v1.Forecast, error
 	if short, ok := errors.AsType[*forecast.HistoryError](err); ok && short.Step == 0 && short.Readings == 0 &&
 		!slices.ContainsFunc(d.Latest, func(r Reading) bool { return r.Sensor == sensor }) {
 		return v1.Forecast{}, newProblem(http.StatusNotFound, "device %s has no numeric sensor %.140q", device, sensor)
+	}
+	if short, ok := errors.AsType[*forecast.HistoryError](err); ok && short.Readings == 0 {
+		return v1.Forecast{}, invalid("%v: its readings may be invalid, later, or have expired", err)
 	}
 	if errors.Is(err, forecast.ErrInvalid) {
 		return v1.Forecast{}, invalid("%v", err)

@@ -9,6 +9,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -47,7 +49,7 @@ func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) er
 	if err != nil {
 		return err
 	}
-	l := latestOf(devices, sensors, include)
+	l := latestOf(devices, sensors, include, !s.backend.Sensors.Meanings().ExactSensorNames)
 	sayUnknown(w, missing)
 	if sel.ids != nil {
 		sayDevices(w, headerWithout, l.without())
@@ -60,24 +62,44 @@ func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) er
 type latestRows struct {
 	parts  []deviceRows[store.Point]
 	states []DeviceReading // the text states, unless they are included in parts
+	// meanings has further JSON members of the rows that have a condition or a unit.
+	meanings map[scan.Ref][]byte
 }
 
-func latestOf(devices []Device, sensors []string, include telemetry.Quality) *latestRows {
-	l := &latestRows{parts: make([]deviceRows[store.Point], len(devices))}
+func latestOf(devices []Device, sensors []string, include telemetry.Quality, withTags bool) *latestRows {
+	l := &latestRows{parts: make([]deviceRows[store.Point], len(devices)), meanings: map[scan.Ref][]byte{}}
 	for i := range devices {
 		part := &l.parts[i]
 		part.device = devices[i].ID
-		for _, r := range devices[i].AllLatest() {
+		all, wanted := devices[i].AllLatest(), sensors
+		if withTags && slices.ContainsFunc(all, func(r Reading) bool { return interpret.Base(r.Sensor) != r.Sensor }) {
+			wanted = resolveSensors(sensors, latestNames(all))
+		}
+		for _, r := range all {
 			switch {
-			case len(sensors) > 0 && !slices.Contains(sensors, r.Sensor):
+			case len(sensors) > 0 && !slices.Contains(wanted, r.Sensor):
 			case r.Text != nil && include == 0:
 				l.states = append(l.states, DeviceReading{DeviceID: part.device, Reading: r})
 			default:
 				part.rows = append(part.rows, pointOf(&r))
+				l.addMeaning(part.device, &r)
 			}
 		}
 	}
 	return l
+}
+
+func (l *latestRows) addMeaning(device string, r *Reading) {
+	var members []byte
+	if r.Condition != "" {
+		members = append(append(members, `,"condition":`...), quoteJSON(r.Condition)...)
+	}
+	if r.Unit != "" {
+		members = append(append(members, `,"unit":`...), quoteJSON(r.Unit)...)
+	}
+	if members != nil {
+		l.meanings[scan.Ref{Device: device, Sensor: r.Sensor}] = members
+	}
 }
 
 // without lists the devices that have no rows.
@@ -93,6 +115,7 @@ func (l *latestRows) without() (ids []string) {
 // write writes a DeviceReadingList.
 func (l *latestRows) write(w io.Writer, unknown []string, next string) error {
 	r := newRowWriter(w, quoteJSON)
+	r.members = l.meanings
 	r.deviceReadings(l.parts)
 	before := `],"states":[`
 	for i := range l.states {

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -94,10 +95,18 @@ func (s *Server) getReadings(w http.ResponseWriter, r *http.Request, p *params) 
 	}
 	defer release()
 	points, err := s.sensorReadings(r.Context(), q, sensors)
+	if err == nil && len(points) == 0 {
+		points, err = s.taggedReadings(r.Context(), q, sensors)
+	}
+	if err != nil {
+		return err
+	}
+	labeler, err := s.labeler(r.Context(), q.Include, []string{q.Device}, sensors)
 	if err != nil {
 		return err
 	}
 	points, next := page(points, limit, func(p *store.Point) string { return encodeReadingCursor(&q, p) })
+	labeler.Label(q.Device, points)
 	if len(points) == 0 {
 		s.sayNobody(r.Context(), w, q.Device)
 	}
@@ -180,12 +189,14 @@ func (p *params) wantsCSV(h http.Header) bool {
 // rowWriter collects rows and sends them in pieces. Quoted sensor names are kept:
 // a page has few of them.
 type rowWriter struct {
-	w      io.Writer
-	buf    []byte
-	quoted map[string]*quotedKey
-	quote  func(string) []byte
-	units  map[string]string // for end
-	err    error
+	w       io.Writer
+	buf     []byte
+	quoted  map[string]*quotedKey
+	quote   func(string) []byte
+	units   map[string]string   // for end
+	members map[scan.Ref][]byte // further JSON members of readings
+	device  string              // of the current readings
+	err     error
 }
 
 func newRowWriter(w io.Writer, quote func(string) []byte) *rowWriter {
@@ -249,6 +260,7 @@ func (r *rowWriter) deviceReadings(parts []deviceRows[store.Point]) {
 	before := ""
 	for i := range parts {
 		if len(parts[i].rows) > 0 {
+			r.device = parts[i].device
 			r.readings(parts[i].rows, before, parts[i].begin())
 			before = ","
 		}
@@ -281,6 +293,9 @@ func (r *rowWriter) readings(points []store.Point, before, begin string) {
 		}
 		if name.key.Status != telemetry.StatusGood {
 			r.buf = append(append(r.buf, `,"status":`...), name.status...)
+		}
+		if len(r.members) > 0 {
+			r.buf = append(r.buf, r.members[scan.Ref{Device: r.device, Sensor: name.key.Sensor}]...)
 		}
 		r.buf = append(r.buf, '}')
 		if r.flush(rowsBufferBytes); r.err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"math"
 	"net/http"
 	"slices"
@@ -14,6 +15,8 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -25,7 +28,8 @@ const statesQueriesMax = 5
 func (s *Server) statesRoute() {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "state-timeline", Method: http.MethodGet, Path: "/api/v1/devices/{id}/states", Summary: "Get the state timeline of a sensor",
-		Description: "Consecutive equal readings form one interval. The first interval is the state in force at from.",
+		Description: "Consecutive equal readings form one interval. The first interval is the state in force at from. " +
+			"The state of a declared sensor also ends with a bad or invalid reading, and after three silent intervals.",
 		Parameters: slices.Concat([]*huma.Param{
 			pathParam("id", "device"), required(queryParam("sensor", "sensor name", stringSchema())),
 			queryParam("include", "bad also returns intervals that are bad, stale or uncertain", stringSchema()), afterWriteParam(),
@@ -48,7 +52,11 @@ func (s *Server) getStates(ctx context.Context, p *params) (list v1.StateInterva
 		return list, err
 	}
 	defer release()
-	more, err := t.read(ctx, s.backend.Reader)
+	history, err := t.prepare(ctx, s)
+	if err != nil {
+		return list, err
+	}
+	more, err := t.read(ctx, history)
 	switch {
 	case err != nil:
 	case more:
@@ -57,6 +65,8 @@ func (s *Server) getStates(ctx context.Context, p *params) (list v1.StateInterva
 		_, err = s.backend.Reader.Device(ctx, t.query.Device)
 	case t.query.To <= clock.Micros(time.Now()):
 		t.finish(new(Time(t.query.To)))
+	case t.heldUntil() <= clock.Micros(time.Now()):
+		t.finish(new(Time(t.heldUntil())))
 	default:
 		t.finish(nil)
 	}
@@ -70,6 +80,8 @@ type timeline struct {
 	query    store.Query
 	limit    int
 	finished []v1.StateInterval
+	declared sensor.Declaration
+	showsBad bool
 
 	// The unfinished interval; there is none if last is nil.
 	last     *store.Point
@@ -77,8 +89,28 @@ type timeline struct {
 	readings int64
 }
 
+// prepare finds the declaration. The bad readings of a declared sensor end a state, also if they are not shown.
+func (t *timeline) prepare(ctx context.Context, s *Server) (_ *stateHistory, err error) {
+	t.showsBad = t.query.Include&telemetry.QualityBad != 0
+	if t.declared, err = s.declarationOf(ctx, t.query.Device, t.query.Sensor); err != nil {
+		return nil, err
+	}
+	if t.declared.Declared() {
+		t.query.Include = telemetry.QualityMarked
+	}
+	d, err := s.backend.Reader.Device(ctx, t.query.Device)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return nil, err
+	}
+	isBoolean := func(r Reading) bool { return r.Sensor == t.query.Sensor && r.Quality&telemetry.QualityBool != 0 }
+	return &stateHistory{server: s, declared: &t.declared, boolean: slices.ContainsFunc(d.Latest, isBoolean)}, nil
+}
+
+// heldUntil returns the time at which the unfinished interval ends without a further reading.
+func (t *timeline) heldUntil() int64 { return interpret.HeldUntil(&t.declared, t.last.Time) }
+
 // read fills the page, and reports whether it stopped before the end of the range.
-func (t *timeline) read(ctx context.Context, r Reader) (more bool, err error) {
+func (t *timeline) read(ctx context.Context, r *stateHistory) (more bool, err error) {
 	q := t.query
 	if q.From == q.To {
 		return false, nil
@@ -119,7 +151,7 @@ func (t *timeline) read(ctx context.Context, r Reader) (more bool, err error) {
 }
 
 // readInArrivalOrder returns about a page of readings, ascending by time and arrival, with all readings of each time.
-func readInArrivalOrder(ctx context.Context, r Reader, q store.Query) (points []store.Point, complete bool, err error) {
+func readInArrivalOrder(ctx context.Context, r *stateHistory, q store.Query) (points []store.Point, complete bool, err error) {
 	for {
 		if points, err = r.Readings(ctx, q); err != nil {
 			return nil, false, err
@@ -144,10 +176,13 @@ func readInArrivalOrder(ctx context.Context, r Reader, q store.Query) (points []
 }
 
 func (t *timeline) add(p *store.Point) {
+	if key := telemetry.ParseKey(p.Sensor); key.IsText && interpret.EffectOf(&t.declared, &key, p.Value) == interpret.Keeps {
+		return
+	}
 	switch {
 	case t.last == nil, t.readings == 0 && p.Time == t.since: // no earlier state reaches into the range
 		t.since = p.Time
-	case p.Sensor != t.last.Sensor || p.Value != t.last.Value || (p.Quality^t.last.Quality)&telemetry.QualityBool != 0:
+	case p.Time > t.heldUntil(), p.Sensor != t.last.Sensor || p.Value != t.last.Value || (p.Quality^t.last.Quality)&telemetry.QualityBool != 0:
 		t.finish(new(Time(p.Time)))
 		t.since, t.readings = p.Time, 0
 	}
@@ -157,6 +192,12 @@ func (t *timeline) add(p *store.Point) {
 
 func (t *timeline) finish(to *Time) {
 	key := telemetry.ParseKey(t.last.Sensor)
+	if to != nil && t.heldUntil() < int64(*to) {
+		to = new(Time(t.heldUntil()))
+	}
+	if t.heldUntil() <= t.since || key.Status != telemetry.StatusGood && !t.showsBad {
+		return
+	}
 	in := v1.StateInterval{From: Time(t.since), To: to, Status: key.Status, Readings: t.readings}
 	switch {
 	case key.IsText:

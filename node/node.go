@@ -621,6 +621,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.watchHold(ctx) })
 	following.Go(func() { n.keepLimits(ctx) })
 	following.Go(func() { n.maintainTier(ctx) })
+	following.Go(func() { n.copyDeclarations(ctx) })
 	following.Go(func() { n.runFirmware(ctx) })
 	following.Go(func() { n.expeller().Run(ctx) })
 	following.Go(func() { n.shareTickets(ctx) })

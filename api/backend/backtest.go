@@ -78,6 +78,9 @@ func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Surve
 	}
 	out.Devices, out.FiringDevices = result.Devices, result.FiringDevices
 	out.Readings, out.Total = result.Readings, result.Total
+	if result.Expired != 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("readings up to %v have expired and were not tested: start later", api.Time(result.Expired)))
+	}
 	for _, a := range result.Alerts {
 		out.Alerts = append(out.Alerts, v1.BacktestAlert{
 			DeviceID: a.Device, Sensor: a.Sensor, Detail: a.Detail,

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,7 @@ func (b *Backend) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device,
 	tell := machine.TellAttributes
 	if q.Latest {
 		tell = machine.TellLatest
+		q.Now = cmp.Or(q.Now, clock.Micros(time.Now()))
 	}
 	if q.Search != "" {
 		if err := b.canSearch(); err != nil {
@@ -64,7 +66,9 @@ func describeDevice(d *machine.Device) api.Device {
 		out.Attributes = texts(d.Attributes)
 	}
 	for _, l := range d.Latest {
-		out.Latest = append(out.Latest, api.ReadingOf(&store.Point{Time: l.Time, Sensor: l.Sensor, Value: l.Value, Score: l.Score, Quality: l.Quality}))
+		r := api.ReadingOf(&store.Point{Time: l.Time, Sensor: l.Sensor, Value: l.Value, Score: l.Score, Quality: l.Quality})
+		r.Condition, r.Unit = string(l.Condition), l.Unit
+		out.Latest = append(out.Latest, r)
 		if l.Derived {
 			out.Outputs = append(out.Outputs, l.Sensor)
 		}
@@ -73,6 +77,7 @@ func describeDevice(d *machine.Device) api.Device {
 		key := telemetry.Key{Sensor: s.Sensor, IsText: true, Text: s.Text}
 		r := api.ReadingOf(&store.Point{Time: s.Time, Sensor: key.String(), Quality: s.Quality})
 		r.Overflow = s.Overflow
+		r.Condition, r.Unit = string(s.Condition), s.Unit
 		out.States = append(out.States, r)
 	}
 	if d.MaintenanceUntil > clock.Micros(time.Now()) {

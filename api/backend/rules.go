@@ -25,13 +25,20 @@ const ruleSeverity = 60
 // compileCurrent compiles a request to /api/v1/rules. During an upgrade, it accepts the rules that all nodes understand.
 func (b *Backend) compileCurrent(name string, req *v1.RuleDefinition) (*rules.Rule, error) {
 	if b.Meta.State().Feature >= feature.Version11 {
-		if r, err := b.compileRule(name, req, rules.ConvertingVersion); err != nil || r.Converts() {
+		r, err := b.compileRule(name, req, rules.ConvertingVersion)
+		if err == nil && r.UsesIncrease() {
+			err = b.require(feature.Version12, "rules with increase()")
+		}
+		if err != nil || r.Converts() {
 			return r, err
 		}
 	}
 	r, err := b.compileRule(name, req, rules.CurrentVersion)
 	if err != nil {
 		return nil, err
+	}
+	if r.UsesIncrease() {
+		return r, b.require(feature.Version12, "rules with increase()")
 	}
 	if r.UsesAge() {
 		return r, b.require(feature.Version11, "rules with age()")

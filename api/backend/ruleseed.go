@@ -14,6 +14,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -59,15 +61,26 @@ func (b *Backend) seedRule(ctx context.Context, r *rules.Rule, devices []string)
 }
 
 func (b *Backend) seedDevices(ctx context.Context, r *rules.Rule, home telemetry.ShardID, devices []string) error {
+	validity, err := interpret.NewValidity(b.Sensors, []string{r.TrendSensor()}, func(selector string) (ids []string, _ error) {
+		found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: devices, Where: selector, Tell: machine.TellGroups})
+		for i := range found {
+			ids = append(ids, found[i].ID)
+		}
+		return ids, err
+	})
+	if err != nil {
+		return err
+	}
 	seeds := make([]rules.Seed, len(devices))
 	for i, id := range devices {
 		samples, err := b.trendHistory(ctx, r, id)
 		if err != nil {
 			return fmt.Errorf("read device %s: %w", id, err)
 		}
+		samples = slices.DeleteFunc(samples, func(x rules.Sample) bool { return !validity.Allows(id, r.TrendSensor(), x.Value) })
 		seeds[i] = rules.Seed{Device: id, Samples: samples}
 	}
-	_, err := b.Shards.Call(ctx, home, rules.SeedRequest(r, seeds))
+	_, err = b.Shards.Call(ctx, home, rules.SeedRequest(r, seeds))
 	return err
 }
 

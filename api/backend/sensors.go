@@ -31,6 +31,11 @@ func (d declared) declareSensor(ctx context.Context, name string, declaration se
 	if err := declaration.Validate(); err != nil {
 		return apply.Invalid("spec", "%v", err)
 	}
+	if declaration.ResetAt != "" {
+		if err := d.require(feature.Version12, "reset_at"); err != nil {
+			return err
+		}
+	}
 	text, err := json.Marshal(declaration)
 	if err != nil {
 		return fmt.Errorf("encode the declaration: %w", err)

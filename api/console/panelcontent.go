@@ -35,6 +35,7 @@ type panelContent struct {
 
 type panelValue struct {
 	Label, Text, Unit string
+	Condition         string  // why a latest value is not in force
 	Time              v1.Time // of a reading; 0 for the result of an expression
 }
 
@@ -120,7 +121,7 @@ func (c *panelContent) firstDevices(readings []v1.DeviceReading) []v1.DeviceRead
 }
 
 func (c *panelContent) labelOf(r *v1.DeviceReading) string {
-	if len(c.Sensors) > 1 {
+	if len(c.Sensors) > 1 || !slices.Contains(c.Sensors, r.Sensor) {
 		return r.DeviceID + " " + visible(r.Sensor)
 	}
 	return r.DeviceID
@@ -132,22 +133,25 @@ func (c *panelContent) readValues(v *visit) error {
 		c.note("these are the latest readings, regardless of the time range")
 	}
 	t := &c.Table
-	t.Labels, t.Columns = []string{deviceLabel}, c.Sensors
+	t.Labels, t.Columns = []string{deviceLabel}, slices.Clone(c.Sensors)
+	for i := range readings {
+		if !slices.Contains(t.Columns, readings[i].Sensor) { // a tagged series
+			t.Columns = append(t.Columns, readings[i].Sensor)
+		}
+	}
 	for i := range readings {
 		r := &readings[i]
-		value := panelValue{Label: c.labelOf(r), Text: reading(r.Reading), Time: r.Time}
+		value := panelValue{Label: c.labelOf(r), Text: reading(r.Reading), Time: r.Time, Condition: r.Condition}
 		if r.Text == nil && !isBoolean(&r.Reading) {
-			value.Unit = c.Unit
+			value.Unit = cmp.Or(c.Unit, r.Unit)
 		}
 		c.Values = append(c.Values, value)
 		if i == 0 || readings[i-1].DeviceID != r.DeviceID {
-			t.Rows = append(t.Rows, panelRow{Labels: []string{r.DeviceID}, Values: make([]panelValue, len(c.Sensors)), Time: r.Time})
+			t.Rows = append(t.Rows, panelRow{Labels: []string{r.DeviceID}, Values: make([]panelValue, len(t.Columns)), Time: r.Time})
 		}
 		row := &t.Rows[len(t.Rows)-1]
 		row.Time = min(row.Time, r.Time)
-		if column := slices.Index(c.Sensors, r.Sensor); column >= 0 {
-			row.Values[column] = value
-		}
+		row.Values[slices.Index(t.Columns, r.Sensor)] = value
 	}
 	return err
 }

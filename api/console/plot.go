@@ -106,6 +106,7 @@ type series struct {
 	Rows      [][6]api.Float `json:"rows"`              // time in milliseconds, value, expected, low, high, score
 	Learning  api.Float      `json:"learning"`          // time of the last of them that came during the warm-up, or null
 	Rollups   bool           `json:"rollups,omitempty"` // the first rows stand for expired readings
+	Invalid   bool           `json:"invalid,omitempty"` // readings were left out
 	Whole     bool           `json:"whole"`
 	More      bool           `json:"more"`
 	Next      string         `json:"next"`
@@ -133,9 +134,14 @@ func readSeries(v *visit) (answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := series{Rows: make([][6]api.Float, len(list.Readings)), Learning: api.Float(math.NaN()), Whole: list.Whole, More: list.More, Next: list.Next, Peers: []peerLine{}}
-	for i, r := range list.Readings {
-		if out.Rows[i] = [...]api.Float{milliseconds(r.Time), r.Value, r.Expected, r.Low, r.High, api.Float(r.Score)}; r.Warmup {
+	out := series{Rows: make([][6]api.Float, 0, len(list.Readings)), Learning: api.Float(math.NaN()), Whole: list.Whole, More: list.More, Next: list.Next, Peers: []peerLine{}}
+	for _, r := range list.Readings {
+		if r.Invalid {
+			out.Invalid = true
+			continue
+		}
+		out.Rows = append(out.Rows, [...]api.Float{milliseconds(r.Time), r.Value, r.Expected, r.Low, r.High, api.Float(r.Score)})
+		if r.Warmup {
 			out.Learning = milliseconds(r.Time)
 		}
 	}

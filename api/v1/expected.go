@@ -16,6 +16,7 @@ type ExpectedReading struct {
 	Low      Float   `json:"low" doc:"lower bound of the expected band; a single reading outside the band is enough to raise an anomaly"`
 	High     Float   `json:"high"`
 	Warmup   bool    `json:"warmup,omitempty" doc:"the detector was warming up and raised no anomalies"`
+	Invalid  bool    `json:"invalid,omitempty" doc:"the declaration of the sensor excludes the value"`
 }
 
 // ExpectedList answers GET /api/v1/devices/{id}/expected.

@@ -170,8 +170,11 @@ type Reading struct {
 	Quality telemetry.Quality `json:"quality,omitempty" doc:"bit set: 1 receive time used, 2 future timestamp, 4 detector warming up, 8 boolean, 16 bad quality, 32 text, 64 device clock not set, 128 imported while the feed had consumers"`
 
 	Text     *string          `json:"text,omitempty" doc:"text state; value is null"`
-	Status   telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain" doc:"quality reported by the source; absent if good"`
+	Status   telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain,invalid" doc:"quality reported by the source, or with include=bad invalid for a number that its declaration excludes; absent if good"`
 	Overflow bool             `json:"overflow,omitempty" doc:"only in states: the sensor has exceeded the limit on distinct texts, so new ones are stored as (other)"`
+
+	Condition string `json:"condition,omitempty" enum:"invalid,absent,overdue" doc:"only in latest values: why the value is not in force. It is outside its declared range, null or an error code has followed it, or it is older than three declared intervals"`
+	Unit      string `json:"unit,omitempty" doc:"only in latest values: the declared unit"`
 }
 
 // Device is what the cluster knows of a device. A list of devices leaves Latest,

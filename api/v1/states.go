@@ -22,7 +22,7 @@ type StateInterval struct {
 	To       *Time            `json:"to" doc:"time of the next change, or the end of the requested range; null if the state is still in force"`
 	State    string           `json:"state" example:"RUN" doc:"a text, on or off for a boolean, or a number"`
 	Kind     string           `json:"kind" enum:"text,boolean,number"`
-	Status   telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain" doc:"only with include=bad"`
+	Status   telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain,invalid" doc:"only with include=bad"`
 	Readings int64            `json:"readings" doc:"readings in the interval; 0 if the state was last reported before the requested range"`
 }
 

@@ -44,6 +44,7 @@ var kinds = []kind{
 	{name: agedKind, api: (*run).readAged, sql: selectAged},
 	{name: sourceKind, write: (*writer).writeToSource},
 	{name: moveKind, write: (*writer).writeMove, api: (*run).readMoves},
+	{name: departedKind, write: (*writer).writeDeparted, api: (*run).readDeparted},
 	{name: accessKind, write: (*writer).writeAccess, api: (*run).readAccess},
 	{name: sensorKind, write: (*writer).writeSensor, api: (*run).readSensors},
 	{name: meaningsKind, write: (*writer).writeMeanings, api: (*run).readMeanings},

@@ -38,6 +38,7 @@ type writer struct {
 	written     chan struct{} // answers wake
 	done        chan struct{} // closed when the writer has ended
 	hasRule     bool          // see saveRule
+	hasDeparted bool
 	hasSensor   bool
 	hasMeanings bool
 	hasEndpoint bool

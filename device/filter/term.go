@@ -25,6 +25,7 @@ type Input struct {
 	Kind     InputKind
 	Key      string
 	Window   time.Duration
+	Counter  bool // the change is the increase of a counter
 	Measure  Measure
 	Filter   *Expression // takes a *DeviceAt
 	Required bool        // it is used without a default

@@ -142,12 +142,12 @@ func SplitShadowKey(key string) (name string, path []string) {
 
 func (p *parser) arguments(function token) (*Term, error) {
 	op, known := functions[function.text]
-	if function.text == "change" {
-		return p.change()
+	if function.text == "change" || function.text == "increase" {
+		return p.change(function.text)
 	} else if function.text == "age" {
 		return p.age()
 	} else if !known {
-		return nil, errorAt(function, "unknown function %q: use abs, min, max, bit, change, age or coalesce", function.text)
+		return nil, errorAt(function, "unknown function %q: use abs, min, max, bit, change, increase, age or coalesce", function.text)
 	}
 	t, err := p.sum()
 	if err != nil || op == opAbs {
@@ -171,9 +171,9 @@ func (p *parser) arguments(function token) (*Term, error) {
 	return t, err
 }
 
-func (p *parser) change() (*Term, error) {
+func (p *parser) change(function string) (*Term, error) {
 	if t := p.token; slices.Contains(measureNames, t.text) || isShadow(t.text) {
-		return nil, errorAt(t, "change takes a sensor: write sensors.%s for a sensor of that name", t.text)
+		return nil, errorAt(t, "%s takes a sensor: write sensors.%s for a sensor of that name", function, t.text)
 	}
 	sensor, err := p.sensorName()
 	if err != nil {
@@ -186,9 +186,10 @@ func (p *parser) change() (*Term, error) {
 	if err != nil || window < time.Second || window > changeWindowMax {
 		return nil, p.expected("a duration from 1s to 30d")
 	}
-	name := "change(" + sensor + ", " + p.token.text + ")"
+	name := function + "(" + sensor + ", " + p.token.text + ")"
 	p.advance()
-	return &Term{op: opInput, input: p.input(name, Input{Kind: InputChange, Key: sensor, Window: window})}, nil
+	in := Input{Kind: InputChange, Key: sensor, Window: window, Counter: function == "increase"}
+	return &Term{op: opInput, input: p.input(name, in)}, nil
 }
 
 func (p *parser) age() (*Term, error) {

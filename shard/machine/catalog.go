@@ -52,8 +52,15 @@ func (c deviceCatalog) Sensors(ctx context.Context, ids []string, visit func(int
 	var names, numeric []string
 	return c.each(ctx, ids, func(i int, dev uint32, known bool) int {
 		if !known {
-			visit(i, nil, nil, false)
-			return 0
+			names, numeric = names[:0], numeric[:0]
+			d := c.m.departed.Of(ids[i])
+			for k := 0; d != nil && k < len(d.Sensors); k++ {
+				if names = append(names, d.Sensors[k].Name); d.Sensors[k].Numeric {
+					numeric = append(numeric, d.Sensors[k].Name)
+				}
+			}
+			visit(i, names, numeric, d != nil && len(numeric) < device.SeriesMax)
+			return len(names)
 		}
 		registry := c.m.devices
 		names = names[:0]
@@ -91,6 +98,11 @@ func (c deviceCatalog) Attributes(ctx context.Context, ids, names []string, hist
 		for n := 0; known && n < len(names); n++ {
 			values[n], _ = c.m.attributes.Value(dev, names[n])
 		}
+		if !known && c.m.departed.Of(ids[i]) != nil {
+			for n, name := range names {
+				values[n], _ = c.m.departed.Of(ids[i]).Attribute(name)
+			}
+		}
 		visit(i, math.MinInt64, values)
 		return len(names)
 	})
@@ -99,7 +111,10 @@ func (c deviceCatalog) Attributes(ctx context.Context, ids, names []string, hist
 // Retired implements aggregate.Retirements.
 func (c deviceCatalog) Retired(ctx context.Context, ids []string) (map[string]int64, error) {
 	times := map[string]int64{}
-	return times, c.each(ctx, ids, func(i int, _ uint32, _ bool) int {
+	return times, c.each(ctx, ids, func(i int, _ uint32, known bool) int {
+		if !known && c.m.departed.Of(ids[i]) != nil {
+			times[ids[i]] = c.m.departed.Of(ids[i]).Deleted
+		}
 		if r := c.m.lifecycle.Of(ids[i]); r != nil && r.Stage == lifecycle.Retired {
 			times[ids[i]] = r.Since
 		}

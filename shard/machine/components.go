@@ -25,6 +25,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
+	"github.com/sluice-iot/sluice/internal/query/departed"
 	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
@@ -58,6 +59,7 @@ type state struct {
 	feed        *feed.State
 	tier        *tierState
 	grace       *keeping.Grace
+	departed    *departed.State
 	hold        *hold.State
 
 	siteRevision uint64 // see SiteRevisionQuery; not replicated
@@ -83,6 +85,7 @@ func newState(cfg *Config) *state {
 	shared := &s.devices.Budget
 	s.sessions.Budget, s.credentials.Budget, s.shadows.Budget, queues.Budget = shared, shared, shared, shared
 	s.grace = keeping.NewGrace()
+	s.departed = departed.New()
 	s.attributes.OnRegroup = s.regrouped
 	s.newSensors()
 	s.newRules(queues)
@@ -131,6 +134,7 @@ func newState(cfg *Config) *state {
 		{sensor.Component, "sensors", 1, s.sensors},
 		{readings.BridgedKind, "bridged topics", 1, s.readings.Bridged},
 		{meaningsKind, "meanings", 1, meanings{s}},
+		{departed.Kind, "deleted devices", 1, s.departed},
 		{hold.Component, "hold", 1, s.hold},
 	}
 	return s

@@ -9,6 +9,8 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -42,6 +44,17 @@ type Latest struct {
 	Score   float32
 	Quality telemetry.Quality
 	Derived bool `json:",omitempty"` // the series is the output of a model
+	Meaning
+}
+
+// Meaning is what the declaration of a sensor says about its latest value.
+type Meaning struct {
+	Condition interpret.Condition `json:",omitempty"`
+	Unit      string              `json:",omitempty"`
+}
+
+func meaningOf(d *sensor.Declaration, latest interpret.Latest, now int64) Meaning {
+	return Meaning{interpret.ConditionOf(d, latest, now), d.Unit}
 }
 
 // State is the latest text of a sensor by event time.
@@ -51,6 +64,7 @@ type State struct {
 	Text     string
 	Quality  telemetry.Quality
 	Overflow bool `json:",omitempty"` // the sensor has had more than telemetry.StatesMax texts
+	Meaning
 }
 
 // DeviceQuery selects devices: those of IDs that are known, or, without any, those behind After in ascending
@@ -203,11 +217,14 @@ func (d devices) describe(x *subject, q *DeviceQuery) Device {
 	}
 	for n := range d.devices.EachSeries(dev) {
 		if s := d.devices.Series.Peek(n); s.Known {
-			out.Latest = append(out.Latest, Latest{Sensor: d.devices.Name(s.Sensor), Time: s.Time, Value: s.Value, Score: s.Score(), Quality: s.Quality, Derived: s.Derived()})
+			out.Latest = append(out.Latest, Latest{
+				Sensor: d.devices.Name(s.Sensor), Time: s.Time, Value: s.Value, Score: s.Score(), Quality: s.Quality, Derived: s.Derived(),
+				Meaning: meaningOf(d.sensors.OfSeries(s), interpret.Latest{Time: s.Time, Value: s.Value, Ended: s.Absent()}, q.Now),
+			})
 		}
 	}
 	slices.SortFunc(out.Latest, func(a, b Latest) int { return strings.Compare(a.Sensor, b.Sensor) })
-	d.addStates(&out, dev)
+	d.addStates(&out, dev, q.Now)
 	if tell == TellAll {
 		out.Open, out.MaintenanceUntil = x.open(), d.anomalies.MaintenanceUntil(dev)
 		out.Imported, out.Monitored = d.anomalies.Imported(dev), d.anomalies.Edge.Period(dev)
@@ -217,7 +234,7 @@ func (d devices) describe(x *subject, q *DeviceQuery) Device {
 
 // addStates adds the latest texts. Of a sensor's number and text, the later one remains; at equal times the text, which also
 // comes last in the history.
-func (d devices) addStates(out *Device, dev uint32) {
+func (d devices) addStates(out *Device, dev uint32, now int64) {
 	for _, x := range d.readings.States.Of(dev) {
 		i, hasNumber := slices.BinarySearchFunc(out.Latest, x.Name, func(l Latest, name string) int { return strings.Compare(l.Sensor, name) })
 		if !x.Known || hasNumber && out.Latest[i].Time > x.Time {
@@ -226,6 +243,7 @@ func (d devices) addStates(out *Device, dev uint32) {
 		if hasNumber {
 			out.Latest = slices.Delete(out.Latest, i, i+1)
 		}
-		out.States = append(out.States, State{Sensor: x.Name, Time: x.Time, Text: x.Text, Quality: x.Quality, Overflow: x.Overflow})
+		meaning := meaningOf(d.sensors.Of(dev, x.Name), interpret.Latest{Time: x.Time, IsText: true, Ended: x.Interrupted()}, now)
+		out.States = append(out.States, State{Sensor: x.Name, Time: x.Time, Text: x.Text, Quality: x.Quality, Overflow: x.Overflow, Meaning: meaning})
 	}
 }

@@ -49,17 +49,23 @@ func (m *Machine) appendInventory(buf []pushdown.Device, dev uint32) []pushdown.
 	*d = pushdown.Device{
 		ID: known.ID, Attributes: d.Attributes[:0], Sensors: d.Sensors[:0], LastSeen: pushdown.Millis(known.LastSeen),
 		Full: sensors >= device.SeriesMax, Untracked: sensors == 0 && len(texts) == 0 && known.LastSeen != 0,
-		FullNames: m.readings.FullNames.Of(dev), Newest: pushdown.Millis(m.readings.Newest(dev)),
+		HasHistory: m.attributes.HasHistory(dev),
+		FullNames:  m.readings.FullNames.Of(dev), Newest: pushdown.Millis(m.readings.Newest(dev)),
 	}
 	m.attributes.EachWithVolatility(dev, func(key, value string, volatile bool) {
 		// A text reading also sets an attribute, whose present value says nothing about the past.
 		i, isText := slices.BinarySearchFunc(texts, key, func(x states.Sensor, key string) int { return strings.Compare(x.Name, key) })
 		d.Attributes = append(d.Attributes, pushdown.Attribute{Key: key, Value: value, Volatile: volatile || isText && texts[i].HasChanged()})
 	})
+	declares := !m.sensors.Empty()
 	for n := range m.devices.EachSeries(dev) {
 		s := m.devices.Series.Peek(n)
-		valid := s.Known && m.sensors.Allows(s, s.Value)
-		d.Sensors = append(d.Sensors, pushdown.Sensor{Name: m.devices.Name(s.Sensor), Known: valid, Time: pushdown.Millis(s.Time), Value: s.Value})
+		x := pushdown.Sensor{Name: m.devices.Name(s.Sensor), Known: s.Known, Time: pushdown.Millis(s.Time), Value: s.Value}
+		if declares {
+			x.Declared = m.sensors.OfSeries(s)
+			x.Known = s.Known && (!x.Declared.Declared() || x.Declared.Allows(s.Value) && !s.Absent())
+		}
+		d.Sensors = append(d.Sensors, x)
 	}
 	return buf
 }

@@ -150,6 +150,9 @@ func (x *subject) lag() int64 {
 			continue
 		}
 		newest = max(newest, s.Time)
+		if s.Absent() { // it has no newer reading to lag behind if all sensors are null
+			newest = max(newest, x.s.readings.Newest(x.dev))
+		}
 		if s.Quality&telemetry.QualityBool == 0 {
 			oldest = min(oldest, s.Time)
 		}

@@ -1,9 +1,12 @@
 package machine
 
 import (
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // newSensors makes the component with the declarations of sensors.
@@ -29,7 +32,27 @@ func (m *Machine) SensorDocuments() map[string]string {
 // ValidReadings returns a source without the readings that are declared invalid.
 func (m *Machine) ValidReadings(source scan.Source) scan.Source {
 	m.mu.Lock()
-	sensors := m.sensors
-	m.mu.Unlock()
-	return sensors.Valid(&m.mu, source)
+	defer m.mu.Unlock()
+	if m.sensors.Empty() {
+		return source
+	}
+	return interpret.Source{Stored: source, Declare: m.appendDeclarations}
+}
+
+func (m *Machine) appendDeclarations(list []*sensor.Declaration, id string, series []scan.Series) []*sensor.Declaration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	dev, known := m.devices.Find(id)
+	if !known {
+		dev = device.None
+	}
+	for i := range series {
+		name := telemetry.SensorOf(series[i].Name)
+		if !known && m.departed.Of(id) != nil {
+			list = append(list, m.sensors.OfAbsent(m.departed.Of(id), name))
+		} else {
+			list = append(list, m.sensors.Of(dev, name))
+		}
+	}
+	return list
 }

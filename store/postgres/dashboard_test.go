@@ -57,6 +57,9 @@ func fillDashboard(t *testing.T, db *DB) {
 	b.Anomalies = []telemetry.Anomaly{{ID: "5-1-0", Device: "sensor-00007", Sensor: "temperature", Opened: t0 + 5e6, Severity: 70, Cause: "spike"}}
 	addReading(b, 7, stateKey("mode", "RUN"), t0, 1)
 	write(t, db, b)
+	if err := db.Declare(t.Context(), []Declaration{{Sensor: "humidity", Type: "amount"}}, nil); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func runDashboard(t *testing.T, url string) {
@@ -78,6 +81,10 @@ func runDashboard(t *testing.T, url string) {
 			if i := strings.Index(sql, "$"); i >= 0 {
 				t.Errorf("%s: nothing is known to expand %.30q", q.Name, sql[i:])
 				continue
+			}
+			silent := dashtest.Values{From: values.From, To: values.To, Device: "silent"}
+			if _, err := conn.Exec(t.Context(), silent.Expand(q.Text)); err != nil {
+				t.Errorf("%s for a device without sensors: %v", q.Name, err)
 			}
 			rows, err := conn.Query(t.Context(), sql)
 			if err != nil {

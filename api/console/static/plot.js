@@ -25,7 +25,7 @@ import {local} from './times.js';
  * @property {number} [latest] time of the latest reading
  * @property {Threshold[]} [thresholds]
  */
-/** @typedef {{rows: Row[], learning: ?number, rollups?: boolean, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
+/** @typedef {{rows: Row[], learning: ?number, rollups?: boolean, invalid?: boolean, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
 /** @typedef {{from?: number, to?: number, before?: number, limit?: number, fixed?: boolean}} Period what is not fixed moves on with new readings */
 
 const steps = 400; // into which a period is thinned out, with up to three readings each
@@ -160,6 +160,7 @@ class Plot {
 		return {
 			...got, rows: have.rows.concat(got.rows), learning: got.learning ?? have.learning, peers: [...lines].map(([device, rows]) => ({device, rows})),
 			rollups: got.rollups ?? have.rollups,
+			invalid: got.invalid ?? have.invalid,
 			anomalies: [...new Map([...have.anomalies, ...got.anomalies].map((a) => [a.id, a])).values()],
 		};
 	}
@@ -234,7 +235,7 @@ class Plot {
 
 	/** Says in words what the plot shows. */
 	#caption() {
-		const {rows, learning, rollups, whole, problem, anomalies} = this.#series, values = rows.map((r) => r[1]);
+		const {rows, learning, rollups, invalid, whole, problem, anomalies} = this.#series, values = rows.map((r) => r[1]);
 		const shown = anomalies.filter((a) => Date.parse(a.opened) <= this.#range[1]).length;
 		const caption = this.#part('figcaption'), {boolean, rule} = this.#settings;
 		const extent = boolean || rule ? '' : ` from ${Math.min(...values)} to ${Math.max(...values)}, ${rows.filter(outside).length} outside the band`;
@@ -254,6 +255,7 @@ class Plot {
 			rows.length > 0 && `${rows.length.toLocaleString('en')} ${rows.length === 1 ? 'reading' : 'readings'}${extent}; ${shown} ${shown === 1 ? 'alert' : 'alerts'}.`,
 			silence && `${silence.text}.`,
 			...(this.#settings.thresholds ?? []).map((t) => `Threshold of ${t.rule}: ${t.value}.`),
+			invalid && 'Invalid readings are left out.',
 			rollups && 'Older readings have expired: their lowest and highest values come from hourly rollups, without exact times.',
 			rows.length > steps / 2 && this.#step > 0 && 'Dense data is downsampled to the lowest, highest and most anomalous readings.',
 			learning !== null && learning === rows.at(-1)?.[0] && 'The detector is still learning: it raises no alerts during the first 200 readings.',

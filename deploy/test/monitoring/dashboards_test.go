@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/dashtest"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
@@ -33,16 +34,19 @@ func TestPanelsHaveDataAndMetricsExist(t *testing.T) {
 	}
 	change(`alter table telemetry add check (value > -1e6)`)
 	change(`insert into devices (device_id, first_seen, last_seen) values ('gone', now() - interval '1 day', now() - interval '1 day')`)
+	counter := v1.Setting{SettingID: v1.SettingID{Kind: "sensor", Name: "strokes"}, Spec: []byte(`{"sensor":"strokes","type":"amount"}`)}
+	_, err = w.api.Apply(t.Context(), v1.ApplyRequest{Settings: []v1.Setting{counter}})
+	must(t, err)
 	w.raiseAnomaly(t)
 	eventually(t, func() error {
-		_, err := w.api.Publish(t.Context(), []byte(`{"device_id":"pump-7","sensors":{"level":-1e7,"running":true,"state":"RUN"},"metadata":{"model":"x2"}}`), "")
+		_, err := w.api.Publish(t.Context(), []byte(`{"device_id":"pump-7","sensors":{"level":-1e7,"strokes":3,"running":true,"state":"RUN"},"metadata":{"model":"x2"}}`), "")
 		return err
 	})
 	st, err := w.api.Status(t.Context())
 	must(t, err)
 
 	queries := dashtest.Queries(t, dashboards)
-	values := dashtest.Values{From: time.Now().Add(-time.Hour), To: time.Now().Add(time.Hour), Cluster: st.ClusterID, Device: "pump-7", Sensors: []string{"pressure", "it's"}}
+	values := dashtest.Values{From: time.Now().Add(-time.Hour), To: time.Now().Add(time.Hour), Cluster: st.ClusterID, Device: "pump-7", Sensors: []string{"pressure", "strokes", "it's"}}
 	for _, q := range queries {
 		text := values.Expand(q.Text)
 		if strings.Contains(text, "$") {

@@ -21,6 +21,7 @@ type BacktestRequest struct {
 type Backtest struct {
 	Devices, FiringDevices, Total int
 	Readings                      int64
+	Expired                       int64           `json:",omitempty"` // the time of the last reading that was not replayed because it has expired
 	Alerts                        []BacktestAlert // the earliest
 }
 
@@ -38,6 +39,7 @@ func (b *Backtest) Add(other *Backtest, limit int) {
 	b.FiringDevices += other.FiringDevices
 	b.Total += other.Total
 	b.Readings += other.Readings
+	b.Expired = max(b.Expired, other.Expired)
 	b.Alerts = append(b.Alerts, other.Alerts...)
 	b.truncate(limit)
 }
@@ -53,7 +55,7 @@ func (b *Backtest) truncate(limit int) {
 func (r *Rule) Backtest(ctx context.Context, source scan.Source, targets Targets, q BacktestRequest) (b Backtest, err error) {
 	b.Devices = len(targets)
 	previous, cutoff := "", int64(math.MaxInt64)
-	b.Readings, err = r.replay(ctx, source, targets, q.From, q.To, func(a Alert) {
+	b.Readings, b.Expired, err = r.replay(ctx, source, targets, q.From, q.To, func(a Alert) {
 		if b.Total++; a.Device != previous {
 			b.FiringDevices++
 			previous = a.Device

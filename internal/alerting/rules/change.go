@@ -7,55 +7,100 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 )
 
 // changeSteps is the resolution of change(): it compares with a reading at most this fraction of its duration too early.
 // A window keeps between one and two samples per step.
 const changeSteps = 24
 
-// changeWindow has the readings of a series that change() needs.
+// changeWindow has the readings of a series that change() needs, or the counter of increase().
 type changeWindow struct {
 	series   string
 	length   time.Duration
 	samples  []Sample // ascending, from the one that held at the start of the window to the latest
 	received int64    // of the latest
+	// increase replaces samples in a window of increase().
+	increase *interpret.Increase
+}
+
+func (w *changeWindow) serves(in *input) bool {
+	return w.length == in.Window && in.Counter == (w.increase != nil)
+}
+
+func (w changeWindow) clone() changeWindow {
+	w.samples = slices.Clone(w.samples)
+	w.increase = w.increase.Clone()
+	return w
+}
+
+// latest returns the time of the latest reading, and whether the window has a result.
+func (w *changeWindow) latest() (int64, bool) {
+	switch {
+	case w.increase != nil:
+		return w.increase.Latest(), w.increase.Known()
+	case len(w.samples) < 2:
+		return 0, false
+	}
+	return w.samples[len(w.samples)-1].Time, true
+}
+
+// UsesIncrease reports whether the rule needs feature.Version12.
+func (r *Rule) UsesIncrease() bool {
+	return slices.ContainsFunc(r.inputs, func(in input) bool { return in.Counter })
 }
 
 type changeWindows []changeWindow
 
-func (ws *changeWindows) find(series string, length time.Duration) *changeWindow {
+func (ws *changeWindows) find(series string, in *input) *changeWindow {
 	for i := 0; ws != nil && i < len(*ws); i++ {
-		if w := &(*ws)[i]; w.length == length && w.series == series {
+		if w := &(*ws)[i]; w.serves(in) && w.series == series {
 			return w
 		}
 	}
 	return nil
 }
 
-// follow adds the latest reading of a series to its window. It returns the window, or nil.
-func (ws *changeWindows) follow(source *row, length time.Duration, received int64) *changeWindow {
-	w := ws.find(source.name, length)
+// followChange adds the latest reading of a series to its window. It returns the window, or nil.
+func (e *evaluator) followChange(source *row, in *input) *changeWindow {
+	ws := e.changes
+	w := ws.find(source.name, in)
 	if !source.value.HasNumber || source.value.IsText {
 		return w
 	}
 	if w == nil {
-		*ws = append(*ws, changeWindow{series: source.name, length: length})
+		*ws = append(*ws, changeWindow{series: source.name, length: in.Window})
 		w = &(*ws)[len(*ws)-1]
+	}
+	if in.Counter {
+		if w.increase == nil {
+			w.increase = &interpret.Increase{}
+		}
+		if w.increase.Add(e.declared(source.name), in.Window.Microseconds(), interpret.Point{Time: source.value.Time, Value: source.value.Number}) {
+			w.received = e.received
+		}
+		return w
 	}
 	if x := (Sample{source.value.Time, source.value.Number}); len(w.samples) == 0 || x != w.samples[len(w.samples)-1] {
 		w.add(x)
-		w.received = received
+		w.received = e.received
 	}
 	return w
 }
 
 // change is unknown before the second reading, and 0 once the latest one has held for the whole window. The window may be nil.
 func (w *changeWindow) change(source *row, received int64) filter.Latest {
-	if w == nil || len(w.samples) < 2 || !source.value.HasNumber {
+	if w == nil || !source.value.HasNumber {
+		return filter.Latest{}
+	}
+	if _, known := w.latest(); !known {
 		return filter.Latest{}
 	}
 	if received >= w.received+w.length.Microseconds() {
 		return filter.Latest{HasNumber: true}
+	}
+	if w.increase != nil {
+		return filter.Latest{HasNumber: true, Number: filter.Difference(w.increase.Value(w.length.Microseconds()), 0), Time: source.value.Time}
 	}
 	return filter.Latest{HasNumber: true, Number: filter.Difference(source.value.Number, w.samples[0].Value), Time: source.value.Time}
 }
@@ -64,9 +109,10 @@ func (w *changeWindow) change(source *row, received int64) filter.Latest {
 func (ws *changeWindows) nextEnd(r *Rule, after int64) (received, deviceTime int64) {
 	received = math.MaxInt64
 	for _, w := range *ws {
-		uses := func(in input) bool { return in.Window == w.length && strings.HasPrefix(w.series, in.Key) }
-		if end := w.received + w.length.Microseconds(); after < end && end < received && len(w.samples) > 1 && slices.ContainsFunc(r.inputs, uses) {
-			received, deviceTime = end, w.samples[len(w.samples)-1].Time+w.length.Microseconds()
+		uses := func(in input) bool { return w.serves(&in) && strings.HasPrefix(w.series, in.Key) }
+		latest, known := w.latest()
+		if end := w.received + w.length.Microseconds(); after < end && end < received && known && slices.ContainsFunc(r.inputs, uses) {
+			received, deviceTime = end, latest+w.length.Microseconds()
 		}
 	}
 	return received, deviceTime
@@ -95,7 +141,7 @@ func (e *evaluator) followChanges(r *Rule) {
 		in := &r.inputs[i]
 		for k := 0; in.Kind == filter.InputChange && k < len(e.rows); k++ {
 			if in.reads(e.rows[k].seriesName) {
-				e.changes.follow(&e.rows[k], in.Window, e.received)
+				e.followChange(&e.rows[k], in)
 			}
 		}
 	}

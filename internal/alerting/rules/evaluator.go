@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
 // seriesName is the name of a series, such as temperature{room=1}.
@@ -77,8 +78,11 @@ type evaluator struct {
 	rows      []row
 	tagged    bool // some rows have tags, and all are sorted by base and tags
 	changes   *changeWindows
-	legacy    bool // below feature.Alerting
-	version11 bool // from feature.Version11 on
+	sensors   *sensor.State // may be nil
+	dev       uint32
+	fixed     map[string]*sensor.Declaration // replaces sensors in a backtest, which runs without the lock
+	legacy    bool                           // below feature.Alerting
+	version11 bool                           // from feature.Version11 on
 
 	inputs
 	tagSets  []string
@@ -86,6 +90,13 @@ type evaluator struct {
 	// active has the tags for which the condition has held and not ended, one set per line.
 	active string
 	gauges [2]*row // by health.Part; nil if it has not been found since the rows changed
+}
+
+func (e *evaluator) declared(series string) *sensor.Declaration {
+	if d := e.fixed[series]; d != nil {
+		return d
+	}
+	return e.sensors.Of(e.dev, series)
 }
 
 // inputs are the values on which a rule is evaluated.
@@ -222,7 +233,7 @@ func (e *evaluator) gather(r *Rule, tags string, open bool) {
 		case in.Kind == filter.InputAge:
 			e.values[i] = source.age(e.received)
 		case in.Kind == filter.InputChange:
-			e.values[i] = e.changes.find(source.name, in.Window).change(source, e.received)
+			e.values[i] = e.changes.find(source.name, in).change(source, e.received)
 		default:
 			e.values[i] = source.value
 		}

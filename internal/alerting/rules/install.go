@@ -106,7 +106,7 @@ func (s *State) dropUnused(d *perDevice, before map[*installed]*Rule) {
 	d.changes = slices.DeleteFunc(d.changes, func(w changeWindow) bool {
 		series := s.index.watchedName(w.series)
 		needs := func(in input) bool {
-			return in.Kind == filter.InputChange && in.Window == w.length && in.reads(series.seriesName)
+			return in.Kind == filter.InputChange && w.serves(&in) && in.reads(series.seriesName)
 		}
 		return series == nil || !slices.ContainsFunc(s.index.rules, func(r *installed) bool { return r.usesChange && slices.ContainsFunc(r.inputs, needs) })
 	})

@@ -103,6 +103,7 @@ func (s *State) load(dev uint32) *perDevice {
 func (s *State) loadValues(dev uint32, d *perDevice) *perDevice {
 	e := &s.live
 	e.rows, e.changes = e.rows[:0], &d.changes
+	e.sensors, e.dev = s.deps.Sensors, dev
 	e.legacy = s.legacy()
 	e.version11 = s.reached(feature.Version11)
 	for n := range s.deps.Devices.EachSeries(dev) {

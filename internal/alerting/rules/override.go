@@ -7,6 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -210,6 +211,9 @@ func (s *State) deleteSamples(d *perDevice, n *seriesName, covers func(int64) bo
 	for i := range d.changes {
 		if w := &d.changes[i]; w.series == n.name {
 			w.samples = slices.DeleteFunc(w.samples, covered)
+			if w.increase != nil && w.increase.Includes(covers) {
+				w.increase = &interpret.Increase{}
+			}
 		}
 	}
 	for i := range d.trends {

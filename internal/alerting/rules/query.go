@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/nearest"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
 // The first byte of a query.
@@ -247,6 +248,12 @@ func (s *State) Targets(lock sync.Locker, r *Rule) (targets Targets) {
 		})
 		if len(t.series) > 0 {
 			t.values = s.deviceInputs(dev, r)
+			if r.UsesIncrease() {
+				t.declared = map[string]*sensor.Declaration{}
+				for _, name := range t.series {
+					t.declared[name] = s.deps.Sensors.Of(dev, name)
+				}
+			}
 			targets = append(targets, t)
 		}
 	})

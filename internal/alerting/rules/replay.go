@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -24,16 +26,18 @@ type Alert struct {
 // sorted. Readings of the same time count as one message. It calls found for each alert, device by device, and returns the
 // number of readings.
 func (r *Rule) Replay(ctx context.Context, source scan.Source, ids []string, from, to int64, found func(Alert)) (n int64, err error) {
-	return r.replay(ctx, source, r.TargetsOf(ids), from, to, found)
+	n, _, err = r.replay(ctx, source, r.TargetsOf(ids), from, to, found)
+	return n, err
 }
 
 // Targets are the devices of a replay, sorted by ID.
 type Targets []target
 
 type target struct {
-	id     string
-	series []string        // that the rule reads
-	values []filter.Latest // the inputs that are not readings, or nil
+	id       string
+	series   []string                       // that the rule reads
+	values   []filter.Latest                // the inputs that are not readings, or nil
+	declared map[string]*sensor.Declaration // by series, if the rule needs them
 }
 
 // TargetsOf returns devices without tags, attributes or shadows.
@@ -47,7 +51,7 @@ func (r *Rule) TargetsOf(ids []string) Targets {
 
 // request selects the readings of a replay, including the history that trends and changes need.
 func (r *Rule) request(targets Targets, from, to int64) scan.Request {
-	request := scan.Request{From: from, To: to, Include: telemetry.QualityText, Details: true}
+	request := scan.Request{From: from, To: to, Include: telemetry.QualityText, Details: true, Rollups: true}
 	names := r.Sensors()
 	for _, t := range targets {
 		request.Devices, names = append(request.Devices, t.id), append(names, t.series...)
@@ -64,7 +68,7 @@ func (r *Rule) request(targets Targets, from, to int64) scan.Request {
 	return request
 }
 
-func (r *Rule) replay(ctx context.Context, source scan.Source, targets Targets, from, to int64, found func(Alert)) (n int64, err error) {
+func (r *Rule) replay(ctx context.Context, source scan.Source, targets Targets, from, to int64, found func(Alert)) (n, expired int64, err error) {
 	request := r.request(targets, from, to)
 	seeds := seeds{source: source, request: &request, targets: targets, names: seriesNames{}}
 	var p *replay
@@ -76,10 +80,12 @@ func (r *Rule) replay(ctx context.Context, source scan.Source, targets Targets, 
 			}
 			p = newReplay(r, t.id, t.values)
 			p.found = found
+			p.fixed = t.declared
 			if err := seeds.apply(ctx, slice.Device, p); err != nil {
 				return err
 			}
 		}
+		expired = max(expired, lastExpired(slice, from))
 		order = slice.ByArrival(order)
 		n += p.addSlice(slice, order, from, seeds.names)
 		return nil
@@ -87,7 +93,19 @@ func (r *Rule) replay(ctx context.Context, source scan.Source, targets Targets, 
 	if err == nil && p != nil {
 		p.end(to)
 	}
-	return n, err
+	return n, expired, err
+}
+
+// lastExpired returns the time of the last reading from a time on that only a rollup has, or 0.
+func lastExpired(slice *scan.Slice, from int64) (last int64) {
+	for i := range slice.Series {
+		for _, rollup := range slice.Series[i].Summaries {
+			if rollup.LastTime >= from {
+				last = max(last, rollup.LastTime)
+			}
+		}
+	}
+	return last
 }
 
 // seedDevices have their earlier values looked up together.
@@ -128,10 +146,12 @@ func (s *seeds) apply(ctx context.Context, device int, p *replay) (err error) {
 			return err
 		}
 	}
-	for _, found := range s.found {
+	for i, found := range s.found {
 		for _, reading := range slices.Concat(found[s.offsets[device-s.first]:][:len(sensors)]...) {
 			name, value := s.names.storedValue(reading.Name, reading.Time, reading.Value)
-			p.set(name, &value)
+			if p.set(name, &value); i == 0 && p.rule.UsesIncrease() {
+				p.followChanges(p.rule)
+			}
 		}
 	}
 	p.followChanges(p.rule)
@@ -141,6 +161,9 @@ func (s *seeds) apply(ctx context.Context, device int, p *replay) (err error) {
 // lastNumbers skips the sensors that a rule compares only with texts, because the search would read their whole history.
 func (s *seeds) lastNumbers(ctx context.Context, r *Rule, all scan.Lookup) ([][]scan.Reading, error) {
 	lookup := all
+	if r.UsesIncrease() {
+		lookup.Count = interpret.ContextReadings
+	}
 	lookup.Series = nil
 	var positions []int
 	for i, ref := range all.Series {

@@ -312,8 +312,7 @@ func (v *reviewer) holds(dev uint32, c *candidate, p progress) bool {
 		v.loaded = true
 		v.device.overrides = slices.Clone(stored.overrides)
 		for _, w := range stored.changes {
-			w.samples = slices.Clone(w.samples)
-			v.device.changes = append(v.device.changes, w)
+			v.device.changes = append(v.device.changes, w.clone())
 		}
 		v.trial.loadValues(dev, &v.device)
 	}

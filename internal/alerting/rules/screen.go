@@ -131,21 +131,21 @@ func (s *State) screenValues(dev uint32, d *perDevice, positions []int) []filter
 		if in := c.inputs[position]; in.slot >= 0 {
 			c.values[position] = d.cache.statics[in.slot]
 		} else {
-			s.fill(&c.values[position], dev, d, in.input)
+			s.fill(&c.values[position], dev, in.input)
 		}
 	}
 	return c.values
 }
 
 // fill sets v to an input of an idle rule.
-func (s *State) fill(v *filter.Latest, dev uint32, d *perDevice, in *input) {
+func (s *State) fill(v *filter.Latest, dev uint32, in *input) {
 	source := s.live.source(in, "")
 	switch {
 	case source == nil:
 		*v = s.deviceInput(dev, in, 0)
 		return
 	case in.Kind == filter.InputChange:
-		*v = d.changes.follow(source, in.Window, s.live.received).change(source, s.live.received)
+		*v = s.live.followChange(source, in).change(source, s.live.received)
 	default:
 		*v = source.value
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 )
 
 // VersionAlerting is the snapshot version from feature.Alerting on. It adds the sections of this file.
@@ -74,7 +75,11 @@ func (d *perDevice) append(b []byte, queue []queued) []byte {
 	}
 	b = wire.AppendUint(b, uint64(len(d.changes)))
 	for _, w := range d.changes {
-		b = appendSamples(wire.AppendInt(wire.AppendString(b, w.series), int64(w.length)), w.samples)
+		if b = wire.AppendString(b, w.series); w.increase != nil {
+			b = w.increase.Append(wire.AppendInt(b, -int64(w.length)))
+		} else {
+			b = appendSamples(wire.AppendInt(b, int64(w.length)), w.samples)
+		}
 		b = wire.AppendInt(b, w.received)
 	}
 	b = wire.AppendUint(b, uint64(len(d.histories)))
@@ -102,7 +107,14 @@ func (d *perDevice) read(in *wire.Reader, queue []queued) {
 		d.overrides = append(d.overrides, override{parseSeriesName(in.String()), readValue(in), in.Int(), in.Bool(), in.Bool()})
 	}
 	for range in.Count(3) {
-		d.changes = append(d.changes, changeWindow{in.String(), time.Duration(in.Int()), readSamples(in), in.Int()})
+		w := changeWindow{series: in.String(), length: time.Duration(in.Int())}
+		if w.length < 0 {
+			w.length, w.increase = -w.length, interpret.ReadIncrease(in)
+		} else {
+			w.samples = readSamples(in)
+		}
+		w.received = in.Int()
+		d.changes = append(d.changes, w)
 	}
 	for range in.Count(8) {
 		d.histories = append(d.histories, readHistory(in))
@@ -159,8 +171,7 @@ func (s *State) takeDevice(d, from *perDevice) {
 	d.changed, d.overrides = from.changed, slices.Clone(from.overrides)
 	d.lead, d.planned = from.lead, from.planned
 	for _, w := range from.changes {
-		w.samples = slices.Clone(w.samples)
-		d.changes = append(d.changes, w)
+		d.changes = append(d.changes, w.clone())
 	}
 	for _, h := range from.histories {
 		h.spans = slices.Clone(h.spans)

@@ -1,8 +1,9 @@
 package aggregate
 
 import (
-	"fmt"
 	"slices"
+
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 )
 
 const (
@@ -12,22 +13,9 @@ const (
 	negligibleDip = 0.01
 )
 
-// assumption is a step of a counter that has more than one interpretation.
-type assumption struct {
-	time     int64
-	from, to float64
-	meaning  string
-}
-
-func (c *counter) assume(time int64, value float64, meaning string) {
-	if c.report != nil {
-		c.report(assumption{time, c.level, value, meaning})
-	}
-}
-
 // assume keeps the first assumption that concerns the range.
-func (s *series) assume(a assumption) {
-	if a.time < s.e.To && s.counter.newest >= s.e.From && s.assumed.meaning == "" {
+func (s *series) assume(a interpret.Assumption) {
+	if a.Time < s.e.To && s.counter.Newest() >= s.e.From && s.assumed.Meaning == "" {
 		s.assumed = a
 	}
 }
@@ -35,22 +23,21 @@ func (s *series) assume(a assumption) {
 // reportAssumption names a finished counter whose increase depends on an assumption.
 func (s *series) reportAssumption() {
 	c, e := &s.counter, s.e
-	if c.kind == "" && c.dip.meaning != "" {
+	if dip := c.Dip(); c.Inferred() && dip.Meaning != "" {
 		total := 0.0
 		for i := range s.cells {
 			total += s.cells[i].increase
 		}
-		if c.dip.from-c.dip.to > negligibleDip*total {
-			s.assume(c.dip)
+		if dip.From-dip.To > negligibleDip*total {
+			s.assume(dip)
 		}
 	}
 	a := s.assumed
-	if a.meaning == "" || len(e.outcome.Assumptions) > assumptionsMax {
+	if a.Meaning == "" || len(e.outcome.Assumptions) > assumptionsMax {
 		return
 	}
-	text := fmt.Sprintf("device %s: counter %q went from %.10g to %.10g at %s, which counts as %s",
-		e.device.id, s.sensor, a.from, a.to, formatTime(a.time), a.meaning)
-	if c.kind == "" {
+	text := a.Describe(e.device.id, s.sensor)
+	if c.Inferred() {
 		text += ": declare its type in a setting of kind sensor"
 	}
 	e.outcome.Assumptions = append(e.outcome.Assumptions, text)
@@ -60,7 +47,7 @@ func (s *series) reportAssumption() {
 func firstAssumptions(all []string) []string {
 	all = slices.Compact(slices.Sorted(slices.Values(all)))
 	if len(all) > assumptionsMax {
-		return append(all[:assumptionsMax], "further counters depend on assumptions")
+		return append(all[:assumptionsMax], "further series depend on assumptions")
 	}
 	return all
 }

@@ -6,25 +6,13 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
 
-// declarations finds the declaration of each series in a batch.
-type declarations struct {
-	list     []sensor.Declaration
-	selected map[string][]string              // the ascending devices of the batch, by selector
-	matching map[string][]*sensor.Declaration // by series
-}
-
-var undeclared sensor.Declaration
-
-const (
-	// matchingMax bounds the cache of names, which a faulty device may invent.
-	matchingMax = 4096
-	// deeperLookup is the factor by which a search for valid readings grows.
-	deeperLookup = 32
-)
+// deeperLookup is the factor by which a search for valid readings grows.
+const deeperLookup = 32
 
 // restricts reports whether a declaration excludes values, which summaries and databases would count.
 func (q *Query) restricts() bool {
@@ -36,40 +24,10 @@ func (e *evaluator) selectDeclared(ctx context.Context, ids []string) (err error
 	if len(e.Declared) == 0 || e.summable() {
 		return nil
 	}
-	selected := map[string][]string{}
-	for _, d := range e.Declared {
-		if _, done := selected[d.Devices]; done || d.Devices == "" {
-			continue
-		}
-		selected[d.Devices], err = e.shard.Devices.Select(ctx, Selection{IDs: ids, Where: d.Devices, Now: e.Now}, "", len(ids))
-		if err != nil {
-			return fmt.Errorf("select the devices of sensor %q: %w", d.Sensor, err)
-		}
-	}
-	e.declarations = declarations{list: e.Declared, selected: selected, matching: map[string][]*sensor.Declaration{}}
-	return nil
-}
-
-// of never returns nil.
-func (x *declarations) of(device, series string) *sensor.Declaration {
-	matching, known := x.matching[series]
-	if !known && len(x.list) > 0 {
-		for i := range x.list {
-			if x.list[i].Matches(series) {
-				matching = append(matching, &x.list[i])
-			}
-		}
-		if len(x.matching) == matchingMax {
-			clear(x.matching)
-		}
-		x.matching[series] = matching
-	}
-	for _, d := range matching {
-		if _, found := slices.BinarySearch(x.selected[d.Devices], device); found || d.Devices == "" {
-			return d
-		}
-	}
-	return &undeclared
+	e.declarations, err = interpret.NewDeclarations(e.Declared, func(selector string) ([]string, error) {
+		return e.selectDevices(ctx, Selection{IDs: ids, Where: selector, Now: e.Now}, len(ids))
+	})
+	return err
 }
 
 // addValid adds the runs of readings between invalid ones.
@@ -86,7 +44,7 @@ func (s *series) addValid(times []int64, values []float64) {
 
 // nearestValid removes the invalid numbers from the result of a lookup, and searches further if none remains.
 func (b *batch) nearestValid(ctx context.Context, l scan.Lookup, ref scan.Ref, found []scan.Reading) ([]scan.Reading, error) {
-	d := b.declarations.of(ref.Device, ref.Sensor)
+	d := b.declarations.Of(ref.Device, ref.Sensor)
 	if !d.Restricts() {
 		return found, nil
 	}
@@ -100,12 +58,12 @@ func (b *batch) nearestValid(ctx context.Context, l scan.Lookup, ref scan.Ref, f
 			return slices.Clone(found[:n]), nil
 		case n > 0 || exhausted:
 			return slices.Clone(found[len(found)-n:]), nil
-		case l.Count == zerosMax:
+		case l.Count == interpret.PlateauMax:
 			b.outcome.warn(fmt.Sprintf("device %s: the %d readings of %q next to the time range are invalid: widen the range to include a valid one",
-				ref.Device, zerosMax, ref.Sensor))
+				ref.Device, interpret.PlateauMax, ref.Sensor))
 			return nil, nil
 		}
-		l.Count = min(deeperLookup*l.Count, zerosMax)
+		l.Count = min(deeperLookup*l.Count, interpret.PlateauMax)
 		more, err := scan.Nearest(ctx, b.shard.Source, l)
 		if err != nil {
 			return nil, err

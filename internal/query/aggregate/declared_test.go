@@ -32,11 +32,11 @@ func TestDeclarationsAndAssumptions(t *testing.T) {
 		declared                sensor.Declaration
 		agg, values, want, note string
 	}{
-		{undeclared, "increase", "0 390 0 397 0 404", "404", "counts as a faulty reading"},
+		{sensor.Declaration{}, "increase", "0 390 0 397 0 404", "404", "counts as a faulty reading"},
 		{resetting, "increase", "0 390 0 397 0 404", "1191", ""},
-		{undeclared, "increase", "1234 1834 1235 1236", "1836", "counts as a reset"},
-		{undeclared, "increase", "1234 1300 1235 1236", "66", "counts as a step back"},
-		{undeclared, "increase", "100 99.9 101 200 199.9", "100", ""},
+		{sensor.Declaration{}, "increase", "1234 1834 1235 1236", "1836", "counts as a reset"},
+		{sensor.Declaration{}, "increase", "1234 1300 1235 1236", "66", "counts as a step back"},
+		{sensor.Declaration{}, "increase", "100 99.9 101 200 199.9", "100", ""},
 		{lifetime, "increase", "1234 1834 1835 1235 0 0 1236", "2", ""},
 		{lifetime, "increase", "100 101 5 6 7 8 9", "5", "a replaced meter"},
 		{lifetime, "increase", "100 101 5 6", "1", "until further readings"},

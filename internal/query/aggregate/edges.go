@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -33,10 +34,6 @@ type edge struct {
 }
 
 const (
-	// counterContext readings on each side of a scan tell a fault from a restart.
-	counterContext = 2 * doubtfulMax
-	// zerosMax is how many zeros are searched for the level before them: a week at one reading per minute.
-	zerosMax = 10_080
 	// edgesMax series have their edges in memory at once.
 	edgesMax  = 32 << 10
 	edgeBytes = 600
@@ -159,7 +156,7 @@ func (b *batch) lookBack(ctx context.Context) (err error) {
 		err = b.lookUp(ctx, l, func(x *edge, found []scan.Reading) { x.number = found })
 	}
 	if b.counts && err == nil {
-		l := scan.Lookup{From: math.MinInt64, To: b.scanStart(), Count: counterContext}
+		l := scan.Lookup{From: math.MinInt64, To: b.scanStart(), Count: interpret.ContextReadings}
 		err = b.lookUp(ctx, l, func(x *edge, found []scan.Reading) { x.counted = found })
 	}
 	return err
@@ -176,7 +173,7 @@ func (b *batch) lookAhead(ctx context.Context) error {
 	b.edges.hasAhead = true
 	l := scan.Lookup{From: b.To, To: b.Now + readings.FutureMax, Count: 1, First: true}
 	if b.counts {
-		l.Count = counterContext
+		l.Count = interpret.ContextReadings
 	}
 	return b.lookUp(ctx, l, func(x *edge, found []scan.Reading) { x.ahead = found })
 }
@@ -184,7 +181,7 @@ func (b *batch) lookAhead(ctx context.Context) error {
 // lookBehindZeros searches further back if a counter that has shown only zeros is about to rise. Otherwise the end of a
 // long fault would count the meter's whole total.
 func (b *batch) lookBehindZeros(ctx context.Context, s *series, in *scan.Series) error {
-	if !s.counter.doubtsZeros() || s.edge == nil || len(s.edge.counted) < counterContext || slices.ContainsFunc(s.edge.counted, isPositive) {
+	if !s.counter.DoubtsZeros() || s.edge == nil || len(s.edge.counted) < interpret.ContextReadings || slices.ContainsFunc(s.edge.counted, isPositive) {
 		return nil
 	}
 	if !slices.ContainsFunc(in.Values, func(v float64) bool { return v > 0 }) &&
@@ -193,15 +190,15 @@ func (b *batch) lookBehindZeros(ctx context.Context, s *series, in *scan.Series)
 	}
 	s.edge.counted = nil
 	refs := []scan.Ref{{Device: b.device.id, Sensor: s.sensor}}
-	lookup := scan.Lookup{Series: refs, From: math.MinInt64, To: b.scanStart(), Count: zerosMax, Rollups: true, Outage: b.outage}
+	lookup := scan.Lookup{Series: refs, From: math.MinInt64, To: b.scanStart(), Count: interpret.PlateauMax, Rollups: true, Outage: b.outage}
 	found, err := scan.Nearest(ctx, b.shard.Source, lookup)
-	if err != nil || s.counter.level > 0 || !slices.ContainsFunc(found[0], isPositive) {
+	level, last := s.counter.Level()
+	if err != nil || level > 0 || !slices.ContainsFunc(found[0], isPositive) {
 		return err
 	}
-	last := s.counter.time
-	s.counter.reset(s.declared)
+	s.counter.Reset(s.declared)
 	s.count(found[0])
-	s.counter.add(last, 0)
+	s.counter.Add(last, 0)
 	return nil
 }
 
@@ -210,7 +207,7 @@ func isPositive(r scan.Reading) bool { return r.Value > 0 }
 func (s *series) count(list []scan.Reading) {
 	for _, r := range list {
 		if s.declared.Allows(r.Value) {
-			s.counter.add(r.Time, r.Value)
+			s.counter.Add(r.Time, r.Value)
 		}
 	}
 }
@@ -240,13 +237,13 @@ func (b *batch) leaveRange(ctx context.Context) error {
 		if b.holds {
 			s.holdToEnd()
 		}
-		if b.counts && s.edge != nil && (len(s.counter.doubtful) > 0 || b.Fill.Mode == fillLinear) {
+		if b.counts && s.edge != nil && (s.counter.Undecided() || b.Fill.Mode == fillLinear) {
 			if err := b.lookAhead(ctx); err != nil {
 				return err
 			}
 			s.count(s.edge.ahead)
 		}
-		s.counter.finish()
+		s.counter.Finish()
 		s.reportAssumption()
 	}
 	return nil

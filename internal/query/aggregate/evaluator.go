@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
 
@@ -25,8 +26,8 @@ type evaluator struct {
 	// The needs of the aggregates.
 	counts, holds, states, percentiles, extremes, filters bool
 
-	declarations declarations     // of the current batch
-	retired      map[string]int64 // when its devices were retired
+	declarations *interpret.Declarations // of the current batch
+	retired      map[string]int64        // when its devices were retired
 
 	// wanted is the number of rows after which a device may be cut short, or 0.
 	wanted int
@@ -88,15 +89,15 @@ func (e *evaluator) series(sensor string) *series {
 	n := len(d.series)
 	if d.series = slices.Grow(d.series, 1)[:n+1]; d.series[n] == nil {
 		d.series[n] = &series{}
-		d.series[n].counter.credit = d.series[n].credit
-		d.series[n].counter.report = d.series[n].assume
+		d.series[n].counter.Credit = d.series[n].credit
+		d.series[n].counter.Report = d.series[n].assume
 	}
 	s := d.series[n]
-	*s = series{e: e, column: column{sensor: sensor, cells: s.cells[:0]}, counter: s.counter, declared: e.declarations.of(d.id, sensor)}
+	*s = series{e: e, column: column{sensor: sensor, cells: s.cells[:0]}, counter: s.counter, declared: e.declarations.Of(d.id, sensor)}
 	s.maxHold = cmp.Or(e.MaxHold, s.declared.MaxHold())
 	s.retired = cmp.Or(e.retired[d.id], math.MaxInt64)
 	s.rolledUntil = math.MinInt64
-	s.counter.reset(s.declared)
+	s.counter.Reset(s.declared)
 	e.charge(columnBytes)
 	if n == fewSeries {
 		d.bySensor = map[string]*series{}

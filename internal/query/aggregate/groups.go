@@ -42,14 +42,20 @@ func GroupValues(key string) []string {
 	return values[:len(values)-1]
 }
 
-// periodsOf returns the periods of devices. Devices with the same constant values share one list.
-func (e *evaluator) periodsOf(ctx context.Context, ids []string) ([][]period, error) {
-	names := make([]string, len(e.By))
-	for i, field := range e.By {
+// attributeNames returns the attribute behind each field of By.
+func (q *Query) attributeNames() []string {
+	names := make([]string, len(q.By))
+	for i, field := range q.By {
 		if names[i] = strings.TrimPrefix(field, "attributes."); field == ByGroup {
 			names[i] = telemetry.FleetGroup
 		}
 	}
+	return names
+}
+
+// periodsOf returns the periods of devices. Devices with the same constant values share one list.
+func (e *evaluator) periodsOf(ctx context.Context, ids []string) ([][]period, error) {
+	names := e.attributeNames()
 	out, shared := make([][]period, len(ids)), map[string][]period{}
 	var key []byte
 	return out, e.shard.Devices.Attributes(ctx, ids, names, e.Historical, func(device int, from int64, values []string) {

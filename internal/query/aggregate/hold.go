@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
@@ -75,20 +76,20 @@ func (s *series) holdAll(list []scan.Series) {
 	}
 }
 
-func (s *series) isBad(key *telemetry.Key, value float64) bool {
-	return key != nil && key.Status != telemetry.StatusGood || key == nil && !s.declared.Allows(value)
-}
-
-// ignores reports whether a marked reading leaves the held value as it is.
-func (s *series) ignores(key *telemetry.Key) bool {
-	return key != nil && (key.Status == telemetry.StatusGood && !s.e.states || key.IsAbsent() && s.declared.IgnoreNull)
+// effect treats a good text as no reading, unless the query asks for states.
+func (s *series) effect(key *telemetry.Key, value float64) interpret.Effect {
+	if key != nil && key.Status == telemetry.StatusGood && !s.e.states {
+		return interpret.Keeps
+	}
+	return interpret.EffectOf(s.declared, key, value)
 }
 
 // hold puts a reading in force. After a bad one, the value is unknown.
 func (s *series) hold(time int64, key *telemetry.Key, value float64) {
 	e, h := s.e, &s.held
+	effect := s.effect(key, value)
 	switch {
-	case s.ignores(key) || e.device.err != nil:
+	case effect == interpret.Keeps || e.device.err != nil:
 		return
 	case time < s.rolledUntil:
 		s.warnLate(time)
@@ -104,7 +105,7 @@ func (s *series) hold(time int64, key *telemetry.Key, value float64) {
 		e.fail(refuse("the texts of %q at %s have expired: select a later time range; rollups keep the texts of a sensor "+
 			"that is declared as a state", s.sensor, formatTime(time)))
 	}
-	if expired || s.isBad(key, value) {
+	if expired || effect == interpret.Ends {
 		if key != nil && key.IsAbsent() && h.known {
 			s.assumeHold(time, "had no value", "unknown time and not as an unchanged value: declare its type, or ignore_null,")
 		}

@@ -3,7 +3,7 @@ package aggregate
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -25,10 +25,8 @@ func (s *series) addRollup(in *scan.Summary) {
 		s.addPiece(in)
 		return
 	}
-	for _, piece := range in.Pieces() {
-		if !s.declared.AllowsNone(piece.Min, piece.Max) {
-			s.addPiece(&piece)
-		}
+	for piece := range interpret.Pieces(s.declared, in) {
+		s.addPiece(piece)
 	}
 }
 
@@ -57,16 +55,13 @@ func (s *series) addPiece(in *scan.Summary) {
 	if inRange && x.lastTime >= s.to {
 		e.warn("its attributes changed in the expired hour from %s, which counts for the earlier values", formatTime(start))
 	}
-	if inRange && !s.declared.AllowsAll(x.min, x.max) {
+	if inRange && interpret.Mixed(s.declared, in) {
 		e.warn("%q may include invalid values in the expired hour from %s, of which only a rollup remains", s.sensor, formatTime(start))
 	}
 	if !e.counts {
 		return
 	}
-	certain := s.counter.addRollup(&x, noFirst, s.declared)
-	if t := in.Timing(); t.Count == in.Count && s.counter.kind != "" && s.counter.kind != sensor.Amount {
-		certain = t.Rising || in.Count <= 2
-	}
+	certain := s.counter.AddPiece(in)
 	if !certain && inRange {
 		e.warn("counter %q fell or jumped in the expired hour from %s, so its increase there is an estimate", s.sensor, formatTime(start))
 	}
@@ -80,7 +75,7 @@ func (s *series) holdPiece(p *scan.Summary, key *telemetry.Key) {
 	case p.NoFirst && p.Count > 1:
 		e.fail(errExpired(s.sensor))
 	case p.FirstTime == p.LastTime, key == nil && p.Count <= 2:
-	case s.isBad(key, p.First) && (key != nil || s.declared.AllowsNone(p.Min, p.Max)), s.ignores(key):
+	case s.effect(key, p.First) == interpret.Ends && (key != nil || s.declared.AllowsNone(p.Min, p.Max)), s.effect(key, p.First) == interpret.Keeps:
 		return
 	case t.Count == 0, key == nil && !s.declared.AllowsAll(p.Min, p.Max):
 		e.fail(errExpired(s.sensor))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
@@ -19,8 +20,8 @@ type series struct {
 	current     int   // index of the cell for the times [from, to)
 	from, to    int64 // equal if there is none
 	earlier     bool  // the sensor has a reading before the range
-	counter     counter
-	assumed     assumption
+	counter     interpret.Counter
+	assumed     interpret.Assumption
 	held        held
 	rhythm      rhythm
 	retired     int64 // no value is held beyond this time
@@ -92,7 +93,7 @@ func (s *series) addReadings(times []int64, values []float64) {
 			n = s.addToCell(times, values)
 		}
 		for i := 0; e.counts && i < n; i++ {
-			s.counter.add(times[i], values[i])
+			s.counter.Add(times[i], values[i])
 		}
 		times, values = times[n:], values[n:]
 	}

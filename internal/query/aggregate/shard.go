@@ -123,7 +123,9 @@ func (j *job) firstDevices(ctx context.Context, limit int) ([]string, error) {
 	switch {
 	case j.listsDevices() && j.IDs != nil: // a device that was deleted without its data still has readings
 		return slices.DeleteFunc(j.IDs, func(id string) bool { return j.After != nil && id < j.After.Owner }), nil
-	case !j.listsDevices() || j.After == nil:
+	case !j.listsDevices():
+		return j.selectDevices(ctx, j.Selection, limit)
+	case j.After == nil:
 		return j.shard.Devices.Select(ctx, j.Selection, "", limit)
 	}
 	resumed, err := j.shard.Devices.Select(ctx, Selection{IDs: []string{j.After.Owner}}, "", 1)
@@ -157,6 +159,9 @@ func (j *job) deliver(use func(*device) error) {
 
 func (j *job) group(ctx context.Context, ids []string) (frames [][]byte, err error) {
 	j.outcome.Devices = len(ids)
+	if err := j.reportMoves(ctx); err != nil {
+		return nil, err
+	}
 	j.table = newTable(&j.Query, j.memory)
 	j.deliver(func(d *device) error { return j.addToGroups(j.table, d) })
 	if err := j.inBatches(ctx, ids); err != nil {

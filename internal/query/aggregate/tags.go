@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	tagged "github.com/sluice-iot/sluice/telemetry/series"
 )
@@ -43,7 +44,7 @@ func (b *batch) findTagged(ctx context.Context) (found map[int]bool, err error) 
 
 // groupSensor returns the name by which a series was selected. A group adds up the series of one name.
 func (q *Query) groupSensor(name string) string {
-	if base, _, found := strings.Cut(name, "{"); found && slices.Contains(q.Sensors, base) && !slices.Contains(q.Sensors, name) {
+	if base := interpret.Base(name); base != name && slices.Contains(q.Sensors, base) && !slices.Contains(q.Sensors, name) {
 		return base
 	}
 	return name

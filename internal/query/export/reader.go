@@ -39,6 +39,8 @@ type Reader struct {
 	Cluster Cluster // nil causes errors.ErrUnsupported
 	Request         // Read advances Start
 	Memory  int     // bytes for the scans of all shards, which run at once; 0 is 256 MiB
+	// Slices, unless nil, receives the slices instead of the WriteFunc, with the rollups that the request selects.
+	Slices func(*scan.Slice) error
 }
 
 // cursor is the next frame of a shard.
@@ -103,6 +105,7 @@ func (r *Reader) Read(ctx context.Context, write WriteFunc) error {
 		queue, err = enqueue(ctx, queue, &cursor{frames: streams[i]})
 	}
 	rows, work := newRowDecoder(&r.Request, write), background.Query()
+	rows.slices = r.Slices
 	for err == nil && len(queue) > 0 {
 		c := queue[len(queue)-1]
 		if err := rows.decode(c.device, c.rest); err != nil {

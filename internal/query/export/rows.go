@@ -19,6 +19,7 @@ type WriteFunc func(device string, attributes map[string]string, points []store.
 type rowDecoder struct {
 	request *Request
 	write   WriteFunc
+	slices  func(*scan.Slice) error // replaces write
 
 	device     string
 	attributes map[string]string
@@ -43,6 +44,9 @@ func (d *rowDecoder) decode(device string, in *wire.Reader) error {
 	d.slice.Read(in, &d.request.Readings)
 	if err := errors.Join(in.Err(), attributes.Err()); err != nil {
 		return fmt.Errorf("decode readings of device %s: %w", device, err)
+	}
+	if d.slices != nil {
+		return d.slices(&d.slice)
 	}
 	if d.listPoints(); len(d.order) == 0 {
 		return nil

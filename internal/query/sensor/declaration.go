@@ -30,13 +30,18 @@ const (
 
 var types = []Type{"", Measurement, LifetimeCounter, ResettingCounter, Amount, Discrete, Planned}
 
+// Types lists the types that a declaration can have.
+func Types() []Type { return slices.Clone(types[1:]) }
+
 // Counts reports whether the type defines an increase.
 func (t Type) Counts() bool { return t == LifetimeCounter || t == ResettingCounter || t == Amount }
+
+// IntervalMax bounds Declaration.Interval.
+const IntervalMax = 366 * 24 * time.Hour
 
 const (
 	unitBytesMax  = 32
 	errorCodesMax = 32
-	intervalMax   = 366 * 24 * time.Hour
 	// heldIntervals tolerates one lost message and a late one after it.
 	heldIntervals = 3
 )
@@ -47,6 +52,8 @@ type Declaration struct {
 	Devices    string    `json:"devices,omitempty"`
 	Type       Type      `json:"type,omitempty"`
 	Modulus    float64   `json:"modulus,omitempty"`
+	ResetAt    string    `json:"reset_at,omitempty"`  // a time of day; from feature.Version12
+	TimeZone   string    `json:"time_zone,omitempty"` // of ResetAt; empty is UTC
 	Unit       string    `json:"unit,omitempty"`
 	Min        *float64  `json:"min,omitempty"`
 	Max        *float64  `json:"max,omitempty"`
@@ -75,8 +82,9 @@ func (d *Declaration) Validate() error {
 		return fmt.Errorf("error_codes has more than %d values: use min and max", errorCodesMax)
 	case d.Interval != "" && d.MaxHold() == 0:
 		return fmt.Errorf("interval is %.40q: use a duration from 1ms to 366d", d.Interval)
-	case d.Devices == "":
-		return nil
+	}
+	if err := d.validateReset(); err != nil || d.Devices == "" {
+		return err
 	}
 	_, err := filter.ParseSelector(d.Devices)
 	if syntax, ok := errors.AsType[*filter.Error](err); ok {
@@ -128,6 +136,9 @@ func (d *Declaration) hasCode(low, high float64) bool {
 	return false
 }
 
+// Declared reports whether a setting or a default covers the series.
+func (d *Declaration) Declared() bool { return d.Sensor != "" }
+
 // minChange is the smallest deviation that may raise an anomaly. Resets, states and plans jump by design.
 func (d *Declaration) minChange() float64 {
 	if d.MinChange == 0 && (d.Type == ResettingCounter || d.Type == Discrete || d.Type == Planned) {
@@ -142,7 +153,7 @@ func (d *Declaration) MaxHold() int64 {
 		return 0
 	}
 	interval, err := duration.Parse(d.Interval)
-	if err != nil || interval < time.Millisecond || interval > intervalMax {
+	if err != nil || interval < time.Millisecond || interval > IntervalMax {
 		return 0
 	}
 	return heldIntervals * interval.Microseconds()

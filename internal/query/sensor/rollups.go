@@ -42,7 +42,7 @@ func (d *Declaration) separates(previous, next float64) bool {
 		return false
 	case !d.AllowsAll(low, high), d.Type == Discrete:
 		return true
-	case d.Type == LifetimeCounter:
+	case d.Type == LifetimeCounter, d.ResetAt != "":
 		return next < previous || next > spikeFactor*previous
 	}
 	return d.Type == ResettingCounter && next < previous

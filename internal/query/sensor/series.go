@@ -104,3 +104,11 @@ func (s *State) Range(series *device.Series) (low, high float64, declared bool) 
 	}
 	return r.low, r.high, r.declared
 }
+
+// OfSeries is Of for a series of the registry.
+func (s *State) OfSeries(series *device.Series) *Declaration {
+	if s == nil || s.Empty() {
+		return &undeclared.Declaration
+	}
+	return &s.first(series.Device, s.summaryOf(series.Sensor).candidates).Declaration
+}

@@ -120,6 +120,16 @@ func (s *State) ofName(dev uint32, name string) *compiled {
 // Of returns the declaration of a series, which is empty if there is none. The State may be nil.
 func (s *State) Of(dev uint32, name string) *Declaration { return &s.ofName(dev, name).Declaration }
 
+// OfAbsent is Of for a device that is not in the registry.
+func (s *State) OfAbsent(subject filter.Device, name string) *Declaration {
+	for _, d := range s.matching(name) {
+		if d.selector == nil || d.selector.Matches(subject) {
+			return &d.Declaration
+		}
+	}
+	return &undeclared.Declaration
+}
+
 // IgnoresNull implements readings.Declarations.
 func (s *State) IgnoresNull(dev uint32, sensor string) bool {
 	d := s.ofName(dev, sensor)

@@ -9,15 +9,15 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 
 // validityOf evaluates the declarations of the inputs for some devices.
-func (d *Deps) validityOf(ctx context.Context, inputs, ids []string) (sensor.Validity, error) {
+func (d *Deps) validityOf(ctx context.Context, inputs, ids []string) (interpret.Validity, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return d.Sensors.Validity(inputs, func(selector string) (selected []string, _ error) {
+	return interpret.NewValidity(d.Sensors, inputs, func(selector string) (selected []string, _ error) {
 		for part := range slices.Chunk(ids, devicesPerQuery) {
 			found, err := d.Shards.Devices(ctx, machine.DeviceQuery{IDs: part, Where: selector, Now: clock.Micros(time.Now())})
 			if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 )
 
 const (
@@ -46,8 +46,8 @@ type worker struct {
 	models map[int]*scoring.Model // the assigned versions
 	cache  cache
 
-	declared uint64          // the declarationsKey of the cache
-	validity sensor.Validity // of the current batch
+	declared uint64             // the declarationsKey of the cache
+	validity interpret.Validity // of the current batch
 
 	query            consumers.Query
 	shardCount       uint32

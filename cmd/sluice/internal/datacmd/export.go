@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +19,9 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -49,6 +52,7 @@ func (c *ExportCmd) Run(ctx context.Context) error {
 			return err
 		}
 		defer func() { _ = body.Close() }()
+		warnOfExpiry(ctx, cl, q.From, q.Sensors)
 		meter := progress.Start(c.toStdout() && !progress.IntoFile(), "exporting")
 		defer meter.Stop()
 		switch err := c.save(io.TeeReader(body, meter.Bytes(0))); {
@@ -59,6 +63,19 @@ func (c *ExportCmd) Run(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// warnOfExpiry names the first retention rule that may have removed readings of an export. It says nothing if the rules cannot be read.
+func warnOfExpiry(ctx context.Context, cl *client.Client, from time.Time, sensors []string) {
+	list, _ := cl.RetentionRules(ctx)
+	for _, rule := range list.Rules {
+		keep, err := retention.ParseKeep(rule.Keep)
+		selected := rule.Sensor == "" || len(sensors) == 0 || slices.Contains(sensors, rule.Sensor)
+		if err == nil && selected && keep != store.Forever && time.Since(from) > time.Duration(keep) {
+			warn(fmt.Sprintf("readings older than %s may have expired and be missing: sluice query --step 1h reads their rollups", rule.Keep))
+			return
+		}
+	}
 }
 
 func (c *ExportCmd) toStdout() bool { return c.Output == "" || c.Output == "-" }

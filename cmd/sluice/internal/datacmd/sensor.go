@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -112,7 +113,7 @@ func (c *sensorSuggestCmd) Run(ctx context.Context) error {
 	})
 }
 
-func (c *sensorSuggestCmd) history(ctx context.Context, cl *client.Client, series v1.SeriesName) (h sensor.History, _ error) {
+func (c *sensorSuggestCmd) history(ctx context.Context, cl *client.Client, series v1.SeriesName, isState bool) (h interpret.History, _ error) {
 	q := client.ReadingsQuery{Device: series.DeviceID, Sensor: series.Sensor, Desc: true, Include: telemetry.QualityText, Page: min(c.Readings, listing.PageMax)}
 	for r, err := range cl.Readings(ctx, q) {
 		if err != nil {
@@ -120,6 +121,8 @@ func (c *sensorSuggestCmd) history(ctx context.Context, cl *client.Client, serie
 		}
 		if r.Quality&telemetry.QualityText == 0 {
 			h.Values = append(h.Values, float64(r.Value))
+		} else if !isState {
+			continue
 		}
 		h.Times = append(h.Times, int64(r.Time))
 		if len(h.Times) == c.Readings {
@@ -132,13 +135,13 @@ func (c *sensorSuggestCmd) history(ctx context.Context, cl *client.Client, serie
 }
 
 func (c *sensorSuggestCmd) suggest(ctx context.Context, cl *client.Client, s *v1.Sensor) (err error) {
-	histories := make([]sensor.History, len(s.Examples))
+	histories := make([]interpret.History, len(s.Examples))
 	for i, series := range s.Examples {
-		if histories[i], err = c.history(ctx, cl, series); err != nil {
+		if histories[i], err = c.history(ctx, cl, series, s.Type == string(sensor.Discrete)); err != nil {
 			return err
 		}
 	}
-	d, evidence := sensor.Suggest(s.Name, s.Type == string(sensor.Discrete), histories, time.Now().UnixMicro())
+	d, evidence := interpret.Suggest(s.Name, s.Type == string(sensor.Discrete), histories, time.Now().UnixMicro())
 	if len(s.Units) == 1 {
 		d.Unit = s.Units[0]
 	} else if len(s.Units) > 1 {

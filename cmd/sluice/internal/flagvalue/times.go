@@ -2,9 +2,11 @@ package flagvalue
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
@@ -40,6 +42,9 @@ func TimeIn(name, s string, now time.Time, zone *time.Location) (time.Time, erro
 	t, err := ParseTimeIn(s, now, zone)
 	if err != nil {
 		return t, fmt.Errorf("%s: %w", name, err)
+	}
+	if strings.HasPrefix(s, "+") && t.Before(now) {
+		fmt.Fprintf(output.Stderr, "warning: %s %s means %s ago: write a date and time for the future\n", name, s, s[1:])
 	}
 	return t, nil
 }

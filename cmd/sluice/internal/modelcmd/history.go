@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -23,7 +23,7 @@ type history struct {
 	ids    []string
 
 	inputs   []string // of validity
-	validity sensor.Validity
+	validity interpret.Validity
 }
 
 func openHistory(ctx context.Context, cl *client.Client, devices, groups []string) (*history, error) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
@@ -27,7 +28,7 @@ func (h *history) loadValidity(ctx context.Context, inputs []string) error {
 	if err := declared.Use(texts); err != nil {
 		return err
 	}
-	h.validity, err = declared.Validity(inputs, func(selector string) (ids []string, _ error) {
+	h.validity, err = interpret.NewValidity(&declared, inputs, func(selector string) (ids []string, _ error) {
 		for d, err := range h.client.Devices(ctx, selector) {
 			if err != nil {
 				return nil, err

@@ -49,10 +49,16 @@ func csvValue(r *api.Reading) string {
 }
 
 func tableValue(r *api.Reading) string {
+	text := output.Number(float64(r.Value))
 	if r.Text != nil {
-		return cmp.Or(*r.Text, `""`)
+		text = cmp.Or(*r.Text, `""`)
+	} else if r.Unit != "" {
+		text += " " + r.Unit
 	}
-	return output.Number(float64(r.Value))
+	if r.Condition != "" {
+		text += " (" + r.Condition + ")"
+	}
+	return text
 }
 
 func tableScore(r *api.Reading) string {

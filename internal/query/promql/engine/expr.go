@@ -176,6 +176,8 @@ func describeSelector(expr parser.Expr, g partial.Grid, function string, lookbac
 	matrix, ranged := expr.(*parser.MatrixSelector)
 	if ranged {
 		s.Function, s.Range = function, matrix.Range.Milliseconds()
+	} else {
+		s.InCounterFunction = pushdown.IsCounterFunction(function)
 	}
 	longest := cmp.Or(lookback, pushdown.LookbackMax)
 	switch {

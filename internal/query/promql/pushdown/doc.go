@@ -5,5 +5,5 @@
 // also serves queries while a cluster has nodes of the previous release. Both are paged.
 //
 // The package defines how readings and rollups become series (labels.go, rollups.go) and how long a sample stays current
-// (window.go). It owns nothing; the caller supplies a [Shard]. FORMAT.md describes the messages.
+// (window.go). declared.go applies the declarations of sensors. It owns nothing; the caller supplies a [Shard]. FORMAT.md describes the messages.
 package pushdown

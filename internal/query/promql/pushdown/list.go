@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -62,6 +63,8 @@ type Sensor struct {
 	Known bool // whether Time and Value are those of its latest reading
 	Time  int64
 	Value float64
+	// Declared is nil or empty for a series without a declaration. It is not sent to other nodes.
+	Declared *sensor.Declaration
 }
 
 // Device is a copy of the state of a device.
@@ -73,6 +76,7 @@ type Device struct {
 	Newest     int64    // no reading has a later time
 	LastSeen   int64    // the receive time of its latest message
 	Full       bool     // the shard does not track further sensors
+	HasHistory bool     // an attribute has changed
 	Untracked  bool     // it has sent messages but has no latest values, as happens if its clock is ahead
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
 
@@ -56,7 +58,14 @@ func Load(ctx context.Context, shard Shard, q *Query, consumer Consumer) error {
 		m.cacheMax /= len(q.Selectors)
 		l.selections = append(l.selections, &selection{Selector: &q.Selectors[i], matcher: m, position: i, names: map[string]bool{}})
 	}
+	if past, ok := shard.Inventory.(Past); ok && len(q.Selectors) > 0 {
+		l.past = past
+		l.attributes = q.namedAttributes()
+	}
 	if err := l.loadLatest(ctx); err != nil {
+		return err
+	}
+	if err := l.addDeleted(ctx); err != nil {
 		return err
 	}
 	if err := l.loadStored(ctx); err != nil {
@@ -94,6 +103,15 @@ type loader struct {
 	waiting      []*Series    // of the devices that wait for a lookup
 	outage       *scan.Outage // nil before the first lookup
 	waitingBytes int
+
+	past       Past               // may be nil
+	deleted    map[string]*Device // that the query includes
+	attributes []string           // that the query names, until a move is reported
+
+	totals interpret.Totals
+	heldBy *sensor.Declaration // see holdOf
+	hold   int64
+	warned []string
 }
 
 // selection is the state of one selector.
@@ -104,6 +122,8 @@ type selection struct {
 	names    map[string]bool    // the sensors to scan; nil if they are many or unknown
 	found    []*Series          // of the current device
 	bySensor map[string]*Series // found, if it is long
+	declared bool               // a matching series has a declaration
+	warned   bool               // see reportIndirect
 }
 
 const (
@@ -134,6 +154,7 @@ func (l *loader) loadLatest(ctx context.Context) error {
 
 // addLatest delivers a device, or leaves it to the scan.
 func (l *loader) addLatest(ctx context.Context, d *Device) error {
+	l.reportMove(d)
 	stored := false
 	for _, s := range l.selections {
 		if s.begin(d); (d.Full || d.Untracked && d.Newest >= s.Window.From-LookbackMin) && s.mayMatchDevice() {
@@ -141,6 +162,12 @@ func (l *loader) addLatest(ctx context.Context, d *Device) error {
 		}
 		err := l.eachMatch(ctx, s, func(sensor *Sensor) error {
 			s.addName(sensor.Name)
+			if isDeclared(sensor.Declared) {
+				s.declared = true
+				l.reportIndirect(s, sensor)
+				hold := l.holdOf(sensor.Declared)
+				stored = stored || hold > 0 && s.Window.To-sensor.Time >= hold || IsCounterFunction(s.Function)
+			}
 			if stored = stored || !s.Window.NeedsOnlyLatest(sensor); stored {
 				return nil
 			}
@@ -170,7 +197,9 @@ func (l *loader) retired(s *selection, sensor *Sensor) bool {
 	if !w.Adaptive || !sensor.Known || newest >= w.From-LookbackMin || w.To > l.horizon {
 		return false
 	}
-	return newest <= w.From-LookbackMax || l.query.Silences.isStale(silence{Ref{Device: d.ID, Sensor: sensor.Name}, d.LastSeen, sensor.Time}, w.From)
+	hold := l.holdOf(sensor.Declared)
+	return newest <= w.From-LookbackMax || hold > 0 && newest <= w.From-hold ||
+		l.query.Silences.isStale(silence{Ref{Device: d.ID, Sensor: sensor.Name}, d.LastSeen, sensor.Time, hold}, w.From)
 }
 
 // eachMatch visits the matching sensors of the current device, while the matcher has their labels.
@@ -238,6 +267,12 @@ func (l *loader) endDevice() []*Series {
 func (l *loader) deliver(ctx context.Context, list []*Series) error {
 	kept := list[:0]
 	for _, s := range list {
+		if b := s.builder; b != nil && b.mixed != nil {
+			l.warnOnce(b.mixed.Error())
+		}
+		if s.builder != nil && s.builder.counted {
+			l.count(s)
+		}
 		if s.seal(); len(s.Samples) > 0 {
 			kept = append(kept, s)
 		} else {

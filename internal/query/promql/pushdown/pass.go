@@ -19,6 +19,7 @@ const passesMax = 8
 type pass struct {
 	request    scan.Request
 	selections []*selection
+	ends       bool // see interpret.Source.Ends
 
 	next  func() (*scan.Slice, bool)
 	stop  func()
@@ -31,14 +32,16 @@ func planPasses(selections []*selection, devices []string) (passes []*pass) {
 		from, _ := s.Window.recent()
 		return from
 	}
-	var last *pass
+	latest := map[bool]*pass{} // by ends
 	for _, s := range slices.SortedFunc(slices.Values(selections), func(a, b *selection) int { return cmp.Compare(start(a), start(b)) }) {
 		if s.names != nil && len(s.names) == 0 {
 			continue
 		}
 		from, to := s.Window.recent()
+		last := latest[s.needsEnds()]
 		if last == nil || from > last.request.To && len(passes) < passesMax {
-			last = &pass{request: scan.Request{Devices: devices, From: from, To: to, Rollups: true}}
+			last = &pass{request: scan.Request{Devices: devices, From: from, To: to, Rollups: true}, ends: s.needsEnds()}
+			latest[last.ends] = last
 			passes = append(passes, last)
 		}
 		last.request.To = max(last.request.To, to)

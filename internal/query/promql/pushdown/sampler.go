@@ -21,6 +21,7 @@ const historyReadings = intervals + 1
 // sampler turns ascending readings into the samples that an evaluation can see.
 type sampler struct {
 	window    *Window
+	hold      int64 // how long a declared reading is current; 0 adapts that to the readings
 	out       []Sample
 	current   Sample    // the latest reading
 	count     uint      // of readings
@@ -79,7 +80,7 @@ func (s *sampler) addRegular(times []int64, values []float64) (n int) {
 	w, out, current, evaluated := s.window, s.out, s.current, s.evaluated
 	for ; n < len(times); n++ {
 		t := Millis(times[n])
-		if w.Adaptive && t-current.Time > LookbackMin {
+		if w.Adaptive && t-current.Time > s.shortestHold() {
 			break
 		}
 		if w.Step > 0 {
@@ -94,6 +95,13 @@ func (s *sampler) addRegular(times []int64, values []float64) (n int) {
 	s.out, s.current, s.evaluated = out, current, evaluated
 	s.count += uint(n)
 	return n
+}
+
+func (s *sampler) shortestHold() int64 {
+	if s.hold > 0 {
+		return s.hold
+	}
+	return LookbackMin
 }
 
 // finish follows the last reading.
@@ -115,13 +123,17 @@ func (s *sampler) emit(next int64) {
 		return
 	}
 	s.out = append(s.out, s.current)
-	if end := min(next, w.To+1); w.Adaptive && t+LookbackMin < end {
+	if end := min(next, w.To+1); w.Adaptive && t+s.shortestHold() < end {
 		s.markStale(end)
 	}
 }
 
 // markStale adds a staleness marker if the current sample expires before end.
 func (s *sampler) markStale(end int64) {
+	if s.hold > 0 {
+		s.out = append(s.out, Sample{s.current.Time + s.hold, math.Float64frombits(value.StaleNaN)})
+		return
+	}
 	n, longest := uint(1), int64(0)
 	for ; n < min(s.count, historyReadings) && s.timeOf(0)-s.timeOf(n) <= LookbackMax; n++ {
 		longest = max(longest, s.timeOf(n-1)-s.timeOf(n))
@@ -148,7 +160,7 @@ func (s *sampler) prepend(history []scan.Reading) {
 	if len(history) == 0 {
 		return
 	}
-	again := sampler{window: s.window}
+	again := sampler{window: s.window, hold: s.hold}
 	for _, r := range history {
 		again.add(Sample{Millis(r.Time), r.Value})
 	}

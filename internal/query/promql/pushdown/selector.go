@@ -14,6 +14,8 @@ type Selector struct {
 	// apply Series.Weights to count_over_time and avg_over_time.
 	Function    string
 	Range, Step int64 // the length of those ranges and the distance between them, in milliseconds
+	// InCounterFunction is set for a plain selector in a subquery that increase, rate or irate takes.
+	InCounterFunction bool
 }
 
 // segmentEnd returns the first time at or after t that is the end of a range, or directly precedes one. A range contains

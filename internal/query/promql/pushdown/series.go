@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
 
@@ -41,6 +43,11 @@ type builder struct {
 	rolled []Sample // from rollups; not passed to the sampler yet
 
 	newest, lastSeen int64 // of the device
+
+	declared      *sensor.Declaration // nil without one
+	counted       bool                // the samples become the corrected counter
+	before, after []scan.Reading      // see addContext
+	mixed         error               // about a rollup that may have invalid readings
 }
 
 // A query of a million series reuses the memory of a few thousand.
@@ -67,7 +74,14 @@ func (s *Series) add(sel *Selector, in *scan.Series) (approximate bool, _ error)
 	from, to := b.window.recent()
 	for i := range in.Summaries {
 		if r := &in.Summaries[i]; firstTime(r) < to && r.LastTime >= from {
-			approximate = !s.addRollup(sel, r) || approximate
+			if b.declared != nil && interpret.Mixed(b.declared, r) {
+				b.mixed = s.mixedWarning(r)
+			}
+			if b.counted {
+				approximate = !s.addCountedPiece(sel, r) || approximate
+			} else {
+				approximate = !s.addRollup(sel, r) || approximate
+			}
 		}
 	}
 	done := max(0, len(b.out)-1)
@@ -99,7 +113,7 @@ func (s *Series) finish() (incomplete bool) {
 	}
 	b.rolled = nil
 	b.finish()
-	return b.needsHistory() || b.window.Lookahead
+	return b.needsHistory() || b.window.Lookahead || b.needsContext()
 }
 
 // seal sets Samples.

@@ -31,7 +31,7 @@ type Silences struct {
 // silence ends with any message of the device, or when the latest reading is deleted.
 type silence struct {
 	Ref
-	lastSeen, latest int64
+	lastSeen, latest, hold int64
 }
 
 // isStale reports whether a series is known to be stale from a time on.
@@ -54,7 +54,7 @@ func (c *Silences) record(s *Series) {
 		c.staleAt, c.began = map[silence]int64{}, time.Now()
 	}
 	if len(c.staleAt) < silentMax {
-		c.staleAt[silence{s.Ref, s.builder.lastSeen, samples[0].Time}] = samples[1].Time
+		c.staleAt[silence{s.Ref, s.builder.lastSeen, samples[0].Time, s.builder.hold}] = samples[1].Time
 	}
 }
 

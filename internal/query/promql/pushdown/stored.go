@@ -21,15 +21,18 @@ func (l *loader) loadStored(ctx context.Context) error {
 	l.stored = slices.Compact(l.stored)
 	passes := planPasses(l.selections, l.stored)
 	for _, p := range passes {
-		p.start(ctx, l.shard)
+		p.start(ctx, l.shard.sourceOf(p))
 		defer p.stop()
 	}
 	var devices []Device
 	for position, id := range l.stored {
-		if devices = l.shard.FindDevice(devices, id); len(devices) == 0 {
+		d := l.deleted[id]
+		if devices = l.shard.FindDevice(devices, id); len(devices) > 0 {
+			d = &devices[0]
+		} else if d == nil {
 			continue // deleted meanwhile
 		}
-		if err := l.beginStored(ctx, &devices[0]); err != nil {
+		if err := l.beginStored(ctx, d); err != nil {
 			return err
 		}
 		for _, p := range passes {
@@ -62,6 +65,7 @@ func (l *loader) beginStored(ctx context.Context, d *Device) error {
 			if series.begin(&s.Window); s.Window.To <= l.horizon {
 				series.builder.newest, series.builder.lastSeen = max(d.Newest, sensor.Time), d.LastSeen
 			}
+			l.declare(s, series, sensor.Declared)
 			return err
 		})
 		if err != nil {
@@ -157,7 +161,11 @@ func (l *loader) deliverWaiting(ctx context.Context) error {
 		byWindow[*s.builder.window] = append(byWindow[*s.builder.window], s)
 	}
 	for w, list := range byWindow {
-		if err := addOutside(ctx, l.shard, &w, list, l.outage); err != nil {
+		ends := w.Step > 0 && slices.ContainsFunc(list, func(s *Series) bool { return s.builder.declared != nil })
+		if err := addOutside(ctx, l.shard.sourceFor(ends), &w, list, l.outage); err != nil {
+			return err
+		}
+		if err := addContext(ctx, l.shard.Source, &w, list, l.outage); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func FuzzDecode(f *testing.F) {
 	for _, seed := range [][]byte{
 		(&ListRequest{Kind: ListLabelValues, Label: "site", Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotRegexp, "a", "b|c")}, Named: []string{"n"}, Since: -1, Cursor: 7}).Append(nil),
-		(&ListResponse{Next: 3, Unlisted: "d", Strings: []string{"s"}, Devices: []Match{{"d", []labels.Label{{Name: "a", Value: "b"}}, []Sensor{{"x", true, 1, 2}}, []string{"x{a=b}"}}}}).Append(nil),
+		(&ListResponse{Next: 3, Unlisted: "d", Strings: []string{"s"}, Devices: []Match{{"d", []labels.Label{{Name: "a", Value: "b"}}, []Sensor{{"x", true, 1, 2, nil}}, []string{"x{a=b}"}}}}).Append(nil),
 		(&SampleRequest{Window{1, 2, 3, 4, true, true}, []Ref{{Device: "d", Sensor: "x"}}}).Append(nil),
 		AppendSamples(nil, [][]Sample{{{-5, 1.5}}, {}}),
 	} {

@@ -1,4 +1,4 @@
-package sensor
+package interpret
 
 import (
 	"fmt"
@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
 // History is the readings of one series, in order of time. A state may have no Values.
 type History struct {
-	Times  []int64 // microseconds
+	Times  []int64 // microseconds, of the values if there are any
 	Values []float64
 }
 
@@ -30,9 +31,9 @@ const (
 // usualCodes are those of 1-Wire probes, weather stations and integer registers.
 var usualCodes = []float64{-32768, -9999, -999, -127, -99, 85, 255, 999, 6553.5, 9999, 32767, 65535, 4294967295}
 
-// Suggest derives a declaration from some series of a sensor, with a sentence of evidence for each field. Without enough
-// readings, the declaration has no type.
-func Suggest(name string, isState bool, histories []History, now int64) (d Declaration, evidence []string) {
+// Suggest derives a declaration from some series of a sensor, with a sentence of evidence for each field. The declaration has no
+// type if the readings are too few, or if they do not tell which of several totals is right.
+func Suggest(name string, isState bool, histories []History, now int64) (d sensor.Declaration, evidence []string) {
 	var values, gaps []float64
 	readings, future := 0, 0
 	for _, h := range histories {
@@ -51,24 +52,25 @@ func Suggest(name string, isState bool, histories []History, now int64) (d Decla
 	note("%d readings of %d series", readings, len(histories))
 	switch {
 	case isState:
-		d.Type = Discrete
+		d.Type = sensor.Discrete
 		note("type: the values are texts or Booleans")
 	case readings < readingsMin:
 		note("too few readings for a suggestion")
 	case future > 1:
-		d.Type = Planned
+		d.Type = sensor.Planned
 		note("type: %d readings lie in the future; check that the clock is right", future)
 	default:
-		d.suggestCodes(values, note)
-		d.suggestType(histories, note)
+		suggestCodes(&d, values, note)
+		suggestType(&d, histories, note)
+		compareTotals(&d, histories, note)
 	}
 	if readings >= readingsMin && len(gaps) > 0 {
-		d.suggestInterval(gaps, note)
+		suggestInterval(&d, gaps, note)
 	}
 	return d, evidence
 }
 
-func (d *Declaration) suggestCodes(values []float64, note func(string, ...any)) {
+func suggestCodes(d *sensor.Declaration, values []float64, note func(string, ...any)) {
 	low, high := math.Inf(1), math.Inf(-1)
 	counts := map[float64]int{}
 	for _, x := range values {
@@ -111,7 +113,7 @@ func (s *steps) add(values []float64) {
 	}
 }
 
-func (d *Declaration) suggestType(histories []History, note func(string, ...any)) {
+func suggestType(d *sensor.Declaration, histories []History, note func(string, ...any)) {
 	s := steps{peakMin: math.Inf(1)}
 	for _, h := range histories {
 		valid := slices.DeleteFunc(slices.Clone(h.Values), func(x float64) bool { return !d.Allows(x) })
@@ -120,19 +122,19 @@ func (d *Declaration) suggestType(histories []History, note func(string, ...any)
 	falls := s.resets + s.misreads + s.falls
 	switch {
 	case s.rises < readingsMin/2 || s.rises < risesPerFall*falls || s.falls > s.resets+1:
-		d.Type = Measurement
+		d.Type = sensor.Measurement
 		note("type: %d rises and %d falls; use amount if each reading is the consumption since the previous one", s.rises, falls)
 	case s.resets == 0:
-		d.Type = LifetimeCounter
+		d.Type = sensor.LifetimeCounter
 		note("type: %d rises, %d misreadings and no reset", s.rises, s.misreads)
 	default:
-		d.Type = ResettingCounter
+		d.Type = sensor.ResettingCounter
 		note("type: %d rises and %d resets, from values between %.10g and %.10g", s.rises, s.resets, s.peakMin, s.peakMax)
-		d.suggestModulus(&s, note)
+		suggestModulus(d, &s, note)
 	}
 }
 
-func (d *Declaration) suggestModulus(s *steps, note func(string, ...any)) {
+func suggestModulus(d *sensor.Declaration, s *steps, note func(string, ...any)) {
 	for _, modulus := range []float64{1 << 8, 1 << 16, 1 << 24, 1 << 32} {
 		if s.peakMax < modulus && modulus-s.peakMin <= s.riseMax && s.riseMax < modulus/4 {
 			d.Modulus = modulus
@@ -141,7 +143,7 @@ func (d *Declaration) suggestModulus(s *steps, note func(string, ...any)) {
 	}
 }
 
-func (d *Declaration) suggestInterval(gaps []float64, note func(string, ...any)) {
+func suggestInterval(d *sensor.Declaration, gaps []float64, note func(string, ...any)) {
 	slices.Sort(gaps)
 	median := gaps[len(gaps)/2]
 	first, _ := slices.BinarySearch(gaps, median*(1-gapTolerance))
@@ -152,6 +154,6 @@ func (d *Declaration) suggestInterval(gaps []float64, note func(string, ...any))
 		return
 	}
 	interval := (time.Duration(median) * time.Microsecond).Round(time.Second)
-	d.Interval = duration.Format(min(max(interval, time.Second), intervalMax))
+	d.Interval = duration.Format(min(max(interval, time.Second), sensor.IntervalMax))
 	note("interval: %.0f%% of the gaps are close to it", 100*share)
 }

@@ -1,16 +1,16 @@
-package aggregate
+package interpret
 
 import "testing"
 
 func TestALongGapDoesNotCancelARestart(t *testing.T) {
 	for gap, want := range map[int64]float64{1: 10 + 10, 1000: 10 + 4020} {
 		total := 0.0
-		c := counter{credit: func(_, _ int64, growth float64) { total += growth }}
+		c := Counter{Credit: func(_, _ int64, growth float64) { total += growth }}
 		for i, value := range []float64{4000, 4010, 5, 15, 25} {
-			c.add(int64(i)*day, value)
+			c.Add(int64(i)*day, value)
 		}
-		c.add((4+gap)*day, 4020)
-		if c.finish(); total != want {
+		c.Add((4+gap)*day, 4020)
+		if c.Finish(); total != want {
 			t.Errorf("back at the old level after %d days: the increase is %v, want %v", gap, total, want)
 		}
 	}
