@@ -185,7 +185,7 @@ func TestMarkedReadingsLeaveWithTheirDevice(t *testing.T) {
 // upgradeFrom12 migrates a database in which the roles have only their privileges of schema version 12.
 func upgradeFrom12(t *testing.T, cfg Config) {
 	t.Helper()
-	for _, sql := range []string{"drop table telemetry_marked cascade", "drop table telemetry_rollups, telemetry_marked_rollups", "drop function marked_expire", "update sluice_schema_version set version = 12"} {
+	for _, sql := range []string{"drop table telemetry_marked cascade", "drop table telemetry_rollups, telemetry_marked_rollups cascade", "drop function marked_expire", "update sluice_schema_version set version = 12"} {
 		ask[int](t, cfg.URL, sql)
 	}
 	if err := Migrate(t.Context(), quiet(), cfg); err != nil {
