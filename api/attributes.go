@@ -83,6 +83,7 @@ func (s *Server) attributeRoutes(mux *http.ServeMux) {
 		RequestBody: &huma.RequestBody{Required: true, Description: "an object with string values: at most 256 attributes and 16 KiB in total", Content: map[string]*huma.MediaType{"application/json": {Schema: attributesSchema()}}},
 		Responses:   map[string]*huma.Response{"200": answer("Replaced"), "201": answer("Device created with these attributes")},
 	}, s.putAttributes)
+	s.patchAttributesRoute(mux)
 }
 
 func attributesSchema() *huma.Schema {

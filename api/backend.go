@@ -55,6 +55,8 @@ type Backend struct {
 	Security    Security    // nil omits /api/v1/security
 	Holds       Holds       // nil omits /api/v1/cluster/hold
 
+	Configuration Configuration // nil omits /api/v1/cluster/configuration
+
 	Fleet Fleet // nil: devices have no groups, states and health
 
 	// Sites manages edge sites; nil omits their routes.

@@ -48,6 +48,9 @@ func getRoute[T any](c collection, get func(context.Context, string) (T, error))
 
 func setRoute[In, Out any](c collection, summary, description string, set func(context.Context, string, In) (Out, error)) {
 	op := c.operation(http.MethodPut, cmp.Or(c.setVerb, "put")+"-"+c.noun, summary, description)
+	if c.kind == "rule" {
+		op.Middlewares = append(op.Middlewares, keepSentBody)
+	}
 	receiveAt(c.Server, c.role, op, func(ctx context.Context, p *params, in *In) (out Out, err error) {
 		err = c.reviewed(ctx, c.kind, p.path("name"), in, func() (err error) {
 			out, err = set(ctx, p.path("name"), *in)

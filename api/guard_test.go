@@ -58,7 +58,7 @@ var needed = map[auth.Role]string{
 		GET /api/v1/commands, GET /api/v1/commands/{command}, GET /api/v1/devices/{id}/commands, GET /api/v1/devices/{id}/commands/{command},
 		GET /api/v1/live, GET /api/v1/clients, GET /api/v1/clients/{id}, GET /api/v1/retained, GET /api/v1/provisioning-templates, GET /api/v1/provisioning-templates/{name},
 		GET /api/v1/device-logins, GET /api/v1/device-logins/refusals, GET /api/v1/device-authorities, POST /api/v1/device-authorities/identify, GET /api/v1/policies, GET /api/v1/policies/{name}, GET /api/v1/refusals, GET /api/v1/explain`,
-	auth.Operator: `PUT /api/v1/log, PUT /api/v1/device-tags, PUT /api/v1/mappings/{name}, DELETE /api/v1/mappings/{name}, PUT /api/v1/devices/{id}/attributes,
+	auth.Operator: `PUT /api/v1/log, PUT /api/v1/device-tags, PUT /api/v1/mappings/{name}, DELETE /api/v1/mappings/{name}, PUT /api/v1/devices/{id}/attributes, PATCH /api/v1/devices/{id}/attributes,
 		POST /api/v1/devices/{id}/shadow, PATCH /api/v1/devices/{id}/shadow, DELETE /api/v1/devices/{id}/shadow,
 		POST /api/v1/devices/{id}/shadows/{name}, PATCH /api/v1/devices/{id}/shadows/{name}, DELETE /api/v1/devices/{id}/shadows/{name},
 		PUT /api/v1/devices/{id}/maintenance, DELETE /api/v1/devices/{id}/maintenance, PUT /api/v1/anomalies/target, POST /api/v1/anomalies/{id}/normal,

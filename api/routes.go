@@ -69,6 +69,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.tokenRoutes()
 	s.securityRoutes(mux)
 	s.holdRoutes()
+	s.configurationRoute()
 	s.connectorRoutes()
 	s.authorityRoutes()
 	s.clientRoutes()

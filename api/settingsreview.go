@@ -44,6 +44,9 @@ func (s *Server) reviewed(ctx context.Context, kind, name string, spec any, chan
 	}
 	id := v1.SettingID{Kind: kind, Name: name}
 	result, failed := preview(ctx, review, id, spec)
+	if err := checkEmptySelector(ctx, result.Effects); err != nil {
+		return err
+	}
 	if err := change(); err != nil {
 		return err
 	}
@@ -103,7 +106,13 @@ func (s *Server) regroup(ctx context.Context, group string, ids []string, member
 	return change, err
 }
 
-// reviewLeftGroups returns the warnings for the groups that a device loses when its attributes are replaced.
+// AttributesReview is an optional extension of Settings.
+type AttributesReview interface {
+	// PreviewAttributes returns the warnings for replacing the attributes of a device.
+	PreviewAttributes(ctx context.Context, device string, old, next map[string]string) []string
+}
+
+// reviewLeftGroups returns the warnings for the groups, rules, receivers and access that a device loses when its attributes are replaced.
 func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warnings []string, _ error) {
 	if _, ok := s.backend.Settings.(SettingsReview); !ok {
 		return nil, nil
@@ -117,7 +126,10 @@ func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warn
 	_, stated := put.Attributes[telemetry.FleetGroup]
 	if groups := old.Attributes[telemetry.FleetGroup]; groups != "" && !stated {
 		warnings = append(warnings, fmt.Sprintf("the device has left the groups %s, and so their rules, policies and retention: "+
-			"PUT replaces all attributes, so include %s to keep them", groups, telemetry.FleetGroup))
+			"PUT replaces all attributes, so include %s to keep them, or use PATCH", groups, telemetry.FleetGroup))
+	}
+	if review, ok := s.backend.Settings.(AttributesReview); ok && err == nil {
+		warnings = append(warnings, review.PreviewAttributes(ctx, put.Device, old.Attributes, put.Attributes)...)
 	}
 	return warnings, err
 }

@@ -97,7 +97,9 @@ func TestApplyShowsItsEffects(t *testing.T) {
 		return settingText("rule", name, "{condition: level > 90, devices: '"+devices+"', on_open: {command: close-valve}}")
 	}
 	const apply, sends = "apply -f -", "the command close-valve for their present values: "
-	o.run(0, full("full", `group = "pilots"`)+settingText("group", "pilots", "{devices: [pilot]}"), apply, sends+"1")
+	created := full("full", `group = "pilots"`) + settingText("group", "pilots", "{devices: [pilot]}")
+	o.run(1, created, apply, sends+"1", "--confirm")
+	o.run(0, created, apply+" --confirm", sends+"1")
 	o.run(1, full("full", `id like "*"`), apply, sends+"3", "--confirm")
 	o.run(1, full("other", `id like "*"`), apply+" --prune", sends+"4")
 	o.run(1, settingText("group", "pilots", "{devices: [pilot, t1, t2]}"), apply, sends+"2")

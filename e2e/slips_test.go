@@ -3,6 +3,7 @@ package e2e
 import (
 	"testing"
 
+	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -29,5 +30,25 @@ func TestRegroupingKeepsHistoryUntilAnOperatorProceeds(t *testing.T) {
 	succeeds(t, n, "retention", "resume", "--confirm")
 	r.awaitReadings("r1", "v", 0)
 	r.awaitReadings("r2", "v", 0)
+	r.awaitReadings("r0", "v", 36)
+}
+
+func TestRestoreKeepsHistoryThatALostRuleWouldExpire(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	single := func(o *devcluster.Options) {
+		quickRetention(o)
+		o.Nodes = 1
+	}
+	c, backups := start(t, single), newRepository(t)
+	n := c.Nodes()[0]
+	succeeds(t, n, "retention", "set", "--sensor", "v", "--keep", "30d", "--confirm")
+	backups.run(t, n, "create")
+	killAll(t, c)
+	n = standby(t, single).Nodes()[0]
+	backups.run(t, n, "restore")
+	r := &expiring{t, n}
+	r.publish()
+	eventuallyPrints(t, n, "retention list", "the paused retention rules would expire", "sluice retention resume --confirm")
 	r.awaitReadings("r0", "v", 36)
 }

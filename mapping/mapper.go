@@ -35,6 +35,8 @@ type Mapper struct {
 	StateBytesMax int64
 	// Merged is told of a payload that gives one series the values of several sources, and must not block. It is set like Send, and may be nil.
 	Merged func(device, topic, description string)
+	// Samples gets the messages that store readings. It is set like Send, and may be nil.
+	Samples *Samples
 
 	rules     atomic.Pointer[index]         // nil: there are none
 	positions atomic.Pointer[positionCache] // nil until it is needed
@@ -197,6 +199,9 @@ func (m *Mapper) publish(p *telemetry.Publish, msg *Message) bool {
 	}
 	outcome := m.read(r, msg, p, nil)
 	m.publishes.WithLabelValues(outcome).Inc()
+	if outcome == outcomeMapped {
+		m.Samples.add(r, msg)
+	}
 	return outcome != outcomeNothing
 }
 

@@ -3,7 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
-	"strings"
+	"maps"
 )
 
 // shared are settings that should be the same on all nodes, without secrets.
@@ -11,23 +11,18 @@ func (c *Config) shared() map[string]string {
 	shown := *c
 	shown.HideSecrets()
 	out := map[string]string{
-		"store.retention": c.Store.Retention.String(), "wal.encryption.enabled": fmt.Sprint(c.WAL.Encryption.Enabled),
-		"mqtt.tls.client_auth": string(c.MQTT.TLS.ClientAuth), "mqtt.tls.identity": string(c.MQTT.TLS.Identity),
+		"cluster.isolated": fmt.Sprint(c.Cluster.Isolated),
+		"store.retention":  c.Store.Retention.String(), "wal.encryption.enabled": fmt.Sprint(c.WAL.Encryption.Enabled),
 		"alerts.webhook.url": shown.Alerts.Webhook.URL, "alerts.webhook.severity_min": fmt.Sprint(c.Alerts.Webhook.SeverityMin),
 	}
 	if b := shown.firmwareBucket(); b.Endpoint != "" {
 		out["firmware.bucket.endpoint"], out["firmware.bucket.name"], out["firmware.bucket.prefix"] = b.Endpoint, b.Name, b.Prefix
 	}
 	out["shadows.size_kib_max"], out["shadows.history"] = fmt.Sprint(c.Shadows.SizeKiBMax), fmt.Sprint(c.Shadows.History)
-	a := c.HTTP.Auth
-	out["http.auth.anonymous"], out["http.auth.certificates"] = string(a.Anonymous), strings.Join(a.Certificates, ",")
-	out["http.auth.jwt.issuer"], out["http.auth.jwt.roles"] = a.JWT.Issuer, strings.Join(a.JWT.Roles, ",")
-	out["http.auth.jwt.groups"] = strings.Join(a.JWT.Groups, ",")
-	out["http.auth.oidc.issuer"] = a.OIDC.Issuer
-	out["http.auth.oidc.roles"] = strings.Join(a.OIDC.Roles, ",")
-	out["http.auth.oidc.groups"] = strings.Join(a.OIDC.Groups, ",")
-	m := &shown.MQTT.Auth
-	out["mqtt.auth.jwt.issuer"], out["mqtt.auth.jwt.claim"], out["mqtt.auth.webhook.url"] = m.JWT.Issuer, m.JWT.Claim, m.Webhook.URL
+	out["http.auth.anonymous"] = string(c.HTTP.Auth.Anonymous)
+	for _, section := range c.access() {
+		maps.Copy(out, section)
+	}
 	if c.Store.Database != "" {
 		out["store.chunk"], out["store.compress_after"] = c.Store.Chunk.String(), c.Store.CompressAfter.String()
 		out["store.columnar"] = cmp.Or(c.Store.Columnar, "auto")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
@@ -45,13 +46,24 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 		CurrentAnonymous: n.access.Anonymous,
 		Unauthenticated:  n.noteUnauthenticated,
 		Settled:          func() bool { return n.joined.Load() != nil },
-		Bearer:           func(claims jwt.Claims) (auth.Principal, error) { return n.people.Bearer(mapping, claims) },
+		Bearer: func(claims jwt.Claims) (auth.Principal, error) {
+			if err := n.checkTrust(sectionHTTPJWT); err != nil {
+				return auth.Principal{}, err
+			}
+			return n.people.Bearer(n.mappingInForce(sectionHTTPJWT, mapping), claims)
+		},
+		CurrentCertificates: func() map[string]auth.Role { return n.certificatesInForce(certificates) },
 	}
 	if c.OIDC.Issuer != "" {
 		if err := n.openSignOn(&c.OIDC); err != nil {
 			return nil, err
 		}
-		cfg.Session = n.signOn.Verify
+		cfg.Session = func(credential string, now time.Time) (auth.Principal, error) {
+			if err := n.checkTrust(sectionOIDC); err != nil {
+				return auth.Principal{}, err
+			}
+			return n.signOn.Verify(credential, now)
+		}
 	}
 	return httpauth.New(n.logger, cfg, n.tokens, issuer), nil
 }
@@ -65,6 +77,7 @@ func (n *node) openSignOn(c *HTTPOIDCConfig) error {
 		Issuer: c.Issuer, ClientID: c.ClientID, ClientSecret: c.ClientSecret, RedirectURL: c.RedirectURL, Scopes: c.Scopes,
 		Mapping: mapping, Lifetime: c.Session, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
 		People: &n.people, Record: n.recordLogout,
+		CurrentMapping: func() *httpauth.ClaimMapping { return n.mappingInForce(sectionOIDC, mapping) },
 	}, n.audit)
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/api/backend"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -78,12 +79,27 @@ func (n *node) beginDeferredHold(ctx context.Context) error {
 		return err
 	}
 	started := n.sys.clock.Wall(n.started)
-	for n.beginHold(ctx, hold.Cause(cause), started, started) != nil { // the quorum may be lost again
+	begin := func() error {
+		if err := n.beginHold(ctx, hold.Cause(cause), started, started); err != nil || hold.Cause(cause) != hold.Rollback {
+			return err
+		}
+		return n.pauseRetention(ctx)
+	}
+	for begin() != nil { // the quorum may be lost again
 		if !retry.Wait(ctx, holdInterval) {
 			return ctx.Err()
 		}
 	}
 	return os.Remove(path)
+}
+
+// pauseRetention is for a rollback that peers have revealed, which may have undone changes to rules and groups.
+func (n *node) pauseRetention(ctx context.Context) error {
+	state := n.meta.State()
+	if state.Feature < feature.Version12 || state.Settings[retention.Kind].Texts[retention.Kind] == "" {
+		return nil
+	}
+	return n.settings.Change(ctx, retention.Kind, retention.Paused, func(string) (string, error) { return retention.AfterRollback, nil })
 }
 
 // watchHold reports replicas that have diverged, and keeps the alarm on the leader of the meta group, until ctx ends.

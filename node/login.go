@@ -25,6 +25,7 @@ func (n *node) openLogin() error {
 	cfg.IsSite = n.isSite
 	n.vault = devices.NewVault(func() devices.Documents { return n.settings }, func() uint32 { return n.meta.State().Feature })
 	cfg.Vault = n.vault
+	cfg.Admit = n.checkDeviceTrust
 	cfg.Provision = func(ctx context.Context, of *trust.Claim, c *broker.Credentials) (string, error) {
 		from, _, _ := net.SplitHostPort(c.Remote.String())
 		leaf := c.TLS.PeerCertificates[0]

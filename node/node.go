@@ -53,6 +53,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/people"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/identity/sso"
+	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/rebalance"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/control/tiering"
@@ -176,6 +177,7 @@ type node struct {
 	resizing     resizing
 
 	access    *access.Keeper
+	granting  *limits.AccessKeeper // the cluster's values of the keys that grant access
 	callers   access.Callers
 	people    people.Directory
 	vault     *devices.Vault
@@ -304,6 +306,9 @@ func (n *node) openData(ctx context.Context) (func() error, error) {
 	var err error
 	if n.identity, err = cluster.LoadOrCreateIdentity(dir, n.cfg.Node.ID, n.cfg.Node.Zone); err != nil {
 		return nil, err
+	}
+	if n.granting, err = limits.OpenAccess(filepath.Join(dir, limits.AccessFile), n.cfg.access()); err != nil {
+		return n.identity.Close, err
 	}
 	n.openAuthority(ctx)
 	if n.tickets, err = tickets.Open(filepath.Join(dir, "tickets"), n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret); err != nil {
@@ -467,6 +472,8 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Notifications = guardedNotifications{n.notifier, n}
 	connectors := n.connectorService()
 	services := backend.SettingServices{Receivers: n.notifier, Connectors: connectors, Peers: n.openComparisons(), Sinks: connectors}
+	services.Jobs = n.jobs
+	services.Sites = n.sites
 	parts.Connectors, parts.Peers = services.Connectors, services.Peers
 	parts.Settings = n.backend.DeclaredSettings(services)
 	parts.Models = n.modelService()
@@ -483,6 +490,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	n.httpGuard.Store(guard)
 	parts.Jobs = n.jobs
 	parts.Holds = n.holds()
+	parts.Configuration = n.backend
 	parts.Migration = n.migration
 	parts.Feed = n.feed
 	parts.TagTracker = &n.deviceTags

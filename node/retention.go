@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -22,6 +23,9 @@ func (n *node) retentionKind() settings.Kind {
 		return cmp.Or(n.retention.Use(texts), n.tierRules.Use(texts), n.retentionMin.Use(texts))
 	}
 	check := func(texts map[string]string, name string) error {
+		if name == retention.Paused {
+			return nil
+		}
 		_, err := retention.Parse(texts[name])
 		return err
 	}
@@ -103,13 +107,16 @@ func (n *node) retentionHolds() []string {
 	return holds
 }
 
-// keepLimits follows the cluster's values of the keys that delete data, until ctx ends.
+// keepLimits follows the cluster's values of the keys that delete data or grant access, until ctx ends.
 func (n *node) keepLimits(ctx context.Context) {
-	n.stores.limits.Run(ctx, n.logger, n.identity.Node(), n.meta, n.settings, func() {
+	changed := func() {
 		n.retention.SetLimit(n.retentionLimit())
 		if n.stores.database != nil {
 			n.stores.database.Readmit()
 		}
+	}
+	n.stores.limits.Run(ctx, n.logger, limits.Node{
+		ID: n.identity.Node(), Group: n.meta, Documents: n.settings, Access: n.granting, Alive: n.alive, Changed: changed,
 	})
 }
 

@@ -43,6 +43,7 @@ func (n *node) openSettings() {
 	n.mapper = mapping.New(n.registry)
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	n.mapper.DeviceTags = &n.deviceTags
+	n.mapper.Samples = &mapping.Samples{}
 	n.mapper.Level = func() uint32 { return max(recorded, n.meta.State().Feature) }
 	n.sensors = sensor.NewRegistry(n.mapper.Level, n.mappingTexts, n.meanings)
 	var err error
@@ -60,6 +61,7 @@ func (n *node) openSettings() {
 		backend.SecretFieldSettings(),
 		n.sealed(n.vault.Kind(), func(string) bool { return true }),
 		hold.Kind(),
+		backend.GroupRenameSettings(),
 		settings.Kind{Name: meta.Mappings, Max: 64, BytesMax: meta.DocumentBytesMax, Check: n.mapper.CheckOne, Use: n.mapper.Set},
 		settings.Kind{Name: policy.Kind, Max: policy.DocumentsMax, BytesMax: policy.TextBytesMax, Check: policy.Check, Use: func(texts map[string]string) error { return n.policies.Use(texts) }},
 		settings.Kind{Name: devices.Settings, Max: 1, BytesMax: 64, Check: devices.Check, Use: n.useLogins},

@@ -156,6 +156,7 @@ func New(logger *slog.Logger, cfg Config, deps Deps) *Backend {
 	b.serveAudit()
 	b.serveTraces()
 	b.serveSamples()
+	b.serveComparisons()
 	refusals.Handle(b.Nodes, func(_ context.Context, client string) ([]policy.Refusal, error) {
 		return b.Deps.Policies.Refusals(client), nil
 	})

@@ -85,6 +85,9 @@ func (b *Backend) groupsOfDevices(ctx context.Context, ids []string) (map[string
 
 // GraceNotice describes the readings that will expire when their period of grace ends. It is "" if there are none.
 func (b *Backend) GraceNotice(ctx context.Context) (string, error) {
+	if texts := b.Meta.State().Settings[retention.Kind].Texts; texts[retention.Paused] != "" {
+		return b.pausedAmount(ctx, texts[retention.Kind])
+	}
 	s, err := b.countSpared(ctx, time.Second)
 	if err != nil || s.example == "" {
 		return "", err
@@ -97,6 +100,24 @@ func (b *Backend) GraceNotice(ctx context.Context) (string, error) {
 	return fmt.Sprintf("a change of groups or a deletion has shortened the retention of devices: %d, with %s readings. Those of %s, whose groups were %q, "+
 		"expire at %s: undo the change with `sluice group add` or `sluice group remove`, or expire them now with `sluice retention resume --confirm`",
 		s.Devices, amount, s.example, s.former.Groups, end), nil
+}
+
+// pausedAmount describes the readings that only a pause of the rules keeps.
+func (b *Backend) pausedAmount(ctx context.Context, text string) (string, error) {
+	rules, err := retention.Parse(text)
+	if err != nil || len(rules) == 0 {
+		return "", err
+	}
+	effect, err := b.retentionEffect(ctx, nil, rules)
+	if err != nil || effect.Readings == 0 {
+		return "", err
+	}
+	amount := fmt.Sprint(effect.Readings)
+	if effect.Examined < effect.Devices {
+		amount = "at least " + amount
+	}
+	return fmt.Sprintf("the paused retention rules would expire %s readings: keep them with `sluice retention set` or `sluice group add`, "+
+		"or expire them now with `sluice retention resume --confirm`", amount), nil
 }
 
 // endGrace is ResumeRetention for rules that are not paused.

@@ -25,9 +25,10 @@ const reviewTimeout = 20 * time.Second
 // reviewer finds the consequences of changes. Its contexts have the transaction with the resulting state.
 type reviewer struct {
 	declared
-	changes   []apply.Change
-	regrouped map[string]string // see groupEditor.regrouped
-	effects   []v1.SettingEffect
+	changes    []apply.Change
+	regrouped  map[string]string            // see groupEditor.regrouped
+	attributes map[string]map[string]string // all future attributes, by device
+	effects    []v1.SettingEffect
 }
 
 // review is the one review behind apply, the routes for single settings and the console. What it cannot count becomes an effect
@@ -45,6 +46,14 @@ func (d declared) review(ctx context.Context, changes []apply.Change) ([]v1.Sett
 	}
 	r.reviewRules(ctx)
 	r.reviewAccess(ctx)
+	if groups := r.changesOf("group"); len(groups) > 0 {
+		r.reviewScopes(ctx, groups[0].SettingID)
+	}
+	r.reviewRenamedGroups(ctx)
+	r.reviewRenamedRules(ctx)
+	if len(changes) > 0 {
+		r.reviewEffects(ctx)
+	}
 	for _, name := range slices.Sorted(maps.Keys(d.groups.unowned)) {
 		if ids := d.groups.unowned[name]; len(ids) > 0 {
 			r.add(v1.SettingID{Kind: "group", Name: name}, v1.EffectNote, len(ids), false,

@@ -157,7 +157,7 @@ func (r *reviewer) reviewReferences(ctx context.Context) error {
 			r.checkRoute(id, refs["rule"])
 		}
 	}
-	return r.checkTokens(ctx, t.removed["group"])
+	return nil
 }
 
 func (r *reviewer) checkReferences(t *targets, id v1.SettingID, refs references, requested bool) {
@@ -186,24 +186,4 @@ func (r *reviewer) checkRoute(receiver v1.SettingID, patterns []string) {
 			r.add(receiver, v1.EffectRecordsDropped, 0, true, "it gets no further alerts of rule %s, whose new name %s is not in its match", c.OldName, c.Name)
 		}
 	}
-}
-
-// checkTokens does not name the tokens, which only administrators may list.
-func (r *reviewer) checkTokens(ctx context.Context, removedGroups []string) error {
-	if len(removedGroups) == 0 {
-		return nil
-	}
-	tokens, err := r.Tokens(ctx)
-	for _, group := range removedGroups {
-		count := 0
-		for _, token := range tokens {
-			if token.Scope.HasGroups() && slices.Contains(token.Scope.Groups, group) {
-				count++
-			}
-		}
-		if count > 0 {
-			r.add(v1.SettingID{Kind: "group", Name: group}, v1.EffectLockedOut, count, true, "tokens that lose access to its devices: %d", count)
-		}
-	}
-	return err
 }

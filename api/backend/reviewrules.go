@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/internal/apply"
@@ -66,7 +67,7 @@ func (r *reviewer) reviewRules(ctx context.Context) {
 		return
 	}
 	err := r.countOutcomes(ctx, list)
-	// A new rule is meant to act. One that replaces a deleted rule may widen it, and repeats its actions.
+	// A new rule is meant to act on later readings. One that replaces a deleted rule may widen it, and repeats its actions.
 	replaces := slices.ContainsFunc(list, func(v *ruleReview) bool { return v.next == nil && acts(v.old) })
 	for _, v := range list {
 		confirm := acts(v.next) && (v.old != nil || replaces)
@@ -149,7 +150,7 @@ func (r *reviewer) reportOutcome(v *ruleReview, confirm bool) {
 	}
 	report(v1.EffectAlertsClosed, v.Closed, false, closed, "")
 	if a := v.next.OnOpen; a != nil {
-		report(v1.EffectCommands, v.Opened, confirm, "devices that get "+describeAction(a)+" for their present values", "")
+		report(v1.EffectCommands, v.Opened, confirm || r.Meta.State().Feature >= feature.Version12, "devices that get "+describeAction(a)+" for their present values", "")
 	}
 	if a := v.next.OnClear; a != nil {
 		report(v1.EffectCommands, v.Cleared, confirm, "devices that get "+describeAction(a)+" as their alerts close", "")
@@ -163,4 +164,31 @@ func (r *reviewer) reportOutcome(v *ruleReview, confirm bool) {
 			r.add(v.id, v1.EffectNote, 0, false, "%s", text)
 		}
 	}
+}
+
+// reviewRenamedRules names the gateways whose agents take a renamed rule for a new one.
+func (r *reviewer) reviewRenamedRules(ctx context.Context) {
+	texts := r.Documents.Texts(ctx, health.Settings)
+	renamed := slices.DeleteFunc(r.changesOf("rule"), func(c apply.Change) bool { return c.OldName == c.Name || !acts(parseStored(texts, c.Name)) })
+	if len(renamed) == 0 || r.services.Sites == nil {
+		return
+	}
+	sites, err := r.services.Sites.List(ctx)
+	if err != nil {
+		r.add(renamed[0].SettingID, v1.EffectNote, 0, true, "the versions of gateways could not be checked: %v", err)
+	}
+	earlier := agentsOfRelease1(sites)
+	for i := 0; i < len(renamed) && len(earlier) > 0; i++ {
+		r.add(renamed[i].SettingID, v1.EffectCommands, len(earlier), true,
+			"gateways whose agent of release 1.0 repeats the actions of its open alerts: %d (%s); upgrade them first", len(earlier), someOf(earlier))
+	}
+}
+
+func agentsOfRelease1(sites []v1.Site) (ids []string) {
+	for i := range sites {
+		if strings.HasPrefix(strings.TrimPrefix(sites[i].Version, "v"), "1.0.") {
+			ids = append(ids, sites[i].ID)
+		}
+	}
+	return ids
 }

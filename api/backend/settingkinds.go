@@ -87,7 +87,7 @@ func (d declared) kinds() apply.Kinds {
 			Delete: boards.RemoveDashboard, Selectors: []string{"panels.*.where"},
 		}),
 		apply.Define(v1.SettingKind{Name: "group", Role: auth.Operator}, apply.Store[groupSpec]{
-			Read: groups.read, Set: groups.set, Review: groups.review,
+			Read: groups.read, Set: groups.set, Review: groups.review, Rename: d.renameGroup, Renaming: groups.renaming,
 			Delete: groups.remove, Holders: groups.readHolders, Selectors: []string{"where"},
 		}),
 	}.WithSecretFields(fields)

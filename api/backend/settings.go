@@ -24,6 +24,11 @@ type SettingServices struct {
 		Definitions(context.Context, v1.ConnectorDirection) (map[string]v1.ConnectorConfig, error) // with secrets
 	}
 	Peers api.Peers
+	// Jobs and Sites may be nil.
+	Jobs  GroupJobs
+	Sites interface {
+		List(context.Context) ([]v1.Site, error)
+	}
 	// Sinks may be nil. Deleting a sink then always requires confirmation.
 	Sinks interface {
 		Undelivered(ctx context.Context, sink string) (uint64, error)

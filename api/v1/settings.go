@@ -99,14 +99,18 @@ const (
 	EffectAlertsClosed     EffectType = "alerts_closed"
 	EffectRecordsDropped   EffectType = "records_dropped"
 	EffectCommands         EffectType = "commands"
+	EffectSeriesDropped    EffectType = "series_dropped"
+	EffectUncovered        EffectType = "uncovered"
+	EffectUnrouted         EffectType = "unrouted"
 	EffectNote             EffectType = "note"
 )
 
 // SettingEffect is a consequence of a request. It may concern a setting that does not change itself.
 type SettingEffect struct {
 	SettingID
-	Type    EffectType `json:"type" doc:"missing_reference, locked_out, topics_dropped, alerts_closed, records_dropped, commands or note"`
-	Count   int        `json:"count,omitempty" doc:"of clients, topics, alerts, records or devices"`
+	Type    EffectType `json:"type" doc:"missing_reference, locked_out, topics_dropped, series_dropped, uncovered, unrouted, alerts_closed, records_dropped, commands or note"`
+	Count   int        `json:"count,omitempty" doc:"of clients, topics, series, alerts, records or devices"`
+	Names   []string   `json:"names,omitempty" doc:"up to 1,000 dropped series, each as a device and a sensor"`
 	Missing *SettingID `json:"missing,omitempty" doc:"the target of a missing reference"`
 	Message string     `json:"message"`
 	Confirm bool       `json:"confirm,omitempty" doc:"the request requires confirm"`

@@ -38,6 +38,8 @@ type Config struct {
 	Settled func() bool
 	// CurrentAnonymous, unless nil, replaces Anonymous for each request. It may wait.
 	CurrentAnonymous func(context.Context) auth.Role
+	// CurrentCertificates, unless nil, replaces Certificates for each request.
+	CurrentCertificates func() map[string]auth.Role
 	// Unauthenticated, unless nil, is called for a request that only the anonymous role admits.
 	Unauthenticated func(*http.Request)
 	// Mapping, unless nil, replaces Claim and Claims.
@@ -113,12 +115,19 @@ func (g *Guard) anonymous(r *http.Request) auth.Role {
 	return g.cfg.Anonymous
 }
 
+func (g *Guard) certificates() map[string]auth.Role {
+	if g.cfg.CurrentCertificates != nil {
+		return g.cfg.CurrentCertificates()
+	}
+	return g.cfg.Certificates
+}
+
 // noteUse records whether an admitted request has a credential, which an administrator wants to know before closing the API.
 // It verifies only the cluster's tokens, because other checks may wait.
 func (g *Guard) noteUse(r *http.Request, need auth.Role) {
 	shown := credential(r)
 	who, _ := g.tokens.Find(shown, clock.Now())
-	certified := r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && g.cfg.Certificates[r.TLS.VerifiedChains[0][0].Subject.CommonName].May(need)
+	certified := r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && g.certificates()[r.TLS.VerifiedChains[0][0].Subject.CommonName].May(need)
 	authenticated := who.Role.May(need) || certified || g.isSession(shown) || sigv4.Signed(r) || g.issuer != nil && jwt.Is(shown)
 	if !authenticated && g.cfg.Unauthenticated != nil {
 		g.cfg.Unauthenticated(r)
@@ -202,7 +211,7 @@ func (g *Guard) certificate(chains [][]*x509.Certificate, now time.Time) (auth.P
 	if !slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return !slices.ContainsFunc(chain, invalid) }) {
 		return auth.Principal{}, fmt.Errorf("the certificate of %q or its issuer has expired, or is not valid yet", name)
 	}
-	if role, ok := g.cfg.Certificates[name]; ok {
+	if role, ok := g.certificates()[name]; ok {
 		return auth.Principal{Name: name, Role: role, Credential: "certificate"}, nil
 	}
 	return auth.Principal{Name: fmt.Sprintf("the certificate of %q", name), Role: auth.None, Credential: "certificate"}, nil

@@ -80,6 +80,7 @@ var actions = []action{
 	}, (*run).migrate},
 	{"expire", 0, extra, func(r *run) []int { return once(r.hasMarks() && !r.databaseDown) }, (*run).expire},
 	{"age", 0, extra, func(r *run) []int { return once(r.plan.Tier && !r.databaseDown) }, (*run).age},
+	{"slip", 0, extra, (*run).possibleSlips, (*run).slip},
 }
 
 func actionNamed(name string) *action {

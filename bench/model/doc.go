@@ -15,6 +15,7 @@
 //
 // Everything else must be present exactly once, and deleted data must stay deleted, also when devices send it again.
 // The feed must deliver every acknowledged reading once and in order per device; only those two events permit repeats.
+// A mistake in one node's file, a device that leaves its group and an unconfirmed rename must lose nothing.
 // No job of a backup may be offered to a device before the restored cluster is resumed.
 // A source must store every message of its stream once, also after a return to a checkpoint.
 // A retained message that a bridge replays must not replace a newer value, and must be stored again after its device's deletion.

@@ -169,6 +169,7 @@ func TestKnownFaults(t *testing.T) {
 		"batch window":                       "postgres window connectors shards=2 db-copy backup delete:6 db-failover resize:3 restore resend",
 		"fail-over across a split":           "postgres shards=2 db-copy resize:4 db-failover",
 		"rules and a source after a restore": "postgres connectors shards=2 expire backup expire restore check expire",
+		"slips of an operator":               "postgres nodes=3 shards=2 expire slip:0 slip:1 check backup restore check",
 		"move to a database":                 "parquet nodes=3 shards=2 expire resize:3 correct:1 backup migrate:1 check resend backup restore",
 	} {
 		t.Run(name, func(t *testing.T) {

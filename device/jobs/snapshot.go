@@ -25,13 +25,14 @@ type jobView struct {
 	job *job // of which only what never changes is read
 	progress
 	executions int
+	definition Definition // a Retarget changes the original
 }
 
 // View implements device.Component.
 func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	v := &view{jobs: make([]jobView, len(s.jobs)), gone: slices.Clone(s.gone), all: s.all.Clone()}
 	for i, j := range s.jobs {
-		v.jobs[i] = jobView{j, j.progress, j.counts.Total()}
+		v.jobs[i] = jobView{j, j.progress, j.counts.Total(), *j.Definition}
 	}
 	return v, 1
 }
@@ -57,7 +58,7 @@ func (v *view) Write(w device.Writer) error {
 }
 
 func (v *view) writeJob(w device.Writer, j *jobView) error {
-	definition, err := json.Marshal(j.job.Definition)
+	definition, err := json.Marshal(&j.definition)
 	if err != nil {
 		return err
 	}

@@ -83,15 +83,16 @@ func New(fleet *targets.Fleet, notify device.Notify) *State {
 
 // The first byte of a request, or of a question.
 const (
-	opDevice = 'd'
-	opPlan   = 'p'
-	opReview = 'r'
-	opCancel = 'c'
-	opTally  = 't'
-	opDrift  = 'f'
-	opList   = 'l'
-	opWaits  = 'w'
-	opQueue  = 'q'
+	opDevice   = 'd'
+	opPlan     = 'p'
+	opReview   = 'r'
+	opCancel   = 'c'
+	opRetarget = 'g'
+	opTally    = 't'
+	opDrift    = 'f'
+	opList     = 'l'
+	opWaits    = 'w'
+	opQueue    = 'q'
 )
 
 func encode(head []byte, op byte, v any) []byte {
@@ -131,6 +132,8 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		return serve(body, func(p *Plan) (Tally, error) { return s.follow(at, p) })
 	case opReview:
 		return serve(body, func(r *Review) (struct{}, error) { return struct{}{}, s.review(at, r) })
+	case opRetarget:
+		return serve(body, func(r *Retarget) (struct{}, error) { return struct{}{}, s.retarget(r) })
 	case opCancel:
 		return serve(body, func(c *Cancellation) (Execution, error) { return s.cancel(at, c) })
 	}

@@ -208,7 +208,7 @@ func (p *plan) collectKind(ctx context.Context, k *Kind, steps map[string]*step)
 	}
 	left := map[string]bool{} // the old names of renamed settings
 	for _, name := range slices.Sorted(maps.Keys(steps)) {
-		if err := p.note(steps[name], p.planRename(l, steps[name], steps, left)); err != nil {
+		if err := p.note(steps[name], p.planRename(ctx, l, steps[name], steps, left)); err != nil {
 			return err
 		}
 	}

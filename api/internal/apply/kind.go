@@ -31,6 +31,8 @@ type Store[T any] struct {
 	Embedded func(text string) []string
 	// Rename moves a setting with its state. It is nil for a kind without state.
 	Rename func(ctx context.Context, from, to string) error
+	// Renaming is set if a Rename can take several requests. It reports whether one has begun, so that both names exist.
+	Renaming func(ctx context.Context, from, to string) bool
 	// Selectors are the paths of fields that select everything when they are absent, and so must not be empty. * is any element.
 	Selectors []string
 	// Holders is set if several owners can share a setting, and returns them by name. Set and Delete then affect only the part of the
@@ -78,6 +80,7 @@ func Define[T any](info v1.SettingKind, s Store[T]) *Kind {
 		Delete:      s.Delete,
 		Embedded:    s.Embedded,
 		Rename:      s.Rename,
+		Renaming:    s.Renaming,
 		Selectors:   s.Selectors,
 		Holders:     s.Holders,
 		NeverPruned: s.NeverPruned,

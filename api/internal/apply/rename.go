@@ -10,7 +10,7 @@ import (
 func (s *step) oldName() string { return cmp.Or(s.from, s.Name) }
 
 // planRename handles renamed_from, and adds the old name to left. The key may stay in a file after it has had its effect.
-func (p *plan) planRename(l *ledger, s *step, steps map[string]*step, left map[string]bool) error {
+func (p *plan) planRename(ctx context.Context, l *ledger, s *step, steps map[string]*step, left map[string]bool) error {
 	const path = "renamed_from"
 	switch from := s.RenamedFrom; {
 	case from == "":
@@ -19,12 +19,10 @@ func (p *plan) planRename(l *ledger, s *step, steps map[string]*step, left map[s
 	case steps[from] != nil:
 		return Invalid(path, "%s is still defined: remove it, or remove renamed_from if that rename is done", from)
 	case l.stored[from] == nil:
-	case l.stored[s.Name] != nil:
+	case l.stored[s.Name] != nil && (s.kind.store.Renaming == nil || !s.kind.store.Renaming(ctx, from, s.Name)):
 		p.warn(s.SettingID, "not renamed from "+from+", because both exist")
 	case !p.Current:
 		return Invalid(path, "renaming needs a finished upgrade: run sluice cluster upgrade")
-	case s.kind.shared():
-		steps[from] = deletion(s.kind, from)
 	default:
 		s.from = from
 		left[from] = true
@@ -45,7 +43,7 @@ func (p *plan) matchRenames() bool {
 	created := map[string][]*step{}
 	for _, s := range p.steps {
 		switch {
-		case s.kind.store.Rename == nil || s.foreign != "":
+		case s.kind.store.Rename == nil || s.kind.shared() || s.foreign != "":
 		case s.deletes && s.before != nil:
 			deleted[key(s, s.before)] = append(deleted[key(s, s.before)], s)
 		case s.before == nil && s.after != nil:
@@ -70,7 +68,7 @@ func (s *step) rename(ctx context.Context, spec json.RawMessage) error {
 		if err := store.Delete(ctx, s.from); err != nil {
 			return err
 		}
-	} else if err := store.Rename(ctx, s.from, s.Name); err != nil || s.onlyRenames {
+	} else if err := store.Rename(ctx, s.from, s.Name); err != nil || s.onlyRenames && !s.kind.shared() {
 		return err
 	}
 	return store.Set(ctx, s.Name, spec)

@@ -114,6 +114,8 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 			return nil, fmt.Errorf("%w: query for unevaluated devices", device.ErrInvalid)
 		}
 		return json.Marshal(s.gaps(lock, &q))
+	case askCoverage:
+		return s.answerCoverage(lock, request[1:])
 	case askReview:
 		return s.answerReview(lock, request[1:])
 	case askSurvey:

@@ -58,6 +58,7 @@ func settings(c *Cluster, f *Findings) {
 	if closedAPI(c) {
 		delete(values, "http.auth.anonymous")
 	}
+	inForce, _ := limits.Texts(c.State)
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if len(values[key]) < 2 {
 			continue
@@ -67,7 +68,7 @@ func settings(c *Cluster, f *Findings) {
 			parts = append(parts, fmt.Sprintf("%q on %s", value, strings.Join(values[key][value], ", ")))
 		}
 		text := strings.Join(parts, " and ")
-		if value, replicated := limits.InForce(c.State)[key]; replicated {
+		if value, replicated := inForce[key]; replicated {
 			text += fmt.Sprintf("; %q is in force until they agree", value)
 		}
 		f.alarm(alarm.ConfigDiffers, "setting/"+key, "%s should be the same on all nodes, but is %s", key, text)

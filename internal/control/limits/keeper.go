@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -44,17 +43,34 @@ func (k *Keeper) Readings() (time.Duration, bool) {
 	return values.Readings, known
 }
 
-// Run works until ctx ends. It calls changed after the result of Current has changed.
-func (k *Keeper) Run(ctx context.Context, logger *slog.Logger, self telemetry.NodeID, group settings.Group, docs *settings.Settings, changed func()) {
+// Node is what a Keeper needs of its node.
+type Node struct {
+	ID        telemetry.NodeID
+	Group     settings.Group
+	Documents *settings.Settings
+	Access    *AccessKeeper
+	Alive     func(peer string) bool
+	// Changed is called after the result of Keeper.Current has changed.
+	Changed func()
+}
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context, logger *slog.Logger, node Node) {
 	for {
-		next := group.Watch()
+		next := node.Group.Watch()
 		var retry <-chan time.Time
-		values, err := k.update(ctx, self, group, docs)
+		d, err := k.update(ctx, node)
+		if err == nil {
+			if old := k.inForce.Swap(d.InForce); d.InForce != nil && (old == nil || *old != *d.InForce) {
+				node.Changed()
+			}
+			err = node.Access.use(d.Access)
+		}
 		if err != nil {
-			logger.Debug("cannot declare the retention of this node, retrying", "err", err)
+			logger.Debug("cannot declare the configuration of this node, retrying", "err", err)
+		}
+		if err != nil || d.Access != nil && !d.Access.Equal(node.Access.own) { // the node that disagrees may stop
 			retry = time.After(retryInterval)
-		} else if old := k.inForce.Swap(values); values != nil && (old == nil || *old != *values) {
-			changed()
 		}
 		select {
 		case <-ctx.Done():
@@ -65,36 +81,44 @@ func (k *Keeper) Run(ctx context.Context, logger *slog.Logger, self telemetry.No
 	}
 }
 
-func (k *Keeper) update(ctx context.Context, self telemetry.NodeID, group settings.Group, docs *settings.Settings) (*Values, error) {
+func (k *Keeper) update(ctx context.Context, node Node) (next document, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
 	if !k.synced {
-		if err := group.Sync(ctx); err != nil {
-			return nil, err
+		if err := node.Group.Sync(ctx); err != nil {
+			return next, err
 		}
 		k.synced = true
 	}
-	if group.State().Feature < feature.Version12 {
-		return &k.own, nil
+	if node.Group.State().Feature < feature.Version12 {
+		return document{InForce: &k.own}, nil
 	}
-	var next document
 	edit := func(old string) (string, error) {
-		members := slices.Collect(maps.Keys(group.State().Nodes))
-		if !slices.Contains(members, self) {
+		var ids []telemetry.NodeID
+		var members []Member
+		for id, member := range node.Group.State().Nodes {
+			ids = append(ids, id)
+			members = append(members, Member{ID: id, Alive: node.Alive(member.Peer())})
+		}
+		if !slices.Contains(ids, node.ID) {
 			return "", errors.New("this node is no member")
 		}
 		d, err := parse(old)
 		if err != nil {
 			return "", err
 		}
-		next = d.declare(self, k.own, members)
+		next = d.declare(node.ID, k.own, ids)
+		next.declareAccess(node.ID, node.Access.own, members)
 		text, err := json.Marshal(next)
 		return string(text), err
 	}
-	stored := group.State().Settings[Name].Texts[Name]
+	stored := node.Group.State().Settings[Name].Texts[Name]
+	if d, err := parse(stored); err == nil && d.Access != nil {
+		_ = node.Access.use(d.Access) // without waiting for a commit; Run reports a failure
+	}
 	text, err := edit(stored)
 	if err == nil && text != stored {
-		err = docs.Change(ctx, Name, Name, edit)
+		err = node.Documents.Change(ctx, Name, Name, edit)
 	}
-	return next.InForce, err
+	return next, err
 }

@@ -3,6 +3,7 @@ package limits
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
@@ -23,6 +24,9 @@ type Values struct {
 type document struct {
 	InForce    *Values                     `json:"in_force,omitempty"` // nil until all members have declared theirs
 	Configured map[telemetry.NodeID]Values `json:"configured"`
+
+	Access           Access                      `json:"access,omitempty"` // in force; a section is missing until the nodes have agreed on it
+	ConfiguredAccess map[telemetry.NodeID]Access `json:"configured_access,omitempty"`
 }
 
 func parse(text string) (d document, err error) {
@@ -48,11 +52,38 @@ func InForce(state *meta.State) map[string]time.Duration {
 	if d.InForce == nil {
 		return nil
 	}
+	return d.InForce.byKey()
+}
+
+func (v *Values) byKey() map[string]time.Duration {
 	return map[string]time.Duration{
-		"store.retention":           d.InForce.Readings,
-		"store.aggregate_retention": d.InForce.Aggregates,
-		"store.minute_retention":    d.InForce.Minutes,
+		"store.retention":           v.Readings,
+		"store.aggregate_retention": v.Aggregates,
+		"store.minute_retention":    v.Minutes,
 	}
+}
+
+// Texts returns all replicated keys as texts: the values in force, and those that each member has last declared.
+func Texts(state *meta.State) (inForce map[string]string, configured map[telemetry.NodeID]map[string]string) {
+	d, _ := parse(state.Settings[Name].Texts[Name]) // an invalid document has no values
+	configured = map[telemetry.NodeID]map[string]string{}
+	for id, values := range d.Configured {
+		configured[id] = texts(&values, d.ConfiguredAccess[id])
+	}
+	return texts(d.InForce, d.Access), configured
+}
+
+func texts(values *Values, access Access) map[string]string {
+	all := map[string]string{}
+	for _, section := range access {
+		maps.Copy(all, section)
+	}
+	if values != nil {
+		for key, value := range values.byKey() {
+			all[key] = value.String()
+		}
+	}
+	return all
 }
 
 func longer(a, b time.Duration) time.Duration {
@@ -64,7 +95,8 @@ func longer(a, b time.Duration) time.Duration {
 
 // declare returns the document with the configuration of a node, and without former members.
 func (d document) declare(self telemetry.NodeID, own Values, members []telemetry.NodeID) document {
-	next := document{InForce: d.InForce, Configured: map[telemetry.NodeID]Values{}}
+	next := d
+	next.Configured = map[telemetry.NodeID]Values{}
 	for _, id := range members {
 		if id == self {
 			next.Configured[id] = own

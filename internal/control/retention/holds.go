@@ -17,6 +17,7 @@ const Paused = "paused"
 const (
 	AfterRestore  = "restore"
 	AfterRecovery = "recovery"
+	AfterRollback = "rollback"
 )
 
 // PauseNotice tells the operator why the rules are paused, and how to resume them.

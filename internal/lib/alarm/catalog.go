@@ -91,7 +91,7 @@ var catalog = []kind{
 		meaning: "The loss of one zone would stop some shards.",
 	},
 	{
-		code: ConfigDiffers, severity: Warning, subject: "setting/KEY", page: "reference/configuration.md",
+		code: ConfigDiffers, severity: Warning, subject: "setting/KEY", page: "guides/cluster-configuration.md",
 		meaning: "A configuration key differs between nodes.",
 		remedy:  "Set the same value on all nodes, and restart them one at a time.",
 	},

@@ -21,6 +21,7 @@ type ClusterCmd struct {
 	Install  clusterInstallCmd  `cmd:"" help:"Configure and start the machines of sluice cert init over SSH, and create the cluster."`
 	Invite   clusterInviteCmd   `cmd:"" role:"admin" help:"Create a single-use join token for a new node."`
 	Security securityCmd        `cmd:"" help:"Require credentials on all nodes, or allow anonymous requests."`
+	Config   clusterConfigCmd   `cmd:"" role:"viewer" help:"Show the cluster-wide configuration in force, and the nodes whose files differ."`
 	Replicas clusterReplicasCmd `cmd:"" role:"admin" help:"Show or change the replication factor."`
 	Changes  clusterChangesCmd  `cmd:"" role:"viewer" help:"Show cluster changes in progress, which block other changes."`
 	Upgrade  clusterUpgradeCmd  `cmd:"" help:"Run a rolling upgrade or rollback, or finalise an upgrade."`

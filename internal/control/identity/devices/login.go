@@ -77,6 +77,8 @@ type LoginConfig struct {
 	Names broker.CertificateIdentity
 	// Closed says that nobody connects over TLS without a certificate of an authority that the node trusts, while the mode is off.
 	Closed bool
+	// Admit, unless nil, can refuse a login as unavailable before it is judged.
+	Admit func(*broker.Credentials) error
 	// IsSite reports whether an ID belongs to an edge site; nil: none does.
 	IsSite   func(id string) bool
 	Tokens   TokensConfig
@@ -125,6 +127,11 @@ const several = 1 // no key of a digest is
 
 // Authenticate implements broker.Authenticator.
 func (l *Login) Authenticate(ctx context.Context, c broker.Credentials) (broker.Identity, error) {
+	if l.cfg.Admit != nil {
+		if err := l.cfg.Admit(&c); err != nil {
+			return broker.Identity{}, l.refuse(ctx, &c, refuse(err.Error(), "", "give all nodes the same configuration").as(broker.ErrUnavailable))
+		}
+	}
 	identify := l.identify
 	if c.Sessionless {
 		identify = l.sessionless

@@ -32,9 +32,11 @@ type Config struct {
 	RedirectURL      string   // "" uses the address that the browser has opened
 	Scopes           []string // in addition to openid
 	Mapping          *httpauth.ClaimMapping
-	Lifetime         time.Duration // of a session
-	Secrets          []string      // of the cluster; the first signs, and empty ones are ignored
-	People           *people.Directory
+	// CurrentMapping, unless nil, replaces Mapping for each request.
+	CurrentMapping func() *httpauth.ClaimMapping
+	Lifetime       time.Duration // of a session
+	Secrets        []string      // of the cluster; the first signs, and empty ones are ignored
+	People         *people.Directory
 	// Record commits a logout, and returns when the reachable nodes apply it.
 	Record func(ctx context.Context, user string, l people.Logout) error
 }
@@ -99,8 +101,8 @@ func (s *Service) Finish(r *http.Request, pending url.Values) (credential string
 	act.Details = map[string]string{"subject": claims.Subject()}
 	if !act.Who.Role.May(auth.Viewer) {
 		err = fmt.Errorf("%s has no access: ask an administrator to map the claim %q to a role, and to groups if those are used; %s",
-			act.Who.Name, s.cfg.Mapping.RoleClaim, s.cfg.Mapping.Explain(claims))
-		act.Details["claims"] = s.cfg.Mapping.Explain(claims)
+			act.Who.Name, s.mapping().RoleClaim, s.mapping().Explain(claims))
+		act.Details["claims"] = s.mapping().Explain(claims)
 		s.audit.Refuse(act, err.Error())
 		return "", time.Time{}, err
 	}
@@ -146,7 +148,7 @@ func (s *Service) claimsOf(ctx context.Context, provider *oidc.Provider, tokens 
 	}
 	login := s.sessionOf(claims, clock.Now())
 	who := s.principal(&login)
-	complete := who.Role != auth.None && who.Name != id.Subject && !s.cfg.Mapping.LacksVerification(claims)
+	complete := who.Role != auth.None && who.Name != id.Subject && !s.mapping().LacksVerification(claims)
 	if complete || provider.UserInfoEndpoint() == "" {
 		return claims, nil
 	}

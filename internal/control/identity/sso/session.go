@@ -32,13 +32,20 @@ type session struct {
 	Teams   []string `json:"teams,omitempty"` // claim values, whose access is added to Role and Scope for each request
 }
 
+func (s *Service) mapping() *httpauth.ClaimMapping {
+	if s.cfg.CurrentMapping != nil {
+		return s.cfg.CurrentMapping()
+	}
+	return s.cfg.Mapping
+}
+
 func (s *Service) sessionOf(claims jwt.Claims, now time.Time) session {
-	who := s.cfg.Mapping.Principal(claims)
+	who := s.mapping().Principal(claims)
 	logout := s.cfg.People.LogoutOf(who.Name, claims.Subject())
 	return session{
 		Name: who.Name, Role: who.Role, Scope: who.Scope, Expires: now.Add(s.cfg.Lifetime).Unix(), Subject: claims.Subject(),
 		Began: max(now.UnixMilli(), logout.Sessions+1), // the node that recorded the logout may have a faster clock
-		Teams: s.cfg.People.Known(s.cfg.Mapping.Values(claims)),
+		Teams: s.cfg.People.Known(s.mapping().Values(claims)),
 	}
 }
 
@@ -50,7 +57,7 @@ func (s *Service) principal(login *session) auth.Principal {
 // sign covers the provider and the mapping, so that a change to either ends all sessions.
 func (s *Service) sign(secret, payload string) string {
 	mac := hmac.New(sha256.New, []byte(secret))
-	m := s.cfg.Mapping
+	m := s.mapping()
 	fmt.Fprintf(mac, "sluice session 1 %q", []any{s.cfg.Issuer, s.cfg.ClientID, m.RoleClaim, m.Roles, m.GroupsClaim, m.Groups, payload})
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
