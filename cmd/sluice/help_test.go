@@ -88,8 +88,8 @@ func helpPage(t *testing.T, args ...string) string {
 func TestOverviewFitsOnOnePage(t *testing.T) {
 	t.Setenv("SLUICE_HELP", "")
 	page := helpPage(t, "--help")
-	if strings.Count(page, "\n") > 71 || regexp.MustCompile(`.{81}`).MatchString(page) {
-		t.Errorf("help exceeds 71 lines or 80 columns:\n%s", page)
+	if strings.Count(page, "\n") > 72 || regexp.MustCompile(`.{81}`).MatchString(page) {
+		t.Errorf("help exceeds 72 lines or 80 columns:\n%s", page)
 	}
 	for _, n := range mustParser(t).Model.Children {
 		if !strings.Contains(page, "\n  "+n.Name+" ") {

@@ -235,7 +235,7 @@ type backupRestoreCmd struct {
 	DatabaseBehind   bool               `help:"Continue even if some rows are missing from both the database and the backup."`
 	AllowMisplaced   bool               `help:"Continue even if a shard holds devices that belong to another shard; their state becomes inaccessible."`
 	Isolated         bool               `help:"Restore a copy for a rehearsal, which acts on no device, receiver, connector or storage of the original."`
-	KeepCommands     bool               `help:"Deliver the commands that are open in the backup, and continue its jobs, actions and messages. Safe only if the old cluster served no device after it."`
+	KeepCommands     bool               `help:"Continue the commands, jobs, actions and messages of the backup. Safe only if the old cluster served no device after it."`
 	DryRun           bool               `help:"Only check whether the backup can be restored onto these nodes."`
 	JSON             bool               `name:"json" help:"Print JSON."`
 }
