@@ -37,8 +37,8 @@ var trainedFile = sync.OnceValues(func() ([]byte, error) {
 
 // unmodelled reports whether the readings of a sensor are checked in a way of their own.
 func unmodelled(sensor string) bool {
-	return slices.Contains([]string{refusedSensor, latestSensor, agedSensor, sourceSensor, moveSensor, supersededSensor, bridgedSensor}, sensor) ||
-		strings.HasPrefix(sensor, trainedName) || strings.HasPrefix(sensor, tankPrefix)
+	others := []string{refusedSensor, latestSensor, agedSensor, sourceSensor, moveSensor, supersededSensor, bridgedSensor, departedSensor}
+	return slices.Contains(others, sensor) || strings.HasPrefix(sensor, trainedName) || strings.HasPrefix(sensor, tankPrefix)
 }
 
 func assignTrained(ctx context.Context, cl *client.Client) error {
