@@ -493,6 +493,8 @@ func (c *Cluster) Everything() api.Backend {
 	b := c.Backend()
 	b.Security = struct{ api.Security }{}
 	b.Sites = struct{ api.Sites }{}
+	b.Holds = struct{ api.Holds }{}
+	b.Configuration = struct{ api.Configuration }{}
 	b.Fleet = struct {
 		api.Fleet
 		api.Rules
@@ -500,7 +502,11 @@ func (c *Cluster) Everything() api.Backend {
 		api.SensorLister
 	}{}
 	b.Database, b.Losses, b.Clients, b.Retained = struct{ api.Database }{}, struct{ api.Losses }{}, struct{ clients }{}, struct{ retained }{}
-	b.Policies, b.Credentials, b.Logins, b.Mappings, b.Logs, b.Tokens = struct{ policies }{}, struct{ devices }{}, struct{ logins }{}, struct{ mappings }{}, struct{ api.Logs }{}, struct{ tokens }{}
+	b.Policies, b.Credentials, b.Logins, b.Mappings, b.Logs = struct{ policies }{}, struct{ devices }{}, struct{ logins }{}, struct{ mappings }{}, struct{ api.Logs }{}
+	b.Tokens = struct {
+		tokens
+		api.Users
+	}{}
 	b.Retention = struct {
 		api.Retention
 		api.RetentionResumer

@@ -76,6 +76,8 @@ var asked = map[string]string{
 	"shards resize": "2", "rebalance": "--dry-run", "nodes remove": "n1", "nodes ok-to-stop": "n1", "cluster changes": "",
 	"feed create": "c", "feed read": "c", "feed consumers": "", "feed seek": "c latest", "feed accept-loss": "c", "feed delete": "c",
 	"command send": "d x", "command list": "", "command show": "d c", "command cancel": "d c",
+	"cluster config": "", "user logout": "u",
+	"cluster resume":         "-", // it needs an active hold
 	"cluster upgrade check":  "",
 	"cluster upgrade finish": "", "cluster upgrade status": "", "cluster upgrade nodes": "-", // it needs nodes that can be restarted
 	"cluster security show": "", "cluster security close": "--confirm", "cluster security open": "--anonymous viewer",
