@@ -43,6 +43,14 @@ var answerInputs = []answerInput{
 		r.sluice(`rules: [{topic: "plant/{device}", time: timestamp, all: sensors}]`, "mapping set plant --rules -")
 		r.publish("plant/"+device, r.messages(device))
 	}},
+	{"recording", []string{"importer/mapped.go"}, func(r *answerRig, device string) {
+		r.sluice(`rules: [{topic: "recorded/{device}", time: timestamp, all: sensors}]`, "mapping set recorded --rules -")
+		file := "time,topic,payload\n"
+		for i, message := range r.messages(device) {
+			file += fmt.Sprintf("%d,recorded/%s,\"%s\"\n", r.time(i).Unix(), device, strings.ReplaceAll(message, `"`, `""`))
+		}
+		r.importFile("recording.csv", file, "--mapped")
+	}},
 	{"backlog", nil, func(r *answerRig, device string) { // the device reports its present state first
 		messages := r.messages(device)
 		live := len(messages) * 2 / 3
