@@ -102,7 +102,7 @@ func (s *Service) fetchMapped(ctx context.Context, box *broker.Mailbox) {
 type mappedDelivery struct {
 	current func() []mapping.CommandRoute // that the connection may use
 	routes  []mapping.CommandRoute        // of the next take
-	topics  map[uint64]string      // of the commands without a receipt, by number
+	topics  map[uint64]string             // of the commands without a receipt, by number
 }
 
 // filters updates the routes, and returns the filters of a take for them.

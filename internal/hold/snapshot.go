@@ -41,7 +41,7 @@ func (v *view) Write(w device.Writer) error {
 	return cmp.Or(
 		w.Section(head),
 		writeRecords(w, v.messages, func(b []byte, m session.Withheld) []byte { return m.Append(b) }),
-		writeRecords(w, all(v.retained), func(b []byte, topic string) []byte { return wire.AppendString(b, topic) }),
+		writeRecords(w, all(v.retained), wire.AppendString),
 		writeRecords(w, all(v.actions), appendAction),
 	)
 }
