@@ -68,7 +68,9 @@ func TestUpgradeFrom10KeepsItsMeanings(t *testing.T) {
 
 	restored := standby(t, func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
 	backups.run(t, restored, "restore", "--replicas", "1")
-	expectMeaningsOf10(operatorAt{t, restored, nil}, "restored")
+	o = operatorAt{t, restored, nil}
+	o.run(0, "", "cluster resume --confirm", "resumed")
+	expectMeaningsOf10(o, "restored")
 }
 
 // runUpgradeFix runs the first command that the check offers for a setting.
