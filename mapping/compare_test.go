@@ -78,3 +78,17 @@ func BenchmarkSampledMap(b *testing.B) {
 		})
 	}
 }
+
+// A will has no receive time until it is published.
+func TestTheFirstSampleMayHaveNoTime(t *testing.T) {
+	texts := map[string]string{"water": mappingOf("plant/{device}", "flow: f")}
+	m := New(nil)
+	m.Samples = &Samples{}
+	if err := m.Set(texts); err != nil {
+		t.Fatal(err)
+	}
+	m.Map(&telemetry.Publish{Topic: "plant/m1", Payload: []byte(`{"f":1}`)}, "")
+	if lost := fmt.Sprint(m.Compare(texts, nil).Lost); lost != "[{m1 flow water}]" {
+		t.Errorf("deleting the mapping loses %s", lost)
+	}
+}

@@ -82,6 +82,10 @@ func (s *Samples) insert(r *rule, m *Message) {
 		Topic: strings.Clone(m.Topic), Payload: bytes.Clone(m.Payload),
 		Client: strings.Clone(m.Client), User: strings.Clone(m.User), Received: m.Received,
 	}
+	if s.byTopic == nil {
+		s.byTopic = map[string]*sampledTopic{}
+		s.byRule = map[string]int{}
+	}
 	t := s.byTopic[m.Topic]
 	if t == nil {
 		t = &sampledTopic{pattern: r.topic.text}
@@ -98,10 +102,6 @@ func (s *Samples) insert(r *rule, m *Message) {
 
 func (s *Samples) sweep(now int64) {
 	s.swept = now
-	if s.byTopic == nil {
-		s.byTopic = map[string]*sampledTopic{}
-		s.byRule = map[string]int{}
-	}
 	for topic, t := range s.byTopic {
 		if now-t.last() < sampleLife.Microseconds() {
 			continue
