@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -10,7 +11,9 @@ import (
 func TestSourcesRefillARestoredCluster(t *testing.T) {
 	t.Parallel()
 	single := func(o *devcluster.Options) { o.Nodes = 1 }
-	r, backups := startConnectorRig(t, single), newRepository(t)
+	var secret string // which encrypts the passwords of the connectors
+	r := startConnectorRig(t, single, func(o *devcluster.Options) { secret = filepath.Join(o.Dir, "secret") })
+	backups := newRepository(t)
 	r.define()
 	r.send(20)
 	r.awaitDelivery()
@@ -23,7 +26,7 @@ func TestSourcesRefillARestoredCluster(t *testing.T) {
 	}
 
 	r.cluster = standby(t, single)
-	backups.run(t, r.node(), "restore", "--replicas", "1", "--backup", earlier.ID)
+	backups.run(t, r.node(), "restore", "--replicas", "1", "--backup", earlier.ID, "--secret-file", secret)
 	r.send(20)
 	r.awaitDelivery()
 	r.checkRows()
