@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -47,6 +48,8 @@ type RestoreOptions struct {
 	DryRun         bool // change nothing
 	// KeepCommands leaves open commands open, and begins no hold. It is safe only if no device was served after the backup.
 	KeepCommands bool
+	// Hold also begins a hold for a backup from before feature.Version11, whose release promised that its devices are served at once.
+	Hold bool
 	// Isolated makes a copy that can run beside the original, but never replace it.
 	Isolated bool
 	// Progress is told what is being done, and how many shards have it, from any goroutine; it may be nil.
@@ -74,6 +77,7 @@ type restore struct {
 	stored []telemetry.Watermarks // nil without a database
 
 	ended     atomic.Int64 // commands
+	keptOpen  atomic.Int64 // commands
 	hold      int64        // see transfer.Plan
 	compared  atomic.Int64
 	rowless   map[telemetry.ShardID]bool // see skipRowless
@@ -93,10 +97,11 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 	if opt.Progress == nil {
 		opt.Progress = func(string, int, int) {}
 	}
+	continues := opt.KeepCommands || opt.Isolated
 	q := &transfer.Restore{
 		Backup: string(m.ID), Of: m.Cluster, Replicas: opt.Replicas, Nodes: opt.Nodes,
 		Authority: c.Settings[authority.Kind][authority.Kind], Secret: opt.Secret, Isolated: opt.Isolated, Check: true,
-		Hold: !opt.KeepCommands && !opt.Isolated,
+		Hold: !continues && (opt.Hold || m.Cluster.Feature >= feature.Version11),
 	}
 	plan, err := beginRestore(ctx, target, q)
 	if err != nil {
@@ -114,6 +119,10 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		if !opt.Isolated {
 			out.Undone = r.undone(ctx, m)
 		}
+		if !continues && !q.Hold {
+			out.Undone = append(out.Undone, "canceled jobs and commands may run again, because the backup predates version 1.1: "+
+				"restore with --hold, or check `sluice job list` and `sluice command list` before devices reconnect")
+		}
 		if opt.DryRun {
 			return out, nil
 		}
@@ -122,6 +131,9 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		}
 		if n := x.ended.Load(); n > 0 {
 			out.Notes = append(out.Notes, fmt.Sprintf("open commands that were ended because they may have been executed or canceled since: %d; see `sluice command list --status timed_out`", n))
+		}
+		if n := x.keptOpen.Load(); n > 0 && x.hold == 0 {
+			out.Notes = append(out.Notes, fmt.Sprintf("open commands that will be delivered, because the backup predates feature level 20: %d; check `sluice command list` before devices reconnect", n))
 		}
 		if q.Hold && x.hold == 0 {
 			out.Undone = append(out.Undone, "canceled jobs may run again, because these nodes cannot withhold them: check `sluice job list` before devices reconnect")
@@ -333,8 +345,9 @@ func (x *restore) state(ctx context.Context, id telemetry.ShardID) (state *repla
 		return nil, seed, err
 	}
 	if !x.KeepCommands {
-		ended, _ := state.EndCommands(time.Now().UnixMicro())
+		ended, kept := state.EndCommands(time.Now().UnixMicro())
 		x.ended.Add(int64(ended))
+		x.keptOpen.Add(int64(kept))
 	}
 	if x.hold != 0 {
 		state.BeginHold(x.hold)

@@ -83,6 +83,9 @@ func TestDataOfEarlierReleasesOpensWhole(t *testing.T) {
 			if level >= feature.Operations {
 				n := standby(t, func(o *devcluster.Options) { o.Nodes, o.Binary, o.Environ = 1, withClock, then }).Nodes()[0]
 				releaseBackup(t, dir).run(t, n, "restore", "--secret-file", filepath.Join(dir, "secret"))
+				if level >= feature.Version11 { // earlier backups go on without a hold
+					succeeds(t, n, "cluster", "resume", "--confirm")
+				}
 				wantRelease(t, level, feature.Latest, []*devcluster.Node{n, n}) // a restored cluster has the level of its nodes
 			}
 		})

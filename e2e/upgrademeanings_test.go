@@ -67,8 +67,9 @@ func TestUpgradeFrom10KeepsItsMeanings(t *testing.T) {
 	})
 
 	restored := standby(t, func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
-	backups.run(t, restored, "restore", "--replicas", "1")
+	backups.run(t, restored, "restore", "--replicas", "1", "--hold")
 	o = operatorAt{t, restored, nil}
+	o.run(0, "", "command list before", "TIMED_OUT")
 	o.run(0, "", "cluster resume --confirm", "resumed")
 	expectMeaningsOf10(o, "restored")
 }
