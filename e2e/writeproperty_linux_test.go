@@ -308,6 +308,7 @@ func (r *writeRun) restore() {
 	r.Log("restore")
 	r.site.must(r.node.Kill())
 	restoreInPlace(r.T, r.node, backups)
+	stdoutOf(r.T, r.node, "cluster", "resume", "--confirm") // gateways get no settings until then
 }
 
 func (r *writeRun) mixture() {

@@ -502,7 +502,11 @@ func (c *Cluster) Everything() api.Backend {
 		api.SensorLister
 	}{}
 	b.Database, b.Losses, b.Clients, b.Retained = struct{ api.Database }{}, struct{ api.Losses }{}, struct{ clients }{}, struct{ retained }{}
-	b.Policies, b.Credentials, b.Logins, b.Mappings, b.Logs = struct{ policies }{}, struct{ devices }{}, struct{ logins }{}, struct{ mappings }{}, struct{ api.Logs }{}
+	b.Policies = struct{ policies }{}
+	b.Credentials = struct{ devices }{}
+	b.Logins = struct{ logins }{}
+	b.Mappings = struct{ mappings }{}
+	b.Logs = struct{ api.Logs }{}
 	b.Tokens = struct {
 		tokens
 		api.Users
