@@ -204,8 +204,8 @@ bench-million: build ## the highest rate that passes with a million devices, bes
 		$(SLUICE) bench million --capacity --baseline "$$before" --sample 100 --html bin/million.html $(ARGS)
 
 .PHONY: bench-budget
-bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default of 1.0.0 (ROUNDS=3 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh 6e5ed1a)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
+bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default and 1.1.0 (ROUNDS=3 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -count 1 -timeout 0 -run TestLatencyBudget
 
 .PHONY: bench-rounds

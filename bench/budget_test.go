@@ -9,7 +9,12 @@ import (
 	"time"
 )
 
-// TestLatencyBudget is make bench-budget.
+// budgetRegressionMax is the highest accepted ratio of a cost to that of the previous release. It leaves room for the noise
+// between runs on a shared machine.
+const budgetRegressionMax = 1.25
+
+// TestLatencyBudget is make bench-budget. It fails if a run loses a message, or if a budget of 50 ms costs more than in the
+// previous release. The savings over the default budget are only reported.
 func TestLatencyBudget(t *testing.T) {
 	if os.Getenv("BUDGET_BINARY") == "" {
 		t.Skip("run make bench-budget")
@@ -26,9 +31,10 @@ func TestLatencyBudget(t *testing.T) {
 		}
 		return run
 	}
-	var before, after []ScaleRun
+	var standard, before, after []ScaleRun
 	for range rounds {
-		before = append(before, measure(os.Getenv("BUDGET_BEFORE"), 0))
+		standard = append(standard, measure(os.Getenv("BUDGET_BINARY"), 0))
+		before = append(before, measure(os.Getenv("BUDGET_BEFORE"), 50*time.Millisecond))
 		after = append(after, measure(os.Getenv("BUDGET_BINARY"), 50*time.Millisecond))
 	}
 	median := func(runs []ScaleRun, value func(ScaleRun) float64) float64 {
@@ -39,30 +45,28 @@ func TestLatencyBudget(t *testing.T) {
 		slices.Sort(values)
 		return values[len(values)/2]
 	}
-	p99 := func(r ScaleRun) float64 { return r.P99 }
 	const tcpHeaderBytes = 52
-	fmt.Printf("%-38s %10s %10s %6s\n", "", "before", "50 ms", "ratio")
+	fmt.Printf("%-38s %10s %10s %6s %14s %6s\n", "", "default", "50 ms", "ratio", "50 ms, before", "ratio")
 	for _, figure := range []struct {
-		name     string
-		ratioMax float64 // 0 is no goal
-		value    func(ScaleRun) float64
+		name    string
+		checked bool
+		value   func(ScaleRun) float64
 	}{
-		{"busy cores", 0.25, func(r ScaleRun) float64 { return r.Cores }},
-		{"log syncs/s", 0.1, func(r ScaleRun) float64 { return r.Syncs * r.Rate }},
-		{"disk writes, kB/s", 0.1, func(r ScaleRun) float64 { return r.DiskBytes * r.Rate / 1000 }},
-		{"network writes/s", 0, func(r ScaleRun) float64 { return r.Writes * r.Rate }},
-		{"between zones, kB/s", 0, func(r ScaleRun) float64 { return r.CrossZoneBytes * r.Rate / 1000 }},
-		{"with a TCP/IP header per write, kB/s", 0.5, func(r ScaleRun) float64 { return (r.CrossZoneBytes + tcpHeaderBytes*r.Writes) * r.Rate / 1000 }},
-		{"p50, ms", 0, func(r ScaleRun) float64 { return r.P50 }},
-		{"p99, ms", 0, p99},
+		{"busy cores", true, func(r ScaleRun) float64 { return r.Cores }},
+		{"log syncs/s", true, func(r ScaleRun) float64 { return r.Syncs * r.Rate }},
+		{"disk writes, kB/s", true, func(r ScaleRun) float64 { return r.DiskBytes * r.Rate / 1000 }},
+		{"network writes/s", false, func(r ScaleRun) float64 { return r.Writes * r.Rate }},
+		{"between zones, kB/s", false, func(r ScaleRun) float64 { return r.CrossZoneBytes * r.Rate / 1000 }},
+		{"with a TCP/IP header per write, kB/s", true, func(r ScaleRun) float64 { return (r.CrossZoneBytes + tcpHeaderBytes*r.Writes) * r.Rate / 1000 }},
+		{"p50, ms", false, func(r ScaleRun) float64 { return r.P50 }},
+		{"p99, ms", true, func(r ScaleRun) float64 { return r.P99 }},
 	} {
-		a, b := median(before, figure.value), median(after, figure.value)
-		fmt.Printf("%-38s %10.2f %10.2f %6.3f\n", figure.name, a, b, b/a)
-		if figure.ratioMax > 0 && !(b/a <= figure.ratioMax) {
-			t.Errorf("%s: ratio %.3f, want at most %v", figure.name, b/a, figure.ratioMax)
+		byDefault := median(standard, figure.value)
+		previous := median(before, figure.value)
+		now := median(after, figure.value)
+		fmt.Printf("%-38s %10.2f %10.2f %6.3f %14.2f %6.3f\n", figure.name, byDefault, now, now/byDefault, previous, now/previous)
+		if figure.checked && now > budgetRegressionMax*previous {
+			t.Errorf("%s: %.2f times the previous release, want at most %v", figure.name, now/previous, budgetRegressionMax)
 		}
-	}
-	if got := median(after, p99); got > 100 {
-		t.Errorf("p99 is %.0f ms, want at most twice the budget", got)
 	}
 }

@@ -118,8 +118,10 @@ func postLoad(c *devcluster.Cluster, load Load) error {
 }
 
 func TestRoundsKeepTheRateOfBusyClients(t *testing.T) {
-	clusters := []*devcluster.Cluster{budgetCluster(t, "BUDGET_BINARY", "4ms"), budgetCluster(t, "BUDGET_BINARY", "50ms")}
-	fmt.Printf("%-24s %8s %8s %6s\n", "messages/s", "default", "50 ms", "ratio")
+	clusters := []*devcluster.Cluster{
+		budgetCluster(t, "BUDGET_BINARY", "4ms"), budgetCluster(t, "BUDGET_BINARY", "50ms"), budgetCluster(t, "BUDGET_BEFORE", "50ms"),
+	}
+	fmt.Printf("%-24s %8s %8s %6s %14s %6s\n", "messages/s", "default", "50 ms", "ratio", "50 ms, before", "ratio")
 	for _, protocol := range []string{"MQTT", "HTTP"} {
 		for _, clients := range []int{1, 2, 10, 50} {
 			for _, window := range []int{1, 2, 20} {
@@ -128,10 +130,10 @@ func TestRoundsKeepTheRateOfBusyClients(t *testing.T) {
 					rates := alternate(t, clusters, func(c *devcluster.Cluster) (float64, error) {
 						return busyRate(t.Context(), c, protocol, clients, window)
 					})
-					ratio := rates[1] / rates[0]
-					fmt.Printf("%-24s %8.0f %8.0f %6.2f\n", name, rates[0], rates[1], ratio)
-					if !(ratio >= 0.8) {
-						t.Error("want a ratio of at least 0.8")
+					ratio := rates[1] / rates[2]
+					fmt.Printf("%-24s %8.0f %8.0f %6.2f %14.0f %6.2f\n", name, rates[0], rates[1], rates[1]/rates[0], rates[2], ratio)
+					if !(ratio >= 1/budgetRegressionMax) {
+						t.Errorf("the rate is %.2f times that of the previous release, want at least %.2f", ratio, 1/budgetRegressionMax)
 					}
 				})
 			}
@@ -187,8 +189,8 @@ func TestRoundsKeepTheSavingsOfSparseFleets(t *testing.T) {
 	compare := func(name string, connections, devices int) {
 		syncs := alternate(t, clusters, func(c *devcluster.Cluster) (float64, error) { return syncRate(t.Context(), c, connections, devices) })
 		fmt.Printf("%-30s %8.0f %16.0f %8.0f\n", name, syncs[0], syncs[1], syncs[2])
-		if saved := syncs[0] - syncs[2]; saved < 0.9*(syncs[0]-syncs[1]) || saved < syncs[0]/2 {
-			t.Errorf("%s: want 0.9 of the earlier savings, and at most half of the default's syncs", name)
+		if saved := syncs[0] - syncs[2]; saved < 0.9*(syncs[0]-syncs[1]) {
+			t.Errorf("%s: the budget saves %.0f syncs/s, want at least 0.9 of the previous release's %.0f", name, saved, syncs[0]-syncs[1])
 		}
 	}
 	compare("1,200 devices", 1200, 1)

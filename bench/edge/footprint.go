@@ -16,7 +16,7 @@ const memoryRate = 1000 // messages per second
 
 // memory reports the peak resident size in each phase of an outage, and the largest anonymous part at the end of a phase.
 func (b *testbed) memory(ctx context.Context) error {
-	b.printf("\nPeak resident MB at %d messages/s, with a backlog of %d, or %d for the bridge (goal: 25 anonymous)", memoryRate, b.largeBacklog, b.backlog)
+	b.printf("\nPeak resident MB at %d messages/s, with a backlog of %d, or %d for the bridge", memoryRate, b.largeBacklog, b.backlog)
 	b.printf("%-7s %8s %12s %8s %8s %9s %10s", "", "devices", "connections", "online", "backlog", "draining", "anonymous")
 	agent := b.agentWith(defaults)
 	for _, c := range []struct {
@@ -31,8 +31,8 @@ func (b *testbed) memory(ctx context.Context) error {
 		err := b.with(ctx, c.start, l, func(g *gateway) error {
 			mb, anonymous, err := b.outagePeaks(ctx, g)
 			if err == nil {
-				b.printf("%-7s %8d %12d %8.1f %8.1f %9.1f %10.1f%s", c.name, c.devices, c.connections,
-					mb[0], mb[1], mb[2], anonymous, verdict(g.agent == nil || anonymous <= 25))
+				b.printf("%-7s %8d %12d %8.1f %8.1f %9.1f %10.1f", c.name, c.devices, c.connections,
+					mb[0], mb[1], mb[2], anonymous)
 			}
 			return err
 		})

@@ -150,11 +150,3 @@ func until(ctx context.Context, subject string, done func() bool) error {
 	}
 	return nil
 }
-
-// verdict marks a missed goal.
-func verdict(met bool) string {
-	if met {
-		return ""
-	}
-	return "  MISSED"
-}

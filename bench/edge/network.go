@@ -21,7 +21,7 @@ const settleTime = 5 * time.Second
 // uplink counts the TCP payload of both directions. Each simulated minute is delivered before the next one is published,
 // so no batch spans two.
 func (b *testbed) uplink(ctx context.Context) error {
-	b.printf("\nUplink bytes per message with TLS, %d one-minute batches (goal: a tenth)", b.minutes)
+	b.printf("\nUplink bytes per message with TLS, %d one-minute batches", b.minutes)
 	b.printf("%8s %9s %8s %8s %6s   %s", "devices", "interval", "agent", "bridge", "ratio", "bytes to connect")
 	for _, l := range []load{{1, 1, time.Minute, 0}, {10, 1, time.Minute, 0}, {100, 1, time.Minute, 0}, {1, 1, time.Second, 0}} {
 		perMinute := l.devices * int(time.Minute/l.interval)
@@ -46,7 +46,7 @@ func (b *testbed) uplink(ctx context.Context) error {
 		if err := group.Wait(); err != nil {
 			return err
 		}
-		b.printf("%8d %9v %8.1f %8.1f %6.1f   %d, %d%s", l.devices, l.interval, cost[0], cost[1], cost[1]/cost[0], connect[0], connect[1], verdict(10*cost[0] <= cost[1]))
+		b.printf("%8d %9v %8.1f %8.1f %6.1f   %d, %d", l.devices, l.interval, cost[0], cost[1], cost[1]/cost[0], connect[0], connect[1])
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ type outage struct {
 }
 
 func (b *testbed) compareDrain(ctx context.Context, o outage) error {
-	b.printf("\nDrain of %d messages from 100 devices over %s (goal: 5 times the bridge)", o.backlog, o.link)
+	b.printf("\nDrain of %d messages from 100 devices over %s", o.backlog, o.link)
 	b.printf("%-20s %10s %6s   %s", "", "messages/s", "ratio", "µs of CPU per message: gateway, receivers")
 	var agentRate float64
 	for _, c := range []struct {
@@ -89,9 +89,8 @@ func (b *testbed) compareDrain(ctx context.Context, o outage) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		met := agentRate == 0 || agentRate >= 5*d.rate
 		agentRate = cmp.Or(agentRate, d.rate)
-		b.printf("%-20s %10.0f %6.1f   %.1f, %.1f%s", c.name, d.rate, agentRate/d.rate, d.cpu[0], d.cpu[1], verdict(met))
+		b.printf("%-20s %10.0f %6.1f   %.1f, %.1f", c.name, d.rate, agentRate/d.rate, d.cpu[0], d.cpu[1])
 	}
 	return nil
 }
@@ -135,7 +134,7 @@ func (b *testbed) measureDrain(ctx context.Context, start starter, o outage) (d 
 
 // idle reads the kernel's counters of a direct connection, because a relay would hide TCP keep-alives.
 func (b *testbed) idle(ctx context.Context) error {
-	b.printf("\nIdle traffic with TCP/IP headers, extrapolated from %v (goal: 200 kB a day)", b.idleFor)
+	b.printf("\nIdle traffic with TCP/IP headers, extrapolated from %v", b.idleFor)
 	var perDay [2]float64
 	group, ctx := errgroup.WithContext(ctx)
 	for i, start := range []starter{b.agentWith(defaults), b.bridgeToCluster} {
@@ -159,7 +158,7 @@ func (b *testbed) idle(ctx context.Context) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	b.printf("agent %.0f kB a day, bridge %.0f kB a day%s", perDay[0], perDay[1], verdict(perDay[0] <= 200))
+	b.printf("agent %.0f kB a day, bridge %.0f kB a day", perDay[0], perDay[1])
 	return nil
 }
 

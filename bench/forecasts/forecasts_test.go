@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
-func TestAccuracyAndCoverageMeetTheirGoals(t *testing.T) {
+func TestAccuracyAndCoverageStayWithinTheirLimits(t *testing.T) {
 	dir := testenv.Recording(t, "forecast")
 	r, err := Run(t.Context(), dir)
 	if err != nil || len(r.Datasets) != len(maseMax) {

@@ -7,7 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/report"
 )
 
-// The goals.
+// The limits detect a regression: the released forecaster stays within them.
 const (
 	coverageTolerance = 5 // points
 	cpuMillisMax      = 5
@@ -34,8 +34,8 @@ func (res *Result) Report() *report.Report {
 		row("sluice", s)
 		row("seasonal naive", d.SeasonalNaive)
 		r.Figure(report.Number(s.MASE), "MASE on "+d.Name)
-		if goal, ok := maseMax[d.Name]; ok {
-			r.Check("Accuracy on "+d.Name, s.MASE <= goal, "MASE %.3f, at most %.2f required", s.MASE, goal)
+		if limit, ok := maseMax[d.Name]; ok {
+			r.Check("Accuracy on "+d.Name, s.MASE <= limit, "MASE %.3f, at most %.2f required", s.MASE, limit)
 			r.Check("Coverage on "+d.Name, s.calibrated(), "%.1f%% and %.1f%%, within %d points of 80%% and 95%% required", s.Coverage80, s.Coverage95, coverageTolerance)
 			r.Check("CPU time on "+d.Name, s.CPUMillis <= cpuMillisMax, "%.2f ms per series, at most %d required", s.CPUMillis, cpuMillisMax)
 		}

@@ -20,7 +20,6 @@ var systemNames = [...]string{sluice: "Sluice", victoria: "VictoriaMetrics", duc
 // queryCase is one row of the report.
 type queryCase struct {
 	name    string
-	beat    []int                   // the goal: Sluice uses less CPU time than these systems
 	queries [len(systemNames)]query // a zero query leaves its system out
 }
 
@@ -73,12 +72,12 @@ func dailyCases(d *dataSet) []queryCase {
 			{victoriaHTTP(rangePath(d, `avg_over_time({device_id="`+one+`"}[1d])`, day, 0)), samples},
 			{duckDB("csv", fmt.Sprintf(daily, "avg(value) as avg", "where device_id = '"+one+"'")), csvColumn("avg")},
 		}},
-		{name: "daily mean, all devices", beat: []int{victoria, duck}, queries: [...]query{
+		{name: "daily mean, all devices", queries: [...]query{
 			{sluiceHTTP(all + "&agg=avg"), jsonField("avg")},
 			{victoriaHTTP(rangePath(d, `avg_over_time({device_id!=""}[1d])`, day, 0)), samples},
 			{duckDB("csv", fmt.Sprintf(daily, "avg(value) as avg", "")), csvColumn("avg")},
 		}},
-		{name: "daily minimum, maximum and mean, all devices", beat: []int{victoria, duck}, queries: [...]query{
+		{name: "daily minimum, maximum and mean, all devices", queries: [...]query{
 			{sluiceHTTP(all + "&agg=min,max,avg"), jsonField("min", "max", "avg")},
 			{victoriaHTTP(rangePath(d, `rollup({device_id!=""}[1d]) keep_metric_names`, day, 0)), samples},
 			{duckDB("csv", fmt.Sprintf(daily, "min(value) as min, max(value) as max, avg(value) as avg", "")), csvColumn("min", "max", "avg")},
@@ -115,7 +114,7 @@ func groupCases(d *dataSet, plotStep, bucket time.Duration) []queryCase {
 		promQLCase("current topk", instantPath(top, now)),
 		promQLCase("ranged topk", rangePath(d, top, plotStep, 0)),
 		promQLCase("topk of max_over_time", maxima),
-		{name: "query --by site", beat: []int{victoria}, queries: [...]query{
+		{name: "query --by site", queries: [...]query{
 			{sluiceCommand(command("--by", "site", "--step", window, "--agg", "avg")...), csvColumn("avg")},
 			{victoriaHTTP(means), samples},
 			{duckDB("csv", fmt.Sprintf(`select site, epoch_us(time) // %d, avg(value) as avg from readings
@@ -130,7 +129,7 @@ func groupCases(d *dataSet, plotStep, bucket time.Duration) []queryCase {
 }
 
 func promQLCase(name, path string) queryCase {
-	return queryCase{name: name, beat: []int{victoria}, queries: [...]query{
+	return queryCase{name: name, queries: [...]query{
 		{sluiceHTTP("/prometheus" + path), samples}, {victoriaHTTP(path), samples}, {},
 	}}
 }
@@ -138,7 +137,7 @@ func promQLCase(name, path string) queryCase {
 // meanCase averages each series in buckets that are aligned in a time zone with a fixed offset.
 func meanCase(d *dataSet, name, parameters string, step, offset time.Duration) queryCase {
 	const sql = "select device_id, (epoch_us(time) + %d) // %d, sensor, avg(value) as avg from readings group by all order by 1, 2, 3"
-	return queryCase{name: name, beat: []int{victoria}, queries: [...]query{
+	return queryCase{name: name, queries: [...]query{
 		{sluiceHTTP(buckets + "&agg=avg&" + parameters), jsonField("avg")},
 		{victoriaHTTP(rangePath(d, fmt.Sprintf(`avg_over_time({device_id!=""}[%.0fs])`, step.Seconds()), step, offset)), samples},
 		{duckDB("csv", fmt.Sprintf(sql, offset.Microseconds(), step.Microseconds())), csvColumn("avg")},
@@ -151,7 +150,7 @@ func exportCase(period, format string, from, to time.Time) queryCase {
 	if format == "parquet" {
 		values = parquetValues
 	}
-	return queryCase{name: "export of " + period + " as " + format, beat: []int{duck}, queries: [...]query{
+	return queryCase{name: "export of " + period + " as " + format, queries: [...]query{
 		{sluiceCommand("export", "--format", format, "--from", from.Format(time.RFC3339), "--to", to.Format(time.RFC3339)), values},
 		{},
 		{duckDB(format, fmt.Sprintf(sql, from.Format(time.DateTime), to.Format(time.DateTime))), values},

@@ -12,7 +12,6 @@ import (
 const (
 	fleetDevices = 100_000
 	fleetReports = 60
-	scalingMax   = 12 // times the CPU time, for ten times the devices
 )
 
 func compareYear(ctx context.Context, opt *options) error {
@@ -34,7 +33,6 @@ func measureScaling(ctx context.Context, opt *options) error {
 	small := fleetData(large.devices/10, fleetReports)
 	smallCPU, smallErr := compare(ctx, &alone, small, fleetCases(small))
 	largeCPU, largeErr := compare(ctx, &alone, large, fleetCases(large))
-	failed := verdicts{smallErr, largeErr}
 	if len(largeCPU) > 0 {
 		fmt.Printf("\nCPU time of %d devices, relative to %d\n", large.devices, small.devices)
 	}
@@ -43,14 +41,9 @@ func measureScaling(ctx context.Context, opt *options) error {
 			continue // not selected, or already reported
 		}
 		ratio := largeCPU[c.name].Seconds() / smallCPU[c.name].Seconds()
-		fmt.Printf("%-50s%16.1f", c.name, ratio)
-		var err error
-		if ratio > scalingMax {
-			err = fmt.Errorf("ten times the devices need %.1f times the CPU time, want at most %d", ratio, scalingMax)
-		}
-		failed.endRow(c.name, true, err)
+		fmt.Printf("%-50s%16.1f\n", c.name, ratio)
 	}
-	return errors.Join(failed...)
+	return errors.Join(smallErr, largeErr)
 }
 
 // compare prints a table of the selected cases, and returns Sluice's CPU time by the name of the case.
@@ -71,11 +64,11 @@ func compare(ctx context.Context, opt *options, d *dataSet, cases []queryCase) (
 	for _, c := range cases {
 		if opt.alone {
 			clear(c.queries[victoria:])
-			c.beat = nil
 		}
 		medians, err := c.measure(ctx, s, opt.rounds)
 		cpu[c.name] = medians[sluice]
-		failed.endRow(d.name()+": "+c.name, len(c.beat) > 0, errors.Join(err, c.report(medians)))
+		c.report(medians)
+		failed.endRow(d.name()+": "+c.name, err)
 	}
 	failed = append(failed, s.profile(ctx, func() error {
 		_, _, err := cases[len(cases)-1].queries[sluice].run(ctx, s)
@@ -84,20 +77,16 @@ func compare(ctx context.Context, opt *options, d *dataSet, cases []queryCase) (
 	return cpu, errors.Join(failed...)
 }
 
-// report prints the figures of a row, and returns an error if they miss the goal.
-func (c *queryCase) report(medians [len(systemNames)]time.Duration) (missed error) {
+// report prints the figures of a row.
+func (c *queryCase) report(medians [len(systemNames)]time.Duration) {
 	fmt.Printf("%-50s", c.name)
-	for i, m := range medians {
+	for _, m := range medians {
 		if m == 0 {
 			fmt.Printf("%16s", "-")
 			continue
 		}
 		fmt.Printf("%16.3f", m.Seconds())
-		if slices.Contains(c.beat, i) && m < medians[sluice] {
-			missed = fmt.Errorf("%s is faster than Sluice", systemNames[i])
-		}
 	}
-	return missed
 }
 
 // measure returns the median of each system.

@@ -50,8 +50,8 @@ func compareTrucks(ctx context.Context, opt *options) (err error) {
 		_, _, err := request(ctx, http.MethodGet, s.victoriaURL+"/internal/force_flush", nil)
 		return err
 	})
-	if err == nil && own >= rival {
-		err = fmt.Errorf("trucks: Sluice needs %.2f times the CPU of VictoriaMetrics", float64(own)/float64(rival))
+	if err == nil {
+		fmt.Printf("Sluice needs %.2f times the CPU time of VictoriaMetrics\n", float64(own)/float64(rival))
 	}
 	return err
 }

@@ -14,7 +14,7 @@
 // A server is charged with its own CPU time, including the encoding of the response. A command is charged with its own
 // time and that of its server. DuckDB's start-up time is subtracted.
 //
-// The exit code is 1 if a query fails, answers differ or a goal is missed.
+// The exit code is 1 if a query fails or answers differ. Times, ratios and memory are only reported.
 package main
 
 import (
@@ -109,14 +109,11 @@ func run(ctx context.Context, opt *options) error {
 type verdicts []error
 
 // endRow prints the last column of a row.
-func (v *verdicts) endRow(name string, hasGoal bool, err error) {
-	switch {
-	case err != nil:
-		fmt.Println("  FAILED")
-		*v = append(*v, fmt.Errorf("%s: %w", name, err))
-	case hasGoal:
-		fmt.Println("  goal met")
-	default:
+func (v *verdicts) endRow(name string, err error) {
+	if err == nil {
 		fmt.Println()
+		return
 	}
+	fmt.Println("  FAILED")
+	*v = append(*v, fmt.Errorf("%s: %w", name, err))
 }

@@ -63,7 +63,7 @@ func (e LifeExample) Run(ctx context.Context, binary, url string, progress io.Wr
 	return r, nil
 }
 
-// The goals on FD001, in cycles.
+// The limits on FD001, in cycles, which detect a regression.
 const (
 	rmseMax       = 12.5
 	differenceMax = 1e-3

@@ -41,7 +41,7 @@ func Run(ctx context.Context, dir string) (*Result, error) {
 	return result, nil
 }
 
-// The goals on the Tennessee Eastman process.
+// The limits on the Tennessee Eastman process, which detect a regression.
 const (
 	foundMin       = 20
 	flaggedMin     = 0.7
