@@ -155,3 +155,26 @@ func TestExamplesParse(t *testing.T) {
 		}
 	}
 }
+
+// An example that is wrapped like prose cannot be pasted into a shell.
+func TestHelpKeepsEachExampleOnOneLine(t *testing.T) {
+	found := 0
+	for _, leaf := range mustParser(t).Model.Leaves(true) {
+		if !strings.Contains(leaf.Detail, "  sluice ") {
+			continue
+		}
+		page := helpPage(t, append(commandOf(leaf), "--help")...)
+		for line := range strings.Lines(leaf.Detail) {
+			if !strings.HasPrefix(line, "  ") {
+				continue
+			}
+			found++
+			if example := strings.TrimSpace(line); !strings.Contains(page, "  "+example+"\n") {
+				t.Errorf("%s: the help does not show this as one indented line: %s", leaf.Path(), example)
+			}
+		}
+	}
+	if found < 50 {
+		t.Errorf("found %d example lines, want at least 50", found)
+	}
+}

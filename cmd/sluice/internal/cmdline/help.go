@@ -50,6 +50,11 @@ func (e Examples) printHelp(options kong.HelpOptions, k *kong.Context) error {
 	for _, f := range n.Flags {
 		f.Required = f.Required && len(f.Xor) == 0 // one of the alternatives is enough
 	}
+	if strings.HasPrefix(n.Detail, " ") {
+		// Kong trims each text, and would then wrap a leading example like prose. After the summary, it stays indented.
+		n.Help += "\n\n" + n.Detail
+		n.Detail = ""
+	}
 	if n.Tag.Has("role") && n.Tag.Get("role") != "anybody" {
 		n.Detail = strings.TrimSpace(n.Detail + "\n\nIf the API requires a token, this command needs the role " + n.Tag.Get("role") + ".")
 	}
