@@ -1,4 +1,4 @@
-# Sluice. `make help` lists the targets; the text comes from the ## comments.
+# Sluice. `make help` lists the targets; the text comes from the ## comments, and the groups from deploy/help.awk.
 
 DATA      ?= data/dev
 MQTT_PORT ?= 1883
@@ -28,15 +28,16 @@ require = deploy/test/require.sh $@ $(1) || exit $(if $(CI),1,0);
 include $(wildcard deploy/*.mk)
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -f deploy/help.awk $(MAKEFILE_LIST)
 
 build: ## build bin/sluice, one static binary
+	@test -e $(SLUICE) || echo 'Building $(SLUICE). The first build takes several minutes; later builds take seconds.' >&2
 	$(QUIET)$(GO) build -ldflags "-s -w -X main.version=$(VERSION) -X main.revision=$(REVISION)" -o $(SLUICE) ./cmd/sluice
 
-# What they print first is the address of the console.
+# These targets hide the compiler's command line, so that the address of the console is easy to find.
 run up: QUIET := @
 
-run: build ## three nodes in three zones on loopback with 100 simulated devices, until Ctrl-C
+run: build ## start three local nodes with 100 simulated devices, until Ctrl-C; the first build takes minutes
 	@exec $(DEV)
 
 up: build ## start the same cluster in the background
