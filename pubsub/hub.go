@@ -28,6 +28,7 @@ type Hub struct {
 	board   *board
 	routes  *routes
 	local   atomic.Pointer[Local]
+	started atomic.Pointer[time.Time] // nil before Start
 	once    once
 	lines   lines
 	pauses  pauses
@@ -93,6 +94,7 @@ func (h *Hub) speaksFor(source string) bool {
 // clients go to local.
 func (h *Hub) Start(local Local) {
 	h.local.Store(&local)
+	h.started.Store(new(time.Now()))
 	h.adopt()
 	h.done.Go(h.run)
 }

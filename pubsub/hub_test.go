@@ -667,6 +667,22 @@ func TestALostProcessIsGivenUpAndALaterOneIsNot(t *testing.T) {
 	eventually(t, "a process that was seen to end is given up", func() bool { return h.Gone(session.Owner{Node: f.nodes[1].id, Epoch: 2}, since) })
 }
 
+func TestANodeThatIsStartingGivesUpNoPeer(t *testing.T) {
+	n := newFleet(t, 1).nodes[0]
+	h, err := New(slog.New(slog.DiscardHandler), nil, Config{Self: "n8.00000009", Epoch: 1}, n, reached{n})
+	if err != nil {
+		t.Fatal(err)
+	}
+	peer, longAgo := session.Owner{Node: n.id, Epoch: 1}, time.Now().Add(-time.Hour)
+	if h.Gone(peer, longAgo) {
+		t.Error("a peer is given up before it can ask for news")
+	}
+	h.started.Store(&longAgo)
+	if !h.Gone(peer, longAgo) {
+		t.Error("a peer that has been silent for an hour is not given up")
+	}
+}
+
 func TestAWillIsSentByTheLeaderAndOnce(t *testing.T) {
 	f := newFleet(t, 2)
 	f.nodes[1].subscribe("will")

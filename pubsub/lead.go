@@ -286,10 +286,9 @@ func (h *Hub) Gone(o session.Owner, ledSince time.Time) bool {
 	if known && at.IsZero() && epoch <= o.Epoch {
 		return true // the process was seen to have ended
 	}
-	if ledSince.After(at) {
-		at = ledSince
-	}
-	return time.Since(at) > goneAfter
+	// A replica can lead while its node still opens other shards. No peer can ask for news until then.
+	started := h.started.Load()
+	return started != nil && min(time.Since(at), time.Since(ledSince), time.Since(*started)) > goneAfter
 }
 
 // Settled implements shard.Sessions.

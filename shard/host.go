@@ -133,6 +133,9 @@ type Deps struct {
 	// BadDisk reports whether the disk of the log is slow lately, or full; the node
 	// leads no shard then if another can. nil: not known. It must not block.
 	BadDisk func() bool
+	// Starting reports whether the node does not serve sessions yet, so that peers should keep their leaderships. It must
+	// not block. nil: it serves them.
+	Starting func() bool
 	// Unfit reports whether a peer, or this node, is too slow or unreliable to lead. Fit replicas then take its leadership.
 	// It must not block. nil: all are fit.
 	Unfit func(peer string) bool
@@ -255,7 +258,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	h.groups = raftgroup.New(logger, raftgroup.Config{
 		Self: cfg.Self, ElectionTimeout: electionTimeout, Patience: patience, GateMax: cfg.Limits.Gate, Scrub: cfg.Scrub,
 	}, raftgroup.Deps{
-		Transport: deps.Transport, Ask: h.askRaft, BadDisk: deps.BadDisk, Unfit: deps.Unfit,
+		Transport: deps.Transport, Ask: h.askRaft, BadDisk: deps.BadDisk, Starting: deps.Starting, Unfit: deps.Unfit,
 		Alive:     func(group uint32) bool { return deps.Sessions.Unreachable(rpc.ShardOfGroup(group)) },
 		OnCorrupt: func(err error) { h.countDamage(err) },
 		Metrics:   raftgroup.Metrics{Campaigns: h.metrics.stands, Transfers: h.metrics.handOvers, Refusals: h.metrics.abstentions, Gated: h.metrics.abstaining},

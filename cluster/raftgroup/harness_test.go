@@ -58,6 +58,7 @@ type testNode struct {
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 	badDisk   atomic.Bool
+	starting  atomic.Bool
 	unfit     atomic.Value // the peer that it considers unfit
 	replays   atomic.Bool  // its state machine is at the beginning of the log
 	deaf      atomic.Bool  // it is not told of peers that are down
@@ -116,7 +117,7 @@ func (n *testNode) start() {
 	}
 	n.campaigns = prometheus.NewCounter(prometheus.CounterOpts{})
 	n.rt = New(testLogger().With("node", n.peer), Config{Self: n.peer, ElectionTimeout: testTimeout, Patience: 400 * time.Millisecond}, Deps{
-		Transport: transport{n.mux}, Ask: n.ask, BadDisk: n.badDisk.Load, Metrics: Metrics{Campaigns: n.campaigns},
+		Transport: transport{n.mux}, Ask: n.ask, BadDisk: n.badDisk.Load, Starting: n.starting.Load, Metrics: Metrics{Campaigns: n.campaigns},
 		Unfit: func(peer string) bool { return n.unfit.Load() == peer },
 	})
 	n.mux.Handle(frameRaft, func(_ string, _ uint32, request []byte, reply func([]byte, error)) { reply(n.rt.Respond(request), nil) })

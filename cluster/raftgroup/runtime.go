@@ -64,6 +64,9 @@ type Deps struct {
 	// BadDisk reports whether the node should avoid leading, as with a slow or full disk; it leads no
 	// group then if another can. nil: not known.
 	BadDisk func() bool
+	// Starting reports whether the node cannot serve as a leader yet. Peers then keep their leaderships, but the node
+	// still takes part in elections. nil: it can.
+	Starting func() bool
 	// Unfit reports whether a peer, or this node, is too slow or unreliable to lead. Fit replicas then take its leadership.
 	// It must not block. nil: all are fit.
 	Unfit func(peer string) bool

@@ -160,6 +160,11 @@ func TestLeadershipIsTransferredOnlyToWhoIsNear(t *testing.T) {
 		c.eventually("the other one has the log and is near", time.Minute, func() bool {
 			return c.others(n)[0].raft().LastIndex() == n.raft().LastIndex() && n.raft().Near(other)
 		})
+		c.others(n)[0].starting.Store(true)
+		if n.raft().Near(other) {
+			t.Error("one whose node is starting counts as near")
+		}
+		c.others(n)[0].starting.Store(false)
 		c.others(n)[0].replays.Store(true)
 		if n.raft().Near(other) {
 			t.Error("one that has the log and has not applied it counts as near")

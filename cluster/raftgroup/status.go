@@ -42,7 +42,8 @@ func (rt *Runtime) Respond(request []byte) []byte {
 		b = wire.AppendUint(b, r.LastIndex())
 		// A candidate does not hear when it is told to take over; it has to give up first.
 		behind := r.spec.Applied != nil && r.spec.Applied()+nearMax < r.LastIndex()
-		b = wire.AppendBool(b, rt.badDisk.Load() || r.State() == raft.Candidate || r.Corrupt() != nil || behind)
+		starting := rt.deps.Starting != nil && rt.deps.Starting()
+		b = wire.AppendBool(b, starting || rt.badDisk.Load() || r.State() == raft.Candidate || r.Corrupt() != nil || behind)
 		b = wire.AppendString(b, r.Leader())
 	}
 	return b
