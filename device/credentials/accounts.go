@@ -24,6 +24,7 @@ type Accounts struct {
 	leaving  []Leaving
 	claims   map[string]claim
 	expiries expiries
+	plain    plainSearch
 
 	ended func(at device.At, id string) // the device was deleted
 	// Left is called when a deleted device has no connection any more. It may have said something until then.
@@ -36,7 +37,10 @@ type Accounts struct {
 // New returns the component before the first account. ended is called when a device is deleted.
 func New(ended func(at device.At, id string)) *Accounts {
 	s := &Accounts{accounts: newTable(deviceKey), devices: newTable(digestKey), claims: map[string]claim{}, ended: ended}
-	s.accounts.onPut = s.expiries.note
+	s.accounts.onPut = func(row string) {
+		s.expiries.note(row)
+		s.plain.note(row)
+	}
 	return s
 }
 

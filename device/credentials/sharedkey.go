@@ -3,6 +3,7 @@ package credentials
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"sync"
 )
 
@@ -34,11 +35,41 @@ func PlainKeys() []byte { return []byte{askPlain} }
 // plainKeysMax bounds an answer to about 1 MiB.
 const plainKeysMax = 2000
 
+// plainSearch remembers that no account has a plain key, because all nodes keep asking, and a search reads every account.
+// It is not replicated.
+type plainSearch struct {
+	query sync.Mutex // serializes searches
+	none  bool
+}
+
+// note is called for every changed row.
+func (p *plainSearch) note(row string) {
+	if p.none {
+		a, _ := readAccount(row)
+		p.none = !slices.ContainsFunc(a.Credentials, isPlainKey)
+	}
+}
+
+func isPlainKey(c Credential) bool { return c.Method == SharedKey && len(c.Key) <= SharedKeyBytesMax }
+
 func (s *Accounts) plainKeys(lock sync.Locker) (changes []Change) {
+	s.plain.query.Lock()
+	defer s.plain.query.Unlock()
+	lock.Lock()
+	known := s.plain.none
+	s.plain.none = true // until the search or a change finds one
+	lock.Unlock()
+	if known {
+		return nil
+	}
 	s.each(lock, func(row string) {
+		if len(changes) >= plainKeysMax {
+			return
+		}
 		a, _ := readAccount(row)
 		for _, c := range a.Credentials {
-			if c.Method == SharedKey && len(c.Key) <= SharedKeyBytesMax && len(changes) < plainKeysMax {
+			if isPlainKey(c) {
+				s.plain.none = false
 				changes = append(changes, Change{Do: Encrypt, Device: a.Device, Credential: Credential{Shown: c.Shown, Key: c.Key}})
 			}
 		}
