@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/zone"
 )
 
 var _ api.AlertRules = (*Backend)(nil)
@@ -107,7 +108,7 @@ func (b *Backend) specOf(req *v1.RuleDefinition) (spec rules.Spec, invalid error
 		Schedule: req.Schedule, TimeZone: req.TimeZone, NoData: parse("no_data", req.NoData),
 	}
 	if req.TimeZone != "" && invalid == nil {
-		spec.Offsets, invalid = rules.ZoneOffsets(req.TimeZone, time.Now())
+		spec.Offsets, invalid = zone.Offsets(req.TimeZone, time.Now())
 	}
 	return spec, invalid
 }

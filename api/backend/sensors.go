@@ -2,8 +2,8 @@ package backend
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -36,9 +36,9 @@ func (d declared) declareSensor(ctx context.Context, name string, declaration se
 			return err
 		}
 	}
-	text, err := json.Marshal(declaration)
+	text, err := sensor.Encode(declaration, time.Now())
 	if err != nil {
 		return fmt.Errorf("encode the declaration: %w", err)
 	}
-	return d.changeDocument(ctx, sensor.Kind, name, replace(string(text)))
+	return d.changeDocument(ctx, sensor.Kind, name, replace(text))
 }

@@ -9,6 +9,8 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/lib/zone"
 )
 
 const (
@@ -19,35 +21,10 @@ const (
 	weekMinutes = 7 * dayMinutes
 	// epochMinute is the minute of the week at the Unix epoch, a Thursday. Weeks begin on Sunday.
 	epochMinute = int64(time.Thursday) * dayMinutes
-
-	zoneYearsBefore, zoneYearsAfter = 10, 40
 )
 
-// Offset is a Unix time and the UTC offset of a time zone from then on, both in seconds.
-type Offset [2]int64
-
-// ZoneOffsets resolves a time zone for Spec.Offsets. Replicas and agents use only the result, so their tzdata is irrelevant.
-func ZoneOffsets(name string, now time.Time) ([]Offset, error) {
-	zone, err := time.LoadLocation(name)
-	if err != nil || name == "Local" {
-		return nil, fmt.Errorf("time_zone: unknown zone %.80q: use an IANA name, such as Europe/Oslo", name)
-	}
-	var offsets []Offset
-	for t := time.Date(now.Year()-zoneYearsBefore, 1, 1, 0, 0, 0, 0, zone); t.Year() <= now.Year()+zoneYearsAfter; {
-		if _, offset := t.Zone(); offsets == nil || offsets[len(offsets)-1][1] != int64(offset) {
-			offsets = append(offsets, Offset{t.Unix(), int64(offset)})
-		}
-		switch _, end := t.ZoneBounds(); {
-		case end.IsZero():
-			return offsets, nil
-		case end.After(t):
-			t = end
-		default: // ZoneBounds can end a leap year one day early
-			t = t.Add(time.Hour)
-		}
-	}
-	return offsets, nil
-}
+// Offset is an entry of Spec.Offsets.
+type Offset = zone.Offset
 
 // schedule is a set of weekly windows in local time.
 type schedule struct {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	zones "github.com/sluice-iot/sluice/internal/lib/zone"
 	_ "time/tzdata"
 )
 
@@ -12,7 +14,7 @@ func TestScheduleFollowsLocalTime(t *testing.T) {
 	start := time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, name := range []string{"UTC", "Europe/Oslo", "America/Santiago", "Australia/Lord_Howe", "Asia/Kathmandu"} {
 		zone, _ := time.LoadLocation(name)
-		offsets, err := ZoneOffsets(name, start.AddDate(-13, 0, 0))
+		offsets, err := zones.Offsets(name, start.AddDate(-13, 0, 0))
 		if err != nil {
 			t.Fatal(err)
 		}

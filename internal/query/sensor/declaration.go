@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/lib/zone"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -61,6 +62,8 @@ type Declaration struct {
 	IgnoreNull bool      `json:"ignore_null,omitempty"`
 	MinChange  float64   `json:"min_change,omitempty"`
 	Interval   string    `json:"interval,omitempty"`
+
+	offsets []zone.Offset // replace the machine's data for TimeZone in a State
 }
 
 // Validate names the first invalid field.

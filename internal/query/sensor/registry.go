@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
+	"github.com/sluice-iot/sluice/internal/lib/zone"
 )
 
 // The kind of the documents in the meta group, and its limits.
@@ -21,13 +23,49 @@ const (
 	BytesMax = 8 << 10
 )
 
+// document is the stored form of a declaration.
+type document struct {
+	Declaration
+	Offsets []zone.Offset `json:"offsets,omitempty"` // of TimeZone
+}
+
+// Encode returns the document of a valid declaration.
+func Encode(d Declaration, now time.Time) (string, error) {
+	stored := document{Declaration: d}
+	if d.TimeZone != "" {
+		var err error
+		if stored.Offsets, err = zone.Offsets(d.TimeZone, now); err != nil {
+			return "", err
+		}
+	}
+	text, err := json.Marshal(stored)
+	return string(text), err
+}
+
+// decode reads a document. The result does not depend on the machine's time zone data.
+func decode(text string) (Declaration, error) {
+	var stored document
+	err := json.Unmarshal([]byte(text), &stored)
+	stored.offsets = stored.Offsets
+	return stored.Declaration, cmp.Or(err, stored.Validate())
+}
+
 // Decode reads documents. Its result has those that are valid.
 func Decode(texts map[string]string) (map[string]Declaration, error) {
+	all, err := decodeAll(texts)
+	for name, d := range all {
+		d.offsets = nil
+		all[name] = d
+	}
+	return all, err
+}
+
+func decodeAll(texts map[string]string) (map[string]Declaration, error) {
 	all := map[string]Declaration{}
 	var errs []error
 	for name, text := range texts {
-		var d Declaration
-		if err := cmp.Or(json.Unmarshal([]byte(text), &d), d.Validate()); err != nil {
+		d, err := decode(text)
+		if err != nil {
 			errs = append(errs, fmt.Errorf("sensor %s: %w", name, err))
 			continue
 		}
@@ -38,8 +76,8 @@ func Decode(texts map[string]string) (map[string]Declaration, error) {
 
 // Check validates a document beside the others, for package cluster/settings.
 func Check(texts map[string]string, name string) error {
-	var d Declaration
-	if err := cmp.Or(json.Unmarshal([]byte(texts[name]), &d), d.Validate()); err != nil {
+	d, err := decode(texts[name])
+	if err != nil {
 		return err
 	}
 	for otherName, text := range texts {
@@ -85,20 +123,20 @@ type setting struct {
 
 // Use replaces all declarations.
 func (r *Registry) Use(texts map[string]string) error {
-	ordered, err := byPrecedence(texts)
+	all, err := Decode(texts)
+	ordered := byPrecedence(all)
 	r.ordered.Store(&ordered)
 	return err
 }
 
-func byPrecedence(texts map[string]string) (ordered []setting, err error) {
-	all, err := Decode(texts)
+func byPrecedence(all map[string]Declaration) (ordered []setting) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		ordered = append(ordered, setting{all[name], name})
 	}
 	slices.SortStableFunc(ordered, func(a, b setting) int {
 		return cmp.Or(b.specificity()-a.specificity(), len(b.Sensor)-len(a.Sensor))
 	})
-	return ordered, err
+	return ordered
 }
 
 func (d *setting) specificity() (n int) {

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 	_ "time/tzdata" // a machine or an image without time zones agrees with the others
+
+	"github.com/sluice-iot/sluice/internal/lib/zone"
 )
 
 const resetLayout = "15:04"
@@ -14,15 +16,15 @@ const resetLayout = "15:04"
 var zones sync.Map
 
 func zoneOf(name string) (*time.Location, error) {
-	if zone, ok := zones.Load(name); ok {
-		return zone.(*time.Location), nil
+	if location, ok := zones.Load(name); ok {
+		return location.(*time.Location), nil
 	}
-	zone, err := time.LoadLocation(name)
+	location, err := time.LoadLocation(name)
 	if err != nil || name == "Local" {
 		return nil, fmt.Errorf("time_zone is %.40q: use an IANA name such as Europe/Berlin or UTC", name)
 	}
-	zones.Store(name, zone)
-	return zone, nil
+	zones.Store(name, location)
+	return location, nil
 }
 
 func (d *Declaration) validateReset() error {
@@ -35,6 +37,8 @@ func (d *Declaration) validateReset() error {
 		return fmt.Errorf("reset_at requires the type %s, without a modulus", ResettingCounter)
 	case err != nil:
 		return fmt.Errorf(`reset_at is %.40q: use a time of day such as "00:00"`, d.ResetAt)
+	case len(d.offsets) > 0:
+		return nil
 	}
 	_, err := zoneOf(d.TimeZone)
 	return err
@@ -44,13 +48,30 @@ func (d *Declaration) validateReset() error {
 // must be valid and have ResetAt.
 func (d *Declaration) ResetsAround(at int64) (last, next int64) {
 	clock, _ := time.Parse(resetLayout, d.ResetAt)
-	zone, _ := zoneOf(d.TimeZone)
-	year, month, day := time.UnixMicro(at).In(zone).Date()
-	on := func(day int) int64 {
-		return time.Date(year, month, day, clock.Hour(), clock.Minute(), 0, 0, zone).UnixMicro()
+	if len(d.offsets) > 0 {
+		return resetsAround(d.offsets, clock, at)
 	}
-	if today := on(day); today <= at {
-		return today, on(day + 1)
+	location, _ := zoneOf(d.TimeZone)
+	year, month, day := time.UnixMicro(at).In(location).Date()
+	return around(at, func(days int) int64 {
+		return time.Date(year, month, day+days, clock.Hour(), clock.Minute(), 0, 0, location).UnixMicro()
+	})
+}
+
+func resetsAround(offsets []zone.Offset, clock time.Time, at int64) (last, next int64) {
+	unix := time.UnixMicro(at).Unix()
+	year, month, day := time.Unix(unix+zone.At(offsets, unix), 0).UTC().Date()
+	return around(at, func(days int) int64 {
+		local := time.Date(year, month, day+days, clock.Hour(), clock.Minute(), 0, 0, time.UTC)
+		return time.Unix(zone.ToUTC(offsets, local.Unix()), 0).UnixMicro()
+	})
+}
+
+// around takes the time of the reset that is some days after the date of at.
+func around(at int64, resetIn func(days int) int64) (last, next int64) {
+	today := resetIn(0)
+	if today <= at {
+		return today, resetIn(1)
 	}
-	return on(day - 1), on(day)
+	return resetIn(-1), today
 }

@@ -35,6 +35,7 @@ type State struct {
 	// The rest is derived.
 	ordered    []*compiled
 	attributes []string   // that selectors use
+	planned    bool       // some declaration has the type Planned
 	byNumber   []*summary // by the registry's number of a name
 	byName     map[string][]*compiled
 }
@@ -48,8 +49,8 @@ var undeclared compiled
 
 // compile skips invalid documents, which the cluster status names.
 func compile(texts map[string]string) (list []*compiled) {
-	ordered, _ := byPrecedence(texts)
-	for _, d := range ordered {
+	all, _ := decodeAll(texts)
+	for _, d := range byPrecedence(all) {
 		c := &compiled{setting: d}
 		if d.Devices != "" {
 			c.selector, _ = filter.ParseSelector(d.Devices) // Validate has parsed it
@@ -72,12 +73,16 @@ func (s *State) Replace(texts map[string]string) {
 	s.texts = texts
 	s.ordered = compile(texts)
 	s.attributes = Attributes(texts)
+	s.planned = slices.ContainsFunc(s.ordered, func(d *compiled) bool { return d.Type == Planned })
 	s.byNumber = nil
 	s.byName = map[string][]*compiled{}
 	if s.OnChange != nil {
 		s.OnChange()
 	}
 }
+
+// HasPlanned reports whether any sensor is declared as planned. The State may be nil.
+func (s *State) HasPlanned() bool { return s != nil && s.planned }
 
 // SelectsBy reports whether an attribute decides which declaration applies. The State may be nil.
 func (s *State) SelectsBy(attribute string) bool {
