@@ -117,7 +117,7 @@ func newState(cfg *Config) *state {
 		{actions.Kind, "hawkbit", 1, actions.New()},
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
 		{health.Kind, "health", 1, s.health},
-		{rules.Kind, "rules", rules.VersionExact, s.rules},
+		{rules.Kind, "rules", rules.VersionPlans, s.rules},
 		{rules.NoDataKind, "inputs of rules", 1, rules.NewNoData(s.rules)},
 		{alertlog.Kind, "alert log", alertlog.Version, alerts},
 		{Handover, "handover", 1, s.handover},

@@ -113,15 +113,6 @@ func TestAChangeBecomesZeroInSilence(t *testing.T) {
 	s.expect("6- change(parts, 5m) is 0")
 }
 
-func TestADeclaredPlanIsNeverThePresentValue(t *testing.T) {
-	s := newRuleSite(t, actingRule("price > 8", 0))
-	s.declare(`{"sensor":"price","type":"planned"}`)
-	m := s.at(1440, "price", 9)
-	m.Received = epoch2026
-	s.deliver(m)
-	s.expect()
-}
-
 func TestDetectorsFollowDeclarations(t *testing.T) {
 	for declaration, want := range map[string]bool{
 		`{"sensor":"other"}`:                                       true,

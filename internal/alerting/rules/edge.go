@@ -134,6 +134,7 @@ func (s *State) NextDue(now, since int64) int64 {
 		if s.devices.Peek(dev).changed {
 			return now
 		}
+		next = min(next, s.devices.Peek(dev).plan.due())
 		tracks := s.devices.Peek(dev).tracks
 		for i := range tracks {
 			next = min(next, s.deadline(dev, &tracks[i], since))

@@ -193,6 +193,8 @@ func (s *State) problem(dev uint32, d *perDevice, r *installed, now int64) probl
 		return s.healthProblem(dev, r, now)
 	case len(d.overrides) >= overridesMax:
 		return problem{SeriesLimit, "the device", "has too many series"}
+	case d.plan.isFull():
+		return problem{Future, "the device", "has more planned values than rules can follow"}
 	case d.planned && !r.polled:
 		return problem{Future, "the device", "last sent readings for the future, which count as planned values"}
 	case b != nil && b.behind != 0 && b.received-b.behind >= paceTime && !r.polled:

@@ -127,6 +127,7 @@ func (s *State) loadValues(dev uint32, d *perDevice) *perDevice {
 			o.apply(e.row(o.seriesName))
 		}
 	}
+	s.loadPlanned(dev, d.plan)
 	return d
 }
 

@@ -22,7 +22,7 @@ func (s *State) Observes() bool {
 	if s.index.legacy != s.legacy() {
 		s.reindex()
 	}
-	return len(s.rules) > 0
+	return len(s.rules) > 0 || s.keepsPlans()
 }
 
 // Number implements readings.Observer.
@@ -106,6 +106,9 @@ func (s *State) Message(at device.At, dev uint32, e *block.Entry) {
 // markDevice completes the set of rules that a message evaluates.
 func (s *State) markDevice(d *perDevice, x *effects) {
 	for _, m := range s.moved {
+		if d.plan != nil { // the previous value may have been a planned one
+			m.markAll(s.dirty)
+		}
 		for _, i := range m.bounds {
 			if bound := d.cache.bounds[i]; m.low <= bound && bound <= m.high {
 				s.dirty.set(s.index.bounds[i].rule.number)

@@ -74,6 +74,9 @@ func (s *State) Skipped(dev uint32, e *block.Entry, reading readings.Skipped) bo
 	if s.legacy() || e.Quiet {
 		return false
 	}
+	if reading.Future && s.keepsPlans() {
+		s.addPlanned(dev, e.Time, &reading)
+	}
 	w := s.index.watchedName(reading.Sensor)
 	if w == nil {
 		return false
@@ -88,10 +91,7 @@ func (s *State) Skipped(dev uint32, e *block.Entry, reading readings.Skipped) bo
 		}
 		return false
 	}
-	v := filter.Latest{HasNumber: true, Number: reading.Number, Time: e.Time}
-	if reading.IsText {
-		v = filter.Latest{IsText: true, Text: strings.Clone(reading.Text), Time: e.Time}
-	}
+	v := skippedValue(&reading, e.Time)
 	if !s.isCurrent(dev, w.name, e, reading.Future, &v, &latest) {
 		s.addBacklog(dev, w.seriesName, e, v, latest)
 		return false
@@ -105,6 +105,13 @@ func (s *State) Skipped(dev uint32, e *block.Entry, reading readings.Skipped) bo
 	s.ahead = reading.Future
 	w.markAll(s.dirty)
 	return true
+}
+
+func skippedValue(reading *readings.Skipped, time int64) filter.Latest {
+	if reading.IsText {
+		return filter.Latest{IsText: true, Text: strings.Clone(reading.Text), Time: time}
+	}
+	return filter.Latest{HasNumber: true, Number: reading.Number, Time: time}
 }
 
 func (d *perDevice) markBad(n *seriesName) {
@@ -163,6 +170,7 @@ func (d *perDevice) correcting(r *Rule, time int64) bool {
 
 // DeleteRange must be called before readings are deleted. It ends the durations that they have begun.
 func (s *State) DeleteRange(dev uint32, deletion *telemetry.RangeDeletion) {
+	s.deletePlanned(dev, deletion)
 	w := s.index.watchedName(deletion.Sensor)
 	if w == nil || s.legacy() {
 		return

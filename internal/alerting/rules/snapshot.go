@@ -14,7 +14,7 @@ import (
 const VersionTrends = 2
 
 // Empty implements device.Sparse.
-func (s *State) Empty() bool { return len(s.rules) == 0 }
+func (s *State) Empty() bool { return len(s.rules) == 0 && !s.hasPlans() }
 
 // View implements device.Component.
 func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
@@ -44,6 +44,13 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	if sections := s.exactSections(); sections != nil {
 		v.devices = append(v.devices, sections...)
 		version = VersionExact
+	}
+	if sections := s.planSections(); sections != nil {
+		if version != VersionExact {
+			v.devices = append(v.devices, nil)
+		}
+		v.devices = append(v.devices, sections...)
+		version = VersionPlans
 	}
 	if !v.forecasts {
 		return v, 1
@@ -134,6 +141,9 @@ func (s *State) Restore(version uint64, r device.Reader) error {
 	}
 	if err == nil && version >= VersionExact {
 		err = s.restoreExact(r)
+	}
+	if err == nil && version >= VersionPlans {
+		err = s.restorePlans(r)
 	}
 	return err
 }

@@ -170,6 +170,7 @@ func readBacklog(in *wire.Reader) *backlog {
 func (s *State) takeDevice(d, from *perDevice) {
 	d.changed, d.overrides = from.changed, slices.Clone(from.overrides)
 	d.lead, d.planned = from.lead, from.planned
+	d.plan = from.plan.clone()
 	for _, w := range from.changes {
 		d.changes = append(d.changes, w.clone())
 	}

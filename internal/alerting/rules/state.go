@@ -92,6 +92,7 @@ type perDevice struct {
 	histories []history // sorted by rule
 	overrides []override
 	backlog   *backlog
+	plan      *plan
 	lead      pace // of the readings from the future since the latest current one
 	planned   bool // the latest of them was ignored
 	changed   bool // an attribute or shadow has changed since the rules were evaluated

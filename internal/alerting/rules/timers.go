@@ -105,7 +105,7 @@ func (s *State) Due(now, since int64) bool {
 		return true
 	}
 	for dev := uint32(0); since > 0 && dev < s.devices.Len(); dev++ {
-		if d := s.devices.Peek(dev); d.changed || now >= min(d.backlog.deadline(), s.heldUntil(dev)) || s.dueSeverity(dev, now, since) > 0 {
+		if d := s.devices.Peek(dev); d.changed || now >= min(d.backlog.deadline(), d.plan.due(), s.heldUntil(dev)) || s.dueSeverity(dev, now, since) > 0 {
 			return true
 		}
 	}
@@ -116,6 +116,7 @@ func (s *State) Due(now, since int64) bool {
 func (s *State) Tick(at device.At, since int64) {
 	s.introduce(at, stepsPerTick)
 	if since > 0 {
+		s.advancePlans(at.Now)
 		if s.sweepChanged(at); s.pollDue(at.Now) {
 			s.poll(at, since)
 		}
@@ -211,6 +212,10 @@ func (s *State) PutBack(_ device.At, now, latest int64) {
 			b.received, b.waiting, b.due = now, now, now
 		}
 		d := s.devices.At(dev)
+		if d.plan != nil && d.plan.applied > latest {
+			d.plan.applied = now
+			s.Changed(dev)
+		}
 		if d.lead.received > latest {
 			d.lead.received = now
 		}

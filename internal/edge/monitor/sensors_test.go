@@ -3,6 +3,7 @@ package monitor
 import (
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
@@ -39,6 +40,17 @@ func TestModelsIgnoreTheInvalidValuesOfDeclaredSensors(t *testing.T) {
 		r.process(message("declared", r.now, value, 0), message("other", r.now, value, 0))
 	}
 	r.expect("other model: m+")
+}
+
+func TestAPlannedValueAppliesAtItsTime(t *testing.T) {
+	a := analytics(t, rules.Spec{Version: rules.CurrentVersion, Condition: high.Condition})
+	a.Sensors = map[string]string{"plan": `{"sensor":"a","type":"planned"}`}
+	r := newRig(t, DefaultConfig(), a)
+	r.process(message("d", r.now+60*minute, 101))
+	r.wait(59 * minute)
+	r.expect()
+	r.wait(2 * minute)
+	r.expect("d health: r0+")
 }
 
 func TestRulesIgnorePlannedValues(t *testing.T) {
