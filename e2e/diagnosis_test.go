@@ -81,6 +81,10 @@ func TestWhyIsThereNoData(t *testing.T) {
 	for _, c := range cases {
 		awaitCause(t, asked, c.id, c.cause)
 	}
+	eventually(t, "an alarm names the merged series", func() bool {
+		st, err := status(t, asked)
+		return err == nil && strings.Contains(fmt.Sprint(st.Alarms), `several sources in one series, for example of device "roof"`)
+	})
 	var summary v1.DiagnosisSummary
 	await(t, "a complete summary", func() bool {
 		began := time.Now()

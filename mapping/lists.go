@@ -306,6 +306,11 @@ func (c *context) pairQuality(name string, p *pair, s *survey) {
 	case codes != nil:
 	case s.opcDA:
 		codes = opcDAQuality
+		if !c.rule.sawOPCDA.Load() { // a store on every message would make cores contend for the cache line
+			c.rule.sawOPCDA.Store(true)
+		}
+	case c.rule.sawOPCDA.Load():
+		codes = probableOPCDAQuality
 	default:
 		codes = plainQuality
 	}

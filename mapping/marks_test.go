@@ -100,3 +100,24 @@ func TestNewKeysWaitForTheFeatureLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestAListThatFailsAsAWholeIsUncertainAfterOPCClassic(t *testing.T) {
+	m := New(nil)
+	if err := m.Set(ruleWith(``)); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range [][2]string{
+		{`[{"id":"a","v":1,"q":0}]`, "a = 1\n"},
+		{`[{"id":"a","v":2,"q":192}]`, "a = 2\n"},
+		{`[{"id":"a","v":0,"q":0}]`, "a = 0 (quality: uncertain)\n"},
+		{`[{"id":"a","v":0,"q":24}]`, "a = 0 (quality: uncertain)\n"},
+		{`[{"id":"a","v":3,"q":216}]`, "a = 3\n"},
+	} {
+		var got strings.Builder
+		e := m.Explain(Message{Topic: "a/d", Payload: []byte(step[0]), Received: 1_769_181_887_000_000})
+		e.Write(&got)
+		if !strings.Contains(got.String(), step[1]) {
+			t.Errorf("%s gives\n%swant %q", step[0], &got, step[1])
+		}
+	}
+}

@@ -81,6 +81,14 @@ func opcDAQuality(v gjson.Result) (telemetry.Status, bool) {
 	return plainQuality(v)
 }
 
+// probableOPCDAQuality reads a list in which all values may have failed. Only earlier messages indicate the convention.
+func probableOPCDAQuality(v gjson.Result) (telemetry.Status, bool) {
+	if code, ok := codeOf(v); ok && sparkplug.StatusOf(code) != telemetry.StatusGood {
+		return telemetry.StatusUncertain, true
+	}
+	return opcDAQuality(v)
+}
+
 func opcUAQuality(v gjson.Result) (telemetry.Status, bool) {
 	if v.IsObject() {
 		if v = firstMember(v, "Code", "Symbol", "value"); v.Type == gjson.Null {

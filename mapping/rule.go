@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -36,6 +37,8 @@ type rule struct {
 	quality []path
 	codes   qualityCodes // nil: not specified
 	noValue literals
+	// sawOPCDA is set once a list has had the good quality of OPC Classic.
+	sawOPCDA atomic.Bool
 
 	templated      []path // the fields that its templates use
 	needsMarks     string // a key that requires feature.Marks; "" for none

@@ -279,6 +279,11 @@ var catalog = []kind{
 		meaning: "A trained detector is in alert most of the time on the devices of a node, and probably needs retraining.",
 	},
 	{
+		code: MergedSeries, severity: Warning, subject: "node/NODE", page: "guides/mapping.md#several-sources",
+		meaning: "Within the last hour, a mapping has stored the values of several sources in one series.",
+		remedy:  "Run sluice trace for the device, and separate the sources in the mapping.",
+	},
+	{
 		code: RuleActionFailed, severity: Warning, subject: "rule/NAME", page: "guides/rules.md#actions",
 		meaning: "An action of a rule has failed or was skipped within the last hour.",
 		remedy:  "Actions are not retried: check the device, and send the command yourself if it is still needed.",

@@ -64,6 +64,7 @@ const (
 	ConnectorRecordsLost       Code = "connector_records_lost"
 	ModelFailing               Code = "model_failing"
 	ModelStale                 Code = "model_stale"
+	MergedSeries               Code = "merged_series"
 	RuleActionFailed           Code = "rule_action_failed"
 	PeersFailing               Code = "peers_failing"
 	GatewayOffline             Code = "gateway_offline"
