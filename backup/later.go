@@ -22,7 +22,9 @@ const (
 )
 
 // withdrawals are the words in the name of an audited action that takes something away.
-var withdrawals = []string{"revoke", "delete", "remove", "cancel", "close", "retire", "suspend", "pause", "rollback", "logins"}
+var withdrawals = []string{
+	"revoke", "delete", "remove", "cancel", "close", "retire", "suspend", "pause", "rollback", "logins", "log-out", "disable",
+}
 
 // undone returns the notes about changes that the restore of a backup loses. A later backup has them in its audit log.
 func (r *Repository) undone(ctx context.Context, m *Manifest) []string {

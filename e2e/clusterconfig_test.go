@@ -29,15 +29,23 @@ func TestOneNodeCannotGrantAccess(t *testing.T) {
 		o.Environ = []string{
 			"SLUICE_HTTP_AUTH_ANONYMOUS=none", "SLUICE_HTTP_AUTH_JWT_ISSUER=prod", "SLUICE_HTTP_AUTH_JWT_AUDIENCE=sluice",
 			"SLUICE_HTTP_AUTH_JWT_KEYS=" + fileWith(t, string(keys)), "SLUICE_HTTP_AUTH_JWT_ALGORITHMS=EdDSA", "SLUICE_HTTP_AUTH_JWT_ROLES=staff=viewer",
+			"SLUICE_MQTT_AUTH_JWT_ISSUER=prod", "SLUICE_MQTT_AUTH_JWT_KEYS=" + fileWith(t, string(keys)), "SLUICE_MQTT_AUTH_JWT_ALGORITHMS=EdDSA",
 		}
 	}).Nodes()
-	may := func(n *devcluster.Node, issuer, path string) bool {
+	signedBy := func(issuer string) string {
 		claims := map[string]any{"iss": issuer, "aud": "sluice", "sub": "ann", "roles": "staff", "exp": time.Now().Add(time.Hour).Unix()}
 		token, err := jwt.Signed(signer).Claims(claims).Serialize()
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.HasPrefix(shadowHTTP(t, n, "GET", path, "", "Authorization", "Bearer "+token), "HTTP 200")
+		return token
+	}
+	may := func(n *devcluster.Node, issuer, path string) bool {
+		return strings.HasPrefix(shadowHTTP(t, n, "GET", path, "", "Authorization", "Bearer "+signedBy(issuer)), "HTTP 200")
+	}
+	refusesDevice := func(n *devcluster.Node, issuer string) string {
+		_, port, _ := strings.Cut(n.MQTT, ":")
+		return publishes(t, port, "-V", "5", "-i", "ann", "-u", signedBy(issuer), "-t", "devices/ann/telemetry")
 	}
 	const forViewers, forAdmins = "/api/v1/devices", "/api/v1/tokens"
 	shows := func(parts ...string) {
@@ -61,8 +69,11 @@ func TestOneNodeCannotGrantAccess(t *testing.T) {
 		eventually(t, "the rolled out roles apply", func() bool { return may(n, "prod", forAdmins) })
 	}
 
-	restartWith(t, nodes[2], "http.auth.jwt.issuer=staging")
+	restartWith(t, nodes[2], "http.auth.jwt.issuer=staging", "mqtt.auth.jwt.issuer=staging")
 	if may(nodes[2], "staging", forViewers) {
 		t.Error("a node trusts an issuer of its own")
 	}
+	asAdmin(t, nodes[0], "device logins learn")
+	eventually(t, "another node accepts the issuer in force", func() bool { return refusesDevice(nodes[0], "prod") == "" })
+	wants(t, "a device of the node's own issuer", refusesDevice(nodes[2], "staging"), "unavailable")
 }

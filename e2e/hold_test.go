@@ -6,7 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -110,6 +112,59 @@ func TestRollbackWithholdsThePastFromDevices(t *testing.T) {
 	eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
 	rollBack()
 	checkPumpHeld(t, n)
+}
+
+func TestRecoveryWithholdsThePastFromDevices(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	c := start(t, withShards(1))
+	n := c.Nodes()[0]
+	if err := c.Nodes()[1].Kill(); err != nil { // so that every commit needs the survivor
+		t.Fatal(err)
+	}
+	allNodesReady(t, c)
+	orderPump(t, n)
+	killAll(t, c)
+	say(t, recovery(t, n, nil, "--confirm"))
+	if err := errors.Join(n.Start(), n.WaitReady(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	startEmpty(t, c.Nodes()[1:]...)
+	allNodesReady(t, c)
+	threeVote(t, n)
+	asAdmin(t, n, "rebalance") // a resize must wait for the moves
+	checkPumpHeld(t, n)
+}
+
+func TestRestoreWithholdsRolloutsAndGatewaySettings(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	single := func(o *devcluster.Options) {
+		singleNode(1, "")(o)
+		o.Edge = true
+	}
+	u, backups := startUpdating(t, single), newRepository(t)
+	createSite(t, u.Cluster, v1.SiteRequest{ID: "plant"})
+	u.fleet(t, "lamp", 2, otafleet.Good).Stop()
+	succeeds(t, u.first, "firmware", "rollout", "start", "lamp", "2", "--stages", "all")
+	isOffered := func(n *devcluster.Node) bool {
+		return strings.Contains(shadowHTTP(t, n, "GET", "/things/lamp-1/jobs/$next", ""), "jobId")
+	}
+	eventually(t, "the update is offered", func() bool { return isOffered(u.first) })
+	backups.run(t, u.first, "create")
+	killAll(t, u.Cluster)
+
+	n := standby(t, single).Nodes()[0]
+	backups.run(t, n, "restore", "--without-authority")
+	if isOffered(n) {
+		t.Error("the restored cluster offers the update")
+	}
+	_, stderr, code := try(t, "gateway", "config", "set", "plant", fileWith(t, "log: {level: debug}"), "--wait", "--api", n.URL())
+	if code != 1 || !strings.Contains(stderr, "sluice cluster resume") {
+		t.Errorf("waiting for a gateway ends with %d and %q, want 1 and the hold as the cause", code, stderr)
+	}
+	views(t, n, "cluster resume --confirm")
+	eventually(t, "the update is offered again", func() bool { return isOffered(n) })
 }
 
 func TestRestoreOntoClosedNodesIsClosed(t *testing.T) {

@@ -4,18 +4,40 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/s3test"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestRegroupingKeepsHistoryUntilAnOperatorProceeds(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	n := start(t, quickRetention).Nodes()[0]
+	for name, database := range answerStores() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			url := database(t)
+			c := start(t, quickRetention, func(o *devcluster.Options) { o.Database = url })
+			checkRegrouping(t, c.Nodes()[0], func() {})
+		})
+	}
+	t.Run("tier", func(t *testing.T) {
+		t.Parallel()
+		c := startTiered(t, s3test.Start(t), false, func(o *devcluster.Options) {
+			o.Environ = append(o.Environ, "SLUICE_STORE_RETENTION_DELAY=1s")
+		})
+		checkRegrouping(t, c.Nodes()[0], func() { c.awaitTiered(t, 2*36*len(expiringDevices)) })
+	})
+}
+
+// checkRegrouping calls awaitStored after it has published the readings.
+func checkRegrouping(t *testing.T, n *devcluster.Node, awaitStored func()) {
+	t.Helper()
 	r := &expiring{t, n}
 	succeeds(t, n, "group", "add", "north", "r0", "r1", "r2")
 	succeeds(t, n, "retention", "set", "--group", "north", "--keep", "forever")
-	succeeds(t, n, "retention", "set", "--sensor", "v", "--keep", "30d", "--confirm")
 	r.publish()
+	awaitStored()
+	succeeds(t, n, "retention", "set", "--sensor", "v", "--keep", "30d", "--confirm")
+	r.awaitReadings("r3", "v", 0)
 	succeeds(t, n, "group", "remove", "north", "r0")
 	wants(t, "replaced attributes", shadowHTTP(t, n, "PUT", "/api/v1/devices/r1/attributes", `{"site":"oslo"}`), "200")
 	succeeds(t, n, "device", "delete", "r2", "--confirm")

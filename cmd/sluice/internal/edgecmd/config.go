@@ -71,6 +71,13 @@ func (c *ChangeFlags) change(ctx context.Context, cl *client.Client, s *manifest
 		return nil, err
 	}
 	status := statusOf(s, parts)
+	if status.has(manifest.Pending) && isOnHold(ctx, cl) {
+		const held = "gateways get no changes after a restore, recovery or rollback until you run sluice cluster resume"
+		if c.Wait {
+			return nil, errors.New("the change is saved and stays pending: " + held)
+		}
+		fmt.Fprintln(output.Stderr, "warning:", held)
+	}
 	for deadline := time.Now().Add(c.Timeout); c.Wait && status.has(manifest.Pending) && time.Now().Before(deadline); {
 		if err := retry.Sleep(ctx, outcomePoll); err != nil {
 			return nil, err
@@ -86,6 +93,12 @@ func (c *ChangeFlags) change(ctx context.Context, cl *client.Client, s *manifest
 		}
 	}
 	return status, nil
+}
+
+// isOnHold reports false if the server is from an earlier release, or the token may not ask.
+func isOnHold(ctx context.Context, cl *client.Client) bool {
+	hold, err := cl.Hold(ctx)
+	return err == nil && hold.Active
 }
 
 // conclude prints a status, and with --wait turns it into the exit code.
