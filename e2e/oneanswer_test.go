@@ -262,7 +262,7 @@ func testOneAnswer(t *testing.T, sensors []answerSensor, inputs []answerInput) {
 		t.Run(name, func(t *testing.T) {
 			days := time.Duration(sensors[0].length()/96 + 3)
 			r := &answerRig{t: t, database: database(t), sensors: sensors, start: time.Now().UTC().Truncate(24 * time.Hour).Add(-days * 24 * time.Hour)}
-			r.cluster = start(t, edgeNode, quickRetention, func(o *devcluster.Options) { o.Database = r.database })
+			r.cluster = start(t, edgeNode, withCoAP(t), quickRetention, func(o *devcluster.Options) { o.Database = r.database })
 			r.node = r.cluster.Nodes()[0]
 			r.declare()
 			for _, input := range inputs {

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/eclipse/paho.golang/paho"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sluice-iot/sluice/bench/devedge"
 )
@@ -61,6 +63,13 @@ var answerInputs = []answerInput{
 		site.publish("devices/"+device+"/telemetry", r.messages(device)...)
 		site.await(devedge.Drained)
 	}},
+	{"coap", []string{"internal/services/coap"}, func(r *answerRig, device string) {
+		for part := range slices.Chunk(r.messages(device), 48) {
+			url := "coap://" + r.node.CoAP + "/devices/" + device + "/telemetry"
+			wants(r.t, "CoAP", coapPost(r.t, url, "["+strings.Join(part, ",")+"]", "-b", "1024"), "c:2.04")
+		}
+	}},
+	{"kafka", []string{"internal/services/connector"}, (*answerRig).sendThroughKafka},
 	{"wide", nil, func(r *answerRig, device string) {
 		file := "time"
 		for _, s := range r.sensors {
@@ -96,6 +105,32 @@ frame = frame.assign(time=pd.to_datetime(frame["time"], unit="s", utc=True), tex
 sluice.Client().write(frame, device=sys.argv[1])`
 		runIn(r.t, ".", []string{pythonSource, "SLUICE_API=" + r.node.URL()}, pythonOfExamples(r.t), "-c", program, device, r.longFile())
 	}},
+}
+
+func (r *answerRig) sendThroughKafka(device string) {
+	kafka, err := kfake.NewCluster(kfake.SeedTopics(1, "in"))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(kafka.Close)
+	producer, err := kgo.NewClient(kgo.SeedBrokers(kafka.ListenAddrs()...), kgo.DefaultProduceTopic("in"))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer producer.Close()
+	var records []*kgo.Record
+	for _, message := range r.messages(device) {
+		records = append(records, kgo.StringRecord(message))
+	}
+	if err := producer.ProduceSync(r.t.Context(), records...).FirstErr(); err != nil {
+		r.t.Fatal(err)
+	}
+	r.sluice("", "feed source set kafka --topic in --kafka", kafka.ListenAddrs()[0])
+	last := r.sensors[0].length() - 1
+	eventually(r.t, "the source has stored the last record", func() bool {
+		_, body := r.request(http.MethodGet, "/api/v1/devices/"+device+"/readings?"+r.period(last, last+1), "")
+		return strings.Contains(body, r.sensors[0].name)
+	})
 }
 
 func cellOf(value any) string {

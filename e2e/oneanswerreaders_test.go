@@ -169,8 +169,6 @@ var answerExempt = map[string]string{
 	"api/backend":                             "replays messages that have come another way",
 	"internal/edge/fieldbus":                  "publishes JSON to the queue, like the input edge",
 	"internal/edge/monitor":                   "publishes alerts, not readings",
-	"internal/services/coap":                  "publishes JSON or mapped payloads, like the inputs http and mapping",
-	"internal/services/connector":             "publishes JSON or mapped payloads, like the inputs mqtt and mapping",
 }
 
 func TestEachReaderAndInputHasARowInTheAnswerTable(t *testing.T) {
@@ -325,12 +323,19 @@ func (r *answerRig) awaitDatabase(devices int) {
 	if n, _ := r.sql("select count(*) from pg_extension where extname = 'timescaledb'"); n == 0 {
 		return
 	}
-	for _, view := range []string{"telemetry_1m", "telemetry_1h"} {
-		eventually(r.t, view+" is refreshed", func() bool {
-			_, reason := r.sql("call refresh_continuous_aggregate('"+view+"', null, null)", pgx.QueryExecModeSimpleProtocol)
+	for _, job := range []string{
+		"refresh_continuous_aggregate('telemetry_1m', null, null)", "refresh_continuous_aggregate('telemetry_1h', null, null)",
+	} {
+		eventually(r.t, job+" succeeds", func() bool {
+			_, reason := r.sql("call "+job, pgx.QueryExecModeSimpleProtocol)
 			return reason == pgx.ErrNoRows.Error()
 		})
 	}
+	eventually(r.t, "the late readings are aggregated", func() bool {
+		r.sql("call sluice_aggregate(0, null)", pgx.QueryExecModeSimpleProtocol)
+		missing, reason := r.sql("select (select count(*) from telemetry) - coalesce(sum(count), 0)::float8 from telemetry_1h")
+		return reason == "" && missing == 0
+	})
 }
 
 func (r *answerRig) panel(title, device string, s *answerSensor) string {
