@@ -9,6 +9,16 @@ datasources:
     secureJsonData:
       password: $__file{/run/passwords/grafana}
     jsonData: {database: telemetry, sslmode: disable, maxOpenConns: 5}
+  - name: Sluice PromQL
+    uid: sluice-promql
+    type: prometheus
+    access: proxy
+    url: http://n0:8080/prometheus
+    basicAuth: true
+    basicAuthUser: grafana
+    secureJsonData:
+      basicAuthPassword: $__file{/run/passwords/grafana-token}
+    jsonData: {httpMethod: POST, prometheusType: Prometheus, prometheusVersion: 3.1.0, timeInterval: 1m}
   - {name: Prometheus, uid: prometheus, type: prometheus, access: proxy, url: "http://prometheus:9090", isDefault: true}
   - {name: Loki, uid: loki, type: loki, access: proxy, url: "http://loki:3100"}
   - {name: Jaeger, uid: jaeger, type: jaeger, access: proxy, url: "http://jaeger:16686"}

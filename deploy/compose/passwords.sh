@@ -18,7 +18,8 @@ password sluice 65532 '*:*:*:sluice:' # a line of .pgpass
 password grafana 472
 password grafana-admin 472
 
-# The API token of Prometheus. An open cluster ignores it.
-printf '%s' "${VIEWER_TOKEN:-none}" >prometheus
+# The API token of Prometheus and Grafana. An open cluster ignores it.
+printf '%s' "${VIEWER_TOKEN:-none}" | tee grafana-token >prometheus
 chown 65534 prometheus
+chown 472 grafana-token
 sync

@@ -37,11 +37,12 @@ func TestFileIsConsistent(t *testing.T) {
 	}
 	var grafana struct{ Datasources []struct{ Name, URL string } }
 	b, err := os.ReadFile(s.Dir + "/deploy/compose/datasources.yaml")
-	if err := errors.Join(err, yaml.Unmarshal(b, &grafana), engine.Equal(len(grafana.Datasources), 4)); err != nil {
+	if err := errors.Join(err, yaml.Unmarshal(b, &grafana), engine.Equal(len(grafana.Datasources), 5)); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range grafana.Datasources {
-		if !listens[strings.TrimPrefix(d.URL, "http://")] {
+		address, _, _ := strings.Cut(strings.TrimPrefix(d.URL, "http://"), "/")
+		if !listens[address] {
 			t.Errorf("Grafana looks for %s at %s, where no service is", d.Name, d.URL)
 		}
 	}

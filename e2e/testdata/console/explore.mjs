@@ -26,9 +26,9 @@ check('sensors of several devices are compared, zoomed, shared and downloaded', 
 	await click(page, 'Run query');
 	assert.deepEqual(await legend(page), ['oven-0 heat', 'oven-0 power', 'oven-1 heat', 'oven-1 power']);
 	assert.equal(await page.locator('#save').count(), 0, 'a viewer saves nothing');
-	const csv = await download(page, 'Download CSV');
+	const csv = await download(page, 'Download readings as CSV');
 	assert.equal(csv.match(/oven-[01],/g).length, 4 * 560);
-	assert.match(await download(page, 'Download Parquet'), /^PAR1.*PAR1$/s);
+	assert.match(await download(page, 'Download readings as Parquet'), /^PAR1.*PAR1$/s);
 
 	// The dates are those of the browser's zone, the URL is in UTC.
 	const first = Date.parse(csv.match(/\d{4}-\d\d-\d\dT[\d:.]+Z/)[0]), minute = 60_000, from = first - first % minute + minute;
@@ -46,7 +46,7 @@ check('sensors of several devices are compared, zoomed, shared and downloaded', 
 	assert.equal(await painted(page, '--series-0'), 0, 'only the chosen series is drawn');
 
 	await page.getByRole('button', {name: 'Zoom in'}).click();
-	assert.equal((await download(page, 'Download CSV')).match(/oven-[01],/g).length, 4 * 240);
+	assert.equal((await download(page, 'Download readings as CSV')).match(/oven-[01],/g).length, 4 * 240);
 	await go(page, () => page.reload());
 	assert.equal((await page.getByLabel('From').inputValue()).slice(0, 16), berlin(from + 20 * minute));
 
