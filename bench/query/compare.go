@@ -12,6 +12,7 @@ import (
 const (
 	fleetDevices = 100_000
 	fleetReports = 60
+	scalingMax   = 12 // times the CPU time, for ten times the devices
 )
 
 func compareYear(ctx context.Context, opt *options) error {
@@ -33,6 +34,7 @@ func measureScaling(ctx context.Context, opt *options) error {
 	small := fleetData(large.devices/10, fleetReports)
 	smallCPU, smallErr := compare(ctx, &alone, small, fleetCases(small))
 	largeCPU, largeErr := compare(ctx, &alone, large, fleetCases(large))
+	failed := verdicts{smallErr, largeErr}
 	if len(largeCPU) > 0 {
 		fmt.Printf("\nCPU time of %d devices, relative to %d\n", large.devices, small.devices)
 	}
@@ -41,9 +43,14 @@ func measureScaling(ctx context.Context, opt *options) error {
 			continue // not selected, or already reported
 		}
 		ratio := largeCPU[c.name].Seconds() / smallCPU[c.name].Seconds()
-		fmt.Printf("%-50s%16.1f\n", c.name, ratio)
+		fmt.Printf("%-50s%16.1f", c.name, ratio)
+		var err error
+		if ratio > scalingMax {
+			err = fmt.Errorf("ten times the devices need %.1f times the CPU time, want at most %d", ratio, scalingMax)
+		}
+		failed.endRow(c.name, err)
 	}
-	return errors.Join(smallErr, largeErr)
+	return errors.Join(failed...)
 }
 
 // compare prints a table of the selected cases, and returns Sluice's CPU time by the name of the case.

@@ -43,7 +43,7 @@ func TestCostOfDeclaredQueries(t *testing.T) {
 		{"PromQL: maximum by site", promQL("max by (site) (max_over_time(temp[3h]))")},
 		{"PromQL: average every 15m", fmt.Sprintf("/prometheus/api/v1/query_range?start=%d&end=%d&step=900&query=avg(temp)", end.Add(-3*time.Hour).Unix(), end.Unix())},
 	}
-	compare := func(state string, goal float64) {
+	compare := func(state string, ratioMax float64) {
 		for _, q := range queries {
 			var ticks [2][]float64
 			for round := range 2 * rounds {
@@ -53,8 +53,8 @@ func TestCostOfDeclaredQueries(t *testing.T) {
 			slices.Sort(ticks[1])
 			before, now := ticks[0][rounds/2], ticks[1][rounds/2]
 			fmt.Printf("%-10s %-26s %4.0f ms before, %4.0f ms now: %.2f\n", state, q[0], before, now, now/before)
-			if now > goal*before {
-				t.Errorf("%s, %s: the goal is %.2f", q[0], state, goal)
+			if now > ratioMax*before {
+				t.Errorf("%s, %s: want a ratio of at most %.2f", q[0], state, ratioMax)
 			}
 		}
 	}
