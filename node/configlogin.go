@@ -11,7 +11,7 @@ import (
 )
 
 // MQTTAuthConfig is who vouches for devices, beside the credentials that the cluster has
-// ([the order](../security/devices.md#what-counts)). It counts once `sluice device logins` is on.
+// ([the order](device-authentication.md#order-of-checks)). It counts once `sluice device logins` is on.
 type MQTTAuthConfig struct {
 	// JSON Web Tokens, sent as the password or user name.
 	JWT MQTTJWTConfig `yaml:"jwt"`

@@ -13,7 +13,7 @@ type benchForecastCmd struct {
 
 func (benchForecastCmd) Help() string {
 	return "Holds back the last 48 values of each series, and forecasts them with the default settings and with the seasonal naive method. " +
-		"The files may also be in the subdirectory forecast. Those named m4_hourly and sensors_hourly are also checked against their goals."
+		"The files may also be in the subdirectory forecast. Those named m4_hourly and sensors_hourly are also checked for a regression."
 }
 
 func (c *benchForecastCmd) Run(ctx context.Context) error {
