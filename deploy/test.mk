@@ -114,5 +114,5 @@ release-check-history: ## show that release-check finds the seven breaks of 1.1.
 	@CI=1 RELEASE_HISTORY=1 $(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run 'TestReleasedBreaksAreFound/$(ONLY)' ./bench/internal/releasecheck
 
 test-inputs: $(if $(BINARY),,build edge bin/sluice-mutations) ## run the reported cases in INPUTS, and list right, wrong and not run (ONLY='analytics ops3/05' SKIP=storage JOBS=2 PORT=21000)
-	@python3 -B bench/inputs/run.py --binary '$(or $(BINARY),$(SLUICE))' --inputs '$(or $(INPUTS),../shared/inputs)' --jobs $(JOBS) \
+	@DASHBOARD=$(abspath deploy/grafana/dashboards/device.json) python3 -B bench/inputs/run.py --binary '$(or $(BINARY),$(SLUICE))' --inputs '$(or $(INPUTS),../shared/inputs)' --jobs $(JOBS) \
 		$(addprefix --port=,$(PORT)) $(addprefix --skip=,$(SKIP)) $(ONLY)
