@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Measures the peak rate of wake-ups of each named system: sluice, nats or mosquitto. Each of 3,000 anonymous devices resumes
-# its session with a will, subscribes to cmnd/ID/#, publishes and disconnects, ROUNDS (10) times.
+# Measures the peak rate of wake-ups of each named system: sluice, nats or mosquitto. Each of DEVICES (3,000) anonymous devices
+# resumes its session with a will, subscribes to cmnd/ID/#, publishes and disconnects, ROUNDS (10) times. SOCKETS (1,000) do so at once.
 #
 #   SLUICE (bin/sluice) generates the load. NODE_BINARY (the same), NODES (3) and SHARDS (24) describe its cluster.
 set -euo pipefail
@@ -64,6 +64,7 @@ for system in "$@"; do
 	"start_$system" >"$work/log" 2>&1
 	"$sluice" bench load run "$work/fleet.yaml" --mqtt-only --confirm --broker "$(seq -s , -f 127.0.0.1:%g "$port" $((port + count - 1)))" \
 		--duration "${ROUNDS:-10}0ms" --sockets "${SOCKETS:-1000}" --timeout 30s --late-max 0s --json |
-		jq -r --arg system "$system" '.groups[0] | "\($system): \(.acknowledged / .max_ms * 1000 | round) wake-ups/s, \(.failed_attempts) failed attempts"'
+		jq -r --arg system "$system" --argjson schedule_ms "${ROUNDS:-10}0" \
+			'.groups[0] | "\($system): \(.acknowledged / (.max_ms + $schedule_ms) * 1000 | round) wake-ups/s, \(.failed_attempts) failed attempts"'
 	stop
 done

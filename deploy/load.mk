@@ -12,7 +12,10 @@ bench-sleepers-mtls: $(if $(BINARY),,build) stock-tools ## the same with 100,000
 	SLUICE=$(or $(BINARY),$(SLUICE)) KILL_AFTER=130000 BALANCER=1 bench/load.sh examples/fleets/mtls-sleepers.yaml $(SLEEPERS) $(ARGS)
 
 bench-wakeups: build bin/nats-server bin/mosquitto ## the peak rate of wake-ups of Sluice, nats-server and mosquitto (SYSTEMS=sluice NODES=9 SHARDS=64 NODE_BINARY=FILE)
-	PATH=$(abspath bin):$$PATH SLUICE=$(SLUICE) bench/wakeups.sh $(or $(SYSTEMS),sluice nats mosquitto)
+	@echo '1,000 devices at once:' # nats-server refuses their subscriptions on a small machine; try SYSTEMS=nats
+	PATH=$(abspath bin):$$PATH SLUICE=$(SLUICE) ROUNDS=8 bench/wakeups.sh $(or $(SYSTEMS),sluice mosquitto)
+	@echo '10 devices at once:'
+	PATH=$(abspath bin):$$PATH SLUICE=$(SLUICE) ROUNDS=30 DEVICES=100 SOCKETS=10 bench/wakeups.sh $(or $(SYSTEMS),sluice mosquitto nats)
 
 bench-plan: build ## compare sluice bench plan with load tests of three fleets (FLEETS=FILES DURATION=2m)
 	SLUICE=$(SLUICE) bench/plancheck.sh $(or $(FLEETS),$(addprefix examples/fleets/,mixed.yaml meters.yaml plugs.yaml))
