@@ -158,7 +158,7 @@ func quarantined(t *testing.T, n *devcluster.Node) (out []api.Quarantined) {
 	return out
 }
 
-// balanced waits until each of three nodes leads 8 of 24 shards.
+// balanced waits until each of three nodes leads a third of the shards.
 func balanced(t *testing.T, n *devcluster.Node) (st api.Status) {
 	t.Helper()
 	eventually(t, "each node leads a third of the shards", func() bool {
@@ -167,7 +167,8 @@ func balanced(t *testing.T, n *devcluster.Node) (st api.Status) {
 		for _, s := range st.Shards {
 			leaders[string(s.Leader)]++
 		}
-		return leaders["n0"] == 8 && leaders["n1"] == 8 && leaders["n2"] == 8
+		third := len(st.Shards) / 3
+		return third > 0 && leaders["n0"] == third && leaders["n1"] == third && leaders["n2"] == third
 	})
 	return st
 }

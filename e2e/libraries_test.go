@@ -32,7 +32,9 @@ func TestMQTTjsSeesOneBroker(t *testing.T) {
 func overNodes(t *testing.T, interpreter, program string) {
 	t.Helper()
 	args := []string{program}
-	for _, n := range start(t).Nodes() {
+	nodes := start(t).Nodes()
+	balanced(t, nodes[0]) // a change of leader may repeat a will
+	for _, n := range nodes {
 		_, port, _ := strings.Cut(n.MQTT, ":")
 		args = append(args, port)
 	}
