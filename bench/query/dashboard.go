@@ -21,6 +21,7 @@ const (
 	dashboardDevices = 1_000_000
 	dashboardPeriod  = 5 * time.Minute
 	dashboardReports = 10 // minutes: the period, and the look-back before it
+	extraMemoryMax   = 512 << 20
 )
 
 // measureDashboard loads each panel, then all at once as a browser does. The panels show the last minutes of the data set.
@@ -76,8 +77,8 @@ func (s *systems) openDashboard(ctx context.Context) (titles, plots []string, er
 	return titles, plots, err
 }
 
-// measurePlots prints the figures of a row. Resident memory alone would hide a query that reuses freed pages, so the row
-// also has the growth of the heap after a garbage collection.
+// measurePlots prints the figures of a row. Resident memory alone would hide a query that reuses freed pages, so the limit
+// also applies to the growth of the heap after a garbage collection.
 func (s *systems) measurePlots(ctx context.Context, title string, plots []string) error {
 	nodes := s.cluster.Nodes()
 	for _, n := range nodes {
@@ -92,6 +93,9 @@ func (s *systems) measurePlots(ctx context.Context, title string, plots []string
 		return err
 	})
 	fmt.Printf("%-40s%10.2f%14.2f%20d%16d", title, used.Elapsed.Seconds(), used.CPU.Seconds(), used.Resident.Extra>>20, heap.Extra>>20)
+	if extra := max(used.Resident.Extra, heap.Extra); err == nil && extra > extraMemoryMax {
+		return fmt.Errorf("a node needs %d MiB of extra memory, want at most %d", extra>>20, extraMemoryMax>>20)
+	}
 	return err
 }
 

@@ -14,7 +14,8 @@
 // A server is charged with its own CPU time, including the encoding of the response. A command is charged with its own
 // time and that of its server. DuckDB's start-up time is subtracted.
 //
-// The exit code is 1 if a query fails, answers differ, or the CPU time grows faster than the fleet. Other figures are only reported.
+// The exit code is 1 if a query fails, answers differ, the CPU time grows faster than the fleet, or a dashboard needs too much
+// memory. Other figures are only reported.
 package main
 
 import (
