@@ -45,6 +45,11 @@ func checkPumpHeld(t *testing.T, n *devcluster.Node) {
 			return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(all, part) })
 		}
 	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the device has received %q", pump.received())
+		}
+	})
 	dashboard := dialMQTT(t, n, mqttOptions{id: "dashboard"})
 	await(t, "an application has its queue", func() bool { return slices.Contains(dashboard.received(), "old-retained") })
 

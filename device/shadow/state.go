@@ -106,7 +106,8 @@ func (s *State) apply(at device.At, r *request, d *document) outcome {
 }
 
 func (s *State) update(at device.At, r *request, old *document) outcome {
-	d := &document{version: old.version + 1, state: old.patched(r.patch, &stamp{at.Now / second, r.writer}), applied: old.applied}
+	written := &stamp{s.writeSecond(at.Now), r.writer}
+	d := &document{version: old.version + 1, state: old.patched(r.patch, written), applied: old.applied}
 	if size := d.state.size(); size > r.bytesMax && size > old.state.size() { // one from before the limit was lowered may shrink
 		return outcome{rejected: tooLarge(size, r.bytesMax), version: old.version, at: at.Now}
 	}

@@ -20,6 +20,15 @@ func (s *State) withheldBefore() int64 {
 	return s.WithheldBefore()
 }
 
+// writeSecond returns the timestamp of a value that is written now. Timestamps are whole seconds, so a value that is written
+// during a hold gets at least the second after its start. It would otherwise be withheld with the older ones.
+func (s *State) writeSecond(now int64) int64 {
+	if before := s.withheldBefore(); before != 0 {
+		return max(now/second, before/second+1)
+	}
+	return now / second
+}
+
 // since returns the leaves of v that were written in a later second than a time, or nil.
 func (v *value) since(time int64) *value {
 	if v == nil || v.kind != object {
