@@ -100,6 +100,13 @@ func TestADeclaredPlanAppliesAtItsTime(t *testing.T) {
 			s.tick(60, 0)
 			s.expect()
 		},
+		"a plan that has not begun is named": func(s *ruleSite) {
+			s.plan(1)
+			s.tick(1, 0)
+			s.expectGap(rules.Future)
+			s.tick(60, 0)
+			s.expectGap("")
+		},
 		"a plan beyond the limit is named": func(s *ruleSite) {
 			var messages []telemetry.Message
 			for minute := range int64(5000) {

@@ -305,6 +305,8 @@ func (s *State) inputProblem(d *perDevice, r *installed, i int) problem {
 		return problem{NoShadowValue, name, "is not set"}
 	case in.series != nil && slices.ContainsFunc(s.live.rows, func(x row) bool { return in.reads(x.seriesName) }):
 		return problem{SeveralSeries, name, "has no series with the tags " + s.live.tags}
+	case slices.ContainsFunc(d.plan.pending(), func(v plannedValue) bool { return in.reads(v.seriesName) }):
+		return problem{Future, name, "has only planned values that are not due yet"}
 	}
 	return problem{NoSensor, cmp.Or(in.Key, name), "has not been reported"}
 }

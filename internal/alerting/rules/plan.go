@@ -43,6 +43,14 @@ func (p *plan) inForce() []plannedValue {
 	return p.values[:sort.Search(len(p.values), func(i int) bool { return p.values[i].value.Time > p.applied })]
 }
 
+// pending returns the values whose time has not come. The plan may be nil.
+func (p *plan) pending() []plannedValue {
+	if p == nil {
+		return nil
+	}
+	return p.values[len(p.inForce()):]
+}
+
 // due returns the time of the next value, or math.MaxInt64. The plan may be nil.
 func (p *plan) due() int64 {
 	if n := len(p.inForce()); p != nil && n < len(p.values) {
