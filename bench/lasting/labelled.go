@@ -45,7 +45,7 @@ func LoadLabelled(dir string) ([]Set, *nab.Corpus, error) {
 	return append(sets, setOfNAB(corpus)), corpus, err
 }
 
-// InAlertMax is the goal for Events.InAlertPercent. The labels of the flow rig count the recovery from a fault as healthy.
+// InAlertMax is the value of Events.InAlertPercent above which tuning adds a penalty. The labels of the flow rig count the recovery from a fault as healthy.
 func (s Set) InAlertMax() float64 {
 	if s.Name == "cranfield" {
 		return 10

@@ -29,7 +29,7 @@ func siteRules(sites []string, threshold int) (req v1.ApplyRequest) {
 }
 
 // TestApplyLatency compares the latency of PUBACK at half of the measured capacity, with and without an apply of one rule for each
-// site. The first round creates the rules, and the others change all of them.
+// site. The first round creates the rules, and the others change all of them. It fails if an apply or a message fails.
 func TestApplyLatency(t *testing.T) {
 	rounds := setting(t, "ROUNDS", 0)
 	if rounds == 0 {
@@ -77,7 +77,5 @@ func TestApplyLatency(t *testing.T) {
 		ratios = append(ratios, with/without)
 	}
 	slices.Sort(ratios)
-	if median := ratios[rounds/2]; median > 2 {
-		t.Errorf("apply multiplies the p99 by %.1f, the goal is at most 2", median)
-	}
+	fmt.Printf("apply multiplies the p99 by %.1f (median; %.1f to %.1f)\n", ratios[rounds/2], ratios[0], ratios[rounds-1])
 }

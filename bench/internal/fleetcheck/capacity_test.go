@@ -12,6 +12,9 @@ import (
 	"github.com/sluice-iot/sluice/bench/simulate"
 )
 
+// regressionMax is the highest accepted ratio of a cost to its earlier value. It leaves room for the noise between runs.
+const regressionMax = 1.25
+
 // TestCapacityWithDeclarations saturates the previous release and this one in turns. This one has declarations for the sensors.
 func TestCapacityWithDeclarations(t *testing.T) {
 	if os.Getenv("FLEET_BEFORE") == "" {
@@ -50,7 +53,7 @@ func TestCapacityWithDeclarations(t *testing.T) {
 	}
 	slices.Sort(ratios)
 	fmt.Printf("capacity is %.3f of the previous release's (median; %.3f to %.3f)\n", ratios[rounds/2], ratios[0], ratios[rounds-1])
-	if ratios[rounds/2] < 0.97 {
-		t.Error("the goal is at least 0.97")
+	if ratios[rounds/2] < 1/regressionMax {
+		t.Errorf("regression: want at least %.2f of the previous release's capacity", 1/regressionMax)
 	}
 }

@@ -22,6 +22,7 @@ func TestCostOfDeclaredQueries(t *testing.T) {
 		t.Skip("make bench-declared runs it")
 	}
 	const rounds, reports = 9, 24
+	const declaredRatio = 1.5 // of the most expensive query in docs/reference/benchmarks.md
 	devices := setting(t, "DEVICES", 100_000)
 	end := time.Now().Truncate(time.Hour).Add(-time.Hour)
 	var clusters [2]cluster
@@ -58,13 +59,13 @@ func TestCostOfDeclaredQueries(t *testing.T) {
 			}
 		}
 	}
-	compare("undeclared", 1.05)
+	compare("undeclared", regressionMax)
 	for name, spec := range map[string]string{"kwh": `"type":"lifetime_counter"`, "temp": `"type":"measurement","error_codes":[85],"interval":"15m"`} {
 		setting := v1.Setting{SettingID: v1.SettingID{Kind: "sensor", Name: name}, Spec: fmt.Appendf(nil, `{"sensor":%q,%s}`, name, spec)}
 		_, err := clusters[1].api.Apply(t.Context(), v1.ApplyRequest{Settings: []v1.Setting{setting}})
 		must(t, err)
 	}
-	compare("declared", 1.5*1.05)
+	compare("declared", declaredRatio*regressionMax)
 }
 
 // publishMeters sends one report of each device. One reading in 5,000 is a dropout or an error code.

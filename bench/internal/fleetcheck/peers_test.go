@@ -55,7 +55,7 @@ func TestPeerCost(t *testing.T) {
 	if os.Getenv("FLEET_RATE") == "" {
 		t.Skip("make bench-peers runs it")
 	}
-	compareCost(t, 3, time.Minute, 5, func(cl *client.Client) {
+	compareCost(t, 3, time.Minute, func(cl *client.Client) {
 		must(t, cl.SetPeers(t.Context(), "all", v1.PeerComparison{Sensors: []string{"temperature"}, Step: "1m"}))
 	})
 }

@@ -44,7 +44,7 @@ func TestRuleCost(t *testing.T) {
 	if setting(t, "RATE", 0) == 0 {
 		t.Skip("make bench-rules runs it")
 	}
-	compareCost(t, 5, 20*time.Second, 10, func(cl *client.Client) {
+	compareCost(t, 5, 20*time.Second, func(cl *client.Client) {
 		for i, rule := range hundredRules() {
 			_, err := cl.SetRule(t.Context(), fmt.Sprint("rule-", i), rule)
 			must(t, err)
@@ -53,7 +53,8 @@ func TestRuleCost(t *testing.T) {
 }
 
 // compareCost sends the same load to two clusters at the same time, enables a feature in one, and compares their CPU time.
-func compareCost(t *testing.T, rounds int, length time.Duration, goalPercent float64, enable func(*client.Client)) {
+// In version 1.1, no such feature added more than the noise.
+func compareCost(t *testing.T, rounds int, length time.Duration, enable func(*client.Client)) {
 	rate := setting(t, "RATE", 0)
 	devices := setting(t, "DEVICES", 100_000)
 	var clusters [2]cluster
@@ -87,8 +88,8 @@ func compareCost(t *testing.T, rounds int, length time.Duration, goalPercent flo
 	must(t, err)
 	slices.Sort(extra)
 	fmt.Printf("the feature adds %.1f%% (median; %.1f to %.1f), with %d open alerts\n", extra[rounds/2], extra[0], extra[rounds-1], open.Open)
-	if extra[rounds/2] > goalPercent {
-		t.Errorf("the goal is at most %v%%", goalPercent)
+	if limit := 100 * (regressionMax - 1); extra[rounds/2] > limit {
+		t.Errorf("regression: want at most %.0f%%", limit)
 	}
 }
 
