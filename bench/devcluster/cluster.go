@@ -50,6 +50,9 @@ type Options struct {
 	// Edge adds a CA and the shared port, which edge agents need. Node i listens on SharedPort+i, or on a free port if that is 0.
 	Edge       bool
 	SharedPort int
+	// OwnSessions starts each node in its own session. Linux may share the CPU among sessions rather than processes, and every
+	// backend of PostgreSQL has one. Three nodes in one session then get as much CPU time as a single backend.
+	OwnSessions bool
 	// Standby leaves the nodes empty, for a restore: Start returns when they know each other.
 	Standby bool
 	// Advertise returns the address at which other nodes reach a node's cluster port, such as that of a relay. It may be nil.

@@ -36,7 +36,7 @@ func (n *Node) Start() error {
 	cmd.Env = append(os.Environ(), c.opt.Environ...)
 	// A process group of its own: Ctrl-C in the terminal reaches only us, and we
 	// stop the nodes in the right order.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !c.opt.OwnSessions, Setsid: c.opt.OwnSessions}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", n.ID, err)
 	}

@@ -63,7 +63,7 @@ type jobsReader struct {
 
 // startJobs adds the past hours and starts the reader, if the database has jobs.
 func (r *run) startJobs(ctx context.Context) error {
-	if r.db == nil {
+	if r.db == nil || r.cfg.WithoutJobs {
 		return nil
 	}
 	var hasJobs bool

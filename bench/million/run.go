@@ -130,7 +130,7 @@ func (r *run) with(ctx context.Context, s shape, do func(context.Context) error)
 	if r.cfg.LatencyBudget > 0 {
 		environ = append(environ, "SLUICE_WAL_LATENCY_BUDGET="+r.cfg.LatencyBudget.String())
 	}
-	c, stop, err := setup.Cluster(ctx, environ...)
+	c, stop, err := setup.ClusterWith(ctx, devcluster.Options{Environ: environ, OwnSessions: r.db != nil})
 	if err != nil {
 		return err
 	}
