@@ -162,6 +162,9 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 	if level >= feature.Version11 {
 		wantVersion11(t, b)
 	}
+	if level >= feature.Version12 {
+		wantVersion12(t, b)
+	}
 }
 
 // subscribed is what mosquitto_sub prints.
@@ -239,6 +242,9 @@ func TestMakeReleaseData(t *testing.T) {
 	}
 	if st.FeatureLevel >= feature.Version11 {
 		makeVersion11(t, a) // before the feed has a consumer, which would keep readings from expiring
+	}
+	if st.FeatureLevel >= feature.Version12 {
+		makeVersion12(t, a)
 	}
 	if st.FeatureLevel >= feature.Analytics {
 		makeAnalytics(t, a)
