@@ -36,8 +36,8 @@ var (
 		regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`),
 		regexp.MustCompile(`\b\d+-\d+-r\d+\b|\btest-\d+|\bpid \d+`),
 		regexp.MustCompile(`(?m)^sluice \S+:`),
-		// A link names the node that sent the notification.
-		regexp.MustCompile(`:\d+/alerts/`),
+		// Any node may be the one that sends notifications, and their links name it.
+		regexp.MustCompile(`the test from node n\d|:\d+/alerts/`),
 	}
 )
 
