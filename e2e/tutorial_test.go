@@ -37,7 +37,7 @@ var (
 		regexp.MustCompile(`\b\d+-\d+-r\d+\b|\btest-\d+|\bpid \d+`),
 		regexp.MustCompile(`(?m)^sluice \S+:`),
 		// Any node may be the one that sends notifications, and their links name it.
-		regexp.MustCompile(`the test from node n\d|:\d+/alerts/`),
+		regexp.MustCompile(`the test from node n\d|:\d+/(alerts/|notifications)`),
 	}
 )
 
