@@ -30,6 +30,7 @@ type Config struct {
 	BatchWindow    *Span  `json:"batch_window_seconds,omitempty" group:"Cluster" placeholder:"15m" help:"store.batch_window of the nodes; default: 15m if that saves database servers, otherwise 0."`
 	Outage         Span   `json:"outage_seconds" default:"4h" group:"Cluster" help:"Longest database outage that the logs must buffer."`
 	LatencyBudget  Span   `json:"latency_budget_seconds" default:"4ms" group:"Cluster" help:"wal.latency_budget of the nodes."`
+	Production     bool   `json:"production,omitempty" group:"Cluster" help:"Add the CPU and memory of rules, a sink, backups and dashboards, as measured by the rehearsal."`
 	NodeCores      int    `json:"node_cores_max" default:"16" group:"Cluster" help:"Maximum cores per node."`
 	NodeMemory     Bytes  `json:"node_memory_bytes_max" default:"64GiB" group:"Cluster" help:"Maximum memory per node."`
 	NodeDisk       Bytes  `json:"node_disk_bytes_max" default:"16TiB" group:"Cluster" help:"Maximum disk size per node."`

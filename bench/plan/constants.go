@@ -9,8 +9,8 @@ type Constant struct {
 }
 
 // Constants are all that a plan knows about this version from measurements. Unless a name says otherwise, a message has
-// four sensors and comes every 10 s, and a cluster has three nodes. Times of messages and blocks are from the AMD EPYC of
-// docs/reference/benchmarks.md, and the others from its slower Xeon.
+// four sensors and comes every 10 s, and a cluster has three nodes. Times of messages and blocks are from an AMD EPYC, and
+// the others from the slower Xeon of docs/reference/benchmarks.md.
 var Constants []Constant
 
 func measured(value float64, unit, name, command string) float64 {
@@ -28,6 +28,7 @@ const (
 	byTransport   = "sluice dev --simulate 200 and 0: sluice_mux_sent_bytes_total + 52 x sluice_mux_writes_total"
 	byTimescale   = "TEST_DATABASE_URL=... go test -v -run BytesPerReading ./store/postgres"
 	byDatabase    = "make bench-layout"
+	byRehearsal   = "make rehearsal-capacity INTERVAL=10s STEP=1m STEPS=4"
 	byTest        = "go test -v -run Constants ./bench/plan" // which fails when the code no longer agrees
 )
 
@@ -61,6 +62,12 @@ var (
 	memoryConnection    = measured(3110, "B", "memory of a connection", byConnections)
 	memoryTLSConnection = measured(8630, "B", "memory of a TLS connection", byConnections)
 	memorySession       = measured(660, "B", "memory of its session, per replica", "sluice bench connections --clients 6000")
+)
+
+// The production configuration, less a bare cluster, with 100,000 devices. All of its memory is assumed to grow with the fleet.
+var (
+	cpuProduction    = measured(26, "us", "further CPU of all nodes per reading with mTLS, rules, a sink, backups, the tier and dashboards", byRehearsal)
+	memoryProduction = measured(3200, "B", "further memory per device and replica in that configuration", byRehearsal)
 )
 
 // Disk and network.

@@ -15,6 +15,8 @@ type layout struct {
 	share         float64 // of all devices, those that it holds
 }
 
+const productionPart = "rules, sink, backups, dashboards"
+
 // Part is one use of a resource.
 type Part struct {
 	Name  string  `json:"name"`
@@ -163,6 +165,9 @@ func (c Config) cores(l layout) Parts {
 	if !c.database() {
 		parts = append(parts, Part{"compaction", c.readings() * l.share * (cpuCompaction + (c.compactions(l)-1)*cpuRecompaction) / 1e9})
 	}
+	if c.Production {
+		parts = append(parts, Part{productionPart, c.readings() * cpuProduction / 1e6 / c.survivors(l)})
+	}
 	return append(parts, c.habitCores(l)...)
 }
 
@@ -204,12 +209,16 @@ func (c Config) memory(l layout, log float64) Parts {
 	state := l.share * c.stateBytes()
 	clients := c.connections()*each/c.survivors(l) + c.sessions()*memorySession*l.share + c.habits.subscriptions*memorySubscription
 	unflushed := min(float64(l.groups)*unflushedBytesMax, l.share*(log+8*c.readings())*flushSeconds)
-	return Parts{
+	parts := Parts{
 		{"devices", state},
 		{"connections and sessions", clients},
 		{"process and unflushed rows", c.processBytes(l) + unflushed},
 		{"garbage", min(state+clients+unflushed, max(garbageBytes, 2*clients))},
 	}
+	if c.Production {
+		parts = append(parts, Part{productionPart, l.share * float64(c.Devices) * memoryProduction})
+	}
+	return parts
 }
 
 func (c Config) disk(l layout, log, blocks float64) Parts {

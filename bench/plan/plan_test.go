@@ -217,6 +217,25 @@ func TestModelAgreesWithTheRunsOnThreeNodes(t *testing.T) {
 	agrees("a million, traffic without spare cores", float64(c.network(l, c.finestBatching(l, 0), 2).BetweenZones), 39.6*c.messages())
 }
 
+// On the Xeon, a reading took 26 us more than in a bare cluster, and the largest node had 836 MiB.
+func TestProductionAgreesWithTheRehearsal(t *testing.T) {
+	const fleet = "--devices 100k --sensors 3 --shards 24 --tls --latency-budget 50ms"
+	bare := mustPlan(t, fleet)
+	production := mustPlan(t, fleet+" --production")
+	const survivors = 2
+	cores := survivors * (production.Node.CoresUsed.Sum() - bare.Node.CoresUsed.Sum())
+	if want := 10_000 * (158 - 81) / 1e6; math.Abs(cores/want-1) > 0.1 {
+		t.Errorf("production adds %.2f cores, want about %.2f", cores, want)
+	}
+	if used := production.Node.MemoryUsed.Sum() / mib; used < 836 || used > 1.5*836 {
+		t.Errorf("a node uses %.0f MiB, want 836 or up to half more", used)
+	}
+	large := mustPlan(t, "--devices 10M --retention 7d --production")
+	if without := mustPlan(t, "--devices 10M --retention 7d"); large.Nodes <= without.Nodes {
+		t.Errorf("a large fleet has %d nodes in production, and %d without", large.Nodes, without.Nodes)
+	}
+}
+
 func TestAdviceOnShardsHolds(t *testing.T) {
 	setCPU(t)
 	const fleet = "--devices 100M --retention 1d "
