@@ -124,10 +124,22 @@ func TestRollbackDuringAnOutageIsDetectedAfterTheLogHasGrown(t *testing.T) {
 
 func TestDatabaseFromTheAbandonedHistoryIsRefilledFromTheFork(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Latest)
+	for name, level := range map[string]uint32{"common timeline": feature.Latest, "no common timeline": feature.Operations} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testRefillFromTheFork(t, level)
+		})
+	}
+}
+
+// testRefillFromTheFork rolls back to a disk snapshot that was taken at a feature level.
+func testRefillFromTheFork(t *testing.T, level uint32) {
+	c, s, url := newLineageCluster(t, level)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
+	c.flushed(0)
 	snapshot, b := n.diskSnapshot(), a.another("b")
+	c.feature.Store(feature.Latest)
 	a.publish(8)
 	c.flushed(0)
 	if err := s.Save(); err != nil {

@@ -166,12 +166,23 @@ func (l Log) compare(b Branch) (fork uint64, diverged bool) {
 	at := b.position()
 	fork, related := l.History.Fork(b.History)
 	if !related {
-		fork = end(l.Flushed) // the database had at least this much when the histories parted
+		fork = l.flushedBeforeFork(b.History)
 	}
 	if at.Timeline == 0 {
 		return fork, at.Index > l.Inherited
 	}
 	return fork, l.History.Diverges(at)
+}
+
+// flushedBeforeFork returns an index that the database had reached before the log parted from a history with no common timeline.
+// If the log has flushed entries of a timeline that the other history never had, its watermark is past the fork, and the index is 0.
+func (l Log) flushedBeforeFork(other History) uint64 {
+	flushed := end(l.Flushed)
+	complete := len(other) < TimelinesMax
+	if complete && len(l.History) > 0 && flushed >= l.History[0].First {
+		return 0
+	}
+	return flushed
 }
 
 // position returns the latest entry of a branch that its database knows.

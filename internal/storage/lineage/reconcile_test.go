@@ -100,6 +100,14 @@ func TestReconcile(t *testing.T) {
 			log: Log{History: rolledBack, Flushed: marks(90, 0)}, own: owned(old, marks(55, 0)),
 			want: result{stored: marks(20, 0), diverged: true, foreign: true, loss: true},
 		},
+		"disks rolled back to before the first timeline": {
+			log: Log{History: lead(nil, 8, 3, 22, 100), Flushed: marks(15, 0)}, own: owned(old, marks(55, 0)),
+			want: result{stored: marks(15, 0), diverged: true, foreign: true, loss: true},
+		},
+		"database restored from an abandoned history that shares no timeline": {
+			log: Log{History: lead(nil, 8, 3, 22, 100), Flushed: marks(90, 0)}, own: owned(old, marks(55, 0)),
+			want: result{diverged: true, foreign: true, loss: true},
+		},
 		"disks rolled forward again": {
 			log: Log{History: continued, Flushed: marks(55, 0)}, own: Record{Owner: Branch{rolledBack, marks(90, 0)}, Abandoned: []Branch{{old, marks(58, 0)}}},
 			want: result{stored: marks(58, 0), diverged: true, foreign: true, loss: true},
