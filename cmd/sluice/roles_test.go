@@ -136,13 +136,10 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	web := httptest.NewServer(srv.Handler())
-	defer web.Close()
 	file := filepath.Join(t.TempDir(), "rows.ndjson")
 	if err := os.WriteFile(file, []byte(`{"device_id":"d","timestamp":"2026-01-23T15:24:46Z","sensors":{"t":1}}`+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("SLUICE_API", web.URL)
 	rest := maps.Clone(asked)
 	for _, leaf := range kong.Must(&cli{}).Model.Leaves(false) {
 		name := leaf.Path()
@@ -165,7 +162,10 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 			}
 			cluster.InsertSeries("wrong", "t", 1e6, 1.0)
 			guard.role, guard.refused = has, ""
+			web := httptest.NewServer(srv.Handler())
+			t.Setenv("SLUICE_API", web.URL)
 			run(append(strings.Fields(name), strings.Fields(strings.ReplaceAll(args, "FILE", file))...))
+			web.Close() // waits for canceled requests, which would otherwise be judged under the next role
 			if may := has.May(role); may != (guard.refused == "") {
 				t.Errorf("%s names the role %s; as %s it is refused for want of %q", name, role, has, guard.refused)
 			}
