@@ -17,7 +17,8 @@ func TestExampleSettingsPageForRealFailures(t *testing.T) {
 	pages, platform := newRequestLog(t), newRequestLog(t)
 	nodes := start(t).Nodes()
 	o := operatorAt{t, nodes[0], []string{"ON_CALL_URL=" + pages.URL}}
-	o.run(0, "", "apply -f ../examples/settings")
+	// If the first attempt is interrupted, its group members remain, and the retry reports that the policy restricts them.
+	o.run(0, "", "apply --confirm -f ../examples/settings")
 	o.run(0, "", "group add freezers thawed dead failed-probe")
 	o.run(0, "", "notify set webhook platform --kind cluster --interval 1s --to "+platform.URL)
 	cl := clientOf(t, nodes[0])
