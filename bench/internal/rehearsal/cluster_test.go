@@ -79,6 +79,7 @@ func startCluster(t *testing.T, cfg *config, opt devcluster.Options) *cluster {
 	opt.MQTTPort, opt.HTTPPort = port, port+opt.Nodes
 	opt.Shards = uint32(cfg.shards)
 	opt.Debug = true
+	opt.OwnSessions = opt.Database != "" && !opt.Standby
 	opt.Environ = append(opt.Environ, "SLUICE_WAL_LATENCY_BUDGET=50ms")
 	c := &cluster{binary: cfg.binary, dir: opt.Dir}
 	c.Cluster, err = devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), opt)

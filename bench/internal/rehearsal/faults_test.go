@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
 )
@@ -25,8 +27,10 @@ type fault struct {
 
 // faults follow the rotation of the CA. The zone returns early enough to run for an hour.
 func (r *rehearsal) faults() []fault {
+	unreachable := []string{"node_down", "shards_leaderless", "node_unconnected", "client", "redelivery", "dashboard", "monitor", "backup", "log"}
 	faults := []fault{
-		{"Zone outage", 14, r.loseZone, []string{"node_down", "shards_leaderless", "node_unconnected", "client", "redelivery", "dashboard", "monitor", "backup", "log"}},
+		{"Zone outage", 14, r.loseZone, unreachable},
+		{"Stalling zone", 22, r.stallZone, slices.Concat(unreachable, []string{"node_unfit", "node_impaired"})},
 		{"Bucket outage", 30, r.cutBucket, []string{"tier_failing", "archive_failing", "connector_failing", "dashboard", "backup", "log"}},
 	}
 	if r.database.url != "" {
@@ -116,6 +120,21 @@ func (r *rehearsal) loseZone(context.Context) error {
 		}
 		return conn.Close()
 	}))
+}
+
+// stallZone pauses a node for 3 s in every 10, so that it is neither dead nor useful. The cluster must declare it unfit.
+func (r *rehearsal) stallZone(context.Context) error {
+	n := r.Nodes()[2]
+	stop := background(r.t, func(ctx context.Context) {
+		for ctx.Err() == nil {
+			r.journal.failed(ctx, "signal", n.Signal(syscall.SIGSTOP))
+			retry.Wait(ctx, 3*time.Second)
+			r.journal.failed(ctx, "signal", n.Signal(syscall.SIGCONT))
+			retry.Wait(ctx, 7*time.Second)
+		}
+	})
+	defer stop()
+	return r.outage("node_unfit")
 }
 
 func (r *rehearsal) cutBucket(context.Context) error {
