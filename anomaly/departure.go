@@ -82,7 +82,7 @@ func newDeparture(sensor *Sensor) departure {
 	level := math.Abs(b.middle())
 	step := clip(mul(valueOf(s.step()), s.perHour()), valueMax)
 	p := departure{
-		before:   b.widened(level / (1 << 15)), // the bounds are rounded
+		before:   b.widened(mul(level, 1.0/(1<<15))), // the bounds are rounded
 		extremes: s.extremes().including(b.low).including(b.high),
 		noise:    clip(mul(2*valueOf(int(s.jitter)), s.perHour()), valueMax),
 		seen:     b,
