@@ -388,6 +388,11 @@ func TestIdleGroupsDoNotPinTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	for range 3 { // a pass leaves the segments that are sealed meanwhile to the next
+		if err := l.janitor.maintain(); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if u := l.Usage(); u.Segments > int(u.LiveBytes/(8<<10))+deadSegmentsMax+4 {
 		t.Errorf("%d idle groups pin the log: %+v", len(idle), u)
 	}
