@@ -53,7 +53,8 @@ func TestChartRendersWithTheCommandOfTheREADME(t *testing.T) {
 	if command == nil {
 		t.Fatal("the README has no helm install")
 	}
-	if out := run(t, "", append([]string{"helm", "template", "sluice", chart}, strings.Fields(string(command[1]))...)...); !strings.Contains(out, "ghcr.io/sluice-iot/sluice:"+version.Version) {
+	flags := strings.Fields(strings.ReplaceAll(string(command[1]), "deploy/helm/sluice", chart))
+	if out := run(t, "", append([]string{"helm", "template", "sluice", chart}, flags...)...); !strings.Contains(out, "ghcr.io/sluice-iot/sluice:"+version.Version) {
 		t.Errorf("the image is not that of this release:\n%s", out)
 	}
 }
