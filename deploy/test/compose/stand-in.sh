@@ -31,7 +31,7 @@ timescaledb)
 	files=("$lib"/bin/{postgres,initdb,pg_ctl,psql} "$lib"/lib/{plpgsql,dict_snowball}.so)
 	cp -rL --parents "${files[@]}" "/usr/share/postgresql/$version" /usr/share/zoneinfo/{UTC,Etc} "$root"
 	libraries "${files[@]}"
-	programs sh cat chmod chown cut id mv od setpriv sync tr
+	programs sh cat chmod chown cut id mv od setpriv sync tee tr
 	install "$here/testdata/postgres.sh" "$root/bin/entrypoint"
 	printf 'root:x:0:0::/:/bin/sh\npostgres:x:70:70::/var/lib/postgresql:/bin/sh\n' >"$root/etc/passwd"
 	printf 'root:x:0:\npostgres:x:70:\n' >"$root/etc/group"
