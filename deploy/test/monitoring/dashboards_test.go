@@ -93,7 +93,7 @@ func (w *watched) checkNames(t *testing.T, queries []dashtest.Query) {
 		}
 	}
 	must(t, w.prom.Await(t.Context(), `count(last_over_time(sluice_broker_connections[1h])) == 3`)) // the last that a node registers
-	must(t, w.nodes[2].Kill()) // the next metric exists only during an alarm
+	must(t, w.nodes[2].Kill())                                                                      // the next metric exists only during an alarm
 	must(t, w.prom.Await(t.Context(), `last_over_time(sluice_cluster_alarm[1h])`))
 	for _, r := range rules(t) {
 		check(r.Record+r.Alert, r.Expr)
