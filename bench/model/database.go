@@ -149,6 +149,10 @@ func (r *run) failOver(ctx context.Context, _ int) error {
 			return err
 		}
 		rows, err := r.storedRows(ctx)
+		if err != nil {
+			return err
+		}
+		err = r.addDepartedRows(ctx, rows)
 		r.model.failOver(rows)
 		return err
 	})

@@ -60,7 +60,10 @@ func kindsOf(postgres bool) []kind {
 
 // hasTable reports whether a database stores the kind of a key, or the readings that reveal it.
 func hasTable(k key) bool {
-	return k.kind == moveKind || slices.ContainsFunc(kinds, func(x kind) bool { return x.name == k.kind && x.sql != nil })
+	if k.kind == moveKind || k.kind == departedKind {
+		return true
+	}
+	return slices.ContainsFunc(kinds, func(x kind) bool { return x.name == k.kind && x.sql != nil })
 }
 
 // each calls do for the elements of a list. A list that is not found is empty.

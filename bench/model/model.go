@@ -207,6 +207,15 @@ func (m *model) failOver(rows observed) {
 	}
 }
 
+// refilled records that the database has these rows, so an alarm does not excuse their items.
+func (m *model) refilled(rows observed) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for k := range rows {
+		delete(m.atRisk, k)
+	}
+}
+
 // reportLoss records an alarm about lost rows.
 func (m *model) reportLoss() {
 	m.mu.Lock()

@@ -59,6 +59,31 @@ func TestModelPermitsOnlyLegitimateOutcomes(t *testing.T) {
 	}
 }
 
+func TestDeletedMeterMayBeAbsentOnlyIfItsRowIsLost(t *testing.T) {
+	k := key{departedKind, "", "1"}
+	other := readingKey(readingKind, "d0", 1, "v", 1)
+	for _, tc := range []struct {
+		name           string
+		copied, latest observed // the rows at the fail-over and at the check
+		permitted      bool
+	}{
+		{"lost", observed{}, observed{}, true},
+		{"in the copy", observed{k: present}, observed{k: present}, false},
+		{"refilled", observed{}, observed{k: present}, false},
+	} {
+		m := newModel()
+		m.acknowledge(k, present)
+		m.acknowledge(other, present)
+		m.failOver(tc.copied)
+		m.reportLoss()
+		m.refilled(tc.latest)
+		diffs := m.compare([]view{{departedKind, "API", observed{}}})
+		if permitted := len(diffs) == 0; permitted != tc.permitted {
+			t.Errorf("%s: absence is permitted: %t, want %t", tc.name, permitted, tc.permitted)
+		}
+	}
+}
+
 func TestViewsMustAgreeOnAnUnansweredWrite(t *testing.T) {
 	m, k := newModel(), readingKey(readingKind, "d0", 1, "v", 1)
 	m.begin(k, present)
