@@ -178,9 +178,11 @@ func (l Log) compare(b Branch) (fork uint64, diverged bool) {
 // If the log has flushed entries of a timeline that the other history never had, its watermark is past the fork, and the index is 0.
 func (l Log) flushedBeforeFork(other History) uint64 {
 	flushed := end(l.Flushed)
-	complete := len(other) < TimelinesMax
-	if complete && len(l.History) > 0 && flushed >= l.History[0].First {
-		return 0
+	for _, t := range l.History {
+		mayBeShared := other.predates(t.First) && t.Began <= other[0].Began
+		if flushed >= t.First && !mayBeShared {
+			return 0
+		}
 	}
 	return flushed
 }

@@ -15,6 +15,27 @@ func marks(live, late uint64, gap ...uint64) (w telemetry.Watermarks) {
 	return w
 }
 
+func TestWatermarkStandsForAnUnknownForkOnlyUntilTheLogHasFlushedItsOwnTimeline(t *testing.T) {
+	var old, rolledBack History
+	for term := range uint64(2 * TimelinesMax) {
+		old = lead(old, term, term+1, 10*term+1, 10*term+9)
+		old[len(old)-1].Began = int64(term + 1)
+		if term == 4 {
+			rolledBack = slices.Clone(old)
+		}
+	}
+	stored := old.Latest().Last
+	rolledBack = lead(rolledBack, 1000, 6, 50, 2*stored)
+	rolledBack[len(rolledBack)-1].Began = old.Latest().Began + 1
+
+	for flushed, want := range map[uint64]uint64{45: 45, 90: 0, 2 * stored: 0} {
+		p := Reconcile(Log{History: rolledBack, Flushed: marks(flushed, 0)}, Record{Owner: Branch{old, marks(stored, 0)}}, nil)
+		if got := end(p.Record.Owner.Stored); !p.Diverged || got != want {
+			t.Errorf("flushed up to %d: diverged is %t and the watermark is %d, want true and %d", flushed, p.Diverged, got, want)
+		}
+	}
+}
+
 func TestRollbackOfAnIdleShardWithAFullHistoryIsDetected(t *testing.T) {
 	var h History
 	for term := range uint64(2 * TimelinesMax) {
