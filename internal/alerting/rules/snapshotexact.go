@@ -8,8 +8,8 @@ import (
 // VersionExact is the snapshot version while a device has exact tracks or ignored readings from the future, from feature.Version11 on.
 const VersionExact = 4
 
-// exactSections returns the sections that VersionExact adds, or nil if no device needs them. An agent stores none, so that
-// the previous release can read its snapshots; after a restart, it measures the lead of a clock again.
+// exactSections returns the sections that VersionExact adds, or nil if no device needs them. An agent stores none:
+// after a restart, it measures the lead of a clock again.
 func (s *State) exactSections() (sections [][]byte) {
 	var b []byte
 	for dev := range s.devices.Len() {

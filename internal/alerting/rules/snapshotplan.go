@@ -10,13 +10,12 @@ import (
 // VersionPlans is the snapshot version while a device has a plan, from feature.Version12 on.
 const VersionPlans = 5
 
-// planSections returns the sections that VersionPlans adds, or nil if no device has a plan. An agent stores none, so that the
-// previous release can read its snapshots.
+// planSections returns the sections that VersionPlans adds, or nil if no device has a plan.
 func (s *State) planSections() (sections [][]byte) {
 	var b []byte
 	for dev := range s.devices.Len() {
 		p := s.devices.Peek(dev).plan
-		if p == nil || s.inAgent() {
+		if p == nil {
 			continue
 		}
 		if len(b) >= sectionBytes {

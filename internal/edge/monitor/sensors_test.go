@@ -53,6 +53,37 @@ func TestAPlannedValueAppliesAtItsTime(t *testing.T) {
 	r.expect("d health: r0+")
 }
 
+func TestAPlanSurvivesARestart(t *testing.T) {
+	a := analytics(t, rules.Spec{Version: rules.CurrentVersion, Condition: high.Condition})
+	a.Sensors = map[string]string{"plan": `{"sensor":"a","type":"planned"}`}
+	r := newRig(t, DefaultConfig(), a)
+	r.process(message("d", r.now+60*minute, 101), message("d", r.now+120*minute, 1))
+	r.restart()
+	r.wait(59 * minute)
+	r.expect()
+	r.wait(2 * minute)
+	r.expect("d health: r0+")
+
+	r.restart()
+	r.wait(58 * minute)
+	r.expect()
+	r.wait(2 * minute)
+	r.expect("d health: r0")
+}
+
+func TestAPlannedValueAppliesIfItsTimeCameDuringDowntime(t *testing.T) {
+	a := analytics(t, rules.Spec{Version: rules.CurrentVersion, Condition: high.Condition})
+	a.Sensors = map[string]string{"plan": `{"sensor":"a","type":"planned"}`}
+	r := newRig(t, DefaultConfig(), a)
+	r.process(message("d", r.now+60*minute, 101))
+	r.restart()
+	r.now += 90 * minute
+	r.epoch++
+	r.process()
+	r.wait(minute)
+	r.expect("d health: r0+")
+}
+
 func TestRulesIgnorePlannedValues(t *testing.T) {
 	a := analytics(t, high)
 	a.Sensors = map[string]string{"plan": `{"sensor":"a","type":"planned"}`}
