@@ -24,6 +24,10 @@ const (
 	// controlPendingBytes is what may wait in the control queue: pings, votes
 	// and answers of some 30 bytes each, for every group many times over.
 	controlPendingBytes = 4 << 20
+	// A response above largeFrameBytes does not count against the limit of its queue, which one
+	// list of a large fleet can exceed. Such responses have room for largeFramesMax of the largest frames.
+	largeFrameBytes = 64 << 10
+	largeFramesMax  = 2
 )
 
 // call is a request that waits for its answer. Whoever removes it from
@@ -87,11 +91,17 @@ func newConn(m *Mux, nc net.Conn, owner *peer, peer, cluster string) *conn {
 type queue struct {
 	frames fifo[*frame]
 	bytes  int // of frames and of those being written
+	large  int // the part of bytes that is in large frames
 }
+
+func (f *frame) isLarge() bool { return len(f.buf) > largeFrameBytes }
 
 func (q *queue) push(f *frame) {
 	q.frames.push(f)
 	q.bytes += len(f.buf)
+	if f.isLarge() {
+		q.large += len(f.buf)
+	}
 }
 
 // pop moves frames of up to limit bytes, at least one, to batch.
@@ -180,7 +190,8 @@ func (c *conn) enqueue(h header, f *frame, cl *call, wait bool) (retry bool, err
 }
 
 // respond queues an answer. It never blocks; a peer that sends requests and does
-// not read the answers loses the connection.
+// not read the answers loses the connection. A large answer without room is replaced
+// by an error, because the connection also carries Raft and the publishes of devices.
 func (c *conn) respond(h header, f *frame) {
 	h.response, h.incarnation = true, c.incarnation
 	f.seal(h)
@@ -191,7 +202,14 @@ func (c *conn) respond(h header, f *frame) {
 		c.m.frames.put(f)
 		return
 	}
-	if q.full(len(f.buf), c.limit(f.class)) {
+	if f.isLarge() && q.large+len(f.buf) > largeFramesMax*c.m.cfg.FrameBytesMax {
+		c.mu.Unlock()
+		c.m.frames.put(f)
+		c.m.metrics.busy.WithLabelValues("write queue").Inc()
+		c.refuse(h, statusError, "the response was dropped, because too many large ones are queued")
+		return
+	}
+	if small := q.bytes - q.large; !f.isLarge() && small > 0 && small+len(f.buf) > c.limit(f.class) {
 		c.mu.Unlock()
 		c.m.frames.put(f)
 		c.fail(fmt.Errorf("peer is not reading responses: %w", ErrBusy))

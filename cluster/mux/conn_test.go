@@ -281,6 +281,44 @@ func TestPeerThatReadsNoAnswersIsCutOff(t *testing.T) {
 	}
 }
 
+func TestLargeResponsesDoNotEndTheConnection(t *testing.T) {
+	t.Parallel()
+	const frameBytes, largeBytes = 1 << 20, 768 << 10
+	m := newTestMux(t, newDirectory(), peerID(0), func(c *Config) {
+		c.BulkPendingBytes = 256 << 10
+		c.FrameBytesMax = frameBytes
+		c.WriteTimeout = time.Minute
+	})
+	c, theirs := pipeConn(t, m, false)
+	m.spawn(c.write)
+	responses := []struct {
+		bytes int
+		want  status
+	}{{largeBytes, statusOK}, {10, statusOK}, {largeBytes, statusOK}, {largeBytes, statusError}, {10, statusOK}}
+
+	for round := range 2 { // the room is free again once the peer has read
+		for i, r := range responses {
+			f := m.frames.get(r.bytes)
+			f.buf = f.buf[:headerBytes+r.bytes]
+			c.respond(header{kind: 64, request: uint32(i + 1)}, f)
+		}
+		if err := c.reason(); err != nil {
+			t.Fatalf("round %d: the connection has ended: %v", round, err)
+		}
+		for i, r := range responses {
+			h, body := readRaw(t, theirs)
+			if h.request != uint32(i+1) || h.status != r.want || r.want == statusOK && len(body) != r.bytes {
+				t.Errorf("round %d: response %d is %+v with %d bytes, want status %d", round, i+1, h, len(body), r.want)
+			}
+		}
+		eventually(t, "an empty queue", func() bool {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return c.queues[classBulk].bytes == 0
+		})
+	}
+}
+
 func TestRequestIDsSkipThoseThatStillWait(t *testing.T) {
 	t.Parallel()
 	m := newTestMux(t, newDirectory(), peerID(0))

@@ -25,7 +25,8 @@
 //     control (pings, heartbeats, votes, answers to raft, urgent kinds) before
 //     raft appends before bulk. Neither raft nor bulk can starve the other.
 //   - A reader never waits for a group, a handler, or another connection. Each
-//     queue has a bound; beyond it the sender gets [ErrBusy].
+//     queue has a bound; beyond it the sender gets [ErrBusy]. Large responses have
+//     a bound of their own, beyond which the caller gets a [RemoteError].
 //   - The heartbeats of a leader end with its leadership, also where the mux sends them
 //     ([Transport.KeepAlive]), and raft hears of a follower only what that has answered.
 //   - No application byte is interpreted before the handshake is complete.

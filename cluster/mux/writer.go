@@ -78,15 +78,19 @@ func (c *conn) next(batch []*frame) ([]*frame, bool) {
 
 // written gives the bytes of batch back to their queues and recycles the frames.
 func (c *conn) written(batch []*frame) {
-	var bytes [classes]int
+	var bytes, large [classes]int
 	total := 0
 	for _, f := range batch {
 		bytes[f.class] += len(f.buf)
 		total += len(f.buf)
+		if f.isLarge() {
+			large[f.class] += len(f.buf)
+		}
 	}
 	c.mu.Lock()
 	for i, n := range bytes {
 		c.queues[i].bytes -= n
+		c.queues[i].large -= large[i]
 	}
 	if bytes[classRaft] > 0 {
 		c.space.Broadcast()
