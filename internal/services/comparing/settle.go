@@ -193,6 +193,10 @@ func (w *worker) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(events) == 0 { // the recent alerts can be those of the whole fleet
+		w.swept = step
+		return nil
+	}
 	for _, list := range events {
 		for _, e := range list {
 			if err := w.closeEvent(ctx, r, e, step); err != nil {
