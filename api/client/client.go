@@ -23,6 +23,8 @@ const (
 	dialTimeout   = 5 * time.Second
 	headerTimeout = time.Minute // a publish may wait for its commit for 15 s, a cluster-wide query for longer
 	idlePerHost   = 64          // as many as a busy importer keeps open
+	// aggregateTimeout exceeds the five minutes after which a node ends the computation of a page, and says so.
+	aggregateTimeout = 5*time.Minute + 30*time.Second
 
 	retriesDefault = 4
 	// repeatWithin bounds the time in which a question is repeated by default: longer
@@ -72,6 +74,7 @@ type Client struct {
 	base    *url.URL
 	token   string
 	http    *http.Client
+	slow    *http.Client // for aggregates
 	retries int
 	within  time.Duration // bounds the repeats of what does not publish, 0 does not
 	warn    *func(string) // a pointer keeps Client comparable
@@ -83,17 +86,10 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{base: base, token: cfg.Token, http: cfg.HTTP, retries: cfg.Retries}
+	c := &Client{base: base, token: cfg.Token, http: cfg.HTTP, slow: cfg.HTTP, retries: cfg.Retries}
 	if c.http == nil {
-		c.http = &http.Client{Transport: &http.Transport{
-			Proxy:                 http.ProxyFromEnvironment,
-			DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
-			TLSClientConfig:       cfg.TLS,
-			TLSHandshakeTimeout:   dialTimeout,
-			ResponseHeaderTimeout: headerTimeout,
-			MaxIdleConnsPerHost:   idlePerHost,
-			IdleConnTimeout:       time.Minute,
-		}}
+		c.http = newHTTPClient(cfg.TLS, headerTimeout)
+		c.slow = newHTTPClient(cfg.TLS, aggregateTimeout)
 	}
 	switch {
 	case c.retries == 0:
@@ -104,8 +100,23 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
+func newHTTPClient(conf *tls.Config, timeout time.Duration) *http.Client {
+	return &http.Client{Transport: &http.Transport{
+		Proxy:                 http.ProxyFromEnvironment,
+		DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		TLSClientConfig:       conf,
+		TLSHandshakeTimeout:   dialTimeout,
+		ResponseHeaderTimeout: timeout,
+		MaxIdleConnsPerHost:   idlePerHost,
+		IdleConnTimeout:       time.Minute,
+	}}
+}
+
 // Close lets the idle connections go. Calls under way are not touched.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.http.CloseIdleConnections()
+	c.slow.CloseIdleConnections()
+}
 
 // Error is what a node answered instead of a success.
 type Error struct {
@@ -158,6 +169,10 @@ type call struct {
 
 func (r *call) String() string { return r.method + " " + r.path }
 
+func (r *call) isAggregate() bool {
+	return strings.HasSuffix(r.path, "/readings") && r.query.Has("step")
+}
+
 // do sends a call, again where that is harmless, and returns a success whose
 // body the caller closes.
 func (c *Client) do(ctx context.Context, r *call) (*http.Response, error) {
@@ -206,7 +221,11 @@ func (c *Client) send(ctx context.Context, r *call) (*http.Response, error) {
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
-	res, err := c.http.Do(req)
+	sender := c.http
+	if r.isAggregate() {
+		sender = c.slow
+	}
+	res, err := sender.Do(req)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("%s: %w", r, ctx.Err())
