@@ -24,6 +24,7 @@ Row = dict[str, str]
 # Messages per second, by the state that the bridge reports. Mosquitto queues 1,000 messages, and waits up to 30 s before each
 # attempt to reconnect. The lower rate lets its queue outlast an outage of four minutes.
 BRIDGE_RATES = {b"1": 20, b"0": 4}
+DRAIN_SECONDS = 3
 
 config = json.loads(Path("clients.json").read_text())
 stopping = threading.Event()
@@ -137,6 +138,11 @@ def bridged(name: str, source: Source) -> None:
     while row := source.take():
         client.send(row)
         stopping.wait(len(row) * len(config["bridged"]) / rate)
+
+    # After many reconnects of its bridge, Mosquitto 2.0.11 can hang when a client leaves. Its queue must be empty by then.
+    client.run_until(lambda: rate == BRIDGE_RATES[b"1"])
+    drained = time.monotonic() + DRAIN_SECONDS
+    client.run_until(lambda: time.monotonic() >= drained)
     client.disconnect()
 
 

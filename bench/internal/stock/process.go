@@ -5,15 +5,24 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/sluice-iot/sluice/bench/internal/child"
 )
 
 type process struct {
-	cmd  *exec.Cmd
-	done chan struct{}
-	err  error // valid when done is closed
+	cmd    *exec.Cmd
+	killed atomic.Bool
+	done   chan struct{}
+	err    error // valid when done is closed
+}
+
+// kill ends a process, which then does not count as failed.
+func (p *process) kill() {
+	p.killed.Store(true)
+	_ = p.cmd.Process.Kill() // fails if it has exited
+	<-p.done
 }
 
 // spawn starts a program that runs until Close at most. Its output goes to NAME.log.
@@ -33,16 +42,13 @@ func (c *Clients) spawn(name, program string, args ...string) (*process, error) 
 	}
 	go func() {
 		defer close(p.done)
-		if err := p.cmd.Wait(); err != nil {
+		if err := p.cmd.Wait(); err != nil && !p.killed.Load() {
 			output, _ := os.ReadFile(log.Name()) // only adds detail
 			p.err = fmt.Errorf("%s: %w: %s", name, err, output[max(0, len(output)-1000):])
 			c.fail(p.err)
 		}
 	}()
-	c.closers = append(c.closers, func() {
-		_ = p.cmd.Process.Kill() // fails if it has exited
-		<-p.done
-	})
+	c.closers = append(c.closers, p.kill)
 	return p, nil
 }
 

@@ -118,6 +118,7 @@ func (c *Clients) startMosquitto(port int) error {
 	if err := c.write("mosquitto.conf", strings.Join(lines, "\n")+"\n"); err != nil {
 		return err
 	}
-	_, err := c.spawn("mosquitto", filepath.Join(c.sbin, "mosquitto"), "-c", "mosquitto.conf")
+	var err error
+	c.mosquitto, err = c.spawn("mosquitto", filepath.Join(c.sbin, "mosquitto"), "-c", "mosquitto.conf")
 	return err
 }

@@ -52,6 +52,7 @@ type Clients struct {
 
 	sleeperLink, bridgeLink, subscriberLink link
 
+	mosquitto           *process
 	devices, subscriber *process
 	sql                 *sqlReader // nil without a database
 	closers             []func()
