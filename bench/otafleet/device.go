@@ -39,7 +39,8 @@ type device struct {
 	version string
 	does    Behaviour
 	started bool
-	sent    int // since its start
+	sent    int    // since its start
+	unacked []byte // the last report, until it is acknowledged
 
 	client  *paho.Client
 	answers chan *paho.Publish
@@ -104,8 +105,28 @@ func (d *device) session(ctx context.Context, addr string) error {
 	return err
 }
 
-// report sends a message, and the first time the history before it. Its uptime begins anew with every firmware.
+// report sends the next report, or resends an unacknowledged one. If the device abandoned a report instead, its previous
+// node could still store that report after a newer one.
 func (d *device) report(ctx context.Context) error {
+	if d.unacked == nil {
+		d.unacked = d.measure()
+	}
+	if d.unacked == nil {
+		return nil
+	}
+	if err := d.publish(ctx, "devices/"+d.id+"/telemetry", d.unacked); err != nil {
+		return err
+	}
+	d.unacked = nil
+	if !d.started {
+		d.started = true
+		d.note(func() { d.warm++ })
+	}
+	return nil
+}
+
+// measure returns a message, preceded by the history the first time, or nil if the device is mute. The uptime restarts with every firmware.
+func (d *device) measure() []byte {
 	if d.does == Mute && d.sent >= 3 {
 		return nil
 	}
@@ -119,12 +140,7 @@ func (d *device) report(ctx context.Context) error {
 		messages = append(messages, fmt.Sprintf(`{"timestamp":%d,"sensors":{"temperature":%.2f,"uptime":%d},"metadata":{"model":%q,"firmware_version":%q}}`,
 			now.Add(-time.Duration(age)*d.cfg.Every).UnixMicro(), 21+0.2*d.rng.NormFloat64()+map[Behaviour]float64{Hot: 15}[d.does], d.sent, d.cfg.Model, d.version))
 	}
-	err := d.publish(ctx, "devices/"+d.id+"/telemetry", []byte("["+strings.Join(messages, ",")+"]"))
-	if err == nil && !d.started {
-		d.started = true
-		d.note(func() { d.warm++ })
-	}
-	return err
+	return []byte("[" + strings.Join(messages, ",") + "]")
 }
 
 func (d *device) publish(ctx context.Context, topic string, payload []byte) error {
