@@ -15,7 +15,11 @@ func (b *Backend) changeDocument(ctx context.Context, kind, name string, edit fu
 	if err := b.Documents.Change(ctx, kind, name, edit); err != nil {
 		return refused(err)
 	}
-	return settings.AfterCommitOnce(ctx, kind, func(ctx context.Context) error { return b.inForce(ctx, kind) })
+	err := settings.AfterCommitOnce(ctx, kind, func(ctx context.Context) error { return b.inForce(ctx, kind) })
+	if err != nil || !affectsDeclarations(kind) {
+		return err
+	}
+	return settings.AfterCommitOnce(ctx, declarationsInShards, b.awaitDeclarations)
 }
 
 // replace is the edit that stores a text.

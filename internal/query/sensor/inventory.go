@@ -92,8 +92,11 @@ func (v *Inventory) truncate() {
 	v.Truncated = true
 }
 
-// Query implements device.Component. It answers InventoryQuery.
+// Query implements device.Component. It answers InventoryQuery and DigestQuery.
 func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
+	if len(request) == 0 {
+		return s.digest(lock), nil
+	}
 	in := wire.NewReader(request)
 	now := in.Int()
 	if in.Err() != nil {

@@ -1,0 +1,29 @@
+package sensor
+
+import (
+	"crypto/sha256"
+	"sync"
+
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
+	"github.com/sluice-iot/sluice/internal/lib/wire"
+)
+
+// DigestQuery asks a shard for the Digest of its declarations and meanings. It requires feature.Version12.
+func DigestQuery() []byte { return nil }
+
+// Digest identifies the settings by which a shard interprets readings.
+func Digest(texts map[string]string, meanings meaning.Set) []byte {
+	sum := sha256.Sum256(wire.AppendString(appendDocuments(nil, texts), meanings.Text()))
+	return sum[:]
+}
+
+func (s *State) digest(lock sync.Locker) []byte {
+	var meanings meaning.Set
+	lock.Lock()
+	texts := s.texts
+	if s.Meanings != nil {
+		meanings = *s.Meanings
+	}
+	lock.Unlock()
+	return Digest(texts, meanings)
+}
