@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/readings"
@@ -112,24 +110,6 @@ func (r *Router) PutAttributes(ctx context.Context, number device.ID, p attribut
 		return attributes.Result{}, err
 	}
 	return attributes.ReadResult(b)
-}
-
-// Anomalies lists anomalies of all shards, newest first.
-func (r *Router) Anomalies(ctx context.Context, f anomalies.Filter) ([]telemetry.Anomaly, error) {
-	request, err := json.Marshal(f)
-	if err != nil {
-		return nil, err
-	}
-	var some []telemetry.ShardID // those of a device need no other shard; an alert group has parts in all
-	if f.ID == "" && f.Device != "" && !strings.HasPrefix(f.Device, anomalies.GroupOf("")) {
-		home, err := r.shardOf(f.Device)
-		if err != nil {
-			return nil, err
-		}
-		some = append(some, home)
-	}
-	out, err := listAll(ctx, r, anomalies.Kind, request, anomalies.NewestFirst, some...)
-	return out[:within(f.Limit, len(out))], err
 }
 
 // Quarantined lists the quarantine of every shard.
