@@ -27,7 +27,8 @@ class Client:
     """A connection to a cluster, which threads can share.
 
     nodes, token and ca default to SLUICE_API, SLUICE_TOKEN and SLUICE_API_CA. cert is a certificate file and a key file for
-    mTLS. A node may be silent for timeout seconds. After a failure, the nodes are tried in turn for retry_for seconds.
+    mTLS. A node may be silent for timeout seconds: by default 90, or 330 while it computes aggregates. After a failure, the nodes
+    are tried in turn for retry_for seconds.
     """
 
     def __init__(
@@ -37,7 +38,7 @@ class Client:
         token: str | None = None,
         ca: str | os.PathLike[str] | None = None,
         cert: tuple[str, str] | None = None,
-        timeout: float = 90,
+        timeout: float | Literal["auto"] = "auto",
         retry_for: float = 60,
     ) -> None:
         addresses = ",".join(names(nodes, "nodes")) or os.environ.get("SLUICE_API") or "http://127.0.0.1:8080"

@@ -8,7 +8,7 @@ import ssl
 import time
 import urllib.parse
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Literal
 
 import urllib3
 
@@ -16,6 +16,8 @@ from ._errors import Error, HTTPError, UnavailableError
 from ._types import JSON
 
 CONNECT_SECONDS = 3
+SILENCE_SECONDS = 90
+AGGREGATE_SECONDS = 330  # a node ends the computation of a page after five minutes, and says so
 BACKOFF_SECONDS_MAX = 5
 TRANSIENT = (429, 502, 503, 504)
 
@@ -56,24 +58,33 @@ def decode(data: bytes) -> JSON:
 class Transport:
     """Stays with a node until it fails, and then moves to the next. It can be shared by threads."""
 
-    def __init__(self, nodes: list[str], token: str, tls: ssl.SSLContext, timeout: float, retry_for: float) -> None:
+    def __init__(self, nodes: list[str], token: str, tls: ssl.SSLContext, timeout: float | Literal["auto"], retry_for: float) -> None:
         if not nodes or not all(node.startswith(("http://", "https://")) and "@" not in node for node in nodes):
             raise ValueError("node addresses must look like http://HOST:8080 or https://HOST:8080")
         self.nodes = nodes
         self.current = 0
         self.retry_for = retry_for
         self.headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self.pool = urllib3.PoolManager(maxsize=8, retries=False, ssl_context=tls, timeout=urllib3.Timeout(None, CONNECT_SECONDS, timeout))
+        self.timeout = timeout
+        self.pool = urllib3.PoolManager(maxsize=8, retries=False, ssl_context=tls)
+
+    def _timeout_for(self, target: str) -> urllib3.Timeout:
+        url = urllib.parse.urlsplit(target)
+        aggregates = url.path.endswith("/readings") and "step" in urllib.parse.parse_qs(url.query)
+        default = AGGREGATE_SECONDS if aggregates else SILENCE_SECONDS
+        return urllib3.Timeout(None, CONNECT_SECONDS, default if self.timeout == "auto" else self.timeout)
 
     def send(self, method: str, target: str, body: bytes | None = None, headers: Mapping[str, str] = {}, retry: bool = True) -> bytes:
         """Returns a complete response: one that breaks off is requested again."""
         deadline, attempts = math.inf, 0
+        headers = {**self.headers, **headers}
+        timeout = self._timeout_for(target)
         while True:
             index, pause = self.current, min(BACKOFF_SECONDS_MAX, 0.1 * (1 + attempts))
             node = self.nodes[index]
             failure: Exception
             try:
-                response = self.pool.request(method, node + target, body=body, headers={**self.headers, **headers}, redirect=False)
+                response = self.pool.request(method, node + target, body=body, headers=headers, redirect=False, timeout=timeout)
             except urllib3.exceptions.HTTPError as error:
                 if any(isinstance(cause, ssl.SSLCertVerificationError) for cause in error.args):
                     raise Error(f"{node}: {error}: pass the CA certificate as ca, or set SLUICE_API_CA") from error
