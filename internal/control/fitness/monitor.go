@@ -27,6 +27,8 @@ const (
 	paddingBytes = 16 << 10
 	// confirmAfter hides the verdicts that arise while the reports about one event arrive.
 	confirmAfter = 2 * second
+	// cutOffLasts bridges the time from the first report that reaches a node to its verdict, in which it would pass a balancer's check.
+	cutOffLasts = 2 * confirmAfter
 )
 
 // Transport is implemented by *mux.Mux.
@@ -74,6 +76,7 @@ type Monitor struct {
 	observer   *observer
 	previous   Conditions
 	syncAge    int // rounds since the log last made progress
+	cutOffFor  int // remaining rounds
 	candidate  Verdict
 	confirmed  int // rounds for which candidate has not changed
 	evacuation evacuation
@@ -139,7 +142,7 @@ func (m *Monitor) Run(ctx context.Context, node Node) {
 func (m *Monitor) step(node Node) {
 	c := node.Conditions()
 	own := m.observer.observe(m.collect(c))
-	m.cutOff.Store(m.observer.cutOff())
+	m.updateCutOff()
 	own.Process = m.process
 	own.Clients = c.Clients
 	e := &Evidence{Self: m.self, Members: c.Members, Reports: m.observer.reports(), Override: c.Override}
@@ -154,6 +157,14 @@ func (m *Monitor) step(node Node) {
 	if surplus := m.spreader.step(e, m.candidate, c.SpreadClients); surplus > 0 {
 		m.shed.WithLabelValues("spread").Add(float64(node.Shed(surplus)))
 	}
+}
+
+func (m *Monitor) updateCutOff() {
+	m.cutOffFor = max(0, m.cutOffFor-1)
+	if m.observer.cutOff() {
+		m.cutOffFor = cutOffLasts
+	}
+	m.cutOff.Store(m.cutOffFor > 0)
 }
 
 // collect takes the results of the round that ends.

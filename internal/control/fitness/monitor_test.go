@@ -234,3 +234,58 @@ func TestConnectionsThatOpenAndStallAreNoticedAtBothEnds(t *testing.T) {
 		}
 	})
 }
+
+// stallingLinks loses all requests of zone a. A connection times out after five seconds, and its successor stalls at once.
+func stallingLinks() world {
+	began := time.Now()
+	return sickZone(func(bytes int) time.Duration {
+		reconnected := time.Since(began)%(5*time.Second+interval) >= 5*time.Second
+		return onlyIf(bytes > 0 || !reconnected, lost)
+	})
+}
+
+func TestOneStalledReconnectIsEnoughEvidence(t *testing.T) {
+	inCluster(t, 3, func(c *testCluster) {
+		time.Sleep(interval / 2) // the changes of the links fall between the rounds
+		c.set(stallingLinks())
+		time.Sleep(10 * time.Second)
+		for range minute {
+			if !c.nodes[0].CutOff() || c.nodes[1].CutOff() || !c.nodes[1].Unfit("n0") {
+				c.Fatalf("n0 is cut off: %t, n1: %t; alarms of n1: %v", c.nodes[0].CutOff(), c.nodes[1].CutOff(), c.nodes[1].Alarms())
+			}
+			time.Sleep(interval)
+		}
+	})
+}
+
+// One passed check would restart a balancer's count of failures.
+func TestNodeStaysCutOffUntilItHasItsVerdict(t *testing.T) {
+	inCluster(t, 3, func(c *testCluster) {
+		time.Sleep(interval / 2)
+		c.set(stallingLinks())
+		time.Sleep(25 * time.Second)
+		c.set(world{})
+		for c.grades() != "U.." {
+			if !c.nodes[0].CutOff() {
+				c.Fatalf("n0 is no longer cut off, and the grades are %s", c.grades())
+			}
+			time.Sleep(interval)
+		}
+		c.await("...", time.Minute)
+		if c.nodes[0].CutOff() {
+			c.Error("n0 is still cut off after its recovery")
+		}
+	})
+}
+
+func TestOutageThatEndsGraduallyIsNoStall(t *testing.T) {
+	inCluster(t, 3, func(c *testCluster) {
+		time.Sleep(interval / 2)
+		c.set(slowZone(lost))
+		c.keep("...", 10*time.Second)
+		c.set(sickZone(func(bytes int) time.Duration { return onlyIf(bytes > 0, lost) }))
+		c.keep("...", interval)
+		c.set(world{})
+		c.keep("...", time.Minute)
+	})
+}

@@ -26,6 +26,8 @@ const (
 	brokenAfter = 4 * second
 	// queuedRounds exceeds the time from the return of a peer to its first response.
 	queuedRounds = 3
+	// stalledAfter without a byte, a connection has missed two pings.
+	stalledAfter = second
 	// deadAfter without a sign of life, a peer is left to the alarm node_down.
 	deadAfter = 30 * second
 	// reportLife bridges the gaps between reports on a congested link.
@@ -62,6 +64,8 @@ type peer struct {
 	witnessed  int   // consecutive silent rounds in which another node reached the peer
 	queued     int   // rounds of the current outage in which other traffic arrived
 	unseen     int   // rounds since any sign of life
+	quiet      int   // rounds since this node received any byte of the peer
+	reopened   bool  // in the current outage, bytes have arrived again after a pause
 	stalls     []int // their rounds
 }
 
@@ -141,11 +145,22 @@ func (p *peer) add(round int, result probe) {
 	} else if result.alive && p.silent > downAfter {
 		p.queued++
 	}
+	p.reopened = !responded && (p.reopened || result.alive && p.quiet >= downAfter)
+	p.quiet++
+	if responded || result.alive {
+		p.quiet = 0
+	}
 	p.roundTrips.set(round, result.roundTrip)
 	p.waits.set(round, max(result.roundTrip, p.silence()))
 }
 
 func (p *peer) silence() time.Duration { return time.Duration(p.silent) * interval }
+
+// stalledAgain reports whether a connection has recently come back and then stalled before any response, as it does when large
+// packets are dropped. Each attempt takes five seconds, so waiting for queuedRounds would take up to three of them.
+func (p *peer) stalledAgain() bool {
+	return p.reopened && p.quiet >= stalledAfter && p.quiet < windowRounds
+}
 
 func (p *peer) link() Link {
 	switch {
@@ -176,7 +191,8 @@ func (o *observer) examineLink(id telemetry.NodeID, result probe, l limits) {
 		p.unseen = 0
 	}
 	delay := p.roundTrips.largest(slowProbes)
-	if result.alive && p.queued >= queuedRounds && p.silence() > 2*slowFactor*l.worst {
+	congested := result.alive && p.queued >= queuedRounds
+	if (congested || p.stalledAgain()) && p.silence() > 2*slowFactor*l.worst {
 		delay = p.silence() // the only sample that a congested link yields, so it needs twice the margin
 	}
 	patience := int(2 * slowFactor * min(l.worst, outage) / interval) // overloaded nodes take long to reconnect
@@ -263,7 +279,8 @@ func (o *observer) reachesMajority() bool {
 func (o *observer) cutOff() bool {
 	stalled := 0
 	for _, p := range o.peers {
-		if p.queued >= queuedRounds && 2*p.queued < p.silent-downAfter && p.unseen < windowRounds {
+		opened := p.queued >= queuedRounds || p.stalledAgain()
+		if opened && 2*p.queued < p.silent-downAfter && p.unseen < windowRounds {
 			stalled++
 		}
 	}
