@@ -34,6 +34,7 @@ type Device struct {
 	Gap     int64 // its longest usual pause; 0: it sends no readings, and is never silent
 	Anomaly int64 // the latest
 	Blind   bool  // its detectors give no scores, or not yet
+	Unusual bool  // the latest reading of a watched sensor has the score of an anomaly
 }
 
 // Cohort counts devices of one kind.
@@ -76,6 +77,17 @@ func (d *Device) silent(r *Rules, at int64) bool {
 	return d.Gap > 0 && at-max(d.Heard, d.Done) > max(silentGaps*d.Gap, r.Silence)
 }
 
+// confirmGaps is twice the readings that detectors take to confirm a fault which follows another alert of its device.
+const confirmGaps = 48
+
+// watch is the observation time. It is longer while the detectors have not decided about unusual readings.
+func (d *Device) watch(r *Rules) int64 {
+	if d.Unusual && d.Anomaly < d.Began {
+		return max(r.Watch, confirmGaps*d.Gap)
+	}
+	return r.Watch
+}
+
 // Count adds a device, and reports whether it speaks against the firmware.
 func (c *Census) Count(d *Device, r *Rules, now int64) (suspect bool) {
 	silent := d.silent(r, now)
@@ -112,7 +124,7 @@ func (c *Census) Count(d *Device, r *Rules, now int64) (suspect bool) {
 		if d.Gap == 0 {
 			heard = now
 		}
-		proven := d.Phase == Updated && heard-d.Done >= r.Watch
+		proven := d.Phase == Updated && heard-d.Done >= d.watch(r)
 		c.Proven, c.Pending = c.Proven+count(!silent && proven), c.Pending+count(!silent && !proven)
 		return it.Anomalous+it.Silent > 0
 	}

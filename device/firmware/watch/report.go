@@ -22,6 +22,8 @@ const (
 	suspectsMax = 10
 	// versionsMax are told apart: devices may say anything.
 	versionsMax = 64
+	// unusualScore is the score from which a reading can open an alert.
+	unusualScore = 0.5
 )
 
 // Question asks a shard for a [Report]: of the devices of a job, or of targets that have none yet.
@@ -110,7 +112,7 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 		if w == nil {
 			r.Unwatched, w = true, &watch{}
 		}
-		after = s.jobs.Walk(q.Job, after, func(e executions.Execution) { s.count(&r, &q, &e, w.anomalies[e.Device]) })
+		after = s.jobs.Walk(q.Job, after, func(e executions.Execution) { s.count(&r, &q, &e, w) })
 		lock.Unlock()
 	}
 	return json.Marshal(r)
@@ -128,7 +130,8 @@ func (s *State) survey(r *Report, q *Question, id string) {
 	}
 }
 
-func (s *State) count(r *Report, q *Question, e *executions.Execution, last anomaly) {
+func (s *State) count(r *Report, q *Question, e *executions.Execution, w *watch) {
+	last := w.anomalies[e.Device]
 	r.Devices++
 	version, _ := s.fleet.Attribute(e.Device, q.Attribute)
 	runs := version == q.Version
@@ -161,6 +164,7 @@ func (s *State) count(r *Report, q *Question, e *executions.Execution, last anom
 		d.Phase, why = cohort.Failed, failure(e)
 	}
 	s.listen(&d, e.Device)
+	d.Unusual = d.Phase == cohort.Updated && s.unusual(w, e.Device)
 	if !r.Census.Count(&d, &q.Rules, q.Now) || len(r.Suspects) == suspectsMax {
 		return
 	}
@@ -199,4 +203,19 @@ func (s *State) listen(d *cohort.Device, id string) {
 			return
 		}
 	}
+}
+
+// unusual reports whether the latest reading of a watched sensor has the score of an anomaly, with or without an alert.
+func (s *State) unusual(w *watch, id string) bool {
+	dev, ok := s.devices.Find(id)
+	if !ok {
+		return false
+	}
+	for n := range s.devices.EachSeries(dev) {
+		series := s.devices.Series.Peek(n)
+		if series.Score() >= unusualScore && !w.ignores(s.devices.Name(series.Sensor)) {
+			return true
+		}
+	}
+	return false
 }
