@@ -1,10 +1,20 @@
 package api
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"sync"
+	"time"
+
+	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 )
+
+// withInputAge lets the requests of a connection find out how long they have waited in its socket.
+func withInputAge(ctx context.Context, nc net.Conn) context.Context {
+	return httpingest.WithInputAge(ctx, func() time.Duration { return broker.InputAge(nc) })
+}
 
 // limited bounds the connections of a listener. It does not wrap them, as a limiting listener usually does: net/http
 // knows HTTP/2 and client certificates by the type of the connection.

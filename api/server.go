@@ -105,6 +105,7 @@ func (s *Server) ServeBeside(ctx context.Context, ln net.Listener, first func(ht
 				s.handler.ServeHTTP(w, r)
 			}
 		}),
+		ConnContext:       withInputAge,
 		ConnState:         bounded.observe,
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,

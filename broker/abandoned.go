@@ -44,16 +44,25 @@ func (c *conn) peerClosed() bool {
 // inputAgeSlack is far above the kernel's resolution of a few milliseconds.
 const inputAgeSlack = 50 * time.Millisecond
 
-// inputAge is at most the time for which the latest input has waited in the socket, as it does while the process is paused.
-func (c *conn) inputAge() time.Duration {
+// InputAge is at most the time for which the latest input of a connection has waited in its socket, as it does while the process
+// is paused. It is 0 if that is unknown.
+func InputAge(nc net.Conn) time.Duration {
+	if p := lowest(nc); p != nil {
+		nc = p.TCPConn
+	} else if layer, ok := nc.(secured); ok {
+		nc = layer.NetConn()
+	}
 	var age time.Duration
-	if nc, ok := c.tcp(); ok {
-		age = poll.InputAge(nc)
-	} else if nc, ok := c.Conn.(inspectable); ok {
-		age = nc.InputAge()
+	switch socket := nc.(type) {
+	case *net.TCPConn:
+		age = poll.InputAge(socket)
+	case inspectable:
+		age = socket.InputAge()
 	}
 	return max(0, age-inputAgeSlack)
 }
+
+func (c *conn) inputAge() time.Duration { return InputAge(c.Conn) }
 
 // tcp returns the socket below all layers.
 func (c *conn) tcp() (*net.TCPConn, bool) {

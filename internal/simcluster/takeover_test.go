@@ -272,6 +272,12 @@ func TestAbandonedHTTPPublishIsNotDeliveredLater(t *testing.T) {
 
 func TestLateOriginalOfARetriedRequestIsNotStored(t *testing.T) {
 	skipIfShort(t)
+	for name, strike := range outages {
+		t.Run(name, func(t *testing.T) { retryElsewhere(t, strike) })
+	}
+}
+
+func retryElsewhere(t *testing.T, strike func(*Cluster, *Node)) {
 	large := func(cfg *node.Config) { cfg.WAL.SnapshotKiB = 64 << 10 }
 	Run(t, Config{Seed: 1, Nodes: 3, Shards: 1, Configure: large}, func(t *testing.T, c *Cluster) {
 		leader := c.status().Shards[0].Leader
@@ -285,9 +291,9 @@ func TestLateOriginalOfARetriedRequestIsNotStored(t *testing.T) {
 			return do(c, request, time.Second)
 		}
 		const reading = `{"device_id":"meter","sensors":{"v":0}}`
-		c.Cut(n[2])
+		strike(c, n[2])
 		if post(n[2], "first", reading) == nil {
-			t.Fatal("a node that is cut off has accepted a reading")
+			t.Fatal("an unavailable node has accepted a reading")
 		}
 		c.Must("the retry is accepted", func() error { return post(n[0], "first", reading) })
 		for batch := range 70 { // more keys than a shard remembers

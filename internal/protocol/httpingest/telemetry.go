@@ -151,9 +151,14 @@ func (s *Server) publish(r *http.Request, messages splitter, key string) (reply.
 	ctx, t := r.Context(), newTally()
 	timer := time.NewTimer(s.cfg.CommitTimeout)
 	defer timer.Stop()
+	now := s.backend.Now
+	if key != "" {
+		delay := waited(ctx)
+		now = func() int64 { return s.backend.Now() - delay }
+	}
 	source, _ := messages.(decodingSplitter)
-	source.splitter = &clocklessJoiner{from: messages, tally: t, now: s.backend.Now(), bytesMax: int(min(telemetry.PayloadBytesMax, s.cfg.InflightBytesMax))}
-	number, err := s.submit(r, source, key, t, timer)
+	source.splitter = &clocklessJoiner{from: messages, tally: t, now: now(), bytesMax: int(min(telemetry.PayloadBytesMax, s.cfg.InflightBytesMax))}
+	number, err := s.submit(r, source, key, now, t, timer)
 	gone := ctx.Done()
 	var timeout net.Error
 	stalled := errors.As(err, &timeout) && timeout.Timeout()
@@ -171,7 +176,7 @@ func (s *Server) publish(r *http.Request, messages splitter, key string) (reply.
 }
 
 // submit reads the body to its end, or to the first unknown outcome.
-func (s *Server) submit(r *http.Request, source decodingSplitter, key string, t *tally, timer *time.Timer) (number int, err error) {
+func (s *Server) submit(r *http.Request, source decodingSplitter, key string, now func() int64, t *tally, timer *time.Timer) (number int, err error) {
 	ctx, parent := r.Context(), r.Header.Get("Traceparent")
 	order := new(telemetry.Order)
 	for n := 0; ; n++ {
@@ -197,7 +202,7 @@ func (s *Server) submit(r *http.Request, source decodingSplitter, key string, t 
 			return number, nil
 		}
 		l.tally, l.number = t, number
-		l.publish = telemetry.Publish{Payload: l.buf, Decoded: l.decoded, Received: s.backend.Now(), QoS: 1, Token: true, TraceParent: parent}
+		l.publish = telemetry.Publish{Payload: l.buf, Decoded: l.decoded, Received: now(), QoS: 1, Token: true, TraceParent: parent}
 		l.publish.Order = order
 		l.publish.RemoteAddr = r.RemoteAddr
 		if key != "" {
