@@ -91,7 +91,7 @@ func (h *Hub) Connect(ctx context.Context, c session.Connect, late func(session.
 		h.spawn(func() { // too late at all when the hub has ended
 			got, err := h.taken(h.ctx, &c, &r, term)
 			if err != nil && c.Sender != nil {
-				c.Sender.Set(fence.Withdrawn)
+				h.concludeConnect(c.Sender, 0)
 			}
 			late(got, err)
 		})
@@ -142,8 +142,7 @@ func (h *Hub) taken(ctx context.Context, c *session.Connect, r *result, term uin
 		h.kick(ctx, got.Node, session.Ref{Client: c.Client, Epoch: got.Before})
 	}
 	if c.Sender != nil {
-		c.Sender.Confirmed.Store(term)
-		h.terms.announceConfirmation()
+		h.concludeConnect(c.Sender, term)
 	}
 	if got.WillDue {
 		ctx, cancel := context.WithTimeout(ctx, willWait)

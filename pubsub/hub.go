@@ -63,6 +63,7 @@ type Hub struct {
 	entering    senderQueues // see waitsAtEntry
 	overtakable senderQueues // telemetry, see mayBeOvertaken
 	unconfirmed senderQueues // messages for nodes that wait for the confirmation of their sender
+	early       heldMessages
 	connections atomic.Pointer[Connections]
 	relaying    atomic.Int64 // frames of other nodes that are being passed on
 	losses      losses

@@ -155,7 +155,9 @@ func (h *Hub) publish(m *session.Message, key session.Key, chosen takers, done f
 	}
 	if h.waitsAtEntry(s, m) {
 		h.entering.add(h, s, func() {
-			_ = h.awaitTakeover(h.ctx, s) // a closed hub refuses the message
+			for h.awaitsShard(s, m) && h.ctx.Err() == nil { // a closed hub refuses the message
+				h.awaitConfirmation()
+			}
 			h.awaitWill(s)
 			h.publishAtGate(m, key, chosen, finish)
 		})
@@ -171,32 +173,10 @@ func (h *Hub) publish(m *session.Message, key session.Key, chosen takers, done f
 	h.publishAtGate(m, key, chosen, finish)
 }
 
-// overtakingWait bounds the wait of a connection's telemetry for a shard that has a leader, but does not respond.
-const overtakingWait = 2 * time.Second
-
-// mayBeOvertaken reports whether s was admitted before the response of a shard that may have admitted a later connection.
-func (h *Hub) mayBeOvertaken(s *fence.Sender) bool {
-	return s.Confirmed.Load() == 0 && !s.Has(fence.Withdrawn|fence.Unanswered) && h.fences() && !h.isLeaderless(h.ShardOf(s.Client))
-}
-
-// awaitOvertaking waits for that response. After a partition, a reading may be committed just before it.
-func (h *Hub) awaitOvertaking(s *fence.Sender) {
-	for began := time.Now(); h.mayBeOvertaken(s) && h.ctx.Err() == nil; {
-		select {
-		case <-h.terms.nextConfirmation():
-		case <-time.After(confirmLook):
-		}
-		if time.Since(began) >= overtakingWait {
-			s.Set(fence.Unanswered)
-		}
-	}
-}
-
 // waitsAtEntry reports whether a message has to wait for the previous connection of its client, or for that one's will.
-// For telemetry, see mayBeOvertaken. QoS 0 does not wait for a shard, because clean clients are served without one.
+// For telemetry, see mayBeOvertaken.
 func (h *Hub) waitsAtEntry(s *fence.Sender, m *session.Message) bool {
-	early := s.Confirmed.Load() == 0 && m.QoS > 0 && h.fences()
-	return (early || s.Has(fence.WillPending) || h.entering.has(s)) && (m.Retain || !committed(m))
+	return (h.awaitsShard(s, m) || s.Has(fence.WillPending) || h.entering.has(s)) && (m.Retain || !committed(m))
 }
 
 // awaitTakeover waits until the shard has responded to the CONNECT of s, and its predecessors are settled.

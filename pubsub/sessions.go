@@ -332,6 +332,9 @@ func (h *Hub) route(m *session.Message, key session.Key, chosen takers, done fun
 	if m.QoS == 0 {
 		r.onlyGroups()
 	}
+	if m.QoS == 0 && !m.Retain && !committed(m) {
+		h.holdUnreachable(&r, m)
+	}
 	if !m.Retain && len(r.shards) == 0 && h.lines.free(m.Topic) {
 		h.toNodes(&r, m, key, done)
 		return

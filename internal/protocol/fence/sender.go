@@ -22,6 +22,7 @@ const (
 	Unsettled                    // the shard knows that operations have outlived the connection
 	Awaited                      // the next connection keeps its messages behind the deferred ones
 	Unanswered                   // its telemetry no longer waits for the response to its CONNECT
+	Holding                      // its node holds QoS 0 messages until that response
 )
 
 // Sender is the origin of operations that may be overtaken: an MQTT connection, a will or an HTTP request.
