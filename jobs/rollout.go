@@ -9,13 +9,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -183,7 +183,7 @@ func (s *Service) tallies(ctx context.Context, records ...*record) (map[uint64]t
 func (s *Service) tell(ctx context.Context, r *record, ts tallies) error {
 	shards := s.shardsOf(r)
 	after := make([]executions.Tally, len(shards))
-	content := sync.OnceValues(func() (*bulk, error) { return s.bulk(ctx, r) })
+	content := slowlock.OnceValues(func() (*bulk, error) { return s.bulk(ctx, r) })
 	var all errgroup.Group
 	for i, shard := range shards {
 		want := r.control(shard)

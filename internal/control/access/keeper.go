@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
@@ -45,7 +45,7 @@ type Keeper struct {
 	settled atomic.Bool // the replica has been current since the start
 	stored  atomic.Pointer[Limit]
 	parsed  atomic.Pointer[document]
-	storing sync.Mutex
+	storing slowlock.Mutex
 }
 
 type document struct {

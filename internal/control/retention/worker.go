@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -79,7 +80,7 @@ type Worker struct {
 	logger  *slog.Logger
 	cfg     Config
 	changed chan struct{}
-	passing sync.Mutex // held during a pass
+	passing slowlock.Mutex // held during a pass
 
 	mu      sync.Mutex
 	rules   Rules

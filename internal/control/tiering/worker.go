@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store/bucket"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -96,7 +97,7 @@ type Worker struct {
 
 // shardState is the memory of a Worker about a catalog that it leads.
 type shardState struct {
-	renewing sync.Mutex
+	renewing slowlock.Mutex
 
 	// Guarded by Worker.turn.
 	published string            // location and catalog version of the tables

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 )
 
 // VaultKind names the settings that hold the data keys of a Vault.
@@ -45,7 +45,7 @@ type Vault struct {
 	documents func() Documents
 	level     func() uint32
 	keys      atomic.Pointer[secretbox.Keyring]
-	creating  sync.Mutex // one registration of many keys creates one data key
+	creating  slowlock.Mutex // one registration of many keys creates one data key
 }
 
 // NewVault returns a vault without keys. The functions are called only after its Kind has been registered.

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/services/serving"
@@ -105,7 +106,7 @@ func (s *Service) lookup(ctx context.Context, id string) (*site, func() (map[tel
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.asked) >= max(revisionInterval, time.Duration(len(s.sites))*revisionIntervalPerSite) {
-		s.asked, s.revisions = time.Now(), sync.OnceValues(func() (map[telemetry.ShardID][]byte, error) {
+		s.asked, s.revisions = time.Now(), slowlock.OnceValues(func() (map[telemetry.ShardID][]byte, error) {
 			return s.deps.Shards.QueryAll(ctx, machine.Devices, machine.SiteRevisionQuery())
 		})
 		maps.DeleteFunc(s.sites, func(_ string, t *site) bool { return time.Since(t.used) > idleMax })
