@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // Poster is a Survivor over HTTP: it posts batches for one device, each under an
@@ -39,7 +40,7 @@ func (p *Poster) Run(ctx context.Context, settle time.Duration) {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(settle, cancel) })
 	defer stop()
-	hc := &http.Client{Transport: &http.Transport{}}
+	hc := &http.Client{Transport: &http.Transport{DialContext: tcp.DialContext(nil)}}
 	defer hc.CloseIdleConnections()
 	for at := 0; ctx.Err() == nil; {
 		first, body := p.take()

@@ -17,6 +17,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 const (
@@ -103,7 +104,7 @@ func New(cfg Config) (*Client, error) {
 func newHTTPClient(conf *tls.Config, timeout time.Duration) *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		DialContext:           tcp.DialContext(&net.Dialer{Timeout: dialTimeout}),
 		TLSClientConfig:       conf,
 		TLSHandshakeTimeout:   dialTimeout,
 		ResponseHeaderTimeout: timeout,

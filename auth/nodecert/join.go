@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // RefusedError is the last word of the cluster: another try with the same token is of no use.
@@ -115,7 +116,7 @@ func (t *Token) ask(ctx context.Context, address string, req *joinRequest) (answ
 func exchange(ctx context.Context, address string, conf *tls.Config, req *joinRequest) (answer joinAnswer, session *tls.ConnectionState, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerMax)
 	defer cancel()
-	nc, err := (&net.Dialer{Timeout: greetMax}).DialContext(ctx, "tcp", address)
+	nc, err := tcp.Dial(ctx, &net.Dialer{Timeout: greetMax}, address)
 	if err != nil {
 		return answer, nil, err
 	}

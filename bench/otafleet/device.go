@@ -21,6 +21,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 const (
@@ -61,7 +62,7 @@ func (d *device) live(ctx context.Context) {
 func (d *device) topic(rest string) string { return "$aws/things/" + d.id + "/" + rest }
 
 func (d *device) session(ctx context.Context, addr string) error {
-	conn, err := net.DialTimeout("tcp", addr, patience)
+	conn, err := tcp.Dial(context.Background(), &net.Dialer{Timeout: patience}, addr)
 	if err != nil {
 		return err
 	}

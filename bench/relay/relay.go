@@ -2,11 +2,14 @@
 package relay
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
 	"sync"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // Relay passes bytes between the clients of a free port of loopback and a server.
@@ -34,7 +37,7 @@ const dialMax = 10 * time.Second
 
 // Listen begins; Close ends it.
 func (r *Relay) Listen() (err error) {
-	if r.listen, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	if r.listen, err = tcp.Listen("127.0.0.1:0"); err != nil {
 		return fmt.Errorf("listen for the clients of %s: %w", r.Target, err)
 	}
 	r.conns = map[net.Conn]struct{}{}
@@ -64,7 +67,7 @@ func (r *Relay) relay(client net.Conn) {
 	if r.Pick != nil {
 		target = r.Pick()
 	}
-	server, err := net.DialTimeout("tcp", target, dialMax)
+	server, err := tcp.Dial(context.Background(), &net.Dialer{Timeout: dialMax}, target)
 	if err != nil {
 		return // the client sees its connection end, as it should
 	}

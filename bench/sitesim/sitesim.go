@@ -20,6 +20,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -51,7 +52,7 @@ func Enroll(ctx context.Context, e v1.SiteEnrollment, caFile string) (*Gateway, 
 		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+e.Code)
-	res, err := (&http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true}).RoundTrip(req)
+	res, err := (&http.Transport{DialContext: tcp.DialContext(nil), TLSClientConfig: config.Clone(), DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ const window = 32
 
 // Dial connects to a shared port. The connection ends with ctx.
 func (g *Gateway) Dial(ctx context.Context, address string) (*Conn, error) {
-	nc, err := (&tls.Dialer{Config: g.TLS}).DialContext(ctx, "tcp", address)
+	nc, err := tcp.DialTLS(ctx, nil, address, g.TLS)
 	if err != nil {
 		return nil, err
 	}

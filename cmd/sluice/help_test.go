@@ -9,11 +9,12 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/cmdline"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/root"
 )
 
 // TestEveryCommandHasAShortHelp walks the commands as the parser knows them.
 func TestEveryCommandHasAShortHelp(t *testing.T) {
-	var c cli
+	var c root.Commands
 	parser, err := kong.New(&c, kong.Name("sluice"))
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +61,7 @@ func TestAMistakeLeadsToTheHelpOfItsCommand(t *testing.T) {
 
 func mustParser(t *testing.T, args ...string) *kong.Kong {
 	t.Helper()
-	parser, err := newParser(args)
+	parser, err := root.NewParser(args)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +141,7 @@ func TestHelpVariableIsNotANodeSetting(t *testing.T) {
 }
 
 func TestExamplesParse(t *testing.T) {
-	for command, lines := range examples {
+	for command, lines := range root.Examples {
 		page := helpPage(t, strings.Fields(command+" --help")...)
 		for _, line := range lines {
 			args := shellWords(line)[1:]

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/root"
 )
 
 var updateReference = flag.Bool("update-reference", false, "rewrite docs/reference/commands.md")
@@ -62,7 +64,7 @@ func writeCommand(b *strings.Builder, n *kong.Node, heading string) {
 			fmt.Fprintf(b, "\n%s\n", markdownText.Replace(paragraph))
 		}
 	}
-	if lines := examples[n.Path()]; lines != nil {
+	if lines := root.Examples[n.Path()]; lines != nil {
 		fmt.Fprintf(b, "\n```sh\n%s\n```\n", strings.Join(lines, "\n"))
 	}
 	writeOptions(b, n, false)

@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/root"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -144,7 +145,7 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	rest := maps.Clone(asked)
-	for _, leaf := range kong.Must(&cli{}).Model.Leaves(false) {
+	for _, leaf := range kong.Must(&root.Commands{}).Model.Leaves(false) {
 		name := leaf.Path()
 		name = strings.Join(slices.DeleteFunc(strings.Fields(name), func(s string) bool { return strings.ContainsAny(s, "<[=") }), " ")
 		role := auth.Role(leaf.Tag.Get("role"))

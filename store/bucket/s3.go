@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/url"
 	"sync/atomic"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // Config names a bucket of an S3-compatible store.
@@ -80,6 +84,7 @@ func New(cfg Config) (*S3, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create S3 transport: %w", err)
 	}
+	transport.DialContext = tcp.DialContext(&net.Dialer{Timeout: 30 * time.Second, KeepAlive: 30 * time.Second})
 	transport.MaxIdleConnsPerHost = 64 // queries of the tier make as many concurrent requests
 	s := &S3{idle: transport.CloseIdleConnections, bucket: cfg.Bucket, mediaType: cfg.MediaType}
 	keys := credentials.NewStaticV4(cfg.AccessKey, cfg.SecretKey, "")

@@ -17,11 +17,13 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // sendMail counts a message as delivered if any recipient is accepted. If only is set, it lists the addresses to use.
 func (r *receiver) sendMail(ctx context.Context, text []byte, only string) (outcome, error) {
-	conn, err := (&net.Dialer{Timeout: sendTimeout}).DialContext(ctx, "tcp", r.Server)
+	conn, err := tcp.Dial(ctx, &net.Dialer{Timeout: sendTimeout}, r.Server)
 	if err != nil {
 		return outcome{}, err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // Login is how a client secures its connection and authenticates. The zero value is anonymous, over plain TCP.
@@ -15,7 +17,7 @@ type Login struct {
 // Dial opens a connection, including its TLS handshake.
 func (l Login) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Conn, error) {
 	if l.TLS != nil {
-		return (&tls.Dialer{NetDialer: d, Config: l.TLS}).DialContext(ctx, "tcp", addr)
+		return tcp.DialTLS(ctx, d, addr, l.TLS)
 	}
-	return d.DialContext(ctx, "tcp", addr)
+	return tcp.Dial(ctx, d, addr)
 }

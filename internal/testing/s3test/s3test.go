@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // Bucket is the name of the bucket.
@@ -46,7 +46,7 @@ func Start(tb testing.TB) *Server {
 func Wrap(tb testing.TB, next http.Handler) *Server {
 	s := &Server{}
 	s.Inject(nil)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := testenv.NewServer(tb, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var first, last int64
 		if _, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-%d", &first, &last); err == nil {
 			s.Requests.Add(1)
@@ -58,7 +58,6 @@ func Wrap(tb testing.TB, next http.Handler) *Server {
 			next.ServeHTTP(w, r)
 		}
 	}))
-	tb.Cleanup(server.Close)
 	tb.Cleanup(server.CloseClientConnections)
 	s.URL = server.URL
 	return s

@@ -9,7 +9,6 @@ import (
 	"io"
 	"mime"
 	"mime/quotedprintable"
-	"net"
 	"net/http/httptest"
 	"net/mail"
 	"slices"
@@ -20,6 +19,8 @@ import (
 
 	"github.com/emersion/go-sasl"
 	"github.com/emersion/go-smtp"
+
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // Username is the only user of a server that has a password.
@@ -57,7 +58,7 @@ func Start(t testing.TB, options Options) *Server {
 	issuer := httptest.NewTLSServer(nil) // for its certificate of 127.0.0.1
 	issuer.Close()
 	config := &tls.Config{Certificates: issuer.TLS.Certificates}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := tcp.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
@@ -83,7 +84,7 @@ func reachable(list string) string {
 		if u.Port() == "" {
 			host = net.JoinHostPort(u.Hostname(), u.Scheme)
 		}
-		if conn, err := net.DialTimeout("tcp", host, ConnectMax); err == nil {
+		if conn, err := tcp.Dial(context.Background(), &net.Dialer{Timeout: ConnectMax}, host); err == nil {
 			conn.Close()
 			return one
 		}

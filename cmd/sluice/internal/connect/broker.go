@@ -3,10 +3,10 @@ package connect
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"net"
 	"net/url"
 
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
@@ -17,7 +17,7 @@ func DialBroker(ctx context.Context, u *url.URL, ca string) (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		return (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "8883")))
+		return tcp.DialTLS(ctx, nil, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "8883")), conf)
 	}
-	return (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "1883")))
+	return tcp.Dial(ctx, nil, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "1883")))
 }

@@ -18,6 +18,12 @@ var (
 	Stderr io.Writer = termsafe.NewWriter(os.Stderr)
 )
 
+// Reopen makes Stdout and Stderr follow a replacement of os.Stdout and os.Stderr.
+func Reopen() {
+	Stdout = termsafe.NewWriter(os.Stdout)
+	Stderr = termsafe.NewWriter(os.Stderr)
+}
+
 // ExactOut is standard output for documents and CSV, which programs read back: they are escaped only on a terminal.
 func ExactOut() io.Writer {
 	if term.IsTerminal(int(os.Stdout.Fd())) {

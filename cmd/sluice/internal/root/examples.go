@@ -1,9 +1,9 @@
-package main
+package root
 
 import "github.com/sluice-iot/sluice/cmd/sluice/internal/cmdline"
 
-// examples end the help of common commands. TestExamplesParse checks them.
-var examples = cmdline.Examples{
+// Examples end the help of common commands. TestExamplesParse checks them.
+var Examples = cmdline.Examples{
 	"dev": {
 		`sluice dev`,
 		`sluice dev --simulate 100`,

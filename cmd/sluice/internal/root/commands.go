@@ -1,4 +1,4 @@
-package main
+package root
 
 import (
 	"reflect"
@@ -23,8 +23,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/toolcmd"
 )
 
-// cli lists the top-level commands in the order of the help page. A section tag starts a section.
-type cli struct {
+// Commands lists the top-level commands in the order of the help page. A section tag starts a section.
+type Commands struct {
 	ShowVersion kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 
 	Dev        servercmd.DevCmd        `cmd:"" section:"Nodes and configuration" help:"Run a local development cluster."`
@@ -100,11 +100,11 @@ type cli struct {
 
 // grammar has only the command that args begin with, if there is one: to read the flags of all takes kong longer than most commands run.
 func grammar(args []string) any {
-	all := reflect.TypeFor[cli]()
+	all := reflect.TypeFor[Commands]()
 	for f := range all.Fields() {
 		if _, command := f.Tag.Lookup("cmd"); command && f.Name != "Help" && len(args) > 0 && strings.EqualFold(f.Name, strings.ReplaceAll(args[0], "-", "")) {
 			return reflect.New(reflect.StructOf([]reflect.StructField{all.Field(0), f})).Interface()
 		}
 	}
-	return &cli{}
+	return &Commands{}
 }
