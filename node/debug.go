@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"time"
@@ -18,7 +17,7 @@ func (n *node) serveDebug(context.Context) (func() error, error) {
 	if n.cfg.Debug.Listen == "" {
 		return nil, nil
 	}
-	l, err := net.Listen("tcp", n.cfg.Debug.Listen)
+	l, err := n.sys.open(n.cfg.Debug.Listen)
 	if err != nil {
 		return nil, inUse("debug.listen", err)
 	}

@@ -198,6 +198,10 @@ type node struct {
 // runOnce runs a node until ctx ends, something fatal happens, or its data
 // directory turns out to be damaged.
 func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Config, sys system, damage error) (err error) {
+	if sys.newGossip != nil {
+		sys.gossip = sys.newGossip()
+		defer func() { _ = sys.gossip.Shutdown() }() // of a run that ended before it had gossip
+	}
 	n := &node{
 		version: version, started: time.Now(), cfg: cfg, sys: sys, logger: logger.With("node", cfg.Node.ID, "zone", cfg.Node.Zone), registry: prometheus.NewRegistry(),
 		damage: damage, failed: make(chan error, 1), evicted: make(chan struct{}), alarms: health.NewAlarms(cfg.Node.ID), aws: awsiot.New(),

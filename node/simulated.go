@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/simhost"
 )
 
@@ -12,13 +13,11 @@ func RunSimulated(ctx context.Context, logger *slog.Logger, machine simhost.Mach
 	cfg := defaultConfig()
 	configure(&cfg)
 	cfg.defaults()
-	sys := system{listen: machine.Listen, dial: machine.Dial, disk: machine.Disk, clock: machine.Clock, logLinger: -1, found: newDamages()}
+	sys := system{listen: machine.Listen, dial: machine.Dial, newGossip: machine.Gossip, disk: machine.Disk, clock: machine.Clock, logLinger: -1, found: newDamages()}
 	sys.born = func(n *node) { machine.Started(n.parts) }
 	var damage error
 	for {
-		sys.gossip = machine.Gossip()
 		err := runOnce(ctx, logger, "simulated", cfg, sys, damage)
-		_ = sys.gossip.Shutdown() // of a run that ended before it had gossip
 		next, again := sys.found.nextRun(err)
 		if ctx.Err() != nil || !again {
 			return err
@@ -28,6 +27,12 @@ func RunSimulated(ctx context.Context, logger *slog.Logger, machine simhost.Mach
 			sys.disk = disk
 		}
 	}
+}
+
+// RunOnMachine is Run with the network of a simulated machine, for the tests of this module.
+func RunOnMachine(ctx context.Context, log *obs.Log, version string, cfg Config, machine simhost.Machine) error {
+	sys := system{listen: machine.Listen, dial: machine.Dial, newGossip: machine.Gossip, logLinger: -1, said: log}
+	return runOn(ctx, slog.New(log), version, cfg, sys)
 }
 
 func (n *node) parts() simhost.Parts {

@@ -20,6 +20,7 @@ import (
 type system struct {
 	listen    func(addr string) (net.Listener, error)                  // of MQTT, HTTP and the other nodes
 	dial      func(ctx context.Context, addr string) (net.Conn, error) // to other nodes
+	newGossip func() gossip.Transport                                  // is called for each life
 	gossip    gossip.Transport                                         // of membership
 	disk      vfs.FS                                                   // of log and segment files
 	logLinger time.Duration                                            // see wal.Config

@@ -57,6 +57,8 @@ type Options struct {
 	Standby bool
 	// Advertise returns the address at which other nodes reach a node's cluster port, such as that of a relay. It may be nil.
 	Advertise func(listen string) (string, error)
+	// Launch replaces the processes of the operating system, for a simulation. It may be nil.
+	Launch Launcher
 }
 
 const (

@@ -15,7 +15,7 @@ type Node struct {
 	NodeInfo
 	cluster *Cluster
 
-	cmd      *exec.Cmd
+	process  Process
 	done     chan struct{} // closed when the process has ended
 	expected bool          // its end was asked for
 	err      error         // how it ended
@@ -26,28 +26,21 @@ func (n *Node) Start() error {
 	c := n.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	log, err := os.OpenFile(filepath.Join(c.opt.Dir, n.ID+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	process, pid, err := c.opt.launch(n.Cmd, filepath.Join(c.opt.Dir, n.ID+".log"))
 	if err != nil {
-		return fmt.Errorf("open log of %s: %w", n.ID, err)
-	}
-	defer func() { _ = log.Close() }() // the child has its own descriptor
-	cmd := exec.Command(n.Cmd[0], n.Cmd[1:]...)
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(os.Environ(), c.opt.Environ...)
-	// A process group of its own: Ctrl-C in the terminal reaches only us, and we
-	// stop the nodes in the right order.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !c.opt.OwnSessions, Setsid: c.opt.OwnSessions}
-	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", n.ID, err)
 	}
-	n.cmd, n.done, n.expected, n.PID = cmd, make(chan struct{}), false, cmd.Process.Pid
-	go n.wait(cmd, n.done)
+	n.process = process
+	n.PID = pid
+	n.done = make(chan struct{})
+	n.expected = false
+	go n.wait(process, n.done)
 	return c.save()
 }
 
 // wait is the only one to reap the process.
-func (n *Node) wait(cmd *exec.Cmd, done chan struct{}) {
-	err := cmd.Wait()
+func (n *Node) wait(process Process, done chan struct{}) {
+	err := process.Wait()
 	c := n.cluster
 	c.mu.Lock()
 	n.err = err
@@ -78,12 +71,12 @@ func (n *Node) Running() bool {
 // Signal sends a signal to the process we started.
 func (n *Node) Signal(s syscall.Signal) error {
 	n.cluster.mu.Lock()
-	cmd := n.cmd
+	process := n.process
 	n.cluster.mu.Unlock()
-	if cmd == nil || cmd.Process == nil {
+	if process == nil {
 		return fmt.Errorf("signal %s: it was never started", n.ID)
 	}
-	if err := cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("signal %s: %w", n.ID, err)
 	}
 	return nil

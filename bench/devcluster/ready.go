@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/auth/token"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -145,7 +146,7 @@ func (n *Node) readyz(ctx context.Context) (int, string, error) {
 		if err != nil {
 			return 0, err.Error(), err
 		}
-		asker = &http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}
+		asker = &http.Client{Transport: &http.Transport{DialContext: tcp.DialContext(nil), TLSClientConfig: conf, DisableKeepAlives: true}}
 	}
 	res, err := asker.Do(req)
 	if err != nil {
@@ -249,5 +250,5 @@ func (n *Node) lockHolder() (int, bool) {
 	b := make([]byte, 32)
 	k, _ := f.Read(b) // an empty file gives no pid below
 	pid, err := strconv.Atoi(strings.TrimSpace(string(b[:k])))
-	return pid, err == nil && pid > 1
+	return pid, err == nil && pid > 1 && pid != os.Getpid()
 }
