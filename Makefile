@@ -59,7 +59,7 @@ down: ## stop the background cluster
 	@deploy/dev.sh down $(DATA)
 
 faults: build bin/sluice-mutations ## run each fault scenario once, on disks that simulate power loss (ONLY=F1,F4 SEED=7)
-	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) $(if $(SEED),--seed $(SEED))
+	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) --seed $(or $(SEED),1)
 	$(if $(ONLY),,$(MAKE) faults-partial)
 
 upgrade-drill: ## upgrade from the previous release under load, roll back, upgrade again and finish, with both stores (RELEASE=REVISION ONLY=files; DATABASE=superuser's URL adds TimescaleDB 2.28.3)

@@ -197,8 +197,9 @@ func failedSync(ctx context.Context, r *Run) error {
 	}
 	took := time.Since(began).Round(10 * time.Millisecond)
 	r.note = fmt.Sprintf("the process ended after %v", took)
-	if r.cfg.JudgeTimes && took > endedWithin {
-		return fmt.Errorf("the process ended after %v, %v is allowed", took, endedWithin)
+	stalled, _ := r.control.delays(began, time.Now())
+	if r.cfg.JudgeTimes && took > endedWithin+stalled {
+		return fmt.Errorf("the process ended after %v; the limit is %v, plus %v for the control", took, endedWithin, stalled)
 	}
 	r.lasts(ctx)
 	return r.startNodes(victim)
@@ -225,14 +226,15 @@ func slowSync(ctx context.Context, r *Run) error {
 	leads, shards, err := r.ledBy(ctx, most)
 	r.Disks[most].Heal()
 	p99 := r.fleet.probes.latency(began, time.Now(), 0.99)
+	_, stalled := r.control.delays(began, time.Now())
 	r.note = fmt.Sprintf("p99 %v, the slow node led %d of %d shards at the end", p99.Round(time.Millisecond), leads, shards)
 	switch {
 	case err != nil:
 		return err
 	case leads > 0:
 		return fmt.Errorf("the node whose disk is slow leads %d shards after %v", leads, slowFor)
-	case p99 > slowP99:
-		return fmt.Errorf("p99 of acknowledgements is %v while a disk is slow, %v is allowed", p99, slowP99)
+	case p99 > slowP99+stalled:
+		return fmt.Errorf("p99 of acknowledgements is %v while a disk is slow; the limit is %v, plus %v for the control", p99, slowP99, stalled)
 	}
 	return nil
 }

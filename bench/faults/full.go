@@ -63,8 +63,9 @@ func fullDisk(ctx context.Context, r *Run) error {
 	}
 	retry.Wait(ctx, away) // until those who waited for the disk have their answers
 	slowest := r.fleet.probes.latency(began, time.Now(), 1)
-	if r.cfg.JudgeTimes && slowest > waitedForDisk {
-		return fmt.Errorf("an acknowledgement took %v while a disk was full, %v is allowed", slowest, waitedForDisk)
+	_, stalled := r.control.delays(began, time.Now())
+	if r.cfg.JudgeTimes && slowest > waitedForDisk+stalled {
+		return fmt.Errorf("an acknowledgement took %v while a disk was full; the limit is %v, plus %v for the control", slowest, waitedForDisk, stalled)
 	}
 	return nil
 }

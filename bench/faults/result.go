@@ -19,6 +19,7 @@ type Result struct {
 	Verdict   bench.Verdict
 	Back      time.Duration // until 90 % of the rate was back (C7)
 	Bound     time.Duration // of it; 0: none stated
+	Stalled   time.Duration // by which the machine delayed the control during Back
 	Slowest   time.Duration // that a client with one message in flight has waited since the fault struck
 	Note      string
 	Alerts    string   // that have fired (C13); "" if no Prometheus has watched
@@ -34,8 +35,8 @@ type Result struct {
 // Config.JudgeTimes says so; see Late.
 func (r *Result) Passed() bool { return len(r.Failures) == 0 }
 
-// Late reports whether the rate came back later than the stated bound.
-func (r *Result) Late() bool { return r.Bound > 0 && r.Back > r.Bound }
+// Late reports whether the rate came back later than the stated bound, after the delays of the machine are deducted.
+func (r *Result) Late() bool { return r.Bound > 0 && r.Back > r.Bound+r.Stalled }
 
 // failuresMax bounds what is said about a run by each check; its history has the
 // rest.
@@ -56,7 +57,7 @@ func (r *Result) fail(check, format string, args ...any) {
 // Table prints results for people.
 func Table(w io.Writer, results []Result) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "FAULT\tSEED\tACKED\tSTORED\tLOST\tTWICE\tUNSENT\tBACK TO 90 %\tBOUND\tSLOWEST ACK\tSCORES EQUAL\tVERDICT\tWHAT")
+	fmt.Fprintln(t, "FAULT\tSEED\tACKED\tSTORED\tLOST\tTWICE\tUNSENT\tBACK TO 90 %\tBOUND\tCONTROL STALLED\tSLOWEST ACK\tSCORES EQUAL\tVERDICT\tWHAT")
 	for i := range results {
 		r := &results[i]
 		verdict := "pass"
@@ -77,8 +78,8 @@ func Table(w io.Writer, results []Result) error {
 		if r.Alerts != "" {
 			what += "; alerts: " + r.Alerts
 		}
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%v\t%s\t%v\t%d\t%s\t%s\n", r.ID, r.Seed, r.Verdict.Acked, r.Verdict.Stored,
-			r.Verdict.Lost, r.Verdict.Twice, r.Verdict.Unsent, r.Back.Round(10*time.Millisecond), bound, r.Slowest.Round(time.Millisecond), r.Replayed, verdict, what)
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%v\t%s\t%v\t%v\t%d\t%s\t%s\n", r.ID, r.Seed, r.Verdict.Acked, r.Verdict.Stored,
+			r.Verdict.Lost, r.Verdict.Twice, r.Verdict.Unsent, r.Back.Round(10*time.Millisecond), bound, r.Stalled, r.Slowest.Round(time.Millisecond), r.Replayed, verdict, what)
 	}
 	if err := t.Flush(); err != nil {
 		return err

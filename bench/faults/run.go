@@ -86,6 +86,7 @@ type Run struct {
 	fault   *Fault
 	dir     string
 	fleet   *fleet
+	control *control
 	readers *readers
 	ops     *registers
 	orders  *commands
@@ -195,6 +196,9 @@ func (r *Run) start(ctx context.Context) error {
 	}
 	if err := r.ready(ctx); err != nil {
 		return err
+	}
+	if r.control, err = startControl(ctx, r.dir); err != nil {
+		return fmt.Errorf("start the control: %w", err)
 	}
 	var mqtt, urls []string
 	for _, n := range r.Cluster.Nodes() {
@@ -315,8 +319,10 @@ func (r *Run) recover(ctx context.Context, res *Result) {
 	}
 	for end := time.Now().Add(backMax); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, meterSlot) {
 		if d, ok := r.fleet.meter.back(r.struck, fraction*res.Baseline, rateWindow, rateCalm); ok {
-			if res.Back = d; r.cfg.JudgeTimes && res.Late() {
-				res.fail("C7", "90 %% of the rate came back after %v, %v are allowed", d.Round(10*time.Millisecond), res.Bound)
+			res.Back = d
+			res.Stalled, _ = r.control.delays(r.struck, r.struck.Add(d))
+			if r.cfg.JudgeTimes && res.Late() {
+				res.fail("C7", "90 %% of the rate came back after %v; the limit is %v, plus %v for the control", d.Round(10*time.Millisecond), res.Bound, res.Stalled)
 			}
 			return
 		}
@@ -348,6 +354,9 @@ func (r *Run) strikes() { r.struck = time.Now() }
 
 // close ends everything that start began.
 func (r *Run) close() {
+	if r.control != nil {
+		r.control.stop()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownMax)
 	defer cancel()
 	r.endReads()

@@ -71,9 +71,10 @@ func starve(ctx context.Context, r *rig) {
 			n.Signal(s)
 		}
 	}
+	rng := rand.New(rand.NewPCG(1, 1))
 	for ctx.Err() == nil {
 		signal(syscall.SIGSTOP)
-		time.Sleep(300*time.Millisecond + rand.N(400*time.Millisecond))
+		time.Sleep(time.Duration(300+rng.IntN(400)) * time.Millisecond)
 		signal(syscall.SIGCONT)
 		time.Sleep(15 * time.Millisecond)
 	}
