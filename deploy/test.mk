@@ -1,13 +1,15 @@
 # The test suites: CONTRIBUTING.md.
 
-.PHONY: check test test-all test-extended test-deps test-unit test-e2e test-e2e-main test-e2e-extended test-deferred
-.PHONY: test-race test-race-all test-stress test-database test-jobs test-deploy
+.PHONY: check test test-all test-extended test-deps test-unit test-e2e test-e2e-main test-e2e-extended test-simulated test-deferred
+.PHONY: test-race test-race-all test-stress test-database test-jobs test-timescale test-timescale-wasm test-model test-deploy
 
 # Property tests are reproducible. RAPID_SEED=0 draws a new seed for each test.
 export RAPID_SEED ?= 1
 
 TEST_LOGS := bin/test
 JOBS      ?= 2
+# Failed tests keep the logs of their nodes here.
+export TEST_NODE_LOGS := $(CURDIR)/$(TEST_LOGS)/nodes
 # Vet runs separately. Many tests wait more than they compute, so more of them run at once than a small machine has cores.
 TEST_FLAGS := -vet=off -parallel 4 -exec "'$(CURDIR)/deploy/test/tmpfs.sh'"
 # Runs go test, prints one line per package and the failures, and keeps the full log for the summary.
@@ -16,8 +18,9 @@ go_test = tools=$$(deploy/tools.sh gotestsum) && \
 	$$tools/gotestsum --format $(TEST_FORMAT) --hide-summary skipped --jsonfile $(TEST_LOGS)/$@.json -- $(TEST_FLAGS) -count 1
 
 E2E := ./e2e ./bench/faults ./bench/model ./bench/internal/releasecheck
-# The end-to-end tests of make test. They need only PostgreSQL. The remaining ones run in make test-all.
-E2E_MAIN = '^($(shell sed -n '/^Test/p' e2e/main-suite.txt | paste -sd '|'))$$'
+# The tests of e2e that make test runs: some on real processes, which need only PostgreSQL, and all that can be simulated.
+E2E_MAIN      = ^($(shell sed -n '/^Test/p' e2e/main-suite.txt | paste -sd '|'))$$
+E2E_SIMULATED = ^($(shell awk -f deploy/test/simulated.awk e2e/*_test.go | paste -sd '|'))$$
 # The slowest packages start first, so that none of them runs alone at the end.
 SLOW := ./store/postgres ./shard ./bench/sim ./wal ./internal/simcluster ./node ./anomaly ./broker ./cluster/mux
 UNIT  = $(SLOW) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW)))
@@ -37,11 +40,11 @@ check: vet ## gofmt, vet and the short tests; needs only Go
 
 test test-extended: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
 
-test: ## the package tests and the main end-to-end tests; installs PostgreSQL
+test: ## the package tests, the features on simulated clusters, and the main tests with real processes; installs PostgreSQL
 	@rm -rf $(TEST_LOGS) && mkdir -p $(TEST_LOGS)
 	@deploy/test-deps.sh main
 	@status=0; export TEST_DEFERRED='$(DEFERRED)'; \
-	$(call stage,Package tests and main end-to-end tests); $(submake) test-unit test-e2e-main || status=$$?; \
+	$(call stage,Package tests and end-to-end tests); $(submake) test-unit test-e2e-main test-simulated || status=$$?; \
 	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
 
 test-all: test ## make test, then linters, the race detector, deployment, browsers and third-party clients (JOBS=2 steps at a time)
@@ -70,14 +73,19 @@ test-deferred:
 test-e2e test-e2e-main test-e2e-extended test-race-all release-suite: export TEST_CHILD_GOMAXPROCS ?= $(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))
 test-e2e test-e2e-main test-e2e-extended: TEST_FORMAT := testname
 
-test-e2e: ## the tests that run clusters of real processes
+test-e2e test-e2e-extended test-race-all: export TEST_CLUSTER := processes
+
+test-e2e: ## all end-to-end tests on real processes
 	@$(go_test) -p 2 -parallel 3 -timeout 60m $(E2E)
 
 test-e2e-main:
-	@$(go_test) -parallel 2 -timeout 30m -run $(E2E_MAIN) ./e2e
+	@$(go_test) -parallel 2 -timeout 30m -run '$(E2E_MAIN)' ./e2e
+
+test-simulated: ## the end-to-end tests that run on simulated clusters (COUNT=20)
+	@$(go_test) -parallel 2 -timeout 60m -count $(or $(COUNT),1) -run '$(E2E_SIMULATED)' ./e2e
 
 test-e2e-extended:
-	@$(go_test) -p 2 -parallel 4 -timeout 60m -skip $(E2E_MAIN) $(E2E)
+	@$(go_test) -p 2 -parallel 4 -timeout 60m -skip '$(E2E_MAIN)$(E2E_SKIP)' $(E2E)
 
 # One test per package at a time: instrumented clusters in one process starve each other.
 test-race: ## the concurrent packages and one cluster test under the race detector
@@ -96,6 +104,25 @@ test-database: ## the tests of store/postgres against your own server (DATABASE=
 	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
 	@deploy/test-deps.sh main
 	@TEST_DATABASE_URL='$(DATABASE)' $(GO) test -count 1 -timeout 30m ./store/postgres
+
+# The tests that make test has deferred in this package are those of the WebAssembly TimescaleDB.
+test-timescale-wasm:
+	@$(go_test) -timeout 30m -run "$$(grep '/store/postgres	' '$(DEFERRED)' | cut -f 2 | paste -sd '|')" ./store/postgres
+
+# TestWriterProcess is the child process of other tests.
+test-timescale: ## all tests that use a native TimescaleDB; fails if one is skipped (TIMESCALE=directory of its PostgreSQL programs)
+	@test -n '$(TIMESCALE)' || { echo "TIMESCALE is not set" >&2; exit 2; }
+	@deploy/test-deps.sh
+	@tools=$$(deploy/tools.sh gotestsum) && mkdir -p $(TEST_LOGS) && export CI=1 JOBS_SEED=$(or $(SEED),1) UPGRADE_DRILL=1 && \
+	run() { $(GO) run ./deploy/test/timescale '$(abspath $(TIMESCALE))' $$tools/gotestsum --format testname --jsonfile $(TEST_LOGS)/$@-$$1.json -- \
+		-vet=off -parallel 4 -count 1 -timeout 60m -run "$$2" -skip TestWriterProcess $$3 && ! grep '"Action":"skip"' $(TEST_LOGS)/$@-$$1.json; }; status=0; \
+	run store . ./store/postgres || status=1; \
+	run e2e 'OneAnswer|RegroupingKeeps|TieredReadings.*Database|RollingUpgradeDrill/timescaledb' ./e2e || status=1; \
+	run model 'TestSeeds|KnownFaults' ./bench/model || status=1; \
+	exit $$status
+
+test-model:
+	@$(go_test) -parallel 3 -timeout 30m -run TestSeeds ./bench/model
 
 test-jobs: ## interrupt TimescaleDB's scheduled jobs by readers, dumps and a crash; takes up to 8 minutes (TIMESCALE=directory of its PostgreSQL programs; SEED=1)
 	@test -n '$(TIMESCALE)' || { echo "TIMESCALE is not set" >&2; exit 2; }

@@ -13,12 +13,14 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestImportReportsTheRowsInTheDatabase(t *testing.T) {
 	t.Parallel()
 	url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-	n := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond }).Nodes()[0]
+	n := testcluster.Start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond }).Nodes()[0]
 	conn, err := pgx.Connect(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
@@ -48,8 +50,11 @@ func TestImportReportsTheRowsInTheDatabase(t *testing.T) {
 }
 
 func TestUnknownDeviceTagIsNamedAndCanBeSet(t *testing.T) {
-	t.Parallel()
-	nodes := start(t).Nodes()
+	testcluster.Simulate(t, testUnknownDeviceTagIsNamedAndCanBeSet)
+}
+
+func testUnknownDeviceTagIsNamedAndCanBeSet(t *testing.T) {
+	nodes := testcluster.Start(t).Nodes()
 	write := func(query string) (warning string) {
 		t.Helper()
 		points := strings.NewReader("gps,depot=north,van=v1 speed=1\ngps,depot=north,van=v2 speed=2\n")
@@ -77,8 +82,11 @@ func TestUnknownDeviceTagIsNamedAndCanBeSet(t *testing.T) {
 }
 
 func TestWriterOfExpiredReadingsIsWarned(t *testing.T) {
-	t.Parallel()
-	n := start(t, func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
+	testcluster.Simulate(t, testWriterOfExpiredReadingsIsWarned)
+}
+
+func testWriterOfExpiredReadingsIsWarned(t *testing.T) {
+	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
 	warned := func(path, body string) bool {
 		res, err := http.Post("http://"+n.HTTP+path, "application/json", strings.NewReader(body))
 		if err != nil || res.StatusCode > http.StatusNoContent {
@@ -88,7 +96,7 @@ func TestWriterOfExpiredReadingsIsWarned(t *testing.T) {
 		return strings.Contains(res.Header.Get("Sluice-Warning"), "may count as a repeat")
 	}
 	succeeds(t, n, "retention", "set", "--keep", "48h", "--confirm")
-	eventually(t, "a warning about line protocol", func() bool { return warned("/write?device=d", "m v=1 1700000000000000000") })
+	testenv.Eventually(t, "a warning about line protocol", func() bool { return warned("/write?device=d", "m v=1 1700000000000000000") })
 	old := warned("/api/v1/telemetry", `{"device_id":"d","timestamp":1700000000,"sensors":{"v":1}}`)
 	current := warned("/api/v1/telemetry", `{"device_id":"d","sensors":{"v":1}}`)
 	if !old || current {

@@ -14,6 +14,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // The readings span three days, during which Europe changes to summer time.
@@ -140,47 +141,50 @@ func sameModelRow(a, b modelRow) bool {
 // TestAggregatesEqualModel compares random queries with a naive model. Some readings are stored, some are unflushed,
 // some are both, and some are deleted.
 func TestAggregatesEqualModel(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { compareAggregates(t, "embedded", 0) })
+}
+
+func TestAggregatesEqualModelWithADatabase(t *testing.T) {
 	t.Parallel()
-	for seed, store := range []string{"embedded", "postgres"} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
-			random := rand.New(rand.NewPCG(12, uint64(seed)))
-			devices, messages := modelFleet(random)
-			database := ""
-			if store == "postgres" {
-				database = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-			}
-			n, cl := loadModelFleet(t, database, devices, messages)
-			compared := 0
-			for range 150 {
-				q := randomBucketQuery(random)
-				got, want := queryModelRows(t, cl, q), (&bucketModel{q, devices, firstResult(time.LoadLocation(q.TimeZone))}).answer()
-				for i := range max(len(got), len(want)) {
-					if i >= len(got) || i >= len(want) || !sameModelRow(got[i], want[i]) {
-						t.Fatalf("%+v\nrow %d of %d is %v\nwant of %d %v", q, i, len(got), got[i:min(i+1, len(got))], len(want), want[i:min(i+1, len(want))])
-					}
-				}
-				compared += len(want)
-			}
-			if compared < 2000 {
-				t.Errorf("the queries have only %d rows", compared)
-			}
-			out := succeeds(t, n, "query", "--by", "site", "--sensor", "kwh", "--step", "all", "--agg", "count,p50", "--fill", "null", "--from", "2026-05-01", "--format", "csv")
-			const row = ",2026-05-01T00:00:00.000000Z,kwh,0,\n"
-			if want := "site,time,sensor,count,p50\n" + row + `"'=rome, it"` + row + "oslo" + row; out != want {
-				t.Errorf("sluice query printed\n%s\nwant\n%s", out, want)
-			}
-			checkEqualTimes(t, n, "stored")
-			checkEqualTimes(t, n, "unflushed")
-		})
+	compareAggregates(t, "postgres", 1)
+}
+
+func compareAggregates(t *testing.T, store string, seed int) {
+	random := rand.New(rand.NewPCG(12, uint64(seed)))
+	devices, messages := modelFleet(random)
+	database := ""
+	if store == "postgres" {
+		database = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
 	}
+	n, cl := loadModelFleet(t, database, devices, messages)
+	compared := 0
+	for range 150 {
+		q := randomBucketQuery(random)
+		got, want := queryModelRows(t, cl, q), (&bucketModel{q, devices, firstResult(time.LoadLocation(q.TimeZone))}).answer()
+		for i := range max(len(got), len(want)) {
+			if i >= len(got) || i >= len(want) || !sameModelRow(got[i], want[i]) {
+				t.Fatalf("%+v\nrow %d of %d is %v\nwant of %d %v", q, i, len(got), got[i:min(i+1, len(got))], len(want), want[i:min(i+1, len(want))])
+			}
+		}
+		compared += len(want)
+	}
+	if compared < 2000 {
+		t.Errorf("the queries have only %d rows", compared)
+	}
+	out := succeeds(t, n, "query", "--by", "site", "--sensor", "kwh", "--step", "all", "--agg", "count,p50", "--fill", "null", "--from", "2026-05-01", "--format", "csv")
+	const row = ",2026-05-01T00:00:00.000000Z,kwh,0,\n"
+	if want := "site,time,sensor,count,p50\n" + row + `"'=rome, it"` + row + "oslo" + row; out != want {
+		t.Errorf("sluice query printed\n%s\nwant\n%s", out, want)
+	}
+	checkEqualTimes(t, n, "stored")
+	checkEqualTimes(t, n, "unflushed")
 }
 
 // loadModelFleet flushes two thirds of the messages, and leaves an overlapping half in the log.
 func loadModelFleet(t *testing.T, database string, devices []*modelDevice, messages []string) (n *devcluster.Node, cl *client.Client) {
 	dir := t.TempDir()
 	publish := func(flush time.Duration, messages []string) *devcluster.Cluster {
-		c := start(t, func(o *devcluster.Options) {
+		c := testcluster.Start(t, func(o *devcluster.Options) {
 			o.Dir, o.Nodes, o.Zones, o.Database, o.FlushInterval = dir, 1, []string{"a"}, database, flush
 		})
 		var err error

@@ -7,10 +7,15 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
-func testAlertsEndWithoutARecovery(t *testing.T, c *devcluster.Cluster) {
+func TestAlertsEndWithoutARecovery(t *testing.T) {
+	testcluster.Simulate(t, testAlertsEndWithoutARecovery)
+}
+
+func testAlertsEndWithoutARecovery(t *testing.T) {
+	c := testcluster.Start(t)
 	n := c.Nodes()[0]
 	wants(t, "a new cluster", succeeds(t, n, "anomalies", "end-after"), "steady for 7d")
 	wants(t, "never", succeeds(t, n, "anomalies", "end-after", "never"), "never ends")

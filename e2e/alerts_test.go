@@ -18,6 +18,8 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -40,8 +42,7 @@ type receiver struct {
 
 func newReceiver(t *testing.T) *receiver {
 	r := &receiver{t: t, refused: map[string]int{}, taken: map[string][]webhook.Event{}, keys: map[string]int{}}
-	r.Server = httptest.NewServer(http.HandlerFunc(r.serve))
-	t.Cleanup(r.Close)
+	r.Server = testenv.NewServer(t, http.HandlerFunc(r.serve))
 	return r
 }
 
@@ -100,7 +101,7 @@ func reading(device string, i int, celsius float64) string {
 // leaderOf is the node that leads the shard of a device.
 func leaderOf(t *testing.T, c *devcluster.Cluster, device string) (leader, other *devcluster.Node) {
 	t.Helper()
-	eventually(t, "the shard of "+device+" has a leader", func() bool {
+	testenv.Eventually(t, "the shard of "+device+" has a leader", func() bool {
 		st, err := status(t, c.Nodes()...)
 		if err != nil {
 			return false
@@ -129,10 +130,13 @@ func scoresAsAFileDoes(t *testing.T, via *devcluster.Node) {
 // A receiver that fails while the node with the event dies gets the event from
 // the next leader; subscribers of MQTT and the event stream have it as well.
 func TestAnomalyEventsOutliveTheNodeThatHadThem(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testAnomalyEventsOutliveTheNodeThatHadThem)
+}
+
+func testAnomalyEventsOutliveTheNodeThatHadThem(t *testing.T) {
 	r := newReceiver(t)
 	r.setDown(true)
-	c := start(t, withWebhook(r))
+	c := testcluster.Start(t, withWebhook(r))
 	const device = "boiler-1"
 	leader, other := leaderOf(t, c, device)
 	subscriber := dialMQTT(t, other, mqttOptions{id: "operator", clean: true})
@@ -146,11 +150,11 @@ func TestAnomalyEventsOutliveTheNodeThatHadThem(t *testing.T) {
 			stream <- e.Anomaly
 		}
 	}()
-	eventually(t, "the stream is there", func() bool { return metric(t, other, "sluice_api_streams") == 1 })
+	testenv.Eventually(t, "the stream is there", func() bool { return metric(t, other, "sluice_api_streams") == 1 })
 	wants(t, "range", succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125"), "celsius", "-40", "125")
 	post(t, other, reading(device, 0, 20)+reading(device, 1, 3276.7))
-	await(t, "the receiver refuses the event", func() bool { n, _ := r.of(device); return n > 0 })
-	await(t, "the subscriber has it", func() bool {
+	testenv.Eventually(t, "the receiver refuses the event", func() bool { n, _ := r.of(device); return n > 0 })
+	testenv.Eventually(t, "the subscriber has it", func() bool {
 		return strings.Contains(strings.Join(subscriber.received(), "\n"), `"event":"opened"`)
 	})
 	select {
@@ -165,7 +169,7 @@ func TestAnomalyEventsOutliveTheNodeThatHadThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.setDown(false)
-	await(t, "the next leader tells the receiver", func() bool { _, got := r.of(device); return len(got) > 0 })
+	testenv.Eventually(t, "the next leader tells the receiver", func() bool { _, got := r.of(device); return len(got) > 0 })
 	if _, got := r.of(device); got[0].Kind != "opened" || got[0].Grade != "critical" || got[0].Change == 0 {
 		t.Errorf("the receiver got %+v", got[0])
 	}
@@ -177,10 +181,13 @@ func TestAnomalyEventsOutliveTheNodeThatHadThem(t *testing.T) {
 // A receiver that never takes an event leaves a dead letter, and the event is not
 // told again.
 func TestEventsNobodyTakesAreDeadLetters(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testEventsNobodyTakesAreDeadLetters)
+}
+
+func testEventsNobodyTakesAreDeadLetters(t *testing.T) {
 	r := newReceiver(t)
 	r.setDown(true)
-	c := start(t, withWebhook(r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=2"))
+	c := testcluster.Start(t, withWebhook(r, "SLUICE_ALERTS_WEBHOOK_ATTEMPTS=2"))
 	_, other := leaderOf(t, c, "boiler-2")
 	total := func(name string) (sum float64) { // leadership may move before the event is sent
 		for _, n := range c.Nodes() {
@@ -190,15 +197,20 @@ func TestEventsNobodyTakesAreDeadLetters(t *testing.T) {
 	}
 	succeeds(t, other, "anomalies", "range", "celsius", "--min=-40", "--max=125")
 	post(t, other, reading("boiler-2", 0, 999))
-	await(t, "two attempts", func() bool { n, _ := r.of("boiler-2"); return n == 2 })
-	await(t, "a dead letter", func() bool { return total("sluice_webhook_dead_letters_total") == 1 })
+	testenv.Eventually(t, "two attempts", func() bool { n, _ := r.of("boiler-2"); return n == 2 })
+	testenv.Eventually(t, "a dead letter", func() bool { return total("sluice_webhook_dead_letters_total") == 1 })
 	if got := total("sluice_webhook_events_total"); got != 0 {
 		t.Errorf("%v events were taken", got)
 	}
 }
 
 // A maintenance silences a device, its end does not; what was normal closes.
-func testOperatorsWordsTakeEffect(t *testing.T, c *devcluster.Cluster) {
+func TestOperatorsWordsTakeEffect(t *testing.T) {
+	testcluster.Simulate(t, testOperatorsWordsTakeEffect)
+}
+
+func testOperatorsWordsTakeEffect(t *testing.T) {
+	c := testcluster.Start(t)
 	n := c.Nodes()[0]
 	succeeds(t, n, "anomalies", "range", "celsius", "--min=-40", "--max=125")
 	post(t, n, reading("kiln-1", 0, 20)+reading("kiln-2", 0, 20))
@@ -224,8 +236,11 @@ func testOperatorsWordsTakeEffect(t *testing.T, c *devcluster.Cluster) {
 // those stored equal, to the last bit, those of a detector that saw the same
 // messages undisturbed.
 func TestScoresGoOnThroughFailover(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+	testcluster.Simulate(t, testScoresGoOnThroughFailover)
+}
+
+func testScoresGoOnThroughFailover(t *testing.T) {
+	c := testcluster.Start(t)
 	const device, messages = "mill-1", 900
 	det := anomaly.New(anomaly.DefaultParams())
 	var monitor anomaly.Monitor
@@ -288,11 +303,14 @@ func TestScoresGoOnThroughFailover(t *testing.T) {
 // Devices of one model break at once, and the sending node dies during an outage of the receivers. People get one message,
 // and the configured webhook gets the alert of every device.
 func TestChangeOfAFleetIsOneNotification(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testChangeOfAFleetIsOneNotification)
+}
+
+func testChangeOfAFleetIsOneNotification(t *testing.T) {
 	const devices = 500
 	r := newReceiver(t)
 	r.setDown(true)
-	n := &notifying{T: t, cluster: start(t, withShards(6), withWebhook(r)), slack: newRequestLog(t)}
+	n := &notifying{T: t, cluster: testcluster.Start(t, withShards(6), withWebhook(r)), slack: newRequestLog(t)}
 	nodes := n.cluster.Nodes()
 	n.via = nodes[0]
 	n.slack.down.Store(true)
@@ -318,11 +336,11 @@ func TestChangeOfAFleetIsOneNotification(t *testing.T) {
 	r.setDown(false)
 	n.awaitStatus("ops", allWait)
 	n.slack.down.Store(false)
-	eventually(t, "one message counts all devices", func() bool { return n.slack.has("[FIRING:500] [site Oslo]", "Oslo: 500 firing") })
+	testenv.Eventually(t, "one message counts all devices", func() bool { return n.slack.has("[FIRING:500] [site Oslo]", "Oslo: 500 firing") })
 	n.awaitStatus("alerts.webhook", func(s *v1.ReceiverStatus) bool { return s.Sent > 0 && s.Waiting == 0 })
 	for i := range devices {
 		device := fmt.Sprintf("fridge-%d", i)
-		eventually(t, "the webhook has one opening of "+device, func() bool {
+		testenv.Eventually(t, "the webhook has one opening of "+device, func() bool {
 			_, got := r.of(device)
 			return len(got) == 1 && got[0].Kind == "opened"
 		})

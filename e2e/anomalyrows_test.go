@@ -18,6 +18,8 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // The cluster's word on anomalies, as the tables of a database have it, compared
@@ -66,7 +68,7 @@ func (p *press) post(t *testing.T, via *devcluster.Node, from, to int) {
 	for i, r := range p.rows[from:to] {
 		fmt.Fprintf(&b, `{"device_id":%q,"timestamp":%q,"sensors":{"amps":%v,"bar":%v,"celsius":%v}}`+"\n", p.device, p.at(from+i), r[0], r[1], r[2])
 	}
-	eventually(t, fmt.Sprintf("rows %d to %d are stored", from, to), func() bool { // the leader may have died in between
+	testenv.Eventually(t, fmt.Sprintf("rows %d to %d are stored", from, to), func() bool { // the leader may have died in between
 		n, err := clientOf(t, via).Publish(t.Context(), []byte(b.String()), "")
 		return err == nil && n.Applied+n.Duplicate == to-from
 	})
@@ -181,7 +183,7 @@ func TestAnomalyRowsAreThoseOfAFileWhoeverDiesAndMoves(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval, o.Shards = url, 500*time.Millisecond, 3 })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval, o.Shards = url, 500*time.Millisecond, 3 })
 	db, p := dialTable(t, url), newPress("press-1")
 	leader, other := leaderOf(t, c, p.device)
 	succeeds(t, other, "anomalies", "range", "amps", "--min=0", "--max=100")
@@ -241,7 +243,7 @@ func moveAway(t *testing.T, c *devcluster.Cluster, device string) (other *devclu
 func (c *table) holdsScores(p *press) {
 	c.t.Helper()
 	var got []string
-	eventually(c.t, "every row is in the table", func() bool {
+	testenv.Eventually(c.t, "every row is in the table", func() bool {
 		got = c.texts(`select concat_ws(' ', to_char(time at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS'), sensor, value, score)
 			from telemetry where device_id = $1 order by time, sensor`, p.device)
 		return len(got) == 3*pressRows
@@ -271,7 +273,12 @@ func (c *table) holdsScores(p *press) {
 
 // What an operator called normal raises no such alert on that device again, or a
 // lesser one; another device with the same readings does raise it.
-func testFeedbackLowersAPatternForThatDeviceAlone(t *testing.T, c *devcluster.Cluster) {
+func TestFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
+	testcluster.Simulate(t, testFeedbackLowersAPatternForThatDeviceAlone)
+}
+
+func testFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
+	c := testcluster.Start(t)
 	n := c.Nodes()[0]
 	feed := func(from, to int) {
 		var b strings.Builder

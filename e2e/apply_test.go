@@ -3,9 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -14,6 +12,8 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // moreSettings completes examples/settings. SERVER is an address at which no broker answers.
@@ -47,23 +47,23 @@ type operatorAt struct {
 
 func (o operatorAt) run(code int, input, args string, want ...string) string {
 	o.t.Helper()
-	cmd := exec.CommandContext(o.t.Context(), binary, strings.Fields(args)...)
+	cmd := testcluster.Command(o.t, strings.Fields(args)...)
 	cmd.Env, cmd.Stdin = append(append(os.Environ(), o.env...), "SLUICE_API="+o.node.URL(), "SLUICE_API_CA="+o.node.CA), strings.NewReader(input)
 	out, _ := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != code || strings.Contains(string(out), "s3cret") {
-		o.t.Errorf("sluice %s: exit code %d, want %d and no secret:\n%s", args, cmd.ProcessState.ExitCode(), code, out)
+	if cmd.ExitCode() != code || strings.Contains(string(out), "s3cret") {
+		o.t.Errorf("sluice %s: exit code %d, want %d and no secret:\n%s", args, cmd.ExitCode(), code, out)
 	}
 	wants(o.t, "sluice "+args+"\n"+input, string(out), want...)
 	return string(out)
 }
 
-func TestApplySettings(t *testing.T) {
-	t.Parallel()
+func TestApplySettings(t *testing.T) { testcluster.Simulate(t, testApplySettings) }
+
+func testApplySettings(t *testing.T) {
 	paths := make(chan string, 100)
-	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { paths <- r.URL.Path }))
-	t.Cleanup(hook.Close)
+	hook := testenv.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { paths <- r.URL.Path }))
 	more := strings.ReplaceAll(moreSettings, "SERVER", hook.Listener.Addr().String())
-	nodes := start(t, withShards(3)).Nodes()
+	nodes := testcluster.Start(t, withShards(3)).Nodes()
 	o := operatorAt{t, nodes[0], []string{"ON_CALL_URL=" + hook.URL + "/s3cret", "LAKE_PASSWORD=s3cret"}}
 	bare := operatorAt{t, nodes[1], nil}
 	const apply = "apply -f ../examples/settings -f -"
@@ -103,7 +103,7 @@ func TestApplySettings(t *testing.T) {
 	if err := nodes[2].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the cluster has leaders", func() bool { _, _, code := try(t, "settings", "list", "--api", nodes[0].URL()); return code == 0 })
+	testenv.Eventually(t, "the cluster has leaders", func() bool { _, _, code := try(t, "settings", "list", "--api", nodes[0].URL()); return code == 0 })
 	testChangesTogether(o)
 	o.run(1, "# empty\n", "apply -f - --prune-kinds all", "no settings found")
 	o.run(0, "{kind: rule, name: only, spec: {condition: t > 1}}", "apply -f - --prune-kinds all --confirm", "delete sink lake", "delete group freezers")
@@ -139,7 +139,7 @@ func testInvalidSettings(o operatorAt) {
 }
 
 func testSettingsOnAnotherCluster(t *testing.T, exported, url string) {
-	n := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure = 1, 2, true }).Nodes()[0]
+	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure = 1, 2, true }).Nodes()[0]
 	as := func(role auth.Role) operatorAt {
 		token, err := clientOf(t, n).CreateToken(t.Context(), v1.TokenRequest{Name: "git-" + string(role), Role: role, Expires: "1d"})
 		if err != nil {
@@ -167,7 +167,7 @@ func testSettingsOnAnotherCluster(t *testing.T, exported, url string) {
 		t.Errorf("the second cluster exports\n%s\nwant\n%s", again, exported)
 	}
 	admin.run(0, exported, "apply -f - --check")
-	eventually(t, "the audit log has the changes", func() bool { return strings.Contains(admin.run(0, "", "audit list"), "sink lake") })
+	testenv.Eventually(t, "the audit log has the changes", func() bool { return strings.Contains(admin.run(0, "", "audit list"), "sink lake") })
 }
 
 func testChangesTogether(o operatorAt) {

@@ -4,11 +4,16 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 func TestUnchangedGroupFollowsItsDevicesWithoutConfirmation(t *testing.T) {
-	t.Parallel()
-	n := start(t, singleNode(1, "")).Nodes()[0]
+	testcluster.Simulate(t, testUnchangedGroupFollowsItsDevicesWithoutConfirmation)
+}
+
+func testUnchangedGroupFollowsItsDevicesWithoutConfirmation(t *testing.T) {
+	n := testcluster.Start(t, singleNode(1, "")).Nodes()[0]
 	o := operatorAt{t, n, nil}
 	for i := range 5 {
 		post(t, n, fmt.Sprintf(`{"device_id":"f%d","sensors":{"t":-20},"metadata":{"use":"active"}}`, i))
@@ -36,8 +41,11 @@ func TestUnchangedGroupFollowsItsDevicesWithoutConfirmation(t *testing.T) {
 }
 
 func TestManagingTokenPatchesOnlyItsOwnAttributes(t *testing.T) {
-	t.Parallel()
-	n := start(t, singleNode(1, "")).Nodes()[0]
+	testcluster.Simulate(t, testManagingTokenPatchesOnlyItsOwnAttributes)
+}
+
+func testManagingTokenPatchesOnlyItsOwnAttributes(t *testing.T) {
+	n := testcluster.Start(t, singleNode(1, "")).Nodes()[0]
 	post(t, n, `{"device_id":"own","sensors":{"t":1}}`+"\n"+`{"device_id":"other","sensors":{"t":1}}`)
 	succeeds(t, n, "group", "add", "north", "own")
 	token := func(args ...string) string {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -17,6 +16,8 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // effectLine is the warning of a command that has changed a setting.
@@ -45,9 +46,10 @@ func (o operatorAt) expectMembers(group, want string) {
 	}
 }
 
-func TestApplyPrunesOnlyItsOwn(t *testing.T) {
-	t.Parallel()
-	o := operatorAt{t, start(t, oneNode).Nodes()[0], nil}
+func TestApplyPrunesOnlyItsOwn(t *testing.T) { testcluster.Simulate(t, testApplyPrunesOnlyItsOwn) }
+
+func testApplyPrunesOnlyItsOwn(t *testing.T) {
+	o := operatorAt{t, testcluster.Start(t, oneNode).Nodes()[0], nil}
 	const water, power = "apply -f - --prune --owner water", "apply -f - --prune --owner power"
 	rule := func(name string) string { return settingText("rule", name, "{condition: "+name+" > 1}") }
 	meters := func(ids string) string { return settingText("group", "meters", "{devices: ["+ids+"]}") }
@@ -86,9 +88,10 @@ func TestApplyPrunesOnlyItsOwn(t *testing.T) {
 	o.expectMembers("provisioned", "f1")
 }
 
-func TestApplyShowsItsEffects(t *testing.T) {
-	t.Parallel()
-	n := start(t, oneNode).Nodes()[0]
+func TestApplyShowsItsEffects(t *testing.T) { testcluster.Simulate(t, testApplyShowsItsEffects) }
+
+func testApplyShowsItsEffects(t *testing.T) {
+	n := testcluster.Start(t, oneNode).Nodes()[0]
 	o := operatorAt{t, n, nil}
 	for _, id := range []string{"pilot", "t1", "t2", "t3"} {
 		post(t, n, fmt.Sprintf(`{"device_id":%q,"sensors":{"level":95}}`, id))
@@ -146,10 +149,13 @@ func testConsoleConfirmsCommands(t *testing.T, n *devcluster.Node, want string) 
 }
 
 func TestRenamingKeepsAlertsAndNotifications(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testRenamingKeepsAlertsAndNotifications)
+}
+
+func testRenamingKeepsAlertsAndNotifications(t *testing.T) {
 	var mu sync.Mutex
 	var heard string
-	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	hook := testenv.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var m struct {
 			Receiver string
 			Alerts   []map[string]any
@@ -161,17 +167,16 @@ func TestRenamingKeepsAlertsAndNotifications(t *testing.T) {
 			heard += fmt.Sprintln(m.Receiver, a["status"], a["device_id"], a["rule"], a["end_reason"])
 		}
 	}))
-	t.Cleanup(hook.Close)
 	has := func(text string) bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return strings.Contains(heard, text)
 	}
-	n := start(t, oneNode).Nodes()[0]
+	n := testcluster.Start(t, oneNode).Nodes()[0]
 	o := operatorAt{t, n, nil}
 	warms := func(id, notification string) {
 		post(t, n, fmt.Sprintf(`{"device_id":%q,"sensors":{"t":4}}`, id))
-		eventually(t, notification, func() bool { return has(notification) })
+		testenv.Eventually(t, notification, func() bool { return has(notification) })
 	}
 	receiver := func(name, rule string) string {
 		return settingText("receiver", name, "{type: webhook, url: {value: '"+hook.URL+"'}, match: {rules: ["+rule+"]}}")
@@ -198,7 +203,7 @@ func TestRenamingKeepsAlertsAndNotifications(t *testing.T) {
 		t.Errorf("renaming has caused notifications:\n%s", heard)
 	}
 	o.run(0, onCall, apply, `it refers to rule "thaw"`, "without a recovery: 4")
-	eventually(t, "the receiver learns why", func() bool { return has("on-call resolved f1 thaw rule_deleted") })
+	testenv.Eventually(t, "the receiver learns why", func() bool { return has("on-call resolved f1 thaw rule_deleted") })
 
 	post(t, n, `{"device_id":"weak","sensors":{"battery":3}}`)
 	o.run(0, "", "anomalies rule set low battery<20") // a health rule, which an edit would convert
@@ -246,8 +251,11 @@ func TestRenamedConnectorsKeepTheirPositions(t *testing.T) {
 }
 
 func TestPullRequestsAreCheckedWithoutWriteAccess(t *testing.T) {
-	t.Parallel()
-	n := start(t, oneNode, func(o *devcluster.Options) { o.Secure = true }).Nodes()[0]
+	testcluster.Simulate(t, testPullRequestsAreCheckedWithoutWriteAccess)
+}
+
+func testPullRequestsAreCheckedWithoutWriteAccess(t *testing.T) {
+	n := testcluster.Start(t, oneNode, func(o *devcluster.Options) { o.Secure = true }).Nodes()[0]
 	as := func(name string, role auth.Role, scope *auth.Scope) operatorAt {
 		token, err := clientOf(t, n).CreateToken(t.Context(), v1.TokenRequest{Name: name, Role: role, Expires: "1d", Scope: scope})
 		if err != nil {
@@ -282,7 +290,7 @@ func TestPullRequestsAreCheckedWithoutWriteAccess(t *testing.T) {
 
 	admin.run(0, "", "settings delete sink s")
 	admin.run(0, "", "rule set r t>1")
-	eventually(t, "the audit log has the previous values", func() bool {
+	testenv.Eventually(t, "the audit log has the previous values", func() bool {
 		log := admin.run(0, "", "audit list --json")
 		return strings.Contains(log, "SINK_S_PASSWORD") && strings.Contains(log, "RULE_R_SECRET_1")
 	})

@@ -15,14 +15,19 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // TestNoActIsMissingFromTheAuditLog although the node that acts is killed, and the one that leads the shard of the log.
 func TestNoActIsMissingFromTheAuditLog(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testNoActIsMissingFromTheAuditLog)
+}
+
+func testNoActIsMissingFromTheAuditLog(t *testing.T) {
 	const shards = 4
-	c := start(t, withShards(shards))
+	c := testcluster.Start(t, withShards(shards))
 	acting, other := c.Nodes()[0], c.Nodes()[1]
 	made := 0
 	act := func(n *devcluster.Node, victim *devcluster.Node) {
@@ -53,12 +58,12 @@ func TestNoActIsMissingFromTheAuditLog(t *testing.T) {
 		if err := victim.Start(); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "the node is back", func() bool { return ready(t, victim) })
+		testenv.Eventually(t, "the node is back", func() bool { return ready(t, victim) })
 	}
 	act(acting, acting)
 	home := telemetry.ShardOf(chain.Home, shards)
 	var leader *devcluster.Node
-	await(t, "the shard of the log has a leader", func() bool {
+	testenv.Eventually(t, "the shard of the log has a leader", func() bool {
 		var st api.Status
 		if err := json.Unmarshal([]byte(succeeds(t, other, "status", "--json")), &st); err != nil {
 			t.Fatal(err)
@@ -103,7 +108,7 @@ func TestNoActIsMissingFromTheAuditLog(t *testing.T) {
 	if len(tokens) < 20 {
 		t.Fatalf("only %d acts had an effect", len(tokens))
 	}
-	await(t, "every token that exists has its record", func() bool {
+	testenv.Eventually(t, "every token that exists has its record", func() bool {
 		read()
 		seen := map[string]int{}
 		for _, r := range records {
@@ -188,7 +193,7 @@ func tamper(t *testing.T, n *devcluster.Node, file string) {
 // TestActsAreRecordedWithoutAQuorum, and the one that ends that state, too.
 func TestActsAreRecordedWithoutAQuorum(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(4))
+	c := testcluster.Start(t, withShards(4))
 	last := c.Nodes()[0]
 	for _, n := range c.Nodes()[1:] {
 		if err := n.Kill(); err != nil {
@@ -207,7 +212,7 @@ func TestActsAreRecordedWithoutAQuorum(t *testing.T) {
 	if err := last.Start(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "both acts are in the log", func() bool {
+	testenv.Eventually(t, "both acts are in the log", func() bool {
 		out, _, code := try(t, "audit", "--api", "http://"+last.HTTP)
 		return code == 0 && strings.Contains(out, "set-log") && strings.Contains(out, "recover ")
 	})

@@ -23,6 +23,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/sluice-iot/sluice/auth/nodecert"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // securedNode is a node of sluice cert init, which has a loopback address of its own and the usual ports.
@@ -90,12 +91,12 @@ func TestNodesGetTheirCertificatesFromTheCluster(t *testing.T) {
 		stdout, stderr, _ := try(t, append(args, "--api", "https://"+first.host+":8080", "--api-ca", ca, "--token-file", filepath.Join(first.dir, "admin.token"))...)
 		return stdout, stderr
 	}
-	await(t, "the nodes make a cluster", func() bool {
+	testenv.Eventually(t, "the nodes make a cluster", func() bool {
 		stdout, _ := ask("cluster", "init", "--shards", "3", "--nodes", "n0,n1,n2")
 		return strings.Contains(stdout, "created")
 	})
 	token := ""
-	await(t, "the cluster has the authority of its first nodes", func() bool {
+	testenv.Eventually(t, "the cluster has the authority of its first nodes", func() bool {
 		token, _ = ask("cluster", "invite", "n3")
 		return token != ""
 	})
@@ -125,13 +126,13 @@ http: {listen: "HOST:8080", tls: {enabled: true}, auth: {anonymous: none}}
 	}
 	known.Addresses = []string{withoutAnswer(t, known.Addresses[0])}
 	kill := fourth.run(t, "--join", write("cut", known.String()))
-	await(t, "the token is used", func() bool {
+	testenv.Eventually(t, "the token is used", func() bool {
 		return strings.Contains(nodes[0].log()+nodes[1].log()+nodes[2].log(), "join request accepted")
 	})
 	kill()
 	file := write("token", token)
 	kill = fourth.run(t, "--join", file)
-	await(t, "the fourth node is part of the cluster", func() bool {
+	testenv.Eventually(t, "the fourth node is part of the cluster", func() bool {
 		stdout, _ := ask("nodes")
 		return regexp.MustCompile(`n3 +a +alive`).MatchString(stdout)
 	})
@@ -157,22 +158,22 @@ http: {listen: "HOST:8080", tls: {enabled: true}, auth: {anonymous: none}}
 		return text[max(begin, 0):max(end, 0)]
 	}
 	before := ""
-	await(t, "MQTT with a certificate of the authority", func() bool { before = shown(); return before != "" })
-	await(t, "the fleet may connect without credentials", func() bool {
+	testenv.Eventually(t, "MQTT with a certificate of the authority", func() bool { before = shown(); return before != "" })
+	testenv.Eventually(t, "the fleet may connect without credentials", func() bool {
 		_, stderr := ask("device", "logins", "off")
 		return stderr == ""
 	})
 	stop := steady(t, ca, first.host+":8883", nodes[1].host+":8883", nodes[2].host+":8883", address)
-	await(t, "every node tells that a certificate is not renewed, and what helps", func() bool {
+	testenv.Eventually(t, "every node tells that a certificate is not renewed, and what helps", func() bool {
 		stdout, _ := ask("status")
 		return regexp.MustCompile(`ALARM: node n3: cannot renew the certificate in .*write access`).MatchString(stdout)
 	})
 	if err := os.Remove(blocked); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the certificate is renewed while the node runs", func() bool { now := shown(); return now != "" && now != before })
+	testenv.Eventually(t, "the certificate is renewed while the node runs", func() bool { now := shown(); return now != "" && now != before })
 	stop()
-	await(t, "there are no alarms about certificates", func() bool {
+	testenv.Eventually(t, "there are no alarms about certificates", func() bool {
 		stdout, _ := ask("status")
 		return strings.Contains(stdout, "n3") && !strings.Contains(stdout, "certificate")
 	})
@@ -186,7 +187,7 @@ http: {listen: "HOST:8080", tls: {enabled: true}, auth: {anonymous: none}}
 	}
 	kill()
 	fourth.run(t)
-	await(t, "the fourth node starts again without a token", func() bool { return shown() != "" })
+	testenv.Eventually(t, "the fourth node starts again without a token", func() bool { return shown() != "" })
 }
 
 // withoutAnswer passes connections on to a node, but for the answer of the node to what the caller has said after the

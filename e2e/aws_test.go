@@ -18,6 +18,8 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/awsiot"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -103,7 +105,7 @@ func TestAFleetOfAWSMovesIn(t *testing.T) {
 	wants(t, "policies", succeeds(t, n, "policy", "list"), "aws-lamps", "dry run")
 
 	succeeds(t, n, "device", "logins", "required", "--force")
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			return publishes(t, port, "--cafile", ca.Path("ca.pem"), "-i", "app", "-t", "devices/a/telemetry") == ""
 		})
@@ -144,21 +146,27 @@ func TestAFleetOfAWSMovesIn(t *testing.T) {
 	}
 	imports("0 certificates registered, 0 already present, 1 revoked")
 	for device, want := range map[string][]string{thing: {"defender.tcp_ports", "defender.tcp_ports", "defender.tcp_ports", "ingest", "ingest1"}, "lamp-3": {"http"}} {
-		eventually(t, "the readings of "+device+" are stored once", func() bool {
+		testenv.Eventually(t, "the readings of "+device+" are stored once", func() error {
 			stored, err := readings(t.Context(), n, device)
 			var got []string
 			for i := range stored {
 				got = append(got, stored[i].Sensor)
 			}
 			slices.Sort(got)
-			return err == nil && slices.Equal(got, want)
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(slices.Equal(got, want))
 		})
 	}
 }
 
 // TestDevicesPublishOverHTTPSWithTheirCertificates on the port for everything, as AWS IoT Core has it on 443.
 func TestDevicesPublishOverHTTPSWithTheirCertificates(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testDevicesPublishOverHTTPSWithTheirCertificates)
+}
+
+func testDevicesPublishOverHTTPSWithTheirCertificates(t *testing.T) {
 	ca, aws := tlstest.New(t), tlstest.New(t)
 	c, ports := sharing(t, ca, "SLUICE_HTTP_AUTH_ANONYMOUS=none")
 	aws.IssueAs("thing", func(x *x509.Certificate) { x.Subject.CommonName = "AWS IoT Certificate" })
@@ -175,7 +183,7 @@ func TestDevicesPublishOverHTTPSWithTheirCertificates(t *testing.T) {
 		if certificate {
 			conf.Certificates = aws.Client("thing").Certificates
 		}
-		client := http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}
+		client := http.Client{Transport: &http.Transport{DialContext: tcp.DialContext(nil), TLSClientConfig: conf, DisableKeepAlives: true}}
 		res, err := client.Post("https://localhost:"+ports[1]+"/topics/"+url.PathEscape(topic)+"?qos=1", "application/json", strings.NewReader(`{"sensors":{"t":1}}`))
 		if err != nil {
 			t.Fatal(err)
@@ -183,28 +191,29 @@ func TestDevicesPublishOverHTTPSWithTheirCertificates(t *testing.T) {
 		_ = res.Body.Close()
 		return res.StatusCode
 	}
-	eventually(t, "the device may publish", func() bool { return post(true, "devices/lamp/telemetry") == http.StatusOK })
+	testenv.Eventually(t, "the device may publish", func() bool { return post(true, "devices/lamp/telemetry") == http.StatusOK })
 	if got := post(false, "devices/lamp/telemetry"); got != http.StatusUnauthorized {
 		t.Errorf("without a certificate: %d", got)
 	}
 }
 
 // TestPresenceOutlivesANode: its clients cannot say good-bye, and applications learn it all the same.
-func TestPresenceOutlivesANode(t *testing.T) {
-	t.Parallel()
-	c := start(t, withShards(6)) // separate shards for app and lamp
+func TestPresenceOutlivesANode(t *testing.T) { testcluster.Simulate(t, testPresenceOutlivesANode) }
+
+func testPresenceOutlivesANode(t *testing.T) {
+	c := testcluster.Start(t, withShards(6)) // separate shards for app and lamp
 	app := dialMQTT(t, c.Nodes()[2], mqttOptions{id: "app"})
 	app.subscribe("$aws/events/presence/disconnected/lamp", 1)
 	dialMQTT(t, c.Nodes()[0], mqttOptions{id: "lamp", clean: true, brief: true})
 	cl := clientOf(t, c.Nodes()[2])
-	eventually(t, "the shard knows the connection", func() bool { // a clean client is admitted even if its shard does not answer
+	testenv.Eventually(t, "the shard knows the connection", func() bool { // a clean client is admitted even if its shard does not answer
 		lamp, err := cl.MQTTClient(t.Context(), "lamp")
 		return err == nil && lamp.Connected
 	})
 	if err := c.Nodes()[0].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the end of the connection is told", func() bool {
+	testenv.Eventually(t, "the end of the connection is told", func() bool {
 		app.mu.Lock()
 		defer app.mu.Unlock()
 		return len(app.got) == 1 && strings.Contains(app.got[0], `"disconnectReason":"CONNECTION_LOST"`)

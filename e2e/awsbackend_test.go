@@ -18,6 +18,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -43,9 +45,9 @@ func fileWith(t *testing.T, text string) string {
 // secureNode is a cluster of one node with TLS, an authority, a closed API and required logins.
 func secureNode(t *testing.T) (c *devcluster.Cluster, n *devcluster.Node, dir string) {
 	t.Helper()
-	c = start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure, dir = 1, 2, true, o.Dir })
+	c = testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure, dir = 1, 2, true, o.Dir })
 	n = c.Nodes()[0]
-	eventually(t, "the cluster has its authority", func() bool {
+	testenv.Eventually(t, "the cluster has its authority", func() bool {
 		_, _, code := try(t, append([]string{"cert", "authority", "show"}, adminOf(n)...)...)
 		return code == 0
 	})
@@ -62,7 +64,7 @@ func connectTLS(t *testing.T, n *devcluster.Node, id, password string, certifica
 	}
 	conf := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: certificates}
 	conf.RootCAs.AppendCertsFromPEM(ca)
-	nc, err := tls.Dial("tcp", n.MQTT, conf)
+	nc, err := tcp.DialTLS(t.Context(), nil, n.MQTT, conf)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +117,7 @@ func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	runAsOwner(t, n, "job", "create", "--file", fileWith(t, `{"jobId":"reboot","targets":["arn:aws:iot:eu-west-1:123456789012:thing/lamp"],"document":"{\"do\":\"reboot\"}"}`))
-	eventually(t, "the job is queued", func() bool { return strings.Contains(runAsOwner(t, n, "job", "executions", "reboot"), "QUEUED") })
+	testenv.Eventually(t, "the job is queued", func() bool { return strings.Contains(runAsOwner(t, n, "job", "executions", "reboot"), "QUEUED") })
 	device, got := connectTLS(t, n, "lamp", lamp.Token)
 	if _, err := device.Subscribe(t.Context(), &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "devices/lamp/commands", QoS: 1}}}); err != nil {
 		t.Fatal(err)
@@ -138,7 +140,7 @@ func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 	if m := nextMessage(t, got); string(m.Payload) != "off" { // and none of the refused ones
 		t.Errorf("the device gets %q, want off", m.Payload)
 	}
-	eventually(t, "the audit log has the acts and the refusals", func() bool {
+	testenv.Eventually(t, "the audit log has the acts and the refusals", func() bool {
 		lines := strings.Split(runAsOwner(t, n, "audit", "export"), "\n")
 		has := func(who, what string) bool {
 			return slices.ContainsFunc(lines, func(l string) bool { return strings.Contains(l, `"`+who+`"`) && strings.Contains(l, what) })
@@ -152,9 +154,12 @@ func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 	killAll(t, c)
 	restored := standby(t, func(o *devcluster.Options) { o.Nodes, o.Secure = 1, true }).Nodes()[0]
 	r.run(t, restored, "restore", "--secret-file", filepath.Join(dir, "authority", "secret"))
-	eventually(t, "the key works on a cluster with another secret", func() bool {
+	testenv.Eventually(t, "the key works on a cluster with another secret", func() error {
 		out, err := tool(restored, operator, "list-named-shadows-for-thing", "--thing-name", "_lamp:1")
-		return err == nil && strings.Contains(out, "night:2")
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(strings.Contains(out, "night:2"))
 	})
 	out, _ := tool(restored, viewer, "list-retained-messages")
 	wants(t, "a revoked key", out, "(UnauthorizedException)", "revoked")
@@ -162,8 +167,11 @@ func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 
 // TestRoutesForDevicesCheckRoles complements the table of package api, which has no broker, for the routes that are open to devices.
 func TestRoutesForDevicesCheckRoles(t *testing.T) {
-	t.Parallel()
-	n := start(t, func(o *devcluster.Options) {
+	testcluster.Simulate(t, testRoutesForDevicesCheckRoles)
+}
+
+func testRoutesForDevicesCheckRoles(t *testing.T) {
+	n := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Nodes, o.Shards, o.Environ = 1, 1, []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none"}
 	}).Nodes()[0]
 	tokens := map[string]string{"nobody": ""}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // importing is a node and the lists of one thing, lamp, whose policy allows everything on the topics dt/*.
@@ -20,7 +22,7 @@ var importedCertificate = strings.Repeat("a1", 32)
 
 func newImporting(t *testing.T) *importing {
 	t.Parallel()
-	n := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 1 }).Nodes()[0]
+	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 1 }).Nodes()[0]
 	im := &importing{t, n, awsLists(t, "lamp", importedCertificate, strings.Repeat("b2", 32))}
 	for _, list := range []string{"things", "policies", "thing-groups"} { // only the script reads these
 		if err := os.Remove(filepath.Join(im.lists, "list-"+list+".names")); err != nil {
@@ -62,6 +64,10 @@ func (im *importing) allows(when, device, want string) {
 }
 
 func TestImportKeepsAClosedClusterClosed(t *testing.T) {
+	testcluster.Simulate(t, testImportKeepsAClosedClusterClosed)
+}
+
+func testImportKeepsAClosedClusterClosed(t *testing.T) {
 	im := newImporting(t)
 	runAsOwner(t, im.n, "device", "logins", "required", "--force")
 	wants(t, "import", im.run(), "policies are enforced")
@@ -71,6 +77,10 @@ func TestImportKeepsAClosedClusterClosed(t *testing.T) {
 }
 
 func TestRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
+	testcluster.Simulate(t, testRepeatedImportKeepsWhatOperatorsDecided)
+}
+
+func testRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
 	im := newImporting(t)
 	sluice := func(args ...string) string { t.Helper(); return runAsOwner(t, im.n, args...) }
 	wants(t, "import", im.run(), "are not enforced yet")
@@ -102,7 +112,7 @@ func TestRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
 	wants(t, "credentials", sluice("device", "credentials", "lamp"), "disabled")
 	sluice("device", "delete", "lamp")
 	wants(t, "import", im.run(), "deleted in this cluster", "attributes of 0 devices set")
-	eventually(t, "the device is registered again", func() bool {
+	testenv.Eventually(t, "the device is registered again", func() bool {
 		_, _, code := try(t, append([]string{"device", "register", "lamp", "--token"}, adminOf(im.n)...)...)
 		return code == 0
 	})

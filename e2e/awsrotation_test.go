@@ -13,10 +13,14 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 func TestDeviceRotatesItsCertificateAsAtAWS(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testDeviceRotatesItsCertificateAsAtAWS)
+}
+
+func testDeviceRotatesItsCertificateAsAtAWS(t *testing.T) {
 	_, n, _ := secureNode(t)
 	aws := tlstest.New(t)
 	runAsOwner(t, n, "template", "put", "rotate", fileWith(t, `{"Parameters":{"Name":{"Type":"String"}},"Resources":{"thing":{"Type":"AWS::IoT::Thing","Properties":{"ThingName":{"Ref":"Name"}}}}}`))

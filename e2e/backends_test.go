@@ -10,6 +10,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // postNumbers sends the messages numbered [from, to) of 20 devices over HTTP.
@@ -19,7 +21,7 @@ func postNumbers(t *testing.T, n *devcluster.Node, prefix string, from, to int) 
 	for i := from; i < to; i++ {
 		fmt.Fprintf(&body, `{"device_id":"%s%d","timestamp":%d,"sensors":{"n":%d}}`+"\n", prefix, i%20, 1_790_000_000+i, i)
 	}
-	eventually(t, "the messages are acknowledged", func() bool {
+	testenv.Eventually(t, "the messages are acknowledged", func() bool {
 		return strings.Contains(shadowHTTP(t, n, "POST", "/api/v1/telemetry", body.String()), `"quarantined":0`)
 	})
 }
@@ -28,9 +30,10 @@ func distinct(messages []string) int {
 	return len(slices.Compact(slices.Sorted(slices.Values(messages))))
 }
 
-func TestBackendsMissNoTelemetry(t *testing.T) {
-	t.Parallel()
-	c := start(t, func(o *devcluster.Options) {
+func TestBackendsMissNoTelemetry(t *testing.T) { testcluster.Simulate(t, testBackendsMissNoTelemetry) }
+
+func testBackendsMissNoTelemetry(t *testing.T) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Environ = append(o.Environ, "SLUICE_MQTT_SESSIONS_QUEUE_MESSAGES_MAX=50")
 	})
 	nodes := c.Nodes()
@@ -41,20 +44,20 @@ func TestBackendsMissNoTelemetry(t *testing.T) {
 	stuck := dialMQTT(t, nodes[0], mqttOptions{id: "stuck", clean: true, brief: true, silent: true})
 	stuck.subscribe(group, 1)
 	postNumbers(t, nodes[1], "a", 0, 20)
-	await(t, "the first member has the messages", func() bool { return len(stuck.received()) >= 20 })
+	testenv.Eventually(t, "the first member has the messages", func() bool { return len(stuck.received()) >= 20 })
 	bystander := dialMQTT(t, nodes[1], mqttOptions{id: "bystander", clean: true, brief: true})
 	bystander.subscribe(all, 1)
 	second := dialMQTT(t, nodes[1], mqttOptions{id: "second", clean: true, brief: true})
 	second.subscribe(group, 1)
 	_ = stuck.conn.Close()
-	await(t, "the second member gets them", func() bool { return distinct(second.received()) == 20 })
+	testenv.Eventually(t, "the second member gets them", func() bool { return distinct(second.received()) == 20 })
 	if got := bystander.received(); len(got) > 0 {
 		t.Errorf("a subscriber outside the group got reassigned messages: %v", got)
 	}
 	if got := shadowHTTP(t, nodes[2], "POST", "/write?precision=s", "climate,device_id=b0 t=21.5 1790000000"); !strings.Contains(got, "204") {
 		t.Fatalf("write line protocol: %s", got)
 	}
-	await(t, "line protocol reaches a subscriber", func() bool { return strings.Contains(strings.Join(bystander.received(), ""), "21.5") })
+	testenv.Eventually(t, "line protocol reaches a subscriber", func() bool { return strings.Contains(strings.Join(bystander.received(), ""), "21.5") })
 	leave(second)
 	leave(bystander)
 
@@ -66,7 +69,7 @@ func TestBackendsMissNoTelemetry(t *testing.T) {
 	}
 	const messages = 600
 	postNumbers(t, nodes[1], "c", 0, messages)
-	await(t, "an alarm names the subscriber", func() bool {
+	testenv.Eventually(t, "an alarm names the subscriber", func() bool {
 		return strings.Contains(strings.Join(ask[api.Status](t, nodes[2], "/api/v1/status").Alarms, "\n"), `MQTT subscriber "archive" is disconnected`)
 	})
 	for _, id := range []string{"worker-1", "worker-2"} {
@@ -77,6 +80,6 @@ func TestBackendsMissNoTelemetry(t *testing.T) {
 	}
 	for _, id := range []string{"archive", "worker-0"} {
 		backend := dialMQTT(t, nodes[2], mqttOptions{id: id})
-		await(t, id+" gets all messages", func() bool { return distinct(backend.received()) == messages })
+		testenv.Eventually(t, id+" gets all messages", func() bool { return distinct(backend.received()) == messages })
 	}
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func singleNode(shards uint32, database string) func(*devcluster.Options) {
@@ -43,7 +45,7 @@ func TestRestoreAfterResizesOntoADatabaseThatIsBehind(t *testing.T) {
 	const devices = 6
 	pg := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url, behind := pg.Database(t), pg.Database(t)
-	c, r := start(t, singleNode(2, url)), newRepository(t)
+	c, r := testcluster.Start(t, singleNode(2, url)), newRepository(t)
 	n := c.Nodes()[0]
 	for i := range devices {
 		asAdmin(t, n, fmt.Sprintf("device register d%d --token", i))
@@ -55,7 +57,7 @@ func TestRestoreAfterResizesOntoADatabaseThatIsBehind(t *testing.T) {
 	asAdmin(t, n, "shards resize 1")
 	asAdmin(t, n, "shards resize 3")
 	publishRound(t, n, devices, 2)
-	eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
+	testenv.Eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
 
 	// With the database down, a split waits in its first phase, and the last rows are only in the log.
 	if err := pg.Stop(); err != nil {
@@ -72,12 +74,12 @@ func TestRestoreAfterResizesOntoADatabaseThatIsBehind(t *testing.T) {
 
 	n = standby(t, singleNode(1, behind)).Nodes()[0]
 	r.run(t, n, "restore")
-	eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
+	testenv.Eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
 	for i := range devices {
 		wants(t, "credentials", asAdmin(t, n, fmt.Sprintf("device credentials d%d --json", i)), "token")
 		wants(t, "shadow", asAdmin(t, n, fmt.Sprintf("shadow get d%d", i)), `"on"`)
 	}
-	eventually(t, "the database has every row and device once", func() bool {
+	testenv.Eventually(t, "the database has every row and device once", func() bool {
 		out, _ := exec.CommandContext(t.Context(), "psql", "-XAt", behind, "-c", "select (select count(*) from telemetry), (select count(*) from devices)").Output()
 		return strings.TrimSpace(string(out)) == fmt.Sprintf("%d|%d", 3*devices, devices)
 	})
@@ -108,8 +110,11 @@ func diskSnapshot(t *testing.T, n *devcluster.Node) (rollBack func()) {
 }
 
 func TestBackupAfterARollbackBeginsWithANewSnapshot(t *testing.T) {
-	t.Parallel()
-	c, r := start(t, singleNode(1, "")), newRepository(t)
+	testcluster.Simulate(t, testBackupAfterARollbackBeginsWithANewSnapshot)
+}
+
+func testBackupAfterARollbackBeginsWithANewSnapshot(t *testing.T) {
+	c, r := testcluster.Start(t, singleNode(1, "")), newRepository(t)
 	n := c.Nodes()[0]
 	r.run(t, n, "create")
 	rollBack := diskSnapshot(t, n)

@@ -8,9 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,27 +31,19 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // standby starts nodes that know each other and are no cluster.
 func standby(t *testing.T, change func(*devcluster.Options)) *devcluster.Cluster {
 	t.Helper()
-	port, err := devcluster.FreePorts(10)
-	if err != nil {
-		t.Fatal(err)
-	}
-	opt := devcluster.Options{Binary: binary, Dir: t.TempDir(), Zones: []string{"x", "y", "z"}, MQTTPort: port, HTTPPort: port + 5, FlushInterval: 2 * time.Second, Standby: true}
+	opt := devcluster.Options{Dir: t.TempDir(), Zones: []string{"x", "y", "z"}, FlushInterval: 2 * time.Second, Standby: true}
 	change(&opt)
-	c, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), opt)
-	if err != nil {
-		t.Fatalf("start a standby: %v", err)
-	}
+	c := testcluster.StartWith(t, opt)
 	t.Cleanup(func() {
 		for _, n := range c.Nodes() {
 			_ = n.Kill() // one that has ended is no error
-		}
-		if t.Failed() {
-			keepLogs(t, opt.Dir)
 		}
 	})
 	return c
@@ -188,7 +178,7 @@ func furnish(t *testing.T, u *updating) []byte {
 	views(t, u.first, "device attributes set pump site=north", "device register pump --token", `shadow update pump --desired {"rpm":900}`, "command send pump stop",
 		`job create paint --device pump --document {"colour":"red"}`, "group add pumps pump", "mapping set --ready zigbee2mqtt", "anomalies target 3",
 		"device delete gone --data --confirm", "token create ci --role viewer", "token create ops --role operator", "token create wall --role viewer")
-	eventually(t, "the job has reached its device", func() bool { return strings.Contains(views(t, u.first, "job executions paint --json")[0], "pump") })
+	testenv.Eventually(t, "the job has reached its device", func() bool { return strings.Contains(views(t, u.first, "job executions paint --json")[0], "pump") })
 	if _, err := clientOf(t, u.first).PutDashboard(t.Context(), "plant", v1.DashboardRequest{Panels: []v1.Panel{{Title: "Speed", PromQL: "rpm"}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +200,7 @@ func isFurnished(t *testing.T, c *devcluster.Cluster, want []string, image []byt
 	if status, got := fetchFirmware(t, (&updating{first: last}).artefact(t, "gate", "1").URL); status != 200 || !bytes.Equal(got, image) {
 		t.Errorf("firmware: %d and %d bytes of %d", status, len(got), len(image))
 	}
-	eventually(t, "the audit log has the restore", func() bool { return strings.Contains(views(t, last, "audit export")[0], "restore-finish") })
+	testenv.Eventually(t, "the audit log has the restore", func() bool { return strings.Contains(views(t, last, "audit export")[0], "restore-finish") })
 	wants(t, "the audit log and the tokens", strings.Join(views(t, last, "audit export", "audit verify", "token list", "device deleted"), ""), "upload-firmware", "\ngone ", `"backup"`, "\nci ", "\nops ", "\nwall ")
 }
 
@@ -277,8 +267,7 @@ func TestBackupBecomesAClusterOfAnotherSize(t *testing.T) {
 	if err := objects.CreateBucket("fleet"); err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(gofakes3.New(objects).Server())
-	t.Cleanup(server.Close)
+	server := testenv.NewServer(t, gofakes3.New(objects).Server())
 	r, other := newRepository(t), standby(t, func(o *devcluster.Options) { // these keep firmware in a bucket
 		o.Nodes, o.Environ = 2, []string{"SLUICE_FIRMWARE_IN_BUCKET=true"}
 		for _, setting := range []string{"ENDPOINT=" + server.URL, "NAME=fleet", "REGION=here", "ACCESS_KEY=test", "SECRET_KEY=test"} {
@@ -298,12 +287,12 @@ func TestBackupBecomesAClusterOfAnotherSize(t *testing.T) {
 
 	// A series goes on through the loss of a node, merges its logs, and is killed.
 	kill := r.begin(t, u.first, "create", "--every", "100ms")
-	eventually(t, "a series has begun", func() bool { return len(r.objects("backups")) > 3 })
+	testenv.Eventually(t, "a series has begun", func() bool { return len(r.objects("backups")) > 3 })
 	if err := u.Nodes()[2].Kill(); err != nil {
 		t.Fatal(err)
 	}
 	goesOn(t, fleet)
-	eventually(t, "it has merged logs", func() bool { return len(r.objects("backups")) > 20 })
+	testenv.Eventually(t, "it has merged logs", func() bool { return len(r.objects("backups")) > 20 })
 	kill()
 	want, acked := views(t, u.first, furnished...), histories(fleet)
 	last := r.json(t, u.Nodes()[1], "create")
@@ -332,9 +321,12 @@ func TestBackupBecomesAClusterOfAnotherSize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the nodes say what they wait for", func() bool {
+	testenv.Eventually(t, "the nodes say what they wait for", func() error {
 		st, err := status(t, target)
-		return err == nil && strings.Contains(strings.Join(st.Alarms, "\n"), "is being restored")
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(strings.Contains(strings.Join(st.Alarms, "\n"), "is being restored"))
 	})
 	if ready(t, target) {
 		t.Error("a node is ready during a restore")
@@ -366,7 +358,7 @@ func TestBackupBecomesAClusterOfAnotherSize(t *testing.T) {
 	}
 	isFurnished(t, other, want, image)
 	watcher := dialMQTT(t, target, mqttOptions{id: "watcher"})
-	await(t, "the durable session has its message, and the will of a client that was connected", func() bool { return slices.Equal(watcher.received(), []string{"queued", "will"}) })
+	testenv.Eventually(t, "the durable session has its message, and the will of a client that was connected", func() bool { return slices.Equal(watcher.received(), []string{"queued", "will"}) })
 	if rows, _ := readings(t.Context(), target, "gone"); len(rows) > 0 {
 		t.Errorf("a deleted device has the rows %v", rows)
 	}
@@ -438,7 +430,7 @@ func TestBackupWithADatabaseThatIsAheadOrBehind(t *testing.T) {
 			o.Nodes, o.Shards, o.Database, o.FlushInterval = 1, 2, url, 100*time.Millisecond
 		}
 	}
-	c, r := start(t, small(url)), newRepository(t)
+	c, r := testcluster.Start(t, small(url)), newRepository(t)
 	n := c.Nodes()[0]
 	base := time.Now().Truncate(24 * time.Hour).Add(-time.Hour).UnixMilli()
 	post := func(n *devcluster.Node, from, to int) {
@@ -452,7 +444,7 @@ func TestBackupWithADatabaseThatIsAheadOrBehind(t *testing.T) {
 			t.Fatalf("post: %v, %v", res, err)
 		}
 		res.Body.Close()
-		eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
+		testenv.Eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
 	}
 	has := func(url string, want int) {
 		t.Helper()
@@ -480,7 +472,7 @@ func TestBackupWithADatabaseThatIsAheadOrBehind(t *testing.T) {
 	for url, rows := range map[string]int{url: 400, behind: 300} {
 		next := standby(t, small(url))
 		r.run(t, next.Nodes()[0], "restore")
-		eventually(t, "all is flushed", func() bool { return totalsOf(t, next.Nodes()[0]).Pending == 0 })
+		testenv.Eventually(t, "all is flushed", func() bool { return totalsOf(t, next.Nodes()[0]).Pending == 0 })
 		has(url, rows)
 		post(next.Nodes()[0], 250, 500)
 		has(url, 500)
@@ -491,7 +483,7 @@ func TestBackupWithADatabaseThatIsAheadOrBehind(t *testing.T) {
 	n = standby(t, small(empty)).Nodes()[0]
 	r.refuses(t, n, "restore the database to", "restore")
 	wants(t, "the restore", r.run(t, n, "restore", "--database-behind"), "accept-loss")
-	eventually(t, "the loss is accepted", func() bool {
+	testenv.Eventually(t, "the loss is accepted", func() bool {
 		try(t, "shards", "accept-loss", "--all", "--api", n.URL())
 		return totalsOf(t, n).Pending == 0
 	})
@@ -513,12 +505,12 @@ func copyDatabase(t *testing.T, from, to string) {
 func TestBackupKeepsWhoDevicesAre(t *testing.T) {
 	t.Parallel()
 	var dir string
-	c, r := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure, dir = 1, 2, true, o.Dir }), newRepository(t)
+	c, r := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure, dir = 1, 2, true, o.Dir }), newRepository(t)
 	n, password := c.Nodes()[0], filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(password, []byte("correct horse"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the cluster has its authority", func() bool {
+	testenv.Eventually(t, "the cluster has its authority", func() bool {
 		_, _, code := try(t, append([]string{"cert", "authority", "show"}, adminOf(n)...)...)
 		return code == 0
 	})
@@ -534,7 +526,7 @@ func TestBackupKeepsWhoDevicesAre(t *testing.T) {
 		login := func(password string) string {
 			return publishes(t, port, "--cafile", n.CA, "-i", "lamp", "-u", "lamp", "-P", password, "-t", "devices/lamp/telemetry")
 		}
-		eventually(t, "a device that trusts the old authority logs in", func() bool { return login("correct horse") == "" })
+		testenv.Eventually(t, "a device that trusts the old authority logs in", func() bool { return login("correct horse") == "" })
 		if login("wrong horse") == "" {
 			t.Error("a wrong password is taken")
 		}

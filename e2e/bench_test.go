@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/compare"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // The benchmark of an outage counts every row once, and what it reports adds up.
@@ -68,8 +69,7 @@ func TestBenchFleetMeasuresEachSize(t *testing.T) {
 func TestBenchCompareReadsEveryMessageBack(t *testing.T) {
 	t.Parallel()
 	page := filepath.Join(t.TempDir(), "compare.html")
-	out, err := exec.CommandContext(t.Context(), binary, "bench", "compare", "--json", "--html", page, "--seed", "7",
-		"--systems", "sluice", "--loads", "500", "--duration", "1s", "--rounds", "1", "--shards", "3").Output()
+	out, err := testcluster.Command(t, "bench", "compare", "--json", "--html", page, "--seed", "7", "--systems", "sluice", "--loads", "500", "--duration", "1s", "--rounds", "1", "--shards", "3").Output()
 	var res struct {
 		compare.Result
 		Run     struct{ Seed int }

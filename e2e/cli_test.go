@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -18,6 +17,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // The commands of operators and readers against a live cluster; package main
@@ -26,14 +27,13 @@ import (
 // try runs the binary and returns stdout, stderr and exit code.
 func try(t *testing.T, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), binary, args...)
+	cmd := testcluster.Command(t, args...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
-	var exit *exec.ExitError
-	if err := cmd.Run(); err != nil && !errors.As(err, &exit) {
+	if err := cmd.Run(); cmd.ExitCode() < 0 && t.Context().Err() == nil {
 		t.Fatal(err)
 	}
-	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
+	return out.String(), errs.String(), cmd.ExitCode()
 }
 
 // progressLine is what a command says that has taken seconds.
@@ -77,7 +77,12 @@ func fails(t *testing.T, n *devcluster.Node, want string, args ...string) {
 	}
 }
 
-func testCommandsOfReadersAndOperators(t *testing.T, c *devcluster.Cluster) {
+func TestCommandsOfReadersAndOperators(t *testing.T) {
+	testcluster.Simulate(t, testCommandsOfReadersAndOperators)
+}
+
+func testCommandsOfReadersAndOperators(t *testing.T) {
+	c := testcluster.Start(t)
 	a, b, third := c.Nodes()[0], c.Nodes()[1], c.Nodes()[2]
 	file := filepath.Join(t.TempDir(), "m.ndjson")
 	lines := `{"device_id":"pump-7","timestamp":"2026-01-23T15:24:46.123456Z","sensors":{"temperature":21.52,"door":true},"metadata":{"firmware_version":"1.2.3"}}
@@ -142,7 +147,10 @@ func testCommandsOfReadersAndOperators(t *testing.T, c *devcluster.Cluster) {
 	fails(t, a, "n9", "drain", "n9")
 }
 
-func testQuarantineByCommand(t *testing.T, c *devcluster.Cluster) {
+func TestQuarantineByCommand(t *testing.T) { testcluster.Simulate(t, testQuarantineByCommand) }
+
+func testQuarantineByCommand(t *testing.T) {
+	c := testcluster.Start(t)
 	a, b := c.Nodes()[0], c.Nodes()[1]
 	if counts, err := clientOf(t, a).Publish(t.Context(), []byte(`{"device_id":"q1","timestamp":"2026-01-23T15:24:46Z","sensors":{"t":[[1]]}}`+"\n"+`{"device_id":"q1","sensors":{"ok":1}}`), ""); err != nil || counts.Quarantined != 1 {
 		t.Fatalf("%+v, %v", counts, err)
@@ -170,8 +178,10 @@ func testQuarantineByCommand(t *testing.T, c *devcluster.Cluster) {
 	fails(t, b, "stays in quarantine", "quarantine", "replay", q.ID)
 }
 
-func testAnomaliesAreFollowed(t *testing.T, c *devcluster.Cluster) {
-	ctx, cancel := context.WithTimeout(t.Context(), eventuallyMax)
+func TestAnomaliesAreFollowed(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, "anomalies", "--follow", "--json", "--api", "http://"+c.Nodes()[2].HTTP)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
@@ -183,7 +193,7 @@ func testAnomaliesAreFollowed(t *testing.T, c *devcluster.Cluster) {
 		t.Fatal(err)
 	}
 	events := json.NewDecoder(out)
-	eventually(t, "it listens", func() bool { return metric(t, c.Nodes()[2], "sluice_api_streams") == 1 }) // an event from before is not followed
+	testenv.Eventually(t, "it listens", func() bool { return metric(t, c.Nodes()[2], "sluice_api_streams") == 1 }) // an event from before is not followed
 	var b strings.Builder
 	b.WriteString("ts,v\n")
 	for i := range 1500 {
@@ -222,7 +232,12 @@ func jsonNumber(f float64) string {
 	return string(b)
 }
 
-func testSimulatedDevicesByCommand(t *testing.T, c *devcluster.Cluster) {
+func TestSimulatedDevicesByCommand(t *testing.T) {
+	testcluster.Simulate(t, testSimulatedDevicesByCommand)
+}
+
+func testSimulatedDevicesByCommand(t *testing.T) {
+	c := testcluster.Start(t)
 	out := succeeds(t, c.Nodes()[1], "simulate", "--devices", "50", "--interval", "200ms", "--duration", "3s", "--prefix", "lab-", "--seed", "7")
 	wants(t, "simulate", out, "over 50 connections", "acknowledged; latency p50")
 	devices := succeeds(t, c.Nodes()[0], "device", "list")
@@ -232,8 +247,11 @@ func testSimulatedDevicesByCommand(t *testing.T, c *devcluster.Cluster) {
 }
 
 func TestLogOfAStoppedNodeIsVerified(t *testing.T) {
-	t.Parallel()
-	c := start(t, withShards(24)) // many records, so that the middle of the log is not in its last write
+	testcluster.Simulate(t, testLogOfAStoppedNodeIsVerified)
+}
+
+func testLogOfAStoppedNodeIsVerified(t *testing.T) {
+	c := testcluster.Start(t, withShards(24)) // many records, so that the middle of the log is not in its last write
 	var lines []byte
 	for i := range 500 {
 		lines = fmt.Appendf(lines, `{"device_id":"d%d","timestamp":1700000000,"sensors":{"v":1}}`+"\n", i)

@@ -12,12 +12,17 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestClientsAreSeenAndEndedFromEveryNode: an operator asks one node about the clients of all.
 func TestClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
-	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Environ = []string{"SLUICE_MQTT_SESSIONS_QUEUE_OVERFLOW_MIB=0"} })
+	testcluster.Simulate(t, testClientsAreSeenAndEndedFromEveryNode)
+}
+
+func testClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Environ = []string{"SLUICE_MQTT_SESSIONS_QUEUE_OVERFLOW_MIB=0"} })
 	watcher := dialMQTT(t, c.Nodes()[0], mqttOptions{id: "watcher", clean: true, brief: true})
 	watcher.subscribe("gone", 1)
 	odd := "=pump/1 \x1b[2J"
@@ -26,7 +31,7 @@ func TestClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
 	dots := dialMQTT(t, c.Nodes()[2], mqttOptions{id: ".."})
 	_ = dots.Disconnect(&paho.Disconnect{})
 	n := c.Nodes()[2]
-	await(t, "the client that has left is away", func() bool {
+	testenv.Eventually(t, "the client that has left is away", func() bool {
 		return strings.Contains(succeeds(t, n, "clients", "list", "--away", "--format", "csv"), "..,false")
 	})
 
@@ -53,13 +58,13 @@ func TestClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
 	}
 
 	wants(t, "disconnect", succeeds(t, n, "clients", "disconnect", odd), "disconnected")
-	await(t, "the will of a client that was disconnected", func() bool { return slices.Contains(watcher.received(), "pump") })
+	testenv.Eventually(t, "the will of a client that was disconnected", func() bool { return slices.Contains(watcher.received(), "pump") })
 	send(t, c.Nodes(), "work/1", "kept", false)
 	wants(t, "a client that is away", succeeds(t, n, "clients", "show", odd), "away", "1 unacknowledged messages")
 	for range 18 { // more than mqtt.sessions.queue_mib_max
 		send(t, c.Nodes(), "work/1", strings.Repeat("x", 500_000), false)
 	}
-	await(t, "its losses are known on every node", func() bool {
+	testenv.Eventually(t, "its losses are known on every node", func() bool {
 		return !slices.ContainsFunc(c.Nodes(), func(n *devcluster.Node) bool {
 			return !strings.Contains(succeeds(t, n, "clients", "show", odd), "lost")
 		})
@@ -72,8 +77,13 @@ func TestClientsAreSeenAndEndedFromEveryNode(t *testing.T) {
 	fails(t, n, "invalid address", "clients", "list", "--address", "host")
 }
 
-// testRetainedMessagesAreListedAndDeletedByFilter has more of them than one answer of the shards brings.
-func testRetainedMessagesAreListedAndDeletedByFilter(t *testing.T, c *devcluster.Cluster) {
+// TestRetainedMessagesAreListedAndDeletedByFilter has more of them than one answer of the shards brings.
+func TestRetainedMessagesAreListedAndDeletedByFilter(t *testing.T) {
+	testcluster.Simulate(t, testRetainedMessagesAreListedAndDeletedByFilter)
+}
+
+func testRetainedMessagesAreListedAndDeletedByFilter(t *testing.T) {
+	c := testcluster.Start(t)
 	publisher := dialMQTT(t, c.Nodes()[0], mqttOptions{id: "publisher", clean: true, brief: true})
 	const topics = 1500
 	payload := []byte(strings.Repeat("x", 8<<10))
@@ -85,7 +95,7 @@ func testRetainedMessagesAreListedAndDeletedByFilter(t *testing.T, c *devcluster
 	send(t, c.Nodes(), "other", "stays", true)
 	watcher := dialMQTT(t, c.Nodes()[1], mqttOptions{id: "watcher", clean: true, brief: true})
 	watcher.subscribe("site/7/#", 1)
-	await(t, "the retained message", func() bool { return len(watcher.received()) == 1 })
+	testenv.Eventually(t, "the retained message", func() bool { return len(watcher.received()) == 1 })
 
 	n := c.Nodes()[2]
 	var list api.RetainedList
@@ -104,7 +114,7 @@ func testRetainedMessagesAreListedAndDeletedByFilter(t *testing.T, c *devcluster
 	}
 	wants(t, "dry look", succeeds(t, n, "retained", "delete", "site/#"), "1500 retained messages match: --confirm deletes them")
 	wants(t, "delete", succeeds(t, n, "retained", "delete", "site/#", "--confirm"), "1500 retained messages deleted")
-	await(t, "the empty message", func() bool { return slices.Equal(watcher.received(), []string{string(payload), ""}) })
+	testenv.Eventually(t, "the empty message", func() bool { return slices.Equal(watcher.received(), []string{string(payload), ""}) })
 	wants(t, "what is left", succeeds(t, n, "retained", "list", "--format", "csv"), "other,1,5,,sender-", ",stays\n")
 	if rest := succeeds(t, n, "retained", "list", "site/#"); strings.Contains(rest, "site") {
 		t.Errorf("still there:\n%s", rest)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestAClaimOpensNoClosedPort: clients are asked for certificates of any authority then, and those of the node's own
@@ -28,7 +29,7 @@ func TestAClaimOpensNoClosedPort(t *testing.T) {
 	succeeds(t, n, "template", "put", "lamps", file)
 	newClaim(t, n, "--certificate", others.Path("shared.pem"))
 	for _, port := range ports {
-		eventually(t, "the claim is known", func() bool { return strings.Contains(as(port, others, "shared"), "Not authorized") }) // to publish
+		testenv.Eventually(t, "the claim is known", func() bool { return strings.Contains(as(port, others, "shared"), "Not authorized") }) // to publish
 		if why := as(port, others, "stranger"); !strings.Contains(why, "Bad User Name or Password") {
 			t.Errorf("a stranger: %q", why)
 		}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // requestAs returns the status, and the headers and body as one text. The status is 0 if the node does not answer.
@@ -36,18 +38,21 @@ func requestAs(t testing.TB, secret, method, address, body string) (int, string)
 // staysClosed tries to create a token from the start of a node until it has joined.
 func staysClosed(t *testing.T, n *devcluster.Node) {
 	t.Helper()
-	poll(t, n.ID+" asks for a token", 10*time.Millisecond, 2*time.Minute, func() bool {
+	testenv.Eventually(t, n.ID+" asks for a token", func() bool {
 		status, text := requestAs(t, "", "POST", n.URL()+"/api/v1/tokens", `{"name":"nobody","role":"admin","expires":"1d"}`)
 		if status != 0 && status != 401 && status != 503 {
 			t.Fatalf("%s answers an anonymous request with %d: %s", n.ID, status, text)
 		}
 		return status == 401
-	})
+	}, 2*time.Minute)
 }
 
 func TestAClosedClusterStaysClosed(t *testing.T) {
-	t.Parallel()
-	c := start(t, withShards(1), func(o *devcluster.Options) { o.Debug = true })
+	testcluster.Simulate(t, testAClosedClusterStaysClosed)
+}
+
+func testAClosedClusterStaysClosed(t *testing.T) {
+	c := testcluster.Start(t, withShards(1), func(o *devcluster.Options) { o.Debug = true })
 	first := c.Nodes()[0]
 	absent := c.Nodes()[2]
 	anonymous := operatorAt{t, first, nil}
@@ -78,7 +83,7 @@ func TestAClosedClusterStaysClosed(t *testing.T) {
 	anonymous.run(0, "", "device list", "sleeper")
 	anonymous.run(1, "", "token list", "401")
 	admin.run(0, "", "cluster security close --confirm")
-	eventually(t, "the opening is audited", func() bool { return strings.Contains(admin.run(0, "", "audit list"), "open-cluster") })
+	testenv.Eventually(t, "the opening is audited", func() bool { return strings.Contains(admin.run(0, "", "audit list"), "open-cluster") })
 
 	for _, n := range c.Nodes() {
 		n.Kill()
@@ -86,7 +91,7 @@ func TestAClosedClusterStaysClosed(t *testing.T) {
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "a node without a quorum refuses anonymous requests", func() bool {
+	testenv.Eventually(t, "a node without a quorum refuses anonymous requests", func() bool {
 		status, text := requestAs(t, "", "GET", first.URL()+"/metrics", "")
 		if status == 200 {
 			t.Fatal("the node is open")

@@ -12,6 +12,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -24,7 +25,7 @@ func TestOneNodeCannotGrantAccess(t *testing.T) {
 	if err := errors.Join(err, encodeErr, signerErr); err != nil {
 		t.Fatal(err)
 	}
-	nodes := start(t, func(o *devcluster.Options) {
+	nodes := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Shards = 1
 		o.Environ = []string{
 			"SLUICE_HTTP_AUTH_ANONYMOUS=none", "SLUICE_HTTP_AUTH_JWT_ISSUER=prod", "SLUICE_HTTP_AUTH_JWT_AUDIENCE=sluice",
@@ -50,7 +51,7 @@ func TestOneNodeCannotGrantAccess(t *testing.T) {
 	const forViewers, forAdmins = "/api/v1/devices", "/api/v1/tokens"
 	shows := func(parts ...string) {
 		t.Helper()
-		eventually(t, "cluster config shows "+parts[0], func() bool {
+		testenv.Eventually(t, "cluster config shows "+parts[0], func() bool {
 			return strings.Contains(strings.Join(strings.Fields(asAdmin(t, nodes[0], "cluster config")), " "), strings.Join(parts, " "))
 		})
 	}
@@ -66,7 +67,7 @@ func TestOneNodeCannotGrantAccess(t *testing.T) {
 	restartWith(t, nodes[1], "http.auth.jwt.roles=staff=admin")
 	restartWith(t, nodes[0], "http.auth.jwt.roles=staff=admin")
 	for _, n := range nodes {
-		eventually(t, "the rolled out roles apply", func() bool { return may(n, "prod", forAdmins) })
+		testenv.Eventually(t, "the rolled out roles apply", func() bool { return may(n, "prod", forAdmins) })
 	}
 
 	restartWith(t, nodes[2], "http.auth.jwt.issuer=staging", "mqtt.auth.jwt.issuer=staging")
@@ -74,6 +75,6 @@ func TestOneNodeCannotGrantAccess(t *testing.T) {
 		t.Error("a node trusts an issuer of its own")
 	}
 	asAdmin(t, nodes[0], "device logins learn")
-	eventually(t, "another node accepts the issuer in force", func() bool { return refusesDevice(nodes[0], "prod") == "" })
+	testenv.Eventually(t, "another node accepts the issuer in force", func() bool { return refusesDevice(nodes[0], "prod") == "" })
 	wants(t, "a device of the node's own issuer", refusesDevice(nodes[2], "staging"), "unavailable")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -64,12 +65,12 @@ func udpRelay(t *testing.T, route func() string, keep func() bool) string {
 
 func wantReadingCount(t *testing.T, n *devcluster.Node, device string, want int) {
 	t.Helper()
-	eventually(t, "the readings of "+device+" are served", func() bool {
+	testenv.Eventually(t, "the readings of "+device+" are served", func() error {
 		got, err := readings(t.Context(), n, device)
 		if err == nil && len(got) != want {
 			t.Errorf("%s has %d readings, want %d", device, len(got), want)
 		}
-		return err == nil
+		return err
 	})
 }
 
@@ -92,7 +93,7 @@ func TestCoAPAndLoRaWAN(t *testing.T) {
 	ca := tlstest.New(t)
 	ca.Issue("node", 2, "")
 	ca.Issue("meter", 3, "")
-	c := start(t, withShards(3), withCoAP(t), func(o *devcluster.Options) {
+	c := testcluster.Start(t, withShards(3), withCoAP(t), func(o *devcluster.Options) {
 		o.Environ = append(o.Environ, "SLUICE_MQTT_TLS_CERT="+ca.Path("node.pem"), "SLUICE_MQTT_TLS_KEY="+ca.Path("node.key"))
 	})
 	n := c.Nodes()[1]
@@ -151,7 +152,7 @@ func coapFormats(t *testing.T, n *devcluster.Node) {
 	wants(t, "invalid JSON", coapPost(t, url, `{"sensors":`), "c:4.00", "JSON")
 	wantReadingCount(t, n, "f", 4)
 	succeeds(t, n, "device", "suspend", "f")
-	eventually(t, "a suspended device is refused", func() bool { return strings.Contains(coapPost(t, url, coapReading), "c:4.01") })
+	testenv.Eventually(t, "a suspended device is refused", func() bool { return strings.Contains(coapPost(t, url, coapReading), "c:4.01") })
 }
 
 func coapCommands(t *testing.T, n *devcluster.Node) {
@@ -215,7 +216,7 @@ func coapCredentials(t *testing.T, n *devcluster.Node, psk, certificate []string
 	succeeds(t, n, "device", "logins", "required", "--force")
 	refused := func(url string, args ...string) {
 		t.Helper()
-		eventually(t, url+" is refused", func() bool { return strings.Contains(coapPost(t, url, coapReading, args...), "c:4.01") })
+		testenv.Eventually(t, url+" is refused", func() bool { return strings.Contains(coapPost(t, url, coapReading, args...), "c:4.01") })
 	}
 	refused(plain + "plain/telemetry")
 	refused(secure+"meter/telemetry", "-n")

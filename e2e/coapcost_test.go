@@ -13,12 +13,13 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/protocol/publisher"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // BenchmarkCoAPBesideMQTT compares the CPU time of all nodes per message, with one message in flight per client.
 // With 100,000 devices, every CoAP request needs a login, while MQTT keeps its connections.
 func BenchmarkCoAPBesideMQTT(b *testing.B) {
-	c := start(b, withShards(3), withCoAP(b))
+	c := testcluster.Start(b, withShards(3), withCoAP(b))
 	for _, load := range []struct{ clients, messages, devices int }{{1, 500, 1}, {200, 50, 200}, {200, 100, 100_000}} {
 		b.Run(fmt.Sprintf("clients=%d/devices=%d", load.clients, load.devices), func(b *testing.B) {
 			var costs [2][]float64

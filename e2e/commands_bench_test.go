@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // dialGateway connects with a clean session.
@@ -67,7 +68,7 @@ func obey(b *testing.B, n *devcluster.Node, devices []string, got func()) {
 
 // BenchmarkCommands measures one command at a time, and one to a fleet: go test -run x -bench '^BenchmarkCommands$' -benchtime 1x ./e2e
 func BenchmarkCommands(b *testing.B) {
-	c := start(b)
+	c := testcluster.Start(b)
 	cl, err := c.Nodes()[0].Client()
 	if err != nil {
 		b.Fatal(err)

@@ -48,7 +48,7 @@ func TestCommandsHaveAnIdADeadlineAndAResult(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer x.api.Close()
-	eventually(t, "the cluster has commands", func() bool {
+	testenv.Eventually(t, "the cluster has commands", func() bool {
 		_, err := x.api.FleetCommand(t.Context(), "none", 0)
 		return errors.Is(err, api.ErrNotFound)
 	})
@@ -61,7 +61,7 @@ func TestCommandsHaveAnIdADeadlineAndAResult(t *testing.T) {
 
 func (x *commanded) status(t *testing.T, device, id, want string) (c api.Command) {
 	t.Helper()
-	await(t, fmt.Sprintf("command %s of %s is %s", id, device, want), func() bool {
+	testenv.Eventually(t, fmt.Sprintf("command %s of %s is %s", id, device, want), func() bool {
 		c, _ = x.api.Command(t.Context(), device, id, 0) // it may not be there yet
 		return c.Status == want
 	})
@@ -109,13 +109,13 @@ func (x *commanded) mosquitto(t *testing.T) {
 	x.plain(t, "mosquitto_pub", 0, "-t", executionsOf("door")+"second/response/json", "-m", `{"status":"FAILED","statusReason":{"reasonCode":"JAMMED"}}`)
 	wants(t, "a failure", x.run(t, 1, 1, "show", "door", "second", "--wait", "2m"), "JAMMED", "ended with status FAILED")
 
-	await(t, "two events", func() bool { return len(app.received()) >= 2 })
+	testenv.Eventually(t, "two events", func() bool { return len(app.received()) >= 2 })
 	send(t, x.nodes, "devices/door/commands", "as ever", false)
-	await(t, "the plain topic", func() bool { return len(app.received()) >= 3 })
+	testenv.Eventually(t, "the plain topic", func() bool { return len(app.received()) >= 3 })
 	if got := app.received(); !strings.Contains(got[0], `"status":"CREATED"`) || !strings.Contains(got[1], `"status":"SUCCEEDED"`) || got[2] != "as ever" {
 		t.Errorf("the application has %q", got)
 	}
-	eventually(t, "the audit log has send-command", func() bool {
+	testenv.Eventually(t, "the audit log has send-command", func() bool {
 		return strings.Contains(succeeds(t, x.nodes[0], "audit", "list"), "send-command")
 	})
 }
@@ -124,9 +124,12 @@ func (x *commanded) away(t *testing.T) {
 	first := dialMQTT(t, x.nodes[0], mqttOptions{id: "pump"})
 	first.subscribe(executionsOf("pump")+"+/request/#", 1)
 	_ = first.Disconnect(&paho.Disconnect{})
-	await(t, "the device has gone", func() bool {
+	testenv.Eventually(t, "the device has gone", func() error {
 		c, err := x.api.MQTTClient(t.Context(), "pump")
-		return err == nil && !c.Connected
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(!c.Connected)
 	})
 	x.run(t, 0, 0, "send", "pump", "one", "--id", "one")
 	wants(t, "a wait in vain", x.run(t, 1, 1, "send", "pump", "two", "--id", "two", "--wait", "10ms"), "WAITING", "sluice command cancel pump two")
@@ -173,7 +176,7 @@ func (x *commanded) fleet(t *testing.T) {
 	if err := json.Unmarshal([]byte(x.run(t, 0, 0, append(args, "--json")...)), &again); err != nil || again.Repeated != lamps || again.Created != 0 {
 		t.Errorf("sent again: %+v, %v", again, err)
 	}
-	await(t, "all that listen have succeeded", func() bool {
+	testenv.Eventually(t, "all that listen have succeeded", func() bool {
 		f, _ := x.api.FleetCommand(t.Context(), "dim", 0)
 		return f.Statuses["SUCCEEDED"] == lamps-2
 	})
@@ -237,7 +240,7 @@ func (x *commanded) sdk(t *testing.T) {
 	aws.IssueAs("thing", func(c *x509.Certificate) { c.Subject.CommonName = "AWS IoT Certificate" })
 	succeeds(t, n, "device", "register", "_lock:1", "--certificate", aws.Path("thing.pem"))
 	succeeds(t, n, "device", "logins", "required", "--force")
-	eventually(t, "the node wants credentials", func() bool {
+	testenv.Eventually(t, "the node wants credentials", func() bool {
 		return publishes(t, x.ports[1], "--cafile", x.ca.Path("ca.pem"), "-i", "app", "-t", "devices/a/telemetry") != ""
 	})
 	as := func(program string, args ...string) string {

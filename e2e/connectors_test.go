@@ -24,6 +24,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/natstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -57,7 +58,7 @@ func TestConnectorsSurviveKills(t *testing.T) {
 	r.kcat("k-pump|not JSON\n", "-P", "-t", "in", "-K", "|")
 	r.publishNATS("in.n-pump", "not JSON")
 	r.awaitDelivery()
-	await(t, "a subscriber has the records of both sources", func() bool { return len(subscriber.received()) >= r.sent*len(connectorDevices) })
+	testenv.Eventually(t, "a subscriber has the records of both sources", func() bool { return len(subscriber.received()) >= r.sent*len(connectorDevices) })
 	_ = subscriber.conn.Close()
 
 	// Kafka rejects commits, so the source dies with stored records that will all be delivered again.
@@ -111,7 +112,7 @@ func startConnectorRig(t *testing.T, change ...func(*devcluster.Options)) *conne
 			t.Fatal(err)
 		}
 	}
-	r.cluster = start(t, change...)
+	r.cluster = testcluster.Start(t, change...)
 	return r
 }
 
@@ -163,7 +164,7 @@ func (r *connectorRig) publishNATS(subject, payload string) {
 
 // send writes each value twice in a row, so that only its time tells a reading from the one before.
 func (r *connectorRig) send(rounds int) {
-	poll(r.t, "NATS is reachable", 20*time.Millisecond, connectorTimeout, r.js.Conn().IsConnected)
+	testenv.Eventually(r.t, "NATS is reachable", r.js.Conn().IsConnected)
 	var lines strings.Builder
 	for i := r.sent; i < r.sent+rounds; i++ {
 		own, number := fmt.Sprintf(`{"sensors":{"n":%d}}`, i/2), fmt.Sprint(i/2)
@@ -183,7 +184,7 @@ func (r *connectorRig) await(d v1.ConnectorDirection, name string, ok func(v1.Co
 			r.t.Logf("last status: %+v", found.ConnectorStatus)
 		}
 	}()
-	poll(r.t, fmt.Sprintf("%s %s reaches the expected state", d, name), 50*time.Millisecond, connectorTimeout, func() bool {
+	testenv.Eventually(r.t, fmt.Sprintf("%s %s reaches the expected state", d, name), func() bool {
 		list, _ := cl.Connectors(r.t.Context(), d)
 		i := slices.IndexFunc(list, func(c v1.Connector) bool { return c.Name == name })
 		if i >= 0 {
@@ -218,7 +219,7 @@ func (r *connectorRig) restart(n *devcluster.Node) {
 func (r *connectorRig) awaitDelivery() {
 	r.t.Helper()
 	for _, device := range connectorDevices {
-		poll(r.t, "all readings of "+device+" are stored", 100*time.Millisecond, connectorTimeout, func() bool {
+		testenv.Eventually(r.t, "all readings of "+device+" are stored", func() bool {
 			got, _ := readings(r.t.Context(), r.node(), device)
 			return len(got) >= r.sent
 		})
@@ -266,7 +267,7 @@ type sunk struct{ key, id, value string }
 
 // awaitRecords reads until there is an ID for every reading. A lag of zero may predate the last of them.
 func (r *connectorRig) awaitRecords(read func() []sunk) (records []sunk) {
-	poll(r.t, "the sink has written all readings", 200*time.Millisecond, connectorTimeout, func() bool {
+	testenv.Eventually(r.t, "the sink has written all readings", func() bool {
 		records = read()
 		ids := map[string]bool{}
 		for _, s := range records {
@@ -334,7 +335,7 @@ func (r *connectorRig) checkAdministration() {
 	wants(t, "source list", succeeds(t, n, "feed", "source", "list"), "LAST ERROR", "kafka", "nats")
 	shown := succeeds(t, n, "feed", "sink", "list", "--json")
 	wants(t, "sink list", shown, `"secrets":["password"]`)
-	poll(t, "the audit log has the sink", 100*time.Millisecond, connectorTimeout, func() bool {
+	testenv.Eventually(t, "the audit log has the sink", func() bool {
 		audit := succeeds(t, n, "audit", "export")
 		shown += audit
 		return strings.Contains(audit, "put-sink")

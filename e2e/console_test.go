@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	fleetjobs "github.com/sluice-iot/sluice/jobs"
 )
@@ -59,7 +60,7 @@ func startConsole(t *testing.T, change ...func(*devcluster.Options)) *consoleClu
 	t.Helper()
 	chromium(t)
 	cc := &consoleCluster{tokens: map[string]string{}}
-	cc.Cluster = start(t, append(change, func(o *devcluster.Options) { o.Shards, o.Environ = 2, []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none"} })...)
+	cc.Cluster = testcluster.Start(t, append(change, func(o *devcluster.Options) { o.Shards, o.Environ = 2, []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none"} })...)
 	cc.admin = clientOf(t, cc.Nodes()[0])
 	for name, role := range map[string]auth.Role{"viewer": auth.Viewer, "operator": auth.Operator, "admin": auth.Admin, "leaver": auth.Viewer} {
 		made, err := cc.admin.CreateToken(t.Context(), api.TokenRequest{Name: name, Role: role, Expires: "1d"})
@@ -166,7 +167,7 @@ func seedConsole(t *testing.T, cc *consoleCluster) (pumps []string) {
 // reportJob says as a device how its job has ended.
 func reportJob(t *testing.T, cc *consoleCluster, device, report string) {
 	t.Helper()
-	await(t, device+" has reported", func() bool {
+	testenv.Eventually(t, device+" has reported", func() bool {
 		req, _ := http.NewRequest(http.MethodPost, cc.Nodes()[0].URL()+"/things/"+device+"/jobs/calibrate", strings.NewReader(report))
 		req.Header.Set("Authorization", "Bearer "+cc.tokens["operator"])
 		res, err := http.DefaultClient.Do(req)

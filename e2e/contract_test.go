@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -25,7 +26,7 @@ func TestForeignClientPublishesOnAnyNodeAndEveryNodeAnswers(t *testing.T) {
 	if _, err := exec.LookPath("mosquitto_pub"); err != nil {
 		testenv.Missing(t, "mosquitto_pub is not installed: make test-deps installs it")
 	}
-	c := start(t)
+	c := testcluster.Start(t)
 	for i, n := range c.Nodes() {
 		for _, version := range []string{"311", "5"} {
 			for qos := range 3 {
@@ -71,7 +72,12 @@ func awaitReadings(t *testing.T, n *devcluster.Node, device string, want []strin
 	t.Fatalf("%s on %s: got %q, want %q", device, n.ID, got, want)
 }
 
-func testRedeliveryToAnotherNodeIsADuplicateNotASecondRow(t *testing.T, c *devcluster.Cluster) {
+func TestRedeliveryToAnotherNodeIsADuplicateNotASecondRow(t *testing.T) {
+	testcluster.Simulate(t, testRedeliveryToAnotherNodeIsADuplicateNotASecondRow)
+}
+
+func testRedeliveryToAnotherNodeIsADuplicateNotASecondRow(t *testing.T) {
+	c := testcluster.Start(t)
 	line := `{"device_id":"again","timestamp":"2026-01-23T15:24:46.123456","sensors":{"temperature":21.52}}`
 	for i, n := range c.Nodes() {
 		counts := post(t, n, line)
@@ -113,7 +119,12 @@ func clientOf(t *testing.T, n *devcluster.Node) *client.Client {
 	return cl
 }
 
-func testQuarantineIsListedReplayedCorrectedAndDropped(t *testing.T, c *devcluster.Cluster) {
+func TestQuarantineIsListedReplayedCorrectedAndDropped(t *testing.T) {
+	testcluster.Simulate(t, testQuarantineIsListedReplayedCorrectedAndDropped)
+}
+
+func testQuarantineIsListedReplayedCorrectedAndDropped(t *testing.T) {
+	c := testcluster.Start(t)
 	bad := `{"device_id":"q1","timestamp":"2026-01-23T15:24:46Z","sensors":{"temperature":[[1]]}}`
 	cl := clientOf(t, c.Nodes()[0])
 	counts, err := cl.Publish(t.Context(), []byte(bad+"\n"+`{"device_id":"q1","sensors":{"ok":1}}`+"\n"+`nonsense`), "")
@@ -161,7 +172,7 @@ func quarantined(t *testing.T, n *devcluster.Node) (out []api.Quarantined) {
 // balanced waits until each of three nodes leads a third of the shards.
 func balanced(t *testing.T, n *devcluster.Node) (st api.Status) {
 	t.Helper()
-	eventually(t, "each node leads a third of the shards", func() bool {
+	testenv.Eventually(t, "each node leads a third of the shards", func() bool {
 		st, _ = status(t, n) // without an answer nobody leads
 		leaders := map[string]int{}
 		for _, s := range st.Shards {
@@ -174,8 +185,11 @@ func balanced(t *testing.T, n *devcluster.Node) (st api.Status) {
 }
 
 func TestStatusShowsZonesRolesAndBalancedLeaders(t *testing.T) {
-	t.Parallel()
-	st := balanced(t, start(t, withShards(24)).Nodes()[2])
+	testcluster.Simulate(t, testStatusShowsZonesRolesAndBalancedLeaders)
+}
+
+func testStatusShowsZonesRolesAndBalancedLeaders(t *testing.T) {
+	st := balanced(t, testcluster.Start(t, withShards(24)).Nodes()[2])
 	if !st.ZoneSafe || len(st.Nodes) != 3 || len(st.Shards) != 24 || len(st.Alarms) != 0 {
 		t.Errorf("status: zone safe %v, %d nodes, %d shards, alarms %q", st.ZoneSafe, len(st.Nodes), len(st.Shards), st.Alarms)
 	}
@@ -194,7 +208,7 @@ func TestClusterContinuesOnTheSameData(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	var opt devcluster.Options
-	first := start(t, func(o *devcluster.Options) { o.Dir, opt = dir, *o; opt.Dir = dir })
+	first := testcluster.Start(t, func(o *devcluster.Options) { o.Dir, opt = dir, *o; opt.Dir = dir })
 	post(t, first.Nodes()[0], `{"device_id":"kept","timestamp":"2026-01-23T15:24:46Z","sensors":{"temperature":1.5}}`)
 	before, err := clientOf(t, first.Nodes()[0]).Status(t.Context())
 	if err != nil {
@@ -203,7 +217,7 @@ func TestClusterContinuesOnTheSameData(t *testing.T) {
 	if err := first.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	again := start(t, func(o *devcluster.Options) { o.Dir = dir })
+	again := testcluster.Start(t, func(o *devcluster.Options) { o.Dir = dir })
 	after, err := clientOf(t, again.Nodes()[1]).Status(t.Context())
 	if err != nil || after.ClusterID != before.ClusterID {
 		t.Errorf("cluster id %q (%v), want %q", after.ClusterID, err, before.ClusterID)
@@ -214,7 +228,12 @@ func TestClusterContinuesOnTheSameData(t *testing.T) {
 	}
 }
 
-func testAnomalyIsListedAndPushed(t *testing.T, c *devcluster.Cluster) {
+func TestAnomalyIsListedAndPushed(t *testing.T) {
+	testcluster.Simulate(t, testAnomalyIsListedAndPushed)
+}
+
+func testAnomalyIsListedAndPushed(t *testing.T) {
+	c := testcluster.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.Nodes()[1].HTTP+"/api/v1/anomalies/stream", nil)

@@ -16,6 +16,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // Conversations drawn from a seed: clients on all nodes subscribe, publish, leave, and
@@ -457,7 +458,7 @@ func (b *book) look(t *testing.T, nodes []*devcluster.Node, rng *rand.Rand) {
 func converse(t *testing.T, faults bool) {
 	seed, length, dir := soakSettings(t)
 	t.Logf("SLUICE_SOAK_SEED=%d SLUICE_SOAK_DURATION=%v", seed, length)
-	nodes := start(t, soakShards(length), func(o *devcluster.Options) {
+	nodes := testcluster.Start(t, soakShards(length), func(o *devcluster.Options) {
 		if dir != "" {
 			o.Dir = dir
 		}
@@ -500,6 +501,10 @@ func converse(t *testing.T, faults bool) {
 	t.Logf("%d messages", len(b.said))
 }
 
-func TestAConversationOverThreeNodesIsThatOfOneBroker(t *testing.T) { converse(t, false) }
+func TestAConversationOverThreeNodesIsThatOfOneBroker(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { converse(t, false) })
+}
 
-func TestAConversationGoesOnWhileNodesDie(t *testing.T) { converse(t, true) }
+func TestAConversationGoesOnWhileNodesDie(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { converse(t, true) })
+}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 // fleetOf registers devices with one certificate, and returns a client of the first node.
@@ -43,10 +45,11 @@ func fleetOf(b *testing.B, c *devcluster.Cluster, conf *tls.Config, devices int)
 
 // connect opens a connection and returns when the client is let in.
 func connect(port, id string, conf *tls.Config) (*tls.Conn, error) {
-	nc, err := tls.Dial("tcp", "127.0.0.1:"+port, conf)
+	dialed, err := tcp.DialTLS(context.Background(), nil, "127.0.0.1:"+port, conf)
 	if err != nil {
 		return nil, err
 	}
+	nc := dialed.(*tls.Conn)
 	packet := append([]byte{0x10, byte(12 + len(id)), 0, 4, 'M', 'Q', 'T', 'T', 4, 2, 0, 60, 0, byte(len(id))}, id...)
 	answer := make([]byte, 4)
 	if _, err = nc.Write(packet); err == nil {

@@ -23,10 +23,17 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
-// testDevicesAreRegisteredOnAnyNode: what one node is told, the others know at once.
-func testDevicesAreRegisteredOnAnyNode(t *testing.T, c *devcluster.Cluster) {
+// TestDevicesAreRegisteredOnAnyNode: what one node is told, the others know at once.
+func TestDevicesAreRegisteredOnAnyNode(t *testing.T) {
+	testcluster.Simulate(t, testDevicesAreRegisteredOnAnyNode)
+}
+
+func testDevicesAreRegisteredOnAnyNode(t *testing.T) {
+	c := testcluster.Start(t)
 	first, last := c.Nodes()[0], c.Nodes()[2]
 	ca := tlstest.New(t)
 	ca.Issue("AWS IoT Certificate", 2, "")
@@ -64,7 +71,7 @@ func secured(t testing.TB, ca *tlstest.Authority, environ ...string) (*devcluste
 	t.Helper()
 	ca.Issue("node", 2, "", "localhost")
 	var dir string
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		dir = o.Dir
 		o.Environ = append(append(o.Environ, environ...), "SLUICE_MQTT_TLS_LISTEN=127.0.0.1:0", "SLUICE_MQTT_TLS_CERT="+ca.Path("node.pem"), "SLUICE_MQTT_TLS_KEY="+ca.Path("node.key"))
 	})
@@ -126,7 +133,7 @@ func TestDevicesLogInWithWhatTheyHave(t *testing.T) {
 
 	check("off: without anything", true, 0, plain("lamp-1"))
 	succeeds(t, n, "device", "logins", "learn")
-	eventually(t, "all nodes learn", func() bool {
+	testenv.Eventually(t, "all nodes learn", func() bool {
 		return publishes(t, ports[2], with("lamp", "lamp-1")...) == "" && strings.Contains(succeeds(t, n, "device", "credentials"), "learned")
 	})
 	check("learned: without the certificate", false, 1, plain("lamp-1"))
@@ -136,7 +143,7 @@ func TestDevicesLogInWithWhatTheyHave(t *testing.T) {
 		t.Fatal(err)
 	}
 	succeeds(t, n, "device", "logins", "required", "--force")
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return publishes(t, ports[1], plain("app")...) != "" && publishes(t, ports[2], plain("app")...) != ""
 	})
 	check("certificate", true, 1, with("lamp", "lamp-1"))
@@ -179,7 +186,7 @@ func TestDeviceSDKsOfAWSConnectUnchanged(t *testing.T) {
 	n := c.Nodes()[2]
 	succeeds(t, n, "device", "register", "_lamp:1", "--certificate", aws.Path("thing.pem"))
 	succeeds(t, n, "device", "logins", "required", "--force")
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			return publishes(t, port, "--cafile", ca.Path("ca.pem"), "-i", "app", "-t", "devices/a/telemetry") == ""
 		})
@@ -189,16 +196,22 @@ func TestDeviceSDKsOfAWSConnectUnchanged(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	eventually(t, "the readings of both are stored", func() bool {
+	testenv.Eventually(t, "the readings of both are stored", func() error {
 		stored, err := readings(t.Context(), n, "_lamp:1")
-		return err == nil && len(stored) == 2
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(stored) == 2)
 	})
 }
 
 // TestDevicesThatAreTurnedOutLeaveEveryNode within 5 s, whichever of their client ids is connected where, and come in
 // no more; the credential that was not revoked goes on.
 func TestDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testDevicesThatAreTurnedOutLeaveEveryNode)
+}
+
+func testDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 	ca, aws := tlstest.New(t), tlstest.New(t)
 	c, ports := secured(t, ca)
 	n := c.Nodes()[0]
@@ -217,7 +230,7 @@ func TestDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 	var nc *tls.Conn
 	enter := func(port, id string, conf *tls.Config) *tls.Conn {
 		t.Helper()
-		eventually(t, id+" is let in", func() (ok bool) {
+		testenv.Eventually(t, id+" is let in", func() (ok bool) {
 			var err error
 			nc, err = connect(port, id, conf)
 			return err == nil
@@ -237,7 +250,7 @@ func TestDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 			t.Errorf("%s: ended %v, want %v", what, ended, want)
 		}
 	}
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			nc, err := connect(port, "app", ca.Client(""))
 			return err == nil && nc.Close() == nil
@@ -276,8 +289,11 @@ func TestDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 	ends("a credential that has not expired", staying, false)
 }
 
-// testAFleetIsImported from what AWS exports, whatever single lines are worth; once more it goes on where it was.
-func testAFleetIsImported(t *testing.T, c *devcluster.Cluster) {
+// TestAFleetIsImported from what AWS exports, whatever single lines are worth; once more it goes on where it was.
+func TestAFleetIsImported(t *testing.T) { testcluster.Simulate(t, testAFleetIsImported) }
+
+func testAFleetIsImported(t *testing.T) {
+	c := testcluster.Start(t)
 	n := c.Nodes()[1]
 	dir := t.TempDir()
 	fleet, refused := filepath.Join(dir, "fleet.csv"), filepath.Join(dir, "refused.csv")
@@ -316,7 +332,7 @@ func testAFleetIsImported(t *testing.T, c *devcluster.Cluster) {
 func TestAFleetGetsItsCertificatesThoughTheImportIsKilled(t *testing.T) {
 	t.Parallel()
 	const devices = 3000
-	n, dir := start(t).Nodes()[1], t.TempDir()
+	n, dir := testcluster.Start(t).Nodes()[1], t.TempDir()
 	fleet, certs := filepath.Join(dir, "fleet.txt"), filepath.Join(dir, "certs")
 	text := "Lamps of Bonn\t\r\n\r\nDevice ID\tSite\r\n"
 	for i := range devices {
@@ -336,9 +352,9 @@ func TestAFleetGetsItsCertificatesThoughTheImportIsKilled(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "some devices have their certificates", func() bool {
+	testenv.Eventually(t, "some devices have their certificates", func() error {
 		_, err := os.Stat(fleet + ".sluice-devices")
-		return err == nil
+		return err
 	})
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait() // it was killed

@@ -10,6 +10,8 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // Rows reach the database once, whoever dies on the way: the server is killed
@@ -19,7 +21,7 @@ func TestDatabaseHoldsEveryAcknowledgedRowOnceAfterKillsOfServerAndNode(t *testi
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 500*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 500*time.Millisecond })
 	fleet, stop := publish(t, c)
 	flushes(t, c)
 
@@ -80,15 +82,15 @@ func awaitFlushed(t *testing.T, c *devcluster.Cluster) {
 func flushes(t *testing.T, c *devcluster.Cluster) {
 	t.Helper()
 	flushed := func() (n uint64) {
-		eventually(t, "the ledger is complete", func() bool {
+		testenv.Eventually(t, "the ledger is complete", func() error {
 			l, err := clientOf(t, c.Nodes()[0]).Ledger(t.Context())
 			n = l.Totals.Flushed
-			return err == nil
+			return err
 		})
 		return n
 	}
 	before := flushed()
-	eventually(t, "something is flushed", func() bool { return flushed() > before })
+	testenv.Eventually(t, "something is flushed", func() bool { return flushed() > before })
 }
 
 // wrongInDatabase is what the tables lack or have twice.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 func writeTemporary(t *testing.T, text string) string {
@@ -23,7 +24,7 @@ func TestReviewsNameTheObjectsOfUsers(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Nodes, o.Database, o.FlushInterval = 1, url, 200*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Database, o.FlushInterval = 1, url, 200*time.Millisecond })
 	n := c.Nodes()[0]
 	if _, err := clientOf(t, n).Publish(t.Context(), []byte(`{"device_id":"p1","timestamp":"2026-01-23T15:24:46Z","sensors":{"t":1}}`), ""); err != nil {
 		t.Fatal(err)

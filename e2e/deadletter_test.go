@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // A row that a constraint of the user's refuses is listed with the reason, keeps
@@ -25,7 +26,7 @@ func TestRefusedRowsByCommand(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
 	a, b := c.Nodes()[0], c.Nodes()[1]
 	publish := func(lines string) {
 		t.Helper()
@@ -112,7 +113,7 @@ func TestDeadLettersHoldTheMessageThatWasPublished(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
 	a, b := c.Nodes()[0], c.Nodes()[1]
 	ctx := t.Context()
 	if _, err := clientOf(t, a).Publish(ctx, []byte(`{"device_id":"first","sensors":{"t":1}}`), ""); err != nil {
@@ -188,7 +189,12 @@ func TestDeadLettersHoldTheMessageThatWasPublished(t *testing.T) {
 	}
 }
 
-func testEmbeddedStoreRefusesNoRows(t *testing.T, c *devcluster.Cluster) {
+func TestEmbeddedStoreRefusesNoRows(t *testing.T) {
+	testcluster.Simulate(t, testEmbeddedStoreRefusesNoRows)
+}
+
+func testEmbeddedStoreRefusesNoRows(t *testing.T) {
+	c := testcluster.Start(t)
 	fails(t, c.Nodes()[0], "dead letters require a PostgreSQL store", "deadletter", "list")
 }
 
@@ -197,9 +203,9 @@ func TestDatabaseWithoutItsTailIsRefilled(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 200*time.Millisecond })
 	fleet, stop := publish(t, c)
-	ctx, cancel := context.WithTimeout(t.Context(), eventuallyMax)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	wait := func(n int) {
 		t.Helper()

@@ -15,6 +15,8 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -22,139 +24,142 @@ import (
 
 // A device is deleted with its data while one replica is away, and the leader of its shard dies before anything has followed.
 func TestDeletedDataIsGoneEverywhereWhateverDies(t *testing.T) {
-	t.Parallel()
-	for _, store := range []string{"files", "database"} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
-			url := ""
-			if store == "database" {
-				url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-			}
-			c := start(t, func(o *devcluster.Options) {
-				o.Shards, o.Database, o.FlushInterval, o.Debug = 2, url, time.Second, true
-			})
-			leader, other := leaderOf(t, c, "gone")
-			away := c.Nodes()[slices.IndexFunc(c.Nodes(), func(n *devcluster.Node) bool { return n != leader && n != other })]
-			for i := range 5 {
-				post(t, leader, company(i*10, i*10+10))
-				awaitFlushed(t, c)
-			}
-			if err := away.Kill(); err != nil {
-				t.Fatal(err)
-			}
-			post(t, other, company(50, 60)+`{"device_id":"gone","sensors":{"t":[[1]]}}`) // is not stored yet when the device goes
-			if q := quarantined(t, other); len(q) != 1 {
-				t.Fatalf("quarantine holds %+v", q)
-			}
-			client, err := tryMQTT(t, other, mqttOptions{id: "gone", clean: true})
-			if err != nil {
-				t.Fatal(err)
-			}
-			before := answered(t, other)
-			if len(before["gone"]) != 60 {
-				t.Fatalf("%d readings before the deletion", len(before["gone"]))
-			}
-			if out := succeeds(t, other, "device", "delete", "gone", "--data"); !strings.Contains(out, "1 devices would be deleted") {
-				t.Errorf("without --confirm: %s", out)
-			}
-			succeeds(t, other, "device", "delete", "gone", "--data", "--confirm")
-			select {
-			case <-client.Done():
-			case <-time.After(patience):
-				t.Error("the device stays connected, although nobody needs credentials")
-			}
-			if err := leader.Kill(); err != nil {
-				t.Fatal(err)
-			}
-			if err := leader.Start(); err != nil {
-				t.Fatal(err)
-			}
-			before["gone"] = nil
-			same := func(when string, n *devcluster.Node) {
-				t.Helper()
-				for id, got := range answered(t, n) {
-					if !slices.Equal(got, before[id]) {
-						t.Errorf("%s, %s has %d readings, want the %d of before", when, id, len(got), len(before[id]))
-					}
-				}
-			}
-			same("right after the deletion", other)
-			fails(t, other, "404", "device", "show", "gone")
-			if q := quarantined(t, other); len(q) > 0 {
-				t.Errorf("quarantine holds %+v", q)
-			}
-			if store == "files" {
-				await(t, "the others have followed, and the list names who has not", func() bool {
-					return strings.Contains(succeeds(t, other, "device", "deleted"), "files on "+away.ID+": node is not responding")
-				})
-			}
-			if err := away.Start(); err != nil {
-				t.Fatal(err)
-			}
-			awaitErased(t, other, "gone")
-			await(t, "the node that was away is ready", func() bool { return ready(t, away) })
-			if n := post(t, away, company(0, 60)); n.Applied != 0 {
-				t.Errorf("sent again: %+v, want repeats", n)
-			}
-			same("after everything was sent again", away)
+	testcluster.Simulate(t, func(t *testing.T) { deleteThroughFaults(t, "files") })
+}
 
-			succeeds(t, other, "device", "register", "gone", "--fingerprint", strings.Repeat("0", 64))
-			if n := post(t, away, company(60, 63)); n.Applied != 3*companions {
-				t.Errorf("new readings: %+v, want all applied", n)
+func TestDeletedDataIsGoneEverywhereWhateverDiesWithADatabase(t *testing.T) {
+	t.Parallel()
+	deleteThroughFaults(t, "database")
+}
+
+func deleteThroughFaults(t *testing.T, store string) {
+	url := ""
+	if store == "database" {
+		url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
+	}
+	c := testcluster.Start(t, func(o *devcluster.Options) {
+		o.Shards, o.Database, o.FlushInterval, o.Debug = 2, url, time.Second, true
+	})
+	leader, other := leaderOf(t, c, "gone")
+	away := c.Nodes()[slices.IndexFunc(c.Nodes(), func(n *devcluster.Node) bool { return n != leader && n != other })]
+	for i := range 5 {
+		post(t, leader, company(i*10, i*10+10))
+		awaitFlushed(t, c)
+	}
+	if err := away.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	post(t, other, company(50, 60)+`{"device_id":"gone","sensors":{"t":[[1]]}}`) // is not stored yet when the device goes
+	if q := quarantined(t, other); len(q) != 1 {
+		t.Fatalf("quarantine holds %+v", q)
+	}
+	client, err := tryMQTT(t, other, mqttOptions{id: "gone", clean: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := answered(t, other)
+	if len(before["gone"]) != 60 {
+		t.Fatalf("%d readings before the deletion", len(before["gone"]))
+	}
+	if out := succeeds(t, other, "device", "delete", "gone", "--data"); !strings.Contains(out, "1 devices would be deleted") {
+		t.Errorf("without --confirm: %s", out)
+	}
+	succeeds(t, other, "device", "delete", "gone", "--data", "--confirm")
+	select {
+	case <-client.Done():
+	case <-time.After(patience):
+		t.Error("the device stays connected, although nobody needs credentials")
+	}
+	if err := leader.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	if err := leader.Start(); err != nil {
+		t.Fatal(err)
+	}
+	before["gone"] = nil
+	same := func(when string, n *devcluster.Node) {
+		t.Helper()
+		for id, got := range answered(t, n) {
+			if !slices.Equal(got, before[id]) {
+				t.Errorf("%s, %s has %d readings, want the %d of before", when, id, len(got), len(before[id]))
 			}
-			awaitFlushed(t, c)
-			before = answered(t, leader)
-			if len(before["gone"]) != 3 || len(before["stays"]) != 63 {
-				t.Errorf("%d and %d readings at the end, want 3 and 63", len(before["gone"]), len(before["stays"]))
-			}
-			if url != "" {
-				db := dialTable(t, url)
-				count := func(sql string) (n int) {
-					if err := db.QueryRow(t.Context(), sql).Scan(&n); err != nil {
-						t.Fatal(err)
-					}
-					return n
-				}
-				rows := map[string]int{"select count(*) from telemetry where device_id = 'gone'": 3, "select count(*) from telemetry": 3 + 63*(companions-1)}
-				counts := func(when string) {
-					for sql, want := range rows {
-						if n := count(sql); n != want {
-							t.Errorf("%s, %s: %d, want %d", when, sql, n, want)
-						}
-					}
-				}
-				counts("at the end")
-				// A database that was emptied gets its rows again, from logs that still have those of the device.
-				if _, err := db.Exec(t.Context(), "begin; truncate telemetry; update flush_watermarks set last_index = 0, until = case when lane = 2 then 0 end; commit"); err != nil {
-					t.Fatal(err)
-				}
-				eventually(t, "the rows are there again", func() bool { // each shard refills on its own
-					return count("select count(*) from telemetry where device_id = 'stays'") == 63 &&
-						count("select count(*) from telemetry where device_id <> 'gone'") >= 63*(companions-1) &&
-						count("select count(*) from telemetry where device_id = 'gone'") >= 3
-				})
-				awaitErased(t, other, "gone")
-				counts("after a refill")
-				same("after a refill", other)
-				return
-			}
-			await(t, "the replicas are equal", func() bool { return equalReplicas(t, c) })
-			var files []map[string][16]byte
-			for _, n := range c.Nodes() {
-				if err := n.Kill(); err != nil {
-					t.Fatal(err)
-				}
-				flushes, rows := inFiles(t, filepath.Join(n.Data, "store"), "gone")
-				if files = append(files, flushes); rows > 3 {
-					t.Errorf("the files of %s have %d rows of the device", n.ID, rows)
-				}
-				for flush, digest := range files[0] {
-					if d, ok := flushes[flush]; ok && d != digest {
-						t.Errorf("the files of %s differ in the flush %s", n.ID, flush)
-					}
-				}
-			}
+		}
+	}
+	same("right after the deletion", other)
+	fails(t, other, "404", "device", "show", "gone")
+	if q := quarantined(t, other); len(q) > 0 {
+		t.Errorf("quarantine holds %+v", q)
+	}
+	if store == "files" {
+		testenv.Eventually(t, "the others have followed, and the list names who has not", func() bool {
+			return strings.Contains(succeeds(t, other, "device", "deleted"), "files on "+away.ID+": node is not responding")
 		})
+	}
+	if err := away.Start(); err != nil {
+		t.Fatal(err)
+	}
+	awaitErased(t, other, "gone")
+	testenv.Eventually(t, "the node that was away is ready", func() bool { return ready(t, away) })
+	if n := post(t, away, company(0, 60)); n.Applied != 0 {
+		t.Errorf("sent again: %+v, want repeats", n)
+	}
+	same("after everything was sent again", away)
+
+	succeeds(t, other, "device", "register", "gone", "--fingerprint", strings.Repeat("0", 64))
+	if n := post(t, away, company(60, 63)); n.Applied != 3*companions {
+		t.Errorf("new readings: %+v, want all applied", n)
+	}
+	awaitFlushed(t, c)
+	before = answered(t, leader)
+	if len(before["gone"]) != 3 || len(before["stays"]) != 63 {
+		t.Errorf("%d and %d readings at the end, want 3 and 63", len(before["gone"]), len(before["stays"]))
+	}
+	if url != "" {
+		db := dialTable(t, url)
+		count := func(sql string) (n int) {
+			if err := db.QueryRow(t.Context(), sql).Scan(&n); err != nil {
+				t.Fatal(err)
+			}
+			return n
+		}
+		rows := map[string]int{"select count(*) from telemetry where device_id = 'gone'": 3, "select count(*) from telemetry": 3 + 63*(companions-1)}
+		counts := func(when string) {
+			for sql, want := range rows {
+				if n := count(sql); n != want {
+					t.Errorf("%s, %s: %d, want %d", when, sql, n, want)
+				}
+			}
+		}
+		counts("at the end")
+		// A database that was emptied gets its rows again, from logs that still have those of the device.
+		if _, err := db.Exec(t.Context(), "begin; truncate telemetry; update flush_watermarks set last_index = 0, until = case when lane = 2 then 0 end; commit"); err != nil {
+			t.Fatal(err)
+		}
+		testenv.Eventually(t, "the rows are there again", func() bool { // each shard refills on its own
+			return count("select count(*) from telemetry where device_id = 'stays'") == 63 &&
+				count("select count(*) from telemetry where device_id <> 'gone'") >= 63*(companions-1) &&
+				count("select count(*) from telemetry where device_id = 'gone'") >= 3
+		})
+		awaitErased(t, other, "gone")
+		counts("after a refill")
+		same("after a refill", other)
+		return
+	}
+	testenv.Eventually(t, "the replicas are equal", func() bool { return equalReplicas(t, c) })
+	var files []map[string][16]byte
+	for _, n := range c.Nodes() {
+		if err := n.Kill(); err != nil {
+			t.Fatal(err)
+		}
+		flushes, rows := inFiles(t, filepath.Join(n.Data, "store"), "gone")
+		if files = append(files, flushes); rows > 3 {
+			t.Errorf("the files of %s have %d rows of the device", n.ID, rows)
+		}
+		for flush, digest := range files[0] {
+			if d, ok := flushes[flush]; ok && d != digest {
+				t.Errorf("the files of %s differ in the flush %s", n.ID, flush)
+			}
+		}
 	}
 }
 
@@ -179,7 +184,7 @@ func answered(t *testing.T, n *devcluster.Node) map[string][]bench.Stored {
 	t.Helper()
 	out := map[string][]bench.Stored{}
 	for _, id := range [companions]string{"gone", "stays", "gone2", "a", "b"} {
-		await(t, "readings of "+id+" can be read", func() (ok bool) {
+		testenv.Eventually(t, "readings of "+id+" can be read", func() (ok bool) {
 			stored, err := readings(t.Context(), n, id)
 			out[id] = stored
 			return err == nil
@@ -192,7 +197,7 @@ func answered(t *testing.T, n *devcluster.Node) map[string][]bench.Stored {
 func awaitErased(t *testing.T, n *devcluster.Node, device string) {
 	t.Helper()
 	cl := clientOf(t, n)
-	eventually(t, "no rows are left anywhere", func() bool {
+	testenv.Eventually(t, "no rows are left anywhere", func() bool {
 		var all []api.Deletion
 		for d, err := range cl.Deletions(t.Context(), device) {
 			if err != nil {

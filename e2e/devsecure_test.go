@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // laptop runs sluice dev in a directory until stop is called, and has the commands that it prints by their headings.
@@ -43,7 +44,7 @@ func laptop(t *testing.T, dir string, args ...string) (commands map[string]strin
 	}
 	t.Cleanup(stop)
 	commands = map[string]string{}
-	await(t, "sluice dev says how to connect", func() bool {
+	testenv.Eventually(t, "sluice dev says how to connect", func() bool {
 		text, _ := os.ReadFile(log.Name())
 		for _, m := range regexp.MustCompile(`(?m)^(.+)\n  ((?:mosquitto_pub|curl|export|/).*)$`).FindAllStringSubmatch(string(text), -1) {
 			heading, _, _ := strings.Cut(strings.Trim(m[1], ":"), ",")

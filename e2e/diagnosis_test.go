@@ -15,12 +15,14 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func awaitCause(t *testing.T, n *devcluster.Node, id string, cause v1.Cause) (found v1.Reason) {
 	t.Helper()
 	cl := clientOf(t, n)
-	await(t, fmt.Sprintf("%s has the cause %s", id, cause), func() bool {
+	testenv.Eventually(t, fmt.Sprintf("%s has the cause %s", id, cause), func() bool {
 		d, _ := cl.Diagnose(t.Context(), id)
 		i := slices.IndexFunc(d.Reasons, func(r v1.Reason) bool { return r.Cause == cause && r.Next != "" })
 		if i >= 0 {
@@ -33,10 +35,11 @@ func awaitCause(t *testing.T, n *devcluster.Node, id string, cause v1.Cause) (fo
 
 // TestWhyIsThereNoData publishes on one node and asks another. DIAGNOSIS_DEVICES sets the number of healthy devices, and of
 // the topics that one client invents.
-func TestWhyIsThereNoData(t *testing.T) {
-	t.Parallel()
+func TestWhyIsThereNoData(t *testing.T) { testcluster.Simulate(t, testWhyIsThereNoData) }
+
+func testWhyIsThereNoData(t *testing.T) {
 	devices, _ := strconv.Atoi(cmp.Or(os.Getenv("DIAGNOSIS_DEVICES"), "1100"))
-	nodes := start(t, withShards(3)).Nodes()
+	nodes := testcluster.Start(t, withShards(3)).Nodes()
 	asked, cl := nodes[1], clientOf(t, nodes[1])
 	stdoutOf(t, asked, "device", "register", "boxed", "--token")
 	if err := cl.PutMapping(t.Context(), "solar", []byte(`rules: {topic: "solar/{device}"}`)); err != nil {
@@ -81,17 +84,23 @@ func TestWhyIsThereNoData(t *testing.T) {
 	for _, c := range cases {
 		awaitCause(t, asked, c.id, c.cause)
 	}
-	eventually(t, "an alarm names the merged series", func() bool {
+	testenv.Eventually(t, "an alarm names the merged series", func() error {
 		st, err := status(t, asked)
-		return err == nil && strings.Contains(fmt.Sprint(st.Alarms), `several sources in one series, for example of device "roof"`)
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(strings.Contains(fmt.Sprint(st.Alarms), `several sources in one series, for example of device "roof"`))
 	})
 	var summary v1.DiagnosisSummary
-	await(t, "a complete summary", func() bool {
+	testenv.Eventually(t, "a complete summary", func() error {
 		began := time.Now()
 		var err error
 		summary, err = cl.DiagnoseFleet(t.Context())
 		t.Logf("summary of %d devices in %v: %v %v", devices, time.Since(began), summary.Warnings, err)
-		return err == nil && len(summary.Warnings) == 0
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(summary.Warnings) == 0)
 	})
 	got := map[v1.Cause]int{}
 	for _, c := range summary.Causes {
@@ -104,7 +113,7 @@ func TestWhyIsThereNoData(t *testing.T) {
 		t.Errorf("got %v, want %v and no payload: %s", got, want, text)
 	}
 	for id, want := range map[string]string{"plug": "--ready tasmota", "typo": "devices/typo/telemetry", "boxed": "never sent", "d1": "No problem found", "": "tele/plug/SENSOR"} {
-		await(t, "sluice trace "+id+" says "+want, func() bool { return strings.Contains(stdoutOf(t, asked, "trace", id), want) })
+		testenv.Eventually(t, "sluice trace "+id+" says "+want, func() bool { return strings.Contains(stdoutOf(t, asked, "trace", id), want) })
 	}
 
 	flat := awaitCause(t, asked, "flat", v1.CausePayloadRefused)

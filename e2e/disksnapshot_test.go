@@ -10,13 +10,15 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestNodeThatMissedARollbackLosesItsSegments: n2 is rolled back and continues with n1, which was down since the snapshot. n0 returns
 // with segments of the abandoned history, for the same log entries as those of the new one.
 func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(1))
+	c := testcluster.Start(t, withShards(1))
 	n, snapshot := c.Nodes(), filepath.Join(t.TempDir(), "snapshot")
 	must := func(errs ...error) {
 		t.Helper()
@@ -30,9 +32,9 @@ func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 		t.Helper()
 		cl := clientOf(t, via)
 		for i := range count {
-			eventually(t, "a reading is acknowledged", func() bool {
+			testenv.Eventually(t, "a reading is acknowledged", func() error {
 				_, err := cl.Publish(t.Context(), fmt.Appendf(nil, `{"device_id":%q,"timestamp":%d,"sensors":{"v":%d}}`, device, 1767225600000+i, i), "")
-				return err == nil
+				return err
 			})
 		}
 	}
@@ -44,14 +46,14 @@ func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 	everybodyVotes(t, n[0])
 	must(n[1].Kill(), n[2].Kill(), os.CopyFS(snapshot, os.DirFS(n[2].Data)), n[2].Start())
 	send(n[2], "abandoned", 20)
-	eventually(t, "n0 has flushed", func() bool { return segments(n[0].Data) > 0 })
+	testenv.Eventually(t, "n0 has flushed", func() bool { return segments(n[0].Data) > 0 })
 	old := peerOf(t, n[0])
 	must(n[0].Kill(), n[2].Kill(), os.RemoveAll(n[2].Data), os.Rename(snapshot, n[2].Data), n[1].Start(), n[2].Start())
 	send(n[2], "b", 40)
 
 	must(n[0].Start())
-	eventually(t, "n0 is another incarnation", func() bool { return peerOf(t, n[0]) != old })
-	eventually(t, "n0 votes again", func() bool {
+	testenv.Eventually(t, "n0 is another incarnation", func() bool { return peerOf(t, n[0]) != old })
+	testenv.Eventually(t, "n0 votes again", func() bool {
 		st, err := status(t, n[0])
 		return err == nil && len(st.Shards[0].Replicas) == 3 &&
 			!slices.ContainsFunc(st.Shards[0].Replicas, func(r api.Replica) bool { return r.Role == api.RoleNonvoter })
@@ -59,9 +61,12 @@ func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 	if segments(filepath.Join(n[0].Data, "damaged-"+old)) == 0 {
 		t.Error("the segments of the abandoned history are not set aside")
 	}
-	eventually(t, "all new readings are answered, and an alarm names the loss", func() bool {
+	testenv.Eventually(t, "all new readings are answered, and an alarm names the loss", func() error {
 		rows, err := readings(t.Context(), n[0], "b")
 		st, serr := status(t, n[1])
-		return err == nil && len(rows) == 40 && serr == nil && strings.Contains(strings.Join(st.Alarms, " "), "node n0 is rebuilt")
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(rows) == 40 && serr == nil && strings.Contains(strings.Join(st.Alarms, " "), "node n0 is rebuilt"))
 	})
 }

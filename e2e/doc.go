@@ -1,3 +1,3 @@
-// Package e2e holds the tests that run the real binary as real processes on
-// loopback and look at it from outside, as a user would. It exports nothing.
+// Package e2e tests whole clusters from outside, as a user would. Tests of features run on simulated nodes by default, and
+// the others on real processes on loopback; see package testcluster. It exports nothing.
 package e2e

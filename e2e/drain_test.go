@@ -6,21 +6,29 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestDrainThatIsEndedLetsTheNodeServeAgain in the same process, with leaderships,
 // and under load.
 func TestDrainThatIsEndedLetsTheNodeServeAgain(t *testing.T) {
-	t.Parallel()
-	c := start(t, withShards(6))
+	testcluster.Simulate(t, testDrainThatIsEndedLetsTheNodeServeAgain)
+}
+
+func testDrainThatIsEndedLetsTheNodeServeAgain(t *testing.T) {
+	c := testcluster.Start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	first, drained := c.Nodes()[0], c.Nodes()[1]
 	began := metric(t, drained, "process_start_time_seconds")
 	for range 2 { // it can be done again
 		succeeds(t, first, "drain", drained.ID)
-		eventually(t, "the node is drained", func() bool {
+		testenv.Eventually(t, "the node is drained", func() error {
 			st, err := status(t, first)
-			return err == nil && leads(st.Shards, drained.ID) == 0 && clientOf(t, drained).Ready(t.Context()) != nil
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(leads(st.Shards, drained.ID) == 0 && clientOf(t, drained).Ready(t.Context()) != nil)
 		})
 		succeeds(t, first, "drain", drained.ID, "--cancel")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -32,9 +40,12 @@ func TestDrainThatIsEndedLetsTheNodeServeAgain(t *testing.T) {
 		if _, err := tryMQTT(t, drained, mqttOptions{id: "back"}); err != nil {
 			t.Fatalf("the node takes no clients: %v", err)
 		}
-		eventually(t, "it leads shards again", func() bool {
+		testenv.Eventually(t, "it leads shards again", func() error {
 			st, err := status(t, first)
-			return err == nil && leads(st.Shards, drained.ID) > 0
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(leads(st.Shards, drained.ID) > 0)
 		})
 	}
 	if now := metric(t, drained, "process_start_time_seconds"); now != began {

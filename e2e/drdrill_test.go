@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // The targets of a recovery.
@@ -111,11 +112,14 @@ func preload(t *testing.T, n *devcluster.Node, devices int) {
 				fmt.Fprintf(&body, `{"device_id":"meter-%d","timestamp":%d,"sensors":{"volts":%d.%d,"amps":%d.5,"celsius":%d},"metadata":{"model":"m%d"}}`+"\n",
 					d, began.Add(time.Duration(round)*time.Minute).UnixMilli(), 228+d%5, round, (d+round)%16, 20+d%7, d%3)
 			}
-			eventually(t, "the history is stored", func() bool {
+			testenv.Eventually(t, "the history is stored", func() error {
 				req, _ := http.NewRequestWithContext(t.Context(), "POST", n.URL()+"/api/v1/telemetry", bytes.NewReader(body.Bytes()))
 				req.Header.Set("Content-Type", "application/x-ndjson")
 				res, err := http.DefaultClient.Do(req)
-				return err == nil && res.Body.Close() == nil && res.StatusCode == 200
+				if err != nil {
+					return err
+				}
+				return testenv.Expect(res.Body.Close() == nil && res.StatusCode == 200)
 			})
 		}
 	}
@@ -162,7 +166,7 @@ func TestDisasterRecoveryDrill(t *testing.T) {
 	tell("primary    3 nodes, %d shards, %d devices; the first backup has %.1f MiB, then one every %v", shards, devices, float64(first.Written)/(1<<20), every)
 	series := func(n *devcluster.Node) (kill func()) {
 		began, kill := time.Now(), r.begin(t, n, "create", "--every", every.String(), "--keep", "1d")
-		eventually(t, "the series has compared the digest of every shard", func() bool {
+		testenv.Eventually(t, "the series has compared the digest of every shard", func() bool {
 			var all []backedUp
 			_ = json.Unmarshal([]byte(r.run(t, nil, "list", "--json")), &all) // none is too few
 			return len(slices.DeleteFunc(all, func(b backedUp) bool { return b.Time.Before(began) })) > shards
@@ -211,7 +215,7 @@ func TestDisasterRecoveryDrill(t *testing.T) {
 	// The way back is planned: the standby takes no more, and its last backup has all.
 	killSeries = series(second)
 	startEmpty(t, u.Nodes()...)
-	eventually(t, "the new nodes know each other", func() bool {
+	testenv.Eventually(t, "the new nodes know each other", func() bool {
 		st, _ := status(t, u.first) // an error while it has no shards
 		return len(st.Nodes) == 3
 	})
@@ -220,7 +224,7 @@ func TestDisasterRecoveryDrill(t *testing.T) {
 		succeeds(t, second, "drain", n.ID)
 	}
 	for _, n := range other.Nodes() {
-		eventually(t, n.ID+" is drained", func() bool {
+		testenv.Eventually(t, n.ID+" is drained", func() bool {
 			_, body := fetchFirmware(t, n.URL()+"/readyz")
 			return bytes.Contains(body, []byte("drained"))
 		})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -34,7 +35,7 @@ func TestEdgeServesForeignClients(t *testing.T) {
 	if exec.Command("sh", "-c", "command -v mosquitto_sub && command -v curl && /usr/bin/python3 -c 'import paho.mqtt.client'").Run() != nil {
 		testenv.Missing(t, "mosquitto-clients, curl or python3-paho-mqtt is not installed: make test-deps installs them")
 	}
-	c := start(t, edgeNode)
+	c := testcluster.Start(t, edgeNode)
 	n, s := c.Nodes()[0], startEdge(t, c, "mill", `clients: [{username: plc, password: secret, devices: ["mill-*"]}]`)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -54,7 +55,7 @@ func TestEdgeServesForeignClients(t *testing.T) {
 	run(mosquitto("pub", "-q", "2", "-t", "devices/mill-1/telemetry", "-m", `{"sensors":{"a":1}}`))
 	run(exec.CommandContext(ctx, "curl", "-sSf", "--noproxy", "*", "-u", "plc:secret", "-d", "m,host=mill-1 b=2", "http://"+s.HTTP+"/write"))
 	run(mosquitto("pub", "-t", "devices/other/telemetry", "-m", `{"sensors":{"a":1}}`))
-	eventually(t, "both readings are stored", func() bool {
+	testenv.Eventually(t, "both readings are stored", func() bool {
 		stored, _ := readings(ctx, n, "mill-1")
 		return len(stored) == 2
 	})
@@ -84,7 +85,7 @@ func TestEdgeServesForeignClients(t *testing.T) {
 	run(mosquitto("pub", "-t", executionsOf("mill-1")+"open/response/json", "-m", `{"status":"SUCCEEDED"}`))
 	succeeds(t, n, "shadow", "update", "mill-1", "--desired", `{"color":"blue"}`)
 	succeeds(t, n, "job", "create", "reboot", "--where", `id = "mill-1"`, "--document", `{"operation":"reboot"}`)
-	eventually(t, "the job is queued", func() bool {
+	testenv.Eventually(t, "the job is queued", func() bool {
 		return strings.Contains(run(exec.CommandContext(ctx, "curl", "-s", "--noproxy", "*", "http://"+n.HTTP+"/things/mill-1/jobs")), "reboot")
 	})
 	s.link.Away(false)

@@ -9,6 +9,8 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devedge"
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -39,7 +41,7 @@ func TestEdgeTranslatesModbusAndOPCUA(t *testing.T) {
 	t.Parallel()
 	line := fieldbustest.Modbus(t, "../internal/edge/modbus", "rtu", filepath.Join(t.TempDir(), "tty"))
 	plc := fieldbustest.OPCUA(t, "../internal/edge/opcua", t.TempDir())
-	c := start(t, edgeNode)
+	c := testcluster.Start(t, edgeNode)
 	s := startEdge(t, c, "plant", fmt.Sprintf(fieldbusConfig, line.Ready[0], plc.Ready[0], plc.Ready[1]))
 	s.await(func(st devedge.Status) bool { return strings.Contains(fmt.Sprint(st.Problems), "opcua-client.der") })
 	plc.Do(t, "trust", filepath.Join(s.Data, "opcua-client.der"))
@@ -58,10 +60,10 @@ func TestEdgeTranslatesModbusAndOPCUA(t *testing.T) {
 		return n
 	}
 	for _, row := range []string{"temperature=21.5/@", "burner=1/@", "absent=0/bad@"} {
-		await(t, row+" is stored", func() bool { return count("plant-boiler", row) > 0 })
+		testenv.Eventually(t, row+" is stored", func() bool { return count("plant-boiler", row) > 0 })
 	}
-	await(t, "the source time is kept", func() bool { return count("plant-press", "flow=21.5/@1700000000123000") == 1 })
-	await(t, "the cluster names the faults", func() bool {
+	testenv.Eventually(t, "the source time is kept", func() bool { return count("plant-press", "flow=21.5/@1700000000123000") == 1 })
+	testenv.Eventually(t, "the cluster names the faults", func() bool {
 		site, _ := cl.Site(t.Context(), "plant")
 		return strings.Contains(fmt.Sprint(site.Problems), "plant-boiler/absent") && strings.Contains(fmt.Sprint(site.Problems), "device foreign does not match")
 	})
@@ -71,6 +73,6 @@ func TestEdgeTranslatesModbusAndOPCUA(t *testing.T) {
 	plc.Do(t, "set Double null 1 BadSensorFailure")
 	s.must(s.Start(t.Context()))
 	for _, row := range []string{"flow=0/bad@1700000001123000", "flow.status=BadSensorFailure/bad@", "force=21.52/@", "batch=0012/@"} {
-		await(t, row+" is stored once", func() bool { return count("plant-press", row) == 1 })
+		testenv.Eventually(t, row+" is stored once", func() bool { return count("plant-press", row) == 1 })
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -15,7 +16,7 @@ func TestEdgeForwardsAMappedTopicAndStoresItOnce(t *testing.T) {
 	if _, err := exec.LookPath("mosquitto_pub"); err != nil {
 		testenv.Missing(t, "mosquitto-clients is not installed: make test-deps installs it")
 	}
-	c := start(t, edgeNode)
+	c := testcluster.Start(t, edgeNode)
 	n := c.Nodes()[0]
 	rules := fileWith(t, `rules: [{topic: "devices/{device}/level", payload: number, sensor: level}]`)
 	succeeds(t, n, "mapping", "set", "--rules", rules)

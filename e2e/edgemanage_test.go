@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestEdgeIsManagedFromTheCluster(t *testing.T) {
 	t.Parallel()
-	c := start(t, withEdge)
+	c := testcluster.Start(t, withEdge)
 	node := c.Nodes()[0]
 	s := startEdge(t, c, "plant", "")
 	file := filepath.Join(t.TempDir(), "site.yaml")
@@ -45,7 +47,7 @@ func TestEdgeIsManagedFromTheCluster(t *testing.T) {
 	s.must(err)
 	defer occupied.Close()
 	succeeds(t, node, "shadow", "update", "plant", "--name", "edge", "--desired", `{"config":{"mqtt":{"listen":"`+occupied.Addr().String()+`"}}}`)
-	eventually(t, "the occupied port is reported", func() bool {
+	testenv.Eventually(t, "the occupied port is reported", func() bool {
 		_, stderr, _ := try(t, "edge", "config", "get", "plant", "--api", "http://"+node.HTTP)
 		return strings.Contains(stderr, "config: rolled back") && strings.Contains(stderr, "address already in use")
 	})
@@ -55,7 +57,7 @@ func TestEdgeIsManagedFromTheCluster(t *testing.T) {
 
 	s.must(os.WriteFile(file, []byte("rules:\n- topic: meters/{device}/{sensor}\n  payload: number\n"), 0o600))
 	succeeds(t, node, "mapping", "set", "--rules", file)
-	eventually(t, "the desired and the reported state name the mapping", func() bool {
+	testenv.Eventually(t, "the desired and the reported state name the mapping", func() bool {
 		return !strings.Contains(succeeds(t, node, "shadow", "get", "plant", "--name", "edge"), `"mappings": ""`)
 	})
 	s.link.Away(true)
@@ -63,9 +65,12 @@ func TestEdgeIsManagedFromTheCluster(t *testing.T) {
 	s.MQTT = occupied.Addr().String()
 	s.publish("meters/plant-a/n", "4")
 	s.link.Away(false)
-	eventually(t, "both readings are stored", func() bool {
+	testenv.Eventually(t, "both readings are stored", func() error {
 		rows, err := readings(t.Context(), node, "plant-a")
-		return err == nil && len(rows) == 2 && rows[0].Value+rows[1].Value == 7
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(rows) == 2 && rows[0].Value+rows[1].Value == 7)
 	})
 
 	config(0, "config: applied", "delete", "plant", "--wait", "--timeout", "2m")

@@ -14,7 +14,9 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/devedge"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // count publishes the values from to to-1. They have no timestamps, so only the agent can tell a retransmission.
@@ -31,14 +33,17 @@ func storedOnce(t *testing.T, n *devcluster.Node, device string, total int) {
 	t.Helper()
 	var values []float64
 	defer func() { t.Logf("%s has %d rows, want %d", device, len(values), total) }()
-	await(t, "each value of "+device+" is stored once", func() bool {
+	testenv.Eventually(t, "each value of "+device+" is stored once", func() error {
 		rows, err := readings(t.Context(), n, device)
 		values = values[:0]
 		for _, r := range rows {
 			values = append(values, r.Value)
 		}
 		slices.Sort(values)
-		return err == nil && len(values) == total && values[total-1] == float64(total-1) && len(slices.Compact(values)) == total
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(values) == total && values[total-1] == float64(total-1) && len(slices.Compact(values)) == total)
 	})
 }
 
@@ -46,17 +51,20 @@ func awaitSite(t *testing.T, n *devcluster.Node, name string, ok func(v1.Site) b
 	t.Helper()
 	cl := clientOf(t, n)
 	defer func() { t.Logf("%+v", site) }()
-	await(t, "the cluster has the status of "+name, func() bool {
+	testenv.Eventually(t, "the cluster has the status of "+name, func() error {
 		var err error
 		site, err = cl.Site(t.Context(), name)
-		return err == nil && ok(site)
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(ok(site))
 	})
 	return site
 }
 
 func TestEdgeStoresEachAcknowledgedReadingOnce(t *testing.T) {
 	t.Parallel()
-	c := start(t, withEdge)
+	c := testcluster.Start(t, withEdge)
 	node := c.Nodes()[0]
 	const config = "uplink: {batch_interval: 50ms, max_backoff: 500ms, timeout: 4s}\nqueue: {commit_delay: 20ms}"
 	s := startEdge(t, c, "plant", config)
@@ -101,8 +109,8 @@ func TestEdgeStoresEachAcknowledgedReadingOnce(t *testing.T) {
 		s.must(n.Start())
 	}
 	s.must(c.WaitReady(t.Context()))
-	await(t, "the resize is accepted", func() bool {
-		return exec.CommandContext(t.Context(), binary, "shards", "resize", "5", "--api", "http://"+node.HTTP).Run() == nil
+	testenv.Eventually(t, "the resize is accepted", func() bool {
+		return testcluster.Command(t, "shards", "resize", "5", "--api", "http://"+node.HTTP).Run() == nil
 	})
 	publishing.Wait()
 	s.await(devedge.Drained)

@@ -13,6 +13,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	c := start(t, edgeNode)
+	c := testcluster.Start(t, edgeNode)
 	n, ctx := c.Nodes()[0], t.Context()
 	f := &pumpFleet{t: t, node: n, random: rand.New(rand.NewPCG(1, 2)), ids: []string{"s-pump"}, began: time.Now().Add(-8 * time.Minute).Truncate(time.Second)}
 	cl := f.client()
@@ -48,7 +49,7 @@ func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 		return func() v1.Anomaly {
 			for {
 				read++
-				eventually(t, "an alert arrives", func() bool { return len(subscriber.received()) >= read })
+				testenv.Eventually(t, "an alert arrives", func() bool { return len(subscriber.received()) >= read })
 				var m struct {
 					Event   v1.EventKind
 					Anomaly v1.Anomaly
@@ -100,9 +101,12 @@ func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 	if a := []v1.Anomaly{central(), central()}; !a[0].Normal || !a[1].Normal {
 		t.Errorf("the cluster announced %+v", a)
 	}
-	eventually(t, "the alert of the deleted site is closed", func() bool {
+	testenv.Eventually(t, "the alert of the deleted site is closed", func() error {
 		a, err := cl.Anomaly(ctx, raised[1].ID)
-		return err == nil && a.Closed != nil
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(a.Closed != nil)
 	})
 	commands := 0
 	for _, err := range cl.Commands(ctx, client.CommandsQuery{Device: "s-oven"}) {

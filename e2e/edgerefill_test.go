@@ -8,11 +8,13 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestEdgeRefillsAClusterThatWentBack(t *testing.T) {
 	t.Parallel()
-	c := start(t, edgeNode)
+	c := testcluster.Start(t, edgeNode)
 	node, s := c.Nodes()[0], startEdge(t, c, "plant", "")
 	backups, snapshot := newRepository(t), filepath.Join(t.TempDir(), "snapshot")
 	s.count("plant-a", 0, 100)
@@ -45,7 +47,7 @@ func TestEdgeRefillsAClusterThatWentBack(t *testing.T) {
 
 func restoreInPlace(t *testing.T, node *devcluster.Node, backups *repository) {
 	startEmpty(t, node)
-	await(t, "the restore is accepted", func() bool {
+	testenv.Eventually(t, "the restore is accepted", func() bool {
 		stdout, stderr, code := try(t, backups.args(node, "restore", "--replicas", "1")...)
 		t.Log(stdout, stderr)
 		return code == 0

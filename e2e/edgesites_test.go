@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +19,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/identity"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/services/sites"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -34,7 +34,7 @@ type siteRig struct {
 }
 
 func newSiteRig(t testing.TB) *siteRig {
-	r := &siteRig{TB: t, cluster: start(t, func(o *devcluster.Options) { o.Edge = true })}
+	r := &siteRig{TB: t, cluster: testcluster.Start(t, func(o *devcluster.Options) { o.Edge = true })}
 	r.use(r.cluster.Nodes()[0])
 	r.enroll("create", "p1", "--devices", "p1-*")
 	return r
@@ -54,11 +54,6 @@ func (r *siteRig) refused(err error, want string) {
 	}
 }
 
-func (r *siteRig) await(what string, ok func() bool) {
-	r.Helper()
-	poll(r, what, 100*time.Millisecond, 2*time.Minute, ok)
-}
-
 func (r *siteRig) use(n *devcluster.Node) {
 	cl, err := n.Client()
 	r.must(err)
@@ -68,7 +63,7 @@ func (r *siteRig) use(n *devcluster.Node) {
 
 func (r *siteRig) edge(args ...string) string {
 	r.Helper()
-	out, err := exec.CommandContext(r.Context(), binary, slices.Concat([]string{"edge"}, args, []string{"--api", r.node.URL()})...).CombinedOutput()
+	out, err := testcluster.Command(r, slices.Concat([]string{"edge"}, args, []string{"--api", r.node.URL()})...).CombinedOutput()
 	if err != nil {
 		r.Fatalf("sluice edge %v: %v\n%s", args, err, out)
 	}
@@ -90,20 +85,20 @@ func (r *siteRig) enroll(args ...string) {
 // connect retries like an agent, until the status and the messages are acknowledged.
 func (r *siteRig) connect(n *devcluster.Node, status edgeproto.Status, messages ...telemetry.Message) (c *sitesim.Conn) {
 	r.Helper()
-	r.await("the site connects", func() bool {
+	testenv.Eventually(r, "the site connects", func() error {
 		var err error
 		if c, err = r.gateway.Dial(r.Context(), n.Shared); err == nil {
 			err = cmp.Or(c.Report(status), c.Send(messages...))
 		}
-		return err == nil
-	})
+		return err
+	}, 2*time.Minute)
 	r.must(c.SetDeadline(time.Now().Add(5 * time.Minute)))
 	return c
 }
 
 func (r *siteRig) awaitAlerts(want ...string) {
 	r.Helper()
-	r.await(fmt.Sprint("the alerts are ", want), func() bool {
+	testenv.Eventually(r, fmt.Sprint("the alerts are ", want), func() bool {
 		var got []string
 		for a, err := range r.api.Anomalies(r.Context(), client.ListQuery{Source: sites.Source}) {
 			if err != nil {
@@ -113,14 +108,14 @@ func (r *siteRig) awaitAlerts(want ...string) {
 		}
 		slices.Sort(got)
 		return slices.Equal(got, want)
-	})
+	}, 2*time.Minute)
 }
 
 // watcher returns the node that exports a line of the site's metrics.
 func (r *siteRig) watcher(line string) *devcluster.Node {
 	r.Helper()
 	i := -1
-	r.await("a node exports "+line, func() bool {
+	testenv.Eventually(r, "a node exports "+line, func() bool {
 		i = slices.IndexFunc(r.cluster.Nodes(), func(n *devcluster.Node) bool {
 			if !n.Running() {
 				return false
@@ -132,12 +127,15 @@ func (r *siteRig) watcher(line string) *devcluster.Node {
 			return strings.Contains(string(text), line)
 		})
 		return i >= 0
-	})
+	}, 2*time.Minute)
 	return r.cluster.Nodes()[i]
 }
 
 func TestEdgeSiteFromEnrollmentToDeletion(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testEdgeSiteFromEnrollmentToDeletion)
+}
+
+func testEdgeSiteFromEnrollmentToDeletion(t *testing.T) {
 	r := newSiteRig(t)
 	r.speaksOnlyForItsDevices(t)
 	r.needsItsCurrentCertificate(t)
@@ -154,7 +152,7 @@ func (r *siteRig) speaksOnlyForItsDevices(t *testing.T) {
 	for _, n := range r.cluster.Nodes() {
 		c = r.connect(n, edgeproto.Status{}, foreign, empty, own)
 	}
-	r.await("the subscriber has the reading", func() bool { return strings.Contains(fmt.Sprint(subscriber.received()), `"t":21.5`) })
+	testenv.Eventually(r, "the subscriber has the reading", func() bool { return strings.Contains(fmt.Sprint(subscriber.received()), `"t":21.5`) }, 2*time.Minute)
 	r.refused(c.Publish("$aws/things/p2-a/shadow/get", struct{}{}), "0x87")
 	r.refused(c.Publish(edgeproto.TopicAlert, edgeproto.Alert{Anomaly: telemetry.Anomaly{Device: "p2-a"}}), "does not belong")
 	r.refused(c.Publish(edgeproto.TopicBatch, 0), "invalid batch")
@@ -214,8 +212,7 @@ func (r *siteRig) needsItsCurrentCertificate(t *testing.T) {
 // outageIsOneAlert kills the node that both serves and watches the site.
 func (r *siteRig) outageIsOneAlert() {
 	var notified syncBuffer
-	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) { io.Copy(&notified, req.Body) }))
-	defer hook.Close()
+	hook := testenv.NewServer(r, http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) { io.Copy(&notified, req.Body) }))
 	_, err := r.api.PutReceiver(r.Context(), "ops", v1.ReceiverRequest{ReceiverSettings: v1.ReceiverSettings{Type: "webhook"}, ReceiverSecrets: v1.ReceiverSecrets{URL: hook.URL}})
 	r.must(err)
 	victim, nodes := r.watcher(`sluice_site_online{site="p1"}`), r.cluster.Nodes()
@@ -227,19 +224,19 @@ func (r *siteRig) outageIsOneAlert() {
 	r.awaitAlerts("site_cloned", "site_data_loss")
 	r.must(victim.Kill())
 	offlineAfter := func(d string) {
-		r.await("the setting is changed", func() bool {
+		testenv.Eventually(r, "the setting is changed", func() error {
 			_, err := r.api.UpdateSite(r.Context(), "p1", v1.SiteSettings{OfflineAfter: d})
-			return err == nil
-		})
+			return err
+		}, 2*time.Minute)
 	}
 	offlineAfter("1s")
 	r.awaitAlerts("site_cloned", "site_data_loss", "site_offline")
-	r.await("the outage is notified", func() bool { return strings.Contains(notified.String(), "no contact with the edge agent") })
+	testenv.Eventually(r, "the outage is notified", func() bool { return strings.Contains(notified.String(), "no contact with the edge agent") }, 2*time.Minute)
 	r.watcher(`sluice_site_backlog_messages{site="p1"} 4711`)
-	r.await("the commands show the last report", func() bool {
+	testenv.Eventually(r, "the commands show the last report", func() bool {
 		list := strings.Join(strings.Fields(r.edge("list")), " ")
 		return strings.Contains(list, "p1 offline") && strings.Contains(list, "4711 3 0 1 1.2.3") && strings.Contains(r.edge("show", "p1"), "modbus: timeout")
-	})
+	}, 2*time.Minute)
 	offlineAlarm := func(want bool) func() bool {
 		return func() bool {
 			st, err := r.api.Status(r.Context())
@@ -248,10 +245,10 @@ func (r *siteRig) outageIsOneAlert() {
 			})
 		}
 	}
-	r.await("the outage is a cluster alarm", offlineAlarm(true))
+	testenv.Eventually(r, "the outage is a cluster alarm", offlineAlarm(true), 2*time.Minute)
 	offlineAfter("1h")
 	r.connect(r.node, status)
-	r.await("the alarm clears", offlineAlarm(false))
+	testenv.Eventually(r, "the alarm clears", offlineAlarm(false), 2*time.Minute)
 	r.awaitAlerts("closed site_offline", "site_cloned", "site_data_loss")
 	r.must(r.api.DeleteDevice(r.Context(), "p1"))
 	r.awaitAlerts("closed site_cloned", "closed site_data_loss", "closed site_offline")
@@ -260,13 +257,13 @@ func (r *siteRig) outageIsOneAlert() {
 // TestEdgeSiteFollowsACARotation has the agent offline during the last two steps.
 func TestEdgeSiteFollowsACARotation(t *testing.T) {
 	t.Parallel()
-	c := start(t, edgeNode)
+	c := testcluster.Start(t, edgeNode)
 	s, cl := startEdge(t, c, "p1", ""), clientOf(t, c.Nodes()[0])
 	step := func(name string) {
-		poll(t, "the rotation takes the step "+name, 200*time.Millisecond, 2*time.Minute, func() bool {
+		testenv.Eventually(t, "the rotation takes the step "+name, func() error {
 			_, err := cl.ReplaceAuthority(t.Context(), v1.ReplacementRequest{Step: name})
-			return err == nil
-		})
+			return err
+		}, 2*time.Minute)
 	}
 	trusts := func(n int) {
 		s.await(func(status devedge.Status) bool {

@@ -15,12 +15,13 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestEdgeUplink(t *testing.T) {
 	t.Parallel()
-	c := start(t, edgeNode)
+	c := testcluster.Start(t, edgeNode)
 	for name, test := range map[string]func(*testing.T, *devcluster.Cluster){
 		"enrollment": enrollmentNamesItsFailures, "renewal": certificateIsRenewed, "proxy": uplinkPassesAProxy,
 		"traffic": uplinkTrafficIsLimited, "backoff": reconnectsBackOff, "dropped": droppedMessagesAreReported,
@@ -78,9 +79,12 @@ func uplinkPassesAProxy(t *testing.T, c *devcluster.Cluster) {
 	proxy := exec.CommandContext(t.Context(), "tinyproxy", "-d", "-c", config)
 	s.must(proxy.Start())
 	t.Cleanup(func() { proxy.Wait() })
-	await(t, "the proxy listens", func() bool {
+	testenv.Eventually(t, "the proxy listens", func() error {
 		conn, err := net.Dial("tcp", address)
-		return err == nil && conn.Close() == nil
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(conn.Close() == nil)
 	})
 	wants(t, "enroll", fmt.Sprint(s.Enroll(t.Context(), s.enrollment, "--proxy", address)), "407", "user and password")
 	s.must(s.Enroll(t.Context(), s.enrollment, "--proxy", "http://edge:secret@"+address))
@@ -113,7 +117,7 @@ func uplinkTrafficIsLimited(t *testing.T, c *devcluster.Cluster) {
 		t.Errorf("%d bytes were sent in %v", sent, elapsed)
 	}
 	traffic := func() int64 { return s.up.Load() + s.down.Load() }
-	await(t, "the idle link is silent", func() bool {
+	testenv.Eventually(t, "the idle link is silent", func() bool {
 		before = traffic()
 		time.Sleep(3 * time.Second)
 		return traffic() == before

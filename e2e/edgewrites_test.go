@@ -13,6 +13,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devedge"
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // silentWriter is a Modbus server whose registers all hold the number of writes, none of which it answers.
@@ -65,13 +67,13 @@ func TestEdgeCommissioningAndWrites(t *testing.T) {
 
 	var writes atomic.Int32
 	const limits = ", write: {min: -50, max: 50}}"
-	silent, c := silentWriter(t, &writes), start(t, edgeNode)
+	silent, c := silentWriter(t, &writes), testcluster.Start(t, edgeNode)
 	n, s := c.Nodes()[0], startEdge(t, c, "plant", strings.ReplaceAll(browsed, "}", limits)+fmt.Sprintf(`modbus:
   - {address: %q, timeout: 30s, devices: [{device: plant-boiler, sensors: [{name: target, register: 40001, scale: 0.1%[3]s]}]}
   - {address: %[2]q, timeout: 30s, devices: [{device: plant-valve, sensors: [{name: target, register: 40001%[3]s]}]}
 `, line.Ready[0], silent, limits))
 	stored := func(device string) int { list, _ := readings(t.Context(), n, device); return len(list) }
-	await(t, "the press is connected", func() bool { return stored("plant-press") > 0 })
+	testenv.Eventually(t, "the press is connected", func() bool { return stored("plant-press") > 0 })
 	result := func(id string) string {
 		out, _, _ := try(t, "command", "show", id, "--wait", "2m", "--api", n.URL())
 		return out
@@ -87,7 +89,7 @@ func TestEdgeCommissioningAndWrites(t *testing.T) {
 		wants(t, step[1], result(fmt.Sprint(i)), step[3:]...)
 	}
 	stdoutOf(t, n, "command", "send", "plant-valve", `{"sensor":"target","value":1}`, "--id", "crash")
-	await(t, "the valve is written", func() bool { return writes.Load() > 0 })
+	testenv.Eventually(t, "the valve is written", func() bool { return writes.Load() > 0 })
 	s.Kill()
 	s.must(s.Start(t.Context()))
 	wants(t, "the interrupted write", result("crash"), "OUTCOME_UNKNOWN")
@@ -100,7 +102,7 @@ func TestEdgeCommissioningAndWrites(t *testing.T) {
 	s.must(os.WriteFile(file, []byte(tool("registers", "--file", file, "--server", silent, "--timeout", "30s", "--device", "plant-meter")), 0o600))
 	s.await(func(st devedge.Status) bool { return st.Connected })
 	wants(t, "5,000 points", stdoutOf(t, n, "gateway", "config", "set", "plant", file, "--wait"), "applied")
-	await(t, "the last points are stored", func() bool { return stored("plant-meter-5") >= 5000-4096 })
+	testenv.Eventually(t, "the last points are stored", func() bool { return stored("plant-meter-5") >= 5000-4096 })
 	if units := strings.Count(succeeds(t, n, "device", "attributes", "set", "plant-meter", "floor=2"), "kWh"); units != 1024 || writes.Load() != 1 {
 		t.Errorf("%d units of 1024, and %d writes of 1", units, writes.Load())
 	}

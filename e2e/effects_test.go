@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -180,13 +181,15 @@ func plannedLosses(effects []v1.SettingEffect) map[string]int {
 
 // TestPlanNamesExactlyWhatAChangeBreaks applies random changes. EFFECT_ROUNDS sets their number.
 func TestPlanNamesExactlyWhatAChangeBreaks(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
+	testcluster.Simulate(t, testPlanNamesExactlyWhatAChangeBreaks)
+}
+
+func testPlanNamesExactlyWhatAChangeBreaks(t *testing.T) {
 	rounds, err := strconv.Atoi(os.Getenv("EFFECT_ROUNDS"))
 	if err != nil {
 		rounds = 8
 	}
-	n := start(t, singleNode(2, "")).Nodes()[0]
+	n := testcluster.Start(t, singleNode(2, "")).Nodes()[0]
 	r := &plantRig{T: t, node: n, admin: clientOf(t, n)}
 	token, err := r.admin.CreateToken(t.Context(), v1.TokenRequest{Name: "team", Role: auth.Viewer, Expires: "1d", Scope: &auth.Scope{Groups: []string{"a"}}})
 	if err != nil {
@@ -226,9 +229,11 @@ func TestPlanNamesExactlyWhatAChangeBreaks(t *testing.T) {
 }
 
 func TestRenamedGroupKeepsMembersJobsAndAccess(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
-	n := start(t, singleNode(2, "")).Nodes()[0]
+	testcluster.Simulate(t, testRenamedGroupKeepsMembersJobsAndAccess)
+}
+
+func testRenamedGroupKeepsMembersJobsAndAccess(t *testing.T) {
+	n := testcluster.Start(t, singleNode(2, "")).Nodes()[0]
 	post(t, n, `{"device_id":"f1","sensors":{"t":1}}`+"\n"+`{"device_id":"f2","sensors":{"t":1}}`+"\n"+`{"device_id":"f3","sensors":{"t":1}}`)
 	apply := func(owner, text string) string {
 		return asAdmin(t, n, "apply --prune --owner "+owner+" -f "+fileWith(t, text))
@@ -246,7 +251,7 @@ func TestRenamedGroupKeepsMembersJobsAndAccess(t *testing.T) {
 	succeeds(t, n, "group", "add", "cold-chain", "f4")
 	wants(t, "the team's devices", shadowHTTP(t, n, "GET", "/api/v1/devices", "", "Authorization", "Bearer "+token), "f1", "f2", "f3", "f4")
 	for _, job := range []string{"listed", "filtered"} {
-		eventually(t, "the job has all members", func() bool { return strings.Count(succeeds(t, n, "job", "executions", job), "QUEUED") == 4 })
+		testenv.Eventually(t, "the job has all members", func() bool { return strings.Count(succeeds(t, n, "job", "executions", job), "QUEUED") == 4 })
 	}
 	if groups := succeeds(t, n, "group", "list"); strings.Contains(groups, "freezers") {
 		t.Errorf("the old name remains: %s", groups)
@@ -268,7 +273,7 @@ func TestRenamedGroupKeepsMembersJobsAndAccess(t *testing.T) {
 func TestPlanOfALargeFleetTakesLittleCPU(t *testing.T) {
 	testenv.Extended(t)
 	const devices, ruleCount = 100_000, 20
-	n := start(t, singleNode(8, "")).Nodes()[0]
+	n := testcluster.Start(t, singleNode(8, "")).Nodes()[0]
 	cl := clientOf(t, n)
 	for first := 0; first < devices; first += 2000 {
 		var lines strings.Builder

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,8 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // deviceLoad is simulated devices behind a load balancer, each with a connection and a message a second.
@@ -55,7 +56,7 @@ func (l *deviceLoad) more(devices int) {
 			l.t.Errorf("devices: %v", err)
 		}
 	})
-	eventually(l.t, "the devices publish", func() bool { return s.Stats().Acknowledged >= int64(devices) })
+	testenv.Eventually(l.t, "the devices publish", func() bool { return s.Stats().Acknowledged >= int64(devices) })
 }
 
 // judge ends the load. Every message must have been acknowledged, and be there once.
@@ -140,7 +141,7 @@ func carries(t *testing.T, title string, nodes []*devcluster.Node) (most carried
 func shows(t *testing.T, n *devcluster.Node, args ...string) {
 	t.Helper()
 	fmt.Printf("\n$ sluice %s\n", strings.Join(args, " "))
-	cmd := exec.CommandContext(t.Context(), binary, append(args, "--api", "http://"+n.HTTP)...)
+	cmd := testcluster.Command(t, append(args, "--api", "http://"+n.HTTP)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stdout
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("sluice %s: %v", strings.Join(args, " "), err)
@@ -157,7 +158,7 @@ func TestElasticityDrill(t *testing.T) {
 	if !slices.Contains([]int{6, 9, 12, 15}, nodes) || devices < 30 || devices > 1000 {
 		t.Fatal("NODES is 6, 9, 12 or 15, and DEVICES 30 to 1000")
 	}
-	c := start(t, func(o *devcluster.Options) { o.Shards, o.FlushInterval = 30, 0 })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Shards, o.FlushInterval = 30, 0 })
 	first := c.Nodes()[0]
 	lb := newRoundRobin(t, c.Nodes())
 	load := newDeviceLoad(t, lb)
@@ -183,7 +184,7 @@ func TestElasticityDrill(t *testing.T) {
 		load.noneRefused(first)
 		shows(t, first, "nodes", "remove", c.Nodes()[i].ID)
 		lb.use(c.Nodes()[:i])
-		eventually(t, "its process ends", func() bool { return !c.Nodes()[i].Running() })
+		testenv.Eventually(t, "its process ends", func() bool { return !c.Nodes()[i].Running() })
 	}
 	shows(t, first, "rebalance")
 	placed(t, first, "three nodes are left", func(st *api.Status, _ map[string]int) bool { return len(st.Nodes) == 3 && len(st.Alarms) == 0 })

@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/storage/snapfile"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/wal"
 )
 
@@ -48,7 +49,7 @@ func TestSnapshotsAreEncryptedWithTheLog(t *testing.T) {
 		}
 	}
 	first, second, third := strings.Repeat("11", 32), strings.Repeat("22", 32), strings.Repeat("33", 32)
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Nodes, o.Shards, o.Environ = 1, 1, []string{"SLUICE_WAL_SNAPSHOT_KIB=64"}
 	})
 	n := c.Nodes()[0]
@@ -63,7 +64,7 @@ func TestSnapshotsAreEncryptedWithTheLog(t *testing.T) {
 		t.Helper()
 		keys, err := wal.ParseKeys(key)
 		must(err)
-		await(t, "all snapshots are under "+keys[0].String(), func() bool {
+		testenv.Eventually(t, "all snapshots are under "+keys[0].String(), func() bool {
 			all, err := snapfile.Keys(n.Data)
 			for _, s := range all {
 				if s.Key != keys[0].ID() {
@@ -81,7 +82,7 @@ func TestSnapshotsAreEncryptedWithTheLog(t *testing.T) {
 		succeeds(t, n, "device", "register", marker, "--fingerprint", fmt.Sprintf("%064x", marker))
 	}
 	fill("EARLIER")
-	await(t, "plain snapshot and audit spool", func() bool {
+	testenv.Eventually(t, "plain snapshot and audit spool", func() bool {
 		found := strings.Join(filesWith(t, n, "EARLIER"), " ")
 		return strings.Contains(found, "state.bin") && strings.Contains(found, "audit/spool")
 	})
@@ -102,7 +103,7 @@ func TestSnapshotsAreEncryptedWithTheLog(t *testing.T) {
 	allUnder(n, second)
 	must(n.Kill())
 	keysFor := func(keys string, args ...string) string {
-		cmd := exec.CommandContext(t.Context(), binary, args...)
+		cmd := testcluster.Command(t, args...)
 		cmd.Env = append(os.Environ(), "SLUICE_WAL_ENCRYPTION_ENABLED=true", "SLUICE_WAL_ENCRYPTION_KEY="+keys)
 		out, _ := cmd.CombinedOutput()
 		return string(out)

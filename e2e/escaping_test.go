@@ -10,11 +10,15 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 func TestDeviceTextIsEscapedInOutputAndCSV(t *testing.T) {
-	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 1 })
+	testcluster.Simulate(t, testDeviceTextIsEscapedInOutputAndCSV)
+}
+
+func testDeviceTextIsEscapedInOutputAndCSV(t *testing.T) {
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 1 })
 	n := c.Nodes()[0]
 	const hostile = "x\x1b[2J\a\r\u009b\u202e\nforged"
 	quoted, err := json.Marshal(hostile)

@@ -13,6 +13,8 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // Exactly once, with publisher and subscriber on different nodes, when either leaves
@@ -85,7 +87,7 @@ func (c *exact) connect(at int) {
 
 func (c *exact) tryConnect(at int) error {
 	n := c.nodes[at]
-	nc, err := net.Dial("tcp", n.MQTT)
+	nc, err := tcp.Dial(c.t.Context(), nil, n.MQTT)
 	if err != nil {
 		return err
 	}
@@ -319,8 +321,11 @@ var leaves = []leave{
 }
 
 func TestQoS2IsExactlyOnceWhicheverStepLosesItsNode(t *testing.T) {
-	t.Parallel()
-	nodes := start(t, withShards(6)).Nodes() // separate shards for pub, sub and the topic
+	testcluster.Simulate(t, testQoS2IsExactlyOnceWhicheverStepLosesItsNode)
+}
+
+func testQoS2IsExactlyOnceWhicheverStepLosesItsNode(t *testing.T) {
+	nodes := testcluster.Start(t, withShards(6)).Nodes() // separate shards for pub, sub and the topic
 	pub := newExact(t, nodes, 0, "pub", true)
 	sub := newExact(t, nodes, 1, "sub", true)
 	sub.subscribe("orders/#")

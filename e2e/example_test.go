@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -36,7 +37,7 @@ func pythonOfExamples(t testing.TB) string {
 func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	t.Parallel()
 	python := pythonOfExamples(t)
-	n := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure = 1, 2, true }).Nodes()[0]
+	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure = 1, 2, true }).Nodes()[0]
 	cl := clientOf(t, n)
 	token, err := cl.CreateToken(t.Context(), api.TokenRequest{Name: "model", Role: auth.Operator, Expires: "1d"})
 	if err != nil {
@@ -67,7 +68,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	said := filepath.Join(t.TempDir(), "said")
 	says := func(text string) {
 		t.Helper()
-		await(t, "the model says "+text, func() bool { b, _ := os.ReadFile(said); return strings.Contains(string(b), text) })
+		testenv.Eventually(t, "the model says "+text, func() bool { b, _ := os.ReadFile(said); return strings.Contains(string(b), text) })
 	}
 	run := func() (kill func()) {
 		out, err := os.Create(said)
@@ -87,7 +88,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	t.Cleanup(func() { b, _ := os.ReadFile(said); t.Logf("the model said:\n%s", b) })
 	finds := func(what string, want int, ok func(latest *api.Anomaly) bool) (found []api.Anomaly) {
 		t.Helper()
-		await(t, what, func() bool {
+		testenv.Eventually(t, what, func() bool {
 			found = listedAnomalies(t, cl, client.ListQuery{Source: "neighbours"})
 			return len(found) >= want && ok(&found[0])
 		})

@@ -19,7 +19,9 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestExpiryFollowsTheAgreedTime on a node whose clock is a day behind or ahead, also after a restart and without the others.
@@ -54,7 +56,7 @@ func TestExpiryFollowsTheAgreedTime(t *testing.T) {
 	})
 	port, err := devcluster.FreePorts(1)
 	must(err)
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Binary, o.Shards = withClock, 1
 		o.Environ = []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none", "SLUICE_HTTP_AUTH_JWT_ISSUER=test", "SLUICE_HTTP_AUTH_JWT_AUDIENCE=sluice",
 			"SLUICE_HTTP_AUTH_JWT_KEYS=" + keys, "SLUICE_HTTP_AUTH_JWT_ALGORITHMS=EdDSA", "SLUICE_HTTP_AUTH_JWT_ROLES=staff=viewer",
@@ -99,7 +101,7 @@ func TestExpiryFollowsTheAgreedTime(t *testing.T) {
 
 	for side, off := range map[string]time.Duration{"behind": -24 * time.Hour, "ahead": 24 * time.Hour} {
 		setClock(off)
-		await(t, "the alarm about a clock that is "+side, func() bool { return strings.Contains(admin("status"), side+" and is not used") })
+		testenv.Eventually(t, "the alarm about a clock that is "+side, func() bool { return strings.Contains(admin("status"), side+" and is not used") })
 		made, said, _ := try(t, "token", "create", side, "--role", "viewer", "--expires", "1h", "--token-file", own, "--api", "http://"+n.HTTP)
 		end, err := time.Parse(time.RFC3339, regexp.MustCompile(`\d{4}-\S+Z`).FindString(said))
 		if left := time.Until(end); err != nil || left < 0 || left > 2*time.Hour {
@@ -128,7 +130,7 @@ func TestExpiryFollowsTheAgreedTime(t *testing.T) {
 		must(n.Kill())
 		setClock(-24 * time.Hour)
 		must(n.Start())
-		await(t, fmt.Sprint("status ", want, " for a valid token"), func() bool {
+		testenv.Eventually(t, fmt.Sprint("status ", want, " for a valid token"), func() bool {
 			if status(expired) == http.StatusOK {
 				t.Fatal("an expired JWT is accepted after a restart")
 			}

@@ -11,11 +11,15 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // Failover, resizes, restores and the database are covered by the model-based test.
-func testFeedIsReadAndCommitted(t *testing.T, c *devcluster.Cluster) {
+func TestFeedIsReadAndCommitted(t *testing.T) { testcluster.Simulate(t, testFeedIsReadAndCommitted) }
+
+func testFeedIsReadAndCommitted(t *testing.T) {
+	c := testcluster.Start(t)
 	a, b := c.Nodes()[0], c.Nodes()[1]
 	cl, ctx := clientOf(t, b), t.Context()
 	fails(t, a, "sluice feed create billing", "feed", "read", "billing")
@@ -29,7 +33,7 @@ func testFeedIsReadAndCommitted(t *testing.T, c *devcluster.Cluster) {
 	if got, err := cl.FeedConsumer(ctx, "billing"); err != nil || got.LagRecords < 30 || got.State != v1.FeedOK || len(got.Shards) != 3 {
 		t.Errorf("consumer %+v, %v", got, err)
 	}
-	await(t, "the lag is a metric", func() bool {
+	testenv.Eventually(t, "the lag is a metric", func() bool {
 		metrics, _ := cl.Metrics(ctx)
 		other, _ := clientOf(t, a).Metrics(ctx)
 		third, _ := clientOf(t, c.Nodes()[2]).Metrics(ctx)

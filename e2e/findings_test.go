@@ -14,12 +14,14 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // listedAnomalies waits for a cluster that answers.
 func listedAnomalies(t *testing.T, cl *client.Client, q client.ListQuery) (list []api.Anomaly) {
 	t.Helper()
-	await(t, "anomalies are listed", func() bool {
+	testenv.Eventually(t, "anomalies are listed", func() bool {
 		list = nil
 		for a, err := range cl.Anomalies(t.Context(), q) {
 			if err != nil {
@@ -40,12 +42,12 @@ func findingOf(device string, minute int, severity float64) api.Finding {
 // postFindings does what a program does: it sends them until there is an answer.
 func postFindings(t *testing.T, cl *client.Client, findings ...api.Finding) (results []api.FindingResult) {
 	t.Helper()
-	await(t, "findings are answered", func() bool {
+	testenv.Eventually(t, "findings are answered", func() error {
 		var err error
 		if results, err = cl.PostFindings(t.Context(), findings...); err != nil {
 			t.Log(err)
 		}
-		return err == nil
+		return err
 	})
 	return results
 }
@@ -54,7 +56,7 @@ func postFindings(t *testing.T, cl *client.Client, findings ...api.Finding) (res
 func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 	t.Parallel()
 	url, hook := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t), newReceiver(t)
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Shards, o.Database, o.FlushInterval = 2, url, 200*time.Millisecond
 		o.Environ = []string{"SLUICE_ALERTS_WEBHOOK_URL=" + hook.URL, "SLUICE_ALERTS_WEBHOOK_SECRET=" + hookSecret}
 	})
@@ -75,7 +77,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 			}
 		}
 	}()
-	await(t, "the stream is there", func() bool { return metric(t, via, "sluice_api_streams") == 1 })
+	testenv.Eventually(t, "the stream is there", func() bool { return metric(t, via, "sluice_api_streams") == 1 })
 
 	first, value := findingOf("boiler", 1, 60), 20.5
 	first.Sensor, first.Cause, first.Value = "celsius", "<b>odd</b>", &value
@@ -84,7 +86,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 	if got[1].Outcome != api.FindingSuppressed || got[2].Outcome != api.FindingRefused || !strings.Contains(got[2].Reason, "never sent") {
 		t.Errorf("outcomes %+v", got)
 	}
-	await(t, "stream, subscriber and webhook have it", func() bool {
+	testenv.Eventually(t, "stream, subscriber and webhook have it", func() bool {
 		_, heard := streamed.Load("opened my-watch")
 		_, taken := hook.of("boiler")
 		return heard && len(taken) > 0 && strings.Contains(strings.Join(subscriber.received(), ""), `"source":"my-watch"`)
@@ -97,7 +99,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 	if d, err := cl.Device(t.Context(), "boiler"); err != nil || len(d.Anomalies) != 1 || d.Anomalies[0].ID != id || !math.IsNaN(float64(d.Anomalies[0].Expected)) {
 		t.Errorf("the device has %+v, error %v", d.Anomalies, err)
 	}
-	await(t, "two are counted as open", func() bool { l, err := cl.Live(t.Context(), 0); return err == nil && l.OpenAnomalies == 2 })
+	testenv.Eventually(t, "two are counted as open", func() bool { l, err := cl.Live(t.Context(), 0); return err == nil && l.OpenAnomalies == 2 })
 
 	// The leader dies with an event that the receiver has not taken, and the program sends everything again.
 	hook.setDown(true)
@@ -118,7 +120,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 		t.Errorf("after the operator's word: %+v", got)
 	}
 	var kinds []string
-	await(t, "the webhook has five events", func() bool {
+	testenv.Eventually(t, "the webhook has five events", func() bool {
 		_, taken := hook.of("boiler")
 		kinds = nil
 		for _, e := range taken {
@@ -130,7 +132,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 		t.Errorf("the webhook has %v", kinds)
 	}
 	db, want := dialTable(t, url), "my-watch boiler celsius 90 20.5 NaN t t; my-watch boiler  30 NaN NaN t f"
-	await(t, "the table has "+want, func() bool {
+	testenv.Eventually(t, "the table has "+want, func() bool {
 		return want == strings.Join(db.texts(`select concat_ws(' ', found_by, device_id, sensor, severity, value, expected, closed is not null, normal)
 			from anomalies where found_by is not null order by opened`), "; ")
 	})

@@ -9,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,6 +27,8 @@ import (
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // updating is a cluster that trusts a key.
@@ -39,14 +40,14 @@ type updating struct {
 }
 
 func startUpdating(t *testing.T, change func(*devcluster.Options)) *updating {
-	c := start(t, change)
+	c := testcluster.Start(t, change)
 	name := filepath.Join(t.TempDir(), "release")
 	u := &updating{Cluster: c, first: c.Nodes()[0], keyFile: name + ".key"}
 	sluice(t, "firmware", "key", "new", name)
 	text, _ := os.ReadFile(u.keyFile)
 	u.key, _ = firmware.ParsePrivateKey(text)
 	fails(t, u.first, "was not sent", "firmware", "key", "add", u.keyFile)
-	eventually(t, "the cluster has its feature level", func() bool {
+	testenv.Eventually(t, "the cluster has its feature level", func() bool {
 		_, _, code := try(t, "firmware", "key", "add", name+".pub", "--api", u.first.URL())
 		return code == 0
 	})
@@ -71,12 +72,12 @@ func TestFirmware(t *testing.T) {
 	t.Run("SWUpdate", u.swupdate) // last: from then on devices have to log in
 }
 
-func TestFirmwareInABucket(t *testing.T) {
-	t.Parallel()
+func TestFirmwareInABucket(t *testing.T) { testcluster.Simulate(t, testFirmwareInABucket) }
+
+func testFirmwareInABucket(t *testing.T) {
 	objects := s3mem.New()
 	objects.CreateBucket("fleet")
-	server := httptest.NewServer(gofakes3.New(objects).Server())
-	t.Cleanup(server.Close)
+	server := testenv.NewServer(t, gofakes3.New(objects).Server())
 	u := startUpdating(t, func(o *devcluster.Options) {
 		o.Nodes, o.Shards = 1, 2
 		for _, setting := range []string{"ENDPOINT=" + server.URL, "NAME=fleet", "REGION=here", "ACCESS_KEY=test", "SECRET_KEY=test"} {
@@ -91,7 +92,7 @@ func TestFirmwareInABucket(t *testing.T) {
 	if err := u.first.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node is back", func() bool { return ready(t, u.first) })
+	testenv.Eventually(t, "the node is back", func() bool { return ready(t, u.first) })
 	if status, got := fetchFirmware(t, u.artefact(t, "gate", "1").URL, "Range", "bytes=100-"); status != 206 || !bytes.Equal(got, content[100:]) {
 		t.Errorf("%d and %d bytes", status, len(got))
 	}
@@ -145,7 +146,7 @@ func (u *updating) downloads(t *testing.T) {
 	if len(a.Nodes) < 2 {
 		t.Errorf("after the upload it is on %v", a.Nodes)
 	}
-	eventually(t, "every node has a copy", func() bool { return len(u.artefact(t, "gate", "1.0+b7").Nodes) == 3 })
+	testenv.Eventually(t, "every node has a copy", func() bool { return len(u.artefact(t, "gate", "1.0+b7").Nodes) == 3 })
 	last := u.Nodes()[2]
 	kept := filepath.Join(last.Data, "firmware", a.SHA256+".fw")
 	f, err := os.OpenFile(kept, os.O_WRONLY, 0)
@@ -160,7 +161,7 @@ func (u *updating) downloads(t *testing.T) {
 			t.Errorf("%s resumes with %d and %d bytes", n.ID, status, len(got))
 		}
 	}
-	eventually(t, "the damaged copy is replaced", func() bool { b, err := os.ReadFile(kept); return err == nil && !bytes.Contains(b, []byte("damage")) })
+	testenv.Eventually(t, "the damaged copy is replaced", func() bool { b, err := os.ReadFile(kept); return err == nil && !bytes.Contains(b, []byte("damage")) })
 	if status, _ := fetchFirmware(t, a.URL, "Range", "bytes=3000001-"); status != 416 {
 		t.Errorf("a range behind the end: %d", status)
 	}
@@ -173,7 +174,7 @@ func (u *updating) downloads(t *testing.T) {
 	fails(t, last, "already exists with different content", "firmware", "upload", "gate", "1.0+b7", u.keyFile, "--key", u.keyFile)
 	u.streams(t, &a, content)
 	succeeds(t, last, "firmware", "delete", "gate", "1.0+b7")
-	eventually(t, "its copies are gone", func() bool {
+	testenv.Eventually(t, "its copies are gone", func() bool {
 		_, err := os.Stat(filepath.Join(u.first.Data, "firmware", a.SHA256+".fw"))
 		return os.IsNotExist(err)
 	})
@@ -224,7 +225,7 @@ func (u *updating) fleet(t *testing.T, model string, devices int, second otaflee
 	u.upload(t, model, "2", second, 70_001)
 	f := otafleet.Start(t.Context(), otafleet.Config{Model: model, Version: "1", Devices: devices, Key: u.key.Public().(ed25519.PublicKey), MQTT: mqttAddrs(u.Cluster), Every: 250 * time.Millisecond})
 	t.Cleanup(f.Stop)
-	eventually(t, "the devices have sent their history", f.Warm)
+	testenv.Eventually(t, "the devices have sent their history", f.Warm)
 	return f
 }
 
@@ -237,7 +238,7 @@ func reaches(t *testing.T, n *devcluster.Node, id, state string) (r rollout.Roll
 			t.Logf("%+v", r)
 		}
 	}()
-	eventually(t, "rollout "+id+" is "+state, func() bool {
+	testenv.Eventually(t, "rollout "+id+" is "+state, func() bool {
 		r, _ = cl.Rollout(t.Context(), id)
 		if r.State != state && slices.Contains([]string{rollout.Completed, rollout.RolledBack, rollout.Canceled}, r.State) {
 			t.Fatalf("it is %s, not %s", r.State, state)
@@ -283,7 +284,7 @@ func (u *updating) bad(model string, does otafleet.Behaviour, reason, suspect st
 		if installs(t, f, want); got["[2]"]+got["[2 1]"] < 2 || got["[2]"]+got["[2 1]"] > 4 {
 			t.Errorf("of 4 canaries, %v", got)
 		}
-		eventually(t, "the halt is in the audit log", func() bool {
+		testenv.Eventually(t, "the halt is in the audit log", func() bool {
 			return strings.Contains(succeeds(t, u.first, "audit", "list", "--action", "halt-rollout"), r.ID)
 		})
 		stdout, _, _ := try(t, "status", "--api", u.first.URL())
@@ -306,7 +307,7 @@ func (u *updating) operator(t *testing.T) {
 	do("advance", "pump-2")
 	installs(t, f, map[string]int{"[2]": 1})
 	do("resume", "pump-2")
-	eventually(t, "the second stage has passed", func() bool { return reaches(t, u.first, "pump-2", rollout.Held).Census.Proven == 3 })
+	testenv.Eventually(t, "the second stage has passed", func() bool { return reaches(t, u.first, "pump-2", rollout.Held).Census.Proven == 3 })
 	wants(t, "cancel", do("cancel", "pump-2"), "canceled by an operator")
 	wants(t, "rollback", do("rollback", "pump-2"), "halted", `cannot roll back 3 devices that ran "1"`)
 	u.upload(t, "pump", "1", otafleet.Good, 20_000)
@@ -339,8 +340,8 @@ func (u *updating) killed(t *testing.T) {
 	if err := victim.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is back", func() bool { return ready(t, victim) })
-	eventually(t, "it has its copies again", func() bool { return len(u.artefact(t, "fan", "2").Nodes) == 3 })
+	testenv.Eventually(t, "it is back", func() bool { return ready(t, victim) })
+	testenv.Eventually(t, "it has its copies again", func() bool { return len(u.artefact(t, "fan", "2").Nodes) == 3 })
 }
 
 // tool runs a program in a directory.

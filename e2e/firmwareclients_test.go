@@ -23,10 +23,14 @@ import (
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/firmware/hawkbit"
 	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
-func TestFirmwareClients(t *testing.T) {
-	t.Parallel()
+func TestFirmwareClients(t *testing.T) { testcluster.Simulate(t, testFirmwareClients) }
+
+func testFirmwareClients(t *testing.T) {
 	u := startUpdating(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 2 })
 	succeeds(t, u.first, "device", "logins", "required", "--force")
 	for name, test := range map[string]func(*testing.T){"Zephyr": u.zephyr, "RAUC": u.rauc, "Assignment": u.assignment} {
@@ -50,7 +54,7 @@ type controller struct {
 
 func (u *updating) controller(t *testing.T, id, model, header string) *controller {
 	header += "Authorization: TargetToken " + u.deviceToken(t, id) + "\r\n"
-	conn, err := net.Dial("tcp", u.first.HTTP)
+	conn, err := tcp.Dial(t.Context(), nil, u.first.HTTP)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +94,7 @@ func (c *controller) poll() (asked bool, action string) {
 
 func (c *controller) deployment() (action string, chunk hawkbit.Chunk) {
 	c.t.Helper()
-	eventually(c.t, "an update is offered", func() bool { _, action = c.poll(); return action != "" })
+	testenv.Eventually(c.t, "an update is offered", func() bool { _, action = c.poll(); return action != "" })
 	var d hawkbit.DeploymentBase
 	c.do("GET", c.base+"/deploymentBase/"+action, "", &d)
 	if id, err := strconv.ParseInt(d.ID, 10, 32); err != nil || id <= 0 || len(d.Deployment.Chunks) != 1 || len(d.Deployment.Chunks[0].Artifacts) != 1 {
@@ -175,7 +179,7 @@ func (u *updating) rauc(t *testing.T) {
 // requester logs in, and returns a function that publishes a request and gives the payload of the answer.
 func (u *updating) requester(t *testing.T, id string) func(topic, payload string) string {
 	token := u.deviceToken(t, id)
-	nc, err := net.Dial("tcp", u.first.MQTT)
+	nc, err := tcp.Dial(t.Context(), nil, u.first.MQTT)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +233,7 @@ func (u *updating) assignment(t *testing.T) {
 		var job struct {
 			Execution struct{ JobDocument struct{ URL, Version string } }
 		}
-		eventually(t, "the device has a job for version "+version, func() bool {
+		testenv.Eventually(t, "the device has a job for version "+version, func() bool {
 			json.Unmarshal([]byte(lock("lock-1/jobs/start-next", "{}")), &job)
 			return job.Execution.JobDocument.Version == version
 		})
@@ -271,7 +275,7 @@ func (u *updating) assignment(t *testing.T) {
 	var job struct {
 		Execution struct{ JobDocument struct{ URL string } }
 	}
-	eventually(t, "the device has the job", func() bool {
+	testenv.Eventually(t, "the device has the job", func() bool {
 		json.Unmarshal([]byte(other("lock-2/jobs/start-next", "{}")), &job)
 		return job.Execution.JobDocument.URL != ""
 	})
@@ -279,7 +283,7 @@ func (u *updating) assignment(t *testing.T) {
 		t.Error("a job that names firmware does not assign it")
 	}
 	succeeds(t, u.first, "job", "cancel", "manual", "--force")
-	eventually(t, "the canceled job assigns nothing", func() bool { return status(link) == 403 && !gets(other, "lock-2", "3") })
+	testenv.Eventually(t, "the canceled job assigns nothing", func() bool { return status(link) == 403 && !gets(other, "lock-2", "3") })
 	succeeds(t, u.first, "device", "suspend", "lock-1")
 	if got := status(back); got != 403 {
 		t.Errorf("the link of a suspended device: %d", got)

@@ -6,18 +6,23 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // The reboot of the first update raises alerts, after which the detectors take 24 readings to confirm a fault. The watch has four.
 func TestCanariesWithAnEarlierAlertStopABadFirmware(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testCanariesWithAnEarlierAlertStopABadFirmware)
+}
+
+func testCanariesWithAnEarlierAlertStopABadFirmware(t *testing.T) {
 	const devices, canaries = 16, 4
 	u := startUpdating(t, oneNode)
 	f := u.fleet(t, "oven", devices, otafleet.Good)
 	u.upload(t, "oven", "3", otafleet.Hot, 1000)
 	o := operatorAt{t: t, node: u.first}
 	o.run(0, "", "firmware rollout start oven 2 --stages all --watch 1s --silence 5m --wait", "completed")
-	eventually(t, "the alerts of the reboots close", func() bool { return !strings.Contains(o.run(0, "", "anomalies --open"), "oven-") })
+	testenv.Eventually(t, "the alerts of the reboots close", func() bool { return !strings.Contains(o.run(0, "", "anomalies --open"), "oven-") })
 
 	o.run(0, "", "firmware rollout start oven 3 --stages 4,all --watch 1s --silence 5m")
 	reaches(t, u.first, "oven-3", rollout.RolledBack)

@@ -8,11 +8,14 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
-func TestBalancerSettings(t *testing.T) {
-	t.Parallel()
-	nodes := start(t, withShards(3), withEdge).Nodes()
+func TestBalancerSettings(t *testing.T) { testcluster.Simulate(t, testBalancerSettings) }
+
+func testBalancerSettings(t *testing.T) {
+	nodes := testcluster.Start(t, withShards(3), withEdge).Nodes()
 	t.Run("Endpoint", func(t *testing.T) { testEndpoint(t, nodes) })
 	t.Run("Fitness", func(t *testing.T) { testFitnessOverride(t, nodes) })
 }
@@ -24,12 +27,12 @@ func testEndpoint(t *testing.T, nodes []*devcluster.Node) {
 		out, _, _ := try(t, append([]string{"gateway", "code", "plant", "--api", nodes[1].URL()}, args...)...)
 		return out
 	}
-	eventually(t, "a gateway is told of all nodes", func() bool { return strings.Count(enrollment(), "127.0.0.1:") == len(nodes) })
+	testenv.Eventually(t, "a gateway is told of all nodes", func() bool { return strings.Count(enrollment(), "127.0.0.1:") == len(nodes) })
 
 	o.run(1, "{kind: endpoint, spec: {host: N1}}", "apply -f -", "belongs to node n1")
 	o.run(1, "{kind: endpoint, spec: {host: 'iot.example:443'}}", "apply -f -", "without a scheme or port")
 	o.run(0, "{kind: endpoint, spec: {host: iot.example, gateway_port: 443}}", "apply -f -")
-	eventually(t, "the certificate is valid for the endpoint, and a gateway is told of it", func() bool {
+	testenv.Eventually(t, "the certificate is valid for the endpoint, and a gateway is told of it", func() bool {
 		return strings.Contains(enrollment(), "--cluster iot.example:443 ")
 	})
 	wants(t, "an explicit address", enrollment("--cluster", "localhost:1"), "--cluster localhost:1 ")
@@ -59,10 +62,10 @@ func testFitnessOverride(t *testing.T, nodes []*devcluster.Node) {
 	}
 	o.run(1, "{kind: fitness, spec: {nodes: {n2: ill}}}", "apply -f -", "use fit or unfit")
 	o.run(0, "{kind: fitness, spec: {nodes: {n2: unfit, n9: fit}}}", "apply -f -", `"n9" is not in this cluster`)
-	eventually(t, "n2 is out of service", inService(false))
-	eventually(t, "its other probes pass", func() bool {
+	testenv.Eventually(t, "n2 is out of service", inService(false))
+	testenv.Eventually(t, "its other probes pass", func() bool {
 		return passes("/healthz", "") && passes("/startupz", "") && passes("/readyz", "") && passes("/readyz?scope=node", "1h")
 	})
 	o.run(0, "{kind: fitness, spec: {nodes: {n0: unfit, n1: unfit, n2: unfit}}}", "apply -f -")
-	eventually(t, "n2 serves again, because no majority would remain", inService(true))
+	testenv.Eventually(t, "n2 serves again, because no majority would remain", inService(true))
 }

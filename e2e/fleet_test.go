@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +17,9 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // managed is a cluster as its operator and its devices see it.
@@ -29,7 +30,7 @@ type managed struct {
 }
 
 func (m managed) run(stdin string, args ...string) (string, error) {
-	cmd := exec.CommandContext(m.Context(), binary, append(args, "--api", "http://"+m.c.Nodes()[0].HTTP)...)
+	cmd := testcluster.Command(m, append(args, "--api", "http://"+m.c.Nodes()[0].HTTP)...)
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.CombinedOutput()
 	return strings.Join(strings.Fields(string(out)), " "), err
@@ -61,8 +62,8 @@ func (m managed) selects(where, want string) {
 // connect returns the code of the CONNACK, once it is not that of a shard without a leader.
 func (m managed) connect(node int, id, user, password string) (c *paho.Client, code byte) {
 	m.Helper()
-	eventually(m.T, "an answer to the CONNECT of "+id, func() bool {
-		conn, err := net.Dial("tcp", m.c.Nodes()[node].MQTT)
+	testenv.Eventually(m.T, "an answer to the CONNECT of "+id, func() bool {
+		conn, err := tcp.Dial(m.Context(), nil, m.c.Nodes()[node].MQTT)
 		if err != nil {
 			m.Fatal(err)
 		}
@@ -129,8 +130,11 @@ func (m managed) raised() (out []string) {
 
 // TestGroupsStatesAndHealthOfAFleet goes through docs/guides/fleet.md on one cluster.
 func TestGroupsStatesAndHealthOfAFleet(t *testing.T) {
-	t.Parallel()
-	c := start(t, withShards(6))
+	testcluster.Simulate(t, testGroupsStatesAndHealthOfAFleet)
+}
+
+func testGroupsStatesAndHealthOfAFleet(t *testing.T) {
+	c := testcluster.Start(t, withShards(6))
 	cl, err := client.New(client.Config{URL: "http://" + c.Nodes()[0].HTTP, Retries: 20})
 	if err != nil {
 		t.Fatal(err)
@@ -224,7 +228,7 @@ func fleetStates(m managed) {
 	m.refused(2, "other-id", "meter-1", password)
 	m.says("back in service", "device", "activate", "meter-1")
 	m.mustConnect(0, "meter-1", "meter-1", password)
-	eventually(m.T, "the audit log has the reason", func() bool {
+	testenv.Eventually(m.T, "the audit log has the reason", func() bool {
 		out, _ := m.run("", "audit", "list", "--json")
 		return strings.Contains(out, "unpaid") && strings.Contains(out, "add-members")
 	})
@@ -245,7 +249,7 @@ func fleetHealth(m managed) {
 	m.selects("battery_trend < -9.5 and not signal_trend < -1", "s10")
 	m.says("!character 11", "anomalies", "rule", "set", "bad", "battery < low")
 	m.says("is active", "anomalies", "rule", "set", "empty-soon", "battery_days < 14", "--clear-after", "0s")
-	eventually(m.T, "nine anomalies", func() bool { return len(m.raised()) == 9 })
+	testenv.Eventually(m.T, "nine anomalies", func() bool { return len(m.raised()) == 9 })
 	m.says("s03 battery_days health: empty-soon 60", "anomalies", "list")
 	m.says("empty-soon 60 0s 9", "anomalies", "rule", "list")
 
@@ -253,9 +257,9 @@ func fleetHealth(m managed) {
 	if err := m.c.Nodes()[1].Kill(); err != nil {
 		m.Fatal(err)
 	}
-	eventually(m.T, "the same anomalies under new leaders", func() bool { return slices.Equal(m.raised(), before) })
+	testenv.Eventually(m.T, "the same anomalies under new leaders", func() bool { return slices.Equal(m.raised(), before) })
 	m.says("retired: 1 device", "device", "retire", "s03")
 	m.post("/api/v1/telemetry", "application/json", fmt.Appendf(nil, `{"device_id":"s04","timestamp":%q,"sensors":{"battery":100}}`, time.Now().Add(5*time.Minute).UTC().Format(time.RFC3339)))
-	eventually(m.T, "those of a retired device and of a new battery have closed", func() bool { return slices.Equal(m.raised(), before[2:]) })
+	testenv.Eventually(m.T, "those of a retired device and of a new battery have closed", func() bool { return slices.Equal(m.raised(), before[2:]) })
 	m.selects(`state = "retired"`, "lamp-3 s03")
 }

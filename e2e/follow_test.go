@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
+
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // A burst is more than a subscriber can take while it is published: pictures, pieces of firmware.
@@ -56,12 +59,15 @@ var bursts = []burst{
 }
 
 func TestASubscriberThatReadsGetsEveryMessageOfABurst(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testASubscriberThatReadsGetsEveryMessageOfABurst)
+}
+
+func testASubscriberThatReadsGetsEveryMessageOfABurst(t *testing.T) {
 	var addrs []string
 	if text := os.Getenv("SLUICE_BURST_BROKERS"); text != "" {
 		addrs = strings.Split(text, ",")
 	} else {
-		addrs = mqttAddrs(start(t))
+		addrs = mqttAddrs(testcluster.Start(t))
 	}
 	for _, x := range bursts {
 		if x.long && os.Getenv("SLUICE_BURST_BROKERS") == "" {
@@ -187,7 +193,7 @@ func (x burst) publish(t *testing.T, addr string, i int) {
 // hello connects, and returns how many publishes the broker takes without having answered.
 func hello(t *testing.T, addr, id string, durable bool) (net.Conn, *bufio.Reader, int) {
 	t.Helper()
-	nc, err := net.Dial("tcp", addr)
+	nc, err := tcp.Dial(t.Context(), nil, addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +236,7 @@ func subscribeTo(t *testing.T, nc net.Conn, in *bufio.Reader, filter string, qos
 // more than rate bytes per second.
 func line(t *testing.T, addr string, delay time.Duration, rate int) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := tcp.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +246,7 @@ func line(t *testing.T, addr string, delay time.Duration, rate int) string {
 		if err != nil {
 			return
 		}
-		far, err := net.Dial("tcp", addr)
+		far, err := tcp.Dial(t.Context(), nil, addr)
 		if err != nil {
 			t.Error(err)
 			return

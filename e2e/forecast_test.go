@@ -9,18 +9,19 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestForecasts goes through docs/guides/forecast.md with both stores. With the embedded one, it kills a node before the rule fires.
 func TestForecasts(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { forecastTanks(t, testcluster.Start(t)) })
+}
+
+func TestForecastsWithADatabase(t *testing.T) {
 	t.Parallel()
-	testenv.Long(t)
-	t.Run("embedded", func(t *testing.T) { forecastTanks(t, start(t)) })
-	t.Run("postgres", func(t *testing.T) {
-		url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-		forecastTanks(t, start(t, func(o *devcluster.Options) { o.Nodes, o.Zones, o.Database = 1, []string{"a"}, url }))
-	})
+	url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
+	forecastTanks(t, testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Zones, o.Database = 1, []string{"a"}, url }))
 }
 
 func forecastTanks(t *testing.T, c *devcluster.Cluster) {
@@ -39,9 +40,12 @@ func forecastTanks(t *testing.T, c *devcluster.Cluster) {
 				lines = fmt.Appendf(lines, `{"device_id":"tank-%d","timestamp":%d,"sensors":{"level":%g}}`+"\n", tank, began.Unix()+int64(3600*hour), level(hour))
 			}
 		}
-		eventually(t, "the readings are accepted", func() bool {
+		testenv.Eventually(t, "the readings are accepted", func() error {
 			counts, err := cl.Publish(t.Context(), lines, "")
-			return err == nil && counts.Applied+counts.Duplicate == tanks*(to-from)
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(counts.Applied+counts.Duplicate == tanks*(to-from))
 		})
 	}
 	draining := func(hour int) float64 { return 100 - float64(hour)/2 }
@@ -62,9 +66,9 @@ func forecastTanks(t *testing.T, c *devcluster.Cluster) {
 		}
 	}
 	report(130, 131, draining) // one reading is enough only if the stored history has survived
-	eventually(t, "every tank has an anomaly", func() bool { return len(m.raised()) == tanks })
+	testenv.Eventually(t, "every tank has an anomaly", func() bool { return len(m.raised()) == tanks })
 	m.says("level is 35, expected <= 0 in 70h", "anomalies", "list", "--open")
 	report(131, 132, func(int) float64 { return 100 })
-	eventually(t, "the refill closes the anomalies", func() bool { return len(m.raised()) == 0 })
+	testenv.Eventually(t, "the refill closes the anomalies", func() bool { return len(m.raised()) == 0 })
 	m.says("anomalies: 6, on 6 of 6 devices", slices.Concat([]string{"anomalies", "rule", "test", "--from", "21h"}, rule)...)
 }

@@ -10,14 +10,19 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin is how Kubernetes starts one: the first
 // node creates the cluster before the others are there. Under load they are given their
 // copies, and then the first node dies with its disk.
 func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
-	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Nodes, o.Zones = 1, []string{"a"} })
+	testcluster.Simulate(t, testClusterOfOneNodeGetsThreeCopiesAsOthersJoin)
+}
+
+func testClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Zones = 1, []string{"a"} })
 	first := c.Nodes()[0]
 	early := `{"device_id":"early","timestamp":"2026-01-23T15:24:46.123456","sensors":{"t":1}}`
 	if counts := post(t, first, early); counts.Applied != 1 {
@@ -41,7 +46,7 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 		return !short && st.ZoneSafe && len(st.Moves) == 0 && len(st.Alarms) == 0
 	})
 	t.Logf("the shards went from one copy to three under load in %v", time.Since(began))
-	awaitMetaVoters(t, c)
+	testcluster.Settle(t, c)
 	if err := first.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +69,7 @@ func TestClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 // TestCommandsSayWhatIsMissingWithoutAQuorum, and soon: they took minutes.
 func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(24)) // timeouts per shard would add up
+	c := testcluster.Start(t, withShards(24)) // timeouts per shard would add up
 	last := c.Nodes()[0]
 	post(t, last, `{"device_id":"d1","timestamp":1800000000,"sensors":{"t":1}}`)
 	for _, n := range c.Nodes()[1:] {
@@ -72,7 +77,7 @@ func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the other nodes are missed", func() bool { return strings.Count(succeeds(t, last, "status"), "dead") >= 2 })
+	testenv.Eventually(t, "the other nodes are missed", func() bool { return strings.Count(succeeds(t, last, "status"), "dead") >= 2 })
 	// Four seconds on a machine of their own.
 	const soon = 20 * time.Second
 	var commands sync.WaitGroup

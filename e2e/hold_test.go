@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -51,20 +52,23 @@ func checkPumpHeld(t *testing.T, n *devcluster.Node) {
 		}
 	})
 	dashboard := dialMQTT(t, n, mqttOptions{id: "dashboard"})
-	await(t, "an application has its queue", func() bool { return slices.Contains(dashboard.received(), "old-retained") })
+	testenv.Eventually(t, "an application has its queue", func() bool { return slices.Contains(dashboard.received(), "old-retained") })
 
 	post(t, n, `{"device_id":"pump","sensors":{"level":95}}`)
 	eventuallyPrints(t, n, "alert list", "full")
 	views(t, n, "shards resize 3", "command send pump {\"do\":\"new-command\"}", `shadow update pump --desired {"rpm":"new-desired"}`,
 		`job create blink --device pump --document {"operation":"new-blink"}`)
 	send(t, []*devcluster.Node{n}, "cmd/pump/valve", "new-message", false)
-	await(t, "new work reaches the device", has("new-command", "new-desired", "new-blink", "new-message"))
+	testenv.Eventually(t, "new work reaches the device", has("new-command", "new-desired", "new-blink", "new-message"))
 	if has("old-")() {
 		t.Fatalf("the past has reached the device: %q", pump.received())
 	}
-	eventually(t, "the alarm is raised", func() bool {
+	testenv.Eventually(t, "the alarm is raised", func() error {
 		st, err := status(t, n)
-		return err == nil && strings.Contains(strings.Join(st.Alarms, "\n"), "jobs: 2, rules with actions: 1, queued messages: 1, retained messages: 1, shadows")
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(strings.Contains(strings.Join(st.Alarms, "\n"), "jobs: 2, rules with actions: 1, queued messages: 1, retained messages: 1, shadows"))
 	})
 	list, _, code := try(t, append([]string{"cluster", "resume"}, adminOf(n)...)...)
 	wants(t, "the list", list, "wipe", "paint", "full", "cmd/pump/valve", "devices/pump/config", "(classic)", "revocations")
@@ -73,7 +77,7 @@ func checkPumpHeld(t *testing.T, n *devcluster.Node) {
 	}
 
 	views(t, n, "job cancel wipe", "cluster resume --confirm")
-	await(t, "the resumed work reaches the device", has("old-paint", "old-queued", "old-retained", "old-desired", "old-action"))
+	testenv.Eventually(t, "the resumed work reaches the device", has("old-paint", "old-queued", "old-retained", "old-desired", "old-action"))
 	if has("old-wipe")() || has("old-command")() {
 		t.Errorf("canceled or ended work has reached the device: %q", pump.received())
 	}
@@ -81,9 +85,11 @@ func checkPumpHeld(t *testing.T, n *devcluster.Node) {
 }
 
 func TestRestoreWithholdsThePastFromDevices(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
-	c, r := start(t, singleNode(2, "")), newRepository(t)
+	testcluster.Simulate(t, testRestoreWithholdsThePastFromDevices)
+}
+
+func testRestoreWithholdsThePastFromDevices(t *testing.T) {
+	c, r := testcluster.Start(t, singleNode(2, "")), newRepository(t)
 	n := c.Nodes()[0]
 	orderPump(t, n)
 	asAdmin(t, n, "token create leaver --role viewer")
@@ -108,13 +114,13 @@ func TestRollbackWithholdsThePastFromDevices(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
 	pg := pgtest.Start(t, pgtest.Options{FromTemplate: true})
-	n := start(t, singleNode(1, pg.Database(t))).Nodes()[0]
+	n := testcluster.Start(t, singleNode(1, pg.Database(t))).Nodes()[0]
 	orderPump(t, n)
 	rollBack := diskSnapshot(t, n)
 	wants(t, "a restart", asAdmin(t, n, "cluster resume"), "nothing is withheld")
 	asAdmin(t, n, "job cancel wipe")
 	publishRound(t, n, 1, 1)
-	eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
+	testenv.Eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
 	rollBack()
 	checkPumpHeld(t, n)
 }
@@ -122,7 +128,7 @@ func TestRollbackWithholdsThePastFromDevices(t *testing.T) {
 func TestRecoveryWithholdsThePastFromDevices(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	c := start(t, withShards(1))
+	c := testcluster.Start(t, withShards(1))
 	n := c.Nodes()[0]
 	if err := c.Nodes()[1].Kill(); err != nil { // so that every commit needs the survivor
 		t.Fatal(err)
@@ -155,7 +161,7 @@ func TestRestoreWithholdsRolloutsAndGatewaySettings(t *testing.T) {
 	isOffered := func(n *devcluster.Node) bool {
 		return strings.Contains(shadowHTTP(t, n, "GET", "/things/lamp-1/jobs/$next", ""), "jobId")
 	}
-	eventually(t, "the update is offered", func() bool { return isOffered(u.first) })
+	testenv.Eventually(t, "the update is offered", func() bool { return isOffered(u.first) })
 	backups.run(t, u.first, "create")
 	killAll(t, u.Cluster)
 
@@ -169,13 +175,15 @@ func TestRestoreWithholdsRolloutsAndGatewaySettings(t *testing.T) {
 		t.Errorf("waiting for a gateway ends with %d and %q, want 1 and the hold as the cause", code, stderr)
 	}
 	views(t, n, "cluster resume --confirm")
-	eventually(t, "the update is offered again", func() bool { return isOffered(n) })
+	testenv.Eventually(t, "the update is offered again", func() bool { return isOffered(n) })
 }
 
 func TestRestoreOntoClosedNodesIsClosed(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
-	c, r := start(t, singleNode(1, "")), newRepository(t)
+	testcluster.Simulate(t, testRestoreOntoClosedNodesIsClosed)
+}
+
+func testRestoreOntoClosedNodesIsClosed(t *testing.T) {
+	c, r := testcluster.Start(t, singleNode(1, "")), newRepository(t)
 	r.run(t, c.Nodes()[0], "create")
 	killAll(t, c)
 	n := standby(t, func(o *devcluster.Options) {
@@ -184,16 +192,18 @@ func TestRestoreOntoClosedNodesIsClosed(t *testing.T) {
 	}).Nodes()[0]
 	wants(t, "the restore", r.run(t, n, "restore"), "the restored cluster is closed")
 	wants(t, "security", asAdmin(t, n, "cluster security"), "the cluster is closed")
-	eventually(t, "an empty hold ends by itself", func() bool {
+	testenv.Eventually(t, "an empty hold ends by itself", func() bool {
 		out, _, _ := try(t, append([]string{"cluster", "resume"}, adminOf(n)...)...)
 		return strings.Contains(out, "nothing is withheld")
 	})
 }
 
 func TestCopyOfTheDisksStartsIsolated(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
-	n := start(t, singleNode(1, "")).Nodes()[0]
+	testcluster.Simulate(t, testCopyOfTheDisksStartsIsolated)
+}
+
+func testCopyOfTheDisksStartsIsolated(t *testing.T) {
+	n := testcluster.Start(t, singleNode(1, "")).Nodes()[0]
 	post(t, n, `{"device_id":"pump","sensors":{"level":1}}`)
 	restartWith(t, n, "cluster.isolated=true")
 	wants(t, "the copy", asAdmin(t, n, "device list"), "pump")

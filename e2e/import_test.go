@@ -18,6 +18,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -46,7 +47,7 @@ func gunzip(t *testing.T, path string, lines int) []string {
 // sluice runs the binary and returns what it says.
 func sluice(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput()
+	out, err := testcluster.Command(t, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("sluice %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
@@ -93,9 +94,12 @@ func applied(t *testing.T, n *devcluster.Node) uint64 {
 }
 
 func TestEveryValueOfCMAPSSIsReadBackEqual(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testEveryValueOfCMAPSSIsReadBackEqual)
+}
+
+func testEveryValueOfCMAPSSIsReadBackEqual(t *testing.T) {
 	path := testenv.Recording(t, "cmapss/train_FD001.txt.gz")
-	c := start(t)
+	c := testcluster.Start(t)
 	columns := []string{"unit", "cycle", "setting1", "setting2", "setting3"}
 	for i := 1; i <= 21; i++ {
 		columns = append(columns, fmt.Sprintf("s%d", i))
@@ -169,10 +173,13 @@ func month(t *testing.T, name string) (path string, want map[point]float64) {
 }
 
 func TestAMonthOfTwoMetersIsReadBackEqual(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testAMonthOfTwoMetersIsReadBackEqual)
+}
+
+func testAMonthOfTwoMetersIsReadBackEqual(t *testing.T) {
 	gas, wantGas := month(t, "ampds2/NaturalGas_FRG.csv.gz")
 	water, wantWater := month(t, "ampds2/Water_WHW.csv.gz")
-	c := start(t)
+	c := testcluster.Start(t)
 	api := "http://" + c.Nodes()[0].HTTP
 	t.Log(sluice(t, "import", gas, "--api", api, "--device-id", "gas", "--strict"))
 	t.Log(sluice(t, "import", water, "--api", api, "--device-id", "water", "--batch", "50", "--strict"))
@@ -193,7 +200,7 @@ func TestAMonthOfTwoMetersIsReadBackEqual(t *testing.T) {
 func TestInterruptedImportStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	path, want := month(t, "ampds2/Water_WHW.csv.gz")
-	c := start(t)
+	c := testcluster.Start(t)
 	state := path + ".sluice-import"
 	args := []string{"import", path, "--api", "http://" + c.Nodes()[0].HTTP, "--device-id", "water", "--in-flight", "200"}
 	for i, how := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} {

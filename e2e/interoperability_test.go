@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // pahoUnjudged are tests whose result says nothing about a server; docs/reference/mqtt.md has the reasons.
@@ -28,7 +29,7 @@ func TestInteroperabilityTestsOfPahoPassOverThreeNodes(t *testing.T) {
 	if dir == "" {
 		t.Skip("SLUICE_PAHO_TESTING names no checkout of github.com/eclipse/paho.mqtt.testing")
 	}
-	cluster := start(t, func(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_MQTT_KEEP_ALIVE_MAX=60s") }) // client_test5 wants it
+	cluster := testcluster.Start(t, func(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_MQTT_KEEP_ALIVE_MAX=60s") }) // client_test5 wants it
 	_, port, _ := strings.Cut(inTurn(t, mqttAddrs(cluster)), ":")
 	for suite, tests := range map[string]int{"client_test": 10, "client_test5": 27} {
 		t.Run(suite, func(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // jaegerTrace is a trace as the pages of Jaeger get it.
@@ -48,7 +50,7 @@ func startJaeger(t *testing.T, program string) (collector, pages string) {
 			t.Logf("Jaeger:\n%s", &log)
 		}
 	})
-	await(t, "Jaeger", func() bool { return askJaeger("http://"+at(1)+"/api/services", new([]string)) })
+	testenv.Eventually(t, "Jaeger", func() bool { return askJaeger("http://"+at(1)+"/api/services", new([]string)) })
 	return "http://" + at(0), "http://" + at(1)
 }
 
@@ -67,7 +69,7 @@ func TestJaegerShowsTheStepsOfMessages(t *testing.T) {
 		t.Skip("make test-jaeger runs it")
 	}
 	collector, pages := startJaeger(t, program)
-	nodes := start(t, func(o *devcluster.Options) {
+	nodes := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Shards, o.FlushInterval, o.Environ = 2, time.Second, []string{"SLUICE_TRACE_ENDPOINT=" + collector, "SLUICE_TRACE_SAMPLE=1"}
 	}).Nodes()
 	device := dialMQTT(t, nodes[0], mqttOptions{id: "pump", clean: true})
@@ -88,7 +90,7 @@ func TestJaegerShowsTheStepsOfMessages(t *testing.T) {
 		{"/api/traces/" + traceID(2), callerSpan, allSteps},
 	} {
 		var found []jaegerTrace
-		await(t, c.path, func() bool {
+		testenv.Eventually(t, c.path, func() bool {
 			return askJaeger(pages+c.path, &found) && len(found) == 1 && len(found[0].Spans) == len(c.steps)
 		})
 		ids, parents := map[string]string{}, map[string]string{}

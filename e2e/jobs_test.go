@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestJobs goes the ways of docs/guides/jobs.md on one cluster, whose devices have to log in.
@@ -34,7 +35,7 @@ func TestJobs(t *testing.T) {
 		f.tokens[id] = made.Token
 	}
 	f.sluice(t, "device", "logins", "required", "--force")
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			return publishes(t, port, "--cafile", ca.Path("ca.pem"), "-i", "app", "-t", "devices/a/telemetry") == ""
 		})
@@ -78,7 +79,7 @@ func (f *jobFleet) refuses(t *testing.T, want string, args ...string) {
 
 func (f *jobFleet) shows(t *testing.T, job, want string) {
 	t.Helper()
-	eventually(t, job+" shows "+want, func() bool { return strings.Contains(f.sluice(t, "job", "show", job), want) })
+	testenv.Eventually(t, job+" shows "+want, func() bool { return strings.Contains(f.sluice(t, "job", "show", job), want) })
 }
 
 // ask sends the request of a device, and returns the status, the kind of error and the body.
@@ -143,7 +144,7 @@ func (f *jobFleet) fileOfAWS(t *testing.T) {
 	f.refuses(t, "are still running", "job", "delete", "reboot")
 	f.sluice(t, "job", "delete", "fw-12")
 	f.refuses(t, "not found", "job", "show", "fw-12")
-	eventually(t, "the acts are in the audit log", func() bool {
+	testenv.Eventually(t, "the acts are in the audit log", func() bool {
 		log := f.sluice(t, "audit", "list")
 		return strings.Contains(log, "create-job") && strings.Contains(log, "pause-job") && strings.Contains(log, "delete-job")
 	})
@@ -165,7 +166,7 @@ func (f *jobFleet) rights(t *testing.T) {
 func (f *jobFleet) timers(t *testing.T) {
 	f.sluice(t, "job", "create", "short", "--device", "pump-3", "--document", "{}", "--timeout", "1s", "--retries", "1")
 	f.ask(t, "pump-3", "PUT", "/things/pump-3/jobs/$next", "")
-	eventually(t, "it is queued again", func() bool { return strings.Contains(f.sluice(t, "job", "executions", "short"), "before: TIMED_OUT") })
+	testenv.Eventually(t, "it is queued again", func() bool { return strings.Contains(f.sluice(t, "job", "executions", "short"), "before: TIMED_OUT") })
 	wants(t, "cancel", f.sluice(t, "job", "cancel", "short", "--device", "pump-3"), "COMPLETED", "1 canceled")
 
 	wants(t, "stage", f.sluice(t, "job", "create", "staged", "--where", `id like "pump-*"`, "--document", "{}", "--stage", "1", "--confirm", "firmware_version=2"),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -28,7 +29,7 @@ func TestKillOfAnyNodeLosesNothingAndStoresNothingTwice(t *testing.T) {
 	for victim := range 3 {
 		t.Run(fmt.Sprintf("n%d", victim), func(t *testing.T) {
 			t.Parallel()
-			c := start(t, withShards(6))
+			c := testcluster.Start(t, withShards(6))
 			fleet, stop := publish(t, c)
 			goesOn(t, fleet)
 			n := c.Nodes()[victim]
@@ -50,7 +51,7 @@ func TestKillOfAnyNodeLosesNothingAndStoresNothingTwice(t *testing.T) {
 
 func TestKillOfAllNodesLosesNothing(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(6))
+	c := testcluster.Start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	goesOn(t, fleet)
 	for _, n := range c.Nodes() {
@@ -111,10 +112,13 @@ func survivorID(i int) string { return fmt.Sprintf("survivor-%d", i) }
 func fleetSize(t *testing.T, c *devcluster.Cluster) (clients int) {
 	t.Helper()
 	shards, used := 0, map[telemetry.ShardID]bool{}
-	eventually(t, "the number of shards is known", func() bool {
+	testenv.Eventually(t, "the number of shards is known", func() error {
 		st, err := status(t, c.Nodes()[0])
 		shards = len(st.Shards)
-		return err == nil && shards > 0
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(shards > 0)
 	})
 	for ; clients < survivorsMax && (clients < 3*len(c.Nodes()) || len(used) < shards); clients++ {
 		used[telemetry.ShardOf(survivorID(clients), uint32(shards))] = true

@@ -3,8 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"io"
-	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // BenchmarkLagToTheDatabase is the time from the acknowledgement of a message to
@@ -23,22 +22,9 @@ import (
 func BenchmarkLagToTheDatabase(b *testing.B) {
 	server := pgtest.Start(b, pgtest.Options{Durable: true})
 	url := server.Database(b)
-	port, err := devcluster.FreePorts(6)
-	if err != nil {
-		b.Fatal(err)
-	}
-	c, err := devcluster.Start(b.Context(), slog.New(slog.NewTextHandler(io.Discard, nil)), devcluster.Options{
-		Binary: binary, Dir: b.TempDir(), Nodes: 3, Zones: []string{"a", "b", "c"}, MQTTPort: port, HTTPPort: port + 3, Shards: 24, Database: url,
-	})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer func() { _ = c.Stop(context.Background()) }()
+	c := testcluster.StartWith(b, devcluster.Options{Nodes: 3, Zones: []string{"a", "b", "c"}, Shards: 24, Database: url})
 	ctx, stop := context.WithTimeout(b.Context(), 4*time.Minute)
 	defer stop()
-	if err := c.WaitReady(ctx); err != nil {
-		b.Fatal(err)
-	}
 	for i := range 20 {
 		s := &bench.Survivor{Addrs: mqttAddrs(c), Device: fmt.Sprintf("load-%d", i), Window: 64, Pause: 10 * time.Millisecond}
 		go s.Run(ctx, time.Second)

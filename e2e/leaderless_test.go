@@ -11,6 +11,8 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestTheLastNodeServesCleanClients: two of three nodes are dead, so that no shard has a
@@ -18,8 +20,11 @@ import (
 // durable session is told why not; a publish waits, and is acknowledged when there is
 // a quorum again, by which time the shards know the client that came in between.
 func TestTheLastNodeServesCleanClients(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+	testcluster.Simulate(t, testTheLastNodeServesCleanClients)
+}
+
+func testTheLastNodeServesCleanClients(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	for _, n := range nodes[1:] {
 		if err := n.Kill(); err != nil {
@@ -34,7 +39,7 @@ func TestTheLastNodeServesCleanClients(t *testing.T) {
 	if _, err := dev.Publish(ctx, &paho.Publish{Topic: "hall/lamp", Payload: []byte("on")}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "a message goes from one to the other", func() bool { return slices.Contains(sub.received(), "on") })
+	testenv.Eventually(t, "a message goes from one to the other", func() bool { return slices.Contains(sub.received(), "on") })
 	if _, err := tryMQTT(t, nodes[0], mqttOptions{id: "meter"}); err == nil || !strings.Contains(err.Error(), "0x88") {
 		t.Errorf("a durable session without a quorum: %v, want 0x88", err)
 	}

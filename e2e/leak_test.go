@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 
 func TestNodeGivesBackWhatClientsAndFailOversTook(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(24)) // a leak per shard must exceed the allowances
+	c := testcluster.Start(t, withShards(24)) // a leak per shard must exceed the allowances
 	n := c.Nodes()[0]
 	resources := func() (goroutines, files, heap, rss float64) {
 		return metric(t, n, "go_goroutines"), metric(t, n, "process_open_fds"), metric(t, n, "go_memstats_heap_inuse_bytes"), metric(t, n, "process_resident_memory_bytes")

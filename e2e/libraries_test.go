@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -32,7 +33,7 @@ func TestMQTTjsSeesOneBroker(t *testing.T) {
 func overNodes(t *testing.T, interpreter, program string) {
 	t.Helper()
 	args := []string{program}
-	nodes := start(t).Nodes()
+	nodes := testcluster.Start(t).Nodes()
 	balanced(t, nodes[0]) // a change of leader may repeat a will
 	for _, n := range nodes {
 		_, port, _ := strings.Cut(n.MQTT, ":")

@@ -11,6 +11,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -41,7 +43,7 @@ func (r *lineageRig) send(n *devcluster.Node, devices, from, to int) {
 		}
 	}
 	post(r.t, n, lines.String())
-	eventually(r.t, "all is flushed", func() bool { return totalsOf(r.t, n).Pending == 0 })
+	testenv.Eventually(r.t, "all is flushed", func() bool { return totalsOf(r.t, n).Pending == 0 })
 }
 
 func (r *lineageRig) count(from string) (n int) {
@@ -68,7 +70,7 @@ func TestQueryIsCompleteOrFailsAfterAFailoverToBeforeAResize(t *testing.T) {
 	t.Parallel()
 	const devices = 12
 	r := newLineageRig(t)
-	n := start(t, r.options).Nodes()[0]
+	n := testcluster.Start(t, r.options).Nodes()[0]
 	r.send(n, devices, 0, 10)
 	if err := r.pg.Save(); err != nil {
 		t.Fatal(err)
@@ -80,12 +82,12 @@ func TestQueryIsCompleteOrFailsAfterAFailoverToBeforeAResize(t *testing.T) {
 		t.Fatal(err)
 	}
 	for d := range devices {
-		eventually(t, "the query succeeds", func() bool {
+		testenv.Eventually(t, "the query succeeds", func() error {
 			got, err := readings(t.Context(), n, fmt.Sprintf("d%d", d))
 			if err == nil && len(got) != 30 {
 				t.Fatalf("d%d: an answer has %d of 30 readings", d, len(got))
 			}
-			return err == nil
+			return err
 		})
 	}
 }
@@ -93,7 +95,7 @@ func TestQueryIsCompleteOrFailsAfterAFailoverToBeforeAResize(t *testing.T) {
 func TestRestoredClusterOwnsWhatItsDatabaseHas(t *testing.T) {
 	t.Parallel()
 	r, repo := newLineageRig(t), newRepository(t)
-	c := start(t, r.options)
+	c := testcluster.Start(t, r.options)
 	n := c.Nodes()[0]
 	r.send(n, 2, 0, 5)
 	r.pg.Exec(t, r.url, "alter table telemetry add constraint refuse check (value not in (7, 17))")
@@ -131,7 +133,7 @@ func TestRestoredClusterOwnsWhatItsDatabaseHas(t *testing.T) {
 
 	succeeds(t, n, "device", "delete", "d0", "--data", "--confirm")
 	for _, table := range []string{"telemetry", "telemetry_marked", "devices", "device_changes", "dead_letters", "dead_messages", "anomalies"} {
-		eventually(t, table+" has nothing of d0", func() bool { return r.count(table+" where device_id = 'd0'") == 0 })
+		testenv.Eventually(t, table+" has nothing of d0", func() bool { return r.count(table+" where device_id = 'd0'") == 0 })
 	}
 	r.pg.Exec(t, r.url, "alter table telemetry drop constraint refuse")
 	wants(t, "replay", succeeds(t, n, "deadletter", "replay", "--all"), "2 stored")
@@ -141,7 +143,7 @@ func TestRestoredClusterOwnsWhatItsDatabaseHas(t *testing.T) {
 func TestDeletedReadingsThatOnlyTheDatabaseHadDoNotReturn(t *testing.T) {
 	t.Parallel()
 	r, repo := newLineageRig(t), newRepository(t)
-	c := start(t, r.options)
+	c := testcluster.Start(t, r.options)
 	r.send(c.Nodes()[0], 2, 0, 5)
 	repo.run(t, c.Nodes()[0], "create")
 	r.send(c.Nodes()[0], 2, 5, 10)
@@ -150,7 +152,7 @@ func TestDeletedReadingsThatOnlyTheDatabaseHadDoNotReturn(t *testing.T) {
 	repo.run(t, n, "restore")
 	r.send(n, 1, -1, 0) // the shard has claimed the database when this is flushed
 	succeeds(t, n, "device", "delete", "d0", "--data", "--confirm")
-	eventually(t, "its rows are gone", func() bool { return r.count("telemetry where device_id = 'd0'") == 0 })
+	testenv.Eventually(t, "its rows are gone", func() bool { return r.count("telemetry where device_id = 'd0'") == 0 })
 	say(t, exec.CommandContext(t.Context(), binary, "device", "register", "d0", "--token", "--api", n.URL()))
 	r.send(n, 2, 0, 11)
 	r.want(0, "telemetry where device_id = 'd0' and value < 10")
@@ -160,10 +162,10 @@ func TestDeletedReadingsThatOnlyTheDatabaseHadDoNotReturn(t *testing.T) {
 func TestNewClusterOnAnOldDatabaseStoresResentReadingsOnce(t *testing.T) {
 	t.Parallel()
 	r := newLineageRig(t)
-	c := start(t, r.options)
+	c := testcluster.Start(t, r.options)
 	r.send(c.Nodes()[0], 4, 0, 10)
 	killAll(t, c)
-	r.send(start(t, r.options).Nodes()[0], 4, 5, 15)
+	r.send(testcluster.Start(t, r.options).Nodes()[0], 4, 5, 15)
 	r.want(4*15, "telemetry")
 	r.want(4*15, "device_changes")
 }
@@ -171,15 +173,18 @@ func TestNewClusterOnAnOldDatabaseStoresResentReadingsOnce(t *testing.T) {
 func TestRecoveredClusterStoresResentReadingsOnce(t *testing.T) {
 	t.Parallel()
 	r := newLineageRig(t)
-	c := start(t, r.options, func(o *devcluster.Options) { o.Nodes, o.Shards = 3, 1 })
+	c := testcluster.Start(t, r.options, func(o *devcluster.Options) { o.Nodes, o.Shards = 3, 1 })
 	survivor, other := c.Nodes()[0], c.Nodes()[1]
 	r.send(survivor, 1, 0, 10)
 	if err := survivor.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the others have a leader", func() bool {
+	testenv.Eventually(t, "the others have a leader", func() error {
 		st, err := status(t, other)
-		return err == nil && st.Shards[0].Leader != "" && st.Shards[0].Leader != telemetry.NodeID(survivor.ID)
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(st.Shards[0].Leader != "" && st.Shards[0].Leader != telemetry.NodeID(survivor.ID))
 	})
 	r.send(other, 1, 10, 20)
 	killAll(t, c)
@@ -187,7 +192,7 @@ func TestRecoveredClusterStoresResentReadingsOnce(t *testing.T) {
 	if err := survivor.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the shard answers", func() bool { _, err := readings(t.Context(), survivor, "d0"); return err == nil })
+	testenv.Eventually(t, "the shard answers", func() bool { _, err := readings(t.Context(), survivor, "d0"); return err == nil })
 	r.send(survivor, 1, 0, 21)
 	r.want(21, "telemetry")
 	if st, err := status(t, survivor); err != nil || st.Shards[0].Lost != "" {

@@ -10,6 +10,8 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const loadFleet = `
@@ -34,7 +36,7 @@ rules:
 
 func TestLoadToolsReachASecuredCluster(t *testing.T) {
 	t.Parallel()
-	n := start(t, oneNode, func(o *devcluster.Options) { o.Secure = true }).Nodes()[0]
+	n := testcluster.Start(t, oneNode, func(o *devcluster.Options) { o.Secure = true }).Nodes()[0]
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -86,8 +88,13 @@ func TestLoadToolsReachASecuredCluster(t *testing.T) {
 	}
 }
 
-// testWildcardsFindEveryAcknowledgedMessage has a device resume its session on one node after another.
-func testWildcardsFindEveryAcknowledgedMessage(t *testing.T, c *devcluster.Cluster) {
+// TestWildcardsFindEveryAcknowledgedMessage has a device resume its session on one node after another.
+func TestWildcardsFindEveryAcknowledgedMessage(t *testing.T) {
+	testcluster.Simulate(t, testWildcardsFindEveryAcknowledgedMessage)
+}
+
+func testWildcardsFindEveryAcknowledgedMessage(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	for i := range 12 {
 		from := nodes[i%3 : i%3+1]
@@ -99,7 +106,7 @@ func testWildcardsFindEveryAcknowledgedMessage(t *testing.T, c *devcluster.Clust
 			plug := dialMQTT(t, nodes[(i+1)%3], o)
 			plug.subscribe(filter, 1)
 			send(t, from, topic, after+o.id, false)
-			await(t, "both messages under "+filter, func() bool {
+			testenv.Eventually(t, "both messages under "+filter, func() bool {
 				return slices.Contains(plug.received(), before) && slices.Contains(plug.received(), after+o.id)
 			})
 		}

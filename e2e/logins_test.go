@@ -27,6 +27,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // factory makes certificates with openssl, as a company does that has no other tool.
@@ -62,7 +63,7 @@ func (f *factory) path(name string) string { return filepath.Join(f.dir, name) }
 func wantCredentials(t *testing.T, n *devcluster.Node, ca *tlstest.Authority, ports []string) {
 	t.Helper()
 	succeeds(t, n, "device", "logins", "required", "--force")
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			return publishes(t, port, "--cafile", ca.Path("ca.pem"), "-i", "app", "-t", "devices/a/telemetry") == ""
 		})
@@ -129,9 +130,9 @@ func TestDevicesComeFromTheFactory(t *testing.T) {
 	}
 	defer func() { _ = waits.Process.Kill(); _ = waits.Wait() }()
 	connected := func() bool { return strings.Contains(succeeds(t, n, "clients", "list", "--connected"), "lamp-8") }
-	eventually(t, "it is connected", connected)
+	testenv.Eventually(t, "it is connected", connected)
 	wants(t, "list", succeeds(t, n, "ca", "revoked", "factory", f.path("factory.crl")), "1 certificates")
-	eventually(t, "its connection ends", func() bool { return !connected() })
+	testenv.Eventually(t, "its connection ends", func() bool { return !connected() })
 	check("revoked by the authority", false, with(1, "lamp-8", "lamp-8"))
 
 	check("a third one", true, with(1, "lamp-9", "lamp-9"))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func lorawanWebhooks(t *testing.T, n *devcluster.Node) {
@@ -26,7 +27,7 @@ func lorawanWebhooks(t *testing.T, n *devcluster.Node) {
 	const ttn = `{"end_device_ids":{"device_id":"barn","application_ids":{"application_id":"farm"}},"received_at":"2026-01-23T15:30:00Z",`
 	const chirpstack = `{"deviceInfo":{"devEui":"0102"},"time":"2026-01-23T15:30:00+00:00",`
 	const decoded = `{"t":5,"history":[{"timestamp":1769180400,"t":4}]}`
-	eventually(t, "an unmapped webhook is refused", func() bool { return status("ttn-webhook", "{}") == http.StatusForbidden })
+	testenv.Eventually(t, "an unmapped webhook is refused", func() bool { return status("ttn-webhook", "{}") == http.StatusForbidden })
 	succeeds(t, n, "mapping", "set", "--ready", "ttn")
 	succeeds(t, n, "mapping", "set", "--ready", "chirpstack")
 	for _, event := range [][2]string{
@@ -38,7 +39,7 @@ func lorawanWebhooks(t *testing.T, n *devcluster.Node) {
 		{"chirpstack-webhook?event=up", chirpstack + `"object":` + decoded + `,"rxInfo":[{"rssi":-90},{"rssi":-60}]}`},
 	} {
 		for range 2 {
-			eventually(t, event[1]+" is accepted", func() bool { return status(event[0], event[1]) == http.StatusOK })
+			testenv.Eventually(t, event[1]+" is accepted", func() bool { return status(event[0], event[1]) == http.StatusOK })
 		}
 	}
 	wantReadingCount(t, n, "farm:barn", 3)

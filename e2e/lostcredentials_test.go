@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestNodeOfARestoredSecureClusterIsRebuilt: the credentials that it starts from again do not know the authority of the backup.
@@ -43,7 +45,7 @@ func TestNodeOfARestoredSecureClusterIsRebuilt(t *testing.T) {
 	}
 	succeeds := func(m *securedNode, output string, args ...string) {
 		t.Helper()
-		eventually(t, strings.Join(args, " "), func() bool {
+		testenv.Eventually(t, strings.Join(args, " "), func() bool {
 			stdout, _, code := try(t, append(args, "--api", "https://"+m.host+":8080", "--api-ca", ca, "--token-file", filepath.Join(m.dir, "admin.token"))...)
 			return code == 0 && strings.Contains(stdout, output)
 		})
@@ -60,12 +62,12 @@ func TestNodeOfARestoredSecureClusterIsRebuilt(t *testing.T) {
 	}
 	succeeds(nodes[0], "", "backup", "restore", repo, "--key-file", key, "--nodes", "n0,n1,n2", "--secret-file", filepath.Join(dir, "old", "secret"))
 	for _, m := range nodes {
-		eventually(t, m.host+" serves with a certificate of the backup's authority", func() bool {
+		testenv.Eventually(t, m.host+" serves with a certificate of the backup's authority", func() bool {
 			return strings.Contains(m.log(), "node is serving") && strings.Contains(m.log(), "the old certificate was issued by another CA")
 		})
 	}
 	for _, m := range nodes[:2] { // a listener picks up its new certificate a moment later
-		eventually(t, m.host+" shows that certificate to its peers", func() bool { return showsCertificateOf(m.host+":7400", oldCA) })
+		testenv.Eventually(t, m.host+" shows that certificate to its peers", func() bool { return showsCertificateOf(m.host+":7400", oldCA) })
 	}
 	kill()
 	lost := nodes[2]
@@ -73,7 +75,7 @@ func TestNodeOfARestoredSecureClusterIsRebuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	lost.run(t)
-	eventually(t, "n2 serves again", func() bool { return strings.Count(lost.log(), "node is serving") == 2 })
+	testenv.Eventually(t, "n2 serves again", func() bool { return strings.Count(lost.log(), "node is serving") == 2 })
 	if !strings.Contains(lost.log(), "fetched the current cluster CA") {
 		t.Error("n2 has joined without fetching the authority")
 	}

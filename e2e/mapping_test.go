@@ -9,13 +9,19 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestMappedMessagesAreStoredOnceWhileRulesChangeAndNodesDie: each acknowledged message is one reading, by the old
 // rules or by the new ones.
 func TestMappedMessagesAreStoredOnceWhileRulesChangeAndNodesDie(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+	testcluster.Simulate(t, testMappedMessagesAreStoredOnceWhileRulesChangeAndNodesDie)
+}
+
+func testMappedMessagesAreStoredOnceWhileRulesChangeAndNodesDie(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	file := filepath.Join(t.TempDir(), "site.yaml")
 	use := func(sensor string) {
@@ -61,7 +67,7 @@ func TestMappedMessagesAreStoredOnceWhileRulesChangeAndNodesDie(t *testing.T) {
 			t.Errorf("message %d is stored %d times", i, times[float64(i)])
 		}
 	}
-	await(t, "subscribers have seen every message as it was sent", func() bool {
+	testenv.Eventually(t, "subscribers have seen every message as it was sent", func() bool {
 		seen := map[string]bool{}
 		for _, payload := range watcher.received() {
 			seen[payload] = true

@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -40,7 +41,7 @@ type meaningsRig struct {
 
 func startMeanings(t *testing.T, program string) *meaningsRig {
 	r := &meaningsRig{began: time.Now().Unix()}
-	n := start(t, singleNode(1, ""), func(o *devcluster.Options) {
+	n := testcluster.Start(t, singleNode(1, ""), func(o *devcluster.Options) {
 		o.Binary = program
 		r.dir = o.Dir
 	}).Nodes()[0]

@@ -14,6 +14,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const smallNodeMiB = 128
@@ -38,10 +40,10 @@ func TestMemoryBudgetProtectsTheKnownFleet(t *testing.T) {
 	d.restart(d.cluster.Nodes()...)
 	d.flood() // the restart has emptied some caches
 	d.sendKnown()
-	await(t, "equal replicas", func() bool { return equalReplicas(t, d.cluster) })
+	testenv.Eventually(t, "equal replicas", func() bool { return equalReplicas(t, d.cluster) })
 
 	succeeds(t, d.large, "device", "delete", "--where", `attributes.firmware = "broken"`, "--confirm")
-	await(t, "the end of the refusals", func() bool { return !strings.Contains(d.alarms(), "refus") })
+	testenv.Eventually(t, "the end of the refusals", func() bool { return !strings.Contains(d.alarms(), "refus") })
 	wants(t, "alarms", d.alarms(), "1 valid messages were quarantined")
 	var held api.Quarantined
 	if err := json.Unmarshal([]byte(succeeds(t, d.large, "quarantine", "list", "--json")), &held); err != nil {
@@ -57,7 +59,7 @@ func TestMemoryBudgetProtectsTheKnownFleet(t *testing.T) {
 }
 
 func newMemoryDrill(t *testing.T) *memoryDrill {
-	c := start(t, withShards(1), func(o *devcluster.Options) {
+	c := testcluster.Start(t, withShards(1), func(o *devcluster.Options) {
 		o.Environ = []string{"GOMEMLIMIT=512MiB"}
 		o.Debug = true
 	})
@@ -115,7 +117,7 @@ func (d *memoryDrill) nextKnown() string {
 
 func (d *memoryDrill) sendKnown() {
 	message := d.nextKnown()
-	await(d.t, "an acknowledgement", func() bool {
+	testenv.Eventually(d.t, "an acknowledgement", func() bool {
 		code, text := d.request("POST", "/api/v1/telemetry", message)
 		if code != http.StatusOK && code != http.StatusServiceUnavailable {
 			d.t.Fatalf("the known device got %d: %s", code, text)
@@ -131,7 +133,7 @@ func (d *memoryDrill) flood() {
 		sensors = append(sensors, fmt.Sprintf(`"s%d":1`, i))
 	}
 	refused := 0
-	await(d.t, "lasting refusals", func() bool {
+	testenv.Eventually(d.t, "lasting refusals", func() bool {
 		var body strings.Builder
 		for i := range 50 {
 			fmt.Fprintf(&body, `{"device_id":"boot-%d-%d","metadata":{"firmware":"broken"},"sensors":{%s}}`+"\n", d.sent, i, strings.Join(sensors, ","))

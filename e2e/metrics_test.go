@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io/fs"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,6 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // misnamed are released metrics whose names break a rule, and what is there in their place.
@@ -77,9 +78,8 @@ func testCountersBeginAtZero(t *testing.T, text string) {
 // metricsOf is what a new node with an archive and a webhook shows.
 func metricsOf(t *testing.T) []byte {
 	t.Helper()
-	bucket := httptest.NewServer(http.NotFoundHandler())
-	t.Cleanup(bucket.Close)
-	c := start(t, func(o *devcluster.Options) {
+	bucket := testenv.NewServer(t, http.NotFoundHandler())
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Nodes, o.Zones = 1, []string{"a"}
 		o.Environ = append(o.Environ, "SLUICE_ALERTS_WEBHOOK_URL="+bucket.URL, "SLUICE_ALERTS_WEBHOOK_SECRET="+hookSecret,
 			"SLUICE_ARCHIVE_ENDPOINT="+bucket.URL, "SLUICE_ARCHIVE_BUCKET=telemetry", "SLUICE_ARCHIVE_REGION=eu-west-1",
@@ -97,8 +97,9 @@ func metricsOf(t *testing.T) []byte {
 	return text
 }
 
-func TestMetricsOfANewNode(t *testing.T) {
-	t.Parallel()
+func TestMetricsOfANewNode(t *testing.T) { testcluster.Simulate(t, testMetricsOfANewNode) }
+
+func testMetricsOfANewNode(t *testing.T) {
 	text := metricsOf(t)
 	t.Run("NamedByTheRules", func(t *testing.T) { testMetricsAreNamedByTheRules(t, text) })
 	t.Run("CountersBeginAtZero", func(t *testing.T) { testCountersBeginAtZero(t, string(text)) })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // Faults and load during a migration are actions of the model-based test.
@@ -13,7 +14,7 @@ func TestMoveToADatabaseSwitchesOnlyToAnEqualCopy(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	altered, target := server.Database(t), server.Database(t)
-	c := start(t, quickRetention, func(o *devcluster.Options) { o.Nodes = 1 })
+	c := testcluster.Start(t, quickRetention, func(o *devcluster.Options) { o.Nodes = 1 })
 	n := c.Nodes()[0]
 	restart := func(setting string) {
 		t.Helper()

@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/model/onnx/reference"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -99,9 +100,12 @@ func (f *pumpFleet) send(rows int) {
 		}
 		f.sent++
 	}
-	eventually(f.t, "the readings are accepted", func() bool {
+	testenv.Eventually(f.t, "the readings are accepted", func() error {
 		counts, err := f.client().Publish(f.t.Context(), lines, "")
-		return err == nil && counts.Applied+counts.Duplicate == rows*len(f.ids)
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(counts.Applied+counts.Duplicate == rows*len(f.ids))
 	})
 }
 
@@ -115,7 +119,7 @@ func (f *pumpFleet) scored(series string) (rows []string) {
 	f.t.Helper()
 	for _, id := range f.ids {
 		var own []string
-		eventually(f.t, id+" has the last value of "+series, func() bool {
+		testenv.Eventually(f.t, id+" has the last value of "+series, func() bool {
 			var last v1.Time
 			own = nil
 			for r, err := range f.client().Readings(f.t.Context(), client.ReadingsQuery{Device: id, Sensor: series, Include: telemetry.QualityText}) {
@@ -161,20 +165,16 @@ func (f *pumpFleet) anomalies() []v1.Anomaly {
 
 // TestModelsScoreExactlyOnce goes through docs/guides/models.md, with the loss of a node, a resize and a restore during a fault.
 func TestModelsScoreExactlyOnce(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { testModels(t, "") })
+}
+
+func TestModelsScoreExactlyOnceWithADatabase(t *testing.T) {
 	t.Parallel()
-	testenv.Long(t)
-	t.Run("embedded", func(t *testing.T) {
-		t.Parallel()
-		testModels(t, "")
-	})
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		testModels(t, pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t))
-	})
+	testModels(t, pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t))
 }
 
 func testModels(t *testing.T, database string) {
-	c := start(t, func(o *devcluster.Options) { o.Database = database })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Database = database })
 	f := &pumpFleet{t: t, node: c.Nodes()[0], random: rand.New(rand.NewPCG(1, 1)), ids: strings.Fields("p0 p1 p2 p3 p4 p5"), began: time.Now().Add(-6 * time.Minute).Truncate(time.Second)}
 	f.send(healthyPumpRows)
 	succeeds(t, f.node, append([]string{"group", "add", "pumps"}, f.ids...)...)
@@ -209,14 +209,14 @@ func testModels(t *testing.T, database string) {
 		t.Fatal(err)
 	}
 	f.send(10)
-	eventually(t, "the resize succeeds", func() bool {
+	testenv.Eventually(t, "the resize succeeds", func() bool {
 		f.send(1)
 		_, _, code := try(t, "shards", "resize", "4", "--api", f.node.URL())
 		return code == 0
 	})
 	f.send(10)
 	r := newRepository(t)
-	eventually(t, "the backup succeeds", func() bool { // leaders are still moving to the restarted node
+	testenv.Eventually(t, "the backup succeeds", func() bool { // leaders are still moving to the restarted node
 		_, _, code := try(t, r.args(f.node, "create")...)
 		return code == 0
 	})
@@ -288,7 +288,7 @@ func (f *pumpFleet) recoversAndEnds() {
 		t.Fatalf("after a recovery and another fault, the anomalies are %+v", list)
 	}
 	f.model("unassign pumps --group pumps")
-	eventually(t, "the anomaly closes", func() bool { return f.anomalies()[0].Closed != nil })
+	testenv.Eventually(t, "the anomaly closes", func() bool { return f.anomalies()[0].Closed != nil })
 	f.model("delete pumps")
 
 	// A device that returns after its deletion starts without history.
@@ -326,9 +326,12 @@ func (f *pumpFleet) ignoresErrorCodes() {
 		for row, flow := range []int{1, -127, 3} {
 			lines = fmt.Appendf(lines, `{"device_id":%q,"timestamp":%d,"sensors":{"flow":%d}}`+"\n", id, f.timeOf(row).Unix(), flow)
 		}
-		eventually(t, "the readings are accepted", func() bool {
+		testenv.Eventually(t, "the readings are accepted", func() error {
 			counts, err := f.client().Publish(t.Context(), lines, "")
-			return err == nil && counts.Applied+counts.Duplicate == f.sent
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(counts.Applied+counts.Duplicate == f.sent)
 		})
 		f.ids = []string{id}
 		served := f.scored("smooth.mean")

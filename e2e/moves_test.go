@@ -11,13 +11,14 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // TestFourthNodeGetsItsShareAndGivesItBack adds a node under load, drains it,
 // stops it and evicts it; nothing that was acknowledged is lost on the way.
 func TestFourthNodeGetsItsShareAndGivesItBack(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(24))
+	c := testcluster.Start(t, withShards(24))
 	fleet, stop := publish(t, c)
 	began := time.Now()
 	n3, err := c.Add("d")

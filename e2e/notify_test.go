@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/alertmanagertest"
 	"github.com/sluice-iot/sluice/internal/testing/smtptest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -37,7 +38,7 @@ type requestLog struct {
 
 func newRequestLog(t *testing.T) *requestLog {
 	l := &requestLog{}
-	l.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	l.Server = testenv.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil || l.down.Load() {
 			http.Error(w, "no backend for "+r.URL.Path, http.StatusBadGateway)
@@ -48,7 +49,6 @@ func newRequestLog(t *testing.T) *requestLog {
 		l.bodies = append(l.bodies, string(body))
 		io.WriteString(w, "ok")
 	}))
-	t.Cleanup(l.Close)
 	return l
 }
 
@@ -92,7 +92,7 @@ type notifying struct {
 // run repeats an idempotent command until it succeeds, because leaders may change at any time.
 func (n *notifying) run(command string, more ...string) (stdout string) {
 	n.Helper()
-	eventually(n.T, "sluice "+command, func() bool {
+	testenv.Eventually(n.T, "sluice "+command, func() bool {
 		var stderr string
 		var code int
 		if stdout, stderr, code = try(n.T, slices.Concat(strings.Fields(command), more, []string{"--api", n.via.URL()})...); code != 0 {
@@ -109,14 +109,14 @@ func (n *notifying) mailsWith(text string) (mails []smtptest.Mail) {
 
 func (n *notifying) awaitMail(text string) {
 	n.Helper()
-	eventually(n.T, "a mail with "+text, func() bool { return len(n.mailsWith(text)) > 0 })
+	testenv.Eventually(n.T, "a mail with "+text, func() bool { return len(n.mailsWith(text)) > 0 })
 }
 
 // reportUntilMail sends the freezer's temperature twice a second.
 func (n *notifying) reportUntilMail(temperature float64, text string) {
 	n.Helper()
 	cl := clientOf(n.T, n.via)
-	poll(n.T, "a mail with "+text, 500*time.Millisecond, eventuallyMax, func() bool {
+	testenv.Eventually(n.T, "a mail with "+text, func() bool {
 		cl.Publish(n.Context(), fmt.Appendf(nil, `{"device_id":"freezer","sensors":{"temperature":%g}}`, temperature), "")
 		return len(n.mailsWith(text)) > 0
 	})
@@ -124,7 +124,7 @@ func (n *notifying) reportUntilMail(temperature float64, text string) {
 
 func (n *notifying) awaitFiring(filter string, count int) (list []managedAlert) {
 	n.Helper()
-	poll(n.T, fmt.Sprintf("Alertmanager has %d alerts with %s", count, filter), 300*time.Millisecond, eventuallyMax, func() bool {
+	testenv.Eventually(n.T, fmt.Sprintf("Alertmanager has %d alerts with %s", count, filter), func() bool {
 		list = firingAt(n.T, n.alertmanager, filter)
 		return len(list) == count
 	})
@@ -135,7 +135,7 @@ func (n *notifying) awaitFiring(filter string, count int) (list []managedAlert) 
 func (n *notifying) awaitStatus(name string, ok func(*v1.ReceiverStatus) bool) (status *v1.ReceiverStatus) {
 	n.Helper()
 	cl := clientOf(n.T, n.via)
-	eventually(n.T, "the expected status of "+name, func() bool {
+	testenv.Eventually(n.T, "the expected status of "+name, func() bool {
 		list, _ := cl.Receivers(n.Context())
 		i := slices.IndexFunc(list, func(r v1.Receiver) bool { return r.Name == name && r.Status != nil })
 		if i >= 0 {
@@ -155,11 +155,10 @@ func (n *notifying) raise(device, cause string, minute int, severity float64) st
 
 func TestNotifications(t *testing.T) {
 	t.Parallel()
-	testenv.Long(t)
 	n := &notifying{T: t, alertmanager: alertmanagertest.Start(t), slack: newRequestLog(t), hook: newRequestLog(t)}
 	n.smtp = smtptest.Start(t, smtptest.Options{TLS: "starttls", Password: notifySecret})
 	configured := newRequestLog(t)
-	n.cluster = start(t, func(o *devcluster.Options) {
+	n.cluster = testcluster.Start(t, func(o *devcluster.Options) {
 		o.Shards, o.Environ = 2, []string{"SLUICE_ALERTS_WEBHOOK_URL=" + configured.URL} // without a secret
 	})
 	n.via = n.cluster.Nodes()[0]
@@ -173,7 +172,7 @@ func TestNotifications(t *testing.T) {
 	if l := alert.Labels; l["device_id"] != "freezer" || l["severity"] != "critical" || l["groups"] != "freezers" {
 		t.Errorf("Alertmanager has %+v", alert)
 	}
-	eventually(t, "Slack and the configured webhook have the alert", func() bool { return n.slack.has("freezer: warm") && configured.has("health: warm") })
+	testenv.Eventually(t, "Slack and the configured webhook have the alert", func() bool { return n.slack.has("freezer: warm") && configured.has("health: warm") })
 	wants(t, "ack", n.run("anomalies ack", alert.Labels["anomaly_id"]), "acknowledged by")
 
 	n.silences()
@@ -238,9 +237,9 @@ func (n *notifying) failOver() {
 		n.Fatal(err)
 	}
 	n.hook.down.Store(false)
-	eventually(n.T, "the next leader delivers", func() bool { return n.hook.has(`{"state":"firing","why":"door \"open\""}`) })
+	testenv.Eventually(n.T, "the next leader delivers", func() bool { return n.hook.has(`{"state":"firing","why":"door \"open\""}`) })
 	ends := n.awaitFiring("alertname%3Dwarm", 1)[0].EndsAt
-	eventually(n.T, "the next leader keeps the acknowledged alert alive", func() bool {
+	testenv.Eventually(n.T, "the next leader keeps the acknowledged alert alive", func() bool {
 		a := n.awaitFiring("alertname%3Dwarm", 1)[0]
 		return a.EndsAt.After(ends) && a.Annotations["acknowledged_by"] != ""
 	})
@@ -258,7 +257,7 @@ func (n *notifying) storm() {
 		findings[i].Cause = "storm"
 	}
 	postFindings(n.T, clientOf(n.T, n.via), findings...)
-	eventually(n.T, "mails count every alert of the storm", func() bool {
+	testenv.Eventually(n.T, "mails count every alert of the storm", func() bool {
 		total := 0
 		for _, m := range n.mailsWith("storm") {
 			var firing int
@@ -291,17 +290,19 @@ func (n *notifying) noSecretIsWritten() {
 }
 
 func TestNotificationsSurviveResizeAndRestore(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
+	testcluster.Simulate(t, testNotificationsSurviveResizeAndRestore)
+}
+
+func testNotificationsSurviveResizeAndRestore(t *testing.T) {
 	const oldSecret = "the secret of the old cluster"
 	n := &notifying{T: t, hook: newRequestLog(t)}
-	n.via = start(t, func(o *devcluster.Options) {
+	n.via = testcluster.Start(t, func(o *devcluster.Options) {
 		o.Nodes, o.Shards, o.Environ = 1, 1, []string{"SLUICE_CLUSTER_SECRET=" + oldSecret}
 	}).Nodes()[0]
 	n.run("notify set webhook hook --to", n.hook.URL)
 	post(t, n.via, reading("freezer", 0, -18)+reading("lab", 0, 20))
 	acknowledged := n.raise("freezer", "acknowledged", 1, 90)
-	eventually(t, "the first alert is delivered", func() bool { return n.hook.has(acknowledged) })
+	testenv.Eventually(t, "the first alert is delivered", func() bool { return n.hook.has(acknowledged) })
 	n.run("anomalies ack", acknowledged)
 	n.run("notify silence add --cause silenced --for 1h")
 	n.hook.down.Store(true)
@@ -316,14 +317,14 @@ func TestNotificationsSurviveResizeAndRestore(t *testing.T) {
 	n.hook.down.Store(false)
 	n.via = standby(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Environ = 1, 1, []string{"SLUICE_WAL_SEGMENT_MIB=4"} }).Nodes()[0]
 	n.run("backup restore --unencrypted --nodes n0", repo, "--secret-file", fileWith(t, oldSecret))
-	eventually(t, "the restored cluster delivers", func() bool { return n.hook.has(waiting) })
+	testenv.Eventually(t, "the restored cluster delivers", func() bool { return n.hook.has(waiting) })
 	for a, err := range clientOf(t, n.via).Anomalies(t.Context(), client.ListQuery{}) {
 		if err != nil || (a.Acknowledged != nil) != (a.ID == acknowledged) {
 			t.Errorf("listed %+v, %v", a, err)
 		}
 	}
 	n.run("device delete freezer")
-	eventually(t, "the alert of the deleted device resolves", func() bool { return n.hook.has(acknowledged, `"status":"resolved"`) })
+	testenv.Eventually(t, "the alert of the deleted device resolves", func() bool { return n.hook.has(acknowledged, `"status":"resolved"`) })
 	if n.hook.has(silenced) {
 		t.Error("the silence was lost")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -38,10 +39,12 @@ func (l *requestLog) severities(t *testing.T, summary bool) (list []float64) {
 }
 
 func TestDailyBudgetSurvivesAFailover(t *testing.T) {
-	t.Parallel()
-	testenv.Extended(t) // the summary waits for a full minute of the clock
+	testcluster.Simulate(t, testDailyBudgetSurvivesAFailover)
+}
+
+func testDailyBudgetSurvivesAFailover(t *testing.T) {
 	n := &notifying{T: t, hook: newRequestLog(t)}
-	n.cluster = start(t, func(o *devcluster.Options) { o.Shards = 2 })
+	n.cluster = testcluster.Start(t, func(o *devcluster.Options) { o.Shards = 2 })
 	nodes := n.cluster.Nodes()
 	n.via = nodes[0]
 	summaryIn := func(wait time.Duration) {
@@ -57,7 +60,7 @@ func TestDailyBudgetSurvivesAFailover(t *testing.T) {
 	}
 	expect := func(held int, sent ...float64) *v1.ReceiverStatus {
 		t.Helper()
-		eventually(t, "the admitted anomalies arrive", func() bool { return len(n.hook.severities(t, false)) >= len(sent) })
+		testenv.Eventually(t, "the admitted anomalies arrive", func() bool { return len(n.hook.severities(t, false)) >= len(sent) })
 		if got := n.hook.severities(t, false); !slices.Equal(got, sent) {
 			t.Fatalf("severities sent at once: %v, want %v", got, sent)
 		}
@@ -81,7 +84,7 @@ func TestDailyBudgetSurvivesAFailover(t *testing.T) {
 	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
 	summaryIn(0)
 	want := []float64{80, 56, 53, 52, 51}
-	eventually(t, "the summary arrives", func() bool { return len(n.hook.severities(t, true)) > 0 })
+	testenv.Eventually(t, "the summary arrives", func() bool { return len(n.hook.severities(t, true)) > 0 })
 	if got := n.hook.severities(t, true); !slices.Equal(got, want) {
 		t.Errorf("severities in the summary: %v, want %v", got, want)
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestConsoleLoginWithOIDC(t *testing.T) {
@@ -17,7 +19,7 @@ func TestConsoleLoginWithOIDC(t *testing.T) {
 		t.Fatal(err)
 	}
 	issuer := fmt.Sprint("http://127.0.0.1:", port)
-	c := start(t, withShards(1), func(o *devcluster.Options) {
+	c := testcluster.Start(t, withShards(1), func(o *devcluster.Options) {
 		o.Nodes = 1
 		o.Environ = []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none"}
 		for _, setting := range []string{
@@ -37,5 +39,5 @@ func TestConsoleLoginWithOIDC(t *testing.T) {
 		}
 	})
 	named := regexp.MustCompile(`ann@example\.net.*pump-north`)
-	eventually(t, "the audit log names the user", func() bool { return named.MatchString(runAsOwner(t, n, "audit", "list")) })
+	testenv.Eventually(t, "the audit log names the user", func() bool { return named.MatchString(runAsOwner(t, n, "audit", "list")) })
 }

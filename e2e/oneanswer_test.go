@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -203,7 +204,7 @@ func (r *answerRig) declare() {
 
 func (r *answerRig) expire() {
 	r.sluice("", "retention set --keep 1d --confirm")
-	eventually(r.t, "the readings expire", func() bool {
+	testenv.Eventually(r.t, "the readings expire", func() bool {
 		return strings.Count(r.get("/api/v1/export?include=text,bad"), "\n") == 1
 	})
 	r.expired = true
@@ -262,7 +263,7 @@ func testOneAnswer(t *testing.T, sensors []answerSensor, inputs []answerInput) {
 		t.Run(name, func(t *testing.T) {
 			days := time.Duration(sensors[0].length()/96 + 3)
 			r := &answerRig{t: t, database: database(t), sensors: sensors, start: time.Now().UTC().Truncate(24 * time.Hour).Add(-days * 24 * time.Hour)}
-			r.cluster = start(t, edgeNode, withCoAP(t), quickRetention, func(o *devcluster.Options) { o.Database = r.database })
+			r.cluster = testcluster.Start(t, edgeNode, withCoAP(t), quickRetention, func(o *devcluster.Options) { o.Database = r.database })
 			r.node = r.cluster.Nodes()[0]
 			r.declare()
 			for _, input := range inputs {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // answerInput is a way in.
@@ -127,7 +128,7 @@ func (r *answerRig) sendThroughKafka(device string) {
 	}
 	r.sluice("", "feed source set kafka --topic in --kafka", kafka.ListenAddrs()[0])
 	last := r.sensors[0].length() - 1
-	eventually(r.t, "the source has stored the last record", func() bool {
+	testenv.Eventually(r.t, "the source has stored the last record", func() bool {
 		_, body := r.request(http.MethodGet, "/api/v1/devices/"+device+"/readings?"+r.period(last, last+1), "")
 		return strings.Contains(body, r.sensors[0].name)
 	})

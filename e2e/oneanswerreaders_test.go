@@ -23,6 +23,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/dashtest"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // answerReader is a way out, with one question.
@@ -317,7 +318,7 @@ func (r *answerRig) awaitDatabase(devices int) {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() { r.conn.Close(context.Background()) })
-	eventually(r.t, "the database has the declarations", func() bool {
+	testenv.Eventually(r.t, "the database has the declarations", func() bool {
 		n, _ := r.sql("select count(*) from devices, sensor_declaration(device_id, $1) where device_id like 'way-%'", r.sensors[0].name)
 		return int(n) == devices
 	})
@@ -327,12 +328,12 @@ func (r *answerRig) awaitDatabase(devices int) {
 	for _, job := range []string{
 		"refresh_continuous_aggregate('telemetry_1m', null, null)", "refresh_continuous_aggregate('telemetry_1h', null, null)",
 	} {
-		eventually(r.t, job+" succeeds", func() bool {
+		testenv.Eventually(r.t, job+" succeeds", func() bool {
 			_, reason := r.sql("call "+job, pgx.QueryExecModeSimpleProtocol)
 			return reason == pgx.ErrNoRows.Error()
 		})
 	}
-	eventually(r.t, "the late readings are aggregated", func() bool {
+	testenv.Eventually(r.t, "the late readings are aggregated", func() bool {
 		r.sql("call sluice_aggregate(0, null)", pgx.QueryExecModeSimpleProtocol)
 		missing, reason := r.sql("select (select count(*) from telemetry) - coalesce(sum(count), 0)::float8 from telemetry_1h")
 		return reason == "" && missing == 0

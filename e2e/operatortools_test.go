@@ -12,6 +12,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func hasRows(t *testing.T, n *devcluster.Node, device string, want int) {
@@ -22,7 +24,10 @@ func hasRows(t *testing.T, n *devcluster.Node, device string, want int) {
 }
 
 func TestCommandsPublishIntoASecureCluster(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testCommandsPublishIntoASecureCluster)
+}
+
+func testCommandsPublishIntoASecureCluster(t *testing.T) {
 	dir := t.TempDir()
 	file, store := filepath.Join(dir, "in.ndjson"), filepath.Join(dir, "store")
 	var lines bytes.Buffer
@@ -34,7 +39,7 @@ func TestCommandsPublishIntoASecureCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	tls := start(t, singleNode(1, ""), func(o *devcluster.Options) { o.Secure = true }).Nodes()[0]
+	tls := testcluster.Start(t, singleNode(1, ""), func(o *devcluster.Options) { o.Secure = true }).Nodes()[0]
 	asAdmin(t, tls, "import --state none "+file)
 	hasRows(t, tls, "meter", 3000)
 	asAdmin(t, tls, "simulate --devices 3 --interval 100ms --duration 3s")
@@ -46,57 +51,63 @@ func TestCommandsPublishIntoASecureCluster(t *testing.T) {
 	if _, stderr, code := try(t, "import", file, "--state", "none", "--api", tls.URL(), "--api-ca", tls.CA, "--token-file", viewer); code != 1 || !strings.Contains(stderr, "role operator") {
 		t.Errorf("import as a viewer: exit code %d, %s", code, stderr)
 	}
-	eventually(t, "all is flushed", func() bool { return totalsOf(t, tls).Pending == 0 })
+	testenv.Eventually(t, "all is flushed", func() bool { return totalsOf(t, tls).Pending == 0 })
 	if err := tls.Terminate(); err != nil {
 		t.Fatal(err)
 	}
 	say(t, exec.CommandContext(t.Context(), "cp", "-a", filepath.Join(tls.Data, "store"), store))
 
-	logins := start(t, singleNode(2, "")).Nodes()[0]
+	logins := testcluster.Start(t, singleNode(2, "")).Nodes()[0]
 	asAdmin(t, logins, "device logins required")
 	asAdmin(t, logins, "archive restore --dir "+store+" --work "+filepath.Join(dir, "work"))
 	hasRows(t, logins, "meter", 3000)
 }
 
 func TestDeviceBeginsAnewAfterADeletionWhateverItsClockWas(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { beginAnew(t, "files") })
+}
+
+func TestDeviceBeginsAnewAfterADeletionWhateverItsClockWasWithADatabase(t *testing.T) {
 	t.Parallel()
-	for _, store := range []string{"files", "database"} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
-			url := ""
-			if store == "database" {
-				url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-			}
-			n, now := start(t, singleNode(1, url)).Nodes()[0], time.Now()
-			publish := func(value int, offsets ...time.Duration) {
-				t.Helper()
-				for _, offset := range offsets {
-					line := fmt.Appendf(nil, `{"device_id":"a","timestamp":%d,"sensors":{"v":%d}}`, now.Add(offset).UnixMilli(), value)
-					if _, err := clientOf(t, n).Publish(t.Context(), line, ""); err != nil {
-						t.Fatal(err)
-					}
-				}
-			}
-			publish(1, 0, 365*24*time.Hour)
-			asAdmin(t, n, "device delete a --data --confirm")
-			asAdmin(t, n, "device register a --token")
-			publish(2, -time.Minute, time.Second, 9*time.Minute)
-			publish(1, 0, 365*24*time.Hour)
-			eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
-			hasRows(t, n, "a", 3)
-		})
+	beginAnew(t, "database")
+}
+
+func beginAnew(t *testing.T, store string) {
+	url := ""
+	if store == "database" {
+		url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
 	}
+	n, now := testcluster.Start(t, singleNode(1, url)).Nodes()[0], time.Now()
+	publish := func(value int, offsets ...time.Duration) {
+		t.Helper()
+		for _, offset := range offsets {
+			line := fmt.Appendf(nil, `{"device_id":"a","timestamp":%d,"sensors":{"v":%d}}`, now.Add(offset).UnixMilli(), value)
+			if _, err := clientOf(t, n).Publish(t.Context(), line, ""); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	publish(1, 0, 365*24*time.Hour)
+	asAdmin(t, n, "device delete a --data --confirm")
+	asAdmin(t, n, "device register a --token")
+	publish(2, -time.Minute, time.Second, 9*time.Minute)
+	publish(1, 0, 365*24*time.Hour)
+	testenv.Eventually(t, "all is flushed", func() bool { return totalsOf(t, n).Pending == 0 })
+	hasRows(t, n, "a", 3)
 }
 
 func TestAuditExportGoesOnAfterARollback(t *testing.T) {
-	t.Parallel()
-	n, dir := start(t, singleNode(1, "")).Nodes()[0], t.TempDir()
+	testcluster.Simulate(t, testAuditExportGoesOnAfterARollback)
+}
+
+func testAuditExportGoesOnAfterARollback(t *testing.T) {
+	n, dir := testcluster.Start(t, singleNode(1, "")).Nodes()[0], t.TempDir()
 	createTokens := func(names ...string) {
 		t.Helper()
 		for _, name := range names {
 			asAdmin(t, n, "token create --role viewer "+name)
 		}
-		eventually(t, "the audit log has the tokens", func() bool { return strings.Contains(asAdmin(t, n, "audit export"), names[len(names)-1]) })
+		testenv.Eventually(t, "the audit log has the tokens", func() bool { return strings.Contains(asAdmin(t, n, "audit export"), names[len(names)-1]) })
 	}
 	export := func(position string) string {
 		return asAdmin(t, n, "audit export --position "+filepath.Join(dir, position))

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // An outage of the database that fills the log: the backlog is shown, intake is
@@ -26,7 +27,7 @@ func TestOutageFillsTheLogAndLosesNothing(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
 	const budget = 32 // MiB
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Database, o.FlushInterval, o.LogMaxMiB, o.Shards = url, 200*time.Millisecond, budget, 6
 	})
 	cl, err := client.New(client.Config{URL: "http://" + c.Nodes()[0].HTTP, Retries: -1}) // what is refused should come back at once

@@ -6,16 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestExampleSettingsPageForRealFailures applies examples/settings as they are. While it waits for the two minutes of their rule, a node
 // is restarted in an orderly way, and backups stop.
 func TestExampleSettingsPageForRealFailures(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
+	testcluster.Simulate(t, testExampleSettingsPageForRealFailures)
+}
+
+func testExampleSettingsPageForRealFailures(t *testing.T) {
 	pages, platform := newRequestLog(t), newRequestLog(t)
-	nodes := start(t).Nodes()
+	nodes := testcluster.Start(t).Nodes()
 	o := operatorAt{t, nodes[0], []string{"ON_CALL_URL=" + pages.URL}}
 	// If the first attempt is interrupted, its group members remain, and the retry reports that the policy restricts them.
 	o.run(0, "", "apply --confirm -f ../examples/settings")
@@ -29,19 +32,19 @@ func TestExampleSettingsPageForRealFailures(t *testing.T) {
 			lines = fmt.Appendf(lines, `{"device_id":%q,"timestamp":%d,"sensors":{"temperature":%s,"door":false}}`+"\n",
 				id, time.Now().Add(-age).Unix(), temperature)
 		}
-		eventually(t, "the readings are accepted", func() bool {
+		testenv.Eventually(t, "the readings are accepted", func() error {
 			_, err := cl.Publish(t.Context(), lines, "")
-			return err == nil
+			return err
 		})
 	}
 	await := func(what string, ok func() bool) {
 		t.Helper()
-		poll(t, what, 2*time.Second, 6*time.Minute, func() bool {
+		testenv.Eventually(t, what, func() bool {
 			report(0, "-20", "freezer-1 freezer-2")
 			report(0, "19", "thawed")
 			report(0, "null", "failed-probe")
 			return ok()
-		})
+		}, 6*time.Minute)
 	}
 	report(15*time.Minute, "5", "thawed")
 	report(time.Minute, "-20", "freezer-1 freezer-2 dead failed-probe")

@@ -15,11 +15,16 @@ import (
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestAPastTotalDoesNotChangeSilently(t *testing.T) {
-	t.Parallel()
-	c := start(t, oneNode, withShards(2))
+	testcluster.Simulate(t, testAPastTotalDoesNotChangeSilently)
+}
+
+func testAPastTotalDoesNotChangeSilently(t *testing.T) {
+	c := testcluster.Start(t, oneNode, withShards(2))
 	o := operatorAt{t: t, node: c.Nodes()[0]}
 	o.run(0, `{kind: sensor, name: kwh, spec: {sensor: kwh, devices: 'attributes.site like "*"', type: lifetime_counter}}`, "apply -f -")
 	first := time.Now().Add(-30 * time.Hour).Unix()
@@ -56,8 +61,11 @@ func TestAPastTotalDoesNotChangeSilently(t *testing.T) {
 }
 
 func TestARuleFollowsADeclaredCounter(t *testing.T) {
-	t.Parallel()
-	o := operatorAt{t: t, node: start(t, oneNode).Nodes()[0]}
+	testcluster.Simulate(t, testARuleFollowsADeclaredCounter)
+}
+
+func testARuleFollowsADeclaredCounter(t *testing.T) {
+	o := operatorAt{t: t, node: testcluster.Start(t, oneNode).Nodes()[0]}
 	o.run(0, "{kind: sensor, name: today, spec: {sensor: today, type: resetting_counter}}\n---\n"+
 		"{kind: sensor, name: litres, spec: {sensor: litres, type: lifetime_counter}}\n---\n"+
 		`{kind: rule, name: burst, spec: {condition: "increase(today, 2h) > 200 or increase(litres, 2h) > 200"}}`, "apply -f -")
@@ -77,7 +85,7 @@ func TestARuleFollowsADeclaredCounter(t *testing.T) {
 func TestViewsAgreeWithCounters(t *testing.T) {
 	t.Parallel()
 	database := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-	c := start(t, oneNode, func(o *devcluster.Options) { o.Database, o.FlushInterval = database, 300*time.Millisecond })
+	c := testcluster.Start(t, oneNode, func(o *devcluster.Options) { o.Database, o.FlushInterval = database, 300*time.Millisecond })
 	declarations := []sensor.Declaration{
 		{Sensor: "lifetime", Type: sensor.LifetimeCounter},
 		{Sensor: "session", Type: sensor.ResettingCounter},
@@ -109,7 +117,7 @@ func TestViewsAgreeWithCounters(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close(context.Background())
-	eventually(t, "the database has the declarations", func() bool {
+	testenv.Eventually(t, "the database has the declarations", func() bool {
 		var n int
 		return conn.QueryRow(t.Context(), "select count(*) from sensor_declarations").Scan(&n) == nil && n == len(declarations)
 	})

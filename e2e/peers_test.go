@@ -17,6 +17,8 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // coldRooms returns messages of 12 rooms at one site and 6 at another, every 15 minutes between two hours relative to now.
@@ -57,19 +59,22 @@ func TestPeersInAFile(t *testing.T) {
 }
 
 func TestPeersAreComparedAcrossShardsAndFailovers(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { comparePeers(t, "embedded") })
+}
+
+func TestPeersAreComparedAcrossShardsAndFailoversWithADatabase(t *testing.T) {
 	t.Parallel()
-	for _, store := range []string{"embedded", "postgres"} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
-			hook := newReceiver(t)
-			c := start(t, withShards(3), withWebhook(hook), func(o *devcluster.Options) {
-				if store == "postgres" {
-					o.Database = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-				}
-			})
-			testPeers(t, c, hook)
-		})
-	}
+	comparePeers(t, "postgres")
+}
+
+func comparePeers(t *testing.T, store string) {
+	hook := newReceiver(t)
+	c := testcluster.Start(t, withShards(3), withWebhook(hook), func(o *devcluster.Options) {
+		if store == "postgres" {
+			o.Database = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
+		}
+	})
+	testPeers(t, c, hook)
 }
 
 func testPeers(t *testing.T, c *devcluster.Cluster, hook *receiver) {
@@ -79,7 +84,7 @@ func testPeers(t *testing.T, c *devcluster.Cluster, hook *receiver) {
 		t.Helper()
 		var got []string
 		defer func() { t.Logf("open: %q", got) }()
-		eventually(t, fmt.Sprintf("the open alerts are %q", want), func() bool {
+		testenv.Eventually(t, fmt.Sprintf("the open alerts are %q", want), func() bool {
 			list = slices.DeleteFunc(listedAnomalies(t, cl, client.ListQuery{}), func(a api.Anomaly) bool {
 				return a.Closed != nil || a.Cause == "missing data" || a.DeviceID == "room0" && a.Source == ""
 			})
@@ -115,7 +120,7 @@ func testPeers(t *testing.T, c *devcluster.Cluster, hook *receiver) {
 		_, taken := hook.of(fmt.Sprint("room", room))
 		return slices.ContainsFunc(taken, func(e webhook.Event) bool { return strings.Contains(string(e.Anomaly), `"cause":"level shift"`) })
 	}
-	eventually(t, "the fault of room 1 is notified", func() bool { return notified(1) })
+	testenv.Eventually(t, "the fault of room 1 is notified", func() bool { return notified(1) })
 	for room := 2; room < 18; room++ {
 		if notified(room) {
 			t.Errorf("the webhook has the anomaly of room %d", room)

@@ -19,6 +19,8 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 type claims = map[string]any
@@ -37,7 +39,7 @@ func startIdentityProvider(t *testing.T) *identityProvider {
 	}
 	signer, _ := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: key}, nil)
 	p := &identityProvider{}
-	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	p.Server = testenv.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		var answer any
@@ -62,7 +64,6 @@ func startIdentityProvider(t *testing.T) *identityProvider {
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(answer)
 	}))
-	t.Cleanup(p.Close)
 	return p
 }
 
@@ -114,7 +115,10 @@ func (v visitor) copy() visitor {
 }
 
 func TestTeamsAndLogoutsNeedNoRestart(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testTeamsAndLogoutsNeedNoRestart)
+}
+
+func testTeamsAndLogoutsNeedNoRestart(t *testing.T) {
 	provider := startIdentityProvider(t)
 	admin := closedNode(t, func(o *devcluster.Options) {
 		for _, setting := range []string{"ISSUER=" + provider.URL, "CLIENT_ID=sluice", "CLAIM=email", "GROUPS_CLAIM=teams", "ROLES=ann@example.net=admin", "GROUPS=staff=*"} {
@@ -132,7 +136,7 @@ func TestTeamsAndLogoutsNeedNoRestart(t *testing.T) {
 		expect("an address that only UserInfo marks as unverified", 401, "/audit")
 	provider.logIn(t, n, claims{"sub": "1", "email": "ann@example.net", "azp": "other"}, nil).expect("a token of another client", 401, "/audit")
 	provider.logIn(t, n, bobsClaims, nil).expect("before the team exists", 401, "/devices")
-	eventually(t, "the audit log has the values of the claim", func() bool { return strings.Contains(admin.run(0, "", "audit export"), "Team North") })
+	testenv.Eventually(t, "the audit log has the values of the claim", func() bool { return strings.Contains(admin.run(0, "", "audit export"), "Team North") })
 
 	admin.run(0, `{kind: team, name: north, spec: {value: Team North, role: operator, groups: [north], manage: true}}`, "apply -f -")
 	ann.expect("after a team was added", 200, "/audit")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -27,7 +28,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Shards = 6
 		o.Environ = append(o.Environ, "SLUICE_MQTT_TLS_CERT="+ca.Path("n0.pem"), "SLUICE_MQTT_TLS_KEY="+ca.Path("n0.key"),
 			"SLUICE_MQTT_TLS_CLIENT_CA="+ca.Path("ca.pem"), "SLUICE_MQTT_TLS_CLIENT_AUTH=required")
@@ -37,7 +38,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 	})
 	sluice := func(stdin string, args ...string) string {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), binary, append(args, "--api", "http://"+c.Nodes()[0].HTTP)...)
+		cmd := testcluster.Command(t, append(args, "--api", "http://"+c.Nodes()[0].HTTP)...)
 		cmd.Stdin = strings.NewReader(stdin)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -80,7 +81,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { cancel(); _ = reader.Process.Kill(); _ = reader.Wait() }() // it was killed
-	eventually(t, "the dashboard has subscribed", func() bool {
+	testenv.Eventually(t, "the dashboard has subscribed", func() bool {
 		out, _ := exec.CommandContext(ctx, binary, "clients", "show", "dashboard", "--api", "http://"+c.Nodes()[0].HTTP).CombinedOutput() // it may not be there yet
 		return strings.Contains(string(out), "tele/#")
 	})
@@ -103,7 +104,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 
 	sluice("", "policy", "remove", "site")
 	publish(0, "pump-7", "tele/x", "seen", true)
-	eventually(t, "the dashboard gets messages again", func() bool {
+	testenv.Eventually(t, "the dashboard gets messages again", func() bool {
 		return strings.Contains(lines.String(), "seen\n")
 	})
 	if strings.Contains(lines.String(), "unseen") || strings.Contains(lines.String(), "forged") {

@@ -5,12 +5,17 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestProbesMeanDifferentThings, to a node that is well, drained, left alone, and started alone.
 func TestProbesMeanDifferentThings(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+	testcluster.Simulate(t, testProbesMeanDifferentThings)
+}
+
+func testProbesMeanDifferentThings(t *testing.T) {
+	c := testcluster.Start(t)
 	n, others := c.Nodes()[0], c.Nodes()[1:]
 	cl := clientOf(t, n)
 	waits := func(what string) {
@@ -29,7 +34,7 @@ func TestProbesMeanDifferentThings(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "a node without a quorum is no place for clients", func() bool { return errors.Is(cl.Serving(t.Context()), api.ErrUnavailable) })
+	testenv.Eventually(t, "a node without a quorum is no place for clients", func() bool { return errors.Is(cl.Serving(t.Context()), api.ErrUnavailable) })
 	succeeds(t, n, "probe", "started")
 
 	if err := errors.Join(n.Kill(), n.Start()); err != nil {

@@ -18,6 +18,8 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // promStart is the beginning of the 90 minutes of promFleet.
@@ -76,7 +78,7 @@ func publishPromLines(t *testing.T, cl *client.Client, lines string) {
 func evaluatePromQL(t *testing.T, cl *client.Client, q client.PromQLQuery) (result v1.PromQLResult) {
 	t.Helper()
 	var err error
-	eventually(t, q.Expr, func() bool {
+	testenv.Eventually(t, q.Expr, func() bool {
 		result, err = cl.PromQL(t.Context(), q)
 		return !errors.Is(err, v1.ErrUnavailable)
 	})
@@ -172,7 +174,7 @@ func compareSplitWithUnsplit(t *testing.T, cl *client.Client) {
 // TestPromQL puts the first hour into the store, and the rest into other shards where it is not flushed.
 func TestPromQL(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(2), func(o *devcluster.Options) { o.FlushInterval = time.Hour })
+	c := testcluster.Start(t, withShards(2), func(o *devcluster.Options) { o.FlushInterval = time.Hour })
 	nodes := c.Nodes()
 	cl := clientOf(t, nodes[1])
 	publishPromFleet(t, cl, 0, 60)
@@ -201,7 +203,7 @@ func TestPromQLWithADatabase(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	database := server.Database(t)
-	c := start(t, withShards(2), func(o *devcluster.Options) { o.Nodes, o.Database = 1, database })
+	c := testcluster.Start(t, withShards(2), func(o *devcluster.Options) { o.Nodes, o.Database = 1, database })
 	n := c.Nodes()[0]
 	cl := clientOf(t, n)
 	publishPromFleet(t, cl, 0, 60)

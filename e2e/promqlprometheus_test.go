@@ -64,7 +64,7 @@ func startPrometheus(t *testing.T) (url string, promtool func(args ...string) st
 			t.Log(log.String())
 		}
 	})
-	eventually(t, "Prometheus is ready", func() bool { return strings.Contains(log.String(), "Server is ready") })
+	testenv.Eventually(t, "Prometheus is ready", func() bool { return strings.Contains(log.String(), "Server is ready") })
 	return url, promtool
 }
 

@@ -12,12 +12,13 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // BenchmarkCertificatesIssued measures devices that are registered with a certificate of the cluster, through one node of
 // three, 200 in a request as sluice device import has them.
 func BenchmarkCertificatesIssued(b *testing.B) {
-	n := start(b).Nodes()[0]
+	n := testcluster.Start(b).Nodes()[0]
 	cl, err := n.Client()
 	if err != nil {
 		b.Fatal(err)

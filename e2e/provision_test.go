@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const lampTemplate = `Parameters:
@@ -48,7 +49,7 @@ func issuing(t *testing.T, ca *tlstest.Authority) (*devcluster.Cluster, []string
 	succeeds(t, n, "cert", "authority", "create")
 	succeeds(t, n, "template", "put", "lamps", file)
 	succeeds(t, n, "device", "logins", "required")
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			return publishes(t, port, "--cafile", ca.Path("ca.pem"), "-i", "app", "-t", "devices/a/telemetry") == ""
 		})
@@ -187,7 +188,7 @@ func TestTheManualOfProvisioningWorksAsItIsWritten(t *testing.T) {
 
 	succeeds(t, n, "device", "register", "lamp-8", "--token", "--json", "--expires", "3s")
 	wants(t, "expiring", succeeds(t, n, "device", "credentials", "--expires", "30d"), "lamp-8")
-	eventually(t, "the status names the device that cannot log in any more", func() bool {
+	testenv.Eventually(t, "the status names the device that cannot log in any more", func() bool {
 		stdout, _, _ := try(t, "status", "--api", "http://"+c.Nodes()[1].HTTP)
 		return strings.Contains(stdout, "lamp-8")
 	})
@@ -275,7 +276,7 @@ func TestARegistrationIsRepeatedAfterItsNodeWasKilled(t *testing.T) {
 	}
 	for i, body := range bodies {
 		var got provision.Registered
-		eventually(t, fmt.Sprintf("lamp-%d is in", i), func() bool {
+		testenv.Eventually(t, fmt.Sprintf("lamp-%d is in", i), func() bool {
 			return json.Unmarshal([]byte(ask(n, "/api/v1/provision", body)), &got) == nil && got.Device == fmt.Sprintf("lamp-%d", i)
 		})
 	}
@@ -318,7 +319,7 @@ Resources:
 	comes := func(cert, port, id string) string {
 		return publishes(t, port, "--cafile", ca.Path("ca.pem"), "--cert", factory.Path(cert+".pem"), "--key", factory.Path(cert+".key"), "-i", id, "-t", "devices/lamp-7/telemetry")
 	}
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			return publishes(t, port, "--cafile", ca.Path("ca.pem"), "-i", "app", "-t", "devices/a/telemetry") == ""
 		})

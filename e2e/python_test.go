@@ -12,6 +12,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 const pythonSource = "PYTHONPATH=../clients/python/src"
@@ -42,7 +43,7 @@ func TestPythonClient(t *testing.T) {
 		test -f from-wheel/sluice/py.typed
 		diff -r -x __pycache__ from-git/sluice from-wheel/sluice`)
 
-	nodes := start(t, withShards(3), func(o *devcluster.Options) { o.Secure = true }).Nodes()
+	nodes := testcluster.Start(t, withShards(3), func(o *devcluster.Options) { o.Secure = true }).Nodes()
 	token, err := clientOf(t, nodes[0]).CreateToken(t.Context(), v1.TokenRequest{Name: "python", Role: auth.Operator, Expires: "1d"})
 	if err != nil {
 		t.Fatal(err)
@@ -58,6 +59,6 @@ func TestPythonClient(t *testing.T) {
 }
 
 func BenchmarkPythonBesideExport(b *testing.B) {
-	python, n := pythonOfExamples(b), start(b).Nodes()[0]
+	python, n := pythonOfExamples(b), testcluster.Start(b).Nodes()[0]
 	b.Log(runIn(b, ".", []string{pythonSource, "SLUICE_API=" + n.URL()}, python, "../clients/python/tests/benchmark.py", binary))
 }

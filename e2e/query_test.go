@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"path/filepath"
 	"testing"
@@ -15,6 +14,8 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // ask gets a JSON answer of a node.
@@ -41,9 +42,12 @@ func ask[T any](t *testing.T, n *devcluster.Node, path string) T {
 // TestTokenOfAPubackIsGoodOnEveryNode publishes through one node and reads through
 // all others at once, with the token that the PUBACK carries.
 func TestTokenOfAPubackIsGoodOnEveryNode(t *testing.T) {
-	t.Parallel()
-	c := start(t, withShards(6))
-	nc, err := net.Dial("tcp", c.Nodes()[0].MQTT)
+	testcluster.Simulate(t, testTokenOfAPubackIsGoodOnEveryNode)
+}
+
+func testTokenOfAPubackIsGoodOnEveryNode(t *testing.T) {
+	c := testcluster.Start(t, withShards(6))
+	nc, err := tcp.Dial(t.Context(), nil, c.Nodes()[0].MQTT)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +91,7 @@ func TestTokenOfAPubackIsGoodOnEveryNode(t *testing.T) {
 // compares every node's answer before and afterwards.
 func TestCompactedFilesSurviveAKill(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards, o.FlushInterval = 2, 200*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Shards, o.FlushInterval = 2, 200*time.Millisecond })
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cl, err := c.Nodes()[1].Client()

@@ -21,6 +21,8 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -45,7 +47,7 @@ type ledger struct {
 func (l *ledger) disaster(t *testing.T, survivors ...*devcluster.Node) {
 	t.Helper()
 	// A client that was pausing when its node died has yet to read the acknowledgements in its buffer.
-	eventually(t, "all clients are disconnected", func() bool {
+	testenv.Eventually(t, "all clients are disconnected", func() bool {
 		return !slices.ContainsFunc(l.fleet, func(s *bench.Survivor) bool { return s.Address() != "" })
 	})
 	has := map[string][]bench.Stored{}
@@ -289,7 +291,7 @@ func allNodesReady(t *testing.T, c *devcluster.Cluster) {
 // not matter: on a busy machine disks are slow.
 func threeVote(t *testing.T, n *devcluster.Node) {
 	t.Helper()
-	eventually(t, "every shard has three copies, as "+n.ID+" sees it", func() bool {
+	testenv.Eventually(t, "every shard has three copies, as "+n.ID+" sees it", func() bool {
 		st, err := status(t, n)
 		return err == nil && !slices.ContainsFunc(st.Shards, func(sh api.Shard) bool {
 			return sh.Leader == "" || len(sh.Replicas) != 3 || slices.ContainsFunc(sh.Replicas, func(r api.Replica) bool { return r.Role == api.RoleNonvoter })
@@ -303,7 +305,7 @@ func without(c *devcluster.Cluster, some ...*devcluster.Node) []*devcluster.Node
 
 func TestClusterGoesOnFromItsLastDiskTwice(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := testcluster.Start(t)
 	fleet, stop := publishEvery(t, c, recoveryPause, 8)
 	l := &ledger{fleet: fleet}
 	flushes(t, c)
@@ -325,7 +327,7 @@ func TestClusterGoesOnFromItsLastDiskTwice(t *testing.T) {
 			t.Fatal(err)
 		}
 		send(t, []*devcluster.Node{survivor, other}, "jobs/a", job, false)
-		eventually(t, "the attribute is set", func() bool {
+		testenv.Eventually(t, "the attribute is set", func() bool {
 			_, _, code := try(t, "device", "attributes", "set", "pump", "job="+job, "--api", "http://"+other.HTTP)
 			return code == 0
 		})
@@ -360,7 +362,7 @@ func TestClusterGoesOnFromItsLastDiskTwice(t *testing.T) {
 	stop()
 	l.judge(t, c.Nodes()...)
 	again := dialMQTT(t, c.Nodes()[0], mqttOptions{id: "watcher"})
-	await(t, "the durable session has its messages", func() bool { return len(again.received()) >= len(queued) })
+	testenv.Eventually(t, "the durable session has its messages", func() bool { return len(again.received()) >= len(queued) })
 	if got := again.received(); !slices.Equal(got, queued) {
 		t.Errorf("the durable session got %q, want %q", got, queued)
 	}
@@ -375,13 +377,13 @@ func refuseOldDisks(t *testing.T, nodes []*devcluster.Node) {
 		}
 	}
 	for _, n := range nodes {
-		eventually(t, n.ID+" has ended", func() bool { return !n.Running() })
+		testenv.Eventually(t, n.ID+" has ended", func() bool { return !n.Running() })
 		wants(t, "the last words of "+n.ID, logOf(t, n), "this data directory was evicted from the cluster: start the node with an empty one")
 	}
 }
 
 func five(t *testing.T) *devcluster.Cluster {
-	return start(t, func(o *devcluster.Options) {
+	return testcluster.Start(t, func(o *devcluster.Options) {
 		port, err := devcluster.FreePorts(10)
 		if err != nil {
 			t.Fatal(err)
@@ -435,20 +437,20 @@ func TestTwoOfFiveDisksGoOnTogether(t *testing.T) {
 				startEmpty(t, empty...)
 				for _, n := range empty {
 					// Its status answers sooner than that, while it cannot say yet that its replicas are empty.
-					eventually(t, n.ID+" serves again", func() bool { return strings.Count(logOf(t, n), "node is serving") > 1 })
+					testenv.Eventually(t, n.ID+" serves again", func() bool { return strings.Count(logOf(t, n), "node is serving") > 1 })
 				}
 				if err := survivors[0].Kill(); err != nil {
 					t.Fatal(err)
 				}
 				first := slices.Concat(survivors[:1], without(c, survivors[0]))
 				// A node that does not answer within 2 s is assumed to have its replicas, and nothing is recovered.
-				eventually(t, "the empty nodes answer in time", func() bool {
+				testenv.Eventually(t, "the empty nodes answer in time", func() error {
 					out, err := recovery(t, survivors[0], nil, named(first), accept, "--confirm").CombinedOutput()
 					if err != nil && !strings.Contains(string(out), "is not lost: a survivor has a replica") {
 						t.Fatalf("accept the loss: %v\n%s", err, out)
 					}
 					t.Logf("\n%s", out)
-					return err == nil
+					return err
 				})
 				if err := survivors[0].Start(); err != nil {
 					t.Fatal(err)
@@ -487,7 +489,7 @@ func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 		}
 	}
 	for _, n := range lost {
-		eventually(t, n.ID+" is evicted", func() bool {
+		testenv.Eventually(t, n.ID+" is evicted", func() bool {
 			_, _, code := try(t, "nodes", "evict", n.ID, "--force", "--api", "http://"+survivors[0].HTTP)
 			if code == 0 {
 				return true
@@ -498,9 +500,12 @@ func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 		})
 	}
 	for _, n := range survivors {
-		eventually(t, n.ID+" has applied the evictions", func() bool {
+		testenv.Eventually(t, n.ID+" has applied the evictions", func() error {
 			st, err := status(t, n)
-			return err == nil && len(st.Nodes) == len(survivors)
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(len(st.Nodes) == len(survivors))
 		})
 	}
 	for _, n := range survivors {
@@ -511,7 +516,7 @@ func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 		if err := n.Start(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, n.ID+" is part of the cluster", func() bool { _, err := status(t, n); return err == nil })
+		testenv.Eventually(t, n.ID+" is part of the cluster", func() bool { _, err := status(t, n); return err == nil })
 	}
 	goesOn(t, fleet)
 	startEmpty(t, lost...)
@@ -531,7 +536,7 @@ func TestClusterWithADatabaseGoesOnFromADiskThatLagsBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		o.Database, o.FlushInterval, o.Environ = url, 500*time.Millisecond, append(o.Environ, sealed...)
 	})
 	fleet, stop := publishEvery(t, c, recoveryPause, 8)
@@ -542,7 +547,7 @@ func TestClusterWithADatabaseGoesOnFromADiskThatLagsBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	goesOn(t, fleet)
-	eventually(t, "something is stored that the survivor has never heard of", func() bool {
+	testenv.Eventually(t, "something is stored that the survivor has never heard of", func() bool {
 		return strings.Contains(say(t, recovery(t, survivor, sealed)), "MISSING entries")
 	})
 	killAll(t, c)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -35,7 +36,7 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 	if _, err := exec.LookPath("mosquitto_pub"); err != nil {
 		testenv.Missing(t, "mosquitto_pub is not installed: make test-deps installs it")
 	}
-	n := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 2 }).Nodes()[0]
+	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 2 }).Nodes()[0]
 	file := func(text string) string {
 		path := filepath.Join(t.TempDir(), "site.yaml")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -92,11 +93,11 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 		stdout, _, _ := try(t, "status", "--api", "http://"+n.HTTP)
 		return strings.Contains(stdout, "wait in quarantine")
 	}
-	eventually(t, "the alarm", alarmed)
+	testenv.Eventually(t, "the alarm", alarmed)
 	wants(t, "replay of one", succeeds(t, n, "quarantine", "replay", list[len(list)-1].ID), "1 applied")
 	wants(t, "replay of a device", succeeds(t, n, "quarantine", "replay", "--device", "d3"), "1 replayed, 0 still")
 	wants(t, "replay of the rest", succeeds(t, n, "quarantine", "replay", "--waiting"), "8 replayed, 0 still")
-	eventually(t, "the end of the alarm", func() bool { return !alarmed() })
+	testenv.Eventually(t, "the end of the alarm", func() bool { return !alarmed() })
 	for _, c := range cases {
 		wants(t, "readings from "+c.topic, succeeds(t, n, "query", c.device), " "+c.value+" ")
 	}

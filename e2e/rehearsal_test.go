@@ -3,7 +3,6 @@ package e2e
 import (
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os/exec"
@@ -16,7 +15,10 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // outsideWorld counts what a cluster does to its receivers, its Kafka broker and its bucket.
@@ -36,7 +38,7 @@ func newOutsideWorld(t *testing.T) *outsideWorld {
 		}
 		next.ServeHTTP(out, r)
 	})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := tcp.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +55,7 @@ func newOutsideWorld(t *testing.T) *outsideWorld {
 
 // overheat opens an alert for a device.
 func overheat(t *testing.T, n *devcluster.Node, device string) {
-	eventually(t, device+" has an alert", func() bool {
+	testenv.Eventually(t, device+" has an alert", func() bool {
 		body := strings.NewReader(`{"device_id":"` + device + `","sensors":{"heat":99}}`)
 		if response, err := http.Post(n.URL()+"/api/v1/telemetry", "application/json", body); err == nil {
 			response.Body.Close()
@@ -111,7 +113,7 @@ func TestIsolatedCopyLeavesTheWorldAlone(t *testing.T) {
 	backups.run(t, successor, "restore", "--keep-commands", "--secret-file", secret)
 	wants(t, "the kept command", views(t, successor, "command list --json")[0], "WAITING")
 	overheat(t, successor, "genuine")
-	eventually(t, "the successor acts", func() bool {
+	testenv.Eventually(t, "the successor acts", func() bool {
 		return world.receiver.has("genuine") && world.webhook.has("genuine") && world.connections.Load() > 0 && world.changes.Load() > 0
 	})
 	if world.receiver.has("rehearsed") || world.webhook.has("rehearsed") {
@@ -128,7 +130,7 @@ func wantIsolated(t *testing.T, n *devcluster.Node, backups *repository) {
 		stdout, stderr, _ := try(t, append(strings.Fields(command), adminOf(n)...)...)
 		wants(t, command, stdout+stderr, "isolated copy")
 	}
-	conn, err := net.Dial("tcp", n.MQTT)
+	conn, err := tcp.Dial(t.Context(), nil, n.MQTT)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,11 +157,11 @@ func TestIsolatedCopyNeedsACopyOfTheDatabase(t *testing.T) {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	original := start(t, using(database), withShards(2))
+	original := testcluster.Start(t, using(database), withShards(2))
 	views(t, original.Nodes()[0], "rule set hot heat>50")
 	overheat(t, original.Nodes()[0], "genuine")
 	const devices = "select count(distinct device_id) from telemetry"
-	eventually(t, "the reading is stored", func() bool { return psql(database, devices) == "1" })
+	testenv.Eventually(t, "the reading is stored", func() bool { return psql(database, devices) == "1" })
 	backups := newRepository(t)
 	backups.run(t, original.Nodes()[0], "create")
 	backups.refuses(t, standby(t, using(database)).Nodes()[0], "_rehearsal", "restore", "--isolated")
@@ -171,14 +173,14 @@ func TestIsolatedCopyNeedsACopyOfTheDatabase(t *testing.T) {
 	n := standby(t, using(duplicate.String())).Nodes()[0]
 	backups.run(t, n, "restore", "--isolated")
 	overheat(t, n, "rehearsed")
-	eventually(t, "the copy stores its reading", func() bool { return psql(duplicate.String(), devices) == "2" })
+	testenv.Eventually(t, "the copy stores its reading", func() bool { return psql(duplicate.String(), devices) == "2" })
 
 	t.Log("the copy is given the configuration of the original")
 	n.Cmd = append([]string{"env", "SLUICE_STORE_DATABASE=" + database}, n.Cmd...)
 	if err := errors.Join(n.Kill(), n.Start()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the copy refuses the database", func() bool {
+	testenv.Eventually(t, "the copy refuses the database", func() bool {
 		out, _, _ := try(t, "status", "--json", "--api", n.URL())
 		return strings.Contains(out, "an isolated copy does not write")
 	})

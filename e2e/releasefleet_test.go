@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const releaseFirmware = "the firmware of a press"
@@ -26,9 +27,12 @@ func makeFleet(t *testing.T, n *devcluster.Node) {
 	succeeds(t, n, "command", "send", "press-4", `{"open":true}`, "--id", "open")
 	succeeds(t, n, "group", "add", "north", "press-4", "press-5")
 	succeeds(t, n, "job", "create", "reboot", "--group", "north", "--document", `{"operation":"reboot"}`)
-	eventually(t, "the job has reached its devices", func() bool {
+	testenv.Eventually(t, "the job has reached its devices", func() error {
 		j, err := clientOf(t, n).Job(t.Context(), "reboot")
-		return err == nil && j.Progress.Queued == 2
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(j.Progress.Queued == 2)
 	})
 }
 

@@ -1,11 +1,9 @@
 package e2e
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,8 +14,10 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store/bucket"
 )
 
@@ -67,7 +67,7 @@ func TestDataOfEarlierReleasesOpensWhole(t *testing.T) {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			t.Parallel()
 			level, dir, then := releaseLevel(t, archive), "", []string(nil)
-			c := start(t, func(o *devcluster.Options) {
+			c := testcluster.Start(t, func(o *devcluster.Options) {
 				if out, err := exec.CommandContext(t.Context(), "tar", "-xJf", archive, "-C", o.Dir).CombinedOutput(); err != nil {
 					t.Fatalf("unpack: %v\n%s", err, out)
 				}
@@ -134,7 +134,7 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 	}
 	if level >= feature.Detection {
 		wants(t, "minimum changes", succeeds(t, b, "anomalies", "min-change"), "humidity", "7")
-		eventually(t, "the comparison is listed", func() bool {
+		testenv.Eventually(t, "the comparison is listed", func() bool {
 			out, _, _ := try(t, "peers", "list", "--api", b.URL())
 			return strings.Contains(out, "presses")
 		})
@@ -187,23 +187,12 @@ func TestMakeReleaseData(t *testing.T) {
 	if release == "" {
 		t.Skip("RELEASE_BINARY names no binary")
 	}
-	port, err := devcluster.FreePorts(6)
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir, server := t.TempDir(), s3test.Start(t)
-	c, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), devcluster.Options{
-		Binary: release, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, MQTTPort: port, HTTPPort: port + 3, Shards: 4, FlushInterval: 2 * time.Second,
+	c := testcluster.StartWith(t, devcluster.Options{
+		Binary: release, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, Shards: 4, FlushInterval: 2 * time.Second,
 		Environ: append(server.Environ(), "SLUICE_STORE_LOCAL_RETENTION=1s", "SLUICE_STORE_RETENTION_DELAY=1s", "GOMEMLIMIT=512MiB"), // the limit activates the memory budget
 		Edge:    true,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Stop(context.Background()) }() // they are killed
-	if err := c.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	a := c.Nodes()[0]
 	succeeds(t, a, "anomalies", "target", "2.5")
 	succeeds(t, a, "anomalies", "range", "temperature", "--min=-40", "--max=125")
@@ -276,7 +265,7 @@ func TestMakeReleaseData(t *testing.T) {
 		wants(t, "finding", shadowHTTP(t, a, "POST", "/api/v1/anomalies", `{"source":"my-model","device_id":"press-5","sensor":"temperature","opened":"2026-12-01T00:10:00Z","severity":4,"cause":"worn"}`), "HTTP 200")
 		succeeds(t, a, "shards", "resize", "3")
 	}
-	eventually(t, "the stored readings are tiered", func() bool { return metric(t, a, "sluice_parquet_rows") == 0 })
+	testenv.Eventually(t, "the stored readings are tiered", func() bool { return metric(t, a, "sluice_parquet_rows") == 0 })
 	publish(releaseReadings/2, releaseReadings)
 	if st.FeatureLevel >= feature.Operations {
 		releaseBackup(t, dir).run(t, a, "create")

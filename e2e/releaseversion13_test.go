@@ -6,6 +6,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const version13Settings = `
@@ -22,7 +23,7 @@ func makeVersion13(t *testing.T, n *devcluster.Node) {
 	o.run(0, "", "anomalies range brine --min=0 --max=100")
 	o.run(0, version13Settings, "apply --owner cellar -f -")
 	var alert v1.Alert
-	eventually(t, "the rule alerts", func() bool {
+	testenv.Eventually(t, "the rule alerts", func() bool {
 		post(t, n, `{"device_id":"vat","sensors":{"brine":999}}`)
 		return json.Unmarshal([]byte(stdoutOf(t, n, "alert", "list", "--open", "--rule", "briny", "--json")), &alert) == nil
 	})

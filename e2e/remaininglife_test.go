@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/trained"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -18,7 +19,7 @@ func TestRemainingLifeExample(t *testing.T) {
 		t.Skip("run by make test-remaining-life")
 	}
 	dir := filepath.Dir(testenv.Recording(t, "cmapss/RUL_FD001.txt.gz"))
-	n := start(t, func(o *devcluster.Options) { o.FlushInterval = 0 }).Nodes()[0]
+	n := testcluster.Start(t, func(o *devcluster.Options) { o.FlushInterval = 0 }).Nodes()[0]
 	example := trained.LifeExample{Data: dir, Python: python, Script: "../examples/remaining-life/run.py"}
 	got, err := example.Run(t.Context(), binary, n.URL(), os.Stderr)
 	if err != nil {

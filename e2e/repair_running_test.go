@@ -17,6 +17,8 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // Rot on the disk of a node that runs is found by reading back what is not needed
@@ -47,9 +49,9 @@ func fill(t *testing.T, c *devcluster.Cluster, victim *devcluster.Node) (sent bu
 	r := rand.New(rand.NewPCG(1, 2))
 	sent.sensors = 40
 	at := time.Now().UTC().Truncate(time.Second)
-	for end := time.Now().Add(eventuallyMax); metric(t, victim, "sluice_wal_segments") < 3; {
+	for end := time.Now().Add(patience); metric(t, victim, "sluice_wal_segments") < 3; {
 		if time.Now().After(end) {
-			t.Fatalf("the log has no sealed segment within %v", eventuallyMax)
+			t.Fatalf("the log has no sealed segment within %v", patience)
 		}
 		var b strings.Builder
 		const messages = 20 * bulkDevices
@@ -101,13 +103,13 @@ func (b bulk) check(t *testing.T, n *devcluster.Node) {
 
 func TestLogThatRotsWhileTheNodeRunsIsFoundAndRebuilt(t *testing.T) {
 	t.Parallel()
-	c := start(t, scrubbed)
+	c := testcluster.Start(t, scrubbed)
 	fleet, stop := publish(t, c)
 	victim, other := c.Nodes()[2], c.Nodes()[0]
 	sent := fill(t, c, victim)
 	old := peerOf(t, victim)
 	damageLog(t, victim) // its first segment: sealed, and nothing has been compacted away yet
-	eventually(t, "the node goes on as another incarnation", func() bool { return peerOf(t, victim) != old })
+	testenv.Eventually(t, "the node goes on as another incarnation", func() bool { return peerOf(t, victim) != old })
 	everybodyVotes(t, victim)
 	stop()
 	judge(t, c, fleet)
@@ -130,23 +132,23 @@ func TestLogThatRotsWhileTheNodeRunsIsFoundAndRebuilt(t *testing.T) {
 
 func TestSnapshotThatRotsWhileTheNodeRunsIsReplaced(t *testing.T) {
 	t.Parallel()
-	c := start(t, scrubbed, snapshotting)
+	c := testcluster.Start(t, scrubbed, snapshotting)
 	fleet, stop := publishEvery(t, c, 2*survivorPause, 1) // snapshots wait for the log to grow
 	victim, other := c.Nodes()[1], c.Nodes()[0]
 	var snapshot string
-	eventually(t, "there is a snapshot", func() bool {
+	testenv.Eventually(t, "there is a snapshot", func() bool {
 		snapshot = latestSnapshot(t, victim)
 		return snapshot != ""
 	})
 	stop() // nothing more is written, so that hardly anything else replaces it
 	awaitFlushed(t, c)
-	eventually(t, "a rotten one is found", func() bool {
+	testenv.Eventually(t, "a rotten one is found", func() bool {
 		snapshot = latestSnapshot(t, victim)
 		return flipped(t, filepath.Join(snapshot, "state.bin"), 100) && found(t, snapshot, func() bool {
 			return hasSaid(t, victim, "snapshot is damaged, taking a new one", filepath.Base(snapshot))
 		})
 	})
-	eventually(t, "it is replaced", func() bool { return strings.Contains(logOf(t, victim), "damaged snapshot replaced") })
+	testenv.Eventually(t, "it is replaced", func() bool { return strings.Contains(logOf(t, victim), "damaged snapshot replaced") })
 	abstained(t, victim, 0)
 	if got := metric(t, victim, "sluice_shard_damaged_total"); got < 1 {
 		t.Errorf("sluice_shard_damaged_total is %v", got)
@@ -172,19 +174,19 @@ func TestSnapshotThatRotsWhileTheNodeRunsIsReplaced(t *testing.T) {
 
 func TestSegmentThatRotsWhileTheNodeRunsIsFetched(t *testing.T) {
 	t.Parallel()
-	c := start(t, scrubbed)
+	c := testcluster.Start(t, scrubbed)
 	fleet, stop := publish(t, c)
 	victim, other := c.Nodes()[1], c.Nodes()[0]
-	eventually(t, "the store has files", func() bool { return len(segmentsOf(t, victim)) > 0 })
+	testenv.Eventually(t, "the store has files", func() bool { return len(segmentsOf(t, victim)) > 0 })
 	stop()
 	awaitFlushed(t, c)
 	var segment string
-	eventually(t, "a rotten one is kept under another name", func() bool {
+	testenv.Eventually(t, "a rotten one is kept under another name", func() bool {
 		segment = segmentsOf(t, victim)[0]
 		return flipped(t, segment, 100) && found(t, segment, func() bool { _, err := os.Stat(segment + ".damaged"); return err == nil })
 	})
-	eventually(t, "it is set aside", func() bool { return strings.Contains(logOf(t, victim), "segment set aside") })
-	eventually(t, "a good one is fetched", func() bool { return strings.Contains(logOf(t, victim), "segments fetched") })
+	testenv.Eventually(t, "it is set aside", func() bool { return strings.Contains(logOf(t, victim), "segment set aside") })
+	testenv.Eventually(t, "a good one is fetched", func() bool { return strings.Contains(logOf(t, victim), "segments fetched") })
 	if got := metric(t, victim, "sluice_parquet_damaged_total"); got < 1 {
 		t.Errorf("sluice_parquet_damaged_total is %v", got)
 	}
@@ -199,10 +201,10 @@ func TestSegmentThatRotsWhileTheNodeRunsIsFetched(t *testing.T) {
 // finds: the replica is not started before its peers have rebuilt it.
 func TestSnapshotAndSegmentThatRottedWhileTheNodeWasDownAreRebuilt(t *testing.T) {
 	t.Parallel()
-	c := start(t, scrubbed, snapshotting, func(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_WAL_TRAILING_ENTRIES=1") })
+	c := testcluster.Start(t, scrubbed, snapshotting, func(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_WAL_TRAILING_ENTRIES=1") })
 	fleet, stop := publishEvery(t, c, 2*survivorPause, 1) // snapshots wait for the log to grow
 	victim, other := c.Nodes()[1], c.Nodes()[0]
-	eventually(t, "there are segments", func() bool { return len(segmentsOf(t, victim)) > 0 })
+	testenv.Eventually(t, "there are segments", func() bool { return len(segmentsOf(t, victim)) > 0 })
 	logIsCut(t, victim) // behind the segments
 	if err := victim.Kill(); err != nil {
 		t.Fatal(err)
@@ -249,7 +251,7 @@ func TestRottenSnapshotOfOneInFiveRenewsThatReplicaAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := start(t, snapshotting, func(o *devcluster.Options) {
+	c := testcluster.Start(t, snapshotting, func(o *devcluster.Options) {
 		o.Nodes, o.Zones, o.Replicas, o.Shards, o.MQTTPort, o.HTTPPort = 5, []string{"a", "b", "c", "d", "e"}, 5, 3, port, port+5
 		o.Environ = append(o.Environ, "SLUICE_WAL_TRAILING_ENTRIES=1")
 	})
@@ -273,7 +275,7 @@ func TestRottenSnapshotOfOneInFiveRenewsThatReplicaAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	votes := map[uint32]bool{} // replicas that have voted since
-	eventually(t, "the replica votes as another incarnation", func() bool {
+	testenv.Eventually(t, "the replica votes as another incarnation", func() bool {
 		st, err := status(t, other)
 		if err != nil {
 			return false
@@ -327,14 +329,14 @@ func shardOf(t *testing.T, snapshot string) uint32 {
 // same, and have their rows back, from their logs or from the third.
 func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(6))
+	c := testcluster.Start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	first, pair := c.Nodes()[0], c.Nodes()[1:]
 	of := func(n *devcluster.Node, folder string) []string {
 		return slices.DeleteFunc(segmentsOf(t, n), func(f string) bool { return filepath.Base(filepath.Dir(f)) != folder })
 	}
 	var folder string // of the shard
-	eventually(t, "a shard has files on both", func() bool {
+	testenv.Eventually(t, "a shard has files on both", func() bool {
 		files := segmentsOf(t, pair[0])
 		if len(files) > 0 {
 			folder = filepath.Base(filepath.Dir(files[0]))
@@ -368,8 +370,8 @@ func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 		}
 		return sum
 	}
-	eventually(t, "votes are withheld", func() bool { return withheld() > 0 })
-	eventually(t, "every shard has a leader all the same", func() bool {
+	testenv.Eventually(t, "votes are withheld", func() bool { return withheld() > 0 })
+	testenv.Eventually(t, "every shard has a leader all the same", func() bool {
 		st, err := status(t, pair...)
 		return err == nil && !slices.ContainsFunc(st.Shards, func(s api.Shard) bool { return s.Leader == "" })
 	})
@@ -379,7 +381,7 @@ func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 	for _, n := range pair {
 		everybodyVotes(t, n)
 		noAlarms(t, n)
-		eventually(t, n.ID+" takes part in elections again", func() bool { // it looks once a second
+		testenv.Eventually(t, n.ID+" takes part in elections again", func() bool { // it looks once a second
 			return strings.Contains(logOf(t, n)[said[n.ID]:], "taking part in elections again")
 		})
 		wants(t, "log of "+n.ID, logOf(t, n)[said[n.ID]:], "excluded from voting and elections")
@@ -395,7 +397,7 @@ func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 func abstained(t *testing.T, n *devcluster.Node, since int) {
 	t.Helper()
 	const begin, end = "excluded from voting and elections", "taking part in elections again"
-	eventually(t, "the damaged replicas of "+n.ID+" take part in elections again", func() bool {
+	testenv.Eventually(t, "the damaged replicas of "+n.ID+" take part in elections again", func() bool {
 		log := logOf(t, n)[since:]
 		return strings.Contains(log, begin) && strings.Count(log, begin) == strings.Count(log, end)
 	})
@@ -422,7 +424,7 @@ func reported(t *testing.T, kind, what string, victim, other *devcluster.Node) {
 		t.Errorf("sluice_node_damages_total of %s is %v", kind, got)
 	}
 	for _, n := range []*devcluster.Node{victim, other} {
-		eventually(t, "the status of "+n.ID+" shows the damage of a "+kind, func() bool {
+		testenv.Eventually(t, "the status of "+n.ID+" shows the damage of a "+kind, func() bool {
 			st, err := status(t, n)
 			if err != nil {
 				return false
@@ -436,9 +438,12 @@ func reported(t *testing.T, kind, what string, victim, other *devcluster.Node) {
 
 func noAlarms(t *testing.T, n *devcluster.Node) {
 	t.Helper()
-	eventually(t, "nothing is left to be alarmed about", func() bool {
+	testenv.Eventually(t, "nothing is left to be alarmed about", func() error {
 		st, err := status(t, n)
-		return err == nil && len(st.Alarms) == 0
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(st.Alarms) == 0)
 	})
 }
 
@@ -522,7 +527,7 @@ func hasSaid(t *testing.T, n *devcluster.Node, words ...string) bool {
 func found(t *testing.T, path string, ok func() bool) bool {
 	t.Helper()
 	gone := func() bool { _, err := os.Stat(path); return err != nil }
-	eventually(t, path+" is found, or goes", func() bool { return ok() || gone() })
+	testenv.Eventually(t, path+" is found, or goes", func() bool { return ok() || gone() })
 	return ok()
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // A node that has lost or damaged its directory comes back by itself, as another
@@ -23,7 +25,7 @@ const repairMax = 4 * time.Minute
 
 func TestNodeWithADeletedDirectoryIsRebuiltUnderLoad(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(6))
+	c := testcluster.Start(t, withShards(6))
 	fleet, stop := publish(t, c)
 	flushes(t, c) // rows are in the store, not only in the log
 	victim := c.Nodes()[1]
@@ -71,7 +73,7 @@ func TestNodeWithADeletedDirectoryIsRebuiltUnderLoad(t *testing.T) {
 
 func TestNodeWithADamagedLogIsRebuiltAndNeverLeadsMeanwhile(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(12)) // enough log records for damageLog
+	c := testcluster.Start(t, withShards(12)) // enough log records for damageLog
 	fleet, stop := publish(t, c)
 	flushes(t, c)
 	victim := c.Nodes()[2]
@@ -106,7 +108,7 @@ func TestNodeWithADamagedLogIsRebuiltAndNeverLeadsMeanwhile(t *testing.T) {
 
 func TestNodeWhoseLogIsGoneIsRebuilt(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := testcluster.Start(t)
 	post(t, c.Nodes()[0], `{"device_id":"d","sensors":{"temperature":1}}`)
 	n := c.Nodes()[0]
 	if err := n.Kill(); err != nil {
@@ -128,7 +130,7 @@ func TestNodeWhoseLogIsGoneIsRebuilt(t *testing.T) {
 // it from, so it must not begin anew.
 func TestOnlyNodeWithADamagedLogWaitsAndKeepsEverything(t *testing.T) {
 	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 4 })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 4 })
 	n := c.Nodes()[0]
 	for i := range 300 {
 		post(t, n, fmt.Sprintf(`{"device_id":"d%d","sensors":{"temperature":%d}}`, i%7, i))
@@ -140,27 +142,22 @@ func TestOnlyNodeWithADamagedLogWaitsAndKeepsEverything(t *testing.T) {
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it says that it waits", func() bool {
+	testenv.Eventually(t, "it says that it waits", func() error {
 		cl, err := n.Client()
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer cl.Close()
 		st, err := cl.Status(t.Context())
-		return err == nil && strings.Contains(strings.Join(st.Alarms, " "), "is waiting to join the cluster")
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(strings.Contains(strings.Join(st.Alarms, " "), "is waiting to join the cluster"))
 	})
 	aside, err := filepath.Glob(filepath.Join(n.Data, "damaged-*", "wal", "*.wal"))
 	if err != nil || len(aside) == 0 {
 		t.Errorf("the damaged log was not kept: %v, %v", aside, err)
 	}
-}
-
-// eventuallyMax is for a machine that is many times slower than it takes.
-const eventuallyMax = 3 * time.Minute
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	poll(t, what, 100*time.Millisecond, eventuallyMax, ok)
 }
 
 // eventuallyPrints repeats a read-only command until its output has all the parts.
@@ -173,7 +170,7 @@ func eventuallyPrints(t *testing.T, n *devcluster.Node, command string, parts ..
 			t.Logf("sluice %s: exit code %d, stderr %q, stdout\n%s", command, code, stderr, stdout)
 		}
 	}()
-	eventually(t, fmt.Sprintf("sluice %s on %s succeeds and prints %q", command, n.ID, parts), func() bool {
+	testenv.Eventually(t, fmt.Sprintf("sluice %s on %s succeeds and prints %q", command, n.ID, parts), func() bool {
 		stdout, stderr, code = try(t, append(strings.Fields(command), "--api", "http://"+n.HTTP)...)
 		ok = code == 0 && progressLine.ReplaceAllString(stderr, "") == "" &&
 			!slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(stdout, part) })

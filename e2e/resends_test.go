@@ -3,18 +3,19 @@ package e2e
 import (
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // wake connects a device without a clock, which numbers its packets from 1 and waits for each acknowledgement.
 func wake(t *testing.T, n *devcluster.Node, device string, dup, disconnect bool, values ...int) {
 	t.Helper()
-	conn, err := net.Dial("tcp", n.MQTT)
+	conn, err := tcp.Dial(t.Context(), nil, n.MQTT)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,8 +39,11 @@ func wake(t *testing.T, n *devcluster.Node, device string, dup, disconnect bool,
 }
 
 func TestResendsOfADeviceWithoutAClock(t *testing.T) {
-	t.Parallel()
-	nodes := start(t).Nodes()
+	testcluster.Simulate(t, testResendsOfADeviceWithoutAClock)
+}
+
+func testResendsOfADeviceWithoutAClock(t *testing.T) {
+	nodes := testcluster.Start(t).Nodes()
 	stored := func(device string) string {
 		var values []string
 		for _, line := range strings.Split(strings.TrimSpace(succeeds(t, nodes[0], "export", device)), "\n")[1:] {

@@ -5,13 +5,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // BenchmarkResize is the pause when 24 shards with 100,000 devices of four sensors become 48, and 24 again.
 func BenchmarkResize(b *testing.B) {
 	const devices, batch = 100_000, 5000
 	ctx := b.Context()
-	cl, err := start(b).Nodes()[0].Client()
+	cl, err := testcluster.Start(b).Nodes()[0].Client()
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	jobspec "github.com/sluice-iot/sluice/jobs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -26,53 +28,56 @@ import (
 // Shards are split, merged into one and split again under load. Before and after each change the cluster is asked for all
 // that it knows, and then goes on with it. F24 of bench/faults kills nodes meanwhile.
 func TestShardsAreSplitAndMergedAndNothingElseChanges(t *testing.T) {
+	testcluster.Simulate(t, func(t *testing.T) { splitAndMerge(t, "files") })
+}
+
+func TestShardsAreSplitAndMergedAndNothingElseChangesWithADatabase(t *testing.T) {
 	t.Parallel()
-	for _, store := range []string{"files", "database"} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
-			url, server := "", (*pgtest.Server)(nil)
-			if store == "database" {
-				server = pgtest.Start(t, pgtest.Options{FromTemplate: true})
-				url = server.Database(t)
-			}
-			c := start(t, func(o *devcluster.Options) {
-				o.Shards, o.Database, o.FlushInterval, o.Debug = 2, url, 500*time.Millisecond, true
-				merging(o)
-			})
-			p := newWorks(t, c)
-			fleet, stop := trickle(t, mqttAddrs(c), 6, func(s *bench.Survivor) { s.Window, s.Pause = 4, 25*time.Millisecond })
-			wants(t, "plan", succeeds(t, p.via, "shards", "resize", "5", "--dry-run"), "2 shards would become 5", "5, 3 of them new")
-			fails(t, p.via, "use 1 to 4096", "shards", "resize", "5000")
-			fails(t, p.via, "add nodes first", "shards", "resize", "300")
-			for round, step := range []struct{ shards, pressRows int }{{5, pressWorse}, {1, pressWhole - 5}, {3, pressLimit}} {
-				p.work(round, step.pressRows)
-				before := p.known()
-				goesOn(t, fleet)
-				if round == 2 && server != nil {
-					p.waitsForTheStore(server, fleet)
-				} else if round == 2 {
-					p.changesItsMind()
-				}
-				out := succeeds(t, p.via, "shards", "resize", strconv.Itoa(step.shards))
-				wants(t, "resize", out, fmt.Sprintf("shards: %d", step.shards), "delayed publishes by")
-				t.Log(out)
-				p.via = c.Nodes()[(round+1)%3]
-				p.knows(before, fmt.Sprintf("with %d shards", step.shards))
-				p.goesOn(round)
-			}
-			goesOn(t, fleet)
-			stop()
-			judge(t, c, fleet)
-			ledgerAddsUp(t, c, fleet)
-			wants(t, "shards", succeeds(t, p.via, "shards"), "no devices")
-			wants(t, "audit", succeeds(t, p.via, "audit", "verify"), "n0       whole", "n1       whole", "n2       whole")
-			if server == nil {
-				p.isRestored()
-			}
-			p.end(url)
-			await(t, "the replicas are equal", func() bool { return equalReplicas(t, c) })
-		})
+	splitAndMerge(t, "database")
+}
+
+func splitAndMerge(t *testing.T, store string) {
+	url, server := "", (*pgtest.Server)(nil)
+	if store == "database" {
+		server = pgtest.Start(t, pgtest.Options{FromTemplate: true})
+		url = server.Database(t)
 	}
+	c := testcluster.Start(t, func(o *devcluster.Options) {
+		o.Shards, o.Database, o.FlushInterval, o.Debug = 2, url, 500*time.Millisecond, true
+		merging(o)
+	})
+	p := newWorks(t, c)
+	fleet, stop := trickle(t, mqttAddrs(c), 6, func(s *bench.Survivor) { s.Window, s.Pause = 4, 25*time.Millisecond })
+	wants(t, "plan", succeeds(t, p.via, "shards", "resize", "5", "--dry-run"), "2 shards would become 5", "5, 3 of them new")
+	fails(t, p.via, "use 1 to 4096", "shards", "resize", "5000")
+	fails(t, p.via, "add nodes first", "shards", "resize", "300")
+	for round, step := range []struct{ shards, pressRows int }{{5, pressWorse}, {1, pressWhole - 5}, {3, pressLimit}} {
+		p.work(round, step.pressRows)
+		before := p.known()
+		goesOn(t, fleet)
+		if round == 2 && server != nil {
+			p.waitsForTheStore(server, fleet)
+		} else if round == 2 {
+			p.changesItsMind()
+		}
+		out := succeeds(t, p.via, "shards", "resize", strconv.Itoa(step.shards))
+		wants(t, "resize", out, fmt.Sprintf("shards: %d", step.shards), "delayed publishes by")
+		t.Log(out)
+		p.via = c.Nodes()[(round+1)%3]
+		p.knows(before, fmt.Sprintf("with %d shards", step.shards))
+		p.goesOn(round)
+	}
+	goesOn(t, fleet)
+	stop()
+	judge(t, c, fleet)
+	ledgerAddsUp(t, c, fleet)
+	wants(t, "shards", succeeds(t, p.via, "shards"), "no devices")
+	wants(t, "audit", succeeds(t, p.via, "audit", "verify"), "n0       whole", "n1       whole", "n2       whole")
+	if server == nil {
+		p.isRestored()
+	}
+	p.end(url)
+	testenv.Eventually(t, "the replicas are equal", func() bool { return equalReplicas(t, c) })
 }
 
 // summable rounds the values to binary fractions. Their sums are exact, so an average has the same digits
@@ -214,9 +219,12 @@ func (p *works) work(round, pressRows int) {
 	}
 	p.must(cl.Maintain(ctx, p.ids[round], time.Now().Add(time.Hour)))
 	for _, id := range []string{"always", name} {
-		await(p.T, "job "+id+" has reached its devices", func() bool {
+		testenv.Eventually(p.T, "job "+id+" has reached its devices", func() error {
 			j, err := cl.Job(ctx, id)
-			return err == nil && j.Progress.Queued == worksDevices
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(j.Progress.Queued == worksDevices)
 		})
 	}
 	awaitErased(p.T, p.via, fmt.Sprintf("gone-%d", round))
@@ -232,7 +240,7 @@ var empty = regexp.MustCompile(`^[^{]*{"\w+":\[\s*]}`)
 
 // get asks again, as any client does, while a shard has no leader.
 func (p *works) get(path string) (answer string) {
-	await(p.T, path+" is answered", func() bool {
+	testenv.Eventually(p.T, path+" is answered", func() bool {
 		answer = shadowHTTP(p.T, p.via, "GET", "/api/v1/"+path, "")
 		return !strings.HasPrefix(answer, "HTTP 503")
 	})
@@ -241,7 +249,7 @@ func (p *works) get(path string) (answer string) {
 
 // known is the answers to all questions, by their paths.
 func (p *works) known() map[string]string {
-	await(p.T, "the nodes have looked through their files for deleted devices", func() bool {
+	testenv.Eventually(p.T, "the nodes have looked through their files for deleted devices", func() bool {
 		return !strings.Contains(p.get("deletions"), `"left":["`)
 	})
 	paths := []string{
@@ -311,9 +319,12 @@ func (p *works) waitsForTheStore(server *pgtest.Server, fleet []*bench.Survivor)
 	p.must(server.Stop())
 	goesOn(p.T, fleet)
 	wants(p.T, "detached", succeeds(p.T, p.via, "shards", "resize", "4", "--detach"), "1 shards to 4: preparing")
-	await(p.T, "the change says what it waits for", func() bool {
+	testenv.Eventually(p.T, "the change says what it waits for", func() error {
 		s, err := p.api().Sharding(p.Context(), 0)
-		return err == nil && s.Resize != nil && strings.Contains(s.Resize.Waiting, "are not flushed to its store")
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(s.Resize != nil && strings.Contains(s.Resize.Waiting, "are not flushed to its store"))
 	})
 	fails(p.T, p.via, "resharding is in progress (from 1 to 4 shards)", "shards", "resize", "2")
 	goesOn(p.T, fleet)
@@ -342,13 +353,13 @@ func (p *works) changesItsMind() {
 
 // end looks at what has come together over all changes.
 func (p *works) end(url string) {
-	await(p.T, "the listener has everything", func() bool { return len(p.listener.received()) >= len(p.heard) })
+	testenv.Eventually(p.T, "the listener has everything", func() bool { return len(p.listener.received()) >= len(p.heard) })
 	if got := p.listener.received(); !slices.Equal(got, p.heard) {
 		p.Errorf("a client that has stayed connected got %v, want %v", got, p.heard)
 	}
 	for _, id := range p.ids {
 		back := dialMQTT(p.T, p.via, mqttOptions{id: "app-" + id})
-		await(p.T, "the session of app-"+id+" has its messages", func() bool { return len(back.received()) >= 3 })
+		testenv.Eventually(p.T, "the session of app-"+id+" has its messages", func() bool { return len(back.received()) >= 3 })
 		inOrder(p.T, back.received(), []string{id + "round-0", id + "round-1", id + "round-2"})
 	}
 	for _, x := range p.presses {
@@ -380,7 +391,7 @@ func (p *works) end(url string) {
 	}
 	gone := p.presses[0].device
 	p.must(p.api().DeleteDeviceData(p.Context(), gone))
-	eventually(p.T, "no shard has rows of "+gone, func() bool {
+	testenv.Eventually(p.T, "no shard has rows of "+gone, func() bool {
 		n := 0
 		for d, err := range p.api().Deletions(p.Context(), gone) {
 			if n++; err != nil || len(d.Left) > 0 {
@@ -395,7 +406,7 @@ func (p *works) end(url string) {
 		}
 		return
 	}
-	await(p.T, "the replicas are equal", func() bool { return equalReplicas(p.T, p.c) })
+	testenv.Eventually(p.T, "the replicas are equal", func() bool { return equalReplicas(p.T, p.c) })
 	n := p.c.Nodes()[0]
 	p.must(n.Kill())
 	if _, rows := inFiles(p.T, n.Data+"/store", gone); rows > 0 {

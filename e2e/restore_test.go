@@ -24,6 +24,7 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/store/archive"
 	objects "github.com/sluice-iot/sluice/store/bucket"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -79,7 +80,7 @@ func backup(t *testing.T, n *devcluster.Node, want uint64) *parquet.Store {
 // the restore is interrupted, with attributes and truth values.
 func TestAnArchiveIsRestoredIntoAnotherCluster(t *testing.T) {
 	var dir string
-	first := start(t, func(o *devcluster.Options) { o.Shards, o.FlushInterval, dir = 5, time.Second, o.Dir })
+	first := testcluster.Start(t, func(o *devcluster.Options) { o.Shards, o.FlushInterval, dir = 5, time.Second, o.Dir })
 	fleet, stop := publish(t, first)
 	for end := time.Now().Add(time.Minute); acked(fleet) < 1000 && time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 	}
@@ -119,7 +120,7 @@ func TestAnArchiveIsRestoredIntoAnotherCluster(t *testing.T) {
 		t.Setenv("SLUICE_ARCHIVE_"+key, value)
 	}
 
-	second := start(t)
+	second := testcluster.Start(t)
 	n := second.Nodes()[0]
 	fails(t, n, "no source specified", "archive", "restore")
 	fails(t, n, "no segments found", "archive", "restore", "--dir", t.TempDir(), "--work", t.TempDir())
@@ -160,7 +161,7 @@ func restoreIntoADatabase(t *testing.T, config string, fleet []*bench.Survivor, 
 	const name = "SLUICE_ARCHIVE_ENDPOINT" // a node with a database has no archive
 	endpoint := os.Getenv(name)
 	t.Setenv(name, "")
-	third := start(t, func(o *devcluster.Options) { o.Shards, o.Database, o.FlushInterval = 3, url, 100*time.Millisecond })
+	third := testcluster.Start(t, func(o *devcluster.Options) { o.Shards, o.Database, o.FlushInterval = 3, url, 100*time.Millisecond })
 	t.Setenv(name, endpoint)
 	n := third.Nodes()[0]
 	args := []string{"archive", "restore", "--config", config, "--work", filepath.Join(t.TempDir(), "work")}

@@ -4,10 +4,14 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 func TestRestoreAsksForTheSecretOfPreSharedKeys(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testRestoreAsksForTheSecretOfPreSharedKeys)
+}
+
+func testRestoreAsksForTheSecretOfPreSharedKeys(t *testing.T) {
 	withSecret := func(secret string) func(*devcluster.Options) {
 		return func(o *devcluster.Options) {
 			o.Nodes = 1
@@ -15,7 +19,7 @@ func TestRestoreAsksForTheSecretOfPreSharedKeys(t *testing.T) {
 		}
 	}
 	const first = "the secret of the first cluster"
-	n := start(t, withShards(1), withSecret(first)).Nodes()[0]
+	n := testcluster.Start(t, withShards(1), withSecret(first)).Nodes()[0]
 	o := operatorAt{t, n, nil}
 	o.run(0, "", "notify set webhook hook --to http://"+n.HTTP+"/unused")
 	onlyReceiver := newRepository(t)

@@ -11,6 +11,8 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // expiring has readings every five minutes in the first three hours of 2026.
@@ -38,7 +40,7 @@ func (r *expiring) publish() {
 func (r *expiring) hours() (all string) {
 	for _, device := range expiringDevices {
 		var response string
-		eventually(r.T, "buckets of "+device, func() bool {
+		testenv.Eventually(r.T, "buckets of "+device, func() bool {
 			response = shadowHTTP(r.T, r.via, "GET", "/api/v1/devices/"+device+"/readings?step=1h&format=csv", "")
 			return !strings.Contains(response, "HTTP 503")
 		})
@@ -56,7 +58,7 @@ func (r *expiring) wantHours(want, when string) {
 
 func (r *expiring) awaitReadings(device, sensor string, want int) {
 	cl := clientOf(r.T, r.via)
-	eventually(r.T, fmt.Sprintf("%s has %d readings of %s", device, want, sensor), func() bool {
+	testenv.Eventually(r.T, fmt.Sprintf("%s has %d readings of %s", device, want, sensor), func() bool {
 		n := 0
 		for _, err := range cl.Readings(r.Context(), client.ReadingsQuery{Device: device, Sensor: sensor}) {
 			if n++; err != nil {
@@ -129,8 +131,11 @@ func quickRetention(o *devcluster.Options) {
 }
 
 func TestRollupsSurviveResizeRepairAndRestore(t *testing.T) {
-	t.Parallel()
-	c := start(t, quickRetention)
+	testcluster.Simulate(t, testRollupsSurviveResizeRepairAndRestore)
+}
+
+func testRollupsSurviveResizeRepairAndRestore(t *testing.T) {
+	c := testcluster.Start(t, quickRetention)
 	nodes := c.Nodes()
 	r := &expiring{t, nodes[1]}
 	r.publish()
@@ -178,7 +183,7 @@ func TestRollupsSurviveResizeRepairAndRestore(t *testing.T) {
 func TestRetentionRulesInADatabase(t *testing.T) {
 	t.Parallel()
 	url := pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-	c := start(t, quickRetention, func(o *devcluster.Options) { o.Nodes, o.Database = 1, url })
+	c := testcluster.Start(t, quickRetention, func(o *devcluster.Options) { o.Nodes, o.Database = 1, url })
 	r := &expiring{t, c.Nodes()[0]}
 	r.publish()
 	r.expire(r.hours())

@@ -25,6 +25,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // What each kind of client may do while logins are required and policies hold. A new kind has a column here, and a new
@@ -260,7 +261,7 @@ func TestEveryKindOfClientMayDoWhatTheTableSays(t *testing.T) {
 	}
 	succeeds(t, n, "policy", "put", "site", policy)
 	succeeds(t, n, "device", "logins", "required", "--force")
-	eventually(t, "all nodes want credentials", func() bool {
+	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
 			return publishes(t, port, "--cafile", ca.Path("ca.pem"), "-i", "app", "-t", "a") == ""
 		})

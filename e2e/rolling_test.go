@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -112,7 +113,7 @@ func startRolling(t *testing.T, shards uint32, environ []string, database string
 func startIdleRolling(t *testing.T, revision string, shards uint32, environ []string, database string) *rolling {
 	t.Helper()
 	r := &rolling{t: t, old: releaseBinary(t, revision), environ: environ, signal: "TERM"}
-	r.c = start(t, func(o *devcluster.Options) {
+	r.c = testcluster.Start(t, func(o *devcluster.Options) {
 		o.Binary, o.Shards, o.Environ, o.Database, r.dir = r.old, shards, environ, database, o.Dir
 	})
 	return r
@@ -182,16 +183,16 @@ func (r *rolling) upAndBack() {
 
 	r.roll("restart n1: --exec command: exit status 7. 1 of 3 nodes are done", "--exec", `[ "$NODE_ID" = n0 ] || exit 7`+"\n"+restartByShell)
 	for _, n := range nodes[:2] {
-		await(t, n.ID+" understands what nodes of both releases report", func() bool {
+		testenv.Eventually(t, n.ID+" understands what nodes of both releases report", func() bool {
 			st, err := status(t, n)
 			return err == nil && len(st.Alarms) == 0 && !slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return n.Backlog == nil })
 		})
 	}
-	eventually(t, "status says which nodes are newer", func() bool {
+	testenv.Eventually(t, "status says which nodes are newer", func() bool {
 		out := succeeds(t, nodes[0], "status")
 		return strings.Contains(out, "on n0 (newer, feature level") && strings.Contains(out, "on n1, n2 (older, feature level")
 	})
-	eventually(t, "the upgrade is not finished beside older nodes", func() bool { // one may not answer in time
+	testenv.Eventually(t, "the upgrade is not finished beside older nodes", func() bool { // one may not answer in time
 		out, err := r.run(binary, 0, "cluster", "upgrade")
 		return err != nil && strings.Contains(out, "an older release is running on n1, n2")
 	})
@@ -216,11 +217,14 @@ func (r *rolling) upAndBack() {
 // waitsForTheOperator wants a cluster of nodes of this release to say that its upgrade is not finished.
 func waitsForTheOperator(t *testing.T, n *devcluster.Node) {
 	t.Helper()
-	eventually(t, "status tells of the upgrade", func() bool {
+	testenv.Eventually(t, "status tells of the upgrade", func() error {
 		st, err := status(t, n)
-		return err == nil && st.Upgrade != nil && st.Upgrade.State == api.UpgradePending && st.FeatureLevel >= feature.Reversible && st.FeatureLevel < feature.Latest
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(st.Upgrade != nil && st.Upgrade.State == api.UpgradePending && st.FeatureLevel >= feature.Reversible && st.FeatureLevel < feature.Latest)
 	})
-	eventually(t, "the command tells what waits for it", func() bool {
+	testenv.Eventually(t, "the command tells what waits for it", func() bool {
 		out := succeeds(t, n, "cluster", "upgrade", "status")
 		return strings.Contains(out, "is not finished: `sluice cluster upgrade`") && strings.Contains(out, "Unavailable until then: ")
 	})
@@ -233,7 +237,7 @@ func (r *rolling) finish() {
 	waitsForTheOperator(t, nodes[2])
 	var out string
 	var err error
-	eventually(t, "all nodes answer in time", func() bool {
+	testenv.Eventually(t, "all nodes answer in time", func() bool {
 		out, err = r.run(binary, 2, "cluster", "upgrade")
 		return !strings.Contains(out, "no response from")
 	})
@@ -241,9 +245,12 @@ func (r *rolling) finish() {
 		t.Fatalf("cluster upgrade: %v\n%s", err, out)
 	}
 	r.says(binary, 0, "cluster upgrade", "nothing to finish")
-	eventually(t, "another node knows the level", func() bool {
+	testenv.Eventually(t, "another node knows the level", func() error {
 		out, err := r.run(binary, 1, "cluster", "upgrade", "status")
-		return err == nil && strings.Contains(out, fmt.Sprintf("no upgrade is in progress: the cluster is at feature level %d", feature.Latest))
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(strings.Contains(out, fmt.Sprintf("no upgrade is in progress: the cluster is at feature level %d", feature.Latest)))
 	})
 	r.roll("can only be undone by restoring", "--binary", r.old, "--exec", "exit 9")
 
@@ -256,12 +263,15 @@ func (r *rolling) finish() {
 		t.Errorf("the release before, started by hand: %v", err)
 	}
 	t.Log(err)
-	eventually(t, "n2 is known to be down", func() bool {
+	testenv.Eventually(t, "n2 is known to be down", func() error {
 		st, err := status(t, nodes[0])
-		return err == nil && st.Nodes[2].State != api.NodeAlive
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(st.Nodes[2].State != api.NodeAlive)
 	})
 	r.roll("", "--exec", restartByShell)
-	eventually(t, "the audit log has it", func() bool { return strings.Contains(succeeds(t, nodes[2], "audit", "list"), "finish-upgrade") })
+	testenv.Eventually(t, "the audit log has it", func() bool { return strings.Contains(succeeds(t, nodes[2], "audit", "list"), "finish-upgrade") })
 }
 
 // sound wants no node to have taken what the other release wrote for damage, from which it would recover in silence.

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // The history has a message per device and minute, each with a number, a text and a changed attribute.
@@ -88,7 +89,7 @@ func startConversionDrill(t *testing.T) *conversionDrill {
 	}
 	d.awaitBatches() // past hours get batches only if the tables are empty until then
 	for _, n := range d.c.Nodes() {
-		eventually(t, n.ID+" knows the layout", func() bool {
+		testenv.Eventually(t, n.ID+" knows the layout", func() bool {
 			return strings.Contains(shadowHTTP(t, n, "GET", "/metrics", ""), `chunk_seconds{table="telemetry_marked"} 3600`)
 		})
 	}
@@ -138,7 +139,7 @@ func conversionHistory() string {
 func (d *conversionDrill) awaitValue(query string, want any) {
 	d.t.Helper()
 	var last string
-	eventually(d.t, fmt.Sprintf("%s returns %v", query, want), func() bool {
+	testenv.Eventually(d.t, fmt.Sprintf("%s returns %v", query, want), func() bool {
 		var got string
 		if err := d.conn.QueryRow(d.t.Context(), "select ("+query+")::text").Scan(&got); err != nil {
 			got = err.Error()
@@ -195,9 +196,12 @@ func (d *conversionDrill) useHistory() {
 			d.t.Errorf("%s: want %d groups with %q, got\n%s", n.ID, conversionTexts, totals, out)
 		}
 		// A node of version 1.0 can report paused jobs once, if the migration resumes them during its check.
-		eventually(d.t, n.ID+" has no alarm about the database", func() bool {
+		testenv.Eventually(d.t, n.ID+" has no alarm about the database", func() error {
 			st, err := status(d.t, n)
-			return err == nil && !strings.Contains(fmt.Sprint(st.Alarms), "database: ")
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(!strings.Contains(fmt.Sprint(st.Alarms), "database: "))
 		})
 	}
 }

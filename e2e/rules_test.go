@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestRulesOnReadings goes through docs/guides/rules.md on one cluster, and kills a node while devices are pending and firing.
-func TestRulesOnReadings(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
-	c := start(t)
+func TestRulesOnReadings(t *testing.T) { testcluster.Simulate(t, testRulesOnReadings) }
+
+func testRulesOnReadings(t *testing.T) {
+	c := testcluster.Start(t)
 	cl, err := client.New(client.Config{URL: "http://" + c.Nodes()[0].HTTP, Retries: 20})
 	if err != nil {
 		t.Fatal(err)
@@ -30,14 +31,17 @@ func TestRulesOnReadings(t *testing.T) {
 		for _, id := range devices {
 			lines = fmt.Appendf(lines, `{"device_id":%q,"timestamp":%d,"sensors":{%s}}`+"\n", id, began.Unix()+int64(60*minute), sensors)
 		}
-		eventually(t, "the readings are accepted", func() bool {
+		testenv.Eventually(t, "the readings are accepted", func() error {
 			counts, err := cl.Publish(t.Context(), lines, "")
-			return err == nil && counts.Applied+counts.Duplicate == len(devices)
+			if err != nil {
+				return err
+			}
+			return testenv.Expect(counts.Applied+counts.Duplicate == len(devices))
 		})
 	}
 	commandsAre := func(want string) {
 		t.Helper()
-		eventually(t, "each freezer has the commands "+want, func() bool {
+		testenv.Eventually(t, "each freezer has the commands "+want, func() bool {
 			var got []string
 			for command, err := range cl.Commands(t.Context(), client.CommandsQuery{}) {
 				if err != nil {
@@ -66,7 +70,7 @@ func TestRulesOnReadings(t *testing.T) {
 	}
 	report(12, `"temperature":-13`, append(freezers, "office")...)
 	report(13, `"temperature":-16`, freezers...)
-	eventually(t, "every freezer has an anomaly", func() bool { return len(m.raised()) == len(freezers) })
+	testenv.Eventually(t, "every freezer has an anomaly", func() bool { return len(m.raised()) == len(freezers) })
 	if after := m.raised(); len(before) > 0 && !slices.Equal(after[:4], before) {
 		t.Errorf("the anomalies were %v, and are %v after the failover", before, after)
 	}
@@ -80,13 +84,13 @@ func TestRulesOnReadings(t *testing.T) {
 	}
 
 	report(20, `"temperature":-18`, freezers...)
-	eventually(t, "the anomalies close", func() bool { return len(m.raised()) == 0 })
+	testenv.Eventually(t, "the anomalies close", func() bool { return len(m.raised()) == 0 })
 	commandsAre("cool rest")
 	m.says("anomalies: 9, on 9 of 9 devices; readings: 49", append([]string{"anomalies", "rule", "test"}, rule...)...)
 
 	m.says("is active", "anomalies", "rule", "set", "typo", `mode = "fault"`, "--for", "1s")
 	report(21, `"mode":"fault"`, "office")
-	eventually(t, "the clock opens the anomaly of a silent device", func() bool { return len(m.raised()) == 1 })
+	testenv.Eventually(t, "the clock opens the anomaly of a silent device", func() bool { return len(m.raised()) == 1 })
 	m.says("removed", "anomalies", "rule", "remove", "typo")
 	m.says(`"detail":"mode is \"fault\""`, "anomalies", "list", "--json", "--device", "office")
 	if open := m.raised(); len(open) > 0 {

@@ -3,11 +3,12 @@ package e2e
 import (
 	"encoding/json"
 	"errors"
-	"os/exec"
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // merging makes leaders merge blocks even under a light load.
@@ -15,7 +16,7 @@ func merging(o *devcluster.Options) { o.Environ = append(o.Environ, "SLUICE_WAL_
 
 func TestMergedEntriesAndEarlySnapshotsSurviveTheKillOfAllNodes(t *testing.T) {
 	t.Parallel()
-	c := start(t, withShards(1), func(o *devcluster.Options) {
+	c := testcluster.Start(t, withShards(1), func(o *devcluster.Options) {
 		o.Environ = append(o.Environ, "SLUICE_WAL_LATENCY_BUDGET=200ms", "SLUICE_WAL_REPLAY_TIME=10ms")
 	})
 	total := func(name string) (sum float64) {
@@ -26,9 +27,9 @@ func TestMergedEntriesAndEarlySnapshotsSurviveTheKillOfAllNodes(t *testing.T) {
 	}
 	fleet, stop := publish(t, c)
 	for _, n := range c.Nodes() {
-		eventually(t, n.ID+" has a snapshot", func() bool { return len(snapshotsOf(t, n)) > 0 })
+		testenv.Eventually(t, n.ID+" has a snapshot", func() bool { return len(snapshotsOf(t, n)) > 0 })
 	}
-	eventually(t, "there are fewer entries than blocks", func() bool {
+	testenv.Eventually(t, "there are fewer entries than blocks", func() bool {
 		return total("sluice_ingest_blocks_total") > total("sluice_shard_proposed_entries_total")+20
 	})
 	killAll(t, c)
@@ -48,8 +49,7 @@ func TestMergedEntriesAndEarlySnapshotsSurviveTheKillOfAllNodes(t *testing.T) {
 
 func TestBenchScaleSeparatesCrossZoneTraffic(t *testing.T) {
 	t.Parallel()
-	out, err := exec.CommandContext(t.Context(), binary, "bench", "scale", "--json", "--nodes", "4", "--shards", "1", "--rounds", "1",
-		"--connections", "12", "--rate", "50", "--duration", "1s").Output()
+	out, err := testcluster.Command(t, "bench", "scale", "--json", "--nodes", "4", "--shards", "1", "--rounds", "1", "--connections", "12", "--rate", "50", "--duration", "1s").Output()
 	var res bench.ScaleResult
 	if err := errors.Join(err, json.Unmarshal(out, &res)); err != nil || len(res.Sizes) != 1 {
 		t.Fatalf("%v: %s", err, out)

@@ -10,6 +10,8 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/relay"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -56,7 +58,7 @@ func addNodes(t *testing.T, c *devcluster.Cluster, zones ...string) {
 	}
 	for _, n := range c.Nodes() {
 		cl := clientOf(t, n)
-		eventually(t, n.ID+" serves", func() bool { return cl.Ready(t.Context()) == nil })
+		testenv.Eventually(t, n.ID+" serves", func() bool { return cl.Ready(t.Context()) == nil })
 	}
 }
 
@@ -69,8 +71,11 @@ func planOf(t *testing.T, n *devcluster.Node, args ...string) (plan api.Rebalanc
 }
 
 func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
-	t.Parallel()
-	c := start(t, withShards(6))
+	testcluster.Simulate(t, testNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused)
+}
+
+func testNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
+	c := testcluster.Start(t, withShards(6))
 	first := c.Nodes()[0]
 	lb := newRoundRobin(t, c.Nodes())
 	load := newDeviceLoad(t, lb)
@@ -82,7 +87,7 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 
 	succeeds(t, first, "rebalance", "--pause", "1h")
 	addNodes(t, c, "a", "b")
-	eventually(t, "four moves wait for the end of the pause", func() bool { // at first a new node may not answer
+	testenv.Eventually(t, "four moves wait for the end of the pause", func() bool { // at first a new node may not answer
 		plan := planOf(t, first, "--dry-run")
 		return len(plan.Moves) == 4 && plan.Paused && plan.Bytes > 0 && plan.Moves[0].Why == "moves are paused"
 	})
@@ -95,7 +100,7 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 			t.Errorf("afterwards %s has %d of 40 clients", n.ID, *n.Clients)
 		}
 	}
-	await(t, "every node has its share of replicas and leaders", func() bool { // leaders leave a disk for as long as it is slow
+	testenv.Eventually(t, "every node has its share of replicas and leaders", func() bool { // leaders leave a disk for as long as it is slow
 		return !slices.ContainsFunc(planOf(t, first, "--dry-run").Nodes, func(n api.NodeLoad) bool { return n.Now != n.After })
 	})
 	fails(t, first, "no node would be left in zone c", "nodes", "remove", "n2")
@@ -129,14 +134,14 @@ func TestNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 	if code != 0 || !strings.Contains(stdout, leaver.ID+" left the cluster") || progressLine.ReplaceAllString(stderr, "") != "" {
 		t.Fatalf("exit code %d\n%s%s", code, stderr, stdout)
 	}
-	eventually(t, "its process ends", func() bool { return !leaver.Running() })
+	testenv.Eventually(t, "its process ends", func() bool { return !leaver.Running() })
 	load.judge(other)
 
 	eventuallyPrints(t, other, "nodes ok-to-stop n2")
 	if err := c.Nodes()[2].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "n4 may not stop", func() bool {
+	testenv.Eventually(t, "n4 may not stop", func() bool {
 		_, stderr, _ := try(t, "nodes", "ok-to-stop", "n4", "--api", "http://"+other.HTTP)
 		return strings.Contains(stderr, "shards would have no quorum: wait for n2")
 	})

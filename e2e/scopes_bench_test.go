@@ -10,13 +10,14 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // BenchmarkScopedQuery compares a token with a group to the same query with a selector, on 100,000 devices of which half are
 // in the group. The two alternate, so that the ratio of their median times holds on a busy machine.
 func BenchmarkScopedQuery(b *testing.B) {
 	const devices = 100_000
-	n := start(b, withShards(4), func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
+	n := testcluster.Start(b, withShards(4), func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
 	admin, err := n.Client()
 	if err != nil {
 		b.Fatal(err)

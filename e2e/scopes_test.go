@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // marker is in the ID, sensor, attributes and group of the device that a team must never see.
@@ -49,13 +51,16 @@ func (m team) with(args string) team {
 }
 
 func TestALimitedTokenDoesOnlyItsJob(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testALimitedTokenDoesOnlyItsJob)
+}
+
+func testALimitedTokenDoesOnlyItsJob(t *testing.T) {
 	admin := closedNode(t)
 	m := team{operatorAt: admin, admin: admin, root: newToken(t, admin.node, "second --role admin")}.with("north --role operator --group north,empty")
 	admin.run(0, "", "group add north own-1 own-2")
 	admin.run(0, "", "group add zzmark-group zzmark")
 	admin.run(0, "{kind: rule, name: high, spec: {condition: v > 0}}", "apply -f -")
-	eventually(t, "all devices have an alert", func() bool {
+	testenv.Eventually(t, "all devices have an alert", func() bool {
 		m.asRoot("POST /api/v1/telemetry", `{"device_id":"own-1","sensors":{"v":1}}
 			{"device_id":"own-2","sensors":{"v":2}}
 			{"device_id":"zzmark","sensors":{"v":4,"zzmark_v":1,"w{group=\"north\"}":1},"metadata":{"zzmark_key":"zzmark","group":"north","fleet.group":"north"}}
@@ -84,7 +89,7 @@ func TestALimitedTokenDoesOnlyItsJob(t *testing.T) {
 func (m team) checkRefusedUpload() {
 	m.expect(403, "POST /topics/devices%2Funlisted%2Ftelemetry", `{"sensors":{"v":1}}`)
 	m.admin.run(0, "", "trace unlisted", "limited to device groups")
-	eventually(m.t, "the audit log names the refused upload", func() bool {
+	testenv.Eventually(m.t, "the audit log names the refused upload", func() bool {
 		return regexp.MustCompile(`north.*publish.*unlisted`).MatchString(m.admin.run(0, "", "audit list"))
 	})
 }

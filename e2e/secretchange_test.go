@@ -9,14 +9,20 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns, as after the theft of a node: one node after the other starts
 // again, and the others go on.
 func TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testASecretAndAnAuthorityAreReplacedWhileTheClusterRuns)
+}
+
+func testASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
 	dir := ""
-	c := start(t, func(o *devcluster.Options) { dir, o.Secure, o.Shards = o.Dir, true, 3 })
+	c := testcluster.Start(t, func(o *devcluster.Options) { dir, o.Secure, o.Shards = o.Dir, true, 3 })
 	nodes := c.Nodes()
 	first, last := nodes[0], nodes[2]
 	ask := func(args ...string) (string, string) {
@@ -31,7 +37,7 @@ func TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
 		}
 		return stdout
 	}
-	await(t, "the cluster has an authority", func() bool { out, _ := ask("cert", "authority"); return out != "" })
+	testenv.Eventually(t, "the cluster has an authority", func() bool { out, _ := ask("cert", "authority"); return out != "" })
 
 	text, err := os.ReadFile(filepath.Join(dir, "authority", "secret"))
 	if err != nil {
@@ -50,7 +56,7 @@ func TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
 			n.Cmd = append([]string{"env", "SLUICE_CLUSTER_SECRET=" + step.secret, "SLUICE_CLUSTER_OTHER_SECRET=" + step.other}, commands[n]...)
 			restartNode(t, n)
 		}
-		await(t, "the status says whether another secret counts", func() bool {
+		testenv.Eventually(t, "the status says whether another secret counts", func() bool {
 			out, _ := ask("status")
 			return strings.Contains(out, "SHARD") && strings.Contains(out, "cluster.other_secret is also accepted") == (step.other != "") && !strings.Contains(out, "cannot decrypt the key")
 		})
@@ -68,17 +74,17 @@ func TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
 	if err := last.Terminate(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "a node that is away keeps the new authority from signing", func() bool {
+	testenv.Eventually(t, "a node that is away keeps the new authority from signing", func() bool {
 		_, stderr := ask("cert", "authority", "replace", "switch")
 		return strings.Contains(stderr, "n2 would no longer trust the other nodes when it returns: start it first, or evict it")
 	})
 	restartNode(t, last)
-	await(t, "the new authority signs", func() bool { out, _ := ask("cert", "authority", "replace", "switch"); return out != "" })
+	testenv.Eventually(t, "the new authority signs", func() bool { out, _ := ask("cert", "authority", "replace", "switch"); return out != "" })
 	trusts := func(ca string) bool {
 		conf := &tls.Config{RootCAs: x509.NewCertPool()}
 		conf.RootCAs.AppendCertsFromPEM([]byte(ca))
 		for _, n := range nodes {
-			conn, err := tls.Dial("tcp", n.MQTT, conf)
+			conn, err := tcp.DialTLS(t.Context(), nil, n.MQTT, conf)
 			if err != nil {
 				return false
 			}
@@ -86,7 +92,7 @@ func TestASecretAndAnAuthorityAreReplacedWhileTheClusterRuns(t *testing.T) {
 		}
 		return true
 	}
-	await(t, "all nodes have certificates of the new authority", func() bool { return trusts(both[len(old):]) })
+	testenv.Eventually(t, "all nodes have certificates of the new authority", func() bool { return trusts(both[len(old):]) })
 	succeed("cert", "authority", "replace", "finish")
 	if now := succeed("cert", "authority", "--pem", "nodes"); now != both[len(old):] || trusts(old) {
 		t.Errorf("the old authority is trusted:\n%s", now)

@@ -20,6 +20,8 @@ import (
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // plant makes secrets that a search finds. Each has a word of its own, which says where it came from.
@@ -31,7 +33,7 @@ func TestNoSecretIsWrittenDown(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	var dir string
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		dir = o.Dir
 		o.LogLevel, o.Shards = "debug", 4
 		o.Environ = []string{
@@ -186,7 +188,7 @@ func TestNoSecretIsWrittenDown(t *testing.T) {
 		}
 		return string(text)
 	}
-	await(t, "the node has printed its goroutines", func() bool { return strings.Contains(log(n1), "goroutine 1 ") })
+	testenv.Eventually(t, "the node has printed its goroutines", func() bool { return strings.Contains(log(n1), "goroutine 1 ") })
 	if !strings.Contains(log(n0), "level=DEBUG") {
 		t.Error("the log is not talkative")
 	}

@@ -14,12 +14,12 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // The clients of one conversation are on different nodes, and nodes die.
-
-// patience is generous: the machine may be busy, and elections are part of it.
-const patience = 3 * time.Minute
 
 // mqttClient records what it receives.
 type mqttClient struct {
@@ -61,7 +61,7 @@ func dialMQTT(t *testing.T, n *devcluster.Node, o mqttOptions) *mqttClient {
 }
 
 func tryMQTT(t *testing.T, n *devcluster.Node, o mqttOptions) (*mqttClient, error) {
-	nc, err := net.Dial("tcp", n.MQTT)
+	nc, err := tcp.Dial(t.Context(), nil, n.MQTT)
 	if err != nil {
 		return nil, err
 	}
@@ -137,11 +137,6 @@ func sendOnce(t *testing.T, n *devcluster.Node, topic, payload string, retain bo
 	return err
 }
 
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	poll(t, what, 20*time.Millisecond, patience, ok)
-}
-
 // inOrder wants every payload of want at least once, and their first occurrences in
 // order: a message of QoS 1 may come again.
 func inOrder(t *testing.T, got, want []string) {
@@ -157,7 +152,12 @@ func inOrder(t *testing.T, got, want []string) {
 	}
 }
 
-func testCommandsReachADeviceOnWhicheverNodeInOrder(t *testing.T, c *devcluster.Cluster) {
+func TestCommandsReachADeviceOnWhicheverNodeInOrder(t *testing.T) {
+	testcluster.Simulate(t, testCommandsReachADeviceOnWhicheverNodeInOrder)
+}
+
+func testCommandsReachADeviceOnWhicheverNodeInOrder(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	device := mqttOptions{id: "valve-1"}
 	dev := dialMQTT(t, nodes[0], device)
@@ -173,7 +173,7 @@ func testCommandsReachADeviceOnWhicheverNodeInOrder(t *testing.T, c *devcluster.
 	for i := range 6 {
 		command(nodes[i%3 : i%3+1])
 	}
-	await(t, "the device has its commands", func() bool { return len(dev.received()) >= 6 })
+	testenv.Eventually(t, "the device has its commands", func() bool { return len(dev.received()) >= 6 })
 	_ = dev.conn.Close()
 	for i := range 6 {
 		command(nodes[i%3 : i%3+1]) // it is away
@@ -182,20 +182,23 @@ func testCommandsReachADeviceOnWhicheverNodeInOrder(t *testing.T, c *devcluster.
 	if !next.ack.SessionPresent {
 		t.Fatal("the session is not present on another node")
 	}
-	await(t, "the device has what waited", func() bool { return len(next.received()) >= 6 })
+	testenv.Eventually(t, "the device has what waited", func() bool { return len(next.received()) >= 6 })
 	third := dialMQTT(t, nodes[1], device) // while it is connected
 	for range 3 {
 		command(nodes[:1])
 	}
-	await(t, "the device has the last", func() bool { return slices.Contains(third.received(), want[len(want)-1]) })
+	testenv.Eventually(t, "the device has the last", func() bool { return slices.Contains(third.received(), want[len(want)-1]) })
 	inOrder(t, slices.Concat(dev.received(), next.received(), third.received()), want)
 	send(t, nodes, "fleet/a/command", "wild", false)
-	await(t, "a message of another shard arrives", func() bool { return slices.Contains(third.received(), "wild") })
+	testenv.Eventually(t, "a message of another shard arrives", func() bool { return slices.Contains(third.received(), "wild") })
 }
 
 func TestTheNodeOfADeviceDiesAndNoCommandIsLost(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+	testcluster.Simulate(t, testTheNodeOfADeviceDiesAndNoCommandIsLost)
+}
+
+func testTheNodeOfADeviceDiesAndNoCommandIsLost(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	device := mqttOptions{id: "valve-2"}
 	dev := dialMQTT(t, nodes[0], device)
@@ -215,7 +218,7 @@ func TestTheNodeOfADeviceDiesAndNoCommandIsLost(t *testing.T) {
 			want = append(want, text)
 		}
 	})
-	await(t, "some commands have arrived", func() bool { return len(dev.received()) > 5 })
+	testenv.Eventually(t, "some commands have arrived", func() bool { return len(dev.received()) > 5 })
 	if err := nodes[0].Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -223,16 +226,19 @@ func TestTheNodeOfADeviceDiesAndNoCommandIsLost(t *testing.T) {
 	if !next.ack.SessionPresent {
 		t.Error("the session died with the node")
 	}
-	await(t, "commands arrive on the other node", func() bool { return len(next.received()) > 20 })
+	testenv.Eventually(t, "commands arrive on the other node", func() bool { return len(next.received()) > 20 })
 	close(stop)
 	wg.Wait()
-	await(t, "the last command has arrived", func() bool { return slices.Contains(next.received(), want[len(want)-1]) })
+	testenv.Eventually(t, "the last command has arrived", func() bool { return slices.Contains(next.received(), want[len(want)-1]) })
 	inOrder(t, slices.Concat(dev.received(), next.received()), want)
 }
 
 func TestWillsAndRetainedMessagesSurviveTheirNode(t *testing.T) {
-	t.Parallel()
-	c := start(t)
+	testcluster.Simulate(t, testWillsAndRetainedMessagesSurviveTheirNode)
+}
+
+func testWillsAndRetainedMessagesSurviveTheirNode(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	watcher := dialMQTT(t, nodes[1], mqttOptions{id: "watcher", clean: true})
 	watcher.subscribe("status/+", 1)
@@ -247,18 +253,23 @@ func TestWillsAndRetainedMessagesSurviveTheirNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	dialMQTT(t, nodes[2], moves)
-	await(t, "the will of the client that did not come back is sent", func() bool { return slices.Contains(watcher.received(), "dies is gone") })
+	testenv.Eventually(t, "the will of the client that did not come back is sent", func() bool { return slices.Contains(watcher.received(), "dies is gone") })
 	if slices.Contains(watcher.received(), "moves is gone") {
 		t.Error("the will of a client that is connected elsewhere was sent")
 	}
 	late := dialMQTT(t, nodes[2], mqttOptions{id: "late", clean: true})
 	late.subscribe("#", 1)
-	await(t, "what was retained is there", func() bool {
+	testenv.Eventually(t, "what was retained is there", func() bool {
 		return slices.Contains(late.received(), "on") && slices.Contains(late.received(), "dies is gone")
 	})
 }
 
-func testSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T, c *devcluster.Cluster) {
+func TestSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T) {
+	testcluster.Simulate(t, testSharedSubscribersOfAllNodesDivideTheTelemetry)
+}
+
+func testSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	var members []*mqttClient
 	for i, n := range nodes {
@@ -277,7 +288,7 @@ func testSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T, c *devclust
 	}
 	wg.Wait()
 	var got []string
-	await(t, "every message has found a worker, and the one who wants all has all", func() bool {
+	testenv.Eventually(t, "every message has found a worker, and the one who wants all has all", func() bool {
 		got = nil
 		for _, m := range members {
 			got = append(got, m.received()...)
@@ -290,9 +301,14 @@ func testSharedSubscribersOfAllNodesDivideTheTelemetry(t *testing.T, c *devclust
 	}
 }
 
-// testWhoConnectsAgainIsNotSaidToBeGone: the usual way to tell who is there, a retained "online"
+// TestWhoConnectsAgainIsNotSaidToBeGone: the usual way to tell who is there, a retained "online"
 // that the will replaces. A client whose network was lost connects before its node has noticed.
-func testWhoConnectsAgainIsNotSaidToBeGone(t *testing.T, c *devcluster.Cluster) {
+func TestWhoConnectsAgainIsNotSaidToBeGone(t *testing.T) {
+	testcluster.Simulate(t, testWhoConnectsAgainIsNotSaidToBeGone)
+}
+
+func testWhoConnectsAgainIsNotSaidToBeGone(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	watcher := dialMQTT(t, nodes[2], mqttOptions{id: "watcher", clean: true})
 	watcher.subscribe("presence/#", 1)
@@ -305,7 +321,7 @@ func testWhoConnectsAgainIsNotSaidToBeGone(t *testing.T, c *devcluster.Cluster) 
 		if _, err := again.Publish(t.Context(), &paho.Publish{Topic: topic, QoS: 1, Retain: true, Payload: []byte("back " + topic)}); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "the watcher hears of both", func() bool {
+		testenv.Eventually(t, "the watcher hears of both", func() bool {
 			return slices.Contains(watcher.received(), "gone "+topic) && slices.Contains(watcher.received(), "back "+topic)
 		})
 		if got := watcher.received(); got[len(got)-1] != "back "+topic {

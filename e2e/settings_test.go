@@ -6,13 +6,18 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestSettingsReachShardsThatWereAway: shards with a single replica have no leader while its node is down. A change
 // is taken all the same, and the answer names them until they follow.
 func TestSettingsReachShardsThatWereAway(t *testing.T) {
-	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Shards, o.Replicas = 6, 1 })
+	testcluster.Simulate(t, testSettingsReachShardsThatWereAway)
+}
+
+func testSettingsReachShardsThatWereAway(t *testing.T) {
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Shards, o.Replicas = 6, 1 })
 	nodes := c.Nodes()
 	succeeds(t, nodes[0], "anomalies", "range", "celsius", "--min=-40", "--max=125")
 	settings := func(n *devcluster.Node) api.WatchSettings {
@@ -26,7 +31,7 @@ func TestSettingsReachShardsThatWereAway(t *testing.T) {
 	if err := nodes[2].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the other nodes have noticed", func() bool { return len(settings(nodes[0]).Behind) == 2 })
+	testenv.Eventually(t, "the other nodes have noticed", func() bool { return len(settings(nodes[0]).Behind) == 2 })
 	out, told, code := try(t, "anomalies", "target", "0.5", "--api", "http://"+nodes[0].HTTP)
 	if code != 0 || out != "0.5 false alarms per device in 30 days\n" || !strings.Contains(told, "not yet applied on 2 shards") {
 		t.Errorf("set with exit code %d: %s%s", code, out, told)
@@ -45,7 +50,7 @@ func TestSettingsReachShardsThatWereAway(t *testing.T) {
 	if err := nodes[2].Start(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "all shards follow", func() bool {
+	testenv.Eventually(t, "all shards follow", func() bool {
 		s := settings(nodes[1])
 		return s.AlarmsPerDeviceMonth == 0.5 && len(s.Behind) == 0
 	})

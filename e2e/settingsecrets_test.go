@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // settingsWithSecrets has s3cret outside the secret fields. operatorAt.run fails if that word is printed.
@@ -65,7 +66,7 @@ var pathParameter = regexp.MustCompile(`\{\w+\}`)
 // closedNode starts a closed cluster of one node.
 func closedNode(t *testing.T, change ...func(*devcluster.Options)) operatorAt {
 	t.Helper()
-	n := start(t, append(change, func(o *devcluster.Options) {
+	n := testcluster.Start(t, append(change, func(o *devcluster.Options) {
 		o.Nodes = 1
 		o.Shards = 2
 		o.Environ = append(o.Environ, "SLUICE_HTTP_AUTH_ANONYMOUS=none", "SLUICE_CLUSTER_INIT_CLOSED=true")
@@ -79,7 +80,10 @@ func newToken(t *testing.T, n *devcluster.Node, args string) string {
 }
 
 func TestNoSecretReachesAnExportOrAViewer(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testNoSecretReachesAnExportOrAViewer)
+}
+
+func testNoSecretReachesAnExportOrAViewer(t *testing.T) {
 	admin := closedNode(t)
 	n := admin.node
 	admin.run(0, settingsWithSecrets, "apply -f - --confirm")

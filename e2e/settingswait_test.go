@@ -5,13 +5,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // Leaders fetch settings four times a second, so a change that did not wait would miss some of the shards.
 func TestDeclarationsApplyWhenTheCommandReturns(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testDeclarationsApplyWhenTheCommandReturns)
+}
+
+func testDeclarationsApplyWhenTheCommandReturns(t *testing.T) {
 	const meters = 24
-	nodes := start(t, withShards(6)).Nodes()
+	nodes := testcluster.Start(t, withShards(6)).Nodes()
 	writer := operatorAt{t: t, node: nodes[0]}
 	reader := operatorAt{t: t, node: nodes[1]}
 	publish := func(at time.Time, sensor, value string) {

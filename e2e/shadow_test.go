@@ -17,6 +17,8 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // shadowHTTP returns status, type of error and body in one text. The header has names and values in turn.
@@ -42,9 +44,10 @@ func shadowHTTP(t *testing.T, n *devcluster.Node, method, path, body string, hea
 }
 
 // TestShadows goes through docs/guides/shadows.md on one cluster. F20 of bench/faults kills nodes meanwhile.
-func TestShadows(t *testing.T) {
-	t.Parallel()
-	c := start(t, func(o *devcluster.Options) { o.Environ = []string{"SLUICE_SHADOWS_HISTORY=true"} })
+func TestShadows(t *testing.T) { testcluster.Simulate(t, testShadows) }
+
+func testShadows(t *testing.T) {
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Environ = []string{"SLUICE_SHADOWS_HISTORY=true"} })
 	n := c.Nodes()
 	t.Run("command line and HTTP", func(t *testing.T) { shadowsOverHTTP(t, n) })
 	t.Run("MQTT", func(t *testing.T) { shadowsOverMQTT(t, n) })
@@ -106,7 +109,7 @@ func shadowsOverHTTP(t *testing.T, n []*devcluster.Node) {
 	if err != nil || len(stored) != 3 {
 		t.Errorf("the history is %+v, want one desired and two reported speeds (%v)", stored, err)
 	}
-	eventually(t, "the audit log has the changes", func() bool {
+	testenv.Eventually(t, "the audit log has the changes", func() bool {
 		log := succeeds(t, n[0], "audit", "list")
 		return strings.Contains(log, "update-shadow") && strings.Contains(log, "delete-thing-shadow")
 	})
@@ -118,7 +121,7 @@ func shadowsOverHTTP(t *testing.T, n []*devcluster.Node) {
 // versions are those of the messages that a client has got, and the codes of rejections.
 func versions(t *testing.T, c *mqttClient, n int) (out []int) {
 	t.Helper()
-	await(t, fmt.Sprint(n, " messages have come"), func() bool { return len(c.received()) >= n })
+	testenv.Eventually(t, fmt.Sprint(n, " messages have come"), func() bool { return len(c.received()) >= n })
 	for _, text := range c.received() {
 		var m struct{ Version, Code int }
 		if err := json.Unmarshal([]byte(text), &m); err != nil {
@@ -178,7 +181,7 @@ func TestShadowsWithTheDeviceSDKsOfAWS(t *testing.T) {
 		return shadowHTTP(t, node, method, "/things/"+thing+"/shadow", `{"state":{"reported":{"a":1}}}`, "Authorization", "Bearer "+hub.Token)
 	}
 	for _, node := range n {
-		eventually(t, node.ID+" wants credentials", func() bool { return strings.HasPrefix(asHub(node, "GET", "lamp"), "HTTP 403") })
+		testenv.Eventually(t, node.ID+" wants credentials", func() bool { return strings.HasPrefix(asHub(node, "GET", "lamp"), "HTTP 403") })
 	}
 
 	t.Run("SDKs", func(t *testing.T) {
@@ -201,6 +204,6 @@ func TestShadowsWithTheDeviceSDKsOfAWS(t *testing.T) {
 		t.Fatal(err)
 	}
 	succeeds(t, n[0], "policy", "put", "hubs", policy)
-	eventually(t, "a policy says more", func() bool { return strings.HasPrefix(asHub(n[1], "GET", "lamp"), "HTTP 200") })
+	testenv.Eventually(t, "a policy says more", func() bool { return strings.HasPrefix(asHub(n[1], "GET", "lamp"), "HTTP 200") })
 	wants(t, "and no more than it says", asHub(n[1], "POST", "lamp"), "HTTP 403")
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // sharing starts a cluster in which every node has one port for everything, and says which.
@@ -26,7 +29,7 @@ func sharing(t testing.TB, ca *tlstest.Authority, environ ...string) (*devcluste
 	t.Helper()
 	ca.Issue("node", 2, "", "localhost")
 	var dir string
-	c := start(t, func(o *devcluster.Options) {
+	c := testcluster.Start(t, func(o *devcluster.Options) {
 		dir = o.Dir
 		o.Environ = append(append(o.Environ, "SLUICE_SHARED_LISTEN=127.0.0.1:0", "SLUICE_MQTT_TLS_CERT="+ca.Path("node.pem"), "SLUICE_MQTT_TLS_KEY="+ca.Path("node.key")), environ...)
 	})
@@ -81,7 +84,7 @@ func TestOnePortServesEverything(t *testing.T) {
 	// A proxy asks for MQTT on a connection on which it has asked for something else.
 	conf := ca.Client("")
 	conf.NextProtos = []string{"http/1.1"}
-	nc, err := tls.Dial("tcp", "127.0.0.1:"+port, conf)
+	nc, err := tcp.DialTLS(t.Context(), nil, "127.0.0.1:"+port, conf)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +118,10 @@ func TestOnePortServesEverything(t *testing.T) {
 
 // TestADeviceResumesItsSessionOnEveryNode and after a restart, but not with a certificate that was revoked.
 func TestADeviceResumesItsSessionOnEveryNode(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testADeviceResumesItsSessionOnEveryNode)
+}
+
+func testADeviceResumesItsSessionOnEveryNode(t *testing.T) {
 	ca, aws := tlstest.New(t), tlstest.New(t)
 	c, ports := sharing(t, ca)
 	n := c.Nodes()[0]
@@ -133,7 +139,7 @@ func TestADeviceResumesItsSessionOnEveryNode(t *testing.T) {
 		defer nc.Close()
 		return nc.ConnectionState().DidResume
 	}
-	eventually(t, "the session goes on everywhere", func() bool { return resumes(ports[0]) && resumes(ports[1]) && resumes(ports[2]) })
+	testenv.Eventually(t, "the session goes on everywhere", func() bool { return resumes(ports[0]) && resumes(ports[1]) && resumes(ports[2]) })
 	last := c.Nodes()[2]
 	if err := last.Kill(); err != nil {
 		t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -15,7 +16,7 @@ func TestRegroupingKeepsHistoryUntilAnOperatorProceeds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			url := database(t)
-			c := start(t, quickRetention, func(o *devcluster.Options) { o.Database = url })
+			c := testcluster.Start(t, quickRetention, func(o *devcluster.Options) { o.Database = url })
 			checkRegrouping(t, c.Nodes()[0], func() {})
 		})
 	}
@@ -56,13 +57,15 @@ func checkRegrouping(t *testing.T, n *devcluster.Node, awaitStored func()) {
 }
 
 func TestRestoreKeepsHistoryThatALostRuleWouldExpire(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
+	testcluster.Simulate(t, testRestoreKeepsHistoryThatALostRuleWouldExpire)
+}
+
+func testRestoreKeepsHistoryThatALostRuleWouldExpire(t *testing.T) {
 	single := func(o *devcluster.Options) {
 		quickRetention(o)
 		o.Nodes = 1
 	}
-	c, backups := start(t, single), newRepository(t)
+	c, backups := testcluster.Start(t, single), newRepository(t)
 	n := c.Nodes()[0]
 	succeeds(t, n, "retention", "set", "--sensor", "v", "--keep", "30d", "--confirm")
 	backups.run(t, n, "create")

@@ -16,6 +16,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // A random run of faults: what is drawn follows from the seed, when it strikes
@@ -37,7 +39,7 @@ func TestSoakLosesNothingAndStoresNothingTwice(t *testing.T) {
 	}
 	seed, length, dir := soakSettings(t)
 	t.Logf("SLUICE_SOAK_SEED=%d SLUICE_SOAK_DURATION=%v", seed, length)
-	c := start(t, soakShards(length), func(o *devcluster.Options) {
+	c := testcluster.Start(t, soakShards(length), func(o *devcluster.Options) {
 		if dir != "" {
 			o.Dir = dir
 		}
@@ -260,13 +262,13 @@ func (s *soak) ready() {
 func settled(t *testing.T, c *devcluster.Cluster) {
 	t.Helper()
 	cl := clientOf(t, c.Nodes()[0])
-	for end := time.Now().Add(eventuallyMax); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		l, err := cl.Ledger(t.Context())
 		if err == nil && l.Totals.Pending == 0 {
 			return
 		}
 	}
-	t.Errorf("messages are still not flushed after %v", eventuallyMax)
+	t.Errorf("messages are still not flushed after %v", patience)
 }
 
 func judgeVia(t *testing.T, n *devcluster.Node, fleet []*bench.Survivor) {
@@ -296,7 +298,7 @@ func metric(t *testing.T, n *devcluster.Node, name string) (sum float64) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	eventually(t, n.ID+" has the metric "+name, func() (found bool) {
+	testenv.Eventually(t, n.ID+" has the metric "+name, func() (found bool) {
 		b, err := cl.Metrics(t.Context())
 		if err != nil && !n.Running() {
 			t.Fatalf("metrics of %s: %v", n.ID, err)

@@ -9,11 +9,15 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
-// testEdgeNodeIsBornAgain sends what an edge node sent, but its births only when it is asked for them.
-func testEdgeNodeIsBornAgain(t *testing.T, c *devcluster.Cluster) {
+// TestEdgeNodeIsBornAgain sends what an edge node sent, but its births only when it is asked for them.
+func TestEdgeNodeIsBornAgain(t *testing.T) { testcluster.Simulate(t, testEdgeNodeIsBornAgain) }
+
+func testEdgeNodeIsBornAgain(t *testing.T) {
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	succeeds(t, nodes[0], "mapping", "set", "--ready", "sparkplug")
 	edge := dialMQTT(t, nodes[1], mqttOptions{id: "edge", clean: true})
@@ -48,7 +52,7 @@ func testEdgeNodeIsBornAgain(t *testing.T, c *devcluster.Cluster) {
 		}
 	}
 	publish(data[:1])
-	await(t, "the edge node is asked to be born again", func() bool {
+	testenv.Eventually(t, "the edge node is asked to be born again", func() bool {
 		got := edge.received()
 		return len(got) == 1 && strings.Contains(got[0], "Node Control/Rebirth")
 	})
@@ -71,8 +75,11 @@ func testEdgeNodeIsBornAgain(t *testing.T, c *devcluster.Cluster) {
 // A will is published by the leader of the client's shard. One client id connects to each of two nodes, so at least one
 // of its wills comes from a node that has not seen the births.
 func TestDevicesOfADeadEdgeNodeGoOffline(t *testing.T) {
-	t.Parallel()
-	nodes := start(t, withShards(2)).Nodes()
+	testcluster.Simulate(t, testDevicesOfADeadEdgeNodeGoOffline)
+}
+
+func testDevicesOfADeadEdgeNodeGoOffline(t *testing.T) {
+	nodes := testcluster.Start(t, withShards(2)).Nodes()
 	succeeds(t, nodes[0], "mapping", "set", "--ready", "sparkplug")
 	online := func(id, want string) func() bool {
 		return func() bool {
@@ -81,7 +88,7 @@ func TestDevicesOfADeadEdgeNodeGoOffline(t *testing.T) {
 		}
 	}
 	birth := func(c *mqttClient, topic, id string, payload []byte) {
-		eventually(t, id+" is online", func() bool {
+		testenv.Eventually(t, id+" is online", func() bool {
 			c.Publish(t.Context(), &paho.Publish{Topic: topic, QoS: 1, Payload: payload})
 			return online(id, "true")()
 		})
@@ -93,8 +100,8 @@ func TestDevicesOfADeadEdgeNodeGoOffline(t *testing.T) {
 		birth(edge, "spBv1.0/g/NBIRTH/e", "g:e", bdSeq)
 		birth(edge, "spBv1.0/g/DBIRTH/e/press", "g:e:press", []byte("\x18\x01"))
 		edge.conn.Close()
-		eventually(t, "the edge node is offline", online("g:e", "false"))
-		eventually(t, "its device is offline", online("g:e:press", "false"))
+		testenv.Eventually(t, "the edge node is offline", online("g:e", "false"))
+		testenv.Eventually(t, "its device is offline", online("g:e:press", "false"))
 	}
 	if !online("g:e2:press", "true")() {
 		t.Error("the device of another edge node went offline")

@@ -69,8 +69,11 @@ func startSSHServer(t *testing.T, dir, path string, addresses ...string) {
 			t.Logf("sshd: %s", log)
 		}
 	})
-	eventually(t, "sshd listens", func() bool {
+	testenv.Eventually(t, "sshd listens", func() error {
 		conn, err := net.Dial("tcp", net.JoinHostPort(addresses[0], fmt.Sprint(port)))
-		return err == nil && conn.Close() == nil
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(conn.Close() == nil)
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -41,7 +43,7 @@ func wantMarks(t *testing.T, n *devcluster.Node) {
 		{"clockless/readings?from=2026-01-01", "readings", "quality", fmt.Sprintf("[%d %[1]d]", boot)},
 	} {
 		var response string
-		eventually(t, c.path, func() bool {
+		testenv.Eventually(t, c.path, func() bool {
 			response = shadowHTTP(t, n, "GET", "/api/v1/devices/"+c.path, "")
 			return !strings.Contains(response, "HTTP 503")
 		})
@@ -62,7 +64,7 @@ func wantMarks(t *testing.T, n *devcluster.Node) {
 
 func TestStatesQualityAndCorrectionsSurviveFailover(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := testcluster.Start(t)
 	nodes := c.Nodes()
 	makeMarks(t, nodes[0])
 	wantMarks(t, nodes[1])

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // nameDatabase restarts a node with another database in its configuration.
@@ -82,7 +83,7 @@ func TestANodeWithAnotherDatabaseWritesNothingThere(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	url, other := server.Database(t), server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 300*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Database, o.FlushInterval = url, 300*time.Millisecond })
 	fleet, stop := publish(t, c)
 	flushes(t, c)
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -27,7 +28,7 @@ func TestStoredSecretsAreEncryptedAndSurviveANewSecret(t *testing.T) {
 		}
 	}
 	const first = "the secret of the first cluster"
-	n := start(t, withShards(1), withSecret(first)).Nodes()[0]
+	n := testcluster.Start(t, withShards(1), withSecret(first)).Nodes()[0]
 	const key = "s3cret-of-the-meter"
 	dir := t.TempDir()
 	os.WriteFile(dir+"/psk", []byte(hex.EncodeToString([]byte(key))), 0o600)
@@ -50,7 +51,7 @@ func TestStoredSecretsAreEncryptedAndSurviveANewSecret(t *testing.T) {
 	o.node = standby(t, withSecret("the secret of the second cluster")).Nodes()[0]
 	backups.run(t, o.node, "restore", "--replicas", "1", "--secret-file", dir+"/secret")
 	o.run(0, settings, "apply -f - --check")
-	eventually(t, "the meter logs in to the restored cluster", func() bool {
+	testenv.Eventually(t, "the meter logs in to the restored cluster", func() bool {
 		return strings.Contains(coapPost(t, "coaps://"+o.node.CoAPS+"/devices/meter/telemetry", coapReading, "-u", "meter", "-k", key), "c:2.04")
 	})
 }

@@ -115,9 +115,9 @@ func (u *updating) swupdate(t *testing.T) {
 			return strings.Contains(out, version)
 		}
 	}
-	eventually(t, "the board has told its version", reports("1.0"))
+	testenv.Eventually(t, "the board has told its version", reports("1.0"))
 	install := func(version string) {
-		eventually(t, "the file is "+version, func() bool { return b.system() == version })
+		testenv.Eventually(t, "the file is "+version, func() bool { return b.system() == version })
 	}
 	succeeds(t, u.first, "firmware", "rollout", "start", "board", "2.0", "--stages", "all", "--watch", "1s")
 	install("2.0")
@@ -135,7 +135,7 @@ func (u *updating) swupdate(t *testing.T) {
 	succeeds(t, u.first, "firmware", "rollout", "rollback", "board-3-0")
 	shutdown = b.boot(t, 2, true)
 	install("2.0")
-	eventually(t, "the board has told that it runs 3.0", reports("3.0"))
+	testenv.Eventually(t, "the board has told that it runs 3.0", reports("3.0"))
 	reaches(t, u.first, "board-3-0", rollout.RollingBack)
 	shutdown()
 	b.boot(t, 0, true)

@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"sync"
+
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func northRule(name, more string) string {
@@ -88,19 +89,18 @@ func (m team) checkLimitsOfManaging() {
 func (m team) checkCommandsAndNotifications() {
 	var mu sync.Mutex
 	received := ""
-	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	hook := testenv.NewServer(m.t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		mu.Lock()
 		defer mu.Unlock()
 		received += string(body)
 	}))
-	defer hook.Close()
 	m.expect(201, "POST /api/v1/silences", `{"match":{"devices":["*"],"rules":["page"]},"duration":"1h"}`, `"groups":["north"]`)
 	m.admin.run(0, `{kind: receiver, name: hook, spec: {type: webhook, url: {value: "`+hook.URL+`"}, match: {rules: [page]}}}
 ---
 {kind: rule, name: page, spec: {condition: v > 0}}`, "apply -f - --confirm")
 	m.run(0, northRule("warm", ", on_open: {command: team-stop}"), "apply -f - --owner north --prune --confirm")
-	eventually(m.t, "the rule commands the team's device, and the marked one is notified", func() bool {
+	testenv.Eventually(m.t, "the rule commands the team's device, and the marked one is notified", func() bool {
 		m.asRoot("POST /api/v1/telemetry", `[{"device_id":"own-1","sensors":{"v":1}},{"device_id":"zzmark","sensors":{"v":4}}]`)
 		mu.Lock()
 		defer mu.Unlock()

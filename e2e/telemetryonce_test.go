@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestTelemetryOfQoS2IsStoredOnceWithoutTheDupFlag: a client sends telemetry without a
@@ -12,9 +14,12 @@ import (
 // the same node or another one, without saying that it is a repeat. Payloads and packet ids
 // are those of earlier exchanges, which are complete.
 func TestTelemetryOfQoS2IsStoredOnceWithoutTheDupFlag(t *testing.T) {
-	t.Parallel()
+	testcluster.Simulate(t, testTelemetryOfQoS2IsStoredOnceWithoutTheDupFlag)
+}
+
+func testTelemetryOfQoS2IsStoredOnceWithoutTheDupFlag(t *testing.T) {
 	const device, payload = "gauge", `{"sensors":{"level":1}}`
-	nodes := start(t, withShards(6)).Nodes() // separate shards for the device and its client
+	nodes := testcluster.Start(t, withShards(6)).Nodes() // separate shards for the device and its client
 	pub := newExact(t, nodes, 0, "gauge-client", true)
 	pub.unmarked = true
 	sub := newExact(t, nodes, 1, "reader", true)
@@ -54,11 +59,14 @@ func TestTelemetryOfQoS2IsStoredOnceWithoutTheDupFlag(t *testing.T) {
 // more.
 func awaitRows(t *testing.T, title string, n *devcluster.Node, device string, want int) {
 	t.Helper()
-	await(t, fmt.Sprintf("%s: %d readings", title, want), func() bool {
+	testenv.Eventually(t, fmt.Sprintf("%s: %d readings", title, want), func() error {
 		got, err := readings(t.Context(), n, device)
 		if err == nil && len(got) > want {
 			t.Fatalf("%s: %d readings are stored, want %d", title, len(got), want)
 		}
-		return err == nil && len(got) == want
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(got) == want)
 	})
 }

@@ -9,7 +9,9 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestTierKeepsNodesLight times operations on two clusters in turn. The second has ten times the rows.
@@ -45,7 +47,7 @@ func TestTierKeepsNodesLight(t *testing.T) {
 			began := time.Now()
 			operation(clusters[i%2])
 			took[i%2] = append(took[i%2], time.Since(began))
-			awaitMetaVoters(t, clusters[i%2].Cluster)
+			testcluster.Settle(t, clusters[i%2].Cluster)
 		}
 		short, long := slices.Sorted(slices.Values(took[0]))[rounds/2], slices.Sorted(slices.Values(took[1]))[rounds/2]
 		t.Logf("%s: %v, and %v with ten times the history: %.2f", name, short.Round(time.Millisecond), long.Round(time.Millisecond), float64(long)/float64(short))
@@ -66,7 +68,7 @@ func (c *tiered) restartLast(t *testing.T, empty bool) {
 		t.Fatal(err)
 	}
 	cl := clientOf(t, n)
-	poll(t, "the node is ready and votes", 20*time.Millisecond, 3*time.Minute, func() bool {
+	testenv.Eventually(t, "the node is ready and votes", func() error {
 		status, err := cl.Status(t.Context())
 		voters := 0
 		for _, s := range status.Shards {
@@ -76,6 +78,9 @@ func (c *tiered) restartLast(t *testing.T, empty bool) {
 				}
 			}
 		}
-		return err == nil && voters > 0 && voters == 3*len(status.Shards) && cl.Ready(t.Context()) == nil
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(voters > 0 && voters == 3*len(status.Shards) && cl.Ready(t.Context()) == nil)
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,7 +18,9 @@ import (
 	repos "github.com/sluice-iot/sluice/backup"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store/bucket"
 )
 
@@ -71,7 +72,7 @@ func startTiered(t *testing.T, server *s3test.Server, withDatabase bool, change 
 		}
 		c.database = pgtest.Start(t, options).Database(t)
 	}
-	c.Cluster = start(t, append([]func(*devcluster.Options){func(o *devcluster.Options) {
+	c.Cluster = testcluster.Start(t, append([]func(*devcluster.Options){func(o *devcluster.Options) {
 		c.dir, o.Database, o.Shards, o.FlushInterval = o.Dir, c.database, 2, 500*time.Millisecond
 		o.Environ = append(server.Environ(), "SLUICE_STORE_LOCAL_RETENTION=1s", "SLUICE_ARCHIVE_ERASE_AFTER=0s")
 	}}, change...)...)
@@ -110,7 +111,7 @@ func (c *tiered) total(t *testing.T, name string) (sum float64) {
 func (c *tiered) awaitTiered(t *testing.T, rows int) {
 	t.Helper()
 	awaitFlushed(t, c.Cluster)
-	poll(t, fmt.Sprint(rows, " rows are in the tier alone"), 300*time.Millisecond, 3*time.Minute, func() bool {
+	testenv.Eventually(t, fmt.Sprint(rows, " rows are in the tier alone"), func() bool {
 		var local float64
 		if c.database == "" {
 			local = c.total(t, "sluice_parquet_rows")
@@ -170,89 +171,96 @@ func tierAnswers(t *testing.T, n *devcluster.Node) map[string][]string {
 }
 
 func TestTieredReadingsGiveTheSameAnswers(t *testing.T) {
-	for _, kind := range []string{"files", "database"} {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			const dayRows = 3 * 96 * tierDevices
-			server := s3test.Start(t)
-			refuse := s3test.Refuse("", http.StatusForbidden, "AccessDenied")
-			server.Inject(refuse)
-			c := startTiered(t, server, kind == "database")
-			n := c.Nodes()[1]
-			for day := range 4 {
-				post(t, n, tierDay(day, 0))
-			}
-			post(t, n, tierFiller())
-			want := tierAnswers(t, n)
-			compare := func(when string) {
-				t.Helper()
-				for command, got := range tierAnswers(t, n) {
-					if len(got) < 3 || !slices.Equal(got, want[command]) {
-						t.Errorf("%s: %s gives %.600s\nwant %.600s", when, command, fmt.Sprint(got), fmt.Sprint(want[command]))
-					}
-				}
-			}
-			eventually(t, "an alarm names the cause", func() bool {
-				status, err := clientOf(t, n).Status(t.Context())
-				return err == nil && strings.Contains(fmt.Sprint(status.Alarms), "s3:DeleteObject")
-			})
-			server.Inject(nil)
-			compare("while rows move")
-			c.awaitTiered(t, 4*dayRows+fillerRows)
+	testcluster.Simulate(t, func(t *testing.T) { compareTiered(t, "files") })
+}
 
-			server.Inject(refuse)
-			for _, node := range c.Nodes() {
-				if err := os.RemoveAll(filepath.Join(node.Data, "cache")); err != nil {
-					t.Fatal(err)
-				}
-			}
-			fails(t, n, "AccessDenied", "export", "--from", tierDate(0), "--output", filepath.Join(t.TempDir(), "all.csv"))
-			fails(t, n, "AccessDenied", "promql", "sum(flow)", "--at", tierDate(2))
-			if post(t, n, tierDay(0, 0)).Applied == 0 {
-				t.Fatal("the resent readings have not reached the store")
-			}
-			post(t, n, `{"device_id":"new","sensors":{"flow":1234}}`)
-			awaitFlushed(t, c.Cluster)
-			wants(t, "recent readings", succeeds(t, n, "query", "new", "pump-3", "--from", "-1h"), "1234")
-			checkRecentWithoutBucket(t, n)
-			succeeds(t, n, "device", "delete", "new", "--data", "--confirm")
-			server.Inject(nil)
-			compare("beside resent readings")
+func TestTieredReadingsGiveTheSameAnswersWithADatabase(t *testing.T) {
+	t.Parallel()
+	compareTiered(t, "database")
+}
 
-			post(t, n, tierDay(1, time.Second)) // late
-			want = tierAnswers(t, n)
-			c.awaitTiered(t, 5*dayRows+fillerRows)
-			for _, node := range c.Nodes() {
-				if err := errors.Join(node.Kill(), node.Start()); err != nil {
-					t.Fatal(err)
-				}
+func compareTiered(t *testing.T, kind string) {
+	const dayRows = 3 * 96 * tierDevices
+	server := s3test.Start(t)
+	refuse := s3test.Refuse("", http.StatusForbidden, "AccessDenied")
+	server.Inject(refuse)
+	c := startTiered(t, server, kind == "database")
+	n := c.Nodes()[1]
+	for day := range 4 {
+		post(t, n, tierDay(day, 0))
+	}
+	post(t, n, tierFiller())
+	want := tierAnswers(t, n)
+	compare := func(when string) {
+		t.Helper()
+		for command, got := range tierAnswers(t, n) {
+			if len(got) < 3 || !slices.Equal(got, want[command]) {
+				t.Errorf("%s: %s gives %.600s\nwant %.600s", when, command, fmt.Sprint(got), fmt.Sprint(want[command]))
 			}
-			if err := c.WaitReady(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			compare("after kill -9")
-			repeats, resent := c.repeats(t), post(t, n, tierDay(2, 0)).Applied
-			if found := c.repeats(t) - repeats; found == 0 || found != 3*uint64(resent) {
-				t.Errorf("the flush found %d readings of %d resent messages in the tier", found, resent)
-			}
+		}
+	}
+	testenv.Eventually(t, "an alarm names the cause", func() error {
+		status, err := clientOf(t, n).Status(t.Context())
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(strings.Contains(fmt.Sprint(status.Alarms), "s3:DeleteObject"))
+	})
+	server.Inject(nil)
+	compare("while rows move")
+	c.awaitTiered(t, 4*dayRows+fillerRows)
 
-			repo := newRepository(t)
-			repo.run(t, n, "create")
-			server.Inject(s3test.Refuse(http.MethodPut, http.StatusForbidden, "AccessDenied"))
-			succeeds(t, n, "device", "delete", "pump-4", "--data", "--confirm")
-			succeeds(t, n, "device", "delete-readings", "pump-5", "--sensor", "flow", "--from", tierDate(2), "--to", tierDate(3), "--confirm")
-			left := 5*dayRows + fillerRows - 5*3*96 - 96
-			if got := len(tierAnswers(t, n)["export --include text --from "+tierDate(0)+" --to "+tierDate(5)]) - 1; got != left {
-				t.Errorf("%d readings right after the deletions, want %d", got, left)
-			}
-			eventually(t, "the bucket is listed", func() bool { return strings.Contains(succeeds(t, n, "device", "deleted"), "bucket") })
-			server.Inject(nil)
-			c.awaitTiered(t, left)
-			awaitErased(t, n, "pump-4")
-			if kind == "files" {
-				c.verifyBackup(t, server, repo)
-			}
-		})
+	server.Inject(refuse)
+	for _, node := range c.Nodes() {
+		if err := os.RemoveAll(filepath.Join(node.Data, "cache")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fails(t, n, "AccessDenied", "export", "--from", tierDate(0), "--output", filepath.Join(t.TempDir(), "all.csv"))
+	fails(t, n, "AccessDenied", "promql", "sum(flow)", "--at", tierDate(2))
+	if post(t, n, tierDay(0, 0)).Applied == 0 {
+		t.Fatal("the resent readings have not reached the store")
+	}
+	post(t, n, `{"device_id":"new","sensors":{"flow":1234}}`)
+	awaitFlushed(t, c.Cluster)
+	wants(t, "recent readings", succeeds(t, n, "query", "new", "pump-3", "--from", "-1h"), "1234")
+	checkRecentWithoutBucket(t, n)
+	succeeds(t, n, "device", "delete", "new", "--data", "--confirm")
+	server.Inject(nil)
+	compare("beside resent readings")
+
+	post(t, n, tierDay(1, time.Second)) // late
+	want = tierAnswers(t, n)
+	c.awaitTiered(t, 5*dayRows+fillerRows)
+	for _, node := range c.Nodes() {
+		if err := errors.Join(node.Kill(), node.Start()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.WaitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	compare("after kill -9")
+	repeats, resent := c.repeats(t), post(t, n, tierDay(2, 0)).Applied
+	if found := c.repeats(t) - repeats; found == 0 || found != 3*uint64(resent) {
+		t.Errorf("the flush found %d readings of %d resent messages in the tier", found, resent)
+	}
+
+	repo := newRepository(t)
+	repo.run(t, n, "create")
+	server.Inject(s3test.Refuse(http.MethodPut, http.StatusForbidden, "AccessDenied"))
+	succeeds(t, n, "device", "delete", "pump-4", "--data", "--confirm")
+	succeeds(t, n, "device", "delete-readings", "pump-5", "--sensor", "flow", "--from", tierDate(2), "--to", tierDate(3), "--confirm")
+	left := 5*dayRows + fillerRows - 5*3*96 - 96
+	if got := len(tierAnswers(t, n)["export --include text --from "+tierDate(0)+" --to "+tierDate(5)]) - 1; got != left {
+		t.Errorf("%d readings right after the deletions, want %d", got, left)
+	}
+	testenv.Eventually(t, "the bucket is listed", func() bool { return strings.Contains(succeeds(t, n, "device", "deleted"), "bucket") })
+	server.Inject(nil)
+	c.awaitTiered(t, left)
+	awaitErased(t, n, "pump-4")
+	if kind == "files" {
+		c.verifyBackup(t, server, repo)
 	}
 }
 
@@ -260,7 +268,7 @@ func (c *tiered) verifyBackup(t *testing.T, server *s3test.Server, repo *reposit
 	t.Helper()
 	verify := func(succeeds bool, want string, flags ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), binary, slices.Concat([]string{"backup", "verify", repo.where}, repo.flags, flags)...)
+		cmd := testcluster.Command(t, slices.Concat([]string{"backup", "verify", repo.where}, repo.flags, flags)...)
 		cmd.Env = append(os.Environ(), server.Environ()...)
 		if out, err := cmd.CombinedOutput(); (err == nil) != succeeds || !regexp.MustCompile(want).Match(out) {
 			t.Errorf("got %v, want %q in:\n%s", err, want, out)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestNodesSpeakTLSWithEachOther: everything that happens in a cluster, a fail-over among it,
@@ -21,7 +23,7 @@ func TestNodesSpeakTLSWithEachOther(t *testing.T) {
 	ca.Issue("n0", 2, "", "n1", "n2")
 	ca.Issue("reader", 3, "")
 	secure := []string{"SLUICE_CLUSTER_TLS_CERT=" + ca.Path("n0.pem"), "SLUICE_CLUSTER_TLS_KEY=" + ca.Path("n0.key"), "SLUICE_CLUSTER_TLS_CA=" + ca.Path("ca.pem")}
-	c := start(t, func(o *devcluster.Options) { o.Shards, o.Environ = 6, append(o.Environ, secure...) })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Shards, o.Environ = 6, append(o.Environ, secure...) })
 	fleet, stop := publish(t, c)
 	first, last := c.Nodes()[0], c.Nodes()[2]
 	if err := first.Kill(); err != nil {
@@ -56,11 +58,11 @@ func TestNodesSpeakTLSWithEachOther(t *testing.T) {
 	serveHTTPS(t, last, append(secure, "SLUICE_HTTP_TLS_CERT="+ca.Path("n0.pem"), "SLUICE_HTTP_TLS_KEY="+ca.Path("n0.key"),
 		"SLUICE_HTTP_TLS_CLIENT_CA="+ca.Path("ca.pem"), "SLUICE_HTTP_TLS_CLIENT_AUTH=required"))
 	ask := func(args ...string) string {
-		out, _ := exec.CommandContext(t.Context(), binary, append([]string{"status", "--api", "https://" + last.HTTP}, args...)...).CombinedOutput() // the text says it
+		out, _ := testcluster.Command(t, append([]string{"status", "--api", "https://" + last.HTTP}, args...)...).CombinedOutput() // the text says it
 		return string(out)
 	}
 	known := []string{"--api-ca", ca.Path("ca.pem")}
-	eventually(t, "the node answers over HTTPS", func() bool {
+	testenv.Eventually(t, "the node answers over HTTPS", func() bool {
 		return strings.Contains(ask(append(known, "--api-cert", ca.Path("reader.pem"), "--api-key", ca.Path("reader.key"))...), "n2")
 	})
 	if out := ask(known...); !strings.Contains(out, "--api-cert") {

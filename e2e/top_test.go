@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -65,7 +66,7 @@ func (x *terminal) shows(pattern string) {
 func TestTopShowsTheClusterAndOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	x := openTerminal(t)
-	c := start(t, withShards(4))
+	c := testcluster.Start(t, withShards(4))
 	nodes := c.Nodes()
 	// Of every ten messages nine are of one device. All go to the second node, by HTTP; the third has an MQTT client.
 	var load sync.WaitGroup
@@ -89,7 +90,7 @@ func TestTopShowsTheClusterAndOutlivesItsNode(t *testing.T) {
 	dialMQTT(t, nodes[2], mqttOptions{id: "idle", clean: true})
 
 	var l api.Live
-	await(t, "the node without clients knows the traffic of all", func() bool {
+	testenv.Eventually(t, "the node without clients knows the traffic of all", func() bool {
 		l = api.Live{}
 		if err := json.Unmarshal([]byte(succeeds(t, nodes[0], "top", "--json")), &l); err != nil {
 			t.Fatal(err)

@@ -25,6 +25,8 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // observers are a collector of spans and a server for errors.
@@ -72,7 +74,7 @@ func newObservers(t *testing.T) *observers {
 func (o *observers) awaitSpans(t *testing.T, id string, names ...string) map[string]*tracepb.Span {
 	t.Helper()
 	found := map[string]*tracepb.Span{}
-	await(t, fmt.Sprint("spans ", names, " of ", id), func() bool {
+	testenv.Eventually(t, fmt.Sprint("spans ", names, " of ", id), func() bool {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		for _, s := range o.spans[id] {
@@ -129,10 +131,13 @@ func awaitTrace(t *testing.T, n *devcluster.Node, device, what string, ok func(*
 			t.Logf("the last trace: %s", text)
 		}
 	}()
-	await(t, device+" at "+n.ID+": "+what, func() bool {
+	testenv.Eventually(t, device+" at "+n.ID+": "+what, func() error {
 		var err error
 		got, err = cl.Trace(t.Context(), device, client.TraceQuery{})
-		return err == nil && ok(&got)
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(ok(&got))
 	})
 	return got
 }
@@ -154,7 +159,7 @@ func refusedFor(kind, reason string) func(*api.Trace) bool {
 func TestWhereIsMyMessage(t *testing.T) {
 	t.Parallel()
 	o, dir := newObservers(t), ""
-	c := start(t, func(opt *devcluster.Options) {
+	c := testcluster.Start(t, func(opt *devcluster.Options) {
 		opt.Shards, opt.Replicas, opt.FlushInterval, opt.LogLevel, dir = 2, 2, 300*time.Millisecond, "debug", opt.Dir
 		opt.Environ = []string{"SLUICE_LOG_FORMAT=json", "SLUICE_TRACE_ENDPOINT=" + o.url, "SLUICE_TRACE_SAMPLE=0",
 			"SLUICE_ERRORS_DSN=" + strings.Replace(o.url, "://", "://dsnkey@", 1) + "/7"}
@@ -250,12 +255,12 @@ func tracedRefusals(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	succeeds(t, nodes[0], "device", "delete", "behind", "--data", "--confirm")
 	awaitTrace(t, nodes[2], "behind", "nothing after its deletion", func(got *api.Trace) bool { return len(got.Messages)+len(got.Refusals) == 0 })
 
-	await(t, "a device with a token", func() bool { // as soon as the cluster has the feature level
+	testenv.Eventually(t, "a device with a token", func() bool { // as soon as the cluster has the feature level
 		_, _, code := try(t, "device", "register", "locked", "--token", "--api", "http://"+nodes[0].HTTP)
 		return code == 0
 	})
 	succeeds(t, nodes[0], "device", "logins", "required", "--force")
-	await(t, "a login is refused", func() bool {
+	testenv.Eventually(t, "a login is refused", func() bool {
 		_, err := tryMQTT(t, nodes[1], mqttOptions{id: "locked", clean: true, brief: true})
 		return err != nil && strings.Contains(err.Error(), "refused with 0x8") && !strings.Contains(err.Error(), "0x88")
 	})
@@ -275,7 +280,7 @@ func tracedCrash(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	if err := dead.Signal(syscall.SIGABRT); err != nil { // the runtime ends the process as it does for a panic
 		t.Fatal(err)
 	}
-	await(t, "the node ends", func() bool { return !dead.Running() })
+	testenv.Eventually(t, "the node ends", func() bool { return !dead.Running() })
 	ctx, cancel := context.WithCancel(t.Context())
 	var posting sync.WaitGroup
 	posting.Go(func() { _ = postTraced(ctx, asked, `{"device_id":"pump","sensors":{"t":3}}`, 7) }) // one of two replicas commits nothing
@@ -291,7 +296,7 @@ func tracedCrash(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	if err := dead.Start(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the report of the crash", func() bool {
+	testenv.Eventually(t, "the report of the crash", func() bool {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		return slices.ContainsFunc(o.events, func(e string) bool {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -156,10 +157,13 @@ func awaitThreeVoters(t *testing.T, api string) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	poll(t, "the meta group has three voters", 50*time.Millisecond, tutorialPatience, func() bool {
+	testenv.Eventually(t, "the meta group has three voters", func() error {
 		metrics, err := devcluster.Metrics(t.Context(), cl)
-		return err == nil && metrics["sluice_meta_voters"] >= 3
-	})
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(metrics["sluice_meta_voters"] >= 3)
+	}, tutorialPatience)
 }
 
 func (r *tutorial) follow(step tutorialStep) {
@@ -198,7 +202,7 @@ func (r *tutorial) expect(step tutorialStep, repeat bool, observe func() (output
 			return
 		}
 		if !repeat || time.Now().After(deadline) {
-			keepLogs(r.t, filepath.Join(r.dir, "data/dev"))
+			testcluster.KeepLogs(r.t, filepath.Join(r.dir, "data/dev"))
 			r.t.Fatalf("%s%s\nprinted:\n%s\nbut the page shows:\n%s", step.terminal, step.command, output, step.output)
 		}
 		<-retry.C

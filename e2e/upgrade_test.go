@@ -3,20 +3,21 @@ package e2e
 import (
 	"encoding/json"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // TestAnUpgradeLocksNobodyOut: with the configuration of an earlier release everybody may do what they could, and the
 // status says what is open. What it recommends closes it.
 func TestAnUpgradeLocksNobodyOut(t *testing.T) {
 	t.Parallel()
-	validate := exec.CommandContext(t.Context(), binary, "config", "validate", "testdata/releases/4e0a2cd.yaml")
+	validate := testcluster.Command(t, "config", "validate", "testdata/releases/4e0a2cd.yaml")
 	validate.Env = append(os.Environ(), "SLUICE_CLUSTER_SECRET=0123456789abcdef0123456789abcdef", "SLUICE_CLUSTER_LISTEN=127.0.0.1:7400", "SLUICE_CLUSTER_GOSSIP=127.0.0.1:7401", "SLUICE_CLUSTER_SEEDS=127.0.0.1:7401") // it names another machine
 	if out, err := validate.CombinedOutput(); err != nil {
 		t.Errorf("its configuration: %v\n%s", err, out)
@@ -48,7 +49,7 @@ func TestAnUpgradeLocksNobodyOut(t *testing.T) {
 
 	notes := func() string {
 		var st api.Status
-		eventually(t, "all nodes report, without alarms", func() bool { // a stalled node is left out, or suspected
+		testenv.Eventually(t, "all nodes report, without alarms", func() bool { // a stalled node is left out, or suspected
 			st = api.Status{}
 			if err := json.Unmarshal([]byte(succeeds(t, n, "status", "--json")), &st); err != nil {
 				t.Fatal(err)
@@ -63,14 +64,14 @@ func TestAnUpgradeLocksNobodyOut(t *testing.T) {
 	wants(t, "what is open", notes(), "the HTTP API is open", "sluice token create", "MQTT is open", "sluice device logins learn", "(n0, n1, n2)")
 	succeeds(t, n, "device", "logins", "learn")
 	pump := []string{"-i", "pump", "-u", "fleet", "-P", "x", "-t", "devices/pump/telemetry"} // as all others of its kind
-	eventually(t, "the device is learned", func() bool {
+	testenv.Eventually(t, "the device is learned", func() bool {
 		if why := publishes(t, plain, pump...); why != "" {
 			t.Errorf("while devices are learned: %s", why)
 		}
 		return strings.Contains(succeeds(t, n, "device", "credentials"), "pump")
 	})
 	succeeds(t, n, "device", "logins", "required")
-	eventually(t, "MQTT is closed", func() bool {
+	testenv.Eventually(t, "MQTT is closed", func() bool {
 		return publishes(t, plain, "-i", "x", "-t", "devices/press/telemetry") != "" && !strings.Contains(notes(), "MQTT is open")
 	})
 	if why := publishes(t, plain, pump...); why != "" {

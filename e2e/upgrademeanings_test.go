@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -24,7 +25,7 @@ func TestUpgradeFrom10KeepsItsMeanings(t *testing.T) {
 	t.Parallel()
 	var dir string
 	old := releaseBinary(t, "6e5ed1a05d87")
-	n := start(t, withShards(1), func(o *devcluster.Options) {
+	n := testcluster.Start(t, withShards(1), func(o *devcluster.Options) {
 		o.Binary = old
 		o.Nodes = 1
 		dir = o.Dir
@@ -60,7 +61,7 @@ func TestUpgradeFrom10KeepsItsMeanings(t *testing.T) {
 	o.run(0, dropAll, "apply -f - --confirm")
 	o.run(0, "", "query before --sensor kwh --step all", "phase")
 	attempt := 0
-	eventually(t, "the shard drops the meanings", func() bool {
+	testenv.Eventually(t, "the shard drops the meanings", func() bool {
 		attempt++
 		post(t, n, fmt.Sprintf(`{"device_id":"tank-%d","sensors":{"level{probe=a}":95}}`, attempt))
 		return strings.Contains(o.run(0, "", "rule list --json"), "withheld")

@@ -9,13 +9,15 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestDraftedViewAndLatestValuesInSQL(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := server.Database(t)
-	c := start(t, func(o *devcluster.Options) { o.Nodes, o.Database, o.FlushInterval = 1, url, 200*time.Millisecond })
+	c := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Database, o.FlushInterval = 1, url, 200*time.Millisecond })
 	n := c.Nodes()[0]
 	const messages = `{"device_id":"p1","timestamp":"2026-01-23T15:24:46Z","sensors":{"Motor.rpm":1500,"running":true,"mode":"eco"},"metadata":{"site":"north"}}
 {"device_id":"fan","timestamp":"2026-01-23T15:24:46Z","sensors":{"Motor.rpm":90,"speed":2}}`
@@ -32,7 +34,7 @@ func TestDraftedViewAndLatestValuesInSQL(t *testing.T) {
 	defer func() { _ = db.Close(context.Background()) }()
 	await := func(sql, want string) {
 		t.Helper()
-		eventually(t, sql+" gives "+want, func() bool {
+		testenv.Eventually(t, sql+" gives "+want, func() bool {
 			var got string
 			return db.QueryRow(t.Context(), sql).Scan(&got) == nil && got == want
 		})

@@ -10,6 +10,8 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // distantWindow returns a batch window with which shard 0 has no turn for a quarter of an hour.
@@ -24,7 +26,7 @@ func distantWindow() time.Duration {
 
 func windowCluster(t *testing.T, length time.Duration, shards uint32) (c *devcluster.Cluster, url string) {
 	url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
-	return start(t, withShards(shards), func(o *devcluster.Options) {
+	return testcluster.Start(t, withShards(shards), func(o *devcluster.Options) {
 		o.Database = url
 		o.FlushInterval = 300 * time.Millisecond
 		o.Environ = []string{"SLUICE_STORE_BATCH_WINDOW=" + length.String(), "SLUICE_FLUSH_ROWS_MAX=1000"}
@@ -70,7 +72,7 @@ func TestBatchWindowDelaysOnlySQL(t *testing.T) {
 	check := func(consumer string) {
 		t.Helper()
 		records := 0
-		await(t, "the feed has all readings", func() bool {
+		testenv.Eventually(t, "the feed has all readings", func() bool {
 			records += strings.Count(succeeds(t, n, "feed", "read", consumer, "--commit"), "\n")
 			return records >= readings
 		})
@@ -103,7 +105,7 @@ func TestBatchWindowDelaysOnlySQL(t *testing.T) {
 	}
 	everybodyVotes(t, n)
 	succeeds(t, n, "shards", "resize", "2") // ends the window
-	await(t, "SQL is complete", func() bool { return sqlHolds(t, url, "select until >= $1 from telemetry_complete", acknowledged) })
+	testenv.Eventually(t, "SQL is complete", func() bool { return sqlHolds(t, url, "select until >= $1 from telemetry_complete", acknowledged) })
 	if !sqlHolds(t, url, "select count(*) = $1 and sum(value) = $2 from telemetry", readings, sum) {
 		t.Error("the database is said to be complete, but has other readings")
 	}

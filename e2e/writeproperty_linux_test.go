@@ -17,6 +17,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -83,7 +84,7 @@ func startWriteRun(t *testing.T, seed uint64) *writeRun {
 	for _, protocol := range []string{"tcp", "rtuovertcp", "serial", "opcua"} {
 		r.machines = append(r.machines, startLossyMachine(t, protocol))
 	}
-	c := start(t, edgeNode, withShards(2))
+	c := testcluster.Start(t, edgeNode, withShards(2))
 	r.node = c.Nodes()[0]
 	r.api = clientOf(t, r.node)
 	r.site = startEdge(t, c, "plant", r.config(0, writePermission))
@@ -108,10 +109,10 @@ func (r *writeRun) sendTo(m *lossyMachine, timeout string) *issuedWrite {
 	request.Payload = fmt.Appendf(nil, `{"sensor":"speed","value":%s}`, request.ID)
 	w := &issuedWrite{machine: m, register: r.register, why: "its deadline"}
 	r.issued = append(r.issued, w)
-	await(r.T, "the command is accepted", func() bool {
+	testenv.Eventually(r.T, "the command is accepted", func() error {
 		c, err := r.api.SendCommand(r.Context(), m.device(), request)
 		w.until = c.Deadline.Time()
-		return err == nil
+		return err
 	})
 	if !r.permitted {
 		w.limit(time.Time{}, "it was issued without permission")
@@ -152,7 +153,7 @@ func (r *writeRun) observe() bool {
 }
 
 func (r *writeRun) awaitEnds() {
-	poll(r.T, "all commands have ended", 100*time.Millisecond, patience, r.observe)
+	testenv.Eventually(r.T, "all commands have ended", r.observe)
 }
 
 // settle ends the faults, and requires that each machine can be written again.
@@ -163,7 +164,7 @@ func (r *writeRun) settle() {
 	}
 	r.site.await(devedge.Drained)
 	for _, m := range r.machines {
-		poll(r.T, m.device()+" is written", 300*time.Millisecond, patience, func() bool {
+		testenv.Eventually(r.T, m.device()+" is written", func() bool {
 			w := r.sendTo(m, "1h")
 			r.awaitEnds()
 			return w.succeeded

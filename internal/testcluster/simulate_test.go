@@ -16,8 +16,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }
 
-// TestReadingSurvivesItsNode is the example of CONTRIBUTING.md.
-func TestReadingSurvivesItsNode(t *testing.T) {
+func TestCommandReachesTheSurvivorsOfAKill(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := Start(t).Nodes()
 		cl, err := nodes[0].Client()

@@ -55,7 +55,7 @@ func TestMain(m *testing.M) {
 			}
 		}
 		if n := leftOut.Load(); n > 0 {
-			fmt.Printf("NOT RUN: %d tests need a native TimescaleDB with background workers (make test-database)\n", n)
+			fmt.Printf("NOT RUN: %d tests need a native TimescaleDB with background workers (make test-timescale)\n", n)
 		}
 		os.Exit(code)
 	}))
