@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbin.Run(m.Run)) }
@@ -103,15 +104,6 @@ func alive(pid int) bool {
 	return err == nil && !strings.Contains(string(b), ") Z ")
 }
 
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !f(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 30 s: %s", what)
-		}
-	}
-}
-
 func TestNodesAreListedWithAllThatOthersNeed(t *testing.T) {
 	t.Parallel()
 	opt := options(t, filepath.Join(t.TempDir(), "data"))
@@ -184,7 +176,7 @@ func TestClusterGoesOnWithoutANodeThatComesBackByItsCommand(t *testing.T) {
 	for i := range 20 {
 		publish(t, c.Nodes()[2*(i%2)], "d1", 2+i)
 	}
-	eventually(t, "the others call it dead", func() bool {
+	testenv.Eventually(t, "the others call it dead", func() bool {
 		st, err := ask(t, c.Nodes()[0]).Status(t.Context())
 		return err == nil && slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return string(n.ID) == victim.ID && n.State == api.NodeDead })
 	})
@@ -200,7 +192,7 @@ func TestClusterGoesOnWithoutANodeThatComesBackByItsCommand(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	eventually(t, "the node is ready again", func() bool {
+	testenv.Eventually(t, "the node is ready again", func() bool {
 		status, _, _ := victim.readyz(t.Context())
 		return status == 200
 	})
@@ -327,7 +319,7 @@ func TestDevStopsCleanly(t *testing.T) {
 				_, _ = io.Copy(printed, out) // as far as it goes
 			}()
 			var nodes []NodeInfo
-			eventually(t, "three nodes are ready and simulated devices publish", func() bool {
+			testenv.Eventually(t, "three nodes are ready and simulated devices publish", func() bool {
 				if nodes, _ = Load(dir); len(nodes) != 3 {
 					return false
 				}
@@ -342,11 +334,11 @@ func TestDevStopsCleanly(t *testing.T) {
 			if err := syscall.Kill(nodes[2].PID, syscall.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the death of n2 is told with the command that starts it again", func() bool {
+			testenv.Eventually(t, "the death of n2 is told with the command that starts it again", func() bool {
 				text := printed.String()
 				return strings.Contains(text, fmt.Sprintf("n2 (pid %d", nodes[2].PID)) && strings.Contains(text, "node --config")
 			})
-			eventually(t, "the demo has a dashboard, a rule, and a connected device with a site", func() bool { return hasDemo(t, nodes[0].HTTP) })
+			testenv.Eventually(t, "the demo has a dashboard, a rule, and a connected device with a site", func() bool { return hasDemo(t, nodes[0].HTTP) })
 			if err := cmd.Process.Signal(how); err != nil {
 				t.Fatal(err)
 			}

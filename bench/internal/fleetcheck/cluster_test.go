@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -24,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/browser"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/alertmanagertest"
 	"github.com/sluice-iot/sluice/internal/testing/smtptest"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
@@ -111,12 +111,7 @@ func (c *cluster) startNodes(t *testing.T, binary string) {
 		opt.Environ = []string{"SLUICE_WAL_SEGMENT_MIB=4"}
 	}
 	opt.Environ = append(opt.Environ, c.nodeEnviron...)
-	c.Cluster, err = devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), opt)
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Stop(context.Background())) })
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	must(t, c.WaitReady(ctx))
+	c.Cluster = testcluster.StartWith(t, opt)
 	c.api, err = c.Nodes()[0].Client()
 	must(t, err)
 	t.Cleanup(func() { c.api.Close() })

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/internal/reference"
 	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // setupScript creates the objects that the console shows.
@@ -40,10 +41,10 @@ func (c *cluster) prepare(t *testing.T, f reference.Fleet) {
 		conn, err := pgx.Connect(t.Context(), c.database)
 		must(t, err)
 		defer conn.Close(t.Context())
-		await(t, "a constraint that causes a dead letter", func() bool {
+		testenv.Eventually(t, "a constraint that causes a dead letter", func() error {
 			_, err := conn.Exec(t.Context(), "alter table telemetry add constraint no_refused check (sensor <> 'refused') not valid")
-			return err == nil
-		})
+			return err
+		}, timeout)
 	}
 	must(t, os.WriteFile(filepath.Join(c.dir, "retired"), []byte(strings.Join(f.Where(retired).IDs(), "\n")), 0o600))
 	_, err := c.shell(t.Context(), setupScript)
@@ -63,12 +64,15 @@ func (c *cluster) prepare(t *testing.T, f reference.Fleet) {
 // awaitScore sends additional readings, because a device of a large fleet reports rarely.
 func (c *cluster) awaitScore(t *testing.T, d reference.Device) {
 	d.Live = d.Live[:1] // without the battery, by which live messages are counted
-	await(t, "an output of the model", func() bool {
+	testenv.Eventually(t, "an output of the model", func() error {
 		_, err := c.api.Publish(t.Context(), d.AppendLive(nil, time.Now()), "")
 		must(t, err)
 		device, err := c.api.Device(t.Context(), d.ID)
-		return err == nil && len(device.Outputs) > 0
-	})
+		if err != nil {
+			return err
+		}
+		return testenv.Expect(len(device.Outputs) > 0)
+	}, timeout)
 }
 
 func (c *cluster) connect(t *testing.T, id string) {
@@ -82,19 +86,10 @@ func (c *cluster) connect(t *testing.T, id string) {
 // awaitMatch returns the first group of a pattern as soon as a page matches it.
 func (c *cluster) awaitMatch(t *testing.T, path, pattern string) string {
 	var match []string
-	await(t, pattern+" on "+path, func() bool {
+	testenv.Eventually(t, pattern+" on "+path, func() bool {
 		page, _ := c.page(t.Context(), path)
 		match = regexp.MustCompile(pattern).FindStringSubmatch(page)
 		return match != nil
-	})
+	}, timeout)
 	return match[1]
-}
-
-func await(t *testing.T, subject string, done func() bool) {
-	t.Helper()
-	for began := time.Now(); !done(); time.Sleep(200 * time.Millisecond) {
-		if time.Since(began) > timeout {
-			t.Fatalf("timed out waiting for %s", subject)
-		}
-	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/reference"
 	"github.com/sluice-iot/sluice/bench/internal/usage"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // stormName selects the storm in ONLY.
@@ -53,7 +54,7 @@ func (c *cluster) runStorm(t *testing.T, f reference.Fleet) {
 		return s.lists(client.AlertQuery{Open: new(true), BySeverity: true}, s.expected("", 0))
 	})
 
-	await(t, "all alerts to wait for the receiver", func() bool { return s.pagerStatus().Waiting >= len(s.Hot)+1+s.flaps })
+	testenv.Eventually(t, "all alerts to wait for the receiver", func() bool { return s.pagerStatus().Waiting >= len(s.Hot)+1+s.flaps }, timeout)
 	s.pager.accept(1)
 	s.step("the critical alert is in the first notification", func() error { return s.pager.beganWith("storm-fire " + s.Burning.ID) })
 	s.killSender()
@@ -152,10 +153,10 @@ func (s *storm) hasRows() error {
 // publish repeats a batch until it is acknowledged, as devices do.
 func (s *storm) publish(lines [][]byte) {
 	for batch := range slices.Chunk(lines, 4000) {
-		await(s.t, "an acknowledgement", func() bool {
+		testenv.Eventually(s.t, "an acknowledgement", func() error {
 			_, err := s.api.Publish(s.t.Context(), bytes.Join(batch, nil), "")
-			return err == nil
-		})
+			return err
+		}, timeout)
 	}
 }
 
@@ -173,11 +174,11 @@ func (s *storm) pagerStatus() v1.ReceiverStatus {
 // killSender kills the node that sends notifications, and starts it again without waiting for it.
 func (s *storm) killSender() {
 	sender := -1
-	await(s.t, "a node that sends notifications", func() bool {
+	testenv.Eventually(s.t, "a node that sends notifications", func() bool {
 		id := s.pagerStatus().Node
 		sender = slices.IndexFunc(s.Nodes(), func(n *devcluster.Node) bool { return n.ID == id })
 		return sender >= 0
-	})
+	}, timeout)
 	must(s.t, s.Nodes()[sender].Kill())
 	must(s.t, s.Nodes()[sender].Start())
 }

@@ -7,8 +7,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 var (
@@ -99,7 +102,7 @@ func (r *rig) grants(address, user, clientID string, topics []string) map[string
 	if !publish(admin, endTopic, "") {
 		return granted // a generated denial covers it
 	}
-	await(r.t, "the last message arrives", func() bool { return len(ended) > 0 })
+	testenv.Eventually(r.t, "the last message arrives", func() bool { return len(ended) > 0 }, 2*time.Minute)
 	mu.Lock()
 	defer mu.Unlock()
 	return maps.Clone(granted)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/relay"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const fleetACL = `pattern write tele/%u/#
@@ -104,7 +105,7 @@ func (p *plug) said(prefix string) (lines []string) {
 // reports waits for further acknowledgements, and returns the count of the last one.
 func (p *plug) reports() int {
 	before := len(p.said("acknowledged"))
-	await(p.t, p.name+" reports", func() bool { return len(p.said("acknowledged")) > before+3 })
+	testenv.Eventually(p.t, p.name+" reports", func() bool { return len(p.said("acknowledged")) > before+3 }, 2*time.Minute)
 	return before + 3
 }
 
@@ -112,14 +113,14 @@ func (p *plug) moveTo(address string) {
 	before := len(p.said("subscribed"))
 	p.target.Store(&address)
 	p.address.Cut()
-	await(p.t, p.name+" has moved", func() bool { return len(p.said("subscribed")) > before })
+	testenv.Eventually(p.t, p.name+" has moved", func() bool { return len(p.said("subscribed")) > before }, 2*time.Minute)
 	p.reports()
 }
 
 func (p *plug) gets(command string) {
 	p.t.Helper()
 	p.commands = append(p.commands, "cmnd/"+p.name+"/"+command)
-	await(p.t, p.name+" gets "+command, func() bool { return len(p.said("command")) >= len(p.commands) })
+	testenv.Eventually(p.t, p.name+" gets "+command, func() bool { return len(p.said("command")) >= len(p.commands) }, 2*time.Minute)
 }
 
 func (r *rig) asBackend(program, address string) string {
@@ -137,10 +138,10 @@ func commandAll(plugs []*plug, payload string) {
 // retains waits until both brokers have the same retained will topic.
 func (p *plug) retains(want string) {
 	for _, address := range []string{p.old, p.nodes[0].MQTT} {
-		await(p.t, fmt.Sprintf("%s retains %s for %s", address, want, p.name), func() bool {
+		testenv.Eventually(p.t, fmt.Sprintf("%s retains %s for %s", address, want, p.name), func() bool {
 			out, _ := p.try(fmt.Sprintf("%s -t tele/%s/LWT -C 1 -W 5", p.asBackend("mosquitto_sub", address), p.name))
 			return out == want+"\n"
-		})
+		}, 2*time.Minute)
 	}
 }
 
@@ -155,10 +156,10 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 	plugs := []*plug{r.startPlug("plug-1", "plug-1", "plug-1"), r.startPlug("plug-2", "plug-2", "random"), r.startPlug("plug-3", "fleet", "plug-3")}
 
 	g.step("feed source set")
-	await(t, "a mapping is suggested", func() bool {
+	testenv.Eventually(t, "a mapping is suggested", func() bool {
 		out, _ := r.try("sluice trace")
 		return strings.Contains(out, "sluice mapping set --ready tasmota")
-	})
+	}, 2*time.Minute)
 	g.step("mapping set")
 	first := map[*plug]int{}
 	for _, p := range plugs {
@@ -173,10 +174,10 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 	}
 
 	g.step("remote_clientid")
-	await(t, "the bridge and the source run", func() bool {
+	testenv.Eventually(t, "the bridge and the source run", func() bool {
 		bridge, _ := r.api.MQTTClient(t.Context(), "bridge")
 		return bridge.Connected && strings.Contains(r.run("sluice feed source list"), "running")
-	})
+	}, 2*time.Minute)
 	for _, p := range plugs {
 		p.reports()
 	}
@@ -222,9 +223,9 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 // finish compares the record of the plug with the cluster and the backend, and then cuts its power.
 func (p *plug) finish(first int) {
 	must(p.t, p.process.Process.Signal(syscall.SIGTERM))
-	await(p.t, p.name+" stops", func() bool { return len(p.said("stopped")) > 0 })
+	testenv.Eventually(p.t, p.name+" stops", func() bool { return len(p.said("stopped")) > 0 }, 2*time.Minute)
 	last := len(p.said("acknowledged"))
-	await(p.t, "the last reading of "+p.name+" is stored", func() bool { return p.values(p.name, "ENERGY.Count")[last] > 0 })
+	testenv.Eventually(p.t, "the last reading of "+p.name+" is stored", func() bool { return p.values(p.name, "ENERGY.Count")[last] > 0 }, 2*time.Minute)
 	stored := p.values(p.name, "ENERGY.Count")
 	backend := p.read("backend.log")
 	repeated := 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // recordHistory starts the team's database with one device, whose count rises to -1.
@@ -43,7 +44,7 @@ func TestHistoryIsKeptFromSubscribers(t *testing.T) {
 	r.startDatabase(`SELECT date_trunc('minute', now()) - i * interval '1 minute', 'm' || d, sensor, round((20 + 5 * sin(i / 50.0 + d))::numeric, 2)
 		FROM generate_series(1, 1000) i, generate_series(1, 100) d, unnest(ARRAY['temp', 'humidity', 'power']) sensor`)
 	r.spawn("subscriber.log", "stdbuf -oL "+r.asBackend("mosquitto_sub", r.nodes[0].MQTT)+" -d -t '#'")
-	await(t, "the subscriber listens", func() bool { return strings.Contains(r.read("subscriber.log"), "Subscribed") })
+	testenv.Eventually(t, "the subscriber listens", func() bool { return strings.Contains(r.read("subscriber.log"), "Subscribed") }, 2*time.Minute)
 	measure := func(route, prefix, flags string) {
 		before := r.nodeCPU()
 		out := r.run(fmt.Sprintf(`TIMEFORMAT='cpu %%U %%S'
@@ -63,7 +64,7 @@ func TestHistoryIsKeptFromSubscribers(t *testing.T) {
 	measure("--no-publish over the API", "b", "--no-publish")
 
 	r.run(`printf 'time,device_id,t\n%s,last,1\n' "$START" | sluice import -`)
-	await(t, "a plain import is published", func() bool { return strings.Contains(r.read("subscriber.log"), "devices/last/telemetry") })
+	testenv.Eventually(t, "a plain import is published", func() bool { return strings.Contains(r.read("subscriber.log"), "devices/last/telemetry") }, 2*time.Minute)
 	if n := strings.Count(r.read("subscriber.log"), "received PUBLISH"); n != 1 {
 		t.Errorf("the subscriber got %d messages, want only that of the plain import", n)
 	}

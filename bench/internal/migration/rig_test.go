@@ -1,9 +1,7 @@
 package migration
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"os/exec"
@@ -19,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/child"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -31,15 +30,6 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
 	}
 }
 
@@ -69,17 +59,13 @@ func newRig(t *testing.T, nodes int) *rig {
 	r := &rig{t: t, dir: t.TempDir(), stopOld: func() {}}
 	must(t, os.Symlink(binary, r.file("sluice")))
 	r.path = r.dir + ":" + strings.TrimSpace(string(tools)) + ":" + os.Getenv("PATH")
-	port, err := devcluster.FreePorts(2*nodes + 1)
+	port, err := devcluster.FreePorts(1)
 	must(t, err)
-	r.old = net.JoinHostPort("127.0.0.1", strconv.Itoa(port+2*nodes))
-	cluster, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), devcluster.Options{
+	r.old = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	r.nodes = testcluster.StartWith(t, devcluster.Options{
 		Binary: binary, Dir: r.file("cluster"), Nodes: nodes, Zones: []string{"a", "b", "c"}, Shards: 3,
-		MQTTPort: port, HTTPPort: port + nodes, Environ: []string{"SLUICE_WAL_SEGMENT_MIB=4"},
-	})
-	must(t, err)
-	t.Cleanup(func() { cluster.Stop(context.Background()) })
-	must(t, cluster.WaitReady(t.Context()))
-	r.nodes = cluster.Nodes()
+		Environ: []string{"SLUICE_WAL_SEGMENT_MIB=4"},
+	}).Nodes()
 	r.useNode(r.nodes[0])
 	return r
 }
@@ -150,7 +136,7 @@ func (r *rig) startOld(lines ...string) {
 		cmd.Process.Signal(syscall.SIGTERM)
 		cmd.Wait()
 	}
-	await(r.t, "Mosquitto runs", func() bool { return strings.Contains(r.read("mosquitto.log"), " running") })
+	testenv.Eventually(r.t, "Mosquitto runs", func() bool { return strings.Contains(r.read("mosquitto.log"), " running") }, 2*time.Minute)
 }
 
 // addUsers gives each user the password USER-secret, alternately with both hashes.

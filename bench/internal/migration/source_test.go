@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const loadDevices = 50
@@ -78,7 +79,7 @@ func TestSourceKeepsUpWithTheDefaultsOfMosquitto(t *testing.T) {
 	began := time.Now()
 	must(t, l.send(20*l.rate))
 	ended := time.Now()
-	await(t, "the source has all messages", func() bool { return r.source().Records >= l.sent.Load() })
+	testenv.Eventually(t, "the source has all messages", func() bool { return r.source().Records >= l.sent.Load() }, 2*time.Minute)
 	t.Logf("%d messages in %.1f s; the source finished %.1f s later", l.sent.Load(), ended.Sub(began).Seconds(), time.Since(ended).Seconds())
 	r.wantStoredOnce(l)
 }
@@ -88,7 +89,7 @@ func TestSourceSurvivesTheLossOfItsNode(t *testing.T) {
 	l := r.startSource(sourceRate(), "max_queued_messages 1000000")
 	done := make(chan error)
 	go func() { done <- l.send(20 * l.rate) }()
-	await(t, "the source reads", func() bool { return r.source().Records > int64(8*l.rate) })
+	testenv.Eventually(t, "the source reads", func() bool { return r.source().Records > int64(8*l.rate) }, 2*time.Minute)
 	node := r.source().Node
 	victim := slices.IndexFunc(r.nodes, func(n *devcluster.Node) bool { return n.ID == node })
 	must(t, r.nodes[victim].Kill())
@@ -102,7 +103,7 @@ func (r *rig) wantStoredOnce(l *load) {
 	for device := loadDevices - 1; device >= 0; device-- { // the last one has the last message
 		name := fmt.Sprint("m", device)
 		if device%2 == 1 {
-			await(r.t, name+" has its last reading", func() bool { return r.values(name, "count")[each-1] > 0 })
+			testenv.Eventually(r.t, name+" has its last reading", func() bool { return r.values(name, "count")[each-1] > 0 }, 2*time.Minute)
 		}
 		values := r.values(name, "count")
 		rows := 0
@@ -118,15 +119,15 @@ func (r *rig) wantStoredOnce(l *load) {
 func TestSourceNamesTheQueueThatHasOverflowed(t *testing.T) {
 	r := newRig(t, 1)
 	l := r.startSource(5000)
-	await(t, "the session is saved", func() bool { return r.source().State == v1.ConnectorRunning })
+	testenv.Eventually(t, "the session is saved", func() bool { return r.source().State == v1.ConnectorRunning }, 2*time.Minute)
 	must(t, r.nodes[0].Terminate())
 	must(t, l.send(1500))
 	must(t, r.nodes[0].Start())
-	await(t, "the source reads the queue", func() bool { return r.source().Records > 0 })
+	testenv.Eventually(t, "the source reads the queue", func() bool { return r.source().Records > 0 }, 2*time.Minute)
 	must(t, l.send(loadDevices))
-	await(t, "an alarm names the setting", func() bool {
+	testenv.Eventually(t, "an alarm names the setting", func() bool {
 		out, _ := r.try("sluice status")
 		return strings.Contains(out, "max_queued_messages")
-	})
+	}, 2*time.Minute)
 	t.Log(r.source().LastError)
 }

@@ -3,7 +3,6 @@ package partial
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/faults/disk"
 	"github.com/sluice-iot/sluice/bench/faults/zones"
 	"github.com/sluice-iot/sluice/bench/internal/stock"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // sickZone is the zone that the faults impair.
@@ -46,14 +46,13 @@ func (r *rig) must(err error) {
 
 func newRig(t *testing.T, nodes int, withDisks bool) *rig {
 	r := &rig{T: t, dir: t.ArtifactDir()}
-	port, err := devcluster.FreePorts(2 * nodes)
-	r.must(err)
+	var err error
 	r.net, err = zones.New(nodes)
 	r.must(err)
 	t.Cleanup(func() { r.net.Close() })
 	opt := devcluster.Options{
 		Binary: binary(t), Dir: r.dir, Nodes: nodes, Zones: []string{"a", "b", sickZone}, Shards: uint32(2 * nodes),
-		MQTTPort: port, HTTPPort: port + nodes, Prefix: r.net.Prefix,
+		Prefix:  r.net.Prefix,
 		Environ: []string{"SLUICE_WAL_LATENCY_BUDGET=50ms", "SLUICE_WAL_SEGMENT_MIB=4"},
 	}
 	for i := range nodes {
@@ -62,18 +61,14 @@ func newRig(t *testing.T, nodes int, withDisks bool) *rig {
 			r.mount(fmt.Sprint("n", i))
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	cluster, err := devcluster.Start(ctx, slog.New(slog.DiscardHandler), opt)
-	r.must(err)
-	r.nodes = cluster.Nodes()
+	r.nodes = testcluster.StartWith(t, opt).Nodes()
 	t.Cleanup(func() {
 		for _, n := range r.nodes {
 			n.Kill()
 		}
-		cluster.Stop(context.Background())
 	})
-	r.must(cluster.WaitReady(ctx))
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
 	r.clients, err = stock.StartSteady(ctx, stock.Config{Binary: opt.Binary, Dir: filepath.Join(r.dir, "stock"), Nodes: r.nodes})
 	r.must(err)
 	t.Cleanup(r.clients.Close)

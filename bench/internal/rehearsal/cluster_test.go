@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -23,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/internal/child"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 // cluster is a set of nodes, and an operator's means of reaching them.
@@ -82,14 +82,7 @@ func startCluster(t *testing.T, cfg *config, opt devcluster.Options) *cluster {
 	opt.OwnSessions = opt.Database != "" && !opt.Standby
 	opt.Environ = append(opt.Environ, "SLUICE_WAL_LATENCY_BUDGET=50ms")
 	c := &cluster{binary: cfg.binary, dir: opt.Dir}
-	c.Cluster, err = devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), opt)
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Stop(context.Background())) })
-	if !opt.Standby {
-		ctx, cancel := context.WithTimeout(t.Context(), cfg.patience())
-		defer cancel()
-		must(t, c.WaitReady(ctx))
-	}
+	c.Cluster = testcluster.StartWith(t, opt)
 	first := c.Nodes()[0]
 	if opt.Secure {
 		c.ca = first.CA

@@ -25,7 +25,7 @@
 // line and edge agent. The tests, their Go client and their Python client are unchanged; only the file that builds the
 // executables is replaced. ONLY is a filter as for `go test -run`. A plain `go test`, as in CI, runs the part named by shortSuite.
 //
-// A test that fails is repeated alone. If it fails again, restore the behaviour, or list the test or subtest in
+// If a test fails, restore the behaviour, or list the test or subtest in
 // testdata/differences/tests/COMMIT.txt with one of the reasons above, or one of these:
 //
 //   - "version:" the test depends on the version or the feature level.

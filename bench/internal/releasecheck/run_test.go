@@ -3,7 +3,7 @@ package releasecheck
 import (
 	"context"
 	"fmt"
-	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/reference"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
 const (
@@ -53,25 +54,18 @@ type installation struct {
 }
 
 func install(t *testing.T, opt devcluster.Options, began time.Time) *installation {
-	port, err := devcluster.FreePorts(2)
-	must(t, err)
-	opt.Dir = t.TempDir()
 	opt.Nodes = 1
 	opt.Zones = []string{"a"}
 	opt.Shards = 3
-	opt.MQTTPort = port
-	opt.HTTPPort = port + 1
 	opt.FlushInterval = 2 * time.Second
 	opt.Environ = []string{"SLUICE_WAL_SEGMENT_MIB=4", "SLUICE_STORE_RETENTION_DELAY=1s"}
-	cluster, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), opt)
+	cluster := testcluster.StartWith(t, opt)
+	_, port, err := net.SplitHostPort(cluster.Nodes()[0].MQTT)
 	must(t, err)
-	t.Cleanup(func() { must(t, cluster.Stop(context.Background())) })
-
 	in := &installation{node: cluster.Nodes()[0], dir: t.TempDir()}
 	in.environ = append(os.Environ(), "BINARY="+opt.Binary, "SLUICE_API="+in.node.URL(), "SLUICE_API_CA="+in.node.CA, "SLUICE_TOKEN=",
 		"XDG_CONFIG_HOME="+in.dir, "TZ=UTC", "LC_ALL=C",
 		fmt.Sprint("MQTT_PORT=", port), fmt.Sprint("START=", reference.Start), fmt.Sprint("BEGAN=", began.Unix()))
-	in.awaitReady(t)
 	return in
 }
 

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -39,11 +38,6 @@ func TestSuiteOfThePreviousRelease(t *testing.T) {
 	s := compileSuite(t, before, candidate(t))
 
 	results := s.run(t, cmp.Or(os.Getenv("RELEASE_SUITE"), shortSuite), cmp.Or(os.Getenv("RELEASE_PARALLEL"), "3"))
-	for _, name := range topLevel(results.unexpected(accepted)) {
-		t.Logf("repeating %s alone, because load can fail a test", name)
-		maps.DeleteFunc(results, func(test string, _ *testResult) bool { return topLevelOf(test) == name })
-		maps.Copy(results, s.run(t, onlyTest(name, os.Getenv("RELEASE_SUITE")), "1"))
-	}
 	for _, name := range results.unexpected(accepted) {
 		t.Errorf("%s\nrestore the behaviour. If the test depends on the version or on a message, or the difference is an addition or a correction, "+
 			"list it in %s:\n## %s\nversion|message|addition|correction: REASON\nA PART OF EACH ERROR", &results[name].output, file, name)
@@ -54,15 +48,6 @@ func TestSuiteOfThePreviousRelease(t *testing.T) {
 		}
 	}
 	t.Logf("passed: %d, failed: %q, skipped: %q", len(results.with(passed)), results.with(failed), results.with(skipped))
-}
-
-// onlyTest returns the filter for one top-level test, with the part of another filter that selects subtests.
-func onlyTest(name, filter string) string {
-	only := "^" + regexp.QuoteMeta(name) + "$"
-	if _, subtests, found := strings.Cut(filter, "/"); found && !strings.Contains(filter, "|") {
-		only += "/" + subtests
-	}
-	return only
 }
 
 // suite is the compiled package e2e of a release.
@@ -207,10 +192,3 @@ func topLevelOf(test string) string {
 	return name
 }
 
-// topLevel requires a sorted list.
-func topLevel(tests []string) (names []string) {
-	for _, test := range tests {
-		names = append(names, topLevelOf(test))
-	}
-	return slices.Compact(names)
-}

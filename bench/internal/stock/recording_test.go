@@ -5,7 +5,6 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -135,17 +135,10 @@ func createDatabase(t *testing.T) string {
 
 // startClosedCluster adds its nodes and credentials to the configuration.
 func startClosedCluster(t *testing.T, dir string, cfg *Config) {
-	port, err := devcluster.FreePorts(6)
-	must(t, err)
-	cluster, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), devcluster.Options{
-		Binary: cfg.Binary, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, Shards: 6,
-		MQTTPort: port, HTTPPort: port + 3, Secure: true, Database: cfg.Database,
+	cfg.Nodes = testcluster.StartWith(t, devcluster.Options{
+		Binary: cfg.Binary, Dir: dir, Nodes: 3, Zones: []string{"a", "b", "c"}, Shards: 6, Secure: true, Database: cfg.Database,
 		Environ: []string{"SLUICE_CLUSTER_INIT_CLOSED=true", "SLUICE_WAL_LATENCY_BUDGET=50ms", "SLUICE_WAL_SEGMENT_MIB=4"},
-	})
-	must(t, err)
-	t.Cleanup(func() { must(t, cluster.Stop(context.Background())) })
-	must(t, cluster.WaitReady(within(t, 3*time.Minute)))
-	cfg.Nodes = cluster.Nodes()
+	}).Nodes()
 	cfg.CA = cfg.Nodes[0].CA
 	token, err := os.ReadFile(filepath.Join(cfg.Nodes[0].Data, "admin.token"))
 	must(t, err)

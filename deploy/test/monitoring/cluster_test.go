@@ -3,7 +3,6 @@
 package monitoring
 
 import (
-	"context"
 	"crypto/x509"
 	"fmt"
 	"log/slog"
@@ -19,7 +18,9 @@ import (
 	"github.com/sluice-iot/sluice/bench/promtest"
 	"github.com/sluice-iot/sluice/bench/simulate"
 	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 const (
@@ -41,16 +42,6 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func eventually(t *testing.T, try func() error) {
-	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
-		if err := try(); err == nil || time.Now().After(end) {
-			must(t, err)
-			return
-		}
 	}
 }
 
@@ -89,20 +80,12 @@ func watch(t *testing.T, opt devcluster.Options, speed int) *watched {
 	}
 	must(t, w.prom.Scrape(http...)) // it takes five seconds to begin
 
-	c, err := devcluster.Start(t.Context(), slog.New(slog.DiscardHandler), opt)
-	must(t, err)
-	w.nodes = c.Nodes()
+	w.nodes = testcluster.StartWith(t, opt).Nodes()
 	t.Cleanup(func() {
 		for _, n := range w.nodes {
 			must(t, n.Kill())
-			if t.Failed() {
-				t.Logf("%s ends with\n%s", n.ID, tail(n, 5))
-			}
 		}
 	})
-	ready, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	must(t, c.WaitReady(ready))
 	w.api, err = w.nodes[0].Client()
 	must(t, err)
 	t.Cleanup(w.api.Close)
@@ -151,10 +134,10 @@ func issue(t *testing.T, left time.Duration) (cert, key string) {
 // raiseAnomaly sends readings of pump-7 until one is outside of what its sensor can measure.
 func (w *watched) raiseAnomaly(t *testing.T) {
 	t.Helper()
-	eventually(t, func() error {
+	testenv.Eventually(t, "the check passes", func() error {
 		return exec.Command(program(t, "v1"), "anomalies", "range", "pressure", "--min", "0", "--max", "10", "--api", w.nodes[0].URL()).Run()
 	})
-	eventually(t, func() error {
+	testenv.Eventually(t, "the check passes", func() error {
 		if _, err := w.api.Publish(t.Context(), []byte(`{"device_id":"pump-7","sensors":{"pressure":99},"metadata":{"model":"x1"}}`), ""); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/dashtest"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // One cluster, with the rules as they are.
@@ -30,7 +31,7 @@ func TestPanelsHaveDataAndMetricsExist(t *testing.T) {
 	must(t, err)
 	defer db.Close(context.Background())
 	change := func(sql string) {
-		eventually(t, func() error { _, err := db.Exec(t.Context(), sql); return err })
+		testenv.Eventually(t, "the check passes", func() error { _, err := db.Exec(t.Context(), sql); return err })
 	}
 	change(`alter table telemetry add check (value > -1e6)`)
 	change(`insert into devices (device_id, first_seen, last_seen) values ('gone', now() - interval '1 day', now() - interval '1 day')`)
@@ -38,7 +39,7 @@ func TestPanelsHaveDataAndMetricsExist(t *testing.T) {
 	_, err = w.api.Apply(t.Context(), v1.ApplyRequest{Settings: []v1.Setting{counter}})
 	must(t, err)
 	w.raiseAnomaly(t)
-	eventually(t, func() error {
+	testenv.Eventually(t, "the check passes", func() error {
 		_, err := w.api.Publish(t.Context(), []byte(`{"device_id":"pump-7","sensors":{"level":-1e7,"strokes":3,"running":true,"state":"RUN"},"metadata":{"model":"x2"}}`), "")
 		return err
 	})
@@ -52,7 +53,7 @@ func TestPanelsHaveDataAndMetricsExist(t *testing.T) {
 		if strings.Contains(text, "$") {
 			t.Fatalf("%s: a variable is left in %s", q.Name, text)
 		}
-		eventually(t, func() error {
+		testenv.Eventually(t, "the check passes", func() error {
 			if q.SQL {
 				tag, err := db.Exec(t.Context(), text)
 				if err != nil || tag.RowsAffected() == 0 {

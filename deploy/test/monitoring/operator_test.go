@@ -23,6 +23,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/promtest"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // drill is somebody who is paged, with a runbook and a shell.
@@ -180,7 +181,7 @@ func (d *drill) run(heading string, want ...string) {
 func (d *drill) paged(labels string) {
 	d.Helper()
 	expr := fmt.Sprintf(`last_over_time(ALERTS{alertname=%q, alertstate="firing", %s}[5s])`, d.alert, labels)
-	eventually(d.T, func() error {
+	testenv.Eventually(d.T, "the check passes", func() error {
 		found, err := d.prom.Query(d.Context(), expr)
 		if len(found) == 0 {
 			all, _ := d.prom.Query(d.Context(), "ALERTS")
@@ -199,7 +200,7 @@ func (d *drill) remedy(heading string, nodes int, want ...string) {
 	d.run(heading, want...)
 	must(d.T, d.prom.Await(d.Context(), fmt.Sprintf("cluster:sluice_node_scraped:count == %d unless on () last_over_time(ALERTS[5s])", nodes)))
 	before := d.fleet.Stats().Acknowledged
-	eventually(d.T, func() error {
+	testenv.Eventually(d.T, "the check passes", func() error {
 		if now := d.fleet.Stats(); now.Acknowledged == before {
 			return fmt.Errorf("devices get no acknowledgements: %+v", now)
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/wal"
 )
 
@@ -241,7 +242,7 @@ func failedDeployment(d *drill) {
 	d.export("PACKAGES="+packages, "BEFORE=v1", "RELEASE=v2")
 	fails := func(version string) {
 		d.Helper()
-		eventually(d.T, func() error { // a rollout that has lost the node that it asked keeps others out for a minute
+		testenv.Eventually(d.T, "the check passes", func() error { // a rollout that has lost the node that it asked keeps others out for a minute
 			out, err := d.try("RELEASE=" + version + "\n" + strings.Replace(sections(d.T, d.page)["Resume the upgrade"], "--exec", "--timeout 30s --exec", 1))
 			if err == nil {
 				d.Fatalf("the rollout has not failed:\n%s", out)
