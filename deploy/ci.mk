@@ -1,6 +1,6 @@
 # The checks of each push: CONTRIBUTING.md.
 
-.PHONY: ci ci-tools ci-releases ci-e2e runner-postgres-client
+.PHONY: ci ci-tools ci-releases ci-e2e ci-shipped runner-postgres-client
 
 # $(call timed,TITLE) precedes the targets of a stage.
 timed = deploy/test/stage.sh '$(1)' $(MAKE) --no-print-directory -k
@@ -9,7 +9,7 @@ ci: export STAGE_TIMES := $(CURDIR)/bin/ci-times
 ci: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
 
 # Downloads overlap the build. The earlier releases and the linters use the CPU time that the tests leave while they wait.
-ci: ## make test, the other tests of e2e, the release check, a part of the previous release's tests and the linters; prints the time of each stage
+ci: ## make test, the other tests of e2e, the model, TimescaleDB, the chart, Terraform, the release check, a part of the previous release's tests and the linters; prints the time of each stage
 	@mkdir -p bin && rm -f "$$STAGE_TIMES"; status=0; began=$$(date +%s); \
 	$(call timed,Tools) ci-tools & tools=$$!; \
 	$(call timed,Build) build || status=1; \
@@ -19,18 +19,21 @@ ci: ## make test, the other tests of e2e, the release check, a part of the previ
 	wait $$release || status=1; \
 	nice -n 19 $(call timed,Linters and type checkers) -o build lint >bin/ci-lint.log 2>&1 & lint=$$!; \
 	$(call timed,End-to-end tests and release check) ci-e2e || status=1; \
+	$(call timed,Model; TimescaleDB; deployment) -o build -j 2 ci-shipped || status=1; \
 	wait $$lint || status=1; \
 	cat bin/ci-lint.log; deploy/test/summary.sh $(TEST_LOGS); \
 	printf '\n=== Stages, %d s in total\n' $$(($$(date +%s) - began)); cat "$$STAGE_TIMES"; exit $$status
 
 ci-tools: test-deps
-	@deploy/tools.sh release-check helm shellcheck golangci-lint scikit-learn python-lint mkdocs actionlint >/dev/null
+	@deploy/tools.sh release-check helm terraform terraform-provider-aws shellcheck golangci-lint scikit-learn python-lint mkdocs actionlint >/dev/null
 
 ci-releases:
 	@bench/release.sh --quick && bench/release.sh --quick 6e5ed1a
 
 ci-e2e:
-	@$(MAKE) --no-print-directory test-e2e-extended E2E='./e2e ./bench/internal/releasecheck'
+	@$(MAKE) --no-print-directory test-e2e-extended E2E='./e2e ./bench/internal/releasecheck' E2E_SKIP='|$$(E2E_SIMULATED)'
+
+ci-shipped: test-model test-timescale-wasm test-chart test-terraform
 
 # GitHub's runner has an older pg_dump than the server of the workflow, which would skip the test of dump and restore.
 runner-postgres-client:

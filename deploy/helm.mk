@@ -2,6 +2,10 @@
 
 .PHONY: test-kubernetes kubernetes-drill argocd-drill
 
+.PHONY: test-chart
+test-chart: ## the static checks of the chart, with valid and invalid values
+	@$(call require,micromamba) tools=$$(deploy/tools.sh helm) && PATH=$$tools:$$PATH $(GO) test -vet=off -tags deploy -count 1 -run Chart ./deploy/test/kubernetes
+
 test-kubernetes: ## test the chart with valid and invalid values, then install it in real pods and store a row
 	@$(call require,micromamba) deploy/test/kubernetes/run.sh quick
 
