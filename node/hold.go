@@ -37,12 +37,9 @@ func (n *node) withheldBefore() int64 { return n.hold().Before() }
 
 func (n *node) holds() backend.Holds { return backend.Holds{Backend: n.backend, Jobs: n.jobs} }
 
-// Hold implements the source of holds for shards.
-func (r ruleSource) Hold() hold.Record { return r.n.hold() }
-
-// RolledBack implements the source of holds for shards.
-func (r ruleSource) RolledBack(ctx context.Context, detected time.Time) error {
-	return r.n.beginHold(ctx, hold.Rollback, r.n.sys.clock.Wall(r.n.started), detected)
+// rolledBack begins a hold, unless one covers a rollback that was detected at a time.
+func (n *node) rolledBack(ctx context.Context, detected time.Time) error {
+	return n.beginHold(ctx, hold.Rollback, n.sys.clock.Wall(n.started), detected)
 }
 
 var errCovered = errors.New("a hold covers this event")
@@ -110,7 +107,7 @@ func (n *node) watchHold(ctx context.Context) {
 		round, cancel := context.WithTimeout(ctx, holdTimeout)
 		now := n.host.Diverged()
 		isNew := func(text string) bool { return !slices.Contains(diverged, text) }
-		if !slices.ContainsFunc(now, isNew) || (ruleSource{n}).RolledBack(round, n.sys.clock.Wall(time.Now())) == nil {
+		if !slices.ContainsFunc(now, isNew) || n.rolledBack(round, n.sys.clock.Wall(time.Now())) == nil {
 			diverged = now
 		}
 		if before := n.withheldBefore(); before == 0 || !n.meta.IsLeader() {

@@ -406,7 +406,8 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		MemoryRoom:  n.memoryRoom,
 		Behind:      func() bool { return n.intake.Behind() },
 		Paused:      n.paused, Others: earlier, Layout: n.layout,
-		Feature: func() uint32 { return n.meta.State().Feature }, Settings: n.detection.Load, HealthRules: n.healthRules.Load, Rules: ruleSource{n},
+		Feature: func() uint32 { return n.meta.State().Feature }, HealthRules: n.healthRules.Load,
+		Meta: n.meta, Copies: backend.ShardCopies(), RolledBack: n.rolledBack,
 		Starting: func() bool { return !n.serving.Load() },
 		BadDisk:  n.avoidsLeading, Unfit: n.fitness.Unfit, Complete: n.complete, Drop: n.drop, KeepRows: n.keepRows, StoredUpTo: n.storedUpTo, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions, Trace: n.trace,
 	})

@@ -20,15 +20,9 @@ type DevicesConfig struct {
 	CertificateOverlap time.Duration `yaml:"certificate_overlap" zero:"no overlap"`
 }
 
-// provisioningSettings lists what says how devices come in. They are used once the cluster is joined.
-func (n *node) provisioningSettings() []settings.Kind {
-	return []settings.Kind{
-		n.sealed(settings.Kind{
-			Name: provision.TemplatesKind, Max: provision.TemplatesMax, BytesMax: provision.TemplateBytesMax, Check: provision.CheckTemplate,
-			Use: func(texts map[string]string) error { return n.provision.UseTemplates(texts) },
-		}, n.templateHasSecrets),
-		{Name: provision.ClaimsKind, Max: provision.ClaimsMax, BytesMax: provision.ClaimBytesMax, Check: provision.CheckClaim, Use: func(texts map[string]string) error { return n.provision.UseClaims(texts) }},
-	}
+func (n *node) claimDocuments() settings.Kind {
+	use := func(texts map[string]string) error { return n.provision.UseClaims(texts) }
+	return settings.Kind{Name: provision.ClaimsKind, Max: provision.ClaimsMax, BytesMax: provision.ClaimBytesMax, Check: provision.CheckClaim, Use: use}
 }
 
 // openProvision makes what lets devices in.

@@ -5,8 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -15,21 +13,14 @@ import (
 	"github.com/sluice-iot/sluice/store"
 )
 
-// retentionKind creates the workers, which get the rules from the settings.
-func (n *node) retentionKind() settings.Kind {
+func (n *node) openRetention() {
 	cfg := retention.Config{Limit: n.cfg.Store.Retention, Delay: n.cfg.Store.RetentionDelay}
-	n.retention, n.tierRules = retention.New(n.logger, cfg), retention.New(n.logger, cfg)
-	use := func(texts map[string]string) error {
-		return cmp.Or(n.retention.Use(texts), n.tierRules.Use(texts), n.retentionMin.Use(texts))
-	}
-	check := func(texts map[string]string, name string) error {
-		if name == retention.Paused {
-			return nil
-		}
-		_, err := retention.Parse(texts[name])
-		return err
-	}
-	return settings.Kind{Name: retention.Kind, Max: 2, BytesMax: meta.DocumentBytesMax, Check: check, Use: use}
+	n.retention = retention.New(n.logger, cfg)
+	n.tierRules = retention.New(n.logger, cfg)
+}
+
+func (n *node) useRetention(texts map[string]string) error {
+	return cmp.Or(n.retention.Use(texts), n.tierRules.Use(texts), n.retentionMin.Use(texts))
 }
 
 // applyRetention applies the retention rules to this node's store until ctx ends.
@@ -63,7 +54,7 @@ func (n *node) retentionDeps() retention.Deps {
 		if n.meta.State().Feature < feature.Version11 {
 			return nil
 		}
-		return sensor.Outlines(ruleSource{n}.Sensors())
+		return sensor.Outlines(sensor.WithDefaults(n.meta.State().Settings[sensor.Kind].Texts, n.mappingTexts()))
 	}
 	switch {
 	case n.stores.files != nil:
@@ -73,14 +64,6 @@ func (n *node) retentionDeps() retention.Deps {
 		deps.Shards = func() uint32 { return n.meta.State().Shards }
 	}
 	return deps
-}
-
-// RetentionRules returns the document that shards need to notice a shorter retention.
-func (r ruleSource) RetentionRules() string {
-	if state := r.n.meta.State(); state.Feature >= feature.Version12 {
-		return state.Settings[retention.Kind].Texts[retention.Kind]
-	}
-	return ""
 }
 
 // watchGrace keeps the notice about spared readings current on the leader of the meta group, until ctx ends.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/sluice-iot/sluice/api/backend"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -18,17 +19,11 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/notify"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/control/backupwatch"
-	"github.com/sluice-iot/sluice/internal/control/endpoint"
-	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/limits"
-	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
-	"github.com/sluice-iot/sluice/internal/ownership"
-	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
-	"github.com/sluice-iot/sluice/internal/query/wideview"
 	"github.com/sluice-iot/sluice/internal/services/connector"
 	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/internal/services/sites"
@@ -36,7 +31,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/detection"
 )
 
-// openSettings lists the kinds of settings that the cluster has.
+// openSettings connects the documents of the meta group with the parts of this node that use them.
 func (n *node) openSettings() {
 	n.connectors = connector.NewManager(n.logger, n.registry)
 	n.models = serving.NewManager(n.logger, n.registry, n.keepModelFiles)
@@ -52,39 +47,48 @@ func (n *node) openSettings() {
 		n.logger.Warn("node-local token unavailable, accepting only cluster tokens", "err", err)
 	}
 	n.tokens.UseKeyring(token.Keyring{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret})
-	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, append(append(n.provisioningSettings(), n.firmwareSettings()...),
-		backend.DashboardSettings(),
-		endpoint.SettingsKind(),
-		fitness.SettingsKind(),
-		wideview.SettingsKind(),
-		ownership.SettingsKind(),
+	n.openRetention()
+	kinds := backend.SettingDocuments(backend.SettingParts{
+		Keys:   n.settingsKeys(),
+		Mapper: n.mapper,
+		People: &n.people,
+		Connectors: func(d v1.ConnectorDirection) settings.Kind {
+			return n.sealed(n.connectors.Kind(d), connector.HasSecrets)
+		},
+		TemplateHasSecrets: n.templateHasSecrets,
+		UseDeviceTags:      n.deviceTags.Use,
+		UsePolicies:        func(texts map[string]string) error { return n.policies.Use(texts) },
+		UseTemplates:       func(texts map[string]string) error { return n.provision.UseTemplates(texts) },
+		UseRetention:       n.useRetention,
+		UseRules:           n.useHealthRules,
+		UseDetection:       n.useDetection,
+		UseSensors:         n.sensors.Use,
+	})
+	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, slices.Concat(kinds, n.firmwareSettings(), n.serviceDocuments())...)
+}
+
+// serviceDocuments are credentials and the state of services. Files cannot declare them, and shards have no copy.
+func (n *node) serviceDocuments() []settings.Kind {
+	return []settings.Kind{
+		n.claimDocuments(),
 		backupwatch.Kind(),
-		n.people.Teams(), n.people.Logouts(),
-		backend.SecretFieldSettings(),
+		n.people.Logouts(),
 		n.sealed(n.vault.Kind(), func(string) bool { return true }),
-		hold.Kind(),
-		backend.GroupRenameSettings(),
-		backend.GroupSpecSettings(),
-		settings.Kind{Name: meta.Mappings, Max: 64, BytesMax: meta.DocumentBytesMax, Check: n.mapper.CheckOne, Use: n.mapper.Set},
-		settings.Kind{Name: policy.Kind, Max: policy.DocumentsMax, BytesMax: policy.TextBytesMax, Check: policy.Check, Use: func(texts map[string]string) error { return n.policies.Use(texts) }},
-		settings.Kind{Name: devices.Settings, Max: 1, BytesMax: 64, Check: devices.Check, Use: n.useLogins},
-		settings.Kind{Name: trust.Kind, Max: trust.Max, BytesMax: meta.DocumentBytesMax, Check: trust.Check, Use: func(texts map[string]string) error { return n.login.UseAuthorities(texts, n.broker.Load()) }},
-		settings.Kind{Name: detection.Kind, Max: 1, BytesMax: meta.DocumentBytesMax, Check: detection.Check, Use: n.useDetection},
-		settings.Kind{Name: health.Settings, Max: health.RulesMax, BytesMax: health.RuleBytesMax, Check: rules.CheckDocument, Use: n.useHealthRules, Renamable: true},
-		settings.Kind{Name: token.Kind, Max: token.Max, BytesMax: token.BytesMax, Check: token.Check, Use: n.tokens.Set},
-		settings.Kind{Name: devicetag.Kind, Max: 1, BytesMax: devicetag.BytesMax, Check: devicetag.Check, Use: n.deviceTags.Use},
-		settings.Kind{Name: sensor.Kind, Max: sensor.Max, BytesMax: sensor.BytesMax, Check: sensor.Check, Use: n.sensors.Use},
-		settings.Kind{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check, Use: useMeanings},
-		n.retentionKind(), limits.Kind(),
+		{Name: devices.Settings, Max: 1, BytesMax: 64, Check: devices.Check, Use: n.useLogins},
+		{Name: trust.Kind, Max: trust.Max, BytesMax: meta.DocumentBytesMax, Check: trust.Check, Use: func(texts map[string]string) error { return n.login.UseAuthorities(texts, n.broker.Load()) }},
+		{Name: token.Kind, Max: token.Max, BytesMax: token.BytesMax, Check: token.Check, Use: n.tokens.Set},
+		limits.Kind(),
 		n.openAccess(),
-		notify.ReceiversKind(n.settingsKeys()), notify.SilencesKind(), notify.AlarmsKind(), notify.BudgetsKind(),
-		n.sealed(n.connectors.Kind(v1.ConnectorSink), connector.HasSecrets),
-		n.sealed(n.connectors.Kind(v1.ConnectorSource), connector.HasSecrets),
+		notify.SilencesKind(), notify.AlarmsKind(), notify.BudgetsKind(),
 		connector.CheckpointKind(),
 		n.models.Kind(), n.sites.Kind(),
 		n.authorityKind(), invitationsKind(),
-	)...)
+	}
 }
+
+func (n *node) meanings() meaning.Set { return n.meta.State().Meanings() }
+
+func (n *node) mappingTexts() map[string]string { return n.meta.State().Settings[meta.Mappings].Texts }
 
 // authorizer is the one of the broker.
 type authorizer struct {
@@ -111,7 +115,7 @@ func (n *node) useLogins(texts map[string]string) error {
 	return err
 }
 
-// useDetection gives the settings of the detectors to the leaders of shards here.
+// useDetection gives the settings of the detectors to the comparisons with peers.
 func (n *node) useDetection(texts map[string]string) error {
 	s, err := detection.Parse(texts[detection.Document])
 	if err == nil {
@@ -120,18 +124,15 @@ func (n *node) useDetection(texts map[string]string) error {
 	return err
 }
 
-// useHealthRules does the same with the rules about the health of devices.
+// useHealthRules gives the rules about the health of devices to the leaders of shards here.
 func (n *node) useHealthRules(texts map[string]string) error {
 	onHealth, onReadings := rules.Split(texts)
 	parsed, err := health.ParseRules(onHealth)
 	n.healthRules.Store(&parsed)
-	for name, text := range onReadings { // leaders take these from ruleSource, and skip invalid ones
+	for name, text := range onReadings { // leaders copy these, and skip invalid ones
 		if _, invalid := rules.Parse(name, text); invalid != nil {
 			err = errors.Join(err, fmt.Errorf("rule %s: %w", name, invalid))
 		}
 	}
 	return err
 }
-
-// useMeanings only validates the document, because its readers take it from the same state as the feature level.
-func useMeanings(texts map[string]string) error { return meaning.Check(texts, meaning.Kind) }

@@ -26,7 +26,7 @@
 //   - A replica that starts over with an empty log, because its snapshot is damaged or because
 //     it has left and come back, is a new server of the group (incarnation.go).
 //   - A shard has the settings of the cluster: its leader compares them when it begins to lead
-//     and after each change, and writes only what differs into the log (settings.go).
+//     and after each change, and writes only what differs into the log (copies.go, copier.go).
 //
 // # Promises under concurrency and failure
 //

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
@@ -169,11 +170,16 @@ type Deps struct {
 	// Feature is the feature level that every node of the cluster has reached; nil is 0.
 	// It must not block.
 	Feature func() uint32
-	// Settings are those of the detectors for all shards; nil while they are not known. It must not block.
+	// Meta has the settings of the cluster, of which the leaders keep Copies in their shards. It may be nil.
+	Meta   settings.Group
+	Copies []*Copy
+	// RolledBack begins a hold, unless one covers a rollback that was detected at a time. nil disables holds.
+	RolledBack func(ctx context.Context, detected time.Time) error
+	// Settings are those of the detectors for all shards; nil while they are not known. It must not block, and is used only without Meta.
 	Settings func() *detection.Settings
 	// HealthRules are those of the cluster; nil before it has had any. It must not block.
 	HealthRules func() *health.Rules
-	// Rules has the rules on readings; it may be nil.
+	// Rules has the rules on readings. It may be nil, and is used only without Meta.
 	Rules rules.Source
 	// Paused reports whether the number of shards is changing. Leaders let no timer of a device end then, which could bring about
 	// notices. nil: never. It must not block.
@@ -398,8 +404,8 @@ func (h *Host) open(r Replica) error {
 	hs.place.Store(&r)
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard), chunks: h.chunks,
-		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.Settings,
-		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, ruleSource: h.deps.Rules, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
+		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.clusterSettings(),
+		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {
 		return err

@@ -17,7 +17,6 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
@@ -26,7 +25,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/storage/atrest"
 	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/internal/storage/window"
-	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query"
@@ -124,14 +122,13 @@ type Shard struct {
 	paused  func() bool   // see Deps
 	urge    chan struct{} // for a tick of the leader now
 
-	onLead   func(*Shard)            // after winning an election; must not block
-	leading  func(telemetry.ShardID) // see Deps
-	feature  func() uint32           // of the cluster; nil: 0
-	settings settings
-	layout   func() (uint32, []uint32) // see Deps.Layout
-	health   healthWatch
-	rules    ruleSync
-	memory   memoryControl
+	onLead  func(*Shard)            // after winning an election; must not block
+	leading func(telemetry.ShardID) // see Deps
+	feature func() uint32           // of the cluster; nil: 0
+	copier  copier
+	layout  func() (uint32, []uint32) // see Deps.Layout
+	health  healthWatch
+	memory  memoryControl
 
 	ctx  context.Context // ends when the shard closes; the lifetime of its goroutines
 	stop context.CancelFunc
@@ -208,7 +205,7 @@ type replicaDeps struct {
 	sessions Sessions
 	leading  func(telemetry.ShardID)
 	feature  func() uint32
-	settings func() *detection.Settings
+	settings clusterSettings
 	rules    func() *health.Rules
 	paused   func() bool
 	others   query.Others
@@ -216,7 +213,7 @@ type replicaDeps struct {
 	trace    *trace.Recorder
 
 	memoryRoom func(telemetry.ShardID) (memory.Room, bool)
-	ruleSource rules.Source
+	rolledBack func(context.Context, time.Time) error
 	storedUpTo func(telemetry.ShardID) uint64
 }
 
@@ -232,7 +229,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		embedded:  deps.stores.Local != nil, retain: cfg.retain.withDefaults(), pressure: deps.pressure,
 		trace: deps.trace, paused: deps.paused, urge: make(chan struct{}, 1),
 		confirms: deps.confirms, parts: deps.parts, merges: deps.merges,
-		onLead: deps.onLead, leading: deps.leading, sessions: deps.sessions, feature: deps.feature, settings: settings{cluster: deps.settings}, health: healthWatch{rules: deps.rules},
+		onLead: deps.onLead, leading: deps.leading, sessions: deps.sessions, feature: deps.feature, health: healthWatch{rules: deps.rules},
 	}
 	var running atomic.Pointer[raftgroup.Replica] // raft applies entries before Open returns
 	s.fsm = &fsm{logs: deps.log, turns: deps.turns, total: &s.metrics.applied}
@@ -255,7 +252,8 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.claims.store, _ = deps.stores.Shared.(Claimer)
 	s.claims.turn, s.flush.Claim = make(chan struct{}, 1), s.claim
 	s.layout, s.storedUpTo = deps.layout, deps.storedUpTo
-	s.rules.source = deps.ruleSource
+	s.copier = copier{clusterSettings: deps.settings, logger: logger, machine: s.machine, propose: s.request}
+	s.hold.rolledBack = deps.rolledBack
 	s.memory.room = deps.memoryRoom
 	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace
 	s.relay.emit, s.relay.outbox = deps.emit, func(upTo uint64) (events []anomalies.Event) {
@@ -388,11 +386,10 @@ func (s *Shard) leaderTick(ctx context.Context, now time.Time) {
 	}
 	s.useFeatures(ctx)
 	s.useTimeline(ctx)
-	s.useHold(ctx, now)
+	s.checkRollback(ctx, now)
 	s.useLayout(ctx)
-	s.useSettings(ctx)
-	s.useSensors(ctx, now)
-	s.useRules(ctx, now)
+	s.copier.step(ctx, s.readable.Load(), now)
+	s.hold.compared.Store(true)
 	if s.pressure.room().short && s.flush.BatchWindow() > 0 { // rows that are held back must not fill the log
 		s.flush.Hurry(s.machine.Progress().Last)
 	}

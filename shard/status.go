@@ -22,7 +22,7 @@ func (s *Shard) Status(digest bool) rpc.ReplicaStatus {
 	st.Ready = s.Leading() == st.Term && st.Role == "leader"
 	st.Target, st.Ranges = s.machine.Settings()
 	st.EndAfter = s.machine.EndAfter()
-	if why := s.settings.behind.Load(); why != nil && st.Ready {
+	if why := s.copier.detectorError.Load(); why != nil && st.Ready {
 		st.Behind = *why
 	}
 	if digest {

@@ -4,22 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
-// changeDocument edits a setting, and waits until all reachable nodes use it.
+// changeDocument edits a setting, and waits until it is in force.
 func (b *Backend) changeDocument(ctx context.Context, kind, name string, edit func(old string) (string, error)) error {
 	if err := b.Documents.Change(ctx, kind, name, edit); err != nil {
 		return refused(err)
 	}
+	return b.awaitChange(ctx, kind)
+}
+
+// awaitChange waits until all reachable nodes use the documents of a kind, and the shards have their copy.
+// In a transaction, each wait happens once, after the commit.
+func (b *Backend) awaitChange(ctx context.Context, kind string) error {
 	err := settings.AfterCommitOnce(ctx, kind, func(ctx context.Context) error { return b.inForce(ctx, kind) })
-	if err != nil || !affectsDeclarations(kind) {
-		return err
+	for _, k := range settingKinds() {
+		if err == nil && k.await != nil && slices.Contains(k.copy.Documents, kind) {
+			err = settings.AfterCommitOnce(ctx, "copy of "+k.copy.Name, func(ctx context.Context) error { return k.await(b, ctx, k.copy.Check) })
+		}
 	}
-	return settings.AfterCommitOnce(ctx, declarationsInShards, b.awaitDeclarations)
+	return err
 }
 
 // replace is the edit that stores a text.

@@ -103,8 +103,7 @@ func (b *Backend) ChangeRetention(ctx context.Context, rule v1.RetentionRule, dr
 		return out, refused(err)
 	}
 	out.Applied = true
-	b.awaitGraceRules(ctx)
-	return out, b.inForce(ctx, retention.Kind)
+	return out, b.awaitChange(ctx, retention.Kind)
 }
 
 // editRetention returns the rules before and after a change.

@@ -11,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -141,19 +140,4 @@ func (b *Backend) endGrace(ctx context.Context, confirm bool) (v1.RetentionChang
 	}
 	out.Applied = true
 	return out, nil
-}
-
-// awaitGraceRules lets the shards judge the caller's next change of groups by the new rules. It gives up on an unavailable shard,
-// whose next leader fetches them.
-func (b *Backend) awaitGraceRules(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, previewTime)
-	defer cancel()
-	for b.Meta.State().Feature >= feature.Version12 {
-		want := b.Meta.State().Settings[retention.Kind].Texts[retention.Kind]
-		have, err := b.Shards.QueryAll(ctx, keeping.Component, keeping.RulesQuery())
-		behind := err != nil || slices.ContainsFunc(slices.Collect(maps.Values(have)), func(text []byte) bool { return string(text) != want })
-		if !behind || !retry.Wait(ctx, 50*time.Millisecond) {
-			return
-		}
-	}
 }

@@ -5,17 +5,18 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/zone"
+	"github.com/sluice-iot/sluice/shard"
 )
 
 var _ api.AlertRules = (*Backend)(nil)
@@ -191,52 +192,22 @@ const ruleInstallMax = 20 * time.Second
 
 // awaitRule returns when every shard has the cluster's current version of a rule, or has removed it.
 func (b *Backend) awaitRule(ctx context.Context, name string) error {
-	return b.awaitAnswer(ctx, rules.TextQuery(name), func(texts map[string]string) string {
-		if !b.hasAlerting() && !rules.OnReadings(texts[name]) {
-			return ""
-		}
-		return texts[name]
-	})
-}
-
-// rulesInShards is the key under which a transaction calls awaitRules once.
-const rulesInShards = "rules in shards"
-
-// awaitRules is awaitRule for all rules, in one query.
-func (b *Backend) awaitRules(ctx context.Context) error {
-	b.Documents.Texts(ctx, health.Settings) // catches up with the commit
-	return b.awaitAnswer(ctx, rules.DigestQuery(), func(texts map[string]string) string {
-		valid := maps.Clone(texts)
-		maps.DeleteFunc(valid, func(name, _ string) bool { return parseStored(texts, name) == nil })
-		return rules.Digest(valid)
-	})
-}
-
-// awaitAnswer repeats a query until all shards give the answer that follows from the current documents.
-func (b *Backend) awaitAnswer(ctx context.Context, query []byte, expect func(texts map[string]string) string) error {
-	ctx, cancel := context.WithTimeout(ctx, ruleInstallMax)
-	defer cancel()
-	docs := b.Meta.State().Settings[health.Settings]
-	want := expect(docs.Texts)
-	for {
-		if latest := b.Meta.State().Settings[health.Settings]; latest.Version != docs.Version {
-			docs = latest
-			want = expect(docs.Texts)
-		}
-		have, err := b.Shards.QueryAll(ctx, rules.Kind, query)
-		done := err == nil
-		for _, text := range have {
-			done = done && string(text) == want
-		}
-		if done {
+	answer := func(state *meta.State) []byte {
+		text := state.Settings[health.Settings].Texts[name]
+		if !b.hasAlerting() && !rules.OnReadings(text) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return &api.UnavailableError{Reason: "the change is committed, but some shards have not applied it yet", Err: err}
-		case <-time.After(50 * time.Millisecond):
-		}
+		return []byte(text)
 	}
+	return b.awaitAllShards(ctx, &shard.CopyCheck{Component: rules.Kind, Query: rules.TextQuery(name), Answer: answer})
+}
+
+// awaitRules is awaitRule for all rules. The shards of earlier releases lack that query, so changeRule waits for them.
+func (b *Backend) awaitRules(ctx context.Context, check *shard.CopyCheck) error {
+	if !b.current() {
+		return nil
+	}
+	return b.awaitAllShards(ctx, check)
 }
 
 // RemoveHealthRule implements api.Fleet.
@@ -254,11 +225,8 @@ func (b *Backend) changeRule(ctx context.Context, name string, edit func(string)
 		inShards = b.hasAlerting() || rules.OnReadings(old) || rules.OnReadings(text)
 		return text, err
 	})
-	if err != nil || !inShards {
+	if err != nil || !inShards || b.current() {
 		return err
-	}
-	if b.current() && settings.InTransaction(ctx) {
-		return settings.AfterCommitOnce(ctx, rulesInShards, b.awaitRules)
 	}
 	return settings.AfterCommit(ctx, func(ctx context.Context) error { return b.awaitRule(ctx, name) })
 }

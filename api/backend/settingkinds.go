@@ -22,76 +22,94 @@ import (
 	"github.com/sluice-iot/sluice/shard/detection"
 )
 
-// kinds describes every kind of setting once. Routes, roles, audit records, commands and the file format follow from it.
-func (d declared) kinds() apply.Kinds {
-	receivers, peers, boards, groups := d.services.Receivers, d.services.Peers, dashboards{d.Backend}, d.groups
+func (d declared) mappingKind() *apply.Kind {
+	return apply.Define(v1.SettingKind{Name: "mapping", Role: auth.Operator}, apply.Store[string]{
+		Read: d.texts(meta.Mappings), Set: d.PutMapping, Delete: d.RemoveMapping,
+	})
+}
+
+func (d declared) deviceTagsKind() *apply.Kind {
+	return apply.Define(v1.SettingKind{Name: "device-tags", Role: auth.Operator, Single: true}, apply.Store[v1.DeviceTags]{
+		Read: func(ctx context.Context) (map[string]v1.DeviceTags, error) {
+			tags, err := d.DeviceTags(ctx)
+			return single(v1.DeviceTags{Tags: tags}, len(tags) > 0), err
+		},
+		Set:    func(ctx context.Context, _ string, t v1.DeviceTags) error { return d.SetDeviceTags(ctx, t.Tags) },
+		Delete: func(ctx context.Context, _ string) error { return d.SetDeviceTags(ctx, nil) },
+	})
+}
+
+func (d declared) policyKind() *apply.Kind {
+	return apply.Define(v1.SettingKind{Name: "policy", Role: auth.Admin}, apply.Store[string]{
+		Read: d.texts(policy.Kind), Set: d.storePolicy, Delete: d.RemovePolicy, Review: d.reviewPolicy,
+	})
+}
+
+func (d declared) templateKind() *apply.Kind {
 	fields := d.secretFields()
-	return apply.Kinds{
-		apply.Define(v1.SettingKind{Name: "mapping", Role: auth.Operator}, apply.Store[string]{
-			Read: d.texts(meta.Mappings), Set: d.PutMapping, Delete: d.RemoveMapping,
-		}),
-		apply.Define(v1.SettingKind{Name: "device-tags", Role: auth.Operator, Single: true}, apply.Store[v1.DeviceTags]{
-			Read: func(ctx context.Context) (map[string]v1.DeviceTags, error) {
-				tags, err := d.DeviceTags(ctx)
-				return single(v1.DeviceTags{Tags: tags}, len(tags) > 0), err
-			},
-			Set:    func(ctx context.Context, _ string, t v1.DeviceTags) error { return d.SetDeviceTags(ctx, t.Tags) },
-			Delete: func(ctx context.Context, _ string) error { return d.SetDeviceTags(ctx, nil) },
-		}),
-		apply.Define(v1.SettingKind{Name: "policy", Role: auth.Admin}, apply.Store[string]{
-			Read: d.texts(policy.Kind), Set: d.storePolicy, Delete: d.RemovePolicy, Review: d.reviewPolicy,
-		}),
-		apply.Define(v1.SettingKind{Name: "template", Role: auth.Admin}, apply.Store[string]{
-			Read: d.texts(provision.TemplatesKind), Set: d.PutTemplate, Delete: d.RemoveTemplate,
-			Embedded: func(text string) []string { return provision.DeclaredSecrets(text, fields) },
-		}),
-		apply.Define(v1.SettingKind{Name: "retention", Role: auth.Admin, Single: true}, apply.Store[retentionSpec]{
-			Read: func(ctx context.Context) (map[string]retentionSpec, error) {
-				rules, err := d.retentionRules(ctx)
-				return single(retentionSpec{describeRetention(rules)}, len(rules) > 0), err
-			},
-			Set: d.setRetention, Review: d.reviewRetention, Selectors: []string{"rules.*.group", "rules.*.sensor"},
-			Delete: func(ctx context.Context, name string) error { return d.setRetention(ctx, name, retentionSpec{}) },
-		}),
-		apply.Define(v1.SettingKind{
-			Name: "receiver", Role: auth.Admin, Secrets: fieldsWith[v1.ReceiverSecrets]("json"),
-		}, apply.Store[v1.ReceiverRequest]{
-			Read: receivers.Definitions, Delete: receivers.RemoveReceiver,
-			Rename: renameIn(alertlog.ReceiversSettings), Selectors: []string{"match.*"},
-			Set: func(ctx context.Context, name string, r v1.ReceiverRequest) error {
-				return errorOf(receivers.PutReceiver(ctx, name, r))
-			},
-		}),
-		apply.Define(v1.SettingKind{Name: "rule", Role: auth.Operator}, apply.Store[v1.RuleDefinition]{
-			Read: byName(func(ctx context.Context) ([]v1.Rule, error) { return d.RuleDefinitions(ctx), nil },
-				func(r v1.Rule) (string, v1.RuleDefinition) { return r.Name, r.RuleDefinition }),
-			Set: d.setRule, Delete: d.RemoveHealthRule, Review: d.reviewRule, Rename: d.renameRule, Selectors: []string{"devices"},
-		}),
-		apply.Define(v1.SettingKind{Name: "peers", Role: auth.Operator}, apply.Store[v1.PeerComparison]{
-			Read: d.comparisons, Set: peers.Set, Delete: peers.Delete,
-			Rename: (&detection.Control{Documents: d.Documents}).RenameComparison, Selectors: []string{"where"},
-		}),
-		d.sensorKind(),
-		d.compatibilityKind(),
-		d.endpointKind(),
-		d.fitnessKind(),
-		d.secretFieldsKind(),
-		d.teamKind(),
-		d.viewKind(),
-		d.connectorKind(v1.ConnectorSink),
-		d.connectorKind(v1.ConnectorSource),
-		apply.Define(v1.SettingKind{Name: "dashboard", Role: auth.Operator}, apply.Store[dashboardSpec]{
-			Read: byName(boards.Dashboards, func(b v1.Dashboard) (string, dashboardSpec) { return b.Name, dashboardSpec{b.Variables, b.Panels} }),
-			Set: func(ctx context.Context, name string, b dashboardSpec) error {
-				return errorOf(boards.PutDashboard(ctx, name, v1.DashboardRequest{Panels: b.Panels, Variables: b.Variables}))
-			},
-			Delete: boards.RemoveDashboard, Selectors: []string{"panels.*.where"},
-		}),
-		apply.Define(v1.SettingKind{Name: "group", Role: auth.Operator}, apply.Store[groupSpec]{
-			Read: groups.read, Set: groups.set, Review: groups.review, Rename: d.renameGroup, Renaming: groups.renaming,
-			Delete: groups.remove, Holders: groups.readHolders, Selectors: []string{"where"},
-		}),
-	}.WithSecretFields(fields)
+	return apply.Define(v1.SettingKind{Name: "template", Role: auth.Admin}, apply.Store[string]{
+		Read: d.texts(provision.TemplatesKind), Set: d.PutTemplate, Delete: d.RemoveTemplate,
+		Embedded: func(text string) []string { return provision.DeclaredSecrets(text, fields) },
+	})
+}
+
+func (d declared) retentionKind() *apply.Kind {
+	return apply.Define(v1.SettingKind{Name: "retention", Role: auth.Admin, Single: true}, apply.Store[retentionSpec]{
+		Read: func(ctx context.Context) (map[string]retentionSpec, error) {
+			rules, err := d.retentionRules(ctx)
+			return single(retentionSpec{describeRetention(rules)}, len(rules) > 0), err
+		},
+		Set: d.setRetention, Review: d.reviewRetention, Selectors: []string{"rules.*.group", "rules.*.sensor"},
+		Delete: func(ctx context.Context, name string) error { return d.setRetention(ctx, name, retentionSpec{}) },
+	})
+}
+
+func (d declared) receiverKind() *apply.Kind {
+	receivers := d.services.Receivers
+	return apply.Define(v1.SettingKind{
+		Name: "receiver", Role: auth.Admin, Secrets: fieldsWith[v1.ReceiverSecrets]("json"),
+	}, apply.Store[v1.ReceiverRequest]{
+		Read: receivers.Definitions, Delete: receivers.RemoveReceiver,
+		Rename: renameIn(alertlog.ReceiversSettings), Selectors: []string{"match.*"},
+		Set: func(ctx context.Context, name string, r v1.ReceiverRequest) error {
+			return errorOf(receivers.PutReceiver(ctx, name, r))
+		},
+	})
+}
+
+func (d declared) ruleKind() *apply.Kind {
+	return apply.Define(v1.SettingKind{Name: "rule", Role: auth.Operator}, apply.Store[v1.RuleDefinition]{
+		Read: byName(func(ctx context.Context) ([]v1.Rule, error) { return d.RuleDefinitions(ctx), nil },
+			func(r v1.Rule) (string, v1.RuleDefinition) { return r.Name, r.RuleDefinition }),
+		Set: d.setRule, Delete: d.RemoveHealthRule, Review: d.reviewRule, Rename: d.renameRule, Selectors: []string{"devices"},
+	})
+}
+
+func (d declared) peersKind() *apply.Kind {
+	peers := d.services.Peers
+	return apply.Define(v1.SettingKind{Name: "peers", Role: auth.Operator}, apply.Store[v1.PeerComparison]{
+		Read: d.comparisons, Set: peers.Set, Delete: peers.Delete,
+		Rename: (&detection.Control{Documents: d.Documents}).RenameComparison, Selectors: []string{"where"},
+	})
+}
+
+func (d declared) dashboardKind() *apply.Kind {
+	boards := dashboards{d.Backend}
+	return apply.Define(v1.SettingKind{Name: "dashboard", Role: auth.Operator}, apply.Store[dashboardSpec]{
+		Read: byName(boards.Dashboards, func(b v1.Dashboard) (string, dashboardSpec) { return b.Name, dashboardSpec{b.Variables, b.Panels} }),
+		Set: func(ctx context.Context, name string, b dashboardSpec) error {
+			return errorOf(boards.PutDashboard(ctx, name, v1.DashboardRequest{Panels: b.Panels, Variables: b.Variables}))
+		},
+		Delete: boards.RemoveDashboard, Selectors: []string{"panels.*.where"},
+	})
+}
+
+func (d declared) groupKind() *apply.Kind {
+	groups := d.groups
+	return apply.Define(v1.SettingKind{Name: "group", Role: auth.Operator}, apply.Store[groupSpec]{
+		Read: groups.read, Set: groups.set, Review: groups.review, Rename: d.renameGroup, Renaming: groups.renaming,
+		Delete: groups.remove, Holders: groups.readHolders, Selectors: []string{"where"},
+	})
 }
 
 func (d declared) connectorKind(direction v1.ConnectorDirection) *apply.Kind {
@@ -121,7 +139,7 @@ func (d declared) renameRule(ctx context.Context, from, to string) error {
 	if err := notify.ExtendSilences(ctx, d.Documents, from, to); err != nil {
 		return err
 	}
-	return settings.AfterCommitOnce(ctx, rulesInShards, d.awaitRules)
+	return d.awaitChange(ctx, health.Settings)
 }
 
 func (d declared) comparisons(ctx context.Context) (map[string]v1.PeerComparison, error) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/lib/catchup"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -113,12 +114,8 @@ type Behind struct {
 	Err   error
 }
 
-const (
-	// followMax is how long Read waits for shards that will follow soon: on a busy machine, several times what
-	// they need.
-	followMax   = 5 * time.Second
-	followEvery = 20 * time.Millisecond
-)
+// followMax is how long Read waits for shards that will follow soon: on a busy machine, several times what they need.
+const followMax = 5 * time.Second
 
 // Read returns the settings of the cluster, and which shards do not follow.
 func (c *Control) Read(ctx context.Context) (*Settings, []Behind, error) {
@@ -127,27 +124,30 @@ func (c *Control) Read(ctx context.Context) (*Settings, []Behind, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	for began := time.Now(); ; {
-		shards, err := c.Shards(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-		if text == "" { // nothing is taken over yet
-			if want = Merge(shards); want == nil {
-				return nil, nil, fmt.Errorf("no shard has a reachable leader: %w", store.ErrUnavailable)
-			}
-			return want, nil, nil
-		}
-		behind, soon := want.behind(shards)
-		if !soon || time.Since(began) > followMax {
-			return want, behind, nil
-		}
-		select {
-		case <-ctx.Done():
-			return want, behind, nil
-		case <-time.After(followEvery):
-		}
+	if text == "" { // nothing is taken over yet
+		return c.merged(ctx)
 	}
+	behind, err := catchup.Await(ctx, followMax, func(context.Context) catchup.Progress[Behind] {
+		shards, err := c.Shards(ctx) // the timeout must not turn into an error
+		behind, soon := want.behind(shards)
+		return catchup.Progress[Behind]{Behind: behind, Err: err, Final: err != nil || !soon}
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return want, behind, nil
+}
+
+func (c *Control) merged(ctx context.Context) (*Settings, []Behind, error) {
+	shards, err := c.Shards(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	merged := Merge(shards)
+	if merged == nil {
+		return nil, nil, fmt.Errorf("no shard has a reachable leader: %w", store.ErrUnavailable)
+	}
+	return merged, nil, nil
 }
 
 // behind lists the shards that have other settings; soon says that one of them will follow in a moment.

@@ -21,10 +21,10 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/apitype"
+	"github.com/sluice-iot/sluice/internal/lib/catchup"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/origin"
 	"github.com/sluice-iot/sluice/internal/lib/pemfile"
-	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -223,7 +223,7 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 	if err != nil {
 		return alertapi.Receiver{}, err
 	}
-	return alertapi.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, s.awaitShards(ctx, s.storedID(ctx, name), true)
+	return alertapi.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, s.awaitReceiver(ctx, s.storedID(ctx, name), true)
 }
 
 // RemoveReceiver implements api.Notifications.
@@ -231,7 +231,7 @@ func (s *Service) RemoveReceiver(ctx context.Context, name string) error {
 	id := s.storedID(ctx, name)
 	err := s.remove(ctx, receiversKind, "receiver", name)
 	if err == nil {
-		return s.awaitShards(ctx, id, false)
+		return s.awaitReceiver(ctx, id, false)
 	} else if name == builtInName && errors.Is(err, device.ErrNotFound) && s.builtInReceiver(ctx) != nil {
 		return invalid(errors.New("this receiver is built in: remove alerts.webhook from the configuration of every node"))
 	}
@@ -242,19 +242,24 @@ func (s *Service) storedID(ctx context.Context, name string) string {
 	return origin.ID(name, s.deps.Settings.Texts(ctx, receiversKind)[name])
 }
 
-// awaitShards gives the shards a few seconds to learn of a change, so that the caller's next alert counts. A shard without a
-// leader follows later.
-func (s *Service) awaitShards(ctx context.Context, name string, present bool) error {
-	return settings.AfterCommit(ctx, func(ctx context.Context) error {
+// awaitReceiver gives the shards a few seconds to learn of a change, so that the caller's next alert counts. A shard without a
+// leader follows later, so none that is behind is an error.
+func (s *Service) awaitReceiver(ctx context.Context, name string, present bool) error {
+	ask := func(ctx context.Context) (progress catchup.Progress[int]) {
+		var mu sync.Mutex
 		inParallel(ctx, int(s.deps.Meta.State().Shards), func(ctx context.Context, id int) {
-			for {
-				status, err := s.shardStatus(ctx, telemetry.ShardID(id))
-				if err == nil && slices.Contains(status.Receivers, name) == present || !retry.Wait(ctx, 50*time.Millisecond) {
-					return
-				}
+			status, err := s.shardStatus(ctx, telemetry.ShardID(id))
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil || slices.Contains(status.Receivers, name) != present {
+				progress.Behind = append(progress.Behind, id)
 			}
 		})
-		return nil
+		return progress
+	}
+	return settings.AfterCommit(ctx, func(ctx context.Context) error {
+		_, err := catchup.Await(ctx, shardTimeout, ask)
+		return err
 	})
 }
 

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -52,29 +51,10 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-// laggingSource has old documents until it is refreshed.
-type laggingSource struct {
-	texts, latest map[string]string
-	version       uint64
-	err           error
-}
-
-func (s *laggingSource) Documents() (map[string]string, uint64) { return s.texts, s.version }
-
-func (s *laggingSource) Refresh(context.Context) error {
-	if s.err == nil {
-		s.texts, s.version = s.latest, s.version+1
-	}
-	return s.err
-}
-
-func TestLaggingLeaderRemovesNoRule(t *testing.T) {
-	s, now := New(Deps{Level: func() uint32 { return feature.Alerting - 1 }}), time.Now()
-	source := &laggingSource{latest: map[string]string{"r": mustCompile(t, Spec{Condition: "t > 1"}).Text, "h": `{"where":"battery < 1"}`}}
-	source.texts = source.latest
-	next := func() bool {
-		now = now.Add(retryInterval)
-		request, _ := new(Sync).Next(t.Context(), source, s.Installed(), now)
+func TestShardOfAnEarlyLevelFollowsOnlyRulesOnReadings(t *testing.T) {
+	s := New(Deps{Level: func() uint32 { return feature.Alerting - 1 }})
+	next := func(texts map[string]string) bool {
+		request := s.Installed().Next(texts)
 		if request != nil {
 			if _, err := s.Apply(device.At{}, request[3:]); err != nil {
 				t.Fatal(err)
@@ -82,16 +62,11 @@ func TestLaggingLeaderRemovesNoRule(t *testing.T) {
 		}
 		return request != nil
 	}
-	if !next() || next() || len(s.rules) != 1 {
+	texts := map[string]string{"r": mustCompile(t, Spec{Condition: "t > 1"}).Text, "h": `{"where":"battery < 1"}`}
+	if !next(texts) || next(texts) || len(s.rules) != 1 {
 		t.Fatalf("the shard has %d rules, want 1 after one request", len(s.rules))
 	}
-	for _, source.err = range []error{errors.New("no quorum"), nil} {
-		if source.texts = nil; next() {
-			t.Fatalf("a lagging node changes the rules; refresh: %v", source.err)
-		}
-	}
-	source.texts, source.latest = nil, map[string]string{"r": `{"where":"battery < 1"}`}
-	if !next() || len(s.rules) != 0 {
+	if !next(map[string]string{"r": `{"where":"battery < 1"}`}) || len(s.rules) != 0 {
 		t.Error("a rule that became a health rule stays in the shard")
 	}
 }

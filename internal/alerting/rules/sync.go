@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -13,13 +12,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
-const (
-	// requestBytesMax ends a request; the remaining changes follow in the next one.
-	requestBytesMax = 256 << 10
-	// Without a quorum in the meta group, the leader is held up for refreshTimeout once in retryInterval.
-	refreshTimeout = 500 * time.Millisecond
-	retryInterval  = 2 * time.Second
-)
+// requestBytesMax ends a request; the remaining changes follow in the next one.
+const requestBytesMax = 256 << 10
 
 // Source has the documents of the kind health.Settings.
 type Source interface {
@@ -64,37 +58,22 @@ func Request(texts map[string]string) []byte {
 	return b
 }
 
-// Sync copies the rules of the cluster into a shard, for its leader. The zero value is ready; it is for one goroutine.
-type Sync struct {
-	// The shard's rules were equal to the cluster's at these.
-	set     Set
-	version uint64
-
-	retry time.Time
+// Next returns the request that brings the set closer to the rules among texts, or nil if it has them.
+func (set Set) Next(texts map[string]string) []byte {
+	if changes := set.changes(texts); len(changes) > 0 {
+		return Request(changes)
+	}
+	return nil
 }
 
-// Next returns the request that the leader should propose, or nil.
-func (y *Sync) Next(ctx context.Context, source Source, have Set, now time.Time) ([]byte, error) {
-	texts, version := source.Documents()
-	if have == y.set && version == y.version || now.Before(y.retry) {
-		return nil, nil
-	}
-	changes := have.changes(texts)
-	if len(changes) > 0 { // a node that lags must not take back what an earlier leader has installed
-		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
-		defer cancel()
-		if err := source.Refresh(ctx); err != nil {
-			y.retry = now.Add(retryInterval)
-			return nil, err
-		}
-		texts, version = source.Documents()
-		changes = have.changes(texts)
-	}
-	if len(changes) > 0 {
-		return Request(changes), nil
-	}
-	y.set, y.version = have, version
-	return nil, nil
+// Valid returns the documents that a shard installs.
+func Valid(texts map[string]string) map[string]string {
+	valid := maps.Clone(texts)
+	maps.DeleteFunc(valid, func(name, text string) bool {
+		_, err := ParseAny(name, text)
+		return err != nil
+	})
+	return valid
 }
 
 // changes returns the argument of Request that turns the set into the rules among texts.

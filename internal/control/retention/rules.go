@@ -6,7 +6,7 @@ import (
 )
 
 // Kind is the kind of settings, and the name of the document with the rules.
-const Kind = "retention"
+const Kind = keeping.Settings
 
 // The rules are defined in package keeping, because shards need them too.
 type (

@@ -16,6 +16,9 @@ import (
 // Component is the number of Grace in a shard.
 const Component device.Kind = 63
 
+// Settings is the kind and the name of the document with the retention rules.
+const Settings = "retention"
+
 // GracePeriod is how long a device keeps the retention of its former groups.
 const GracePeriod = 7 * day
 

@@ -1,0 +1,213 @@
+package shard
+
+import (
+	"maps"
+
+	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/hold"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
+	"github.com/sluice-iot/sluice/internal/query/keeping"
+	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/shard/detection"
+	"github.com/sluice-iot/sluice/shard/machine"
+)
+
+// Copy describes settings of the cluster that every shard has in its log, because they decide how it applies entries.
+type Copy struct {
+	Name string
+	// Documents lists the kinds of documents from which the copy is made.
+	Documents []string
+	// Check shows whether a shard has the copy. It is nil if the status of the shard shows that.
+	Check *CopyCheck
+
+	// plan returns a planner for one term of one shard.
+	plan func(*machine.Machine) planner
+	// parallel is set if the requests may be applied in any order, and stepwise if each one leads to further ones.
+	parallel, stepwise bool
+}
+
+// planner returns the requests that bring a shard up to date. It does not block.
+type planner func(*meta.State) [][]byte
+
+// CopyCheck is a query whose answer follows from the state of the meta group.
+type CopyCheck struct {
+	Level     uint32 // the first feature level with this query
+	Component device.Kind
+	Query     []byte
+	Answer    func(*meta.State) []byte
+}
+
+// HoldCopy is the hold after a restore or rollback. It is released in steps.
+var HoldCopy = &Copy{
+	Name:      "hold",
+	Documents: []string{hold.Name},
+	stepwise:  true,
+	plan: func(m *machine.Machine) planner {
+		return func(state *meta.State) [][]byte {
+			if state.Feature < feature.Version12 {
+				return nil
+			}
+			return requestIf(m.HoldRequest(holdOf(state)))
+		}
+	},
+}
+
+func holdOf(state *meta.State) hold.Record {
+	return hold.Parse(state.Settings[hold.Name].Texts[hold.Name])
+}
+
+func requestIf(request []byte) [][]byte {
+	if request == nil {
+		return nil
+	}
+	return [][]byte{request}
+}
+
+// DetectorCopy is the settings of the detectors. A shard keeps those of an earlier release until the cluster has any.
+var DetectorCopy = detectorCopy(func() func(*meta.State) *detection.Settings {
+	var parsed *detection.Settings
+	var version uint64
+	return func(state *meta.State) *detection.Settings {
+		if documents := state.Settings[detection.Kind]; documents.Version != version {
+			version = documents.Version
+			parsed, _ = detection.Parse(documents.Texts[detection.Document]) // the status of the node reports an error
+		}
+		return parsed
+	}
+})
+
+// detectorCopy calls newSource for each planner. A source returns nil, or the same pointer while the settings are the same.
+func detectorCopy(newSource func() func(*meta.State) *detection.Settings) *Copy {
+	plan := func(m *machine.Machine) planner {
+		source := newSource()
+		var applied *detection.Settings
+		return func(state *meta.State) [][]byte {
+			want := source(state)
+			if want == nil || want == applied {
+				return nil
+			}
+			requests := detectorRequests(m, want)
+			if len(requests) == 0 {
+				applied = want
+			}
+			return requests
+		}
+	}
+	return &Copy{Name: detectorCopyName, Documents: []string{detection.Kind}, plan: plan, parallel: true}
+}
+
+const detectorCopyName = "detectors"
+
+func detectorRequests(m *machine.Machine, want *detection.Settings) [][]byte {
+	has := detection.Of(m.Settings())
+	has.EndAfter = m.EndAfter()
+	requests := want.Requests(has)
+	if sensors := want.SensorSettings(); !maps.Equal(sensors, m.SensorSettings()) {
+		requests = append(requests, anomalies.SetSensorSettings(sensors))
+	}
+	return requests
+}
+
+// DeclarationCopy is the declarations of sensors, with the defaults of mappings and the meanings of earlier releases.
+var DeclarationCopy = &Copy{
+	Name:      "declarations",
+	Documents: []string{sensor.Kind, meta.Mappings, meaning.Kind},
+	Check: &CopyCheck{
+		Level:     feature.Version12,
+		Component: sensor.Component,
+		Query:     sensor.DigestQuery(),
+		Answer:    func(state *meta.State) []byte { return sensor.Digest(declarationsOf(state), state.Meanings()) },
+	},
+	plan: func(m *machine.Machine) planner {
+		return func(state *meta.State) (requests [][]byte) {
+			if set := storedMeanings(state); set != m.Meanings() {
+				requests = append(requests, machine.MeaningsRequest(set))
+			}
+			if texts := declarationsOf(state); !maps.Equal(texts, m.SensorDocuments()) {
+				requests = append(requests, sensor.Request(texts))
+			}
+			return requests
+		}
+	},
+}
+
+func declarationsOf(state *meta.State) map[string]string {
+	if state.Feature < feature.Version11 {
+		return nil
+	}
+	return sensor.WithDefaults(state.Settings[sensor.Kind].Texts, state.Settings[meta.Mappings].Texts)
+}
+
+// storedMeanings returns none below feature.StoredMeanings, where the level of a shard decides.
+func storedMeanings(state *meta.State) meaning.Set {
+	if state.Feature < feature.StoredMeanings {
+		return meaning.Set{}
+	}
+	return state.Meanings()
+}
+
+// RetentionCopy is the retention rules, by which a shard notices that a change of groups shortens a retention.
+var RetentionCopy = &Copy{
+	Name:      "retention",
+	Documents: []string{keeping.Settings},
+	Check: &CopyCheck{
+		Level:     feature.Version12,
+		Component: keeping.Component,
+		Query:     keeping.RulesQuery(),
+		Answer:    func(state *meta.State) []byte { return []byte(retentionOf(state)) },
+	},
+	plan: func(m *machine.Machine) planner {
+		return func(state *meta.State) [][]byte {
+			if text := retentionOf(state); text != m.RetentionRules() {
+				return [][]byte{keeping.RulesRequest(text)}
+			}
+			return nil
+		}
+	},
+}
+
+func retentionOf(state *meta.State) string {
+	if state.Feature < feature.Version12 {
+		return ""
+	}
+	return state.Settings[keeping.Settings].Texts[keeping.Settings]
+}
+
+// RuleCopy is the alert rules.
+var RuleCopy = ruleCopy(func(state *meta.State) (map[string]string, uint64) {
+	documents := state.Settings[health.Settings]
+	return documents.Texts, documents.Version
+})
+
+// ruleCopy takes a source of the documents, and of a number that changes with them.
+func ruleCopy(source func(*meta.State) (map[string]string, uint64)) *Copy {
+	plan := func(m *machine.Machine) planner {
+		// The rules of the shard were equal to those of the cluster at these values.
+		var equalSet rules.Set
+		var equalVersion uint64
+		return func(state *meta.State) [][]byte {
+			texts, version := source(state)
+			has := m.Rules()
+			if has == equalSet && version == equalVersion {
+				return nil
+			}
+			request := has.Next(texts)
+			if request == nil {
+				equalSet = has
+				equalVersion = version
+			}
+			return requestIf(request)
+		}
+	}
+	answer := func(state *meta.State) []byte {
+		texts, _ := source(state)
+		return []byte(rules.Digest(rules.Valid(texts)))
+	}
+	check := &CopyCheck{Component: rules.Kind, Query: rules.DigestQuery(), Answer: answer}
+	return &Copy{Name: "rules", Documents: []string{health.Settings}, Check: check, plan: plan}
+}
