@@ -52,7 +52,7 @@ func rowsParams() []*huma.Param {
 		queryParam("order", "sort order by time", &huma.Schema{Type: huma.TypeString, Enum: []any{"asc", "desc"}, Default: "asc"}),
 		queryParam("step", "aggregate into buckets of this length, such as 30s, 1m, 1h, 1d, or the calendar intervals 1w, 1mo, 3mo, 12mo; all is one bucket for the whole range", stringSchema()),
 		queryParam("tz", "time zone to whose clocks the buckets are aligned, such as Europe/Berlin", stringSchema()),
-		queryParam("agg", "comma-separated aggregates: "+aggregate.Usage+"; default: avg,min,max,last,count; requires step", stringSchema()),
+		queryParam("agg", "comma-separated aggregates: "+aggregate.Usage()+"; default: avg,min,max,last,count; requires step", stringSchema()),
 		queryParam("fill", "also return buckets without readings, with this value: null, previous, linear or a number; requires step", stringSchema()),
 		queryParam("offset", "start buckets this much later by the local clock: 6h for days from 06:00, 12d for months from the 13th", stringSchema()),
 		queryParam("max_hold", "how long a reading stays in force for twa, integral, duration, share and fill, such as 15m; later time is unknown", stringSchema()),

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/api/internal/dashboard"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/query/aggregate"
 )
 
 const (
@@ -118,14 +119,9 @@ func bucketQuery(p *panel, w window) url.Values {
 	return query
 }
 
-var aggNames = map[string]string{
-	"avg": "Average", "min": "Minimum", "max": "Maximum", "last": "Last value", "count": "Readings", "sum": "Sum",
-	"first": "First value", "increase": "Increase", "twa": "Time-weighted average", "integral": "Integral",
-}
-
 func describeBuckets(p *panel, w window) string {
 	agg := cmp.Or(p.Agg, dashboard.DefaultAgg)
-	text := cmp.Or(aggNames[agg], visible(agg))
+	text := cmp.Or(aggregate.Title(agg), visible(agg))
 	if p.Step == v1.StepAll {
 		text += " over the period"
 	} else {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/alerting/notify"
 )
 
 // receiverForm never holds a secret.
@@ -18,7 +19,7 @@ type receiverForm struct {
 
 // Types lists the types of a new receiver.
 func (receiverForm) Types() []string {
-	return []string{v1.ReceiverMail, v1.ReceiverSlack, v1.ReceiverWebhook, v1.ReceiverAlertmanager}
+	return notify.Types()
 }
 
 // List is the inverse of commaList.

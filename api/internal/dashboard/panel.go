@@ -12,6 +12,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/query/aggregate"
 	"github.com/sluice-iot/sluice/internal/query/promql/engine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -30,7 +31,7 @@ const (
 
 // Aggs lists common aggregates. A panel accepts all of the API.
 func Aggs() []string {
-	return []string{"avg", "min", "max", "last", "count", "sum", "first", "increase", "twa", "integral", "p50", "p95"}
+	return append(aggregate.Names(), "p50", "p95")
 }
 
 // CheckQuery validates everything but the title of a panel.

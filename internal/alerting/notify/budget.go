@@ -13,7 +13,6 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -67,7 +66,7 @@ func (r *receiver) parseBudget() error {
 	switch {
 	case r.AnomalyBudget < 0 || r.AnomalyBudget > budgetMax:
 		return fmt.Errorf("invalid anomaly_budget %d: use 1 to %d, or 0 for none", r.AnomalyBudget, budgetMax)
-	case r.AnomalyBudget > 0 && r.Type == alertapi.ReceiverAlertmanager:
+	case r.AnomalyBudget > 0 && r.kind.routes:
 		return errors.New("a receiver of type alertmanager does not use anomaly_budget: it cannot take a summary")
 	case r.AnomalyBudget == 0 && r.SummaryAt != "":
 		return errors.New("summary_at requires anomaly_budget")

@@ -75,6 +75,9 @@ func TestInvalidBudgetsAreRefused(t *testing.T) {
 		{AnomalyBudget: -1}, {SummaryAt: "07:00"}, {AnomalyBudget: 5, SummaryAt: "25:00"}, {AnomalyBudget: 5, Type: alertapi.ReceiverAlertmanager},
 	} {
 		r := receiver{ReceiverRequest: alertapi.ReceiverRequest{ReceiverSettings: settings}}
+		if kind, err := findType(settings.Type); err == nil {
+			r.kind = *kind
+		}
 		if r.parseBudget() == nil {
 			t.Errorf("%+v is accepted", settings)
 		}

@@ -91,7 +91,7 @@ func (w *worker) probe(ctx context.Context, list []*due, sums map[string]*totals
 // its answer to one alert. It reports whether it has sent one.
 func (w *worker) probeAfterPause(ctx context.Context, list []*due, sums map[string]*totals) bool {
 	b := &w.breaker
-	if b.postponed == nil || b.failures < demoteAfter || w.receiver.summarizes() || !w.canSend(ctx) {
+	if b.postponed == nil || b.failures < demoteAfter || w.receiver.kind.summarizes || !w.canSend(ctx) {
 		return false
 	}
 	b.unexplained, b.postponed = [][]*due{b.postponed}, nil
@@ -302,7 +302,7 @@ func (w *worker) blame(batch []*due) {
 // split divides a batch into tenths, which takes few steps, or into halves where people read every part.
 func (w *worker) split(batch []*due) {
 	parts := 10
-	if w.receiver.summarizes() {
+	if w.receiver.kind.summarizes {
 		parts = 2
 	}
 	for _, d := range batch {

@@ -125,7 +125,7 @@ func (s *schedule) ready(r *receiver, members []*due, now time.Time) bool {
 func (r *receiver) flapUnit() time.Duration { return min(max(r.interval, time.Second), time.Minute) }
 
 func (s *schedule) flapping(r *receiver, d *due, age time.Duration) bool {
-	if d.Notified || !r.summarizes() || s.announced[conditionOf(d)].count < flapMessages {
+	if d.Notified || !r.kind.summarizes || s.announced[conditionOf(d)].count < flapMessages {
 		return false
 	}
 	return age < flapSteady*r.flapUnit() || d.Ended != 0 && age < flapHold*r.flapUnit()
@@ -134,7 +134,7 @@ func (s *schedule) flapping(r *receiver, d *due, age time.Duration) bool {
 // delivered notes one message or request.
 func (s *schedule) delivered(r *receiver, batch []*due, now time.Time) {
 	s.sent[batch[0].group] = now
-	if !r.summarizes() {
+	if !r.kind.summarizes {
 		return
 	}
 	for _, d := range batch {

@@ -81,7 +81,7 @@ func (r *receiver) message(n *notification) *message {
 		if isWithdrawn(worst[i]) {
 			m.withdrawn++
 		}
-		if !r.summarizes() {
+		if !r.kind.summarizes {
 			m.Alerts = append(m.Alerts, alertOf(worst[i]))
 			m.Alerts[i].URL = r.link(worst[i])
 		}

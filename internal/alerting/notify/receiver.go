@@ -48,6 +48,8 @@ type document struct {
 
 // receiver is a validated receiver. It is immutable.
 type receiver struct {
+	kind receiverType // the zero value for the built-in receiver
+
 	alertapi.ReceiverRequest
 	name             string
 	interval, repeat time.Duration
@@ -101,7 +103,7 @@ func (r *receiver) seal(keys secretbox.Keyring) (string, error) {
 
 // destination omits the user, path and query of a URL, any of which may be the secret.
 func (r *receiver) destination() string {
-	if r.Type == alertapi.ReceiverMail {
+	if r.url == nil {
 		return strings.Join(r.To, ", ")
 	}
 	return r.url.Scheme + "://" + r.url.Host
@@ -117,7 +119,11 @@ func inherit(req *alertapi.ReceiverRequest, old *receiver) {
 
 // newReceiver validates a request and fills in its defaults. Errors quote no secret.
 func newReceiver(name string, req alertapi.ReceiverRequest) (r *receiver, err error) {
-	r = &receiver{ReceiverRequest: req, name: name}
+	kind, err := findType(req.Type)
+	if err != nil {
+		return nil, err
+	}
+	r = &receiver{ReceiverRequest: req, name: name, kind: *kind}
 	if err := errors.Join(r.checkFields(), checkMatcher(&r.Match)); err != nil {
 		return nil, err
 	}
@@ -132,30 +138,18 @@ func newReceiver(name string, req alertapi.ReceiverRequest) (r *receiver, err er
 			return nil, errors.New("ca must contain PEM certificates, and no private key")
 		}
 	}
-	if r.Type == alertapi.ReceiverMail {
-		return r, r.parseMail()
-	}
-	return r, r.parseHTTP()
+	return r, r.kind.parse(r)
 }
 
 // checkFields refuses fields that the type would ignore.
 func (r *receiver) checkFields() error {
-	allowed, ok := map[string][]string{
-		alertapi.ReceiverMail:         {"server", "tls", "username", "password", "from", "to", "oauth"},
-		alertapi.ReceiverSlack:        {"url"},
-		alertapi.ReceiverAlertmanager: {"url", "headers"},
-		alertapi.ReceiverWebhook:      {"url", "headers", "template", "secret", "content_type", "max_alerts"},
-	}[r.Type]
-	if !ok {
-		return fmt.Errorf("invalid type %.40q: use mail, slack, alertmanager or webhook", r.Type)
-	}
 	var extra []string
 	for field, set := range map[string]bool{
 		"server": r.Server != "", "tls": r.TLS != "", "username": r.Username != "", "password": r.Password != "", "from": r.From != "", "to": len(r.To) > 0,
 		"url": r.URL != "", "headers": len(r.Headers) > 0, "template": r.Template != "", "secret": r.Secret != "", "content_type": r.ContentType != "", "max_alerts": r.MaxAlerts != 0,
 		"oauth": r.usesOAuth(),
 	} {
-		if set && !slices.Contains(allowed, field) {
+		if set && !slices.Contains(r.kind.fields, field) {
 			extra = append(extra, field)
 		}
 	}
@@ -196,12 +190,8 @@ func checkMatcher(m *alertapi.AlertMatcher) error {
 }
 
 func (r *receiver) parseTimes() (err error) {
-	switch r.Type {
-	case alertapi.ReceiverMail, alertapi.ReceiverSlack:
-		r.Interval = cmp.Or(r.Interval, "1m")
-	case alertapi.ReceiverAlertmanager:
-		r.Repeat = cmp.Or(r.Repeat, "1m") // as Prometheus does
-	}
+	r.Interval = cmp.Or(r.Interval, r.kind.interval)
+	r.Repeat = cmp.Or(r.Repeat, r.kind.repeat)
 	if r.interval, err = duration.Parse(cmp.Or(r.Interval, "0s")); err != nil || r.interval < 0 || r.interval > 12*time.Hour {
 		return fmt.Errorf("invalid interval %.40q: use 0s to 12h", r.Interval)
 	}
@@ -217,7 +207,7 @@ func (r *receiver) parseTimes() (err error) {
 func (r *receiver) parseGrouping() (err error) {
 	r.groupWait, err = duration.Parse(cmp.Or(r.GroupWait, "0s"))
 	switch {
-	case r.Type == alertapi.ReceiverAlertmanager && (len(r.GroupBy) > 0 || r.GroupWait != ""):
+	case r.kind.routes && (len(r.GroupBy) > 0 || r.GroupWait != ""):
 		return errors.New("a receiver of type alertmanager does not use group_by or group_wait: set them in Alertmanager's route")
 	case err != nil || r.groupWait < 0 || r.groupWait > time.Hour:
 		return fmt.Errorf("invalid group_wait %.40q: use 0s to 1h", r.GroupWait)
@@ -286,8 +276,12 @@ func (r *receiver) parseHTTP() (err error) {
 		}
 	}
 	r.client = r.newClient()
-	if r.Type != alertapi.ReceiverWebhook {
-		return nil
+	return nil
+}
+
+func (r *receiver) parseWebhook() (err error) {
+	if err := r.parseHTTP(); err != nil {
+		return err
 	}
 	r.ContentType, r.MaxAlerts = cmp.Or(r.ContentType, contentJSON), cmp.Or(r.MaxAlerts, batchDefault)
 	switch {

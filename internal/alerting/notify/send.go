@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 )
 
@@ -57,14 +56,9 @@ func (o *outcome) cost() time.Duration {
 	return serverErrorCost
 }
 
-// summarizes reports whether the receiver gets a summary for people instead of every alert.
-func (r *receiver) summarizes() bool {
-	return r.Type == alertapi.ReceiverMail || r.Type == alertapi.ReceiverSlack
-}
-
 // batchSize is the number of alerts in one message or request.
 func (r *receiver) batchSize() int {
-	if r.summarizes() {
+	if r.kind.summarizes {
 		return math.MaxInt
 	}
 	return cmp.Or(r.MaxAlerts, batchMax)
@@ -82,30 +76,16 @@ func (r *receiver) notify(ctx context.Context, n *notification, now time.Time) o
 	if r.builtIn != nil {
 		return r.builtIn.post(ctx, webhookEvent(&n.items[0], n.attempt))
 	}
-	timeout := sendTimeout
-	if r.Type == alertapi.ReceiverMail {
-		timeout = mailTimeout
-	}
+	timeout := r.kind.timeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var out outcome
-	var err error
-	switch r.Type {
-	case alertapi.ReceiverMail:
-		out, err = r.sendMail(ctx, r.mailText(r.message(n), now), n.recipients)
-	case alertapi.ReceiverSlack:
-		out, err = r.postJSON(ctx, r.url, slackBody(r.message(n)))
-	case alertapi.ReceiverAlertmanager:
-		out, err = r.postJSON(ctx, alertmanagerURL(r.url), r.alertmanagerBody(n.items, now))
-	default:
-		out, err = r.sendWebhook(ctx, r.message(n), now)
-	}
+	out, err := r.kind.send(r, ctx, n, now)
 	if err != nil {
 		if out.response = err.Error(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			out.response = "timeout after " + timeout.String() + ": " + out.response
 		}
 	}
-	if r.summarizes() && !out.delivered && !out.clientError { // a passing failure must not split a summary
+	if r.kind.summarizes && !out.delivered && !out.clientError { // a passing failure must not split a summary
 		out.unavailable = true
 	}
 	out.response = r.redact(out.response)

@@ -215,6 +215,9 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 		if r, err = newReceiver(name, req); err != nil {
 			return "", invalid(err)
 		}
+		if err := feature.Require(s.deps.Meta.State().Feature, r.kind.level, "a receiver of type "+r.Type); err != nil {
+			return "", classified{err, apitype.ErrConflict}
+		}
 		if _, unused := pemfile.Certificates([]byte(r.CA)); len(unused) > 0 {
 			return "", invalid(fmt.Errorf("ca: %w", errors.Join(unused...)))
 		}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 )
 
@@ -71,7 +70,7 @@ func totalsOf(alerts []*alertlog.Alert) *totals {
 
 // totalsByGroup returns nil unless the receiver gets a group in several requests that have totals.
 func (r *receiver) totalsByGroup(list []*due) map[string]*totals {
-	if r.Type != alertapi.ReceiverWebhook || r.builtIn != nil {
+	if !r.kind.hasTotals {
 		return nil
 	}
 	groups, out := map[string][]*alertlog.Alert{}, map[string]*totals{}

@@ -122,7 +122,7 @@ func (w *worker) fetch(ctx context.Context, r *receiver) {
 	w.configure(r, w.config().activeSilences(now))
 	query := alertlog.Query{
 		Receiver: w.id, Route: alertlog.Matcher(r.Match), Silences: w.silences, Now: now.UnixMicro(),
-		Repeat: r.repeat.Microseconds(), KeepAlive: r.Type == alertapi.ReceiverAlertmanager, Expired: now.Add(-r.patience()).UnixMicro(),
+		Repeat: r.repeat.Microseconds(), KeepAlive: r.kind.routes, Expired: now.Add(-r.patience()).UnixMicro(),
 	}
 	changes := w.changes.Load()
 	outdated := slices.DeleteFunc(w.queues(), func(q *queue) bool { return q.current && changes == w.changesSeen })

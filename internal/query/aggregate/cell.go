@@ -102,40 +102,7 @@ func (c *cell) pool(other *cell) {
 }
 
 // result evaluates the aggregate with an index. NaN stands for a missing value.
-func (c *cell) result(f *Func, index int) float64 {
-	switch f.kind {
-	case kindCount:
-		return float64(c.count)
-	case kindTWA:
-		return c.area / c.numberTime
-	case kindIntegral:
-		return knownIf(c.count > 0 || c.numberTime > 0, c.area/hour)
-	case kindIncrease:
-		return knownIf(c.count > 0 || c.interpolated, c.increase)
-	case kindDuration:
-		return knownIf(c.count > 0 || c.stateTime > 0 || !c.interpolated, c.matched(index)/second)
-	case kindShare:
-		return c.matched(index) / c.stateTime
-	}
-	if c.count == 0 {
-		return math.NaN()
-	}
-	switch f.kind {
-	case kindAvg:
-		return c.sum / float64(c.count)
-	case kindMin:
-		return c.min
-	case kindMax:
-		return c.max
-	case kindLast:
-		return c.last
-	case kindFirst:
-		return c.first
-	case kindSum:
-		return c.sum
-	}
-	return c.percentile(f.percent)
-}
+func (c *cell) result(f *Func, index int) float64 { return functions[f.kind].result(c, f, index) }
 
 func knownIf(known bool, value float64) float64 {
 	if known {

@@ -152,7 +152,7 @@ func (m *rowMaker) fillValue(g *gap, index int) float64 {
 		return math.NaN()
 	case m.MaxHold > 0 && m.row.Start-g.previous.Time >= m.MaxHold:
 		return math.NaN()
-	case f.kind == kindSum || f.kind == kindIncrease:
+	case functions[f.kind].emptyIsZero:
 		return 0
 	case m.Fill.Mode == fillPrevious:
 		return g.previous.Values[index]

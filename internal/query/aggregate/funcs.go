@@ -12,30 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Usage lists the aggregates for help and error messages.
-const Usage = "avg, min, max, last, count, sum, first, increase, twa, integral, a percentile such as p50 or p99.9, duration:STATE or share:STATE"
-
-// kind is ordered by what an aggregate needs.
-type kind int
-
-const (
-	kindAvg kind = iota
-	kindMin
-	kindMax
-	kindLast
-	kindCount
-	kindSum
-	kindFirst    // not every store reports it
-	kindIncrease // this and the following need the readings
-	kindTWA
-	kindIntegral
-	kindPercentile // this and the following have a parameter
-	kindDuration
-	kindShare
-)
-
-var names = [...]string{"avg", "min", "max", "last", "count", "sum", "first", "increase", "twa", "integral"}
-
 var percentileName = regexp.MustCompile(`^p\d+(\.\d+)?$`)
 
 // Func is an aggregate function.
@@ -68,7 +44,7 @@ func ParseFuncs(list string) ([]Func, error) {
 func parseFunc(name string) (f Func, err error) {
 	f.Name = name
 	prefix, argument, hasArgument := strings.Cut(name, ":")
-	switch i := slices.Index(names[:], name); {
+	switch i := slices.IndexFunc(functions[:], func(d definition) bool { return d.name == name && !d.parameterized }); {
 	case i >= 0:
 		f.kind = kind(i)
 	case percentileName.MatchString(name):
@@ -83,7 +59,7 @@ func parseFunc(name string) (f Func, err error) {
 		f.kind = kindShare
 		f.state, err = parseState(argument)
 	default:
-		err = fmt.Errorf("use %s, separated by commas", Usage)
+		err = fmt.Errorf("use %s, separated by commas", Usage())
 	}
 	return f, err
 }
@@ -99,14 +75,19 @@ func (f *Func) UnmarshalText(name []byte) (err error) {
 
 // holds reports whether the aggregate depends on how long readings are in force.
 func (f *Func) holds() bool {
-	return f.kind == kindTWA || f.kind == kindIntegral || f.kind >= kindDuration
+	return functions[f.kind].holds
 }
 
 // Parameterized reports whether the name contains a percentage or a state.
-func (f *Func) Parameterized() bool { return f.kind >= kindPercentile }
+func (f *Func) Parameterized() bool { return functions[f.kind].parameterized }
 
 // Order is the position of the aggregate in JSON. Parameterized ones come last.
-func (f *Func) Order() int { return int(f.kind) }
+func (f *Func) Order() int {
+	if f.Parameterized() {
+		return int(kinds + f.kind)
+	}
+	return int(f.kind)
+}
 
 // state selects the readings whose time is measured.
 type state struct {

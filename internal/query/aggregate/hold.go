@@ -140,7 +140,7 @@ func (s *series) elapse(end int64) {
 		for i := 0; e.states && i < len(e.Funcs); i++ {
 			if h.shares != nil {
 				c.lists.matched[i] += math.Round(elapsed * h.shares[i])
-			} else if f := &e.Funcs[i]; f.kind >= kindDuration && f.state.matches(h.text, h.value) {
+			} else if f := &e.Funcs[i]; functions[f.kind].timesState && f.state.matches(h.text, h.value) {
 				c.lists.matched[i] += elapsed
 			}
 		}

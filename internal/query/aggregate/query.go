@@ -81,7 +81,7 @@ const (
 
 // Plain reports whether the query lists simple aggregates per device and step.
 func (q *Query) Plain() bool {
-	return q.resumable() && !slices.ContainsFunc(q.Funcs, func(f Func) bool { return f.kind >= kindFirst })
+	return q.resumable() && !slices.ContainsFunc(q.Funcs, func(f Func) bool { return !functions[f.kind].inStores })
 }
 
 // Holds reports whether an aggregate depends on how long readings are in force.

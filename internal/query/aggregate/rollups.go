@@ -123,7 +123,7 @@ func (s *series) sharesOf(p *scan.Summary, t *scan.Timing) []float64 {
 		low, high := f.state.matches(nil, p.Min), f.state.matches(nil, p.Max)
 		between := f.state.operator == "" && p.Min < f.state.number && f.state.number < p.Max
 		switch {
-		case f.kind < kindDuration:
+		case !functions[f.kind].timesState:
 		case !t.Binary && (low != high || between):
 			s.e.fail(refuse("readings of %q at %s have expired, and their rollup does not tell %s: select a later time range",
 				s.sensor, formatTime(p.FirstTime), f.Name))
