@@ -31,7 +31,7 @@ type AlertEnds interface {
 const normalPage = 1000
 
 func (s *Server) alertEnds() (AlertEnds, error) {
-	if ends, ok := s.backend.Watch.(AlertEnds); ok {
+	if ends := s.backend.Abilities.AlertEnds; ends != nil {
 		return ends, nil
 	}
 	return nil, newProblem(http.StatusNotImplemented, "this server cannot end alerts without a recovery")

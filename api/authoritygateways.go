@@ -17,8 +17,8 @@ type SiteTrust interface {
 
 // checkGateways refuses to switch the CA while that would lock gateways out.
 func (s *Server) checkGateways(ctx context.Context, req *ReplacementRequest) error {
-	sites, ok := s.backend.Sites.(SiteTrust)
-	if !ok || req.Step != "switch" || req.Force {
+	sites := s.backend.Abilities.SiteTrust
+	if sites == nil || req.Step != "switch" || req.Force {
 		return nil
 	}
 	away, err := sites.Untrusting(ctx)

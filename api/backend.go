@@ -106,6 +106,8 @@ type Backend struct {
 	TagTracker *devicetag.Tracker // applies the device tags on this node; may be nil
 	Sensors    *sensor.Registry   // may be nil
 	Diagnoses  Diagnoses          // may be nil
+
+	Abilities Abilities
 }
 
 // Ingestor takes messages into the log.

@@ -59,7 +59,7 @@ func (s *Server) backupRoutes(mux *http.ServeMux) {
 		return
 	}
 	note := s.backupNotes()
-	for _, route := range slices.Concat(readingBackups(b), reportingBackups(b), restoringBackups(b)) {
+	for _, route := range slices.Concat(readingBackups(b), reportingBackups(s.backend.Abilities.BackupReports), restoringBackups(b)) {
 		op := huma.Operation{
 			OperationID: route.id, Method: route.method, Path: "/api/v1/" + route.path, Summary: route.summary,
 			Description: "Used by `sluice backup`. See backup/FORMAT.md for the body formats.",
@@ -170,9 +170,8 @@ type BackupReports interface {
 	ReportBackup(ctx context.Context, maxAge time.Duration) error
 }
 
-func reportingBackups(b Backups) []backupRoute {
-	reports, ok := b.(BackupReports)
-	if !ok {
+func reportingBackups(reports BackupReports) []backupRoute {
+	if reports == nil {
 		return nil
 	}
 	return []backupRoute{

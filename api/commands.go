@@ -38,7 +38,7 @@ type FinalCounter interface {
 }
 
 func (s *Server) countCommands(ctx context.Context, id string) (counts commands.Counts, final int, err error) {
-	if counter, ok := s.backend.Commands.(FinalCounter); ok {
+	if counter := s.backend.Abilities.FinalCounter; counter != nil {
 		return counter.CountFinal(ctx, id)
 	}
 	counts, err = s.backend.Commands.Count(ctx, id)

@@ -22,8 +22,8 @@ func (s *Server) deletionEffectsRoute() {
 		Summary: "List the aggregates, views and foreign keys of users that a deletion of data affects",
 	}, func(ctx context.Context, _ *params) (v1.DeletionEffects, error) {
 		out := v1.DeletionEffects{Warnings: []string{}}
-		objects, ok := s.backend.Database.(DatabaseObjects)
-		if !ok {
+		objects := s.backend.Abilities.DatabaseObjects
+		if objects == nil {
 			return out, nil
 		}
 		effects, err := objects.DeletionEffects(ctx)

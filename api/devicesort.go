@@ -19,8 +19,8 @@ func sortParam() *huma.Param {
 }
 
 func (s *Server) listSortedDevices(ctx context.Context, p *params, order string) (list DeviceList, err error) {
-	sorter, ok := s.backend.Reader.(DeviceSorter)
-	if !ok {
+	sorter := s.backend.Abilities.DeviceSorter
+	if sorter == nil {
 		return list, fmt.Errorf("this server cannot sort devices: %w", ErrInvalid)
 	}
 	q := p.search()

@@ -28,7 +28,7 @@ type signatureGuard interface {
 
 // prepared is the request as the Guard needs it. The body of a signed request may be as long as a message or a shadow.
 func (s *Server) prepared(r *http.Request) *http.Request {
-	if g, ok := s.backend.Guard.(signatureGuard); ok {
+	if g := s.backend.Abilities.SignatureGuard; g != nil {
 		return g.Prepare(r, int64(max(s.cfg.MessageBytesMax, shadowBodyBytesMax)))
 	}
 	return r
@@ -44,7 +44,7 @@ func (s *Server) refusal(r *http.Request) *httpauth.Refusal {
 	if need == auth.Operator && namesManagedConsumer(r) {
 		need = auth.Admin
 	}
-	if g, ok := s.backend.Guard.(scopeGuard); ok && g.Scope(r) != nil {
+	if g := s.backend.Abilities.ScopeGuard; g != nil && g.Scope(r) != nil {
 		return s.scopeRefusal(g, r, need)
 	}
 	return s.backend.Guard.Allow(r, need)
@@ -90,7 +90,7 @@ func (s *Server) checkRole(r *http.Request, need auth.Role) roleCheck {
 		if s.backend.Guard == nil {
 			return nil
 		}
-		if g, ok := s.backend.Guard.(scopeGuard); ok && g.Scope(r) != nil {
+		if g := s.backend.Abilities.ScopeGuard; g != nil && g.Scope(r) != nil {
 			return g.Require(r, need)
 		}
 		return s.backend.Guard.Allow(r, need)
@@ -110,7 +110,7 @@ func (c roleCheck) explain(err error) error {
 		return err
 	}
 	refusal := c.refusal()
-	if g, ok := c.s.backend.Guard.(strictGuard); ok && refusal == nil {
+	if g := c.s.backend.Abilities.StrictGuard; g != nil && refusal == nil {
 		refusal = g.Require(c.r, c.need)
 	}
 	if refusal == nil {

@@ -63,12 +63,12 @@ func (s *Server) healthRuleRoutes(f Fleet) {
 	listRoute(c, "List rules on readings and device health", f.HealthRules, func(l []HealthRule) HealthRuleList { return HealthRuleList{Rules: l} })
 	setRoute(c, "Create or replace a rule", `Its anomalies have the cause "health: NAME".`,
 		func(ctx context.Context, name string, rule HealthRuleRequest) (v1.SavedRule, error) {
-			return saveRule(ctx, f, name, rule)
+			return s.saveRule(ctx, f, name, rule)
 		})
-	if rules, ok := f.(Rules); ok {
+	if rules := s.backend.Abilities.Rules; rules != nil {
 		testRoute(s, "backtest-rule", path+"/backtest", rules.Backtest)
 	}
-	if rules, ok := f.(AlertRules); ok {
+	if rules := s.backend.Abilities.AlertRules; rules != nil {
 		s.alertRuleRoutes(f, rules)
 	}
 	deleteRoute(c, "Delete a rule and close its anomalies", f.RemoveHealthRule)

@@ -27,7 +27,7 @@ type DecodedIngestor interface {
 }
 
 func (s *Server) newIngest() *httpingest.Server {
-	_, decoded := s.backend.Ingest.(DecodedIngestor)
+	decoded := s.backend.Abilities.DecodedIngestor != nil
 	return httpingest.New(httpingest.Config{
 		Name: "the cluster", BodyBytesMax: s.cfg.BodyBytesMax, WholeBytesMax: s.cfg.BodyBytesMax, FormBytesMax: controlBodyBytesMax,
 		MessageBytesMax: s.cfg.MessageBytesMax, InflightBytesMax: s.cfg.InflightBytesMax, AnswersBytesMax: answersBytesMax,

@@ -73,7 +73,7 @@ func (s *Server) probeRoutes() {
 }
 
 func (s *Server) fit(grace time.Duration) error {
-	if p, ok := s.backend.Probes.(FitnessProbe); ok {
+	if p := s.backend.Abilities.FitnessProbe; p != nil {
 		return p.Fit(grace)
 	}
 	return nil

@@ -58,8 +58,8 @@ func (s *Server) replayAll(ctx context.Context, p *params) (v1.QuarantineReplay,
 	if err := p.err(); err != nil {
 		return v1.QuarantineReplay{}, err
 	}
-	replayer, ok := s.backend.Quarantine.(QuarantineReplayer)
-	if !ok {
+	replayer := s.backend.Abilities.QuarantineReplayer
+	if replayer == nil {
 		return v1.QuarantineReplay{}, newProblem(http.StatusNotFound, "this server replays only single messages")
 	}
 	result, next, err := replayer.ReplayQuarantined(ctx, q)

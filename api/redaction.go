@@ -34,7 +34,7 @@ type SecretFields interface {
 }
 
 func (s *Server) secretFields() redact.Fields {
-	if declared, ok := s.backend.Settings.(SecretFields); ok {
+	if declared := s.backend.Abilities.SecretFields; declared != nil {
 		return declared.SecretFields()
 	}
 	return nil

@@ -56,7 +56,7 @@ func (s *Server) retentionRoutes() {
 		OperationID: "delete-retention", Method: http.MethodDelete, Path: path, Summary: "Delete a retention rule", DefaultStatus: http.StatusOK,
 		Description: "Its readings then follow the remaining rules, which may be shorter.", Parameters: parameters(),
 	}, s.changeRetention)
-	if resumer, ok := s.backend.Retention.(RetentionResumer); ok {
+	if resumer := s.backend.Abilities.RetentionResumer; resumer != nil {
 		s.resumeRetentionRoute(resumer)
 	}
 }

@@ -19,8 +19,8 @@ type Rules interface {
 	Backtest(context.Context, v1.BacktestRequest) (v1.Backtest, error)
 }
 
-func saveRule(ctx context.Context, f Fleet, name string, rule HealthRuleRequest) (v1.SavedRule, error) {
-	if rules, ok := f.(Rules); ok {
+func (s *Server) saveRule(ctx context.Context, f Fleet, name string, rule HealthRuleRequest) (v1.SavedRule, error) {
+	if rules := s.backend.Abilities.Rules; rules != nil {
 		return rules.SaveRule(ctx, name, rule)
 	}
 	return v1.SavedRule{HealthRuleRequest: rule}, f.PutHealthRule(ctx, name, rule)

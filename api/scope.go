@@ -55,8 +55,8 @@ func (s *Server) HasNarrowAccess(scope *auth.Scope) bool {
 
 // confining wraps the handler of a route if the caller is limited to device groups.
 func (s *Server) confining(r *http.Request, pattern string, next http.Handler) http.Handler {
-	g, ok := s.backend.Guard.(scopeGuard)
-	if !ok || !g.Scope(r).HasGroups() || scopedRoutes[pattern].public {
+	g := s.backend.Abilities.ScopeGuard
+	if g == nil || !g.Scope(r).HasGroups() || scopedRoutes[pattern].public {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

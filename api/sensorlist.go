@@ -17,8 +17,8 @@ type SensorLister interface {
 }
 
 func (s *Server) sensorRoutes() {
-	lister, ok := s.backend.Fleet.(SensorLister)
-	if !ok {
+	lister := s.backend.Abilities.SensorLister
+	if lister == nil {
 		return
 	}
 	register(s, auth.Viewer, huma.Operation{

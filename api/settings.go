@@ -103,7 +103,7 @@ func (s *Server) readApplyRequest(w http.ResponseWriter, r *http.Request, p *par
 	if body.More() { // reading to the end also lifts the deadline for the body
 		return nil, nil, invalid("the request has more than one JSON value")
 	}
-	if review, ok := s.backend.Settings.(SettingsReview); ok && req.PruneOwned {
+	if review := s.backend.Abilities.SettingsReview; review != nil && req.PruneOwned {
 		owned, err := review.OwnedKinds(r.Context(), req.Owner)
 		if err != nil {
 			return nil, nil, err
@@ -177,8 +177,8 @@ func (s *Server) planSettings(w http.ResponseWriter, r *http.Request, p *params)
 	req.DryRun = true
 	plan := s.backend.Settings.Apply
 	if !s.mayApply(r, kinds) {
-		review, ok := s.backend.Settings.(SettingsReview)
-		if !ok {
+		review := s.backend.Abilities.SettingsReview
+		if review == nil {
 			return newProblem(http.StatusForbidden, "this server shows plans only to callers who may apply them")
 		}
 		if err := s.allowPlan(r, kinds); err != nil {

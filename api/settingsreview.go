@@ -38,8 +38,8 @@ const (
 // reviewed makes a change to one setting, adds its consequences to the response and its previous value to the audit log.
 // A nil spec stands for a deletion, and an empty kind for something that is no setting.
 func (s *Server) reviewed(ctx context.Context, kind, name string, spec any, change func() error) error {
-	review, ok := s.backend.Settings.(SettingsReview)
-	if !ok || kind == "" {
+	review := s.backend.Abilities.SettingsReview
+	if review == nil || kind == "" {
 		return change()
 	}
 	id := v1.SettingID{Kind: kind, Name: name}
@@ -64,7 +64,7 @@ func (s *Server) reviewed(ctx context.Context, kind, name string, spec any, chan
 
 // auditPrevious records the only setting of a kind whose route has a review of its own.
 func (s *Server) auditPrevious(ctx context.Context, kind string) {
-	if _, ok := s.backend.Settings.(SettingsReview); !ok {
+	if s.backend.Abilities.SettingsReview == nil {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, previewTimeout)
@@ -94,7 +94,7 @@ func preview(ctx context.Context, review SettingsReview, id v1.SettingID, spec a
 func (s *Server) regroup(ctx context.Context, group string, ids []string, member bool) (FleetChange, error) {
 	var warnings []string
 	var failed error
-	if review, ok := s.backend.Settings.(SettingsReview); ok {
+	if review := s.backend.Abilities.SettingsReview; review != nil {
 		limited, cancel := context.WithTimeout(ctx, previewTimeout)
 		defer cancel()
 		warnings, failed = review.PreviewMembers(limited, group, ids, member)
@@ -114,7 +114,7 @@ type AttributesReview interface {
 
 // reviewLeftGroups returns the warnings for the groups, rules, receivers and access that a device loses when its attributes are replaced.
 func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warnings []string, _ error) {
-	if _, ok := s.backend.Settings.(SettingsReview); !ok {
+	if s.backend.Abilities.SettingsReview == nil {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
@@ -128,7 +128,7 @@ func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warn
 		warnings = append(warnings, fmt.Sprintf("the device has left the groups %s, and so their rules, policies and retention: "+
 			"PUT replaces all attributes, so include %s to keep them, or use PATCH", groups, telemetry.FleetGroup))
 	}
-	if review, ok := s.backend.Settings.(AttributesReview); ok && err == nil {
+	if review := s.backend.Abilities.AttributesReview; review != nil && err == nil {
 		warnings = append(warnings, review.PreviewAttributes(ctx, put.Device, old.Attributes, put.Attributes)...)
 	}
 	return warnings, err

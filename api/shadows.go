@@ -40,8 +40,6 @@ type deviceShadows interface {
 	ReadAsDevice(ctx context.Context, id shadow.ID, writers bool) (shadow.Answer, error)
 }
 
-var _ deviceShadows = (*shadow.Service)(nil)
-
 // namedShadows is the same on the route of AWS.
 type namedShadows struct {
 	Results   []string `json:"results" nullable:"false"`
@@ -148,7 +146,7 @@ func (s *Server) serveShadow(w http.ResponseWriter, r *http.Request, p *params, 
 	ctx, cancel := context.WithTimeout(r.Context(), shadowWait)
 	defer cancel()
 	var answer shadow.Answer
-	if reader, ok := s.backend.Shadows.(deviceShadows); ok && c.Operation == shadow.Get && infoOf(ctx).fromDevice {
+	if reader := s.backend.Abilities.DeviceShadows; reader != nil && c.Operation == shadow.Get && infoOf(ctx).fromDevice {
 		answer, err = reader.ReadAsDevice(ctx, c.ID, writers != nil && *writers)
 	} else if c.Operation == shadow.Get {
 		answer, err = s.backend.Shadows.Read(ctx, c.ID, writers != nil && *writers)

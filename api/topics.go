@@ -115,7 +115,7 @@ func (s *Server) postTopic(r *http.Request, p *params, who auth.Principal) error
 	if who.Scope != nil {
 		restrictTopicMessage(ctx, m)
 	}
-	if publisher, ok := s.backend.Topics.(Publisher); ok {
+	if publisher := s.backend.Abilities.Publisher; publisher != nil {
 		err = publisher.PublishMessage(ctx, r, m)
 	} else {
 		err = s.backend.Topics.PublishAs(ctx, r, m.MayPublish, m.Topic, m.Payload, m.QoS, m.Retain)

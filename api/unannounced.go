@@ -19,8 +19,8 @@ func (s *Server) publishUnannounced(ctx context.Context, p *telemetry.Publish, d
 	if g := groupsOf(ctx); g != nil {
 		denial, err = g.denial(ctx, p)
 	}
-	switch ingest, ok := s.backend.Ingest.(UnannouncedIngestor); {
-	case !ok:
+	switch ingest := s.backend.Abilities.UnannouncedIngestor; {
+	case ingest == nil:
 		done(telemetry.Result{Refused: 1, Refusal: telemetry.RefusalTopic, Reason: "this server has no basic ingest"})
 	case err != nil:
 		done(telemetry.Result{Unknown: 1, Reason: "the groups of the devices are unavailable"})

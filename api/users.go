@@ -16,8 +16,8 @@ type Users interface {
 }
 
 func (s *Server) userRoutes() {
-	users, ok := s.backend.Tokens.(Users)
-	if !ok {
+	users := s.backend.Abilities.Users
+	if users == nil {
 		return
 	}
 	s.act(auth.Admin, huma.Operation{

@@ -31,8 +31,8 @@ func (b *lookupBatch) add(l *lookup) {
 }
 
 // removeStored removes the stored readings from the lookups.
-func (b *lookupBatch) removeStored(ctx context.Context, store Store) error {
-	if exporter, ok := store.(Exporter); ok {
+func (b *lookupBatch) removeStored(ctx context.Context, store Store, exporter Exporter) error {
+	if exporter != nil {
 		b.removeExported(ctx, exporter)
 	}
 	if b.open() > 1 {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -33,7 +32,7 @@ func (n *node) openBackend() {
 		Retention:      n.cfg.Store.Retention, RetentionDelay: n.cfg.Store.RetentionDelay,
 		SessionLifetime: n.cfg.HTTP.Auth.OIDC.Session,
 	}, backend.Deps{
-		Nodes: n.nodes, Shards: n.router, Meta: n.meta, Members: n.gossip.Members, Connected: n.mux.Connected, Alive: n.alive, ClusterID: n.identity.ClusterID,
+		Nodes: n.nodes, Shards: n.router, Router: n.router, Meta: n.meta, Members: n.gossip.Members, Connected: n.mux.Connected, Alive: n.alive, ClusterID: n.identity.ClusterID,
 		Origin: n.origin, Evicted: n.evicted,
 		Report: n.report, Ready: n.ready, NoQuorum: operator.NoQuorum, Init: operator.Init, Decide: operator.Decide, Replica: n.host.Replica,
 		Guard: n.guard(), Load: n.load, Shed: n.shed,
@@ -61,8 +60,6 @@ type announcingIngest struct{ n *node }
 
 // AcceptsDecoded implements api.DecodedIngestor.
 func (announcingIngest) AcceptsDecoded() {}
-
-var _ api.DecodedIngestor = announcingIngest{}
 
 // Publish implements api.Ingestor.
 func (a announcingIngest) Publish(p *telemetry.Publish, done func(telemetry.Result)) {

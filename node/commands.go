@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/commands"
@@ -27,7 +26,6 @@ func (n *node) openCommands() {
 var (
 	_ broker.Addresser = (*commands.Service)(nil)
 	_ broker.Storer    = (*policy.Rights)(nil)
-	_ api.FinalCounter = guardedCommands{}
 )
 
 // CountFinal implements api.FinalCounter.

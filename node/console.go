@@ -7,13 +7,9 @@ import (
 )
 
 func (n *node) mountConsole(srv *api.Server) error {
-	var signOn console.SingleSignOn
-	if n.signOn != nil {
-		signOn = n.signOn
-	}
-	pages, err := console.New(n.logger, console.Config{
+	cfg := console.Config{
 		Node: n.identity.Node(), Version: n.version, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
-		SignOn: signOn,
+		Narrowing: srv,
 		Nodes: func() (out []console.Node) {
 			for _, m := range n.gossip.Members() {
 				if m.State == gossip.Alive {
@@ -22,7 +18,12 @@ func (n *node) mountConsole(srv *api.Server) error {
 			}
 			return out
 		},
-	}, srv)
+	}
+	if n.signOn != nil {
+		cfg.SignOn = n.signOn
+		cfg.LoginEnder = n.signOn
+	}
+	pages, err := console.New(n.logger, cfg, srv)
 	if err == nil {
 		srv.Mount(pages)
 	}

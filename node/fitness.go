@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/headroom"
 	"github.com/sluice-iot/sluice/internal/lib/capacity"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/shard/route"
 )
 
 // runFitness starts the monitor after the replay of the log, during which a node is expected to be slow.
@@ -36,12 +35,6 @@ func (n *node) runFitness(ctx context.Context) (func() error, error) {
 
 // avoidsLeading reports whether the node should leave leadership to any replica that can take it.
 func (n *node) avoidsLeading() bool { return n.fitness.Grade() != fitness.Fit || n.strained() }
-
-// judgedPeers is the caller of the router.
-type judgedPeers struct {
-	*peers
-	route.Fitness
-}
 
 // monitoredNode implements fitness.Node.
 type monitoredNode struct {

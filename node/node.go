@@ -356,7 +356,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 	group := n.log.Group(meta.Group)
 	group.SetFloor(1<<64 - 1) // its state is in its snapshots: nothing else needs its log
 	n.meta, err = meta.Open(n.logger, n.registry, cfg, meta.Deps{
-		Stores: group, Snapshots: snaps, Dir: dir, Transport: n.peers, Forwarder: n.peers,
+		Stores: group, Snapshots: raftgroup.SnapshotStore(snaps), Dir: dir, Transport: n.peers, Forwarder: n.peers,
 		Contacts: n.gossip.Peers, Alive: n.alive, BadDisk: n.avoidsLeading, Unfit: n.fitness.Unfit, OnCorrupt: n.onCorruptSnapshot,
 	})
 	if err != nil {
@@ -397,7 +397,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Limits: shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
 		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), RoundMergeDelay: n.cfg.WAL.roundMergeDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
 	}, shard.Deps{
-		Log:       func(group uint32) shard.Log { return n.log.Group(group) },
+		Log:       func(group uint32) shard.Log { return shard.CompleteLog(n.log.Group(group)) },
 		Transport: n.peers, Stores: n.stores.Stores, Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, Confirms: n.alerts.Confirms(),
 		Draining: n.peerDraining, Ask: n.peers.Call, Evicted: func(peer string) bool { return n.meta.State().Evicted[peer] },
 		CorruptRows: n.corruptRows,
@@ -405,7 +405,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Leading:     n.leading,
 		MemoryRoom:  n.memoryRoom,
 		Behind:      func() bool { return n.intake.Behind() },
-		Paused:      n.paused, Others: earlier, Layout: n.layout,
+		Paused:      n.paused, Others: earlier, Earlier: earlier, Resizer: &n.sessions, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, HealthRules: n.healthRules.Load,
 		Meta: n.meta, Copies: backend.ShardCopies(), RolledBack: n.rolledBack,
 		Starting: func() bool { return !n.serving.Load() },
@@ -414,7 +414,8 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.router = route.New(n.identity.Peer(), n.host, judgedPeers{n.peers, n.fitness}, n.meta)
+	n.router = route.New(n.identity.Peer(), n.host, n.peers, n.meta)
+	n.router.Fitness = n.fitness
 	earlier.Router = n.router
 	n.router.Joining(n.resizable)
 	n.policies = policy.New(n.logger, n.router)
@@ -488,7 +489,8 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Settings = n.backend.DeclaredSettings(services)
 	parts.Models = n.modelService()
 	parts.Sites, parts.Entry = n.sites, sites.Entry{Service: n.provision, Sites: n.sites}
-	parts.Probes = &probes{node: n}
+	probes := &probes{node: n}
+	parts.Probes = probes
 	parts.Shadows, parts.Backups = n.shadows, n.backups
 	parts.Firmware, parts.Rollouts, parts.HawkBit = n.updates.library, n.updates.rollouts, n.updates.hawkBit
 	parts.Downloads = n.updates.library
@@ -506,6 +508,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.TagTracker = &n.deviceTags
 	parts.Sensors = n.sensors
 	parts.Resizer, parts.Pause = n.resizer(), &n.resizing.requests
+	parts.Abilities = n.abilities(services, guard, probes)
 	cfg := api.Config{Node: n.identity.Node(), Version: n.version, Middleware: n.cfg.HTTP.checkHost, BeforeRead: n.awaitSettings}
 	srv, err := api.New(n.logger, n.registry, cfg, parts)
 	if err != nil {

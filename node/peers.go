@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
+	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/rpc"
 )
@@ -86,7 +87,7 @@ func (p *peers) Group(group, incarnation uint32) raft.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.groups[group] = t
-	return t
+	return raftgroup.GroupTransport(t)
 }
 
 // Propose implements route.Caller.

@@ -119,8 +119,6 @@ func (n *node) inMinority() bool {
 	return replicas > 0 && n.host.Leadership().Leaderless == replicas && 2*len(n.reachablePeers()) < len(n.meta.Peers())
 }
 
-var _ api.FitnessProbe = (*probes)(nil)
-
 // Fit implements api.FitnessProbe.
 func (p *probes) Fit(grace time.Duration) error {
 	if p.fitness.Grade() == fitness.Unfit && time.Since(*p.joined.Load()) >= grace {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/backup/host"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
@@ -21,8 +20,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
-
-var _ api.SiteTrust = (*sites.Service)(nil)
 
 // openSites connects the service for edge agents. It needs the backend.
 func (n *node) openSites() {

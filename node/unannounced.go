@@ -1,11 +1,6 @@
 package node
 
-import (
-	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/telemetry"
-)
-
-var _ api.UnannouncedIngestor = announcingIngest{}
+import "github.com/sluice-iot/sluice/telemetry"
 
 // PublishUnannounced implements api.UnannouncedIngestor.
 func (a announcingIngest) PublishUnannounced(p *telemetry.Publish, done func(telemetry.Result)) {

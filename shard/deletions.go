@@ -16,11 +16,6 @@ type erasing struct {
 	shard *Shard
 }
 
-var (
-	_ erase.RangeShard    = erasing{}
-	_ erase.RefilledShard = erasing{}
-)
-
 // Stored implements erase.Shard. A database that has lost rows gets them again, and may be getting some that were gathered
 // before a deletion.
 func (e erasing) Stored() uint64 {
@@ -81,8 +76,8 @@ func (h *Host) newFollower() *erase.Follower {
 	if !ok {
 		return nil
 	}
-	return erase.New(h.logger, store, rest, func() map[telemetry.ShardID]erase.Shard {
-		out := map[telemetry.ShardID]erase.Shard{}
+	return erase.NewFollower(h.logger, store, rest, func() map[telemetry.ShardID]erase.Replica {
+		out := map[telemetry.ShardID]erase.Replica{}
 		for _, s := range h.all() {
 			out[s.id] = erasing{s.machine, s.Shard}
 		}

@@ -17,8 +17,6 @@ func (r feedReplica) Request(ctx context.Context, request []byte) error {
 
 func (r feedReplica) Hurry(upTo uint64) { r.s.flush.Hurry(upTo) }
 
-var _ tail.WindowedReplica = feedReplica{}
-
 func (r feedReplica) HoldsRows() bool { return r.s.flush.BatchWindow() > 0 }
 
 func (r feedReplica) Readings(ctx context.Context, q store.Query) ([]store.Point, error) {
@@ -33,6 +31,7 @@ func (s *Shard) openFeed(stores Stores, cache *tail.Cache) {
 	}
 	if ok {
 		s.feed = tail.New(s.id, s.machine, rows, feedReplica{s}, cache)
+		s.feed.Windowed = feedReplica{s}
 	}
 }
 

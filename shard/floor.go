@@ -41,7 +41,7 @@ func (s *Shard) moveFloor(now time.Time) {
 		s.log.SetFloor(durable)
 		return
 	}
-	if log, ok := s.log.(interface{ Floor() uint64 }); ok {
+	if log := s.trimmed; log != nil {
 		s.fsm.trim(log.Floor()) // a restart brings back blocks that the log may already delete
 	}
 	if s.flush.Refilling() {

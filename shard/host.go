@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/internal/query/promql/engine"
@@ -128,6 +129,8 @@ type Deps struct {
 	Ask func(ctx context.Context, peer string, group uint32, question []byte) ([]byte, error)
 	// Sessions acts on the sessions of shards led here; nil is nobody.
 	Sessions Sessions
+	// Resizer extends Sessions. It may be nil.
+	Resizer Resizer
 	// Draining reports whether a peer gives its leaderships away, so that none is
 	// handed to it; nil is nobody. It must not block.
 	Draining func(peer string) bool
@@ -186,6 +189,8 @@ type Deps struct {
 	Paused func() bool
 	// Others asks the shards that devices were in before that.
 	Others query.Others
+	// Earlier has the further abilities of Others. It may be nil.
+	Earlier query.Earlier
 	// Layout is the number of shards and the earlier ones; none while it changes. It must not block, and may be nil.
 	Layout func() (count uint32, earlier []uint32)
 	// Settled is called when a moving shard has the voters it should have, and again
@@ -405,7 +410,8 @@ func (h *Host) open(r Replica) error {
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard), chunks: h.chunks,
 		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.clusterSettings(),
-		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others, layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
+		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others,
+		earlier: h.deps.Earlier, resizer: ability.Of(h.deps.Resizer, h.deps.Sessions), layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {
 		return err

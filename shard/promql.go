@@ -25,6 +25,7 @@ func (q *streamQuery) promQL(ctx context.Context) error {
 	}
 	shard := pushdown.Shard{
 		Inventory:      q.machine,
+		Past:           q.machine,
 		Source:         q.machine.ValidReadings(q.rows),
 		AdaptiveStates: q.machine.MeaningsInForce().AdaptiveStateLookback,
 	}
@@ -81,7 +82,7 @@ func (s *Shard) listSeries(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	page, err := withSource(s, func(source scan.Source) (*pushdown.ListResponse, error) {
-		return pushdown.List(ctx, pushdown.Shard{Inventory: s.machine, Source: source}, request)
+		return pushdown.List(ctx, pushdown.Shard{Inventory: s.machine, Past: s.machine, Source: source}, request)
 	})
 	if err != nil {
 		return nil, err

@@ -178,8 +178,8 @@ func (s *Stopped) setAside(now time.Time) error {
 	if s.Damage == nil && s.Replica.Last == 0 {
 		return nil
 	}
-	group, ok := s.log.(interface{ Remove() error })
-	if !ok {
+	group := newLogAbilities(s.log).removable
+	if group == nil {
 		return errNotRemovable
 	}
 	// Before the snapshots: without its beginning, a log could not be opened.

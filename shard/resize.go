@@ -22,7 +22,7 @@ type Resizer interface {
 // attempt that they are of. The machine's lock is held.
 func (s *Shard) announceResize(st *session.State, term uint64) (attempt uint64) {
 	count, attempt := s.machine.Layout()
-	if to, ok := s.sessions.(Resizer); ok && count > 0 && (s.announced != term || s.resized.Load() != attempt) {
+	if to := s.resizer; to != nil && count > 0 && (s.announced != term || s.resized.Load() != attempt) {
 		to.Resized(s.id, count, st.Filters())
 	}
 	return attempt

@@ -147,8 +147,8 @@ func (h *Host) finishRetirement(id telemetry.ShardID, log Log) error {
 	if err != nil {
 		return fmt.Errorf("decode retirement of shard %d: %w", id, err)
 	}
-	group, ok := log.(interface{ Remove() error })
-	if !ok {
+	group := newLogAbilities(log).removable
+	if group == nil {
 		return fmt.Errorf("retire shard %d: %w", id, errNotRemovable)
 	}
 	if err := group.Remove(); err != nil {

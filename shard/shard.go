@@ -44,6 +44,35 @@ type Log interface {
 	BytesSince(index uint64) int64
 }
 
+// CompleteLog is a Log with all abilities that shards use.
+type CompleteLog interface {
+	Log
+	trimmedLog
+	removableLog
+	atrest.Encrypted
+}
+
+type trimmedLog interface {
+	// Floor is the latest value of SetFloor that is on disk.
+	Floor() uint64
+}
+
+type removableLog interface {
+	Remove() error
+}
+
+// logAbilities has the parts of CompleteLog. Those that a Log lacks are nil.
+type logAbilities struct {
+	trimmed   trimmedLog
+	removable removableLog
+}
+
+func newLogAbilities(log any) (a logAbilities) {
+	a.trimmed, _ = log.(trimmedLog)
+	a.removable, _ = log.(removableLog)
+	return a
+}
+
 // proposalsMax bounds the proposals that wait for raft: eight nodes with a full
 // pipeline each.
 const proposalsMax = 256
@@ -125,6 +154,8 @@ type Shard struct {
 	onLead  func(*Shard)            // after winning an election; must not block
 	leading func(telemetry.ShardID) // see Deps
 	feature func() uint32           // of the cluster; nil: 0
+	resizer Resizer                 // may be nil
+	trimmed trimmedLog              // may be nil
 	copier  copier
 	layout  func() (uint32, []uint32) // see Deps.Layout
 	health  healthWatch
@@ -209,6 +240,8 @@ type replicaDeps struct {
 	rules    func() *health.Rules
 	paused   func() bool
 	others   query.Others
+	earlier  query.Earlier
+	resizer  Resizer
 	layout   func() (uint32, []uint32)
 	trace    *trace.Recorder
 
@@ -253,6 +286,9 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.claims.turn, s.flush.Claim = make(chan struct{}, 1), s.claim
 	s.layout, s.storedUpTo = deps.layout, deps.storedUpTo
 	s.copier = copier{clusterSettings: deps.settings, logger: logger, machine: s.machine, propose: s.request}
+	s.rows.Earlier = deps.earlier
+	s.trimmed = newLogAbilities(deps.log).trimmed
+	s.resizer = deps.resizer
 	s.hold.rolledBack = deps.rolledBack
 	s.memory.room = deps.memoryRoom
 	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace
@@ -298,7 +334,9 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	spec := deps.spec
 	spec.Incarnation, spec.Bootstrap, spec.Logger = cfg.incarnation, cfg.bootstrap, logger
 	spec.Raft, spec.FSM, spec.Log, spec.Applied = raftConfig(s.limits), s.fsm, s.log, s.fsm.index.Load
-	spec.Dir, spec.Snapshots, spec.Snapshot = cfg.snapshots, &snapshotStore{Store: files, fsm: s.fsm}, s.snapshot
+	spec.Dir = cfg.snapshots
+	spec.Snapshots = raftgroup.SnapshotStore(&snapshotStore{Store: files, fsm: s.fsm})
+	spec.Snapshot = s.snapshot
 	if s.raft, err = deps.groups.Open(spec); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -37,8 +38,8 @@ func (b *Backend) MarkNormal(ctx context.Context, list []telemetry.Anomaly, undo
 	if err := b.require(feature.Version13, "marking several alerts as normal, or undoing that"); err != nil {
 		return nil, err
 	}
-	shards, ok := b.Shards.(normalMarker)
-	if !ok {
+	shards := ability.Of[normalMarker](b.Router, b.Shards)
+	if shards == nil {
 		return nil, errors.ErrUnsupported
 	}
 	outcomes, err := shards.NormalAll(ctx, list, undo)

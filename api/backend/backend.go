@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/mapping"
@@ -42,6 +43,13 @@ type Config struct {
 	Retention, RetentionDelay time.Duration
 	// SessionLifetime is that of a console login with OIDC.
 	SessionLifetime time.Duration
+}
+
+// Router extends Shards, which cannot gain methods.
+type Router interface {
+	rangeDeleter
+	normalMarker
+	streamer
 }
 
 // Shards finds the leaders of shards and asks them. It is implemented by *route.Router.
@@ -72,6 +80,8 @@ type direct interface {
 type Deps struct {
 	Nodes  *noderpc.Nodes
 	Shards Shards
+	// Router has the further abilities of Shards. It may be nil.
+	Router Router
 	Meta   interface {
 		State() *meta.State
 		Peers() []string // of the registered nodes
@@ -184,7 +194,7 @@ func (b *Backend) API() api.Backend {
 	out.Upgrades = b
 	out.Retention = b
 	out.DeviceTags = b
-	if shards, ok := b.Shards.(rangeDeleter); ok {
+	if shards := ability.Of[rangeDeleter](b.Router, b.Shards); shards != nil {
 		out.Corrections = corrections{b, shards}
 	}
 	if b.Provision != nil {
@@ -192,6 +202,20 @@ func (b *Backend) API() api.Backend {
 	}
 	if b.Database != nil {
 		out.Database = database{b.Database}
+	}
+	return out
+}
+
+// Abilities returns the abilities of API and of DeclaredSettings.
+func (b *Backend) Abilities(services SettingServices) api.Abilities {
+	settings := declared{Backend: b, services: services}
+	out := api.Abilities{
+		AlertEnds: b, AlertRules: b, DeviceSorter: b, Publisher: b, QuarantineReplayer: b,
+		RetentionResumer: b, Rules: b, SensorLister: b, Users: b,
+		AttributesReview: settings, SecretFields: settings, SettingsReview: settings,
+	}
+	if b.Database != nil {
+		out.DatabaseObjects = database{b.Database}
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -94,8 +95,8 @@ func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Surve
 }
 
 func (b *Backend) replayOnShards(ctx context.Context, request rules.BacktestRequest) (sum rules.Backtest, err error) {
-	cluster, ok := b.Shards.(streamer)
-	if !ok {
+	cluster := ability.Of[streamer](b.Router, b.Shards)
+	if cluster == nil {
 		return sum, errors.ErrUnsupported
 	}
 	body, err := json.Marshal(request)

@@ -7,7 +7,6 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -16,8 +15,6 @@ import (
 type rangeDeleter interface {
 	DeleteReadings(ctx context.Context, number device.ID, d telemetry.RangeDeletion) (telemetry.RangeDeletion, error)
 }
-
-var _ rangeDeleter = (*route.Router)(nil)
 
 // corrections implements api.Corrections.
 type corrections struct {

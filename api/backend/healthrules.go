@@ -18,8 +18,6 @@ import (
 
 // This file serves /api/v1/health-rules, where the fields of a request decide whether its names are health fields or sensors.
 
-var _ api.Rules = (*Backend)(nil)
-
 // ruleClearAfter is the default of a health rule.
 const ruleClearAfter = "1m"
 

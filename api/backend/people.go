@@ -16,8 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
-var _ api.Users = (*Backend)(nil)
-
 // userBytesMax is above the 255 characters that OpenID Connect allows for a subject, and the 254 of a mail address.
 const userBytesMax = 512
 

@@ -19,8 +19,6 @@ import (
 	"github.com/sluice-iot/sluice/shard"
 )
 
-var _ api.AlertRules = (*Backend)(nil)
-
 // ruleSeverity is the default. It is the severity of missing data.
 const ruleSeverity = 60
 

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
@@ -23,8 +22,6 @@ const secretFieldsKind = "secret-fields"
 const secretFieldsBytesMax = 4 << 10
 
 var (
-	_ api.SecretFields = declared{}
-
 	secretFieldName = regexp.MustCompile(`^[^\s"\\]+$`)
 )
 

@@ -35,8 +35,6 @@ type SettingServices struct {
 	}
 }
 
-var _ api.SettingsReview = declared{}
-
 // declared implements api.Settings.
 type declared struct {
 	*Backend

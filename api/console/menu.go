@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -89,7 +88,7 @@ func (f *frame) allowed(group *menuGroup) (out []link) {
 
 // inScope hides the entries whose routes the API refuses to a visitor with device groups.
 func (f *frame) inScope(path string) bool {
-	if server, ok := f.console.api.(narrowingAPI); ok && server.HasNarrowAccess(f.who.Scope) {
+	if server := f.console.cfg.Narrowing; server != nil && server.HasNarrowAccess(f.who.Scope) {
 		return slices.Contains(narrowEntries, path)
 	}
 	return !f.who.Scope.HasGroups() || slices.Contains(teamEntries, path)
@@ -99,8 +98,6 @@ func (f *frame) inScope(path string) bool {
 type narrowingAPI interface {
 	HasNarrowAccess(*auth.Scope) bool
 }
-
-var _ narrowingAPI = (*api.Server)(nil)
 
 var narrowEntries = []string{"/devices", "/explore", "/alerts"}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 	// wait afterwards. Default 250 ms: more than a busy machine delays a
 	// goroutine, less than what makes peers give up on us.
 	Slack time.Duration
+	// Resolver extends the prober. It may be nil.
+	Resolver Resolver
 	// Dial replaces net.Dialer, for simulated networks.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// PeersMax bounds the peers remembered. Default 1024.
@@ -91,6 +94,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, prober Prob
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure detector: %w", err)
 	}
+	cfg.Resolver = ability.Of(cfg.Resolver, prober)
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &Detector{
 		logger:  logger,

@@ -30,8 +30,8 @@ type Resolver interface {
 // knock asks, on a goroutine, at a peer's address; what that says, if anything, is
 // a signal.
 func (d *Detector) knock(peer string, ask func(addr string) (Signal, bool)) {
-	r, ok := d.prober.(Resolver)
-	if !ok {
+	r := d.cfg.Resolver
+	if r == nil {
 		return
 	}
 	addr, err := r.Resolve(peer)

@@ -26,7 +26,7 @@ func (l *watchedLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Lo
 // StoreLogs implements raft.LogStore.
 func (l *watchedLog) StoreLogs(entries []*raft.Log) error {
 	l.of.rt.written.Store(true)
-	if k, ok := l.of.trans.(keeper); ok && len(entries) > 0 {
+	if k := l.of.can.keeper; k != nil && len(entries) > 0 {
 		k.Appending(entries[len(entries)-1].Index)
 		k.Replicate(entries)
 	}

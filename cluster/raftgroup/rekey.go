@@ -16,8 +16,8 @@ type rekeyer interface {
 // rekey brings the snapshots of all replicas under the current key. An idle group would keep its old ones for months.
 func (rt *Runtime) rekey(ctx context.Context) {
 	for _, r := range rt.all() {
-		store, ok := r.spec.Snapshots.(rekeyer)
-		if !ok || ctx.Err() != nil {
+		store := r.can.rekeyer
+		if store == nil || ctx.Err() != nil {
 			continue
 		}
 		if err := store.Rekey(r.takeSnapshot); err != nil && r.ctx.Err() == nil {

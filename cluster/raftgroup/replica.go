@@ -71,6 +71,7 @@ type Replica struct {
 	spec   Spec
 	logger *slog.Logger
 	trans  raft.Transport
+	can    abilities
 	opened atomic.Bool // Raft is set; callbacks of the transport may come before
 
 	mu       sync.Mutex // a leaf, over the following
@@ -99,6 +100,7 @@ func (rt *Runtime) Open(spec Spec) (*Replica, error) {
 	r.ctx, r.stop = context.WithCancel(rt.ctx)
 	t := rt.deps.Transport
 	r.trans = t.Group(spec.Group, spec.Incarnation)
+	r.can = newAbilities(r.trans, spec.Snapshots)
 	r.logEnd.offered(spec.Log) // the group exists already, and a snapshot may have been offered
 	t.OnElection(spec.Group, r.refuse)
 	t.OnSnapshot(spec.Group, r.offered, r.installed)
@@ -136,7 +138,7 @@ func (r *Replica) start() (err error) {
 	if r.Raft, err = raft.NewRaft(&rc, s.FSM, &watchedLog{s.Log, r}, s.Log, s.Snapshots, r.trans); err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	if k, ok := r.trans.(keeper); ok {
+	if k := r.can.keeper; k != nil {
 		k.KeepAlive(r.Raft, rc.LeaderLeaseTimeout)
 	}
 	term := r.CurrentTerm()
@@ -176,7 +178,7 @@ func (r *Replica) Interrupt() {
 	}
 	r.rt.mu.Unlock()
 	r.stop()
-	if t, ok := r.trans.(interface{ Interrupt() }); ok {
+	if t := r.can.interrupter; t != nil {
 		t.Interrupt()
 	}
 }
@@ -227,8 +229,8 @@ func (r *Replica) Await(ctx context.Context, f raft.Future) error {
 // within the election timeout.
 func (r *Replica) Leader() string {
 	if r.State() == raft.Candidate {
-		t, ok := r.trans.(interface{ LeaderTerm() uint64 })
-		if !ok || t.LeaderTerm() != r.CurrentTerm() || time.Since(r.LastContact()) > r.rt.cfg.ElectionTimeout {
+		t := r.can.termReporter
+		if t == nil || t.LeaderTerm() != r.CurrentTerm() || time.Since(r.LastContact()) > r.rt.cfg.ElectionTimeout {
 			return ""
 		}
 	}

@@ -14,6 +14,9 @@ import (
 // anomalies themselves are in the lists of State. See internal/edge/monitor/DESIGN.md.
 type Edge struct {
 	Rules EdgeRules
+	// Series and Resumable extend Rules, and may be nil.
+	Series    seriesRules
+	Resumable resumableRules
 	// Barred reports whether an unknown device must not be created.
 	Barred func(id string) bool
 

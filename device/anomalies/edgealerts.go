@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -138,8 +139,8 @@ type seriesRules interface {
 }
 
 func (g *Edge) sameSeries(a, b *telemetry.Anomaly) bool {
-	rules, ok := g.Rules.(seriesRules)
-	return !ok || rules.SeriesOf(a) == rules.SeriesOf(b)
+	rules := ability.Of(g.Series, g.Rules)
+	return rules == nil || rules.SeriesOf(a) == rules.SeriesOf(b)
 }
 
 // native reports whether the cluster has raised an anomaly, or has taken it over.
@@ -216,7 +217,7 @@ func (g *Edge) list(at device.At, dev uint32, r *edgeRecord, announced bool) {
 }
 
 func (g *Edge) adopt(at device.At, dev uint32, a *telemetry.Anomaly, announced bool) bool {
-	if rules, ok := g.Rules.(resumableRules); ok && announced {
+	if rules := ability.Of(g.Resumable, g.Rules); rules != nil && announced {
 		return rules.Resume(at, dev, a)
 	}
 	return g.Rules.Adopt(at, dev, a)

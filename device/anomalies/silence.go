@@ -1,6 +1,9 @@
 package anomalies
 
-import "github.com/sluice-iot/sluice/internal/lib/feature"
+import (
+	"github.com/sluice-iot/sluice/internal/lib/ability"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
 
 // A device is silent when it has sent nothing for SilentAfter. Queries, the diagnosis and the console all use that. The detector
 // alerts only for a silent device, and waits longer if its own measurement is longer or incomplete.
@@ -17,7 +20,7 @@ type holder interface {
 }
 
 func (s *State) declaredSilence(dev uint32) int64 {
-	if declared, ok := s.Declarations.(holder); ok && s.declares() {
+	if declared := ability.Of(s.Holds, s.Declarations); declared != nil && s.declares() {
 		return declared.ShortestHold(dev)
 	}
 	return 0

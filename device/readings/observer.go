@@ -2,6 +2,7 @@ package readings
 
 import (
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -39,8 +40,8 @@ type SkipObserver interface {
 
 // skip passes reading n of a block to the SkipObserver, and returns its result.
 func (s *State) skip(dev uint32, e *block.Entry, b *block.Block, n uint32, mark *Mark) bool {
-	observer, ok := s.Observer.(SkipObserver)
-	if !ok || !s.scratch.observed {
+	observer := ability.Of(s.Skips, s.Observer)
+	if observer == nil || !s.scratch.observed {
 		return false
 	}
 	key := telemetry.ParseKey(b.Sensors[b.Readings[n].Sensor])
@@ -75,7 +76,7 @@ func (s *State) prefetchObserver(dev uint32, depth int) {
 	if !s.scratch.observed {
 		return
 	}
-	if p, ok := s.Observer.(Prefetcher); ok {
+	if p := ability.Of(s.Prefetcher, s.Observer); p != nil {
 		p.Prefetch(dev, depth)
 	}
 }

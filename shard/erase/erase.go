@@ -72,8 +72,9 @@ type State struct {
 type Follower struct {
 	logger *slog.Logger
 	store  Store
+	ranges RangeStore // nil unless store is one
 	rest   time.Duration
-	shards func() map[telemetry.ShardID]Shard
+	shards func() map[telemetry.ShardID]Replica
 
 	mu     sync.Mutex
 	states map[telemetry.ShardID]State
@@ -108,8 +109,20 @@ const (
 
 // New returns a Follower that does nothing until Run. rest is one of the constants.
 func New(logger *slog.Logger, store Store, rest time.Duration, shards func() map[telemetry.ShardID]Shard) *Follower {
+	return NewFollower(logger, store, rest, func() map[telemetry.ShardID]Replica {
+		replicas := map[telemetry.ShardID]Replica{}
+		for id, s := range shards() {
+			replicas[id] = newPartialReplica(s)
+		}
+		return replicas
+	})
+}
+
+// NewFollower is New for shards with all abilities.
+func NewFollower(logger *slog.Logger, store Store, rest time.Duration, shards func() map[telemetry.ShardID]Replica) *Follower {
+	ranges, _ := store.(RangeStore)
 	return &Follower{
-		logger: logger, store: store, rest: rest, shards: shards,
+		logger: logger, store: store, ranges: ranges, rest: rest, shards: shards,
 		states: map[telemetry.ShardID]State{}, asked: map[telemetry.ShardID]time.Time{}, blocked: map[telemetry.ShardID]blockedRound{},
 	}
 }
@@ -141,7 +154,7 @@ func (f *Follower) Run(ctx context.Context) {
 }
 
 // forget lets go of shards that have left the node.
-func (f *Follower) forget(all map[telemetry.ShardID]Shard) {
+func (f *Follower) forget(all map[telemetry.ShardID]Replica) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for id := range f.states {
@@ -154,9 +167,9 @@ func (f *Follower) forget(all map[telemetry.ShardID]Shard) {
 }
 
 // step brings the store of a shard up to date, if everything that it has to delete is there. worked is how long it deleted.
-func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Shard, now time.Time) (worked time.Duration) {
+func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Replica, now time.Time) (worked time.Duration) {
 	latest, state := s.LatestDeletion(), f.State(id)
-	if s, ok := s.(RefilledShard); ok && s.FellBack() {
+	if s.FellBack() {
 		state.Followed = 0
 	}
 	if b, ok := f.blocked[id]; ok && b.latest == latest && now.Before(b.retry) {
@@ -190,14 +203,11 @@ func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Shard, now 
 }
 
 // delete applies the deletions with from < index <= to.
-func (f *Follower) delete(ctx context.Context, id telemetry.ShardID, s Shard, from, to uint64) error {
-	var ranges []telemetry.RangeDeletion
-	if s, ok := s.(RangeShard); ok {
-		ranges = s.RangeDeletions(from, to)
-	}
+func (f *Follower) delete(ctx context.Context, id telemetry.ShardID, s Replica, from, to uint64) error {
+	ranges := s.RangeDeletions(from, to)
 	if len(ranges) > 0 {
-		store, ok := f.store.(RangeStore)
-		if !ok {
+		store := f.ranges
+		if store == nil {
 			return errors.New("the store cannot delete time ranges")
 		}
 		err := store.DeleteRanges(ctx, id, ranges)
@@ -211,7 +221,7 @@ func (f *Follower) delete(ctx context.Context, id telemetry.ShardID, s Shard, fr
 	return f.store.Delete(ctx, id, s.Deletions(from), to)
 }
 
-func (f *Follower) set(ctx context.Context, id telemetry.ShardID, s Shard, now State) {
+func (f *Follower) set(ctx context.Context, id telemetry.ShardID, s Replica, now State) {
 	if ctx.Err() != nil {
 		return
 	}

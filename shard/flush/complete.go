@@ -47,8 +47,8 @@ func (c *completeness) advance(next logSample, durable uint64) (until time.Time,
 }
 
 func (f *Flusher) noteComplete(ctx context.Context, l *lane, term uint64, now time.Time) {
-	store, ok := f.node.shared.(CompleteStore)
-	if !ok || l.lane != telemetry.LaneBacklog || f.Layout == nil {
+	store := f.node.can.complete
+	if store == nil || l.lane != telemetry.LaneBacklog || f.Layout == nil {
 		return
 	}
 	c := &l.complete

@@ -146,8 +146,8 @@ func (d *deviceRows) sweep(all []telemetry.DeviceUpdate, write func([]telemetry.
 
 // sweepDevices updates the deferred devices if that is due.
 func (f *Flusher) sweepDevices(ctx context.Context, l *lane, term uint64, now time.Time) error {
-	store, ok := f.node.shared.(deviceStore)
-	if !ok || l.lane != telemetry.LaneLive || l.devices.term != term && !store.DefersDevices() {
+	store := f.node.can.devices
+	if store == nil || l.lane != telemetry.LaneLive || l.devices.term != term && !store.DefersDevices() {
 		return nil
 	}
 	if l.devices.term != term {

@@ -113,6 +113,7 @@ type Node struct {
 	sized   bool // flushes into files grow with the shard
 	local   LocalStore
 	shared  SharedStore
+	can     abilities
 
 	any     chan struct{} // turns of gathering and writing; of a shared database the live lanes
 	late    chan struct{} // the late lanes: one at a time
@@ -136,7 +137,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, local Local
 		cfg.GapAfter = gapAfterDefault
 	}
 	n := &Node{
-		logger: logger, metrics: newMetrics(reg), cfg: cfg, local: local, shared: shared,
+		logger: logger, metrics: newMetrics(reg), cfg: cfg, local: local, shared: shared, can: newAbilities(local, shared),
 		any: make(chan struct{}, cfg.AtOnce), late: make(chan struct{}, 1), backlog: make(chan struct{}, 1),
 		windows: make(chan struct{}, 1), sorting: make(chan struct{}, 1),
 	}

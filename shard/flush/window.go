@@ -49,7 +49,7 @@ type windowState struct {
 
 // BatchWindow returns how long live rows are held back, or 0.
 func (f *Flusher) BatchWindow() time.Duration {
-	if store, ok := f.node.shared.(WindowStore); ok && f.Window != nil {
+	if store := f.node.can.window; store != nil && f.Window != nil {
 		return store.BatchWindow()
 	}
 	return 0
@@ -174,7 +174,7 @@ func (f *Flusher) flushWindow(ctx context.Context, l *lane, term uint64) error {
 	if f.machine.Progress().Term > term || inTerm.Err() != nil {
 		return errDeposed
 	}
-	if err := f.node.shared.(WindowStore).WriteWindow(inTerm, flush); err != nil {
+	if err := f.node.can.window.WriteWindow(inTerm, flush); err != nil {
 		if inTerm.Err() != nil {
 			return context.Cause(inTerm) // the next term begins by reading the watermarks
 		}

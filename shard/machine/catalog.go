@@ -9,10 +9,17 @@ import (
 	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
 
 // Catalog describes the shard's devices to package aggregate.
 func (m *Machine) Catalog() aggregate.Devices { return deviceCatalog{m} }
+
+// AggregateShard describes the shard to package aggregate, with its readings from a source.
+func (m *Machine) AggregateShard(source scan.Source) *aggregate.Shard {
+	catalog := deviceCatalog{m}
+	return &aggregate.Shard{Devices: catalog, Past: catalog, Retirements: catalog, Source: source}
+}
 
 type deviceCatalog struct{ m *Machine }
 

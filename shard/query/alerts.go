@@ -23,8 +23,8 @@ func (r *Reader) ServeAlerts(ctx context.Context, request []byte, write func(fra
 }
 
 func (r *Reader) storedAlerts(ctx context.Context, q alertquery.Query, current alertquery.Attribute) ([]telemetry.Anomaly, error) {
-	files, ok := r.local.(alertFiles)
-	if !ok {
+	files := r.can.alertFiles
+	if files == nil {
 		return nil, fmt.Errorf("shard %d has moved to a database: %w", r.shard, store.ErrUnavailable)
 	}
 	return files.Alerts(ctx, r.shard, r.machine.Progress().Durable, q, current)

@@ -27,11 +27,11 @@ const freshPointsMax = 256 << 10
 
 // ForBuckets returns the shard as package aggregate reads it.
 func (r *Reader) ForBuckets() *aggregate.Shard {
-	s := &aggregate.Shard{Devices: r.machine.Catalog(), Source: r}
+	s := r.machine.AggregateShard(r)
 	if r.local == nil {
 		s.Buckets = r.Buckets
 	}
-	if _, ok := r.shared.(manyAggregator); ok {
+	if r.can.aggregateMany != nil {
 		s.BucketsOfMany = r.untieredBuckets
 	}
 	return s
@@ -50,7 +50,7 @@ func (r *Reader) bucketsOfMany(ctx context.Context, q *store.AggregateMany) ([]s
 	}
 	for range sharedTries {
 		u, followed := r.machine.Unflushed(), r.Followed.Load()
-		out, err := r.shared.(manyAggregator).AggregateMany(ctx, r.shard, q, &required, func(have telemetry.Watermarks) ([]store.Fresh, error) {
+		out, err := r.can.aggregateMany.AggregateMany(ctx, r.shard, q, &required, func(have telemetry.Watermarks) ([]store.Fresh, error) {
 			blocks, ok := r.machine.Behind(u, have)
 			if !ok {
 				return nil, errAhead

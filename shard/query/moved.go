@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -55,8 +56,8 @@ func (f *flushed) check(err error) {
 // required returns the watermarks that the database must have reached for a complete answer about a device; nil if the device
 // has never moved.
 func (r *Reader) required(ctx context.Context, device string) (*store.Required, error) {
-	others, ok := r.Others.(Flushes)
-	if !ok || r.shared == nil {
+	others := ability.Of[Flushes](r.Earlier, r.Others)
+	if others == nil || r.shared == nil {
 		return nil, nil
 	}
 	attempt, required := r.machine.Resizes(), store.Required{}

@@ -44,10 +44,13 @@ type Reader struct {
 	machine *machine.Machine
 	local   LocalStore
 	shared  SharedStore
+	can     abilities
 	// Followed is up to which entry the rows of deleted devices have left the store.
 	Followed atomic.Uint64
 	// Others is set before the first question.
 	Others Others
+	// Earlier has the further abilities of Others. It may be nil.
+	Earlier Earlier
 	// Window is set before the first question, and may be nil.
 	Window *window.Buffer
 
@@ -57,7 +60,7 @@ type Reader struct {
 
 // New returns a reader of what m and a store have; exactly one of the stores is not nil.
 func New(shard telemetry.ShardID, m *machine.Machine, local LocalStore, shared SharedStore) *Reader {
-	return &Reader{shard: shard, machine: m, local: local, shared: shared}
+	return &Reader{shard: shard, machine: m, local: local, shared: shared, can: newAbilities(local, shared)}
 }
 
 // deletion is the latest one of a device with its data, zero without any. followed: the store has nothing from before.
@@ -145,7 +148,7 @@ func (r *Reader) Readings(ctx context.Context, q store.Query) ([]store.Point, er
 // Buckets answers in buckets. A bucket does not tell which readings are in it, so what was sent again is found
 // before they are counted.
 func (r *Reader) Buckets(ctx context.Context, q store.Aggregate) ([]store.Bucket, error) {
-	if _, ok := r.shared.(tieredStore); ok {
+	if r.can.tier != nil {
 		return r.splitBuckets(ctx, q)
 	}
 	return r.storedBuckets(ctx, q)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -162,8 +163,8 @@ type (
 // stored asks the store. ok is false if it cannot read many series, or is a database that has lost rows which only retained blocks have.
 func (b *batch) stored(ctx context.Context, queries []store.Query) (points [][]store.Point, ok bool, err error) {
 	u, have := &b.unflushed, telemetry.Watermarks{}
-	local, isLocal := b.local.(manyLocal)
-	shared, isShared := b.shared.(manyShared)
+	local, shared := b.can.manyLocal, b.can.manyShared
+	isLocal, isShared := local != nil, shared != nil
 	switch resumes := len(queries) == 1 && queries[0].After != nil; { // a further page of one series
 	case isLocal && resumes:
 		points = make([][]store.Point, 1)
@@ -185,9 +186,9 @@ const earlierAtOnce = 32
 // addEarlier is withEarlier for many queries.
 func (b *batch) addEarlier(ctx context.Context, queries []store.Query, points [][]store.Point) (err error) {
 	byShard := map[telemetry.ShardID][]int{}
-	others, ok := b.Others.(manyOthers)
+	others := ability.Of[manyOthers](b.Earlier, b.Others)
 	for i, q := range queries {
-		if !ok {
+		if others == nil {
 			if points[i], err = b.withEarlier(ctx, q, points[i]); err != nil {
 				return err
 			}

@@ -48,13 +48,11 @@ func (r *Reader) newScan(request *scan.Request) *shardScan {
 }
 
 func (s *shardScan) run(ctx context.Context, visit func(*scan.Slice) error) error {
-	_, local := s.local.(scanLocal)
-	_, shared := s.shared.(scanShared)
 	plan := s.planLocal
 	switch {
-	case shared:
+	case s.can.scanShared != nil:
 		plan = s.planShared
-	case !local:
+	case s.can.scanLocal == nil:
 		return devicescan.Source(s.Readings).Scan(ctx, s.request, visit)
 	}
 	err := scan.Merge(ctx, s.request, plan, func(slice *scan.Slice) error {
@@ -67,7 +65,7 @@ func (s *shardScan) run(ctx context.Context, visit func(*scan.Slice) error) erro
 
 func (s *shardScan) planLocal(ctx context.Context) ([]scan.Page, func(), error) {
 	u := s.machine.Unflushed()
-	stored, err := s.local.(scanLocal).PlanScan(ctx, s.shard, u.Durable, s.request, s.deleted)
+	stored, err := s.can.scanLocal.PlanScan(ctx, s.shard, u.Durable, s.request, s.deleted)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read stored rows of shard %d: %w", s.shard, err)
 	}
@@ -103,7 +101,7 @@ func (s *shardScan) planShared(ctx context.Context) ([]scan.Page, func(), error)
 		u.Blocks, _ = s.machine.Behind(u, *s.fallen)
 		low, late = min(low, s.fallen.Low()), min(late, s.fallen.To[telemetry.LaneLate])
 	}
-	page := s.shared.(scanShared).ScanPage(s.shard, s.request, s.deleted, &required, func(have telemetry.Watermarks) error {
+	page := s.can.scanShared.ScanPage(s.shard, s.request, s.deleted, &required, func(have telemetry.Watermarks) error {
 		if hasFallen(have, low, late) {
 			s.fallen = &have
 			return errStale

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/tombstones"
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/query/stream"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
@@ -48,8 +49,8 @@ func (s *shardScan) earlierPages() (pages []scan.Page, release func()) {
 }
 
 func (e *earlierScan) open(ctx context.Context, rows *scan.Rows) (err error) {
-	others, ok := e.scan.Others.(scanOthers)
-	if !ok {
+	others := ability.Of[scanOthers](e.scan.Earlier, e.scan.Others)
+	if others == nil {
 		return errEarlier(e.shard, errors.ErrUnsupported)
 	}
 	skipped, _ := slices.BinarySearch(e.positions, rows.First)

@@ -21,7 +21,7 @@ type tieredStore interface {
 
 // catalog returns that of a database, which is empty without a tier.
 func (r *Reader) catalog(ctx context.Context) (*tier.Catalog, error) {
-	if t, ok := r.shared.(tieredStore); ok {
+	if t := r.can.tier; t != nil {
 		return t.Tier(ctx)
 	}
 	return &tier.Catalog{}, nil
@@ -29,8 +29,8 @@ func (r *Reader) catalog(ctx context.Context) (*tier.Catalog, error) {
 
 // withTiered completes an answer of a database. A full page limits the period, which often saves all requests.
 func (r *Reader) withTiered(ctx context.Context, q store.Query, points []store.Point) ([]store.Point, error) {
-	t, ok := r.shared.(tieredStore)
-	if !ok {
+	t := r.can.tier
+	if t == nil {
 		return points, nil
 	}
 	if n := len(points); n > 0 && n == q.Limit && q.Desc {
@@ -52,7 +52,7 @@ func (s *shardScan) planTiered(ctx context.Context) (plan scan.Stored, check fun
 	plan.Release = func() {}
 	if n := len(planned.Objects); n > 0 {
 		last = planned.Objects[n-1].To
-		plan, err = s.shared.(tieredStore).PlanTier(ctx, s.request, s.deleted)
+		plan, err = s.can.tier.PlanTier(ctx, s.request, s.deleted)
 	}
 	return plan, func() error {
 		now, err := s.catalog(ctx)

@@ -16,8 +16,8 @@ type Fitness interface {
 const unfitHintLife = time.Second
 
 func (r *Router) unfit(peer string) bool {
-	f, ok := r.caller.(Fitness)
-	return ok && f.Unfit(peer)
+	f := r.Fitness
+	return f != nil && f.Unfit(peer)
 }
 
 // preferFit returns the fit peers, or all if none is fit.

@@ -35,7 +35,7 @@ type duplicateFinder struct {
 }
 
 func (r *Reader) newDuplicateFinder(durable uint64) duplicateFinder {
-	if replica, ok := r.replica.(WindowedReplica); ok && replica.HoldsRows() {
+	if replica := r.Windowed; replica != nil && replica.HoldsRows() {
 		return duplicateFinder{replica: replica, durable: durable}
 	}
 	return duplicateFinder{}

@@ -53,6 +53,9 @@ const (
 
 // Reader answers the requests for one shard. Its methods may be called from any goroutine.
 type Reader struct {
+	// Windowed extends the replica. It may be nil, and is set before the first read.
+	Windowed WindowedReplica
+
 	shard   telemetry.ShardID
 	machine *machine.Machine
 	store   Store
@@ -70,6 +73,7 @@ type Reader struct {
 func New(shard telemetry.ShardID, m *machine.Machine, s Store, replica Replica, cache *Cache) *Reader {
 	r := &Reader{shard: shard, machine: m, store: s, replica: replica, cache: cache, heads: map[string]head{}}
 	r.journal, _ = s.(Journal)
+	r.Windowed, _ = replica.(WindowedReplica)
 	return r
 }
 

@@ -17,7 +17,7 @@ type Retirements interface {
 }
 
 func (e *evaluator) findRetired(ctx context.Context, ids []string) (err error) {
-	if devices, ok := e.shard.Devices.(Retirements); ok && e.holds && e.Version11 {
+	if devices := e.shard.Retirements; devices != nil && e.holds && e.Version11 {
 		e.retired, err = devices.Retired(ctx, ids)
 	}
 	return err

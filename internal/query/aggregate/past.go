@@ -27,8 +27,8 @@ type Move struct {
 // selectDevices is Devices.Select for all matches, including the deleted devices that may have readings in the range.
 func (e *evaluator) selectDevices(ctx context.Context, s Selection, limit int) ([]string, error) {
 	ids, err := e.shard.Devices.Select(ctx, s, "", limit)
-	past, ok := e.shard.Devices.(Past)
-	if err != nil || !ok {
+	past := e.shard.Past
+	if err != nil || past == nil {
 		return ids, err
 	}
 	deleted, dropped, err := past.Deleted(s, e.From)
@@ -44,8 +44,8 @@ func (e *evaluator) selectDevices(ctx context.Context, s Selection, limit int) (
 
 // reportMoves names the devices whose readings a total assigns by attributes that they did not have at the time.
 func (e *evaluator) reportMoves(ctx context.Context) error {
-	past, ok := e.shard.Devices.(Past)
-	if !ok || !e.Version11 {
+	past := e.shard.Past
+	if past == nil || !e.Version11 {
 		return nil
 	}
 	var by []string

@@ -30,7 +30,10 @@ type Devices interface {
 // Shard is the data that one request reads.
 type Shard struct {
 	Devices Devices
-	Source  scan.Source
+	// Past and Retirements are nil if the source of the devices lacks them.
+	Past        Past
+	Retirements Retirements
+	Source      scan.Source
 	// NoRollups says that Source ignores scan.Request.Rollups. Buckets is then required.
 	NoRollups bool
 	// Buckets and BucketsOfMany are nil unless they are cheaper than a scan.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/sluice-iot/sluice/internal/lib/ability"
 )
 
 // ErrKey is wrapped by errors about intact data whose operator key is not in the keyring.
@@ -29,9 +31,14 @@ func NewKeyring(keys []Key, encrypt func() bool) *Keyring {
 	return &Keyring{keys: keys, encrypt: encrypt}
 }
 
+// Encrypted is a log that may have a keyring.
+type Encrypted interface {
+	Keyring() *Keyring
+}
+
 // Of returns the keyring of a raft group's log, nil if it has none: snapshots are encrypted as their log is.
 func Of(log any) *Keyring {
-	if l, ok := log.(interface{ Keyring() *Keyring }); ok {
+	if l := ability.Of[Encrypted](nil, log); l != nil {
 		return l.Keyring()
 	}
 	return nil

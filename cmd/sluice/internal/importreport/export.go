@@ -15,8 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-var _ importer.Exporter = (*clusterStore)(nil)
-
 // exportColumns are those of an export with texts and without attributes.
 var exportColumns = []string{"device_id", "time", "sensor", "value", "score", "quality", "text", "status"}
 

@@ -92,6 +92,8 @@ type Inventory interface {
 type Shard struct {
 	Inventory
 	scan.Source
+	// Past may be nil.
+	Past Past
 	// AdaptiveStates is meaning.Set.AdaptiveStateLookback.
 	AdaptiveStates bool
 }

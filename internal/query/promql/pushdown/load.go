@@ -58,7 +58,7 @@ func Load(ctx context.Context, shard Shard, q *Query, consumer Consumer) error {
 		m.cacheMax /= len(q.Selectors)
 		l.selections = append(l.selections, &selection{Selector: &q.Selectors[i], matcher: m, position: i, names: map[string]bool{}})
 	}
-	if past, ok := shard.Inventory.(Past); ok && len(q.Selectors) > 0 {
+	if past := shard.Past; past != nil && len(q.Selectors) > 0 {
 		l.past = past
 		l.attributes = q.namedAttributes()
 	}
