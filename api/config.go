@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"time"
 
@@ -39,6 +40,11 @@ type Config struct {
 	// ProgressTimeout cuts a connection that neither takes a byte of the answer
 	// nor sends a byte of its body for so long (default 30 s).
 	ProgressTimeout time.Duration
+	// HeaderTimeout bounds the TLS handshake, and the header of a request (default 45 s).
+	HeaderTimeout time.Duration
+	// Unfinished is told of a connection that was closed before its first request: at the HeaderTimeout, or earlier to
+	// make room. It may be nil, and does not block.
+	Unfinished func(remote net.Addr, displaced bool)
 	// Heartbeat is the pause between comments on an idle stream (default 15 s);
 	// proxies and clients close what is silent for longer than about a minute.
 	Heartbeat time.Duration
@@ -57,6 +63,7 @@ const (
 	inflightBytesMaxDefault = 64 << 20
 	commitTimeoutDefault    = 15 * time.Second
 	progressTimeoutDefault  = 30 * time.Second
+	headerTimeoutDefault    = 45 * time.Second
 	heartbeatDefault        = 15 * time.Second
 	shutdownTimeoutDefault  = 10 * time.Second
 	connectionsMaxDefault   = 4096
@@ -74,7 +81,7 @@ func (c *Config) Validate() error {
 		{"BodyBytesMax", c.BodyBytesMax}, {"MessageBytesMax", int64(c.MessageBytesMax)}, {"InflightBytesMax", c.InflightBytesMax},
 		{"CommitTimeout", int64(c.CommitTimeout)}, {"ProgressTimeout", int64(c.ProgressTimeout)}, {"Heartbeat", int64(c.Heartbeat)},
 		{"ShutdownTimeout", int64(c.ShutdownTimeout)}, {"ConnectionsMax", int64(c.ConnectionsMax)},
-		{"StreamsMax", int64(c.StreamsMax)}, {"ReadsMax", int64(c.ReadsMax)},
+		{"StreamsMax", int64(c.StreamsMax)}, {"ReadsMax", int64(c.ReadsMax)}, {"HeaderTimeout", int64(c.HeaderTimeout)},
 	} {
 		if n.value < 0 {
 			problems = append(problems, fmt.Errorf("%s is %d: use 0 for the default or a positive limit", n.name, n.value))
@@ -97,6 +104,7 @@ func (c *Config) withDefaults() Config {
 	d.InflightBytesMax = orDefault(d.InflightBytesMax, inflightBytesMaxDefault)
 	d.CommitTimeout = orDefault(d.CommitTimeout, commitTimeoutDefault)
 	d.ProgressTimeout = orDefault(d.ProgressTimeout, progressTimeoutDefault)
+	d.HeaderTimeout = orDefault(d.HeaderTimeout, headerTimeoutDefault)
 	d.Heartbeat = orDefault(d.Heartbeat, heartbeatDefault)
 	d.ShutdownTimeout = orDefault(d.ShutdownTimeout, shutdownTimeoutDefault)
 	d.ConnectionsMax = orDefault(d.ConnectionsMax, connectionsMaxDefault)

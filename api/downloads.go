@@ -26,6 +26,9 @@ const (
 	// downloadsShare of the connections may be downloads: slow devices must not keep operators and telemetry out.
 	downloadsShare = 2
 	downloadAgain  = 10 * time.Second
+	// http2Patience multiplies the progress timeout of a download. HTTP/2 keeps deadlines per stream, where package slowlink
+	// cannot extend them, and a slow link needs minutes until the socket takes the next write.
+	http2Patience = 10
 )
 
 func (s *Server) downloadRoutes(mux *http.ServeMux) {
@@ -107,6 +110,9 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request, a *firmware.Ar
 	h.Set("ETag", `"`+a.SHA256+`"`)
 	h.Set("Repr-Digest", "sha-256=:"+base64.StdEncoding.EncodeToString(sum)+":")
 	h.Set("Sluice-Signature", base64.StdEncoding.EncodeToString(a.Signature))
+	if res := infoOf(r.Context()).res; res != nil && r.ProtoMajor == 2 {
+		res.timeout *= http2Patience
+	}
 	// An answer that ends early has less than its Content-Length, so the client resumes it.
 	http.ServeContent(w, r, "", a.Uploaded, io.NewSectionReader(file, 0, a.Size))
 	if err := file.Err(); err != nil && r.Context().Err() == nil {

@@ -20,9 +20,8 @@ import (
 )
 
 const (
-	headerTimeout  = 10 * time.Second // a client that needs longer for its header is not one of ours
-	idleTimeout    = 2 * time.Minute  // longer than any scrape or poll interval we know
-	headerBytesMax = 64 << 10         // cookies of a proxy fit, 8 x 256 MiB does not
+	idleTimeout    = 2 * time.Minute // longer than any scrape or poll interval we know
+	headerBytesMax = 64 << 10        // cookies of a proxy fit, 8 x 256 MiB does not
 )
 
 // Server answers HTTP for one node.
@@ -99,7 +98,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 // ServeBeside does the same on a port that serves more than the API: first is called for every request, and
 // returns true if it has answered, or taken the connection.
 func (s *Server) ServeBeside(ctx context.Context, ln net.Listener, first func(http.ResponseWriter, *http.Request) bool) error {
-	bounded := limit(ln, s.cfg.ConnectionsMax)
+	bounded := limit(ln, &s.cfg)
 	srv := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if !first(w, r) {
@@ -108,7 +107,7 @@ func (s *Server) ServeBeside(ctx context.Context, ln net.Listener, first func(ht
 		}),
 		ConnContext:       withInputAge,
 		ConnState:         bounded.observe,
-		ReadHeaderTimeout: headerTimeout,
+		ReadHeaderTimeout: s.cfg.HeaderTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    headerBytesMax,
 		ErrorLog:          slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),

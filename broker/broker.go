@@ -119,6 +119,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 	b.turns = newTurns(cfg.Limits)
 	b.identities, b.alarms, b.devices = newLimiters(cfg.Limits.Identity), newLimiters(cfg.Limits.Identity), newLimiters(cfg.Limits.Device)
 	b.halfOpen.max, b.halfOpen.freed = cfg.HalfOpenMax, make(chan struct{}, 1)
+	b.halfOpen.answeredGrace = cfg.HandshakeTimeout / answeredShare
 	b.buffers.size = cfg.ReadBufferBytes
 	b.handshakes = newHandshakes()
 	if reg != nil {

@@ -48,9 +48,13 @@ func (b *Broker) refuseAtLimit() packets.Code {
 	return code
 }
 
+// displacedPerPoll lets 6,400 new connections a second replace silent ones.
+const displacedPerPoll = 32
+
 // awaitSocket blocks while SocketsMax sockets are open. New clients wait in the kernel's accept queue meanwhile.
 func (b *Broker) awaitSocket(ctx context.Context) {
 	for b.cfg.SocketsMax > 0 && b.sockets.Load() >= int64(b.cfg.SocketsMax) && !b.draining.Load() {
+		b.halfOpen.displace(displacedPerPoll)
 		if retry.Sleep(ctx, pollInterval) != nil {
 			return
 		}

@@ -5,8 +5,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"time"
 
 	"github.com/sluice-iot/sluice/broker/poll"
+	"github.com/sluice-iot/sluice/internal/lib/slowlink"
 )
 
 // patient is the TCP connection below layers: PROXY header, TLS, WebSocket. Its reads
@@ -21,6 +23,7 @@ type patient struct {
 
 	certificate string     // of the client, in DER; see dropHandshakeState
 	handshake   *handshake // while it goes on
+	deadline    slowlink.Deadline
 }
 
 // Read implements net.Conn.
@@ -41,10 +44,16 @@ func (p *patient) Read(b []byte) (int, error) {
 // Write implements net.Conn.
 func (p *patient) Write(b []byte) (int, error) {
 	if p.handshake != nil {
-		p.handshake.pause()
+		p.handshake.respond()
 	}
-	return p.TCPConn.Write(b)
+	return p.deadline.Write(p.TCPConn, b)
 }
+
+// SetWriteDeadline implements net.Conn. A client that keeps reading extends the deadline.
+func (p *patient) SetWriteDeadline(t time.Time) error { return p.deadline.SetWrite(p.TCPConn, t) }
+
+// SetDeadline implements net.Conn.
+func (p *patient) SetDeadline(t time.Time) error { return p.deadline.SetFirm(p.TCPConn, t) }
 
 // shakeHands is the handshake of the TLS layer above. p may be nil.
 func (p *patient) shakeHands(ctx context.Context, secure *tls.Conn, h *handshake) error {

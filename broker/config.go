@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,12 +60,15 @@ type Config struct {
 	// authenticated. Default 64 KiB.
 	ConnectBytesMax int
 
-	// ConnectTimeout is how long a connection may take to send CONNECT and to be
-	// authenticated. Default 5 s.
+	// HandshakeTimeout is how long a client may take from opening its connection to the end of its CONNECT, without the
+	// time that it waits for the node. Default 45 s, or ConnectTimeout if that is set.
+	HandshakeTimeout time.Duration
+
+	// ConnectTimeout bounds the waits for the Authenticator and for the shard of a session. Default 5 s.
 	ConnectTimeout time.Duration
 
-	// HalfOpenMax bounds connections that have not finished CONNECT; one more
-	// waits up to a second, then pushes the oldest of them out. Default 4096.
+	// HalfOpenMax bounds connections that have not finished CONNECT. One more replaces a connection that makes no
+	// progress, or waits. Default 4096; a node derives it from its resources.
 	HalfOpenMax int
 
 	// ConnectionsMax bounds all connections of the node; more are answered 0x9C where
@@ -81,6 +85,9 @@ type Config struct {
 
 	// Refused is told who may not connect, and why: bad credentials, or no right to; nil: nobody is. It does not block.
 	Refused func(client string, remote net.Addr, why string)
+
+	// Unfinished is told of connections that the broker closes before their CONNECT; it may be nil. It does not block.
+	Unfinished func(Unfinished)
 
 	// Trace is told what a client is refused, and why its connection is ended; it may be nil.
 	Trace *trace.Recorder
@@ -191,6 +198,10 @@ const (
 	reasonBytesMax   = 256   // a reason string is for a person; it must not grow an ack
 )
 
+// DefaultHandshakeTimeout covers TLS 1.2, a WebSocket upgrade and CONNECT with round trips of 4 s, certificates at 2 kB/s
+// and 15 s of computing.
+const DefaultHandshakeTimeout = 45 * time.Second
+
 // KeepAliveMaxMax is the largest KeepAliveMax: it has 16 bits on the wire.
 const KeepAliveMaxMax = 65535 * time.Second
 
@@ -210,6 +221,7 @@ func (c Config) withDefaults() Config {
 	def(&c.PacketBytesMax, 1<<20)
 	def(&c.PayloadBytesMax, min(512<<10, int(c.PacketBytesMax)))
 	def(&c.ConnectBytesMax, 64<<10)
+	def(&c.HandshakeTimeout, cmp.Or(c.ConnectTimeout, DefaultHandshakeTimeout))
 	def(&c.ConnectTimeout, 5*time.Second)
 	def(&c.HalfOpenMax, 4096)
 	def(&c.ConnectionsMax, 50_000)
@@ -266,7 +278,7 @@ func (c Config) Validate() error {
 		{"commit_deadline", int64(c.CommitDeadline)}, {"in_flight_bytes_max", c.InFlightBytesMax},
 		{"wait_bytes_max", c.WaitBytesMax}, {"wait_bytes_total", c.WaitBytesTotal},
 		{"connect_timeout", int64(c.ConnectTimeout)}, {"half_open_max", int64(c.HalfOpenMax)},
-		{"connections_max", int64(c.ConnectionsMax)},
+		{"connections_max", int64(c.ConnectionsMax)}, {"handshake_timeout", int64(c.HandshakeTimeout)},
 		{"subscriptions_max", int64(c.SubscriptionsMax)}, {"queue_max", int64(c.QueueMax)},
 		{"queue_bytes_max", int64(c.QueueBytesMax)}, {"out_bytes_max", int64(c.OutBytesMax)},
 		{"write_timeout", int64(c.WriteTimeout)}, {"read_buffer_bytes", int64(c.ReadBufferBytes)},

@@ -57,7 +57,7 @@ type conn struct {
 	early     bool          // let in before the shard of its session had answered
 	handled   uint32        // packets that are not in the broker's figures yet
 	willDelay uint32        // seconds
-	seen      time.Duration // when the last packet was read
+	seen      time.Duration // when the last packet, or a further part of one, was read
 	woken     time.Duration // when the present goroutine began
 	deadline  time.Duration // of reads, as this side has set it; zero is none
 	partial   []byte        // read and not handled when the goroutine was given back

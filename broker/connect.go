@@ -19,7 +19,7 @@ var errNotConnect = errors.New("first packet is not CONNECT")
 // readConnect reads the first packet. Memory grows with what has arrived, not with
 // what the length promises, and what the client sent behind its CONNECT, or in its place, is kept.
 // What is wrong with a CONNECT that can be answered is the fault.
-func (c *conn) readConnect() (pk packets.Packet, fault packets.Code, err error) {
+func (c *conn) readConnect(place *entrant) (pk packets.Packet, fault packets.Code, err error) {
 	buf := make([]byte, 0, 512)
 	for {
 		if len(buf) == cap(buf) {
@@ -45,6 +45,9 @@ func (c *conn) readConnect() (pk packets.Packet, fault packets.Code, err error) 
 		}
 		if err != nil {
 			return pk, fault, fmt.Errorf("read CONNECT: %w", err)
+		}
+		if err := c.b.halfOpen.received(place, n); err != nil {
+			return pk, fault, err
 		}
 	}
 }

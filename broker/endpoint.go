@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
+	"time"
 
 	proxyproto "github.com/pires/go-proxyproto"
 )
@@ -68,8 +70,8 @@ func (e *Endpoint) validate() error {
 
 // open turns an accepted socket into the connection that carries MQTT, layer by
 // layer. The caller has set a deadline: everything here happens before anybody is
-// authenticated, in bounded memory. On an error the socket is still the caller's; with errHTTP
-// the connection for Endpoint.HTTP is returned.
+// authenticated, in bounded memory. On an error the socket is still the caller's, and a connection
+// that is returned with it knows the client's address; with errHTTP it is the one for Endpoint.HTTP.
 func (e *Endpoint) open(ctx context.Context, nc net.Conn, h *handshake) (net.Conn, error) {
 	if tcp, ok := nc.(*net.TCPConn); ok && (e.TLS != nil || e.WebSocket != nil || e.behindProxy(nc.RemoteAddr())) {
 		nc = &patient{TCPConn: tcp}
@@ -77,15 +79,20 @@ func (e *Endpoint) open(ctx context.Context, nc net.Conn, h *handshake) (net.Con
 	if e.behindProxy(nc.RemoteAddr()) {
 		p := &proxied{Conn: proxyproto.NewConn(nc, proxyproto.WithPolicy(proxyproto.REQUIRE),
 			proxyproto.SetReadHeaderTimeout(0)), socket: nc}
+		h.place.stage = stageProxy
 		if p.ProxyHeader() == nil { // read now, so that nobody blocks on RemoteAddr later
+			if !time.Now().Before(h.deadline) { // the library hides the cause
+				return nil, fmt.Errorf("read PROXY protocol header: %w", os.ErrDeadlineExceeded)
+			}
 			return nil, errors.New("connection from a load balancer does not begin with a PROXY protocol header")
 		}
 		nc = p
 	}
 	if e.TLS != nil {
+		h.place.stage = stageTLS
 		secure, p := tls.Server(nc, e.TLS), lowest(nc)
 		if err := p.shakeHands(ctx, secure, h); err != nil {
-			return nil, fmt.Errorf("TLS handshake: %w", err)
+			return nc, fmt.Errorf("TLS handshake: %w", err)
 		}
 		if p != nil && p.small {
 			nc = smallRecords{secure}
@@ -97,7 +104,13 @@ func (e *Endpoint) open(ctx context.Context, nc net.Conn, h *handshake) (net.Con
 	case e.HTTP != nil:
 		return e.sort(nc.(secured))
 	case e.WebSocket != nil:
-		return e.WebSocket.upgrade(nc)
+		h.place.stage = stageWebSocket
+		ws, err := e.WebSocket.upgrade(nc)
+		if err != nil {
+			return nc, err
+		}
+		h.half.answer(h.place)
+		return ws, nil
 	}
 	return nc, nil
 }

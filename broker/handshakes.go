@@ -120,6 +120,12 @@ func (h *handshake) pause() {
 	}
 }
 
+// respond is called before a write.
+func (h *handshake) respond() {
+	h.pause()
+	h.half.answer(h.place)
+}
+
 // read is that of the socket, and waits for a turn to go on with what it has read.
 func (h *handshake) read(nc *net.TCPConn, b []byte) (int, error) {
 	h.pause()
@@ -128,6 +134,9 @@ func (h *handshake) read(nc *net.TCPConn, b []byte) (int, error) {
 		return 0, errors.New("client handshake is too large")
 	}
 	if n == 0 {
+		return 0, err
+	}
+	if err := h.half.received(h.place, n); err != nil {
 		return 0, err
 	}
 	turn := h.all.enter(h.begun)
@@ -145,7 +154,7 @@ func (h *handshake) read(nc *net.TCPConn, b []byte) (int, error) {
 func (h *handshake) wait(nc *net.TCPConn, turn *handshakeTurn) error {
 	if !h.begun {
 		h.half.hold(h.place)
-		defer h.half.release(h.place)
+		defer h.half.answer(h.place)
 	}
 	check := time.NewTicker(handshakeStale)
 	defer check.Stop()

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"cmp"
-	"container/list"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
@@ -18,134 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/trace"
 )
-
-// halfOpen is the connections that have not finished CONNECT, oldest first. When
-// there are too many, no more are taken for a moment; then the oldest is closed: an
-// honest client is through in milliseconds, one that holds a place is not.
-type halfOpen struct {
-	max    int
-	freed  chan struct{} // holds one while there may be room for somebody who waits
-	mu     sync.Mutex
-	conns  list.List // of *entrant: the node waits for them
-	queued list.List // of *entrant: they wait for the node, and nobody pushes them out for that
-	closed bool      // whoever enters is closed, and nobody waits
-}
-
-// entrant is one of them.
-type entrant struct {
-	nc net.Conn
-	at time.Time     // since when the node waits for it
-	in *list.List    // nil: it was given back
-	as *list.Element // of in
-}
-
-// halfOpenMin is how long a connection keeps its place: while a whole fleet comes back,
-// the others wait in the kernel's queue and are not closed for being many.
-const halfOpenMin = time.Second
-
-// enter gives nc a place, and waits until there is one or the oldest has had its time.
-// Each listener calls it in the order of arrival: a connection that entered on a goroutine
-// of its own could be late, and be taken for the oldest.
-func (h *halfOpen) enter(nc net.Conn) *entrant {
-	for {
-		place, wait := h.tryEnter(nc)
-		if place != nil {
-			return place
-		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-h.freed:
-		case <-timer.C:
-		}
-		timer.Stop()
-	}
-}
-
-// tryEnter gives nc a place, or says how long the oldest keeps its own.
-func (h *halfOpen) tryEnter(nc net.Conn) (*entrant, time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.closed {
-		_ = nc.Close() // its reader finds out
-	} else if h.lenLocked() >= h.max {
-		if h.conns.Len() == 0 {
-			return nil, halfOpenMin
-		}
-		oldest := h.conns.Front().Value.(*entrant)
-		if left := halfOpenMin - time.Since(oldest.at); left > 0 {
-			return nil, left
-		}
-		h.moveLocked(oldest, nil)
-		_ = oldest.nc.Close() // its reader finds out
-	}
-	p := &entrant{nc: nc}
-	h.moveLocked(p, &h.conns)
-	if h.closed || h.lenLocked() < h.max {
-		h.signal() // another listener may wait, too
-	}
-	return p, 0
-}
-
-// moveLocked puts a place behind the others of a list, nil for none.
-func (h *halfOpen) moveLocked(p *entrant, to *list.List) {
-	if p.in != nil {
-		p.in.Remove(p.as)
-	}
-	if p.in, p.as, p.at = to, nil, time.Now(); to != nil {
-		p.as = to.PushBack(p)
-	}
-}
-
-// hold is for a client that waits for the node, until release.
-func (h *halfOpen) hold(p *entrant) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if p.in != nil {
-		h.moveLocked(p, &h.queued)
-	}
-}
-
-func (h *halfOpen) release(p *entrant) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if p.in != nil {
-		h.moveLocked(p, &h.conns)
-	}
-}
-
-func (h *halfOpen) signal() {
-	select {
-	case h.freed <- struct{}{}:
-	default:
-	}
-}
-
-func (h *halfOpen) remove(p *entrant) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.moveLocked(p, nil)
-	h.signal()
-}
-
-func (h *halfOpen) closeAll() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.closed = true
-	for _, l := range []*list.List{&h.conns, &h.queued} {
-		for e := l.Front(); e != nil; e = e.Next() {
-			_ = e.Value.(*entrant).nc.Close() // its reader finds out
-		}
-	}
-	h.signal()
-}
-
-func (h *halfOpen) len() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.lenLocked()
-}
-
-func (h *halfOpen) lenLocked() int { return h.conns.Len() + h.queued.Len() }
 
 // accept serves the connections of l until it is closed.
 func (b *Broker) accept(ctx context.Context, l net.Listener, e *Endpoint) {
@@ -183,7 +53,7 @@ func (b *Broker) accept(ctx context.Context, l net.Listener, e *Endpoint) {
 func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *entrant) {
 	c := newConn(b, nc)
 	code, err := b.handshake(ctx, c, e, place)
-	b.halfOpen.remove(place)
+	displaced := b.halfOpen.remove(place)
 	if errors.Is(err, errHTTP) {
 		b.sockets.Add(-1)
 		b.running.Done()
@@ -196,7 +66,10 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 		c.unlockGate()
 		c.rights.Close()
 		b.release(c)
-		b.turnAway(c, code, err)
+		if err != nil && (displaced || errors.Is(err, errNoRoomForInput)) {
+			err = errDisplaced
+		}
+		b.turnAway(c, code, err, place.stage)
 		b.sockets.Add(-1)
 		return
 	}
@@ -254,7 +127,7 @@ func (b *Broker) end(c *conn, err error) {
 // handshake opens the layers below MQTT, then reads and judges the CONNECT, all
 // under one deadline.
 func (b *Broker) handshake(ctx context.Context, c *conn, e *Endpoint, place *entrant) (packets.Code, error) {
-	deadline := time.Now().Add(b.cfg.ConnectTimeout)
+	deadline := time.Now().Add(b.cfg.HandshakeTimeout)
 	if err := c.Conn.SetDeadline(deadline); err != nil {
 		return packets.CodeSuccess, fmt.Errorf("set connect deadline: %w", err)
 	}
@@ -265,7 +138,8 @@ func (b *Broker) handshake(ctx context.Context, c *conn, e *Endpoint, place *ent
 	if err != nil {
 		return packets.CodeSuccess, err
 	}
-	pk, fault, err := c.readConnect()
+	place.stage = stageConnect
+	pk, fault, err := c.readConnect(place)
 	if errors.Is(err, errNotConnect) {
 		c.Conn, err = e.overHTTP(c.Conn, c.partial)
 	}
@@ -311,8 +185,10 @@ func (c *conn) probe() {
 	}
 }
 
+var errDisplaced = errors.New("closed to make room for other connections")
+
 // turnAway answers a CONNECT that is refused; what was no CONNECT gets no answer.
-func (b *Broker) turnAway(c *conn, code packets.Code, err error) {
+func (b *Broker) turnAway(c *conn, code packets.Code, err error, stage string) {
 	label := "malformed"
 	if err == nil {
 		label = reasonLabel(code)
@@ -321,8 +197,14 @@ func (b *Broker) turnAway(c *conn, code packets.Code, err error) {
 		if _, werr := c.Conn.Write(c.appendConnack(nil, code)); werr == nil && code != codeAbandoned {
 			c.linger()
 		}
-	} else if errors.Is(err, os.ErrDeadlineExceeded) {
+	} else if displaced := errors.Is(err, errDisplaced); displaced || errors.Is(err, os.ErrDeadlineExceeded) {
 		label = "timeout"
+		if displaced {
+			label = "displaced"
+		}
+		if b.cfg.Unfinished != nil {
+			b.cfg.Unfinished(Unfinished{Remote: c.RemoteAddr(), Stage: stage, Displaced: displaced})
+		}
 	}
 	b.metrics.refused.WithLabelValues("connection", label).Inc()
 	if b.cfg.Refused != nil {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/internal/lib/slowlink"
 )
 
 const (
@@ -98,7 +100,10 @@ func (c *conn) write(out []byte, shared []insert, dead bool) {
 		c.b.metrics.writes.Inc()
 		c.b.traffic.wrote(out, shared)
 		if len(shared) == 0 && len(out) <= portionBytes {
-			_, err = c.Conn.Write(out) // this fits the stack that a goroutine begins with
+			var n int
+			if n, err = c.Conn.Write(out); err != nil { // this fits the stack that a goroutine begins with
+				err = c.resumeWrite(net.Buffers{out[n:]}, err)
+			}
 		} else {
 			err = c.writeAll(out, shared)
 		}
@@ -132,8 +137,7 @@ type insert struct {
 	body []byte
 }
 
-// portionBytes is how much a client has to take within the time for a write: it may have MiBs
-// before it, on a slow line.
+// portionBytes is how much is written at a time: a client may have MiBs before it, on a slow line.
 const portionBytes = 256 << 10
 
 // writeAll writes out with the inserts in their places, portion by portion.
@@ -152,7 +156,7 @@ func (c *conn) writeAll(out []byte, inserts []insert) error {
 			size += len(vector[n])
 			n++
 		}
-		if err := writeVector(c.Conn, vector[:n]); err != nil {
+		if err := c.writeVector(vector[:n]); err != nil {
 			return err
 		}
 		vector = vector[n:]
@@ -163,13 +167,26 @@ func (c *conn) writeAll(out []byte, inserts []insert) error {
 
 // writeVector takes one system call where the carrier is a plain socket. Others copy in any
 // case: into records or frames.
-func writeVector(nc net.Conn, vector net.Buffers) error {
-	if _, ok := nc.(*net.TCPConn); !ok {
-		_, err := nc.Write(bytes.Join(vector, nil))
+func (c *conn) writeVector(vector net.Buffers) error {
+	if _, ok := c.Conn.(*net.TCPConn); !ok {
+		_, err := c.Conn.Write(bytes.Join(vector, nil))
 		return err
 	}
-	_, err := vector.WriteTo(nc)
-	return err
+	_, err := vector.WriteTo(c.Conn)
+	return c.resumeWrite(vector, err)
+}
+
+// resumeWrite continues a write to a plain socket while the client keeps reading. With layers, patient has done so.
+func (c *conn) resumeWrite(rest net.Buffers, err error) error {
+	if _, plain := c.Conn.(*net.TCPConn); !plain || err == nil {
+		return err
+	}
+	writeRest := func() (int64, error) { return rest.WriteTo(c.Conn) }
+	return slowlink.Resume(err, c.b.cfg.WriteTimeout, writeRest, func(d time.Duration) bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return !c.closing && c.Conn.SetWriteDeadline(time.Now().Add(d)) == nil
+	})
 }
 
 // wrotePortion gives the client time for the next one.

@@ -178,6 +178,9 @@ func (c *conn) readPackets(now time.Duration) error {
 			return err
 		}
 		in = in[:rest+n]
+		if rest > 0 { // a client cannot ping within a packet, which may take minutes on a slow link
+			c.seen = c.b.elapsed()
+		}
 	}
 }
 

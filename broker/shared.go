@@ -95,6 +95,7 @@ func (b *Broker) Upgrade(ctx context.Context, e *Endpoint, w http.ResponseWriter
 	}
 	b.sockets.Add(1)
 	place := b.halfOpen.enter(ws)
+	b.halfOpen.answer(place)
 	go b.serve(ctx, ws, &Endpoint{}, place) // the goroutine of the request has buffers that are of no use any more
 	return true
 }

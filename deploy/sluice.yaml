@@ -62,6 +62,7 @@ mqtt:                              # MQTT listeners and client limits
     origins: []                    # Allowed web origins; * allows all; empty: same host
   proxy_from: []                   # Load balancer networks, which must send a PROXY protocol v1 or v2 header; empty: none
   connections_max: 0               # Maximum connected clients on this node; 0: automatic
+  connect_timeout: 45s             # Time that a client may take for TLS, the WebSocket upgrade and CONNECT together
   limits:                          # Rate limits per node
     connects: 5000                 # Connections accepted per second
     client_publishes: 0            # Publishes per second per identity or anonymous client ID, with 2 s bursts; 0: no limit
@@ -93,6 +94,7 @@ http:                              # API, console, health checks and metrics
   listen: "0.0.0.0:8080"           # Listen address
   advertise: "n0.example.net:8080" # Address reported to clients; empty: http.listen
   allowed_hosts: []                # Host names that requests may use, such as localhost or *.example.net; empty: any
+  header_timeout: 45s              # Time that a client may take for the TLS handshake, and again for the header of a request
   tls:                             # HTTPS, which replaces plain HTTP
     enabled: false                 # Use the node's certificate from the cluster CA, unless cert is set
     cert: ""                       # PEM certificate file; empty: HTTP

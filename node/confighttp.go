@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
@@ -13,6 +15,8 @@ type HTTPConfig struct {
 	// Host names that requests may use, such as `localhost` or `*.example.net`. IP addresses are always allowed.
 	// This keeps web pages from reaching an open node by DNS rebinding.
 	AllowedHosts []string `yaml:"allowed_hosts" zero:"any"`
+	// Time that a client may take for the TLS handshake, and again for the header of a request.
+	HeaderTimeout time.Duration `yaml:"header_timeout" range:"1s to 10m"`
 	// HTTPS, which replaces plain HTTP.
 	TLS HTTPTLSConfig `yaml:"tls"`
 	// Authentication and role-based access control (RBAC).

@@ -26,6 +26,9 @@ type MQTTConfig struct {
 	// Maximum connected clients on this node. The [default](limits.md#connection-limit) is one per 32 KiB of memory, and at
 	// least 50,000. The open file limit caps any value.
 	ConnectionsMax int `yaml:"connections_max" range:"1 or more" zero:"automatic"`
+	// Time that a client may take for TLS, the WebSocket upgrade and CONNECT together. Time spent waiting for the node does
+	// not count. `sluice clients refusals` lists the timeouts.
+	ConnectTimeout time.Duration `yaml:"connect_timeout" range:"1s to 10m"`
 	// Rate limits per node.
 	Limits LimitsConfig `yaml:"limits"`
 	// Limits per session; use the same values on all nodes.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 
 	"github.com/sluice-iot/sluice/broker"
@@ -43,6 +44,7 @@ func (c *MQTTConfig) broker(logger *slog.Logger) (broker.Config, error) {
 	cfg := broker.Config{
 		KeepAliveMax: c.KeepAliveMax, TCPKeepAlive: c.TCPKeepAlive, PayloadBytesMax: payload, PacketBytesMax: uint32(payload + packetHeadBytes),
 		SessionExpiryMax: c.Sessions.ExpiryMax, SubscriptionsMax: c.Sessions.SubscriptionsMax, QueueMax: c.Sessions.QueueMessagesMax, QueueBytesMax: c.Sessions.QueueMiBMax << 20,
+		HandshakeTimeout:   c.ConnectTimeout,
 		QueueOverflowBytes: c.Sessions.QueueOverflowMiB << 20,
 		Limits:             broker.Limits{Connects: c.Limits.Connects, Identity: c.Limits.ClientPublishes, Device: c.Limits.DevicePublishes},
 	}
@@ -80,8 +82,31 @@ func (n *node) limitConnections(cfg *broker.Config) {
 	}
 	limit := resources.Limit(configured)
 	cfg.ConnectionsMax, cfg.SocketsMax = limit.Connections, limit.Sockets
-	n.logger.Info("mqtt connection limit", "limit", limit.Connections, "source", limit.Source, "memory_bytes", resources.MemoryBytes, "files", resources.Files)
+	cfg.HalfOpenMax = resources.HalfOpen()
+	n.logger.Info("mqtt connection limit", "limit", limit.Connections, "source", limit.Source, "memory_bytes", resources.MemoryBytes, "files", resources.Files,
+		"half_open", cfg.HalfOpenMax)
 	if limit.Connections < configured {
 		n.logger.Warn("mqtt.connections_max exceeds what the open file limit allows: raise LimitNOFILE or ulimit -n", "configured", configured, "limit", limit.Connections)
 	}
+}
+
+// mqttUnfinished lists a connection that was closed before its CONNECT.
+func (n *node) mqttUnfinished(u broker.Unfinished) {
+	if u.Displaced {
+		n.login.Unfinished(u.Remote, "closed to make room while waiting for "+u.Stage, "if this is a device, add memory or nodes, or raise the open file limit")
+		return
+	}
+	cause := fmt.Sprintf("timeout after %v while waiting for %s", n.cfg.MQTT.ConnectTimeout, u.Stage)
+	n.login.Unfinished(u.Remote, cause, "if this is a slow device, raise mqtt.connect_timeout")
+}
+
+// httpUnfinished lists an HTTP connection that was closed before its first request.
+func (n *node) httpUnfinished(remote net.Addr, displaced bool) {
+	const stage = "the TLS handshake or the header of an HTTP request"
+	if displaced {
+		n.login.Unfinished(remote, "closed to make room while waiting for "+stage, "if this is a device, add nodes")
+		return
+	}
+	cause := fmt.Sprintf("timeout after %v while waiting for %s", n.cfg.HTTP.HeaderTimeout, stage)
+	n.login.Unfinished(remote, cause, "if this is a slow device, raise http.header_timeout")
 }

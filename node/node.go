@@ -60,6 +60,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/lib/slowlink"
 	"github.com/sluice-iot/sluice/internal/lib/tickets"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
@@ -510,6 +511,8 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Resizer, parts.Pause = n.resizer(), &n.resizing.requests
 	parts.Abilities = n.abilities(services, guard, probes)
 	cfg := api.Config{Node: n.identity.Node(), Version: n.version, Middleware: n.cfg.HTTP.checkHost, BeforeRead: n.awaitSettings}
+	cfg.HeaderTimeout = n.cfg.HTTP.HeaderTimeout
+	cfg.Unfinished = n.httpUnfinished
 	srv, err := api.New(n.logger, n.registry, cfg, parts)
 	if err != nil {
 		return nil, err
@@ -521,6 +524,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	if err != nil {
 		return nil, inUse("http.listen", err)
 	}
+	l = slowlink.Listener(l)
 	if t := n.cfg.HTTP.TLS; t.Cert != "" {
 		conf, err := t.files().Config(n.logger)
 		if err != nil {
@@ -689,6 +693,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	}
 	n.limitConnections(&cfg)
 	cfg.Refused, cfg.Trace = n.clientRefused, n.trace
+	cfg.Unfinished = n.mqttUnfinished
 	if n.shared != nil {
 		e, err := n.sharedEndpoint()
 		if err != nil {

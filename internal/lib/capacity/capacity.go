@@ -69,3 +69,21 @@ func (r Resources) Limit(configured int) Limit {
 	l.Sockets = r.Files - (r.Files-max(l.Connections, preferred))/2
 	return l
 }
+
+const (
+	// halfOpenBytes is the memory of a connection in its TLS handshake, with its goroutine and its socket.
+	halfOpenBytes = 48 << 10
+	// halfOpenShare of the memory may hold connections that have not sent CONNECT.
+	halfOpenShare = 8
+	// halfOpenMin is the fixed limit of earlier releases.
+	halfOpenMin = 4096
+)
+
+// HalfOpen returns how many connections may be waiting for their CONNECT. They leave a quarter of the descriptors to others.
+func (r Resources) HalfOpen() int {
+	places := int(min(r.MemoryBytes/halfOpenShare/halfOpenBytes, math.MaxInt32))
+	if r.Files > 0 {
+		places = min(places, r.Files-r.Files/4)
+	}
+	return max(halfOpenMin, places)
+}

@@ -60,3 +60,16 @@ func TestDetectRespectsGOMEMLIMIT(t *testing.T) {
 		t.Errorf("got %+v, want 64 MiB and a file limit", got)
 	}
 }
+
+func TestHalfOpenFollowsMemoryAndDescriptors(t *testing.T) {
+	for r, want := range map[Resources]int{
+		{}:                                     4096,
+		{MemoryBytes: 1 << 30}:                 4096,
+		{MemoryBytes: 12 << 30}:                32768,
+		{MemoryBytes: 12 << 30, Files: 16_000}: 12_000,
+	} {
+		if got := r.HalfOpen(); got != want {
+			t.Errorf("%+v: got %d places, want %d", r, got, want)
+		}
+	}
+}

@@ -220,7 +220,7 @@ func outcome(d *api.Disconnected) string {
 
 type clientsRefusalsCmd struct {
 	connect.APIFlags
-	Client string `arg:"" optional:"" help:"Client id; default: all recently rejected clients."`
+	Client string `arg:"" optional:"" help:"Client id or IP address; default: all recently rejected clients."`
 	JSON   bool   `name:"json" help:"Print JSON, one rejection per line."`
 }
 
@@ -240,7 +240,7 @@ func (c *clientsRefusalsCmd) Run(ctx context.Context) error {
 				}
 				continue
 			}
-			t.Row(r.Last.String(), strconv.FormatUint(r.Count, 10), output.Printable(r.Client), r.Address, output.Printable(r.Cause), output.Printable(r.Remedy))
+			t.Row(r.Last.String(), strconv.FormatUint(r.Count, 10), output.Printable(cmp.Or(r.Client, "-")), r.Address, output.Printable(r.Cause), output.Printable(r.Remedy))
 		}
 		if c.JSON {
 			return nil

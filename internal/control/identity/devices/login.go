@@ -66,6 +66,8 @@ type Login struct {
 	hasher   *hasher
 	slow     *slowdown.Slowdown
 	refusals *refusals
+	// unfinished has its own table, so that port scans do not displace refused logins.
+	unfinished *refusals
 
 	learnsUsers atomic.Bool
 }
@@ -92,6 +94,7 @@ type LoginConfig struct {
 // NewLogin makes one whose mode is off.
 func NewLogin(logger *slog.Logger, r *Registry, cfg LoginConfig) *Login {
 	l := &Login{Registry: r, cfg: cfg, hasher: newHasher(), slow: slowdown.New(logger, "invalid device credentials"), refusals: newRefusals(logger)}
+	l.unfinished = newRefusals(logger)
 	l.SetMode(Off)
 	l.Trust(func() *x509.CertPool { return nil })
 	return l

@@ -124,17 +124,26 @@ func (x *refusals) forget(some func(*Refusal) bool) {
 	}
 }
 
-// Refusals are the last logins that this node has refused, the latest first: of a client, or of all for "".
-func (l *Login) Refusals(client string) (out []Refusal) {
-	x := l.refusals
+// Refusals are the last logins that this node has refused, and then the connections that did not get that far, each with
+// the latest first: of a client ID or an address, or of all for "".
+func (l *Login) Refusals(client string) []Refusal {
+	return l.unfinished.appendOf(l.refusals.appendOf(nil, client), client)
+}
+
+func (x *refusals) appendOf(out []Refusal, client string) []Refusal {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for e := x.latest.Front(); e != nil; e = e.Next() {
-		if r := e.Value.(*Refusal); client == "" || r.Client == client {
+		if r := e.Value.(*Refusal); client == "" || r.Client == client || r.Address == client {
 			out = append(out, *r)
 		}
 	}
 	return out
+}
+
+// Unfinished notes a connection that the node has closed before the client said who it is.
+func (l *Login) Unfinished(remote net.Addr, cause, remedy string) {
+	l.unfinished.add("", remote, refuse(cause, "", remedy))
 }
 
 // Refuse keeps a client out for a reason that operators see, with what helps. told is what the client may know, and the error
