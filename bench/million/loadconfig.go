@@ -20,7 +20,7 @@ type LoadConfig struct {
 	Generators int           `default:"1" help:"Number of processes that divide the fleet."`
 	Index      int           `default:"0" env:"JOB_COMPLETION_INDEX" help:"Number of this process, from 0."`
 	Sockets    int           `default:"2000" help:"Maximum number of sleeping devices that are awake at once, per group and process."`
-	Timeout    time.Duration `default:"5s" help:"Time after which a client gives up waiting for a response and reconnects."`
+	Timeout    time.Duration `default:"5s" help:"Time after which a client gives up waiting for a response and reconnects. A slow group gets the time of its link in addition."`
 	Patience   time.Duration `default:"2m" help:"Fail after this long without progress."`
 	LateMax    time.Duration `default:"30s" help:"Fail if over 1% of a group's messages are acknowledged later than this after they were due; 0s disables the check."`
 	Confirm    bool          `help:"Run even if the cluster has other devices."`

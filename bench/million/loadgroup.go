@@ -13,12 +13,19 @@ import (
 // loadWindow is the number of publishes that a connected client has in flight at most.
 const loadWindow = 16
 
+// These sizes exceed those of a generated message. They allow for the time that a publish spends on a slow link.
+const (
+	messageBytes = 250
+	readingBytes = 30
+)
+
 // group is one generator's part of a group of the fleet file. Its clients are numbered from 0.
 type group struct {
 	*fleet // has no senders if the devices sleep
 	spec   *fleetfile.Group
 	test   *loadTest
 	format profile
+	slow   slowness
 
 	skipped  int // clients of generators with a lower index
 	clients  int
@@ -31,7 +38,8 @@ func newGroup(t *loadTest, spec *fleetfile.Group) *group {
 	g := &group{spec: spec, test: t, skipped: from, clients: to - from}
 	g.fleet = newFleet(shape{seed: t.seed, gatewayDevices: 1, window: loadWindow}, t.cfg.Broker)
 	g.dial = g.dialClient
-	g.ackTimeout = t.cfg.Timeout
+	g.slow = slowness{roundTrip: spec.RoundTrip, bytesPerSecond: spec.BytesPerSecond, handshakeDelay: spec.HandshakeDelay}
+	g.ackTimeout = t.cfg.Timeout + g.slow.exchange(spec.Batch()*(messageBytes+spec.Sensors*readingBytes))
 	g.format = profile{
 		prefix:    t.owner.prefix(),
 		sensors:   sensorNames(spec.Sensors),
@@ -80,7 +88,7 @@ func (g *group) scheduleOf(client int) schedule {
 
 // dialClient begins a connection with the habits of the group.
 func (g *group) dialClient(ctx context.Context, c *schedule, addr string) (*link, error) {
-	hello := greeting{options: mqtt.Options{ClientID: c.client, Clean: !g.spec.Has(fleetfile.Durable)}}
+	hello := greeting{slow: g.slow, options: mqtt.Options{ClientID: c.client, Clean: !g.spec.Has(fleetfile.Durable)}}
 	if g.sleepers != nil {
 		hello.options.KeepAliveSeconds = 120 // connected clients have none, because they send no pings
 	}

@@ -67,6 +67,11 @@ type Group struct {
 	Habits     []Habit       `yaml:"habits" json:"habits,omitempty"`
 	PerGateway int           `yaml:"devices_per_gateway" json:"devices_per_connection"` // 1 without gateways
 
+	RoundTrip      time.Duration `yaml:"round_trip" json:"round_trip_ns,omitempty"`
+	Bandwidth      string        `yaml:"bandwidth" json:"bandwidth,omitempty"`                // of each client, in each direction
+	HandshakeDelay time.Duration `yaml:"handshake_delay" json:"handshake_delay_ns,omitempty"` // for which a client computes
+	BytesPerSecond float64       `yaml:"-" json:"bytes_per_second,omitempty"`                 // 0 is unlimited
+
 	First   int `yaml:"-" json:"first_device"` // devices are numbered across groups
 	Devices int `yaml:"-" json:"devices"`
 }
@@ -90,6 +95,10 @@ const (
 	subscribersMax = 100
 	intervalMin    = 10 * time.Millisecond
 	intervalMax    = 24 * time.Hour
+
+	roundTripMax      = time.Minute
+	handshakeDelayMax = 10 * time.Minute
+	bandwidthMin      = 100 // bytes per second
 )
 
 // validName has no hyphen, so that the IDs of one fleet never begin with the prefix of another.
@@ -160,7 +169,28 @@ func (g *Group) complete() (p problems) {
 	for _, h := range g.Habits {
 		p.check(slices.Contains([]Habit{Durable, Will, Commands, Retain}, h), "unknown habit %q: use durable, will, commands or retain", h)
 	}
+	p.check(g.RoundTrip >= 0 && g.RoundTrip <= roundTripMax, "round_trip is %v: use 0s to 1m", g.RoundTrip)
+	p.check(g.HandshakeDelay >= 0 && g.HandshakeDelay <= handshakeDelayMax, "handshake_delay is %v: use 0s to 10m", g.HandshakeDelay)
+	if g.Bandwidth != "" {
+		g.BytesPerSecond = parseBandwidth(g.Bandwidth)
+		p.check(g.BytesPerSecond >= bandwidthMin, "bandwidth is %q: use 100B/s or more, in B/s, kB/s, MB/s, kbit/s or Mbit/s", g.Bandwidth)
+	}
 	return p
+}
+
+var (
+	bandwidthForm  = regexp.MustCompile(`^([0-9]{1,9}(?:\.[0-9]+)?) ?([a-zA-Z]+)/s$`)
+	bandwidthUnits = map[string]float64{"B": 1, "kB": 1e3, "MB": 1e6, "kbit": 1e3 / 8, "Mbit": 1e6 / 8}
+)
+
+// parseBandwidth returns bytes per second, or 0 for an invalid text.
+func parseBandwidth(text string) float64 {
+	parts := bandwidthForm.FindStringSubmatch(text)
+	if parts == nil {
+		return 0
+	}
+	number, _ := strconv.ParseFloat(parts[1], 64) // the pattern has matched
+	return number * bandwidthUnits[parts[2]]
 }
 
 // divide assigns the devices to the groups.

@@ -1,6 +1,7 @@
 package fleetfile
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -51,4 +52,19 @@ func FuzzGroupsCoverTheFleet(f *testing.F) {
 			t.Errorf("the groups have %d of %d devices", next, fleet.Devices)
 		}
 	})
+}
+
+func TestAGroupCanHaveASlowLink(t *testing.T) {
+	const file = "devices: 1\ngroups: [{kind: sleeping, interval: 1m, %s}]"
+	for keys, want := range map[string]float64{"bandwidth: 2kB/s": 2000, "bandwidth: 9.6 kbit/s": 1200, "round_trip: 4s, handshake_delay: 6s": 0} {
+		if f, err := Parse(fmt.Appendf(nil, file, keys)); err != nil || f.Groups[0].BytesPerSecond != want {
+			t.Errorf("%s: got %+v, %v, want %v bytes per second", keys, f, err, want)
+		}
+	}
+	for _, keys := range []string{"bandwidth: 2000", "bandwidth: 2kb/s", "bandwidth: 0B/s", "round_trip: -1s", "round_trip: 2m", "handshake_delay: 1h"} {
+		key, _, _ := strings.Cut(keys, ":")
+		if _, err := Parse(fmt.Appendf(nil, file, keys)); err == nil || !strings.Contains(err.Error(), key) {
+			t.Errorf("%s: got %v, want an error that names the key", keys, err)
+		}
+	}
 }
