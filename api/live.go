@@ -25,8 +25,8 @@ func (s *Server) liveRoutes() {
 		return
 	}
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "live", Method: http.MethodGet, Path: "/api/v1/live", Summary: "Get rates, latencies and backlog per cluster, node and shard, and the busiest devices",
-		Parameters:    []*huma.Param{queryParam("devices", "number of busiest devices to return, 0 to 100", &huma.Schema{Type: huma.TypeInteger, Default: hotDevicesDefault})},
+		OperationID: "live", Method: http.MethodGet, Path: "/api/v1/live", Summary: "Get rates, latencies and backlog per cluster, node and shard, and the busiest devices and clients",
+		Parameters:    []*huma.Param{queryParam("devices", "number of busiest devices to return, and of clients for each measure, 0 to 100", &huma.Schema{Type: huma.TypeInteger, Default: hotDevicesDefault})},
 		DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (Live, error) {
 		devices := hotDevicesDefault

@@ -8,6 +8,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
+	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -300,6 +301,7 @@ func (c *conn) dropWaitingLocked() {
 func (c *conn) forgetLocked(p *publish) {
 	c.b.waitBytes.Add(-p.bytes)
 	c.waitBytes -= p.bytes
+	p.charge.Settle(usage.Amount{})
 	if p.paid {
 		c.b.budget.put(p.bytes, !p.plain) // leave wakes who waits for it
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sluice-iot/sluice/broker/poll"
+	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -64,6 +65,8 @@ type Broker struct {
 	keepAlives                  keepAlives
 	handshakes                  *handshakes
 	traffic                     traffic
+	usage                       usage.Meter
+	yielding                    yielding
 	load                        averages
 	closers                     closeQueue
 	rechecks                    shardScan[bool]

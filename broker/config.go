@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/protocol/restraint"
 	"github.com/sluice-iot/sluice/trace"
 )
 
@@ -157,8 +158,19 @@ type Config struct {
 	// gives its goroutine and buffers back; up to twice of it passes. Default 1 s.
 	IdleAfter time.Duration
 
+	// BusyShare is the share of the time that busy connections get while they slow down quiet clients. 0, the default, and 1
+	// never hold them back.
+	BusyShare float64
+	// PeerContention returns the highest Broker.Contention of the other nodes. It may block until ctx ends; nil: there are none.
+	PeerContention func(ctx context.Context) Contention
+
 	// Limits bound what clients may ask per second.
 	Limits Limits
+
+	// Restraints has the limits and blocks that operators set; nil: there are none.
+	Restraints *restraint.Enforcer
+	// Blocked is told of each client that a block refuses or disconnects; it may be nil. It does not block.
+	Blocked func(client string, remote net.Addr, block, reason string)
 
 	// Authenticator decides who a client is; nil lets everybody in.
 	Authenticator Authenticator
@@ -234,6 +246,7 @@ func (c Config) withDefaults() Config {
 	def(&c.WriteTimeout, 30*time.Second)
 	def(&c.ReadBufferBytes, 2<<10)
 	def(&c.IdleAfter, time.Second)
+	def(&c.BusyShare, 1)
 	def(&c.Limits.Connects, 5000)
 	def(&c.Limits.ConnectWait, 3*time.Second)
 	return c
@@ -266,6 +279,7 @@ func (c Config) Validate() error {
 	bad(c.Window > 0 && c.Window <= windowMax, "window %d: want 1 to %d", c.Window, windowMax)
 	bad(c.PacketBytesMax >= 1024 && c.PacketBytesMax <= 256<<20, "packet_bytes_max %d: want 1 KiB to 256 MiB", c.PacketBytesMax)
 	bad(c.PayloadBytesMax > 0 && uint32(c.PayloadBytesMax) <= c.PacketBytesMax, "payload_bytes_max %d: want 1 to packet_bytes_max (%d)", c.PayloadBytesMax, c.PacketBytesMax)
+	bad(c.BusyShare > 0 && c.BusyShare <= 1, "busy_share %v: want 0 to 1", c.BusyShare)
 	bad(c.SocketsMax >= 0, "sockets_max %d: must not be negative", c.SocketsMax)
 	bad(c.ConnectBytesMax >= 256, "connect_bytes_max %d: want at least 256", c.ConnectBytesMax)
 	bad(c.KeepAliveMax == 0 || c.KeepAliveMax >= time.Second && c.KeepAliveMax <= KeepAliveMaxMax && c.KeepAliveMax%time.Second == 0,

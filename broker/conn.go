@@ -97,7 +97,6 @@ type conn struct {
 	unrouted    *publish // the first in it that is not on its way to subscribers
 	waiting     publishList
 	waitBytes   int64
-	held        time.Duration   // when a publish was last kept waiting because no node had room; counted like writes
 	grant       int64           // telemetry that may be handed over although others wait
 	quota       int             // QoS 1 and 2 publishes not yet answered: what the receive maximum counts
 	qos2        map[uint16]bool // ids of inbound QoS 2 publishes: false being committed, true answered with PUBREC
@@ -113,6 +112,7 @@ type conn struct {
 	wrote       time.Duration   // how long the last one took
 	handed      int64           // bytes of messages, no telemetry, on their way to subscribers
 	pace        *pace           // nil: never slowed down
+	rate        *sendRate       // nil until it is needed, see rateLocked
 	tracker     *resend.Tracker // nil before the first publish of QoS 1 or 2
 	outAliases  map[string]uint16
 	taken       chan struct{} // signalled when the client has taken something; nil: nobody waits

@@ -77,6 +77,9 @@ func (b *Broker) admit(ctx context.Context, c *conn, pk *packets.Packet, fault p
 	if fault != packets.CodeSuccess {
 		return fault
 	}
+	if code, is := c.blocked(); is {
+		return code
+	}
 	if b.atLimit(c.client) { // before the queue and authentication, which a refusal does not need
 		return b.refuseAtLimit()
 	}

@@ -15,12 +15,21 @@ func (c *conn) holdLocked(p *publish) bool {
 	if c.tail || c.version >= 5 || p.local || p.plain || p.QoS == 0 || c.b.cfg.Full == nil || !c.b.cfg.Full() {
 		return false
 	}
-	c.held = c.b.elapsed()
+	c.waitLocked(holdLook)
+	return true
+}
+
+// waitLocked has the first waiting publish tried again within d. Its commit deadline begins anew.
+func (c *conn) waitLocked(d time.Duration) {
+	c.rateLocked().held = c.b.elapsed()
+	c.lookLocked(d)
+}
+
+func (c *conn) lookLocked(d time.Duration) {
 	if !c.looks {
 		c.looks = true
-		time.AfterFunc(min(holdLook, c.b.cfg.CommitDeadline/4), c.lookAgain)
+		time.AfterFunc(min(d, c.b.cfg.CommitDeadline/4), c.lookAgain)
 	}
-	return true
 }
 
 func (c *conn) lookAgain() {

@@ -54,6 +54,7 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 	c := newConn(b, nc)
 	code, err := b.handshake(ctx, c, e, place)
 	displaced := b.halfOpen.remove(place)
+	c.countConnect()
 	if errors.Is(err, errHTTP) {
 		b.sockets.Add(-1)
 		b.running.Done()
@@ -82,6 +83,7 @@ func (b *Broker) serve(ctx context.Context, nc net.Conn, e *Endpoint, place *ent
 	if stopping || b.draining.Load() {
 		c.fail(packets.ErrServerShuttingDown)
 	}
+	c.closeIfBlocked() // a block that began during the login has missed this connection
 	unqueued := unqueued(c.resumed.Subs)
 	present := b.enter(c)
 	if err := c.send(c.appendWelcome(nil, present)); err != nil {

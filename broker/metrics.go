@@ -31,6 +31,8 @@ type metrics struct {
 	writes      prometheus.Counter
 	connectWait prometheus.Histogram
 	early       prometheus.Counter
+	limited     prometheus.Counter
+	yielded     prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
@@ -46,6 +48,8 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 			Help:    "Time from receiving a QoS 1 or 2 telemetry publish to writing its acknowledgement to the socket.",
 			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 17), // 0.25 ms to 16 s: beyond the commit deadline
 		}),
+		limited:     counter("limited_seconds_total", "Time that connections have waited for a rate-limit setting."),
+		yielded:     counter("yielded_seconds_total", "Time that busy connections have waited so that quiet clients could pass."),
 		refused:     vec("refused_total", "Publishes, subscriptions and connections refused.", "what", "reason"),
 		disconnects: vec("disconnects_total", "Connections closed by the broker.", "reason"),
 		delivered:   counter("deliveries_total", "Messages sent to subscribers."),
@@ -70,7 +74,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		return m, nil
 	}
 	var errs []error
-	for _, c := range []prometheus.Collector{publishes, m.ackLatency, m.refused, m.disconnects, m.delivered, m.dropped, m.writes, m.connectWait, m.early} {
+	for _, c := range []prometheus.Collector{publishes, m.ackLatency, m.refused, m.disconnects, m.delivered, m.dropped, m.writes, m.connectWait, m.early, m.yielded, m.limited} {
 		if err := reg.Register(c); err != nil {
 			errs = append(errs, fmt.Errorf("register broker metric: %w", err))
 		}

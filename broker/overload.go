@@ -71,7 +71,7 @@ func (c *conn) sinceLocked(p *publish) time.Time {
 	if c.b.cfg.Progress != nil && answerable && !p.plain && !p.request && !p.kept() && p.state <= publishSubmitted {
 		progress = c.b.cfg.Progress()
 	}
-	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.held), replayed, progress}, time.Time.Compare)
+	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.rateLocked().held), replayed, progress}, time.Time.Compare)
 }
 
 // unanswerable reports whether only the end of its connection gets p, and those behind it, any further.

@@ -119,6 +119,12 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 	if p.refusal.Code == 0 {
 		c.throttle(p)
 	}
+	if p.refusal.Code == 0 {
+		p.refuseOverLimit()
+	}
+	if p.refusal.Code != 0 || p.plain || p.request {
+		p.account(&p.result)
+	}
 	switch {
 	case p.refusal.Code != 0:
 		b.cfg.Trace.Refused(&p.Publish, &telemetry.Result{Refused: 1, Reason: reasonOf(p.refusal)})
@@ -198,6 +204,9 @@ func (b *Broker) sender(ctx context.Context, from *Sender) (*conn, error) {
 	if who.Sessionless {
 		c.client, c.assigned = cmp.Or(c.client, who.Client), false
 	}
+	if code, is := c.blocked(); is {
+		return nil, &Refusal{Code: packets.ErrNotAuthorized.Code, Reason: code.Reason}
+	}
 	if code := c.authorize(ctx); code != packets.CodeSuccess {
 		c.rights.Close()
 		return nil, refusal(code)
@@ -231,6 +240,7 @@ func (b *Broker) store(ctx context.Context, p *publish) error {
 	b.ingest.Publish(&p.Publish, func(r telemetry.Result) {
 		b.inFlight.Add(-1)
 		b.budget.give(size, true)
+		p.account(&r)
 		got <- r
 	})
 	select {

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
+	"github.com/sluice-iot/sluice/internal/protocol/restraint"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -19,9 +20,10 @@ type publish struct {
 
 	conn     *conn
 	next     *publish
-	receipt  *session.Receipt // of QoS 2 from a durable session, once its shard has numbered it
-	at       time.Time        // of receipt; Received is the same instant for the cluster
-	special  *session.Message // what local subscribers get, when it has more to it than topic and payload
+	receipt  *session.Receipt  // of QoS 2 from a durable session, once its shard has numbered it
+	at       time.Time         // of receipt; Received is the same instant for the cluster
+	special  *session.Message  // what local subscribers get, when it has more to it than topic and payload
+	charge   *restraint.Charge // nil unless a rate limit may apply
 	result   telemetry.Result
 	bytes    int64
 	state    publishState
@@ -36,6 +38,7 @@ type publish struct {
 	atEdge   bool         // an edge agent has mapped it, and sends the readings separately
 	request  bool         // for Reserved
 	deferred bool         // see Request.Defer
+	quiet    bool         // its latency shows the effect of busy connections, see yielding
 }
 
 type publishState uint8
@@ -312,7 +315,8 @@ func (c *conn) roomLocked(p *publish) bool {
 	if p.plain && c.overtakesLocked(p) {
 		return false
 	}
-	return c.fifo.n < c.b.cfg.Window && !c.holdLocked(p) && !c.pausedLocked(p) && (p.local || c.b.budget.take(c, p))
+	return c.fifo.n < c.b.cfg.Window && !c.holdLocked(p) && !c.pausedLocked(p) && !c.yieldsLocked(p) &&
+		!c.limitedLocked(p) && (p.local || c.b.budget.take(c, p))
 }
 
 // admitLocked puts p into the FIFO of answers; what needs no commit is done.
@@ -326,9 +330,12 @@ func (c *conn) admitLocked(p *publish) {
 	c.b.unanswered.Add(1)
 	if p.local {
 		p.state = publishDone
+		p.account(&p.result)
 		c.kickLocked()
 	} else if p.plain {
 		c.handLocked(p)
+	} else {
+		c.sentLocked(p)
 	}
 }
 
@@ -432,6 +439,7 @@ func (p *publish) done(r telemetry.Result) {
 	}
 	p.state = publishDone
 	p.result = r
+	p.account(&p.result)
 	if c.tracker != nil {
 		c.tracker.Shards |= r.PacketShards
 	}
@@ -439,6 +447,7 @@ func (p *publish) done(r telemetry.Result) {
 		c.handed -= p.bytes
 	} else {
 		c.b.committed(p)
+		c.answeredLocked(p)
 	}
 	if !p.orphaned && c.unrouted == p || p.plain && c.waiting.n > 0 {
 		c.kickLocked()

@@ -171,7 +171,7 @@ func (c *conn) progressed() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if oldest := c.fifo.first; oldest != nil && oldest.request && oldest.result.Unknown == 0 {
-		c.held = c.b.elapsed()
+		c.rateLocked().held = c.b.elapsed()
 	}
 }
 

@@ -113,6 +113,7 @@ type Pipeline struct {
 	stamper  stamp.Stamper
 	pace     *pace
 	watched  atomic.Int64 // unix ms when stalled shards were last looked for
+	busyAt   atomic.Int64 // since started: when a block of a round, or of several messages, was last answered
 
 	publishers  publishers
 	disconnects *disconnects
@@ -189,6 +190,10 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 		return
 	}
 	t.publish = pub
+	pub.Readings = 0
+	for i := range msgs {
+		pub.Readings += int32(len(msgs[i].Readings))
+	}
 	if period := p.commonPeriod(); period > 0 {
 		t.ticket = p.publishers.begin(pub, time.Since(p.started), period)
 		t.result.InRound = t.ticket.urgency == urgencyRound

@@ -397,6 +397,9 @@ func (q *queue) settle(b *sealed, all telemetry.Outcome, res readings.Result) {
 	at, now := telemetry.Write{Shard: q.id, Index: res.Index}, time.Since(q.pipeline.started)
 	took := now - b.at.Sub(q.pipeline.started)
 	q.pipeline.metrics.committed(took)
+	if len(b.waiters) > 1 || b.round != nil {
+		q.pipeline.busyAt.Store(int64(now))
+	}
 	q.record(b, all, &res, took)
 	var counts traffic.Counts
 	noteLosses(b.waiters, res.Losses)

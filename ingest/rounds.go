@@ -151,5 +151,11 @@ func (p *Pipeline) pendingLocal() int64 { return p.pending.Load() - p.publishers
 // idle reports whether a block should be sent without waiting for a round. The size of the latest round counts too, because
 // few publishes are open just after a busy node has acknowledged one.
 func (p *Pipeline) idle() bool {
-	return max(p.pendingLocal(), p.rounds.publishes.Load()) <= idlePublishes
+	if p.pendingLocal() > idlePublishes {
+		return false
+	}
+	return p.rounds.publishes.Load() <= idlePublishes || time.Since(p.started)-time.Duration(p.busyAt.Load()) > roundMemory
 }
+
+// roundMemory is how long after its last result a large round counts. Publishers that it has released are back by then.
+const roundMemory = 10 * time.Millisecond

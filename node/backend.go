@@ -43,6 +43,7 @@ func (n *node) openBackend() {
 		Vault:        n.vault,
 
 		Traffic: n.intake.Traffic, Refused: n.refused, Connections: n.connections, OpenAnomalies: n.host.OpenAnomalies, DeletedAt: n.host.DeletedAt,
+		Usage:    n.usage,
 		Recorder: n.trace, Unanswered: n.intake.Unanswered, Deleted: n.sites.Forget,
 		Mapper: n.mapper, Sensors: n.sensors,
 		SearchMapped: n.mapper.Search, ReadRetained: n.router.Retained,

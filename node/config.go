@@ -68,8 +68,8 @@ func defaultConfig() Config {
 	return Config{
 		Cluster: ClusterConfig{Listen: "127.0.0.1:7400", Gossip: "127.0.0.1:7401", SnapshotMiB: 64, CertificateLife: 90 * 24 * time.Hour},
 		MQTT: MQTTConfig{Listen: "127.0.0.1:1883", WebSocket: WebSocketConfig{Path: "/mqtt"}, Limits: LimitsConfig{Connects: 5000}, Sessions: SessionsConfig{ExpiryMax: 7 * 24 * time.Hour, SubscriptionsMax: 10_000, QueueMessagesMax: 10_000, QueueMiBMax: 8, QueueOverflowMiB: 64}, PayloadKiBMax: 512, TCPKeepAlive: 5 * time.Minute,
-			ConnectTimeout: broker.DefaultHandshakeTimeout,
-			Auth:           defaultMQTTAuth(), TLS: MQTTTLSConfig{ClientAuth: tlsfiles.ClientAuthNone, Identity: broker.NameCommon}},
+			ConnectTimeout: broker.DefaultHandshakeTimeout, BusyShare: 0.25,
+			Auth: defaultMQTTAuth(), TLS: MQTTTLSConfig{ClientAuth: tlsfiles.ClientAuthNone, Identity: broker.NameCommon}},
 		Devices: DevicesConfig{CertificateOverlap: 7 * 24 * time.Hour},
 		Shadows: ShadowsConfig{SizeKiBMax: 64},
 		HTTP:    HTTPConfig{Listen: "127.0.0.1:8080", HeaderTimeout: broker.DefaultHandshakeTimeout, TLS: HTTPTLSConfig{ClientAuth: tlsfiles.ClientAuthNone}, Auth: defaultHTTPAuth()},

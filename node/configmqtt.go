@@ -42,6 +42,9 @@ type MQTTConfig struct {
 	// Idle time before a TCP probe, for clients with a longer MQTT keep-alive. Probes keep connections open through load
 	// balancers (350 s timeout on AWS), but wake the device's radio.
 	TCPKeepAlive time.Duration `yaml:"tcp_keep_alive" range:"10s to 2h" zero:"none"`
+	// Share of the time that a [busy connection](../guides/busy-clients.md#quiet-clients-go-first) gets while it slows down quiet
+	// clients. With 1, it is never held back. Use the same value on all nodes.
+	BusyShare float64 `yaml:"busy_share" range:"0.1 to 1"`
 	// Target commit latency under overload. Excess telemetry waits in the broker so that commands and alarms overtake it,
 	// at [some cost in throughput](../../pubsub/DESIGN.md#commands-under-overload). The effective target is at least twice the
 	// fastest commit.

@@ -45,6 +45,7 @@ func (c *MQTTConfig) broker(logger *slog.Logger) (broker.Config, error) {
 		KeepAliveMax: c.KeepAliveMax, TCPKeepAlive: c.TCPKeepAlive, PayloadBytesMax: payload, PacketBytesMax: uint32(payload + packetHeadBytes),
 		SessionExpiryMax: c.Sessions.ExpiryMax, SubscriptionsMax: c.Sessions.SubscriptionsMax, QueueMax: c.Sessions.QueueMessagesMax, QueueBytesMax: c.Sessions.QueueMiBMax << 20,
 		HandshakeTimeout:   c.ConnectTimeout,
+		BusyShare:          c.BusyShare,
 		QueueOverflowBytes: c.Sessions.QueueOverflowMiB << 20,
 		Limits:             broker.Limits{Connects: c.Limits.Connects, Identity: c.Limits.ClientPublishes, Device: c.Limits.DevicePublishes},
 	}

@@ -64,6 +64,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/tickets"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
+	"github.com/sluice-iot/sluice/internal/protocol/restraint"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/services/comparing"
 	"github.com/sluice-iot/sluice/internal/services/connector"
@@ -164,7 +165,8 @@ type node struct {
 	siteMonitor  *analytics.Service
 	commands     *commands.Service  // to devices
 	policies     *policy.Authorizer // by the policies
-	aws          *awsiot.Service    // of devices built for AWS IoT Core
+	restraints   *restraint.Enforcer
+	aws          *awsiot.Service // of devices built for AWS IoT Core
 	shadows      *shadow.Service
 	provision    *provision.Service // lets devices in
 	jobs         *jobs.Service      // has devices do things
@@ -442,6 +444,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	watch.Go(func() { n.alerts.Run(ctx) })
 	watch.Go(func() { n.host.Run(ctx, n.router) })
 	watch.Go(func() { n.jobs.Run(ctx) })
+	watch.Go(func() { n.restraints.Run(ctx, n.groupsOf) })
 	watch.Go(func() { n.feed.Run(ctx) })
 	watch.Go(func() { n.audit.Run(ctx, n.sendAudit) })
 	n.peers.serveShards(ctx, n.host)
@@ -694,6 +697,9 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	n.limitConnections(&cfg)
 	cfg.Refused, cfg.Trace = n.clientRefused, n.trace
 	cfg.Unfinished = n.mqttUnfinished
+	cfg.Restraints = n.restraints
+	cfg.Blocked = n.clientBlocked
+	cfg.PeerContention = n.peerContention
 	if n.shared != nil {
 		e, err := n.sharedEndpoint()
 		if err != nil {
@@ -718,6 +724,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.serveContention(b)
 	n.pubsub.Supervise(b)
 	n.joinPubsub(ctx, shadowWatcher{b, n.desired})
 	serving, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the broker outlives ctx: stopServing drains it first

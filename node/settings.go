@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
+	"github.com/sluice-iot/sluice/internal/protocol/restraint"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/services/connector"
 	"github.com/sluice-iot/sluice/internal/services/serving"
@@ -36,6 +37,7 @@ func (n *node) openSettings() {
 	n.connectors = connector.NewManager(n.logger, n.registry)
 	n.models = serving.NewManager(n.logger, n.registry, n.keepModelFiles)
 	n.sites = sites.New(n.logger, n.registry)
+	n.restraints = restraint.New()
 	n.mapper = mapping.New(n.registry)
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	n.mapper.DeviceTags = &n.deviceTags
@@ -63,6 +65,8 @@ func (n *node) openSettings() {
 		UseRules:           n.useHealthRules,
 		UseDetection:       n.useDetection,
 		UseSensors:         n.sensors.Use,
+		UseRateLimits:      n.restraints.UseLimits,
+		UseBlocks:          n.useBlocks,
 	})
 	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, slices.Concat(kinds, n.firmwareSettings(), n.serviceDocuments())...)
 }

@@ -17,6 +17,9 @@ type Publish struct {
 	Dup      bool // it may have been sent before, as the publisher says or, if there is a Number, as its session knows
 	Token    bool // the publisher wants Result.Writes
 
+	// Readings is the number of readings in the payload. The ingest path sets it before it reports the result.
+	Readings int32
+
 	// RemoteAddr identifies the connection of an HTTP request.
 	RemoteAddr string
 

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/ingest/traffic"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,6 +23,7 @@ type measured struct {
 	Clients int                       `json:"clients"`
 	Refused uint64                    `json:"refused"`
 	Open    map[telemetry.ShardID]int `json:"open,omitempty"` // anomalies of the shards that it leads
+	Usage   usage.Report              `json:"usage,omitzero"`
 }
 
 var askTraffic = noderpc.Method[int, measured]{Name: "traffic", Bulk: true}
@@ -33,7 +36,11 @@ const (
 
 func (b *Backend) serveTraffic() {
 	askTraffic.Handle(b.Nodes, func(_ context.Context, devices int) (measured, error) {
-		return measured{b.Traffic(devices), b.Connections(), b.Refused(), b.OpenAnomalies()}, nil
+		m := measured{Node: b.Traffic(devices), Clients: b.Connections(), Refused: b.Refused(), Open: b.OpenAnomalies()}
+		if b.Usage != nil && devices > 0 {
+			m.Usage = b.Usage(devices)
+		}
+		return m, nil
 	})
 }
 
@@ -57,7 +64,26 @@ func (b *Backend) Live(ctx context.Context, devices int) (api.Live, error) {
 	}
 	out := liveOf(&st, answers)
 	out.Time, out.Devices = api.Time(clock.Micros(time.Now())), hottest(out.Nodes, answers, devices, b.Meta.State().Shards)
+	addUsage(&out, answers, devices)
 	return out, nil
+}
+
+// addUsage lists the leading n clients of each measure, and the leading addresses.
+func addUsage(out *api.Live, answers map[telemetry.NodeID]noderpc.Answer[measured], n int) {
+	var reports []usage.Report
+	for i := range out.Nodes {
+		reports = append(reports, answers[out.Nodes[i].ID].Value.Usage)
+	}
+	sum := usage.Sum(reports, n)
+	for _, r := range sum.Clients {
+		out.BusiestClients = append(out.BusiestClients, v1.BusyClient{
+			ID: r.Client, Login: r.Login, Gateway: r.Gateway, Address: r.Address,
+			Messages: rounded(r.Messages), Readings: rounded(r.Readings), Bytes: rounded(r.Bytes), Connections: rounded(r.Connections),
+		})
+	}
+	for _, r := range sum.Addresses {
+		out.BusiestAddresses = append(out.BusiestAddresses, v1.BusyAddress{Address: r.Address, Connections: rounded(r.Connections)})
+	}
 }
 
 // liveOf adds up what the nodes have measured.

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
+	"github.com/sluice-iot/sluice/internal/protocol/restraint"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
@@ -61,6 +62,12 @@ var referrers = map[string]func(json.RawMessage) references{
 			}
 		}
 		return references{"group": groups}
+	},
+	restraint.LimitKind: func(spec json.RawMessage) references {
+		if group := decodeSpec[restraint.Limit](spec).Group; group != "" {
+			return references{"group": {group}}
+		}
+		return nil
 	},
 	"dashboard": func(spec json.RawMessage) references {
 		var groups []string

@@ -28,6 +28,7 @@ type SettingParts struct {
 	TemplateHasSecrets func(text string) bool
 
 	UseDeviceTags, UsePolicies, UseTemplates, UseRetention, UseRules, UseDetection, UseSensors func(texts map[string]string) error
+	UseRateLimits, UseBlocks                                                                   func(texts map[string]string) error
 }
 
 const mappingsMax = 64

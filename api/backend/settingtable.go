@@ -50,6 +50,8 @@ func settingKinds() []settingKind {
 		connectorRow(v1.ConnectorSource),
 		{documents: fixed(DashboardSettings), declare: declared.dashboardKind},
 		{documents: fixed(GroupSpecSettings), declare: declared.groupKind},
+		{documents: (*SettingParts).rateLimits, declare: declared.rateLimitKind},
+		{documents: (*SettingParts).blocks, declare: declared.blockKind},
 		{documents: fixed(GroupRenameSettings)},
 		{documents: fixed(ownership.SettingsKind)},
 	}

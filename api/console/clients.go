@@ -36,8 +36,14 @@ func listClients(v *visit) (answer, error) {
 	}
 	var data struct {
 		v1.MQTTClientList
-		Problem string
+		Problem   string
+		Busiest   []v1.BusyClient
+		Addresses []v1.BusyAddress
 	}
+	live, _ := getWithin[v1.Live](v, extraMax, "/api/v1/live", url.Values{"devices": {strconv.Itoa(shortListMax)}}) // the list does not depend on it
+	data.Busiest = live.ClientsBy(query.Get("by"))
+	data.Busiest = data.Busiest[:min(len(data.Busiest), shortListMax)]
+	data.Addresses = live.BusiestAddresses
 	var err error
 	data.MQTTClientList, err = get[v1.MQTTClientList](v, "/api/v1/clients", url.Values{
 		"contains": {strings.TrimSpace(query.Get("q"))}, "connected": {query.Get("connected")}, "address": {strings.TrimSpace(query.Get("address"))},

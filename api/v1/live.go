@@ -1,6 +1,9 @@
 package v1
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -47,6 +50,9 @@ type Live struct {
 	Nodes   []LiveNode  `json:"nodes" nullable:"false"`
 	Shards  []LiveShard `json:"shards" nullable:"false"`
 	Devices []HotDevice `json:"hottest_devices" nullable:"false" doc:"busiest devices first"`
+
+	BusiestClients   []BusyClient  `json:"busiest_clients,omitempty" doc:"the leaders in messages, readings, bytes and connections: the first of each measure, then the second, and so on"`
+	BusiestAddresses []BusyAddress `json:"busiest_addresses,omitempty" doc:"addresses with the most connection attempts first"`
 }
 
 // LiveNode is a node with the traffic of its own clients.
@@ -79,4 +85,47 @@ type HotDevice struct {
 	Shard    telemetry.ShardID `json:"shard"`
 	Node     telemetry.NodeID  `json:"node" doc:"node that receives most of the device's messages"`
 	Messages float64           `json:"messages_per_second" doc:"may be underestimated for a device with near-average traffic in a large fleet"`
+}
+
+// BusyClient is one of the clients that send or connect most. In a large fleet, the rates of an average client may be too low.
+type BusyClient struct {
+	ID          string  `json:"id"`
+	Login       string  `json:"login,omitempty" doc:"identity that the client has proven"`
+	Gateway     string  `json:"gateway,omitempty" doc:"a gateway on whose topic the client publishes"`
+	Address     string  `json:"address,omitempty"`
+	Messages    float64 `json:"messages_per_second" doc:"on any topic; each element of a telemetry array counts"`
+	Readings    float64 `json:"readings_per_second"`
+	Bytes       float64 `json:"bytes_per_second" doc:"of payloads"`
+	Connections float64 `json:"connections_per_second" doc:"attempts, including refused ones"`
+}
+
+// BusyAddress is one of the addresses that connect most, under any client IDs.
+type BusyAddress struct {
+	Address     string  `json:"address"`
+	Connections float64 `json:"connections_per_second" doc:"attempts, including refused ones"`
+}
+
+// ClientMeasures returns the names of the measures by which clients are ranked.
+func ClientMeasures() []string { return []string{"messages", "readings", "bytes", "connections"} }
+
+// Rate returns one of the ClientMeasures, or 0 for another name.
+func (c *BusyClient) Rate(measure string) float64 {
+	switch measure {
+	case "messages":
+		return c.Messages
+	case "readings":
+		return c.Readings
+	case "bytes":
+		return c.Bytes
+	case "connections":
+		return c.Connections
+	}
+	return 0
+}
+
+// ClientsBy returns the busiest clients in the order of one of the ClientMeasures. Any other name keeps their order.
+func (l *Live) ClientsBy(measure string) []BusyClient {
+	return slices.SortedStableFunc(slices.Values(l.BusiestClients), func(a, b BusyClient) int {
+		return cmp.Compare(b.Rate(measure), a.Rate(measure))
+	})
 }

@@ -51,6 +51,7 @@ var kinds = []kind{
 	{name: endpointKind, write: (*writer).writeEndpoint, api: (*run).readEndpoint},
 	{name: endAfterKind, write: (*writer).writeEndAfter, api: (*run).readEndAfter},
 	{name: wideViewKind, write: (*writer).writeWideView, api: (*run).readWideViews, needsSQL: true},
+	{name: restraintKind, write: (*writer).writeRestraints, api: (*run).readRestraints},
 	{name: teamKind, write: (*writer).writeTeam, api: (*run).readTeam},
 	{name: bridgeKind, write: (*writer).writeThroughBridge, api: (*run).readBridged, linearizable: true},
 }

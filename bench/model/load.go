@@ -31,22 +31,23 @@ type load struct {
 // writer is the argument of a kind's write function.
 type writer struct {
 	*run
-	publisher   *publisher.Publisher
-	publishers  []*publisher.Publisher // of the load, including publisher
-	rng         *rand.Rand
-	wake        chan struct{} // asks for a write now
-	written     chan struct{} // answers wake
-	done        chan struct{} // closed when the writer has ended
-	hasRule     bool          // see saveRule
-	hasDeparted bool
-	hasSensor   bool
-	hasMeanings bool
-	hasEndpoint bool
-	hasEndAfter bool
-	hasWideView bool
-	hasTeam     bool
-	hasToken    bool  // see writeAccess
-	err         error // set before done is closed
+	publisher     *publisher.Publisher
+	publishers    []*publisher.Publisher // of the load, including publisher
+	rng           *rand.Rand
+	wake          chan struct{} // asks for a write now
+	written       chan struct{} // answers wake
+	done          chan struct{} // closed when the writer has ended
+	hasRule       bool          // see saveRule
+	hasDeparted   bool
+	hasSensor     bool
+	hasMeanings   bool
+	hasEndpoint   bool
+	hasEndAfter   bool
+	hasWideView   bool
+	hasRestraints bool
+	hasTeam       bool
+	hasToken      bool  // see writeAccess
+	err           error // set before done is closed
 
 	unacknowledged *wakeUp // see publishWithoutClock
 }

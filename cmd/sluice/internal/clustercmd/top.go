@@ -25,7 +25,8 @@ type TopCmd struct {
 	connect.APIFlags
 	Interval time.Duration `default:"1s" help:"Refresh interval, at least 200ms."`
 	Count    *int          `short:"n" placeholder:"N" help:"Print this many updates as plain text; 0 runs until Ctrl-C. Without a terminal the default is 1."`
-	Devices  int           `default:"10" help:"Number of busiest devices to print, 0 to 100. A terminal shows as many as fit."`
+	Devices  int           `default:"10" help:"Number of busiest devices to print, and of clients for each measure, 0 to 100. A terminal shows as many as fit."`
+	By       string        `default:"any" enum:"any,messages,readings,bytes,connections" help:"Order of the clients: messages, readings, bytes or connections. With any, the leaders of all four come first."`
 	JSON     bool          `name:"json" help:"Print the /api/v1/live response as JSON, one line per update."`
 }
 
@@ -50,6 +51,7 @@ func (c *TopCmd) Run(ctx context.Context) error {
 		return fmt.Errorf("invalid --devices %d: use 0 to %d", c.Devices, api.HotDevicesMax)
 	}
 	source := newLiveSource(c.APIFlags, c.Devices)
+	source.clientsBy = c.By
 	screen := c.Count == nil && !c.JSON && progress.Columns(os.Stdout) > 0 && term.IsTerminal(int(os.Stdin.Fd()))
 	if screen {
 		source.devices = api.HotDevicesMax
@@ -104,6 +106,8 @@ type liveSource struct {
 	learned []string // from the cluster
 	last    string   // that has answered
 	cluster string
+
+	clientsBy string // see Live.ClientsBy
 }
 
 func newLiveSource(flag connect.APIFlags, devices int) *liveSource {
@@ -126,6 +130,7 @@ func (s *liveSource) look(ctx context.Context) (_ *api.Live, first error) {
 		if err == nil {
 			s.last, s.cluster = address, live.ClusterID
 			s.learn(address, live)
+			live.BusiestClients = live.ClientsBy(s.clientsBy)
 			return live, nil
 		}
 		if first == nil {

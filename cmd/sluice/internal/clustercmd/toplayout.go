@@ -94,7 +94,22 @@ func liveTables(l *api.Live, width int) []*topTable {
 	for _, d := range l.Devices {
 		devices.add(false, shortened(d.ID, max(16, width-26)), perSecond(d.Messages), string(d.Node), strconv.Itoa(int(d.Shard)))
 	}
-	return []*topTable{nodes, shards, devices}
+	return append([]*topTable{nodes, shards, devices}, clientTables(l, width)...)
+}
+
+// clientTables omits a table without rows.
+func clientTables(l *api.Live, width int) []*topTable {
+	clients := &topTable{key: 'c', what: "clients", titles: []string{"CLIENT", ">MSG/S", ">READINGS/S", ">BYTES/S", ">CONNECTS/S", "ADDRESS", "LOGIN", "GATEWAY"}}
+	for i := range l.BusiestClients {
+		c := &l.BusiestClients[i]
+		clients.add(false, shortened(c.ID, max(16, width-46)), perSecond(c.Messages), perSecond(c.Readings), perSecond(c.Bytes), perSecond(c.Connections),
+			cmp.Or(c.Address, "-"), cmp.Or(c.Login, "-"), cmp.Or(c.Gateway, "-"))
+	}
+	addresses := &topTable{key: 'i', what: "addresses", titles: []string{"ADDRESS", ">CONNECTS/S"}}
+	for _, a := range l.BusiestAddresses {
+		addresses.add(false, a.Address, perSecond(a.Connections))
+	}
+	return slices.DeleteFunc([]*topTable{clients, addresses}, func(t *topTable) bool { return len(t.rows) == 0 })
 }
 
 func troubled(s *api.LiveShard) bool { return s.Leader == "" || s.Failed > 0 }
@@ -176,7 +191,7 @@ func plainLive(l *api.Live) (out []string) {
 	return out
 }
 
-const topKeys = "q quit, n nodes, s shards, d devices, a alarms, o overview, space pause"
+const topKeys = "q quit, n nodes, s shards, d devices, c clients, i addresses, a alarms, o overview, space pause"
 
 // topView is what a terminal shows.
 type topView struct {

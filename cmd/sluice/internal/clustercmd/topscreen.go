@@ -150,7 +150,7 @@ func splitKeys(typed string) (keys []string) {
 func (v *topView) press(key string) {
 	const page = 20
 	switch key {
-	case "n", "s", "d", "a":
+	case "n", "s", "d", "c", "i", "a":
 		v.only, v.from = key[0], 0
 	case "o", "\x1b":
 		v.only = 0

@@ -23,6 +23,9 @@ type ClientsCmd struct {
 	Show       clientsShowCmd       `cmd:"" role:"viewer" help:"Show one MQTT client with its subscriptions and its will."`
 	Refusals   clientsRefusalsCmd   `cmd:"" role:"viewer" help:"Show rejected MQTT connections with cause and remedy."`
 	Disconnect clientsDisconnectCmd `cmd:"" role:"operator" help:"Disconnect MQTT clients, or end their sessions."`
+	Limit      clientsLimitCmd      `cmd:"" role:"operator" help:"Slow down a client, login, device or group, or remove that limit."`
+	Block      clientsBlockCmd      `cmd:"" role:"operator" help:"Disconnect and refuse a client id or an address for a time, or end that block."`
+	Restraints clientsRestraintsCmd `cmd:"" role:"viewer" help:"List the rate limits, and the blocks that are in force."`
 }
 
 type clientsListCmd struct {

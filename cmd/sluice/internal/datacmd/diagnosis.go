@@ -56,6 +56,36 @@ func printIncomplete(w io.Writer, warnings []string) {
 	}
 }
 
+const busiestShown = 3
+
+// fleetTrace is the JSON output for the fleet.
+type fleetTrace struct {
+	v1.DiagnosisSummary
+	BusiestClients   []v1.BusyClient  `json:"busiest_clients,omitempty"`
+	BusiestAddresses []v1.BusyAddress `json:"busiest_addresses,omitempty"`
+}
+
+func printBusiest(w io.Writer, live *v1.Live) {
+	if len(live.BusiestClients) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "Busiest clients, per second:")
+	for _, measure := range v1.ClientMeasures() {
+		var leaders []string
+		for _, c := range live.ClientsBy(measure) {
+			if rate := c.Rate(measure); rate > 0 && len(leaders) < busiestShown {
+				leaders = append(leaders, fmt.Sprintf("%s (%.1f)", output.Printable(c.ID), rate))
+			}
+		}
+		fmt.Fprintf(w, "  %s: %s\n", measure, cmp.Or(strings.Join(leaders, ", "), "none"))
+	}
+	var addresses []string
+	for _, a := range live.BusiestAddresses {
+		addresses = append(addresses, fmt.Sprintf("%s (%.1f)", output.Printable(a.Address), a.Connections))
+	}
+	fmt.Fprintf(w, "  connections by address: %s\n\n", cmp.Or(strings.Join(addresses, ", "), "none"))
+}
+
 func (c *TraceCmd) summarize(ctx context.Context, cl *client.Client) error {
 	if c.From != "" || c.To != "" {
 		return errors.New("--from and --to need a device id")
@@ -64,10 +94,15 @@ func (c *TraceCmd) summarize(ctx context.Context, cl *client.Client) error {
 	if err != nil {
 		return err
 	}
+	live, err := cl.Live(ctx, busiestShown)
+	if err != nil {
+		summary.Warnings = append(summary.Warnings, "the busiest clients are unknown: "+err.Error())
+	}
 	return listing.Buffered(func(w io.Writer) error {
 		if c.JSON {
-			return output.JSON(w, summary)
+			return output.JSON(w, fleetTrace{summary, live.BusiestClients, live.BusiestAddresses})
 		}
+		printBusiest(w, &live)
 		for _, cause := range summary.Causes {
 			fmt.Fprintf(w, "%s: %d\n", cause.Title, cause.Count)
 			for _, r := range cause.Examples[:min(len(cause.Examples), c.Limit)] {

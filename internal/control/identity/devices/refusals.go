@@ -141,6 +141,11 @@ func (x *refusals) appendOf(out []Refusal, client string) []Refusal {
 	return out
 }
 
+// Blocked notes a client that an operator keeps out.
+func (l *Login) Blocked(client string, remote net.Addr, cause, remedy string) {
+	l.refusals.add(client, remote, refuse(cause, "", remedy))
+}
+
 // Unfinished notes a connection that the node has closed before the client said who it is.
 func (l *Login) Unfinished(remote net.Addr, cause, remedy string) {
 	l.unfinished.add("", remote, refuse(cause, "", remedy))
