@@ -38,6 +38,7 @@ func (c *conn) readConnect(place *entrant) (pk packets.Packet, fault packets.Cod
 		if ok {
 			c.partial = bytes.Clone(buf[size:])
 			pk.FixedHeader = packets.FixedHeader{Type: packets.Connect, Remaining: size - body}
+			clearUnusedFlags(buf[body:size])
 			if err := pk.ConnectDecode(buf[body:size:size]); err != nil {
 				return pk, fault, err
 			}

@@ -220,6 +220,9 @@ func (c *conn) handlePackets(in []byte) (used int, err error) {
 }
 
 func (c *conn) handle(first byte, body []byte) error {
+	if c.version == 3 {
+		first = withoutDup(first)
+	}
 	var pk packets.Packet
 	if err := c.decode(&pk, first, body); err != nil {
 		return err

@@ -78,6 +78,9 @@ type MQTTTLSConfig struct {
 	ClientAuth tlsfiles.ClientAuth `yaml:"client_auth"`
 	// Certificate field that identifies the client: `common_name`, or the first `dns` or `uri` name.
 	Identity broker.CertificateName `yaml:"identity"`
+	// Identify a client that presents a certificate by that alone, and ignore its user name and password. This is
+	// Mosquitto's `use_identity_as_username`.
+	IgnorePassword bool `yaml:"ignore_password"`
 	// Allow RSA key exchange with AES and TLS 1.2, for legacy devices. Requires an RSA certificate. These connections
 	// have no forward secrecy.
 	RSAKeyExchange bool `yaml:"rsa_key_exchange"`

@@ -22,6 +22,7 @@ func (n *node) openLogin() error {
 	if err := n.vouchers(&cfg); err != nil {
 		return fmt.Errorf("mqtt.auth: %w", err)
 	}
+	cfg.IgnorePassword = n.cfg.MQTT.TLS.IgnorePassword
 	cfg.IsSite = n.isSite
 	n.vault = devices.NewVault(func() devices.Documents { return n.settings }, func() uint32 { return n.meta.State().Feature })
 	cfg.Vault = n.vault

@@ -44,6 +44,7 @@ func (l *Login) certificate(ctx context.Context, c *broker.Credentials, w *claim
 		return err
 	}
 	w.device, w.proof.Vouched, w.trusted = cmp.Or(name, c.Client), name != "", trusted
+	w.named = name
 	if w.proof.Vouched {
 		w.terms = untilExpiry(w.terms, leaf)
 	}
@@ -110,6 +111,9 @@ func (l *Login) enroll(ctx context.Context, c *broker.Credentials, w *claim) (br
 	leaf := w.chain[0]
 	of, err := l.Authorities.Identify(w.chain, clock.Now())
 	switch {
+	case errors.Is(err, trust.ErrStranger) && w.named != "" && w.secret != "" && !w.proof.Vouched:
+		return broker.Identity{}, refuse(fmt.Sprintf("the certificate is valid for %.150q, but the client also sent another user name, and a password that belongs to no device", w.named), "",
+			"remove them from the device, or set mqtt.tls.ignore_password so that the certificate alone decides")
 	case errors.Is(err, trust.ErrStranger):
 		return broker.Identity{}, refuse(fmt.Sprintf("the certificate, issued by %.150q, does not belong to a device that is allowed to log in", leaf.Issuer), "",
 			fmt.Sprintf("register the certificate: sluice device register %s --fingerprint %s; or its CA: sluice ca add", shell(c.Client), credentials.OfCertificate(leaf.Raw).Digest))

@@ -79,6 +79,8 @@ type LoginConfig struct {
 	Names broker.CertificateIdentity
 	// Closed says that nobody connects over TLS without a certificate of an authority that the node trusts, while the mode is off.
 	Closed bool
+	// IgnorePassword lets the certificate alone decide about a client that presents one.
+	IgnorePassword bool
 	// Admit, unless nil, can refuse a login as unavailable before it is judged.
 	Admit func(*broker.Credentials) error
 	// IsSite reports whether an ID belongs to an edge site; nil: none does.
@@ -120,6 +122,7 @@ type claim struct {
 	key     uint64 // of its JWT
 	trusted bool   // it may be learned: it would have been let in without credentials
 	vouched string // what has proven it to be the device and nobody else; "": an account decides
+	named   string // by its certificate, if the node trusts the authority
 	terms   *broker.Terms
 
 	abandoned func() bool // see broker.Credentials
@@ -162,6 +165,10 @@ func (l *Login) identify(ctx context.Context, c *broker.Credentials, suspect boo
 	if c.TLS != nil && len(c.TLS.PeerCertificates) > 0 {
 		if err := l.certificate(ctx, c, &w); err != nil {
 			return broker.Identity{}, err
+		}
+		if l.cfg.IgnorePassword {
+			c.Username = ""
+			c.Password = nil
 		}
 	}
 	if l.cfg.Function.Function != nil {
