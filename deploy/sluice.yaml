@@ -37,6 +37,7 @@ mqtt:                              # MQTT listeners and client limits
     client_ca: ""                  # PEM file of the CAs that sign client certificates; empty: none
     client_auth: none              # mTLS mode: none, optional (verify a certificate if presented) or required
     identity: common_name          # Certificate field that identifies the client: common_name, or the first dns or uri name
+    ignore_password: false         # Identify a client that presents a certificate by that alone, and ignore its user name and password
     rsa_key_exchange: false        # Allow RSA key exchange with AES and TLS 1.2, for legacy devices
   auth:                            # External device authentication
     jwt:                           # JSON Web Tokens, sent as the password or user name
@@ -76,6 +77,7 @@ mqtt:                              # MQTT listeners and client limits
   payload_kib_max: 512             # Maximum payload size
   keep_alive_max: 0s               # Maximum MQTT 5 keep-alive, in whole seconds; 0: no limit
   tcp_keep_alive: 5m               # Idle time before a TCP probe, for clients with a longer MQTT keep-alive; 0: none
+  busy_share: 0.25                 # Share of the time that a busy connection gets while it slows down quiet clients
   commit_target: 0s                # Target commit latency under overload; 0: none
 
 coap:                              # CoAP listeners
