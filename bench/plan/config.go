@@ -36,6 +36,9 @@ type Config struct {
 	NodeDisk       Bytes  `json:"node_disk_bytes_max" default:"16TiB" group:"Cluster" help:"Maximum disk size per node."`
 	Sample         Count  `json:"sample" default:"10M" group:"Cluster" help:"Maximum number of device ids to sample for the shard distribution."`
 
+	Balancer          string `json:"balancer,omitempty" default:"any" enum:"any,nlb,haproxy" group:"Cluster" help:"Load balancer whose source ports limit the connections of a node: any, nlb or haproxy."`
+	BalancerAddresses int    `json:"balancer_addresses,omitempty" group:"Cluster" placeholder:"N" help:"Addresses of the NLB per zone, or source addresses of HAProxy; default: as many as needed."`
+
 	PriceCore      float64 `json:"price_core,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per core per month."`
 	PriceMemory    float64 `json:"price_memory,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per GiB of memory per month."`
 	PriceDisk      float64 `json:"price_disk,omitempty" group:"Prices, in your currency" placeholder:"N" help:"Price per GiB of disk per month."`
@@ -84,6 +87,9 @@ func (c Config) Validate() error {
 	}
 	check(c.Outage >= 0 && c.Outage <= 366*day, "outage", c.Outage, "0 to 1y")
 	check(c.LatencyBudget == 0 || c.LatencyBudget >= 0.001 && c.LatencyBudget <= 0.5, "latency-budget", c.LatencyBudget, "1ms to 500ms")
+	check(c.BalancerAddresses >= 0, "balancer-addresses", c.BalancerAddresses, "at least 1")
+	check(c.BalancerAddresses == 0 || c.Balancer == balancerNLB || c.Balancer == balancerHAProxy, "balancer", c.Balancer, "nlb or haproxy with --balancer-addresses")
+	check(c.Balancer != balancerNLB || c.BalancerAddresses <= nlbAddressesMax, "balancer-addresses", c.BalancerAddresses, "1 to %d for an NLB", nlbAddressesMax)
 	check(c.NodeCores >= coresMin, "node-cores", c.NodeCores, "at least %d", coresMin)
 	check(c.NodeMemory >= gib, "node-memory", c.NodeMemory, "at least 1GiB")
 	check(c.NodeDisk >= gib, "node-disk", c.NodeDisk, "at least 1GiB")

@@ -31,6 +31,7 @@ type Plan struct {
 	Timescale Parts           `json:"timescaledb_bytes,omitempty"`
 	Database  *DatabaseServer `json:"database_server,omitempty"`
 	Bucket    *Bucket         `json:"bucket,omitempty"`
+	Balancer  Balancer        `json:"load_balancer"`
 
 	Month     []Cost     `json:"month"`
 	Spread    Spread     `json:"placement"`
@@ -132,6 +133,9 @@ func (c Config) exceeded(n Node) (over []string) {
 	if n.Connections > connectionsMax {
 		over = append(over, fmt.Sprintf("%v connections (a node has been tested with %v)", Count(n.Connections), Count(connectionsMax)))
 	}
+	if text := c.exceededBalancer(n); text != "" {
+		over = append(over, text)
+	}
 	if n.Groups > groupsMax {
 		over = append(over, fmt.Sprintf("%d replicas (a node should hold at most %d)", n.Groups, groupsMax))
 	}
@@ -143,6 +147,7 @@ func (c Config) plan(l layout, s Spread, decidedBy []string) *Plan {
 		Config: c, Messages: c.messages(), Readings: c.readings(), Connections: c.connections(),
 		Nodes: l.nodes, Shards: l.shards, DecidedBy: append([]string{}, decidedBy...), Node: c.node(l), Spread: s, Constants: Constants,
 	}
+	p.Balancer = Balancer{c.addressesFor(p.Node, balancerNLB), c.addressesFor(p.Node, balancerHAProxy)}
 	finest, busy := c.finestBatching(l, p.Node.Cores), c.batching(l, c.gatherMax())
 	p.MessagesPerBlock = [2]float64{p.Messages / finest.blocks, p.Messages / busy.blocks}
 	p.Network = c.network(l, finest, s.FollowersElsewhere)

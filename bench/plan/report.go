@@ -21,6 +21,7 @@ func (p *Plan) Report() *report.Report {
 	p.addCluster(r)
 	p.addNode(r)
 	p.addNetwork(r)
+	p.addBalancer(r)
 	total := p.addMonth(r)
 	p.addSpread(r)
 	addConstants(r)

@@ -12,7 +12,9 @@ resource "aws_lb" "this" {
   # A device that keeps the address of one zone is served while the nodes there are away.
   enable_cross_zone_load_balancing = true
   enable_deletion_protection       = var.protect
-  depends_on                       = [aws_internet_gateway.this]
+  # Client addresses are not preserved, so each address of the balancer has about 55,000 ports towards each node.
+  secondary_ips_auto_assigned_per_subnet = var.balancer_addresses - 1
+  depends_on                             = [aws_internet_gateway.this]
 }
 
 resource "aws_lb_target_group" "this" {

@@ -93,6 +93,17 @@ variable "nodes_per_zone" {
   }
 }
 
+variable "balancer_addresses" {
+  description = "Private addresses of the load balancer per zone. With 6, two zones carry 660,000 connections to each node. AWS cannot lower it."
+  type        = number
+  default     = 6
+
+  validation {
+    condition     = contains(range(1, 9), var.balancer_addresses)
+    error_message = "balancer_addresses must be a whole number from 1 to 8: sluice bench plan shows how many a fleet needs."
+  }
+}
+
 variable "shards" {
   description = "Initial number of shards."
   type        = number

@@ -30,6 +30,10 @@ run "new_cluster" {
     error_message = "Each zone must have a node with its volume."
   }
   assert {
+    condition     = (aws_lb.this.secondary_ips_auto_assigned_per_subnet + 1) * (length(var.zones) - 1) * 55000 * 0.9 >= 500000
+    error_message = "Without one zone, the load balancer must have ports for the most connections that sluice bench plan gives a node."
+  }
+  assert {
     condition     = alltrue([for listener in aws_lb_listener.this : listener.protocol == "TCP"])
     error_message = "TLS must pass through the load balancer."
   }

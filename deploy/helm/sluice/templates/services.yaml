@@ -41,15 +41,8 @@ apiVersion: v1
 kind: Service
 metadata:
   {{- include "sluice.metadata" (list $ "-devices") | nindent 2 }}
-  {{- $annotations := dict }}
-  {{- if and .idleTimeoutSeconds (eq .type "LoadBalancer") }}
-  {{- $timeout := printf "tcp.idle_timeout.seconds=%d" (int .idleTimeoutSeconds) }}
-  {{- range $name, $number := $ports }}
-  {{- $_ := set $annotations (printf "service.beta.kubernetes.io/aws-load-balancer-listener-attributes.TCP-%d" (eq $name "shared" | ternary 443 (int $number))) $timeout }}
-  {{- end }}
-  {{- end }}
-  {{- with mergeOverwrite $annotations .annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
+  {{- with include "sluice.balancerAnnotations" $ }}
+  annotations: {{- . | nindent 4 }}
   {{- end }}
 spec:
   type: {{ .type }}

@@ -12,7 +12,7 @@ spec:
   serviceName: {{ $name }}-nodes
   # No node is ready without a second one, so none may wait for another to be started.
   podManagementPolicy: Parallel
-  minReadySeconds: {{ .Values.minReadySeconds }}
+  minReadySeconds: {{ include "sluice.minReadySeconds" . }}
   selector:
     matchLabels: {{- include "sluice.selector" . | nindent 6 }}
   template:
