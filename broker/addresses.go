@@ -85,8 +85,8 @@ func (s *live) addressed(b *Broker, bell string) *Mailbox {
 
 // expectAddressed prepares the first look for a new ordinary subscription. s.mu is held.
 func (s *live) expectAddressed(b *Broker, filter string) {
-	addresser, ok := b.cfg.Mailboxes.(Addresser)
-	if !ok {
+	addresser := b.cfg.Abilities.Addresser
+	if addresser == nil {
 		return
 	}
 	bells, gateways := addresser.Listeners(filter)
@@ -100,8 +100,8 @@ func (s *live) expectAddressed(b *Broker, filter string) {
 
 // ringAddresses wakes the sessions that fetch from the addresses of a bell. Any other topic has no effect.
 func (b *Broker) ringAddresses(bell string) {
-	addresser, ok := b.cfg.Mailboxes.(Addresser)
-	if !ok {
+	addresser := b.cfg.Abilities.Addresser
+	if addresser == nil {
 		return
 	}
 	var rung []*live
@@ -125,7 +125,7 @@ func (b *Broker) ringAddresses(bell string) {
 
 // AddressesChanged lets existing subscriptions fetch from new addresses. It does not block.
 func (b *Broker) AddressesChanged() {
-	if addresser, ok := b.cfg.Mailboxes.(Addresser); ok && b.subs.n.Load() > 0 {
+	if addresser := b.cfg.Abilities.Addresser; addresser != nil && b.subs.n.Load() > 0 {
 		b.watchBells(addresser, true)
 	}
 }

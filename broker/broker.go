@@ -109,6 +109,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
+	cfg.Abilities = newAbilities(&cfg, ingest, cluster)
 	b := &Broker{log: logger, cfg: cfg, ingest: ingest, cluster: cluster, metrics: m, started: time.Now(), sysEvery: sysEvery,
 		idle: make(chan struct{}, 1), conns: map[*conn]struct{}{}}
 	b.sessions.init()
@@ -116,7 +117,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 	b.limitWarning.Interval = time.Minute
 	b.losses.log, b.requests = logger, newRequests()
 	b.budget.max, b.pool.max = cfg.InFlightBytesMax, poolBytesMax
-	if pacer, ok := ingest.(Pacer); ok {
+	if pacer := cfg.Abilities.Pacer; pacer != nil {
 		b.budget.allowance = pacer.Allowance
 	}
 	b.turns = newTurns(cfg.Limits)

@@ -201,6 +201,8 @@ type Config struct {
 	Events Events
 	// Fencing is nil where all connections of a client ID end on this node.
 	Fencing Fencing
+
+	Abilities Abilities
 }
 
 const (

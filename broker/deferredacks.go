@@ -10,14 +10,12 @@ type ackDeferrer interface {
 	AckLater(ref session.Ref, seq uint64)
 }
 
-var _ ackDeferrer = (*pubsub.Hub)(nil)
-
 // acknowledge removes a delivered message from its durable queue. Further deliveries do not wait for that, but the message
 // takes room until then. So it is deferred only if such messages can fill no more than a quarter of the queue.
 func (b *Broker) acknowledge(ref session.Ref, o *outgoing) {
 	const room = 4 * pubsub.DeferredMax
-	deferrer, ok := b.cluster.(ackDeferrer)
-	if ok && b.cfg.QueueMax >= room && b.cfg.QueueBytesMax >= room*o.m.Bytes() && !o.m.Urgent() {
+	deferrer := b.cfg.Abilities.AckDeferrer
+	if deferrer != nil && b.cfg.QueueMax >= room && b.cfg.QueueBytesMax >= room*o.m.Bytes() && !o.m.Urgent() {
 		deferrer.AckLater(ref, o.seq)
 		return
 	}

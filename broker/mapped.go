@@ -27,7 +27,7 @@ type WillMapper interface {
 }
 
 func (b *Broker) mapWill(p *telemetry.Publish) (bool, error) {
-	if m, ok := b.cfg.Mapper.(WillMapper); ok {
+	if m := b.cfg.Abilities.WillMapper; m != nil {
 		return m.MapWill(p)
 	}
 	return b.cfg.Mapper != nil && b.cfg.Mapper.Map(p, ""), nil
@@ -53,8 +53,8 @@ type Coverer interface {
 }
 
 func (b *Broker) covers(topic string) bool {
-	m, ok := b.cfg.Mapper.(Coverer)
-	return ok && m.Covers(topic)
+	m := b.cfg.Abilities.Coverer
+	return m != nil && m.Covers(topic)
 }
 
 // servesNested reports whether a mapping or a subscriber can use a publish on a nested telemetry topic. Otherwise the
@@ -90,11 +90,11 @@ func (c *conn) peek(p *publish) (device string, ok bool) {
 	default:
 		return "", true
 	}
-	switch m := c.b.cfg.Mapper.(type) {
-	case nil:
+	switch m, peeker := c.b.cfg.Mapper, c.b.cfg.Abilities.Peeker; {
+	case m == nil:
 		return "", false
-	case Peeker:
-		return m.Peek(&p.Publish, c.user)
+	case peeker != nil:
+		return peeker.Peek(&p.Publish, c.user)
 	default:
 		scratch := p.Publish
 		ok = m.Map(&scratch, c.user)

@@ -106,7 +106,7 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 		p.special.Retain, p.special.Expires, p.special.Props = opt.Retain, expiryOf(&opt.Properties, now), propsOf(&opt.Properties)
 	}
 	if c.classify(p); p.plain && c.anonymous() && !mayPublish() {
-		if m, ok := b.cfg.Mapper.(Skipper); ok && m.Skips(&p.Publish) {
+		if m := b.cfg.Abilities.Skipper; m != nil && m.Skips(&p.Publish) {
 			return nil // an error would make a network server suspend its webhook
 		}
 		return ErrNotTelemetry

@@ -175,7 +175,7 @@ func (c *conn) classify(p *publish) {
 		}
 	case topic.Kind == telemetry.TopicDevice:
 		p.Device = topic.ID
-		if m, ok := c.b.cfg.Mapper.(DeviceTopicMapper); ok && m.MapsDeviceTopics() && c.mapped(p) {
+		if m := c.b.cfg.Abilities.DeviceTopicMapper; m != nil && m.MapsDeviceTopics() && c.mapped(p) {
 			p.May = c.mayWrite
 		}
 	default:

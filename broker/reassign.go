@@ -10,7 +10,7 @@ type Reassigner interface {
 
 // reassign returns a message to its group, if it has one. No session's lock may be held.
 func (b *Broker) reassign(m *session.Message, group string) {
-	if cluster, ok := b.cluster.(Reassigner); ok && group != "" && m.QoS > 0 {
+	if cluster := b.cfg.Abilities.Reassigner; cluster != nil && group != "" && m.QoS > 0 {
 		cluster.Reassign(m, group)
 	}
 }

@@ -121,7 +121,7 @@ func (r *requests) stall(c *conn, now bool) bool {
 // request has p served after the earlier requests of its connection and partition.
 func (b *Broker) request(p *publish) {
 	partition := ""
-	if by, ok := b.cfg.Reserved.(Partitioner); ok {
+	if by := b.cfg.Abilities.Partitioner; by != nil {
 		partition = by.Partition(p.Topic)
 	}
 	q, start := b.requests.add(p, partition)

@@ -37,7 +37,7 @@ type Finisher interface {
 
 // finished is a message on a reserved topic as a client gets it now.
 func (b *Broker) finished(m *session.Message) []byte {
-	if f, ok := b.cfg.Reserved.(Finisher); ok {
+	if f := b.cfg.Abilities.Finisher; f != nil {
 		return f.Finish(m.Topic, m.Payload)
 	}
 	return m.Payload

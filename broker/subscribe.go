@@ -91,7 +91,7 @@ func (c *conn) keepSubscriptions(granted []grant) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), announceMax)
 	defer cancel()
-	if confirmer, ok := c.b.cluster.(Confirmer); ok && repeated {
+	if confirmer := c.b.cfg.Abilities.Confirmer; confirmer != nil && repeated {
 		return confirmer.Confirm(ctx, c.ref, add)
 	}
 	return c.b.cluster.Change(ctx, c.ref, add, nil)

@@ -22,10 +22,10 @@ func (c *conn) trackLocked(p *publish) {
 
 // reportDisconnect follows a DISCONNECT. A client that leaves with an error or before an acknowledgement may resend.
 func (c *conn) reportDisconnect() {
-	reporter, ok := c.b.ingest.(DisconnectReporter)
+	reporter := c.b.cfg.Abilities.DisconnectReporter
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if ok && c.goodbye && !c.closing && c.quota == 0 && c.tracker != nil && c.tracker.Shards != 0 {
+	if reporter != nil && c.goodbye && !c.closing && c.quota == 0 && c.tracker != nil && c.tracker.Shards != 0 {
 		reporter.Disconnected(c.client, c.tracker.Latest(), c.tracker.Shards)
 	}
 }

@@ -96,7 +96,7 @@ func denialOf(p *telemetry.Publish, may func(device string) bool) *telemetry.Den
 
 // mapAuthorizedWill is mapWill, but sends the will to the quarantine if its author may not store the readings.
 func (b *Broker) mapAuthorizedWill(p *telemetry.Publish, author *willAuthor) (bool, error) {
-	if _, ok := b.cfg.Mapper.(DeviceTopicMapper); !ok && !telemetry.ParseTopic(p.Topic).Custom() {
+	if b.cfg.Abilities.DeviceTopicMapper == nil && !telemetry.ParseTopic(p.Topic).Custom() {
 		return false, nil
 	}
 	topic := p.Topic

@@ -24,8 +24,7 @@ func (n *node) openCommands() {
 }
 
 var (
-	_ broker.Addresser = (*commands.Service)(nil)
-	_ broker.Storer    = (*policy.Rights)(nil)
+	_ broker.Storer = (*policy.Rights)(nil)
 )
 
 // CountFinal implements api.FinalCounter.

@@ -716,11 +716,8 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	cfg.Level = n.mapper.Level
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies, n.sites}, gatedReserved{n.aws, &n.resizing.requests}
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, gatedReserved{n.aws, &n.resizing.requests}.Subscribed
-	var in broker.Ingest = n.intake
-	if n.cfg.MQTT.CommitTarget > 0 {
-		in = ingest.Paced{Intake: n.intake}
-	}
-	b, err := broker.New(n.logger, n.registry, cfg, in, withholdingHub{n.pubsub, n})
+	cfg.Abilities = n.brokerAbilities()
+	b, err := broker.New(n.logger, n.registry, cfg, n.intake, withholdingHub{n.pubsub, n})
 	if err != nil {
 		return nil, err
 	}
