@@ -18,12 +18,12 @@ func (c *conn) abandoned() bool {
 	if !c.peerClosed() {
 		return false
 	}
-	if len(c.partial) == 0 {
+	if len(c.reader.partial) == 0 {
 		first := make([]byte, 512)
 		n, _ := c.Conn.Read(first) // does not block after the end, and the next read repeats an error
-		c.partial = first[:n]
+		c.reader.partial = first[:n]
 	}
-	return len(c.partial) == 0
+	return len(c.reader.partial) == 0
 }
 
 // inspectable is a carrier inside a process that can tell what the kernel tells of a socket.

@@ -2,13 +2,11 @@ package broker
 
 import (
 	"encoding/binary"
-	"time"
 	"unicode/utf8"
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
-	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -47,13 +45,13 @@ func (p *publish) outcome() (answer, packets.Code, int) {
 	switch {
 	case p.refusal.Code != 0:
 		return answerCode, p.refusal, outcomeRefused
-	case p.local:
+	case p.answerOnly:
 		return answerSuccess, packets.CodeSuccess, outcomeLocal
 	}
-	what, code, outcome := judged(&p.result, p.foreign)
-	if p.plain && what == answerSuccess {
+	what, code, outcome := judged(&p.result, p.custom)
+	if p.forwardOnly && what == answerSuccess {
 		outcome = outcomeLocal
-		if !p.request && p.special.Unwanted && !p.special.Retain {
+		if !p.request && p.delivery.Unwanted && !p.delivery.Retain {
 			code = mqttingest.NoSubscribers(p.Topic)
 		}
 	}
@@ -72,7 +70,7 @@ func (c *conn) answerLocked(p *publish) bool {
 	if p.refusal.Code != 0 {
 		c.b.refused.Add(1)
 	}
-	if what == answerNever && p.QoS > 0 && !c.silent && !c.dead {
+	if what == answerNever && p.QoS > 0 && c.life.canSend() {
 		return false
 	}
 	c.b.metrics.publishes[p.QoS][outcome].Inc()
@@ -82,14 +80,14 @@ func (c *conn) answerLocked(p *publish) bool {
 	if outcome == outcomeRefused {
 		c.b.metrics.refused.WithLabelValues("publish", reasonLabel(code)).Inc()
 	}
-	if p.QoS == 0 || c.silent || c.dead {
+	if p.QoS == 0 || !c.life.canSend() {
 		return true
 	}
-	c.quota--
+	c.ids.answer()
 	if what == answerCode && c.version < 5 {
 		if outcome != outcomeQuarantined && code != codeServersTopic && code != codeNoPublish && !p.request {
 			c.failLocked(code)
-			c.silent = true // nothing behind it may be answered: order
+			c.life.mute() // nothing behind it may be answered: order
 			return true
 		}
 		code = packets.CodeSuccess
@@ -98,17 +96,16 @@ func (c *conn) answerLocked(p *publish) bool {
 	if p.QoS == 2 {
 		kind = packets.Pubrec
 		if code.Code >= packets.ErrUnspecifiedError.Code {
-			delete(c.qos2, p.PacketID)
-		} else if !p.again {
-			c.qos2[p.PacketID] = true
-			c.received++
+			c.ids.reject(p.PacketID)
+		} else if !p.repeated {
+			c.ids.record(p.PacketID)
 		}
 	}
 	if code.Code == 0 && len(p.result.Writes) > 0 {
-		c.out = c.appendTokenAck(c.out, kind, p.PacketID, p.result.Writes)
+		c.out.buffer = c.appendTokenAck(c.out.buffer, kind, p.PacketID, p.result.Writes)
 		return true
 	}
-	c.out = c.appendAck(c.out, kind, p.PacketID, code)
+	c.out.buffer = c.appendAck(c.out.buffer, kind, p.PacketID, code)
 	return true
 }
 
@@ -227,82 +224,5 @@ func reasonLabel(code packets.Code) string {
 		return "keep_alive"
 	default:
 		return "other"
-	}
-}
-
-// armLocked starts the clock of the commit deadline unless it runs. One timer per
-// connection looks at the oldest publish only; it is not touched per publish.
-func (c *conn) armLocked(oldest time.Time) {
-	if c.armed {
-		return
-	}
-	c.armed = true
-	d := time.Until(oldest.Add(c.b.cfg.CommitDeadline))
-	if c.timer == nil {
-		c.timer = time.AfterFunc(d, c.onDeadline)
-	} else {
-		c.timer.Reset(d)
-	}
-}
-
-var codeCommitDeadline = packets.Code{Code: packets.ErrServerBusy.Code, Reason: "publish not committed in time, send it again"}
-
-// onDeadline ends a connection whose oldest publish has waited too long.
-func (c *conn) onDeadline() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.armed = false
-	oldest := c.fifo.first
-	if oldest == nil {
-		oldest = c.waiting.first
-	}
-	if oldest == nil {
-		return
-	}
-	if since := c.sinceLocked(oldest); time.Since(since) < c.b.cfg.CommitDeadline {
-		c.armLocked(since)
-		return
-	} else if late, ok := c.b.overloaded(); ok && time.Since(since) < overloadDeadlines*c.b.cfg.CommitDeadline {
-		c.armLocked(late)
-		return
-	}
-	c.failLocked(codeCommitDeadline)
-	c.abandonLocked()
-}
-
-// Interrupt implements telemetry.Sender.
-func (c *conn) Interrupt() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failLocked(codeCommitDeadline)
-	c.abandonLocked()
-}
-
-// abandonLocked gives up all publishes that have no answer yet. What was handed
-// over still reports, and is then only counted.
-func (c *conn) abandonLocked() {
-	for c.fifo.n > 0 {
-		p := c.popLocked()
-		p.orphaned = true
-		c.b.answered(1)
-		c.b.metrics.publishes[p.QoS][outcomeUnknown].Inc()
-	}
-	c.dropWaitingLocked()
-	c.changed.Broadcast()
-}
-
-// dropWaitingLocked forgets publishes that were read but never handed over.
-func (c *conn) dropWaitingLocked() {
-	for c.waiting.n > 0 {
-		c.forgetLocked(c.waiting.pop())
-	}
-}
-
-func (c *conn) forgetLocked(p *publish) {
-	c.b.waitBytes.Add(-p.bytes)
-	c.waitBytes -= p.bytes
-	p.charge.Settle(usage.Amount{})
-	if p.paid {
-		c.b.budget.put(p.bytes, !p.plain) // leave wakes who waits for it
 	}
 }

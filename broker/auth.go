@@ -182,7 +182,7 @@ func (c *conn) authorize(ctx context.Context) packets.Code {
 // visit gives a client with a claim a session of its own. It could have the id of the device that it is to become.
 func (c *conn) visit() {
 	c.client = c.identity.Name + "/" + rand.Text()[:10] + "/" + c.client
-	c.shortened = c.expiry > 0
+	c.expiryCapped = c.expiry > 0
 	c.clean, c.expiry = true, 0
 }
 

@@ -38,32 +38,32 @@ const (
 // command from the devices whose shards are well. Telemetry does not pass others'
 // that waits already.
 func (g *budget) take(c *conn, p *publish) bool {
-	if p.paid {
-		c.grant = max(0, c.grant-p.bytes)
+	if p.hasBudget {
+		c.in.grant = max(0, c.in.grant-p.bytes)
 		return true
 	}
 	urgent := p.urgent()
-	if p.plain || c.grant > 0 || g.parked.Load() == 0 {
-		if g.try(p.bytes, urgent, !p.plain) {
-			c.grant = max(0, c.grant-p.bytes)
+	if p.forwardOnly || c.in.grant > 0 || g.parked.Load() == 0 {
+		if g.try(p.bytes, urgent, !p.forwardOnly) {
+			c.in.grant = max(0, c.in.grant-p.bytes)
 			return true
 		}
 	}
-	c.grant = 0
-	if !c.queued {
-		c.queued = true
+	c.in.grant = 0
+	if !c.in.awaitsBudget {
+		c.in.awaitsBudget = true
 		g.park(p, urgent)
 	}
-	return (p.plain || g.parked.Load() == 1) && g.try(p.bytes, urgent, !p.plain) // somebody may have given back before we were in the queue
+	return (p.forwardOnly || g.parked.Load() == 1) && g.try(p.bytes, urgent, !p.forwardOnly) // somebody may have given back before we were in the queue
 }
 
 func (g *budget) park(p *publish, urgent bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if urgent {
-		p.conn.place = g.urgent.PushBack(p)
+		p.conn.in.budgetPlace = g.urgent.PushBack(p)
 	} else {
-		p.conn.place = g.bulk.PushBack(p)
+		p.conn.in.budgetPlace = g.bulk.PushBack(p)
 	}
 	g.parked.Add(1)
 	if !g.timer {
@@ -124,7 +124,7 @@ func (g *budget) wake() {
 		if p == nil || p.conn.unpark(p) {
 			return
 		}
-		g.put(p.bytes, !p.plain)
+		g.put(p.bytes, !p.forwardOnly)
 	}
 }
 
@@ -141,7 +141,7 @@ func (g *budget) next() *publish {
 		}
 	}
 	p := first.Value.(*publish)
-	if !g.try(p.bytes, p.urgent(), !p.plain) {
+	if !g.try(p.bytes, p.urgent(), !p.forwardOnly) {
 		return nil
 	}
 	g.removeLocked(p.conn)
@@ -149,16 +149,16 @@ func (g *budget) next() *publish {
 }
 
 func (g *budget) removeLocked(c *conn) {
-	g.urgent.Remove(c.place) // does nothing if it is in the other one
-	g.bulk.Remove(c.place)
-	c.place = nil
+	g.urgent.Remove(c.in.budgetPlace) // does nothing if it is in the other one
+	g.bulk.Remove(c.in.budgetPlace)
+	c.in.budgetPlace = nil
 	g.parked.Add(-1)
 }
 
 // leave takes a connection that ends out of the queues. If it was woken, it is the next one's turn.
 func (g *budget) leave(c *conn) {
 	g.mu.Lock()
-	if c.place != nil {
+	if c.in.budgetPlace != nil {
 		g.removeLocked(c)
 	}
 	g.mu.Unlock()
@@ -188,12 +188,12 @@ func (g *budget) look() {
 func (c *conn) unpark(p *publish) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.queued = false
-	if c.closing && !c.tail || c.waiting.n == 0 {
+	c.in.awaitsBudget = false
+	if c.life.isClosing() && !c.life.isFinishing() || c.in.waiting.n == 0 {
 		return false
 	}
-	p.paid = c.waiting.first == p // else it found room on its own
-	c.grant = budgetShare
-	c.kickLocked()
-	return p.paid
+	p.hasBudget = c.in.waiting.first == p // else it found room on its own
+	c.in.grant = budgetShare
+	c.startPumpLocked()
+	return p.hasBudget
 }

@@ -153,7 +153,7 @@ func TestALargePublishHasItsTurn(t *testing.T) {
 	waits := func() bool {
 		b.budget.mu.Lock()
 		defer b.budget.mu.Unlock()
-		return c.place != nil
+		return c.in.budgetPlace != nil
 	}
 	for n := 0; ; n++ {
 		// On a busy machine a connection that was woken may not run for a while.

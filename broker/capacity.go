@@ -20,20 +20,20 @@ func (b *Broker) atLimit(client string) bool {
 
 // reserve counts c towards ConnectionsMax before its shard is asked, so that concurrent CONNECTs cannot exceed the limit.
 func (b *Broker) reserve(c *conn) bool {
-	if c.reserved {
+	if c.reader.counted {
 		return true
 	}
-	c.reserved = true
+	c.reader.counted = true
 	if b.reserved.Add(1) > int64(b.cfg.ConnectionsMax) && b.sessions.get(c.client) == nil {
 		b.release(c)
 	}
-	return c.reserved
+	return c.reader.counted
 }
 
 // release undoes reserve, if it succeeded.
 func (b *Broker) release(c *conn) {
-	if c.reserved {
-		c.reserved = false
+	if c.reader.counted {
+		c.reader.counted = false
 		b.reserved.Add(-1)
 	}
 }

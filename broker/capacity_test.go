@@ -104,7 +104,7 @@ func TestIdleConnectionsCloseOnBoundedGoroutines(t *testing.T) {
 		eventually(t, "the connection is idle", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			return c.parked && !c.pumping
+			return c.life.parked && !c.out.pumping
 		})
 		c.Conn.(*slowClose).written = 0
 		c.fail(packets.ErrKeepAliveTimeout)

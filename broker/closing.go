@@ -24,7 +24,7 @@ func (q *closeQueue) add(c *conn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.workers == closersMax {
-		c.noLinger = true // otherwise each silent client would occupy a worker for a second
+		c.reader.noLinger = true // otherwise each silent client would occupy a worker for a second
 		q.waiting = append(q.waiting, c)
 		return
 	}

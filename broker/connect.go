@@ -28,7 +28,7 @@ func (c *conn) readConnect(place *entrant) (pk packets.Packet, fault packets.Cod
 		n, err := c.Conn.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
 		if len(buf) > 0 && buf[0] != packets.Connect<<4 {
-			c.partial = buf
+			c.reader.partial = buf
 			return pk, fault, errNotConnect
 		}
 		body, size, ok := frame(buf)
@@ -36,7 +36,7 @@ func (c *conn) readConnect(place *entrant) (pk packets.Packet, fault packets.Cod
 			return pk, fault, fmt.Errorf("CONNECT of %d bytes: %w", size, packets.ErrPacketTooLarge)
 		}
 		if ok {
-			c.partial = bytes.Clone(buf[size:])
+			c.reader.partial = bytes.Clone(buf[size:])
 			pk.FixedHeader = packets.FixedHeader{Type: packets.Connect, Remaining: size - body}
 			clearUnusedFlags(buf[body:size])
 			if err := pk.ConnectDecode(buf[body:size:size]); err != nil {
@@ -210,7 +210,7 @@ func (c *conn) greet(pk *packets.Packet) packets.Code {
 	}
 	c.keepAlive = time.Duration(p.Keepalive) * time.Second
 	if limit := c.b.cfg.KeepAliveMax; limit > 0 && c.version == 5 && (c.keepAlive == 0 || c.keepAlive > limit) {
-		c.keepAlive, c.hurried = limit, true
+		c.keepAlive, c.keepAliveCapped = limit, true
 	}
 	c.sendWindow = deliverWindow
 	if n := int(pk.Properties.ReceiveMaximum); n > 0 {
@@ -221,7 +221,7 @@ func (c *conn) greet(pk *packets.Packet) packets.Code {
 	if c.version == 5 {
 		c.expiry = time.Duration(pk.Properties.SessionExpiryInterval) * time.Second
 		if c.expiry > c.b.cfg.SessionExpiryMax {
-			c.expiry, c.shortened = c.b.cfg.SessionExpiryMax, true
+			c.expiry, c.expiryCapped = c.b.cfg.SessionExpiryMax, true
 		}
 	}
 	return packets.CodeSuccess
@@ -240,10 +240,10 @@ func (c *conn) appendWelcome(dst []byte, present bool) []byte {
 	props := binary.BigEndian.AppendUint16([]byte{packets.PropReceiveMaximum}, uint16(c.b.cfg.Window))
 	props = binary.BigEndian.AppendUint16(append(props, packets.PropTopicAliasMaximum), c.b.cfg.TopicAliasMax)
 	props = binary.BigEndian.AppendUint32(append(props, packets.PropMaximumPacketSize), c.b.cfg.PacketBytesMax)
-	if c.shortened {
+	if c.expiryCapped {
 		props = binary.BigEndian.AppendUint32(append(props, packets.PropSessionExpiryInterval), uint32(c.expiry/time.Second))
 	}
-	if c.hurried {
+	if c.keepAliveCapped {
 		props = binary.BigEndian.AppendUint16(append(props, packets.PropServerKeepAlive), uint16(c.keepAlive/time.Second))
 	}
 	if c.assigned {

@@ -91,7 +91,7 @@ func TestMochiValidatesWhatTheBrokerDoesNotLookAt(t *testing.T) {
 
 func TestMochiEncodesNothingForUs(t *testing.T) { // CONNACK is ours; this is what a client makes of it
 	b := &Broker{cfg: Config{Window: 77}.withDefaults()}
-	c := &conn{b: b, version: 5, client: "auto-1", assigned: true, shortened: true, expiry: 3e9}
+	c := &conn{b: b, negotiated: negotiated{version: 5, client: "auto-1", assigned: true, expiryCapped: true, expiry: 3e9}}
 	p := c.appendWelcome(nil, true)
 	pk := packets.Packet{ProtocolVersion: 5, FixedHeader: packets.FixedHeader{Type: packets.Connack}}
 	if err := pk.ConnackDecode(bytes.Clone(p[2:])); err != nil {

@@ -54,7 +54,7 @@ func (c *conn) tell(kind EventKind, filters []string) {
 		return
 	}
 	c.mu.Lock()
-	cause, epoch := c.cause.Code, c.ref.Epoch
+	cause, epoch := c.life.cause.Code, c.ref.Epoch
 	c.mu.Unlock()
 	if epoch == 0 { // early: settle tells it
 		return

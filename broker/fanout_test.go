@@ -54,12 +54,12 @@ func TestSubscribersShareThePayload(t *testing.T) {
 	m := &session.Message{Topic: "m", Payload: make([]byte, 100_000)}
 	for range 3 {
 		c := newConn(b, nil)
-		c.version, c.pumping = 5, true // nobody writes
+		c.version, c.out.pumping = 5, true // nobody writes
 		if ok, why := c.publishLocked(&outgoing{m: m}, time.Time{}); !ok {
 			t.Fatal(why)
 		}
-		if len(c.shared) != 1 || &c.shared[0].body[0] != &m.Payload[0] || cap(c.out) > 1000 || c.outBytesLocked() < len(m.Payload) {
-			t.Errorf("%d bytes gathered, %d payloads shared", cap(c.out), len(c.shared))
+		if len(c.out.inserts) != 1 || &c.out.inserts[0].body[0] != &m.Payload[0] || cap(c.out.buffer) > 1000 || c.out.pending() < len(m.Payload) {
+			t.Errorf("%d bytes gathered, %d payloads shared", cap(c.out.buffer), len(c.out.inserts))
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestSharedPayloadsCountTowardsTheAllowance(t *testing.T) {
 	t.Parallel()
 	b := &Broker{cfg: Config{OutBytesMax: 1000}.withDefaults()}
 	c := newConn(b, nil)
-	c.version, c.pumping = 5, true
+	c.version, c.out.pumping = 5, true
 	o := &outgoing{m: &session.Message{Topic: "m", Payload: make([]byte, 600)}}
 	if ok, why := c.publishLocked(o, time.Time{}); !ok {
 		t.Fatal(why)
@@ -100,7 +100,7 @@ func BenchmarkFanOut(b *testing.B) {
 		for _, c := range br.all() { // written before the next
 			for busy := true; busy; runtime.Gosched() {
 				c.mu.Lock()
-				busy = c.pumping
+				busy = c.out.pumping
 				c.mu.Unlock()
 			}
 		}

@@ -55,7 +55,7 @@ func (b *Broker) releaseIfIdle(c *conn) {
 		c.sender.Set(fence.Goodbye)
 	}
 	c.mu.Lock()
-	idle := c.fifo.n+c.waiting.n == 0
+	idle := c.in.len() == 0
 	c.mu.Unlock()
 	if idle {
 		b.releaseSender(c)
@@ -101,7 +101,7 @@ func (b *Broker) admitOvertaken(c *conn) bool {
 	c.lockGate()
 	c.resume(&session.Connected{First: 1})
 	c.left = true
-	c.silent = true
+	c.life.mute()
 	return true
 }
 

@@ -12,7 +12,7 @@ const holdLook = 2 * time.Second
 
 // holdLocked reports whether p has to wait for room, and sees to it that it is looked at again.
 func (c *conn) holdLocked(p *publish) bool {
-	if c.tail || c.version >= 5 || p.local || p.plain || p.QoS == 0 || c.b.cfg.Full == nil || !c.b.cfg.Full() {
+	if c.life.isFinishing() || c.version >= 5 || p.answerOnly || p.forwardOnly || p.QoS == 0 || c.b.cfg.Full == nil || !c.b.cfg.Full() {
 		return false
 	}
 	c.waitLocked(holdLook)
@@ -22,20 +22,20 @@ func (c *conn) holdLocked(p *publish) bool {
 // waitLocked has the first waiting publish tried again within d. Its commit deadline begins anew.
 func (c *conn) waitLocked(d time.Duration) {
 	c.rateLocked().held = c.b.elapsed()
-	c.lookLocked(d)
+	c.retryLocked(d)
 }
 
-func (c *conn) lookLocked(d time.Duration) {
-	if !c.looks {
-		c.looks = true
-		time.AfterFunc(min(d, c.b.cfg.CommitDeadline/4), c.lookAgain)
+func (c *conn) retryLocked(d time.Duration) {
+	if !c.in.retryArmed {
+		c.in.retryArmed = true
+		time.AfterFunc(min(d, c.b.cfg.CommitDeadline/4), c.retry)
 	}
 }
 
-func (c *conn) lookAgain() {
+func (c *conn) retry() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.looks = false; !c.closing && c.waiting.n > 0 {
-		c.kickLocked()
+	if c.in.retryArmed = false; !c.life.isClosing() && c.in.waiting.n > 0 {
+		c.startPumpLocked()
 	}
 }

@@ -20,14 +20,14 @@ type keepAlives struct {
 
 // watchLocked sees to it that a parked connection is looked at when its keep-alive may be over.
 func (c *conn) watchLocked() {
-	if c.keepAlive == 0 || c.watched {
+	if c.keepAlive == 0 || c.life.watched {
 		return
 	}
-	c.watched = true
+	c.life.watched = true
 	k := &c.b.keepAlives
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	heap.Push(&k.queue, due{c, c.seen + c.patience()})
+	heap.Push(&k.queue, due{c, c.reader.lastInput + c.patience()})
 	if k.queue[0].conn == c {
 		c.b.awaitKeepAliveLocked()
 	}
@@ -38,10 +38,10 @@ func (c *conn) unwatch() {
 	k := &c.b.keepAlives
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if c.duePlace == 0 {
+	if c.life.duePlace == 0 {
 		return
 	}
-	if heap.Remove(&k.queue, int(c.duePlace-1)); len(k.queue) == 0 {
+	if heap.Remove(&k.queue, int(c.life.duePlace-1)); len(k.queue) == 0 {
 		k.queue = nil
 		k.timer.Stop()
 	}
@@ -62,10 +62,10 @@ func (b *Broker) awaitKeepAliveLocked() {
 func (b *Broker) endSilent() {
 	for c := b.nextDue(); c != nil; c = b.nextDue() {
 		c.mu.Lock()
-		c.watched = false
-		if c.parked && c.overdue(b.elapsed()) {
+		c.life.watched = false
+		if c.life.parked && c.overdue(b.elapsed()) {
 			c.failLocked(packets.ErrKeepAliveTimeout)
-		} else if c.parked {
+		} else if c.life.parked {
 			c.watchLocked()
 		}
 		c.mu.Unlock()
@@ -104,19 +104,19 @@ func (q *dueQueue) Less(i, j int) bool { return (*q)[i].at < (*q)[j].at }
 func (q *dueQueue) Swap(i, j int) {
 	s := *q
 	s[i], s[j] = s[j], s[i]
-	s[i].conn.duePlace, s[j].conn.duePlace = int32(i+1), int32(j+1)
+	s[i].conn.life.duePlace, s[j].conn.life.duePlace = int32(i+1), int32(j+1)
 }
 
 func (q *dueQueue) Push(x any) {
 	d := x.(due)
 	*q = append(*q, d)
-	d.conn.duePlace = int32(len(*q))
+	d.conn.life.duePlace = int32(len(*q))
 }
 
 // Pop returns nothing: who wants the entry has read it before.
 func (q *dueQueue) Pop() any {
 	last := len(*q) - 1
-	(*q)[last].conn.duePlace = 0
+	(*q)[last].conn.life.duePlace = 0
 	(*q)[last], *q = due{}, (*q)[:last]
 	return nil
 }

@@ -144,7 +144,7 @@ func (c *conn) pause(d time.Duration) {
 	defer timer.Stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !c.closing && !over {
+	for !c.life.isClosing() && !over {
 		c.changed.Wait()
 	}
 }

@@ -111,7 +111,7 @@ func (b *Broker) end(c *conn, err error) {
 	c.explain(err)
 	c.tell(Disconnected, nil)
 	c.mu.Lock()
-	reason := c.cause.Reason
+	reason := c.life.cause.Reason
 	c.mu.Unlock()
 	if b.log.Enabled(context.Background(), slog.LevelDebug) {
 		b.log.Debug("connection closed", "client", c.client, "remote", c.RemoteAddr().String(), "reason", reason, "err", err)
@@ -143,7 +143,7 @@ func (b *Broker) handshake(ctx context.Context, c *conn, e *Endpoint, place *ent
 	place.stage = stageConnect
 	pk, fault, err := c.readConnect(place)
 	if errors.Is(err, errNotConnect) {
-		c.Conn, err = e.overHTTP(c.Conn, c.partial)
+		c.Conn, err = e.overHTTP(c.Conn, c.reader.partial)
 	}
 	if err != nil {
 		return packets.CodeSuccess, err
@@ -154,7 +154,7 @@ func (b *Broker) handshake(ctx context.Context, c *conn, e *Endpoint, place *ent
 	}
 	c.probe()
 	dropHandshakeState(c.Conn)
-	c.seen = b.elapsed()
+	c.reader.lastInput = b.elapsed()
 	if err := c.Conn.SetDeadline(time.Time{}); err != nil {
 		return packets.CodeSuccess, fmt.Errorf("clear connect deadline: %w", err)
 	}
@@ -240,10 +240,10 @@ func (c *conn) explain(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var code packets.Code
-	if c.cause.Code == 0 && errors.As(err, &code) && code.Code >= packets.ErrUnspecifiedError.Code {
-		c.cause = code
+	if c.life.cause.Code == 0 && errors.As(err, &code) && code.Code >= packets.ErrUnspecifiedError.Code {
+		c.life.cause = code
 	}
-	if c.cause.Code != 0 {
-		c.b.metrics.disconnects.WithLabelValues(reasonLabel(c.cause)).Inc()
+	if c.life.cause.Code != 0 {
+		c.b.metrics.disconnects.WithLabelValues(reasonLabel(c.life.cause)).Inc()
 	}
 }

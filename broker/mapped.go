@@ -70,11 +70,11 @@ func (b *Broker) hasAudience(p *publish) bool {
 
 // overtakesLocked reports whether p, which needs no commit, would reach subscribers before an earlier publish on its topic.
 func (c *conn) overtakesLocked(p *publish) bool {
-	if !c.hasMapped {
+	if !c.in.hasMapped {
 		return false
 	}
-	for earlier := c.fifo.first; earlier != nil; earlier = earlier.next {
-		if earlier.owed && earlier.Topic == p.Topic {
+	for earlier := c.in.active.first; earlier != nil; earlier = earlier.next {
+		if earlier.mustDeliver && earlier.Topic == p.Topic {
 			return true
 		}
 	}
@@ -113,7 +113,7 @@ func (c *conn) mapped(p *publish) bool {
 	}
 	mapped := p.Payload
 	p.Payload = sent
-	p.special, p.foreign = p.message(), true
+	p.delivery, p.custom = p.message(), true
 	p.Payload = mapped
 	if p.Source != nil {
 		p.bytes += int64(len(mapped)) // both are kept until p is answered, like the parts that could not be read

@@ -79,17 +79,17 @@ type outgoing struct {
 // publishLocked encodes o for this connection and gathers it. False means that the
 // client cannot take it: too large for it, or (QoS 0) too much waits already.
 func (c *conn) publishLocked(o *outgoing, now time.Time) (bool, string) {
-	if c.silent || c.dead {
+	if !c.life.canSend() {
 		return false, "closed"
 	}
-	if o.qos == 0 && !o.stored && !c.b.pool.lend(&c.borrowed, c.unwrittenLocked()+len(o.m.Payload)-c.b.cfg.OutBytesMax) {
+	if o.qos == 0 && !o.stored && !c.b.pool.lend(&c.out.borrowed, c.out.unwritten()+len(o.m.Payload)-c.b.cfg.OutBytesMax) {
 		return false, "slow"
 	}
 	payload := o.m.Payload
 	if strings.HasPrefix(o.m.Topic, "$") {
 		payload = c.b.finished(o.m)
 	}
-	start := len(c.out)
+	start := len(c.out.buffer)
 	topic, alias := o.m.Topic, uint16(0)
 	fresh := false
 	if c.aliasMax > 0 {
@@ -112,43 +112,38 @@ func (c *conn) publishLocked(o *outgoing, now time.Time) (bool, string) {
 	if o.dup {
 		first |= 8
 	}
-	c.out = appendString(appendVarint(append(c.out, first), size), topic)
+	c.out.buffer = appendString(appendVarint(append(c.out.buffer, first), size), topic)
 	if o.qos > 0 {
-		c.out = binary.BigEndian.AppendUint16(c.out, o.id)
+		c.out.buffer = binary.BigEndian.AppendUint16(c.out.buffer, o.id)
 	}
 	if c.version == 5 {
-		c.out = append(appendVarint(c.out, len(props)), props...)
+		c.out.buffer = append(appendVarint(c.out.buffer, len(props)), props...)
 	}
-	if c.packetMax > 0 && len(c.out)-start+len(payload) > int(c.packetMax) {
-		c.out = c.out[:start]
+	if c.packetMax > 0 && len(c.out.buffer)-start+len(payload) > int(c.packetMax) {
+		c.out.buffer = c.out.buffer[:start]
 		if fresh {
-			delete(c.outAliases, o.m.Topic)
+			delete(c.out.aliases, o.m.Topic)
 		}
 		return false, "too_large"
 	}
-	if len(payload) < sharedBytesMin {
-		c.out = append(c.out, payload...)
-	} else {
-		c.shared = append(c.shared, insert{len(c.out), payload})
-		c.sharedBytes += len(payload)
-	}
-	c.kickLocked()
+	c.out.insert(payload)
+	c.startPumpLocked()
 	return true, ""
 }
 
 // outAliasLocked gives the topic to write and its alias: the first topics a
 // connection sees get one, in the order of their number, for its lifetime.
 func (c *conn) outAliasLocked(topic string) (string, uint16, bool) {
-	if alias, ok := c.outAliases[topic]; ok {
+	if alias, ok := c.out.aliases[topic]; ok {
 		return "", alias, false
 	}
-	if len(c.outAliases) >= int(c.aliasMax) {
+	if len(c.out.aliases) >= int(c.aliasMax) {
 		return topic, 0, false
 	}
-	if c.outAliases == nil {
-		c.outAliases = map[string]uint16{}
+	if c.out.aliases == nil {
+		c.out.aliases = map[string]uint16{}
 	}
-	alias := uint16(len(c.outAliases) + 1)
-	c.outAliases[topic] = alias
+	alias := uint16(len(c.out.aliases) + 1)
+	c.out.aliases[topic] = alias
 	return topic, alias, true
 }

@@ -24,7 +24,7 @@ func (b *Broker) committed(p *publish) {
 	if time.Since(p.at) < b.cfg.CommitDeadline/2 {
 		return
 	}
-	if what, _, _ := judged(&p.result, p.foreign); what == answerSuccess {
+	if what, _, _ := judged(&p.result, p.custom); what == answerSuccess {
 		b.lateCommit.Store(int64(time.Since(b.started)))
 	}
 }
@@ -64,11 +64,11 @@ func (b *Broker) commitContext(parent context.Context, since time.Time) (context
 // session, which Progress does not cover.
 func (c *conn) sinceLocked(p *publish) time.Time {
 	var replayed, progress time.Time
-	answerable := !c.tail && !p.unanswerable()
+	answerable := !c.life.isFinishing() && !p.unanswerable()
 	if c.b.cfg.Replayed != nil && answerable {
 		replayed = c.b.cfg.Replayed()
 	}
-	if c.b.cfg.Progress != nil && answerable && !p.plain && !p.request && !p.kept() && p.state <= publishSubmitted {
+	if c.b.cfg.Progress != nil && answerable && !p.forwardOnly && !p.request && !p.isPersistent() && p.state <= publishSubmitted {
 		progress = c.b.cfg.Progress()
 	}
 	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.rateLocked().held), replayed, progress}, time.Time.Compare)

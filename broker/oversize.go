@@ -13,7 +13,7 @@ type oversize struct {
 
 // skim takes what has arrived of the packet, and handles its head when all of it has.
 func (c *conn) skim(in []byte) (used int, err error) {
-	o := c.oversize
+	o := c.reader.oversize
 	used = min(len(in), o.left)
 	o.left -= used
 	o.head = append(o.head, in[:min(used, int(c.b.cfg.PacketBytesMax)-len(o.head))]...)
@@ -27,6 +27,6 @@ func (c *conn) skim(in []byte) (used int, err error) {
 	if c.handlePublish(&pk) == refuse {
 		return used, errEnding
 	}
-	c.oversize = nil
+	c.reader.oversize = nil
 	return used, nil
 }

@@ -49,47 +49,47 @@ const (
 
 // pace is how a connection is slowed down.
 type pace struct {
-	until time.Duration // since the start of the broker
-	owed  time.Duration // the same: no pause is longer, what was sent has taken its time then
-	looks bool          // a timer ends the pause
+	until       time.Duration // since the start of the broker
+	creditUntil time.Duration // the same: no pause is longer, what was sent has taken its time then
+	timerArmed  bool          // a timer ends the pause
 }
 
 // pausedLocked reports whether p has to wait for those who read it.
 func (c *conn) pausedLocked(p *publish) bool {
-	if !p.plain || p.local || c.tail || len(p.Payload) <= smallBytesMax && p.urgent() {
+	if !p.forwardOnly || p.answerOnly || c.life.isFinishing() || len(p.Payload) <= smallBytesMax && p.urgent() {
 		return false
 	}
 	limit := int64(handedMax)
-	if c.pace != nil {
+	if c.in.pace != nil {
 		now := c.b.elapsed()
-		if left := c.pace.until - now; left > 0 {
-			if !c.pace.looks {
-				c.pace.looks = true
+		if left := c.in.pace.until - now; left > 0 {
+			if !c.in.pace.timerArmed {
+				c.in.pace.timerArmed = true
 				time.AfterFunc(left, c.pauseOver)
 			}
 			return true
 		}
-		if now-c.pace.until < pauseMax {
+		if now-c.in.pace.until < pauseMax {
 			limit = handedPaced
 		}
 	}
-	return c.handed > 0 && c.handed+p.bytes > limit // its end wakes the pump
+	return c.in.forwardedBytes > 0 && c.in.forwardedBytes+p.bytes > limit // its end wakes the pump
 }
 
 func (c *conn) pauseOver() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pace.looks = false; c.waiting.n > 0 {
-		c.kickLocked()
+	if c.in.pace.timerArmed = false; c.in.waiting.n > 0 {
+		c.startPumpLocked()
 	}
 }
 
 // handLocked counts a message that is handed over.
 func (c *conn) handLocked(p *publish) {
-	c.handed += p.bytes
-	if c.pace != nil {
+	c.in.forwardedBytes += p.bytes
+	if c.in.pace != nil {
 		now := c.b.elapsed()
-		c.pace.owed = min(max(c.pace.owed, now)+pauseMessage+time.Duration(p.bytes)*pauseKiB>>10, now+owedMax)
+		c.in.pace.creditUntil = min(max(c.in.pace.creditUntil, now)+pauseMessage+time.Duration(p.bytes)*pauseKiB>>10, now+owedMax)
 	}
 }
 
@@ -108,10 +108,10 @@ func (b *Broker) Pause(client string, d time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := b.elapsed()
-	if c.pace == nil {
-		c.pace = &pace{owed: now + pauseMax}
+	if c.in.pace == nil {
+		c.in.pace = &pace{creditUntil: now + pauseMax}
 	}
-	c.pace.until = max(c.pace.until, min(now+min(d, pauseMax), c.pace.owed))
+	c.in.pace.until = max(c.in.pace.until, min(now+min(d, pauseMax), c.in.pace.creditUntil))
 	return true
 }
 
@@ -185,13 +185,13 @@ func (s *live) behind(b *Broker, now time.Duration) time.Duration {
 
 // behindLocked is the same for what waits for the socket.
 func (c *conn) behindLocked(now time.Duration) time.Duration {
-	waits := c.unwrittenLocked()
-	if 2*waits <= c.b.cfg.OutBytesMax || c.dead || c.writing && now-c.writes > stuckAfter {
+	waits := c.out.unwritten()
+	if 2*waits <= c.b.cfg.OutBytesMax || c.life.isBroken() || c.out.writing && now-c.out.writeBegan > stuckAfter {
 		return 0
 	}
-	portion := c.wrote
-	if c.writing {
-		portion = max(portion, now-c.writes)
+	portion := c.out.lastWrite
+	if c.out.writing {
+		portion = max(portion, now-c.out.writeBegan)
 	}
 	return max(portion*time.Duration(max(waits/portionBytes, 1)), 1)
 }

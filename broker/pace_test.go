@@ -86,10 +86,10 @@ func TestAPauseIsPaidWithWhatWasSent(t *testing.T) {
 			began := b.elapsed()
 			for b.elapsed()-began < time.Hour {
 				b.Pause("c1", 100*time.Millisecond)
-				if c.pace.until <= b.elapsed() {
+				if c.in.pace.until <= b.elapsed() {
 					break
 				}
-				time.Sleep(c.pace.until - b.elapsed())
+				time.Sleep(c.in.pace.until - b.elapsed())
 			}
 			return b.elapsed() - began
 		}
@@ -123,7 +123,7 @@ func TestTelemetryAndShortCommandsDoNotPause(t *testing.T) {
 	c.ping()
 	server := connOf(t, b, "c1")
 	server.mu.Lock()
-	server.pace = &pace{until: time.Hour}
+	server.in.pace = &pace{until: time.Hour}
 	server.mu.Unlock()
 	c.publish(pub{topic: topic1, payload: "{}", qos: 1, id: 1})
 	c.expect(packets.Puback, 1)

@@ -98,14 +98,12 @@ func (c *conn) complete(id uint16, known bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.qos2[id] {
-		delete(c.qos2, id)
-		c.received--
+	if c.ids.release(id) {
 		code = packets.CodeSuccess
 	}
-	if !c.silent && !c.dead {
-		c.out = c.appendAck(c.out, packets.Pubcomp, id, code)
-		c.kickLocked()
+	if c.life.canSend() {
+		c.out.buffer = c.appendAck(c.out.buffer, packets.Pubcomp, id, code)
+		c.startPumpLocked()
 	}
 }
 

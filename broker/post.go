@@ -102,10 +102,10 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 	p.Publish = telemetry.Publish{Client: c.client, Topic: what.Topic, Payload: what.Payload, Received: clock.Micros(now), QoS: what.QoS, TraceParent: what.TraceParent}
 	p.Source, p.PacketID, p.Number, p.Dup, p.Datagram = what.Source, what.PacketID, what.Number, what.Dup, what.Datagram
 	if opt.Retain || carries(&opt.Properties) {
-		p.special = p.message()
-		p.special.Retain, p.special.Expires, p.special.Props = opt.Retain, expiryOf(&opt.Properties, now), propsOf(&opt.Properties)
+		p.delivery = p.message()
+		p.delivery.Retain, p.delivery.Expires, p.delivery.Props = opt.Retain, expiryOf(&opt.Properties, now), propsOf(&opt.Properties)
 	}
-	if c.classify(p); p.plain && c.anonymous() && !mayPublish() {
+	if c.classify(p); p.forwardOnly && c.anonymous() && !mayPublish() {
 		if m := b.cfg.Abilities.Skipper; m != nil && m.Skips(&p.Publish) {
 			return nil // an error would make a network server suspend its webhook
 		}
@@ -122,7 +122,7 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 	if p.refusal.Code == 0 {
 		p.refuseOverLimit()
 	}
-	if p.refusal.Code != 0 || p.plain || p.request {
+	if p.refusal.Code != 0 || p.forwardOnly || p.request {
 		p.account(&p.result)
 	}
 	switch {
@@ -136,7 +136,7 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 			return refusal(p.refusal)
 		}
 		return nil
-	case !p.plain:
+	case !p.forwardOnly:
 		return b.postTelemetry(ctx, p, mayPublish)
 	}
 	m := p.message()
@@ -153,11 +153,11 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 func (b *Broker) postTelemetry(ctx context.Context, p *publish, mayPublish func() bool) error {
 	err := b.store(ctx, p)
 	var refused *Refusal
-	denied := p.owed && errors.As(err, &refused) && refused.Code == packets.ErrNotAuthorized.Code
+	denied := p.mustDeliver && errors.As(err, &refused) && refused.Code == packets.ErrNotAuthorized.Code
 	switch {
 	case err != nil && !denied, !p.retain() && !b.cluster.Wanted():
 		return err
-	case p.foreign && p.conn.anonymous() && !mayPublish(): // a mapping may cover topics that devices take commands from
+	case p.custom && p.conn.anonymous() && !mayPublish(): // a mapping may cover topics that devices take commands from
 		return err
 	}
 	return cmp.Or(b.spread(ctx, p.message()), err)
@@ -247,7 +247,7 @@ func (b *Broker) store(ctx context.Context, p *publish) error {
 	case <-ctx.Done():
 		return errors.Join(ErrOutcomeUnknown, ctx.Err())
 	case r := <-got:
-		what, code, outcome := judged(&r, p.foreign)
+		what, code, outcome := judged(&r, p.custom)
 		b.metrics.publishes[p.QoS][outcome].Inc()
 		switch what {
 		case answerNever:

@@ -51,7 +51,7 @@ func TestProbesOfTheListenerAreTurnedOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer nc.Close()
-		c := &conn{Conn: nc, b: b, keepAlive: keepAlive, login: login{rights: rights}}
+		c := &conn{Conn: nc, b: b, negotiated: negotiated{keepAlive: keepAlive}, login: login{rights: rights}}
 		if c.probe(); keepAliveOf(t, nc.(*net.TCPConn)) {
 			t.Errorf("a client with %T and a keep-alive of %v is probed", rights, keepAlive)
 		}

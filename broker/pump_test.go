@@ -34,12 +34,12 @@ func TestWhoReadsSlowlyHasTimeForEachPortion(t *testing.T) {
 			}
 		}()
 		_ = near.SetWriteDeadline(time.Now().Add(b.cfg.WriteTimeout))
-		c.inWrite, c.writing = len(want), true
+		c.out.inWrite, c.out.writing = len(want), true
 		if err := c.writeAll(head, []insert{{5, body}}); err != nil {
 			t.Errorf("the client is cut off after %v: %v", b.elapsed(), err)
 		}
-		if now := b.elapsed(); now < 3*b.cfg.WriteTimeout || now-c.writes > time.Second || c.inWrite != 0 {
-			t.Errorf("after %v: last portion after %v, %d bytes left", now, c.writes, c.inWrite)
+		if now := b.elapsed(); now < 3*b.cfg.WriteTimeout || now-c.out.writeBegan > time.Second || c.out.inWrite != 0 {
+			t.Errorf("after %v: last portion after %v, %d bytes left", now, c.out.writeBegan, c.out.inWrite)
 		}
 		_ = near.Close()
 		if got := <-read; !bytes.Equal(got, want) {
@@ -56,13 +56,13 @@ func TestWhoHasBorrowedRoomIsAnswered(t *testing.T) {
 	b := &Broker{cfg: Config{OutBytesMax: 1000}}
 	b.pool.max = 100_000
 	c := newConn(b, near)
-	c.pumping = true // the client reads nothing
+	c.out.pumping = true // the client reads nothing
 	for range 300 {
 		if sent, why := c.publishLocked(&outgoing{m: &session.Message{Topic: "a", Payload: make([]byte, 100)}}, time.Now()); !sent {
 			t.Fatal(why)
 		}
 	}
-	if err := c.send([]byte{packets.Pingresp << 4, 0}); err != nil || c.closing {
-		t.Fatalf("a ping ends the connection: %v, %v", err, c.cause)
+	if err := c.send([]byte{packets.Pingresp << 4, 0}); err != nil || c.life.isClosing() {
+		t.Fatalf("a ping ends the connection: %v, %v", err, c.life.cause)
 	}
 }

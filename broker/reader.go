@@ -20,6 +20,20 @@ import (
 // goroutine, because waiting in a read is cheaper than being woken.
 const busyShare = 5
 
+// reader is the state of reading. The goroutine in conn.run owns it. Times count from the start of the broker.
+type reader struct {
+	socket    socket        // nil if the connection keeps its goroutine while it waits
+	lastInput time.Duration // of the latest packet, or part of one
+	started   time.Duration // of the present goroutine
+	deadline  time.Duration // the read deadline that is set; 0 is none
+	partial   []byte        // the unhandled input of a parked connection
+	oversize  *oversize     // the publish that is being read, if it is too long
+	aliases   []string      // topic aliases of the client's publishes
+	uncounted uint32        // packets that the broker's counters lack
+	counted   bool          // the connection counts towards ConnectionsMax
+	noLinger  bool          // its end does not wait for the client to close
+}
+
 // socket is what a connection needs so that it can wait without a goroutine.
 type socket interface {
 	// TryRead reads what is there, poll.ErrWouldBlock when nothing is.
@@ -41,7 +55,7 @@ type waker interface {
 func (c *conn) openSocket() error {
 	if nc, ok := c.Conn.(waker); ok {
 		nc.OnReadable(c.wake)
-		c.socket = nc
+		c.reader.socket = nc
 		return nil
 	}
 	if c.b.poller == nil {
@@ -52,7 +66,7 @@ func (c *conn) openSocket() error {
 		if err != nil {
 			return err
 		}
-		c.socket = s
+		c.reader.socket = s
 		return nil
 	}
 	p := lowest(c.Conn)
@@ -64,7 +78,7 @@ func (c *conn) openSocket() error {
 		return err
 	}
 	p.socket = s
-	c.socket = &layered{socket: s, top: c.Conn, below: p}
+	c.reader.socket = &layered{socket: s, top: c.Conn, below: p}
 	return nil
 }
 
@@ -82,8 +96,8 @@ func (c *conn) run() {
 	if errors.Is(err, errParked) {
 		return
 	}
-	if c.socket != nil {
-		c.socket.Forget()
+	if c.reader.socket != nil {
+		c.reader.socket.Forget()
 	}
 	c.b.end(c, err)
 }
@@ -135,12 +149,12 @@ func growStack(use bool) {
 }
 
 func (c *conn) readPackets(now time.Duration) error {
-	busy := now-c.woken < c.b.cfg.IdleAfter/busyShare
-	c.woken = now
+	busy := now-c.reader.started < c.b.cfg.IdleAfter/busyShare
+	c.reader.started = now
 	in := c.b.buffers.get()
 	defer func() { c.b.buffers.put(in) }()
-	in = append(in, c.partial...)
-	c.partial = nil
+	in = append(in, c.reader.partial...)
+	c.reader.partial = nil
 	if err := c.unblock(); err != nil {
 		return err
 	}
@@ -154,13 +168,13 @@ func (c *conn) readPackets(now time.Duration) error {
 		}
 		rest := copy(in, in[used:])
 		if used > 0 {
-			c.seen = c.b.elapsed()
+			c.reader.lastInput = c.b.elapsed()
 			if u, ok := c.rights.(Uplink); ok {
 				u.Heard()
 			}
 			c.b.traffic.bytesIn.Add(int64(used))
-			c.b.traffic.packetsIn.Add(int64(c.handled))
-			c.handled = 0
+			c.b.traffic.packetsIn.Add(int64(c.reader.uncounted))
+			c.reader.uncounted = 0
 			if rest == 0 && cap(in) > c.b.buffers.size { // one large packet does not pin a large buffer
 				c.b.buffers.put(in)
 				in = c.b.buffers.get()
@@ -179,7 +193,7 @@ func (c *conn) readPackets(now time.Duration) error {
 		}
 		in = in[:rest+n]
 		if rest > 0 { // a client cannot ping within a packet, which may take minutes on a slow link
-			c.seen = c.b.elapsed()
+			c.reader.lastInput = c.b.elapsed()
 		}
 	}
 }
@@ -187,7 +201,7 @@ func (c *conn) readPackets(now time.Duration) error {
 // handlePackets handles the whole packets at the head of in.
 func (c *conn) handlePackets(in []byte) (used int, err error) {
 	for used < len(in) {
-		if c.oversize != nil {
+		if c.reader.oversize != nil {
 			n, err := c.skim(in[used:])
 			if err != nil {
 				return used, err
@@ -203,7 +217,7 @@ func (c *conn) handlePackets(in []byte) (used int, err error) {
 			if c.version == 5 || in[used]>>4 != packets.Publish {
 				return used, packets.ErrPacketTooLarge
 			}
-			c.oversize = &oversize{first: in[used], left: size - body}
+			c.reader.oversize = &oversize{first: in[used], left: size - body}
 			used += body
 			continue
 		}
@@ -214,7 +228,7 @@ func (c *conn) handlePackets(in []byte) (used int, err error) {
 			return used, err
 		}
 		used += size
-		c.handled++
+		c.reader.uncounted++
 	}
 	return used, nil
 }
@@ -284,8 +298,8 @@ func (c *conn) decode(pk *packets.Packet, first byte, body []byte) (err error) {
 // readMore reads into p. A connection that can wait without a goroutine gets
 // poll.ErrWouldBlock when it should: at once if it is not busy, else after IdleAfter.
 func (c *conn) readMore(p []byte, busy bool) (int, error) {
-	if c.socket != nil && !busy {
-		n, err := c.socket.TryRead(p)
+	if c.reader.socket != nil && !busy {
+		n, err := c.reader.socket.TryRead(p)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return 0, errEnding // only the end of the connection sets one here
 		}
@@ -300,14 +314,14 @@ func (c *conn) readMore(p []byte, busy bool) (int, error) {
 			return n, err
 		}
 		c.mu.Lock()
-		closing := c.closing
+		closing := c.life.isClosing()
 		c.mu.Unlock()
 		switch {
 		case closing:
 			return 0, errEnding
 		case c.overdue(c.b.elapsed()):
 			return 0, packets.ErrKeepAliveTimeout
-		case c.socket != nil:
+		case c.reader.socket != nil:
 			return 0, poll.ErrWouldBlock
 		}
 	}
@@ -317,7 +331,7 @@ func (c *conn) readMore(p []byte, busy bool) (int, error) {
 func (c *conn) patience() time.Duration { return c.keepAlive + c.keepAlive/2 }
 
 func (c *conn) overdue(now time.Duration) bool {
-	return c.keepAlive > 0 && now-c.seen >= c.patience()
+	return c.keepAlive > 0 && now-c.reader.lastInput >= c.patience()
 }
 
 // setDeadline bounds the next read. A connection that can park may wait for IdleAfter,
@@ -328,23 +342,23 @@ func (c *conn) setDeadline(now time.Duration) error {
 	var at time.Duration
 	slack := c.b.cfg.IdleAfter
 	switch {
-	case c.socket != nil:
+	case c.reader.socket != nil:
 		at = now + 2*slack
 	case c.keepAlive > 0:
 		slack = c.keepAlive / 16
-		at = c.seen + c.patience() + slack
+		at = c.reader.lastInput + c.patience() + slack
 	default:
 		return nil
 	}
-	if at-c.deadline <= slack && c.deadline > now {
+	if at-c.reader.deadline <= slack && c.reader.deadline > now {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closing {
+	if c.life.isClosing() {
 		return errEnding
 	}
-	c.deadline = at
+	c.reader.deadline = at
 	return c.Conn.SetReadDeadline(c.b.started.Add(at))
 }
 
@@ -352,34 +366,34 @@ func (c *conn) setDeadline(now time.Duration) error {
 func (c *conn) unblock() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closing {
+	if c.life.isClosing() {
 		return errEnding
 	}
-	if c.deadline == 0 {
+	if c.reader.deadline == 0 {
 		return nil
 	}
-	c.deadline = 0
+	c.reader.deadline = 0
 	return c.Conn.SetReadDeadline(time.Time{})
 }
 
 // park gives the goroutine back. What has arrived of a packet stays.
 func (c *conn) park(rest []byte) error {
 	if len(rest) > 0 {
-		c.partial = bytes.Clone(rest)
+		c.reader.partial = bytes.Clone(rest)
 	}
 	dropBuffers(c.Conn)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closing {
+	if c.life.isClosing() {
 		return errEnding
 	}
 	c.watchLocked()
-	c.parked = true
-	if !c.pumping {
-		c.out, c.spare = nil, nil // nothing waits to be written: a pump would run
+	c.life.parked = true
+	if !c.out.pumping {
+		c.out.dropBuffers() // pending bytes would have a pump
 	}
-	if err := c.socket.Arm(); err != nil {
-		c.parked = false
+	if err := c.reader.socket.Arm(); err != nil {
+		c.life.parked = false
 		return fmt.Errorf("wait for packets: %w", err)
 	}
 	return errParked
@@ -393,11 +407,11 @@ func (c *conn) wake() {
 }
 
 func (c *conn) wakeLocked() {
-	if !c.parked {
+	if !c.life.parked {
 		return
 	}
-	c.parked = false
-	if c.closing && !c.pumping && c.fifo.n+c.waiting.n == 0 {
+	c.life.parked = false
+	if c.life.isClosing() && !c.out.pumping && c.in.len() == 0 {
 		c.b.closers.add(c)
 		return
 	}

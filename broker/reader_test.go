@@ -28,14 +28,14 @@ func connOf(t testing.TB, b *Broker, client string) *conn {
 func isParked(c *conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.parked
+	return c.life.parked
 }
 
 // waitParked waits until the connection has given its goroutine back.
 func waitParked(t testing.TB, b *Broker, client string) *conn {
 	t.Helper()
 	c := connOf(t, b, client)
-	if c.socket == nil {
+	if c.reader.socket == nil {
 		t.Skip("connections keep their goroutines on this system")
 	}
 	for end := time.Now().Add(20 * time.Second); !isParked(c); time.Sleep(5 * time.Millisecond) {
@@ -58,7 +58,7 @@ func TestParkedConnectionGoesOnWhereItWas(t *testing.T) {
 		eventually(t, "a parked connection keeps no buffer", func() bool {
 			held.mu.Lock()
 			defer held.mu.Unlock()
-			return held.out == nil && held.spare == nil && held.partial == nil
+			return held.out.buffer == nil && held.out.spare == nil && held.reader.partial == nil
 		})
 		c.publish(pub{topic: topic1, payload: "{}", qos: 1, id: 10 + round})
 		c.expect(packets.Puback, 10+round)
@@ -139,7 +139,7 @@ func TestEndsReachAParkedConnection(t *testing.T) {
 			eventually(t, "the connection is over", func() bool {
 				held.mu.Lock()
 				defer held.mu.Unlock()
-				return held.over
+				return held.life.isEnded()
 			})
 		})
 	}

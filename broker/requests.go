@@ -34,7 +34,7 @@ type requests struct {
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
 
-	mu    sync.Mutex // also guards the requestQueues and conn.stalled
+	mu    sync.Mutex // also guards the requestQueues and inbound.stalled
 	of    map[*conn]*requestQueue
 	extra int // workers beyond the first of each connection
 }
@@ -114,8 +114,8 @@ func (r *requests) abandon(c *conn) {
 func (r *requests) stall(c *conn, now bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c.stalled = c.stalled || now
-	return c.stalled
+	c.in.stalled = c.in.stalled || now
+	return c.in.stalled
 }
 
 // request has p served after the earlier requests of its connection and partition.
@@ -130,7 +130,7 @@ func (b *Broker) request(p *publish) {
 	}
 	if !b.track() {
 		for p, partition = b.requests.next(q, partition); p != nil; p, partition = b.requests.next(q, partition) {
-			p.published(context.Canceled) // nothing is answered any more
+			p.forwarded(context.Canceled) // nothing is answered any more
 		}
 		return
 	}
@@ -162,7 +162,7 @@ func (b *Broker) work(q *requestQueue, partition string) {
 		if !failed {
 			q.conn.progressed()
 		}
-		p.published(err)
+		p.forwarded(err)
 	}
 }
 
@@ -170,7 +170,7 @@ func (b *Broker) work(q *requestQueue, partition string) {
 func (c *conn) progressed() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if oldest := c.fifo.first; oldest != nil && oldest.request && oldest.result.Unknown == 0 {
+	if oldest := c.in.active.first; oldest != nil && oldest.request && oldest.result.Unknown == 0 {
 		c.rateLocked().held = c.b.elapsed()
 	}
 }

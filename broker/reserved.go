@@ -98,8 +98,8 @@ func (r *Request) Store(ctx context.Context, device string, payload []byte) erro
 	}
 	p.Device, p.Topic, p.Payload, p.Source = device, "devices/"+device+"/telemetry", payload, r.Payload
 	if p.conn.mayWrite != nil && !p.conn.mayWrite(device) {
-		if p.decline(codeNoPublish); p.Quarantine != "" {
-			p.foreign = true // so that being quarantined is no error of store
+		if p.refusePermanently(codeNoPublish); p.Quarantine != "" {
+			p.custom = true // so that being quarantined is no error of store
 			if err := p.conn.b.store(ctx, &p); err != nil {
 				return ErrOutcomeUnknown // not a Refusal, which would be acknowledged
 			}
@@ -138,21 +138,21 @@ func (c *conn) reserve(p *publish) {
 		p.Topic = as
 		c.deny(p, true)
 		return
-	case c.oversize != nil || len(p.Payload) > c.b.cfg.PayloadBytesMax:
+	case c.reader.oversize != nil || len(p.Payload) > c.b.cfg.PayloadBytesMax:
 		p.Topic = cmp.Or(as, p.Topic)
 		p.Device, _ = c.peek(p)
-		p.decline(mqttingest.CodeTooLarge)
+		p.refusePermanently(mqttingest.CodeTooLarge)
 		return
 	case as == "":
-		p.special = nil
-		p.plain, p.request = true, true
+		p.delivery = nil
+		p.forwardOnly, p.request = true, true
 		return
 	}
-	p.special = &session.Message{Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Origin: p.Client} // nobody can subscribe to that
+	p.delivery = &session.Message{Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Origin: p.Client} // nobody can subscribe to that
 	p.Topic = as
 	switch topic := telemetry.ParseTopic(as); {
 	case topic.Kind == telemetry.TopicInvalid && !(topic.Nested() && c.b.covers(as)):
-		p.decline(mqttingest.CodeBadDevice)
+		p.refusePermanently(mqttingest.CodeBadDevice)
 	case topic.Kind == telemetry.TopicDevice && c.mayWrite != nil && !c.mayWrite(topic.ID):
 		c.deny(p, true)
 	case topic.Kind == telemetry.TopicDevice:
@@ -160,7 +160,7 @@ func (c *conn) reserve(p *publish) {
 	default:
 		p.May = c.mayWrite
 		if topic.Custom() && !c.mapped(p) {
-			p.Quarantine, p.foreign = noMapping+as, true
+			p.Quarantine, p.custom = noMapping+as, true
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (c *conn) origin() usage.Sender {
 func (p *publish) origin() usage.Sender {
 	from := p.conn.origin()
 	from.Device = p.Device
-	if p.Device == "" && !p.plain {
+	if p.Device == "" && !p.forwardOnly {
 		if topic := telemetry.ParseTopic(p.Topic); topic.Kind == telemetry.TopicGateway {
 			from.Gateway = topic.ID
 		}
@@ -65,7 +65,7 @@ func (p *publish) chargeLimits() (wait time.Duration) {
 		return 0
 	}
 	estimate := usage.Amount{Messages: 1, Bytes: p.bytes - publishOverhead}
-	if !p.plain && !p.local {
+	if !p.forwardOnly && !p.answerOnly {
 		estimate.Messages = max(1, estimate.Bytes/messageBytesLeast)
 		estimate.Readings = max(1, estimate.Bytes/readingBytesLeast)
 	}
@@ -80,18 +80,18 @@ func (p *publish) chargeLimits() (wait time.Duration) {
 // limitedLocked reports whether p has to wait for a limit, and arranges for another attempt. The last publishes of a client
 // that has gone pass, because nobody would send them again.
 func (c *conn) limitedLocked(p *publish) bool {
-	if c.tail || p.again {
+	if c.life.isFinishing() || p.repeated {
 		return false
 	}
 	wait := min(p.chargeLimits(), limitLook)
 	if wait == 0 {
 		return false
 	}
-	if !c.looks {
+	if !c.in.retryArmed {
 		c.b.metrics.limited.Add(wait.Seconds())
 	}
-	if c.fifo.n > 0 { // the commit deadline of earlier publishes keeps running
-		c.lookLocked(wait)
+	if c.in.active.n > 0 { // the commit deadline of earlier publishes keeps running
+		c.retryLocked(wait)
 	} else {
 		c.waitLocked(wait)
 	}

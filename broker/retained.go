@@ -116,7 +116,7 @@ func (s *live) feedRetained(b *Broker, c *conn) {
 	f.expects = false
 	switch {
 	case len(f.owed) > 0:
-		c.setOwed(true)
+		c.setAwaitsRetained(true)
 	case !f.running:
 		f.end()
 		return
@@ -137,20 +137,20 @@ func (s *live) feedRetained(b *Broker, c *conn) {
 func (c *conn) awaitRetained() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.owed {
+	if !c.out.awaitsRetained {
 		return
 	}
-	late := time.AfterFunc(retainedMax, func() { c.setOwed(false) })
+	late := time.AfterFunc(retainedMax, func() { c.setAwaitsRetained(false) })
 	defer late.Stop()
-	for c.owed && !c.closing {
+	for c.out.awaitsRetained && !c.life.isClosing() {
 		c.changed.Wait()
 	}
 }
 
-func (c *conn) setOwed(owed bool) {
+func (c *conn) setAwaitsRetained(awaits bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.owed = owed
+	c.out.awaitsRetained = awaits
 	c.changed.Broadcast()
 }
 
@@ -258,7 +258,7 @@ func (f *feed) send(b *Broker) (next []*owing, hand []stored, state feedState) {
 	defer s.mu.Unlock()
 	defer func() {
 		if state != feedReads && s.conn != nil && !f.coming() {
-			s.conn.setOwed(false)
+			s.conn.setAwaitsRetained(false)
 		}
 	}()
 	now := time.Now()
@@ -328,8 +328,8 @@ func (f *feed) room(b *Broker, o stored) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.taken = f.wake
-	return !c.closing && !c.dead && c.outBytesLocked() < aheadBytesMax
+	c.out.progress = f.wake
+	return !c.life.isClosing() && !c.life.isBroken() && c.out.pending() < aheadBytesMax
 }
 
 // waits says how to wait. What a durable session's queue has not brought, although all of it

@@ -163,7 +163,7 @@ func TestWhoReadsNothingHoldsLittle(t *testing.T) {
 		held := func() int {
 			server.mu.Lock()
 			defer server.mu.Unlock()
-			return server.outBytesLocked()
+			return server.out.pending()
 		}
 		for range 100 {
 			if n := held(); n > 2*aheadBytesMax+400_000 {

@@ -51,10 +51,10 @@ func (s *live) shedCost() (c *conn, cost int) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closing {
+	if c.life.isClosing() {
 		return nil, 0
 	}
-	if c.quota > 0 {
+	if c.ids.unanswered > 0 {
 		cost += shedRepeats
 	}
 	return c, cost

@@ -167,7 +167,7 @@ func TestClientThatAnswersSlowlyReadsWhyItIsDisconnected(t *testing.T) {
 		own := b.all()[0]
 		own.mu.Lock()
 		defer own.mu.Unlock()
-		return own.received == window
+		return own.ids.received == window
 	})
 	c.publish(pub{topic: "t", payload: "x", qos: 2, id: window + 1}) // one more than the receive maximum
 	for {

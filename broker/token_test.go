@@ -45,7 +45,7 @@ func TestAcksCarryTokensWhenAsked(t *testing.T) {
 func TestTokensKeepToWhatTheClientTakes(t *testing.T) {
 	t.Parallel()
 	writes := []telemetry.Write{{Shard: 3, Index: 77}}
-	c := &conn{b: &Broker{}, version: 5, problemInfo: true}
+	c := &conn{b: &Broker{}, negotiated: negotiated{version: 5, problemInfo: true}}
 	whole := c.appendTokenAck(nil, 4, 7, writes)
 	c.packetMax = uint32(len(whole))
 	if got := c.appendTokenAck(nil, 4, 7, writes); len(got) != len(whole) {

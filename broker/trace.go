@@ -35,7 +35,7 @@ func (p *publish) traceAnswer(code packets.Code) {
 			return
 		}
 		rec.Unrouted(&p.Publish, code.Reason)
-	case code.Code >= packets.ErrUnspecifiedError.Code && (p.local || p.plain):
+	case code.Code >= packets.ErrUnspecifiedError.Code && (p.answerOnly || p.forwardOnly):
 		rec.Refused(&p.Publish, &telemetry.Result{Refused: 1, Reason: reasonOf(code)})
 	}
 }
@@ -43,7 +43,7 @@ func (p *publish) traceAnswer(code packets.Code) {
 // traceUnread samples a delivered publish that is not telemetry and had no subscriber, except to all topics. A retained
 // message may be meant for later subscribers, so it counts only if it could hold a number.
 func (p *publish) traceUnread(m *session.Message) {
-	if !p.plain || p.atEdge {
+	if !p.forwardOnly || p.atEdge {
 		return
 	}
 	if !m.Unwanted && !m.Unclaimed || strings.HasSuffix(p.Topic, "/commands") || m.Retain && !bytes.ContainsAny(p.Payload, "0123456789") {

@@ -14,10 +14,11 @@ type DisconnectReporter interface {
 // trackLocked gives a publish of QoS 1 or 2 its position in the connection, which distinguishes a resend from an equal
 // new message.
 func (c *conn) trackLocked(p *publish) {
-	if c.tracker == nil {
-		c.tracker = resend.NewTracker(c.opened)
+	if c.in.tracker == nil {
+		c.in.tracker = resend.NewTracker(c.opened)
 	}
-	p.Transmission = c.tracker.Next(p.PacketID, p.Dup, p.Received, c.quota)
+	earlier := int(c.ids.unanswered) - 1 // p is already counted
+	p.Transmission = c.in.tracker.Next(p.PacketID, p.Dup, p.Received, earlier)
 }
 
 // reportDisconnect follows a DISCONNECT. A client that leaves with an error or before an acknowledgement may resend.
@@ -25,7 +26,7 @@ func (c *conn) reportDisconnect() {
 	reporter := c.b.cfg.Abilities.DisconnectReporter
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if reporter != nil && c.goodbye && !c.closing && c.quota == 0 && c.tracker != nil && c.tracker.Shards != 0 {
-		reporter.Disconnected(c.client, c.tracker.Latest(), c.tracker.Shards)
+	if reporter != nil && c.goodbye && !c.life.isClosing() && c.ids.unanswered == 0 && c.in.tracker != nil && c.in.tracker.Shards != 0 {
+		reporter.Disconnected(c.client, c.in.tracker.Latest(), c.in.tracker.Shards)
 	}
 }

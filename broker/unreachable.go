@@ -52,7 +52,7 @@ func (b *Broker) redirect(lost map[telemetry.ShardID]time.Duration) {
 func (c *conn) leaveUnreachable(lost map[telemetry.ShardID]time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := c.fifo.first
+	p := c.in.active.first
 	for p != nil && p.settled() {
 		p = p.next
 	}
@@ -65,18 +65,18 @@ func (c *conn) leaveUnreachable(lost map[telemetry.ShardID]time.Duration) {
 
 // settled reports whether p waits for nobody.
 func (p *publish) settled() bool {
-	return p.state == publishRouted || p.local && p.state == publishDone
+	return p.state == publishRouted || p.answerOnly && p.state == publishCommitted
 }
 
 // waitsFor reports whether one of the shards may be what p waits for. A gateway's publish
 // is for any of them, what is not telemetry waits until its node hears all of them, and QoS
 // 2 may wait for the shard of its client's session.
 func (p *publish) waitsFor(cluster Cluster, lost map[telemetry.ShardID]time.Duration) bool {
-	if p.plain || p.Device == "" || p.state >= publishDone {
+	if p.forwardOnly || p.Device == "" || p.state >= publishCommitted {
 		return true
 	}
 	_, ok := lost[cluster.ShardOf(p.Device)]
-	if !ok && p.kept() {
+	if !ok && p.isPersistent() {
 		_, ok = lost[cluster.ShardOf(p.Client)]
 	}
 	return ok

@@ -59,6 +59,6 @@ func (r *Request) Defer() (done func(error)) {
 		if err == nil {
 			p.conn.progressed()
 		}
-		p.published(err)
+		p.forwarded(err)
 	}
 }

@@ -63,10 +63,10 @@ type sendRate struct {
 }
 
 func (c *conn) rateLocked() *sendRate {
-	if c.rate == nil {
-		c.rate = &sendRate{}
+	if c.in.rate == nil {
+		c.in.rate = &sendRate{}
 	}
-	return c.rate
+	return c.in.rate
 }
 
 func carryTime(bytes int64) time.Duration {
@@ -165,8 +165,8 @@ func (b *Broker) askPeers(now time.Duration) {
 
 // yieldsLocked reports whether telemetry has to wait for the sake of quiet clients, and arranges for another attempt.
 func (c *conn) yieldsLocked(p *publish) bool {
-	r, b := c.rate, c.b
-	if r == nil || p.local || p.plain || p.paid || c.tail || b.cfg.BusyShare >= 1 {
+	r, b := c.in.rate, c.b
+	if r == nil || p.answerOnly || p.forwardOnly || p.hasBudget || c.life.isFinishing() || b.cfg.BusyShare >= 1 {
 		return false
 	}
 	now := p.at.Sub(b.started) // spares most publishes a look at the clock
@@ -178,7 +178,7 @@ func (c *conn) yieldsLocked(p *publish) bool {
 		c.waitLocked(r.restUntil - now)
 		return true
 	}
-	if r.paidUntil-now < busyAfter || r.flight+c.waitBytes+p.bytes <= backlogBytes {
+	if r.paidUntil-now < busyAfter || r.flight+c.in.waitingBytes+p.bytes <= backlogBytes {
 		return false
 	}
 	b.yielding.noteBusy(now)

@@ -2,10 +2,8 @@ package busy
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"os/exec"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )
 
@@ -38,20 +37,8 @@ func must(tb testing.TB, err error) {
 }
 
 func startCluster(tb testing.TB) *cluster {
-	const nodes = 3
-	port, err := devcluster.FreePorts(2 * nodes)
-	must(tb, err)
-	opt := devcluster.Options{
-		Binary: testbin.Sluice(tb), Dir: tb.TempDir(),
-		Nodes: nodes, Zones: []string{"a", "b", "c"}, Shards: 6,
-		MQTTPort: port, HTTPPort: port + nodes,
-	}
-	c, err := devcluster.Start(tb.Context(), slog.New(slog.DiscardHandler), opt)
-	must(tb, err)
-	tb.Cleanup(func() { must(tb, c.Stop(context.Background())) })
-	ctx, cancel := context.WithTimeout(tb.Context(), patience)
-	defer cancel()
-	must(tb, c.WaitReady(ctx))
+	opt := devcluster.Options{Binary: testbin.Sluice(tb), Nodes: 3, Zones: []string{"a", "b", "c"}, Shards: 6}
+	c := testcluster.StartWith(tb, opt)
 	return &cluster{tb, opt.Binary, c.Nodes()}
 }
 

@@ -75,7 +75,9 @@ func (t *table) count(now time.Duration, key string, from *Sender, a Amount) {
 		s.banks = new([2]bank)
 	}
 	s.advance(now)
-	b, tag, weight := &s.banks[s.generation%2], uint32(hash), a.weight()
+	b := &s.banks[s.generation%2]
+	tag := uint32(hash)
+	weight := a.weight()
 	for i := range ways {
 		if c := &b.counters[i]; b.tags[i] == tag && c.key == key {
 			c.weight += weight
