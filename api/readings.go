@@ -215,6 +215,9 @@ func (r *rowWriter) sensor(name string) *quotedKey {
 	if !ok {
 		key := telemetry.ParseKey(name)
 		q = &quotedKey{key: key, sensor: r.quote(key.Sensor), text: r.quote(key.Text), status: r.quote(string(key.Status))}
+		if len(r.quoted) >= exportChunk { // each reading can have another text
+			clear(r.quoted)
+		}
 		r.quoted[name] = q
 	}
 	r.buf = append(r.buf, q.sensor...)

@@ -27,7 +27,7 @@ const (
 // Limits of text states. A text that exceeds one is stored as OtherState.
 const (
 	StateBytesMax = 128
-	StatesMax     = 256 // distinct texts of one sensor of one device
+	StatesMax     = 256 // distinct texts of one sensor of one device, below feature level 22
 	OtherState    = "(other)"
 )
 

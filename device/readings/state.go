@@ -120,6 +120,7 @@ func (s *State) Tick(device.At, int64) {}
 func (s *State) Raise(level uint32) {
 	before := s.level
 	s.level, s.codec.coarse = level, level >= feature.Packed
+	s.States.Raise(level)
 	if before >= feature.Times || level < feature.Times {
 		return
 	}

@@ -7,10 +7,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// SensorsMax bounds the text sensors of a device, at up to 1.4 KB each. Texts of further sensors are stored, but have no
+// SensorsMax bounds the text sensors of a device, at about SensorBytes each. Texts of further sensors are stored, but have no
 // latest value.
 const SensorsMax = telemetry.SensorsMax
 
@@ -24,10 +25,10 @@ type Sensor struct {
 	Time     int64
 	Quality  telemetry.Quality
 	Known    bool
-	Overflow bool // a text was stored as telemetry.OtherState because of telemetry.StatesMax
+	Overflow bool // a text was stored as telemetry.OtherState because of telemetry.StatesMax, below feature level 22
 
 	first, last int64    // inclusive bounds of the times of its stored texts
-	hashes      []uint32 // of its distinct texts; append-only, so views can share it
+	hashes      []uint32 // of its first distinct texts; append-only, so views can share it
 }
 
 // HasChanged reports whether the sensor has reported more than one distinct text.
@@ -48,7 +49,14 @@ type State struct {
 	byDevice   device.Column[*sensors] // grows on demand
 	used       int                     // devices with text sensors
 	generation uint64                  // number of views taken
+	unlimited  bool                    // sensors may have any number of distinct texts
 }
+
+// Raise is told when the shard reaches a feature level.
+func (s *State) Raise(level uint32) { s.unlimited = level >= feature.Version13 }
+
+// Overflows reports whether new texts of a sensor are stored as telemetry.OtherState.
+func (s *State) Overflows(x *Sensor) bool { return x.Overflow && !s.unlimited }
 
 // New returns an empty component.
 func New(devices *device.Registry) *State { return &State{devices: devices} }
@@ -117,8 +125,10 @@ func (s *State) Observe(dev uint32, key telemetry.Key, time int64, quality telem
 	}
 	x := &s.writable(dev)[i]
 	x.first, x.last = min(x.first, time), max(x.last, time)
-	admitted := x.admit(key.Text)
-	if !admitted {
+	admitted := true
+	if s.unlimited {
+		x.noteChange(key.Text)
+	} else if admitted = x.admit(key.Text); !admitted {
 		x.Overflow, key.Text = true, telemetry.OtherState
 	}
 	if quality&(telemetry.QualityBad|telemetry.QualityFuture) == 0 && (!x.Known || time >= x.Time) {
@@ -134,6 +144,17 @@ func (s *State) Observe(dev uint32, key telemetry.Key, time int64, quality telem
 func (s *State) Interrupt(dev uint32, sensor string, time int64) {
 	if i, ok := s.find(dev, sensor); ok {
 		s.writable(dev)[i].last = time
+	}
+}
+
+// noteChange keeps the two hashes that HasChanged needs, and frees those that an earlier feature level has counted.
+func (x *Sensor) noteChange(text string) {
+	const hashesMax = 2
+	x.Overflow = false
+	if len(x.hashes) < hashesMax {
+		x.admit(text)
+	} else if len(x.hashes) > hashesMax {
+		x.hashes = slices.Clone(x.hashes[:hashesMax])
 	}
 }
 
@@ -153,8 +174,7 @@ func (x *Sensor) admit(text string) bool {
 	return true
 }
 
-// DeleteRange applies a deletion, and reports whether it covered the latest text. A sensor that has no texts left is removed,
-// which resets its limit.
+// DeleteRange applies a deletion, and reports whether it covered the latest text. A sensor that has no texts left is removed.
 func (s *State) DeleteRange(dev uint32, d *telemetry.RangeDeletion) (latest bool) {
 	i, ok := s.find(dev, d.Sensor)
 	if !ok {

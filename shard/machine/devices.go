@@ -249,6 +249,6 @@ func (d devices) addStates(out *Device, dev uint32, now int64) {
 			out.Latest = slices.Delete(out.Latest, i, i+1)
 		}
 		meaning := meaningOf(d.sensors.Of(dev, x.Name), interpret.Latest{Time: x.Time, IsText: true, Ended: x.Interrupted()}, now)
-		out.States = append(out.States, State{Sensor: x.Name, Time: x.Time, Text: x.Text, Quality: x.Quality, Overflow: x.Overflow, Meaning: meaning})
+		out.States = append(out.States, State{Sensor: x.Name, Time: x.Time, Text: x.Text, Quality: x.Quality, Overflow: d.readings.States.Overflows(&x), Meaning: meaning})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/device/tombstones"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -79,7 +80,7 @@ func TestUnsetClockIsMarked(t *testing.T) {
 }
 
 func TestDistinctTextsAreLimitedUntilTheirHistoryIsDeleted(t *testing.T) {
-	r := newRig(t)
+	r := newRigAt(t, feature.Version12)
 	expect := func(seconds int, text, want string, overflow bool) {
 		t.Helper()
 		r.block(modeMessage(seconds, text))

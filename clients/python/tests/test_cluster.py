@@ -56,10 +56,9 @@ def test_local_times_across_a_change_of_the_clocks(client, unit):
 
 
 def test_lossy_writes_are_reported(client):
-    with pytest.raises(sluice.WriteError, match="order.*distinct texts") as told:
-        client.write(pd.DataFrame({"order": [f"A-{i}" for i in range(300)]}, minutes(300)), device="press")
-    stored = client.readings("press", include="text")
-    assert [row for row, _ in told.value.result.problems] == list(stored[stored.text == "(other)"].time) == list(minutes(300)[256:])
+    orders = [f"A-{i}" for i in range(300)]
+    client.write(pd.DataFrame({"order": orders}, minutes(300)), device="press")
+    assert list(client.readings("press", include="text").text) == orders
     for value, cause in [("x" * 200, "128 bytes"), (2**53 + 1, "rounded")]:
         with pytest.raises(sluice.WriteError, match=cause):
             client.write(pd.DataFrame({"v": [value]}, minutes(1)), device="press")
