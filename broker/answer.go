@@ -101,6 +101,12 @@ func (c *conn) answerLocked(p *publish) bool {
 			c.ids.record(p.PacketID)
 		}
 	}
+	if code.Code == 0 {
+		var warned bool
+		if c.out.buffer, warned = c.appendWarningAck(c.out.buffer, kind, p.PacketID, &p.result); warned {
+			return true
+		}
+	}
 	if code.Code == 0 && len(p.result.Writes) > 0 {
 		c.out.buffer = c.appendTokenAck(c.out.buffer, kind, p.PacketID, p.result.Writes)
 		return true

@@ -1,6 +1,22 @@
 package ingest
 
-import "github.com/sluice-iot/sluice/device/readings"
+import (
+	"cmp"
+
+	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// warn tells the publisher and the operator of a message that is not stored as it was sent.
+func (p *Pipeline) warn(t *publication, m *telemetry.Message) {
+	p.cfg.Trace.CheckLoss(m)
+	if m.Note == "" && m.Loss == "" {
+		t.ignored = cmp.Or(t.ignored, m.Ignored)
+		return
+	}
+	p.metrics.odd.Inc()
+	t.result.Note = cmp.Or(t.result.Note, m.Warning())
+}
 
 // noteLosses tells publishers what their shard could not store in full. It must precede the outcomes.
 func noteLosses(waiters []waiter, losses []readings.Loss) {

@@ -213,11 +213,8 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 		if t.result.Reason == "" {
 			t.result.Reason = msgs[i].Reason
 		}
-		if msgs[i].Note != "" {
-			p.metrics.odd.Inc()
-			if t.result.Note == "" {
-				t.result.Note = msgs[i].Note
-			}
+		if msgs[i].Warning() != "" {
+			p.warn(t, &msgs[i])
 		}
 	}
 	if homes := p.homes.Load(); len(msgs) == 1 {
@@ -352,9 +349,10 @@ type publication struct {
 	open       int // messages without an outcome
 	token      bool
 	via        trace.Via
-	held       bool // a shard that it waits for is stalled
-	shared     bool // see isShared
-	overBudget bool // the memory budget has refused a message
+	held       bool   // a shard that it waits for is stalled
+	shared     bool   // see isShared
+	overBudget bool   // the memory budget has refused a message
+	ignored    string // the note of the result if there is no other, see telemetry.Message.Ignored
 	result     telemetry.Result
 }
 
@@ -412,6 +410,9 @@ func (t *publication) finish() {
 		p.publishers.end(t.ticket, time.Since(p.started))
 	}
 	p.cfg.Trace.End(t.span, &t.result)
+	if t.result.Note == "" {
+		t.result.Note = t.ignored
+	}
 	t.done(t.result)
 	p.pending.Add(-1) // last: Drain returns when everybody has heard
 }

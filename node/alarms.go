@@ -22,6 +22,7 @@ func (n *node) addAlarms() {
 	)
 	n.alarms.RegisterOwn(
 		n.admission.AlarmDetails, n.certificates.Alarms, n.retention.Alarms, n.mergeAlarms,
+		n.lostValueAlarms,
 		singleAlarm(alarm.MemoryFilling, func() string { return n.memory.Alarm(n.budgetsMemory()) }),
 		health.Coded(alarm.GrowthRefused, n.host.MemoryAlarms),
 		singleAlarm(alarm.HeadroomLow, n.headroom.Alarm),

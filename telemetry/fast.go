@@ -15,6 +15,7 @@ type fastPath struct {
 	texts   intern
 	devices intern
 	escapes []escapedText
+	ignored ignoredKeyCache
 
 	sensors  []expectedKey
 	metadata []expectedKey
@@ -90,6 +91,7 @@ func (f *fastPath) object(p []byte, i int, m *Message) (int, bool) {
 		}
 		var bit int
 		var ok bool
+		key := i + 1
 		if bit, i, ok = topKey(p, i); !ok {
 			return 0, false
 		}
@@ -113,6 +115,10 @@ func (f *fastPath) object(p []byte, i int, m *Message) (int, bool) {
 				m.Backfill = parseBackfill(p[from:i])
 			}
 		default:
+			if m.Ignored == "" && p[i] != 'n' {
+				end, _ := text(p, key) // topKey has accepted it
+				m.Ignored = f.ignored.reasonFor(p[key:end])
+			}
 			i, ok = skip(p, i, 0)
 		}
 		if !ok || saw&bit != 0 {
@@ -128,6 +134,9 @@ func (f *fastPath) object(p []byte, i int, m *Message) (int, bool) {
 	}
 	if i >= len(p) || p[i] != '}' || saw&(sawSensors|sawMetadata) == 0 || m.Device == "" {
 		return 0, false
+	}
+	if saw&sawSensors == 0 {
+		m.lose(m.Ignored)
 	}
 	if saw&sawTime == 0 {
 		if clocks == 0 {
@@ -316,8 +325,12 @@ func (f *fastPath) members(p []byte, i int, m *Message, keys *[]expectedKey, par
 			i, ok = f.attribute(p, i, key, m)
 		case c == '-' || c-'0' <= 9:
 			var v Value
+			from := i
 			if v, i, ok = value(p, i); ok {
 				m.Readings = append(m.Readings, Reading{key.name, v})
+			}
+			if v.Kind == KindFloat64 {
+				m.checkDigits(key.name, p[from:i], v)
 			}
 		default:
 			i, ok = f.sensor(p, i, key, m)

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,9 +25,9 @@ func (m *Message) dropFleet() {
 		return
 	}
 	m.Attributes = slices.DeleteFunc(m.Attributes, ofFleet)
-	if m.Note == "" {
-		m.Note = fmt.Sprintf("%d attributes ignored: only operators can set attributes that begin with %s", before-len(m.Attributes), FleetPrefix)
-	}
+	reason := fmt.Sprintf("%d attributes ignored: only operators can set attributes that begin with %s", before-len(m.Attributes), FleetPrefix)
+	m.Note = cmp.Or(m.Note, reason)
+	m.lose(reason)
 }
 
 func ofFleet(a Attribute) bool { return strings.HasPrefix(a.Key, FleetPrefix) }

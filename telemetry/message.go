@@ -95,6 +95,12 @@ type Message struct {
 	// It is for the publisher; the log does not hold it.
 	Note string
 
+	// Loss describes the first value that is replaced or dropped, for the publisher and the operator. The log does not hold it.
+	Loss string
+
+	// Ignored describes the first top-level key without a meaning. Beside sensors it is usually an envelope, and no Loss.
+	Ignored string
+
 	// Quarantine: Reason says why Payload, published on Topic, is not telemetry.
 	// Device is the topic's device. All other fields but Received are zero.
 	Reason  string

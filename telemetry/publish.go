@@ -68,6 +68,9 @@ type Publish struct {
 	// Unread are the parts of Source that gave no message. They go to quarantine one by one.
 	Unread []Unread
 
+	// Loss describes the first value of Source that Payload lacks although it should have it. See Message.Loss.
+	Loss string
+
 	// May reports whether the publisher may write telemetry of a device that Payload names; nil: of all. It does not block.
 	May func(device string) bool
 
@@ -111,11 +114,24 @@ func (p *Publish) Messages(s *Scanner, dst []Message) ([]Message, error) {
 		}
 		m.dropFleet()
 	}
+	if p.Loss != "" {
+		p.attachLoss(dst[from:])
+	}
 	for _, u := range p.Unread {
 		part := Publish{Device: u.Device, Payload: u.Payload, Received: p.Received, Quarantine: u.Reason}
 		dst = part.Whole(dst)
 	}
 	return dst, nil
+}
+
+// attachLoss gives Loss to the first valid message.
+func (p *Publish) attachLoss(msgs []Message) {
+	for i := range msgs {
+		if msgs[i].Reason == "" {
+			msgs[i].lose(p.Loss)
+			return
+		}
+	}
 }
 
 func (p *Publish) parse(s *Scanner, dst []Message) ([]Message, error) {
@@ -184,7 +200,7 @@ type Result struct {
 	Refused     int
 	Unknown     int    // not known to be durable: the publish must not be acknowledged
 	Reason      string // why the first refused or quarantined message is not applied
-	Note        string // what the first applied message with an odd value has lost, see Message.Note
+	Note        string // what the first applied message with an odd value has lost, see Message.Warning
 	Refusal     Refusal
 	InRound     bool    // the publish has waited for a common round
 	Writes      []Write // where what is stored became durable; nil unless Publish.Token

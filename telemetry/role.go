@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -116,9 +117,9 @@ func (m *Message) addState(sensor string, r role, text string, names *intern) {
 	}
 	if len(text) > StateBytesMax {
 		text = OtherState
-		if m.Note == "" {
-			m.Note = fmt.Sprintf("sensor %q: a text of more than %d bytes is stored as %s", sensor, StateBytesMax, OtherState)
-		}
+		reason := fmt.Sprintf("sensor %q: a text of more than %d bytes is stored as %s", sensor, StateBytesMax, OtherState)
+		m.Note = cmp.Or(m.Note, reason)
+		m.lose(reason)
 	}
 	var buf [KeyBytesMax]byte
 	key := append(append(append(buf[:0], sensor...), textSeparator...), text...)

@@ -55,6 +55,7 @@ func shown(raw json.RawMessage) bad {
 // leaveOut notes a value that gives nothing. The rest of the message counts, if it has a reading.
 func leaveOut(m *Message, why bad) {
 	m.Nulls++
+	m.lose(string(why))
 	if m.Note == "" {
 		m.Note = string(why)
 	}
@@ -116,7 +117,8 @@ func (s *slowPath) object(element []byte, m *Message) bad {
 	}
 	var device, timestamp, sensors, metadata, quality json.RawMessage
 	var clocks []member
-	for _, f := range members(element) {
+	all := allMembers(element)
+	for _, f := range lastOfEach(slices.Clone(all)) {
 		switch f.key {
 		case "device_id":
 			device = f.value
@@ -157,6 +159,7 @@ func (s *slowPath) object(element []byte, m *Message) bad {
 	if len(m.Readings)+len(m.Marked) == 0 && m.Note != "" {
 		return bad(m.Note) // nothing is lost by keeping the whole message in quarantine
 	}
+	m.checkTopLevel(all, sensors, metadata)
 	m.Note = cmp.Or(m.Note, unread, string(warning))
 	return ""
 }
@@ -237,7 +240,13 @@ type leaf = member
 // flatten appends the leaves of an object; an object more than NestingMax names
 // deep is a leaf of its own. section is where the object is, for reasons.
 func flatten(leaves []leaf, section bad, m *Message, prefix string, object []byte, depth int) []leaf {
-	for _, f := range members(object) {
+	list := allMembers(object)
+	if section == "sensors" {
+		list = m.distinctSensors(prefix, list)
+	} else {
+		list = lastOfEach(list)
+	}
+	for _, f := range list {
 		name := prefix + f.key
 		switch {
 		case f.key == "":
@@ -262,7 +271,7 @@ func (s *slowPath) sensors(raw json.RawMessage, m *Message) bad {
 	if !isObject(raw) {
 		return badSensors
 	}
-	leaves := lastOfEach(flatten(nil, "sensors", m, "", raw, 1))
+	leaves := m.distinctSensors("", flatten(nil, "sensors", m, "", raw, 1))
 	if len(leaves) > SensorsMax {
 		return badMany
 	}
@@ -288,6 +297,7 @@ func (s *slowPath) sensor(l leaf, m *Message) bad {
 		if !ok {
 			return "number is out of range"
 		}
+		m.checkDigits(l.key, raw, v)
 		m.Readings = append(m.Readings, Reading{l.key, v})
 	case isString(raw):
 		return s.wording(l.key, unquote(raw), m)

@@ -116,7 +116,10 @@ type member struct {
 
 // members lists an object's keys in the order of their last occurrence; earlier
 // ones of the same key are dropped.
-func members(object []byte) []member {
+func members(object []byte) []member { return lastOfEach(allMembers(object)) }
+
+// allMembers includes repeated keys.
+func allMembers(object []byte) []member {
 	d := json.NewDecoder(bytes.NewReader(object))
 	if _, err := d.Token(); err != nil {
 		return nil
@@ -133,7 +136,7 @@ func members(object []byte) []member {
 		}
 		list = append(list, m)
 	}
-	return lastOfEach(list)
+	return list
 }
 
 func lastOfEach(list []member) []member {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -27,9 +26,10 @@ type Recorder struct {
 	ring     ring
 	refusals [kinds]refusals
 	samples  [oddities]sample
-	clocks   [clockSlots]atomic.Int64 // when a device of each slot was last sampled
-	asked    *rate.Limiter            // of spans that publishers ask for
-	searched *rate.Limiter            // of refused payloads that are searched for devices
+
+	clocks, losses, ignoredKeys throttle
+	asked                       *rate.Limiter // of spans that publishers ask for
+	searched                    *rate.Limiter // of refused payloads that are searched for devices
 
 	mu       sync.Mutex // a leaf
 	replicas map[telemetry.ShardID]*Replica

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -21,6 +22,8 @@ const (
 	UnreadTopic Oddity = iota // nothing stores or reads it
 	WrongClock
 	MergedSeries
+	LostValue  // see telemetry.Message.Loss
+	IgnoredKey // see telemetry.Message.Ignored
 	oddities
 )
 
@@ -35,7 +38,7 @@ const (
 	// ClockBehindMax is below an hour, to catch a wrong time zone.
 	ClockBehindMax = 50 * time.Minute
 
-	// A fleet of wrong clocks updates the sample at most clockSlots times in clockInterval.
+	// A fleet of wrong clocks or lost values updates its sample at most clockSlots times in clockInterval.
 	clockSlots    = 4096
 	clockInterval = 10 * time.Second
 )
@@ -50,7 +53,7 @@ type Sample struct {
 
 	Payload []byte        // UnreadTopic: the latest one, or nil if it or the topic was too long
 	Skew    time.Duration // WrongClock: positive if it is ahead, 0 if it is not set
-	Text    string        // MergedSeries
+	Text    string        // MergedSeries, LostValue, IgnoredKey
 }
 
 // Concerns reports whether an ID is that of the sender, or a level of the topic.
@@ -163,20 +166,43 @@ func (r *Recorder) noteClock(m *telemetry.Message, skew time.Duration) {
 	if !r.remembers() || m.Reason != "" || m.Backfill != telemetry.Live || m.Derived || m.Relayed && skew < 0 {
 		return
 	}
-	slot := &r.clocks[xxhash.Sum64String(m.Device)%clockSlots]
-	if elapsed := m.Received - slot.Load(); elapsed >= 0 && elapsed < clockInterval.Microseconds() {
+	if !r.clocks.admit(m) {
 		return
 	}
-	slot.Store(m.Received)
 	if m.ClockUnset {
 		skew = 0
 	}
 	r.samples[WrongClock].add(Sample{Sender: m.Device, Skew: skew})
 }
 
+// throttle has the time of the latest sample for each hash of a device.
+type throttle [clockSlots]atomic.Int64
+
+func (t *throttle) admit(m *telemetry.Message) bool {
+	slot := &t[xxhash.Sum64String(m.Device)%clockSlots]
+	if elapsed := m.Received - slot.Load(); elapsed >= 0 && elapsed < clockInterval.Microseconds() {
+		return false
+	}
+	slot.Store(m.Received)
+	return true
+}
+
+// CheckLoss samples a message that is not stored in full. Lost values raise an alarm, so they are sampled even if tracing is off.
+func (r *Recorder) CheckLoss(m *telemetry.Message) {
+	switch {
+	case r == nil:
+	case m.Loss != "":
+		if r.losses.admit(m) {
+			r.samples[LostValue].add(Sample{Sender: m.Device, Text: own(m.Loss)})
+		}
+	case m.Ignored != "" && r.remembers() && r.ignoredKeys.admit(m):
+		r.samples[IgnoredKey].add(Sample{Sender: m.Device, Text: own(m.Ignored)})
+	}
+}
+
 // Samples returns copies of the samples that pass a test, which must not block.
 func (r *Recorder) Samples(kind Oddity, test func(*Sample) bool) (out []Sample) {
-	if !r.remembers() {
+	if r == nil {
 		return nil
 	}
 	x := &r.samples[kind]

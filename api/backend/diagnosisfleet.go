@@ -87,6 +87,7 @@ func (d *diagnoses) summarize(ctx context.Context) v1.DiagnosisSummary {
 		countSampled(nodes, v1.CausePublishRefused, "Clients with a refused publish"),
 		quarantined,
 		countSampled(nodes, v1.CauseMergedSeries, "Devices with several sources in one series"),
+		countSampled(nodes, v1.CauseValueLost, "Devices with a value that was replaced or dropped"),
 		countSampled(nodes, v1.CauseWrongClock, "Devices with a wrong clock or late readings"),
 		never, silent, stale,
 	}

@@ -68,6 +68,14 @@ func (b *Backend) serveSamples() {
 		for _, s := range b.Recorder.Samples(trace.MergedSeries, wanted) {
 			out.add(diagnosis.Merged(&s))
 		}
+		for _, s := range b.Recorder.Samples(trace.LostValue, wanted) {
+			out.add(diagnosis.Lost(v1.CauseValueLost, &s))
+		}
+		if id != "" { // an envelope is no problem of the fleet
+			for _, s := range b.Recorder.Samples(trace.IgnoredKey, wanted) {
+				out.add(diagnosis.Lost(v1.CauseIgnoredKey, &s))
+			}
+		}
 		out.keepLatest()
 		out.addUnread(b.Mapper, b.Recorder.Samples(trace.UnreadTopic, wanted), id != "", sync.OnceValue(func() []string { return b.unreadTopics(ctx) }))
 		return out, nil

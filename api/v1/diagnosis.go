@@ -14,6 +14,8 @@ const (
 	CausePayloadRefused Cause = "payload_refused"
 	CauseNotStored      Cause = "not_stored"
 	CauseMergedSeries   Cause = "merged_series"
+	CauseValueLost      Cause = "value_lost"
+	CauseIgnoredKey     Cause = "ignored_key"
 	CauseWrongClock     Cause = "wrong_clock"
 	CauseInactive       Cause = "inactive"
 	CauseSilent         Cause = "silent"

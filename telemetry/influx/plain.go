@@ -1,6 +1,7 @@
 package influx
 
 import (
+	"math"
 	"strconv"
 	"unsafe"
 
@@ -95,6 +96,8 @@ func plainValue(text []byte) (v telemetry.Value, length int) {
 	case n == 0:
 		return plainBool(text[:nameEnd(text, 0)])
 	case v.Kind == telemetry.KindFloat64 && !isPlain(text[:n], lineprotocol.Float):
+		return v, 0
+	case v.Kind == telemetry.KindFloat64 && math.Abs(v.Float64()) >= 1<<53: // the scanner reports digits that it cannot keep
 		return v, 0
 	case v.Kind == telemetry.KindInt64 && n < len(text) && (text[n] == 'i' || text[n] == 'u' && v.Mantissa >= 0):
 		return v, n + 1

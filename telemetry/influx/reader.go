@@ -287,7 +287,7 @@ func nextField(d *lineprotocol.Decoder) (field, error) {
 	case lineprotocol.Int:
 		f.number = telemetry.Value{Kind: telemetry.KindInt64, Mantissa: v.IntV()}
 	case lineprotocol.Uint:
-		f.number = telemetry.FloatValue(float64(v.UintV()))
+		f.value = strconv.AppendUint(nil, v.UintV(), 10) // the scanner reports digits that it cannot keep
 	default:
 		f.number = telemetry.FloatValue(v.FloatV())
 	}

@@ -111,6 +111,8 @@ func (f *Facts) resolved(r v1.Reason) bool {
 	switch r.Cause {
 	case v1.CauseLoginRefused, v1.CauseDisconnected:
 		return f.LastSeen() > r.Last || f.Client != nil && f.Client.Connected && f.Client.Since > r.Last
+	case v1.CauseValueLost, v1.CauseIgnoredKey:
+		return f.LastSeen().Time().Sub(r.Last.Time()) > Recent
 	case v1.CauseWrongClock:
 		newest := f.newest()
 		current := newest.Quality&telemetry.QualityClockUnset == 0 && f.LastSeen().Time().Sub(newest.Time.Time()) < trace.ClockBehindMax
@@ -216,7 +218,7 @@ func (f *Facts) ofSensors() (out []v1.Reason) {
 		case r.Overflow:
 			found = f.reason(v1.CauseTextsLost, r.Time,
 				fmt.Sprintf("The sensor %s has had more than %d distinct texts, so new ones are stored as %s.", r.Sensor, telemetry.StatesMax, telemetry.OtherState),
-				"Send such values as numbers, or as attributes under `metadata`.")
+				"Finish the upgrade: feature level 22 stores texts of any variety.")
 		default:
 			continue
 		}

@@ -67,6 +67,15 @@ func Merged(s *trace.Sample) v1.Reason {
 	}
 }
 
+// Lost describes a message that was acknowledged, but not stored in full.
+func Lost(cause v1.Cause, s *trace.Sample) v1.Reason {
+	return v1.Reason{
+		Cause: cause, ID: s.Sender, Last: v1.Time(s.Last),
+		Text: "A message was not stored in full: " + s.Text + ".",
+		Next: "If you need the value, correct the payload or its mapping.",
+	}
+}
+
 // Clock describes timestamps that are far from the time of receipt.
 func Clock(s *trace.Sample) v1.Reason {
 	r := v1.Reason{Cause: v1.CauseWrongClock, ID: s.Sender, Last: v1.Time(s.Last)}

@@ -149,7 +149,7 @@ func (j *journal) add(p *telemetry.Publish, done func(telemetry.Result)) (*telem
 func (j *journal) accept(messages []telemetry.Message, now moment) (result telemetry.Result) {
 	for i := range messages {
 		m := &messages[i]
-		result.Reason, result.Note = cmp.Or(result.Reason, m.Reason), cmp.Or(result.Note, m.Note)
+		result.Reason, result.Note = cmp.Or(result.Reason, m.Reason), cmp.Or(result.Note, m.Warning())
 		repeated := j.retries.repeats(m)
 		switch {
 		case m.Reason != "":

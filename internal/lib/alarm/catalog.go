@@ -288,6 +288,11 @@ var catalog = []kind{
 		remedy:  "Run sluice trace for the device, and separate the sources in the mapping.",
 	},
 	{
+		code: ValuesLost, severity: Warning, subject: "node/NODE", page: "guides/tracing.md#lost-values",
+		meaning: "Within the last hour, a value of an acknowledged message was replaced or dropped.",
+		remedy:  "Run sluice trace for the device, and correct its payload or mapping.",
+	},
+	{
 		code: RuleActionFailed, severity: Warning, subject: "rule/NAME", page: "guides/rules.md#actions",
 		meaning: "An action of a rule has failed or was skipped within the last hour.",
 		remedy:  "Actions are not retried: check the device, and send the command yourself if it is still needed.",

@@ -65,6 +65,7 @@ const (
 	ConnectorRecordsLost       Code = "connector_records_lost"
 	ModelFailing               Code = "model_failing"
 	ModelStale                 Code = "model_stale"
+	ValuesLost                 Code = "values_lost"
 	MergedSeries               Code = "merged_series"
 	RuleActionFailed           Code = "rule_action_failed"
 	PeersFailing               Code = "peers_failing"

@@ -82,7 +82,7 @@ func hasUptime(payload []byte, now int64) (note string, ok bool) {
 	if err != nil || !msgs[0].HasUptime() {
 		return "", false
 	}
-	return msgs[0].Note, true
+	return msgs[0].Warning(), true
 }
 
 // mayHaveUptime keeps ordinary messages from being parsed twice. It rules out timestamps that are texts without a year
