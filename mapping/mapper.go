@@ -224,7 +224,13 @@ func (m *Mapper) read(r *rule, msg *Message, p *telemetry.Publish, explain func(
 	if decoders[r.kind] != nil {
 		err = m.decoder(r.kind).Decode(msg, c.out)
 	} else if c.payload, err = r.document(msg); err == nil {
+		if c.keepsMetadata(msg.Topic) {
+			c.metadataOf = telemetry.ParseTopic(msg.Topic).ID
+		}
 		err = c.read()
+	}
+	if c.metadataOf != "" && !c.matched { // it remains native telemetry, which reports the other keys
+		return outcomeNothing
 	}
 	if err == nil && c.full() {
 		err = errors.New("payload has too many messages: split it")
@@ -240,6 +246,7 @@ func (m *Mapper) read(r *rule, msg *Message, p *telemetry.Publish, explain func(
 		m.odd.Add(float64(c.odds))
 	}
 	m.checkSources(c, msg)
+	p.Loss = c.loss
 	if own(&r.topic) {
 		p.Device = "" // the messages name their devices
 	}

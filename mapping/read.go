@@ -30,6 +30,10 @@ type context struct {
 
 	foundTexts, numbersOnly bool // `all` has added a text, or must add none
 
+	metadataOf string // the device whose metadata object is kept as in native telemetry, if any
+	matched    bool   // the rule has found a reading besides that
+	loss       string // see telemetry.Publish.Loss
+
 	// The message at hand.
 	device string
 	scope
@@ -122,6 +126,7 @@ func (c *context) read() error {
 		c.out.Reset()
 		c.sourced, c.positions = c.sourced[:0], nil
 		c.numbersOnly, c.foundTexts, c.begun, c.unread, c.bytes, c.odds = true, false, false, c.unread[:0], 0, 1
+		c.loss = "the texts of the payload are not stored, because it is too large: split it"
 		return c.read()
 	}
 	if len(c.unread) > 0 && c.out.Count() == 0 {
@@ -204,7 +209,12 @@ func (c *context) message(v gjson.Result, list *survey) {
 			err = errors.New(c.odd) // nothing is lost by keeping it in quarantine
 		} else {
 			c.odds++
+			c.loss = cmp.Or(c.loss, c.odd)
 		}
+	}
+	if err == nil && c.metadataOf != "" {
+		c.matched = c.matched || len(c.readings)+len(c.absent) > 0
+		c.addMetadata()
 	}
 	if err == nil && len(c.readings)+len(c.attributes)+len(c.absent) > 0 {
 		c.write()
