@@ -27,10 +27,11 @@ type chunkWriter struct {
 	index  *format.ColumnIndex
 	offset *format.OffsetIndex // relative to pages until the chunk ends
 
-	pages   []byte
-	names   []string   // the dictionary of device_id or sensor
-	numbers numberDict // the dictionary of value, score or quality
-	varied  bool       // the numbers repeat too rarely for one dictionary
+	pages     []byte
+	names     []string   // the dictionary of device_id or sensor
+	positions []int32    // of the batch's sensors in names; nil if names is the batch's dictionary
+	numbers   numberDict // the dictionary of value, score or quality
+	varied    bool       // the numbers repeat too rarely for one dictionary
 }
 
 // begin starts the chunk, or starts it again.
@@ -201,6 +202,12 @@ func (w *chunkWriter) strings(lo int, rows []telemetry.Row) error {
 		for i := range rows {
 			v[i] = int32(rows[i].Sensor)
 			least, most = min(least, v[i]), max(most, v[i])
+		}
+		if w.positions != nil {
+			for i, sensor := range v {
+				v[i] = w.positions[sensor]
+			}
+			least, most = w.positions[least], w.positions[most]
 		}
 	}
 	return w.pageOfNumbers(lo, v, []byte(w.names[least]), []byte(w.names[most]))

@@ -92,7 +92,7 @@ func (e *encoder) encode(b *telemetry.Batch, meta *metadata) ([]byte, error) {
 	e.begin(rowGuessBytes * len(b.Rows))
 	for lo := 0; lo < len(b.Rows); {
 		hi := groupEnd(b.Rows, lo)
-		if err := e.group(b, b.Rows[lo:hi]); err != nil {
+		if _, err := e.rowGroups(b, b.Rows[lo:hi]); err != nil {
 			return nil, fmt.Errorf("encode rows %d to %d: %w", lo, hi, err)
 		}
 		lo = hi
@@ -148,14 +148,35 @@ func groupEnd(rows []telemetry.Row, lo int) int {
 	return lo + n
 }
 
-// group writes a row group. It encodes all columns of a page while its rows are in the processor's cache.
-func (e *encoder) group(b *telemetry.Batch, rows []telemetry.Row) error {
+// rowGroups writes rows as one row group, or as several if they have many texts. It returns the end of each.
+func (e *encoder) rowGroups(b *telemetry.Batch, rows []telemetry.Row) (ends []int, err error) {
+	e.rowSum.setSensors(b.Sensors)
+	isText := textsOf(b.Sensors)
+	if isText == nil {
+		return []int{len(rows)}, e.group(b, rows, b.Sensors, nil)
+	}
+	ends = textGroupEnds(b.Sensors, isText, rows)
+	lo := 0
+	for _, hi := range ends {
+		sensors, positions := usedNames(b.Sensors, rows[lo:hi])
+		if err := e.group(b, rows[lo:hi], sensors, positions); err != nil {
+			return nil, err
+		}
+		lo = hi
+	}
+	return ends, nil
+}
+
+// group writes a row group. It encodes all columns of a page while its rows are in the processor's cache. positions, unless
+// nil, translate the sensors of the batch to those of the group.
+func (e *encoder) group(b *telemetry.Batch, rows []telemetry.Row, sensors []string, positions []int32) error {
 	g := format.RowGroup{
 		Columns: make(thrift.Slice[format.ColumnChunk], columns), NumRows: int64(len(rows)),
 		SortingColumns: sortingColumns(), FileOffset: e.at(), Ordinal: int16(len(e.groups)),
 	}
 	e.beginChunks(b, rows)
-	e.rowSum.setSensors(b.Sensors)
+	e.chunks[colSensor].names = sensors
+	e.chunks[colSensor].positions = positions
 	for lo, hi := range e.pagesOf(rows) {
 		e.rowSum.add(b.Devices, rows[lo:hi])
 		for c := range columns {
@@ -191,7 +212,6 @@ func (e *encoder) beginChunks(b *telemetry.Batch, rows []telemetry.Row) {
 		w.begin()
 	}
 	e.chunks[colDevice].names = b.Devices[rows[0].Device : rows[len(rows)-1].Device+1]
-	e.chunks[colSensor].names = b.Sensors
 }
 
 // pageIndex writes column and offset indexes behind the row groups.
@@ -228,6 +248,7 @@ func (e *encoder) pageIndex() error {
 func (e *encoder) release() {
 	for c := range e.chunks {
 		e.chunks[c].rows, e.chunks[c].names = nil, nil
+		e.chunks[c].positions = nil
 	}
 	if cap(e.out) > encoderKeepBytes {
 		e.out = nil

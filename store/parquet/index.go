@@ -13,9 +13,12 @@ import (
 type index struct {
 	mu     sync.RWMutex
 	shards map[telemetry.ShardID][]Segment // ascending, disjoint
+	spans  map[telemetry.ShardID]shardSpans
 }
 
-func newIndex() *index { return &index{shards: map[telemetry.ShardID][]Segment{}} }
+func newIndex() *index {
+	return &index{shards: map[telemetry.ShardID][]Segment{}, spans: map[telemetry.ShardID]shardSpans{}}
+}
 
 func (x *index) segments(shard telemetry.ShardID) []Segment {
 	x.mu.RLock()
@@ -76,6 +79,7 @@ func (x *index) drop(shard telemetry.ShardID) []Segment {
 	defer x.mu.Unlock()
 	list := x.shards[shard]
 	delete(x.shards, shard)
+	delete(x.spans, shard)
 	return list
 }
 

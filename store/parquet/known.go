@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -70,6 +71,7 @@ type finder struct {
 	batch    *telemetry.Batch
 	known    []bool
 	from, to int64                         // of the batch's times, inclusive
+	spans    []tier.Span                   // of those times; nil until they are needed
 	gone     map[string]telemetry.Deletion // devices whose deleted rows do not count
 
 	rolled       int    // rows that only a rollup contains
@@ -95,7 +97,7 @@ func (f *finder) segments(ctx context.Context, list []Segment) error {
 			f.readAhead(ctx, list[i:min(i+prefetchMax, len(list))])
 		}
 		seg := &list[i]
-		if seg.Rows == 0 || seg.MaxTime < f.from || seg.MinTime > f.to {
+		if seg.Rows == 0 || seg.MaxTime < f.from || seg.MinTime > f.to || !f.inSpans(seg) {
 			continue
 		}
 		if err := f.segment(ctx, seg); err != nil {
@@ -108,6 +110,25 @@ func (f *finder) segments(ctx context.Context, list []Segment) error {
 		}
 	}
 	return nil
+}
+
+// inSpans reports whether a file may have rows at the times of the batch. The batch can have a wrong clock too, so each of
+// its own spans is compared.
+func (f *finder) inSpans(seg *Segment) bool {
+	if f.store.index.spansOf(seg.Shard).files[spansKeyOf(seg)] == nil {
+		return true
+	}
+	if f.spans == nil {
+		b := tier.NewSpanBuilder(f.from, f.from)
+		for i := range f.batch.Rows {
+			b.Add("", f.batch.Rows[i].Time)
+		}
+		f.spans = b.Spans()
+	}
+	return slices.ContainsFunc(f.spans, func(own tier.Span) bool {
+		_, _, ok := f.store.timesIn(seg, f.batch.Devices, own.First, own.Last+1)
+		return ok
+	})
 }
 
 func (f *finder) segment(ctx context.Context, seg *Segment) error {

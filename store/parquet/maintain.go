@@ -61,11 +61,12 @@ func (s *Store) maintain(ctx context.Context, shard telemetry.ShardID, load back
 		return false, err
 	}
 	evicted, evictErr := s.Evict(ctx, shard)
+	unsurveyed, surveyErr := s.survey(ctx, shard)
 	compacted := false
 	if s.mayCompact(shard, load) {
 		compacted, err = s.Compact(ctx, shard)
 	}
-	return expired || compacted || evicted && evictErr == nil, errors.Join(err, evictErr, s.reap(ctx))
+	return expired || compacted || unsurveyed || evicted && evictErr == nil, errors.Join(err, evictErr, surveyErr, s.reap(ctx))
 }
 
 // mayCompact lets the next merge of a node that is behind wait until more flushes have come after its first file.
@@ -87,36 +88,47 @@ func (s *Store) mayCompact(shard telemetry.ShardID, load background.Load) bool {
 func (s *Store) scrub(ctx context.Context, load func() background.Load) {
 	clean := map[fileKey]time.Time{}
 	young := min(scrubAfter, s.cfg.ScrubEvery)
+	position, saved := s.loadScrubPosition(), s.now()
+	interrupted := false // a pass has checked files, and has not ended
+	defer func() {
+		if interrupted {
+			s.saveScrubPosition(position)
+		}
+	}()
 	for ctx.Err() == nil {
 		present := map[fileKey]time.Time{}
 		worked := false
-		for _, shard := range s.Shards() {
-			for _, seg := range s.Segments(shard) {
-				key := keyOf(&seg)
-				if at, ok := clean[key]; ok && s.now().Sub(at) < s.cfg.ScrubEvery {
-					present[key] = at
-					continue
-				}
-				if s.now().UnixMicro()-seg.MaxReceived < young.Microseconds() {
-					continue
-				}
-				for load() == background.Replaying {
-					if !retry.Wait(ctx, maintainEvery) {
-						return
-					}
-				}
-				worked = true
-				ok, err := s.scrubOne(ctx, seg)
-				if errors.Is(err, ErrClosed) || ctx.Err() != nil {
-					return
-				}
-				if ok {
-					present[key] = s.now()
-				} else if err != nil && !retry.Wait(ctx, maintainEvery) {
+		for seg := range s.segmentsAfter(position) {
+			key := keyOf(&seg)
+			if at, ok := clean[key]; ok && s.now().Sub(at) < s.cfg.ScrubEvery {
+				present[key] = at
+				continue
+			}
+			if s.now().UnixMicro()-seg.MaxReceived < young.Microseconds() {
+				continue
+			}
+			for load() == background.Replaying {
+				if !retry.Wait(ctx, maintainEvery) {
 					return
 				}
 			}
+			worked = true
+			ok, err := s.scrubOne(ctx, seg)
+			if errors.Is(err, ErrClosed) || ctx.Err() != nil {
+				return
+			}
+			position, interrupted = scrubPosition{seg.Shard, seg.To}, true
+			if s.now().Sub(saved).Abs() >= saveScrubEvery {
+				s.saveScrubPosition(position)
+				saved = s.now()
+			}
+			if ok {
+				present[key] = s.now()
+			} else if err != nil && !retry.Wait(ctx, maintainEvery) {
+				return
+			}
 		}
+		interrupted = false
 		clean = present // files that are gone are forgotten
 		if !worked && !retry.Wait(ctx, min(maintainEvery, s.cfg.ScrubEvery)) {
 			return

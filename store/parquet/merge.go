@@ -345,12 +345,15 @@ func (m *fileMerger) endGroup() error {
 		return nil
 	}
 	b := g.batch()
-	if err := m.enc.group(b, b.Rows); err != nil {
+	ends, err := m.enc.rowGroups(b, b.Rows)
+	if err != nil {
 		return fmt.Errorf("encode row group %d: %w", len(m.lines), err)
 	}
 	g.endRun()
-	m.lines = append(m.lines, m.enc.fast.EncodeAll(g.line, nil))
-	m.rows = append(m.rows, int64(len(g.line)))
+	for _, line := range divideLineage(g.line, ends) {
+		m.lines = append(m.lines, m.enc.fast.EncodeAll(line, nil))
+		m.rows = append(m.rows, int64(len(line)))
+	}
 	g.reset()
 	for _, c := range m.heads {
 		clear(c.merged)

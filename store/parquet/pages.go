@@ -153,6 +153,10 @@ func (sc *pageScanner) appendPages(ctx context.Context, pages []scan.Page, seg *
 	if _, ok := sc.overlaps(seg.MinTime, seg.MaxTime, seg.Rolled); !ok || seg.Rows == 0 {
 		return pages, nil
 	}
+	earliest, _, ok := sc.store.timesIn(seg, sc.request.Devices, sc.request.From, sc.request.To)
+	if !ok {
+		return pages, nil
+	}
 	f, err := sc.open(ctx, seg)
 	if err != nil {
 		return nil, err
@@ -163,9 +167,12 @@ func (sc *pageScanner) appendPages(ctx context.Context, pages []scan.Page, seg *
 		g := &f.groups[gi]
 		for pi := range g.pages {
 			p := &g.pages[pi]
-			start, ok := sc.overlaps(p.minTime, p.maxTime, f.meta.Rolled)
+			start, ok := sc.overlaps(max(p.minTime, earliest), p.maxTime, f.meta.Rolled)
 			first, last := sc.request.Between(p.minDevice, p.maxDevice)
 			if !ok || first > last || !p.mayHave(&sc.request.Sensors) {
+				continue
+			}
+			if sc.request.Include&telemetry.QualityText == 0 && p.onlyGoodTexts() {
 				continue
 			}
 			ref := pageRef{groupKey{seg, gi}, pi, f.meta.Digest, f.meta.Bytes}

@@ -32,6 +32,29 @@ type pieceOfFile struct {
 // (number of the part, rows), two varints each.
 type lineage = pieceOfFile
 
+// divideLineage cuts the runs of a lineage at the ends of row groups.
+func divideLineage(line []byte, ends []int) [][]byte {
+	if len(ends) == 1 {
+		return [][]byte{line}
+	}
+	lines := make([][]byte, len(ends))
+	runs := wire.NewReader(line)
+	var part, left uint64
+	row := 0
+	for i, end := range ends {
+		for row < end && runs.Err() == nil {
+			if left == 0 {
+				part, left = runs.Uint(), runs.Uint()
+			}
+			n := min(left, uint64(end-row))
+			lines[i] = wire.AppendUint(wire.AppendUint(lines[i], part), n)
+			left -= n
+			row += int(n)
+		}
+	}
+	return lines
+}
+
 // partsTable is what a compacted file keeps behind its page indexes.
 type partsTable struct {
 	parts []part

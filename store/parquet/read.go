@@ -97,7 +97,8 @@ func (s *Store) mergePoints(ctx context.Context, list []Segment, q *store.Query)
 	return points, err
 }
 
-// eachPoint gives the points of a query and those of more, which are in the query's order, until give wants no more.
+// eachPoint gives the points of a query and those of more, which are in the query's order, until give wants no more. It must
+// want no more than the limit of the query.
 func (s *Store) eachPoint(ctx context.Context, list []Segment, q *store.Query, more []store.Point, give func(*store.Point) bool) error {
 	m := merger{store: s, decoder: s.decoder(), query: q, from: q.From, to: q.To, give: give, names: map[string]string{}}
 	defer s.decoders.Put(m.decoder)
@@ -124,10 +125,11 @@ func (s *Store) eachPoint(ctx context.Context, list []Segment, q *store.Query, m
 
 // pushSources adds the segments that may hold wanted rows, and points in the order of the query.
 func (m *merger) pushSources(list []Segment, more []store.Point) {
+	devices := []string{m.query.Device}
 	for i := range list {
 		seg := &list[i]
-		if seg.Rows > 0 && seg.MaxTime >= m.from && seg.MinTime < m.to {
-			m.push(source{bound: m.bound(seg.MinTime, seg.MaxTime), order: uint64(i) << orderShift, segment: seg, page: wholeSegment})
+		if first, last, ok := m.store.timesIn(seg, devices, m.from, m.to); ok {
+			m.push(source{bound: m.bound(first, last), order: uint64(i) << orderShift, segment: seg, page: wholeSegment})
 		}
 	}
 	if len(more) > 0 {
@@ -149,6 +151,7 @@ type merger struct {
 	given   bool
 	done    bool              // give wants no more
 	names   map[string]string // sensor names, one copy each
+	nearest []int64           // see narrow
 
 	group      *rowGroup // whose dictionaries are at hand
 	groupDicts groupDicts
@@ -287,6 +290,10 @@ func (m *merger) open(ctx context.Context, src source, readPage func(f *segmentF
 // openSegment replaces a segment by its pages that may hold wanted rows.
 func (m *merger) openSegment(f *segmentFile, src source) {
 	m.store.metrics.readFiles.Inc()
+	first, last, ok := m.store.timesIn(src.segment, []string{m.query.Device}, m.from, m.to)
+	if !ok {
+		return
+	}
 	for gi := range f.groups {
 		for pi := range f.groups[gi].pages {
 			p := &f.groups[gi].pages[pi]
@@ -294,7 +301,7 @@ func (m *merger) openSegment(f *segmentFile, src source) {
 				continue
 			}
 			m.push(source{
-				bound: m.bound(max(p.minTime, src.segment.MinTime), min(p.maxTime, src.segment.MaxTime)), segment: src.segment, group: gi, page: pi,
+				bound: m.bound(max(p.minTime, first), min(p.maxTime, last)), segment: src.segment, group: gi, page: pi,
 				order: src.order + uint64(f.groups[gi].before+int64(pi))<<runShift,
 			})
 		}
@@ -304,8 +311,9 @@ func (m *merger) openSegment(f *segmentFile, src source) {
 func (m *merger) wantsPage(p *pageBounds) bool {
 	q := m.query
 	return p.minDevice <= q.Device && q.Device <= p.maxDevice && p.maxTime >= m.from && p.minTime < m.to &&
-		(q.Sensor == "" || telemetry.SensorOf(p.minSensor) <= q.Sensor && q.Sensor <= p.maxSensor)
+		(q.Sensor == "" || telemetry.SensorOf(p.minSensor) <= q.Sensor && q.Sensor <= p.maxSensor) &&
+		(q.Include&telemetry.QualityText != 0 || !p.onlyGoodTexts())
 }
 
 // runShift leaves room for the runs of one page, one per sensor at most.
-const runShift = 14
+const runShift = 16

@@ -107,7 +107,13 @@ func (m *manyReader) readSegments(ctx context.Context, list []Segment) error {
 }
 
 func (m *manyReader) wants(seg *Segment) bool {
-	return seg.Rows > 0 && slices.ContainsFunc(m.series, func(w wantedSeries) bool { return w.overlaps(seg.MinTime, seg.MaxTime) })
+	return slices.ContainsFunc(m.series, func(w wantedSeries) bool {
+		if !w.overlaps(seg.MinTime, seg.MaxTime) {
+			return false
+		}
+		_, _, ok := m.store.timesIn(seg, []string{w.query.Device}, w.from, w.to)
+		return ok
+	})
 }
 
 func (m *manyReader) readSegment(ctx context.Context, seg *Segment) error {

@@ -99,6 +99,9 @@ func (s *Store) withoutRolledUp(ctx context.Context, list []Segment, q *store.Ag
 			f = s.newFinder(batchOfPoints(q, fresh))
 			defer s.decoders.Put(f.decoder)
 		}
+		if !f.inSpans(seg) {
+			continue
+		}
 		if err := f.rollups(ctx, seg); err != nil {
 			return nil, err
 		}

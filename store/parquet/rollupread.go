@@ -35,6 +35,9 @@ func (s *Store) withRollups(ctx context.Context, list []Segment, upTo uint64, q 
 		if !r.wants(seg.MinTime, seg.MaxTime) {
 			continue
 		}
+		if _, _, ok := s.timesIn(seg, []string{q.Device}, r.from, r.to); !ok {
+			continue
+		}
 		if err := s.readRollups(ctx, seg, &r); err != nil {
 			return nil, err
 		}

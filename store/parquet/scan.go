@@ -78,7 +78,11 @@ func (s *Store) scanShard(shard telemetry.ShardID) error {
 			return err
 		}
 	}
-	return s.adopt(shard, found)
+	if err := s.adopt(shard, found); err != nil {
+		return err
+	}
+	s.loadSpans(shard)
+	return nil
 }
 
 // rangeOf is the range that a file is named by, whatever it holds.

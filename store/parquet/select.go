@@ -14,10 +14,35 @@ import (
 // ascending, because rows are sorted by device, sensor and time.
 func (m *merger) openPage(f *segmentFile, g *rowGroup, page int, order uint64) error {
 	runs, err := m.decoder.selectPoints(f, g, page, m)
+	if len(runs) >= variedTextsMin {
+		runs = m.narrow(runs)
+	}
 	for i, run := range runs {
 		m.push(source{bound: run[0].Time, order: order + uint64(i), run: run})
 	}
 	return err
+}
+
+// narrow ends the period of the query where its limit is certainly reached, and drops the runs beyond that. Texts are sorted
+// by their spelling, so all pages of a sensor with many texts overlap in time, and would otherwise be held at once.
+func (m *merger) narrow(runs [][]store.Point) [][]store.Point {
+	for _, run := range runs {
+		m.nearest = append(m.nearest, run[0].Time)
+	}
+	slices.Sort(m.nearest)
+	m.nearest = slices.Compact(m.nearest) // points of different times are distinct
+	limit := m.query.Limit
+	if len(m.nearest) < limit {
+		return runs
+	}
+	if m.query.Desc {
+		m.nearest = slices.Delete(m.nearest, 0, len(m.nearest)-limit)
+		m.from = max(m.from, m.nearest[0])
+	} else {
+		m.nearest = m.nearest[:limit]
+		m.to = min(m.to, m.nearest[limit-1]+1)
+	}
+	return slices.DeleteFunc(runs, func(run []store.Point) bool { return run[0].Time < m.from || run[0].Time >= m.to })
 }
 
 // selectPoints reads the columns that decide first, the others only when a row
@@ -124,7 +149,7 @@ func (d *decoder) runs(lo, hi int, sensors []string, m *merger) [][]store.Point 
 		for end = lo + 1; end < hi && d.sensors[end] == number; end++ {
 		}
 		if name := sensors[number]; m.query.Selects(name) {
-			if run := d.run(lo, end, m.name(name), m); len(run) > 0 {
+			if run := d.run(lo, end, name, m); len(run) > 0 {
 				runs = append(runs, run)
 			}
 		}
@@ -139,6 +164,7 @@ func (d *decoder) run(lo, hi int, sensor string, m *merger) []store.Point {
 	if first >= last {
 		return nil
 	}
+	sensor = m.name(sensor)
 	run := make([]store.Point, 0, last-first)
 	for i := lo + first; i < lo+last; i++ {
 		p := store.Point{
@@ -171,10 +197,15 @@ func sortRun(run []store.Point) {
 // name gives every point of a sensor the same string, apart from the page's
 // dictionary, which would stay in memory with it.
 func (m *merger) name(s string) string {
+	if s == m.query.Sensor {
+		return m.query.Sensor
+	}
 	if n, ok := m.names[s]; ok {
 		return n
 	}
 	n := string([]byte(s))
-	m.names[n] = n
+	if len(m.names) < variedTextsMin { // each point can have another text
+		m.names[n] = n
+	}
 	return n
 }

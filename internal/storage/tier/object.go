@@ -56,13 +56,10 @@ func (o *Object) Key() string {
 // Times returns inclusive bounds of the spans that overlap [from, to) and may have one of the devices. The devices are sorted;
 // nil selects all.
 func (o *Object) Times(devices []string, from, to int64) (first, last int64, ok bool) {
-	first, last = math.MaxInt64, math.MinInt64
-	for i := range o.Spans {
-		if s := &o.Spans[i]; s.Last >= from && s.First < to && (devices == nil || s.hasAny(o.among(devices))) {
-			first, last = min(first, s.First), max(last, s.Last)
-		}
+	if devices != nil {
+		devices = o.among(devices)
 	}
-	return first, last, first <= last
+	return TimesIn(o.Spans, devices, from, to)
 }
 
 // Bounds returns inclusive bounds of all times. ok is false without rows.

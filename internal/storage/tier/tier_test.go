@@ -66,3 +66,31 @@ func FuzzChangesKeepTheCatalogValid(f *testing.F) {
 		}
 	})
 }
+
+func TestSpansSeparateWrongClocks(t *testing.T) {
+	const start = 20_000 * Day
+	rng := rand.New(rand.NewPCG(2, 2))
+	build := func(withRandom bool) []Span {
+		b := NewSpanBuilder(start, start+Day)
+		b.Add("healthy", start)
+		b.Add("two-months", start+70*Day)
+		b.Add("one-year", start+400*Day)
+		b.Add("unset", start-9000*Day)
+		for d := range 100 {
+			b.Add(fmt.Sprint("backlog-", d), start-3*Day)
+		}
+		for i := 0; withRandom && i < 20_000; i++ {
+			b.Add("random", rng.Int64N(2*start))
+		}
+		return b.Spans()
+	}
+	for _, day := range []int64{-5000, -10, 5, 200, 500} {
+		from := start + day*Day
+		if _, _, ok := TimesIn(build(false), nil, from, from+Day); ok {
+			t.Errorf("a query of the fleet for day %d needs the file", day)
+		}
+		if _, _, ok := TimesIn(build(true), []string{"healthy"}, from, from+Day); ok {
+			t.Errorf("a query of a healthy device for day %d needs the file", day)
+		}
+	}
+}
