@@ -49,21 +49,21 @@ func IsMosquitto(data []byte) bool {
 	return text != "" && text[0] != '{' && text[0] != '[' && text[0] != '"'
 }
 
-// FromMosquitto translates an acl_file. The error names every line that Mosquitto would refuse, and every denial that
-// cannot be kept.
+// FromMosquitto translates an acl_file. The error names the first lines that Mosquitto would refuse, or the first denials
+// that cannot be kept.
 func FromMosquitto(data []byte, opt MosquittoOptions) (MosquittoPolicy, error) {
 	lines, err := readACL(string(data))
 	if err != nil {
 		return MosquittoPolicy{}, err
 	}
 	var out MosquittoPolicy
-	var errs []error
+	var errs lineErrors
 	var rules aclRules
 	for i := range lines {
 		l := &lines[i]
 		topic, problem := l.translate()
 		if topic == "" && l.denies() && (l.pattern || l.user != "") {
-			errs = append(errs, fmt.Errorf("line %d: %s", l.number, problem))
+			errs.add("line %d: %s", l.number, problem)
 			continue
 		}
 		if topic != "" {
@@ -76,15 +76,38 @@ func FromMosquitto(data []byte, opt MosquittoOptions) (MosquittoPolicy, error) {
 			out.Narrowed = append(out.Narrowed, fmt.Sprintf("line %d: %s", l.number, problem))
 		}
 	}
-	if len(errs) > 0 {
-		return MosquittoPolicy{}, errors.Join(errs...)
+	if errs.count > 0 {
+		return MosquittoPolicy{}, errs.err()
 	}
 	out.Documents, err = rules.documents(connectRules(lines), opt)
 	return out, err
 }
 
+// lineErrorsMax keeps a file of another kind from filling the terminal.
+const lineErrorsMax = 20
+
+// lineErrors keeps the first errors of a file, and counts the others.
+type lineErrors struct {
+	first []error
+	count int
+}
+
+func (e *lineErrors) add(format string, args ...any) {
+	e.count++
+	if e.count <= lineErrorsMax {
+		e.first = append(e.first, fmt.Errorf(format, args...))
+	}
+}
+
+func (e *lineErrors) err() error {
+	if e.count > lineErrorsMax {
+		return fmt.Errorf("%w\nand %d more lines: check that this is the acl_file of Mosquitto", errors.Join(e.first...), e.count-lineErrorsMax)
+	}
+	return errors.Join(e.first...)
+}
+
 func readACL(text string) (lines []aclLine, err error) {
-	var errs []error
+	var errs lineErrors
 	user := ""
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		keyword, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -92,9 +115,9 @@ func readACL(text string) (lines []aclLine, err error) {
 		switch {
 		case keyword == "" || keyword[0] == '#':
 		case !utf8.ValidString(line) || strings.ContainsRune(line, 0):
-			errs = append(errs, fmt.Errorf("line %d: not UTF-8 text", i+1))
+			errs.add("line %d: not UTF-8 text", i+1)
 		case rest == "" || keyword != "user" && keyword != "topic" && keyword != "pattern":
-			errs = append(errs, fmt.Errorf("line %d: want user NAME, topic [ACCESS] TOPIC or pattern [ACCESS] TOPIC", i+1))
+			errs.add("line %d: want user NAME, topic [ACCESS] TOPIC or pattern [ACCESS] TOPIC", i+1)
 		case keyword == "user":
 			user = rest
 		default:
@@ -107,12 +130,12 @@ func readACL(text string) (lines []aclLine, err error) {
 				l.topic = strings.TrimLeft(topic, " \t")
 			}
 			if aclActions[l.access] == "" {
-				errs = append(errs, fmt.Errorf("line %d: unknown access %.40q: use read, write, readwrite or deny", i+1, l.access))
+				errs.add("line %d: unknown access %.40q: use read, write, readwrite or deny", i+1, l.access)
 			}
 			lines = append(lines, l)
 		}
 	}
-	return lines, errors.Join(errs...)
+	return lines, errs.err()
 }
 
 var aclVariables = strings.NewReplacer("%u", "${identity}", "%c", "${client}")

@@ -14,9 +14,10 @@ import (
 
 // Set is all documents of the cluster, compiled. It does not change.
 type Set struct {
-	rules  []*rule // those that deny first
-	strict bool    // something is refused: a document is in force
-	fleet  bool    // some rule looks at attributes
+	rules  []*rule    // those that deny first
+	index  *ruleIndex // nil if the rules are few
+	strict bool       // something is refused: a document is in force
+	fleet  bool       // some rule looks at attributes
 
 	needsFleet bool // one of those rules is enforced
 	stores     bool // some rule has the action store
@@ -107,6 +108,10 @@ func (s *Set) ordered() *Set {
 		s.stores = s.stores || r.stores()
 		s.fleet = s.fleet || r.looksAtFleet()
 		s.needsFleet = s.needsFleet || !r.dry && r.looksAtFleet()
+	}
+	const indexedRulesMin = 32
+	if len(s.rules) >= indexedRulesMin {
+		s.index = newRuleIndex(s.rules)
 	}
 	return s
 }
@@ -248,7 +253,7 @@ type grant struct {
 
 // grants are all that a set has for a subject, those that deny first.
 func (s *Set) grants(who *Subject) (out []grant) {
-	for _, r := range s.rules {
+	for _, r := range s.rulesFor(who.Identity) {
 		if slices.ContainsFunc(r.who, func(c condition) bool { return !c.holds(who, r.deny) }) {
 			continue
 		}

@@ -17,14 +17,24 @@ import (
 
 const policyKind = "policy"
 
+// narrowedShownMax keeps a mistake that every user of a file shares from filling the terminal.
+const narrowedShownMax = 100
+
 // importACL stores the documents of a Mosquitto ACL file in one transaction, and deletes those that an earlier import has left over.
 func (c *policyImportCmd) importACL(ctx context.Context, data []byte) error {
 	translated, err := policy.FromMosquitto(data, policy.MosquittoOptions{DryRun: c.DryRun, OwnTopics: c.OwnTopics})
 	if err != nil {
 		return fmt.Errorf("nothing imported: %w", err)
 	}
-	for _, problem := range translated.Narrowed {
+	shown := translated.Narrowed
+	if !c.Print {
+		shown = shown[:min(len(shown), narrowedShownMax)]
+	}
+	for _, problem := range shown {
 		fmt.Fprintln(output.Stderr, output.Printable(problem))
+	}
+	if more := len(translated.Narrowed) - len(shown); more > 0 {
+		fmt.Fprintf(output.Stderr, "and %d more lines: --print lists all\n", more)
 	}
 	if n := len(translated.Narrowed); n > 0 && !c.LeaveOut {
 		return fmt.Errorf("nothing imported: %d lines cannot be translated exactly: change them, or accept fewer permissions with --leave-out", n)
