@@ -68,7 +68,10 @@ func OpenCells(path string, stdin io.Reader) (*Cells, error) {
 	c.table = openTable(r, eol, delimiter, false)
 	if _, c.Names, err = c.Next(); err != nil {
 		c.Close()
-		return nil, fmt.Errorf("%s %w", src.name, errEmpty)
+		if errors.Is(err, io.EOF) {
+			return nil, fmt.Errorf("%s %w", src.name, errEmpty)
+		}
+		return nil, fmt.Errorf("read the header line of %s: %w", src.name, err)
 	}
 	return c, nil
 }
