@@ -138,6 +138,7 @@ shared:                            # One TLS port for MQTT, WebSocket and HTTP
 store:                             # Storage for readings: Parquet files (the embedded store) or a database
   database: ""                     # postgres:// URL, the same on all nodes; empty: Parquet files under node.data
   retention: 0s                    # How long to keep readings; use the same value on all nodes; 0: forever
+  expire_future: false             # Database: also apply store.retention, by receive time, to readings that are dated more than a year ahead
   local_retention: 0s              # How long readings stay on the nodes or in the database; 0: off
   retention_delay: 1h              # How long after their receipt readings are exempt from retention rules; 0: the default
   connections: 4                   # Database connections per node
@@ -151,6 +152,7 @@ store:                             # Storage for readings: Parquet files (the em
   minute_retention: 0s             # TimescaleDB: shorter retention for telemetry_1m; 0: the default
   aggregate_refresh: 1m            # TimescaleDB: refresh interval of the aggregates; 0: the default
   compact_mib_per_second: 32       # Embedded store: disk bandwidth for compaction; 0: the default
+  erase_delay: 0s                  # Embedded store: how long deleted rows, which queries no longer return, may stay in the files; 0: after the next flush
   scrub_mib_per_second: 1          # Embedded store: disk bandwidth for corruption checks; 0: the default
   scrub_every: 720h                # Embedded store: interval between checks of a file; 0: the default
 

@@ -14,6 +14,9 @@ type StoreConfig struct {
 	// 240h) by receive time. A database expires whole chunks by reading time, up to `store.chunk` late, and also expires
 	// `device_changes` and `telemetry_marked`. TimescaleDB keeps at least 6h.
 	Retention time.Duration `yaml:"retention" range:"1h to 36500d" zero:"forever"`
+	// Database: also apply `store.retention`, by receive time, to readings that are
+	// [dated more than a year ahead](../guides/database.md#wrong-clocks).
+	ExpireFuture bool `yaml:"expire_future"`
 	// How long readings stay on the nodes or in the database. Older ones [move to the bucket](../guides/tier.md) and remain
 	// queryable. Values below 24h create many small objects.
 	LocalRetention time.Duration `yaml:"local_retention" range:"1s to 36500d" zero:"off"`
@@ -48,6 +51,9 @@ type StoreConfig struct {
 	AggregateRefresh time.Duration `yaml:"aggregate_refresh" range:"1s to 24h" zero:"the default" with:"store.database"`
 	// Embedded store: disk bandwidth for compaction.
 	CompactMiBPerSecond int `yaml:"compact_mib_per_second" range:"1 to 10000" zero:"the default"`
+	// Embedded store: how long deleted rows, which queries no longer return, may [stay in the files](device-deletion.md#cost).
+	// All deletions of that time share one rewrite.
+	EraseDelay time.Duration `yaml:"erase_delay" range:"1s to 8760h" zero:"after the next flush"`
 	// Embedded store: disk bandwidth for corruption checks.
 	ScrubMiBPerSecond int `yaml:"scrub_mib_per_second" range:"1 to 10000" zero:"the default"`
 	// Embedded store: interval between checks of a file. Files younger than an hour, or this interval if shorter, are

@@ -356,6 +356,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 	}
 	cfg := meta.DefaultConfig(n.identity.Peer())
 	cfg.ClusterID, cfg.Scrub = n.identity.ClusterID(), n.cfg.WAL.scrub()
+	cfg.EntryBytesMax = n.log.DataBytesMax()
 	group := n.log.Group(meta.Group)
 	group.SetFloor(1<<64 - 1) // its state is in its snapshots: nothing else needs its log
 	n.meta, err = meta.Open(n.logger, n.registry, cfg, meta.Deps{
@@ -396,8 +397,9 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 			Interval: n.cfg.Flush.Interval, AdaptInterval: n.cfg.Flush.defaultInterval,
 			RowsMax: n.cfg.Flush.RowsMax, AtOnce: n.stores.flushesMax(), Migration: n.migration,
 		},
-		Retain: shard.Retain{For: n.cfg.Flush.Retain, Bytes: int64(n.cfg.Flush.RetainMiB) << 20},
-		Limits: shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
+		EraseDelay: n.cfg.Store.EraseDelay,
+		Retain:     shard.Retain{For: n.cfg.Flush.Retain, Bytes: int64(n.cfg.Flush.RetainMiB) << 20},
+		Limits:     shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
 		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), RoundMergeDelay: n.cfg.WAL.roundMergeDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
 	}, shard.Deps{
 		Log:       func(group uint32) shard.Log { return shard.CompleteLog(n.log.Group(group)) },

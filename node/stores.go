@@ -115,7 +115,7 @@ func databaseConfig(cfg *Config) postgres.Config {
 		Retention: cfg.Store.Retention, CompressAfter: cfg.Store.compressAfter(), AggregateRetention: cfg.Store.AggregateRetention,
 		MinuteRetention: cfg.Store.MinuteRetention, RefreshEvery: cfg.Store.AggregateRefresh, ManualMigrations: cfg.Store.ManualMigrations,
 		Columnar: postgres.ColumnarMode(cfg.Store.Columnar), LocalRetention: cfg.Store.LocalRetention, BatchWindow: cfg.Store.BatchWindow,
-		AcceptedVersion: cfg.Store.AcceptTimescaleDB,
+		AcceptedVersion: cfg.Store.AcceptTimescaleDB, ExpireFuture: cfg.Store.ExpireFuture,
 	}
 }
 

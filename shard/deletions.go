@@ -68,15 +68,15 @@ func (e erasing) FellBack() (pending bool) {
 // newFollower returns what takes rows of deleted devices out of the store; nil if this store has none.
 func (h *Host) newFollower() *erase.Follower {
 	store, ok := h.deps.Stores.Local.(erase.Store)
-	rest := time.Duration(erase.RestFiles)
+	rest, delay := time.Duration(erase.RestFiles), h.cfg.EraseDelay
 	if h.deps.Stores.Shared != nil {
 		store, ok = h.deps.Stores.Shared.(erase.Store)
-		rest = erase.RestDatabase
+		rest, delay = erase.RestDatabase, 0
 	}
 	if !ok {
 		return nil
 	}
-	return erase.NewFollower(h.logger, store, rest, func() map[telemetry.ShardID]erase.Replica {
+	return erase.NewFollower(h.logger, store, rest, delay, func() map[telemetry.ShardID]erase.Replica {
 		out := map[telemetry.ShardID]erase.Replica{}
 		for _, s := range h.all() {
 			out[s.id] = erasing{s.machine, s.Shard}

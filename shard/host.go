@@ -46,6 +46,8 @@ type HostConfig struct {
 	Retain Retain          // zero is the default of each
 	Limits Limits          // the same
 	Scrub  raftgroup.Scrub // of the snapshots of replicas that run
+	// EraseDelay is how long deleted rows stay in the embedded store, see erase.NewFollower.
+	EraseDelay time.Duration
 	// Clock is the wall clock that leaders propose; nil is the machine's.
 	Clock *clock.Clock
 	// MergeDelay is how long a leader collects the blocks of different nodes for one entry; longer under

@@ -147,3 +147,6 @@ func checkOrigin(r *record, logID [16]byte) error {
 	}
 	return nil
 }
+
+// DataBytesMax is the size of the largest data that an entry without extensions can have.
+func (l *Log) DataBytesMax() int { return int(l.entryBytesMax()) - entrySizeMax(&raft.Log{}, true) }

@@ -47,6 +47,9 @@ type Config struct {
 	GateMax time.Duration
 	// Scrub says how snapshots are read back. Default never.
 	Scrub raftgroup.Scrub
+	// EntryBytesMax is the largest command that the log takes. The leader refuses
+	// larger ones. Default no limit.
+	EntryBytesMax int
 }
 
 // DefaultConfig fills in every default.

@@ -143,6 +143,11 @@ func (m *Meta) applyHere(ctx context.Context, entry []byte) (result, error) {
 // commands are in use, and the replacement of an incarnation that runs. The last is a
 // precaution against two nodes with one id; if it errs, raft still counts every voter once.
 func (m *Meta) judge(ctx context.Context, entry []byte) result {
+	if limit := m.cfg.EntryBytesMax; limit > 0 && len(entry) > limit { // a leader that fails to store an entry steps down
+		const mib = 1 << 20
+		return refuse(codeInvalid, "the change has %d bytes, but the log takes at most %d, which is half a segment: set wal.segment_mib to at least %d on all nodes, or change less at a time",
+			len(entry), limit, 2*len(entry)/mib+2)
+	}
 	c, err := decodeCommand(entry)
 	if err != nil {
 		return refuse(codeInvalid, "%v", err)

@@ -74,6 +74,7 @@ type Follower struct {
 	store  Store
 	ranges RangeStore // nil unless store is one
 	rest   time.Duration
+	delay  time.Duration
 	shards func() map[telemetry.ShardID]Replica
 
 	mu     sync.Mutex
@@ -81,6 +82,13 @@ type Follower struct {
 	asked  map[telemetry.ShardID]time.Time // when the store said how far it is; of Run
 
 	blocked map[telemetry.ShardID]blockedRound // of Run
+	waiting map[telemetry.ShardID]waitingRound // of Run
+}
+
+// waitingRound has the time of the oldest deletion after an entry, so that the deletions are not listed every second.
+type waitingRound struct {
+	followed uint64
+	since    time.Time
 }
 
 // blockedRound postpones the next round until another deletion comes, because each repeats all deletions after the blocked one.
@@ -109,7 +117,7 @@ const (
 
 // New returns a Follower that does nothing until Run. rest is one of the constants.
 func New(logger *slog.Logger, store Store, rest time.Duration, shards func() map[telemetry.ShardID]Shard) *Follower {
-	return NewFollower(logger, store, rest, func() map[telemetry.ShardID]Replica {
+	return NewFollower(logger, store, rest, 0, func() map[telemetry.ShardID]Replica {
 		replicas := map[telemetry.ShardID]Replica{}
 		for id, s := range shards() {
 			replicas[id] = newPartialReplica(s)
@@ -118,11 +126,12 @@ func New(logger *slog.Logger, store Store, rest time.Duration, shards func() map
 	})
 }
 
-// NewFollower is New for shards with all abilities.
-func NewFollower(logger *slog.Logger, store Store, rest time.Duration, shards func() map[telemetry.ShardID]Replica) *Follower {
+// NewFollower is New for shards with all abilities. It begins a round only when the oldest deletion has waited for delay.
+// The round then includes all later deletions.
+func NewFollower(logger *slog.Logger, store Store, rest, delay time.Duration, shards func() map[telemetry.ShardID]Replica) *Follower {
 	ranges, _ := store.(RangeStore)
 	return &Follower{
-		logger: logger, store: store, ranges: ranges, rest: rest, shards: shards,
+		logger: logger, store: store, ranges: ranges, rest: rest, delay: delay, shards: shards, waiting: map[telemetry.ShardID]waitingRound{},
 		states: map[telemetry.ShardID]State{}, asked: map[telemetry.ShardID]time.Time{}, blocked: map[telemetry.ShardID]blockedRound{},
 	}
 }
@@ -162,6 +171,7 @@ func (f *Follower) forget(all map[telemetry.ShardID]Replica) {
 			delete(f.states, id)
 			delete(f.asked, id)
 			delete(f.blocked, id)
+			delete(f.waiting, id)
 		}
 	}
 }
@@ -185,7 +195,7 @@ func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Replica, no
 		}
 		f.asked[id], state = now, State{Followed: upTo}
 	}
-	if state.Followed < latest && s.Stored() >= latest {
+	if state.Followed < latest && s.Stored() >= latest && f.isDue(id, s, state.Followed, now) {
 		began := time.Now()
 		err := f.delete(ctx, id, s, state.Followed, latest)
 		if err != nil {
@@ -202,15 +212,34 @@ func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Replica, no
 	return worked
 }
 
+// isDue reports whether the oldest deletion after an entry has waited long enough. Its time is replicated, so a restart does
+// not extend the wait.
+func (f *Follower) isDue(id telemetry.ShardID, s Replica, followed uint64, now time.Time) bool {
+	if f.delay == 0 {
+		return true
+	}
+	round, ok := f.waiting[id]
+	if !ok || round.followed != followed {
+		oldest := now.UnixMicro()
+		for _, d := range s.Deletions(followed) {
+			oldest = min(oldest, d.At)
+		}
+		for _, d := range s.RangeDeletions(followed, s.LatestDeletion()) {
+			oldest = min(oldest, d.At)
+		}
+		round = waitingRound{followed, time.UnixMicro(oldest)}
+		f.waiting[id] = round
+	}
+	return now.Sub(round.since) >= f.delay
+}
+
 // delete applies the deletions with from < index <= to.
 func (f *Follower) delete(ctx context.Context, id telemetry.ShardID, s Replica, from, to uint64) error {
-	ranges := s.RangeDeletions(from, to)
-	if len(ranges) > 0 {
-		store := f.ranges
-		if store == nil {
+	if ranges := s.RangeDeletions(from, to); len(ranges) > 0 {
+		if f.ranges == nil {
 			return errors.New("the store cannot delete time ranges")
 		}
-		err := store.DeleteRanges(ctx, id, ranges)
+		err := f.ranges.DeleteRanges(ctx, id, ranges)
 		if blocked := Blocked(nil); errors.As(err, &blocked) {
 			return errors.Join(err, f.store.Delete(ctx, id, s.Deletions(from), blocked.BlockedAt()-1))
 		}

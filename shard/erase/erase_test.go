@@ -122,3 +122,26 @@ func TestStoreFollowsOnceOlderRowsAreInItAndAgainAfterARestore(t *testing.T) {
 		}
 	})
 }
+
+func TestDelayedDeletionsShareARoundAcrossRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay = 10 * time.Minute
+		store, shard := &fakeStore{}, &fakeShard{}
+		shards := func() map[telemetry.ShardID]Replica {
+			return map[telemetry.ShardID]Replica{7: newPartialReplica(shard)}
+		}
+		defer lock()()
+		for minute := range uint64(25) {
+			shard.list = append(shard.list, telemetry.Deletion{Device: "a", Index: minute + 1, At: time.Now().UnixMicro()})
+			shard.stored = minute + 1
+			ctx, cancel := context.WithCancel(t.Context())
+			go NewFollower(slog.New(slog.DiscardHandler), store, RestFiles, delay, shards).Run(ctx)
+			sleep(time.Minute + 2*time.Second)
+			cancel()
+			sleep(time.Second)
+		}
+		if store.rounds != 2 || len(store.deleted) != 20 {
+			t.Errorf("%d rounds have deleted %d devices in 26 minutes, want 2 and 20", store.rounds, len(store.deleted))
+		}
+	})
+}

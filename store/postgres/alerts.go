@@ -125,7 +125,7 @@ func (db *DB) Alerts(ctx context.Context, q alertquery.Query) (list []telemetry.
 		opened, closed, detail, alert from anomalies a where ` + strings.Join(where.terms, " and ") +
 		" order by opened desc, id desc limit " + strconv.Itoa(q.Limit)
 	err = db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, _ string) error {
-		rows, err := c.Query(ctx, sql, where.args...)
+		rows, err := c.Query(ctx, sql, parameters(where.args).planned()...) // the period decides which index is right
 		if err == nil {
 			list, err = pgx.CollectRows(rows, scanAlert)
 		}

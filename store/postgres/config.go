@@ -100,6 +100,9 @@ type Config struct {
 	// TimescaleDB keeps them for 6 h at least.
 	Retention time.Duration
 
+	// ExpireFuture applies Retention, by their time of receipt, to readings that are dated more than a year ahead.
+	ExpireFuture bool
+
 	// LocalRetention is how long readings stay before they may move to the tier; 0 is for ever.
 	LocalRetention time.Duration
 

@@ -60,7 +60,7 @@
 //	grant select, insert, update, delete on dead_letters, dead_messages, feed_journal to sluice_writer;
 //	grant select, insert, update on flush_watermarks to sluice_writer;
 //	grant select, insert, update, delete on devices, anomalies to sluice_writer;
-//	grant execute on function changes_expire, marked_expire, telemetry_expire to sluice_writer;
+//	grant execute on function changes_expire, future_expire, marked_expire, telemetry_expire to sluice_writer;
 //	grant execute on function telemetry_partition to sluice_writer; -- plain PostgreSQL only
 //
 // and dashboards as

@@ -32,7 +32,7 @@ func (db *DB) maintain(now time.Time) {
 	}
 	db.maintained = now
 	var failure error
-	for _, step := range []func(context.Context, time.Time) error{db.expireReadings, db.expireChanges, db.expireMarked, db.expireRollups, db.expireSeries} {
+	for _, step := range []func(context.Context, time.Time) error{db.expireReadings, db.expireChanges, db.expireMarked, db.expireFuture, db.expireRollups, db.expireSeries} {
 		if err := step(db.ctx, now); err != nil && db.ctx.Err() == nil {
 			db.logger.Warn("database maintenance failed, retrying", "err", explain(err), "in", maintainRetry)
 			failure = cmp.Or(failure, err)
@@ -86,6 +86,23 @@ func (db *DB) expireChanges(ctx context.Context, now time.Time) error {
 // expireMarked removes the marked readings that are past their retention.
 func (db *DB) expireMarked(ctx context.Context, now time.Time) error {
 	return db.expire(ctx, "marked_expire", now)
+}
+
+// expireFuture removes the readings of wrong clocks, which would otherwise stay until their time has passed.
+func (db *DB) expireFuture(ctx context.Context, now time.Time) error {
+	keep := db.Retention()
+	if !db.cfg.ExpireFuture || keep == 0 {
+		return nil
+	}
+	for gone := expireMax; gone >= expireMax; {
+		err := db.withConn(ctx, db.reads, func(ctx context.Context, c *conn, _ string) error {
+			return c.QueryRow(ctx, "select future_expire($1, $2, $3)", now, now.Add(-keep), expireMax).Scan(&gone)
+		})
+		if err != nil {
+			return fmt.Errorf("remove future readings that were received more than %v ago: %w", keep, err)
+		}
+	}
+	return nil
 }
 
 // expire calls an SQL function that deletes expired rows until none are left.

@@ -170,7 +170,7 @@ func (c *copier) awaitDeletions(ctx context.Context, r shard.Source, state *shar
 	}
 	followed, err := c.files.Followed(ctx, r.ID)
 	if err == nil && followed < *state.deletion {
-		return errors.New("deleted rows are still being removed from the files")
+		return errors.New("deleted rows are still being removed from the files, or wait for store.erase_delay")
 	}
 	if !r.Machine.Tier().Erased(*state.deletion) {
 		return errors.New("deleted rows are still in the tier: wait for archive.erase_after, or lower it")
