@@ -163,8 +163,18 @@ func (sc *pageScanner) appendPages(ctx context.Context, pages []scan.Page, seg *
 	}
 	defer f.release()
 	sc.store.metrics.readFiles.Inc()
+	texts := sc.wantedTextGroups(f)
 	for gi := range f.groups {
 		g := &f.groups[gi]
+		if g.hasOnlyVariedTexts() {
+			device, _ := slices.BinarySearch(sc.request.Devices, g.pages[0].minDevice)
+			if groups := texts[device]; len(groups) > 0 && groups[0] == gi {
+				if pages, err = sc.appendTextWindows(pages, seg, f, device, groups); err != nil {
+					return nil, err
+				}
+			}
+			continue
+		}
 		for pi := range g.pages {
 			p := &g.pages[pi]
 			start, ok := sc.overlaps(max(p.minTime, earliest), p.maxTime, f.meta.Rolled)

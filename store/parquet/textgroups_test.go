@@ -2,12 +2,15 @@ package parquet
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -146,5 +149,31 @@ func BenchmarkVariedTexts(b *testing.B) {
 				}
 			})
 		}
+	}
+}
+
+func TestScanHoldsOnlyAWindowOfVariedTexts(t *testing.T) {
+	testenv.Long(t)
+	const messages = 5 * windowRows // the names of a plan are freed once
+	b := presses(0, 1, messages, 1<<40)
+	s := storeWith(t, b)
+	deleted := scan.Deletions{1: {Ranges: telemetry.RangeDeletions{{Sensor: "part", From: t0, To: t0 + 7000, Received: math.MaxInt64}}}}
+	r := &scan.Request{Devices: []string{"a", "press-0", "z"}, From: t0 + 2000, To: math.MaxInt64, Include: telemetry.QualityText}
+	var got []store.Point
+	err := scanned(s, deleted).Scan(t.Context(), r, func(slice *scan.Slice) error {
+		if len(slice.Series) > 2*windowRows {
+			t.Errorf("a slice has %d series", len(slice.Series))
+		}
+		for _, at := range slice.ByTime(nil) {
+			if series := &slice.Series[at.Series]; slice.Device == 1 && series.Name != "torque" {
+				got = append(got, store.Point{Time: at.Time, Sensor: series.Name, Value: series.Values[at.Index]})
+			}
+		}
+		return nil
+	})
+	m := model{batches: []*telemetry.Batch{b}}
+	want := m.readAny(store.Query{Device: "press-0", Sensor: "part", From: t0 + 7000, To: math.MaxInt64, Limit: messages, Include: telemetry.QualityText})
+	if err != nil || !slices.EqualFunc(got, want, func(a, b store.Point) bool { return a.Compare(&b) == 0 }) {
+		t.Errorf("got %d texts, want %d equal ones: %v", len(got), len(want), err)
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/internal/storage/ageing"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/internal/ageing"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

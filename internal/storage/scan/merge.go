@@ -161,6 +161,7 @@ func (m *merger) load(ctx context.Context, p *Page, summarize bool) (n int, err 
 	r := rowsPool.Get().(*Rows)
 	r.merger, r.page = m, p
 	r.First, r.Last, r.Summarize = p.First, p.Last, summarize
+	r.From = m.from
 	if err := p.Load(ctx, r); err != nil {
 		return 0, err
 	}

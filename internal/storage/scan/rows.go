@@ -62,6 +62,7 @@ func (r *Request) Between(minID, maxID string) (first, last int) {
 // of their arrival.
 type Rows struct {
 	First, Last int   // only these devices are wanted
+	From        int64 // earlier readings of device First have been visited, and may be omitted
 	Summarize   bool  // Request.Buckets may be used
 	Next        *Page // set by Load: the continuation of the page
 
