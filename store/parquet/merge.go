@@ -313,7 +313,7 @@ func (g *groupBuilder) reset() {
 // full reports whether a row of the device begins another row group.
 func (g *groupBuilder) full(device string) bool {
 	n := len(g.devices)
-	return len(g.rows) >= groupRows || (n >= groupDevices || g.rowsTarget > 0 && len(g.rows) >= g.rowsTarget) && g.devices[n-1] != device
+	return len(g.rows) >= groupRows || len(g.sensors.names) >= mergedNamesMax || (n >= groupDevices || g.rowsTarget > 0 && len(g.rows) >= g.rowsTarget) && g.devices[n-1] != device
 }
 
 func (g *groupBuilder) add(device, sensor string, r telemetry.Row, p int) {

@@ -14,10 +14,12 @@ import (
 const (
 	// variedTextsMin texts take about as long to decode as one column of a page.
 	variedTextsMin = 1024
-	// isolatedMax sensors of a full row group get a group of their own. Each costs 3 KiB of footer and index.
-	isolatedMax = 8
-	// groupTexts ends a group that several sensors share, as groupDevices does.
+	// isolatedMax sensors among the rows that are written at once get groups of their own. Each costs 3 KiB of footer and index.
+	isolatedMax = 4
+	// groupTexts ends a group, as groupDevices does. A merge holds the dictionary of one group of each input.
 	groupTexts = 16 << 10
+	// mergedNamesMax bounds the names that a merge gathers before it writes row groups.
+	mergedNamesMax = 4 * groupTexts
 )
 
 // textRun is the rows [lo, hi) of the texts of one sensor of one device.
@@ -78,14 +80,12 @@ func textGroupEnds(names []string, isText []bool, rows []telemetry.Row) (ends []
 		}
 		begin, texts = end, 0
 	}
-	for i := 0; i < len(rows); i++ {
-		if len(isolated) > 0 && i == isolated[0].lo {
+	for i := range rows {
+		if len(isolated) > 0 && i == isolated[0].hi {
 			endAt(i)
-			endAt(isolated[0].hi)
-			i, isolated = isolated[0].hi-1, isolated[1:]
-			continue
+			isolated = isolated[1:]
 		}
-		if texts >= groupTexts && rows[i].Device != rows[i-1].Device {
+		if len(isolated) > 0 && i == isolated[0].lo || texts >= groupTexts && rows[i].Sensor != rows[i-1].Sensor {
 			endAt(i)
 		}
 		if sensor, group := rows[i].Sensor, int32(len(ends)+1); isText[sensor] && countedIn[sensor] != group {

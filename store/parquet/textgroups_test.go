@@ -40,8 +40,8 @@ func presses(n uint64, presses, messages, texts int) *telemetry.Batch {
 
 func TestVariedTextsStayOutOfOtherDictionaries(t *testing.T) {
 	for name, c := range map[string]struct{ presses, messages, namesMax int }{
-		"one press":    {presses: 1, messages: 3000, namesMax: 2},
-		"many presses": {presses: 60, messages: 100, namesMax: groupTexts + 1000},
+		"one press":    {presses: 1, messages: 9000, namesMax: 2},
+		"many presses": {presses: 60, messages: 100, namesMax: groupTexts + 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, m := newStore(t), &model{}

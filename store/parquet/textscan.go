@@ -13,8 +13,8 @@ import (
 // would hold all of them at once, with a series for each text. It reads their row groups in windows of time instead.
 
 const (
-	// variedDictionaryBytes are the compressed names of some thousand texts.
-	variedDictionaryBytes = 16 << 10
+	// variedDictionaryBytes are the compressed names of a few thousand texts.
+	variedDictionaryBytes = 4 << 10
 	// windowRows take about 30 MiB as series of one reading each. Each window decodes the pages again.
 	windowRows = 64 << 10
 	// windowSampleRows is the distance of the rows whose times decide where windows end.
