@@ -37,7 +37,8 @@
 // An MQTT 5 client is told the window and closed with 0x93 when it ignores it. A
 // 3.1.1 client cannot know it: publishes beyond it wait, and pings, acks and
 // DISCONNECT are still read and answered until WaitBytesMax bytes wait; then the
-// connection is not read.
+// connection is not read. Publishes wait in the same way, in every version, while an operator's
+// limit holds their sender back, or a busy connection yields to quiet ones.
 //
 // # What it does not do
 //

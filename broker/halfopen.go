@@ -21,9 +21,6 @@ const (
 	turnoverShare = 4
 	turnoverMin   = 2048
 
-	// queuedMax connections waiting for the CPU pause the listeners. More would only take memory.
-	queuedMax = 4096
-
 	// A place has room for placeInputBytes, which is several times a certificate chain. One place in largeShare, and at
 	// least largeMin, may have more.
 	placeInputBytes = 16 << 10
@@ -96,8 +93,6 @@ func (h *halfOpen) tryEnter(nc net.Conn) (*entrant, time.Duration) {
 	switch {
 	case h.closed:
 		_ = nc.Close() // its reader finds out
-	case h.queued.Len() >= queuedMax:
-		return nil, halfOpenMin
 	case h.lenLocked() >= h.max:
 		if wait := h.displaceLocked(); wait > 0 {
 			return nil, wait
@@ -210,9 +205,6 @@ func (h *halfOpen) hold(p *entrant) {
 func (h *halfOpen) answer(p *entrant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if p.in == &h.queued {
-		h.signal()
-	}
 	if p.in != nil {
 		h.moveLocked(p, &h.answered)
 	}

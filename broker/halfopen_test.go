@@ -191,3 +191,31 @@ func TestASubscriberThatReadsSlowlyOutlastsTheWriteTimeout(t *testing.T) {
 		time.Sleep(60 * time.Millisecond)
 	}
 }
+
+func TestWaitingHandshakesAreShedOnlyAfterOthersHaveGivenUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := &handshakes{}
+		var waiting []*handshakeTurn
+		for range 4 * impatientMin {
+			waiting = append(waiting, h.enter(false))
+		}
+		wantShed := func(want int, when string) {
+			t.Helper()
+			h.leave()
+			if got := len(slices.DeleteFunc(slices.Clone(waiting), func(w *handshakeTurn) bool { return !w.shed })); got != want {
+				t.Errorf("%s: %d are shed, want %d", when, got, want)
+			}
+		}
+		time.Sleep(time.Minute)
+		wantShed(0, "with patient clients")
+		for _, w := range waiting[impatientMin : 2*impatientMin] {
+			h.cancel(w)
+		}
+		wantShed(shedPerTurn, "after others have given up")
+		h.enter(false)
+		wantShed(shedPerTurn, "with a new client to serve")
+		time.Sleep(impatienceMemory)
+		wantShed(shedPerTurn, "a minute later")
+	})
+}

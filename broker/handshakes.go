@@ -26,6 +26,9 @@ type handshakes struct {
 	fresh list.List // the same for a client's first message
 
 	overtaken int // turns that the newest client has had in place of the oldest
+
+	gaveUp   int       // clients that have hung up while they waited, without a pause of impatienceMemory
+	gaveUpAt time.Time // the latest of them
 }
 
 // handshakeTurn is a handshake that waits; ready is closed when it may compute.
@@ -33,6 +36,7 @@ type handshakeTurn struct {
 	ready chan struct{}
 	since time.Time
 	place *list.Element
+	shed  bool // set before ready is closed: the connection gets no turn
 }
 
 const (
@@ -41,6 +45,13 @@ const (
 	handshakeStale = time.Second
 	// overtakenMax gives the oldest client one turn in 16, so that none waits forever.
 	overtakenMax = 15
+
+	// Clients that arrive together also give up together, many of them just after their handshake was computed. Once
+	// impatientMin have given up, each turn that finds only stale clients closes the shedPerTurn oldest. These retry
+	// out of step, so that there are new clients to serve. Patient clients alone never cause this.
+	impatientMin     = 64
+	impatienceMemory = time.Minute
+	shedPerTurn      = 2
 )
 
 func newHandshakes() *handshakes { return &handshakes{free: max(1, runtime.GOMAXPROCS(0)/2)} }
@@ -69,9 +80,23 @@ func (h *handshakes) leave() {
 	case h.begun.Len() > 0:
 		close(h.begun.Remove(h.begun.Front()).(*handshakeTurn).ready)
 	case h.fresh.Len() > 0:
+		h.shedStale()
 		close(h.fresh.Remove(h.nextFresh()).(*handshakeTurn).ready)
 	default:
 		h.free++
+	}
+}
+
+// shedStale leaves at least one handshake waiting. mu is held.
+func (h *handshakes) shedStale() {
+	impatient := h.gaveUp >= impatientMin && time.Since(h.gaveUpAt) < impatienceMemory
+	if !impatient || h.fresh.Len() < impatientMin || time.Since(h.fresh.Back().Value.(*handshakeTurn).since) <= handshakeStale {
+		return
+	}
+	for range shedPerTurn {
+		turn := h.fresh.Remove(h.fresh.Front()).(*handshakeTurn)
+		turn.shed = true
+		close(turn.ready)
 	}
 }
 
@@ -86,7 +111,7 @@ func (h *handshakes) nextFresh() *list.Element {
 	return oldest
 }
 
-// cancel removes a waiting handshake, unless its turn has come.
+// cancel removes a handshake whose client has hung up, unless its turn has come.
 func (h *handshakes) cancel(turn *handshakeTurn) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -96,6 +121,11 @@ func (h *handshakes) cancel(turn *handshakeTurn) bool {
 	default:
 		h.begun.Remove(turn.place) // a list ignores the element of another
 		h.fresh.Remove(turn.place)
+		if time.Since(h.gaveUpAt) >= impatienceMemory {
+			h.gaveUp = 0
+		}
+		h.gaveUp++
+		h.gaveUpAt = time.Now()
 		return true
 	}
 }
@@ -161,6 +191,9 @@ func (h *handshake) wait(nc *net.TCPConn, turn *handshakeTurn) error {
 	for !h.computes {
 		select {
 		case <-turn.ready:
+			if turn.shed {
+				return errDisplaced
+			}
 			h.computes = true
 		case <-check.C:
 			if poll.Ended(nc) && h.all.cancel(turn) {

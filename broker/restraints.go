@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -23,8 +24,11 @@ const (
 // Usage returns the leading n clients by messages, readings, bytes and connections.
 func (b *Broker) Usage(n int) usage.Report { return b.usage.Report(b.elapsed(), n) }
 
+// anonymousClient stands for all senders over HTTP that have no login, and so no client ID.
+const anonymousClient = "(anonymous)"
+
 func (c *conn) origin() usage.Sender {
-	return usage.Sender{Client: c.client, Login: c.identity.Name, Remote: c.RemoteAddr()}
+	return usage.Sender{Client: cmp.Or(c.client, anonymousClient), Login: c.identity.Name, Remote: c.RemoteAddr()}
 }
 
 func (p *publish) origin() usage.Sender {

@@ -45,6 +45,9 @@ var asked = map[string]string{
 	"model train":         "-", // it needs a history, then does what add does
 	"mapping device-tags": "name",
 	"database draft-view": "v",
+	"clients limit":       "c --messages 1",
+	"clients block":       "c",
+	"clients restraints":  "",
 	"alert normal":        "1",
 	"anomalies end-after": "30d",
 	"device logins":       "learn",

@@ -131,6 +131,9 @@ func (l *Login) Refusals(client string) []Refusal {
 }
 
 func (x *refusals) appendOf(out []Refusal, client string) []Refusal {
+	if x == nil {
+		return out
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for e := x.latest.Front(); e != nil; e = e.Next() {
