@@ -50,6 +50,7 @@ func (b *Broker) dispatch(p *publish) {
 		p.delivery = p.message() // reports afterwards whether it had a subscriber
 		p.delivery.Tell = p.conn.version == 5
 		p.delivery.Refusable = p.QoS > 0
+		p.delivery.AlwaysAcknowledged = p.conn.version < 5
 		b.sendToSubscribers(p, p.forwarded)
 	} else {
 		p.Shared = p.Device == "" && p.QoS > 0 && (p.conn.version < 5 || p.mustDeliver && b.cluster.Wanted())

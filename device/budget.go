@@ -35,10 +35,12 @@ type Budget struct {
 	Limited  bool
 	Spent    int64                // bytes charged while Limited
 	Ceilings [GrowthClasses]int64 // of Spent
+	Quotas   [Holders]Quota
 
 	Charged int64 // all bytes charged in this replica; not replicated
 
 	devices *Registry
+	level   uint32 // feature level, see Registry.Raise
 }
 
 // Allows reports whether the state may grow. The last addition may exceed the ceiling.

@@ -289,6 +289,7 @@ func (g *Registry) link(d *Device, i uint32) {
 // Raise applies a feature level. From feature.SeriesOrder on, the series of a device are in the order of their numbers. A snapshot
 // has no other order, and the order of appearance differs from it once numbers are reused.
 func (g *Registry) Raise(level uint32) {
+	g.Budget.level = max(g.Budget.level, level)
 	if g.ascending || level < feature.SeriesOrder {
 		return
 	}

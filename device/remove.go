@@ -54,6 +54,38 @@ func (g *Registry) Remove(dev uint32) {
 	release(dev, &g.Devices, &g.freeDevices, g.ofDevices)
 }
 
+// RemoveSeries takes the series of a device out for which remove returns true, with everything that columns have of them. It
+// needs feature.SeriesOrder.
+func (g *Registry) RemoveSeries(dev uint32, remove func(series uint32) bool) (removed int) {
+	var kept []uint32
+	for _, n := range slices.Collect(g.EachSeries(dev)) {
+		key := uint64(dev)<<32 | uint64(g.Series.Peek(n).Sensor)
+		delete(g.bySensor, key)
+		if !remove(n) {
+			kept = append(kept, n)
+			continue
+		}
+		release(n, &g.Series, &g.freeSeries, g.ofSeries)
+		g.Series.At(n).Device = None
+		removed++
+	}
+	g.removed = g.removed || removed > 0
+	g.unindexed += removed
+	d := g.Devices.At(dev)
+	d.firstSeries = None
+	d.lastSeries = None
+	d.hint = None
+	d.sensors = uint32(len(kept))
+	for _, n := range kept {
+		g.Series.At(n).next = None
+		g.link(d, n)
+		if len(kept) > searched {
+			g.bySensor[uint64(dev)<<32|uint64(g.Series.Peek(n).Sensor)] = n
+		}
+	}
+	return removed
+}
+
 // Count is the number of devices.
 func (g *Registry) Count() int { return int(g.Devices.Len()) - len(g.freeDevices) }
 

@@ -59,7 +59,7 @@ func (s *Service) describe(r *record, ts tallies) Job {
 // holds says why devices do not get a job.
 func (r *record) holds(now time.Time, sum *executions.Tally) (out []string) {
 	if sum.Full {
-		out = append(out, "a shard has reached its execution limit, so some devices are missing: delete finished jobs")
+		out = append(out, "a shard has reached its execution limit or lacks memory, so some devices are missing: delete finished jobs")
 	} else if !sum.Resolved {
 		out = append(out, "resolving target devices")
 	}

@@ -34,6 +34,7 @@ type state struct {
 	Shards  []telemetry.ShardID `json:",omitempty"` // that may have devices of it; none: all
 	Created int64               // microseconds, as the other times
 	Ended   int64               `json:",omitempty"`
+	Resumed int64               `json:",omitempty"` // the end of the latest pause
 
 	Paused bool            `json:",omitempty"`
 	Closed bool            `json:",omitempty"` // by the schedule

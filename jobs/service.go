@@ -50,6 +50,10 @@ type Service struct {
 	// WithheldBefore returns a time in microseconds, or 0. Jobs that were created before it release no devices. It may be nil.
 	WithheldBefore func() int64
 
+	// OutOfMemory reports whether this node must refuse new jobs by itself, because the feature level does not charge them
+	// to the shards' budgets yet. It may be nil.
+	OutOfMemory func() bool
+
 	// Expand replaces placeholders in a document whenever a device gets it. It may be nil, is set before the service is used, and does
 	// not block.
 	Expand func(device string, document []byte) []byte
@@ -156,9 +160,12 @@ func (s *Service) insert(ctx context.Context, r *record, p *catalog.Put) (*recor
 	if err := wrong.Err(); err != nil {
 		return nil, err
 	}
-	out, err := s.write(ctx, r, p)
+	out, err := s.writeNew(ctx, r, p)
 	if err != nil {
 		return nil, err
+	}
+	if out.NoMemory {
+		return nil, errNoMemory
 	}
 	if out.Full {
 		return nil, &conflict{fmt.Sprintf("the cluster's limit of %d jobs or %d MiB has been reached: delete finished jobs", catalog.RecordsMax, catalog.BytesMax>>20)}
@@ -235,6 +242,9 @@ func (s *Service) Resume(ctx context.Context, id string) error {
 	return s.change(ctx, id, func(r *record) error {
 		if r.withheld && !r.Paused && r.running() == nil {
 			return &conflict{"it is on hold after a restore or rollback: see sluice cluster resume"}
+		}
+		if r.Paused {
+			r.Resumed = s.now().UnixMicro()
 		}
 		r.Paused, r.Reason = false, ""
 		return r.running()

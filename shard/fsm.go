@@ -63,7 +63,9 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	timeline := false
 	for _, l := range ls {
 		timeline = timeline || l.Type == raft.LogCommand && machine.Kind(l.Data) == machine.EntryTimeline
-		f.entries = append(f.entries, machine.Entry{Index: l.Index, Term: l.Term, Data: l.Data, Own: l.Type != raft.LogCommand})
+		f.entries = append(f.entries, machine.Entry{
+			Index: l.Index, Term: l.Term, Data: l.Data, Own: l.Type != raft.LogCommand, Replayed: l.Index <= f.replayTo,
+		})
 		if l.Type == raft.LogCommand && device.IsRequest(l.Data) && device.RequestLevel(l.Data) >= feature.Management {
 			f.single.Add(1)
 		}

@@ -148,6 +148,8 @@ type Deps struct {
 	// MemoryRoom returns the room that this node and the peers all have, or false while that is unknown. It must not
 	// block. nil disables the memory budget.
 	MemoryRoom func(peers []string) (memory.Room, bool)
+	// MemoryQuota returns this node's room for a kind of state. It must not block, and may be nil.
+	MemoryQuota func(kind string) memory.Quota
 	// Behind reports whether the node's clients wait long for their acknowledgements; nil: never. It must not block.
 	Behind func() bool
 	// Evicted reports whether a peer was replaced or removed for ever, so that no
@@ -412,7 +414,7 @@ func (h *Host) open(r Replica) error {
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard), chunks: h.chunks,
 		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.clusterSettings(),
-		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others,
+		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, memoryQuota: h.deps.MemoryQuota, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others,
 		earlier: h.deps.Earlier, resizer: ability.Of(h.deps.Resizer, h.deps.Sessions), layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {

@@ -27,11 +27,14 @@ const (
 // memoryControl is a leader's side of the memory budget. See DESIGN.md.
 type memoryControl struct {
 	room     func(telemetry.ShardID) (memory.Room, bool) // nil: no budget
+	quota    func(kind string) memory.Quota              // nil: no quotas
 	refusing atomic.Bool                                 // the budget was exhausted at the last tick
 
 	// Owned by lead.
 	term            uint64
 	spent           []int64 // at the latest ticks of that term
+	quotaSpent      [device.Holders][]int64
+	idleChecked     time.Time
 	namesChecked    time.Time
 	retainedChecked time.Time
 }
@@ -44,6 +47,7 @@ func (s *Shard) useMemory(ctx context.Context, now time.Time) {
 	}
 	if term := s.Leading(); c.term != term {
 		c.term, c.spent = term, nil
+		clear(c.quotaSpent[:])
 	}
 	budget := s.machine.Budget()
 	c.refusing.Store(!budget.Allows(device.FleetGrowth))
@@ -53,6 +57,8 @@ func (s *Shard) useMemory(ctx context.Context, now time.Time) {
 				s.logger.Debug("cannot adjust the memory budget", "err", err)
 			}
 		}
+		s.adjustQuotas(ctx, &budget)
+		s.releaseIdle(ctx, now, room)
 	}
 	s.freeUnused(ctx, now)
 }
@@ -132,7 +138,7 @@ func (h *Host) memoryRoom(id telemetry.ShardID) (memory.Room, bool) {
 func (h *Host) Growth() (charged int64, replicas int) {
 	all := h.all()
 	for _, s := range all {
-		charged += s.machine.Budget().Charged
+		charged += s.machine.Charged()
 	}
 	return charged, len(all)
 }

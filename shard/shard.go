@@ -245,9 +245,10 @@ type replicaDeps struct {
 	layout   func() (uint32, []uint32)
 	trace    *trace.Recorder
 
-	memoryRoom func(telemetry.ShardID) (memory.Room, bool)
-	rolledBack func(context.Context, time.Time) error
-	storedUpTo func(telemetry.ShardID) uint64
+	memoryRoom  func(telemetry.ShardID) (memory.Room, bool)
+	memoryQuota func(kind string) memory.Quota
+	rolledBack  func(context.Context, time.Time) error
+	storedUpTo  func(telemetry.ShardID) uint64
 }
 
 func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaDeps) (*Shard, error) {
@@ -291,6 +292,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.resizer = deps.resizer
 	s.hold.rolledBack = deps.rolledBack
 	s.memory.room = deps.memoryRoom
+	s.memory.quota = deps.memoryQuota
 	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace
 	s.relay.emit, s.relay.outbox = deps.emit, func(upTo uint64) (events []anomalies.Event) {
 		s.machine.Anomalies(func(a *anomalies.State) { events = a.Unconfirmed(upTo) })

@@ -81,6 +81,8 @@ func (s *Shard) maybeSnapshot(load background.Load) {
 		s.fsm.work.Store(background.New())
 	case load == background.Replaying:
 		return
+	case s.machine.Shrunk():
+		s.fsm.work.Store(background.New())
 	case snapshotDue(since, least, patience*s.snapshotCost()) || manyRequests(s.fsm.single.Load()/patience, s.snapshotCost()):
 		s.fsm.work.Store(background.Within(snapshotWithin))
 	default:

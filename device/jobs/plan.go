@@ -83,7 +83,7 @@ type Tally struct {
 }
 
 func (s *State) tally(j *job) Tally {
-	credit, full := min(j.credit, j.counts.Waiting), s.bytes >= s.bytesMax
+	credit, full := min(j.credit, j.counts.Waiting), !s.hasRoom(j)
 	from, _ := j.due()
 	return Tally{
 		Number: j.number, Control: j.control, Counts: j.counts, Released: j.released + credit, Free: j.counts.Waiting - credit,
@@ -110,6 +110,7 @@ func (s *State) follow(at device.At, p *Plan) (Tally, error) {
 			return Tally{}, err
 		}
 		s.jobs, s.byID[j.ID] = slices.Insert(s.jobs, place, j), j
+		s.charge(j.bytes())
 	}
 	if c := p.Control; c.Revision > j.control.Revision {
 		c.Stop, c.Granted = min(max(c.Stop, j.control.Stop), Delete), max(c.Granted, j.control.Granted)
@@ -121,7 +122,7 @@ func (s *State) follow(at device.At, p *Plan) (Tally, error) {
 		if s.purge(at, j) {
 			return Tally{}, nil
 		}
-	case !j.resolved:
+	case !j.resolved && (s.hasRoom(j) || !s.Budget.CoversAll()): // without room, the devices that were found go ahead
 		s.resolve(at, j)
 	default:
 		s.sweep(at, j)
@@ -223,7 +224,7 @@ const walksMax = 8
 // resolve looks for more devices of a job.
 func (s *State) resolve(at device.At, j *job) {
 	before := j.counts.Total()
-	for n := 0; n < walksMax && !j.resolved && j.counts.Total() < before+changesMax && s.bytes < s.bytesMax; n++ {
+	for n := 0; n < walksMax && !j.resolved && j.counts.Total() < before+changesMax && s.hasRoom(j); n++ {
 		switch {
 		case j.After != nil:
 			some := first(s.all, s.byID[j.After.Job], j.after)

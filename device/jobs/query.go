@@ -22,6 +22,8 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 		return serve(body, func(numbers *[]uint64) ([]Tally, error) { return s.tallies(lock, *numbers), nil })
 	case opDrift:
 		return serve(body, func(d *Drift) ([]Review, error) { return s.drift(lock, d), nil })
+	case opOverdue:
+		return serve(body, func(o *Overdue) ([]string, error) { return s.overdue(lock, o), nil })
 	case opList:
 		return serve(body, func(q *Selection) ([]Execution, error) { return s.list(lock, q), nil })
 	case opWaits:

@@ -262,7 +262,7 @@ func (s *State) move(at device.At, e *execution, r *Request, to Status) *executi
 	case r.Details == nil:
 	case len(r.Details) == 0:
 		next.details = ""
-	case s.bytes >= 2*s.bytesMax:
+	case s.bytes >= 2*s.bytesMax, !s.mayKeep(e, r.Details):
 		next.details = detailsDropped
 	default:
 		b, _ := marshal(r.Details) // texts, sorted by name

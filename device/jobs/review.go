@@ -53,8 +53,8 @@ func (j *job) targetsNow(now int64) *targets.Matcher {
 }
 
 // joins reports whether a device with this execution, or none, would get a new one if it were a target.
-func (s *State) joins(e *execution) bool {
-	return s.bytes < s.bytesMax && (e == nil || e.status == Removed)
+func (s *State) joins(j *job, e *execution) bool {
+	return (e == nil || e.status == Removed) && s.hasRoom(j)
 }
 
 // leaves reports whether a device is taken out of a job. What is in progress goes on: a job may well change what its own targets
@@ -76,7 +76,7 @@ func (s *State) review(at device.At, r *Review) error {
 		switch e := s.find(j, id); {
 		case e == nil || e.status.Ended():
 			target := m != nil && s.fleet.Selects(m, id) || j.growing() && j.After != nil && s.follows(j.After, s.find(s.byID[j.After.Job], id))
-			if !target || !s.joins(e) {
+			if !target || !s.joins(j, e) {
 				continue
 			}
 			if e == nil {
@@ -122,12 +122,12 @@ func (s *State) drifted(lock sync.Locker, number uint64, now int64) (ids []strin
 	if m != nil {
 		from = Waiting
 		for c := targets.Cursor(0); c != targets.Done; yield(lock) {
-			c = s.fleet.Walk(m, c, func(id string) { note(id, s.joins(s.find(j, id))) })
+			c = s.fleet.Walk(m, c, func(id string) { note(id, s.joins(j, s.find(j, id))) })
 		}
 	}
 	if j.growing() && j.After != nil && s.byID[j.After.Job] != nil {
 		each(s.all.Clone(), s.byID[j.After.Job], "", yielding(lock, func(e *execution) {
-			note(e.device, s.joins(s.find(j, e.device)) && s.follows(j.After, e))
+			note(e.device, s.joins(j, s.find(j, e.device)) && s.follows(j.After, e))
 		}))
 	}
 	eachOpen(s.open.Clone(), j, from, Confirming, yielding(lock, func(e *execution) {

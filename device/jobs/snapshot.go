@@ -118,6 +118,7 @@ func (s *State) Restore(_ uint64, r device.Reader) error {
 	for ; jobs > 0 && err == nil; jobs-- {
 		err = s.restoreJob(r)
 	}
+	s.changes = 0
 	return err
 }
 

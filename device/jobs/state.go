@@ -37,6 +37,9 @@ type State struct {
 	// WithheldBefore returns a time, or 0. Devices are not offered the jobs that were created before it. It may be nil.
 	WithheldBefore func() int64
 
+	// Budget may be nil. Jobs are charged to it from feature.Version13 on.
+	Budget *device.Budget
+
 	fleet  *targets.Fleet
 	notify device.Notify
 
@@ -45,6 +48,7 @@ type State struct {
 	gone     []uint64 // numbers of the jobs that were deleted last
 	bytes    int
 	bytesMax int
+	changes  int // see TakeChanges; not replicated
 
 	all    *tree // byDevice; the others follow from it
 	open   *tree // byStatus: those that have not ended
@@ -62,6 +66,8 @@ type job struct {
 	progress
 	counts   Counts
 	released int // executions that have been queued
+
+	executionBytes int
 }
 
 // progress is what changes of a job, beside its executions.
@@ -93,6 +99,9 @@ const (
 	opList     = 'l'
 	opWaits    = 'w'
 	opQueue    = 'q'
+
+	opOverdue    = 'o'
+	opEndOverdue = 'e'
 )
 
 func encode(head []byte, op byte, v any) []byte {
@@ -126,6 +135,8 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		return nil, errOperation
 	}
 	switch body := request[1:]; request[0] {
+	case opEndOverdue:
+		return serve(body, func(r *EndOverdue) (int, error) { return s.endOverdue(at, r) })
 	case opDevice:
 		return serve(body, func(r *Request) (Answer, error) { return s.change(at, r), nil })
 	case opPlan:
@@ -191,6 +202,8 @@ func queue(queues *tree, id, namespace string, most int) (out []*execution) {
 
 // store replaces an execution in the trees and in the counts. One of the two may be nil.
 func (s *State) store(old, e *execution) {
+	s.changes++
+	s.charge(e.bytes() - old.bytes())
 	if old != nil {
 		if e == nil {
 			s.all.Delete(old)
@@ -207,6 +220,7 @@ func (s *State) store(old, e *execution) {
 func (s *State) index(e *execution, n int, do func(*tree, *execution) (*execution, bool)) {
 	*e.job.counts.Of(e.status) += n
 	s.bytes += n * e.bytes()
+	e.job.executionBytes += n * e.bytes()
 	if e.queued != 0 {
 		e.job.released += n
 	}
@@ -223,6 +237,13 @@ func (s *State) index(e *execution, n int, do func(*tree, *execution) (*executio
 
 // Bytes estimates the memory of all executions.
 func (s *State) Bytes() int { return s.bytes }
+
+// TakeChanges returns the number of changes of executions since the last call, or since Restore.
+func (s *State) TakeChanges() int {
+	n := s.changes
+	s.changes = 0
+	return n
+}
 
 // Forget implements device.Forgetter.
 func (s *State) Forget(_ device.At, id string, _ bool) {

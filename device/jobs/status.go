@@ -118,6 +118,7 @@ const (
 	byRetirement
 	byAttribute
 	byHavingIt
+	byWaiting // from feature.Version13 on
 )
 
 var causeTexts = [...]string{
@@ -131,4 +132,5 @@ var causeTexts = [...]string{
 	byRetirement:     "the device was retired",
 	byAttribute:      "the device reports the confirming attribute",
 	byHavingIt:       "the device already had the confirming attribute and was not notified",
+	byWaiting:        "the device did not start it within the time of the cleanup setting",
 }

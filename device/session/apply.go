@@ -74,6 +74,8 @@ func (st *State) op(b []byte) (Status, []byte) {
 		return StatusOK, nil
 	case opHead:
 		return st.head(r)
+	case opEndOffline:
+		return st.endOffline(r)
 	case opTelemetryLost:
 		return StatusOK, st.telemetryLost()
 	}

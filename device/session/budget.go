@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/device"
 )
@@ -27,7 +28,27 @@ func (s *state) keepsUp() bool {
 
 // mayQueue reports whether the budget allows another message for a session.
 func (st *State) mayQueue(s *state, m *Message) bool {
+	if !st.Budget.WithinQuota(device.OfflineSessions) && st.underQuota(s) {
+		return false
+	}
 	return st.Budget.Allows(device.QueueGrowth) || m == st.admitted || s.keepsUp()
+}
+
+// isStray reports whether a session belongs to an offline client that is not a device, and so may have been abandoned.
+func (st *State) isStray(s *state) bool { return !s.connected && !st.Budget.Knows(s.client) }
+
+// underQuota reports whether the quota of offline sessions applies to a session.
+func (st *State) underQuota(s *state) bool {
+	if st.Budget == nil {
+		return false
+	}
+	q := &st.Budget.Quotas[device.OfflineSessions]
+	return q.Limited && strings.HasPrefix(s.client, q.Prefix) && st.isStray(s)
+}
+
+// mayAddStray reports whether the quota allows a new durable session. own says that the client has proven to be a device.
+func (st *State) mayAddStray(client string, own bool) bool {
+	return own || !st.Budget.QuotaClosed(device.OfflineSessions) || !st.underQuota(&state{client: client})
 }
 
 // chargeQueued charges a new item. The queues that receive a message share it, so it is charged once.
@@ -40,15 +61,27 @@ func (st *State) chargeQueued(s *state, m *Message) {
 		st.charged = m
 		st.Budget.Charge(m.Bytes())
 	}
+	if !st.underQuota(s) {
+		return
+	}
+	st.Budget.ChargeQuota(device.OfflineSessions, itemBytes)
+	if st.chargedToQuota != m {
+		st.chargedToQuota = m
+		st.Budget.ChargeQuota(device.OfflineSessions, m.Bytes())
+	}
 }
 
 // mayRetain reports whether the budget allows a retained message. A replacement of similar size is always allowed.
 func (st *State) mayRetain(m *Message) bool {
-	if len(m.Payload) == 0 || st.Budget.AllowsFor(HomeOf(m.Topic)) {
+	if len(m.Payload) == 0 {
+		return true
+	}
+	within := st.Budget.WithinQuota(device.RetainedMessages) || !st.hasLargeOwner(m)
+	if within && st.Budget.AllowsFor(HomeOf(m.Topic)) {
 		return true
 	}
 	old := st.retained.get(m.Topic)
-	return old != nil && (!device.Outgrows(old.Bytes()-messageOverhead, m.Bytes()-messageOverhead) || st.Budget.Allows(device.QueueGrowth))
+	return old != nil && (!device.Outgrows(old.Bytes()-messageOverhead, m.Bytes()-messageOverhead) || within && st.Budget.Allows(device.QueueGrowth))
 }
 
 // mayFanOut reports whether the budget allows a message for all of its subscribers.
@@ -75,6 +108,14 @@ func (st *State) maySubscribe(s *state, add []Subscription) bool {
 	}
 	return !slices.ContainsFunc(add, func(p Subscription) bool { return s.subs.Get(p.Filter) == nil })
 }
+
+// StandingBytes estimates the memory of the stored subscriptions with their sessions, and of the retained messages.
+func (st *State) StandingBytes() int {
+	return st.index.Len()*(sessionBytes+subscriptionBytes) + st.kept
+}
+
+// QueuedBytes is the size of all queues. A message counts for each queue that holds it.
+func (st *State) QueuedBytes() int { return st.queued }
 
 // Usage is the estimated memory of a shard's sessions.
 type Usage struct {

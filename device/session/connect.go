@@ -33,7 +33,7 @@ func (st *State) connect(c *Connect, own bool) (Status, []byte) {
 		return StatusFenced, nil
 	}
 	if s == nil && c.Durable && c.Expiry > 0 { // the connection limit bounds other sessions
-		if !st.Budget.AllowsFor(c.Client) {
+		if !st.Budget.AllowsFor(c.Client) || !st.mayAddStray(c.Client, own) {
 			return StatusNoMemory, nil
 		}
 		st.Budget.Charge(sessionBytes)
@@ -106,6 +106,7 @@ func (s *state) outlives() bool { return s.durable && s.expiry > 0 }
 // shared groups that are here.
 func (st *State) own(s *state) {
 	s.connected = true
+	s.expiries = nil
 	st.owners[s.owner]++
 	st.shifted(s)
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -23,6 +24,9 @@ func LastNotice(index uint64) uint64 { return (index+1)<<noticeBits - 1 }
 
 // Notify implements device.Notify: the durable sessions here have the notice at once, and it is among the effects.
 func (st *State) Notify(at device.At, n device.Notice) {
+	if at.Level >= feature.Version13 {
+		st.level = max(st.level, at.Level)
+	}
 	st.advance(at.Now)
 	m := &Message{Topic: n.Topic, Payload: n.Payload, QoS: 1, Expires: n.Expires, Props: n.Props, To: n.To}
 	st.noticed = max(st.noticed+1, at.Index<<noticeBits)
@@ -31,6 +35,9 @@ func (st *State) Notify(at device.At, n device.Notice) {
 		st.fanOut(m, nil)
 	}
 }
+
+// DropNotices takes the notices out of the effects. Durable sessions keep theirs.
+func (st *State) DropNotices() { st.effects.Notices = nil }
 
 // AppendNotice encodes a notice for the durable sessions of a shard. In the shard that it comes from, only the
 // shared groups still lack it.

@@ -36,6 +36,7 @@ const (
 	opConfirm       opKind = 18 // asks whether a connection is the latest of its client
 	opSettled       opKind = 19 // all operations of an ended connection have an outcome
 	opTelemetryLost opKind = 20 // acknowledged telemetry may not have reached the shard
+	opEndOffline    opKind = 21 // an operator ends the sessions of offline clients
 )
 
 // Status is the outcome of one operation.
@@ -343,6 +344,9 @@ func AppendMessage(dst []byte, m *Message, groups []string, key Key, keep bool) 
 		dst = wire.AppendString(dst, g)
 	}
 	if m.Refusable {
+		dst = wire.AppendBool(dst, true)
+	}
+	if m.Refusable && m.AlwaysAcknowledged && keep {
 		dst = wire.AppendBool(dst, true)
 	}
 	return dst

@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
@@ -17,6 +18,7 @@ func (st *State) message(r *wire.Reader) (Status, []byte) {
 		groups = append(groups, r.String())
 	}
 	refusable := r.Len() > 0 && r.Bool()
+	acknowledged := !refusable || r.Len() > 0 && r.Bool() // even if it cannot be retained
 	if r.Err() != nil {
 		return StatusInvalid, nil
 	}
@@ -27,10 +29,12 @@ func (st *State) message(r *wire.Reader) (Status, []byte) {
 		return StatusNoMemory, nil
 	}
 	if keep && !st.mayRetain(m) {
-		st.retain(&Message{Topic: m.Topic}) // an outdated value must not remain
-		st.drops.Full++
+		st.skipRetaining(m)
 	} else if keep && !st.retain(m) {
-		return StatusFull, nil
+		if !acknowledged || st.level < feature.Version13 {
+			return StatusFull, nil
+		}
+		st.skipRetaining(m)
 	}
 	if key != (Key{}) {
 		st.remember(key)
@@ -46,36 +50,34 @@ func (st *State) message(r *wire.Reader) (Status, []byte) {
 	return StatusOK, nil
 }
 
+// skipRetaining counts a message that is delivered although it cannot be retained.
+func (st *State) skipRetaining(m *Message) {
+	st.retain(&Message{Topic: m.Topic}) // an outdated value must not remain
+	st.drops.Full++
+}
+
 // fanOut queues m once per session, with the highest quality of service of the
 // subscriptions that match and all their identifiers.
 func (st *State) fanOut(m *Message, groups []string) {
-	bySession := map[*state]*Item{}
-	var order []*state
+	matched := st.matched[:0]
 	st.index.Match(m.Topic, func(v *sub) {
-		if !m.For(v.s.client, v.NoLocal) {
-			return
+		if m.For(v.s.client, v.NoLocal) {
+			matched = append(matched, v)
 		}
-		it := bySession[v.s]
-		if it == nil {
-			it = &Item{Message: m}
-			bySession[v.s] = it
-			order = append(order, v.s)
-		}
-		it.join(v)
 	})
-	slices.SortFunc(order, func(a, b *state) int {
-		if a.client < b.client {
-			return -1
+	slices.SortFunc(matched, func(a, b *sub) int { return strings.Compare(a.s.client, b.s.client) })
+	for rest := matched; len(rest) > 0; {
+		s, it := rest[0].s, Item{Message: m}
+		for ; len(rest) > 0 && rest[0].s == s; rest = rest[1:] {
+			it.join(rest[0])
 		}
-		return 1
-	})
-	for _, s := range order {
-		it := bySession[s]
 		slices.Sort(it.IDs)
 		if it.QoS > 0 { // of QoS 0 goes from node to node
-			st.enqueue(s, *it)
+			st.enqueue(s, it)
 		}
 	}
+	clear(matched)
+	st.matched = matched
 	st.toGroups(m, groups)
 }
 
@@ -116,15 +118,16 @@ func (st *State) enqueue(s *state, it Item) {
 	if !s.durable {
 		return
 	}
-	st.touch(s)
 	if !st.mayQueue(s, it.Message) || !st.room(s, it.Message) {
 		st.drops.Full++
 		st.effects.Dropped = append(st.effects.Dropped, Dropped{s.client, it.Message.Topic})
 		return
 	}
+	st.touch(s)
 	st.chargeQueued(s, it.Message)
 	it.Seq, it.at = s.last()+1, st.now
 	s.queue = append(s.queue, it)
+	s.noteExpiry(&it)
 	s.live++
 	s.bytes += it.Message.Bytes()
 	st.queued += it.Message.Bytes()
@@ -148,17 +151,7 @@ func (st *State) room(s *state, m *Message) bool {
 	if fits() {
 		return true
 	}
-	if s.connected {
-		return false // what is in the queue may be on its way
-	}
-	for i := range s.queue[:s.searchLength()] {
-		if it := &s.queue[i]; !it.acked && !it.Released && it.Message.Expired(st.now) {
-			st.drops.Expired++
-			st.settle(s, it)
-		}
-	}
-	st.trim(s)
-	return fits()
+	return !s.connected && st.dropExpired(s) && fits() // what is in the queue of a connected client may be on its way
 }
 
 // ack ends the item with a number.
@@ -198,6 +191,7 @@ func (st *State) trim(s *state) {
 	s.first += uint64(n)
 	if len(s.queue) == 0 {
 		s.queue = nil
+		s.expiries = nil
 		delete(st.backlog, s)
 	}
 }

@@ -6,31 +6,33 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // retain keeps m as its topic's message; an empty one clears it. False when there
 // is no room, and then the earlier one stays.
 func (st *State) retain(m *Message) bool {
-	old := st.retained.get(m.Topic)
-	n, bytes := st.retained.len(), st.kept
-	if old != nil {
-		n, bytes = n-1, bytes-old.Bytes()
+	if len(m.Payload) > 0 && !st.roomToRetain(m) {
+		return false
 	}
+	old := st.retained.get(m.Topic)
 	if len(m.Payload) == 0 {
 		if old != nil {
 			st.retained.remove(old)
-			st.kept = bytes
+			st.kept -= old.Bytes()
 		}
 		st.replaced(m.Topic)
 		return true
 	}
-	if n >= retainedMax || bytes+m.Bytes() > retainedBytesMax {
-		return false
+	growth := m.Bytes()
+	if old != nil {
+		growth -= old.Bytes()
 	}
-	st.Budget.Charge(bytes + m.Bytes() - st.kept)
+	st.Budget.Charge(growth)
+	st.Budget.ChargeQuota(device.RetainedMessages, growth)
 	st.retained.put(m)
-	st.kept = bytes + m.Bytes()
+	st.kept += growth
 	st.replaced(m.Topic)
 	return true
 }

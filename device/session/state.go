@@ -61,11 +61,14 @@ type State struct {
 	noticed uint64 // number of the last notice
 	views   []*View
 
+	matched  []*sub              // scratch of fanOut
 	level    uint32              // feature level
 	charged  *Message            // see chargeQueued
 	admitted *Message            // is being queued after mayFanOut allowed it, even if that exhausts the budget
 	queued   int                 // bytes in all queues
 	returned *btree.BTreeG[Will] // messages that wait for another member of their group, by ID
+
+	chargedToQuota *Message // see chargeQueued
 
 	terms     fence.Table // the latest term in which each node has sent a batch
 	revoked   fence.Table
@@ -121,6 +124,8 @@ type state struct {
 	willAt    int64 // 0 is never
 	endAt     int64 // 0 is never
 	timer     int64 // what is in timers for it; 0 is nothing
+
+	expiries *expiries // nil until the queue has been found full; not replicated
 }
 
 type limits struct {

@@ -11,6 +11,7 @@ import (
 type topics struct {
 	tree   *btree.BTreeG[*Message]
 	levels levelIndex // nil in a clone, which is only read
+	shares *shares    // nil unless a limit is near
 }
 
 // topicsDegree is half of what a node of the tree holds: two cache lines of pointers up,
@@ -51,13 +52,17 @@ func (t topics) get(topic string) *Message {
 }
 
 func (t topics) put(m *Message) {
-	if _, replaced := t.tree.ReplaceOrInsert(m); !replaced {
+	if old, replaced := t.tree.ReplaceOrInsert(m); replaced {
+		t.shares.count(old, -1)
+	} else {
 		t.levels.count(m.Topic, 1)
 	}
+	t.shares.count(m, 1)
 }
 
 func (t topics) remove(m *Message) {
-	if _, found := t.tree.Delete(m); found {
+	if old, found := t.tree.Delete(m); found {
+		t.shares.count(old, -1)
 		t.levels.count(m.Topic, -1)
 	}
 }

@@ -89,6 +89,7 @@ func (v *View) keep(s *state) {
 func (s *state) copy() *state {
 	was := *s
 	was.queue, was.received = slices.Clone(s.queue), slices.Clone(s.received)
+	was.expiries = nil
 	was.subs = make(Filters[*sub], len(s.subs))
 	for i, x := range s.subs {
 		was.subs[i] = &sub{&was, x.Subscription}

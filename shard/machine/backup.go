@@ -195,7 +195,7 @@ func (m *Machine) CheckPlacement(count uint32) error {
 				}
 			}
 		} else { // a move that takes nothing visits every key
-			scratch.components[i].Component.(device.Taker).Take(c.Component, &device.Move{Has: check, Home: func(string) bool { return false }})
+			scratch.components[i].Take(c.Component, &device.Move{Has: check, Home: func(string) bool { return false }})
 		}
 		if found.Keys > 0 {
 			return found

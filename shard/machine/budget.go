@@ -19,6 +19,9 @@ const (
 	opUnlimit        = 2
 	opCompactNames   = 3
 	opExpireRetained = 4
+	opQuota          = 5 // from feature.Version13 on, like those below
+	opReleaseIdle    = 6
+	opForgetSilent   = 7
 )
 
 func budgetRequest(op byte) []byte { return append(device.Request(budgetKind, feature.Safeguards), op) }
@@ -33,6 +36,33 @@ func Unlimit() []byte { return budgetRequest(opUnlimit) }
 
 // ExpireRetained is a request that frees expired retained messages.
 func ExpireRetained() []byte { return budgetRequest(opExpireRetained) }
+
+// SetQuota is a request that replaces the quota of a holder, except for the amount that it has spent.
+func SetQuota(h device.Holder, q device.Quota) []byte {
+	return appendQuota(append(device.Request(budgetKind, feature.Version13), opQuota, byte(h)), q)
+}
+
+func appendQuota(b []byte, q device.Quota) []byte {
+	b = wire.AppendBool(wire.AppendBool(b, q.Limited), q.Closed)
+	return wire.AppendString(wire.AppendInt(wire.AppendInt(b, q.Spent), q.Ceiling), q.Prefix)
+}
+
+func readQuota(r *wire.Reader) device.Quota {
+	return device.Quota{Limited: r.Bool(), Closed: r.Bool(), Spent: r.Int(), Ceiling: r.Int(), Prefix: r.String()}
+}
+
+func (b budget) setQuota(at device.At, r *wire.Reader) error {
+	h, q := device.Holder(r.Byte()), readQuota(r)
+	if r.Err() != nil || h >= device.Holders || at.Level < feature.Version13 {
+		return fmt.Errorf("quota %d at feature level %d: %w", h, at.Level, device.ErrInvalid)
+	}
+	q.Spent = b.Quotas[h].Spent
+	if !q.Limited {
+		q = device.Quota{}
+	}
+	b.Quotas[h] = q
+	return nil
+}
 
 func appendCeilings(b []byte, ceilings [device.GrowthClasses]int64) []byte {
 	return wire.AppendInt(wire.AppendInt(b, ceilings[device.FleetGrowth]), ceilings[device.QueueGrowth])
@@ -74,15 +104,21 @@ func (b budget) Apply(at device.At, request []byte) ([]byte, error) {
 		b.state.compactNames()
 	case opExpireRetained:
 		b.state.sessions.ExpireRetained(at.Now)
+	case opQuota:
+		return nil, b.setQuota(at, r)
+	case opForgetSilent:
+		return b.state.forgetSilent(at, r.Rest())
+	case opReleaseIdle:
+		return nil, b.state.releaseIdle(at, r)
 	default:
 		return nil, format.Unknown("memory budget operation %d", op)
 	}
 	return nil, nil
 }
 
-// Query implements device.Component.
-func (budget) Query(sync.Locker, []byte) ([]byte, error) {
-	return nil, format.Unknown("memory budget query")
+// Query implements device.Component. The request is a SilentQuery.
+func (b budget) Query(lock sync.Locker, request []byte) ([]byte, error) {
+	return b.state.querySilent(lock, request)
 }
 
 // Due implements device.Component.
@@ -92,11 +128,27 @@ func (budget) Due(int64, int64) bool { return false }
 func (budget) Tick(device.At, int64) {}
 
 // Empty implements device.Sparse.
-func (b budget) Empty() bool { return !b.Limited }
+func (b budget) Empty() bool { return !b.Limited && !b.hasQuotas() }
+
+func (b budget) hasQuotas() bool { return b.Quotas != [device.Holders]device.Quota{} }
+
+// quotasVersion is written while the budget has a quota.
+const quotasVersion = 2
 
 // View implements device.Component.
 func (b budget) View(sync.Locker, uint32) (device.View, uint64) {
-	return budgetView(appendCeilings(wire.AppendInt(nil, b.Spent), b.Ceilings)), 1
+	v := appendCeilings(wire.AppendInt(nil, b.Spent), b.Ceilings)
+	if !b.hasQuotas() {
+		return budgetView(v), 1
+	}
+	if !b.Limited { // as after a restore from a snapshot without the budget
+		v = appendCeilings(wire.AppendInt(nil, 0), [device.GrowthClasses]int64{})
+	}
+	v = wire.AppendBool(v, b.Limited)
+	for _, q := range b.Quotas {
+		v = appendQuota(v, q)
+	}
+	return budgetView(v), quotasVersion
 }
 
 type budgetView []byte
@@ -108,11 +160,18 @@ func (v budgetView) Write(w device.Writer) error { return w.Section(v) }
 func (budgetView) Release() {}
 
 // Restore implements device.Component.
-func (b budget) Restore(_ uint64, r device.Reader) error {
+func (b budget) Restore(version uint64, r device.Reader) error {
 	return r.Section("memory budget", func(in *wire.Reader) error {
 		b.Limited = true
 		b.Spent = in.Int()
 		b.Ceilings = readCeilings(in)
+		if version < quotasVersion {
+			return nil
+		}
+		b.Limited = in.Bool()
+		for h := range b.Quotas {
+			b.Quotas[h] = readQuota(in)
+		}
 		return nil
 	})
 }
@@ -121,5 +180,6 @@ func (b budget) Restore(_ uint64, r device.Reader) error {
 func (b budget) Take(from device.Component, m *device.Move) {
 	if other := from.(budget); m.Own {
 		b.Limited, b.Spent, b.Ceilings = other.Limited, other.Spent, other.Ceilings
+		b.Quotas = other.Quotas
 	}
 }

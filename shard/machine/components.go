@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/hold"
+	"github.com/sluice-iot/sluice/internal/lib/footprint"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/internal/query/departed"
@@ -84,6 +85,8 @@ func newState(cfg *Config) *state {
 	queues := commands.New(recipients{s}, s.notify)
 	shared := &s.devices.Budget
 	s.sessions.Budget, s.credentials.Budget, s.shadows.Budget, queues.Budget = shared, shared, shared, shared
+	records := catalog.New(s.notify)
+	s.jobs.Budget, records.Budget = shared, shared
 	s.grace = keeping.NewGrace()
 	s.departed = departed.New()
 	s.attributes.OnRegroup = s.regrouped
@@ -99,7 +102,7 @@ func newState(cfg *Config) *state {
 	alerts := alertlog.New(s.anomalies, s.alertFacts)
 	s.anomalies.Observer = alerts.Observe
 	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
-	// devices by their numbers come behind them.
+	// devices by their numbers come behind them. The type of the list demands owners, a charge and an end of each.
 	s.components = []component{
 		{Devices, "devices", 3, devices{s}},
 		{attributes.Kind, "attributes", attributes.VersionHistory, s.attributes},
@@ -110,7 +113,7 @@ func newState(cfg *Config) *state {
 		{credentials.Kind, "credentials", 1, s.credentials},
 		{chain.Kind, "audit", 1, chain.New()},
 		{jobs.Kind, "jobs", 1, s.jobs},
-		{catalog.Kind, "job catalog", 1, catalog.New(s.notify)},
+		{catalog.Kind, "job catalog", 1, records},
 		{commands.Kind, "commands", 1, queues},
 		{shadow.Kind, "shadows", 1, s.shadows},
 		{watch.Kind, "rollouts", 1, rollouts},
@@ -126,7 +129,7 @@ func newState(cfg *Config) *state {
 		{rangesKind, "range deletions", 1, ranges{s.readings.Tombstones, s}},
 		{feed.Kind, "feed", 1, s.feed},
 		{anomalies.EdgeKind, "edge alerts", 1, s.anomalies.Edge},
-		{budgetKind, "memory budget", 1, budget{shared, s}},
+		{budgetKind, "memory budget", quotasVersion, budget{shared, s}},
 		{fullNamesKind, "full names", 1, s.readings.FullNames},
 		{tierKind, "tier", 1, s.tier},
 		{keeping.Component, "former groups", 1, s.grace},
@@ -148,7 +151,14 @@ type component struct {
 	kind    device.Kind
 	name    string
 	version uint64
+	Component
+}
+
+// Component is what a shard demands of a feature's state.
+type Component interface {
 	device.Component
+	device.Taker
+	footprint.Accountable
 }
 
 // component finds the one that a request is for.

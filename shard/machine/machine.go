@@ -76,6 +76,7 @@ type Entry struct {
 	Index, Term uint64
 	Data        []byte // kept
 	Own         bool   // raft's own, without content for the machine
+	Replayed    bool   // it was applied here before the last stop, so its notices are not wanted
 }
 
 // Apply applies entries in their order, under one lock, and puts the answer to each
@@ -92,8 +93,13 @@ func (m *Machine) Apply(entries []Entry, answers []any) ([]anomalies.Event, sess
 			m.advance(e.Index, e.Term)
 			continue
 		}
+		m.reclaim.peakBytes = max(m.reclaim.peakBytes, m.removableBytes())
 		answers[i] = m.apply(e.Index, e.Term, e.Data)
+		if e.Replayed { // those of a batch of jobs can outweigh the whole state
+			m.sessions.DropNotices()
+		}
 	}
+	m.applyCost.Add(int64(m.jobs.TakeChanges()) * int64(executionCost))
 	return m.anomalies.TakeEvents(), m.sessions.TakeEffects()
 }
 

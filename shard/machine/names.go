@@ -17,6 +17,8 @@ type reclaim struct {
 	trimmed      bool   // no device was removed since Trim
 	namesChecked bool   // no name has lost a user since NamesDue found too few
 	numberedPuts uint64 // pending puts up to this index may refer to names by number
+	idleFrom     uint32 // the device at which ReleaseIdle continues
+	peakBytes    int    // the largest removableBytes since the last Checkpoint
 }
 
 // CompactNames is a request that frees the names that nothing refers to.

@@ -49,6 +49,7 @@ func (m *Machine) Snapshot() *Snapshot {
 func (m *Machine) Checkpoint(after uint64) *Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.reclaim.peakBytes = 0
 	if m.level < feature.FastSnapshots {
 		return m.snapshot(snapshotMagic, m.view(&m.mu), m.pending.durable)
 	}

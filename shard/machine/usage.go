@@ -1,58 +1,91 @@
 package machine
 
 import (
-	"runtime"
+	"cmp"
+	"sync"
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/states"
+	"github.com/sluice-iot/sluice/internal/lib/footprint"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 )
 
-const (
-	usageStep     = 1024 // devices examined without releasing the lock
-	deletionBytes = 200  // the record of a device that was deleted with its data
-)
+// deletionBytes is the memory of the record of a device that was deleted with its data.
+const deletionBytes = 200
 
 // AddUsage adds the estimated memory of this replica to u. It examines every device.
 func (m *Machine) AddUsage(u *memory.Usage) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	for dev := uint32(0); dev < m.devices.Devices.Len(); dev++ {
-		m.addDeviceUsage(u, dev)
-		if dev%usageStep == usageStep-1 {
-			m.mu.Unlock()
-			runtime.Gosched()
-			m.mu.Lock()
-		}
-	}
-	sessions := m.sessions.Usage()
-	u.Add("session queues", sessions.QueuedBytes)
-	u.Add("sessions and subscriptions", sessions.SessionBytes)
-	u.Add("retained messages", sessions.RetainedBytes)
+	s := m.state // a snapshot puts another one in its place
+	sessions := s.sessions.Usage()
+	unflushed := s.pending.dataBytes + s.pending.marks*readings.MarkBytes
+	m.mu.Unlock()
 	u.LargestQueue.Offer(sessions.LargestQueue, int64(sessions.LargestQueueBytes))
-	u.Add("sensor and attribute names", len(m.devices.Names())*device.NameBytes)
-	u.Add("records of deleted devices", m.devices.Deleted.Len()*deletionBytes)
-	u.Add("unflushed readings", m.pending.dataBytes+m.pending.marks*readings.MarkBytes)
-	for _, c := range m.components {
-		if sized, ok := c.Component.(interface{ Bytes() int }); ok {
-			u.Add(c.name, sized.Bytes())
+	u.AddHolding(&footprint.Holding{Kind: "unflushed readings", Bytes: int64(unflushed), Ending: "with the next flush"})
+	for _, c := range s.components {
+		var holdings []footprint.Holding
+		if c.kind == Devices {
+			holdings = devices{s}.survey(&m.mu, u)
+		} else {
+			holdings = c.Holdings(&m.mu)
+		}
+		for i := range holdings {
+			h := &holdings[i]
+			h.Kind = cmp.Or(h.Kind, c.name)
+			h.Ending = cmp.Or(h.Ending, c.Ending())
+			u.AddHolding(h)
 		}
 	}
 }
 
-func (s *state) addDeviceUsage(u *memory.Usage, dev uint32) {
-	d := s.devices.Devices.Peek(dev)
-	if d.ID == "" {
-		return
+// Charged is the growth that the components of this replica have charged, and the memory of those that charge nothing.
+func (m *Machine) Charged() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	charged := m.devices.Budget.Charged
+	for i := range m.components {
+		charged += int64(m.components[i].UnchargedBytes())
 	}
-	series := int(s.devices.Sensors(dev))
-	texts := len(s.readings.States.Of(dev))
-	bytes := device.DeviceBytes + series*device.SeriesBytes + texts*states.SensorBytes
-	bytes += s.attributes.Bytes(dev) + s.readings.WindowBytes(dev)
-	u.Devices++
-	u.Series += series + texts
-	u.DeviceBytes += int64(bytes)
-	u.LargestDevice.Offer(d.ID, int64(bytes))
-	u.NewestDevice.Offer(d.ID, d.FirstSeen)
+	return charged
+}
+
+// Holdings implements footprint.Accountable. A device includes the columns that other components have for it.
+func (d devices) Holdings(lock sync.Locker) []footprint.Holding {
+	return d.survey(lock, &memory.Usage{})
+}
+
+// UnchargedBytes implements footprint.Accountable.
+func (d devices) UnchargedBytes() int { return d.devices.Deleted.Len() * deletionBytes }
+
+// Ending implements footprint.Accountable.
+func (devices) Ending() string { return "by deletion, or by the cleanup setting" }
+
+// survey is Holdings, and also adds the devices to the figures of u.
+func (d devices) survey(lock sync.Locker, u *memory.Usage) []footprint.Holding {
+	fleet := footprint.Holding{Kind: memory.KindDevices, OwnerType: "device"}
+	footprint.Count(lock, d.devices.Devices.Len, func(dev uint32) {
+		known := d.devices.Devices.Peek(dev)
+		if known.ID == "" {
+			return
+		}
+		series := int(d.devices.Sensors(dev))
+		texts := len(d.readings.States.Of(dev))
+		bytes := device.DeviceBytes + series*device.SeriesBytes + texts*states.SensorBytes
+		bytes += d.attributes.Bytes(dev) + d.readings.WindowBytes(dev)
+		fleet.Add(known.ID, bytes)
+		u.Devices++
+		u.Series += series + texts
+		u.DeviceBytes += int64(bytes)
+		u.LargestDevice.Offer(known.ID, int64(bytes))
+		u.NewestDevice.Offer(known.ID, known.FirstSeen)
+	})
+	lock.Lock()
+	defer lock.Unlock()
+	names, deleted := int64(len(d.devices.Names())), int64(d.devices.Deleted.Len())
+	return []footprint.Holding{
+		fleet,
+		{Kind: "sensor and attribute names", Entries: names, Bytes: names * device.NameBytes, Ending: "once 256 of a shard are unused"},
+		{Kind: "records of deleted devices", Entries: deleted, Bytes: deleted * deletionBytes, Ending: "never, so that deleted data cannot return"},
+	}
 }

@@ -53,6 +53,7 @@ func (r *Record) light() Record {
 type Put struct {
 	Record
 	Remove bool           `json:",omitempty"`
+	Urgent bool           `json:",omitempty"` // the record is made regardless of the memory budget
 	Notice *device.Notice `json:",omitempty"` // is sent if it is done
 }
 
@@ -61,6 +62,8 @@ type Outcome struct {
 	Done   bool
 	Full   bool   `json:",omitempty"`
 	Record Record // as it is now, without Bulk; zero if there is none
+
+	NoMemory bool `json:",omitempty"` // the memory budget has refused the record; Full is set as well
 }
 
 // Request is the put for the log.
@@ -98,6 +101,9 @@ func marshal(v any) ([]byte, error) {
 
 // State has the records.
 type State struct {
+	// Budget may be nil. Records are charged to it from feature.Version13 on.
+	Budget *device.Budget
+
 	notify  device.Notify
 	records []*Record // by id
 	last    uint64    // number
@@ -134,6 +140,9 @@ func (s *State) put(at device.At, p *Put) Outcome {
 		}
 		if len(s.records) >= RecordsMax || s.bytes+next.bytes() > BytesMax {
 			return Outcome{Full: true}
+		}
+		if !s.reserve(next, p.Urgent) {
+			return Outcome{Full: true, NoMemory: true}
 		}
 		s.last = max(s.last+1, at.Index)
 		next.Number, next.Revision = s.last, 1

@@ -5,5 +5,5 @@
 // or a flush must not cause refusals. Near the limit it forces collections, so that freed memory is noticed.
 //
 // Nodes exchange their Room. Each shard leader replicates the smallest Room of its replicas as a device.Budget; see
-// shard/DESIGN.md.
+// shard/DESIGN.md. Kinds of state that a few owners can inflate also have a Quota, which each leader takes from its own node.
 package memory

@@ -41,7 +41,9 @@ var consequences = [...]string{
 const (
 	hysteresisPercent = 3
 	sampleEvery       = 250 * time.Millisecond
-	describeEvery     = 5 * time.Second
+	// The shards are surveyed every surveyEvery, or less often so that it takes a hundredth of the time.
+	surveyEvery      = time.Second
+	surveyRestFactor = 100
 	// While the level stays raised, collections are forced every collectEvery,
 	// plus a second for each collectBytes in use: about 2% of a core.
 	collectEvery = 2 * time.Second
@@ -52,7 +54,7 @@ const (
 type Node interface {
 	// Growth returns the bytes that the replicas have charged to their budgets, and the number of replicas.
 	Growth() (charged int64, replicas int)
-	// AddUsage is called only while the alarm is raised.
+	// AddUsage is called only while much of the memory is in use.
 	AddUsage(*Usage)
 }
 
@@ -67,6 +69,8 @@ type Meter struct {
 	estimate  estimator
 	replicas  int
 	collected time.Time // when a collection was last observed
+	survey    survey
+	surveyDue time.Time
 }
 
 type state struct {
@@ -74,6 +78,9 @@ type state struct {
 	used  int64
 	room  Room
 	at    time.Time // when the measurement began
+
+	quotas [len(quotaKinds)]Quota
+	survey survey
 }
 
 // New returns a Meter for a limit in bytes. With a limit of 0, it never raises an alarm.
@@ -96,6 +103,9 @@ func New(logger *slog.Logger, reg prometheus.Registerer, limit int64) *Meter {
 
 // Level returns the current level.
 func (m *Meter) Level() Level { return m.state.Load().level }
+
+// Used returns the memory in use and the limit, in bytes. The limit is 0 if it is unknown.
+func (m *Meter) Used() (used, limit int64) { return m.state.Load().used, m.limit }
 
 // Share returns the memory in use, relative to the amount at which new devices are refused. It is 0 without a limit.
 func (m *Meter) Share() float64 {
@@ -129,15 +139,9 @@ func (m *Meter) Alarm(enforced bool) string {
 func (m *Meter) Run(ctx context.Context, node Node) {
 	ticker := tick.New(sampleEvery)
 	defer ticker.Stop()
-	var described time.Time
 	for {
 		next := m.measure(node)
-		if next.level != OK && (next.level != m.Level() || time.Since(described) >= describeEvery) {
-			var usage Usage
-			node.AddUsage(&usage)
-			m.consumers.Store(new(usage.describe(next.used)))
-			described = time.Now()
-		}
+		m.examine(node, next)
 		m.publish(next)
 		select {
 		case <-ctx.Done():
@@ -145,6 +149,27 @@ func (m *Meter) Run(ctx context.Context, node Node) {
 		case <-ticker.Next():
 		}
 	}
+}
+
+// examine surveys the shards if that is due, and adds the quotas to the next state.
+func (m *Meter) examine(node Node, next *state) {
+	if m.limit == 0 {
+		return
+	}
+	began := time.Now()
+	switch {
+	case next.used < m.limit/100*surveyFromPercent:
+		m.survey = survey{}
+		m.surveyDue = time.Time{}
+	case next.level != OK && next.level != m.Level(), !began.Before(m.surveyDue):
+		var usage Usage
+		node.AddUsage(&usage)
+		m.consumers.Store(new(usage.describe(next.used)))
+		m.survey = newSurvey(&usage, next.used)
+		m.surveyDue = began.Add(max(surveyEvery, surveyRestFactor*time.Since(began)))
+	}
+	next.survey = m.survey
+	next.quotas = m.quotas(next.used, max(1, m.replicas))
 }
 
 // measure returns the next state. It collects garbage first if an outdated estimate would matter.
@@ -155,7 +180,7 @@ func (m *Meter) measure(node Node) *state {
 	switch {
 	case m.replicas != replicas && next.room != Ample:
 		m.estimate.window = nil // a restored snapshot is no passing peak
-	case next.level > m.Level(), next.level != OK && stale:
+	case next.level > m.Level(), (next.level != OK || m.state.Load().anyClosed()) && stale:
 	default:
 		return next
 	}

@@ -1,0 +1,125 @@
+package jobs
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sluice-iot/sluice/device"
+	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/device/jobs/catalog"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// atLevel gives a component the feature level that the world does not have.
+type atLevel struct {
+	device.Component
+	level uint32
+}
+
+func (c atLevel) Apply(at device.At, request []byte) ([]byte, error) {
+	at.Level = c.level
+	return c.Component.Apply(at, request)
+}
+
+// withBudgets gives each shard a budget at a feature level.
+func (w *world) withBudgets(level uint32) (budgets []*device.Budget) {
+	for _, s := range w.shards {
+		registry := device.NewRegistry()
+		registry.Raise(level)
+		s.components[executions.Kind].(*executions.State).Budget = &registry.Budget
+		s.components[catalog.Kind].(*catalog.State).Budget = &registry.Budget
+		s.components[executions.Kind] = atLevel{s.components[executions.Kind], level}
+		budgets = append(budgets, &registry.Budget)
+	}
+	return budgets
+}
+
+func limit(budgets []*device.Budget, bytes int64) {
+	for _, b := range budgets {
+		b.Limited = true
+		b.Ceilings[device.QueueGrowth] = b.Spent + bytes
+	}
+}
+
+func TestJobWaitsForMemoryAndItsFirstDevicesGoAhead(t *testing.T) {
+	const fleet = 12_000
+	w := newWorld(t, 0)
+	budgets := w.withBudgets(feature.Version13)
+	spec := Spec{ID: "large"}
+	for i := range fleet {
+		spec.Targets.IDs = append(spec.Targets.IDs, fmt.Sprint("d", i))
+	}
+	limit(budgets, 300_000)
+	w.create(spec)
+	w.pass(time.Second)
+	if p := w.job("large").Progress; p.Queued == 0 || p.Queued != p.Total() || p.Total() >= fleet {
+		t.Fatalf("progress %+v, want a part of the fleet queued", p)
+	}
+	w.holds("large", "lacks memory")
+	if _, err := w.Create(t.Context(), Spec{ID: "next", Targets: spec.Targets, Document: []byte("{}")}); !errors.Is(err, device.ErrNoMemory) {
+		t.Errorf("a further job: %v, want %v", err, device.ErrNoMemory)
+	}
+	limit(budgets, 1<<30)
+	w.pass(time.Second)
+	w.is("large", InProgress, executions.Counts{Queued: fleet})
+}
+
+func TestEarlierLevelsDoNotChargeJobs(t *testing.T) {
+	w := newWorld(t, 10)
+	budgets := w.withBudgets(feature.Version12)
+	limit(budgets, 0)
+	w.create(Spec{ID: "a"})
+	w.is("a", InProgress, executions.Counts{Queued: 10})
+	if budgets[0].Spent != 0 {
+		t.Errorf("%d bytes were charged, which version 1.2 would not replay", budgets[0].Spent)
+	}
+}
+
+func TestResultsRollbackAndDeletionNeedNoMemory(t *testing.T) {
+	w := newWorld(t, 2)
+	budgets := w.withBudgets(feature.Version13)
+	w.create(Spec{ID: "update", Confirm: &Confirm{Attribute: "firmware", Value: "2"}})
+	limit(budgets, 0)
+	for i, note := range []string{"E42", strings.Repeat("x", 500)} {
+		w.call(executions.Update, id(i), "update", `{"status":"IN_PROGRESS","statusDetails":{"note":"`+note+`"}}`)
+	}
+	list, err := w.Executions(t.Context(), "update", Selection{Limit: 2})
+	w.ok(err)
+	has(t, string(list[0].Details), "E42")
+	has(t, string(list[1].Details), "no room for details")
+	w.is("update", InProgress, executions.Counts{InProgress: 2})
+
+	w.create(Spec{ID: "back", After: &After{Job: "update"}})
+	w.is("back", InProgress, executions.Counts{Queued: 2})
+	w.ok(w.Delete(t.Context(), "update", true))
+	if _, err := w.Get(t.Context(), "update"); !errors.Is(err, device.ErrNotFound) {
+		t.Errorf("the deleted job: %v", err)
+	}
+}
+
+func TestEndWaitingCancelsOnlyWhatDevicesHaveLeftQueued(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	w := newWorld(t, 3)
+	w.withBudgets(feature.Version13)
+	for _, spec := range []Spec{{ID: "plain", Retries: Retries{All: 3}}, {ID: "continuous", Continuous: true}, {ID: "paused"}, {ID: "resumed"}} {
+		w.create(spec)
+	}
+	w.says("plain", "SUCCEEDED", id(0))
+	w.ok(w.Pause(t.Context(), "paused", ""))
+	w.ok(w.Pause(t.Context(), "resumed", ""))
+	w.pass(2 * week)
+	w.ok(w.Resume(t.Context(), "resumed"))
+	w.create(Spec{ID: "young"})
+	if ended, err := w.EndWaiting(t.Context(), week); ended != 2 || err != nil {
+		t.Errorf("%d executions were ended, want 2: %v", ended, err)
+	}
+	w.pass(time.Second)
+	w.is("plain", Completed, executions.Counts{Succeeded: 1, Canceled: 2})
+	w.is("paused", Paused, executions.Counts{Held: 3})
+	for _, job := range []string{"continuous", "resumed", "young"} {
+		w.is(job, InProgress, executions.Counts{Queued: 3})
+	}
+}
