@@ -57,6 +57,8 @@ type Backend struct {
 
 	Configuration Configuration // nil omits /api/v1/cluster/configuration
 
+	Cleanup Cleanup // nil omits /api/v1/usage and /api/v1/sessions/prune
+
 	Fleet Fleet // nil: devices have no groups, states and health
 
 	// Sites manages edge sites; nil omits their routes.

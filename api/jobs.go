@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/device"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/jobs"
 )
@@ -65,6 +66,8 @@ func jobError(err error) error {
 	switch {
 	case errors.Is(err, jobs.ErrConflict):
 		return newProblem(http.StatusConflict, "%v", err)
+	case errors.Is(err, device.ErrNoMemory):
+		return newProblem(http.StatusInsufficientStorage, "%v", err)
 	case errors.Is(err, ErrNotFound):
 		return newProblem(http.StatusNotFound, "%v: list jobs with GET /api/v1/jobs or sluice job list", err)
 	}

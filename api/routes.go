@@ -73,6 +73,7 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.connectorRoutes()
 	s.authorityRoutes()
 	s.clientRoutes()
+	s.cleanupRoutes()
 	s.retainedRoutes()
 	s.commandRoutes()
 	s.credentialRoutes()

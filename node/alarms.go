@@ -25,6 +25,7 @@ func (n *node) addAlarms() {
 		n.lostValueAlarms,
 		singleAlarm(alarm.MemoryFilling, func() string { return n.memory.Alarm(n.budgetsMemory()) }),
 		health.Coded(alarm.GrowthRefused, n.host.MemoryAlarms),
+		health.Coded(alarm.OwnerRefused, n.quotaAlarms),
 		singleAlarm(alarm.HeadroomLow, n.headroom.Alarm),
 		singleAlarm(alarm.ClockSkew, n.clocks.Alarm),
 		health.Coded(alarm.NodeUnconnected, n.unconnected),
@@ -37,6 +38,8 @@ func (n *node) addAlarms() {
 	n.alarms.Register(
 		n.feed.Alarms, n.connectors.Alarms, n.models.Alarms, n.host.SubscriberAlarmDetails, n.stores.alarms, n.sites.Alarms,
 		n.host.RuleAlarms, n.backupAlarms, n.lostMessageAlarms,
+		health.Coded(alarm.RetainedFull, n.host.RetainedAlarms),
+		health.Coded(alarm.CleanupFailing, n.cleanup.Alarms),
 		health.Coded(alarm.RetentionHeld, n.retentionHolds),
 		health.Coded(alarm.MigrationStalled, n.migration.Alarms),
 		health.Coded(alarm.QuarantineFull, n.host.QuarantineAlarms),

@@ -43,8 +43,8 @@ func (n *node) openBackend() {
 		Vault:        n.vault,
 
 		Traffic: n.intake.Traffic, Refused: n.refused, Connections: n.connections, OpenAnomalies: n.host.OpenAnomalies, DeletedAt: n.host.DeletedAt,
-		Usage:    n.usage,
-		Recorder: n.trace, Unanswered: n.intake.Unanswered, Deleted: n.sites.Forget,
+		ClientUsage: n.usage,
+		Recorder:    n.trace, Unanswered: n.intake.Unanswered, Deleted: n.sites.Forget,
 		Mapper: n.mapper, Sensors: n.sensors,
 		SearchMapped: n.mapper.Search, ReadRetained: n.router.Retained,
 		Ingest: announcingIngest{n}, Documents: n.settings, Policies: n.policies, Login: n.login, Authority: n.authority, Provision: n.provision, Admits: n.admits, Replay: n.mapper.Replay, Log: n.sys.said, MQTT: func() *backend.MQTT {

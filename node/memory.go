@@ -55,6 +55,14 @@ func (n *node) memoryRoom(peers []string) (memory.Room, bool) {
 	return room.Min(n.rooms.Min(time.Now(), peers)), known
 }
 
+// quotaAlarms is empty until the feature level lets the shards follow the quotas.
+func (n *node) quotaAlarms() []string {
+	if m := n.openedMeta.Load(); m == nil || m.State().Feature < feature.Version13 {
+		return nil
+	}
+	return n.memory.QuotaAlarms()
+}
+
 // measuredNode implements memory.Node.
 type measuredNode struct{ *node }
 

@@ -45,6 +45,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/notify"
 	"github.com/sluice-iot/sluice/internal/control/access"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/control/cleanup"
 	"github.com/sluice-iot/sluice/internal/control/consumers"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/headroom"
@@ -170,6 +171,7 @@ type node struct {
 	shadows      *shadow.Service
 	provision    *provision.Service // lets devices in
 	jobs         *jobs.Service      // has devices do things
+	cleanup      *cleanup.Worker
 	expiring     expiring
 	detection    atomic.Pointer[detection.Settings]
 	healthRules  atomic.Pointer[devicehealth.Rules]
@@ -409,6 +411,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		OnDamage:    n.onCorruptSnapshot,
 		Leading:     n.leading,
 		MemoryRoom:  n.memoryRoom,
+		MemoryQuota: n.memory.Quota,
 		Behind:      func() bool { return n.intake.Behind() },
 		Paused:      n.paused, Others: earlier, Earlier: earlier, Resizer: &n.sessions, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, HealthRules: n.healthRules.Load,
@@ -454,11 +457,14 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.openShadows()
 	n.openNotifications()
 	n.openBackups()
+	n.openCleanup()
 	n.addAlarms()
 	n.openTier()
 	n.registerHealth()
 	n.openBackend()
+	n.backend.ServeUsage(n.measureUsage)
 	n.openSites()
+	watch.Go(func() { n.cleanup.Run(ctx) })
 	watch.Go(func() { n.admission.Run(ctx, n.host, n.otherSpaces) })
 	watch.Go(func() { n.memory.Run(ctx, measuredNode{n}) })
 	if n.stores.files != nil {
@@ -509,6 +515,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Jobs = n.jobs
 	parts.Holds = n.holds()
 	parts.Configuration = n.backend
+	parts.Cleanup = n.backend
 	parts.Migration = n.migration
 	parts.Feed = n.feed
 	parts.TagTracker = &n.deviceTags

@@ -119,7 +119,7 @@ type Deps struct {
 	Levels Levels // of programs and of the cluster
 
 	Traffic       func(devices int) traffic.Node   // of this node, with so many of the devices that send most
-	Usage         func(clients int) usage.Report   // of this node; it may be nil
+	ClientUsage   func(clients int) usage.Report   // of this node; it may be nil
 	Connections   func() int                       // of MQTT clients to this node
 	OpenAnomalies func() map[telemetry.ShardID]int // of the shards that this node leads
 	DeletedAt     func(device string) int64        // with its data, as the replicas of this node know it; 0: it was not

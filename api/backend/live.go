@@ -37,8 +37,8 @@ const (
 func (b *Backend) serveTraffic() {
 	askTraffic.Handle(b.Nodes, func(_ context.Context, devices int) (measured, error) {
 		m := measured{Node: b.Traffic(devices), Clients: b.Connections(), Refused: b.Refused(), Open: b.OpenAnomalies()}
-		if b.Usage != nil && devices > 0 {
-			m.Usage = b.Usage(devices)
+		if b.ClientUsage != nil && devices > 0 {
+			m.Usage = b.ClientUsage(devices)
 		}
 		return m, nil
 	})

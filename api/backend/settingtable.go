@@ -6,6 +6,7 @@ import (
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/control/cleanup"
 	"github.com/sluice-iot/sluice/internal/control/endpoint"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/hold"
@@ -43,6 +44,7 @@ func settingKinds() []settingKind {
 		{documents: fixed(meaningDocuments), declare: declared.compatibilityKind},
 		{documents: fixed(endpoint.SettingsKind), declare: declared.endpointKind},
 		{documents: fixed(fitness.SettingsKind), declare: declared.fitnessKind},
+		{documents: fixed(cleanup.SettingsKind), declare: declared.cleanupKind},
 		{documents: fixed(SecretFieldSettings), declare: declared.secretFieldsKind},
 		{documents: (*SettingParts).teams, declare: declared.teamKind},
 		{documents: fixed(wideview.SettingsKind), declare: declared.viewKind},

@@ -2,12 +2,15 @@ package backend
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/auth/token"
+	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -64,18 +67,63 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 			return out, kindError{err, api.ErrConflict}
 		}
 	}
-	err = b.Documents.Change(ctx, token.Kind, req.Name, func(old string) (string, error) {
-		if old != "" {
-			return "", fmt.Errorf("token %s already exists: choose another name, or revoke it: %w", req.Name, api.ErrInvalid)
-		}
-		return t.Text(), nil
-	})
-	if err != nil {
+	if err := b.insertToken(ctx, req.Name, &t); err != nil {
 		return out, refused(err)
 	}
 	// A node that is behind hears of it later. The secret cannot be shown later.
 	_ = b.inForce(ctx, token.Kind)
 	return api.NewToken{Token: described(req.Name, &t), Secret: secret}, nil
+}
+
+// insertTries allows for concurrent requests, which may take the room that this one has made.
+const insertTries = 10
+
+// insertToken stores a new token. At the limit, an expired one makes room.
+func (b *Backend) insertToken(ctx context.Context, name string, t *token.Token) error {
+	for try := 0; ; try++ {
+		err := b.Documents.Change(ctx, token.Kind, name, func(old string) (string, error) {
+			if old != "" {
+				return "", fmt.Errorf("token %s already exists: choose another name, or revoke it: %w", name, api.ErrInvalid)
+			}
+			return t.Text(), nil
+		})
+		if !errors.As(err, new(*settings.InvalidError)) || try == insertTries {
+			return err
+		}
+		texts := b.Documents.Texts(ctx, token.Kind)
+		if len(texts) < token.Max {
+			continue
+		}
+		expired := token.Expendable(texts, clock.Now(), clock.Now())
+		if len(expired) == 0 {
+			return err
+		}
+		if err := b.removeToken(ctx, expired[0], texts[expired[0]]); err != nil {
+			return err
+		}
+	}
+}
+
+// removeToken keeps a token that has replaced the given one under its name.
+func (b *Backend) removeToken(ctx context.Context, name, text string) error {
+	return b.Documents.Change(ctx, token.Kind, name, func(old string) (string, error) {
+		if old != text {
+			return old, nil
+		}
+		return "", nil
+	})
+}
+
+// RemoveExpiredTokens removes the tokens that expired before a time, unless an alarm still names them.
+func (b *Backend) RemoveExpiredTokens(ctx context.Context, before time.Time) (removed int, _ error) {
+	texts := b.Documents.Texts(ctx, token.Kind)
+	for _, name := range token.Expendable(texts, before, clock.Now()) {
+		if err := b.removeToken(ctx, name, texts[name]); err != nil {
+			return removed, fmt.Errorf("remove token %s: %w", name, err)
+		}
+		removed++
+	}
+	return removed, nil
 }
 
 // RevokeToken implements api.Tokens.

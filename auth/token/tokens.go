@@ -149,7 +149,7 @@ func (t *Tokens) Troubles(now time.Time) []string { return alarm.Texts(t.AlarmDe
 // AlarmDetails is Troubles with codes and subjects.
 func (t *Tokens) AlarmDetails(now time.Time) (out []alarm.Alarm) {
 	for _, k := range *t.byID.Load() {
-		if k.Used < day(now.Add(-usedLately)) || k.Expires.Sub(k.Created) < lifeLong || k.Expires.Sub(now) > expiresSoon {
+		if !k.missed(now) || k.Expires.Sub(now) > expiresSoon {
 			continue
 		}
 		out = append(out, alarm.Newf(alarm.TokenExpiring, "token/"+k.name,

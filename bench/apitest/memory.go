@@ -494,6 +494,7 @@ func (c *Cluster) Everything() api.Backend {
 	b.Security = struct{ api.Security }{}
 	b.Sites = struct{ api.Sites }{}
 	b.Holds = struct{ api.Holds }{}
+	b.Cleanup = struct{ api.Cleanup }{}
 	b.Configuration = struct{ api.Configuration }{}
 	b.Fleet = struct {
 		api.Fleet

@@ -51,6 +51,9 @@ var asked = map[string]string{
 	"alert normal":        "1",
 	"anomalies end-after": "30d",
 	"device logins":       "learn",
+	"usage":               "",
+	"clients prune":       "--prefix p",
+	"job prune":           "-", // only lists as long as no job matches
 	"top":                 "--count 1",
 	"device health":       "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
 	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule delete": "r", "anomalies rule test": "t>1",

@@ -151,7 +151,7 @@ func TestClientImportsNoServerCode(t *testing.T) {
 		jobs/jobspec firmware/manifest firmware/rolloutspec
 		device device/audit/chain device/filter device/firmware/cohort device/firmware/watch device/jobs device/targets
 		internal/alerting/alertapi internal/lib/alarm internal/lib/apitype internal/lib/moment
-		internal/lib/duration internal/lib/feature internal/lib/format internal/protocol/fence internal/protocol/httpingest/reply internal/lib/prefetch internal/lib/retry internal/lib/tcp internal/lib/wire`)
+		internal/lib/duration internal/lib/feature internal/lib/footprint internal/lib/format internal/protocol/fence internal/protocol/httpingest/reply internal/lib/prefetch internal/lib/retry internal/lib/tcp internal/lib/wire`)
 	modules := strings.Fields(`github.com/cespare/xxhash github.com/danielgtaylor/huma github.com/google/btree
 		github.com/klauspost/compress github.com/netresearch/go-cron`)
 	chains := readGraph(t).dependencies("api/client")

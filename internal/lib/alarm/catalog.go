@@ -117,6 +117,19 @@ var catalog = []kind{
 		meaning: "Shards refuse new devices, or have quarantined messages, for lack of memory.",
 	},
 	{
+		code: OwnerRefused, severity: Warning, subject: "node/NODE", page: "guides/cleanup.md#quotas",
+		meaning: "Jobs, offline sessions or retained messages have reached their share of a node's memory.",
+	},
+	{
+		code: RetainedFull, severity: Warning, page: "guides/cleanup.md#retained-messages",
+		meaning: "A shard refuses new retained topics of its large owners.",
+	},
+	{
+		code: CleanupFailing, severity: Warning, page: "guides/cleanup.md#automatic-cleanup",
+		meaning: "The cleanup setting is not being applied.",
+		remedy:  "Restore the shard or store that the alarm names.",
+	},
+	{
 		code: DiskFilling, severity: Warning, subject: "node/NODE", page: "runbooks/disk-filling.md",
 		meaning: "A disk is nearly out of space or inodes.",
 		remedy:  "Free or add space on that disk.",

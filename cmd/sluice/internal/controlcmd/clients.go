@@ -26,6 +26,7 @@ type ClientsCmd struct {
 	Limit      clientsLimitCmd      `cmd:"" role:"operator" help:"Slow down a client, login, device or group, or remove that limit."`
 	Block      clientsBlockCmd      `cmd:"" role:"operator" help:"Disconnect and refuse a client id or an address for a time, or end that block."`
 	Restraints clientsRestraintsCmd `cmd:"" role:"viewer" help:"List the rate limits, and the blocks that are in force."`
+	Prune      clientsPruneCmd      `cmd:"" role:"operator" help:"End the persistent sessions of offline clients that match a filter."`
 }
 
 type clientsListCmd struct {

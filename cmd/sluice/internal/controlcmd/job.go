@@ -35,6 +35,7 @@ type JobCmd struct {
 	Rate       jobRateCmd       `cmd:"" role:"operator" help:"Change a job's rollout rate."`
 	Cancel     jobCancelCmd     `cmd:"" role:"operator" help:"Cancel a job, or its execution on one device."`
 	Delete     jobDeleteCmd     `cmd:"" role:"operator" help:"Delete a job and its executions."`
+	Prune      jobPruneCmd      `cmd:"" role:"operator" help:"Delete the jobs that match a filter."`
 }
 
 type jobArg struct {
