@@ -50,6 +50,7 @@ var kinds = []kind{
 	{name: meaningsKind, write: (*writer).writeMeanings, api: (*run).readMeanings},
 	{name: endpointKind, write: (*writer).writeEndpoint, api: (*run).readEndpoint},
 	{name: endAfterKind, write: (*writer).writeEndAfter, api: (*run).readEndAfter},
+	{name: cleanupKind, write: (*writer).writeCleanup, api: (*run).readCleanup},
 	{name: wideViewKind, write: (*writer).writeWideView, api: (*run).readWideViews, needsSQL: true},
 	{name: restraintKind, write: (*writer).writeRestraints, api: (*run).readRestraints},
 	{name: teamKind, write: (*writer).writeTeam, api: (*run).readTeam},

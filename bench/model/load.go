@@ -43,6 +43,7 @@ type writer struct {
 	hasMeanings   bool
 	hasEndpoint   bool
 	hasEndAfter   bool
+	hasCleanup    bool
 	hasWideView   bool
 	hasRestraints bool
 	hasTeam       bool
