@@ -85,9 +85,7 @@ func (f *fleet) report(today int) {
 		lines = append(lines,
 			message("line", at, fmt.Sprintf(`"batch":%q,"speed":%d,"total_%d":%d`, batchOf(today), 10+reading, today/30, reading)),
 			message("tracker", at, fmt.Sprintf(`"position":"48.%04d,11.%d"`, today, reading)))
-		if storesEveryValue {
-			lines = append(lines, message("wrong-clock", at.AddDate(10, 0, 0), `"level":1`))
-		}
+		lines = append(lines, message("wrong-clock", at.AddDate(10, 0, 0), `"level":1`))
 	}
 	f.publish(lines...)
 }
@@ -191,10 +189,8 @@ func (f *fleet) checkValues() {
 				levels[id] = append(levels[id], fmt.Sprint(at, " ", levelOf(place, today, reading)))
 				batches[id] = append(batches[id], fmt.Sprint(at, " ", batchOf(today)))
 			}
-			if storesEveryValue {
-				batches["line"] = append(batches["line"], fmt.Sprint(at, " ", batchOf(today)))
-				positions = append(positions, fmt.Sprintf("%d 48.%04d,11.%d", at, today, reading))
-			}
+			batches["line"] = append(batches["line"], fmt.Sprint(at, " ", batchOf(today)))
+			positions = append(positions, fmt.Sprintf("%d 48.%04d,11.%d", at, today, reading))
 		}
 	}
 	for id, want := range levels {
@@ -203,9 +199,7 @@ func (f *fleet) checkValues() {
 	for id, want := range batches {
 		f.checkSeries(id, "batch", first, want)
 	}
-	if storesEveryValue {
-		f.checkSeries("tracker", "position", first, positions)
-	}
+	f.checkSeries("tracker", "position", first, positions)
 }
 
 func (f *fleet) checkSeries(id, sensor string, firstDay int, want []string) {

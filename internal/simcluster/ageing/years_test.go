@@ -17,9 +17,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
-// storesEveryValue adds the checks of texts beyond the 256th of a sensor, and the device whose clock is ten years ahead.
-const storesEveryValue = false
-
 var (
 	devices = flag.Int("devices", 100, "devices in service")
 	nodes   = flag.Int("nodes", 1, "nodes of the cluster")
