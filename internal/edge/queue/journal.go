@@ -30,6 +30,7 @@ type journal struct {
 	space   *space
 	pending signal // to run
 	written signal // to the worker
+	losses  losses
 
 	mu       sync.Mutex
 	scanner  *telemetry.Scanner
@@ -150,6 +151,9 @@ func (j *journal) accept(messages []telemetry.Message, now moment) (result telem
 	for i := range messages {
 		m := &messages[i]
 		result.Reason, result.Note = cmp.Or(result.Reason, m.Reason), cmp.Or(result.Note, m.Warning())
+		if m.Loss != "" {
+			j.losses.note(m)
+		}
 		repeated := j.retries.repeats(m)
 		switch {
 		case m.Reason != "":

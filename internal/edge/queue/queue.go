@@ -209,6 +209,8 @@ func (q *Queue) Report(status *edgeproto.Status) {
 			status.Problems = append(status.Problems, text)
 		}
 	}
+	loss := q.journal.losses.problem()
+	problem(loss != "", loss)
 	problem(q.log.Full(), "the disk is full: free some space, or lower queue.max_size")
 	problem(cfg.WhenFull == Block && q.space.excess() >= status.KeptBytes, "the queue is full, so publishers must wait")
 	problem(q.worker.snapshotFailed.Load(), "the state of the detectors cannot be saved: see the agent's log")
