@@ -91,8 +91,7 @@ func (c *conn) dropResendableLocked() {
 
 // linger lets the client read the last bytes before the socket goes away.
 func (c *conn) linger() {
-	half, ok := c.Conn.(interface{ CloseWrite() error })
-	if !ok || half.CloseWrite() != nil {
+	if closeWrite(c.Conn) != nil {
 		return
 	}
 	buf := make([]byte, 512)

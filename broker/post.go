@@ -103,7 +103,9 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 	p.Source, p.PacketID, p.Number, p.Dup, p.Datagram = what.Source, what.PacketID, what.Number, what.Dup, what.Datagram
 	if opt.Retain || carries(&opt.Properties) {
 		p.delivery = p.message()
-		p.delivery.Retain, p.delivery.Expires, p.delivery.Props = opt.Retain, expiryOf(&opt.Properties, now), propsOf(&opt.Properties)
+		p.delivery.Retain = opt.Retain
+		p.delivery.Expires = expiryOf(&opt.Properties, now)
+		p.delivery.Props = propsOf(&opt.Properties)
 	}
 	if c.classify(p); p.forwardOnly && c.anonymous() && !mayPublish() {
 		if m := b.cfg.Abilities.Skipper; m != nil && m.Skips(&p.Publish) {

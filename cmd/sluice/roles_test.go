@@ -51,7 +51,7 @@ var asked = map[string]string{
 	"alert normal":        "1",
 	"anomalies end-after": "30d",
 	"device logins":       "learn",
-	"usage":               "",
+	"nodes usage":         "",
 	"clients prune":       "--prefix p",
 	"job prune":           "-", // only lists as long as no job matches
 	"top":                 "--count 1",

@@ -178,6 +178,7 @@ func (c *DrainCmd) Run(ctx context.Context) error {
 // NodesCmd is the command "sluice nodes".
 type NodesCmd struct {
 	List     nodesListCmd     `cmd:"" role:"viewer" default:"withargs" help:"List the nodes."`
+	Usage    nodesUsageCmd    `cmd:"" role:"viewer" help:"Show what fills memory and disk, by kind and largest owner."`
 	Remove   nodesRemoveCmd   `cmd:"" role:"admin" help:"Decommission running nodes: drain them, wait until they are empty, then evict them."`
 	OKToStop nodesOKToStopCmd `cmd:"" name:"ok-to-stop" role:"viewer" help:"Fail if stopping a node would cost a shard or the cluster its quorum."`
 	Evict    nodesEvictCmd    `cmd:"" role:"admin" help:"Permanently remove a dead or fully drained node. Its id can be reused with an empty data directory."`

@@ -12,15 +12,15 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
-// UsageCmd is the command "sluice usage".
-type UsageCmd struct {
+// nodesUsageCmd is the command "sluice nodes usage".
+type nodesUsageCmd struct {
 	connect.APIFlags
 	Node string `help:"Show only this node."`
 	JSON bool   `name:"json" help:"Print JSON."`
 }
 
 // Run implements kong.
-func (c *UsageCmd) Run(ctx context.Context) error {
+func (c *nodesUsageCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		usage, err := cl.Usage(ctx)
 		if err != nil {

@@ -38,7 +38,6 @@ type Commands struct {
 
 	Status    clustercmd.StatusCmd    `cmd:"" role:"viewer" section:"Cluster operations" help:"Show nodes, shards, alarms and message counts."`
 	Top       clustercmd.TopCmd       `cmd:"" role:"viewer" help:"Monitor throughput, latency and backlog."`
-	Usage     clustercmd.UsageCmd     `cmd:"" role:"viewer" help:"Show what fills memory and disk, by kind and largest owner."`
 	Cluster   clustercmd.ClusterCmd   `cmd:"" help:"Create, secure, upgrade or recover a cluster; set its replicas."`
 	Nodes     clustercmd.NodesCmd     `cmd:"" help:"List, remove or evict nodes."`
 	Shards    clustercmd.ShardsCmd    `cmd:"" help:"List shards, change their number or accept data loss."`
