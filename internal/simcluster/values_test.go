@@ -43,7 +43,9 @@ func post(t *testing.T, c *simcluster.Cluster, body string) string {
 func TestEveryReaderReturnsTextsOfAnyVariety(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *simcluster.Cluster) {
 		c.Must("a consumer is created", func() error {
-			return c.AskAny(func(ctx context.Context, cl *client.Client) error { return cl.CreateFeedConsumer(ctx, "erp", "earliest") })
+			return c.AskAny(func(ctx context.Context, cl *client.Client) error {
+				return cl.CreateFeedConsumer(ctx, "erp", "earliest")
+			})
 		})
 		var want []string
 		var body strings.Builder

@@ -13,7 +13,7 @@ import (
 // A pass of the scrubber takes days, so its position survives a restart. Otherwise the last shards might never be checked.
 const (
 	scrubName   = "scrub.txt"
-	scrubFormat = "sluice-scrub 1 shard %d to %d\n"
+	scrubFormat = "scrub 1 shard %d to %d\n"
 	// saveScrubEvery is the most work that a crash repeats, besides one file.
 	saveScrubEvery = time.Minute
 )

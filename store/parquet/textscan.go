@@ -144,8 +144,7 @@ func (sc *pageScanner) loadWindow(ctx context.Context, w textWindow, rows *scan.
 
 // addWindow adds the rows of the decoded page that lie in a window.
 func (sc *pageScanner) addWindow(w *textWindow, names []string, rows *scan.Rows) {
-	d := sc.decoder
-	deleted := sc.deleted[w.device]
+	d, deleted := sc.decoder, sc.deleted[w.device]
 	added := 0
 	for i, at := range d.times {
 		if at < w.from || at >= w.to || deleted.Covers(names[d.sensors[i]], at, d.received[i]) {
