@@ -2,7 +2,6 @@ package importer
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -57,6 +56,7 @@ type maker struct {
 	ahead         bool // row has been read already, with err
 	err           error
 	repeats       repeats
+	texts         textCounter
 	backfill      string // see backfillMember; empty if an earlier release began the import
 	replayed      int64  // records that an earlier run has accounted for
 	seen          Contents
@@ -143,9 +143,7 @@ func (m *maker) chunk() (c chunk, more bool) {
 			it.body = data[from:]
 			for i := 0; i < it.messages; i++ {
 				msg := &m.ndjson.scratch[i]
-				if reason := cmp.Or(msg.Note, msg.Loss); reason != "" {
-					it.bad = append(it.bad, reason)
-				}
+				it.bad = m.texts.ofMessage(it.bad, msg)
 				if m.seen.addMessage(msg); !msg.NoTime && m.expired(msg.Time) {
 					it.expired += len(msg.Readings) + len(msg.Marked)
 				}
@@ -166,6 +164,7 @@ func (m *maker) chunk() (c chunk, more bool) {
 				if r.Timed && m.expired(r.Time) {
 					it.expired = len(r.Values)
 				}
+				it.bad = m.texts.ofRow(it.bad, r)
 				it.bad = appendRounded(it.bad, r)
 				m.seen.addRow(r)
 				data = m.message(data)

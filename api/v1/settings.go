@@ -48,6 +48,7 @@ type SettingList struct {
 // TelemetryCompatibility answers GET /api/v1/telemetry/compatibility.
 type TelemetryCompatibility struct {
 	SkipMissingValues bool `json:"skip_missing_values" doc:"a client that converts a table to messages omits missing values, instead of sending null"`
+	UnlimitedTexts    bool `json:"unlimited_texts" doc:"the cluster stores any number of distinct texts per sensor"`
 }
 
 // ApplyRequest is the body of POST /api/v1/settings.

@@ -110,6 +110,14 @@ func (r *Registry) Meanings() meaning.Set {
 	return r.meanings()
 }
 
+// Level returns the cluster's feature level, or 0 if it is unknown.
+func (r *Registry) Level() uint32 {
+	if r == nil || r.level == nil {
+		return 0
+	}
+	return r.level()
+}
+
 // Enabled reports whether all nodes know declarations, and the requests between nodes that came with them.
 func (r *Registry) Enabled() bool {
 	return r != nil && r.level != nil && r.level() >= feature.Version11

@@ -13,9 +13,9 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 )
 
-// SkipsMissingValues reports whether the cluster behind a target keeps meaning.Set.SkipMissingValues. Named brokers need no API.
-// For them, it reports false unless the API belongs to their cluster.
-func (a APIFlags) SkipsMissingValues(ctx context.Context, to PublishTarget) (skips bool, err error) {
+// TelemetryCompatibility returns the meanings of the cluster behind a target. Named brokers need no API.
+// For them, it returns the zero value unless the API belongs to their cluster.
+func (a APIFlags) TelemetryCompatibility(ctx context.Context, to PublishTarget) (kept v1.TelemetryCompatibility, err error) {
 	named := to.Cluster == "" && to.Relay == nil
 	if named {
 		var cancel context.CancelFunc
@@ -26,13 +26,13 @@ func (a APIFlags) SkipsMissingValues(ctx context.Context, to PublishTarget) (ski
 		if named && !hasBroker(ctx, cl, to.Brokers) {
 			return nil
 		}
-		skips, err = skipsMissingValues(ctx, cl)
+		kept, err = telemetryCompatibility(ctx, cl)
 		return err
 	})
 	if err != nil && !named {
-		return false, fmt.Errorf("read the compatibility setting: %w", err)
+		return kept, fmt.Errorf("read the compatibility setting: %w", err)
 	}
-	return skips, nil
+	return kept, nil
 }
 
 func hasBroker(ctx context.Context, cl *client.Client, brokers []string) bool {
@@ -40,27 +40,30 @@ func hasBroker(ctx context.Context, cl *client.Client, brokers []string) bool {
 	return err == nil && slices.ContainsFunc(status.Nodes, func(n v1.Node) bool { return slices.Contains(brokers, n.MQTT) })
 }
 
-// skipsMissingValues falls back to the feature level if the node lacks the route, or the caller publishes without a token.
-func skipsMissingValues(ctx context.Context, cl *client.Client) (bool, error) {
+// telemetryCompatibility falls back to the feature level if the node lacks the route, or the caller publishes without a token.
+func telemetryCompatibility(ctx context.Context, cl *client.Client) (v1.TelemetryCompatibility, error) {
 	kept, err := cl.TelemetryCompatibility(ctx)
 	if !isRefusal(err) {
-		return kept.SkipMissingValues, err
+		return kept, err
 	}
 	status, err := cl.Status(ctx)
 	if isRefusal(err) { // only version 1.2 imports with a token that cannot read the status
-		return false, nil
+		return kept, nil
 	} else if err != nil {
-		return false, err
+		return kept, err
 	}
 	if status.FeatureLevel < feature.Version13 {
-		return meaning.InForce(status.FeatureLevel, meaning.Set{}).SkipMissingValues, nil
+		kept.SkipMissingValues = meaning.InForce(status.FeatureLevel, meaning.Set{}).SkipMissingValues
+		return kept, nil
 	}
+	kept.UnlimitedTexts = true
 	settings, err := cl.Settings(ctx, meaning.Kind)
 	if err != nil || len(settings) == 0 {
-		return false, err
+		return kept, err
 	}
 	stored, err := meaning.Parse(string(settings[0].Spec))
-	return stored.SkipMissingValues, err
+	kept.SkipMissingValues = stored.SkipMissingValues
+	return kept, err
 }
 
 func isRefusal(err error) bool {
