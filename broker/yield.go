@@ -40,6 +40,8 @@ const (
 	harmSamples = 16
 
 	askPeersEvery = 500 * time.Millisecond
+	// askPeersTimeout allows for a peer that the backlog has overloaded, whose answer matters most.
+	askPeersTimeout = 2 * time.Second
 )
 
 // Contention says how the quiet clients of a node fare beside busy ones.
@@ -97,8 +99,10 @@ func (m *logMean) add(d time.Duration) {
 }
 
 // noteBusy forgets the quiet clients of an earlier busy time.
-func (y *yielding) noteBusy(now time.Duration) {
-	if time.Duration(y.busyUntil.Swap(int64(now+staysBusy))) < now {
+func (y *yielding) noteBusy(now, length time.Duration) {
+	until := time.Duration(y.busyUntil.Load())
+	y.busyUntil.Store(int64(max(until, now+length)))
+	if until < now {
 		y.quietUntil.Store(0)
 		y.peers.Store(int32(NoQuietClients))
 	}
@@ -143,7 +147,7 @@ func (b *Broker) turn() time.Duration { return time.Duration(b.cfg.BusyShare * f
 // Contention answers a peer that has a busy connection.
 func (b *Broker) Contention() Contention {
 	now := b.elapsed()
-	b.yielding.noteBusy(now)
+	b.yielding.noteBusy(now, askPeersTimeout+askPeersEvery) // until the next request, if another peer delays that
 	return b.yielding.local(now)
 }
 
@@ -156,7 +160,7 @@ func (b *Broker) askPeers(now time.Duration) {
 		return
 	}
 	b.running.Go(func() {
-		ctx, cancel := context.WithTimeout(b.requests.ctx, askPeersEvery/2)
+		ctx, cancel := context.WithTimeout(b.requests.ctx, askPeersTimeout)
 		defer cancel()
 		y.peers.Store(int32(b.cfg.PeerContention(ctx)))
 		y.askedUntil.Store(int64(now + askPeersEvery))
@@ -181,7 +185,7 @@ func (c *conn) yieldsLocked(p *publish) bool {
 	if r.paidUntil-now < busyAfter || r.flight+c.in.waitingBytes+p.bytes <= backlogBytes {
 		return false
 	}
-	b.yielding.noteBusy(now)
+	b.yielding.noteBusy(now, staysBusy)
 	b.askPeers(now)
 	phase, probe := phaseOf(time.Now())
 	contention := max(b.yielding.local(now), Contention(b.yielding.peers.Load()))
