@@ -79,18 +79,21 @@ func clusterWithNamespace(t *testing.T, labels string) string {
 	return path
 }
 
-func TestChartRequiresTheReadinessGateForIPTargets(t *testing.T) {
-	const values = "image: {repository: localhost/sluice, tag: v1}\ndevicesService: {enabled: true, " + ipTargets + "}"
-	renderFor := func(labels string) (string, error) {
+func TestChartChecksTheReadinessGateForIPTargets(t *testing.T) {
+	renderFor := func(values, labels string) (string, error) {
+		values = "image: {repository: localhost/sluice, tag: v1}\ndevicesService: {enabled: true, " + ipTargets + values + "}"
 		kubeconfig := clusterWithNamespace(t, labels)
 		return try(values, "helm", "template", "sluice", chart, "--values", "-",
 			"--dry-run=server", "--disable-openapi-validation", "--kubeconfig", kubeconfig, "--namespace", "default")
 	}
-	const remedy = "kubectl label namespace default elbv2.k8s.aws/pod-readiness-gate-inject=enabled"
-	if _, err := renderFor(""); err == nil || !strings.Contains(err.Error(), remedy) {
-		t.Errorf("without the label: %v, want %q", err, remedy)
+	if out, err := renderFor("", ""); err != nil || !strings.Contains(out, "minReadySeconds: 300") {
+		t.Errorf("without the label: %v, want the long pause", err)
 	}
-	if out, err := renderFor(`"elbv2.k8s.aws/pod-readiness-gate-inject": "enabled"`); err != nil || !strings.Contains(out, "minReadySeconds: 10") {
+	const remedy = "kubectl label namespace default elbv2.k8s.aws/pod-readiness-gate-inject=enabled"
+	if _, err := renderFor(", readinessGate: required", ""); err == nil || !strings.Contains(err.Error(), remedy) {
+		t.Errorf("required, without the label: %v, want %q", err, remedy)
+	}
+	if out, err := renderFor("", `"elbv2.k8s.aws/pod-readiness-gate-inject": "enabled"`); err != nil || !strings.Contains(out, "minReadySeconds: 10") {
 		t.Errorf("with the label: %v, want the usual pause", err)
 	}
 }

@@ -15,17 +15,18 @@ The pause between pods in a rolling update. An IP target gets traffic up to five
 controller's readiness gate holds the pod back. Without either, all pods are replaced before the first one serves devices.
 */}}
 {{- define "sluice.minReadySeconds" -}}
-{{- $gate := .Values.devicesService.readinessGate | default "required" -}}
+{{- $gate := .Values.devicesService.readinessGate | default "auto" -}}
 {{- $unsafe := and (include "sluice.ipTargets" .) (ne $gate "assumed") -}}
-{{- if and $unsafe (eq $gate "required") -}}
+{{- if and $unsafe (ne $gate "none") -}}
   {{- /* Argo CD and helm template see no namespace. */ -}}
   {{- with lookup "v1" "Namespace" "" .Release.Namespace -}}
     {{- $autoMode := eq $.Values.devicesService.loadBalancerClass "eks.amazonaws.com/nlb" -}}
     {{- $label := print ($autoMode | ternary "eks.amazonaws.com" "elbv2.k8s.aws") "/pod-readiness-gate-inject" -}}
-    {{- if ne (dig "metadata" "labels" $label "" .) "enabled" -}}
+    {{- if eq (dig "metadata" "labels" $label "" .) "enabled" -}}
+      {{- $unsafe = false -}}
+    {{- else if eq $gate "required" -}}
       {{- fail (printf "with IP targets, an update can replace all pods before the load balancer serves the first: run kubectl label namespace %s %s=enabled, or set devicesService.readinessGate=none to pause five minutes after each pod" $.Release.Namespace $label) -}}
     {{- end -}}
-    {{- $unsafe = false -}}
   {{- end -}}
 {{- end -}}
 {{- if $unsafe }}{{ max 300 .Values.minReadySeconds }}{{ else }}{{ .Values.minReadySeconds }}{{ end -}}
