@@ -162,6 +162,7 @@ var answerExempt = map[string]string{
 	"api/backend/retention.go":                  "counts stored rows",
 	"api/bucketscursor.go":                      "encodes the cursor of query",
 	"internal/alerting/rules/backtestnodata.go": "looks only for the existence of readings",
+	"internal/control/cleanup/silent.go":        "looks only for the existence of readings",
 	"api/backend/ruleseed.go":                   "passes its rows through interpret.Validity",
 	"cmd/sluice/internal/modelcmd/history.go":   "passes its rows through interpret.Validity",
 	"internal/model/scoring/resume.go":          "is given a reader from interpret.Validity",
