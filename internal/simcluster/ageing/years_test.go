@@ -52,12 +52,9 @@ func (f figures) typical(name string) float64 {
 
 // The figures that must not grow. Allocations stand for the work, because they do not depend on the machine's load.
 var (
-	counted = []string{
-		"heap, bytes", "replicated state, bytes", "snapshots, bytes", "files of readings", "files of readings, bytes",
-		"restart, bytes allocated", "query, bytes allocated",
-	}
-	// CPU times need many samples. The log reaches its lasting size within six months only with three nodes or weekly steps.
-	longRun = []string{"restart, CPU us", "query, CPU us", "data directory, bytes"}
+	counted = []string{"heap, bytes", "replicated state, bytes", "files of readings", "files of readings, bytes", "query, bytes allocated"}
+	// These depend on when the last snapshot was taken, or on the machine, so they need the samples of weekly steps.
+	longRun = []string{"snapshots, bytes", "data directory, bytes", "restart, bytes allocated", "restart, CPU us", "query, CPU us"}
 )
 
 func TestTwoYearsLeaveTheClusterAsAfterSixMonths(t *testing.T) {
