@@ -43,8 +43,8 @@ func (c *memoryControl) quotaAdjustment(h device.Holder, q device.Quota, room me
 		}
 		return nil
 	}
-	recent := append(c.quotaSpent[h], q.Spent)
-	c.quotaSpent[h] = recent[max(0, len(recent)-reportLagTicks):]
+	c.quotaSpent[h] = append(c.quotaSpent[h], q.Spent)
+	c.quotaSpent[h] = c.quotaSpent[h][max(0, len(c.quotaSpent[h])-reportLagTicks):]
 	next := device.Quota{Limited: true, Ceiling: slices.Min(c.quotaSpent[h]) + room.Bytes, Closed: room.Closed(), Prefix: room.Prefix}
 	have := max(0, q.Ceiling-q.Spent)
 	want := max(0, next.Ceiling-q.Spent)
