@@ -46,9 +46,8 @@ const (
 	honestFloor = 100 * time.Millisecond
 	honestTimes = 2
 	abuseDial   = 5 * time.Second
-	// abuseCut is when a connection that has sent garbage must be over: the broker
-	// gives a CONNECT 5 s.
-	abuseCut     = 30 * time.Second
+	// abuseCut is the time by which a connection that has sent garbage must be closed. An incomplete CONNECT has 45 s.
+	abuseCut     = 70 * time.Second
 	garbagePause = 20 * time.Millisecond
 )
 
