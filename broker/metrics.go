@@ -100,6 +100,7 @@ func (m *metrics) begin() {
 	m.refused.WithLabelValues("connection", "timeout")
 	m.refused.WithLabelValues("throttled", "client")
 	m.refused.WithLabelValues("throttled", "device")
+	m.refused.WithLabelValues("throttled", "rate_limit")
 }
 
 // registerGauges exports what the broker counts anyway, read when it is scraped.
