@@ -44,12 +44,20 @@ func (c *conn) peerClosed() bool {
 // inputAgeSlack is far above the kernel's resolution of a few milliseconds.
 const inputAgeSlack = 50 * time.Millisecond
 
+// wrapping is a connection on top of another one, such as TLS.
+type wrapping interface{ NetConn() net.Conn }
+
 // InputAge is at most the time for which the latest input of a connection has waited in its socket, as it does while the process
 // is paused. It is 0 if that is unknown.
 func InputAge(nc net.Conn) time.Duration {
 	if p := lowest(nc); p != nil {
 		nc = p.TCPConn
-	} else if layer, ok := nc.(secured); ok {
+	}
+	for {
+		layer, ok := nc.(wrapping)
+		if !ok {
+			break
+		}
 		nc = layer.NetConn()
 	}
 	var age time.Duration

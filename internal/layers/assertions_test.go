@@ -18,8 +18,8 @@ import (
 // varying lists the interfaces of this module whose implementations differ in a running node, by package directory and name.
 var varying = regexp.MustCompile(`^(` + strings.Join([]string{
 	`device\.\w+`, `device/targets\.Retirer`, // components of a shard
-	`broker\.(secured|unverified|smallRecords|waker|inspectable)`, // layers of a net.Conn
-	`broker\.(Uplink|Storer)`,                                     // rights of a client
+	`broker\.(secured|wrapping|unverified|smallRecords|waker|inspectable)`, // layers of a net.Conn
+	`broker\.(Uplink|Storer)`, // rights of a client
 }, "|") + `)$`)
 
 // constructor matches the functions that may look for an ability in the value of a released interface.

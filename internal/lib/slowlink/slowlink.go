@@ -102,6 +102,9 @@ func (c *conn) Write(b []byte) (int, error)        { return c.deadline.Write(c.C
 func (c *conn) SetWriteDeadline(t time.Time) error { return c.deadline.SetWrite(c.Conn, t) }
 func (c *conn) SetDeadline(t time.Time) error      { return c.deadline.SetFirm(c.Conn, t) }
 
+// NetConn returns the socket, as the method of a tls.Conn does.
+func (c *conn) NetConn() net.Conn { return c.Conn }
+
 // CloseWrite lets net/http deliver an error response before it closes a connection with unread input.
 func (c *conn) CloseWrite() error {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
