@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -125,8 +126,11 @@ func send(t *testing.T, nodes []*devcluster.Node, topic, payload string, retain 
 	t.Fatalf("publish %s on %s: %v", payload, topic, last)
 }
 
+// senders numbers the client IDs. The time would not do, because it stands still in a simulation.
+var senders atomic.Int64
+
 func sendOnce(t *testing.T, n *devcluster.Node, topic, payload string, retain bool) error {
-	c, err := tryMQTT(t, n, mqttOptions{id: fmt.Sprintf("sender-%s-%d", n.ID, time.Now().UnixNano()), clean: true})
+	c, err := tryMQTT(t, n, mqttOptions{id: fmt.Sprintf("sender-%s-%d", n.ID, senders.Add(1)), clean: true})
 	if err != nil {
 		return err
 	}

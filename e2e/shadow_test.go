@@ -49,8 +49,9 @@ func TestShadows(t *testing.T) { testcluster.Simulate(t, testShadows) }
 func testShadows(t *testing.T) {
 	c := testcluster.Start(t, func(o *devcluster.Options) { o.Environ = []string{"SLUICE_SHADOWS_HISTORY=true"} })
 	n := c.Nodes()
-	t.Run("command line and HTTP", func(t *testing.T) { shadowsOverHTTP(t, n) })
+	// MQTT runs first, because its wildcard subscriber would receive the deltas of the other part that are still in flight.
 	t.Run("MQTT", func(t *testing.T) { shadowsOverMQTT(t, n) })
+	t.Run("command line and HTTP", func(t *testing.T) { shadowsOverHTTP(t, n) })
 	t.Run("all nodes are killed", func(t *testing.T) {
 		before := shadowHTTP(t, n[0], "GET", "/api/v1/devices/fan/shadow", "")
 		for _, node := range n {
@@ -137,7 +138,7 @@ func shadowsOverMQTT(t *testing.T, n []*devcluster.Node) {
 	check := func(what string, c *mqttClient, want ...int) {
 		t.Helper()
 		if got := versions(t, c, len(want)); !slices.Equal(got, want) {
-			t.Errorf("%s has got %v, want %v", what, got, want)
+			t.Errorf("%s has got %v, want %v: %q", what, got, want, c.received())
 		}
 	}
 	panel, deltas := dialMQTT(t, n[0], mqttOptions{id: "panel", clean: true, brief: true}), dialMQTT(t, n[1], mqttOptions{id: "deltas"})
