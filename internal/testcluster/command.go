@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sluice-iot/sluice/cmd/sluice/inprocess"
+	"github.com/sluice-iot/sluice/cmd/sluice/testdata/inprocess"
 	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )

@@ -1,5 +1,5 @@
 // Package inprocess runs a command of sluice in the process of a test, where it shares the test's simulated time and network.
-// Only packages below cmd/sluice may import the commands, so this one cannot be internal.
+// Only packages below cmd/sluice may import the commands, so this one cannot be internal. It is in testdata because it is no public API.
 package inprocess
 
 import (
