@@ -34,6 +34,11 @@ func TestScrubberContinuesAfterARestart(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			s.scrub(ctx, func() background.Load { return background.Calm })
 			cancel()
+			for shard := range telemetry.ShardID(shards - 1) {
+				if len(s.Missing(shard, 1)) > 0 {
+					t.Fatalf("the intact file of shard %d was set aside", shard)
+				}
+			}
 			if restarts == 0 && len(s.Missing(shards-1, 1)) > 0 {
 				t.Fatal("one run has checked all files")
 			}
