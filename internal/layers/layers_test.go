@@ -30,6 +30,8 @@ func readGraph(t *testing.T) graph {
 		switch {
 		case err != nil:
 			return err
+		case name == "cmd/sluice/testdata": // has a package that tests import
+			return nil
 		case entry.IsDir() && (entry.Name() == "testdata" || slices.Contains([]string{".git", "bin", "data"}, name)):
 			return fs.SkipDir
 		case !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go"):
