@@ -172,6 +172,7 @@ var answerExempt = map[string]string{
 	"api/backend":                               "replays messages that have come another way",
 	"internal/edge/fieldbus":                    "publishes JSON to the queue, like the input edge",
 	"internal/edge/monitor":                     "publishes alerts, not readings",
+	"internal/simcluster/compressor.go":         "stamps an audit record",
 }
 
 func TestEachReaderAndInputHasARowInTheAnswerTable(t *testing.T) {
