@@ -11,6 +11,7 @@ func (c *Counter) addResetting(time int64, value float64) {
 	case value >= c.level:
 		if value > c.level {
 			c.checkReturn(time, value)
+			c.fallen = false
 		}
 	case wrapped > 0 && wrapped <= c.declared.Modulus/2:
 		c.level -= c.declared.Modulus
@@ -19,7 +20,10 @@ func (c *Counter) addResetting(time int64, value float64) {
 	default:
 		if c.declared.Modulus > 0 {
 			c.assume(time, value, "a reset and not as a rollover, which would exceed half of the modulus")
+		} else if c.fallen && c.level > 0 {
+			c.assume(time, value, "a second reset, so the value before it counts as consumption: declare reset_at if it resets daily")
 		}
+		c.fallen = true
 		c.beforeReset = c.level
 		c.paceBefore = c.rise / float64(max(second, c.riseTime))
 		c.level = min(0, value)
