@@ -42,6 +42,11 @@ func Suggest(msg Message) *Suggestion { return SuggestAmong(msg, nil) }
 
 // SuggestAmong is like Suggest, but a rule that it makes also covers the similar ones among other topics.
 func SuggestAmong(msg Message, topics []string) *Suggestion {
+	return SuggestForSender(msg, topics, nil)
+}
+
+// SuggestForSender is like SuggestAmong. own lists the topics of the message's sender, which may name further sensors.
+func SuggestForSender(msg Message, topics, own []string) *Suggestion {
 	for _, name := range ReadyNames() {
 		m := readyMappers()[name]
 		r := m.rules.Load().ruleFor(msg.Topic, msg.Payload)
@@ -54,7 +59,10 @@ func SuggestAmong(msg Message, topics []string) *Suggestion {
 			return s
 		}
 	}
-	s := draft(&msg, topics)
+	if Doubt(msg, topics) != "" {
+		return nil
+	}
+	s := draft(&msg, topics, own)
 	m := New(nil)
 	if m.Set(map[string]string{s.Name: s.Rules}) != nil || !s.try(m, msg) {
 		return nil
@@ -82,8 +90,9 @@ var (
 	versionLevel = regexp.MustCompile(`^[vV]\d+$`)
 )
 
-// draft writes a rule for the topic of a message. Only the levels of the device, its places and the sensor become placeholders.
-func draft(msg *Message, topics []string) *Suggestion {
+// draft writes a rule for the topic of a message. Only the levels of the device and its places become placeholders.
+// A placeholder for the sensor would also read the commands that are sent to the device.
+func draft(msg *Message, topics, own []string) *Suggestion {
 	var keys []string
 	payload := msg.Payload
 	if transcode.LooksLikeCBOR(payload) {
@@ -103,19 +112,35 @@ func draft(msg *Message, topics []string) *Suggestion {
 	} else {
 		keys = append(keys, fmt.Sprintf("device: %q", deviceTemplate(object)))
 	}
+	var sensors []string // that the last level names
 	switch last := len(levels) - 1; {
 	case object.IsObject():
 		keys = append(keys, objectKeys(object, IsNative(payload))...)
 	case last > 1 && device != last && levels[last] != "telemetry":
-		levels[last] = "{sensor}"
+		sensors = sensorLevels(msg.Topic, own)
+		levels = levels[:last]
 		keys = append(keys, "payload: text")
 	default:
 		keys = append(keys, "payload: number", fmt.Sprintf("sensor: %q", strings.Replace(levels[last], "{device}", "value", 1)))
 	}
 	topic := strings.Join(levels, "/")
 	name := strings.Join(strings.Fields(notInName.ReplaceAllString(topic, " ")), "-")
-	rules := strings.Join(slices.Insert(keys, 0, fmt.Sprintf("rules:\n  - topic: %q", topic)), "\n    ") + "\n"
+	rules := "rules:\n"
+	if sensors == nil {
+		rules += ruleText(topic, keys)
+	}
+	for _, sensor := range sensors {
+		rules += ruleText(topic+"/"+sensor, append(slices.Clip(keys), fmt.Sprintf("sensor: %q", sensor)))
+	}
+	if sensors != nil && own != nil { // the suggestion for another sender must not replace this one
+		name = strings.Join(strings.Fields(fmt.Sprintf("%.40s %s", name, notInName.ReplaceAllString(sensors[0], " "))), "-")
+	}
 	return &Suggestion{Name: fmt.Sprintf("%.60s", cmp.Or(name, "custom")), Rules: rules}
+}
+
+func ruleText(topic string, keys []string) string {
+	lines := append([]string{fmt.Sprintf("  - topic: %q", topic)}, keys...)
+	return strings.Join(lines, "\n    ") + "\n"
 }
 
 // deviceLevel returns the level that names the device, or -1. Without an object, the last level names the sensor.

@@ -78,3 +78,25 @@ func (l *layout) applyPlaces(levels []string) (keys []string) {
 	}
 	return keys
 }
+
+// sensorLevelsMax bounds the rules of one suggestion.
+const sensorLevelsMax = 32
+
+// sensorLevels returns the last level of a topic, and then those of the sender's other topics with the same parent.
+func sensorLevels(topic string, own []string) []string {
+	parent, last := cutLastLevel(topic)
+	levels := []string{last}
+	for _, other := range slices.Sorted(slices.Values(own)) {
+		otherParent, level := cutLastLevel(other)
+		literal := level != "" && !strings.ContainsAny(level, "{}")
+		if otherParent == parent && literal && !isCommandLevel(level) && !slices.Contains(levels, level) {
+			levels = append(levels, level)
+		}
+	}
+	return levels[:min(len(levels), sensorLevelsMax)]
+}
+
+func cutLastLevel(topic string) (parent, last string) {
+	i := strings.LastIndexByte(topic, '/') + 1
+	return topic[:i], topic[i:]
+}

@@ -114,12 +114,12 @@ func (n *nodeSamples) addUnread(mapper *mapping.Mapper, samples []trace.Sample, 
 		switch covered := mapper.Covers(s.Topic); {
 		case covered && single && len(n.Fruitless) < examplesMax:
 			if rule := mapper.Fruitless(mapping.Message{Topic: s.Topic, Payload: s.Payload, Client: s.Client, Received: s.Last}); rule != "" {
-				n.Fruitless = append(n.Fruitless, diagnosis.Unread(s, rule))
+				n.Fruitless = append(n.Fruitless, diagnosis.Unread(s, rule, nil, nil))
 			}
 		case covered || seen[s.Sender] && !single:
 		case len(n.Senders[v1.CauseUnreadTopic]) < topicsExplainedMax:
 			seen[s.Sender] = true
-			n.add(diagnosis.Unread(s, "", topics()...))
+			n.add(diagnosis.Unread(s, "", topics(), uncoveredTopics(mapper, samples, s.Client)))
 		default:
 			n.Senders[v1.CauseUnreadTopic] = append(n.Senders[v1.CauseUnreadTopic], s.Sender)
 		}
@@ -147,4 +147,14 @@ func currentReasons(nodes []nodeSamples, hasData bool) (out []v1.Reason) {
 		}
 	}
 	return slices.DeleteFunc(out, func(r v1.Reason) bool { return int64(r.Last) <= deleted })
+}
+
+// uncoveredTopics returns the sampled topics of one client that no mapping covers. A source has no client, and so none.
+func uncoveredTopics(mapper *mapping.Mapper, samples []trace.Sample, client string) (topics []string) {
+	for i := range samples {
+		if s := &samples[i]; client != "" && s.Client == client && !mapper.Covers(s.Topic) {
+			topics = append(topics, s.Topic)
+		}
+	}
+	return topics
 }

@@ -13,15 +13,19 @@ import (
 )
 
 // Unread describes a topic that nothing stores or reads. rule names the mapping rule that covers it, if any.
-func Unread(s *trace.Sample, rule string, topics ...string) v1.Reason {
+// topics lists the unread topics of the cluster, and own those of the same client.
+func Unread(s *trace.Sample, rule string, topics, own []string) v1.Reason {
 	r := v1.Reason{Cause: v1.CauseUnreadTopic, ID: s.Sender, Topic: s.Topic, Messages: s.Count, Last: v1.Time(s.Last)}
 	r.Text = "Nothing stores or reads its messages on the topic " + s.Topic + "."
 	if rule != "" {
 		r.Next = fmt.Sprintf("The mapping %s matches, but finds no reading. Check its paths with `sluice mapping test`.", rule)
 		return r
 	}
-	r.Mapping = suggest(mapping.Message{Topic: s.Topic, Payload: s.Payload, Client: s.Client, Received: s.Last}, topics...)
-	switch {
+	msg := mapping.Message{Topic: s.Topic, Payload: s.Payload, Client: s.Client, Received: s.Last}
+	r.Mapping = suggest(msg, topics, own)
+	switch doubt := mapping.Doubt(msg, topics); {
+	case r.Mapping == nil && doubt != "":
+		r.Next = "No mapping is suggested. " + doubt
 	case r.Mapping == nil:
 		r.Next = "Publish to `devices/ID/telemetry`, or write a mapping for this topic. A rule with `ignore: true` hides it."
 	case mapping.IsNative(s.Payload) && !r.Mapping.Ready:
@@ -32,8 +36,8 @@ func Unread(s *trace.Sample, rule string, topics ...string) v1.Reason {
 	return r
 }
 
-func suggest(msg mapping.Message, topics ...string) *v1.SuggestedMapping {
-	return (*v1.SuggestedMapping)(mapping.SuggestAmong(msg, topics))
+func suggest(msg mapping.Message, topics, own []string) *v1.SuggestedMapping {
+	return (*v1.SuggestedMapping)(mapping.SuggestForSender(msg, topics, append(own, msg.Topic)))
 }
 
 func install(m *v1.SuggestedMapping) string {
@@ -49,7 +53,7 @@ func Quarantined(q *v1.Quarantined, mapped bool) v1.Reason {
 	r.Text = "A message is in quarantine: " + strings.TrimSuffix(q.Reason, ".") + "."
 	r.Next = "Correct the payload, its mapping or the policy."
 	if !mapped && q.Topic != "" && len(q.Payload) > 0 {
-		r.Mapping = suggest(mapping.Message{Topic: q.Topic, Payload: q.Payload, Client: q.Device, Received: int64(q.Received)})
+		r.Mapping = suggest(mapping.Message{Topic: q.Topic, Payload: q.Payload, Client: q.Device, Received: int64(q.Received)}, nil, nil)
 	}
 	if r.Mapping != nil {
 		r.Next = install(r.Mapping)
