@@ -182,11 +182,13 @@ func (c *mappingTestCmd) Run(context.Context) error {
 func (c *mappingTestCmd) explain(w io.Writer, m *mapping.Mapper, in io.Reader) error {
 	var messages, ruled, telemetry, quarantined int
 	var merges mapping.Merges
+	hex := newHexWatch()
 	for msg, err := range mapping.Recording(in, time.Now().UnixMicro()) {
 		if err != nil {
 			return err
 		}
 		e := merges.Explain(m, msg)
+		hex.add(e.Messages)
 		messages++
 		if e.Rule != "" {
 			ruled++
@@ -208,5 +210,6 @@ func (c *mappingTestCmd) explain(w io.Writer, m *mapping.Mapper, in io.Reader) e
 		}
 	}
 	fmt.Fprintf(output.Stderr, "%d messages, %d matched a rule: %d telemetry messages, %d payloads would be quarantined\n", messages, ruled, telemetry, quarantined)
+	hex.warn(output.Stderr)
 	return merges.Err()
 }
