@@ -44,6 +44,9 @@ func readEMQX(format Format, data []byte, hashing Hashing) ([]User, error) {
 		if err := hashing.check(); err != nil {
 			return nil, err
 		}
+		if err := hashing.checkSaltPosition(data); err != nil {
+			return nil, err
+		}
 	}
 	users := make([]User, len(records))
 	for i, r := range records {

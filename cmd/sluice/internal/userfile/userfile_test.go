@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/binary"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -27,7 +28,7 @@ func csvOf(hash string) []byte {
 }
 
 // backupOf returns an archive with one record, after an item that is none.
-func backupOf(group, hash string) []byte {
+func backupOf(group, hash string, configs ...string) []byte {
 	name := func(s string) string { return string([]byte{tagSmallUTF8, byte(len(s))}) + s }
 	text := func(s string) string {
 		return string(binary.BigEndian.AppendUint32([]byte{tagBinary}, uint32(len(s)))) + s
@@ -45,6 +46,10 @@ func backupOf(group, hash string) []byte {
 	archive := tar.NewWriter(packed)
 	archive.WriteHeader(&tar.Header{Name: "emqx-export-1/mnesia/" + usersTable, Size: int64(len(table))})
 	archive.Write(table)
+	for _, config := range configs {
+		archive.WriteHeader(&tar.Header{Name: "emqx-export-1/cluster.hocon", Size: int64(len(config))})
+		archive.Write([]byte(config))
+	}
 	archive.Close()
 	packed.Close()
 	return out.Bytes()
@@ -127,4 +132,20 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestTheSaltPositionMustAgreeWithTheBackup(t *testing.T) {
+	const builtIn = "authentication = [{backend = built_in_database, password_hash_algorithm {name = sha256, salt_position = %s}}]\n"
+	const external = "{backend = mysql, password_hash_algorithm {name = sha256, salt_position = prefix}}\n"
+	for config, refused := range map[string]bool{
+		fmt.Sprintf(builtIn, "prefix"):            true,
+		fmt.Sprintf(builtIn, `"disable"`):         true,
+		fmt.Sprintf(builtIn, "suffix"):            false,
+		external + fmt.Sprintf(builtIn, "suffix"): false,
+	} {
+		_, err := Read(EMQXBackup, backupOf("mqtt:global", sha256Suffix, config), Hashing{Name: "sha256", SaltPosition: "suffix"})
+		if (err != nil) != refused {
+			t.Errorf("%s: got %v", config, err)
+		}
+	}
 }
