@@ -83,12 +83,16 @@ func (c *certInitCmd) Run() error {
 		return err
 	}
 	o.Endpoint = cmp.Or(c.Endpoint, o.Endpoint)
+	budget, err := latencyBudget(c.Dir)
+	if err != nil {
+		return err
+	}
 	made := 0
 	for _, p := range nodes {
 		o.Expect(net.JoinHostPort(p.hosts[0], "7401"))
 	}
 	for _, p := range nodes {
-		path, err := o.Node(p.id, p.hosts, node.Defaults().Cluster.CertificateLife, map[string]string{"sluice.yaml": p.config(c.Data)})
+		path, err := o.Node(p.id, p.hosts, node.Defaults().Cluster.CertificateLife, map[string]string{"sluice.yaml": p.config(c.Data) + budget})
 		if errors.Is(err, nodecert.ErrExists) {
 			fmt.Fprintf(output.Stdout, "%s  %v\n", path, err)
 			continue
