@@ -73,10 +73,11 @@ type ConnectorStatus struct {
 
 // Connector describes a sink or source, without its secrets.
 type Connector struct {
-	Name    string          `json:"name"`
-	Config  ConnectorConfig `json:"config"`
-	Secrets []string        `json:"secrets,omitempty" doc:"names of the secret fields that are set"`
-	Updated Time            `json:"updated"`
+	Name     string          `json:"name"`
+	Config   ConnectorConfig `json:"config"`
+	Secrets  []string        `json:"secrets,omitempty" doc:"names of the secret fields that are set"`
+	Updated  Time            `json:"updated"`
+	ClientID string          `json:"client_id,omitempty" doc:"of an MQTT source at the other broker"`
 	ConnectorStatus
 }
 

@@ -285,7 +285,7 @@ var catalog = []kind{
 	},
 	{
 		code: ConnectorRecordsLost, severity: Critical, subject: "source/NAME", page: "guides/connectors.md#monitoring",
-		meaning: "Records were deleted before a source read them. The alarm clears after a day.",
+		meaning: "Records were deleted, or taken by another client, before a source read them. The alarm clears after a day.",
 	},
 	{
 		code: ModelFailing, severity: Warning, subject: "model/NAME", page: "guides/models.md#monitoring",

@@ -214,6 +214,9 @@ func (d *definition) start() time.Time {
 func (d *definition) describe() v1.Connector {
 	c := v1.Connector{Name: d.name, Config: d.ConnectorConfig, Updated: d.Updated}
 	c.State = v1.ConnectorStarting
+	if d.Type == v1.ConnectorMQTT {
+		c.ClientID = d.group()
+	}
 	for name, secret := range map[string]*string{"key": &c.Config.Key, "password": &c.Config.Password, "token": &c.Config.Token, "credentials": &c.Config.Credentials} {
 		if *secret != "" {
 			*secret, c.Secrets = "", append(c.Secrets, name)

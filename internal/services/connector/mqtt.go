@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
@@ -29,6 +31,9 @@ const (
 	keepAlive = 60 * time.Second
 
 	mqttBufferBytes = 64 << 10
+	// mqttPacketBytesMax leaves a truncated payload too large to be read. It is not announced, because the broker would then
+	// drop larger messages silently.
+	mqttPacketBytesMax = telemetry.PayloadBytesMax + 1<<20
 	// mqttFailure is the lowest reason code that reports an error.
 	mqttFailure = 0x80
 )
@@ -166,14 +171,45 @@ func (c *mqttConn) send(list ...io.WriterTo) error {
 	return err
 }
 
-// receive survives the malformed packets on which Paho's decoder panics.
+// receive survives the malformed packets on which Paho's decoder panics. It truncates a PUBLISH at mqttPacketBytesMax.
 func (c *mqttConn) receive() (packet *packets.ControlPacket, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("malformed packet: %v", cause)
 		}
 	}()
-	return packets.ReadPacket(c.in)
+	length, headerBytes, err := c.peekPublish()
+	if err != nil {
+		return nil, err
+	}
+	if length <= mqttPacketBytesMax {
+		return packets.ReadPacket(c.in)
+	}
+	header, _ := c.in.Peek(1) // peekPublish has read it
+	header = binary.AppendUvarint([]byte{header[0]}, mqttPacketBytesMax)
+	if _, err := c.in.Discard(headerBytes); err != nil {
+		return nil, err
+	}
+	if packet, err = packets.ReadPacket(io.MultiReader(bytes.NewReader(header), c.in)); err != nil {
+		return nil, err
+	}
+	_, err = c.in.Discard(int(length - mqttPacketBytesMax))
+	return packet, err
+}
+
+// peekPublish returns the remaining length of the next packet and the size of its fixed header, or zeros if it is no PUBLISH.
+func (c *mqttConn) peekPublish() (length uint64, headerBytes int, err error) {
+	const headerBytesMax = 5
+	for size := 2; size <= headerBytesMax; size++ {
+		header, err := c.in.Peek(size)
+		if err != nil || header[0]>>4 != packets.PUBLISH {
+			return 0, 0, err
+		}
+		if length, n := binary.Uvarint(header[1:]); n > 0 {
+			return length, size, nil
+		}
+	}
+	return 0, 0, errors.New("malformed packet: invalid remaining length")
 }
 
 // The packet IDs of the only two requests of a connection.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
@@ -24,6 +25,8 @@ const (
 	// mqttSilenceMax allows a whole batch between two pings.
 	mqttSilenceMax = batchTimeout + checkInterval + requestTimeout
 )
+
+var errClosedByBroker = errors.New("the broker closed the connection")
 
 // sessionPosition says that the other broker has a session for the source. The broker itself keeps the position.
 type sessionPosition struct {
@@ -107,15 +110,17 @@ func (r *mqttReader) receive(ctx context.Context) error {
 			_ = r.conn.SetReadDeadline(time.Now().Add(mqttSilenceMax)) // the read reports a closed connection
 		}
 		packet, err := r.conn.receive()
-		if errors.Is(err, io.EOF) {
-			return fmt.Errorf("the broker closed the connection, as it also does if another client uses the ID %s", r.w.def.group())
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+			return fmt.Errorf("%w, as it also does if another client uses the ID %s", errClosedByBroker, r.w.def.group())
 		}
 		if err != nil {
 			return fmt.Errorf("receive: %w", err)
 		}
 		switch p := packet.Content.(type) {
 		case *packets.Disconnect:
-			return fmt.Errorf("the broker closed the connection with 0x%02X: %s", p.ReasonCode, p.Reason())
+			return fmt.Errorf("%w with 0x%02X: %s", errClosedByBroker, p.ReasonCode, p.Reason())
+		case *packets.Pubrel:
+			err = r.conn.send(&packets.Pubcomp{PacketID: p.PacketID, Properties: &packets.Properties{}})
 		case *packets.Suback:
 			err = r.noteSubscribed(p)
 		case *packets.Publish:
@@ -162,9 +167,6 @@ func (r *mqttReader) isSubscribed() bool {
 }
 
 func (r *mqttReader) enqueue(ctx context.Context, m *mqttMessage) error {
-	if m.QoS > 1 {
-		return fmt.Errorf("the session %s has QoS 2 messages of another client: choose another group", r.w.def.group())
-	}
 	if err := r.pending.Acquire(ctx, m.weight()); err != nil {
 		return err
 	}
@@ -214,8 +216,11 @@ func (r *mqttReader) commit(context.Context) error {
 	var acks []io.WriterTo
 	for _, m := range r.batch {
 		r.pending.Release(m.weight())
-		if m.QoS > 0 {
+		switch m.QoS {
+		case 1:
 			acks = append(acks, &packets.Puback{PacketID: m.PacketID, Properties: &packets.Properties{}})
+		case 2: // EMQX with upgrade_qos exceeds the QoS of the subscription
+			acks = append(acks, &packets.Pubrec{PacketID: m.PacketID, Properties: &packets.Properties{}})
 		}
 	}
 	r.batch = nil
@@ -237,11 +242,14 @@ func (r *mqttReader) close() {
 	r.stop()
 	_ = r.conn.Close()
 	<-r.done
+	if errors.Is(r.err, errClosedByBroker) {
+		r.w.takeovers.note(r.w, time.Now())
+	}
 }
 
 // convertMessage returns nil for a message that is no telemetry. Unlike a record of Kafka, such a message is ordinary traffic.
 func (w *worker) convertMessage(m *mqttMessage) *telemetry.Publish {
-	pub := &telemetry.Publish{Topic: strings.ToValidUTF8(m.Topic, "?"), Payload: m.Payload, Received: m.received, QoS: m.QoS}
+	pub := &telemetry.Publish{Topic: strings.ToValidUTF8(m.Topic, "?"), Payload: m.Payload, Received: m.received, QoS: min(m.QoS, 1)}
 	if len(m.Payload) == 0 && (m.Retain || !w.deps.Mapper.ReadsEmpty(pub.Topic)) {
 		return nil
 	}

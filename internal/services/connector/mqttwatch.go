@@ -3,6 +3,7 @@ package connector
 import (
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/eclipse/paho.golang/packets"
 )
@@ -66,4 +67,33 @@ func (v *windowWatch) note(w *worker, acknowledged, waiting int) {
 			"raise mqtt.max_inflight in EMQX, or max_inflight_messages in Mosquitto", v.peak))
 	}
 	*v = windowWatch{}
+}
+
+// takeoverWatch finds another client with the source's ID. The two then take turns, and each gets a part of the messages.
+// Only the goroutine that runs the sessions of the worker uses it.
+type takeoverWatch struct {
+	first, last time.Time
+	closed      int
+}
+
+const (
+	// A failover also lets two nodes take turns, but for less than takeoverTime.
+	takeoverTime = 15 * time.Second
+	takeoversMin = 5
+	// takeoverPause without a closed connection ends a series. It exceeds the backoff of the other client.
+	takeoverPause = 2 * backoffMax
+)
+
+// note counts an established connection that the broker has closed.
+func (t *takeoverWatch) note(w *worker, now time.Time) {
+	if now.Sub(t.last) > takeoverPause {
+		*t = takeoverWatch{first: now}
+	}
+	t.last = now
+	t.closed++
+	if t.closed >= takeoversMin && now.Sub(t.first) >= takeoverTime {
+		w.lost(fmt.Sprintf("the other broker keeps closing the connection, as it does if another cluster or client uses the ID %s "+
+			"and takes a part of the messages: stop that one, or give it another --group", w.def.group()))
+		*t = takeoverWatch{first: now, last: now}
+	}
 }

@@ -47,6 +47,7 @@ type worker struct {
 	// sharesStream is set if another sink writes to the same NATS stream.
 	sharesStream bool
 	saved        string // the text of the last checkpoint that was saved
+	takeovers    takeoverWatch
 
 	mu           sync.Mutex
 	status       v1.ConnectorStatus

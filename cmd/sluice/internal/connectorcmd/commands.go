@@ -17,10 +17,10 @@ type SinkCmd struct {
 
 // SourceCmd is the command "sluice feed source".
 type SourceCmd struct {
-	Set    sourceSetCmd       `cmd:"" role:"admin" help:"Create or replace a source."`
-	List   sourceListCmd      `cmd:"" role:"admin" help:"List sources with state, lag and last error."`
-	Show   settingscmd.Show   `cmd:"" kind:"source" role:"admin" help:"Print a source as YAML, without secrets."`
-	Delete settingscmd.Delete `cmd:"" kind:"source" role:"admin" help:"Delete a source. Its consumer group remains."`
+	Set    sourceSetCmd     `cmd:"" role:"admin" help:"Create or replace a source."`
+	List   sourceListCmd    `cmd:"" role:"admin" help:"List sources with state, lag and last error."`
+	Show   settingscmd.Show `cmd:"" kind:"source" role:"admin" help:"Print a source as YAML, without secrets."`
+	Delete sourceDeleteCmd  `cmd:"" kind:"source" role:"admin" help:"Delete a source. Its consumer group or MQTT session remains."`
 }
 
 type sinkSetCmd struct {

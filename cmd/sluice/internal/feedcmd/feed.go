@@ -12,5 +12,5 @@ type FeedCmd struct {
 	Delete     deleteCmd     `cmd:"" role:"operator" help:"Delete a consumer."`
 
 	Sink   connectorcmd.SinkCmd   `cmd:"" help:"Write the feed to Kafka or NATS JetStream."`
-	Source connectorcmd.SourceCmd `cmd:"" help:"Read telemetry from Kafka or NATS JetStream."`
+	Source connectorcmd.SourceCmd `cmd:"" help:"Read telemetry from Kafka, NATS JetStream or another MQTT broker."`
 }

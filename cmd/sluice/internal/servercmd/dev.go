@@ -150,7 +150,7 @@ func (c *DevCmd) banner(w io.Writer, cl *devcluster.Cluster) {
 		if c.Secure {
 			api = append(api, "--api-ca", n.CA, "--token-file", secureFiles{filepath.Dir(n.Data)}.token())
 		}
-		fmt.Fprintf(&b, "\nedge     %s edge create plant1 --devices 'plant1-*' %s\n", quoted(n.Cmd[:1]), quoted(api))
+		fmt.Fprintf(&b, "\nedge     %s gateway create plant1 --devices 'plant1-*' %s\n", quoted(n.Cmd[:1]), quoted(api))
 	}
 	if c.Secure {
 		_, _ = io.WriteString(w, b.String())
