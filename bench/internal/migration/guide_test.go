@@ -31,29 +31,50 @@ topic readwrite cmnd/#
 type guide struct {
 	*rig
 	blocks []string
-	local  *strings.Replacer
 }
 
 func newGuide(r *rig) *guide {
 	text, err := os.ReadFile(filepath.Join(repository, "docs/guides/migrate.md"))
 	must(r.t, err)
-	g := &guide{rig: r, local: strings.NewReplacer(
-		"old.example.net:1883", r.old,
-		"-h old.example.net", "-h "+strings.Replace(r.old, ":", " -p ", 1),
-		"sluice.example.net:1883", r.nodes[0].MQTT,
-		"/etc/mosquitto/", "./",
-		"systemctl restart mosquitto", "touch restart",
-	)}
+	g := &guide{rig: r}
 	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		g.blocks = append(g.blocks, match[1])
 	}
 	return g
 }
 
+// local makes a block concern the servers of this test.
+func (g *guide) local(script string) string {
+	flags := func(address string) string { return "-h " + strings.Replace(address, ":", " -p ", 1) }
+	return strings.NewReplacer(
+		"old.example.net:1883", g.old,
+		"-h old.example.net", flags(g.old),
+		"sluice.example.net:1883", g.nodes[0].MQTT,
+		"-h sluice.example.net", flags(g.nodes[0].MQTT),
+		"/etc/mosquitto/", "./",
+		"systemctl restart mosquitto", "touch restart",
+	).Replace(script)
+}
+
+// stepOnEach runs the next block on one machine after the other.
+func (g *guide) stepOnEach(machines []*machine, containing string) {
+	g.t.Helper()
+	block := g.blocks[0]
+	g.blocks = g.blocks[1:]
+	for _, m := range machines {
+		script := strings.NewReplacer("/etc/sluice/sluice.yaml", m.config(), "0.0.0.0", m.host, "systemctl restart sluice", "touch restart-node").Replace(block)
+		g.blocks = slices.Insert(g.blocks, 0, script)
+		g.step(containing)
+		must(g.t, os.Remove(g.file("restart-node")))
+		m.restart()
+		m.awaitReady()
+	}
+}
+
 // step runs the next block, which must contain a text.
 func (g *guide) step(containing string) string {
 	g.t.Helper()
-	script := g.local.Replace(g.blocks[0])
+	script := g.local(g.blocks[0])
 	g.blocks = g.blocks[1:]
 	if !strings.Contains(script, containing) || regexp.MustCompile(`example\.|/etc/|systemctl`).MatchString(script) {
 		g.t.Fatalf("want a block with %q that concerns only this test's servers, got:\n%s", containing, script)
@@ -146,11 +167,11 @@ func (p *plug) retains(want string) {
 }
 
 func TestTheGuideMovesAFleetAndBack(t *testing.T) {
-	r := newRig(t, 3)
+	r := newRig(t, 1)
 	g := newGuide(r)
 	r.addUsers("plug-1", "plug-2", "fleet", "backend")
 	r.write("acl", fleetACL)
-	r.run("mkdir conf.d; echo backend-secret >backend.password; echo bridge-secret >bridge.password")
+	r.run("mkdir conf.d; echo backend-secret >backend.password")
 	g.startMosquitto()
 	r.spawn("backend.log", "stdbuf -oL "+r.asBackend("mosquitto_sub", r.old)+" -c -i application -v -t 'tele/#'")
 	plugs := []*plug{r.startPlug("plug-1", "plug-1", "plug-1"), r.startPlug("plug-2", "plug-2", "random"), r.startPlug("plug-3", "fleet", "plug-3")}
@@ -161,6 +182,10 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 		return strings.Contains(out, "sluice mapping set --ready tasmota")
 	}, 2*time.Minute)
 	g.step("mapping set")
+
+	g.stepOnEach(r.useClosedCluster(), "listen")
+	g.step("feed source set")
+	r.await("sluice feed source list | grep running")
 	first := map[*plug]int{}
 	for _, p := range plugs {
 		first[p] = p.reports()
@@ -173,6 +198,7 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 		t.Error("the history has not joined the live series")
 	}
 
+	g.step("register bridge")
 	g.step("remote_clientid")
 	testenv.Eventually(t, "the bridge and the source run", func() bool {
 		bridge, _ := r.api.MQTTClient(t.Context(), "bridge")
@@ -181,7 +207,9 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 	for _, p := range plugs {
 		p.reports()
 	}
-	g.step("source delete")
+	if out := g.step("source delete"); !strings.Contains(out, "mosquitto_sub -i sluice-old ") {
+		t.Error("the deletion does not say how to end the session")
+	}
 	commandAll(plugs, "1")
 
 	r.run("sluice command send plug-2 --name on --id early; sluice command send plug-2 --name off --id canceled; sluice command cancel plug-2 canceled")

@@ -43,6 +43,7 @@ type rig struct {
 	old     string // address of Mosquitto
 	stopOld func()
 	environ []string // of scripts
+	access  []string // variables that replace the address of the API
 }
 
 func newRig(t *testing.T, nodes int) *rig {
@@ -92,6 +93,7 @@ func (r *rig) command(script string) *exec.Cmd {
 	cmd.Dir = r.dir
 	cmd.Env = append(os.Environ(), "PATH="+r.path, "SLUICE_API=http://"+r.nodes[0].HTTP)
 	cmd.Env = append(cmd.Env, r.environ...)
+	cmd.Env = append(cmd.Env, r.access...)
 	cmd.SysProcAttr = child.Attributes()
 	return cmd
 }
