@@ -21,7 +21,6 @@ type importing struct {
 var importedCertificate = strings.Repeat("a1", 32)
 
 func newImporting(t *testing.T) *importing {
-	t.Parallel()
 	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards = 1, 1 }).Nodes()[0]
 	im := &importing{t, n, awsLists(t, "lamp", importedCertificate, strings.Repeat("b2", 32))}
 	for _, list := range []string{"things", "policies", "thing-groups"} { // only the script reads these
