@@ -1,9 +1,9 @@
 package rules
 
 import (
-	"cmp"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/sluice-iot/sluice/device/filter"
 )
@@ -96,7 +96,7 @@ func (b *backlog) replay(p *replay, latest []row, gapMax int64, found func(a Ale
 		}
 	}
 	latest = slices.DeleteFunc(slices.Clone(latest), func(r row) bool { return r.deleted || !p.rule.reads(r.seriesName) })
-	slices.SortStableFunc(latest, func(x, y row) int { return cmp.Compare(x.value.Time, y.value.Time) })
+	sort.SliceStable(latest, func(i, j int) bool { return latest[i].value.Time < latest[j].value.Time })
 	for i := range b.readings {
 		x := &b.readings[i]
 		if !p.rule.reads(x.seriesName) {

@@ -2,8 +2,7 @@ package rules
 
 import (
 	"cmp"
-	"slices"
-	"strings"
+	"sort"
 
 	"github.com/sluice-iot/sluice/device"
 )
@@ -54,11 +53,11 @@ func (d *perDevice) followRenames(names map[string]string) {
 			h.rule = name + h.rule[len(h.ruleName()):]
 		}
 	}
-	byRule := func(a, b track) int { return strings.Compare(a.rule.Name, b.rule.Name) }
-	slices.SortStableFunc(d.tracks, byRule)
-	slices.SortStableFunc(d.exact, byRule)
-	slices.SortStableFunc(d.trends, func(a, b ruleTrend) int { return strings.Compare(a.rule.Name, b.rule.Name) })
-	slices.SortStableFunc(d.histories, func(a, b history) int { return strings.Compare(a.rule, b.rule) })
+	// The generic sort would add its code for each type to the edge agent.
+	sort.SliceStable(d.tracks, func(i, j int) bool { return d.tracks[i].rule.Name < d.tracks[j].rule.Name })
+	sort.SliceStable(d.exact, func(i, j int) bool { return d.exact[i].rule.Name < d.exact[j].rule.Name })
+	sort.SliceStable(d.trends, func(i, j int) bool { return d.trends[i].rule.Name < d.trends[j].rule.Name })
+	sort.SliceStable(d.histories, func(i, j int) bool { return d.histories[i].rule < d.histories[j].rule })
 }
 
 // reportedRule returns the rule that an agent names, or nil. An agent that was offline still uses the name before a rename.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -75,8 +76,9 @@ func (r *report) validated(section string, errs edge.FieldErrors) {
 
 // err has one line per problem, in the order of the files.
 func (r *report) err() error {
-	slices.SortFunc(r.problems, func(a, b problem) int {
-		return cmp.Or(cmp.Compare(a.file, b.file), a.line-b.line, cmp.Compare(a.path, b.path), cmp.Compare(a.cause, b.cause))
+	sort.SliceStable(r.problems, func(i, j int) bool {
+		a, b := &r.problems[i], &r.problems[j]
+		return cmp.Or(cmp.Compare(a.file, b.file), a.line-b.line, cmp.Compare(a.path, b.path), cmp.Compare(a.cause, b.cause)) < 0
 	})
 	var errs []error
 	for _, p := range slices.Compact(r.problems) {

@@ -12,8 +12,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-
 	"github.com/sluice-iot/sluice/internal/lib/bom"
 )
 
@@ -72,7 +70,7 @@ func readSheet(file io.Reader, declared Declarations, warn func(string)) (*sheet
 		return nil, errors.New("this is a workbook: save its sheet as CSV")
 	}
 	if text = bom.UTF8(text); !utf8.Valid(text) {
-		text, _ = charmap.Windows1252.NewDecoder().Bytes(text) // every byte has a character
+		text = fromWindows1252(text)
 	}
 	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(text))
 	for _, delimiter := range ",;\t|" {

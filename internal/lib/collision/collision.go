@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/zeebo/xxh3"
 )
@@ -128,9 +129,12 @@ func (d *Detector) suspects() []Field {
 			maps.Copy(all, r.fields)
 		}
 	}
-	return slices.SortedFunc(maps.Keys(all), func(a, b Field) int {
-		return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Position, b.Position), cmp.Compare(a.Name, b.Name))
+	sorted := slices.Collect(maps.Keys(all))
+	sort.SliceStable(sorted, func(i, j int) bool {
+		a, b := &sorted[i], &sorted[j]
+		return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Position, b.Position), cmp.Compare(a.Name, b.Name)) < 0
 	})
+	return sorted
 }
 
 func firstConflict(readings []reading) int {
