@@ -30,6 +30,8 @@ func auditDetails(body any) map[string]string {
 		return d
 	case *v1.PruneSessions:
 		return map[string]string{"prefix": r.Prefix, "contains": r.Contains, "offline_for": r.OfflineFor, "confirm": strconv.FormatBool(r.Confirm)}
+	case *v1.PublishRequest:
+		return publishDetails(r)
 	case *v1.SecurityRequest:
 		return map[string]string{"anonymous": string(r.Anonymous)}
 	case *ReplicasRequest:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
@@ -58,6 +59,9 @@ type Backend struct {
 	Configuration Configuration // nil omits /api/v1/cluster/configuration
 
 	Cleanup Cleanup // nil omits /api/v1/usage and /api/v1/sessions/prune
+
+	Messages  Messages            // nil omits /api/v1/messages
+	Listeners func() v1.Listeners // addresses for devices; nil omits /api/v1/devices/{id}/connection
 
 	Fleet Fleet // nil: devices have no groups, states and health
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"sync"
@@ -37,6 +38,16 @@ func (s *Server) prepared(r *http.Request) *http.Request {
 // refusal says why the sender of a request may not use its route, nil if that is allowed. A route without a role is
 // for nobody.
 func (s *Server) refusal(r *http.Request) *httpauth.Refusal {
+	refusal := s.roleRefusal(r)
+	action := scopedRoutes[infoOf(r.Context()).route].action
+	if refusal != nil && refusal.Status == http.StatusForbidden && action.NeedsGrant() {
+		text := fmt.Sprintf("only admins may %[1]s, unless they grant it: ask for a token from sluice token create NAME --role %[2]s --allow read,%[1]s", action, action.Role())
+		return &httpauth.Refusal{Status: refusal.Status, Text: text}
+	}
+	return refusal
+}
+
+func (s *Server) roleRefusal(r *http.Request) *httpauth.Refusal {
 	if s.backend.Guard == nil {
 		return nil
 	}

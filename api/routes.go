@@ -75,6 +75,8 @@ func (s *Server) routes(mux *http.ServeMux) error {
 	s.clientRoutes()
 	s.cleanupRoutes()
 	s.retainedRoutes()
+	s.messageRoutes()
+	s.connectionRoute()
 	s.commandRoutes()
 	s.credentialRoutes()
 	s.loginRoutes()

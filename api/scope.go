@@ -22,11 +22,14 @@ type scopeGuard interface {
 
 // scopeRefusal checks a limited credential against the role of a route and scopedRoutes.
 func (s *Server) scopeRefusal(g scopeGuard, r *http.Request, need auth.Role) *httpauth.Refusal {
+	scope := g.Scope(r)
+	route := scopedRoutes[infoOf(r.Context()).route]
+	if scope.Grants(route.action) {
+		need = route.action.Role()
+	}
 	if refusal := g.Require(r, need); refusal != nil {
 		return refusal
 	}
-	scope := g.Scope(r)
-	route := scopedRoutes[infoOf(r.Context()).route]
 	reads := need == auth.Viewer || need == auth.Anybody && r.Method == http.MethodGet && route.action != ""
 	permitted := route.public || scope.Permits(route.action) || reads && scope.Permits(auth.PermitRead)
 	switch {

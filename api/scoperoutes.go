@@ -56,7 +56,7 @@ var scopedRoutes = func() map[string]scopedRoute {
 	add("", withoutDevices, "GET", "/healthz", "/startupz", "/readyz", "/openapi.json", "/ping", "/health")
 
 	add(auth.PermitRead, byPath, "GET", device, device+"/readings", device+"/states", device+"/attributes", device+"/health",
-		device+"/expected", device+"/forecast", device+"/jobs")
+		device+"/expected", device+"/forecast", device+"/jobs", device+"/connection")
 	share(auth.PermitRead, byPath, device+"/trace")
 	add(auth.PermitRead, byWhere, "GET", base+"/devices", base+"/device-count", base+"/health")
 	add(auth.PermitRead, bySelection, "GET", base+"/readings", base+"/latest", exportPath)
@@ -107,6 +107,9 @@ var scopedRoutes = func() map[string]scopedRoute {
 	manage(permitManage, byPath, "GET", device+"/credentials")
 	manage(permitManage, byPath, "DELETE", device+"/credentials/{credential}")
 	manage(permitManage, byPath, "POST", device+"/enable", device+"/disable")
+
+	add(auth.PermitWatch, nil, "GET", messagesPath)
+	add(auth.PermitPublish, nil, "POST", messagesPath)
 
 	add(auth.PermitMetrics, nil, "GET", "/metrics", base+"/status", base+"/ledger")
 	return routes

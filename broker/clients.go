@@ -19,6 +19,7 @@ type Connection struct {
 	Client    string
 	Epoch     uint64 // of the session; 0 while its shard has no leader
 	Identity  string `json:",omitempty"`
+	User      string `json:",omitempty"` // see userName
 	Address   string
 	Transport string // tcp, tls, ws or wss
 	Protocol  string // 3.1, 3.1.1 or 5
@@ -117,12 +118,24 @@ func (s *live) describe(whole bool) (x Connection, ok bool) {
 	x = Connection{Client: s.id, Epoch: s.ref.Epoch, Identity: s.identity.Name, Address: c.RemoteAddr().String(), Transport: transport(c.Conn),
 		Protocol: [...]string{3: "3.1", 4: "3.1.1", 5: "5"}[c.version], KeepAlive: int(c.keepAlive / time.Second), Durable: s.durable,
 		Subscriptions: len(s.subs), Queued: s.unsent.Len() + len(s.sent), QueuedBytes: s.bytes, InFlight: len(s.sent)}
+	x.User = userName(c.user, s.identity.Name)
 	if whole {
 		for _, v := range s.subs {
 			x.Subs = append(x.Subs, v.sub)
 		}
 	}
 	return x, true
+}
+
+// userName returns the user name of a CONNECT as viewers may see it. Devices of other platforms send a token as that name, or after
+// a question mark. A client that has proven an identity is therefore shown by the identity, and parameters are left out.
+func userName(sent, identity string) string {
+	const bytesMax = 128
+	if identity != "" {
+		return identity
+	}
+	name, _, _ := strings.Cut(sent, "?")
+	return clip(name, bytesMax)
 }
 
 // transport names what carries MQTT.

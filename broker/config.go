@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/protocol/restraint"
+	"github.com/sluice-iot/sluice/internal/protocol/tap"
 	"github.com/sluice-iot/sluice/trace"
 )
 
@@ -92,6 +93,9 @@ type Config struct {
 
 	// Trace is told what a client is refused, and why its connection is ended; it may be nil.
 	Trace *trace.Recorder
+
+	// Tap is offered every publish with its outcome; it may be nil.
+	Tap *tap.Tap
 
 	// Stored are the figures of the sessions in the shards that this node leads, for $SYS; nil: none.
 	Stored func() session.Counts

@@ -65,6 +65,7 @@ func (b *Broker) Will(w session.Will, done func(error)) {
 		pub.Quarantine, foreign = noMapping+as, true
 	}
 	if bad == "" && !foreign && (topic.Custom() || m.Retain && len(m.Payload) == 0) {
+		b.offerWill(pub, nil)
 		b.cluster.Publish(m, session.Key{}, done)
 		return
 	}
@@ -80,6 +81,7 @@ func (b *Broker) storeWill(pub *telemetry.Publish, foreign bool, share func(), d
 	b.ingest.Publish(pub, func(r telemetry.Result) {
 		b.inFlight.Add(-1)
 		b.budget.give(size, false)
+		b.offerWill(pub, &r)
 		what, _, outcome := judged(&r, foreign)
 		b.metrics.publishes[pub.QoS][outcome].Inc()
 		switch {

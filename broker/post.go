@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/fence"
+	"github.com/sluice-iot/sluice/internal/protocol/tap"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -62,6 +63,8 @@ type PostOptions struct {
 
 	// Check, unless nil, sees the message after any mapping. Its error refuses the message, and is returned.
 	Check func(*telemetry.Publish) error
+	// Report, unless nil, is told the outcome before PostFrom returns, if that is known.
+	Report func(*tap.Event)
 }
 
 // ErrNotTelemetry refuses a message of a sender that may send only telemetry.
@@ -93,7 +96,7 @@ func (b *Broker) PostFrom(ctx context.Context, from *Sender, what *telemetry.Pub
 	return b.post(ctx, c, from.MayPublish, what, opt)
 }
 
-func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what *telemetry.Publish, opt *PostOptions) error {
+func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what *telemetry.Publish, opt *PostOptions) (err error) {
 	if err := opt.check(what.Topic); err != nil {
 		return err
 	}
@@ -127,6 +130,12 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 	if p.refusal.Code != 0 || p.forwardOnly || p.request {
 		p.account(&p.result)
 	}
+	defer func() {
+		if opt.Report != nil && !errors.Is(err, ErrOutcomeUnknown) { // otherwise the ingest path may still use p
+			e := p.event(&p.result)
+			opt.Report(&e)
+		}
+	}()
 	switch {
 	case p.refusal.Code != 0:
 		b.cfg.Trace.Refused(&p.Publish, &telemetry.Result{Refused: 1, Reason: reasonOf(p.refusal)})
@@ -249,6 +258,7 @@ func (b *Broker) store(ctx context.Context, p *publish) error {
 	case <-ctx.Done():
 		return errors.Join(ErrOutcomeUnknown, ctx.Err())
 	case r := <-got:
+		p.result = r
 		what, code, outcome := judged(&r, p.custom)
 		b.metrics.publishes[p.QoS][outcome].Inc()
 		switch what {

@@ -50,7 +50,7 @@ func (c *conn) countConnect() {
 	}
 }
 
-// account counts a publish that has its result, or needs none.
+// account counts a publish that has its result, or needs none, and offers it to those who watch.
 func (p *publish) account(r *telemetry.Result) {
 	amount := usage.Amount{
 		Messages: max(1, int64(r.Applied+r.Duplicate+r.Quarantined+r.Refused+r.Unknown)),
@@ -60,6 +60,7 @@ func (p *publish) account(r *telemetry.Result) {
 	p.charge.Settle(amount)
 	from := p.origin()
 	p.conn.b.usage.Published(p.conn.b.elapsed(), &from, amount)
+	p.offer(r)
 }
 
 // chargeLimits returns the time until the operator's limits allow p, or charges it and returns 0.

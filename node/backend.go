@@ -38,6 +38,7 @@ func (n *node) openBackend() {
 		Guard: n.guard(), Load: n.load, Shed: n.shed,
 		Levels:  n.meta,
 		Callers: &n.callers,
+		Tap:     n.tap,
 
 		GrantsAccess: n.grantsAccess,
 		Vault:        n.vault,
@@ -67,7 +68,7 @@ func (a announcingIngest) Publish(p *telemetry.Publish, done func(telemetry.Resu
 	if hub := a.n.sessions.hub.Load(); hub != nil { // without it, the intake is not open either
 		done = hub.Announce(p, done)
 	}
-	a.n.intake.Publish(p, done)
+	a.n.intake.Publish(p, a.n.offered(p, done))
 }
 
 type report = backend.Report

@@ -66,6 +66,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/internal/protocol/restraint"
+	"github.com/sluice-iot/sluice/internal/protocol/tap"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/services/comparing"
 	"github.com/sluice-iot/sluice/internal/services/connector"
@@ -121,6 +122,7 @@ type node struct {
 	fitness   *fitness.Monitor   // which running nodes to avoid
 	meta      *meta.Meta         // what all nodes agree on
 	trace     *trace.Recorder    // the way of recent messages; nil: off
+	tap       *tap.Tap           // copies messages for those who watch
 	host      *shard.Host        // the replicas that live here
 	router    *route.Router      // finds the leader of any shard
 	intake    *ingest.Intake     // the way into the log
@@ -516,6 +518,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Holds = n.holds()
 	parts.Configuration = n.backend
 	parts.Cleanup = n.backend
+	parts.Listeners = n.deviceListeners
 	parts.Migration = n.migration
 	parts.Feed = n.feed
 	parts.TagTracker = &n.deviceTags
@@ -705,6 +708,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	}
 	n.limitConnections(&cfg)
 	cfg.Refused, cfg.Trace = n.clientRefused, n.trace
+	cfg.Tap = n.tap
 	cfg.Unfinished = n.mqttUnfinished
 	cfg.Restraints = n.restraints
 	cfg.Blocked = n.clientBlocked

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/cluster/noderpc"
+	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/protocol/tap"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
 	"github.com/sluice-iot/sluice/trace/otlp"
@@ -39,6 +41,7 @@ func (c *TraceConfig) validate(problem problems) {
 var askFlushes = noderpc.Method[[]telemetry.ShardID, map[telemetry.ShardID][]trace.Flush]{Name: "trace.flushes", Bulk: true}
 
 func (n *node) openTrace(ctx context.Context) (func() error, error) {
+	n.tap = tap.New(session.Matches)
 	c := &n.cfg.Trace
 	cfg := trace.Config{BytesMax: c.MemoryMiB << 20, Sample: c.Sample}
 	var spans *otlp.Exporter

@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/internal/protocol/tap"
 	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/mapping"
@@ -111,6 +112,8 @@ type Deps struct {
 	Recorder   *trace.Recorder              // of this node; may be nil
 	Unanswered func(device string) [][]byte // blocks of this node that wait for the shard of a device
 
+	Tap *tap.Tap // of this node; nil omits watching and publishing
+
 	Callers *access.Callers // without credentials, of this node; may be nil
 
 	// GrantsAccess reports whether a token or login is limited to a group. It may be nil.
@@ -169,6 +172,7 @@ func New(logger *slog.Logger, cfg Config, deps Deps) *Backend {
 	b.serveTraces()
 	b.serveSamples()
 	b.serveComparisons()
+	b.serveWatches()
 	refusals.Handle(b.Nodes, func(_ context.Context, client string) ([]policy.Refusal, error) {
 		return b.Deps.Policies.Refusals(client), nil
 	})
@@ -190,6 +194,9 @@ func (b *Backend) API() api.Backend {
 	out.Traces = b
 	if b.Mapper != nil {
 		out.Diagnoses = &diagnoses{Backend: b}
+	}
+	if b.Tap != nil {
+		out.Messages = b
 	}
 	out.Scaling = b
 	out.Live, out.Findings = b, b

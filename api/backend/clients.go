@@ -195,8 +195,10 @@ func describeClient(s *session.Info, c *broker.Connection) api.MQTTClient {
 		ends := api.Time(s.Ends)
 		out.Ends = &ends
 	}
+	out.User = s.Identity
 	filters := s.Subs
 	if c != nil && s.Connected {
+		out.User = cmp.Or(c.User, s.Identity)
 		out.Address, out.Transport, out.Protocol, out.KeepAlive = c.Address, c.Transport, c.Protocol, &c.KeepAlive
 		out.InFlight, out.Queued, out.QueuedBytes = c.InFlight, max(c.Queued, s.Queued), max(c.QueuedBytes, s.QueuedBytes)
 		out.Subscriptions, filters = c.Subscriptions, c.Subs

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -54,6 +55,11 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 		}
 		if err := b.require(feature.Version12, "tokens that manage groups or name consumers"); err != nil && len(req.Scope.Manage)+len(req.Scope.Consumers) > 0 {
 			return out, err
+		}
+		if slices.ContainsFunc(req.Scope.Allow, auth.Permission.NeedsGrant) {
+			if err := b.require(feature.Version13, "tokens with the actions watch and publish"); err != nil {
+				return out, err
+			}
 		}
 		if err := t.Restrict(*req.Scope); err != nil {
 			return out, kindError{err, api.ErrInvalid}

@@ -13,6 +13,7 @@ type MQTTClient struct {
 	Connected bool             `json:"connected"`
 	Node      telemetry.NodeID `json:"node" doc:"node of the current or most recent connection"`
 	Identity  string           `json:"identity,omitempty" doc:"name in the client's certificate; owns the session"`
+	User      string           `json:"username,omitempty" doc:"login that the client has proven, or else the unchecked user name of a connected client"`
 	Address   string           `json:"address,omitempty" example:"10.1.2.3:50123"`
 	Transport string           `json:"transport,omitempty" enum:"tcp,tls,ws,wss"`
 	Protocol  string           `json:"protocol,omitempty" enum:"3.1,3.1.1,5"`

@@ -33,10 +33,10 @@ func (t *Token) Restrict(scope auth.Scope) error {
 	for _, p := range scope.Allow {
 		switch {
 		case p.Role() == "":
-			return fmt.Errorf("unknown action %.40q: use read, ingest, feed, commands, shadows, alerts, metrics or plan", p)
+			return fmt.Errorf("unknown action %.40q: use read, ingest, feed, commands, shadows, alerts, metrics, plan, watch or publish", p)
 		case !t.Role.May(p.Role()):
 			return fmt.Errorf("the action %s requires the role %s", p, p.Role())
-		case scope.HasGroups() && (p == auth.PermitFeed || p == auth.PermitMetrics || p == auth.PermitPlan):
+		case scope.HasGroups() && (p == auth.PermitFeed || p == auth.PermitMetrics || p == auth.PermitPlan || p.NeedsGrant()):
 			return fmt.Errorf("the action %s covers all devices, and cannot be limited to groups", p)
 		}
 	}

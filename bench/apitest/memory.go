@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -536,6 +537,8 @@ func (c *Cluster) Everything() api.Backend {
 		api.Backups
 		api.BackupReports
 	}{}
+	b.Messages = struct{ api.Messages }{}
+	b.Listeners = func() v1.Listeners { return v1.Listeners{HTTP: &v1.Listener{Host: "127.0.0.1", Port: 8080}} }
 	b.Traces = struct{ api.Traces }{}
 	b.Diagnoses = struct{ api.Diagnoses }{}
 	b.Notifications = struct{ api.Notifications }{}
