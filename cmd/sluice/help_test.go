@@ -45,8 +45,11 @@ func commandOf(leaf *kong.Node) []string {
 
 func TestAMistakeLeadsToTheHelpOfItsCommand(t *testing.T) {
 	for args, want := range map[string]string{
-		"token create bob": "missing flags: --role=STRING: see sluice token create --help",
-		"polcy":            "see sluice --help",
+		"token create bob":   "missing flags: --role=STRING: see sluice token create --help",
+		"device add lamp":    `did you mean "register"?`,
+		"device create lamp": `did you mean "register"?`,
+		"publish t x":        `did you mean "pub"?`,
+		"polcy":              "see sluice --help",
 		"device register lamp --token --expires soon":                     `invalid duration "soon": use a value such as 30s`,
 		"device register lamp --token --expires 30d --api http://[::1]:1": "no node reachable",
 	} {

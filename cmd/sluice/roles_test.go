@@ -29,8 +29,9 @@ import (
 var asked = map[string]string{
 	"settings kinds": "", "settings list": "", "settings export": "", "settings show": "rule r", "settings delete": "rule r", "notify show": "r", "peers show": "p",
 	"apply": "-", "feed sink show": "-", "feed source show": "-", // the kinds decide: TestApplySettings in e2e
-	"trace":      "d",
-	"promql":     "1",
+	"trace":  "d",
+	"promql": "1",
+	"sub":    "--for 1ms", "pub": "t x", "device connect": "d",
 	"forecast":   "wrong",
 	"export":     "",
 	"audit list": "", "audit export": "", "audit verify": "", "audit limits": "",

@@ -96,7 +96,7 @@ func formerPath(n *kong.Node) string {
 
 func printOverview(w io.Writer, root *kong.Node) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Usage: %s <command> [flags]\n%s\n\n", root.Name, root.Help)
+	fmt.Fprintf(&b, "Usage: %s <command> [flags]\n%s\n", root.Name, root.Help)
 	for _, n := range root.Children {
 		if title := n.Tag.Get("section"); title != "" {
 			fmt.Fprintf(&b, "%s:\n", title)

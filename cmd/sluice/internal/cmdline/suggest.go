@@ -19,8 +19,14 @@ func unknownCommand(parent *kong.Node, word string) error {
 	return fmt.Errorf(`unknown command %q (did you mean "%s"?)`, word, strings.Join(names, `" or "`))
 }
 
-// suggest returns the subcommands closest to word, or else the commands of that name one level down.
+// suggest returns the subcommand that lists word in its tag "instead", the subcommands closest to word, or else the commands
+// of that name one level down.
 func suggest(parent *kong.Node, word string) []string {
+	for _, n := range parent.Children {
+		if word != "" && slices.Contains(strings.Split(n.Tag.Get("instead"), ","), word) {
+			return []string{n.Name}
+		}
+	}
 	var closest, nested []string
 	best := min(2, len(word)/2)
 	for _, n := range parent.Children {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
 )
 
@@ -40,6 +42,7 @@ type clientsListCmd struct {
 	Address   string `help:"Filter by remote address: 10.1.2.3, 10.1.2.3:50123 or 10.1.0.0/16."`
 	Protocol  string `help:"Filter by MQTT version: 3.1, 3.1.1 or 5."`
 	Limit     int    `default:"1000" help:"Maximum number of clients; 0 for all."`
+	Count     bool   `help:"Print only the number of matching clients."`
 	listing.FormatFlag
 }
 
@@ -54,12 +57,44 @@ func (c *clientsListCmd) Run(ctx context.Context) error {
 	if c.Durable {
 		q.Durable = &c.Durable
 	}
+	if c.Count {
+		return c.With(func(cl *client.Client) error { return countClients(ctx, cl, q) })
+	}
 	if c.Limit > 0 {
 		q.Page = min(c.Limit+1, api.ClientsLimitMax)
 	}
 	return c.With(func(cl *client.Client) error {
-		return listing.Print(c.Selected(), "clients", c.Limit, clientColumns, cl.MQTTClients(ctx, q))
+		err := listing.Print(c.Selected(), "clients", c.Limit, clientColumns, cl.MQTTClients(ctx, q))
+		if err == nil && c.Selected() == "table" && progress.Columns(os.Stdout) > 0 { // scripts count the lines
+			printConnected(ctx, cl)
+		}
+		return err
 	})
+}
+
+func countClients(ctx context.Context, cl *client.Client, q client.ClientsQuery) error {
+	q.Page = api.ClientsLimitMax
+	n := 0
+	for _, err := range cl.MQTTClients(ctx, q) {
+		if err != nil {
+			return err
+		}
+		n++
+	}
+	_, err := fmt.Fprintln(output.Stdout, n)
+	return err
+}
+
+// printConnected adds the total to a list, if the nodes report it.
+func printConnected(ctx context.Context, cl *client.Client) {
+	live, err := cl.Live(ctx, 0)
+	switch {
+	case err != nil:
+	case live.Partial:
+		fmt.Fprintf(output.Stderr, "at least %s connected in the cluster: a node is not responding\n", output.Count(live.Clients))
+	default:
+		fmt.Fprintf(output.Stderr, "%s connected in the cluster\n", output.Count(live.Clients))
+	}
 }
 
 var clientColumns = []listing.Column[api.MQTTClient]{
@@ -80,6 +115,7 @@ var clientColumns = []listing.Column[api.MQTTClient]{
 	{Name: "queued", Title: ">QUEUED", Cell: func(c *api.MQTTClient) string { return strconv.Itoa(c.Queued) }},
 	{Name: "queued_bytes", Title: "", Cell: func(c *api.MQTTClient) string { return strconv.Itoa(c.QueuedBytes) }},
 	{Name: "in_flight", Title: "", Cell: func(c *api.MQTTClient) string { return strconv.Itoa(c.InFlight) }},
+	{Name: "username", Title: "USER", Cell: func(c *api.MQTTClient) string { return c.User }},
 }
 
 func clientState(c *api.MQTTClient) string {
@@ -132,6 +168,7 @@ func printClient(w io.Writer, c *api.MQTTClient) error {
 	t.Rows = t.Rows[:0] // no titles
 	for _, line := range [][2]string{
 		{"identity", output.Printable(c.Identity)},
+		{"user name", output.Printable(c.User)},
 		{"address", c.Address},
 		{"protocol", output.Joined(c.Protocol, c.Transport)},
 		{"keep-alive", seconds(c.KeepAlive)},

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 )
 
 type registerCmd struct {
@@ -36,7 +38,9 @@ type registerCmd struct {
 
 // Help is shown with --help.
 func (registerCmd) Help() string {
-	return `Credentials are checked once authentication is enabled with sluice device logins.
+	return `With --token, the token goes to standard output, and connection details with examples go to standard error.
+
+Credentials are checked once authentication is enabled with sluice device logins.
 
 A device can have several credentials, so they can be rotated without downtime.
 
@@ -85,13 +89,24 @@ func (c *registerCmd) Run(ctx context.Context) error {
 				Key string `json:"psk_text,omitempty"`
 			}{out[0], key})
 		}
+		watched := progress.Columns(os.Stdout) > 0
 		switch {
 		case c.PSK:
 			fmt.Fprintf(output.Stderr, "%s as text (not shown again):\n", out[0].Credential)
 			_, err = fmt.Fprintln(output.Stdout, key)
 		case c.Token:
+			shown := "" // a script that captures the token may keep standard error in a log
+			if watched {
+				shown = out[0].Token
+			}
+			explainConnection(ctx, cl, c.ID, false, shown)
 			fmt.Fprintln(output.Stderr, "token (not shown again):")
 			_, err = fmt.Fprintln(output.Stdout, out[0].Token)
+		case c.Password != "":
+			if watched {
+				explainConnection(ctx, cl, c.ID, true, "")
+			}
+			_, err = fmt.Fprintf(output.Stdout, "%s has %s (the name of its new credential, not the password)\n", c.ID, out[0].Credential)
 		default:
 			_, err = fmt.Fprintf(output.Stdout, "%s has %s\n", c.ID, out[0].Credential)
 		}

@@ -29,7 +29,8 @@ type DeviceCmd struct {
 	Retire   retireCmd   `cmd:"" role:"operator" help:"Retire devices: no logins, anomalies, commands or jobs. Readings are kept."`
 	Activate activateCmd `cmd:"" role:"operator" help:"Put suspended, disabled or retired devices back into service."`
 
-	Register    registerCmd          `cmd:"" role:"operator" help:"Register a device credential: a certificate, token or password."`
+	Register    registerCmd          `cmd:"" role:"operator" instead:"add,create,new" help:"Add a device or a credential: a token, certificate or password."`
+	Connect     connectCmd           `cmd:"" role:"viewer" help:"Show the address, CA and topic for a device, with examples to paste."`
 	Import      deviceImportCmd      `cmd:"" role:"operator" help:"Register devices from a CSV file, or the users of Mosquitto or EMQX."`
 	Credentials deviceCredentialsCmd `cmd:"" role:"operator" help:"List device credentials."`
 	Revoke      revokeCmd            `cmd:"" role:"operator" help:"Permanently revoke a device credential."`

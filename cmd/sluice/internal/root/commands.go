@@ -65,7 +65,7 @@ type Commands struct {
 	Quarantine datacmd.QuarantineCmd `cmd:"" help:"List, replay or drop invalid messages."`
 	Deadletter datacmd.DeadletterCmd `cmd:"" help:"List, replay or drop rows that the database rejected."`
 
-	Device   devicecmd.DeviceCmd   `cmd:"" section:"Devices and MQTT" help:"Manage devices, their attributes and credentials."`
+	Device   devicecmd.DeviceCmd   `cmd:"" section:"Devices and MQTT" help:"Add devices; manage their attributes and credentials."`
 	Group    devicecmd.GroupCmd    `cmd:"" help:"Manage device groups."`
 	Template devicecmd.TemplateCmd `cmd:"" help:"Manage provisioning templates."`
 	Claim    devicecmd.ClaimCmd    `cmd:"" help:"Manage claim credentials for provisioning."`
@@ -78,15 +78,17 @@ type Commands struct {
 	Firmware controlcmd.FirmwareCmd `cmd:"" help:"Manage signed firmware and OTA rollouts."`
 	Clients  controlcmd.ClientsCmd  `cmd:"" help:"Inspect or disconnect MQTT clients."`
 	Retained controlcmd.RetainedCmd `cmd:"" help:"List or delete retained MQTT messages."`
+	Sub      controlcmd.SubCmd      `cmd:"" role:"admin" instead:"subscribe,watch" help:"Watch the raw messages of MQTT topics, and their outcome."`
+	Pub      controlcmd.PubCmd      `cmd:"" role:"admin" instead:"publish" help:"Publish a test message on an MQTT topic."`
 
-	Token  securitycmd.TokenCmd  `cmd:"" section:"Security" help:"Manage API tokens and their roles (RBAC)."`
+	Token  securitycmd.TokenCmd  `cmd:"" section:"Security, storage and tools" help:"Manage API tokens and their roles (RBAC)."`
 	User   securitycmd.UserCmd   `cmd:"" help:"End the logins of users of the identity provider."`
 	Policy securitycmd.PolicyCmd `cmd:"" help:"Manage and test MQTT access policies (ACLs)."`
 	Cert   securitycmd.CertCmd   `cmd:"" help:"Create node certificates; manage and rotate the built-in CA."`
 	CA     securitycmd.CACmd     `cmd:"" name:"ca" help:"Manage CAs trusted for device mTLS."`
 	Audit  securitycmd.AuditCmd  `cmd:"" help:"List, export or verify the audit log."`
 
-	Backup    storagecmd.BackupCmd    `cmd:"" section:"Storage, backups and tools" help:"Create, verify and restore cluster backups."`
+	Backup    storagecmd.BackupCmd    `cmd:"" help:"Create, verify and restore cluster backups."`
 	Archive   storagecmd.ArchiveCmd   `cmd:"" help:"Restore readings from an archive."`
 	Retention storagecmd.RetentionCmd `cmd:"" help:"Manage retention by sensor or group, with hourly rollups."`
 	Database  storagecmd.DatabaseCmd  `cmd:"" help:"Move to PostgreSQL or TimescaleDB; migrate its schema."`

@@ -27,7 +27,7 @@ type tokenCreateCmd struct {
 	connect.APIFlags
 	Name    string   `arg:"" help:"Name of the user or program that will use the token."`
 	Role    string   `required:"" enum:"telemetry,viewer,operator,admin" help:"Role: telemetry (can only send telemetry), viewer, operator or admin."`
-	Allow   []string `sep:"none" placeholder:"ACTION" help:"Permit only these actions of the role: read, ingest, feed, commands, shadows, alerts, metrics or plan. Repeat it, or use commas."`
+	Allow   []string `sep:"none" placeholder:"ACTION" help:"Permit only these actions: read, ingest, feed, commands, shadows, alerts, metrics, plan, watch, publish. Repeat it, or use commas."`
 	Group   []string `sep:"none" placeholder:"GROUP" help:"Permit only the devices in these groups. Repeat it, or use commas."`
 	Manage  bool     `help:"With --group, also permit changes to the attributes, credentials, rules and silences of those groups."`
 	Expires string   `default:"90d" help:"Validity period, 1m to 3660d."`
