@@ -37,10 +37,18 @@ func listClients(v *visit) (answer, error) {
 	var data struct {
 		v1.MQTTClientList
 		Problem   string
+		Connected string // the total, in words
 		Busiest   []v1.BusyClient
 		Addresses []v1.BusyAddress
 	}
-	live, _ := getWithin[v1.Live](v, extraMax, "/api/v1/live", url.Values{"devices": {strconv.Itoa(shortListMax)}}) // the list does not depend on it
+	live, liveErr := getWithin[v1.Live](v, extraMax, "/api/v1/live", url.Values{"devices": {strconv.Itoa(shortListMax)}}) // the list does not depend on it
+	switch {
+	case liveErr != nil:
+	case live.Partial:
+		data.Connected = "at least " + count(live.Clients) + " connected"
+	default:
+		data.Connected = count(live.Clients) + " connected"
+	}
 	data.Busiest = live.ClientsBy(query.Get("by"))
 	data.Busiest = data.Busiest[:min(len(data.Busiest), shortListMax)]
 	data.Addresses = live.BusiestAddresses

@@ -23,6 +23,7 @@ var menu = []menuGroup{
 		{Path: "/devices", Text: "Devices"},
 		{Path: "/gateways", Text: "Gateways"},
 		{Path: "/clients", Text: "MQTT clients"},
+		{Path: "/messages", Text: "Messages"},
 		{Path: "/jobs", Text: "Jobs"},
 	}},
 	{"Data", []link{
