@@ -106,7 +106,8 @@ func (c *registerCmd) Run(ctx context.Context) error {
 			if watched {
 				explainConnection(ctx, cl, c.ID, true, "")
 			}
-			_, err = fmt.Fprintf(output.Stdout, "%s has %s (the name of its new credential, not the password)\n", c.ID, out[0].Credential)
+			fmt.Fprintln(output.Stderr, "the next line names the new credential, not the password")
+			fallthrough
 		default:
 			_, err = fmt.Fprintf(output.Stdout, "%s has %s\n", c.ID, out[0].Credential)
 		}
