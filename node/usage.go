@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/lib/footprint"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -29,6 +30,20 @@ var diskKinds = map[string]struct{ kind, ending string }{
 	"cache":    {"cache of the tier", "at archive.cache_mib"},
 	"tier":     {"work files of the tier", "after the upload"},
 	"restore":  {"files of a restore", "with the restore"},
+}
+
+// resources returns the totals that are cheap enough for every status request.
+func (n *node) resources() *v1.NodeResources {
+	out := &v1.NodeResources{}
+	out.MemoryBytes, out.MemoryLimit = n.memory.Used()
+	if n.stores.files != nil {
+		out.StoredBytes = n.stores.files.Usage().Bytes
+	}
+	if n.sys.disk == nil { // the file system of the host says nothing about a simulated disk
+		out.DiskBytes = max(0, backlog.Capacity(n.cfg.Node.Data))
+		out.DiskFreeBytes = max(0, backlog.Free(n.cfg.Node.Data))
+	}
+	return out
 }
 
 // measureUsage examines all replicas and files of this node.

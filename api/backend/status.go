@@ -63,6 +63,8 @@ type Report struct {
 	Headroom *v1.Headroom `json:"headroom,omitempty"`
 
 	CertificateNames []string `json:"certificate_names,omitempty"` // see health.Node
+
+	Resources *v1.NodeResources `json:"resources,omitempty"`
 }
 
 var report = noderpc.Method[struct{}, Report]{Name: "report"}
@@ -113,6 +115,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		n := &out.Nodes[i]
 		r, told := reports[n.ID]
 		n.Headroom = r.Headroom
+		n.Resources = r.Resources
 		out.Headroom = lowerHeadroom(out.Headroom, r.Headroom)
 		if n.Damages = r.Damages; told && st.Initialized() {
 			n.Backlog, n.Starting = &r.State, r.Starting
@@ -126,6 +129,10 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 			Backlog: n.Backlog, PassesOn: r.PassesOn, Settings: r.Settings, Alarms: r.Alarms, Open: r.Open, Expiring: r.Expiring,
 			AlarmDetails: r.AlarmDetails, CertificateNames: r.CertificateNames,
 		})
+	}
+	if st.Initialized() {
+		out.Tolerance = tolerance(out.Nodes, out.Shards)
+		out.Storage = b.storage(ctx, st, out.Nodes)
 	}
 	found := health.Examine(&known)
 	out.AlarmDetails = found.AlarmDetails

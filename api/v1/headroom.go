@@ -5,7 +5,7 @@ import "github.com/sluice-iot/sluice/telemetry"
 // Headroom is the estimated share of the capacity that is free.
 type Headroom struct {
 	HeadroomLimit
-	AfterZoneLoss HeadroomLimit `json:"after_zone_loss" doc:"the estimate with the clients and leaders of a lost zone; unchanged with fewer than three zones"`
+	AfterZoneLoss HeadroomLimit `json:"after_zone_loss" doc:"the estimate with the clients and leaders of a lost zone; unchanged with fewer than three zones; applies only while the tolerance of the status is zone"`
 }
 
 // HeadroomLimit is the scarcest resource.

@@ -48,6 +48,9 @@ type Status struct {
 	Upgrade      *Upgrade `json:"upgrade,omitempty" doc:"present while an upgrade is in progress or waiting to be finished"`
 
 	Headroom *Headroom `json:"headroom,omitempty" doc:"lowest headroom of the nodes that report one"`
+
+	Tolerance Tolerance `json:"tolerance,omitempty" enum:"zone,node,none,stopped" doc:"largest further loss that writes survive, counting only the replicas that work now; stopped if a shard has no quorum"`
+	Storage   *Storage  `json:"storage,omitempty" doc:"absent until the cluster is initialised"`
 }
 
 // Move is a replica of a shard on its way.
@@ -76,6 +79,8 @@ type Node struct {
 	Damages  []Damage `json:"damages,omitempty" doc:"latest 32 cases of disk corruption found since the node started, including repaired ones"`
 
 	Headroom *Headroom `json:"headroom,omitempty" doc:"absent if not reported, as in the first seconds after a start"`
+
+	Resources *NodeResources `json:"resources,omitempty" doc:"absent if not reported"`
 }
 
 // Damage is rot that a node has found on its disk.

@@ -81,6 +81,7 @@ func printStatus(w io.Writer, st *fullStatus) error {
 	if !st.ZoneSafe {
 		fmt.Fprintln(w, "NOT ZONE SAFE: the loss of one zone would stop some shards")
 	}
+	printTolerance(w, &st.Status)
 	printAlarms(w, &st.Status)
 	for _, n := range st.Notices {
 		fmt.Fprintln(w, "note:", n)
@@ -90,6 +91,7 @@ func printStatus(w io.Writer, st *fullStatus) error {
 		return err
 	}
 	printBacklogs(w, st.Nodes)
+	printResources(w, &st.Status)
 	printHeadroom(w, &st.Status)
 	printDamages(w, st.Nodes)
 	fmt.Fprintf(w, "\n%s\n", shardSummary(&st.Status))
@@ -119,7 +121,7 @@ func printHeadroom(w io.Writer, st *api.Status) {
 		return
 	}
 	fmt.Fprintf(w, "\nheadroom %.0f %%, limited by %s on %s", 100*h.Ratio, h.Resource, h.Node)
-	if after := h.AfterZoneLoss; st.ZoneSafe {
+	if after := h.AfterZoneLoss; st.SurvivesZoneLoss() {
 		fmt.Fprintf(w, "; after the loss of a zone %.0f %%, limited by %s on %s", 100*after.Ratio, after.Resource, after.Node)
 	}
 	fmt.Fprintln(w)

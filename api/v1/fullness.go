@@ -1,0 +1,71 @@
+package v1
+
+import "slices"
+
+// Tolerance is the largest further loss after which all shards would still accept writes.
+type Tolerance string
+
+// The tolerances, from the best to the worst.
+const (
+	ToleratesZone    Tolerance = "zone"    // any one zone
+	ToleratesNode    Tolerance = "node"    // any one node, but not every zone
+	ToleratesNothing Tolerance = "none"    // the loss of one node can stop writes
+	WritesStopped    Tolerance = "stopped" // a shard has no quorum
+)
+
+// NodeResources is the disk space and memory of a node.
+type NodeResources struct {
+	DiskBytes     int64 `json:"disk_bytes,omitempty" doc:"size of the file system of node.data; absent if unknown"`
+	DiskFreeBytes int64 `json:"disk_free_bytes"`
+	MemoryBytes   int64 `json:"memory_bytes" doc:"memory in use, excluding garbage"`
+	MemoryLimit   int64 `json:"memory_limit_bytes,omitempty" doc:"absent if unknown"`
+	StoredBytes   int64 `json:"stored_bytes,omitempty" doc:"size of the Parquet files on this node"`
+}
+
+// DiskShare returns the share of the disk that is in use, or 0 if that is unknown.
+func (r *NodeResources) DiskShare() float64 {
+	if r.DiskBytes <= 0 {
+		return 0
+	}
+	return 1 - float64(r.DiskFreeBytes)/float64(r.DiskBytes)
+}
+
+// MemoryShare returns the share of the memory limit that is in use, or 0 without a limit.
+func (r *NodeResources) MemoryShare() float64 {
+	if r.MemoryLimit <= 0 {
+		return 0
+	}
+	return float64(r.MemoryBytes) / float64(r.MemoryLimit)
+}
+
+// Storage is the size and the retention of the stored data.
+type Storage struct {
+	Bytes          *int64 `json:"bytes,omitempty" doc:"size of the database, or of the Parquet files on all nodes that answered, including replicas; excludes the tier; absent if unknown"`
+	Retention      string `json:"retention" example:"30d" doc:"store.retention: a duration, or forever"`
+	RetentionRules int    `json:"retention_rules,omitempty" doc:"number of retention rules, which can expire readings earlier"`
+}
+
+// SurvivesZoneLoss reports whether writes would continue if a zone were lost now. Nodes up to version 1.2 report no tolerance,
+// so their placement counts if all nodes are up.
+func (s *Status) SurvivesZoneLoss() bool {
+	if s.Tolerance != "" {
+		return s.Tolerance == ToleratesZone
+	}
+	down := func(n Node) bool { return n.State == NodeDead || n.State == NodeSuspect }
+	return s.ZoneSafe && !slices.ContainsFunc(s.Nodes, down)
+}
+
+// WriteRisk says which loss would stop writes. It is empty if they survive that of any zone, or if the tolerance is unknown.
+func (s *Status) WriteRisk() string {
+	switch {
+	case s.Tolerance == WritesStopped:
+		return "writes have stopped for the shards without a quorum"
+	case s.Tolerance == ToleratesNothing && s.ZoneSafe:
+		return "another loss stops writes: some shards have no working replica to spare"
+	case s.Tolerance == ToleratesNothing:
+		return "the loss of one node can stop writes: some shards have no working replica to spare"
+	case s.Tolerance == ToleratesNode:
+		return "the loss of a zone can stop writes, but that of one node cannot"
+	}
+	return ""
+}
