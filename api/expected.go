@@ -99,6 +99,7 @@ func (s *Server) getExpected(ctx context.Context, p *params) (list ExpectedList,
 		return list, err
 	}
 	list.Readings, list.Learned, list.Whole, list.Next = notNil(out.end()), r.monitor.Readings(0), r.whole, r.cursor(&q.Query)
+	list.Omitted = out.added - len(list.Readings)
 	return list, nil
 }
 

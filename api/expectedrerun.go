@@ -20,6 +20,9 @@ const (
 
 	// bandAfter readings a detector has a scale of their noise.
 	bandAfter = 16
+	// unboundedBand is less than the width by which a detector in its warm-up accepts any value after a gap. All readings
+	// count as gaps if the first ones arrived in a burst.
+	unboundedBand = 1e35
 )
 
 // rerun is the detector of a series, run again over stored readings. It travels in the cursor, so that who follows a series costs
@@ -53,7 +56,8 @@ func (r *rerun) step(p *store.Point, declared *sensor.Declaration) ExpectedReadi
 	known := r.monitor.Readings(0) >= bandAfter
 	r.monitor.Begin(&r.row, nil)
 	v := r.monitor.Add(r.detector, &r.row, p.Time, anomaly.Reading{Value: p.Value})
-	if r.monitor.Finish(r.detector, &r.row, p.Time); known {
+	r.monitor.Finish(r.detector, &r.row, p.Time)
+	if unbounded := v.Warmup && v.High-v.Low > unboundedBand; known && !unbounded {
 		out.Expected, out.Low, out.High = Float(v.Expected), Float(v.Low), Float(v.High)
 	}
 	return out
@@ -100,6 +104,7 @@ type thinned struct {
 	step  int64
 	limit int
 
+	added  int
 	done   []ExpectedReading
 	open   bool // there are readings of bucket
 	bucket int64
@@ -118,6 +123,7 @@ func (t *thinned) room(time int64) bool {
 
 // add takes a reading for which there is room.
 func (t *thinned) add(r ExpectedReading) {
+	t.added++
 	switch lowest, highest, surprising := &t.kept[0], &t.kept[1], &t.kept[2]; {
 	case t.step == 0:
 		t.done = append(t.done, r)
